@@ -30,7 +30,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: build test race lint giouring fuzz kill cut accept clients check tools bench share soak clean
+.PHONY: build docs test race lint giouring fuzz kill cut accept clients check tools bench share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -46,6 +46,13 @@ lint:
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	$(GO) test ./internal/lint
+
+docs: ## regenerate the generated pages under docs/
+	$(GO) test ./internal/lint -run LogMessages -rewrite
+	$(GO) test ./frontend/kafka -run TheDocumentationLists -rewrite-page
+	$(GO) test ./server -run Page -rewrite
+	$(GO) test ./cmd/ringlog -run TheManual -rewrite
+	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
 giouring: ## the library's ring, which only a build with this tag and flag has, through the tests of every disk
 	$(GO) vet -tags giouring ./engine/disk/...

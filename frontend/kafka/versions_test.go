@@ -1,10 +1,11 @@
 package kafka
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -342,29 +343,44 @@ func TestUnknownKeysAndVersionsCloseTheConnection(t *testing.T) {
 	}
 }
 
-// docs/kafka.md is the list of what is served, for people.
+var rewritePage = flag.Bool("rewrite-page", false, "regenerate the API table of docs/kafka.md")
+
+// The API table of docs/kafka.md is generated from the registry. Its last column is edited in the page and preserved.
 func TestTheDocumentationListsWhatIsServed(t *testing.T) {
-	text, err := os.ReadFile("../../docs/kafka.md")
+	const path, header = "../../docs/kafka.md", "| Key | API | Versions | Differs from Kafka |\n|---|---|---|---|\n"
+	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var rows []string
-	for line := range strings.Lines(string(text)) {
-		if cells := strings.Split(line, "|"); len(cells) > 4 && strings.TrimSpace(cells[1]) != "" && strings.Trim(cells[1], " 0123456789") == "" {
-			rows = append(rows, strings.Join([]string{strings.TrimSpace(cells[1]), strings.TrimSpace(cells[2]), strings.TrimSpace(cells[3])}, " "))
+	before, rest, found := strings.Cut(string(text), header)
+	if !found {
+		t.Fatalf("%s has no API table", path)
+	}
+	table, after, _ := strings.Cut(rest, "\n\n")
+	notes := map[string]string{}
+	for _, line := range strings.Split(table, "\n") {
+		if cells := strings.SplitN(line, "|", 5); len(cells) == 5 {
+			notes[strings.TrimSpace(cells[1])] = cells[4]
 		}
 	}
-	var want []string
+	page := before + header
 	for _, row := range registry {
-		switch {
-		case row == nil:
-		case row.min == row.max:
-			want = append(want, fmt.Sprintf("%d %s %d", row.key, row.key.Name(), row.min))
-		default:
-			want = append(want, fmt.Sprintf("%d %s %d-%d", row.key, row.key.Name(), row.min, row.max))
+		if row == nil {
+			continue
 		}
+		key, versions := fmt.Sprintf("%d", row.key), fmt.Sprint(row.min)
+		if row.max != row.min {
+			versions += fmt.Sprintf("-%d", row.max)
+		}
+		page += fmt.Sprintf("| %s | %s | %s |%s\n", key, row.key.Name(), versions, cmp.Or(notes[key], " |"))
 	}
-	if !slices.Equal(rows, want) {
-		t.Errorf("docs/kafka.md lists\n%s\nserved is\n%s", strings.Join(rows, "\n"), strings.Join(want, "\n"))
+	if page += "\n" + after; page == string(text) {
+		return
+	}
+	if !*rewritePage {
+		t.Fatal("the API table of docs/kafka.md is out of date: run make docs")
+	}
+	if err := os.WriteFile(path, []byte(page), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }

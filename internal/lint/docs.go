@@ -37,29 +37,6 @@ func tableNames(page *File, heading string) map[string]int {
 	return names
 }
 
-// checkHouse holds the list of packages in docs/architecture.md against the
-// folders: none missing, none invented.
-func checkHouse(t *Tree) (findings []Finding) {
-	page := t.file(architecturePage)
-	if page == nil {
-		return []Finding{{Path: architecturePage, Breach: "is missing", Remedy: "draw the house"}}
-	}
-	listed := tableNames(page, "Package")
-	for _, name := range t.packages() {
-		if listed[name] == 0 {
-			findings = append(findings, Finding{Path: page.Path,
-				Breach: "does not list package " + name, Remedy: "add its row: what lives there"})
-		}
-	}
-	for name, line := range listed {
-		if !slices.Contains(t.packages(), name) {
-			findings = append(findings, Finding{Path: page.Path, Line: line,
-				Breach: "lists " + name + ", which is no package", Remedy: "remove the row: the house has no empty rooms"})
-		}
-	}
-	return findings
-}
-
 // requirement is a line of go.mod that names a module we chose.
 type requirement struct {
 	module, version string

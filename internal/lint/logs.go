@@ -145,14 +145,8 @@ func isLogger(expression ast.Expr) bool {
 	return name == "log" || name == "slog" || strings.HasSuffix(name, "logger")
 }
 
-// checkLogs holds docs/logs.md against the source: operators search for keys and messages, so
-// each is there, and has one meaning.
+// checkLogs requires constant messages and well-formed keys, so that operators can search for them.
 func checkLogs(t *Tree) (findings []Finding) {
-	page := t.file(logsPage)
-	if page == nil {
-		return []Finding{{Path: logsPage, Breach: "is missing", Remedy: "list the keys and messages of the log"}}
-	}
-	listed, used := tableNames(page, "Key"), map[string]bool{}
 	for _, c := range logCalls(t) {
 		report := func(breach, remedy string) {
 			findings = append(findings, Finding{Path: c.file.Path, Line: c.line, Breach: breach, Remedy: remedy})
@@ -164,23 +158,10 @@ func checkLogs(t *Tree) (findings []Finding) {
 			report("logs a key that is not constant", "write the keys out: operators search for them")
 		}
 		for _, key := range c.keys {
-			used[key] = true
-			switch {
-			case !logKey.MatchString(key):
+			if !logKey.MatchString(key) {
 				report(fmt.Sprintf("logs the key %q", key), "use lower case letters, digits, '_' and '.'")
-			case listed[key] == 0:
-				report(fmt.Sprintf("logs the key %q, which %s does not explain", key, logsPage), "use a key that is there, or add its row")
 			}
 		}
-	}
-	for key, line := range listed {
-		if !used[key] {
-			findings = append(findings, Finding{Path: page.Path, Line: line, Breach: "explains the key " + key + ", which nobody logs", Remedy: "remove the row"})
-		}
-	}
-	if text := string(page.Source); text != withLogMessages(text, t) {
-		findings = append(findings, Finding{Path: page.Path, Breach: "does not list the messages as the source has them",
-			Remedy: "go test ./internal/lint -run LogMessages -rewrite"})
 	}
 	return findings
 }

@@ -23,7 +23,7 @@ func TestLogMessagesAreListed(t *testing.T) {
 		return
 	}
 	if flag.Lookup("rewrite").Value.String() != "true" {
-		t.Fatalf("%s does not list the messages as the source has them: run this test with -rewrite", logsPage)
+		t.Fatalf("%s is out of date: run make docs", logsPage)
 	}
 	if err := os.WriteFile(filepath.Join(root, logsPage), []byte(made), 0o644); err != nil {
 		t.Fatal(err)
