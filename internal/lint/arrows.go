@@ -48,6 +48,7 @@ var arrows = []arrow{
 	{"dump/...", []string{"engine/bridge", "engine/segment", "engine/journal", "engine/plan", "replica", "record", "meta", "raftctl"}, "what is stored is read with the decoders of its owners, and no engine runs"},
 	{"internal/cuttest/...", []string{"engine", "replica", "record", "internal/..."}, "power is cut under the engine with the replica that it will run, and nothing above"},
 	{"internal/blackbox/...", []string{"record", "internal/..."}, "the real binary is met from outside: by clients, and by batches that nobody's client makes"},
+	{"internal/drill/...", []string{"client", "internal/..."}, "drills reach a cluster through its clients only"},
 	{"internal/...", []string{"internal/..."}, "internal helps everybody and knows nobody"},
 	{"server/...", everyone, ""},
 	{"cmd/...", everyone, ""},
@@ -60,7 +61,7 @@ var arrows = []arrow{
 var innards = []string{"internal/invariants", "internal/layout", "internal/ratelog"}
 
 // scenery may be imported by everybody's tests.
-var scenery = []string{"internal/porttest"}
+var scenery = []string{"internal/testenv", "internal/porttest"}
 
 func arrowOf(name string) (arrow, bool) {
 	for _, a := range arrows {
@@ -145,10 +146,10 @@ var homes = []struct {
 	{"go.etcd.io/bbolt", []string{"raftctl/..."}, false, "bbolt keeps the metadata log; everything else is stored through engine/disk"},
 	{"github.com/panjf2000/gnet/", []string{"net/loop/..."}, false, "event loops live in net/loop"},
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},
-	{"github.com/twmb/franz-go/pkg/kgo", []string{"cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
-	{"github.com/twmb/franz-go/pkg/kadm", []string{"cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
-	{"github.com/twmb/franz-go/pkg/kmsg", []string{"frontend/kafka/...", "group", "perf/...", "cmd/...", "tools/...", "internal/ringlogtest"}, true, "Kafka's messages end in frontend/kafka, but for what is stored in Kafka's formats; inside, pass our own types"},
-	{"github.com/twmb/franz-go/pkg/kerr", []string{"frontend/kafka/...", "perf/...", "cmd/...", "tools/..."}, true, "Kafka's error codes are set in frontend/kafka and nowhere else: return a sentinel"},
+	{"github.com/twmb/franz-go/pkg/kgo", []string{"internal/devcluster", "internal/drill", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
+	{"github.com/twmb/franz-go/pkg/kadm", []string{"internal/devcluster", "internal/drill", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
+	{"github.com/twmb/franz-go/pkg/kmsg", []string{"internal/devcluster", "internal/drill", "frontend/kafka/...", "group", "perf/...", "cmd/...", "tools/...", "internal/ringlogtest"}, true, "Kafka's messages end in frontend/kafka, but for what is stored in Kafka's formats; inside, pass our own types"},
+	{"github.com/twmb/franz-go/pkg/kerr", []string{"internal/drill", "frontend/kafka/...", "perf/...", "cmd/...", "tools/..."}, true, "Kafka's error codes are set in frontend/kafka and nowhere else: return a sentinel"},
 	{"github.com/spf13/cobra", []string{"cmd/..."}, false, "flags belong to the command line"},
 	{"github.com/vbauerster/mpb/", []string{"cmd/..."}, false, "progress bars belong to the command line"},
 	{"github.com/prometheus/", []string{"server/...", "frontend/admin/...", "cmd/..."}, true, "export figures as plain structs; frontend/admin and server turn them into metrics"},

@@ -1,0 +1,65 @@
+// Package testenv keeps tests quick and repeatable. It selects the test tier
+// (plain `go test` is the quick one, `make soak` the long one) and shields
+// measurements from other tests.
+package testenv
+
+import (
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// RacedTimeout is for a real timeout that a test waits out while a healthy
+// client must stay within it. A busy machine can stall that client for a second.
+const RacedTimeout = 3 * time.Second
+
+// Soak reports whether this is the long tier.
+func Soak() bool { return os.Getenv("RINGLOG_SOAK") != "" }
+
+// Volume returns the amount of work for the current tier.
+func Volume[T any](quick, soak T) T {
+	if Soak() {
+		return soak
+	}
+	return quick
+}
+
+// Seed is fixed in the quick tier and fresh in the long one. Log it.
+func Seed() uint64 { return Volume(1, rand.Uint64()) }
+
+// SoakOnly skips the test in the quick tier.
+func SoakOnly(t testing.TB) {
+	t.Helper()
+	if !Soak() {
+		t.Skip("long test: run `make soak` or set RINGLOG_SOAK=1")
+	}
+}
+
+// RanAlone runs the calling top-level test in a process of its own and returns
+// true; in that process it returns false. Go counts allocations per process, so
+// goroutines left by earlier tests would otherwise be measured too.
+//
+//	if testenv.RanAlone(t) {
+//		return
+//	}
+func RanAlone(t *testing.T) bool {
+	t.Helper()
+	const variable = "RINGLOG_TEST_ALONE"
+	if os.Getenv(variable) == t.Name() {
+		return false
+	}
+	command := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.timeout=10m", "-test.run=^"+regexp.QuoteMeta(t.Name())+"$")
+	command.Env = append(os.Environ(), variable+"="+t.Name())
+	output, err := command.CombinedOutput()
+	switch text := string(output); {
+	case err == nil && strings.Contains(text, "--- SKIP: "+t.Name()+" "):
+		t.Skip(text)
+	case err != nil || !strings.Contains(text, "--- PASS: "+t.Name()+" "):
+		t.Errorf("in a process of its own: %v\n%s", err, text)
+	}
+	return true
+}
