@@ -14,6 +14,7 @@ import (
 
 	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/internal/testenv"
 	"ringlog/meta"
 )
 
@@ -53,7 +54,7 @@ func (p *plan) message(m interface{ AppendTo([]byte) []byte }) {
 // to 1 whatever the number of partitions; to be seen in whole partitions where N+1 divides them, in the second plan.
 func TestOneMemberJoinsTwelveThousand(t *testing.T) {
 	members, partitions := 12_000, 16_384
-	if testing.Short() || raceEnabled {
+	if !testenv.Soak() || raceEnabled {
 		members, partitions = 1_200, 1_638
 	}
 	for _, partitions := range []int{partitions, 2 * (members + 1)} {

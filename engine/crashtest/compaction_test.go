@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/engine/internal/rule"
+	"ringlog/internal/testenv"
 )
 
 // live is one life of the log: recover, look, go on until the script or the power ends, and end.
@@ -123,7 +124,7 @@ func TestCompactionSurvivesCrashes(t *testing.T) {
 	switch {
 	case *seedsFlag > 0:
 		seeds = *seedsFlag
-	case testing.Short() || raceEnabled:
+	case !testenv.Soak() || raceEnabled:
 		seeds = 15
 	}
 	for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {

@@ -15,6 +15,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/internal/rule"
+	"ringlog/internal/testenv"
 	"ringlog/replica"
 )
 
@@ -389,10 +390,9 @@ func (s *totals) merge(other *totals) {
 	s.scripts += other.scripts - 1
 }
 
-// share is how much of count a run does: the race detector makes it slow and
-// finds nothing in code of one goroutine.
+// share is how much of count a run does: all of it only in the long tier.
 func share(count uint64) uint64 {
-	if raceEnabled || testing.Short() {
+	if raceEnabled || !testenv.Soak() {
 		return max(1, count/20)
 	}
 	return count

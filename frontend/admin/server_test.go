@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"ringlog/frontend/admin"
+	"ringlog/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -149,12 +150,12 @@ func TestProfilesAreOptIn(t *testing.T) {
 	if status, _, _ := get(t, start(t, nil), "/debug/pprof/"); status != 404 {
 		t.Errorf("without Profiling: %d", status)
 	}
-	server := start(t, func(o *admin.Options) { o.Profiling, o.RequestTimeout = true, time.Second })
+	server := start(t, func(o *admin.Options) { o.Profiling, o.RequestTimeout = true, testenv.RacedTimeout })
 	if status, _, body := get(t, server, "/debug/pprof/goroutine?debug=1"); status != 200 || !strings.Contains(body, "goroutine profile") {
 		t.Errorf("with Profiling: %d %s", status, body)
 	}
 	// A trace may take longer than other answers, but has a bound too.
-	if status, _, body := get(t, server, "/debug/pprof/trace?seconds=1.2"); status != 200 || !strings.HasPrefix(body, "go 1.") {
+	if status, _, body := get(t, server, "/debug/pprof/trace?seconds=3.2"); status != 200 || !strings.HasPrefix(body, "go 1.") {
 		t.Errorf("trace: %d %.60q", status, body)
 	}
 	for _, path := range []string{"trace?seconds=1000", "profile?seconds=NaN", "heap?seconds=-1", "goroutine?seconds=x"} {
@@ -245,7 +246,7 @@ func TestOnlyReadingMethods(t *testing.T) {
 // Headers, time and connections are limited: who opens many and sends little keeps no operator out.
 func TestLimits(t *testing.T) {
 	server := start(t, func(o *admin.Options) {
-		o.RequestTimeout, o.HeaderBytesMax, o.ConnectionsMax = 100*time.Millisecond, 1024, 2
+		o.RequestTimeout, o.HeaderBytesMax, o.ConnectionsMax = testenv.RacedTimeout, 1024, 2
 	})
 	if status, _, _ := get(t, server, "/healthz", "X-Long", strings.Repeat("x", 16<<10)); status != http.StatusRequestHeaderFieldsTooLarge {
 		t.Errorf("a header of 16 KiB: %d", status)

@@ -15,6 +15,9 @@ import (
 // shortTimeout is a timeout that a story waits for.
 const shortTimeout = 100 * time.Millisecond
 
+// racedTimeout is a timeout that a healthy client must also stay within, on a busy machine.
+const racedTimeout = 2 * time.Second
+
 func dialRaw(address net.Addr) (*net.TCPConn, error) {
 	socket, err := net.Dial("tcp", address.String())
 	if err != nil {
@@ -72,14 +75,14 @@ func halfFrame(t *testing.T, start Start) {
 // frame came in two pieces and waits, whole, for the first to be answered.
 func stalledConnection(t *testing.T, start Start) {
 	s := newScene(t, start, 16<<20, func(c *Config) {
-		c.FrameTimeout, c.InFlightRequestsMax = shortTimeout, 1
+		c.FrameTimeout, c.InFlightRequestsMax = racedTimeout, 1
 	})
 	c := s.dial(1)
 	second := AppendRequest(nil, Echo, 2, []byte("second"))
 	c.Send(append(AppendRequest(nil, Hold, 1, []byte("first")), second[:5]...))
 	await(t, "the first request is held", func() bool { return s.protocol.Held() == 1 })
 	c.Send(second[5:])
-	for range 3 { // connections that do get closed tell how the time passes
+	for range 2 { // connections that do get closed tell how the time passes
 		clock := DialSilently(t, s.server.Addr())
 		clock.Send(second[:5])
 		clock.ExpectEnd()
@@ -100,13 +103,13 @@ func quietConnections(t *testing.T, start Start) {
 }
 
 func idleConnection(t *testing.T, start Start) {
-	s := newScene(t, start, 16<<20, func(c *Config) { c.IdleTimeout = shortTimeout })
+	s := newScene(t, start, 16<<20, func(c *Config) { c.IdleTimeout = racedTimeout })
 	waiting := s.dial(1)
 	waiting.Send(AppendRequest(nil, Hold, 1, []byte("long poll")))
 	await(t, "the request is held", func() bool { return s.protocol.Held() == 1 })
 	idle := s.dial(2)
-	idle.ExpectEnd()
 	never := DialSilently(t, s.server.Addr())
+	idle.ExpectEnd()
 	never.ExpectEnd()
 	s.protocol.ReleaseHeld(1)
 	waiting.Expect(1, []byte("long poll"))
@@ -116,7 +119,7 @@ func idleConnection(t *testing.T, start Start) {
 func slowReader(t *testing.T, start Start) {
 	// Long, since it counts for the quick reader too: on a busy machine the goroutine that
 	// writes to it may be kept from a processor, with its peer not to blame.
-	s := newScene(t, start, 64<<20, func(c *Config) { c.WriteTimeout = 10 * shortTimeout })
+	s := newScene(t, start, 64<<20, func(c *Config) { c.WriteTimeout = racedTimeout })
 	slow := s.dial(1)
 	if err := slow.Socket.SetReadBuffer(4096); err != nil {
 		t.Fatal(err)

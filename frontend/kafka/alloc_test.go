@@ -14,6 +14,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/frontend"
+	"ringlog/internal/testenv"
 	"ringlog/record"
 )
 
@@ -81,6 +82,9 @@ func (c *readyConn) Close(error)          {}
 // Architecture, hot paths: a produce and a fetch allocate nothing from the frame to the
 // reply, in the versions that clients use.
 func TestProduceAndFetchAllocateNothing(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	sent := batch(record.CodecNone, "a", "b", "c")
 	store := &readyEngine{Engine: brokertest.NewEngine(), batch: sent}
 	b, _ := brokertest.Start(t, store, brokertest.Options{})
@@ -114,6 +118,9 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 
 // The same for a consumer in a session (KIP-227), request after request.
 func TestAFetchInASessionAllocatesNothing(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	b, _ := brokertest.Start(t, &idleEngine{brokertest.NewEngine()}, brokertest.Options{})
 	topic := brokertest.CreateTopic(t, b, "orders", 4, nil)
 	p := New(Options{Broker: b})

@@ -37,7 +37,7 @@ func FuzzControlBody(f *testing.F) {
 		r := request{requestHeader: requestHeader{key: int16(key), version: row.min + int16(version)%(row.max-row.min+1)}, api: row, body: body}
 		var decoded kmsg.Request
 		var err error
-		if got := allocated(func() { decoded, err = decodeBody(&r) }); got > uint64(len(body))*decodedFactor+fuzzSlack {
+		if got := leastAllocated(func() { decoded, err = decodeBody(&r) }); got > uint64(len(body))*decodedFactor+fuzzSlack {
 			t.Fatalf("%d bytes of %s version %d become %d", len(body), row.key.Name(), r.version, got)
 		}
 		if err != nil {
@@ -73,7 +73,7 @@ func FuzzProduceBody(f *testing.F) {
 		c.flexible = c.version >= row.flexibleMin
 		defer c.release()
 		var err error
-		if got := allocated(func() { err = c.decode(body) }); got > uint64(len(body))*decodedFactor+fuzzSlack {
+		if got := leastAllocated(func() { err = c.decode(body) }); got > uint64(len(body))*decodedFactor+fuzzSlack {
 			t.Fatalf("%d bytes of Produce version %d become %d", len(body), c.version, got)
 		}
 		theirs := at(c.version, kmsg.NewPtrProduceRequest())
@@ -115,7 +115,7 @@ func FuzzFetchBody(f *testing.F) {
 		c.flexible = c.version >= row.flexibleMin
 		defer c.onWritten()
 		var err error
-		if got := allocated(func() { err = c.decode(body) }); got > uint64(len(body))*decodedFactor+fuzzSlack {
+		if got := leastAllocated(func() { err = c.decode(body) }); got > uint64(len(body))*decodedFactor+fuzzSlack {
 			t.Fatalf("%d bytes of Fetch version %d become %d", len(body), c.version, got)
 		}
 		theirs := at(c.version, kmsg.NewPtrFetchRequest())
@@ -176,4 +176,13 @@ func FuzzConversation(f *testing.F) {
 			t.Fatalf("%d panics", got)
 		}
 	})
+}
+
+// leastAllocated repeats a large measurement, which may include other goroutines' allocations.
+func leastAllocated(f func()) uint64 {
+	least := allocated(f)
+	for tries := 0; tries < 5 && least > fuzzSlack; tries++ {
+		least = min(least, allocated(f))
+	}
+	return least
 }

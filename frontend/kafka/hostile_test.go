@@ -16,6 +16,7 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
+	"ringlog/internal/testenv"
 	"ringlog/record"
 )
 
@@ -41,6 +42,9 @@ func header(key, version int16, body []byte) []byte {
 // Counts are bounded by the bytes that are
 // there, in every API and version, at every place where a count may stand.
 func TestHostileCountsAllocateLittle(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	s := newScene(t, Options{})
 	s.replies = nil           // nobody reads the answers to what happens to be sound
 	body := make([]byte, 400) // few enough to be decoded in Receive
@@ -74,15 +78,14 @@ func (c *client) idle() {
 	}
 }
 
-// allocated returns the bytes that are allocated while f runs. Small objects are
-// counted late, in steps of their allocator's caches, which is far below the limits here.
+// allocated returns the bytes that the process allocates while f runs: see testenv.RanAlone.
+// Unlike runtime/metrics, ReadMemStats does not count earlier allocations late.
 func allocated(f func()) uint64 {
-	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(sample)
-	before := sample[0].Value.Uint64()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
 	f()
-	metrics.Read(sample)
-	return sample[0].Value.Uint64() - before
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
 }
 
 // The length is checked before there is memory for it.
@@ -124,6 +127,9 @@ func TestOtherProtocolsAreNamed(t *testing.T) {
 
 // Bodies that kmsg decodes are small; Produce and Fetch have partition limits.
 func TestLargeControlBodiesAreRefusedUnread(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	s := newScene(t, Options{})
 	frame := header(int16(kmsg.Metadata), 12, make([]byte, controlBodyBytesMax+1))
 	if got := allocated(func() {
@@ -232,6 +238,9 @@ func TestAPanicOfAFetchThatBeginsCostsOneConnection(t *testing.T) {
 
 // ListTransactions takes a pattern and has nothing to hold it against: 4 KB came to some 100 MB when it was compiled.
 func TestThePatternOfTransactionsTakesLittle(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	s := newScene(t, Options{})
 	pattern := strings.Repeat("(.?){1000}", transactionPatternBytesMax/10)
 	asked := at(2, kmsg.NewPtrListTransactionsRequest())

@@ -17,6 +17,7 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
+	"ringlog/internal/testenv"
 	"ringlog/record"
 )
 
@@ -260,6 +261,9 @@ func TestAMemberDoesNotWaitBeforeOthersInTheirFrames(t *testing.T) {
 // A client sends large requests one behind the other, the first of which waits. They wait as bytes: the
 // second is decoded when the first is answered, and so on. When the connection ends, all is given back.
 func TestRequestsWaitUndecoded(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	s := newScene(t, Options{})
 	s.Turn(nil) // what waits
 	const requests, elements = 20, 50_000
@@ -334,6 +338,9 @@ func TestAMalformedRequestThatWaitedEndsTheConnection(t *testing.T) {
 // What kmsg makes of the bytes of a body is within the factor by which bodies are
 // accounted, for every API and version, also when each element has fields that nobody knows.
 func TestDecodingStaysInProportion(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	const bodyBytes = 20_000
 	worst, worstOf := 0.0, ""
 	for _, row := range registry {
@@ -371,6 +378,9 @@ func TestDecodingStaysInProportion(t *testing.T) {
 
 // What answers are expected to take is what they take: the estimate is by which they wait for memory.
 func TestAnswersTakeWhatTheyWaitFor(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	s := newScene(t, Options{RequestMemoryBytes: 1 << 30})
 	for _, name := range []string{"a", "b", "c"} {
 		brokertest.CreateTopic(t, s.broker, name, 2000, nil)

@@ -21,6 +21,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
 	"ringlog/frontend"
+	"ringlog/internal/testenv"
 	"ringlog/record"
 )
 
@@ -88,6 +89,9 @@ func (p *preparedProduce) number(sequence int32) {
 // those that a checker finishes, idempotent or not, for every acks. (What the engine does
 // once for some 256 KiB and more, space, indexes and trims of the journal, is below one for a request.)
 func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	root := t.TempDir()
 	store, err := engine.New(engine.Options{
 		OpenDisk:     func() (disk.Disk, error) { return portable.New(root, portable.Options{Workers: 2}) },

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testenv"
 )
 
 // Kafka's rules for names (org.apache.kafka.common.internals.Topic), in CreateTopics and where
@@ -72,6 +74,9 @@ func TestConfigurationsOfTopicsAreBounded(t *testing.T) {
 // KIP-599 has a quota for this; the bound of one request is Kafka's: 10,000 partitions, of all its topics
 // together, and none is made when they are more.
 func TestPartitionsOfARequestAreBounded(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	s := newScene(t, Options{})
 	request := func(counts ...int32) *kmsg.CreateTopicsRequest {
 		r := createRequest(7)

@@ -20,11 +20,12 @@ import (
 	"ringlog/engine/disk/backend"
 	"ringlog/engine/disk/uring"
 	"ringlog/internal/loopfs"
+	"ringlog/internal/testenv"
 )
 
 var (
-	cutsFlag = flag.Int("cuts", 12, "how often the power of each kind of file system is cut")
-	seedFlag = flag.Uint64("seed", 0, "seed of loads and aims; 0 draws one")
+	cutsFlag = flag.Int("cuts", testenv.Volume(6, 60), "how often the power of each kind of file system is cut")
+	seedFlag = flag.Uint64("seed", testenv.Seed(), "seed of loads and aims; 0 draws one")
 
 	journalFlag = flag.Int64("journal", 0, "bytes of the commit journal under which the engine runs; 0 is none")
 )

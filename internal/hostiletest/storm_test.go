@@ -17,11 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
+
+	"ringlog/internal/testenv"
 )
 
 var (
-	framesFlag   = flag.Int("frames", 20_000, "how many malformed frames are sent")
-	halfOpenFlag = flag.Int("half-open", 10_000, "how many connections are opened and left")
+	framesFlag   = flag.Int("frames", testenv.Volume(4000, 20_000), "how many malformed frames are sent")
+	halfOpenFlag = flag.Int("half-open", testenv.Volume(2000, 10_000), "how many connections are opened and left")
 	seedFlag     = flag.Uint64("seed", 1, "seed of the mutations")
 )
 

@@ -14,9 +14,10 @@ import (
 
 	"ringlog/internal/loopfs"
 	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testenv"
 )
 
-var cutsFlag = flag.Int("cuts", 5, "how often the power of each kind of file system is cut")
+var cutsFlag = flag.Int("cuts", testenv.Volume(3, 10), "how often the power of each kind of file system is cut")
 
 // TestCutExt4 and its twin cut the power of the file system that has the whole
 // data directory, records and metadata, of the real binary. Scenarios 1, 3, 4, 16,

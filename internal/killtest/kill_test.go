@@ -11,11 +11,12 @@ import (
 
 	"ringlog/internal/loopfs"
 	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testenv"
 )
 
 var (
-	killsFlag = flag.Int("kills", 6, "how often the broker is killed, for each kind of disk and number of partitions")
-	seedFlag  = flag.Uint64("seed", 0, "seed of the schedule; 0 draws one")
+	killsFlag = flag.Int("kills", testenv.Volume(3, 25), "how often the broker is killed, for each kind of disk and number of partitions")
+	seedFlag  = flag.Uint64("seed", testenv.Seed(), "seed of the schedule; 0 draws one")
 )
 
 const ringRefused = "this system refuses io_uring, so only the portable disk can be tried; " +
@@ -50,6 +51,9 @@ func TestKillManyPartitions(t *testing.T) {
 		journal    string
 	}{{1, "1MiB"}, {384, "1MiB"}, {2000, "1MiB"}, {384, "0"}} {
 		t.Run(fmt.Sprintf("%d partitions journal %s", of.partitions, of.journal), func(t *testing.T) {
+			if of.partitions > 1000 {
+				testenv.SoakOnly(t)
+			}
 			testKill(t, "uring", []*subject{wide(of.partitions)}, "--journal-bytes", of.journal)
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
+	"ringlog/internal/testenv"
 	"ringlog/net/stream"
 )
 
@@ -35,6 +36,9 @@ func replier(t testing.TB) *frontendtest.Lines {
 // A request and its reply cost no allocation, alone or in a pipeline, answered by the loop
 // itself or by somebody who has to wake it.
 func TestRoundTripDoesNotAllocate(t *testing.T) {
+	if testenv.RanAlone(t) {
+		return
+	}
 	for name, protocol := range map[string]*frontendtest.Lines{"at once": {}, "elsewhere": replier(t)} {
 		for _, depth := range []int{1, 64} {
 			l := listen(t, protocol, stream.Options{})

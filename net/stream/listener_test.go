@@ -18,6 +18,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
+	"ringlog/internal/testenv"
 	"ringlog/net/stream"
 )
 
@@ -166,7 +167,7 @@ func TestWaitingForMemoryWithAHalfFrameEnds(t *testing.T) {
 	l := listen(t, protocol, stream.Options{
 		Pool:          pool,
 		FrameBytesMax: poolBytes,
-		MemoryTimeout: 500 * time.Millisecond,
+		MemoryTimeout: testenv.RacedTimeout,
 		Events:        stream.Events{Closed: func(_ net.Addr, reason error) { closed <- reason }},
 	})
 	frame := frontendtest.Line(frameBytes)

@@ -5,9 +5,9 @@ import (
 	"io"
 	"net"
 	"testing"
-	"time"
 
 	"ringlog/frontend/frontendtest"
+	"ringlog/internal/testenv"
 	"ringlog/net/stream"
 )
 
@@ -24,13 +24,13 @@ func isServed(c net.Conn) bool {
 func TestSilentConnectionsAreClosed(t *testing.T) {
 	closed := make(chan error, 10)
 	l := listen(t, &frontendtest.Lines{}, stream.Options{
-		FirstFrameTimeout: 100 * time.Millisecond,
+		FirstFrameTimeout: testenv.RacedTimeout,
 		Events:            stream.Events{Closed: func(_ net.Addr, reason error) { closed <- reason }},
 	})
 	speaking := dial(t, l)
 	roundTrip(t, speaking)
-	for range 3 {
-		frontendtest.ExpectEnd(t, dial(t, l))
+	for _, silent := range []net.Conn{dial(t, l), dial(t, l), dial(t, l)} {
+		frontendtest.ExpectEnd(t, silent)
 		if reason := <-closed; !errors.Is(reason, stream.ErrSilent) {
 			t.Errorf("closed for %v, not %v", reason, stream.ErrSilent)
 		}
