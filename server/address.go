@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -20,12 +19,12 @@ func parseAddress(text string) (address, error) {
 	rest := text
 	if scheme, after, found := strings.Cut(text, "://"); found {
 		if !strings.EqualFold(scheme, "PLAINTEXT") {
-			return address{}, fmt.Errorf("%q: only PLAINTEXT listeners are there yet", text)
+			return address{}, fmt.Errorf("%q: expected host:port", text)
 		}
 		rest = after
 	}
 	if strings.Contains(rest, ",") {
-		return address{}, fmt.Errorf("%q: there is one listener", text)
+		return address{}, fmt.Errorf("%q: expected a single address", text)
 	}
 	host, port, err := net.SplitHostPort(rest)
 	if err != nil {
@@ -40,9 +39,6 @@ func parseAddress(text string) (address, error) {
 
 // String returns host:port.
 func (a address) String() string { return net.JoinHostPort(a.host, strconv.Itoa(int(a.port))) }
-
-// kafka returns the address as Kafka writes listeners.
-func (a address) kafka() string { return "PLAINTEXT://" + a.String() }
 
 // everywhere says that the address stands for all addresses of the machine,
 // which nobody can connect to from elsewhere.
@@ -78,35 +74,4 @@ func (a address) listens() string {
 		return ip.Unmap().String()
 	}
 	return strings.ToLower(a.host)
-}
-
-var errAdvertise = errors.New("clients cannot connect to \"every address\": say by advertised-addr (advertised.listeners) under which address they reach this broker")
-
-// resolveAdvertised reads the address that clients are told.
-func (r *resolved) resolveAdvertised() error {
-	if r.AdvertisedAddr == "" {
-		if r.listen.everywhere() && r.listen != (address{}) {
-			return fmt.Errorf("kafka-addr: %q: %w", r.KafkaAddr, errAdvertise)
-		}
-		return nil
-	}
-	var err error
-	if r.advertised, err = parseAddress(r.AdvertisedAddr); err != nil {
-		return fmt.Errorf("advertised-addr: %w", err)
-	}
-	if r.advertised.everywhere() {
-		return fmt.Errorf("advertised-addr: %q: %w", r.AdvertisedAddr, errAdvertise)
-	}
-	return nil
-}
-
-// advertise returns what clients are told when the broker listens at bound.
-func (r *resolved) advertise(bound address) address {
-	if r.advertised == (address{}) {
-		return address{host: r.listen.host, port: bound.port}
-	}
-	if r.advertised.port == 0 {
-		return address{host: r.advertised.host, port: bound.port}
-	}
-	return r.advertised
 }

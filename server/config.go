@@ -22,13 +22,17 @@ type Config struct {
 	// DataDir holds everything that is stored. Default "./data".
 	DataDir string
 	// KafkaAddr is where Kafka clients are served: "host:port", or Kafka's
-	// "PLAINTEXT://host:port". An empty host is every address; port 0 is any free
+	// list of "NAME://host:port". An empty host is every address; port 0 is any free
 	// port. Default "127.0.0.1:9092".
 	KafkaAddr string
 	// AdvertisedAddr is what clients are told to connect to, in the same
 	// form. The default is where the broker listens, and must be given when that
 	// is every address.
 	AdvertisedAddr string
+	// ListenerProtocols maps listener names to security protocols: "INSIDE:PLAINTEXT,...".
+	ListenerProtocols string
+	// ControllerListenerNames lists the entries of KafkaAddr that do not serve clients.
+	ControllerListenerNames string
 	// AdminAddr is where metrics and health are served by HTTP. "off" serves
 	// none. Default "127.0.0.1:9644".
 	AdminAddr string
@@ -180,11 +184,13 @@ type resolved struct {
 	Config
 	nodeID     int32
 	rack       *string
-	listen     address
-	advertised address // zero when it is where the broker listens
 	budget     Budget
 	frameBytes int // socket.request.max.bytes, or what memory allows
 	defaults   *meta.Defaults
+
+	listeners          []*endpoint // for clients
+	*endpoint                      // the first of them
+	controllerListener address     // zero unless KafkaAddr has one
 }
 
 // resolve checks c and works out what follows from it. The error joins all faults.
@@ -197,19 +203,15 @@ func (c *Config) resolve() (*resolved, error) {
 		}
 	}
 	if c.DataDir == "" {
-		fault(errors.New("data-dir: it is empty"))
+		fault(errors.New("data-dir is empty"))
 	}
-	var err error
-	if r.listen, err = parseAddress(c.KafkaAddr); err != nil {
-		fault(fmt.Errorf("kafka-addr: %w", err))
-	}
-	fault(r.resolveAdvertised())
+	fault(r.resolveListeners())
 	if c.AdminAddr != AdminOff {
 		switch at, err := parseAddress(c.AdminAddr); {
 		case err != nil:
 			fault(fmt.Errorf("admin-addr: %w", err))
-		case at.clashes(r.listen):
-			fault(fmt.Errorf("admin-addr: %q is where Kafka clients are served already (kafka-addr %q): each needs a port of its own", c.AdminAddr, c.KafkaAddr))
+		case slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return at.clashes(e.listen) }):
+			fault(fmt.Errorf("admin-addr: %q is already a Kafka listener (kafka-addr %q): each needs a port of its own", c.AdminAddr, c.KafkaAddr))
 		}
 	}
 	if !slices.Contains([]string{IOAuto, IOUring, IOPortable, IOGiouring}, c.IO) {
@@ -220,18 +222,18 @@ func (c *Config) resolve() (*resolved, error) {
 	}
 	fault(c.checkNetwork())
 	if c.MemoryBytes < memoryBytesMin {
-		fault(fmt.Errorf("memory: %d bytes are less than %d, the least with which the broker can work", c.MemoryBytes, memoryBytesMin))
+		fault(fmt.Errorf("memory: %d bytes is below the minimum of %d", c.MemoryBytes, memoryBytesMin))
 	} else if c.ColdBytes < coldBytesMin || c.ColdBytes > c.MemoryBytes/2 {
-		fault(fmt.Errorf("%s: %d bytes are not between %d and half of memory=%d", coldSetting, c.ColdBytes, int64(coldBytesMin), c.MemoryBytes))
+		fault(fmt.Errorf("%s: %d bytes is not between %d and half of memory=%d", coldSetting, c.ColdBytes, int64(coldBytesMin), c.MemoryBytes))
 	}
 	if c.DiskFreeBytesMin < 0 && c.DiskFreeBytesMin != DiskFreeOff && c.DiskFreeBytesMin != engine.FreeBytesDefault {
-		fault(fmt.Errorf("%s: %d bytes cannot be kept free", diskFreeSetting, c.DiskFreeBytesMin))
+		fault(fmt.Errorf("%s: %d is negative", diskFreeSetting, c.DiskFreeBytesMin))
 	}
 	if c.JournalBytes != JournalOff && (c.JournalBytes < engine.JournalBytesMin || c.JournalBytes > engine.JournalBytesMax) {
 		fault(fmt.Errorf("%s: %d bytes are neither 0, for none, nor between %d and %d", journalSetting, c.JournalBytes, int64(engine.JournalBytesMin), int64(engine.JournalBytesMax)))
 	}
 	if c.ScrubBytesPerSecond < 0 && c.ScrubBytesPerSecond != ScrubOff {
-		fault(fmt.Errorf("%s: %d bytes a second cannot be read", scrubRateSetting, c.ScrubBytesPerSecond))
+		fault(fmt.Errorf("%s: %d is negative", scrubRateSetting, c.ScrubBytesPerSecond))
 	}
 	if c.ScrubInterval < 0 {
 		fault(fmt.Errorf("%s: %v is negative", scrubIntervalSetting, c.ScrubInterval))
@@ -268,7 +270,7 @@ func (r *resolved) resolveBroker() (faults []error) {
 		return faults
 	}
 	if id, older := r.Broker["node.id"], r.Broker["broker.id"]; id != "" && older != "" && id != older {
-		faults = append(faults, fmt.Errorf("node.id is %s and broker.id, its older name, is %s", id, older))
+		faults = append(faults, fmt.Errorf("node.id (%s) and its alias broker.id (%s) differ", id, older))
 	}
 	shown := maps.Clone(r.Broker)
 	if shown == nil {
@@ -277,9 +279,10 @@ func (r *resolved) resolveBroker() (faults []error) {
 	if shown["node.id"] == "" && shown["broker.id"] != "" {
 		shown["node.id"] = shown["broker.id"]
 	}
-	shown["log.dirs"], shown["listeners"] = r.DataDir, r.listen.kafka()
-	if r.advertised != (address{}) {
-		shown["advertised.listeners"] = r.advertised.kafka()
+	listeners, advertised := r.describeListeners()
+	shown["log.dirs"], shown["listeners"] = r.DataDir, listeners
+	if advertised != "" {
+		shown["advertised.listeners"] = advertised
 	}
 	var err error
 	if r.defaults, err = meta.NewDefaults(shown); err != nil {
@@ -298,7 +301,7 @@ func (r *resolved) resolveBroker() (faults []error) {
 		r.frameBytes = largest
 	}
 	if batch := r.integer("message.max.bytes"); batch > int64(r.frameBytes) && r.MemoryBytes >= memoryBytesMin { // else that is what is wrong
-		faults = append(faults, fmt.Errorf("message.max.bytes: %d is more than one request may have, %d (socket.request.max.bytes, memory)", batch, r.frameBytes))
+		faults = append(faults, fmt.Errorf("message.max.bytes: %d exceeds the request size limit of %d (socket.request.max.bytes, memory)", batch, r.frameBytes))
 	}
 	return faults
 }

@@ -38,9 +38,8 @@ func (c *Config) checkNetwork() error {
 	return nil
 }
 
-// listen begins to serve clients at the configured address.
-func (s *Server) listen(ctx context.Context, options stream.Options) (listener, error) {
-	addr := s.config.listen.String()
+// listen begins to serve clients at addr.
+func (s *Server) listen(ctx context.Context, addr string, options stream.Options) (listener, error) {
 	if s.config.NetworkEngine == NetworkLoop {
 		l, err := loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops})
 		if err != nil {

@@ -59,28 +59,34 @@ const lagIntervalSetting = "ringlog.lag.interval.ms"
 // ownSettings are the settings that are fields of Config.
 var ownSettings = []Setting{
 	{Name: "data-dir", Kafka: "log.dirs", Default: "./data",
-		Documentation: "The directory that holds everything that is stored.",
+		Documentation: "Directory for all stored data.",
 		set:           func(c *Config, value string) error { c.DataDir = value; return nil }},
 	{Name: "kafka-addr", Kafka: "listeners", Default: "127.0.0.1:9092",
-		Documentation: "Where Kafka clients are served: host:port. An empty host is every address.",
+		Documentation: "Kafka listeners: host:port, or a comma-separated list of NAME://host:port. An empty host binds all interfaces.",
 		set:           func(c *Config, value string) error { c.KafkaAddr = value; return nil }},
-	{Name: "advertised-addr", Kafka: "advertised.listeners", Default: "where the broker listens",
-		Documentation: "The address that clients are told to connect to: host:port.",
+	{Name: "advertised-addr", Kafka: "advertised.listeners", Default: "the listener's address",
+		Documentation: "Addresses that clients are told to connect to: host:port, or NAME://host:port for each listener.",
 		set:           func(c *Config, value string) error { c.AdvertisedAddr = value; return nil }},
+	{Name: protocolMapSetting, Default: "the listener's name",
+		Documentation: "Security protocol of each named listener, such as INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT.",
+		set:           func(c *Config, value string) error { c.ListenerProtocols = value; return nil }},
+	{Name: controllerListenersSetting, Default: "none",
+		Documentation: "Entries of listeners that are reserved for traffic between brokers and do not serve clients.",
+		set:           func(c *Config, value string) error { c.ControllerListenerNames = value; return nil }},
 	{Name: "admin-addr", Default: "127.0.0.1:9644",
-		Documentation: "Where metrics and health are served by HTTP: host:port, or off.",
+		Documentation: "HTTP address for metrics and health checks: host:port, or off.",
 		set:           func(c *Config, value string) error { c.AdminAddr = value; return nil }},
 	{Name: "admin-allow-remote", Default: "false",
-		Documentation: "Whether admin-addr may be reachable from other machines, although there is no authentication.",
+		Documentation: "Allow a non-loopback admin-addr. The admin API has no authentication.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.AdminAllowRemote, value) }},
 	{Name: "profiling", Default: "false",
-		Documentation: "Whether to serve Go profiles under /debug/pprof/ of admin-addr.",
+		Documentation: "Serve Go profiles at /debug/pprof/ on admin-addr.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.Profiling, value) }},
 	{Name: "io", Default: IOAuto,
-		Documentation: "How disks are reached: uring, portable, or auto for io_uring where the system has it; giouring, a library's ring, in binaries built with that tag.",
+		Documentation: "Disk I/O backend: uring, portable, or auto (io_uring if available). Binaries built with the giouring tag also accept giouring.",
 		set:           func(c *Config, value string) error { c.IO = value; return nil }},
 	{Name: "shards", Default: "1",
-		Documentation: "How many threads of the storage engine share the logs. One serves a device and up to four cores; it may change from start to start.",
+		Documentation: "Number of storage engine threads. One is enough for one device and up to four cores. Can be changed between restarts.",
 		set: func(c *Config, value string) (err error) {
 			if c.Shards, err = strconv.Atoi(value); err != nil {
 				return fmt.Errorf("%q is not a number", value)
@@ -88,30 +94,30 @@ var ownSettings = []Setting{
 			return nil
 		}},
 	{Name: networkEngineSetting, Default: "loop on Linux, else stream",
-		Documentation: "Who serves clients: loop is event loops, which hand connections that move much over to goroutines of their own; stream is goroutines for every connection.",
+		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines) or stream (goroutines for every connection).",
 		set:           func(c *Config, value string) error { c.NetworkEngine = value; return nil }},
 	{Name: networkLoopsSetting, Default: "one for every two cores, 8 at most",
-		Documentation: "How many event loops serve clients.",
+		Documentation: "Number of network event loops per listener.",
 		set: func(c *Config, value string) (err error) {
 			if c.NetworkLoops, err = strconv.Atoi(value); err != nil {
 				return fmt.Errorf("%q is not a number", value)
 			}
 			return nil
 		}},
-	{Name: "memory", Default: "a quarter of the machine's, 256MiB to 4GiB",
-		Documentation: "The budget for data in memory, for example 512MiB.",
+	{Name: "memory", Default: "a quarter of RAM, 256MiB to 4GiB",
+		Documentation: "Memory budget for requests and cached records, such as 512MiB.",
 		set: func(c *Config, value string) (err error) {
 			c.MemoryBytes, err = parseBytes(value)
 			return err
 		}},
 	{Name: coldSetting, Default: "a quarter of memory",
-		Documentation: "The part of memory for records that are read from disk: what is being sent to consumers that are behind, and what is read ahead for them. When it is spent, their fetches wait in turn.",
+		Documentation: "Part of the memory budget for disk reads and read-ahead. When it is exhausted, fetches of lagging consumers queue.",
 		set: func(c *Config, value string) (err error) {
 			c.ColdBytes, err = parseBytes(value)
 			return err
 		}},
-	{Name: journalSetting, Default: "a quarter of the memory for tails, 32MiB to 512MiB for each shard",
-		Documentation: "The size of each shard's commit journal: so much disk space, written through once, and at most so much of memory that is in no segment yet. 0 is no journal.",
+	{Name: journalSetting, Default: "a quarter of the tail cache, 32MiB to 512MiB per shard",
+		Documentation: "Size of each shard's commit journal (write-ahead log), preallocated on disk. Also limits the data in memory that is not yet in a segment. 0 disables the journal.",
 		set: func(c *Config, value string) (err error) {
 			if c.JournalBytes, err = parseBytes(value); err == nil && c.JournalBytes == 0 {
 				c.JournalBytes = JournalOff
@@ -119,7 +125,7 @@ var ownSettings = []Setting{
 			return err
 		}},
 	{Name: diskFreeSetting, Default: "1GiB or 2 % of the disk, whichever is more, but at most 10 % of it",
-		Documentation: "How much of the data directory's file system is kept free. While less is, produces that need new space are refused (KAFKA_STORAGE_ERROR) and everything else works; they are taken again when there is more. 0 keeps nothing free.",
+		Documentation: "Minimum free disk space. Below it, produce requests that need new space fail with KAFKA_STORAGE_ERROR until space is freed; other requests still work. 0 disables the check.",
 		set: func(c *Config, value string) (err error) {
 			if c.DiskFreeBytesMin, err = parseBytes(value); err == nil && c.DiskFreeBytesMin == 0 {
 				c.DiskFreeBytesMin = DiskFreeOff
@@ -127,7 +133,7 @@ var ownSettings = []Setting{
 			return err
 		}},
 	{Name: scrubRateSetting, Default: "8MiB",
-		Documentation: "How fast stored segments are read again in the background, behind everybody else, so that what has rotted on the disk is found, named and fenced. 0 never reads.",
+		Documentation: "Read rate of the low-priority scrubber, which detects and quarantines corrupt data. 0 disables scrubbing.",
 		set: func(c *Config, value string) (err error) {
 			if c.ScrubBytesPerSecond, err = parseBytes(value); err == nil && c.ScrubBytesPerSecond == 0 {
 				c.ScrubBytesPerSecond = ScrubOff
@@ -135,13 +141,13 @@ var ownSettings = []Setting{
 			return err
 		}},
 	{Name: scrubIntervalSetting, Default: "604800000 (a week)",
-		Documentation: "The time from the begin of one such pass over everything to the begin of the next, in milliseconds.",
+		Documentation: "Interval between the starts of two scrub passes, in milliseconds.",
 		set:           func(c *Config, value string) error { return setMillis(&c.ScrubInterval, value) }},
 	{Name: groupsSetting, Default: "a quarter of memory, 64MiB at least",
-		Documentation: "About how much memory consumer groups may take, on top of memory. Beyond that new members and new offsets are refused; those that are there go on.",
+		Documentation: "Approximate memory limit for consumer groups, in addition to the memory budget. Above it, new members and new offsets are rejected.",
 		set:           func(c *Config, value string) (err error) { c.GroupsBytes, err = parseBytes(value); return err }},
 	{Name: lagIntervalSetting, Default: "5000",
-		Documentation: "The time between two looks at how far consumer groups are behind, in milliseconds: the broker warns before retention costs them records. 0 never looks.",
+		Documentation: "Interval between consumer lag checks, in milliseconds. The broker warns before retention deletes unread records. 0 disables the checks.",
 		set: func(c *Config, value string) error {
 			if value == "0" {
 				c.LagInterval = LagOff
@@ -150,7 +156,7 @@ var ownSettings = []Setting{
 			return setMillis(&c.LagInterval, value)
 		}},
 	{Name: metricTopicsSetting, Default: "1000",
-		Documentation: "How many topics have metrics of their own; the others are summed up as one. What is used has its place before what is not.",
+		Documentation: "Maximum number of topics with their own metrics, active topics first. The rest are aggregated.",
 		set: func(c *Config, value string) (err error) {
 			if c.MetricTopicsMax, err = parseCount(value); err == nil && c.MetricTopicsMax == 0 {
 				c.MetricTopicsMax = MetricTopicsOff
@@ -158,13 +164,13 @@ var ownSettings = []Setting{
 			return err
 		}},
 	{Name: metricPartitionsSetting, Default: "0",
-		Documentation: "How many partitions have metrics of their own, beside those of their topics: seven lines in each scrape for one.",
+		Documentation: "Maximum number of partitions with their own metrics (seven series each).",
 		set: func(c *Config, value string) (err error) {
 			c.MetricPartitionsMax, err = parseCount(value)
 			return err
 		}},
 	{Name: "shutdown-timeout", Default: "10s",
-		Documentation: "How long to wait, when stopped, for requests in flight to be answered.",
+		Documentation: "How long shutdown waits for requests in flight.",
 		set: func(c *Config, value string) (err error) {
 			if c.ShutdownTimeout, err = time.ParseDuration(value); err != nil {
 				return fmt.Errorf("%q is not a time, such as 10s", value)
@@ -177,7 +183,7 @@ var ownSettings = []Setting{
 func parseCount(value string) (int, error) {
 	count, err := strconv.Atoi(value)
 	if err != nil || count < 0 {
-		return 0, fmt.Errorf("%q is not a number from 0 on", value)
+		return 0, fmt.Errorf("%q is not a non-negative integer", value)
 	}
 	return count, nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -333,8 +332,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		Logger:                s.config.Logger,
 	})
 	var err error
-	s.listener, err = s.listen(ctx, stream.Options{
-		Protocol:                 s.kafka,
+	s.listener, err = s.listenKafka(ctx, stream.Options{
 		Pool:                     s.pools.frames,
 		FrameBytesMax:            s.config.frameBytes,
 		ConnectionsMax:           int(s.config.integer("max.connections")),
@@ -346,24 +344,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		return err
 	}
 	s.unlimit = s.followLimits()
-	if !s.config.listen.loopback() {
-		s.config.Logger.Warn("the listener is open to other machines, without encryption or authentication", "address", s.listener.Addr().String())
-	}
 	return nil
-}
-
-// probePort finds out early, before anything is recovered or granted, that the
-// broker can listen, and replaces port 0 by a free one: the port is part of
-// the metadata before anybody can connect, so the listener cannot choose it. Should
-// another process take it in between, the start fails after all.
-func (s *Server) probePort(ctx context.Context) error {
-	var config net.ListenConfig
-	socket, err := config.Listen(ctx, "tcp", s.config.listen.String())
-	if err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	s.config.listen.port = uint16(socket.Addr().(*net.TCPAddr).Port)
-	return socket.Close()
 }
 
 // advertised is the address that clients are told.

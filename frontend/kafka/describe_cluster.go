@@ -38,7 +38,8 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 	}
 	for _, b := range image.Brokers() {
 		described := kmsg.NewDescribeClusterResponseBroker()
-		described.NodeID, described.Host, described.Port, described.Rack = b.ID, b.Host, b.Port, b.Rack
+		described.NodeID, described.Rack = b.ID, b.Rack
+		described.Host, described.Port = c.session.address(b)
 		answer.Brokers = append(answer.Brokers, described)
 	}
 }

@@ -50,7 +50,8 @@ func describeQuorum(_ context.Context, c *call, asked *kmsg.DescribeQuorumReques
 		node := kmsg.NewDescribeQuorumResponseNode()
 		node.NodeID = id
 		listener := kmsg.NewDescribeQuorumResponseNodeListener()
-		listener.Name, listener.Host, listener.Port = "PLAINTEXT", voter.Host, uint16(voter.Port)
+		host, port := c.session.address(voter)
+		listener.Name, listener.Host, listener.Port = "PLAINTEXT", host, uint16(port)
 		node.Listeners = append(node.Listeners, listener)
 		answer.Nodes = append(answer.Nodes, node)
 	}

@@ -439,7 +439,7 @@ func (c *fetchCall) encode(out *reply) {
 		out.buf = appendNoTags(out.buf, c.flexible)
 	}
 	if c.flexible {
-		out.buf = moved.appendTags(out.buf)
+		out.buf = moved.appendTags(out.buf, c.session)
 	}
 }
 

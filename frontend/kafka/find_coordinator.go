@@ -69,6 +69,7 @@ func (c *call) findCoordinator(ctx context.Context, asked *kmsg.FindCoordinatorR
 		found.ErrorCode, found.ErrorMessage = c.answerTo(err)
 		return found
 	}
-	found.NodeID, found.Host, found.Port = coordinator.ID, coordinator.Host, coordinator.Port
+	found.NodeID = coordinator.ID
+	found.Host, found.Port = c.session.address(coordinator)
 	return found
 }

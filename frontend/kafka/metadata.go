@@ -45,7 +45,8 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 	image := c.session.protocol.broker.Image()
 	for _, b := range image.Brokers() {
 		described := kmsg.NewMetadataResponseBroker()
-		described.NodeID, described.Host, described.Port, described.Rack = b.ID, b.Host, b.Port, b.Rack
+		described.NodeID, described.Rack = b.ID, b.Rack
+		described.Host, described.Port = c.session.address(b)
 		answer.Brokers = append(answer.Brokers, described)
 	}
 	answer.ClusterID = kmsg.StringPtr(image.ClusterID)

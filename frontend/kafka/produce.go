@@ -333,7 +333,7 @@ func (c *produceCall) appendBrokers(dst []byte) []byte {
 			}
 		}
 	}
-	return moved.appendTags(dst)
+	return moved.appendTags(dst, c.session)
 }
 
 // release gives the call and its produce back. REQUIRES: the frame was released.

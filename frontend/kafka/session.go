@@ -52,6 +52,7 @@ func (r *request) flexible() bool { return r.version >= r.api.flexibleMin }
 // session is the Kafka protocol on one connection: frontend.Session.
 type session struct {
 	protocol *Protocol
+	listener *Listener // nil unless created through ForListener
 	conn     frontend.Conn
 	ctx      context.Context // ends with the connection
 	cancel   context.CancelCauseFunc

@@ -194,15 +194,16 @@ func (l *leadersNamed) add(topic *broker.Topic, partition int32) {
 }
 
 // appendTags appends the tag section that ends the answer: tag 0 has the brokers.
-func (l *leadersNamed) appendTags(dst []byte) []byte {
+func (l *leadersNamed) appendTags(dst []byte, s *session) []byte {
 	if len(l.brokers) == 0 {
 		return append(dst, 0)
 	}
 	field := kbin.AppendCompactArrayLen(nil, len(l.brokers))
 	for _, b := range l.brokers {
+		host, port := s.address(b)
 		field = kbin.AppendInt32(field, b.ID)
-		field = kbin.AppendCompactString(field, b.Host)
-		field = kbin.AppendInt32(field, b.Port)
+		field = kbin.AppendCompactString(field, host)
+		field = kbin.AppendInt32(field, port)
 		field = kbin.AppendCompactNullableString(field, b.Rack)
 		field = append(field, 0)
 	}

@@ -1,0 +1,39 @@
+package kafka
+
+import (
+	"ringlog/frontend"
+	"ringlog/meta"
+)
+
+// Listener describes one of the broker's named listeners.
+type Listener struct {
+	// Name identifies the same network on every broker.
+	Name string
+	// Host and Port are this broker's advertised address on that network.
+	Host string
+	Port int32
+}
+
+// ForListener returns the protocol for one listener. Its clients are given broker addresses of
+// that listener. Limits, fetch sessions and metrics are shared with p.
+func (p *Protocol) ForListener(l Listener) frontend.Protocol { return &listenerProtocol{p, l} }
+
+type listenerProtocol struct {
+	*Protocol
+	listener Listener
+}
+
+// NewSession implements frontend.Protocol.
+func (p *listenerProtocol) NewSession(conn frontend.Conn) frontend.Session {
+	s := p.Protocol.NewSession(conn).(*session)
+	s.listener = &p.listener
+	return s
+}
+
+// address returns the address at which this session's client reaches b.
+func (s *session) address(b *meta.Broker) (host string, port int32) {
+	if s.listener != nil && b.ID == s.protocol.broker.NodeID() {
+		return s.listener.Host, s.listener.Port
+	}
+	return b.Host, b.Port
+}

@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"ringlog/frontend/kafka"
+	"ringlog/net/stream"
+)
+
+// listenerGroup presents all Kafka listeners as one. It is never empty, and its members share
+// their metrics.
+type listenerGroup []listener
+
+func (g listenerGroup) Addr() net.Addr           { return g[0].Addr() }
+func (g listenerGroup) Metrics() *stream.Metrics { return g[0].Metrics() }
+
+func (g listenerGroup) SetLimits(connectionsMax, perAddressMax int) {
+	for _, l := range g {
+		l.SetLimits(connectionsMax, perAddressMax)
+	}
+}
+
+func (g listenerGroup) Shutdown(ctx context.Context) error {
+	errs := make([]error, len(g))
+	var stopping sync.WaitGroup
+	for i, l := range g {
+		stopping.Go(func() { errs[i] = l.Shutdown(ctx) })
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}
+
+// listenKafka starts to serve the Kafka protocol on every client listener.
+func (s *Server) listenKafka(ctx context.Context, options stream.Options) (listener, error) {
+	options.Metrics = new(stream.Metrics)
+	var group listenerGroup
+	for _, e := range s.config.listeners {
+		advertised := e.advertise(e.listen)
+		options.Protocol = s.kafka.ForListener(kafka.Listener{Name: e.name, Host: advertised.host, Port: int32(advertised.port)})
+		l, err := s.listen(ctx, e.listen.String(), options)
+		if err != nil {
+			return nil, errors.Join(err, group.Shutdown(ctx))
+		}
+		group = append(group, l)
+		if len(s.config.listeners) > 1 {
+			s.config.Logger.Info("listener started", "name", e.name, "address", l.Addr().String(), "advertised", advertised.String())
+		}
+		if !e.listen.loopback() {
+			s.config.Logger.Warn("the listener is open to other machines, without encryption or authentication", "address", l.Addr().String())
+		}
+	}
+	return group, nil
+}
+
+// probePort checks before recovery that every listener can bind, and replaces port 0 with a free
+// port, because ports are registered in the metadata before the listeners start. Startup still
+// fails if another process takes a port in between.
+func (s *Server) probePort(ctx context.Context) error {
+	var config net.ListenConfig
+	for _, e := range s.config.listeners {
+		socket, err := config.Listen(ctx, "tcp", e.listen.String())
+		if err != nil {
+			return fmt.Errorf("server: %w", err)
+		}
+		defer socket.Close() // held until all are probed, so that no port is chosen twice
+		e.listen.port = uint16(socket.Addr().(*net.TCPAddr).Port)
+	}
+	return nil
+}
