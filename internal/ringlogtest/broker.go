@@ -2,6 +2,7 @@ package ringlogtest
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -28,6 +29,7 @@ type Options struct {
 	DataDirectory string   // empty: a temporary one of the test
 	IO            string   // auto, uring or portable; empty is auto
 	Flags         []string // more of `ringlog serve`
+	Binary        string   // empty: the program under test
 }
 
 // Broker is a `ringlog serve` process on a loopback port of its own, which it
@@ -91,7 +93,7 @@ func (b *Broker) Launch() {
 	if b.options.IO != "" {
 		arguments = append(arguments, "--io", b.options.IO)
 	}
-	b.command = exec.Command(Binary(b.t), append(arguments, b.options.Flags...)...)
+	b.command = exec.Command(cmp.Or(b.options.Binary, Binary(b.t)), append(arguments, b.options.Flags...)...)
 	b.command.Stdout, b.command.Stderr = b.log, b.log
 	if err := b.command.Start(); err != nil {
 		b.t.Fatal(err)
