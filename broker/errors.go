@@ -42,18 +42,18 @@ var (
 	// ErrTransactional is returned for a batch that belongs to a transaction.
 	ErrTransactional = errors.New("broker: transactions are not served")
 	// ErrCheckFailed is returned for what was not checked because of a fault of ours.
-	ErrCheckFailed = errors.New("broker: the check of a batch failed")
+	ErrCheckFailed = errors.New("broker: batch validation failed")
 	// ErrUnsupportedTimestamp is returned by ListOffset for a negative timestamp
 	// that has no meaning.
-	ErrUnsupportedTimestamp = errors.New("broker: timestamp has no meaning")
+	ErrUnsupportedTimestamp = errors.New("broker: invalid timestamp")
 	// ErrUnknownBroker is returned when another broker's configuration is asked for.
 	ErrUnknownBroker = errors.New("broker: not this broker")
 	// ErrControlPlane is returned when the controller did not take a command, or
 	// its outcome is not known: no leader, no time, no quorum. The cause is
 	// wrapped beside it; the same request may succeed later.
-	ErrControlPlane = errors.New("broker: the control plane does not answer")
+	ErrControlPlane = errors.New("broker: the controller is not responding")
 	// ErrNoProducerIDs is returned when no producer id is to be had now.
-	ErrNoProducerIDs = errors.New("broker: no producer id is to be had now")
+	ErrNoProducerIDs = errors.New("broker: no producer id available")
 	// ErrClosed is returned when the broker is shutting down.
 	ErrClosed = errors.New("broker: closed")
 )

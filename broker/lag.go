@@ -218,10 +218,10 @@ func (w *lagWatch) tell(e *lag.Event) {
 		log.Error("a consumer group has lost records: they were deleted before it had committed them",
 			"group", e.Group, "topic", e.Topic, "partition", e.Partition, "from", e.LostFrom, "to", e.LostUntil-1, "records", e.LostUntil-e.LostFrom)
 	case lag.EventSkipped:
-		log.Error("a consumer group has skipped records: its position had been deleted, and it went on behind them (auto.offset.reset)",
+		log.Error("a consumer group has skipped records: its position was deleted and auto.offset.reset moved it forward",
 			"group", e.Group, "topic", e.Topic, "partition", e.Partition, "from", e.LostFrom, "to", e.LostUntil-1, "records", e.LostUntil-e.LostFrom)
 	case lag.EventCritical:
-		log.Error("a consumer group is about to lose records: it has used up four fifths of retention",
+		log.Error("a consumer group is about to lose records: lag has reached 80% of retention",
 			"group", e.Group, "topic", e.Topic, "partition", e.Partition, "partitions", e.Partitions, "offset", e.Committed, "lag", e.Report.Records,
 			"retention_percent", percent(e.Report.Share()), "loss_at", lossAt(e.Report.LossAt))
 	case lag.EventWarning:
@@ -229,16 +229,16 @@ func (w *lagWatch) tell(e *lag.Event) {
 			"group", e.Group, "topic", e.Topic, "partition", e.Partition, "partitions", e.Partitions, "offset", e.Committed, "lag", e.Report.Records,
 			"retention_percent", percent(e.Report.Share()), "loss_at", lossAt(e.Report.LossAt))
 	case lag.EventRecovered:
-		log.Info("a consumer group is far from the end of retention again", "group", e.Group, "topic", e.Topic, "lag", e.Report.Records)
+		log.Info("consumer group lag is back within retention", "group", e.Group, "topic", e.Topic, "lag", e.Report.Records)
 	case lag.EventStuck:
-		log.Warn("a consumer group does not get past a record: it has members, and has committed nothing for longer than max.poll.interval.ms",
+		log.Warn("a consumer group is stalled: it has members but no commit within max.poll.interval.ms",
 			"group", e.Group, "topic", e.Topic, "partition", e.Partition, "partitions", e.Partitions, "offset", e.Committed, "lag", e.Report.Records)
 	case lag.EventMoving:
-		log.Info("a consumer group moves again", "group", e.Group, "topic", e.Topic)
+		log.Info("a consumer group is no longer stalled", "group", e.Group, "topic", e.Topic)
 	case lag.EventStorm:
 		w.tellStorm(e)
 	case lag.EventCalm:
-		log.Info("a consumer group is calm: for an hour no member was too busy", "group", e.Group, "generation", e.Activity.Generation, "members", e.Activity.Members)
+		log.Info("rebalance storm ended: no poll timeout for an hour", "group", e.Group, "generation", e.Activity.Generation, "members", e.Activity.Members)
 	}
 }
 
@@ -249,7 +249,7 @@ func (w *lagWatch) tellStorm(e *lag.Event) {
 	if most := a.RecordsPerPollMax(); most > 0 {
 		safe = strconv.FormatInt(most, 10)
 	}
-	w.broker.log.Error("rebalance storm: members take more records at a time than they can work off within max.poll.interval.ms, are out, and stop the whole group each time; lower max.poll.records",
+	w.broker.log.Error("rebalance storm: members repeatedly exceed max.poll.interval.ms; lower max.poll.records",
 		"group", e.Group, "generation", a.Generation, "members", a.Members, "overrun", a.Overruns, "client_id", a.OverrunClient,
 		"max.poll.interval.ms", a.PollInterval.Milliseconds(), "record_took", a.PerRecord, "max.poll.records", safe)
 }

@@ -46,7 +46,7 @@ func (b *Broker) LogDir(ctx context.Context, partitions []PartitionName) (LogDir
 		if total, usable, err := b.options.DiskSpace(); err == nil {
 			dir.TotalBytes, dir.UsableBytes = total, usable
 		} else {
-			b.limitedLogger.Warn("the space of the data directory is not known", "error", err)
+			b.limitedLogger.Warn("cannot determine free space in the data directory", "error", err)
 		}
 	}
 	if partitions == nil {

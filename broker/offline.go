@@ -33,7 +33,7 @@ func (r *reconciler) complain(ctx context.Context, opened *Topic) complaints {
 		err := opened.logs[i].err
 		switch {
 		case err == nil && was:
-			r.broker.log.Info("a log that was offline is there again", "topic", opened.Name, "partition", partition.ID, "id", partition.LogID)
+			r.broker.log.Info("log is back online", "topic", opened.Name, "partition", partition.ID, "id", partition.LogID)
 		case err == nil:
 		case ctx.Err() != nil: // the broker stops, and the log has no fault
 			now[partition.ID] = last
@@ -64,9 +64,9 @@ func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, e
 		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", partition.LogID, "error", err)
 		return
 	}
-	remedy := fmt.Sprintf("restore its files from a copy; or save what lies before the damage: ringlog dump %s-%d --records --live --json | ringlog produce NEW-TOPIC --input json; then delete the topic. "+
-		"All damage is named by ringlog dump --verify --live", topic.Name, partition.ID)
-	b.log.Error("a partition is damaged and offline: nothing proves what lies behind the damage", "topic", topic.Name, "partition", partition.ID, "id", partition.LogID, "error", err, "do", remedy)
+	remedy := fmt.Sprintf("restore its files from a backup, or save the records before the damage: ringlog dump %s-%d --records --live --json "+
+		"| ringlog produce NEW-TOPIC --input json; then delete the topic. To list all damage: ringlog dump --verify --live", topic.Name, partition.ID)
+	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", partition.LogID, "error", err, "do", remedy)
 }
 
 // complainUnknown names the logs on the disk that belong to no topic. The engine does not know those either that a topic has
@@ -84,7 +84,7 @@ func (b *Broker) complainUnknown(image *meta.Image) {
 	}
 	for _, id := range unknown {
 		if id := meta.LogID(id); !known[id] && !image.Tombstoned(id) {
-			b.log.Warn("directory holds a log that no topic knows; it is kept", "id", id)
+			b.log.Warn("keeping an orphaned log that belongs to no topic", "id", id)
 		}
 	}
 }

@@ -34,9 +34,9 @@ func TestAnOfflineLogIsWrittenAboutOnceForEachReason(t *testing.T) {
 	stop()
 	text := log.String()
 	for line, want := range map[string]int{
-		full.Error():                            1 + int(ofFull.Load()-1)/(hourOfTries+1),
-		denied.Error():                          1 + int(ofDenied.Load()-1)/(hourOfTries+1),
-		"a log that was offline is there again": 1,
+		full.Error():         1 + int(ofFull.Load()-1)/(hourOfTries+1),
+		denied.Error():       1 + int(ofDenied.Load()-1)/(hourOfTries+1),
+		"log is back online": 1,
 	} {
 		if got := strings.Count(text, line); got != want {
 			t.Errorf("%d lines say %q, want %d", got, line, want)

@@ -225,7 +225,7 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		var err error
 		log, err = b.openOrMake(ctx, partition, spec)
 		if errors.Is(err, engine.ErrUnknownLog) {
-			return nil, fmt.Errorf("%w: it was there when the broker ran before; if its data is really gone, delete the topic", err)
+			return nil, fmt.Errorf("%w: it existed before the restart; if its data is really gone, delete the topic", err)
 		}
 		if err != nil {
 			return nil, err
@@ -281,7 +281,7 @@ func (r *reconciler) removeTombstoned(ctx context.Context, image *meta.Image) {
 		}
 		group.Go(func() error {
 			if err := b.removeLog(ctx, engine.LogID(tombstone.LogID)); err != nil {
-				b.log.Error("log of a deleted topic is not removed", "log", tombstone.Label, "id", tombstone.LogID, "error", err)
+				b.log.Error("cannot remove the log of a deleted topic", "log", tombstone.Label, "id", tombstone.LogID, "error", err)
 				return nil
 			}
 			mu.Lock()
@@ -324,7 +324,7 @@ func (r *reconciler) report(logs []meta.LogID) {
 		if err == nil || b.closing.Err() != nil {
 			return
 		}
-		b.log.Warn("removed logs are not reported yet", "logs", len(logs), "error", err)
+		b.log.Warn("cannot report removed logs to the controller", "logs", len(logs), "error", err)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for _, id := range logs {

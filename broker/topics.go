@@ -202,7 +202,7 @@ func (b *Broker) offline(created *meta.Topic) error {
 	if count == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: topic %q exists, but %d of its %d logs could not be made and are tried again: %w",
+	return fmt.Errorf("%w: topic %q exists, but %d of its %d logs could not be created and will be retried: %w",
 		ErrLogOffline, created.Name, count, len(topic.logs), err)
 }
 
@@ -309,7 +309,7 @@ func (b *Broker) startCreatingLocked(name string, create func() error) {
 	go func() {
 		err := create()
 		if err != nil && b.closing.Err() == nil && !errors.Is(err, meta.ErrTopicExists) {
-			b.limitedLogger.Warn("topic is not created on demand", "topic", name, "error", err)
+			b.limitedLogger.Warn("automatic topic creation failed", "topic", name, "error", err)
 		}
 		c.mu.Lock()
 		delete(c.running, name)

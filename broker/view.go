@@ -78,7 +78,7 @@ func (b *Broker) Topic(name []byte) (*Topic, error) {
 			return topic, nil
 		}
 		if b.view.Load() == view { // an entry leaves only after its view
-			return nil, fmt.Errorf("%w: %s is not carried out", ErrNotLeader, name)
+			return nil, fmt.Errorf("%w: metadata for %s is not applied yet", ErrNotLeader, name)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func (b *Broker) TopicByID(id meta.TopicID) (*Topic, error) {
 			return topic, nil
 		}
 		if b.view.Load() == view {
-			return nil, fmt.Errorf("%w: %s is not carried out", ErrNotLeader, found.Name)
+			return nil, fmt.Errorf("%w: metadata for %s is not applied yet", ErrNotLeader, found.Name)
 		}
 	}
 }

@@ -24,7 +24,7 @@ const addressSpaceBytes = 1 << 47
 // ProbeAddressSpace says whether pools of so many bytes together may be had. What a limit refuses is not known before.
 func ProbeAddressSpace(size int64) error {
 	if size > addressSpaceBytes {
-		return fmt.Errorf("buffer: %d bytes of address space cannot be had: %w", size, syscall.ENOMEM)
+		return fmt.Errorf("buffer: cannot reserve %d bytes of address space: %w", size, syscall.ENOMEM)
 	}
 	return nil
 }

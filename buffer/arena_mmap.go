@@ -42,7 +42,7 @@ func reserve(size int) ([]byte, error) {
 func ProbeAddressSpace(size int64) error {
 	mapped, err := reserve(int(size))
 	if err != nil {
-		return fmt.Errorf("buffer: %d bytes of address space cannot be had: %w", size, err)
+		return fmt.Errorf("buffer: cannot reserve %d bytes of address space: %w", size, err)
 	}
 	return unix.Munmap(mapped)
 }

@@ -12,7 +12,7 @@ import (
 var (
 	// ErrTooLarge is returned when a buffer is asked for that is larger than
 	// Pool.MaxBytes: waiting would never end.
-	ErrTooLarge = errors.New("buffer: larger than the pool can ever hold in one piece")
+	ErrTooLarge = errors.New("buffer: allocation exceeds the pool's maximum size")
 
 	// ErrClosed is returned to those who wait for memory of a closed pool.
 	ErrClosed = errors.New("buffer: pool is closed")

@@ -286,7 +286,7 @@ func (p *partition) deliver(answers []Answer) {
 		done, ok := p.open[answers[i].Token]
 		if !ok { // a fault of ours that must not cost the others
 			p.runtime.metrics.Panics.Add(1)
-			p.runtime.log.Error("a request was answered twice", "partition", p.id, "answer", fmt.Sprintf("%T", answers[i].Body))
+			p.runtime.log.Error("duplicate response to a request", "partition", p.id, "answer", fmt.Sprintf("%T", answers[i].Body))
 			continue
 		}
 		delete(p.open, answers[i].Token)

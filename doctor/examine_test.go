@@ -16,7 +16,7 @@ import (
 func machine() *Facts {
 	return &Facts{
 		System:    System{OS: "linux", Arch: "amd64", Kernel: "6.1.0-18-amd64"},
-		Ring:      Ring{Disabled: 0, Seccomp: 0, Backend: "uring", Reason: "the kernel grants io_uring with everything the disk needs"},
+		Ring:      Ring{Disabled: 0, Seccomp: 0, Backend: "uring", Reason: "the kernel supports all required io_uring operations"},
 		Limits:    Limits{MemlockBytes: 8 << 20, Files: 1 << 20},
 		Processor: Processor{CPUs: 8},
 		Memory:    Memory{PhysicalBytes: 16 << 30, AvailableBytes: 12 << 30, HugePages: "madvise", Overcommit: 0},
@@ -50,7 +50,7 @@ var stories = []story{
 	}, "io", Error, []string{"does not start with io=uring", "seccomp profile"}},
 	{"a container of Docker", func(f *Facts) {
 		f.System.Container, f.Ring = "docker", Ring{Refusal: "io_uring is forbidden", Backend: "portable", Seccomp: 2}
-	}, "io", Warning, []string{"--security-opt seccomp=", "the promise is the same"}},
+	}, "io", Warning, []string{"--security-opt seccomp=", "durability is the same"}},
 	{"an operator who disabled io_uring", func(f *Facts) {
 		f.Ring = Ring{Refusal: "io_uring is forbidden", Backend: "portable", Disabled: 2}
 	}, "io", Warning, []string{"kernel.io_uring_disabled is 2"}},
@@ -85,20 +85,20 @@ var stories = []story{
 	}, "config", Error, []string{"permission denied", "sudo -u ringlog ringlog doctor"}},
 	{"a directory that is to be made where only root may", func(f *Facts) {
 		f.Directory = Directory{Path: "/var/lib/ringlog", Writable: No, FileSystem: "xfs", MountPoint: "/"}
-	}, "data-dir", Error, []string{"is not there, and this user cannot make it"}},
+	}, "data-dir", Error, []string{"does not exist, and this user cannot create it"}},
 	{"a directory that is to be made where nobody can", func(f *Facts) {
 		f.Directory = Directory{Path: "/proc/ringlog", Writable: Yes, FileSystem: "proc", MountPoint: "/proc"}
 	}, "data-dir", Error, []string{"/proc/ringlog is in proc", "on a disk"}},
-	{"a directory whose ringlog.properties was lost", func(f *Facts) { f.Directory.Owner = "" }, "data-dir", Error, []string{"ringlog.properties", "put it back"}},
+	{"a directory whose ringlog.properties was lost", func(f *Facts) { f.Directory.Owner = "" }, "data-dir", Error, []string{"ringlog.properties", "restore it"}},
 
 	{"the root was mounted read-only after an error", func(f *Facts) { f.Directory.MountOptions = []string{"ro", "noatime"} }, "mount", Error, []string{"read-only", "dmesg"}},
-	{"an old hint for speed in fstab", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "nobarrier"} }, "mount", Error, []string{"nobarrier", "lost when the power is"}},
+	{"an old hint for speed in fstab", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "nobarrier"} }, "mount", Error, []string{"nobarrier", "power loss destroys"}},
 	{"the same for ext4", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "barrier=0"} }, "mount", Error, []string{"barrier=0"}},
 	{"an SSD that is told at once what is free", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "discard"} }, "mount", Warning, []string{"fstrim.timer"}},
-	{"a careful administrator", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "sync"} }, "mount", Warning, []string{"flush of its own"}},
+	{"a careful administrator", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "sync"} }, "mount", Warning, []string{"becomes synchronous"}},
 	{"an even more careful one", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "data=journal"} }, "mount", Warning, []string{"twice"}},
 	{"a file system without direct I/O", func(f *Facts) { f.Directory.Direct = No }, "direct-io", Warning, []string{"page cache"}},
-	{"a disk that turns", func(f *Facts) { f.Directory.Rotational, f.Directory.Device = Yes, "sda" }, "device", Warning, []string{"SSD", "sda"}},
+	{"a rotational disk", func(f *Facts) { f.Directory.Rotational, f.Directory.Device = Yes, "sda" }, "device", Warning, []string{"SSD", "sda"}},
 
 	{"no room for the journals of the first start", func(f *Facts) {
 		f.Directory.JournalBytes, f.Directory.FreeBytes, f.Directory.Holder, f.Network.ListenFree = 0, 100<<20, "", Yes
@@ -113,7 +113,7 @@ var stories = []story{
 	{"nearly as little", func(f *Facts) { f.Directory.FreeBytes = 30 << 30 }, "space", Warning, []string{"10 GiB are left for records"}},
 	{"a disk full of small files", func(f *Facts) { f.Directory.FilesFree = 12 }, "inodes", Warning, []string{"12 of"}},
 
-	{"a budget that is larger than the container", func(f *Facts) { f.Memory.GroupBytes = 4 << 30 }, "memory", Error, []string{"control group grants 4 GiB", "ends the broker"}},
+	{"a budget that is larger than the container", func(f *Facts) { f.Memory.GroupBytes = 4 << 30 }, "memory", Error, []string{"control group grants 4 GiB", "OOM-killed"}},
 	{"a budget that leaves little", func(f *Facts) { f.Memory.PhysicalBytes = 5 << 30 }, "memory", Warning, []string{"the machine has 5 GiB"}},
 	{"others use the memory, before the broker starts", func(f *Facts) {
 		f.Memory.AvailableBytes, f.Directory.Holder, f.Network.ListenFree = 1<<30, "", Yes
@@ -127,7 +127,7 @@ var stories = []story{
 
 	{"a battery that died", func(f *Facts) { f.Clock.BehindMillis = 3_600_000 }, "clock", Error, []string{"1h0m0s behind", "timedatectl"}},
 	{"somebody set the clock meanwhile", func(f *Facts) { f.Clock.SteppedMillis = -800 }, "clock", Warning, []string{"-800 ms", "slew"}},
-	{"nobody keeps the clock", func(f *Facts) { f.Clock.Synchronised = No }, "clock", Warning, []string{"chrony"}},
+	{"clock is not synchronized", func(f *Facts) { f.Clock.Synchronised = No }, "clock", Warning, []string{"chrony"}},
 	{"a kernel that gave up on the tsc", func(f *Facts) { f.Clock.Source = "hpet" }, "clock-source", Warning, []string{"hpet"}},
 
 	{"another broker has the data directory, and nobody the port", func(f *Facts) {
@@ -139,10 +139,10 @@ var stories = []story{
 	{"the broker that is asked, and settings that are not its own", func(f *Facts) { f.Network.ListenFree = Yes },
 		"data-dir", Warning, []string{"the broker that answers at log1.example.org:9092 and does not listen at 10.0.0.7:9092", "--kafka-addr"}},
 	{"another program has the port", func(f *Facts) { f.Directory.Holder = "" }, "listener", Error, []string{"10.0.0.7:9092", "ss -ltnp"}},
-	{"a name that nobody knows", func(f *Facts) { f.Network.AdvertisedError = "no such host" }, "advertised", Error, []string{"log1.example.org:9092", "time-outs"}},
+	{"a name that nobody knows", func(f *Facts) { f.Network.AdvertisedError = "no such host" }, "advertised", Error, []string{"log1.example.org:9092", "time out"}},
 	{"a broker for everybody that tells them localhost", func(f *Facts) {
 		f.Config.Listen, f.Config.Advertised = "0.0.0.0:9092", "localhost:9092"
-	}, "advertised", Warning, []string{"sent to themselves"}},
+	}, "advertised", Warning, []string{"directed to their own host"}},
 
 	{"a broker that has the data and does not answer", func(f *Facts) {
 		f.Broker = Broker{Asked: "log1.example.org:9092", Refusal: "connection refused", Controller: -1}
@@ -150,7 +150,7 @@ var stories = []story{
 	{"a broker that was named and does not run", func(f *Facts) {
 		f.Directory.Holder, f.Network.ListenFree = "", Yes
 		f.Broker = Broker{Asked: "log1.example.org:9092", Refusal: "connection refused", Named: true, Controller: -1}
-	}, "broker", Error, []string{"nobody answers at log1.example.org:9092", "ringlog serve"}},
+	}, "broker", Error, []string{"no response from log1.example.org:9092", "ringlog serve"}},
 	{"an address behind a firewall", func(f *Facts) { f.Broker.Members[0].Refusal = "connection refused" }, "metadata", Error, []string{"cannot be reached from here"}},
 	{"a port that is forwarded to another broker", func(f *Facts) { f.Broker.Members[0].AnsweredAs = 2 }, "metadata", Error, []string{"where broker 2 answers"}},
 	{"two brokers of one number", func(f *Facts) { f.Broker.Members[0].Told = "log2.example.org:9092" }, "metadata", Error, []string{"log2.example.org:9092"}},

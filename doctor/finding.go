@@ -36,7 +36,7 @@ func (l Level) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 func (l *Level) UnmarshalText(text []byte) error {
 	at := slices.Index(levelNames[:], string(text))
 	if at < 0 {
-		return fmt.Errorf("doctor: %q is no level", text)
+		return fmt.Errorf("doctor: invalid level %q", text)
 	}
 	*l = Level(at)
 	return nil

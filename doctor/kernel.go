@@ -45,13 +45,13 @@ func examinePlatform(f *Facts, l *list) {
 	kernel, known := parseVersion(f.System.Kernel)
 	switch {
 	case f.System.OS != "linux":
-		l.warn(check, where+": there are no io_uring and no event loops",
-			"the broker keeps its promise with ordinary system calls and a goroutine for each connection, which is slower; it is tested there less",
-			"good for development; run what has to be fast on Linux 5.15 or later")
+		l.warn(check, where+": io_uring and event loops are unavailable",
+			"the broker uses ordinary system calls and goroutines per connection: equally durable, but slower and less tested",
+			"fine for development; use Linux 5.15 or later in production")
 	case known && kernel.before(kernelOfRing):
 		l.warn(check, where+": older than Linux 5.15",
 			"its io_uring lacks operations that the disk needs, so ordinary system calls are used: more threads, more waiting",
-			"upgrade the kernel to 5.15 or later; 6.1 and later are what is measured")
+			"upgrade the kernel to 5.15 or later, preferably 6.1 or later")
 	default:
 		l.ok(check, "%s", where)
 	}
@@ -64,14 +64,14 @@ func examineRing(f *Facts, l *list) {
 	case f.Config.Fault != "":
 	case r.OpenError != "":
 		l.fail(check, "the disk cannot be opened: "+r.OpenError,
-			"the broker does not start with io="+f.Config.IO, ringRemedy(f)+"; or leave io at auto, which takes ordinary system calls then")
+			"the broker does not start with io="+f.Config.IO, ringRemedy(f)+"; or leave io at auto, which falls back to ordinary system calls")
 	case r.Backend == "uring" || r.Backend == "giouring":
-		l.ok(check, "%s: %s", r.Backend, orElse(r.Reason, "the setting io asks for it"))
+		l.ok(check, "%s: %s", r.Backend, orElse(r.Reason, "selected by the io setting"))
 	case r.Refusal != "" && f.Config.IO != "portable" && f.System.OS == "linux":
 		l.warn(check, "ordinary system calls instead of io_uring: "+r.Refusal,
-			"the promise is the same; a commit costs more CPU and more threads", ringRemedy(f))
+			"durability is the same; a commit uses more CPU and more threads", ringRemedy(f))
 	case r.Backend != "":
-		l.ok(check, "%s: %s", r.Backend, orElse(r.Reason, "the setting io asks for it"))
+		l.ok(check, "%s: %s", r.Backend, orElse(r.Reason, "selected by the io setting"))
 	}
 }
 
@@ -81,7 +81,7 @@ func ringRemedy(f *Facts) string {
 	kernel, known := parseVersion(f.System.Kernel)
 	switch {
 	case f.System.OS != "linux":
-		return "io_uring is Linux's alone"
+		return "io_uring requires Linux"
 	case known && kernel.before(kernelOfRing):
 		return "upgrade the kernel to 5.15 or later"
 	case r.Disabled > 0:
@@ -93,7 +93,7 @@ func ringRemedy(f *Facts) string {
 	case strings.Contains(r.Refusal, "descriptor"):
 		return "raise the limit of open files: ulimit -n"
 	}
-	return "look whether a security module or a sandbox forbids io_uring_setup(2)"
+	return "check whether a security module or a sandbox blocks io_uring_setup(2)"
 }
 
 func examineSysctl(f *Facts, l *list) {
@@ -128,11 +128,11 @@ func examineFiles(f *Facts, l *list) {
 	switch {
 	case limit == 0 || c.Files == 0:
 	case limit < c.FilesMin:
-		l.warn(check, fmt.Sprintf("at most %d files may be open, and clients alone may take %d with what the broker needs", limit, c.FilesMin),
+		l.warn(check, fmt.Sprintf("at most %d files may be open, but connections and the broker may need %d", limit, c.FilesMin),
 			"with all connections in use logs cannot open their segments: reads and new segments wait or fail",
 			fmt.Sprintf("ulimit -n %d, LimitNOFILE=%d of a systemd unit, --ulimit nofile=%d of a container; or lower max.connections", c.Files, c.Files, c.Files))
 	case limit < c.Files:
-		l.warn(check, fmt.Sprintf("at most %d files may be open; %d would do for everything", limit, c.Files),
+		l.warn(check, fmt.Sprintf("at most %d files may be open; %d are recommended", limit, c.Files),
 			"fewer segments stay open: reads that jump between many logs open and close files", fmt.Sprintf("ulimit -n %d", c.Files))
 	case limit == Unlimited:
 		l.ok(check, "no limit; %d may be needed", c.Files)

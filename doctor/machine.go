@@ -21,15 +21,15 @@ func examineMemory(f *Facts, l *list) {
 		return
 	}
 	seen := fmt.Sprintf("%s%s, the budget (memory) is %s", whose, bytes(total), bytes(want))
-	const do = "set memory to a quarter to a half of what there is, and leave the rest to the heap, the kernel and others"
+	const do = "set memory to between a quarter and a half of the total, leaving the rest to the Go heap, the kernel and other processes"
 	switch {
 	case want+heapBytes > total:
-		l.fail(check, seen, "the kernel ends the broker when it uses its budget", do)
+		l.fail(check, seen, "the broker will be OOM-killed when it uses its budget", do)
 	case want > total/4*3:
-		l.warn(check, seen, "little is left for the heap, for sockets and for everybody else: the kernel may end the broker under load", do)
+		l.warn(check, seen, "little is left for the heap, sockets and other processes: the broker may be OOM-killed under load", do)
 	case m.AvailableBytes > 0 && want > m.AvailableBytes && f.Directory.Holder == "": // a broker that runs has it already
 		l.warn(check, fmt.Sprintf("%s, and %s are available now", seen, bytes(m.AvailableBytes)),
-			"the budget is taken as it is needed: when it is, others have to give theirs up", "end what else uses memory, or set memory to less")
+			"the budget is allocated on demand and will compete with other processes", "stop other processes or lower the memory setting")
 	default:
 		l.ok(check, "%s", seen)
 	}
@@ -50,7 +50,7 @@ func examineHugePages(f *Facts, l *list) {
 func examineOvercommit(f *Facts, l *list) {
 	if f.Memory.Overcommit == 2 {
 		l.warn("overcommit", "vm.overcommit_memory is 2",
-			"address space counts as memory then: the broker reserves its budget at the start and may be refused, and so may others",
+			"strict overcommit counts reserved address space: reserving the budget at startup may fail, or starve other processes",
 			"vm.overcommit_memory=0, which is the default; or raise vm.overcommit_ratio")
 	}
 }
@@ -72,13 +72,13 @@ func examineProcessor(f *Facts, l *list) {
 	want := f.Config.Threads + 2
 	switch {
 	case f.Config.Threads > 0 && p.GOMAXPROCS > 0 && p.GOMAXPROCS < want:
-		l.warn(check, seen, fmt.Sprintf("shards and event loops are %d busy threads: one that comes back from the disk waits for a time slice of others, milliseconds each", f.Config.Threads),
+		l.warn(check, seen, fmt.Sprintf("shards and event loops need %d busy threads: with fewer, disk completions wait milliseconds for a time slice", f.Config.Threads),
 			fmt.Sprintf("do not set GOMAXPROCS, or set it to %d or more", want))
 	case usable < 2:
-		l.warn(check, seen, "network, checks of what producers send and the disk's thread share one CPU: latencies are as long as the longest of them",
+		l.warn(check, seen, "networking, batch validation and disk I/O share one CPU and delay each other",
 			"give it two CPUs or more")
 	case f.Config.Threads > 2*p.CPUs:
-		l.warn(check, fmt.Sprintf("%s for %d busy threads", seen, f.Config.Threads), "shards and event loops take the CPUs from each other",
+		l.warn(check, fmt.Sprintf("%s for %d busy threads", seen, f.Config.Threads), "shards and event loops compete for CPUs",
 			"lower shards and ringlog.network.loops")
 	default:
 		l.ok(check, "%s", seen)
@@ -95,21 +95,21 @@ func examineClock(f *Facts, l *list) {
 	if c.BehindMillis > 2000 { // the times of files are as coarse as that on some file systems
 		behind := (time.Duration(c.BehindMillis) * time.Millisecond).Round(time.Second)
 		l.fail(check, fmt.Sprintf("the clock is %s behind the newest file of the data directory", behind),
-			"it was set back since: new records are stamped before old ones, searches by time find the wrong place, and retention by time waits",
-			"set the clock right before the broker takes records: timedatectl status; chronyc tracking")
+			"the clock went backwards: new records get older timestamps, lookups by time are wrong, and time-based retention is delayed",
+			"correct the clock before starting the broker: timedatectl status; chronyc tracking")
 	}
 	if c.SteppedMillis > steppedMillisMax || c.SteppedMillis < -steppedMillisMax {
 		l.warn(check, fmt.Sprintf("the clock jumped by %d ms while this ran", c.SteppedMillis),
-			"timestamps that the broker sets (LogAppendTime) and retention by time follow it; the promise and all time-outs do not",
+			"LogAppendTime and time-based retention depend on it; durability and timeouts do not",
 			"let a daemon slew the clock instead of setting it: chrony without makestep, or with makestep 1 3")
 	}
 	if c.Synchronised == No {
-		l.warn(check, "the kernel says that nobody keeps the clock right",
-			"timestamps and retention by time follow it, and consumers that ask for a time get another one",
-			"run chrony, ntpd or systemd-timesyncd; in a container or virtual machine it is the host's to do")
+		l.warn(check, "the kernel reports that the clock is not synchronized",
+			"timestamps, lookups by time and time-based retention depend on it",
+			"run chrony, ntpd or systemd-timesyncd; for a container or virtual machine, on the host")
 	}
 	if len(*l) == before && c.Synchronised == Yes {
-		l.ok(check, "kept right, by the kernel's own account")
+		l.ok(check, "synchronized, according to the kernel")
 	}
 }
 
@@ -117,7 +117,7 @@ func examineClockSource(f *Facts, l *list) {
 	switch source := f.Clock.Source; source {
 	case "":
 	case "hpet", "acpi_pm", "pit", "refined-jiffies", "jiffies":
-		l.warn("clock-source", source, "reading the clock is a slow system call with it, and every request reads it some times",
+		l.warn("clock-source", source, "this clock source needs a slow system call, several times per request",
 			"find out why the kernel gave up on the tsc (dmesg | grep -i tsc); on virtual machines kvm-clock or hyperv_clocksource are good")
 	default:
 		l.ok("clock-source", "%s", source)

@@ -29,10 +29,10 @@ func examineListener(f *Facts, l *list) {
 	case n.ListenFree == Yes:
 		l.ok(check, "%s is free", at)
 	case n.ListenFree == No && f.Directory.Holder != "" && !anotherListens(f):
-		l.ok(check, "%s is taken, and so is the data directory: a broker runs", at)
+		l.ok(check, "%s and the data directory are both in use: a broker runs", at)
 	case n.ListenFree == No:
-		l.fail(check, "nobody can listen at "+at+": "+n.ListenError, "the broker does not start",
-			"end what listens there (ss -ltnp), or choose another address with --kafka-addr")
+		l.fail(check, "cannot listen on "+at+": "+n.ListenError, "the broker does not start",
+			"stop the process that listens there (ss -ltnp), or choose another address with --kafka-addr")
 	}
 }
 
@@ -52,10 +52,10 @@ func examineAdvertised(f *Facts, l *list) {
 	const do = "set advertised-addr (Kafka: advertised.listeners) to a name and port under which clients reach this machine"
 	switch {
 	case n.AdvertisedError != "":
-		l.fail(check, address+" cannot be resolved: "+n.AdvertisedError, "clients connect once, are told this address, and then only show time-outs", do)
+		l.fail(check, address+" cannot be resolved: "+n.AdvertisedError, "clients bootstrap, receive this address, and then time out", do)
 	case c.Advertised != "" && isLoopback(host) && !isLoopback(hostOf(c.Listen)):
 		l.warn(check, "the broker listens at "+c.Listen+" and tells clients to use "+address,
-			"clients on other machines are sent to themselves: they connect once and then only show time-outs", do)
+			"remote clients bootstrap, are directed to their own host, and then time out", do)
 	case isLoopback(host):
 		l.ok(check, "%s: clients on this machine only", address)
 	case len(n.AdvertisedHosts) > 0:
@@ -68,15 +68,15 @@ func examineBroker(f *Facts, l *list) {
 	switch b := &f.Broker; {
 	case b.Asked == "":
 	case b.Refusal != "" && f.Directory.Holder != "" && f.Network.ListenFree != Yes: // else data-dir has said that it is elsewhere
-		l.fail(check, "nobody answers at "+b.Asked+": "+b.Refusal+", although process "+f.Directory.Holder+" uses the data directory",
-			"clients cannot reach the broker there, or it is still starting", "look at its log, and at kafka-addr; ask it elsewhere with --brokers")
+		l.fail(check, "no response from "+b.Asked+": "+b.Refusal+", although process "+f.Directory.Holder+" uses the data directory",
+			"clients cannot reach the broker there, or it is still starting", "check its log and kafka-addr; use --brokers for another address")
 	case b.Refusal != "" && b.Named:
-		l.fail(check, "nobody answers at "+b.Asked+": "+b.Refusal, "that is where a broker was to be looked at, and its clients get no answer there either",
+		l.fail(check, "no response from "+b.Asked+": "+b.Refusal, "clients cannot reach a broker at this address either",
 			"start it (ringlog serve), or name the address where it listens: --brokers host:port")
 	case f.NoBroker():
-		l.ok(check, "no broker runs: nobody answers at %s (%s)", b.Asked, b.Refusal)
+		l.ok(check, "no broker runs: no response from %s (%s)", b.Asked, b.Refusal)
 	case b.Refusal != "":
-		l.ok(check, "nobody answers at %s (%s), so a running broker could not be looked at", b.Asked, b.Refusal)
+		l.ok(check, "no response from %s (%s), so the running broker was not checked", b.Asked, b.Refusal)
 	default:
 		l.ok(check, "%d broker(s) in the cluster that answers at %s", len(b.Members), b.Asked)
 	}
@@ -90,13 +90,13 @@ func examineMembers(f *Facts, l *list) {
 		switch {
 		case m.Refusal != "":
 			l.fail(check, seen+", which cannot be reached from here: "+m.Refusal,
-				"clients here connect once, are told this address, and then only show time-outs", do)
+				"clients here bootstrap, receive this address, and then time out", do)
 		case m.AnsweredAs >= 0 && m.AnsweredAs != m.ID:
 			l.fail(check, fmt.Sprintf("%s, where broker %d answers", seen, m.AnsweredAs),
-				"requests for one broker's partitions reach another: NOT_LEADER_OR_FOLLOWER for ever", do)
+				"requests reach the wrong broker and always fail with NOT_LEADER_OR_FOLLOWER", do)
 		case m.Told != "" && m.Told != m.Address:
-			l.fail(check, seen+", where it tells them to use "+m.Told, "clients are sent from address to address",
-				"one of the two is an older start's: restart the broker, and look whether two brokers have one node-id")
+			l.fail(check, seen+", where it tells them to use "+m.Told, "clients are redirected between addresses",
+				"one address is stale: restart the broker, and check for a duplicate node-id")
 		default:
 			l.ok(check, "%s, and answers there with the same address", seen)
 		}
@@ -108,15 +108,15 @@ func examineHealth(f *Facts, l *list) {
 	b := &f.Broker
 	if b.DamagedRanges > 0 {
 		l.fail(check, fmt.Sprintf("%s says that %d stored range(s) are damaged and not served", b.HealthAddress, b.DamagedRanges),
-			"the records in them cannot be read, and consumers that come to them stop there; all others are served",
-			"ringlog dump --verify says which offsets they are; let consumers go on behind them, and look at the disk and its cables before there are more")
+			"consumers that reach these records stop there; all other records are served",
+			"ringlog dump --verify lists the offsets; move consumers past them, and check the disk and its cables")
 	}
 	switch {
 	case b.Healthy == Yes && b.DamagedRanges == 0:
 		l.ok(check, "%s says: %s", b.HealthAddress, b.Health)
 	case b.Healthy == No:
-		l.fail(check, b.HealthAddress+" says: "+b.Health, "some of what the broker promises does not hold now",
-			"look at its log for the first error: it names the log and the cause; ringlog dump --verify says what the disk holds")
+		l.fail(check, b.HealthAddress+" says: "+b.Health, "the broker is degraded",
+			"the first error in its log names the partition and the cause; ringlog dump --verify checks the stored data")
 	}
 }
 
@@ -128,10 +128,10 @@ func examinePartitions(f *Facts, l *list) {
 	}
 	before := len(*l)
 	if b.Controller < 0 {
-		l.fail(check, "the cluster has no controller", "no topic can be created, changed or deleted", "look at the logs of the brokers that are voters")
+		l.fail(check, "the cluster has no controller", "no topic can be created, changed or deleted", "check the logs of the quorum voters")
 	}
 	if b.Leaderless > 0 {
-		l.fail(check, fmt.Sprintf("%d of %d partitions have no leader", b.Leaderless, b.Partitions), "nobody can write to them or read from them",
+		l.fail(check, fmt.Sprintf("%d of %d partitions have no leader", b.Leaderless, b.Partitions), "they are unavailable to producers and consumers",
 			"ringlog topic describe TOPIC names them; their brokers' logs say why")
 	}
 	if b.Lagging > 0 {

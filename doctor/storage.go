@@ -9,10 +9,10 @@ import (
 func examineConfig(f *Facts, l *list) {
 	switch {
 	case f.Config.DeniedBy != "":
-		l.fail("config", f.Config.Fault, "what a broker with this configuration would need cannot be checked",
+		l.fail("config", f.Config.Fault, "the requirements of this configuration cannot be checked",
 			"run doctor as the user that the file belongs to: "+AsUser(f.Config.DeniedBy, "doctor …"))
 	case f.Config.Fault != "":
-		l.fail("config", f.Config.Fault, "a broker does not start with this configuration, and what it would need cannot be checked",
+		l.fail("config", f.Config.Fault, "a broker does not start with this configuration, so its requirements cannot be checked",
 			"correct it; ringlog settings lists every setting with its default")
 	}
 }
@@ -23,16 +23,16 @@ func examineDirectory(f *Facts, l *list) {
 	switch {
 	case d.Path == "":
 	case d.Error != "" && d.DeniedBy != "":
-		l.fail(check, d.Path+": "+d.Error, "whether a broker can use it cannot be checked, and a broker of this user cannot",
+		l.fail(check, d.Path+": "+d.Error, "this user cannot access it, so it cannot be checked",
 			"run doctor and broker as the user that it belongs to: "+AsUser(d.DeniedBy, "doctor …")+"; or choose another one with --data-dir")
 	case d.Error != "":
-		l.fail(check, d.Path+": "+d.Error, "the broker cannot use its data directory", "look at the path, its owner and its permissions, or choose another one with --data-dir")
+		l.fail(check, d.Path+": "+d.Error, "the broker cannot use its data directory", "check the path, its owner and its permissions, or choose another one with --data-dir")
 	case kernelFileSystems[d.FileSystem]:
-		l.fail(check, d.Path+" is in "+d.FileSystem+" at "+d.MountPoint+", where the kernel shows itself", "no broker can keep files there, whoever runs it",
+		l.fail(check, d.Path+" is in "+d.FileSystem+" at "+d.MountPoint+", a kernel pseudo file system", "it cannot store files",
 			"choose a directory on a disk with --data-dir")
 	case d.Writable == No && !d.Exists:
-		l.fail(check, d.Path+" is not there, and this user cannot make it", "the broker cannot make its data directory",
-			"make it and give it to the broker's user, or choose another one with --data-dir")
+		l.fail(check, d.Path+" does not exist, and this user cannot create it", "the broker cannot create its data directory",
+			"create it with the broker's user as owner, or choose another one with --data-dir")
 	case d.Writable == No && d.DeniedBy != "":
 		l.fail(check, d.Path+" cannot be written to by this user", "the broker cannot use its data directory",
 			"run doctor and broker as the user that owns it: "+AsUser(d.DeniedBy, "doctor …")+"; or change the owner")
@@ -40,17 +40,17 @@ func examineDirectory(f *Facts, l *list) {
 		l.fail(check, d.Path+" cannot be written to by this user", "the broker cannot use its data directory",
 			"run doctor and broker as the user that owns it, or change the owner")
 	case !d.Exists:
-		l.ok(check, "%s is not there yet; a broker makes it", d.Path)
+		l.ok(check, "%s does not exist yet; the broker will create it", d.Path)
 	case d.HasData && d.Owner == "":
-		l.fail(check, d.Path+" holds files, and no ringlog.properties that says whose",
-			"the broker refuses it: what looks empty because a file is missing must not become a new cluster",
-			"if the file was lost, put it back; else choose an empty directory")
+		l.fail(check, d.Path+" holds files, but no ringlog.properties",
+			"the broker refuses to format a directory that may hold existing data",
+			"if the file was lost, restore it; otherwise choose an empty directory")
 	case d.Holder != "":
 		examineHolder(f, l, check)
 	case d.Owner != "":
 		l.ok(check, "%s holds the data of %s", d.Path, d.Owner)
 	default:
-		l.ok(check, "%s is empty; a broker makes a new cluster there", d.Path)
+		l.ok(check, "%s is empty; the broker will create a new cluster there", d.Path)
 	}
 }
 
@@ -72,7 +72,7 @@ func examineHolder(f *Facts, l *list, check string) {
 	}
 	const (
 		why = "ringlog serve with these settings refuses to start as long as that process runs: two brokers cannot share a data directory"
-		do  = "if that is the broker you mean, name its settings to doctor too (--config, --kafka-addr), or wait until it has started; else choose another directory with --data-dir, or stop that broker first"
+		do  = "if that is the intended broker, pass its settings to doctor (--config, --kafka-addr) or wait until it has started; otherwise choose another directory with --data-dir, or stop that broker first"
 	)
 	switch elsewhere := f.Network.ListenFree == Yes; {
 	case elsewhere && b.HasDirectory == Yes:
@@ -102,21 +102,21 @@ var fileSystems = map[string]struct {
 }{
 	"tmpfs":   {Error, "nothing in it survives a reboot, acknowledged or not", "put the data directory on a disk"},
 	"ramfs":   {Error, "nothing in it survives a reboot, acknowledged or not", "put the data directory on a disk"},
-	"overlay": {Warning, "it is the container's own layer: the records go with the container, and every first write to a file copies it", "mount a volume there: docker run -v ringlog:/var/lib/ringlog"},
-	"aufs":    {Warning, "it is the container's own layer: the records go with the container", "mount a volume there"},
-	"nfs":     {Warning, "a flush reaches the server and no further than that promises; locks and renames are as good as the server's; each commit pays the network", "use a local disk, or make sure that the export is sync and mounted hard"},
-	"nfs4":    {Warning, "a flush reaches the server and no further than that promises; locks and renames are as good as the server's; each commit pays the network", "use a local disk, or make sure that the export is sync and mounted hard"},
-	"cifs":    {Warning, "a flush reaches the server and no further than that promises; each commit pays the network", "use a local disk"},
-	"9p":      {Warning, "files of the host, shared with a virtual machine: whether a flush reaches the disk is the host's to say", "use a disk or a volume of the machine itself"},
-	"v9fs":    {Warning, "files of the host, shared with a virtual machine: whether a flush reaches the disk is the host's to say", "use a disk or a volume of the machine itself"},
-	"virtiofs": {Warning, "files of the host, shared with a virtual machine (Docker Desktop does that for macOS and Windows): whether a flush reaches the disk is the host's to say, and it is slow",
+	"overlay": {Warning, "it is the container's writable layer: records are deleted with the container, and the first write to a file copies it", "mount a volume there: docker run -v ringlog:/var/lib/ringlog"},
+	"aufs":    {Warning, "it is the container's writable layer: records are deleted with the container", "mount a volume there"},
+	"nfs":     {Warning, "fsync, locks and renames depend on the server's guarantees; each commit needs a network round trip", "use a local disk, or make sure that the export is sync and mounted hard"},
+	"nfs4":    {Warning, "fsync, locks and renames depend on the server's guarantees; each commit needs a network round trip", "use a local disk, or make sure that the export is sync and mounted hard"},
+	"cifs":    {Warning, "fsync depends on the server's guarantees; each commit needs a network round trip", "use a local disk"},
+	"9p":      {Warning, "a host directory shared with a virtual machine: fsync may not reach the disk", "use a disk or a volume of the machine itself"},
+	"v9fs":    {Warning, "a host directory shared with a virtual machine: fsync may not reach the disk", "use a disk or a volume of the machine itself"},
+	"virtiofs": {Warning, "a host directory shared with a virtual machine (as by Docker Desktop): it is slow, and fsync may not reach the disk",
 		"use a disk or a named volume of the machine itself"},
-	"fuse":  {Warning, "what a flush does is that program's to say", "use ext4 or xfs"},
-	"vfat":  {Warning, "it has no journal: a power cut can damage it as a whole", "use ext4 or xfs"},
-	"exfat": {Warning, "it has no journal: a power cut can damage it as a whole", "use ext4 or xfs"},
-	"btrfs": {Warning, "it writes every block elsewhere: reserved space is used once only, overwriting does not get faster, and a nearly full disk refuses writes that had space reserved",
+	"fuse":  {Warning, "fsync semantics depend on the FUSE implementation", "use ext4 or xfs"},
+	"vfat":  {Warning, "it has no journal: power loss can corrupt the whole file system", "use ext4 or xfs"},
+	"exfat": {Warning, "it has no journal: power loss can corrupt the whole file system", "use ext4 or xfs"},
+	"btrfs": {Warning, "it is copy-on-write: overwrites need new space, so a nearly full disk rejects writes to preallocated files",
 		"use ext4 or xfs; or chattr +C on the empty data directory, and keep a tenth of the disk free"},
-	"zfs": {Warning, "it writes every block elsewhere and has no reserved space: a full disk refuses writes that had space reserved, and direct I/O is emulated before OpenZFS 2.3",
+	"zfs": {Warning, "it is copy-on-write without preallocation: a full disk rejects writes to reserved space, and direct I/O is emulated before OpenZFS 2.3",
 		"use ext4 or xfs; or a dataset of its own with a reservation and recordsize=64K"},
 }
 
@@ -161,21 +161,21 @@ func examineMount(f *Facts, l *list) {
 	}
 	before := len(*l)
 	if has("ro") != "" {
-		l.fail(check, d.MountPoint+" is mounted read-only", "nothing can be written; a file system that found itself damaged is mounted so by the kernel",
-			"look at the kernel's log (dmesg); after a check of the file system: mount -o remount,rw "+d.MountPoint)
+		l.fail(check, d.MountPoint+" is mounted read-only", "nothing can be written; the kernel remounts a file system read-only when it detects corruption",
+			"check dmesg and run fsck, then: mount -o remount,rw "+d.MountPoint)
 	}
 	if option := has("nobarrier", "barrier=0"); option != "" {
 		l.fail(check, d.MountPoint+" is mounted with "+option,
-			"a flush then ends in the device's cache: acknowledged records are lost when the power is, unless that cache has a battery",
+			"fsync stops at the device cache: power loss destroys acknowledged records unless the cache is battery-backed",
 			"remove the option from /etc/fstab and mount it again")
 	}
 	if option := has("discard", "discard=async"); option == "discard" {
 		l.warn(check, d.MountPoint+" is mounted with discard",
-			"removing a file then makes the device wait: 50 to 90 ms were measured, during which no commit ends. Ringlog uses files again instead of removing them, but deleted topics and retention do remove some",
+			"deleting a file can stall commits for 50 to 90 ms. Ringlog recycles segment files, but topic deletion and retention still delete some",
 			"mount it without discard, and trim at a quiet time: systemctl enable --now fstrim.timer")
 	}
 	if option := has("sync", "dirsync"); option != "" {
-		l.warn(check, d.MountPoint+" is mounted with "+option, "every write is then a flush of its own; Ringlog flushes where it must by itself",
+		l.warn(check, d.MountPoint+" is mounted with "+option, "every write becomes synchronous; Ringlog already calls fsync where needed",
 			"remove the option")
 	}
 	if option := has("data=journal"); option != "" {
@@ -190,9 +190,9 @@ func examineDirect(f *Facts, l *list) {
 	switch d := &f.Directory; {
 	case d.Error != "" || f.System.OS != "linux" || kernelFileSystems[d.FileSystem]:
 	case d.Direct == No:
-		l.warn("direct-io", "the file system of "+d.Path+" does not take O_DIRECT",
-			"writes and reads go through the page cache: the promise is the same, but consumers that are far behind push what others need out of it",
-			"ext4 and xfs take it; tmpfs since Linux 6.6")
+		l.warn("direct-io", "the file system of "+d.Path+" does not support O_DIRECT",
+			"I/O goes through the page cache: durability is the same, but lagging consumers evict pages that others need",
+			"ext4 and xfs support it; tmpfs since Linux 6.6")
 	case d.Direct == Yes:
 		l.ok("direct-io", "files open with O_DIRECT")
 	}
@@ -209,14 +209,14 @@ func examineDevice(f *Facts, l *list) {
 	case "write back":
 		cache = ", with a write cache that each commit flushes"
 	case "write through":
-		cache = ", which says that it has no write cache: flushes cost nothing, and what it calls written must be"
+		cache = ", which reports no write cache: completed writes are assumed durable"
 	}
 	switch {
 	case d.Rotational == Yes && isVirtual(d.Device):
-		l.ok(check, "%s, a virtual disk%s; that it calls itself turning says nothing", d.Device, cache)
+		l.ok(check, "%s, a virtual disk%s; its rotational flag is ignored", d.Device, cache)
 	case d.Rotational == Yes:
-		l.warn(check, d.Device+", a disk that turns"+cache, "a flush takes as long as a turn, 8 ms and more: commits of few producers are as slow as that",
-			"use an SSD; or let producers send more at a time (linger.ms, batch.size), which one flush then carries. Some controllers only say so: cat /sys/block/"+d.Device+"/queue/rotational")
+		l.warn(check, d.Device+", a rotational disk"+cache, "each fsync takes a rotation, 8 ms or more, which bounds commit latency",
+			"use an SSD, or larger batches (linger.ms, batch.size). Some controllers misreport this flag: cat /sys/block/"+d.Device+"/queue/rotational")
 	default:
 		l.ok(check, "%s%s", d.Device, cache)
 	}
@@ -244,24 +244,24 @@ func examineSpace(f *Facts, l *list) {
 	}
 	seen := fmt.Sprintf("%s of %s are free", bytes(d.FreeBytes), bytes(d.TotalBytes))
 	journals := fmt.Sprintf("commit journals need %s more", bytes(missing))
-	remedy := "make room, or set ringlog.journal.bytes to less"
+	remedy := "free disk space, or lower ringlog.journal.bytes"
 	if d.JournalBytes > 0 {
 		journals = fmt.Sprintf("the commit journals there have %s, and by these settings they would get %s", bytes(d.JournalBytes), bytes(c.JournalBytes))
-		remedy = "name the settings that the broker is started with to doctor too (--config, --journal-bytes); if these are they: " + remedy
+		remedy = "pass the broker's settings to doctor (--config, --journal-bytes); if these are its settings: " + remedy
 	}
 	switch left := d.FreeBytes - missing; {
 	case left < 0:
-		l.fail(check, seen+"; "+journals, "with these settings the broker does not start: it writes its journals through once before it takes a record", remedy)
+		l.fail(check, seen+"; "+journals, "with these settings the broker does not start: it preallocates its journals at startup", remedy)
 	case left < c.KeptFreeBytes:
 		if missing > 0 {
 			seen += "; " + journals
 		}
 		l.fail(check, fmt.Sprintf("%s; %s are kept free (ringlog.disk.free.min.bytes)", seen, bytes(c.KeptFreeBytes)),
-			"produces that need new space are refused (KAFKA_STORAGE_ERROR) until there is more; reading works",
+			"produce requests that need new space are rejected (KAFKA_STORAGE_ERROR); fetches still work",
 			"delete topics or records, shorten retention, enlarge the disk, or keep less free")
 	case left-c.KeptFreeBytes < max(metadataBytes, d.TotalBytes/20):
 		l.warn(check, fmt.Sprintf("%s; %s are kept free, so %s are left for records", seen, bytes(c.KeptFreeBytes), bytes(left-c.KeptFreeBytes)),
-			"produces are refused when that is used", "shorten retention (retention.bytes, retention.ms) or enlarge the disk")
+			"produce requests are rejected once that is used", "shorten retention (retention.bytes, retention.ms) or enlarge the disk")
 	default:
 		l.ok(check, "%s; %s are kept free, %s are left for records", seen, bytes(c.KeptFreeBytes), bytes(left-c.KeptFreeBytes))
 	}
@@ -275,7 +275,7 @@ func examineInodes(f *Facts, l *list) {
 	case d.FilesTotal == 0 || d.Error != "":
 	case d.FilesFree < inodesMin:
 		l.warn("inodes", fmt.Sprintf("%d of %d inodes are free", d.FilesFree, d.FilesTotal),
-			"each log has a directory and a handful of files; without inodes a topic cannot be created nor a segment begun, however much space is free",
+			"each log needs a directory and several files; without inodes, topics and segments cannot be created",
 			"remove small files, or make the file system with more inodes (mkfs.ext4 -i, xfs has no fixed number)")
 	default:
 		l.ok("inodes", "%d of %d are free", d.FilesFree, d.FilesTotal)

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrUnknownFile is returned for a file that none of the formats is in.
-var ErrUnknownFile = errors.New("dump: neither the name nor the first bytes are of a file of Ringlog")
+var ErrUnknownFile = errors.New("dump: not a Ringlog file: unrecognized name and magic bytes")
 
 // Kind says what a file of the engine is.
 type Kind uint8
@@ -75,7 +75,7 @@ func SegmentBatches(fsys fs.FS, name string, visit func(Located) bool) (Ending, 
 	var older error
 	end.Position, end.Reason, err = w.walk(f, 0, f.size, func(batch record.Batch, position int64) bool {
 		if batch.BaseOffset() < end.Offset {
-			older = fmt.Errorf("a batch of offset %d, of an earlier life of the file", batch.BaseOffset())
+			older = fmt.Errorf("a stale batch at offset %d, from before the file was recycled", batch.BaseOffset())
 			return false
 		}
 		end.Offset = batch.LastOffset() + 1

@@ -98,7 +98,7 @@ func (m *merge) extend(next, base, upTo int64, visit func(batch record.Batch, e 
 			data = rest
 			if batch.BaseOffset() < next {
 				if !m.agrees(batch, next) {
-					m.fail(e, position, fmt.Sprintf("the journal has other bytes at offset %d than the segment", batch.BaseOffset()))
+					m.fail(e, position, fmt.Sprintf("the journal and the segment differ at offset %d", batch.BaseOffset()))
 					return more, nil
 				}
 				position += int64(len(batch))

@@ -99,14 +99,14 @@ func (r *Report) note(file, log, format string, values ...any) {
 
 // What to do about damage.
 const (
-	doSealed = "the broker serves what lies before and behind, and answers reads of these offsets with an error: consumers stop before them until they are moved past, " +
-		"or until the records up to there are deleted. To have them back, restore the file from a copy or another replica while the broker is stopped. Look at the disk: smartctl, dmesg"
-	doRestore = "with another replica or a copy of the directory: restore it from there, while the broker is stopped. Without: what is left of the partition can be read by ringlog dump TOPIC-PARTITION --records --json, " +
-		"whose output ringlog produce takes for another topic (--input json); then delete this one"
-	doJournal   = "start the broker: it opens the logs that cannot be proven complete read-only, keeps what it found of them, and says which"
+	doSealed = "the broker serves all other offsets. Consumers stop at this range until they are moved past it or it is deleted. To recover " +
+		"the records, stop the broker and restore the file from a backup or another replica. Check the disk: smartctl, dmesg"
+	doRestore = "stop the broker and restore the directory from a backup or another replica. Without one, export the remaining records with ringlog " +
+		"dump TOPIC-PARTITION --records --json, load them into a new topic with ringlog produce --input json, then delete this topic"
+	doJournal   = "start the broker: it opens logs that may be incomplete read-only, preserves their data, and logs their names"
 	doNothing   = "nothing: the broker rebuilds it when it starts or reads there"
-	doMetadata  = "restore metadata.db from a copy of the directory; without it the broker does not start, and which log is which partition is in each log.meta (ringlog dump)"
-	doHardware  = "look at the disk's own health (smartctl, dmesg): bytes that were written and flushed came back changed"
+	doMetadata  = "restore metadata.db from a backup; the broker does not start without it. Each log.meta names its partition (ringlog dump)"
+	doHardware  = "check the disk (smartctl, dmesg): data changed after it was fsynced"
 	doNewerTool = "use the version of ringlog that wrote it, or a later one"
 )
 
@@ -118,5 +118,5 @@ func MetadataDamage(name string, err error) Damage {
 // OwnerDamage is what is wrong with ringlog.properties.
 func OwnerDamage(err error) Damage {
 	return Damage{Severity: Lost, File: "ringlog.properties", What: err.Error(),
-		Do: "restore it from a copy of the directory: without it a broker refuses the directory, and does not take it for a new one"}
+		Do: "restore it from a backup: the broker rejects the directory without it"}
 }

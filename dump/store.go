@@ -102,7 +102,7 @@ func (s *Store) readFile(name string) ([]byte, error) {
 		return nil, fmt.Errorf("dump: %w", err)
 	}
 	if info.Size() > storedBytesMax {
-		return nil, &segment.CorruptError{File: name, Reason: fmt.Sprintf("%d bytes are more than any writer makes", info.Size())}
+		return nil, &segment.CorruptError{File: name, Reason: fmt.Sprintf("size of %d bytes exceeds the format's limit", info.Size())}
 	}
 	content, err := fs.ReadFile(s.fsys, name)
 	if err != nil {

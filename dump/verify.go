@@ -115,7 +115,7 @@ func (v *verifier) checkpoints() {
 	for _, shard := range v.store.Checkpoints {
 		_, err := v.store.Checkpoint(shard)
 		v.stored(err, segment.CheckpointName(shard), "", Rebuilt,
-			"start the broker: it reads every log of the shard from its last index on. What the file proved, that nothing durable is missing at the ends of logs, is not known then")
+			"start the broker: it scans every log of the shard from its last index, but cannot verify that no durable records are missing at the end")
 	}
 	v.last = v.store.checkpoints()
 }
@@ -147,12 +147,12 @@ func (v *verifier) ring(r *Ring) {
 	case r.HeadError != nil && r.Store == [16]byte{}:
 		v.stored(r.HeadError, r.name, "", Lost, doJournal)
 	case r.HeadError != nil:
-		v.stored(r.HeadError, r.name, "", Rebuilt, "nothing: the next start makes the file anew")
+		v.stored(r.HeadError, r.name, "", Rebuilt, "nothing: the file is recreated at startup")
 	}
 	v.report.Frames += len(r.needed)
 	for _, i := range r.Verdict.Dropped {
 		f := &r.Frames[r.needed[i]]
-		v.report.note(r.name, "", "frame %d at byte %d lies behind the journal's end: a torn last commit, which nobody was told of", f.Sequence, f.Position)
+		v.report.note(r.name, "", "frame %d at byte %d is past the journal's end: a torn last commit that was never acknowledged", f.Sequence, f.Position)
 	}
 	if v.options.Live {
 		return // frames are overwritten while others are read
@@ -171,7 +171,7 @@ func (v *verifier) ring(r *Ring) {
 	if n := len(r.Verdict.Ahead); n > 0 {
 		f := &r.Frames[r.needed[r.Verdict.Ahead[0]]]
 		v.report.damage(Damage{Severity: Lost, File: r.name, Position: f.Position, Bytes: int64(f.Bytes),
-			What: fmt.Sprintf("%d frames are of a later run than the checkpoint's: an older checkpoint, or another journal, was put here", n), Do: doJournal})
+			What: fmt.Sprintf("%d frames are newer than the checkpoint: the checkpoint or the journal was replaced", n), Do: doJournal})
 	}
 }
 
@@ -181,7 +181,7 @@ func (v *verifier) placement() {
 		return
 	}
 	_, err := v.store.ReadPlacement()
-	v.stored(err, segment.PlacementName, "", Rebuilt, "nothing: the next start places the logs anew")
+	v.stored(err, segment.PlacementName, "", Rebuilt, "nothing: logs are reassigned to shards at startup")
 }
 
 // image looks for partitions of this broker that have no log, and logs that no partition has.
@@ -206,7 +206,7 @@ func (v *verifier) image() {
 			switch {
 			case there[p.LogID]:
 			case p.PartitionEpoch == partitionEpochUnmade || v.options.Live:
-				v.report.note(p.LogID.String(), label, "the partition has no log yet; the broker makes one when it starts")
+				v.report.note(p.LogID.String(), label, "the partition has no log yet; the broker creates one at startup")
 			default:
 				v.report.damage(Damage{Severity: Lost, File: p.LogID.String(), Log: label, What: "the partition had a log and its directory is gone", Do: doRestore})
 			}
@@ -218,7 +218,7 @@ func (v *verifier) image() {
 		case image.Tombstoned(id):
 			v.report.note(id.String(), v.label(id), "the topic is deleted; the broker removes the files")
 		default:
-			v.report.note(id.String(), v.label(id), "no topic knows this log; the broker keeps it and does not serve it")
+			v.report.note(id.String(), v.label(id), "orphaned log: the broker keeps it and does not serve it")
 		}
 	}
 }
@@ -243,7 +243,7 @@ func (v *verifier) label(id meta.LogID) string {
 
 func (v *verifier) strangers() {
 	for _, name := range v.store.Strangers {
-		v.report.note(name, "", "the engine knows no such name and leaves it alone")
+		v.report.note(name, "", "unrecognized name, ignored by the engine")
 	}
 	for _, name := range v.store.Deleted {
 		v.report.note(name, "", "a deleted log, whose files are being removed")
@@ -268,11 +268,11 @@ func (v *verifier) snapshots(l *Log, names []int64, end int64) {
 				err = &segment.CorruptError{File: name, Offset: 24, Reason: invalid.Error()}
 			}
 		}
-		if bad, gone := v.stored(err, name, l.Manifest.Label, Rebuilt, "nothing: the broker takes an older one, or replays the log"); bad && gone {
+		if bad, gone := v.stored(err, name, l.Manifest.Label, Rebuilt, "nothing: the broker uses an older one, or replays the log"); bad && gone {
 			v.report.note(name, l.Manifest.Label, "removed while this ran")
 		}
 		if err == nil && offset > end && end < math.MaxInt64 {
-			v.report.note(name, l.Manifest.Label, "it is of an offset above the log's end %d; the next start removes it", end)
+			v.report.note(name, l.Manifest.Label, "its offset is past the log end %d; it is removed at startup", end)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (x *indexCheck) batch(position int64, batch record.Batch, maxTimestamp int6
 			x.fault = fmt.Sprintf("entry %d points at byte %d, where no batch begins", x.at, at)
 			return
 		case base != batch.BaseOffset() || before != maxTimestamp:
-			x.fault = fmt.Sprintf("entry %d says offset %d behind timestamp %d, and the batch at byte %d is offset %d behind %d", x.at, base, before, at, batch.BaseOffset(), maxTimestamp)
+			x.fault = fmt.Sprintf("entry %d has offset %d after timestamp %d, but the batch at byte %d has offset %d after %d", x.at, base, before, at, batch.BaseOffset(), maxTimestamp)
 			return
 		}
 		x.at++
@@ -85,7 +85,7 @@ func (x *indexCheck) judge(c *logCheck, s *segment.Summary) {
 	case covered > end:
 		x.fault = fmt.Sprintf("it covers %d bytes, and the segment's batches end at %d", covered, end)
 	case x.at != x.index.Entries():
-		x.fault = fmt.Sprintf("entry %d points behind the batches", x.at)
+		x.fault = fmt.Sprintf("entry %d points past the last batch", x.at)
 	case s.Sealed && x.index.NextOffset != s.NextOffset, x.ended >= 0 && x.ended != x.index.NextOffset:
 		x.fault = fmt.Sprintf("it says offset %d at byte %d", x.index.NextOffset, covered)
 	}

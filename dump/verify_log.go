@@ -57,7 +57,7 @@ func (v *verifier) log(ctx context.Context, id meta.LogID) error {
 	l, err := v.store.Log(id)
 	if bad, gone := v.stored(err, name, "", Lost, doRestore); bad {
 		if gone {
-			v.report.note(name, "", "the directory has no manifest: a log that was being made or removed")
+			v.report.note(name, "", "the directory has no manifest: the log was being created or removed")
 		}
 		return nil
 	}
@@ -65,7 +65,7 @@ func (v *verifier) log(ctx context.Context, id meta.LogID) error {
 	c.checkpoint, c.hasCheck = v.last[id]
 	c.hasCheck = c.hasCheck && c.checkpoint.Gen == l.Manifest.Gen
 	if l.Manifest.LogID != id {
-		v.report.damage(Damage{Severity: Lost, File: name, Log: c.label, What: fmt.Sprintf("it is the manifest of log %x: a file was put here", l.Manifest.LogID), Do: doRestore})
+		v.report.damage(Damage{Severity: Lost, File: name, Log: c.label, What: fmt.Sprintf("it is the manifest of log %x: the file was replaced", l.Manifest.LogID), Do: doRestore})
 		return nil
 	}
 	if err := c.list(); err != nil {
@@ -116,7 +116,7 @@ func (c *logCheck) segments(ctx context.Context) error {
 			break // what lies above a cut may be destroyed in any part
 		}
 		if s.BaseOffset != c.next && i > 0 && !m.Segments[i-1].Sealed {
-			c.report.note(c.log.segmentName(s), c.label, "bytes of the segment before it were never written: this one was never released, and the next start drops it")
+			c.report.note(c.log.segmentName(s), c.label, "the previous segment is incomplete: this one was never acknowledged and is dropped at startup")
 			return nil
 		}
 		if err := c.segment(s, upTo); err != nil {
@@ -161,7 +161,7 @@ func (c *logCheck) gone(s *segment.Summary, name string, upTo int64) {
 		c.next = s.NextOffset
 		return
 	}
-	d := Damage{Severity: Lost, File: name, Log: c.label, FromOffset: s.BaseOffset, What: "log.meta names the segment and it is not there", Do: doRestore}
+	d := Damage{Severity: Lost, File: name, Log: c.label, FromOffset: s.BaseOffset, What: "the segment is listed in log.meta but missing", Do: doRestore}
 	if s.Sealed {
 		c.missing = true
 		d.ToOffset, c.next = s.NextOffset, s.NextOffset
@@ -261,7 +261,7 @@ func (c *logCheck) follow(f *file, s *segment.Summary, batch record.Batch, posit
 	expected, known := c.epochOf(batch.BaseOffset())
 	switch {
 	case !follows(batch, c.next, c.epoch, s.BaseOffset):
-		d.What = fmt.Sprintf("the batch does not follow: offset %d of epoch %d, behind offset %d of epoch %d", batch.BaseOffset(), batch.LeaderEpoch(), c.next, c.epoch)
+		d.What = fmt.Sprintf("the batch does not follow: offset %d of epoch %d, after offset %d of epoch %d", batch.BaseOffset(), batch.LeaderEpoch(), c.next, c.epoch)
 		c.report.damage(d)
 	case known && batch.LeaderEpoch() != expected:
 		d.What = fmt.Sprintf("the batch has leader epoch %d, and log.meta says %d (its checksum does not cover it)", batch.LeaderEpoch(), expected)
@@ -286,8 +286,8 @@ func (c *logCheck) records(name string, position int64, batch record.Batch) {
 	}
 	if err := c.reader.Err(); err != nil {
 		c.report.damage(Damage{Severity: Lost, File: name, Position: position, Bytes: int64(len(batch)), Log: c.label, FromOffset: batch.BaseOffset(), ToOffset: batch.LastOffset() + 1,
-			What: fmt.Sprintf("the checksum of the batch holds, and its records cannot be read: %v", err),
-			Do:   "it was stored so: consumers fail at it too and have to skip it; tell the authors of the producer, and of ringlog, which checks what it takes"})
+			What: fmt.Sprintf("the batch checksum is valid, but its records cannot be read: %v", err),
+			Do:   "the batch was stored malformed and consumers must skip it; report a bug against the producer and against ringlog, whose validation missed it"})
 	}
 	c.reader.Close()
 }
@@ -311,7 +311,7 @@ func (c *logCheck) epochOf(offset int64) (epoch int32, known bool) {
 func (c *logCheck) conclude() {
 	m := c.log.Manifest
 	if m.State == segment.Cutting {
-		c.report.note(path.Join(c.log.ID.String(), segment.ManifestName), c.label, "a truncation to offset %d was under way; the next start finishes it", m.Cut)
+		c.report.note(path.Join(c.log.ID.String(), segment.ManifestName), c.label, "a truncation to offset %d was interrupted; it is completed at startup", m.Cut)
 		return
 	}
 	if c.options.Live || c.endDamage {
@@ -327,7 +327,7 @@ func (c *logCheck) conclude() {
 	}
 	if e := c.merge.unreached(c.next); e != nil && c.journals.damaged() {
 		c.report.damage(Damage{Severity: Lost, File: c.file, Position: c.position, Log: c.label, FromOffset: c.next, ToOffset: e.FirstOffset,
-			What: fmt.Sprintf("segments and journal end at offset %d, and the journal goes on with offset %d: a damaged frame held what is between", c.next, e.FirstOffset), Do: doJournal})
+			What: fmt.Sprintf("segments and journal end at offset %d, and the journal resumes at offset %d: the gap was in a damaged frame", c.next, e.FirstOffset), Do: doJournal})
 		return
 	}
 	durable := c.merge.highest()
@@ -339,16 +339,16 @@ func (c *logCheck) conclude() {
 	case c.missing: // it has been said, and what lies behind is not the end
 	case verdict == plan.Fence && c.next >= durable:
 		c.report.damage(Damage{Severity: Lost, File: c.file, Position: c.position, Log: c.label, FromOffset: c.next,
-			What: "a damaged frame of the commit journal may have held more behind this end", Do: doJournal})
+			What: "a damaged frame of the commit journal may have held more records", Do: doJournal})
 	case verdict == plan.Fence:
 		d := Damage{Severity: Lost, File: c.file, Position: c.position, Log: c.label, FromOffset: c.next, ToOffset: durable,
 			What: fmt.Sprintf("segments and journal end at offset %d, and everything below %d was durable", c.next, durable), Do: doRestore}
 		if c.untold.found && c.untold.at > c.position {
-			d.What += fmt.Sprintf("; at byte %d lies a batch of offset %d, and nothing proves that the log goes on there: the next start takes the partition offline", c.untold.at, c.untold.offset)
+			d.What += fmt.Sprintf("; byte %d has a batch of offset %d that cannot be linked to the log: the next start takes the partition offline", c.untold.at, c.untold.offset)
 		}
 		c.report.damage(d)
 	case c.untold.found:
-		c.report.note(c.file, c.label, "behind the log's end, at byte %d, lies a batch of offset %d that does not follow: a torn tail, which nobody was told of, or damage that looks the same; the next start destroys it",
+		c.report.note(c.file, c.label, "past the log end, byte %d has a batch of offset %d that does not follow: an unacknowledged torn tail, or damage that looks the same; it is erased at startup",
 			c.untold.at, c.untold.offset)
 	}
 }
@@ -378,7 +378,7 @@ func (c *logCheck) others() {
 		case ok, strings.HasSuffix(name, segment.NewSuffix):
 			leftovers = append(leftovers, name)
 		default:
-			c.report.note(where, c.label, "the engine knows no such name and leaves it alone")
+			c.report.note(where, c.label, "unrecognized name, ignored by the engine")
 		}
 	}
 	if len(leftovers) > 0 { // one note: compaction and retention may leave hundreds
@@ -386,7 +386,7 @@ func (c *logCheck) others() {
 		for _, name := range leftovers {
 			bytes += c.files[name]
 		}
-		c.report.note(path.Join(c.log.ID.String(), leftovers[0]), c.label, "files that log.meta does not name: %d, of %d bytes in all, this one the first: being made when the broker ended, or being removed",
+		c.report.note(path.Join(c.log.ID.String(), leftovers[0]), c.label, "files not listed in log.meta: %d, totalling %d bytes, starting with this one: left by an interrupted creation or removal",
 			len(leftovers), bytes)
 	}
 	end := c.next

@@ -65,15 +65,15 @@ var harms = []harm{
 		f.Data = f.Data[:w.starts[30]]
 	}, Lost, logFile(0, segment.LogSuffix), func(w *world) int64 { return w.starts[30] }, nil, 30, 40, "the file ends"},
 	{"a sealed segment that was removed", func(w *world) { delete(w.files, w.log(0, segment.LogSuffix)) },
-		Lost, logFile(0, segment.LogSuffix), nil, nil, 0, 40, "not there"},
+		Lost, logFile(0, segment.LogSuffix), nil, nil, 0, 40, "but missing"},
 	{"the active segment was removed", func(w *world) { delete(w.files, w.log(worldSealed, segment.LogSuffix)) },
-		Lost, logFile(worldSealed, segment.LogSuffix), nil, nil, 40, 0, "not there"},
+		Lost, logFile(worldSealed, segment.LogSuffix), nil, nil, 40, 0, "but missing"},
 	{"a durable batch of the active segment", func(w *world) { w.flip(w.log(worldSealed, segment.LogSuffix), w.starts[45]+80) },
 		Lost, logFile(worldSealed, segment.LogSuffix), func(w *world) int64 { return w.starts[45] }, func(w *world) int64 { return w.sizes[45] }, 45, 50, "checksum"},
 	{"the manifest", func(w *world) { w.flip(path.Join(worldLog.String(), segment.ManifestName), 40) },
 		Lost, inLog(segment.ManifestName), at(12), nil, 0, 0, "checksum"},
 	{"the manifest of another log", func(w *world) { w.manifest.LogID[0]++; w.putManifest() },
-		Lost, inLog(segment.ManifestName), nil, nil, 0, 0, "a file was put here"},
+		Lost, inLog(segment.ManifestName), nil, nil, 0, 0, "the file was replaced"},
 	{"a manifest that says more than the segment has", func(w *world) {
 		w.manifest.Segments[0].NextOffset, w.manifest.Segments[1].BaseOffset = 39, 40
 		w.putManifest()
@@ -87,9 +87,9 @@ var harms = []harm{
 		Lost, named(segment.JournalName(0)), func(w *world) int64 { return w.frames[8] + 84 }, func(w *world) int64 { return w.sizes[55] }, 55, 60, "damaged"},
 	{"a journal that has other bytes than the segment", func(w *world) {
 		w.rewriteActive()
-	}, Lost, named(segment.JournalName(0)), nil, nil, 0, 0, "other bytes at offset 50"},
+	}, Lost, named(segment.JournalName(0)), nil, nil, 0, 0, "differ at offset 50"},
 	{"a checkpoint of long ago", func(w *world) { w.check.Run = 1; w.put(segment.CheckpointName(0), w.check.Encode()) },
-		Lost, named(segment.JournalName(0)), func(w *world) int64 { return w.frames[7] }, nil, 0, 0, "later run"},
+		Lost, named(segment.JournalName(0)), func(w *world) int64 { return w.frames[7] }, nil, 0, 0, "newer than the checkpoint"},
 	{"a log that a start could not prove complete", func(w *world) { w.check.Logs[0].Unproven = true; w.put(segment.CheckpointName(0), w.check.Encode()) },
 		Lost, logFile(worldSealed, segment.LogSuffix), nil, nil, 65, 0, "may have held more"},
 

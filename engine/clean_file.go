@@ -56,7 +56,7 @@ func (w *cleanedFile) take(c *compact.Copier, interval int64) error {
 	for rest := ready; len(rest) > 0; {
 		batch, behind, err := record.Next(rest)
 		if err != nil {
-			return fmt.Errorf("engine: what compaction made of %s is no batch: %w", w.log.label, err)
+			return fmt.Errorf("engine: compaction of %s produced an invalid batch: %w", w.log.label, err)
 		}
 		if w.index.Position+int64(len(batch)) > segment.SegmentBytesMax {
 			return fmt.Errorf("engine: compacted segment of %s at offset %d: more than %d bytes", w.log.label, w.base, int64(segment.SegmentBytesMax))
@@ -144,7 +144,7 @@ func (w *cleanedFile) discard(j *job) {
 		err = errors.Join(w.log.unlink(j, w.name()), w.log.removeIndexFiles(j, &of))
 	}
 	if err != nil && !isClosed(err) {
-		j.shard.logger.Warn("a file of a compaction that was given up cannot be removed; the next start does", "path", w.path(), "error", err)
+		j.shard.logger.Warn("cannot remove the file of an aborted compaction; it is removed at the next startup", "path", w.path(), "error", err)
 	}
 }
 

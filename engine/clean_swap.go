@@ -17,7 +17,7 @@ import (
 func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary) (keep bool, err error) {
 	l, j := p.log, p.job
 	if last := sources[len(sources)-1]; summary.NextOffset != last.NextOffset {
-		return false, fmt.Errorf("engine: what compaction made of %s ends at offset %d, its segments at %d", l.label, summary.NextOffset, last.NextOffset)
+		return false, fmt.Errorf("engine: compaction output of %s ends at offset %d, its segments at %d", l.label, summary.NextOffset, last.NextOffset)
 	}
 	if err := l.metaLock.lock(j); err != nil {
 		return false, err

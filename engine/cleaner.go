@@ -21,7 +21,7 @@ const (
 
 // errCleanStopped ends a pass that is in somebody's way: the log is cut, moves or closes, or
 // retention took a segment. It begins again some time.
-var errCleanStopped = errors.New("engine: the compaction was in the way of something else")
+var errCleanStopped = errors.New("engine: compaction preempted by another operation")
 
 // logCleaning is the state of a log's compaction. What it is of the log itself is in its segments'
 // summaries: how often each was written anew, and when its tombstones may go.
@@ -151,16 +151,16 @@ func (l *Log) cleanEnded(p *cleanPass, err error) {
 	}
 	if err == nil || isFull(err) && p.bytesAfter < p.bytesBefore {
 		if c.failed != nil {
-			s.logger.Info("a log can be compacted again", "log", l.label)
+			s.logger.Info("compaction recovered after a failure", "log", l.label)
 		}
 		c.failed, c.failures = nil, 0
 		if err != nil {
-			s.logger.Debug("a log is compacted in part, on a disk that is full: the next pass finds the space that this one has made", "log", l.label,
+			s.logger.Debug("compaction partly completed on a full disk; the next pass uses the freed space", "log", l.label,
 				"segments", p.segments, "bytes_read", p.bytesBefore, "bytes", p.bytesAfter, "dropped", p.dropped, "error", err)
 			return
 		}
 		s.counters.cleans.Add(1)
-		s.logger.Debug("a log is compacted", "log", l.label, "reason", p.decision.Reason, "to", c.cleaned-1,
+		s.logger.Debug("compaction completed", "log", l.label, "reason", p.decision.Reason, "to", c.cleaned-1,
 			"segments", p.segments, "bytes_read", p.bytesBefore, "bytes", p.bytesAfter, "dropped", p.dropped)
 		return
 	}
@@ -168,7 +168,7 @@ func (l *Log) cleanEnded(p *cleanPass, err error) {
 	c.failed, c.retryAt = fmt.Errorf("engine: compact %s: %w", l.label, err), s.now+wait
 	c.failures++
 	s.counters.cleanFailures.Add(1)
-	s.logger.Error("a log cannot be compacted: it grows, and keeps records that newer ones have replaced", "log", l.label, "error", err, "pause", wait)
+	s.logger.Error("a log cannot be compacted: it keeps superseded records and grows", "log", l.label, "error", err, "pause", wait)
 }
 
 // mayNotClean says what stands in the way of compaction, or nil.

@@ -56,7 +56,7 @@ func (s *shard) close(j *job) error {
 	if s.err == nil {
 		err := s.keeper.checkpointNow(j)
 		if isShortage(err) {
-			s.logger.Warn("no space for the recovery checkpoint: the next start reads more", "shard", s.number, "error", err)
+			s.logger.Warn("no space for the recovery checkpoint: the next startup will scan more", "shard", s.number, "error", err)
 			err = nil
 		}
 		keep(err)
@@ -92,7 +92,7 @@ func (l *Log) settle(j *job) error {
 	if isShortage(err) {
 		// Whatever was acknowledged is durable. What a full disk keeps out is what is rebuilt, and
 		// appends that nobody has had an answer to.
-		l.shard.logger.Warn("no space to bring a log to rest: the next start reads more", "log", l.label, "error", err)
+		l.shard.logger.Warn("no space to close a log cleanly: the next startup will scan more", "log", l.label, "error", err)
 		if u := l.firstUnnamed(); u != nil {
 			err = l.waitFlushed(j, u.BaseOffset)
 		} else {

@@ -19,7 +19,7 @@ var errNoMemory = errors.New("engine: no memory for another part of a read")
 const doubtsMax = 2
 
 // errDoubted is returned for bytes that are not what was written, in a segment that has no damage.
-var errDoubted = errors.New("engine: a read returned other bytes than are stored")
+var errDoubted = errors.New("engine: transient read corruption")
 
 // doubted is that error, which is ErrCorrupt to everybody else.
 func (l *Log) doubted(f *segmentFile, position int64, bad error) error {

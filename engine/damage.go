@@ -13,17 +13,17 @@ import (
 // where the one before ends. The base offset lies outside of the checksum, so
 // that leaders can set it: only its neighbours vouch for it, in a compacted log too
 // (package compact leaves no gaps).
-var errMisplaced = errors.New("a batch is not at the offset where the one before it ends")
+var errMisplaced = errors.New("batch offset does not follow the previous batch")
 
 // errOtherEpoch is the reason for batches whose leader epoch, which lies outside
 // of the checksum as well, is not the one that the manifest knows.
-var errOtherEpoch = errors.New("a batch is of another leader epoch than its neighbours")
+var errOtherEpoch = errors.New("batch leader epoch is inconsistent with adjacent batches")
 
 // errVanished is the reason for a segment whose file has lost its name.
-var errVanished = errors.New("the file is not in its directory any more")
+var errVanished = errors.New("the file is missing from its directory")
 
 // errRemembered is the reason for what was found before a restart, and is no other since.
-var errRemembered = errors.New("the batch there is not what was written")
+var errRemembered = errors.New("the stored batch is corrupt")
 
 const (
 	// damagesMax is how many ranges of a log are told apart. Of one that is rotten through and
@@ -54,12 +54,12 @@ func (l *Log) noteDamage(f *segmentFile, from, to mark, reason error) error {
 	}
 	err := &segment.CorruptError{
 		File: f.path(), Offset: from.position,
-		Reason: fmt.Sprintf("offsets [%d, %d) of %s are fenced: %v", from.offset, to.offset, l.label, reason),
+		Reason: fmt.Sprintf("offsets [%d, %d) of %s are quarantined: %v", from.offset, to.offset, l.label, reason),
 	}
 	l.damages = append(l.damages, damage{file: f, from: from, to: to, err: err})
 	l.shard.counters.corruptions.Add(1)
 	l.noteDamages()
-	l.shard.logger.Error("stored batches are damaged and are not served; what lies before and behind them is",
+	l.shard.logger.Error("stored batches are damaged and quarantined; other offsets are still served",
 		"log", l.label, "from", from.offset, "to", to.offset-1, "error", err)
 	l.remember()
 	return err
@@ -236,11 +236,11 @@ func (l *Log) storedEnd(f *segmentFile) int64 {
 func (l *Log) confirmed(j *job, f *segmentFile, c *chain) {
 	if c.agrees || !f.Sealed {
 		l.shard.counters.rereads.Add(1)
-		l.shard.logger.Warn("a read found other bytes than the next one of the same place: it is repeated", "log", l.label, "segment", f.BaseOffset)
+		l.shard.logger.Warn("two reads of the same position differed; retrying", "log", l.label, "segment", f.BaseOffset)
 		return
 	}
 	l.shard.counters.indexesRebuilt.Add(1)
-	l.shard.logger.Warn("an index leads to the wrong places and is rebuilt", "log", l.label, "segment", f.BaseOffset)
+	l.shard.logger.Warn("an index has wrong positions and is rebuilt", "log", l.label, "segment", f.BaseOffset)
 	l.shard.indexes.forget(f)
 	f.index = c.index
 	l.shard.indexes.add(f)

@@ -99,12 +99,12 @@ func (w *deviceWatch) expire(s *shard) {
 			if op := w.first[w.oldest%eras]; op != nil {
 				kind = op.Kind.String()
 			}
-			s.logger.Error("the disk does not answer: what needs it waits, and clients will see time-outs",
+			s.logger.Error("the disk is not responding: requests wait and clients may time out",
 				"shard", s.number, "directory", s.options.Directory, "age", age, "operation", kind, "in_flight", w.flying)
 		}
 	case w.slow:
 		w.slow, w.say = false, 0
-		s.logger.Info("the disk answers again", "shard", s.number, "directory", s.options.Directory)
+		s.logger.Info("the disk is responding again", "shard", s.number, "directory", s.options.Directory)
 	}
 }
 

@@ -50,6 +50,6 @@ func (r *recovery) sayDropped(j *job, end mark, last *segmentFile) {
 	if err == nil { // else it says what was seen
 		w.release()
 	}
-	r.log.shard.logger.Warn("the end of a log is cut off, with the segments behind it, at a batch that is not whole, as a power cut leaves it",
+	r.log.shard.logger.Warn("log truncated, with all later segments, at an incomplete batch left by power loss",
 		"log", r.log.label, "file", end.segment.path(), "from", end.offset, "to", to-1, "error", r.whyStopped())
 }

@@ -407,7 +407,7 @@ func (q *commitJournal) wrote(w *frameWrite) {
 	q.buffers = append(q.buffers, f.buffer)
 	f.buffer = nil
 	if err := f.err; err != nil {
-		s.poison(fmt.Errorf("the commit journal cannot be written: %w", err))
+		s.poison(fmt.Errorf("cannot write the commit journal: %w", err))
 		return
 	}
 	f.written = true
@@ -501,7 +501,7 @@ func (q *commitJournal) flushed() {
 	s.counters.commitNanos.Add(int64(took))
 	s.counters.commitTimes.count(took)
 	if err := q.flush.Err; err != nil {
-		s.poison(fmt.Errorf("the commit journal cannot be flushed: %w", err))
+		s.poison(fmt.Errorf("cannot fsync the commit journal: %w", err))
 		return
 	}
 	q.flushedTo = max(q.flushedTo, q.flushCovers)

@@ -56,9 +56,9 @@ func (q *commitJournal) openRing(j *job) error {
 			if isFull(err) {
 				err = fmt.Errorf("%w: %w", ErrNoJournalSpace, err)
 			}
-			return fmt.Errorf("engine: make the commit journal %s of %d bytes: %w", name, size, err)
+			return fmt.Errorf("engine: create the commit journal %s of %d bytes: %w", name, size, err)
 		}
-		s.logger.Info("the commit journal is made, and written through once", "file", name, "bytes", size, "took", s.options.Monotonic()-began)
+		s.logger.Info("commit journal created and zero-filled", "file", name, "bytes", size, "took", s.options.Monotonic()-began)
 	}
 	q.file, q.size = file, size
 	q.frameBytes = plan.FrameBytes(size)
@@ -95,7 +95,7 @@ func (q *commitJournal) writeFirst(j *job) error {
 		return fmt.Errorf("engine: write the commit journal: %w", err)
 	}
 	if err := j.flush(q.file); err != nil {
-		return fmt.Errorf("engine: flush the commit journal: %w", err)
+		return fmt.Errorf("engine: fsync the commit journal: %w", err)
 	}
 	q.head += uint64(len(data))
 	q.from, q.writtenTo, q.flushedTo = q.head, q.sequence, q.sequence

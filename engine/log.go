@@ -291,7 +291,7 @@ func (l *Log) fail(cause error) {
 	l.failed = fmt.Errorf("%w: %s: %w", ErrPoisoned, l.label, cause)
 	l.shard.counters.poisoned.Add(1)
 	l.noteDirty()
-	l.shard.logger.Error("log is poisoned: it takes no appends until it is reopened", "log", l.label, "id", l.id, "error", cause)
+	l.shard.logger.Error("log is poisoned: appends are rejected until it is reopened", "log", l.label, "id", l.id, "error", cause)
 	l.refuseWaiting(l.failed)
 	l.step(Event{Kind: EventFailed, Err: l.failed})
 	l.wakeFlushWaiters()

@@ -66,14 +66,14 @@ func (e *Engine) loop(s *shard) {
 	// resumed under another count of locks than it was made under: that Wait
 	// comes before the first job.
 	if finished, err := s.disk.Wait(nil, 0); err != nil || len(finished) > 0 {
-		e.options.Logger.Error("the engine cannot use its disk and ends", "shard", s.number, "error", err)
+		e.options.Logger.Error("engine stopping: cannot use the disk", "shard", s.number, "error", err)
 		e.finish(s, err)
 		return
 	}
 	for {
 		err := s.turn(-1)
 		if err != nil {
-			e.options.Logger.Error("the engine has lost its disk and ends", "shard", s.number, "error", err)
+			e.options.Logger.Error("engine stopping: disk backend failed", "shard", s.number, "error", err)
 		} else if !s.closed && s.halted.Load() {
 			s.abort()
 		}

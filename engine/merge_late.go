@@ -54,6 +54,6 @@ func (s *shard) mergeLate(j *job, id LogID) error {
 	}
 	s.openedBefore[id] = true
 	s.engine.registry.setUnmerged(id, nil)
-	s.logger.Info("the disk gives a log again: what the commit journal had of it is merged", "id", id, "shard", s.number)
+	s.logger.Info("log is accessible again: spilled journal entries replayed", "id", id, "shard", s.number)
 	return nil
 }

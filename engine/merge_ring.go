@@ -51,7 +51,7 @@ func (r *ring) readHead(j *job, file disk.File) error {
 	}
 	head, err := segment.DecodeRing(block)
 	if errors.Is(err, ErrCorrupt) {
-		j.shard.logger.Error("the head of a commit journal is damaged", "shard", r.shard, "error", err)
+		j.shard.logger.Error("the commit journal header is damaged", "shard", r.shard, "error", err)
 		r.headless = true
 		if r.checkpoint.Store != [16]byte{} {
 			return nil

@@ -15,7 +15,7 @@ const pieceBytesMax = plan.PieceBytes
 
 // ErrGivenUp is returned for a piece of an answer whose memory was given up and whose
 // place in the log is gone: deleted, cut, or damaged.
-var ErrGivenUp = errors.New("engine: the rest of an answer is gone")
+var ErrGivenUp = errors.New("engine: the remaining data of a response is no longer available")
 
 // piece is one slice of ReadPart.Batches: where it lies in memory, and where it can be read again.
 type piece struct {
@@ -235,7 +235,7 @@ func (l *Log) lends(x *piece) error {
 	case l.closed != nil:
 		return l.closed
 	case x.gen != l.gen || l.cut.active || x.file.revoked:
-		return fmt.Errorf("%w: offset %d of %s was cut or deleted", ErrGivenUp, x.offset, l.label)
+		return fmt.Errorf("%w: offset %d of %s was truncated or deleted", ErrGivenUp, x.offset, l.label)
 	}
 	return l.damagedAt(x.offset)
 }

@@ -57,7 +57,7 @@ func (l *Log) recall() {
 			if err := l.lookAgain(j, d); isClosed(err) {
 				break
 			} else if err != nil {
-				l.shard.logger.Warn("what was damaged before the restart cannot be looked at", "log", l.label, "offset", d.From, "error", err)
+				l.shard.logger.Warn("cannot recheck a range quarantined before the restart", "log", l.label, "offset", d.From, "error", err)
 			}
 		}
 		l.memory.damages = nil

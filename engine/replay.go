@@ -119,7 +119,7 @@ func (l *Log) restore(j *job, offset int64) bool {
 		snapshot, err = segment.DecodeSnapshot(content)
 	}
 	if err == nil && snapshot.Offset != offset {
-		err = &segment.CorruptError{File: l.directory + "/" + name, Reason: "it is of another offset"}
+		err = &segment.CorruptError{File: l.directory + "/" + name, Reason: "offset mismatch"}
 	}
 	if err == nil {
 		err = l.replica.Restore(snapshot.State)

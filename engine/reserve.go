@@ -71,7 +71,7 @@ func (r *reserve) keep() {
 			s.timers.set(&r.retry, s.now+reserveRetry, r)
 			r.full = r.bytes == 0
 		default:
-			s.logger.Warn("no space can be kept in reserve for a full disk", "file", segment.ReserveName(s.number), "error", err)
+			s.logger.Warn("cannot allocate the emergency disk reserve", "file", segment.ReserveName(s.number), "error", err)
 		}
 	})
 }
@@ -116,10 +116,10 @@ func (r *reserve) give(j *job) bool {
 	s.timers.set(&r.retry, s.now+reserveRetry, r)
 	err := j.simple(disk.Unlink, segment.ReserveName(s.number))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.logger.Warn("the space in reserve cannot be used", "file", segment.ReserveName(s.number), "error", err)
+		s.logger.Warn("cannot release the emergency disk reserve", "file", segment.ReserveName(s.number), "error", err)
 		return false
 	}
-	s.logger.Warn("the disk is full: the space in reserve is used", "shard", s.number)
+	s.logger.Warn("the disk is full: using the emergency reserve", "shard", s.number)
 	return true
 }
 

@@ -23,7 +23,7 @@ const (
 
 // errAside is returned inside the scrubber when the log, or the segment, that it looks at is not there for
 // it any more: it goes on with the next.
-var errAside = errors.New("engine: nothing is left to be looked at")
+var errAside = errors.New("engine: nothing left to scrub")
 
 // scrubber reads, slowly and in the background, every sealed segment of a shard again: checksums,
 // offsets, leader epochs, and whether its file still has its name. What it finds is fenced and named as
@@ -121,7 +121,7 @@ func (x *scrubber) ended() {
 	g.since.Store(int64(s.now - (age - (s.now - x.began))))
 	g.total.Store(g.done.Load())
 	if g.done.Load() > 0 { // before the first segment is full there is nothing to say
-		s.logger.Info("what is stored was read again", "shard", s.number, "bytes", g.done.Load(), "took", s.now-x.began, "damaged", s.counters.damages.Load())
+		s.logger.Info("scrub completed", "shard", s.number, "bytes", g.done.Load(), "took", s.now-x.began, "damaged", s.counters.damages.Load())
 	}
 	s.timers.set(&x.timer, x.plan.NextPass(s.now-age, s.now), x)
 }

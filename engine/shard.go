@@ -378,7 +378,7 @@ func (s *shard) poison(cause error) {
 	if s.err == nil {
 		s.err = fmt.Errorf("shard %d: %w", s.number, cause)
 		s.counters.shardPoisoned.Store(1)
-		s.logger.Error("a flush of the file system or the commit journal failed: every log of the shard is poisoned until restart",
+		s.logger.Error("fsync of the file system or the commit journal failed: every log of the shard is poisoned until restart",
 			"shard", s.number, "error", cause)
 	}
 	for _, l := range s.logs {

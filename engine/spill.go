@@ -46,9 +46,9 @@ func (q *commitJournal) spill(j *job, l *Log) error {
 		}
 	}
 	if err := writeSpill(j, q.store, l.id, entries); err != nil {
-		return fmt.Errorf("engine: put the journal entries of %s aside: %w", l.label, err)
+		return fmt.Errorf("engine: spill the journal entries of %s: %w", l.label, err)
 	}
-	q.shard.logger.Warn("what the journal held of a failed log is put aside for the next start", "log", l.label, "file", spillName(l.id))
+	q.shard.logger.Warn("journal entries of a failed log spilled for the next startup", "log", l.label, "file", spillName(l.id))
 	l.entries = deque[entryMark]{}
 	return nil
 }
@@ -137,7 +137,7 @@ func (m *merging) putAside(j *job) error {
 			continue
 		}
 		if err := writeSpill(j, m.boot.store, g.id, whole); err != nil {
-			return fmt.Errorf("engine: put the journal entries of log %s aside: %w", g.id, err)
+			return fmt.Errorf("engine: spill the journal entries of log %s: %w", g.id, err)
 		}
 	}
 	return nil

@@ -26,10 +26,10 @@ func (l *Log) truncate(j *job, offset int64) error {
 		return err
 	}
 	if offset < l.start || offset < l.segments[0].BaseOffset {
-		return fmt.Errorf("%w: cut of %s at %d, which starts at %d", ErrOffsetOutOfRange, l.label, offset, l.start)
+		return fmt.Errorf("%w: truncation of %s at %d, which starts at %d", ErrOffsetOutOfRange, l.label, offset, l.start)
 	}
 	if l.cut.active {
-		return fmt.Errorf("engine: %s is being cut at %d already", l.label, l.cut.offset)
+		return fmt.Errorf("engine: %s is already being truncated at %d", l.label, l.cut.offset)
 	}
 	if offset >= l.next.offset {
 		return nil

@@ -69,7 +69,7 @@ func (w *watermark) look(j *job) error {
 	op := disk.Operation{Kind: disk.FreeSpace}
 	if err := j.do(&op); err != nil {
 		if !isClosed(err) && !w.known {
-			s.logger.Warn("the file system does not say how much is free: nothing is kept free", "directory", s.options.Directory, "error", err)
+			s.logger.Warn("the file system does not report free space: the free-space minimum is not enforced", "directory", s.options.Directory, "error", err)
 		}
 		return err
 	}
@@ -98,7 +98,7 @@ func (w *watermark) judge() {
 		w.low = false
 		s.counters.space.low.Store(0)
 		if w.said {
-			s.logger.Info("the disk has room again: produces are taken", "directory", s.options.Directory, "free", w.free, "kept", w.min)
+			s.logger.Info("the disk has room again: accepting produce requests", "directory", s.options.Directory, "free", w.free, "kept", w.min)
 			w.said = false
 		}
 		for _, l := range s.logs {
@@ -117,7 +117,7 @@ func (w *watermark) say() {
 		return
 	}
 	w.said, w.sayFrom = true, s.now+watermarkRepeat
-	s.logger.Error("the disk is nearly full: produces that need new space are refused until there is more; delete topics or records, shorten retention, or enlarge the disk",
+	s.logger.Error("the disk is nearly full: produce requests that need new space are rejected; delete topics or records, shorten retention, or enlarge the disk",
 		"directory", s.options.Directory, "free", w.free, "kept", w.min)
 }
 

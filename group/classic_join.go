@@ -266,7 +266,7 @@ func (g *classicGroup) joinAgain(c call, r *Join) error {
 	instanceID := instanceOf(r.InstanceID)
 	if g.pending.has(r.MemberID) {
 		if instanceID != "" {
-			return fmt.Errorf("%w: a member with an instance id, %q, joins with an id that was given out to one without", ErrInvalidRequest, instanceID)
+			return fmt.Errorf("%w: static member %q joined with an id issued to a dynamic member", ErrInvalidRequest, instanceID)
 		}
 		g.add(c, r, r.MemberID)
 		return nil

@@ -234,14 +234,14 @@ func (m *Machine) consumerLeave(c call, r *ConsumerHeartbeat) (*ConsumerHeartbea
 	member := g.members[r.MemberID]
 	if r.InstanceID != nil {
 		if member = g.instances[*r.InstanceID]; member != nil && member.id != r.MemberID {
-			return nil, fmt.Errorf("%w: %q is now of member %s", ErrFencedInstance, *r.InstanceID, member.id)
+			return nil, fmt.Errorf("%w: %q now belongs to member %s", ErrFencedInstance, *r.InstanceID, member.id)
 		}
 	}
 	switch {
 	case member == nil:
 		return nil, fmt.Errorf("%w: %s", ErrUnknownMember, r.MemberID)
 	case r.Epoch == StaticLeaveEpoch && member.instance == "":
-		return nil, fmt.Errorf("%w: a member without an instance id leaves for good", ErrInvalidRequest)
+		return nil, fmt.Errorf("%w: only a static member can leave temporarily", ErrInvalidRequest)
 	}
 	// Kafka wants the instance id again in a leave with epoch -2. franz-go does not send it, and without it
 	// every restart of a static member would be one of a stranger; the member id says as much.

@@ -45,15 +45,15 @@ func (g *consumerGroup) enterStatic(c call, r *ConsumerHeartbeat) (*consumerMemb
 	case r.Epoch == JoinEpoch && holder.id == r.MemberID && holder.position.epoch != StaticLeaveEpoch && holder.classic == nil:
 		return holder, nil // it was fenced, or lost the answer to its join, and joins again
 	case r.Epoch == JoinEpoch && holder.position.epoch != StaticLeaveEpoch && holder.classic == nil:
-		return nil, fmt.Errorf("%w: %q is of member %s", ErrUnreleasedInstance, *r.InstanceID, holder.id)
+		return nil, fmt.Errorf("%w: %q belongs to member %s", ErrUnreleasedInstance, *r.InstanceID, holder.id)
 	case r.Epoch == JoinEpoch && holder.id != r.MemberID && g.members[r.MemberID] != nil:
-		return nil, fmt.Errorf("%w: the member id %s is of a member that is not %q", ErrInvalidRequest, r.MemberID, *r.InstanceID)
+		return nil, fmt.Errorf("%w: member id %s does not belong to instance %q", ErrInvalidRequest, r.MemberID, *r.InstanceID)
 	case r.Epoch == JoinEpoch:
 		return g.replace(c, holder, r.MemberID), nil
 	case holder == nil:
 		return nil, fmt.Errorf("%w: instance %q", ErrUnknownMember, *r.InstanceID)
 	case holder.id != r.MemberID:
-		return nil, fmt.Errorf("%w: %q is now of member %s", ErrFencedInstance, *r.InstanceID, holder.id)
+		return nil, fmt.Errorf("%w: %q now belongs to member %s", ErrFencedInstance, *r.InstanceID, holder.id)
 	}
 	return holder, holder.checkEpoch(r.Epoch, r.owned())
 }

@@ -118,7 +118,7 @@ func (m *Machine) upgrade(c call, g *group) (*consumerGroup, error) {
 	case !m.config.Consumer.Migration.upgrades():
 		return refuse("group.consumer.migration.policy does not allow it")
 	case classic.protocolType != protocolTypeConsumer:
-		return refuse("its members are no consumers")
+		return refuse("its members do not use the consumer protocol type")
 	case len(classic.members) >= m.config.Consumer.MembersMax:
 		return refuse("it has as many members as group.consumer.max.size allows")
 	}

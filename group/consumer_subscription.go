@@ -236,7 +236,7 @@ func checkRegex(text string) error {
 		return fmt.Errorf("%w: %w", ErrInvalidRegularExpression, err)
 	}
 	if regexSteps(parsed) > regexStepsMax { // before it is compiled, which takes memory for each
-		return fmt.Errorf("%w: its repeats come to more than %d steps", ErrInvalidRegularExpression, regexStepsMax)
+		return fmt.Errorf("%w: its repetitions expand to more than %d steps", ErrInvalidRegularExpression, regexStepsMax)
 	}
 	if _, err := compileRegex(text); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRegularExpression, err)

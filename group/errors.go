@@ -25,15 +25,15 @@ var (
 	// ErrUnreleasedInstance is returned when the instance id still belongs to a member (KIP-848).
 	ErrUnreleasedInstance = errors.New("group: the instance id belongs to another member")
 	// ErrIllegalGeneration is returned when a request is of another generation than the group's.
-	ErrIllegalGeneration = errors.New("group: the generation is not the group's")
+	ErrIllegalGeneration = errors.New("group: illegal generation")
 	// ErrStaleMemberEpoch is returned when a request is of an older epoch than the member's (KIP-848).
-	ErrStaleMemberEpoch = errors.New("group: the member epoch is older than the member's")
+	ErrStaleMemberEpoch = errors.New("group: stale member epoch")
 	// ErrFencedMemberEpoch is returned when a member has to join anew (KIP-848).
-	ErrFencedMemberEpoch = errors.New("group: the member was fenced and has to join anew")
+	ErrFencedMemberEpoch = errors.New("group: the member was fenced and must rejoin")
 	// ErrRebalanceInProgress is returned when the members have to join again.
 	ErrRebalanceInProgress = errors.New("group: a rebalance is in progress")
 	// ErrInconsistentProtocol is returned when a member's protocols do not go with the group's.
-	ErrInconsistentProtocol = errors.New("group: the member's protocols are not those of the group")
+	ErrInconsistentProtocol = errors.New("group: the member's protocols are incompatible with the group's")
 	// ErrInvalidSessionTimeout is returned when a session timeout is outside what the broker allows.
 	ErrInvalidSessionTimeout = errors.New("group: the session timeout is outside group.min.session.timeout.ms and group.max.session.timeout.ms")
 	// ErrGroupNotStored is returned when a group with all its members' metadata is larger than a record may be.
@@ -43,7 +43,7 @@ var (
 	// ErrInvalidRegularExpression is returned when a member's subscription is no regular expression (KIP-848).
 	ErrInvalidRegularExpression = errors.New("group: the subscription is not a regular expression")
 	// ErrInvalidRequest is returned when the fields of a request contradict each other.
-	ErrInvalidRequest = errors.New("group: the request contradicts itself")
+	ErrInvalidRequest = errors.New("group: inconsistent request")
 	// ErrOffsetMetadataTooLarge is returned when a commit's metadata is longer than offset.metadata.max.bytes.
 	ErrOffsetMetadataTooLarge = errors.New("group: the commit's metadata is longer than offset.metadata.max.bytes")
 	// ErrMembersFull and ErrOffsetsFull are returned when all groups of the broker hold as much memory as they may

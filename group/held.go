@@ -54,7 +54,7 @@ func (g *group) bytes() int {
 
 // refuseFull tells operators that something was refused for want of room, and returns err.
 func (c call) refuseFull(groupID string, err error) error {
-	c.effects.Event("consumer groups hold as much memory as they may: new members and offsets are refused", "group", groupID)
+	c.effects.Event("consumer group memory limit reached: new members and offsets are rejected", "group", groupID)
 	return err
 }
 

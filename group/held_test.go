@@ -76,7 +76,7 @@ func TestAFullBrokerGoesOnWithTheGroupsThatItHas(t *testing.T) {
 	if err := r.ask(late).(*ConsumerHeartbeatAnswer).Err; !errors.Is(err, ErrMembersFull) {
 		t.Errorf("a member more of a consumer group: %v", err)
 	}
-	if len(r.events) == 0 || !strings.Contains(r.events[0], "as much memory as they may") {
+	if len(r.events) == 0 || !strings.Contains(r.events[0], "memory limit reached") {
 		t.Errorf("operators are not told: %v", r.events)
 	}
 	if r.machine.group("another") != nil {

@@ -84,14 +84,14 @@ func (w *watchedActivity) take(now time.Time, a Activity) {
 // Duplicates is what a group reads twice because its members die between two commits, and what less of that costs.
 type Duplicates struct {
 	CommitPrice
-	PerRestart     float64     `json:"records_per_restart" about:"records that a member reads again when it dies, at worst"`
-	RestartsPerDay float64     `json:"restarts_per_day" about:"members that die in a day, if it goes on like in the last hour"`
+	PerRestart     float64     `json:"records_per_restart" about:"worst-case records reprocessed when a member fails"`
+	RestartsPerDay float64     `json:"restarts_per_day" about:"member failures per day, extrapolated from the last hour"`
 	Shorter        CommitPrice `json:"shorter" about:"the same with a fifth of the interval"`
 }
 
 // CommitPrice is what an interval between commits costs, both ways.
 type CommitPrice struct {
-	CommitInterval   float64 `json:"commit_interval_seconds" about:"time between two commits of a member, as it was measured"`
+	CommitInterval   float64 `json:"commit_interval_seconds" about:"measured interval between a member's commits"`
 	CommitsPerSecond float64 `json:"commits_per_second" about:"commits of all members"`
 	PerSecond        float64 `json:"records_per_second" about:"records read twice"`
 }

@@ -12,17 +12,17 @@ type Snapshot struct {
 // GroupStanding is how well one group does. What is not known is null.
 type GroupStanding struct {
 	Group              string       `json:"group" about:"group id"`
-	SeenAt             time.Time    `json:"seen_at" about:"when the broker looked at it: all that follows is of then"`
+	SeenAt             time.Time    `json:"seen_at" about:"time of the sample"`
 	Members            int          `json:"members" about:"members of the group"`
 	Generation         int32        `json:"generation" about:"rises with each rebalance"`
 	Rebalances         int64        `json:"rebalances" about:"rebalances since the coordinator loaded the group"`
-	RebalancesLastHour []CauseCount `json:"rebalances_last_hour" about:"those of the last hour, by cause"`
-	Overruns           int          `json:"overruns_last_hour" about:"members that were out in the last hour because they were too busy with their records to come back in time"`
-	Storm              bool         `json:"storm" about:"the group rebalances again and again because of that"`
-	PollInterval       float64      `json:"poll_interval_seconds" about:"how long members may be busy: the longest max.poll.interval.ms"`
-	SecondsPerRecord   *float64     `json:"seconds_per_record" about:"how long the client that was too busy takes for a record, or else the slowest, from commit to commit"`
-	RecordsPerPollMax  *int64       `json:"safe_max_poll_records" about:"the largest max.poll.records that is safe with that"`
-	Duplicates         *Duplicates  `json:"duplicates" about:"what the group reads twice because members die between two commits"`
+	RebalancesLastHour []CauseCount `json:"rebalances_last_hour" about:"rebalances in the last hour, by cause"`
+	Overruns           int          `json:"overruns_last_hour" about:"members removed in the last hour for exceeding max.poll.interval.ms"`
+	Storm              bool         `json:"storm" about:"poll timeouts are causing repeated rebalances"`
+	PollInterval       float64      `json:"poll_interval_seconds" about:"largest max.poll.interval.ms among the members"`
+	SecondsPerRecord   *float64     `json:"seconds_per_record" about:"processing time per record of the client that timed out, or else the slowest, measured between commits"`
+	RecordsPerPollMax  *int64       `json:"safe_max_poll_records" about:"largest safe max.poll.records at that speed"`
+	Duplicates         *Duplicates  `json:"duplicates" about:"reprocessing caused by members that fail between commits"`
 
 	Topics []TopicStanding `json:"topics" about:"by name"`
 }
@@ -30,19 +30,19 @@ type GroupStanding struct {
 // TopicStanding is how far a group is behind in one topic: all partitions together, and each. What is not known is null.
 type TopicStanding struct {
 	Topic       string     `json:"topic" about:"name of the topic"`
-	Lag         *int64     `json:"lag" about:"records that are not committed, all partitions with a commit together; null without one"`
-	LagMax      *int64     `json:"lag_max" about:"those of the partition where they are most"`
-	Uncommitted int64      `json:"uncommitted" about:"records in partitions without a commit, and not in lag: whether the group reads them is for auto.offset.reset of its members to say"`
-	Seconds     *float64   `json:"lag_seconds" about:"age of the oldest of them, by its timestamp"`
-	Change      *float64   `json:"change_per_second" about:"by how many records the lag grows"`
+	Lag         *int64     `json:"lag" about:"lag summed over partitions with a committed offset; null if there are none"`
+	LagMax      *int64     `json:"lag_max" about:"largest lag of any partition"`
+	Uncommitted int64      `json:"uncommitted" about:"records in partitions without a committed offset; excluded from lag, since auto.offset.reset decides whether they are read"`
+	Seconds     *float64   `json:"lag_seconds" about:"age of the oldest uncommitted record, by its timestamp"`
+	Change      *float64   `json:"change_per_second" about:"growth rate of the lag"`
 	Share       *float64   `json:"retention_consumed" about:"share of retention that is used up in the worst partition"`
-	LossAt      *time.Time `json:"loss_at" about:"from when on records may be deleted unread, if it goes on like this; null is never"`
-	Drain       *float64   `json:"drain_seconds" about:"how long the group takes to catch up at this speed; null when it never does"`
-	NeverDrains bool       `json:"never_drains,omitempty" about:"it never does, in one partition at least"`
-	Lost        int64      `json:"lost_last_hour" about:"records that were deleted before the group had committed them, as far as that was found in the last hour"`
+	LossAt      *time.Time `json:"loss_at" about:"projected time at which retention deletes unread records; null means never"`
+	Drain       *float64   `json:"drain_seconds" about:"time to catch up at the current rate; null means never"`
+	NeverDrains bool       `json:"never_drains,omitempty" about:"at least one partition never catches up"`
+	Lost        int64      `json:"lost_last_hour" about:"records deleted before the group committed them, detected in the last hour"`
 	FromDisk    int        `json:"from_disk" about:"partitions whose next record is no longer in the broker's memory"`
 
-	Partitions []Standing `json:"partitions,omitempty" about:"by number, if one group is asked for, group=, or partitions=true"`
+	Partitions []Standing `json:"partitions,omitempty" about:"sorted by partition; present with group= or partitions=true"`
 }
 
 // Snapshot returns what is known now. It shares nothing with the monitor.

@@ -15,28 +15,28 @@ type Standing struct {
 	Place
 	Committed *int64   `json:"committed" about:"offset that the group reads next; null without a commit, and then auto.offset.reset of its members decides"`
 	Start     *int64   `json:"start" about:"first offset stored"`
-	End       *int64   `json:"end" about:"offset behind the last record"`
+	End       *int64   `json:"end" about:"log end offset"`
 	Lag       *int64   `json:"lag" about:"records that are not committed"`
-	Seconds   *float64 `json:"lag_seconds" about:"age of the first of them, by its timestamp"`
+	Seconds   *float64 `json:"lag_seconds" about:"age of the first uncommitted record, by its timestamp"`
 
-	Produced    *float64 `json:"produced_per_second" about:"records that came"`
-	Consumed    *float64 `json:"consumed_per_second" about:"records that were committed"`
-	Change      *float64 `json:"change_per_second" about:"by how many records the lag grows"`
-	Drain       *float64 `json:"drain_seconds" about:"how long the group takes to catch up at this speed; null when it never does"`
-	NeverDrains bool     `json:"never_drains,omitempty" about:"it never does"`
+	Produced    *float64 `json:"produced_per_second" about:"produce rate"`
+	Consumed    *float64 `json:"consumed_per_second" about:"commit rate"`
+	Change      *float64 `json:"change_per_second" about:"growth rate of the lag"`
+	Drain       *float64 `json:"drain_seconds" about:"time to catch up at the current rate; null means never"`
+	NeverDrains bool     `json:"never_drains,omitempty" about:"the group never catches up at the current rate"`
 
 	TimeShare  *float64   `json:"retention_time_consumed" about:"share of retention.ms that is used up"`
 	BytesShare *float64   `json:"retention_bytes_consumed" about:"share of retention.bytes that is used up"`
-	LossAt     *time.Time `json:"loss_at" about:"from when on records may be deleted unread, if it goes on like this; null is never"`
+	LossAt     *time.Time `json:"loss_at" about:"projected time at which retention deletes unread records; null means never"`
 	LostFrom   *int64     `json:"lost_from,omitempty" about:"first offset that was deleted unread"`
-	LostUntil  *int64     `json:"lost_until,omitempty" about:"offset behind the last of those"`
+	LostUntil  *int64     `json:"lost_until,omitempty" about:"end of the lost range, exclusive"`
 	FromDisk   *bool      `json:"from_disk,omitempty" about:"the next record is no longer in the broker's memory"`
 
-	Level     string `json:"level" about:"none, warning from half of retention on, critical from four fifths on, lost"`
-	Stuck     bool   `json:"stuck,omitempty" about:"records come, and the group does not get past the next one"`
-	NoMembers bool   `json:"no_members,omitempty" about:"the group has no members: only who assigns partitions to himself can read for it"`
-	Ahead     bool   `json:"ahead,omitempty" about:"the commit lies behind the end of the log, which was truncated or created anew"`
-	Error     string `json:"error,omitempty" about:"why nothing is known"`
+	Level     string `json:"level" about:"none, warning (50% of retention), critical (80%) or lost"`
+	Stuck     bool   `json:"stuck,omitempty" about:"records arrive but the committed offset does not advance"`
+	NoMembers bool   `json:"no_members,omitempty" about:"the group has no members; consumers with manual assignment may still commit"`
+	Ahead     bool   `json:"ahead,omitempty" about:"the committed offset is past the end of the log, which was truncated or recreated"`
+	Error     string `json:"error,omitempty" about:"why lag is unavailable"`
 }
 
 // NewStanding says what an observation means, as [Analyse] does.

@@ -173,7 +173,7 @@ func checkInternal(configs map[string]string) error {
 		return nil
 	}
 	return &ConfigError{Name: "cleanup.policy", Value: policy,
-		Reason: "the topic holds the committed offsets of all groups, which only compact keeps; how long they are kept without a member says offsets.retention.minutes"}
+		Reason: "the topic holds the committed offsets of all groups and must be compacted; offsets.retention.minutes controls their expiry"}
 }
 
 // checkChange checks one change and the value to which it leads.

@@ -10,55 +10,55 @@ var brokerConfigs = newConfigTable(slices.Concat(identityConfigs, networkConfigs
 
 var identityConfigs = []*ConfigKey{
 	{Name: "node.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1),
-		Documentation: "The number by which this broker is known; it belongs to the data directory and cannot change."},
+		Documentation: "Broker id. It is stored in the data directory and cannot change."},
 	{Name: "broker.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1),
 		Documentation: "The older name of node.id."},
 	{Name: "broker.rack", Type: ConfigString, NoDefault: true,
-		Documentation: "Where this broker stands: a rack or a zone."},
+		Documentation: "Rack or availability zone of this broker."},
 	{Name: "process.roles", Type: ConfigList, Default: "broker,controller", check: listOf("broker", "controller"), unsupported: "every process is broker and controller",
-		Documentation: "What this process does."},
+		Documentation: "Roles of this process."},
 	{Name: "log.dirs", Type: ConfigList, Default: "./data",
-		Documentation: "The data directory; there is one."},
+		Documentation: "The data directory. Only one is supported."},
 	{Name: "listeners", Type: ConfigList, Default: "PLAINTEXT://127.0.0.1:9092",
 		Documentation: "Where the broker listens for clients."},
 	{Name: "advertised.listeners", Type: ConfigList, NoDefault: true,
-		Documentation: "The address that clients are told to connect to; where the broker listens, unless set."},
+		Documentation: "Address advertised to clients. Defaults to the listener address."},
 }
 
 var networkConfigs = []*ConfigKey{
 	{Name: "socket.request.max.bytes", Type: ConfigInt, Default: "104857600", check: atLeast(1024),
-		Documentation: "The largest request that is read from a connection; a larger one closes it before memory is taken."},
+		Documentation: "Maximum request size in bytes. A larger request closes the connection before memory is allocated."},
 	{Name: "max.connections", Type: ConfigInt, Default: "10000", check: atLeast(1), Dynamic: true,
-		Documentation: "How many connections the broker keeps open. The last sixteenth is for addresses with fewer than 16; when all are in use, one on which nothing was ever asked makes place for a new one."},
+		Documentation: "Maximum open connections. The last sixteenth is reserved for addresses with fewer than 16; at the limit, a connection that never sent a request is evicted."},
 	{Name: "max.connections.per.ip", Type: ConfigInt, Default: "2000", check: atLeast(1), Dynamic: true,
-		Documentation: "How many connections the broker keeps open from one address."},
+		Documentation: "Maximum open connections per IP address."},
 	{Name: "connections.max.idle.ms", Type: ConfigLong, Default: "600000", check: atLeast(1),
-		Documentation: "After how many milliseconds without a request a connection is closed."},
+		Documentation: "Idle time after which a connection is closed, in milliseconds."},
 	{Name: "fetch.max.bytes", Type: ConfigInt, Default: "57671680", check: atLeast(1024),
-		Documentation: "The most that one fetch returns, whatever the consumer asks for."},
+		Documentation: "Maximum bytes in a fetch response, regardless of the consumer's limit."},
 	{Name: "max.incremental.fetch.session.cache.slots", Type: ConfigInt, Default: "1000", check: atLeast(0),
-		Documentation: "How many consumers may have a fetch session, which spares them from naming all their partitions in each fetch."},
+		Documentation: "Maximum number of incremental fetch sessions."},
 }
 
 var topicDefaultConfigs = []*ConfigKey{
 	{Name: "auto.create.topics.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether a topic is created when a client asks for it by name."},
 	{Name: "num.partitions", Type: ConfigInt, Default: "1", check: between(1, PartitionsPerRequestMax),
-		Documentation: "How many partitions a topic has when its creator names no number."},
+		Documentation: "Default number of partitions for new topics."},
 	{Name: "default.replication.factor", Type: ConfigInt, Default: "1", check: between(1, ReplicationFactorMax),
-		Documentation: "How many replicas a partition has when its topic's creator names no number."},
+		Documentation: "Default replication factor for new topics."},
 	{Name: "delete.topic.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether topics can be deleted."},
 	{Name: "producer.id.expiration.ms", Type: ConfigInt, Default: "86400000", check: atLeast(1),
-		Documentation: "For how many milliseconds after its last batch an idempotent producer is remembered by a partition."},
+		Documentation: "How long a partition keeps an idempotent producer's state after its last batch, in milliseconds."},
 	{Name: "log.retention.check.interval.ms", Type: ConfigLong, Default: "300000", check: atLeast(1),
-		Documentation: "How often, in milliseconds, the broker looks for segments that retention no longer keeps."},
+		Documentation: "Interval between retention checks, in milliseconds."},
 	{Name: "log.cleaner.backoff.ms", Type: ConfigLong, Default: "15000", check: atLeast(1),
-		Documentation: "How often, in milliseconds, the broker looks for logs that compaction has something to do in."},
+		Documentation: "Interval between checks for logs to compact, in milliseconds."},
 	{Name: "log.cleaner.dedupe.buffer.size", Type: ConfigLong, Default: "134217728", check: atLeast(1 << 20),
-		Documentation: "The memory for keys while a log is compacted, all shards together, at about 22 bytes a key. Where it does not suffice, a log is compacted in several passes."},
+		Documentation: "Memory for compaction key maps across all shards, at about 22 bytes per key. Logs with more keys need several passes."},
 	{Name: "log.cleaner.io.max.bytes.per.second", Type: ConfigDouble, Default: "1.7976931348623157E308", check: positive,
-		Documentation: "How many bytes a second compaction reads and writes at most, all shards together."},
+		Documentation: "Maximum compaction I/O (reads plus writes) across all shards, in bytes per second."},
 }
 
 // synonymConfigs makes a broker configuration of each synonym in the topic
@@ -73,7 +73,7 @@ func synonymConfigs() []*ConfigKey {
 				Documentation: "The default of the topic configuration " + topic.Name + "."}
 			if synonym.Millis != 1 {
 				key.Type = ConfigInt // as Kafka has it for minutes and hours
-				key.Documentation += " It counts in another unit."
+				key.Documentation += " It uses a different unit."
 			}
 			if key.NoDefault {
 				key.Default = ""

@@ -23,13 +23,13 @@ type GroupConfigs struct {
 var (
 	GroupSessionTimeout = &ConfigKey{Name: "consumer.session.timeout.ms", Type: ConfigInt, Default: "45000", check: atLeast(1),
 		Synonyms:      same("group.consumer.session.timeout.ms"),
-		Documentation: "How long, in milliseconds, a member of this consumer group may be silent before its partitions go to others."}
+		Documentation: "Session timeout of this consumer group, in milliseconds."}
 	GroupHeartbeatInterval = &ConfigKey{Name: "consumer.heartbeat.interval.ms", Type: ConfigInt, Default: "5000", check: atLeast(1),
 		Synonyms:      same("group.consumer.heartbeat.interval.ms"),
-		Documentation: "How often, in milliseconds, members of this consumer group are asked to send a heartbeat."}
+		Documentation: "Heartbeat interval of this consumer group, in milliseconds."}
 	GroupAssignmentInterval = &ConfigKey{Name: "consumer.assignment.interval.ms", Type: ConfigInt, Default: "1000", check: atLeast(0),
 		Synonyms:      same("group.consumer.assignment.interval.ms"),
-		Documentation: "How long, in milliseconds, the assignment of this consumer group stands, if it has more than 100 members, before another is computed."}
+		Documentation: "Minimum interval between assignments of this consumer group if it has more than 100 members, in milliseconds."}
 )
 
 // groupConfigs has every configuration of groups.
@@ -83,7 +83,7 @@ func (i *Image) checkGroup(group string) error {
 	case len(group) > GroupIDBytesMax:
 		return fmt.Errorf("%w: the group id is longer than %d bytes", ErrInvalidRequest, GroupIDBytesMax)
 	case len(i.groupConfigs) >= GroupsWithConfigsMax && i.GroupConfigs(group) == nil:
-		return fmt.Errorf("%w: %d groups have configurations of their own, which is as many as there may be", ErrInvalidRequest, GroupsWithConfigsMax)
+		return fmt.Errorf("%w: limit of %d groups with configuration overrides reached", ErrInvalidRequest, GroupsWithConfigsMax)
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func frameSum(frame []byte) uint32 {
 func openFrame(what string, data []byte) (kind, version byte, err error) {
 	switch {
 	case len(data) < frameHeader:
-		return 0, 0, &CorruptionError{What: what, Offset: len(data), Cause: "it is cut off"}
+		return 0, 0, &CorruptionError{What: what, Offset: len(data), Cause: "it is truncated"}
 	case string(data[:2]) != frameMagic:
 		return 0, 0, &CorruptionError{What: what, Offset: 0, Cause: fmt.Sprintf("it begins with %q, not %q", data[:2], frameMagic)}
 	case binary.LittleEndian.Uint32(data[4:]) != frameSum(data):

@@ -70,7 +70,7 @@ func (d *decoder) fail(cause string) {
 // finish returns the first fault, or that bytes are left over.
 func (d *decoder) finish() error {
 	if d.err == nil && d.at < len(d.data) {
-		d.fail("there are bytes behind its end")
+		d.fail("it has trailing bytes")
 	}
 	if d.err != nil {
 		return d.err
@@ -80,7 +80,7 @@ func (d *decoder) finish() error {
 
 func (d *decoder) take(n int) []byte {
 	if n > len(d.data)-d.at {
-		d.fail("it is cut off")
+		d.fail("it is truncated")
 		return nil
 	}
 	taken := d.data[d.at : d.at+n]
@@ -91,7 +91,7 @@ func (d *decoder) take(n int) []byte {
 func (d *decoder) unsigned() uint64 {
 	v, n := binary.Uvarint(d.data[d.at:])
 	if n <= 0 {
-		d.fail("a number is cut off or too long")
+		d.fail("a number is truncated or too long")
 		return 0
 	}
 	d.at += n
@@ -101,7 +101,7 @@ func (d *decoder) unsigned() uint64 {
 func (d *decoder) signed() int64 {
 	v, n := binary.Varint(d.data[d.at:])
 	if n <= 0 {
-		d.fail("a number is cut off or too long")
+		d.fail("a number is truncated or too long")
 		return 0
 	}
 	d.at += n
@@ -157,7 +157,7 @@ func (d *decoder) boolean() bool {
 		return false
 	}
 	if raw[0] > 1 {
-		d.fail("a yes or no is neither")
+		d.fail("invalid boolean")
 	}
 	return raw[0] == 1
 }

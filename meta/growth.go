@@ -126,10 +126,10 @@ func decodeGrowths(d *decoder) (growths []*Growth) {
 	for range d.count(growthBytesMin) {
 		growth := &Growth{Topic: d.id(), From: d.int32(), Index: d.unsigned(), Brokers: d.int32s()}
 		if n := len(growths); n > 0 && compareGrowth(growths[n-1], growth.Topic) >= 0 {
-			d.fail("the growths are out of order")
+			d.fail("the partition increases are out of order")
 		}
 		if len(growth.Brokers) == 0 || growth.From < 0 {
-			d.fail("a growth waits for no broker, or begins below the first partition")
+			d.fail("a partition increase has no pending broker or an invalid first partition")
 		}
 		growths = append(growths, growth)
 	}

@@ -37,7 +37,7 @@ func DrawTopicID(random io.Reader) (TopicID, error) {
 	for {
 		var id TopicID
 		if err := drawUUID(random, id[:]); err != nil {
-			return TopicID{}, fmt.Errorf("meta: drawing a topic id: %w", err)
+			return TopicID{}, fmt.Errorf("meta: generating a topic id: %w", err)
 		}
 		if id.String()[0] != '-' {
 			return id, nil
@@ -49,7 +49,7 @@ func DrawTopicID(random io.Reader) (TopicID, error) {
 func DrawLogID(random io.Reader) (LogID, error) {
 	var id LogID
 	if err := drawUUID(random, id[:]); err != nil {
-		return LogID{}, fmt.Errorf("meta: drawing a log id: %w", err)
+		return LogID{}, fmt.Errorf("meta: generating a log id: %w", err)
 	}
 	return id, nil
 }

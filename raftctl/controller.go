@@ -109,7 +109,7 @@ func newController(options Options, s *store) (*Controller, error) {
 		return nil, fmt.Errorf("%s: %w", s.path, asCorrupt(err))
 	}
 	if image.Index != first.at.index || image.ClusterID != options.ClusterID {
-		return nil, s.corrupt("its snapshot is another image's")
+		return nil, s.corrupt("its snapshot belongs to a different metadata image")
 	}
 	c := &Controller{
 		options: options, log: options.Logger,
@@ -121,7 +121,7 @@ func newController(options Options, s *store) (*Controller, error) {
 	c.loop.store, c.loop.waiting = s, make(map[uint64]*proposal)
 	session := make([]byte, 8)
 	if _, err := rand.Read(session); err != nil {
-		return nil, fmt.Errorf("raftctl: drawing a session: %w", err)
+		return nil, fmt.Errorf("raftctl: generating a session id: %w", err)
 	}
 	c.loop.session = binary.LittleEndian.Uint64(session)
 	err = guard(func() (err error) {

@@ -76,8 +76,8 @@ func (c *Controller) run() {
 func (c *Controller) runUntilStopped() (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("raft cannot go on: %v", cause)
-			c.log.Error("raft cannot go on", "cause", cause, "stack", string(debug.Stack()))
+			err = fmt.Errorf("fatal raft error: %v", cause)
+			c.log.Error("fatal raft error", "cause", cause, "stack", string(debug.Stack()))
 		}
 	}()
 	return c.runUntilClosed()
@@ -253,7 +253,7 @@ func openEnvelope(entry *raftpb.Entry) (envelope, error) {
 		return envelope{}, fmt.Errorf("%w: entry %d of the metadata log has envelope %d, this version reads up to %d", ErrNewerFormat, entry.GetIndex(), data[0], envelopeVersion)
 	}
 	if len(data) < envelopeBytes {
-		return envelope{}, fmt.Errorf("%w: entry %d of the metadata log is cut off", ErrCorrupt, entry.GetIndex())
+		return envelope{}, fmt.Errorf("%w: entry %d of the metadata log is truncated", ErrCorrupt, entry.GetIndex())
 	}
 	command, err := meta.DecodeCommand(data[envelopeBytes:])
 	if err != nil {

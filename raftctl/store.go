@@ -185,7 +185,7 @@ func (s *store) read(load func(tx *bbolt.Tx) error) error {
 		defer db.Close()
 		return db.View(func(tx *bbolt.Tx) error {
 			if tx.Size() > fileBytes {
-				return s.corrupt(fmt.Sprintf("it is cut off: %d bytes of %d", fileBytes, tx.Size()))
+				return s.corrupt(fmt.Sprintf("it is truncated: %d bytes of %d", fileBytes, tx.Size()))
 			}
 			return load(tx)
 		})
@@ -271,9 +271,9 @@ func (s *store) checkIdentity(tx *bbolt.Tx, who identity) error {
 	case err != nil:
 		return err
 	case found.clusterID != who.clusterID:
-		return fmt.Errorf("%w: %s is of cluster %s, this broker is of %s", ErrWrongCluster, s.path, found.clusterID, who.clusterID)
+		return fmt.Errorf("%w: %s belongs to cluster %s, this broker to %s", ErrWrongCluster, s.path, found.clusterID, who.clusterID)
 	case found.nodeID != who.nodeID:
-		return fmt.Errorf("%w: %s is of broker %d, this is broker %d", ErrWrongNode, s.path, found.nodeID, who.nodeID)
+		return fmt.Errorf("%w: %s belongs to broker %d, this is broker %d", ErrWrongNode, s.path, found.nodeID, who.nodeID)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 var (
 	errNoValue = errors.New("it is missing")
 	errSum     = errors.New("its checksum does not match")
-	errCut     = errors.New("it is cut off")
+	errCut     = errors.New("it is truncated")
 )
 
 // seal puts the sum of key and value before value.

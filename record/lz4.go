@@ -26,11 +26,11 @@ const (
 
 var (
 	errLZ4Magic       = errors.New("not an LZ4 frame")
-	errLZ4Descriptor  = errors.New("frame descriptor is damaged or asks for what Kafka does not have: linked blocks, a dictionary")
-	errLZ4Cut         = errors.New("frame is cut off")
+	errLZ4Descriptor  = errors.New("frame descriptor is corrupt or uses features Kafka does not support: linked blocks, a dictionary")
+	errLZ4Cut         = errors.New("frame is truncated")
 	errLZ4Block       = errors.New("a block is larger than the frame allows")
 	errLZ4Trailing    = errors.New("bytes follow the frame")
-	errLZ4ContentSize = errors.New("content has not the size that the frame states")
+	errLZ4ContentSize = errors.New("content size does not match the frame header")
 )
 
 // lz4Frame is what the outline of a frame tells.

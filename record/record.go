@@ -61,10 +61,10 @@ func (h *Headers) Next() (header Header, ok bool) {
 
 // Why a record cannot be read.
 var (
-	errRecordVarint      = errors.New("a varint is damaged or cut off")
-	errRecordLength      = errors.New("length is negative or larger than what is there")
+	errRecordVarint      = errors.New("a varint is corrupt or truncated")
+	errRecordLength      = errors.New("length is negative or exceeds the remaining bytes")
 	errRecordField       = errors.New("a field reaches past the end of the record")
-	errRecordHeaderCount = errors.New("number of headers is negative or larger than what is there")
+	errRecordHeaderCount = errors.New("header count is negative or exceeds the remaining bytes")
 	errRecordHeaderKey   = errors.New("a header has a null key")
 	errRecordTrailing    = errors.New("bytes are left between the last field and the end of the record")
 )

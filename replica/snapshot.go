@@ -100,7 +100,7 @@ func (t *producerTable) appendSnapshot(dst []byte) []byte {
 // larger bound keeps its newest entries.
 func (t *producerTable) restore(snapshot []byte) error {
 	if len(snapshot) < snapshotHeadBytes || string(snapshot[:len(snapshotMagic)]) != snapshotMagic {
-		return fmt.Errorf("%d bytes without a head", len(snapshot))
+		return fmt.Errorf("%d bytes without a header", len(snapshot))
 	}
 	version := binary.LittleEndian.Uint16(snapshot[4:])
 	if version != snapshotVersion || binary.LittleEndian.Uint16(snapshot[6:]) != 0 {
@@ -128,7 +128,7 @@ func (t *producerTable) restore(snapshot []byte) error {
 		rest = rest[size:]
 	}
 	if len(rest) != 0 {
-		return fmt.Errorf("%d bytes behind the last producer", len(rest))
+		return fmt.Errorf("%d trailing bytes after the last producer", len(rest))
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (t *producerTable) restore(snapshot []byte) error {
 // every relation that the table relies on.
 func decodeProducer(from []byte) (producer, int, error) {
 	if len(from) < snapshotProducerBytes {
-		return producer{}, 0, fmt.Errorf("cut short after %d bytes", len(from))
+		return producer{}, 0, fmt.Errorf("truncated after %d bytes", len(from))
 	}
 	e := producer{
 		id:      int64(binary.LittleEndian.Uint64(from)),
@@ -153,7 +153,7 @@ func decodeProducer(from []byte) (producer, int, error) {
 	case e.kept < 1 || e.kept > batchesKept:
 		return producer{}, 0, fmt.Errorf("%d batches", e.kept)
 	case len(from) < size:
-		return producer{}, 0, fmt.Errorf("cut short after %d bytes", len(from))
+		return producer{}, 0, fmt.Errorf("truncated after %d bytes", len(from))
 	}
 	for i := range int(e.kept) {
 		at := from[snapshotProducerBytes+i*snapshotBatchBytes:]

@@ -176,7 +176,7 @@ func TestTheLimitOfConnectionsChangesWhileTheBrokerRuns(t *testing.T) {
 	refused(true)
 	limit([]kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "max.connections"}})
 	refused(false)
-	if got := strings.Count(log.String(), "limits of connections"); got != 2 {
+	if got := strings.Count(log.String(), "connection limits applied"); got != 2 {
 		t.Errorf("%d lines tell limits of connections, which have changed twice:\n%s", got, log.String())
 	}
 }

@@ -35,18 +35,18 @@ func (s *Server) health(context.Context) admin.Health {
 		health.Sentence = "serving, but the quorum has no leader: metadata cannot change"
 	case logs.PoisonedLogs > 0:
 		health.Healthy = false
-		health.Sentence = fmt.Sprintf("serving, but %d log(s) take no more records after a disk failure; see the log for which and why", logs.PoisonedLogs)
+		health.Sentence = fmt.Sprintf("serving, but %d log(s) reject appends after a disk failure; see the broker log", logs.PoisonedLogs)
 	case logs.OldestOperation >= diskHungAfter:
 		health.Ready, health.Healthy = false, false
-		health.Sentence = fmt.Sprintf("the disk has not answered for %v", logs.OldestOperation.Round(time.Second))
+		health.Sentence = fmt.Sprintf("the disk has not responded for %v", logs.OldestOperation.Round(time.Second))
 	case s.broker.OfflineLogs() > 0:
 		health.Healthy = false
-		health.Sentence = fmt.Sprintf("serving, but %d log(s) could not be opened and are offline; see the log for which and why", s.broker.OfflineLogs())
+		health.Sentence = fmt.Sprintf("serving, but %d log(s) could not be opened and are offline; see the broker log", s.broker.OfflineLogs())
 	// These are for people: a restart, or traffic elsewhere, would not make them better.
 	case logs.SlowShards > 0:
-		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not answered for %v", logs.OldestOperation.Round(time.Second))
+		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.OldestOperation.Round(time.Second))
 	case logs.DamagedRanges > 0:
-		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the log for which", logs.DamagedRanges)
+		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
 	}
 	return health
 }

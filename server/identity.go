@@ -93,7 +93,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 		return identity{}, fmt.Errorf("server: %w", err)
 	}
 	if _, err := io.ReadFull(random, id.directoryID[:]); err != nil {
-		return identity{}, fmt.Errorf("server: drawing a directory id: %w", err)
+		return identity{}, fmt.Errorf("server: generating a directory id: %w", err)
 	}
 	return id, id.write(dir)
 }
@@ -143,7 +143,7 @@ func parseIdentity(text string) (identity, error) {
 		}
 		name, value, found := strings.Cut(line, "=")
 		if !found {
-			return identity{}, fmt.Errorf("%w: %.40q is no property", ErrBadProperties, line)
+			return identity{}, fmt.Errorf("%w: invalid property %.40q", ErrBadProperties, line)
 		}
 		values[name] = value
 	}

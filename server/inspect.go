@@ -56,7 +56,7 @@ type LockedError struct {
 // Error names both.
 func (e *LockedError) Error() string {
 	if e.Read {
-		return fmt.Sprintf("%v: somebody reads %s, and keeps brokers away until that has ended", ErrLocked, e.Directory)
+		return fmt.Sprintf("%v: a tool such as ringlog dump is reading %s; retry when it has finished", ErrLocked, e.Directory)
 	}
 	return fmt.Sprintf("%v: %s is locked by process %s; two brokers cannot share one", ErrLocked, e.Directory, e.Holder)
 }

@@ -113,7 +113,7 @@ func TestTheJournalChangesFromStartToStart(t *testing.T) {
 		if !strings.Contains(log.String(), life.says) {
 			t.Errorf("with %d bytes: no word of %q in\n%s", life.bytes, life.says, log.String())
 		}
-		if made := strings.Contains(log.String(), "journal is made, and written through once"); made != life.made {
+		if made := strings.Contains(log.String(), "journal created and zero-filled"); made != life.made {
 			t.Errorf("with %d bytes: it is made: %v, want %v", life.bytes, made, life.made)
 		}
 		info, err := os.Stat(ring)

@@ -14,9 +14,9 @@ import (
 
 // lagShape is what /v1/lag answers.
 type lagShape struct {
-	Groups  []lag.GroupStanding `json:"groups" about:"those that this broker coordinates, by id, as of its last look"`
-	LeftOut int                 `json:"left_out,omitempty" about:"committed offsets, and partitions without one, that are not watched because there are too many"`
-	Next    string              `json:"next,omitempty" about:"there are more: ask again with after= this"`
+	Groups  []lag.GroupStanding `json:"groups" about:"groups coordinated by this broker, sorted by id, as of the last sample"`
+	LeftOut int                 `json:"left_out,omitempty" about:"group partitions not monitored because the limit was reached"`
+	Next    string              `json:"next,omitempty" about:"cursor for the next page: pass it as after="`
 }
 
 // lagPartitionsMax is how many partitions an answer has before the next group waits for the next question; a group is
@@ -54,26 +54,26 @@ func (s *Server) lagResource(_ context.Context, question admin.Question) (any, e
 
 type rebalancesShape struct {
 	Group      string           `json:"group" about:"group id"`
-	Rebalances []rebalanceShape `json:"rebalances" about:"the last ones, the newest first, since the coordinator loaded the group"`
+	Rebalances []rebalanceShape `json:"rebalances" about:"recent rebalances, newest first, since the coordinator loaded the group"`
 }
 
 type rebalanceShape struct {
 	At         time.Time `json:"at" about:"when it began"`
-	Seconds    *float64  `json:"seconds" about:"how long members joined; null while they do"`
+	Seconds    *float64  `json:"seconds" about:"duration of the join phase; null while in progress"`
 	Cause      string    `json:"cause" about:"why"`
-	Member     string    `json:"member,omitempty" about:"id of the member that brought it about"`
+	Member     string    `json:"member,omitempty" about:"id of the member that triggered it"`
 	Instance   string    `json:"instance,omitempty" about:"its group.instance.id"`
 	Client     string    `json:"client,omitempty" about:"its client.id"`
-	Reason     string    `json:"reason,omitempty" about:"what it said itself (KIP-800)"`
-	Generation int32     `json:"generation" about:"the one that it led to, or the epoch"`
-	Members    int       `json:"members" about:"how many that has"`
-	Overrun    int       `json:"overrun,omitempty" about:"members that were left out because they did not join again in time"`
+	Reason     string    `json:"reason,omitempty" about:"reason given by the client (KIP-800)"`
+	Generation int32     `json:"generation" about:"resulting generation or group epoch"`
+	Members    int       `json:"members" about:"members after the rebalance"`
+	Overrun    int       `json:"overrun,omitempty" about:"members removed because they did not rejoin in time"`
 }
 
 func (s *Server) rebalancesResource(ctx context.Context, question admin.Question) (any, error) {
 	id := question.Value("group")
 	if id == "" {
-		return nil, fmt.Errorf("%w: say which group: /v1/rebalances?group=ID", admin.ErrBadQuestion)
+		return nil, fmt.Errorf("%w: group is required: /v1/rebalances?group=ID", admin.ErrBadQuestion)
 	}
 	history, err := broker.AskGroup[*group.RebalanceHistory](ctx, s.broker, id, &group.Rebalances{GroupID: id})
 	if err == nil {

@@ -169,8 +169,8 @@ func (d *lagDrill) scrape() string {
 
 const (
 	halfLine = `"a consumer group has used up half of retention"`
-	nearLine = `"a consumer group is about to lose records: it has used up four fifths of retention"`
-	skipLine = `"a consumer group has skipped records: its position had been deleted, and it went on behind them (auto.offset.reset)"`
+	nearLine = `"a consumer group is about to lose records: lag has reached 80% of retention"`
+	skipLine = `"a consumer group has skipped records: its position was deleted and auto.offset.reset moved it forward"`
 	lostLine = `"a consumer group has lost records: they were deleted before it had committed them"`
 )
 
@@ -213,7 +213,7 @@ func TestAGroupThatStandsStillIsSeenBeforeItLosesRecords(t *testing.T) {
 
 	// The group comes back.
 	d.commit(18)
-	d.lines.await("INFO", `"a consumer group is far from the end of retention again"`, "group=billing", "topic=orders")
+	d.lines.await("INFO", `"consumer group lag is back within retention"`, "group=billing", "topic=orders")
 }
 
 // A backlog of 30 s of production goes away in 150 s when consumers can do a fifth more than comes, in 600 s with a twentieth

@@ -66,7 +66,7 @@ func TestRunStopsInOrderWhenItIsTold(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("it stops with %v", err)
 	}
-	if !strings.Contains(log.String(), `reason="the kernel grants io_uring`) && !strings.Contains(log.String(), "io=portable") || strings.Contains(log.String(), `reason=""`) {
+	if !strings.Contains(log.String(), `reason="the kernel supports all required io_uring`) && !strings.Contains(log.String(), "io=portable") || strings.Contains(log.String(), `reason=""`) {
 		t.Errorf("the log does not say which disk was chosen and why:\n%s", log.String())
 	}
 	if !strings.Contains(log.String(), "msg=stopped") {

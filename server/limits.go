@@ -22,7 +22,7 @@ func (s *Server) followLimits() (cancel func()) {
 			return // another configuration was changed
 		}
 		inForce = now
-		s.config.Logger.Info("limits of connections", "max.connections", total, "max.connections.per.ip", perAddress)
+		s.config.Logger.Info("connection limits applied", "max.connections", total, "max.connections.per.ip", perAddress)
 		s.listener.SetLimits(total, perAddress)
 	})
 }

@@ -69,67 +69,67 @@ const (
 // a shard) or by a setting (a topic); never a client. Where Kafka has a figure for the same, its
 // name stands at the end of the help text, because that is what operators search for.
 var metrics = append([]metric{
-	{"healthy", "Whether the broker and all its logs work: what /healthz says.", gauge, func(s *sample) float64 { return truth(s.healthy) }},
-	{"ready", "Whether clients are served: what /readyz says.", gauge, func(s *sample) float64 { return truth(s.ready) }},
-	{"offline_logs", "Logs that could not be opened or made; their partitions are offline (Kafka: OfflinePartitionsCount).", gauge, func(s *sample) float64 { return float64(s.offline) }},
+	{"healthy", "Whether the broker and all its logs are healthy, as reported by /healthz.", gauge, func(s *sample) float64 { return truth(s.healthy) }},
+	{"ready", "Whether the broker is serving clients, as reported by /readyz.", gauge, func(s *sample) float64 { return truth(s.ready) }},
+	{"offline_logs", "Logs that could not be opened or created; their partitions are offline (Kafka: OfflinePartitionsCount).", gauge, func(s *sample) float64 { return float64(s.offline) }},
 
 	{"network_connections", "Open connections of Kafka clients (Kafka: connection-count).", gauge, func(s *sample) float64 { return float64(s.stream.ConnectionsOpen.Load()) }},
-	{"network_connections_light", "Open connections that event loops carry; the others have goroutines.", gauge, func(s *sample) float64 { return float64(s.stream.ConnectionsLight.Load()) }},
-	{"network_connections_moved_total", "Connections that moved from an event loop to goroutines, because of what they move.", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsMoved.Load()) }},
+	{"network_connections_light", "Open connections served by event loops rather than dedicated goroutines.", gauge, func(s *sample) float64 { return float64(s.stream.ConnectionsLight.Load()) }},
+	{"network_connections_moved_total", "Connections moved from an event loop to dedicated goroutines.", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsMoved.Load()) }},
 	{"network_connections_accepted_total", "Connections accepted (Kafka: connection-creation-total).", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsAccepted.Load()) }},
-	{"network_connections_refused_total", "Connections turned away by max.connections or max.connections.per.ip.", counter,
+	{"network_connections_refused_total", "Connections rejected by max.connections or max.connections.per.ip.", counter,
 		func(s *sample) float64 {
 			return float64(s.stream.ConnectionsRefused.Load() + s.stream.ConnectionsRefusedByAddress.Load())
 		}},
-	{"network_connections_delayed_total", "Connections that had to wait, a second at most, because others of their address had brought nonsense or nothing.", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsDelayed.Load()) }},
+	{"network_connections_delayed_total", "Connections delayed, by up to a second, because earlier ones from their address sent malformed requests or none.", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsDelayed.Load()) }},
 	{"network_accept_errors_total", "Failures to accept a connection, such as a lack of file descriptors.", counter, func(s *sample) float64 { return float64(s.stream.AcceptErrors.Load()) }},
 	{"network_received_bytes_total", "Bytes read from clients (Kafka: incoming-byte-total).", counter, func(s *sample) float64 { return float64(s.stream.BytesIn.Load()) }},
 	{"network_sent_bytes_total", "Bytes written to clients (Kafka: outgoing-byte-total).", counter, func(s *sample) float64 { return float64(s.stream.BytesOut.Load()) }},
-	{"network_requests_total", "Whole requests received.", counter, func(s *sample) float64 { return float64(s.stream.Requests.Load()) }},
+	{"network_requests_total", "Complete requests received.", counter, func(s *sample) float64 { return float64(s.stream.Requests.Load()) }},
 	{"network_replies_total", "Replies written.", counter, func(s *sample) float64 { return float64(s.stream.Replies.Load()) }},
-	{"network_writes_total", "Writes to clients; one takes all replies that are ready.", counter, func(s *sample) float64 { return float64(s.stream.Writes.Load()) }},
-	{"network_budget_waits_total", "Times that a connection was not read because of its own requests in flight.", counter, func(s *sample) float64 { return float64(s.stream.BudgetWaits.Load()) }},
-	{"network_memory_waits_total", "Times that a connection was not read because the memory for requests was spent.", counter, func(s *sample) float64 { return float64(s.stream.MemoryWaits.Load()) }},
+	{"network_writes_total", "Socket writes; each carries all responses that are ready.", counter, func(s *sample) float64 { return float64(s.stream.Writes.Load()) }},
+	{"network_budget_waits_total", "Times a connection was paused by its in-flight request limit.", counter, func(s *sample) float64 { return float64(s.stream.BudgetWaits.Load()) }},
+	{"network_memory_waits_total", "Times a connection was paused because request memory was exhausted.", counter, func(s *sample) float64 { return float64(s.stream.MemoryWaits.Load()) }},
 	{"network_idle_closed_total", "Connections closed by connections.max.idle.ms.", counter, func(s *sample) float64 { return float64(s.stream.IdleClosed.Load()) }},
-	{"network_silent_closed_total", "Connections closed because they never sent a whole request: after 30 s, or to make place for others.", counter, func(s *sample) float64 { return float64(s.stream.SilentClosed.Load()) }},
-	{"network_slow_readers_closed_total", "Connections closed because the client did not read its replies.", counter, func(s *sample) float64 { return float64(s.stream.SlowReadersClosed.Load()) }},
+	{"network_silent_closed_total", "Connections closed without sending a complete request, after 30 s or by eviction.", counter, func(s *sample) float64 { return float64(s.stream.SilentClosed.Load()) }},
+	{"network_slow_readers_closed_total", "Connections closed because the client did not read its responses.", counter, func(s *sample) float64 { return float64(s.stream.SlowReadersClosed.Load()) }},
 
-	{"kafka_request_memory_limit_bytes", "What large requests and their answers may hold on the Go heap together.", gauge, func(s *sample) float64 { return float64(s.requests.LimitBytes) }},
-	{"kafka_request_memory_in_use_bytes", "What large requests and their answers hold on the Go heap, as it is estimated.", gauge, func(s *sample) float64 { return float64(s.requests.InUseBytes) }},
+	{"kafka_request_memory_limit_bytes", "Go heap budget for large requests and their responses.", gauge, func(s *sample) float64 { return float64(s.requests.LimitBytes) }},
+	{"kafka_request_memory_in_use_bytes", "Estimated Go heap held by large requests and their responses.", gauge, func(s *sample) float64 { return float64(s.requests.InUseBytes) }},
 	{"kafka_request_memory_waits_total", "Large requests that had to wait for memory.", counter, func(s *sample) float64 { return float64(s.requests.Waits) }},
-	{"kafka_unread_answers_closed_total", "Connections closed because they did not read a large answer while others waited for memory.", counter, func(s *sample) float64 { return float64(s.requests.Evicted) }},
-	{"kafka_fetch_sessions", "Consumers that fetch in a session (KIP-227) (Kafka: NumIncrementalFetchSessions).", gauge, func(s *sample) float64 { return float64(s.fetching.Sessions) }},
+	{"kafka_unread_answers_closed_total", "Connections closed for not reading a large response while other requests waited for memory.", counter, func(s *sample) float64 { return float64(s.requests.Evicted) }},
+	{"kafka_fetch_sessions", "Active fetch sessions (KIP-227) (Kafka: NumIncrementalFetchSessions).", gauge, func(s *sample) float64 { return float64(s.fetching.Sessions) }},
 	{"kafka_fetch_session_partitions", "Partitions of all fetch sessions (Kafka: NumIncrementalFetchPartitionsCached).", gauge, func(s *sample) float64 { return float64(s.fetching.Partitions) }},
-	{"kafka_fetch_session_evictions_total", "Fetch sessions that made place for others; their consumers start over (Kafka: IncrementalFetchSessionEvictionsPerSec).", counter, func(s *sample) float64 { return float64(s.fetching.Evictions) }},
+	{"kafka_fetch_session_evictions_total", "Fetch sessions evicted from the cache (Kafka: IncrementalFetchSessionEvictionsPerSec).", counter, func(s *sample) float64 { return float64(s.fetching.Evictions) }},
 
 	{"group_groups", "Consumer groups that this broker coordinates, those with offsets only included (Kafka: NumGroups).", gauge, func(s *sample) float64 { return float64(s.groups.Groups) }},
 	{"group_offsets", "Committed offsets of all groups (Kafka: NumOffsets).", gauge, func(s *sample) float64 { return float64(s.groups.Offsets) }},
-	{"group_offsets_committed_total", "Offsets that consumers were told are committed.", counter, func(s *sample) float64 { return float64(s.offsetsCommitted) }},
-	{"coordinator_partitions", "Partitions of the topic of committed offsets that this broker leads.", gauge, func(s *sample) float64 { return float64(s.coordinators.Partitions.Load()) }},
-	{"coordinator_loading", "Those of them whose log is being replayed; their groups wait.", gauge, func(s *sample) float64 { return float64(s.coordinators.Loading.Load()) }},
-	{"coordinator_loads_total", "Logs replayed to the end.", counter, func(s *sample) float64 { return float64(s.coordinators.Loads.Load()) }},
-	{"coordinator_load_failures_total", "Logs that could not be replayed; they are tried again.", counter, func(s *sample) float64 { return float64(s.coordinators.LoadFailures.Load()) }},
+	{"group_offsets_committed_total", "Offset commits acknowledged, counted per partition.", counter, func(s *sample) float64 { return float64(s.offsetsCommitted) }},
+	{"coordinator_partitions", "Offsets topic partitions led by this broker.", gauge, func(s *sample) float64 { return float64(s.coordinators.Partitions.Load()) }},
+	{"coordinator_loading", "Offsets topic partitions that are loading; their groups wait.", gauge, func(s *sample) float64 { return float64(s.coordinators.Loading.Load()) }},
+	{"coordinator_loads_total", "Coordinator loads completed.", counter, func(s *sample) float64 { return float64(s.coordinators.Loads.Load()) }},
+	{"coordinator_load_failures_total", "Coordinator loads that failed and are retried.", counter, func(s *sample) float64 { return float64(s.coordinators.LoadFailures.Load()) }},
 	{"coordinator_loaded_records_total", "Records replayed.", counter, func(s *sample) float64 { return float64(s.coordinators.LoadedRecords.Load()) }},
-	{"coordinator_requests_total", "Requests and notices taken by coordinators.", counter, func(s *sample) float64 { return float64(s.coordinators.Requests.Load()) }},
-	{"coordinator_refused_total", "Requests answered without a coordinator: none here, loading, or too many wait.", counter, func(s *sample) float64 { return float64(s.coordinators.Refused.Load()) }},
+	{"coordinator_requests_total", "Requests and notifications processed by coordinators.", counter, func(s *sample) float64 { return float64(s.coordinators.Requests.Load()) }},
+	{"coordinator_refused_total", "Requests rejected because the coordinator was elsewhere, loading or overloaded.", counter, func(s *sample) float64 { return float64(s.coordinators.Refused.Load()) }},
 	{"coordinator_appends_total", "Batches appended by coordinators.", counter, func(s *sample) float64 { return float64(s.coordinators.Appends.Load()) }},
-	{"coordinator_append_failures_total", "Batches that did not become committed; their coordinators are loaded again.", counter, func(s *sample) float64 { return float64(s.coordinators.AppendFailures.Load()) }},
-	{"coordinator_appended_records_total", "Records in the batches appended.", counter, func(s *sample) float64 { return float64(s.coordinators.AppendedRecords.Load()) }},
-	{"coordinator_held_bytes", "About how much memory all groups take, members and committed offsets; at ringlog.groups.bytes new ones are refused.", gauge, func(s *sample) float64 { return float64(s.coordinators.HeldBytes.Load()) }},
-	{"coordinator_panics_total", "Coordinators thrown away because of a fault of the broker: each is a bug.", counter, func(s *sample) float64 { return float64(s.coordinators.Panics.Load()) }},
+	{"coordinator_append_failures_total", "Coordinator batches that failed to commit, causing a reload.", counter, func(s *sample) float64 { return float64(s.coordinators.AppendFailures.Load()) }},
+	{"coordinator_appended_records_total", "Records appended by coordinators.", counter, func(s *sample) float64 { return float64(s.coordinators.AppendedRecords.Load()) }},
+	{"coordinator_held_bytes", "Estimated memory of all group members and committed offsets, limited by ringlog.groups.bytes.", gauge, func(s *sample) float64 { return float64(s.coordinators.HeldBytes.Load()) }},
+	{"coordinator_panics_total", "Coordinator panics; each is a bug.", counter, func(s *sample) float64 { return float64(s.coordinators.Panics.Load()) }},
 
 	{"metadata_topics", "Topics (Kafka: GlobalTopicCount).", gauge, func(s *sample) float64 { return float64(s.image.TopicCount()) }},
 	{"metadata_partitions", "Partitions of all topics (Kafka: GlobalPartitionCount).", gauge, func(s *sample) float64 { return float64(s.image.PartitionCount()) }},
 	{"metadata_led_partitions", "Partitions that this broker leads (Kafka: LeaderCount).", gauge, func(s *sample) float64 { return float64(s.topics.partitions.led) }},
 	{"metadata_under_replicated_partitions", "Partitions that this broker leads with a replica that is not in sync (Kafka: UnderReplicatedPartitions).", gauge, func(s *sample) float64 { return float64(s.topics.partitions.underReplicated) }},
-	{"metadata_under_min_isr_partitions", "Partitions that this broker leads with fewer replicas in sync than min.insync.replicas: produces with acks=all are refused (Kafka: UnderMinIsrPartitionCount).", gauge, func(s *sample) float64 { return float64(s.topics.partitions.underMinISR) }},
+	{"metadata_under_min_isr_partitions", "Partitions led by this broker with fewer in-sync replicas than min.insync.replicas (Kafka: UnderMinIsrPartitionCount).", gauge, func(s *sample) float64 { return float64(s.topics.partitions.underMinISR) }},
 	{"metadata_active_controller", "Whether this broker is the quorum's leader; the sum over all brokers is 1 (Kafka: ActiveControllerCount).", gauge, func(s *sample) float64 { return truth(s.quorum.LeaderID == s.nodeID) }},
-	{"topics_left_out", "Topics without metrics of their own, because of ringlog.metrics.topics.max; they are summed up as (others).", gauge, func(s *sample) float64 { return float64(s.topics.leftOut) }},
-	{"metadata_tombstones", "Logs of deleted topics that are not reported gone by every broker.", gauge, func(s *sample) float64 { return float64(len(s.image.Tombstones())) }},
+	{"topics_left_out", "Topics aggregated as (others) because of ringlog.metrics.topics.max.", gauge, func(s *sample) float64 { return float64(s.topics.leftOut) }},
+	{"metadata_tombstones", "Logs of deleted topics whose removal some broker has not confirmed.", gauge, func(s *sample) float64 { return float64(len(s.image.Tombstones())) }},
 	{"metadata_leader", "Broker id of the quorum's leader, -1 when there is none (Kafka: current-leader).", gauge, func(s *sample) float64 { return float64(s.quorum.LeaderID) }},
 	{"metadata_term", "Term of the quorum (Kafka: current-epoch).", gauge, func(s *sample) float64 { return float64(s.quorum.Term) }},
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
-	{"metadata_log_bytes", "Bytes of the metadata log behind the snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
+	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
 }, engineMetrics...)
 
@@ -144,15 +144,15 @@ type collector struct{ server *Server }
 
 var (
 	descriptions     = describe()
-	apiLatency       = prometheus.NewDesc("ringlog_kafka_request_seconds", "How long requests took, by API: from when the whole request had come until its reply was written. A Fetch waits for records as long as the consumer asks it to; a Produce with acks=0 has no reply (Kafka: TotalTimeMs).", []string{"api"}, nil)
+	apiLatency       = prometheus.NewDesc("ringlog_kafka_request_seconds", "Time from receiving a request to writing its response, by API. Includes Fetch long polling; a Produce with acks=0 has no response (Kafka: TotalTimeMs).", []string{"api"}, nil)
 	apiRequests      = prometheus.NewDesc("ringlog_kafka_requests_total", "Kafka requests, by API (Kafka: RequestsPerSec).", []string{"api"}, nil)
-	apiErrors        = prometheus.NewDesc("ringlog_kafka_errors_total", "Partitions, topics and requests answered with an error, by API (Kafka: ErrorsPerSec).", []string{"api"}, nil)
-	sessionsClosed   = prometheus.NewDesc("ringlog_kafka_sessions_closed_total", "Connections closed for what came on them, by cause.", []string{"cause"}, nil)
-	handlerPanics    = prometheus.NewDesc("ringlog_kafka_panics_total", "Requests that hit a fault of the broker: each is a bug.", nil, nil)
-	skewedBatches    = prometheus.NewDesc("ringlog_kafka_skewed_batches_total", "Batches that were stored although their timestamps lie further back than retention.ms, or more than an hour ahead of the broker's clock.", nil, nil)
-	poolLimitBytes   = prometheus.NewDesc("ringlog_memory_limit_bytes", "Parts of the memory budget.", []string{"pool"}, nil)
-	poolInUseBytes   = prometheus.NewDesc("ringlog_memory_in_use_bytes", "What of each part is in use.", []string{"pool"}, nil)
-	startSeconds     = prometheus.NewDesc("ringlog_start_seconds", "How long each part of the broker's last start took.", []string{"phase"}, nil)
+	apiErrors        = prometheus.NewDesc("ringlog_kafka_errors_total", "Partition, topic and request errors returned, by API (Kafka: ErrorsPerSec).", []string{"api"}, nil)
+	sessionsClosed   = prometheus.NewDesc("ringlog_kafka_sessions_closed_total", "Connections closed because of a request, by cause.", []string{"cause"}, nil)
+	handlerPanics    = prometheus.NewDesc("ringlog_kafka_panics_total", "Request handler panics; each is a bug.", nil, nil)
+	skewedBatches    = prometheus.NewDesc("ringlog_kafka_skewed_batches_total", "Stored batches with timestamps older than retention.ms or more than an hour ahead of the broker's clock.", nil, nil)
+	poolLimitBytes   = prometheus.NewDesc("ringlog_memory_limit_bytes", "Memory budget, by pool.", []string{"pool"}, nil)
+	poolInUseBytes   = prometheus.NewDesc("ringlog_memory_in_use_bytes", "Memory in use, by pool.", []string{"pool"}, nil)
+	startSeconds     = prometheus.NewDesc("ringlog_start_seconds", "Duration of each startup phase.", []string{"phase"}, nil)
 	labelled         = slices.Concat([]*prometheus.Desc{startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes}, engineDescriptions(), topicDescriptions())
 	_                = prometheus.Collector(&collector{})
 	metricNamePrefix = "ringlog_"

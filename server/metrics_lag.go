@@ -19,35 +19,35 @@ type lagMetric struct {
 // lagMetrics have the labels group and topic. Exporters of Kafka have the same figures, mostly with the name of the group in
 // the label consumergroup.
 var lagMetrics = []lagMetric{
-	lagDescription("lag", "Records that a group has not committed, all partitions of a topic together in which it has committed; absent where there is none.",
+	lagDescription("lag", "Consumer lag in records, summed over the topic's partitions with a committed offset; absent if there are none.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return knownFigure(t.Lag) }),
-	lagDescription("uncommitted_records", "Records in partitions in which a group has committed nothing, although it reads the topic: its members begin where their auto.offset.reset says.",
+	lagDescription("uncommitted_records", "Records in partitions of a consumed topic for which the group has no committed offset.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return figure(float64(t.Uncommitted)) }),
-	lagDescription("lag_max", "Records that a group has not committed in the partition where they are most (Kafka: records-lag-max).",
+	lagDescription("lag_max", "Largest consumer lag of any partition, in records (Kafka: records-lag-max).",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return knownFigure(t.LagMax) }),
 	lagDescription("lag_seconds", "Age of the oldest record that a group has not committed, by its timestamp.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Seconds }),
-	lagDescription("lag_change_per_second", "By how many records the lag grows each second; negative is catching up.",
+	lagDescription("lag_change_per_second", "Lag growth in records per second; negative while catching up.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Change }),
-	lagDescription("drain_seconds", "How long a group takes to catch up at its present speed; +Inf is never.",
+	lagDescription("drain_seconds", "Time to catch up at the current rate; +Inf means never.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 {
 			if t.NeverDrains {
 				return figure(math.Inf(1))
 			}
 			return t.Drain
 		}),
-	lagDescription("retention_consumed_ratio", "Share of retention.ms or retention.bytes that a group has used up, whichever is more: at 1 it loses records.",
+	lagDescription("retention_consumed_ratio", "Lag as a fraction of retention.ms or retention.bytes, whichever is larger; at 1 the group loses records.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Share }),
-	lagDescription("loss_in_seconds", "Time until a group may lose records to retention if it goes on like this; absent is never.",
+	lagDescription("loss_in_seconds", "Projected time until retention deletes unread records; absent means never.",
 		func(t *lag.TopicStanding, now time.Time) *float64 {
 			if t.LossAt == nil {
 				return nil
 			}
 			return figure(max(t.LossAt.Sub(now).Seconds(), 0))
 		}),
-	lagDescription("lost_records_last_hour", "Records that were deleted before a group had committed them, as far as that was found in the last hour; the broker's log names them.",
+	lagDescription("lost_records_last_hour", "Records deleted before the group committed them, detected in the last hour; the broker logs the offsets.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return figure(float64(t.Lost)) }),
-	lagDescription("partitions_from_disk", "Partitions in which a group reads what is no longer in the broker's memory.",
+	lagDescription("partitions_from_disk", "Partitions that the group reads from disk.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return figure(float64(t.FromDisk)) }),
 }
 
@@ -60,23 +60,23 @@ var lagGroupMetrics = []struct {
 	{lagGroupDescription("members", "Members of a group."), gauge, func(g *lag.GroupStanding) float64 { return float64(g.Members) }},
 	{lagGroupDescription("rebalances_total", "Rebalances of a group since its coordinator loaded it."), counter,
 		func(g *lag.GroupStanding) float64 { return float64(g.Rebalances) }},
-	{lagGroupDescription("overruns_last_hour", "Members that were out in the last hour because they were too busy to come back within max.poll.interval.ms."), gauge,
+	{lagGroupDescription("overruns_last_hour", "Members removed in the last hour for exceeding max.poll.interval.ms."), gauge,
 		func(g *lag.GroupStanding) float64 { return float64(g.Overruns) }},
-	{lagGroupDescription("storm", "Whether a group rebalances again and again because of that: lower max.poll.records."), gauge,
+	{lagGroupDescription("storm", "Whether poll timeouts are causing repeated rebalances; lower max.poll.records."), gauge,
 		func(g *lag.GroupStanding) float64 {
 			if g.Storm {
 				return 1
 			}
 			return 0
 		}},
-	{lagGroupDescription("safe_max_poll_records", "The largest max.poll.records that is safe at the measured speed of a group's clients; 0 is not known."), gauge,
+	{lagGroupDescription("safe_max_poll_records", "Largest safe max.poll.records at the measured processing rate; 0 if unknown."), gauge,
 		func(g *lag.GroupStanding) float64 {
 			if g.RecordsPerPollMax == nil {
 				return 0
 			}
 			return float64(*g.RecordsPerPollMax)
 		}},
-	{lagGroupDescription("duplicates_per_second", "Records that a group reads twice because members die between two commits, if it goes on like in the last hour; 0 is none, or not known."), gauge,
+	{lagGroupDescription("duplicates_per_second", "Records reprocessed because members fail between commits, extrapolated from the last hour; 0 if none or unknown."), gauge,
 		func(g *lag.GroupStanding) float64 {
 			if g.Duplicates == nil {
 				return 0
@@ -99,7 +99,7 @@ var lagPartitionMetrics = []struct {
 }{
 	{lagPartitionDescription("committed_offset", "Offset that a group has committed."),
 		func(p *lag.Standing) *float64 { return knownFigure(p.Committed) }},
-	{lagPartitionDescription("lag", "Records that a group has not committed (Kafka: records-lag)."),
+	{lagPartitionDescription("lag", "Consumer lag in records (Kafka: records-lag)."),
 		func(p *lag.Standing) *float64 { return knownFigure(p.Lag) }},
 	{lagPartitionDescription("lag_seconds", "Age of the first record that a group has not committed, by its timestamp."),
 		func(p *lag.Standing) *float64 { return p.Seconds }},
@@ -110,7 +110,7 @@ func lagPartitionDescription(name, help string) *prometheus.Desc {
 }
 
 var lagLeftOut = prometheus.NewDesc(metricNamePrefix+"group_lag_left_out",
-	"Pairs of group and topic whose lag is not shown (ringlog.metrics.topics.max), and committed offsets and partitions without one that are not watched, because there are too many.", []string{"kind"}, nil)
+	"Group-topic pairs omitted because of ringlog.metrics.topics.max, plus group partitions beyond the monitoring limit.", []string{"kind"}, nil)
 
 func lagDescription(name, help string, value func(*lag.TopicStanding, time.Time) *float64) lagMetric {
 	return lagMetric{prometheus.NewDesc(metricNamePrefix+"group_"+name, help, []string{"group", "topic"}, nil), value}

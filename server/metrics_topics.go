@@ -22,14 +22,14 @@ var topicMetrics = []struct {
 }{
 	{"received_bytes_total", "Bytes of batches that were appended (Kafka: BytesInPerSec).", counter, func(u *broker.Usage) int64 { return u.Bytes }, true},
 	{"received_records_total", "Records that were appended (Kafka: MessagesInPerSec).", counter, func(u *broker.Usage) int64 { return u.Records }, true},
-	{"received_batches_total", "Batches that were appended. Records for each of them say how well producers batch.", counter, func(u *broker.Usage) int64 { return u.Batches }, false},
-	{"produce_errors_total", "Batches that were refused (Kafka: FailedProduceRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.ProduceErrors }, true},
-	{"sent_bytes_total", "Bytes of batches in answers to consumers (Kafka: BytesOutPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchBytes }, true},
-	{"fetches_total", "Partitions of answers to consumers that had records (Kafka: TotalFetchRequestsPerSec, which counts empty ones too).", counter, func(u *broker.Usage) int64 { return u.Fetches }, false},
-	{"fetch_errors_total", "Partitions of answers to consumers with an error (Kafka: FailedFetchRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchErrors }, false},
+	{"received_batches_total", "Batches appended to the topic.", counter, func(u *broker.Usage) int64 { return u.Batches }, false},
+	{"produce_errors_total", "Batches rejected (Kafka: FailedProduceRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.ProduceErrors }, true},
+	{"sent_bytes_total", "Batch bytes in fetch responses (Kafka: BytesOutPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchBytes }, true},
+	{"fetches_total", "Partition fetches that returned records (Kafka: TotalFetchRequestsPerSec, which counts empty ones too).", counter, func(u *broker.Usage) int64 { return u.Fetches }, false},
+	{"fetch_errors_total", "Partition fetches that returned an error (Kafka: FailedFetchRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchErrors }, false},
 	{"log_bytes", "Bytes that are stored (Kafka: Log Size).", gauge, func(u *broker.Usage) int64 { return u.StoredBytes }, true},
 	{"start_offset", "First offset that is stored, summed over partitions (Kafka: LogStartOffset).", gauge, func(u *broker.Usage) int64 { return u.Start }, true},
-	{"end_offset", "Offset behind the last record that consumers see, the high watermark, summed over partitions (Kafka: LogEndOffset).", gauge, func(u *broker.Usage) int64 { return u.HighWatermark }, true},
+	{"end_offset", "High watermark, summed over partitions (Kafka: LogEndOffset).", gauge, func(u *broker.Usage) int64 { return u.HighWatermark }, true},
 }
 
 // Descriptions of topicMetrics, in the same order, and of what topics have besides.
@@ -38,9 +38,9 @@ var (
 
 	topicPartitions      = prometheus.NewDesc(metricNamePrefix+"topic_partitions", "Partitions that this broker has a replica of.", []string{"topic"}, nil)
 	topicRecordsPerBatch = prometheus.NewDesc(metricNamePrefix+"topic_records_per_batch",
-		"Records in a batch, on average over the last one to two minutes; absent when none came. Below ten, producers should wait longer for more: linger.ms, batch.size.", []string{"topic"}, nil)
+		"Average records per batch over the last one to two minutes; absent when idle. Below ten, raise linger.ms and batch.size.", []string{"topic"}, nil)
 	topicBusiestRatio = prometheus.NewDesc(metricNamePrefix+"topic_busiest_partition_ratio",
-		"How many times the average its busiest partition received over the last one to two minutes: 1 is even; absent when nothing came, or there is one partition. Far above, a few keys have most records, and a consumer more work than the others.", []string{"topic"}, nil)
+		"Traffic of the busiest partition relative to the average over the last one to two minutes; absent when idle or with one partition. Values far above 1 indicate hot keys.", []string{"topic"}, nil)
 )
 
 func describeTopics() (topics, partitions []*prometheus.Desc) {

@@ -28,7 +28,7 @@ func (s *Server) resources() []admin.Resource {
 		get := list[i].Get
 		list[i].Get = func(ctx context.Context, question admin.Question) (any, error) {
 			if !s.started.Load() || state(s.state.Load()) != stateReady {
-				return nil, fmt.Errorf("the broker does not serve: %s", s.health(ctx).Sentence)
+				return nil, fmt.Errorf("the broker is not ready: %s", s.health(ctx).Sentence)
 			}
 			return get(ctx, question)
 		}
@@ -83,7 +83,7 @@ func shapeUsage(u *broker.Usage) usageShape {
 func (s *Server) partitionsResource(_ context.Context, question admin.Question) (any, error) {
 	name := question.Value("topic")
 	if name == "" {
-		return nil, fmt.Errorf("%w: say which topic: /v1/partitions?topic=NAME", admin.ErrBadQuestion)
+		return nil, fmt.Errorf("%w: topic is required: /v1/partitions?topic=NAME", admin.ErrBadQuestion)
 	}
 	topic, err := s.broker.Topic([]byte(name))
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 // ErrStillStopping is returned by Shutdown, and by Run, when the broker did not come
 // to rest in time: a disk does not answer. The process should end then. Nothing
 // acknowledged is lost: the next start recovers it.
-var ErrStillStopping = errors.New("server: the broker does not come to rest; what is acknowledged is safe, and the next start recovers it")
+var ErrStillStopping = errors.New("server: graceful shutdown timed out; acknowledged records are safe and are recovered at the next startup")
 
 // adminStopTimeout is how long whoever asks about the broker may still take when all else has stopped.
 const adminStopTimeout = time.Second
@@ -94,7 +94,7 @@ func Run(ctx context.Context, config Config) error {
 	case <-ctx.Done():
 		config.Logger.Info("stopping", "timeout", config.ShutdownTimeout)
 	case err = <-s.failed:
-		config.Logger.Error("stopping: a part of the broker has failed", "error", err)
+		config.Logger.Error("stopping: a broker component has failed", "error", err)
 	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), config.ShutdownTimeout)
 	defer cancel()
@@ -164,7 +164,7 @@ func (s *Server) stopInTime(ctx context.Context) error {
 		case <-notice.C:
 			s.config.Logger.Warn("the broker is still stopping", "part", s.stoppingPart(), "logs", s.closingLogs(), "goes_on_for", s.settleTimeout/2)
 		case <-bound.C:
-			s.config.Logger.Error("the broker does not come to rest and is left where it is", "part", s.stoppingPart(), "logs", s.closingLogs())
+			s.config.Logger.Error("graceful shutdown timed out", "part", s.stoppingPart(), "logs", s.closingLogs())
 			return fmt.Errorf("%w (%s)", ErrStillStopping, s.stoppingPart())
 		}
 	}
@@ -207,7 +207,7 @@ func (s *Server) stop(ctx context.Context) error {
 	if engineRuns {
 		// Fetches that wait for records are answered now and do not hold up the others.
 		if err := s.engine.Hasten(ctx); err != nil {
-			s.config.Logger.Warn("waiting fetches are not answered", "reason", err)
+			s.config.Logger.Warn("cannot complete waiting fetches", "reason", err)
 		}
 	}
 	if s.broker != nil {
@@ -218,7 +218,7 @@ func (s *Server) stop(ctx context.Context) error {
 	}
 	if s.listener != nil {
 		if err := s.listener.Shutdown(ctx); err != nil {
-			s.config.Logger.Warn("requests in flight were cut off", "reason", err)
+			s.config.Logger.Warn("in-flight requests were aborted", "reason", err)
 		}
 	}
 	if s.follow != nil {
@@ -255,7 +255,7 @@ func (s *Server) stopAdmin(ctx context.Context) error {
 	defer cancel()
 	err := s.admin.Shutdown(ctx)
 	if err != nil && ctx.Err() != nil {
-		s.config.Logger.Info("requests to the admin server were cut off", "reason", err)
+		s.config.Logger.Info("admin requests were aborted", "reason", err)
 		return nil
 	}
 	return err

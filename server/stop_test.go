@@ -119,7 +119,7 @@ func TestADiskThatDoesNotAnswerDoesNotHoldTheStopForEver(t *testing.T) {
 	if err := <-stopped; !errors.Is(err, ErrStillStopping) {
 		t.Errorf("the stop ends with %v, want %v", err, ErrStillStopping)
 	}
-	for _, line := range []string{"is still stopping", "does not come to rest"} {
+	for _, line := range []string{"is still stopping", "shutdown timed out"} {
 		if !strings.Contains(log.String(), line) {
 			t.Errorf("the log lacks %q:\n%s", line, log.String())
 		}

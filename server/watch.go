@@ -10,10 +10,10 @@ import (
 
 // ErrEngineEnded is what Run returns, and Failed receives, when the storage engine
 // has ended by itself: its disk is gone.
-var ErrEngineEnded = errors.New("server: the storage engine has ended")
+var ErrEngineEnded = errors.New("server: the storage engine has stopped")
 
 // ErrDirectoryGone is what Run returns, and Failed receives, when the data directory was removed or replaced while the broker used it.
-var ErrDirectoryGone = errors.New("server: the data directory was removed or replaced under the broker, and what is acknowledged now would be lost: restore it, or start the broker anew")
+var ErrDirectoryGone = errors.New("server: the data directory was removed or replaced while in use, so new records would be lost: restore it, or restart the broker")
 
 // directoryInterval is how often the data directory is looked for.
 const directoryInterval = time.Second

@@ -153,7 +153,7 @@ func TestAPartitionWhoseEndIsGoneCanBeSaved(t *testing.T) {
 	if got := strings.Count(broker.Log(), "a partition is damaged and offline"); got != 1 {
 		t.Errorf("%d lines say that the partition is offline:\n%s", got, broker.Log())
 	}
-	if strings.Contains(broker.Log(), "no topic knows") {
+	if strings.Contains(broker.Log(), "orphaned log") {
 		t.Errorf("a log that is offline is said to belong to no topic:\n%s", broker.Log())
 	}
 	if described := succeed(t, s, "", "topic", "describe", "events"); strings.Count(described, "Disk error") != 1 || strings.Contains(described, `"`) {

@@ -96,7 +96,7 @@ func TestDoctorSaysThatNoBrokerRuns(t *testing.T) {
 		t.Errorf("%s%s", output, complaint)
 	}
 	output, complaint, code := script{}.execute(t, strings.NewReader(""), append(settings, "--brokers", broker.Address)...)
-	if code != exitErrors || !strings.Contains(output, "ERROR broker: nobody answers at "+broker.Address) {
+	if code != exitErrors || !strings.Contains(output, "ERROR broker: no response from "+broker.Address) {
 		t.Errorf("exit code %d\n%s%s", code, output, complaint)
 	}
 }

@@ -163,7 +163,7 @@ func parseTable(table []byte, entries int, data []byte) ([]row, error) {
 		dataBytes, crc := c.row(&r.entry)
 		r.crc = crc
 		if c.bad || !r.entry.sound() || dataBytes == 0 || dataBytes > uint64(len(data)) {
-			return nil, corrupt(start+at, "entry %d makes no sense", i)
+			return nil, corrupt(start+at, "entry %d is invalid", i)
 		}
 		at = len(table) - len(c.rest)
 		r.data, data = data[:dataBytes:dataBytes], data[dataBytes:]

@@ -269,7 +269,7 @@ func (m *Manifest) nonsense() string {
 			return fmt.Sprintf("segment %d begins at offset %d and has %d bytes", i, s.BaseOffset, s.Bytes)
 		}
 		if s.Sealed && (open || s.NextOffset < s.BaseOffset) {
-			return fmt.Sprintf("segment %d is sealed out of turn", i)
+			return fmt.Sprintf("segment %d is sealed out of order", i)
 		}
 		open = open || !s.Sealed
 		if i > 0 {

@@ -55,7 +55,7 @@ func decodePlacement(c *cursor) (*Placement, error) {
 		c.element("log", i)
 		p.Logs[i].LogID = c.id("log id")
 		if p.Logs[i].Shard = int(c.uint16("shard")); p.Logs[i].Shard >= p.Shards {
-			c.fail("a log lies on a shard that there is not")
+			c.fail("a log is placed on a nonexistent shard")
 		}
 	}
 	if err := c.end(); err != nil {

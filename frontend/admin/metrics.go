@@ -43,5 +43,5 @@ type scrapeLog struct{ log *ratelog.Logger }
 
 // Println implements promhttp.Logger.
 func (l scrapeLog) Println(what ...any) {
-	l.log.Warn("a scrape of the metrics was cut off", "error", fmt.Sprint(what...))
+	l.log.Warn("metrics scrape interrupted", "error", fmt.Sprint(what...))
 }

@@ -111,7 +111,7 @@ func handler(options *Options) http.Handler {
 	mux.Handle("GET /{$}", indexHandler(options))
 	mux.Handle("GET /v1/{$}", indexHandler(options))
 	mux.HandleFunc("GET /v1/", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusNotFound, failed(fmt.Errorf("%w: %s; see what there is: /v1/", ErrNotFound, r.URL.Path)))
+		writeJSON(w, http.StatusNotFound, failed(fmt.Errorf("%w: %s; resources are listed at /v1/", ErrNotFound, r.URL.Path)))
 	})
 	if options.Profiling {
 		mux.Handle("GET /debug/pprof/", bounded(options, pprof.Index))

@@ -141,7 +141,7 @@ func (a *alteration) resolve(key resourceKey, change *meta.ConfigAlteration) err
 		change.Scope, change.Group = meta.ConfigOfGroup, key.name
 		return nil
 	}
-	return fmt.Errorf("%w: configurations of resource type %d are not served", errInvalidRequest, key.kind)
+	return fmt.Errorf("%w: configurations of resource type %d are not supported", errInvalidRequest, key.kind)
 }
 
 // run has the sound resources altered and returns what became of each.

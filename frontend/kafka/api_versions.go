@@ -31,7 +31,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 	}
 	if asked.Version >= 3 {
 		if !softwareText(asked.ClientSoftwareName) || !softwareText(asked.ClientSoftwareVersion) {
-			answer.ErrorCode = c.failed(fmt.Errorf("%w: name or version of the client's software", errInvalidRequest))
+			answer.ErrorCode = c.failed(fmt.Errorf("%w: invalid client software name or version", errInvalidRequest))
 			return
 		}
 		c.session.software.Store(&software{name: asked.ClientSoftwareName, version: asked.ClientSoftwareVersion})

@@ -129,7 +129,7 @@ func (c *call) run() {
 }
 
 // errHurried ends a wait for other clients. All clients know it, and join again.
-var errHurried = fmt.Errorf("%w: it is asked again, since large requests wait behind it", broker.ErrNotCoordinator)
+var errHurried = fmt.Errorf("%w: retry, because large requests are queued after this one", broker.ErrNotCoordinator)
 
 // handle runs the handler. What waits for requests of other clients does so until hurry ends it.
 func (c *call) handle() kmsg.Response {

@@ -41,14 +41,14 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		case seen[of.EntityType]:
 			return fmt.Errorf("%w: the filter names %s twice", errInvalidRequest, of.EntityType)
 		case !isExact && of.MatchType != kmsg.QuotasMatchTypeDefault && of.MatchType != kmsg.QuotasMatchTypeAny:
-			return fmt.Errorf("%w: %d is no way to match", errInvalidRequest, of.MatchType)
+			return fmt.Errorf("%w: unknown match type %d", errInvalidRequest, of.MatchType)
 		case isExact != (of.Match != nil):
-			return fmt.Errorf("%w: the filter for %s has a name exactly if it matches one", errInvalidRequest, of.EntityType)
+			return fmt.Errorf("%w: the filter for %s must have a name for an exact match, and none otherwise", errInvalidRequest, of.EntityType)
 		}
 		seen[of.EntityType] = true
 	}
 	if seen[quotaOfAddress] && len(seen) > 1 {
-		return fmt.Errorf("%w: quotas of an ip are for no user and no client-id", errInvalidRequest)
+		return fmt.Errorf("%w: an ip filter cannot be combined with user or client-id", errInvalidRequest)
 	}
 	return nil
 }

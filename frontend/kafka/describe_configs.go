@@ -92,7 +92,7 @@ func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]m
 			}
 		}
 	default:
-		return nil, fmt.Errorf("%w: configurations of resource type %d are not served", errInvalidRequest, asked.ResourceType)
+		return nil, fmt.Errorf("%w: configurations of resource type %d are not supported", errInvalidRequest, asked.ResourceType)
 	}
 	return values, nil
 }

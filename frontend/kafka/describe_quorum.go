@@ -61,7 +61,7 @@ func (c *call) describeQuorumPartition(quorum *broker.QuorumStatus, topic string
 	partition := kmsg.NewDescribeQuorumResponseTopicPartition()
 	partition.Partition = number
 	if topic != metadataTopic || number != 0 {
-		partition.ErrorCode, partition.ErrorMessage = c.answerTo(fmt.Errorf("%w: only %s-0 is a quorum's", broker.ErrUnknownPartition, metadataTopic))
+		partition.ErrorCode, partition.ErrorMessage = c.answerTo(fmt.Errorf("%w: the only quorum partition is %s-0", broker.ErrUnknownPartition, metadataTopic))
 		return partition
 	}
 	partition.LeaderID, partition.LeaderEpoch = quorum.LeaderID, int32(quorum.Term)

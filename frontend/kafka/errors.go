@@ -21,8 +21,8 @@ var (
 	errUnsupportedVersion  = errors.New("kafka: not supported in this version of the request")
 	errReplicaFetch        = errors.New("kafka: replicas fetch through the links between brokers")
 	errZstdFetch           = errors.New("kafka: batches are compressed with zstd, which needs Fetch version 10")
-	errFetchSessionEpoch   = errors.New("kafka: another request of the fetch session has begun meanwhile")
-	errOtherBroker         = errors.New("kafka: the client looks for another broker or cluster")
+	errFetchSessionEpoch   = errors.New("kafka: superseded by a newer request in the fetch session")
+	errOtherBroker         = errors.New("kafka: the client expects another broker or cluster")
 	errNoTransactions      = errors.New("kafka: transactions are not served") // to clients that take no other code for final
 	errTopicDeletionOff    = errors.New("kafka: delete.topic.enable is false")
 )
@@ -204,6 +204,6 @@ func (c *call) failed(err error) int16 {
 func (p *Protocol) countError(key, number int16, err error) {
 	p.metrics.Errors[key].Add(1)
 	if number == kerr.UnknownServerError.Code {
-		p.log.Error("request failed for a reason that Kafka has no code for", "key", key, "error", err)
+		p.log.Error("request failed with an error that has no Kafka code", "key", key, "error", err)
 	}
 }

@@ -123,7 +123,7 @@ func describe(c *client, version int16, group string) kmsg.DescribeGroupsRespons
 	return ask[*kmsg.DescribeGroupsResponse](c, r).Groups[0]
 }
 
-// kafka-map 2: kafka-go lives on version 0 of SyncGroup, Heartbeat and LeaveGroup, librdkafka on 5, 3, 3, 1; they meet in one group.
+// kafka-go lives on version 0 of SyncGroup, Heartbeat and LeaveGroup, librdkafka on 5, 3, 3, 1; they meet in one group.
 func TestAMemberLivesInEveryVersion(t *testing.T) {
 	s := newGroupScene(t)
 	everyVersion(t, kmsg.JoinGroup, func(t *testing.T, version int16) {

@@ -60,7 +60,7 @@ func parseHeader(frame []byte, flexible func(key, version int16) bool) (requestH
 		}
 	}
 	if !b.Ok() {
-		return h, nil, fmt.Errorf("%w: request header is cut short", frontend.ErrMalformed)
+		return h, nil, fmt.Errorf("%w: request header is truncated", frontend.ErrMalformed)
 	}
 	return h, b.Src, nil
 }
@@ -89,7 +89,7 @@ func eachTag(b *kbin.Reader, field func(tag uint32, value []byte)) error {
 		}
 	}
 	if !b.Ok() {
-		return fmt.Errorf("%w: tagged fields are cut short", frontend.ErrMalformed)
+		return fmt.Errorf("%w: tagged fields are truncated", frontend.ErrMalformed)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (r *reply) Lend(first, bytesMax int, ready func()) (count int, err error) {
 	case loanRestored:
 		l.state.Store(loanIdle)
 		if l.err != nil {
-			return 0, fmt.Errorf("kafka: a fetch that was begun cannot be finished: %w", l.err)
+			return 0, fmt.Errorf("kafka: cannot complete a partly sent fetch response: %w", l.err)
 		}
 	}
 	bytes := 0

@@ -10,7 +10,7 @@ import (
 
 // errUnread closes a connection whose answer waits for a client that does not read it, while
 // others need the memory.
-var errUnread = errors.New("kafka: the memory of an answer that is not read is needed")
+var errUnread = errors.New("kafka: unread response evicted to free memory")
 
 const (
 	// requestMemoryDefault is Options.RequestMemoryBytes of a broker that sets none.

@@ -247,7 +247,7 @@ func (c *produceCall) noticeSkew(p *broker.Produce) {
 		}
 		protocol := c.session.protocol
 		protocol.metrics.SkewedBatches.Add(1)
-		protocol.clockLogger.Warn("records are stamped far from the clock of the broker; they are kept by the time of their append",
+		protocol.clockLogger.Warn("record timestamps are far from the clock of the broker; retention uses the append time",
 			"topic", part.Topic.Name, "partition", part.Partition, "client_id", clip(c.clientID), "ahead_seconds", part.SkewMillis/1000)
 	}
 }

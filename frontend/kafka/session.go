@@ -94,7 +94,7 @@ func (s *session) FrameBytes(prefix []byte) (int, error) {
 		s.protocol.metrics.Malformed.Add(1)
 		hint := otherProtocol(prefix)
 		if size <= frameBytesMaxDefault { // franz-go and sarama keep to that, and small brokers take less: see docs/clients.md
-			hint = "; its client has to send less at once, or the broker needs more memory"
+			hint = "; reduce the client's request size, or give the broker more memory"
 		}
 		return 0, fmt.Errorf("%w: %d bytes, the limit (socket.request.max.bytes) is %d%s",
 			frontend.ErrFrameTooLarge, size, s.protocol.frameBytesMax, hint)
@@ -157,7 +157,7 @@ func (s *session) receiveUnsupported(r *request) error {
 		s.start(r, kmsg.NewPtrApiVersionsRequest(), fmt.Errorf("%w: ApiVersions version %d", errUnsupportedVersion, r.version))
 		return nil
 	}
-	return fmt.Errorf("%w: %s version %d, served are %d to %d", ErrUnsupported,
+	return fmt.Errorf("%w: %s version %d, supported versions are %d to %d", ErrUnsupported,
 		kmsg.NameForKey(r.key), r.version, r.api.min, r.api.max)
 }
 

@@ -25,7 +25,7 @@ import (
 
 func syncGroup(ctx context.Context, c *call, asked *kmsg.SyncGroupRequest, answer *kmsg.SyncGroupResponse) {
 	if asked.Version >= 5 && (asked.ProtocolType == nil || asked.Protocol == nil) {
-		answer.ErrorCode = c.failed(fmt.Errorf("%w: SyncGroup 5 names type and name of the protocol", group.ErrInconsistentProtocol))
+		answer.ErrorCode = c.failed(fmt.Errorf("%w: SyncGroup v5 requires the protocol type and name", group.ErrInconsistentProtocol))
 		return
 	}
 	request := &group.Sync{

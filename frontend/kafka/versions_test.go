@@ -283,7 +283,7 @@ func TestEveryAdvertisedVersionIsAnsweredInItsOwnLayout(t *testing.T) {
 	}
 }
 
-// kafka-map 2: a version above ours is answered in the layout of version 0 with
+// A version above ours is answered in the layout of version 0 with
 // UNSUPPORTED_VERSION and the key list; the header stays v0 (KIP-511).
 func TestApiVersionsFromTheFutureIsAnsweredAsVersionZero(t *testing.T) {
 	s := newScene(t, Options{})

@@ -56,7 +56,7 @@ func (b *wire) string() []byte {
 	size := b.stringLen()
 	if size < 0 {
 		if b.Ok() {
-			b.fail(fmt.Errorf("%w: null where a string belongs", frontend.ErrMalformed))
+			b.fail(fmt.Errorf("%w: null in a non-nullable string", frontend.ErrMalformed))
 		}
 		return nil
 	}
@@ -103,7 +103,7 @@ func (b *wire) finish(api string) error {
 		return fmt.Errorf("%s: %w", api, b.err)
 	}
 	if !b.Ok() {
-		return fmt.Errorf("%w: %s request is cut short", frontend.ErrMalformed, api)
+		return fmt.Errorf("%w: %s request is truncated", frontend.ErrMalformed, api)
 	}
 	if len(b.Src) > 0 {
 		return fmt.Errorf("%w: %d bytes follow a %s request", frontend.ErrMalformed, len(b.Src), api)

@@ -58,7 +58,7 @@ func testFailingWrites(t *testing.T, operation faultfs.Operation, pattern string
 		send = subjects[0].sendBatch
 	}
 	awaitRefusalOf(t, broker.Address, subjects[0], send)
-	awaitHealth(t, broker, http.StatusServiceUnavailable, "take no more records after a disk failure")
+	awaitHealth(t, broker, http.StatusServiceUnavailable, "reject appends after a disk failure")
 	fs.Heal()
 	if fs.Met() == 0 {
 		t.Fatal("nothing has failed")
@@ -141,7 +141,7 @@ func testHangingDisk(t *testing.T) {
 	answered := make(chan error, 1)
 	go func() { answered <- subjects[0].sendOnce(ctx, client) }()
 	awaitHealth(t, broker, http.StatusOK, "the disk is slow")
-	awaitLog(t, broker, "the disk does not answer")
+	awaitLog(t, broker, "the disk is not responding")
 	if broker.Metric("ringlog_engine_oldest_operation_seconds") < 5 || broker.Metric("ringlog_engine_slow_total") != 1 {
 		t.Error("the metrics do not say that the disk does not answer")
 	}
@@ -150,7 +150,7 @@ func testHangingDisk(t *testing.T) {
 		t.Errorf("what was sent while the disk did not answer: %v", err)
 	}
 	awaitHealth(t, broker, http.StatusOK, "serving\n")
-	awaitLog(t, broker, "the disk answers again")
+	awaitLog(t, broker, "the disk is responding again")
 	readAndCheck(t, broker.Address, subjects)
 	broker.Stop()
 }
@@ -213,7 +213,7 @@ func TestReadOnlyFileSystem(t *testing.T) {
 	for _, s := range subjects {
 		awaitRefusal(t, broker.Address, s)
 	}
-	awaitHealth(t, broker, http.StatusServiceUnavailable, "take no more records after a disk failure")
+	awaitHealth(t, broker, http.StatusServiceUnavailable, "reject appends after a disk failure")
 	for _, s := range subjects {
 		s.read(t, broker.Address)
 	}

@@ -66,7 +66,7 @@ func startLoops(count int, logger *slog.Logger) (*loops, error) {
 	}
 	if len(l.byLoop) != count {
 		l.stop()
-		return nil, fmt.Errorf("%d of %d loops have a bell", len(l.byLoop), count)
+		return nil, fmt.Errorf("%d of %d loops have a wakeup socket", len(l.byLoop), count)
 	}
 	return l, nil
 }

@@ -21,7 +21,7 @@ var (
 	ErrIdle = errors.New("stream: idle for too long")
 	// ErrSilent is the reason when a connection never sent a whole frame, for
 	// FirstFrameTimeout or until its place was needed.
-	ErrSilent = errors.New("stream: nothing was ever asked on it")
+	ErrSilent = errors.New("stream: no request received on connection")
 	// ErrUnfinishedFrame is the reason when a frame did not arrive within FrameTimeout.
 	ErrUnfinishedFrame = errors.New("stream: frame not finished in time")
 	// ErrSlowReader is the reason when replies could not be written within WriteTimeout.
@@ -30,7 +30,7 @@ var (
 	// not to be had within MemoryTimeout.
 	ErrMemoryTimeout = errors.New("stream: no memory for the rest of the frame")
 	// ErrShutdown is the reason when the listener shuts down.
-	ErrShutdown = errors.New("stream: listener shuts down")
+	ErrShutdown = errors.New("stream: listener is shutting down")
 	// ErrConnectionsMax and ErrConnectionsPerAddressMax are given to
 	// Events.Refused when that limit turns a connection away.
 	ErrConnectionsMax           = errors.New("stream: too many connections")

@@ -212,7 +212,7 @@ func (l *Listener) admit(socket *net.TCPConn) {
 	c := newConnection(l, socket, address)
 	evicted, delay, err := l.register(c, time.Now())
 	if evicted != nil {
-		evicted.Close(fmt.Errorf("%w: its place is needed", ErrSilent))
+		evicted.Close(fmt.Errorf("%w: evicted for a new connection", ErrSilent))
 	}
 	if err != nil {
 		if errors.Is(err, ErrShutdown) {

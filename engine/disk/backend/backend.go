@@ -76,7 +76,7 @@ func open(root, mode string, options Options, probe func() error) (disk.Disk, er
 	case Auto, "":
 		err := probe()
 		if err == nil {
-			ring.Reason = "the kernel grants io_uring with everything the disk needs"
+			ring.Reason = "the kernel supports all required io_uring operations"
 			var d disk.Disk
 			if d, err = uring.New(root, ring); err == nil {
 				return d, nil

@@ -25,7 +25,7 @@ func ProbeOver(maker Maker) error {
 	defer r.Close()
 	supported, err := r.Supported()
 	if err != nil {
-		return fmt.Errorf("io_uring does not tell its operations: %w", err)
+		return fmt.Errorf("cannot probe io_uring operations: %w", err)
 	}
 	for _, op := range slices.Sorted(maps.Keys(opcodesNeeded)) {
 		if !supported(op) {
@@ -39,7 +39,7 @@ func ProbeOver(maker Maker) error {
 	for answered := false; !answered; {
 		err := r.Enter(true, 1, time.Second)
 		if err != nil && !errors.Is(err, syscall.EINTR) {
-			return fmt.Errorf("io_uring was set up but does not answer: %w", err)
+			return fmt.Errorf("io_uring was set up but does not respond: %w", err)
 		}
 		r.Reap(func(userData uint64, result int32) { answered = userData == 42 && result == 0 })
 	}

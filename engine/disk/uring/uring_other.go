@@ -8,7 +8,7 @@ import (
 	"ringlog/engine/disk"
 )
 
-var errNotLinux = errors.New("io_uring is Linux's alone")
+var errNotLinux = errors.New("io_uring requires Linux")
 
 // Probe says in a sentence why a ring cannot be had.
 func Probe() error { return errNotLinux }

@@ -14,7 +14,7 @@ var (
 	ErrEpoch = errors.New("fetchsession: wrong epoch")
 	// ErrTopicIDs is returned when a session that names topics by id is asked by name, or
 	// the other way round.
-	ErrTopicIDs = errors.New("fetchsession: topics are named in another way")
+	ErrTopicIDs = errors.New("fetchsession: inconsistent use of topic names and ids")
 )
 
 // EvictionMillisDefault is how long a session is safe from being evicted for a larger one,
