@@ -12,6 +12,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/frontend"
+	"ringlog/internal/admission"
 )
 
 // errPanicked closes a connection whose request hit a fault of ours.
@@ -43,7 +44,7 @@ type call struct {
 	// body is nil until it is decoded, from waiting.
 	body    kmsg.Request
 	waiting waiting
-	holding holding
+	holding admission.Holding
 	// refused is why the request is answered with an error whatever it asks; only
 	// ApiVersions knows it.
 	refused error
@@ -93,11 +94,11 @@ func (c *call) run() {
 		defer c.session.waiting.begun.Done()
 	}
 	key := int16(c.api.key)
-	memory := &c.session.protocol.memory
+	memory := c.session.protocol.memory
 	returned := false
 	defer func() {
 		if !returned { // before contain ends the connection
-			memory.give(&c.holding)
+			memory.Give(&c.holding)
 		}
 	}()
 	defer c.session.contain(key, c.version)
@@ -105,26 +106,26 @@ func (c *call) run() {
 		return
 	}
 	if c.api.answerBytes != nil {
-		if bytes := c.api.answerBytes(c); bytes > max(c.holding.bytes, smallRequestBytes) {
-			memory.give(&c.holding) // all at once, or two that hold some could wait for each other
-			if memory.take(c.session.ctx, &c.holding, bytes) != nil {
+		if bytes := c.api.answerBytes(c); bytes > max(c.holding.Bytes(), smallRequestBytes) {
+			memory.Give(&c.holding) // all at once, or two that hold some could wait for each other
+			if memory.Take(c.session.ctx, &c.holding, bytes) != nil {
 				return // the connection is gone
 			}
 		}
 	}
 	if c.api.waitsForOthers {
-		memory.give(&c.holding) // else those that it waits for might wait for this memory
+		memory.Give(&c.holding) // else those that it waits for might wait for this memory
 	}
 	response := c.handle()
 	out := c.session.protocol.newReply(key, c.correlationID, response.IsFlexible(), c.receivedAt)
 	out.buf = response.AppendTo(out.buf)
 	returned = true
 	if out.bytes() <= smallRequestBytes {
-		memory.give(&c.holding)
+		memory.Give(&c.holding)
 		out.send(c.turn, nil)
 		return
 	}
-	memory.answered(&c.holding, c.session, int64(out.bytes()))
+	memory.Answered(&c.holding, c.session.conn, int64(out.bytes()))
 	out.send(c.turn, c.onSent)
 }
 
@@ -160,7 +161,7 @@ func within(ctx context.Context, timeoutMillis int32) (context.Context, context.
 }
 
 // onSent is called when a large answer is sent, or never will be.
-func (c *call) onSent() { c.session.protocol.memory.give(&c.holding) }
+func (c *call) onSent() { c.session.protocol.memory.Give(&c.holding) }
 
 // decode decodes a body that waited; false ends the call. What is wrong with the body ends the
 // connection, after the replies before it.
@@ -191,14 +192,14 @@ func (c *call) decode() bool {
 
 // takeMemory waits for memory until the connection ends, and for a farewell some time longer.
 func (c *call) takeMemory(bytes int64) error {
-	memory := &c.session.protocol.memory
-	err := memory.take(c.session.ctx, &c.holding, bytes)
+	memory := c.session.protocol.memory
+	err := memory.Take(c.session.ctx, &c.holding, bytes)
 	if err == nil || !c.api.farewell {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), farewellWaitMax)
 	defer cancel()
-	return memory.take(ctx, &c.holding, bytes)
+	return memory.Take(ctx, &c.holding, bytes)
 }
 
 // contain is deferred by whatever runs on behalf of one connection outside of

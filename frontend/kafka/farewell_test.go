@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker/brokertest"
+	"ringlog/internal/admission"
 )
 
 // A consumer that is closed in a hurry sends its last commits, and that it leaves, behind what it waits for, and hangs up. Its
@@ -65,9 +66,9 @@ func TestALastCommitWaitsForMemory(t *testing.T) {
 			m := &member{client: s.connect(), group: fmt.Sprintf("readers-%t", began)}
 			m.join(9, "metadata")
 			ask[*kmsg.SyncGroupResponse](m.client, m.syncRequest(5))
-			memory := &s.protocol.memory
-			var others holding
-			if err := memory.take(t.Context(), &others, memory.limit); err != nil {
+			memory := s.protocol.memory
+			var others admission.Holding
+			if err := memory.Take(t.Context(), &others, memory.Usage().LimitBytes); err != nil {
 				t.Fatal(err)
 			}
 			if !began {
@@ -87,7 +88,7 @@ func TestALastCommitWaitsForMemory(t *testing.T) {
 			}
 			m.session.Closed(io.EOF)
 			awaitLine(t, memory, 1)
-			memory.give(&others)
+			memory.Give(&others)
 
 			for describe(s.client, 5, m.group).State != "Empty" {
 			}

@@ -38,6 +38,7 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	"ringlog/frontend/kafka/fetchsession"
+	"ringlog/internal/admission"
 	"ringlog/record"
 )
 
@@ -65,7 +66,7 @@ type fetchCall struct {
 	receivedAt    time.Duration
 	undecoded     bool // it waits for its turn in waiting
 	waiting       waiting
-	holding       holding
+	holding       admission.Holding
 	pause         time.Duration // before an answer without records: it could not wait for them
 	turn          frontend.Turn
 	gate          gate
@@ -245,27 +246,27 @@ func (c *fetchCall) onTurn() {
 // startLarge starts a fetch that has to wait for memory first: for what its body names, for
 // what its session has, or for both.
 func (c *fetchCall) startLarge() {
-	memory, ctx := &c.session.protocol.memory, c.session.ctx
+	memory, ctx := c.session.protocol.memory, c.session.ctx
 	returned := false
 	defer func() {
 		if !returned {
-			memory.give(&c.holding) // the connection is gone, or will be
+			memory.Give(&c.holding) // the connection is gone, or will be
 		}
 	}()
 	defer c.session.contain(int16(kmsg.Fetch), c.version)
 	body := int64(len(c.waiting.body)) * fetchFactor // 0 when it is decoded
-	if body > 0 && memory.take(ctx, &c.holding, body) != nil || !c.decodeWaiting() {
+	if body > 0 && memory.Take(ctx, &c.holding, body) != nil || !c.decodeWaiting() {
 		return
 	}
 	if session := c.sessionBytes(); session > 0 {
-		memory.give(&c.holding) // all at once, or two that hold some could wait for each other
-		if memory.take(ctx, &c.holding, body+session) != nil {
+		memory.Give(&c.holding) // all at once, or two that hold some could wait for each other
+		if memory.Take(ctx, &c.holding, body+session) != nil {
 			return
 		}
 	}
 	c.refused = c.openSession()
 	c.fetch.Wait = min(c.fetch.Wait, largeWaitMax)
-	if memory.crowded() {
+	if memory.Crowded() {
 		// What waits for records holds memory for nothing.
 		c.pause, c.fetch.Wait = min(c.fetch.Wait, crowdedPause), 0
 	}
@@ -361,9 +362,9 @@ func (c *fetchCall) answer() {
 		time.AfterFunc(pause, func() { out.send(turn, nil) })
 		return
 	}
-	if c.holding.bytes > 0 {
-		s.protocol.memory.answered(&c.holding, s, c.holding.bytes)
-		out.loan.holding = &c.holding
+	if c.holding.Bytes() > 0 {
+		s.protocol.memory.Answered(&c.holding, s.conn, c.holding.Bytes())
+		out.loan.memory, out.loan.holding = s.protocol.memory, &c.holding
 	}
 	out.sendLent(c.turn, c.fetch, c.written)
 }
@@ -505,7 +506,7 @@ func appendDivergingEpoch(dst []byte, part *broker.FetchPart) []byte {
 
 // onWritten gives the batches and the call back once the reply needs neither.
 func (c *fetchCall) onWritten() {
-	c.session.protocol.memory.give(&c.holding)
+	c.session.protocol.memory.Give(&c.holding)
 	c.fetch.Release()
 	clear(c.topics)
 	if cap(c.topics) > topicsPooledMax {

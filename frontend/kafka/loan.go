@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/broker"
+	"ringlog/internal/admission"
 )
 
 // lender owns the memory of a reply's cuts, and can do without it while the reply waits.
@@ -26,8 +27,9 @@ var _ lender = (*broker.Fetch)(nil)
 //	                        the connection is gone ──▶ abandoned ──▶ the reply is put back
 type loan struct {
 	owner    lender
-	holding  *holding // of the request, when it holds memory until the reply is sent
-	cutOf    []int    // of each part, its place in cuts; -1 for the encoder's own bytes
+	memory   *admission.Memory
+	holding  *admission.Holding // of the request, when it holds memory until the reply is sent
+	cutOf    []int              // of each part, its place in cuts; -1 for the encoder's own bytes
 	state    atomic.Uint32
 	ready    func()
 	err      error       // of the restoring, until the next Lend
@@ -57,7 +59,7 @@ func (r *reply) Return(first int) {
 func (r *reply) Lend(first, bytesMax int, ready func()) (count int, err error) {
 	l := &r.loan
 	if l.holding != nil { // the client has taken what was lent before
-		l.holding.session.protocol.memory.progress(l.holding)
+		l.memory.Progress(l.holding)
 	}
 	switch l.state.Load() {
 	case loanRestoring:

@@ -17,126 +17,21 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
+	"ringlog/internal/admission"
 	"ringlog/internal/testenv"
 	"ringlog/record"
 )
 
-// waits returns how many requests are in line.
-func (m *memory) inLine() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return len(m.mu.waiting)
-}
-
 // awaitLine waits until so many requests are in line.
-func awaitLine(t *testing.T, m *memory, count int) {
+func awaitLine(t *testing.T, m *admission.Memory, count int) {
 	t.Helper()
 	again := time.NewTicker(time.Millisecond)
 	defer again.Stop()
-	for began := time.Now(); m.inLine() != count; <-again.C {
+	for began := time.Now(); m.Waiting() != count; <-again.C {
 		if time.Since(began) > patience {
-			t.Fatalf("%d requests are in line, want %d", m.inLine(), count)
+			t.Fatalf("%d requests are in line, want %d", m.Waiting(), count)
 		}
 	}
-}
-
-// Who asks for memory that is not there waits in line, a small one behind a large one; one that gives up
-// lets the next go on; and what wants more than there is at all is given everything, alone.
-func TestLargeRequestsWaitInLine(t *testing.T) {
-	m := &memory{limit: 100}
-	var first, second, third, last holding
-	if err := m.take(t.Context(), &first, 70); err != nil {
-		t.Fatal(err)
-	}
-	impatient, giveUp := context.WithCancel(t.Context())
-	line := func(ctx context.Context, h *holding, bytes int64) <-chan error {
-		done, before := make(chan error, 1), m.inLine()
-		go func() { done <- m.take(ctx, h, bytes) }()
-		awaitLine(t, m, before+1)
-		return done
-	}
-	large, small := line(impatient, &second, 90), line(t.Context(), &third, 20)
-	giveUp()
-	if err := <-large; !errors.Is(err, context.Canceled) {
-		t.Errorf("the one that gave up: %v", err)
-	}
-	if err := <-small; err != nil || third.bytes != 20 {
-		t.Errorf("the one behind it: %v, %d bytes", err, third.bytes)
-	}
-	whole := line(t.Context(), &last, 1000)
-	m.give(&first)
-	if m.inLine() != 1 {
-		t.Error("all of the memory was granted while some was in use")
-	}
-	m.give(&third)
-	if err := <-whole; err != nil || last.bytes != 100 {
-		t.Errorf("the one that wants more than there is: %v, %d bytes", err, last.bytes)
-	}
-	m.give(&last)
-	m.give(&second) // holds nothing
-	if m.mu.used != 0 || m.mu.waits != 3 {
-		t.Errorf("%d bytes are in use after all, %d requests have waited", m.mu.used, m.mu.waits)
-	}
-}
-
-// While others wait, the connection goes whose answer has been unread for longest; one that is fresh
-// has its second first, and nobody goes when nobody waits.
-func TestAnUnreadAnswerMakesPlace(t *testing.T) {
-	s := newScene(t, Options{})
-	m := &memory{limit: 100}
-	first, second := newClient(t, s.protocol), newClient(t, s.protocol)
-	var older, newer holding
-	m.answered(&older, first.session.(*session), 60)
-	m.answered(&newer, second.session.(*session), 40)
-	m.evict(older.since.Add(unreadMin - 1))
-	if len(first.closed)+len(second.closed) > 0 {
-		t.Fatal("a connection was closed before its time")
-	}
-	m.evict(older.since.Add(unreadMin))
-	if reason := <-first.closed; !errors.Is(reason, errUnread) {
-		t.Errorf("the first is closed by %v", reason)
-	}
-	if len(second.closed) > 0 {
-		t.Error("the other one is closed too")
-	}
-	m.give(&older)
-	m.evict(newer.since.Add(unreadMin))
-	if reason := <-second.closed; !errors.Is(reason, errUnread) {
-		t.Errorf("the second is closed by %v", reason)
-	}
-	m.give(&newer)
-	m.evict(time.Now().Add(time.Hour)) // nothing is left
-	if m.mu.used != 0 || m.mu.evicted != 2 {
-		t.Errorf("%d bytes are in use, %d were evicted", m.mu.used, m.mu.evicted)
-	}
-}
-
-// A client that reads its answer, however slowly, is not cut off for others who wait; unless it stops, or has had its time.
-func TestAnAnswerThatIsReadIsLeftAlone(t *testing.T) {
-	s := newScene(t, Options{})
-	m := &memory{limit: 100}
-	slow, absent := newClient(t, s.protocol), newClient(t, s.protocol)
-	var read, unread holding
-	m.answered(&read, slow.session.(*session), 60)
-	m.answered(&unread, absent.session.(*session), 40)
-	m.progress(&read)
-	m.evict(unread.read.Add(unreadMin))
-	if len(slow.closed) != 0 || len(absent.closed) != 1 {
-		t.Fatalf("of the one that reads %d connections are closed, of the other %d", len(slow.closed), len(absent.closed))
-	}
-	m.give(&unread)
-	m.evict(read.read.Add(readPauseMax - 1))
-	if len(slow.closed) != 0 {
-		t.Error("a client that pauses is cut off")
-	}
-	last := read.read
-	read.since = read.since.Add(-readMax)
-	m.progress(&read) // too late
-	m.evict(last.Add(readPauseMax))
-	if len(slow.closed) != 1 {
-		t.Error("a client that has had its time is not cut off")
-	}
-	m.give(&read)
 }
 
 // tagBomb is a Metadata of so many topics that take four bytes and each have a field that nobody knows: the
@@ -155,8 +50,8 @@ func TestFetchesDoNotSpinWhenMemoryIsShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, Options{RequestMemoryBytes: 1 << 20})
 		brokertest.CreateTopic(t, s.broker, "orders", 1, nil)
-		var others holding
-		if err := s.protocol.memory.take(t.Context(), &others, 600<<10); err != nil {
+		var others admission.Holding
+		if err := s.protocol.memory.Take(t.Context(), &others, 600<<10); err != nil {
 			t.Fatal(err)
 		}
 		fetch := fetchRequest(12, "orders", [16]byte{}, 0)
@@ -167,8 +62,8 @@ func TestFetchesDoNotSpinWhenMemoryIsShort(t *testing.T) {
 		began := time.Now()
 		s.send(fetch)
 		synctest.Wait()
-		if used := s.protocol.RequestMemory().InUseBytes; used != others.bytes || s.Pending() != 1 {
-			t.Errorf("%d bytes are held beside those of others, %d requests wait for their answer", used-others.bytes, s.Pending())
+		if used := s.protocol.RequestMemory().InUseBytes; used != others.Bytes() || s.Pending() != 1 {
+			t.Errorf("%d bytes are held beside those of others, %d requests wait for their answer", used-others.Bytes(), s.Pending())
 		}
 		s.next(fetch)
 		if waited := time.Since(began); waited != crowdedPause {
@@ -181,7 +76,7 @@ func TestFetchesDoNotSpinWhenMemoryIsShort(t *testing.T) {
 		if waited := time.Since(began); waited != 0 {
 			t.Errorf("the answer with a record came after %v", waited)
 		}
-		s.protocol.memory.give(&others)
+		s.protocol.memory.Give(&others)
 	})
 }
 
@@ -199,15 +94,15 @@ func TestAWaitingFetchHoldsUpNoOthers(t *testing.T) {
 		s.send(fetch)
 		synctest.Wait()
 		began := time.Now()
-		var all holding
-		if err := s.protocol.memory.take(t.Context(), &all, 1<<20); err != nil {
+		var all admission.Holding
+		if err := s.protocol.memory.Take(t.Context(), &all, 1<<20); err != nil {
 			t.Fatal(err)
 		}
 		if waited := time.Since(began); waited != largeWaitMax {
 			t.Errorf("the memory came after %v, want %v", waited, largeWaitMax)
 		}
 		s.next(fetch)
-		s.protocol.memory.give(&all)
+		s.protocol.memory.Give(&all)
 	})
 }
 

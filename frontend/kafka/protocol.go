@@ -8,6 +8,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/frontend"
+	"ringlog/internal/admission"
 	"ringlog/internal/ratelog"
 )
 
@@ -54,7 +55,7 @@ type Protocol struct {
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
 	sessions         fetchSessions
-	memory           memory
+	memory           *admission.Memory
 	copies           atomic.Int64 // bytes of requests that wait as copies
 }
 
@@ -83,7 +84,7 @@ func New(o Options) *Protocol {
 		log:              ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:      ratelog.New(o.Logger, clockLogInterval),
 		sessions:         newFetchSessions(max(o.FetchSessionsMax, 0)),
-		memory:           memory{limit: o.RequestMemoryBytes},
+		memory:           admission.New(o.RequestMemoryBytes),
 	}
 }
 
