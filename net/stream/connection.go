@@ -52,6 +52,7 @@ type connection struct {
 	// before, the loop.
 	writer writer
 	turns  turnQueue
+	pushes pushQueue
 	light  Light
 
 	// pending counts turns taken and not yet written; pendingBytes their requests.
@@ -140,7 +141,7 @@ func (c *connection) start(socket *net.TCPConn) {
 	if c.draining.Load() {
 		c.interruptReading() // drain may have come when there was nothing to interrupt
 	}
-	if c.turns.first() != nil {
+	if c.turns.first() != nil || c.writer.wrote { // after its first turn a session may push
 		c.startWriter()
 	}
 	go c.serve()
@@ -166,6 +167,7 @@ func (c *connection) serve() {
 func (c *connection) finish() {
 	c.reader.releaseBlock()
 	c.session.Closed(c.reason())
+	c.movePushes()
 	c.turns.abandon()
 	c.countPending(-c.pending.Load())
 	c.listener.forget(c)

@@ -39,6 +39,8 @@ type turn struct {
 	// by whoever took the turn from the queue.
 	reply frontend.Reply
 	state atomic.Uint32
+	// pushed marks a turn made by prepend until it is taken. Owner: the writer.
+	pushed bool
 	// next is the link toward the tail; also the link in the freed list.
 	next atomic.Pointer[turn]
 }
@@ -117,7 +119,11 @@ func (q *turnQueue) take() *turn {
 	old := q.head
 	t := old.next.Load()
 	q.head = t
-	if reuseTurns {
+	if t.pushed {
+		t.pushed = false
+		old.next.Store(nil)
+		pushDummies.Put(old)
+	} else if reuseTurns {
 		q.free(old)
 	}
 	return t

@@ -27,6 +27,8 @@ type writer struct {
 	wrote bool
 	// answered says that a reply was written that the peer has to read: not only greetings.
 	answered bool
+	// pushedLast says that the last reply written was a push.
+	pushedLast bool
 
 	// parts is the memory for the list of byte slices of a batch; buffers is
 	// the view of it that net.Buffers consumes. Fields, so that neither escapes anew.
@@ -98,6 +100,7 @@ func (w *writer) gather() (count int) {
 // list is gather into a list of the caller's. A loop takes replies with loans as they
 // are: what its socket does not take at once makes the connection heavy.
 func (w *writer) list(parts [][]byte, lent bool) (list [][]byte, count int) {
+	w.admitPushes()
 	bytes, sent := 0, w.sentBytes
 	for t := w.connection.turns.first(); t != nil; t = t.next.Load() {
 		if count == batchTurnsMax || bytes >= batchBytesMax || t.state.Load() != turnDone || t.reply.Loan != nil && !lent {
@@ -155,6 +158,7 @@ func (w *writer) settle(count int) {
 	w.wrote = true
 	var requestBytes int64
 	for range count {
+		w.pushedLast = c.turns.first().pushed
 		t := c.turns.take()
 		w.answered = w.answered || !t.reply.Greeting
 		if w.sentBytes > 0 {

@@ -1,0 +1,76 @@
+package native
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"ringlog/broker"
+	"ringlog/group"
+	wire "ringlog/internal/nativewire"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// codes groups errors by what a client does about them; the message carries the detail. The first match wins.
+var codes = []struct {
+	code wire.Code
+	errs []error
+}{
+	{wire.CodeNotCoordinator, []error{broker.ErrNotCoordinator, broker.ErrCoordinatorLoading, broker.ErrCoordinatorUnavailable}},
+	{wire.CodeMemberFenced, []error{group.ErrUnknownMember, group.ErrFencedMemberEpoch, group.ErrIllegalGeneration}},
+	{wire.CodeStaleMemberEpoch, []error{group.ErrStaleMemberEpoch}},
+	{wire.CodeUnknownTopicID, []error{broker.ErrUnknownTopicID, broker.ErrUnknownPartition}},
+	{wire.CodeUnknownTopic, []error{broker.ErrUnknownTopic, group.ErrUnknownTopic}},
+	{wire.CodeCorrupt, []error{broker.ErrCorruptLog}},
+	{wire.CodeStorage, []error{broker.ErrLogOffline, broker.ErrNoSpace, broker.ErrStorage, broker.ErrUnreadable}},
+	{wire.CodeNotLeader, []error{broker.ErrNotLeader, broker.ErrReplicaNotLeader, broker.ErrLogClosed, broker.ErrUnknownLog, broker.ErrTruncated, broker.ErrClosed}},
+	{wire.CodeNotEnoughReplicas, []error{broker.ErrNotEnoughReplicas}},
+	{wire.CodeTooLarge, []error{broker.ErrBatchTooLarge, record.ErrDecompressedTooLarge, group.ErrCommitTooLarge}},
+	{wire.CodeOutOfOrderSequence, []error{broker.ErrOutOfOrderSequence}},
+	{wire.CodeDuplicateSequence, []error{broker.ErrDuplicateSequence}},
+	{wire.CodeProducerFenced, []error{broker.ErrInvalidProducerEpoch}},
+	{wire.CodeInvalidRecord, []error{record.ErrInvalidRecord, record.ErrInvalidTimestamp, record.ErrUnsupportedCompression, record.ErrUnsupportedMagic, broker.ErrTransactional}},
+	{wire.CodeCorrupt, []error{record.ErrCorrupt}},
+	{wire.CodeOffsetOutOfRange, []error{broker.ErrOffsetOutOfRange}},
+	{wire.CodeTopicExists, []error{meta.ErrTopicExists}},
+	{wire.CodeInvalidTopic, []error{meta.ErrInvalidTopicName, broker.ErrInternalTopic}},
+	{wire.CodeInvalidRequest, []error{
+		wire.ErrMalformed, broker.ErrUnsupportedTimestamp, broker.ErrNoRoomForOffsets,
+		meta.ErrInvalidPartitions, meta.ErrTooManyPartitions, meta.ErrInvalidReplicationFactor, meta.ErrInvalidConfig, meta.ErrInvalidRequest,
+		group.ErrInvalidGroupID, group.ErrInvalidRequest, group.ErrGroupNotFound, group.ErrGroupFull, group.ErrMembersFull,
+		group.ErrOffsetsFull, group.ErrInconsistentProtocol, group.ErrUnsupportedVersion,
+	}},
+	{wire.CodeTimedOut, []error{context.DeadlineExceeded, context.Canceled}},
+	{wire.CodeUnavailable, []error{broker.ErrControlPlane, broker.ErrNoProducerIDs}},
+}
+
+func codeOf(err error) wire.Code {
+	if err == nil {
+		return 0
+	}
+	if code, ok := errors.AsType[wire.Code](err); ok {
+		return code
+	}
+	for _, row := range codes {
+		for _, target := range row.errs {
+			if errors.Is(err, target) {
+				return row.code
+			}
+		}
+	}
+	return wire.CodeUnknown
+}
+
+var errNoTransactions = fmt.Errorf("%w: transactions", wire.CodeUnsupported)
+
+const messageBytesMax = 512
+
+// appendResponse appends the response to the request with header h, or a Failure if err is not nil.
+func appendResponse(codec *wire.Codec, dst []byte, h wire.Header, response wire.Message, err error) []byte {
+	if h.Code = codeOf(err); err != nil {
+		text := err.Error()
+		response = &wire.Failure{Message: text[:min(len(text), messageBytesMax)]}
+	}
+	return codec.AppendFrame(dst, h, response)
+}

@@ -1,0 +1,100 @@
+package native
+
+import (
+	"context"
+	"net"
+
+	"ringlog/broker"
+	"ringlog/group"
+	"ringlog/group/assign"
+	wire "ringlog/internal/nativewire"
+	"ringlog/meta"
+)
+
+func (c *call) findCoordinator(ctx context.Context, request *wire.FindCoordinator) (wire.Message, error) {
+	if request.Type != 0 {
+		return nil, errNoTransactions
+	}
+	b, err := c.broker.FindGroupCoordinator(ctx, request.Key)
+	if err != nil {
+		return nil, err
+	}
+	return &wire.Broker{ID: b.ID, Address: c.protocol.options.Address(b)}, nil
+}
+
+// heartbeat always passes the member's full state, so the coordinator always returns the full assignment.
+func (c *call) heartbeat(ctx context.Context, request *wire.Heartbeat) (wire.Message, error) {
+	host, _, _ := net.SplitHostPort(c.conn.RemoteAddr().String())
+	m := request.Member
+	result, err := broker.AskGroup[*group.ConsumerHeartbeatAnswer](ctx, c.broker, m.Group, &group.ConsumerHeartbeat{
+		GroupID: m.Group, MemberID: m.ID, Epoch: m.Epoch, RebalanceTimeoutMillis: request.RebalanceTimeoutMillis,
+		Names: request.Topics, Owned: byTopic(request.Owned), OwnedGiven: true, ClientID: c.clientID, ClientHost: "/" + host,
+	})
+	if err != nil {
+		return nil, err
+	}
+	response := &wire.Assignment{Epoch: result.Epoch, IntervalMillis: result.HeartbeatIntervalMillis}
+	for _, topic := range result.Assignment {
+		for _, number := range topic.Partitions {
+			response.Partitions = append(response.Partitions, wire.Partition{Topic: topic.Topic, Number: number})
+		}
+	}
+	return response, result.Err
+}
+
+func byTopic(partitions []wire.Partition) (topics []assign.TopicPartitions) {
+	numbers := map[[16]byte][]int32{}
+	for _, p := range partitions {
+		numbers[p.Topic] = append(numbers[p.Topic], p.Number)
+	}
+	for id := range numbers {
+		topics = append(topics, assign.TopicPartitions{Topic: id, Partitions: numbers[id]})
+	}
+	return topics
+}
+
+// topicName returns the name of a partition's topic, if the partition exists.
+func topicName(image *meta.Image, p wire.Partition) (string, error) {
+	if topic, ok := image.TopicByID(p.Topic); ok {
+		if _, ok := topic.Partition(p.Number); ok {
+			return topic.Name, nil
+		}
+	}
+	return "", broker.ErrUnknownTopicID
+}
+
+func (c *call) commit(ctx context.Context, request *wire.GroupOffsets) (wire.Message, error) {
+	image, m := c.broker.Image(), request.Member
+	commit := &group.OffsetCommit{GroupID: m.Group, MemberID: m.ID, Generation: m.Epoch, MemberEpochs: true, ImageIndex: image.Index, RetentionMillis: -1}
+	for _, p := range request.Positions {
+		name, err := topicName(image, p.Partition)
+		commit.Topics = append(commit.Topics, group.OffsetCommitTopic{Topic: name, ID: p.Partition.Topic,
+			Partitions: []group.OffsetCommitPartition{{Partition: p.Partition.Number, Offset: p.Offset, LeaderEpoch: -1, Err: err}}})
+	}
+	result, err := broker.AskGroup[*group.OffsetCommitted](ctx, c.broker, m.Group, commit)
+	if err != nil {
+		return nil, err
+	}
+	for i, topic := range result.Topics {
+		request.Positions[i].Code = codeOf(topic.Partitions[0].Err)
+	}
+	return &wire.Positions{Positions: request.Positions}, result.Err
+}
+
+func (c *call) committed(ctx context.Context, request *wire.GroupOffsets) (wire.Message, error) {
+	image := c.broker.Image()
+	fetch := &group.OffsetFetchGroup{GroupID: request.Member.Group, MemberEpoch: -1}
+	for _, p := range request.Positions {
+		name, err := topicName(image, p.Partition)
+		fetch.Topics = append(fetch.Topics, group.OffsetFetchTopic{Topic: name, ID: p.Partition.Topic,
+			Partitions: []group.OffsetFetchPartition{{Partition: p.Partition.Number, Err: err}}})
+	}
+	result, err := broker.AskGroup[*group.OffsetsFetched](ctx, c.broker, fetch.GroupID, fetch)
+	if err != nil {
+		return nil, err
+	}
+	for i, topic := range result.Topics {
+		request.Positions[i].Offset, request.Positions[i].Code = topic.Partitions[0].Offset, codeOf(topic.Partitions[0].Err)
+	}
+	return &wire.Positions{Positions: request.Positions}, result.Err
+}

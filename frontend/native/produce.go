@@ -1,0 +1,83 @@
+package native
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"ringlog/broker"
+	"ringlog/buffer"
+	"ringlog/frontend"
+	wire "ringlog/internal/nativewire"
+)
+
+// produceCall is one Produce request from decoding until its response is written.
+type produceCall struct {
+	session  *session
+	header   wire.Header
+	frame    *buffer.Buffer
+	codec    wire.Codec
+	request  wire.Produce
+	response wire.Produced
+	parts    [1][]byte
+
+	// Bound once, so that a request does not allocate.
+	consumed, release func()
+	done              func(*broker.Produce)
+}
+
+var produceCalls sync.Pool
+
+func newProduceCall() *produceCall {
+	if c, ok := produceCalls.Get().(*produceCall); ok {
+		return c
+	}
+	c := new(produceCall)
+	c.done = c.respond
+	c.consumed = func() { c.frame.Release() }
+	c.release = func() {
+		c.session, c.frame, c.request.Batch = nil, nil, nil
+		produceCalls.Put(c)
+	}
+	return c
+}
+
+func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) error {
+	c := newProduceCall()
+	if err := c.codec.Decode(body, &c.request); err != nil {
+		return err
+	}
+	frame.Retain()
+	c.session, c.header, c.frame = s, h, frame
+	p := s.broker.NewProduce()
+	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
+	part := p.Add()
+	part.Partition, part.Records = c.request.Partition.Number, c.request.Batch
+	switch {
+	case p.Acks != broker.AcksAll && p.Acks != broker.AcksLeader:
+		part.Err = fmt.Errorf("%w: acks must be -1 or 1", wire.CodeInvalidRequest)
+	case c.request.TransactionalID != "":
+		part.Err = errNoTransactions
+	default:
+		part.Topic, part.Err = s.broker.TopicByID(c.request.Partition.Topic)
+	}
+	s.slots.reserve(s.conn)
+	p.Start()
+	return nil
+}
+
+func (c *produceCall) respond(p *broker.Produce) {
+	part := &p.Parts[0]
+	c.response = wire.Produced{BaseOffset: part.BaseOffset, AppendMillis: part.AppendMillis}
+	c.parts[0] = appendResponse(&c.codec, c.parts[0][:0], c.header, &c.response, part.Err)
+	p.Release()
+	c.session.slots.complete(frontend.Reply{Parts: c.parts[:], Release: c.release})
+}
+
+func (c *call) initProducer(ctx context.Context, request *wire.InitProducer) (wire.Message, error) {
+	if request.TransactionalID != "" {
+		return nil, errNoTransactions
+	}
+	id, err := c.broker.InitProducerID(ctx)
+	return &wire.Producer{ID: id}, err
+}

@@ -1,0 +1,60 @@
+// Package native serves Ringlog's own protocol, specified in docs/format/native.md.
+//
+// Produce requests are decoded in place and answered from the shard's thread. A subscription keeps one
+// fetch open and pushes what it returns. All other requests run on goroutines, under request memory admission.
+package native
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+
+	"ringlog/broker"
+	"ringlog/frontend"
+	"ringlog/internal/admission"
+	wire "ringlog/internal/nativewire"
+	"ringlog/internal/ratelog"
+	"ringlog/meta"
+)
+
+// Options configures a Protocol. All fields are required.
+type Options struct {
+	Broker *broker.Broker
+	// Memory is the request memory budget, shared with the other frontends.
+	Memory *admission.Memory
+	// Address returns a broker's advertised native address, or "" if it has none.
+	Address func(*meta.Broker) string
+	// FrameBytesMax is socket.request.max.bytes.
+	FrameBytesMax int
+	// AutoCreateTopics is auto.create.topics.enable.
+	AutoCreateTopics bool
+	Logger           *slog.Logger
+}
+
+// Protocol implements frontend.Protocol. Its connections must implement frontend.Pusher.
+type Protocol struct {
+	options    Options
+	log        *ratelog.Logger
+	watchers   watchers
+	subscribed atomic.Int64 // partitions counted against subscribedMax
+}
+
+// New returns the protocol.
+func New(o Options) *Protocol {
+	return &Protocol{options: o, log: ratelog.New(o.Logger, ratelog.Interval)}
+}
+
+// Name implements frontend.Protocol.
+func (p *Protocol) Name() string { return "native" }
+
+// PrefixBytes implements frontend.Protocol.
+func (p *Protocol) PrefixBytes() int { return wire.HeaderBytes }
+
+// NewSession implements frontend.Protocol.
+func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
+	s := &session{protocol: p, broker: p.options.Broker, conn: conn, pusher: conn.(frontend.Pusher)}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.stream.init(s)
+	p.watchers.add(s)
+	return s
+}

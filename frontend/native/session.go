@@ -1,0 +1,146 @@
+package native
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+
+	"ringlog/broker"
+	"ringlog/buffer"
+	"ringlog/frontend"
+	wire "ringlog/internal/nativewire"
+)
+
+var errPanicked = errors.New("native: internal error")
+
+// session implements frontend.Session.
+type session struct {
+	protocol *Protocol
+	broker   *broker.Broker
+	conn     frontend.Conn
+	pusher   frontend.Pusher
+	ctx      context.Context // ends with the connection
+	cancel   context.CancelFunc
+
+	// Written by Receive only.
+	codec    wire.Codec
+	greeted  bool
+	clientID string
+
+	slots    slots
+	produces broker.Sequence
+	controls atomic.Int32 // control requests whose response is not written yet
+	stream   stream
+	watch    watch
+}
+
+// slots makes responses independent of request order. Each request reserves a turn, which applies the
+// connection's in-flight limits, and each response uses the oldest turn that is still open.
+type slots struct {
+	mu    sync.Mutex
+	turns []frontend.Turn
+	used  int
+}
+
+func (s *slots) reserve(conn frontend.Conn) {
+	turn := conn.Turn(nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.used > len(s.turns)/2 {
+		s.turns, s.used = s.turns[:copy(s.turns, s.turns[s.used:])], 0
+	}
+	s.turns = append(s.turns, turn)
+}
+
+func (s *slots) complete(reply frontend.Reply) {
+	s.mu.Lock()
+	turn := s.turns[s.used]
+	s.used++
+	s.mu.Unlock()
+	turn.Complete(reply)
+}
+
+// FrameBytes implements frontend.Session.
+func (s *session) FrameBytes(prefix []byte) (int, error) {
+	h, err := wire.ParseHeader(prefix)
+	limit := wire.ControlBytesMax
+	switch {
+	case !s.greeted && h.Kind != wire.KindHello:
+		return 0, s.reject(errors.New("connection does not start with the native handshake"))
+	case err != nil:
+		return 0, s.reject(err)
+	case !s.greeted:
+		limit = wire.HelloBytesMax
+	case h.Kind == wire.KindProduce:
+		limit = s.protocol.options.FrameBytesMax
+	}
+	if h.Length > limit {
+		return 0, fmt.Errorf("%w: %d bytes, limit %d", frontend.ErrFrameTooLarge, h.Length, limit)
+	}
+	return h.Length, nil
+}
+
+// Receive implements frontend.Session.
+func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
+	defer s.contain()
+	defer frame.Release()
+	h, _ := wire.ParseHeader(data) // checked by FrameBytes
+	body := data[wire.HeaderBytes:]
+	switch {
+	case !s.greeted:
+		err = s.hello(h, body)
+	case h.Kind == wire.KindProduce:
+		err = s.produce(h, frame, body)
+	case h.Kind == wire.KindCredit:
+		err = s.credit(h, body)
+	case h.Kind == wire.KindSubscribe:
+		err = s.subscribe(h, body)
+	default:
+		s.control(h, frame, body)
+	}
+	if err != nil {
+		return s.reject(err)
+	}
+	return nil
+}
+
+func (s *session) hello(h wire.Header, body []byte) error {
+	var hello wire.Hello
+	err := s.codec.Decode(body, &hello)
+	if err != nil || hello.Magic != wire.Magic {
+		return errors.New("invalid handshake")
+	}
+	if hello.VersionMin > wire.Version || hello.VersionMax < wire.Version {
+		err = fmt.Errorf("%w: the broker supports version %d", wire.CodeUnsupported, wire.Version)
+	}
+	s.respond(h, &wire.Welcome{Version: wire.Version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax)}, err)
+	s.greeted, s.clientID = err == nil, hello.ClientID
+	return err
+}
+
+// respond answers a request from within Receive.
+func (s *session) respond(h wire.Header, response wire.Message, err error) {
+	s.slots.reserve(s.conn)
+	s.slots.complete(frontend.Reply{Parts: [][]byte{appendResponse(&s.codec, nil, h, response, err)}})
+}
+
+// reject returns the reason for closing a connection that violated the protocol.
+func (s *session) reject(err error) error { return fmt.Errorf("%w: %w", frontend.ErrMalformed, err) }
+
+// contain is deferred so that a panic closes only this connection.
+func (s *session) contain() {
+	if cause := recover(); cause != nil {
+		s.protocol.log.Error("native request handler panicked", "cause", cause, "stack", string(debug.Stack()))
+		s.conn.Close(errPanicked)
+	}
+}
+
+// Closed implements frontend.Session.
+func (s *session) Closed(error) {
+	s.cancel()
+	s.protocol.watchers.remove(s)
+	s.stream.replace(nil)
+}

@@ -1,0 +1,98 @@
+package native
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"ringlog/broker"
+	wire "ringlog/internal/nativewire"
+	"ringlog/meta"
+)
+
+// describedPartitionBytes is the heap cost of one partition in a Metadata response.
+const describedPartitionBytes = 16
+
+func (c *call) metadata(ctx context.Context, request *wire.MetadataRequest) (wire.Message, error) {
+	slices.Sort(request.Topics)
+	names := slices.Compact(request.Topics)
+	c.watch.add(names) // before reading the image, so that no change is missed
+	image := c.broker.Image()
+	partitions := 0
+	for _, name := range names {
+		if topic, ok := image.Topic(name); ok {
+			partitions += len(topic.Partitions)
+		}
+	}
+	if err := c.admit(ctx, partitions*describedPartitionBytes); err != nil {
+		return nil, err
+	}
+	response := &wire.Metadata{ClusterID: image.ClusterID, Index: image.Index, Topics: make([]wire.Topic, len(names))}
+	for _, b := range image.Brokers() {
+		response.Brokers = append(response.Brokers, wire.Broker{ID: b.ID, Address: c.protocol.options.Address(b)})
+	}
+	for i, name := range names {
+		response.Topics[i] = c.describeTopic(name)
+	}
+	return response, nil
+}
+
+func (c *call) describeTopic(name string) wire.Topic {
+	topic, err := c.broker.Topic([]byte(name))
+	if err != nil {
+		return wire.Topic{Name: name, Code: codeOf(cmp.Or(meta.CheckTopicName(name), err))}
+	}
+	leaders := make([]int32, len(topic.Partitions))
+	for i := range leaders {
+		leaders[i] = topic.Partitions[i].Leader
+	}
+	return wire.Topic{Name: name, ID: topic.ID, BatchBytesMax: int32(topic.Config.MessageBytesMax), Leaders: leaders}
+}
+
+func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire.Message, error) {
+	spec := broker.TopicSpec{
+		Name: request.Name, Partitions: request.Partitions, ReplicationFactor: request.ReplicationFactor,
+		OnDemand: request.OnDemand != 0, Configs: map[string]string{},
+	}
+	if spec.OnDemand && !c.protocol.options.AutoCreateTopics {
+		return nil, broker.ErrUnknownTopic
+	}
+	for _, config := range request.Configs {
+		spec.Configs[config.Name] = config.Value
+	}
+	created, err := c.broker.CreateTopics(ctx, []broker.TopicSpec{spec}, false)
+	if err != nil {
+		return nil, err
+	}
+	return &wire.Changed{Index: c.broker.Image().Index}, created[0].Err
+}
+
+func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire.Message, error) {
+	if request.Isolation != 0 {
+		return nil, errNoTransactions
+	}
+	for i := range request.Positions {
+		p := &request.Positions[i]
+		offset, err := c.listOffset(ctx, p.Partition, p.Offset)
+		p.Offset, p.Code = offset, codeOf(err)
+	}
+	return &wire.Positions{Positions: request.Positions}, nil
+}
+
+// listOffset returns the end offset if no record is as recent as timestamp. It reads the end first, so
+// that a record appended during the search is not skipped.
+func (c *call) listOffset(ctx context.Context, p wire.Partition, timestamp int64) (int64, error) {
+	topic, err := c.broker.TopicByID(p.Topic)
+	if err != nil {
+		return -1, err
+	}
+	end, err := c.broker.ListOffset(ctx, topic, p.Number, broker.LeaderEpochAny, broker.TimestampLatest)
+	if err != nil || timestamp == broker.TimestampLatest {
+		return end.Offset, err
+	}
+	found, err := c.broker.ListOffset(ctx, topic, p.Number, broker.LeaderEpochAny, timestamp)
+	if found.Offset < 0 {
+		found = end
+	}
+	return found.Offset, err
+}

@@ -1,0 +1,93 @@
+package native
+
+import (
+	"hash/crc32"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"ringlog/broker"
+	"ringlog/frontend"
+	wire "ringlog/internal/nativewire"
+	"ringlog/meta"
+)
+
+// watch is a session's interest in metadata changes.
+type watch struct {
+	// topics is a one-word Bloom filter of topic names. A false positive costs one Metadata request.
+	// A notification clears it, so a client gets at most one per Metadata request.
+	topics atomic.Uint64
+}
+
+func topicBit(name string) uint64 { return 1 << (crc32.ChecksumIEEE([]byte(name)) % 64) }
+
+func (w *watch) add(names []string) {
+	for _, name := range names {
+		w.topics.Or(topicBit(name))
+	}
+}
+
+// watchers notifies sessions of new images. Its goroutine runs only while there are sessions.
+type watchers struct {
+	mu       sync.Mutex
+	sessions map[*session]struct{}
+	stop     chan struct{}
+}
+
+func (w *watchers) add(s *session) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.sessions) == 0 {
+		w.sessions, w.stop = map[*session]struct{}{}, make(chan struct{})
+		go w.run(s.broker, s.broker.Image(), w.stop)
+	}
+	w.sessions[s] = struct{}{}
+}
+
+func (w *watchers) remove(s *session) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if delete(w.sessions, s); len(w.sessions) == 0 {
+		close(w.stop)
+	}
+}
+
+func (w *watchers) run(b *broker.Broker, previous *meta.Image, stop <-chan struct{}) {
+	for {
+		image, replaced := b.WatchImage()
+		if changed := changedTopics(previous, image) | changedTopics(image, previous); changed != 0 {
+			w.notify(changed, image.Index)
+		}
+		previous = image
+		select {
+		case <-replaced:
+		case <-stop:
+			return
+		}
+	}
+}
+
+// changedTopics returns the filter bits of the topics of a that differ in b. Images share unchanged entries.
+func changedTopics(a, b *meta.Image) (bits uint64) {
+	if !slices.Equal(a.Brokers(), b.Brokers()) {
+		return ^uint64(0)
+	}
+	for topic := range a.Topics() {
+		if other, _ := b.Topic(topic.Name); other != topic {
+			bits |= topicBit(topic.Name)
+		}
+	}
+	return bits
+}
+
+func (w *watchers) notify(changed, index uint64) {
+	parts := [][]byte{new(wire.Codec).AppendFrame(nil, wire.Header{Kind: wire.KindChanged}, &wire.Changed{Index: index})}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for s := range w.sessions {
+		if s.watch.topics.Load()&changed != 0 {
+			s.watch.topics.Store(0)
+			s.pusher.Push(frontend.Reply{Parts: parts})
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package nativewire
+
+import "strconv"
+
+// Code is an error code; zero means success. The numbers are a subset of Kafka's.
+type Code int16
+
+// Error codes.
+const (
+	CodeUnknown            Code = -1
+	CodeOffsetOutOfRange   Code = 1
+	CodeCorrupt            Code = 2
+	CodeUnknownTopic       Code = 3
+	CodeNotLeader          Code = 6
+	CodeTimedOut           Code = 7
+	CodeUnavailable        Code = 8
+	CodeTooLarge           Code = 10
+	CodeNotCoordinator     Code = 16
+	CodeInvalidTopic       Code = 17
+	CodeNotEnoughReplicas  Code = 19
+	CodeUnsupported        Code = 35
+	CodeTopicExists        Code = 36
+	CodeInvalidRequest     Code = 42
+	CodeOutOfOrderSequence Code = 45
+	CodeDuplicateSequence  Code = 46
+	CodeProducerFenced     Code = 47
+	CodeStorage            Code = 56
+	CodeInvalidRecord      Code = 87
+	CodeUnknownTopicID     Code = 100
+	CodeMemberFenced       Code = 110
+	CodeStaleMemberEpoch   Code = 113
+)
+
+var codes = map[Code]struct {
+	text      string
+	retriable bool
+}{
+	CodeUnknown:            {"unexpected broker error", true},
+	CodeOffsetOutOfRange:   {"offset out of range", false},
+	CodeCorrupt:            {"corrupt record batch", false},
+	CodeUnknownTopic:       {"unknown topic or partition", false},
+	CodeNotLeader:          {"broker is not the partition leader", true},
+	CodeTimedOut:           {"request timed out", true},
+	CodeUnavailable:        {"broker unavailable", true},
+	CodeTooLarge:           {"record batch or request too large", false},
+	CodeNotCoordinator:     {"coordinator moved or is loading", true},
+	CodeInvalidTopic:       {"invalid topic", false},
+	CodeNotEnoughReplicas:  {"not enough in-sync replicas", true},
+	CodeUnsupported:        {"unsupported request or version", false},
+	CodeTopicExists:        {"topic already exists", false},
+	CodeInvalidRequest:     {"invalid request", false},
+	CodeOutOfOrderSequence: {"out of order sequence number", false},
+	CodeDuplicateSequence:  {"duplicate sequence number", false},
+	CodeProducerFenced:     {"producer epoch is fenced", false},
+	CodeStorage:            {"storage error", true},
+	CodeInvalidRecord:      {"invalid record", false},
+	CodeUnknownTopicID:     {"topic or partition not known to this broker", true},
+	CodeMemberFenced:       {"member was removed from the group", false},
+	CodeStaleMemberEpoch:   {"stale member epoch", true},
+}
+
+// Error describes the code.
+func (c Code) Error() string {
+	if known, ok := codes[c]; ok {
+		return known.text
+	}
+	return "error code " + strconv.Itoa(int(c))
+}
+
+// Retriable reports whether the same request may succeed later.
+func (c Code) Retriable() bool { return codes[c].retriable }
