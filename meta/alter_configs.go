@@ -256,6 +256,7 @@ func (c *change) alterConfigs(command AlterConfigs) (Result, error) {
 		}
 	}
 	topics.done()
+	c.refreshMinISR()
 	slices.Sort(c.delta.BrokerConfigsChanged)
 	slices.Sort(c.delta.GroupConfigsChanged)
 	return AlterConfigsResult{Index: c.next.Index, Resources: results}, nil

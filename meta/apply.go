@@ -47,7 +47,12 @@ func (c *change) apply(command Command) (Result, error) {
 		return nil, ErrNotFormatted
 	}
 	switch command := command.(type) {
+	case selfApplying:
+		return command.apply(c)
 	case StartBroker:
+		if c.next.Clustered() {
+			return c.registerBroker(command)
+		}
 		return c.startBroker(command)
 	case CreateTopics:
 		return c.createTopics(command)
@@ -122,10 +127,8 @@ func (c *change) startBroker(command StartBroker) (Result, error) {
 	}
 	topics.done()
 
-	broker := &Broker{ID: command.ID, Host: command.Host, Port: command.Port, Rack: command.Rack,
-		Epoch: int64(c.next.Index), LeaderEpoch: granted, DirectoryID: command.DirectoryID}
-	c.next.brokers = with(c.next.brokers, command.ID, compareBrokerID, broker)
-	c.delta.BrokersChanged = []*Broker{broker}
+	broker := command.broker(c.next.Index, granted)
+	c.putBroker(broker)
 	return StartBrokerResult{BrokerEpoch: broker.Epoch, LeaderEpoch: granted}, nil
 }
 
@@ -150,7 +153,7 @@ func (c *change) deleteTopics(command DeleteTopics) (Result, error) {
 		c.next.partitions -= len(topic.Partitions)
 		c.delta.TopicsDeleted = append(c.delta.TopicsDeleted, topic)
 		for p := range topic.Partitions {
-			tombstones = append(tombstones, newTombstone(topic, &topic.Partitions[p]))
+			tombstones = append(tombstones, newTombstones(topic, &topic.Partitions[p])...)
 			for _, broker := range topic.Partitions[p].Replicas {
 				replicas[broker]--
 			}
@@ -169,10 +172,13 @@ func (c *change) deleteTopics(command DeleteTopics) (Result, error) {
 	return DeleteTopicsResult{Topics: results}, nil
 }
 
-func newTombstone(topic *Topic, partition *Partition) *Tombstone {
+func newTombstones(topic *Topic, partition *Partition) []*Tombstone {
+	if partition.Logs != nil {
+		return droppedLogs(topic, partition, &Partition{})
+	}
 	brokers := slices.Clone(partition.Replicas)
 	slices.Sort(brokers)
-	return &Tombstone{LogID: partition.LogID, Label: fmt.Sprintf("%s-%d", topic.Name, partition.ID), Brokers: brokers}
+	return []*Tombstone{{LogID: partition.LogID, Label: fmt.Sprintf("%s-%d", topic.Name, partition.ID), Brokers: brokers}}
 }
 
 func (c *change) removeTombstones(command RemoveTombstones) (Result, error) {

@@ -17,9 +17,7 @@ const (
 	ProducerIDBlockSize = 1_000
 )
 
-// Command is one change of the cluster: FormatCluster, StartBroker,
-// CreateTopics, DeleteTopics, RemoveTombstones, AllocateProducerIDs,
-// AlterConfigs, CreatePartitions or EndGrowths.
+// Command is one change of the cluster. docs/format/metadata.md lists them all.
 type Command interface {
 	kind() commandKind
 	encode(e *encoder)
@@ -46,6 +44,26 @@ type StartBroker struct {
 	// Unmade are the logs of new partitions that could not be made yet: their partition
 	// epoch stays, which would say that they had been there.
 	Unmade []LogID
+	// Endpoints, Native and MinISR become those of the Broker.
+	Endpoints []Endpoint `json:",omitempty"`
+	Native    string     `json:",omitempty"`
+	MinISR    int32      `json:",omitempty"`
+	// PreviousEpoch is, in a cluster, the broker epoch that this registration replaces.
+	PreviousEpoch int64 `json:",omitempty"`
+	// Unsynced are, in a cluster, the topics that acknowledge before fsync, if the last shutdown was unclean.
+	Unsynced []TopicID `json:",omitempty"`
+}
+
+func (c StartBroker) broker(index uint64, leaderEpoch int32) *Broker {
+	b := &Broker{ID: c.ID, Host: c.Host, Port: c.Port, Rack: c.Rack, Epoch: int64(index), LeaderEpoch: leaderEpoch,
+		DirectoryID: c.DirectoryID, Native: c.Native, MinISR: c.MinISR}
+	b.setEndpoints(c.Endpoints)
+	return b
+}
+
+// extended reports whether the command needs frameVersionSections.
+func (c StartBroker) extended() bool {
+	return len(c.Endpoints)+len(c.Native)+len(c.Unsynced) > 0 || c.MinISR != 0 || c.PreviousEpoch != 0
 }
 
 // CreateTopics creates topics; each succeeds or fails for itself.

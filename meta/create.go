@@ -112,8 +112,7 @@ func (c *change) newTopic(placing *placement, command *NewTopic) (*Topic, error)
 	topic := &Topic{Name: command.Name, ID: command.ID, Configs: command.Configs, Internal: command.Internal,
 		Partitions: make([]Partition, len(command.LogIDs))}
 	for n := range topic.Partitions {
-		topic.Partitions[n] = Partition{ID: int32(n), LogID: command.LogIDs[n], Leader: replicas[n][0],
-			Replicas: replicas[n], ISR: replicas[n]}
+		topic.Partitions[n] = c.next.newPartition(topic, n, command.LogIDs[n], replicas[n])
 	}
 	return topic, nil
 }

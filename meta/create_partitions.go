@@ -137,7 +137,7 @@ func (c *change) grown(placing *placement, more *MorePartitions) (*Topic, error)
 	grown := *topic
 	grown.Partitions = slices.Grow(slices.Clone(topic.Partitions), added)
 	for n, id := range more.LogIDs {
-		grown.Partitions = append(grown.Partitions, Partition{ID: int32(present + n), LogID: id, Leader: replicas[n][0], Replicas: replicas[n], ISR: replicas[n]})
+		grown.Partitions = append(grown.Partitions, c.next.newPartition(topic, present+n, id, replicas[n]))
 	}
 	return &grown, nil
 }

@@ -17,7 +17,7 @@ type Delta struct {
 	TopicsCreated []*Topic
 	TopicsDeleted []*Topic
 	TopicsChanged []*Topic
-	// BrokersChanged are new or started again.
+	// BrokersChanged are new, restarted, fenced or unfenced.
 	BrokersChanged []*Broker
 	// TombstonesRemoved are logs that no broker has any more.
 	TombstonesRemoved []LogID
@@ -56,7 +56,7 @@ func Diff(before, after *Image) Delta {
 		}
 	})
 	merge(before.brokers, after.brokers, compareBrokers, func(old, now *Broker) {
-		if now != nil && (old == nil || old.Epoch != now.Epoch) {
+		if now != nil && (old == nil || now.differs(old)) {
 			delta.BrokersChanged = append(delta.BrokersChanged, now)
 		}
 	})
@@ -129,5 +129,7 @@ func (t *Topic) equal(other *Topic) bool {
 
 func (p *Partition) equal(other *Partition) bool {
 	return p.ID == other.ID && p.LogID == other.LogID && p.Leader == other.Leader && p.LeaderEpoch == other.LeaderEpoch &&
-		p.PartitionEpoch == other.PartitionEpoch && slices.Equal(p.Replicas, other.Replicas) && slices.Equal(p.ISR, other.ISR)
+		p.PartitionEpoch == other.PartitionEpoch && slices.Equal(p.Replicas, other.Replicas) && slices.Equal(p.ISR, other.ISR) &&
+		slices.Equal(p.Logs, other.Logs) && slices.Equal(p.ELR, other.ELR) && p.MinISR == other.MinISR && p.UncleanEpoch == other.UncleanEpoch &&
+		slices.Equal(p.Original, other.Original) && slices.Equal(p.Target, other.Target)
 }

@@ -10,7 +10,7 @@ import (
 //
 //	byte   bytes
 //	0      2      magic "RM"
-//	2      1      format version: 1, or 2 to 5 for what came later
+//	2      1      format version: 1, or 2 to 6 for what came later
 //	3      1      kind: a command's number, or 64 for a snapshot
 //	4      4      CRC-32C, little-endian, of bytes 0 to 3 and all from 8 on
 //	8      ...    body
@@ -20,7 +20,7 @@ import (
 // their keys. A reader refuses a higher version than its own: a new field means a new version.
 const (
 	frameMagic     = "RM"
-	frameVersion   = 5 // the highest that is read
+	frameVersion   = 6 // the highest that is read
 	frameHeader    = 8
 	kindSnapshot   = 64
 	versionsAdvice = "upgrade this broker, or give it a data directory of its own version"
@@ -54,6 +54,9 @@ const (
 // frameVersionOf is the lowest version that has all that a frame of that kind holds, so
 // that what an older program can read stays readable for it.
 func frameVersionOf(kind byte) byte {
+	if commandDecoders[commandKind(kind)] != nil {
+		return frameVersionSections
+	}
 	if commandKind(kind) == kindEndGrowths {
 		return frameVersionGrowths
 	}
@@ -73,6 +76,9 @@ func AppendCommand(dst []byte, command Command) []byte {
 	}
 	if start, is := command.(StartBroker); is && len(start.Unmade) > 0 {
 		version = frameVersionUnmade
+	}
+	if start, is := command.(StartBroker); is && start.extended() {
+		version = frameVersionSections
 	}
 	e := encoder{beginFrame(dst, version, byte(command.kind()))}
 	command.encode(&e)
@@ -117,6 +123,9 @@ func decodeCommand(d *decoder, kind commandKind) Command {
 		return decodeCreatePartitions(d)
 	case kindEndGrowths:
 		return decodeEndGrowths(d)
+	}
+	if decode := commandDecoders[kind]; decode != nil {
+		return decode(d)
 	}
 	d.at = 3
 	d.fail(fmt.Sprintf("no command has number %d", kind))

@@ -22,8 +22,15 @@ func (c StartBroker) encode(e *encoder) {
 	e.signed(int64(c.Port))
 	e.optionalText(c.Rack)
 	e.signed(int64(c.LogsEpochMax))
-	if len(c.Unmade) > 0 { // else the frame is of a version without them
+	if len(c.Unmade) > 0 || c.extended() { // else the frame is of a version without them
 		e.logIDs(c.Unmade)
+	}
+	if c.extended() {
+		encodeList(e, c.Endpoints, e.endpoint)
+		e.text(c.Native)
+		e.signed(int64(c.MinISR))
+		e.signed(c.PreviousEpoch)
+		encodeList(e, c.Unsynced, func(id TopicID) { e.id(id) })
 	}
 }
 
@@ -31,6 +38,10 @@ func decodeStartBroker(d *decoder) StartBroker {
 	c := StartBroker{ID: d.int32(), DirectoryID: d.id(), Host: d.text(), Port: d.int32(), Rack: d.optionalText(), LogsEpochMax: d.int32()}
 	if d.version >= frameVersionUnmade {
 		c.Unmade = decodeLogIDs(d)
+	}
+	if d.version >= frameVersionSections {
+		c.Endpoints, c.Native, c.MinISR, c.PreviousEpoch = decodeList(d, d.endpoint), d.text(), d.int32(), d.signed()
+		c.Unsynced = decodeList(d, func() TopicID { return d.id() })
 	}
 	return c
 }

@@ -10,6 +10,9 @@ func AppendImage(dst []byte, image *Image) []byte {
 	if len(image.growths) > 0 {
 		version = frameVersionGrowths
 	}
+	if len(presentSections(image)) > 0 {
+		version = frameVersionSections
+	}
 	e := encoder{beginFrame(dst, version, kindSnapshot)}
 	e.text(image.ClusterID)
 	e.unsigned(image.Index)
@@ -43,6 +46,9 @@ func AppendImage(dst []byte, image *Image) []byte {
 	}
 	if version >= frameVersionGrowths {
 		encodeGrowths(&e, image.growths)
+	}
+	if version >= frameVersionSections {
+		encodeSections(&e, image)
 	}
 	return endFrame(e.dst, len(dst))
 }
@@ -86,6 +92,11 @@ func DecodeImage(data []byte) (*Image, error) {
 	}
 	if version >= frameVersionGrowths {
 		image.growths = decodeGrowths(d)
+	}
+	if version >= frameVersionSections {
+		if err := decodeSections(d, image); err != nil {
+			return nil, err
+		}
 	}
 	checkOrder(d, image)
 	if err := d.finish(); err != nil {

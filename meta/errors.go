@@ -47,6 +47,24 @@ var (
 	ErrProducerIDsExhausted = errors.New("meta: producer ids are exhausted")
 )
 
+// Errors of the commands that manage a cluster.
+var (
+	// ErrNotClustered is returned by a standalone broker.
+	ErrNotClustered = errors.New("meta: this broker is not part of a cluster")
+	// ErrDuplicateNode is returned when a node joins with the id of a running broker.
+	ErrDuplicateNode = errors.New("meta: duplicate node id")
+	// ErrStalePartition is returned when a command names an outdated leader, epoch or log.
+	ErrStalePartition = errors.New("meta: the partition has changed")
+	// ErrIneligibleReplica is returned when a replica may not join the ISR or lead.
+	ErrIneligibleReplica = errors.New("meta: ineligible replica")
+	// ErrLastCopy is returned when a command would discard the only complete replica.
+	ErrLastCopy = errors.New("meta: no other replica holds all committed records")
+	// ErrElectionNotNeeded is returned when a partition already has the requested leader.
+	ErrElectionNotNeeded = errors.New("meta: leader election not needed")
+	// ErrNoReassignment is returned when there is no reassignment to cancel.
+	ErrNoReassignment = errors.New("meta: no reassignment is in progress")
+)
+
 // Errors of stored data.
 var (
 	// ErrCorrupt is what every *CorruptionError unwraps to.

@@ -53,7 +53,7 @@ func (i *Image) coordinators() (brokers []int32) {
 		return nil
 	}
 	for n := range topic.Partitions {
-		if leader := topic.Partitions[n].Leader; leader != NoLeader {
+		if leader := topic.Partitions[n].Leader; leader != NoLeader || i.Clustered() { // NoLeader keeps a growth open
 			brokers = append(brokers, leader)
 		}
 	}

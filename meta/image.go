@@ -30,6 +30,8 @@ type Image struct {
 	replicas       map[int32]int    // how many each broker holds; copied when changed
 	placements     uint64           // partitions ever placed; where the next one starts
 	nextProducerID int64            // the first one that no block holds
+	members        []Member         // in id order; none on a standalone broker
+	incarnations   uint32           // the last one given to a member
 }
 
 // Tombstone remembers the log of a deleted partition until every broker that
@@ -77,6 +79,19 @@ func (i *Image) Topics() iter.Seq[*Topic] { return slices.Values(i.topics) }
 func (i *Image) TopicsFrom(name string) iter.Seq[*Topic] {
 	at, _ := slices.BinarySearchFunc(i.topics, name, compareTopicName)
 	return slices.Values(i.topics[at:])
+}
+
+// Partitions iterates over the partitions of all topics, in order.
+func (i *Image) Partitions() iter.Seq2[*Topic, *Partition] {
+	return func(yield func(*Topic, *Partition) bool) {
+		for _, topic := range i.topics {
+			for n := range topic.Partitions {
+				if !yield(topic, &topic.Partitions[n]) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // TopicCount is the number of topics.

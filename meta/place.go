@@ -15,6 +15,8 @@ type placement struct {
 	brokers []int32
 	held    map[int32]int // replicas that each broker holds
 	next    uint64        // partitions ever placed
+	// In a cluster, ring has the same brokers in alternating racks, and alive those that are not fenced.
+	ring, alive []*Broker
 }
 
 func (c *change) newPlacement() *placement {
@@ -23,8 +25,17 @@ func (c *change) newPlacement() *placement {
 		p.held = make(map[int32]int)
 	}
 	for _, broker := range c.next.brokers {
+		member, clustered := c.next.Member(broker.ID)
+		if member.Draining {
+			continue
+		}
 		p.brokers = append(p.brokers, broker.ID)
+		if clustered {
+			p.ring = append(p.ring, broker)
+		}
 	}
+	p.ring = alternateRacks(p.ring)
+	p.alive = slices.DeleteFunc(slices.Clone(p.ring), func(b *Broker) bool { return b.Fenced })
 	return p
 }
 
@@ -75,6 +86,10 @@ func (p *placement) choose(topic *NewTopic) ([][]int32, error) {
 	for n := range replicas {
 		replicas[n], backing = backing[:factor:factor], backing[factor:]
 		number := p.next + uint64(n)
+		if p.ring != nil {
+			p.spread(replicas[n], number)
+			continue
+		}
 		replicas[n][0] = p.brokers[number%brokers]
 		for r := 1; r < factor; r++ {
 			// Never 0 modulo brokers, and different for each r: factor-1 < brokers.

@@ -23,7 +23,7 @@ func (t *Topic) Partition(id int32) (*Partition, bool) {
 
 // ReplicationFactor is the number of replicas of the first partition, as Kafka
 // reports it for the topic.
-func (t *Topic) ReplicationFactor() int { return len(t.Partitions[0].Replicas) }
+func (t *Topic) ReplicationFactor() int { return len(t.Partitions[0].Assigned()) }
 
 // NoLeader is a partition's Leader while no broker may lead it.
 const NoLeader int32 = -1
@@ -31,7 +31,7 @@ const NoLeader int32 = -1
 // Partition is one partition of a topic.
 type Partition struct {
 	ID int32
-	// LogID names the partition's log on every replica.
+	// LogID names the partition's log on a standalone broker. In a cluster each replica has its own: use Log.
 	LogID LogID
 	// Leader is a broker's id, or NoLeader.
 	Leader int32
@@ -44,11 +44,29 @@ type Partition struct {
 	Replicas []int32
 	// ISR are the replicas that hold all that is committed.
 	ISR []int32
+
+	// The remaining fields are set in clusters only.
+
+	// Logs has the log of each of Replicas.
+	Logs []ReplicaLog `json:",omitempty"`
+	// ELR are replicas outside the ISR that still hold all committed records and may lead (KIP-966).
+	ELR []int32 `json:",omitempty"`
+	// MinISR is how many members the ISR needs for the high watermark to advance.
+	MinISR int32 `json:",omitempty"`
+	// UncleanEpoch is the leader epoch of the last unclean election, or 0.
+	UncleanEpoch int32 `json:",omitempty"`
+	// Original and Target are the replicas before and after the reassignment in progress. Replicas includes both.
+	Original, Target []int32 `json:",omitempty"`
 }
 
 // MinInSync is how many replicas have to be in sync for acks=all, where min.insync.replicas is minimum.
-// Nobody waits for replicas that the partition does not have.
-func (p *Partition) MinInSync(minimum int32) int { return min(int(minimum), len(p.Replicas)) }
+// Nobody waits for replicas that the partition does not have. In a cluster MinISR decides.
+func (p *Partition) MinInSync(minimum int32) int {
+	if p.MinISR > 0 {
+		return int(p.MinISR)
+	}
+	return min(int(minimum), len(p.Replicas))
+}
 
 // Broker is one broker as it last started.
 type Broker struct {
@@ -64,4 +82,43 @@ type Broker struct {
 	// DirectoryID names the data directory it runs on; another one under the same
 	// broker id is a broker that lost its data.
 	DirectoryID [16]byte
+	// Endpoints are its named Kafka listeners, or nil. The pointer keeps Broker comparable.
+	Endpoints *[]Endpoint `json:",omitempty"`
+	// Native is the host:port of its native listener, or "".
+	Native string `json:",omitempty"`
+	// MinISR is its own min.insync.replicas: see Image.MinISR.
+	MinISR int32 `json:",omitempty"`
+	// Fenced brokers lead nothing and are in no ISR. Stopped ones stay fenced until they register again.
+	Fenced, Stopped bool `json:",omitempty"`
 }
+
+// Endpoint is the advertised address of a named listener.
+type Endpoint struct {
+	Name, Host string
+	Port       int32
+}
+
+// Endpoint returns the address of the named listener. If there is none, it returns Host, Port and false.
+func (b *Broker) Endpoint(listener string) (host string, port int32, ok bool) {
+	for _, e := range b.endpoints() {
+		if e.Name == listener {
+			return e.Host, e.Port, true
+		}
+	}
+	return b.Host, b.Port, false
+}
+
+func (b *Broker) endpoints() []Endpoint {
+	if b.Endpoints == nil {
+		return nil
+	}
+	return *b.Endpoints
+}
+
+func (b *Broker) setEndpoints(endpoints []Endpoint) {
+	if len(endpoints) > 0 {
+		b.Endpoints = &endpoints
+	}
+}
+
+func (b *Broker) differs(old *Broker) bool { return b.Epoch != old.Epoch || b.Fenced != old.Fenced }

@@ -1,0 +1,68 @@
+package meta
+
+import (
+	"fmt"
+	"slices"
+)
+
+// ElectLeaders moves leaderships. Its result is an Applied with one error per election.
+type ElectLeaders struct {
+	Elections []Election
+}
+
+// Election makes an in-sync replica the leader or, if Unclean, any live replica of a leaderless partition.
+type Election struct {
+	Topic     TopicID
+	Partition int32
+	Leader    int32
+	Unclean   bool
+}
+
+func (e Election) partition() (TopicID, int32) { return e.Topic, e.Partition }
+
+func (command ElectLeaders) apply(c *change) (Result, error) {
+	return updateEach(c, command.Elections, func(e Election, p *Partition) error {
+		switch {
+		case p.Leader != NoLeader && (e.Unclean || p.Leader == e.Leader):
+			return ErrElectionNotNeeded
+		case slices.Contains(p.ISR, e.Leader):
+			p.lead(e.Leader)
+		case e.Unclean && c.next.Alive(e.Leader) && slices.Contains(p.Replicas, e.Leader):
+			p.electUnclean(e.Leader)
+		default:
+			return fmt.Errorf("%w: broker %d is down or not in sync", ErrIneligibleReplica, e.Leader)
+		}
+		return nil
+	})
+}
+
+func (p *Partition) lead(broker int32) {
+	p.Leader = broker
+	p.LeaderEpoch++
+}
+
+func (p *Partition) electUnclean(broker int32) {
+	p.lead(broker)
+	p.ISR, p.ELR, p.UncleanEpoch = []int32{broker}, nil, p.LeaderEpoch
+}
+
+// elect replaces a leader that is not in the ISR by the first replica that is, else by a live one from the ELR.
+func (i *Image) elect(p *Partition) {
+	if slices.Contains(p.ISR, p.Leader) {
+		return
+	}
+	for _, broker := range p.ELR { // in the order of leaving, so a leader that has just restarted comes last
+		if len(p.ISR) == 0 && i.Alive(broker) {
+			p.setISR([]int32{broker})
+		}
+	}
+	for _, broker := range p.Replicas {
+		if slices.Contains(p.ISR, broker) {
+			p.lead(broker)
+			return
+		}
+	}
+	if p.Leader != NoLeader {
+		p.lead(NoLeader)
+	}
+}

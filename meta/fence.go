@@ -1,0 +1,102 @@
+package meta
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Alive reports whether the broker is registered and not fenced.
+func (i *Image) Alive(id int32) bool {
+	b, ok := i.Broker(id)
+	return ok && !b.Fenced
+}
+
+// brokerAt returns a broker of a cluster if epoch is that of its current process.
+func (i *Image) brokerAt(id int32, epoch int64) (*Broker, error) {
+	b, ok := i.Broker(id)
+	switch {
+	case !i.Clustered():
+		return nil, ErrNotClustered
+	case !ok:
+		return nil, fmt.Errorf("%w: %d", ErrUnknownBroker, id)
+	case b.Epoch != epoch:
+		return nil, fmt.Errorf("%w: broker %d is at %d, the request is for %d", ErrStaleBroker, id, b.Epoch, epoch)
+	}
+	return b, nil
+}
+
+func (c *change) putBroker(b *Broker) {
+	if old, ok := c.next.Broker(b.ID); !ok || b.differs(old) {
+		c.delta.BrokersChanged = []*Broker{b}
+	}
+	c.next.brokers = with(c.next.brokers, b.ID, compareBrokerID, b)
+}
+
+// registerBroker is StartBroker in a cluster. It fences the previous process, so the new one leads only where
+// no running replica is in sync, and never under an old leader epoch.
+func (c *change) registerBroker(command StartBroker) (Result, error) {
+	if m, ok := c.next.Member(command.ID); !ok || m.DirectoryID != command.DirectoryID {
+		return nil, fmt.Errorf("%w: node %d has not joined with this data directory", ErrUnknownBroker, command.ID)
+	}
+	if old, ok := c.next.Broker(command.ID); ok && old.Epoch != command.PreviousEpoch {
+		return nil, fmt.Errorf("%w: broker %d is at %d, the registration replaces %d", ErrStaleBroker, command.ID, old.Epoch, command.PreviousEpoch)
+	}
+	broker := command.broker(c.next.Index, 0)
+	c.putBroker(broker)
+	unsynced := make(map[TopicID]bool, len(command.Unsynced))
+	for _, id := range command.Unsynced {
+		unsynced[id] = true
+	}
+	c.updateAll(func(t *Topic, p *Partition) {
+		p.leaveISR(broker.ID)
+		switch {
+		case !unsynced[t.ID] || !slices.Contains(p.ELR, broker.ID):
+		case p.lastCopy(broker.ID):
+			p.electUnclean(broker.ID)
+		default:
+			p.ELR = except(p.ELR, broker.ID)
+		}
+	})
+	return StartBrokerResult{BrokerEpoch: broker.Epoch}, nil
+}
+
+// FenceBroker removes a broker from every ISR and moves all its leaderships, in one step.
+type FenceBroker struct {
+	ID    int32
+	Epoch int64
+	// Stopped marks a controlled shutdown: this process is never unfenced.
+	Stopped bool
+}
+
+func (command FenceBroker) apply(c *change) (Result, error) {
+	b, err := c.next.brokerAt(command.ID, command.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	fenced := *b
+	fenced.Fenced, fenced.Stopped = true, b.Stopped || command.Stopped
+	c.putBroker(&fenced)
+	c.updateHosted(b.ID, func(_ *Topic, p *Partition) { p.leaveISR(b.ID) })
+	return c.applied(), nil
+}
+
+// UnfenceBroker readmits a broker whose heartbeats have resumed. It leads the leaderless partitions it is eligible for.
+type UnfenceBroker struct {
+	ID    int32
+	Epoch int64
+}
+
+func (command UnfenceBroker) apply(c *change) (Result, error) {
+	b, err := c.next.brokerAt(command.ID, command.Epoch)
+	if err != nil {
+		return nil, err
+	}
+	if b.Stopped {
+		return nil, fmt.Errorf("%w: broker %d has shut down", ErrStaleBroker, b.ID)
+	}
+	unfenced := *b
+	unfenced.Fenced = false
+	c.putBroker(&unfenced)
+	c.updateHosted(b.ID, func(*Topic, *Partition) {})
+	return c.applied(), nil
+}
