@@ -36,6 +36,7 @@ type Pool struct {
 	quarantine int     // released headers held back from reuse
 
 	inUseBytes atomic.Int64
+	oversized  oversized
 
 	// trimming is held while Trim works on blocks that InUseBytes does not
 	// count, so that Close cannot unmap them. Taken before mu.
@@ -88,6 +89,7 @@ func newPool(name string, limitBytes int64, checked bool) *Pool {
 		p.poison = &poison{pages: make([]bool, pages)}
 		p.quarantine = quarantineCount
 	}
+	p.oversized.slot = make(chan struct{}, 1)
 	p.mu.buddy = newBuddy(pages)
 	p.mu.touched = newBitset((limit + hugePageBytes - 1) / hugePageBytes)
 	p.mu.headers.grow(p, p.quarantine+headerSlabCount)
@@ -259,6 +261,10 @@ func (p *Pool) handOut(b *Buffer) *Buffer {
 
 // giveBack takes the block of a buffer without references.
 func (p *Pool) giveBack(b *Buffer) {
+	if b.order == orderOversized {
+		p.giveBackOversized(b)
+		return
+	}
 	if p.poison != nil {
 		p.poison.freed(b.memory, b.page)
 	}
