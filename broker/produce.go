@@ -229,6 +229,8 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 			TimestampAfterMaxMillis:  config.TimestampAfterMaxMillis,
 			KeysRequired:             config.Compact,
 			ZstdRefused:              p.ZstdRefused,
+			DecompressedRecordMax:    config.DecompressedRecordMax,
+			IgnoreTimestampType:      !config.LogAppendTime,
 		}
 		if err := v.Start(part.Records, &rules); err != nil {
 			return true, err
@@ -255,7 +257,7 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 		return true, ErrTransactional
 	}
 	if config := &part.Topic.Config; !config.LogAppendTime {
-		batch.SetMaxTimestamp(result.MaxTimestamp)
+		batch.SetCreateTime(result.MaxTimestamp)
 		part.SkewMillis = clockSkew(config, result.MaxTimestamp, p.now)
 	}
 	return true, nil

@@ -16,7 +16,7 @@ const recompressionKeptBytes = 4 << 20
 // recompressedBytesMax bounds what was compressed anew and is not in the engine yet: of all requests, where one
 // waits for room before its first batch, and of one request, whose other batches are then refused. A batch of a
 // kilobyte may become one of max.message.bytes, and the engine takes them no faster than the disk.
-const recompressedBytesMax = 64 << 20
+const recompressedBytesMax = 128 << 20
 
 // recompressors compress batches anew for topics whose compression.type is not producer. Each
 // takes as much memory as a batch decompressed, so there are a few, and who needs one waits
@@ -60,6 +60,7 @@ type recompressor struct {
 	reader  record.Reader
 	builder record.Builder
 	headers []record.Header
+	level   int // of the next rebuild
 }
 
 func (r *recompressors) init() {
@@ -99,6 +100,7 @@ func (p *Produce) recompress(part *ProducePart) error {
 	}
 	tools := <-p.broker.recompressors.free
 	defer func() { p.broker.recompressors.free <- tools }()
+	tools.level = part.Topic.Config.CompressionLevel
 	batch, err := tools.rebuild(record.Batch(part.Records), part.Topic.codec)
 	if err != nil {
 		return fmt.Errorf("broker: compressing a batch for %s-%d anew: %w", part.Topic.Name, part.Partition, err)
@@ -125,6 +127,7 @@ func (p *Produce) recompress(part *ProducePart) error {
 func (r *recompressor) rebuild(batch record.Batch, codec record.Codec) (record.Batch, error) {
 	r.builder.Reset(record.BuilderOptions{
 		Codec:         codec,
+		Level:         r.level,
 		Idempotent:    batch.ProducerID() != record.NoProducerID,
 		ProducerID:    batch.ProducerID(),
 		ProducerEpoch: batch.ProducerEpoch(),

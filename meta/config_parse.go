@@ -126,7 +126,7 @@ func positive(value string) string {
 func oneOf(values ...string) func(string) string {
 	return func(value string) string {
 		for _, one := range values {
-			if value == one {
+			if strings.TrimSpace(value) == one {
 				return ""
 			}
 		}

@@ -4,15 +4,7 @@ import (
 	"slices"
 )
 
-// Sentences for what is not there. They go to the user as they are.
-const (
-	withoutLevel       = "levels of compression are not there yet, so only the default is accepted"
-	withoutTier        = "tiered storage is not there yet, so only the default is accepted"
-	withoutThrottle    = "replication throttling is not there yet, so only the default is accepted"
-	withoutUnclean     = "unclean leader election is not there, so only false is accepted"
-	withoutDeadLetter  = "share groups are not there yet, so only false is accepted"
-	withoutRecordLimit = "a limit for a single decompressed record is not there yet, so only the default is accepted"
-)
+const withoutTier = "tiered storage is not there yet, so only the default is accepted"
 
 const maxLong = "9223372036854775807"
 
@@ -46,6 +38,8 @@ var retentionConfigs = []*ConfigKey{
 		Documentation: "How many bytes of each partition are kept before its oldest segments are removed; a negative number is no limit."},
 	{Name: "ringlog.retention.strict", Type: ConfigBoolean, Default: "false", Synonyms: same("ringlog.retention.strict"),
 		Documentation: "Whether retention.ms is the longest that a record can be read, also when nothing is produced, and not the shortest. Segments then cover a tenth of it at most, and go so much earlier."},
+	{Name: "ringlog.retention.timestamp", Type: ConfigString, Default: "append", check: oneOf("append", "record"), Synonyms: same("ringlog.retention.timestamp"),
+		Documentation: "What retention.ms counts from: append is the broker's time of a segment's last append; record is its largest record timestamp, as in Kafka."},
 	{Name: "file.delete.delay.ms", Type: ConfigLong, Default: "60000", check: atLeast(0), Synonyms: inLog("segment.delete.delay.ms"),
 		Documentation: "How long the files of a removed segment stay on disk, in milliseconds."},
 }
@@ -75,7 +69,7 @@ var segmentConfigs = []*ConfigKey{
 var messageConfigs = []*ConfigKey{
 	{Name: "max.message.bytes", Type: ConfigInt, Default: "1048588", check: atLeast(0), Synonyms: same("message.max.bytes"),
 		Documentation: "The largest record batch that is accepted, in bytes after compression."},
-	{Name: "max.decompressed.message.bytes", Type: ConfigInt, Default: "2147483639", check: atLeast(0), unsupported: withoutRecordLimit,
+	{Name: "max.decompressed.message.bytes", Type: ConfigInt, Default: "2147483639", check: between(1, 2147483639),
 		Synonyms:      same("max.decompressed.message.bytes"),
 		Documentation: "The largest record that may come out of a compressed batch, in bytes."},
 	{Name: "message.timestamp.type", Type: ConfigString, Default: "CreateTime", check: oneOf("CreateTime", "LogAppendTime"), Synonyms: inLog("message.timestamp.type"),
@@ -88,12 +82,12 @@ var messageConfigs = []*ConfigKey{
 		check:         oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
 		Documentation: "How batches are stored: producer keeps the compression they came with; the broker compresses those anew that came in another than the one named."},
 	{Name: "compression.gzip.level", Type: ConfigInt, Default: "-1", check: defaultOr(-1, 1, 9), Synonyms: same("compression.gzip.level"),
-		unsupported: withoutLevel, Documentation: "The level of compression.type=gzip."},
+		Documentation: "The level of compression.type=gzip."},
 	{Name: "compression.lz4.level", Type: ConfigInt, Default: "9", check: between(1, 17), Synonyms: same("compression.lz4.level"),
-		unsupported: withoutLevel, Documentation: "The level of compression.type=lz4."},
+		Documentation: "The level of compression.type=lz4."},
 	{Name: "compression.zstd.level", Type: ConfigInt, Default: "3", check: between(-131072, 22), Synonyms: same("compression.zstd.level"),
-		unsupported: withoutLevel, Documentation: "The level of compression.type=zstd."},
-	{Name: "errors.deadletterqueue.group.enable", Type: ConfigBoolean, Default: "false", unsupported: withoutDeadLetter,
+		Documentation: "The level of compression.type=zstd."},
+	{Name: "errors.deadletterqueue.group.enable", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether share groups may write records that could not be processed to this topic (KIP-1191)."},
 }
 
@@ -112,26 +106,26 @@ var replicationConfigs = []*ConfigKey{
 	{Name: "min.insync.replicas", Type: ConfigInt, Default: "1", check: atLeast(1), Synonyms: same("min.insync.replicas"),
 		Documentation: "How many replicas must be in sync for a produce with acks=all to be accepted."},
 	{Name: "unclean.leader.election.enable", Type: ConfigBoolean, Default: "false", Synonyms: same("unclean.leader.election.enable"),
-		unsupported: withoutUnclean, Documentation: "Whether a replica that may lack committed records can become leader."},
-	{Name: "leader.replication.throttled.replicas", Type: ConfigList, Default: "", check: throttledReplicas, unsupported: withoutThrottle,
+		Documentation: "Whether a replica that may lack committed records can become leader."},
+	{Name: "leader.replication.throttled.replicas", Type: ConfigList, Default: "", check: throttledReplicas,
 		Documentation: "Replicas whose leaders send at a limited rate: * or a list of partition:broker."},
-	{Name: "follower.replication.throttled.replicas", Type: ConfigList, Default: "", check: throttledReplicas, unsupported: withoutThrottle,
+	{Name: "follower.replication.throttled.replicas", Type: ConfigList, Default: "", check: throttledReplicas,
 		Documentation: "Replicas whose followers fetch at a limited rate: * or a list of partition:broker."},
 }
 
 var tierConfigs = []*ConfigKey{
 	{Name: "remote.storage.enable", Type: ConfigBoolean, Default: "false", unsupported: withoutTier,
 		Documentation: "Whether sealed segments are copied to tiered storage."},
-	{Name: "local.retention.ms", Type: ConfigLong, Default: "-2", check: atLeast(-2), Synonyms: inLog("local.retention.ms"), unsupported: withoutTier,
+	{Name: "local.retention.ms", Type: ConfigLong, Default: "-2", check: atLeast(-2), Synonyms: inLog("local.retention.ms"),
 		Documentation: "How many milliseconds a copied segment stays on local disk; -2 follows retention.ms."},
-	{Name: "local.retention.bytes", Type: ConfigLong, Default: "-2", check: atLeast(-2), Synonyms: inLog("local.retention.bytes"), unsupported: withoutTier,
+	{Name: "local.retention.bytes", Type: ConfigLong, Default: "-2", check: atLeast(-2), Synonyms: inLog("local.retention.bytes"),
 		Documentation: "How many bytes of a partition stay on local disk once they are copied; -2 follows retention.bytes."},
-	{Name: "remote.log.copy.disable", Type: ConfigBoolean, Default: "false", unsupported: withoutTier,
+	{Name: "remote.log.copy.disable", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether to stop copying segments to tiered storage and only read what is there."},
-	{Name: "remote.log.delete.on.disable", Type: ConfigBoolean, Default: "false", unsupported: withoutTier,
+	{Name: "remote.log.delete.on.disable", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether what is in tiered storage is deleted when remote.storage.enable is turned off."},
-	{Name: "remote.copy.lag.ms", Type: ConfigLong, Default: "0", check: atLeast(-1), unsupported: withoutTier,
+	{Name: "remote.copy.lag.ms", Type: ConfigLong, Default: "0", check: atLeast(-1),
 		Documentation: "How many milliseconds after it was sealed a segment is copied (KIP-1241); -1 follows local.retention.ms."},
-	{Name: "remote.copy.lag.bytes", Type: ConfigLong, Default: "-1", check: atLeast(-1), unsupported: withoutTier,
+	{Name: "remote.copy.lag.bytes", Type: ConfigLong, Default: "-1", check: atLeast(-1),
 		Documentation: "How many bytes must follow a segment before it is copied (KIP-1241); -1 follows local.retention.bytes."},
 }

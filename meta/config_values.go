@@ -205,6 +205,10 @@ type TopicConfig struct {
 	TimestampBeforeMaxMillis int64   // message.timestamp.before.max.ms
 	TimestampAfterMaxMillis  int64   // message.timestamp.after.max.ms
 	MinInsyncReplicas        int32   // min.insync.replicas
+	UncleanLeaderElection    bool    // unclean.leader.election.enable
+	RetentionByRecord        bool    // ringlog.retention.timestamp is record
+	CompressionLevel         int     // compression.<type>.level; 0 for a type without levels
+	DecompressedRecordMax    int64   // max.decompressed.message.bytes; 0 is no limit
 }
 
 // Topic returns what holds on topic, of which only Configs is asked. It parses
@@ -235,6 +239,10 @@ func (d *Defaults) Topic(topic *Topic) TopicConfig {
 		TimestampBeforeMaxMillis: v.integer("message.timestamp.before.max.ms"),
 		TimestampAfterMaxMillis:  v.integer("message.timestamp.after.max.ms"),
 		MinInsyncReplicas:        int32(v.integer("min.insync.replicas")),
+		UncleanLeaderElection:    v.boolean("unclean.leader.election.enable"),
+		RetentionByRecord:        v.text("ringlog.retention.timestamp") == "record",
+		CompressionLevel:         v.compressionLevel(),
+		DecompressedRecordMax:    v.limit("max.decompressed.message.bytes"),
 	}
 }
 
@@ -246,7 +254,7 @@ type configReader struct {
 
 func (v configReader) text(name string) string {
 	if value, set := v.configs[name]; set {
-		return value
+		return strings.TrimSpace(value)
 	}
 	key, known := TopicConfigKey(name)
 	if !known {
@@ -256,7 +264,7 @@ func (v configReader) text(name string) string {
 		for _, synonym := range key.Synonyms {
 			if raw, set := layer.configs[synonym.Name]; set {
 				converted, _ := synonym.convert(raw)
-				return converted
+				return strings.TrimSpace(converted)
 			}
 		}
 	}
@@ -293,4 +301,21 @@ func (v configReader) number(name string) float64 {
 		number, _ = strconv.ParseFloat(key.Default, 64)
 	}
 	return number
+}
+
+// compressionLevel reads the level that belongs to compression.type.
+func (v configReader) compressionLevel() int {
+	name := "compression." + v.text("compression.type") + ".level"
+	if _, ok := TopicConfigKey(name); !ok {
+		return 0
+	}
+	return int(v.integer(name))
+}
+
+// limit reads a limit whose default means "unlimited", and returns 0 for that.
+func (v configReader) limit(name string) int64 {
+	if key, _ := TopicConfigKey(name); key.sameAsDefault(v.text(name)) {
+		return 0
+	}
+	return v.integer(name)
 }

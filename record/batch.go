@@ -176,6 +176,15 @@ func (b Batch) SetMaxTimestamp(millis int64) {
 	b.UpdateCRC()
 }
 
+// SetCreateTime is SetMaxTimestamp that also clears the LogAppendTime attribute.
+func (b Batch) SetCreateTime(maxMillis int64) {
+	if b.LogAppendTime() {
+		b.setAttributes(b.Attributes() &^ bitLogAppendTime)
+		b.UpdateCRC()
+	}
+	b.SetMaxTimestamp(maxMillis)
+}
+
 // Extend makes the batch stand for the offsets up to BaseOffset + lastOffsetDelta,
 // those of batches behind it that compaction has dropped. It forgets its producer,
 // whose sequence numbers would no longer be those of its records, so it is only for a

@@ -9,6 +9,7 @@ import (
 // BuilderOptions are the header fields of a batch to be built.
 type BuilderOptions struct {
 	Codec       Codec
+	Level       int // of Codec, on Kafka's scale; 0 is the default
 	BaseOffset  int64
 	LeaderEpoch int32
 
@@ -133,7 +134,7 @@ func (b *Builder) Build() (Batch, error) {
 	}
 	if codec != CodecNone {
 		b.compressed = append(b.compressed[:0], b.plain[:HeaderBytes]...)
-		compressed, err := Compress(b.compressed, codec, b.plain[HeaderBytes:])
+		compressed, err := compressLevel(b.compressed, codec, b.options.Level, b.plain[HeaderBytes:])
 		if err != nil {
 			return nil, err
 		}

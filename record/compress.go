@@ -1,8 +1,10 @@
 package record
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -16,11 +18,17 @@ import (
 // snappy as one raw block, LZ4 as one frame of independent 64 KiB blocks. The
 // error is ErrUnsupportedCompression for a codec that is not Known.
 func Compress(dst []byte, codec Codec, src []byte) ([]byte, error) {
+	return compressLevel(dst, codec, 0, src)
+}
+
+// compressLevel is Compress at a level on Kafka's scale; 0 is the codec's default.
+func compressLevel(dst []byte, codec Codec, level int, src []byte) ([]byte, error) {
 	switch codec {
 	case CodecNone:
 		return append(dst, src...), nil
 	case CodecGzip:
-		return compressStream(dst, &gzipWriters, src)
+		level = min(max(level, 0), gzip.BestCompression)
+		return compressStream(dst, &gzipWriters[level], newGzipWriter, level, src)
 	case CodecSnappy:
 		size := s2.MaxEncodedLen(len(src))
 		if size < 0 {
@@ -30,33 +38,61 @@ func Compress(dst []byte, codec Codec, src []byte) ([]byte, error) {
 		dst = append(dst, make([]byte, size)...)
 		return dst[:at+len(s2.EncodeSnappy(dst[at:], src))], nil
 	case CodecLZ4:
-		return compressStream(dst, &lz4Writers, src)
+		if level == lz4LevelFast {
+			level = 0
+		}
+		level = min(max(level+1, 0)/2, len(lz4Levels)-1)
+		return compressStream(dst, &lz4Writers[level], newLZ4Writer, level, src)
 	case CodecZstd:
-		return zstdEncoder().EncodeAll(src, dst), nil
+		return zstdEncoders[zstd.EncoderLevelFromZstd(cmp.Or(level, zstdLevelDefault))]().EncodeAll(src, dst), nil
 	}
 	return dst, fmt.Errorf("%w: %v", ErrUnsupportedCompression, codec)
 }
 
-var (
-	gzipWriters = sync.Pool{New: func() any { return &streamWriter{compressor: gzip.NewWriter(nil)} }}
-	lz4Writers  = sync.Pool{New: func() any {
-		w := lz4.NewWriter(nil)
-		if err := w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false)); err != nil {
-			panic(fmt.Sprintf("record: lz4 refuses its own options: %v", err))
-		}
-		return &streamWriter{compressor: w}
-	}}
+const (
+	// lz4LevelFast is Kafka's default level, which selects the fast compressor. Its other
+	// levels, 1 to 17, select high compression.
+	lz4LevelFast     = 9
+	zstdLevelDefault = 3
+)
 
-	// EncodeAll may be called concurrently; the encoder keeps a state for each
-	// of its workers, which is what bounds its memory.
-	zstdEncoder = sync.OnceValue(func() *zstd.Encoder {
-		e, err := zstd.NewWriter(nil, zstd.WithLowerEncoderMem(true))
+var (
+	lz4Levels = [...]lz4.CompressionLevel{lz4.Fast, lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5, lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9}
+
+	// Compressors by level.
+	gzipWriters  [gzip.BestCompression + 1]sync.Pool
+	lz4Writers   [len(lz4Levels)]sync.Pool
+	zstdEncoders = [...]func() *zstd.Encoder{
+		zstd.SpeedFastest:           lazyZstdEncoder(zstd.SpeedFastest, runtime.GOMAXPROCS(0)),
+		zstd.SpeedDefault:           lazyZstdEncoder(zstd.SpeedDefault, runtime.GOMAXPROCS(0)),
+		zstd.SpeedBetterCompression: lazyZstdEncoder(zstd.SpeedBetterCompression, 2),
+		zstd.SpeedBestCompression:   lazyZstdEncoder(zstd.SpeedBestCompression, 1),
+	}
+)
+
+func newGzipWriter(level int) (*streamWriter, error) {
+	w, err := gzip.NewWriterLevel(nil, cmp.Or(level, gzip.DefaultCompression))
+	return &streamWriter{compressor: w}, err
+}
+
+func newLZ4Writer(level int) (*streamWriter, error) {
+	w := lz4.NewWriter(nil)
+	err := w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.CompressionLevelOption(lz4Levels[level]))
+	return &streamWriter{compressor: w}, err
+}
+
+// lazyZstdEncoder creates an encoder on first use. EncodeAll may be called concurrently; each
+// worker keeps its own tables, tens of megabytes at the highest level.
+func lazyZstdEncoder(level zstd.EncoderLevel, workers int) func() *zstd.Encoder {
+	return sync.OnceValue(func() *zstd.Encoder {
+		e, err := zstd.NewWriter(nil, zstd.WithLowerEncoderMem(true), zstd.WithEncoderLevel(level),
+			zstd.WithEncoderConcurrency(workers), zstd.WithWindowSize(zstdWindowMax))
 		if err != nil {
-			panic(fmt.Sprintf("record: zstd refuses its own options: %v", err))
+			panic(fmt.Sprintf("record: invalid zstd options: %v", err))
 		}
 		return e
 	})
-)
+}
 
 // streamWriter is a compressor and what it writes to, pooled together.
 type streamWriter struct {
@@ -73,8 +109,14 @@ func (w *streamWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func compressStream(dst []byte, pool *sync.Pool, src []byte) ([]byte, error) {
-	w := pool.Get().(*streamWriter)
+func compressStream(dst []byte, pool *sync.Pool, create func(level int) (*streamWriter, error), level int, src []byte) ([]byte, error) {
+	w, pooled := pool.Get().(*streamWriter)
+	if !pooled {
+		var err error
+		if w, err = create(level); err != nil {
+			return dst, fmt.Errorf("record: compression level %d: %w", level, err)
+		}
+	}
 	w.out = dst
 	w.compressor.Reset(w)
 	_, err := w.compressor.Write(src)

@@ -31,6 +31,14 @@ type Rules struct {
 	// DecompressedBytesMax bounds what compressed records may grow to; zero
 	// means the package's DecompressedBytesMax.
 	DecompressedBytesMax int64
+
+	// DecompressedRecordMax bounds one record of a compressed batch, in bytes
+	// (max.decompressed.message.bytes); zero is no limit.
+	DecompressedRecordMax int64
+
+	// IgnoreTimestampType accepts a batch that claims LogAppendTime. The caller must
+	// then call SetCreateTime or SetLogAppendTime before storing it.
+	IgnoreTimestampType bool
 }
 
 // DefaultRules returns the rules of a topic with Kafka's defaults: any past
@@ -75,7 +83,7 @@ func (r *Rules) checkHeader(b Batch) error {
 		return invalid(ErrControlBatch, "the control bit is set")
 	case b.Attributes()&bitDeleteHorizon != 0:
 		return invalid(ErrControlBatch, "the delete horizon bit is set")
-	case b.LogAppendTime():
+	case b.LogAppendTime() && !r.IgnoreTimestampType:
 		return invalid(ErrInvalidTimestamp, "a producer must not set the timestamp type to LogAppendTime")
 	case b.RecordCount() <= 0:
 		return invalid(ErrRecordCount, "the header counts %d records", b.RecordCount())

@@ -39,7 +39,7 @@ type Result struct {
 // at a time, a different one for each Resume if the caller likes.
 //
 // Where this is stricter than Kafka: offset deltas of uncompressed records must
-// count from 0 as well, a batch that claims LogAppendTime is always refused, a
+// count from 0 as well, a
 // delete horizon is refused, an idempotent batch needs an epoch, a
 // transactional one a producer id, and compressed records are bounded. Where it
 // is not: any negative key or value length is null, record attributes and
@@ -143,9 +143,10 @@ func (v *Validator) Close() {
 
 func (v *Validator) resume() (done bool, err error) {
 	count := int(v.batch.RecordCount())
+	limited := v.rules.DecompressedRecordMax > 0 && v.stream.source != nil
 	for v.index < count {
 		s := &v.stream
-		if s.lengthBytes == 0 {
+		if s.lengthBytes == 0 && !limited {
 			s.position += v.scan(s.window[s.position:min(int64(s.end), v.allowance-s.before)])
 			if v.index == count {
 				break
@@ -157,6 +158,9 @@ func (v *Validator) resume() (done bool, err error) {
 		size, err := v.stream.nextLength()
 		if err != nil {
 			return false, v.fail(err)
+		}
+		if limited && int64(size) > v.rules.DecompressedRecordMax {
+			return false, invalid(ErrInvalidRecord, "record %d has %d bytes when decompressed, max.decompressed.message.bytes is %d", v.index, size, v.rules.DecompressedRecordMax)
 		}
 		if int64(size) > v.allowance-v.stream.readBytes() {
 			return false, nil
