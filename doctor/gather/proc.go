@@ -13,6 +13,7 @@ import (
 // mount is one line of mountinfo (proc(5)).
 type mount struct {
 	device  string // major:minor
+	root    string // the directory of the file system that is mounted
 	point   string
 	options []string // of the mount, then those of the file system
 	kind    string   // type of the file system
@@ -40,7 +41,7 @@ func parseMount(line string) (m mount, ok bool) {
 	if !found || len(of) < 6 || len(on) < 2 {
 		return mount{}, false
 	}
-	m = mount{device: of[2], point: unescape(of[4]), options: strings.Split(of[5], ","), kind: on[0], source: unescape(on[1])}
+	m = mount{device: of[2], root: unescape(of[3]), point: unescape(of[4]), options: strings.Split(of[5], ","), kind: on[0], source: unescape(on[1])}
 	if len(on) > 2 {
 		for option := range strings.SplitSeq(on[2], ",") {
 			// That the file system could be written to says nothing of this mount.
@@ -122,4 +123,25 @@ func controlGroups(cgroup string) (groups []string) {
 		}
 	}
 	return []string{"/"}
+}
+
+// controlGroupsV1 returns the directories of the process's version 1 group for a controller and
+// of its ancestors, innermost first. A container may mount only a subtree of the hierarchy.
+func controlGroupsV1(cgroup, mountinfo, controller string) (directories []string) {
+	group := "/"
+	for line := range strings.Lines(cgroup) {
+		if f := strings.SplitN(strings.TrimSpace(line), ":", 3); len(f) == 3 && slices.Contains(strings.Split(f[1], ","), controller) {
+			group = f[2]
+		}
+	}
+	at := mount{root: "/", point: "/sys/fs/cgroup/" + controller}
+	for line := range strings.Lines(mountinfo) {
+		if m, ok := parseMount(line); ok && m.kind == "cgroup" && slices.Contains(m.options, controller) && under(m.root, group) {
+			at = m
+		}
+	}
+	for group = path.Clean("/" + strings.TrimPrefix(group, at.root)); group != "/"; group = path.Dir(group) {
+		directories = append(directories, path.Join(at.point, group))
+	}
+	return append(directories, at.point)
 }

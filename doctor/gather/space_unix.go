@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/doctor"
+	"ringlog/internal/fsinfo"
 )
 
 // gatherSpace asks how much of a file system is free, and whether this user may write to
@@ -15,8 +16,8 @@ func gatherSpace(d *doctor.Directory, at string) (state unix.Statfs_t, err error
 		d.Error = err.Error()
 		return state, err
 	}
-	d.TotalBytes = int64(state.Blocks) * int64(state.Bsize)
-	d.FreeBytes = int64(state.Bavail) * int64(state.Bsize)
+	info := fsinfo.FromStatfs(&state)
+	d.TotalBytes, d.FreeBytes = info.TotalBytes, info.FreeBytes
 	d.FilesTotal, d.FilesFree = int64(state.Files), int64(state.Ffree)
 	d.Writable = doctor.AnswerOf(unix.Access(at, unix.W_OK|unix.X_OK) == nil)
 	return state, nil

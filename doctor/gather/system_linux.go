@@ -91,7 +91,10 @@ func container() string {
 
 // groupMemory is the least limit of memory of the control groups, 0 for none.
 func groupMemory(groups []string) (limit int64) {
-	paths := []string{"/sys/fs/cgroup/memory/memory.limit_in_bytes"} // version 1
+	var paths []string
+	for _, directory := range ownGroupsV1("memory") {
+		paths = append(paths, filepath.Join(directory, "memory.limit_in_bytes"))
+	}
 	for _, group := range groups {
 		paths = append(paths, filepath.Join("/sys/fs/cgroup", group, "memory.max"))
 	}
@@ -110,7 +113,14 @@ func groupProcessors(groups []string) (share float64) {
 		quota, period, _ := strings.Cut(readText(filepath.Join("/sys/fs/cgroup", group, "cpu.max")), " ")
 		share = lesser(share, quota, period)
 	}
-	return lesser(share, readText("/sys/fs/cgroup/cpu/cpu.cfs_quota_us"), readText("/sys/fs/cgroup/cpu/cpu.cfs_period_us")) // version 1
+	for _, directory := range ownGroupsV1("cpu") {
+		share = lesser(share, readText(filepath.Join(directory, "cpu.cfs_quota_us")), readText(filepath.Join(directory, "cpu.cfs_period_us")))
+	}
+	return share
+}
+
+func ownGroupsV1(controller string) []string {
+	return controlGroupsV1(readText("/proc/self/cgroup"), readText("/proc/self/mountinfo"), controller)
 }
 
 // lesser is share or quota through period, whichever is less; 0 and what is no number

@@ -31,7 +31,7 @@ func (d *Disk) run(j *job) {
 	case disk.Flush:
 		err = system.Flush(j.descriptor())
 	case disk.SyncFilesystem:
-		err = system.SyncFilesystem(j.descriptor())
+		err = system.SyncFilesystem(d.root, j.descriptor())
 	case disk.Preallocate:
 		err = system.Preallocate(j.descriptor(), op.Offset, op.Length)
 	case disk.ZeroRange:

@@ -90,7 +90,7 @@ func (h *helper) run(job helperJob) (err error) {
 	op := job.op
 	switch op.Kind {
 	case disk.SyncFilesystem:
-		return system.SyncFilesystem(job.fd)
+		return system.SyncFilesystem(h.root, job.fd)
 	case disk.Preallocate:
 		return system.Preallocate(job.fd, op.Offset, op.Length)
 	case disk.ZeroRange:

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
+	"ringlog/internal/fsinfo"
 )
 
 // zeroPiece is what the fallback of ZeroRange writes at a time. It is aligned
@@ -72,12 +73,11 @@ func FreeSpace(root *os.Root) (free, total int64, err error) {
 		return 0, 0, err
 	}
 	defer directory.Close()
-	var status unix.Statfs_t
-	if _, err := Retry(func() (int, error) { return 0, unix.Fstatfs(int(directory.Fd()), &status) }); err != nil {
-		return 0, 0, err
+	info, err := fsinfo.OfDescriptor(int(directory.Fd()))
+	if err == nil && info.TotalBytes == 0 {
+		err = syscall.EOPNOTSUPP
 	}
-	block := int64(status.Bsize)
-	return int64(status.Bavail) * block, int64(status.Blocks) * block, nil
+	return info.FreeBytes, info.TotalBytes, err
 }
 
 // openParents opens the directories of two names below root.

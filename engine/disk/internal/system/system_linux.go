@@ -7,6 +7,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"ringlog/internal/fsinfo"
 )
 
 // DirectFlag opens a file past the page cache.
@@ -39,7 +41,11 @@ func Flush(descriptor int) error {
 
 // SyncFilesystem is syncfs and then fdatasync of the same file, without which
 // XFS leaves the device's cache unflushed when its log is clean.
-func SyncFilesystem(descriptor int) error {
+// Where syncfs is not known to be durable, it syncs every file below root instead.
+func SyncFilesystem(root *os.Root, descriptor int) error {
+	if info, err := fsinfo.OfDescriptor(descriptor); err != nil || !info.SyncfsDurable {
+		return syncTree(root, descriptor)
+	}
 	if _, err := Retry(func() (int, error) { return 0, unix.Syncfs(descriptor) }); err != nil {
 		return err
 	}

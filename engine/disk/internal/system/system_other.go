@@ -30,8 +30,8 @@ func Flush(descriptor int) error {
 	return err
 }
 
-// SyncFilesystem is sync(2), which takes in every file system.
-func SyncFilesystem(int) error { return unix.Sync() }
+// SyncFilesystem syncs every file below root: sync(2) may return before the data is durable.
+func SyncFilesystem(root *os.Root, descriptor int) error { return syncTree(root, descriptor) }
 
 // Exchange is left to systems that all file systems of follow in it.
 func Exchange(*os.Root, string, string) error { return syscall.EOPNOTSUPP }

@@ -1,0 +1,37 @@
+// Package fsinfo interprets statfs: the size of a file system and what its sync calls guarantee.
+package fsinfo
+
+import "golang.org/x/sys/unix"
+
+// Info describes a file system.
+type Info struct {
+	// TotalBytes is 0 if the size is unknown, as on many FUSE mounts. FreeBytes is what an
+	// unprivileged process may still use.
+	TotalBytes, FreeBytes int64
+	// SyncfsDurable is set where syncfs is known to do as much as an fsync of every file.
+	SyncfsDurable bool
+	// Volatile is set where the contents are lost at reboot.
+	Volatile bool
+}
+
+// Of describes the file system that holds path.
+func Of(path string) (Info, error) {
+	return stat(func(s *unix.Statfs_t) error { return unix.Statfs(path, s) })
+}
+
+// OfDescriptor describes the file system that holds an open file.
+func OfDescriptor(descriptor int) (Info, error) {
+	return stat(func(s *unix.Statfs_t) error { return unix.Fstatfs(descriptor, s) })
+}
+
+func stat(call func(*unix.Statfs_t) error) (Info, error) {
+	var status unix.Statfs_t
+	err := call(&status)
+	for err == unix.EINTR {
+		err = call(&status)
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	return FromStatfs(&status), nil
+}

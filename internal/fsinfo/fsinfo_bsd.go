@@ -1,0 +1,14 @@
+//go:build darwin || freebsd
+
+package fsinfo
+
+import "golang.org/x/sys/unix"
+
+// FromStatfs interprets the result of statfs. Bsize is the fragment size on these systems.
+func FromStatfs(s *unix.Statfs_t) Info {
+	return Info{
+		TotalBytes: int64(s.Blocks) * int64(s.Bsize),
+		FreeBytes:  max(int64(s.Bavail), 0) * int64(s.Bsize),
+		Volatile:   unix.ByteSliceToString(s.Fstypename[:]) == "tmpfs",
+	}
+}
