@@ -27,6 +27,7 @@ func logConfig(c *meta.TopicConfig) engine.LogConfig {
 		FlushMillis:        c.FlushMillis,
 		FileDeleteMillis:   oneForZero(c.FileDeleteMillis),
 		Delete:             c.Delete,
+		RetentionByRecord:  c.RetentionByRecord,
 
 		Compact:                c.Compact,
 		DirtyRatioMin:          max(c.DirtyRatioMin, math.SmallestNonzeroFloat64),

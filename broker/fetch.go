@@ -52,6 +52,8 @@ type Fetch struct {
 	// BytesMin are waited for, at most Wait.
 	BytesMin int
 	Wait     time.Duration
+	// SkipRemoved hides the batches that only stand in for compacted records; see engine.Read.
+	SkipRemoved bool
 	// Done is called once, on a shard's thread or in the goroutine of Start; it must
 	// not block.
 	Done func(*Fetch)
@@ -97,7 +99,7 @@ func (f *Fetch) Release() {
 	if cap(f.Parts) > partsPooledMax {
 		f.Parts, f.partOf, f.readOf, f.read.Parts = nil, nil, nil, nil
 	}
-	f.BytesMax, f.BytesMin, f.Wait = 0, 0, 0
+	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved = 0, 0, 0, false
 	f.Done, f.broker = nil, nil
 	f.read.Parts, f.read.Done = f.read.Parts[:0], nil
 	fetches.Put(f)
@@ -166,7 +168,7 @@ func (f *Fetch) Start(ctx context.Context) {
 	if failed { // an error is told at once, with what the other partitions have
 		f.read.BytesMin, f.read.Wait = 0, 0
 	}
-	f.read.Done = f.answered
+	f.read.Done, f.read.SkipRemoved = f.answered, f.SkipRemoved
 	f.started.Store(true)
 	f.broker.engine.Read(&f.read)
 }

@@ -62,6 +62,7 @@ type LogConfig struct {
 	FlushMillis        int64 // flush.ms: bounds how long a relaxed topic stays unflushed; 0 is never by time
 	FileDeleteMillis   int64 // file.delete.delay.ms
 	Delete             bool  // cleanup.policy contains delete
+	RetentionByRecord  bool  // retention.ms counts from record timestamps, not from the append
 
 	Compact                bool    // cleanup.policy contains compact
 	DirtyRatioMin          float64 // min.cleanable.dirty.ratio
@@ -93,6 +94,12 @@ type Options struct {
 	Cold *buffer.Pool
 	// FilesOpenMax bounds the descriptors that the engine keeps open (LRU).
 	FilesOpenMax int
+	// FilesOpenLimit bounds open segment files when busy logs exceed FilesOpenMax: at the limit,
+	// an append to an idle log waits until others are synced and closed. 0 is no limit.
+	FilesOpenLimit int
+	// SyncEachFile makes commits and journal trims fsync their files one by one. Set it where
+	// syncfs cannot be trusted: the disk's substitute for it visits every file.
+	SyncEachFile bool
 	// JournalBytes is the size of each shard's commit journal, from JournalBytesMin to
 	// JournalBytesMax; 0 is none: every commit is then a flush of the segments. It bounds what Tail holds of bytes that the segments do not have
 	// yet, so Tail should be twice as large.
@@ -225,6 +232,11 @@ type Read struct {
 	Done func(*Read)
 	// Aside says that whoever asks consumes nothing: it is not counted as a reader, and nothing is read ahead for it or kept.
 	Aside bool
+	// SkipRemoved hides what compaction leaves of removed records: the result starts with a batch
+	// that has a record at or after Offset and holds no empty batch, so offsets may have gaps. If
+	// no record follows Offset, it is one empty batch that ends at the last readable offset.
+	// Without it batches are returned as stored, which replicas need.
+	SkipRemoved bool
 
 	state readState // the shard's; after Done what Return, Lend and Restore need
 }

@@ -140,7 +140,7 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 		return false, l.starve() // until a trim has made room
 	}
 	size := int64(len(batch))
-	if size+plan.BlockBytes > int64(l.shard.options.Tail.MaxBytes()) {
+	if tail := l.shard.options.Tail; plan.PowerOfTwo(size+plan.BlockBytes) > min(int64(tail.MaxBytes()), tail.LimitBytes()/2) { // the whole pool is never free
 		return false, fmt.Errorf("%w: a batch of %d bytes for %s", buffer.ErrTooLarge, size, l.label)
 	}
 	roll := l.rolls(batch)

@@ -296,7 +296,7 @@ func (b *boot) distribute(j *job) error {
 	b.shares = make([][]segment.CheckpointLog, len(b.engine.shards))
 	for _, entry := range b.merged {
 		shard, known := b.engine.placement.of(entry.LogID)
-		if !known && entry.Durable > 0 && len(b.engine.shards) > 1 {
+		if !known && (entry.Durable > 0 || entry.Limit > 0) && len(b.engine.shards) > 1 {
 			b.engine.placement.put(entry.LogID, shard) // its directory is gone: who asks for it comes to where that is known (Log.missed)
 		}
 		b.shares[shard] = append(b.shares[shard], entry)

@@ -2,9 +2,7 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 
-	"ringlog/buffer"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/record"
@@ -154,14 +152,10 @@ func (p *cleanPass) fill(f *segmentFile, data []byte, start int64) error {
 // for long what is read ahead for others: they might hold all of it for ever.
 func (p *cleanPass) withMemory(size int64, f func(data []byte) error) error {
 	s := p.job.shard
-	pool := s.options.Cold
-	if size > int64(pool.MaxBytes()) {
-		return fmt.Errorf("%w: a batch of %d bytes", buffer.ErrTooLarge, size)
-	}
 	q := &s.reads.cold
 	for waited := false; ; waited = true {
 		for len(q.hungry) == 0 {
-			if b := pool.TryGet(int(size)); b != nil {
+			if b := s.reads.tryCold(size); b != nil {
 				defer b.Release()
 				return f(b.Bytes()[:size])
 			}

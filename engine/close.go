@@ -30,7 +30,7 @@ func (s *shard) close(j *job) error {
 		return err // another error comes back where a log is brought to rest
 	}
 	// A flush for each side file made a close of 10,000 logs take 6 s.
-	s.flushesLater = s.journal.enabled()
+	s.flushesLater = s.journal.enabled() && !s.options.SyncEachFile
 	err := j.parallel(len(logs), settleWorkers, func(j *job, i int) {
 		l := logs[i]
 		if l.usable() == nil {

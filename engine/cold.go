@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"fmt"
-
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
@@ -185,21 +183,12 @@ func (w *coldWorker) serve() {
 			c.part++
 			continue // it has moved while the read waited: the client asks again
 		}
-		if !read.restores() && !p.gatherTail(&c.left, &c.empty) {
-			c.part++
-			continue
-		}
-		p.Err = w.readPart(p)
+		fromDisk := w.fillSurviving(p)
 		if w.job.abandoned {
 			return
 		}
 		c.part++
-		p.took(&c.left, &c.empty)
-		if !read.Aside {
-			r.shard.counters.coldReads.Add(1)
-			r.shard.counters.coldReadBytes.Add(int64(p.Bytes))
-		}
-		if c.part < len(read.Parts) && r.cold.head != nil {
+		if fromDisk && c.part < len(read.Parts) && r.cold.head != nil {
 			w.read = nil
 			r.cold.push(read)
 			return
@@ -207,6 +196,24 @@ func (w *coldWorker) serve() {
 	}
 	w.read = nil
 	r.done(read)
+}
+
+// fillPart fills p with stored batches, from the tail or from disk.
+func (w *coldWorker) fillPart(p *ReadPart) (fromDisk bool) {
+	read := w.read
+	c := &read.state.cold
+	if !read.restores() && !p.gatherTail(&c.left, &c.empty) {
+		return false
+	}
+	if p.Err = w.readPart(p); w.job.abandoned {
+		return true
+	}
+	p.took(&c.left, &c.empty)
+	if counters := &w.readers.shard.counters; !read.Aside {
+		counters.coldReads.Add(1)
+		counters.coldReadBytes.Add(int64(p.Bytes))
+	}
+	return true
 }
 
 // memory gets a buffer of the cold pool, waiting until there is one. A read that has
@@ -217,14 +224,11 @@ func (w *coldWorker) serve() {
 func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
 	r := w.readers
 	pool, q, spare := r.shard.options.Cold, &r.cold, &r.shard.engine.spare
-	if want > int64(pool.MaxBytes()) {
-		return nil, fmt.Errorf("%w: a batch of %d bytes", buffer.ErrTooLarge, want)
-	}
 	if !c.empty && c.held+want > pool.LimitBytes()/coldShare {
 		return nil, errNoMemory
 	}
 	if len(q.hungry) == 0 {
-		if b := pool.TryGet(int(want)); b != nil {
+		if b := r.tryCold(want); b != nil {
 			return b, nil
 		}
 	}
@@ -235,7 +239,7 @@ func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
 	defer spare.hungry.Add(-1)
 	for waited := false; ; waited = true {
 		for waited || len(q.hungry) == 0 {
-			if b := pool.TryGet(int(want)); b != nil {
+			if b := r.tryCold(want); b != nil {
 				return b, nil
 			}
 			if !spare.giveUp() && !q.streams.giveUp() {
@@ -290,3 +294,13 @@ func (r *readers) fill(j *job, file disk.File, data []byte, offset int64) error 
 
 // coldPlan describes the shard to those who decide how much is read behind the tail.
 func (s *shard) coldPlan() plan.Cold { return plan.Cold{SinceAppend: s.since(s.appendedAt)} }
+
+// tryCold takes memory for a read, or returns nil. A stored batch is served even if it is larger
+// than the cold pool, which may have shrunk since the batch was written.
+func (r *readers) tryCold(bytes int64) *buffer.Buffer {
+	pool := r.shard.options.Cold
+	if bytes > int64(pool.MaxBytes()) {
+		return pool.TryGetOversized(int(bytes))
+	}
+	return pool.TryGet(int(bytes))
+}

@@ -186,14 +186,14 @@ func (r *round) add(f *segmentFile) {
 func (s *shard) submitRound(r *round) {
 	r.startedAt, r.err = s.now, nil
 	s.counters.flushes.Add(1)
-	if r.way == plan.Everything && !s.faults.flushOneFile {
+	if r.way == plan.Everything && !s.faults.flushOneFile && !s.options.SyncEachFile {
 		r.take(1)
 		r.ops[0] = disk.Operation{Kind: disk.SyncFilesystem, File: s.anyFile(r), Owner: r}
 		s.submit(&r.ops[0])
 		return
 	}
 	n := len(r.files)
-	if r.way == plan.Everything {
+	if r.way == plan.Everything && s.faults.flushOneFile {
 		n = min(n, 1) // the rule that is broken for a test
 	}
 	if n == 0 {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"time"
 
 	"ringlog/engine/disk"
 )
@@ -89,6 +90,36 @@ func (c *fileCache) trim(j *job) error {
 	}
 	return nil
 }
+
+// makeRoom closes idle files before a log that has none open opens one. At
+// Options.FilesOpenLimit it first syncs busy logs, so that their files become idle. It gives up
+// when that frees nothing: the open then succeeds or reports the shortage.
+func (c *fileCache) makeRoom(j *job) error {
+	s := j.shard
+	limit := s.options.FilesOpenLimit / len(s.engine.shards)
+	full := func() bool { return limit > 0 && c.count+len(c.opening) >= max(limit, c.max+1) }
+	if err := c.trim(j); err != nil {
+		return err
+	}
+	for tries := 0; full() && tries < roomTries && s.short == nil; tries++ {
+		if err := j.sleep(roomPause); err != nil {
+			return err
+		}
+		if err := s.journal.trimBelow(j, s.journal.sequence); err != nil {
+			return err
+		}
+		if err := c.trim(j); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeRoom tries roomTries times and waits roomPause for pending opens and writes each time.
+const (
+	roomTries = 200
+	roomPause = 5 * time.Millisecond
+)
 
 // inUse says whether f must stay open.
 func (f *segmentFile) inUse() bool {

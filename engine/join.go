@@ -151,6 +151,7 @@ func (g *leg) add(p *ReadPart) {
 func (x *joined) gatherNext() {
 	g := x.used[x.at]
 	g.read.BytesMax, g.read.BytesMin, g.read.Aside = x.left, 0, x.read.Aside
+	g.read.SkipRemoved = x.read.SkipRemoved
 	g.read.state = readState{deadline: x.lead.now, fed: x.fed}
 	if !x.send(g) {
 		x.gather() // a log has moved

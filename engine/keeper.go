@@ -51,6 +51,8 @@ type removal struct {
 	whole bool // a directory with all that is in it
 	bytes int64
 	after time.Duration // on the shard's clock
+	// sequence is the journal's next frame when the log was deleted.
+	sequence uint64
 }
 
 type (
@@ -230,6 +232,7 @@ func (k *keeper) replace(j *job) error {
 	for _, r := range limits {
 		r.file.limit = max(r.file.limit, r.limit)
 		if !r.file.gone {
+			r.file.log.writes.unrecorded = false
 			r.file.log.wantWrites()
 		}
 	}
@@ -296,7 +299,7 @@ func (k *keeper) forget(id LogID) {
 
 // remove queues the directory of a deleted log for slow removal.
 func (k *keeper) remove(s *shard, id LogID, delay time.Duration) {
-	k.queue(s, removal{path: id.String() + deletedSuffix, id: id, whole: true, after: s.now + delay})
+	k.queue(s, removal{path: id.String() + deletedSuffix, id: id, whole: true, after: s.now + delay, sequence: s.journal.sequence})
 }
 
 // removeFile queues one file for slow removal. It goes at once where space is scarce: who may have to read it has
@@ -372,6 +375,10 @@ func (k *keeper) runRemoval(j *job, r removal) error {
 		if err := k.unlinkSlowly(j, r.path+"/"+entry.Name, entry.Bytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+	}
+	// The directory is the proof of the deletion: it must outlive the log's journal entries.
+	if err := j.shard.journal.trimBelow(j, r.sequence); err != nil {
+		return err
 	}
 	if err := j.simple(disk.RemoveDirectory, r.path); err != nil {
 		return err

@@ -68,6 +68,7 @@ func (m *merging) run(j *job) error {
 		m.take(r)
 	}
 	m.condemnNew()
+	m.markDeleted()
 	m.sort()
 	m.startRun()
 	m.boot.phases.end("journals")

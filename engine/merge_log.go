@@ -22,6 +22,7 @@ type merge struct {
 	last    place        // where its last entry was found
 	problem error        // why the log cannot be proven complete, or nil
 	doubt   error        // why it cannot be, unless all of its entries follow; or nil
+	deleted bool         // its directory was found renamed by a deletion
 	gone    bool         // the log was deleted
 	failed  error        // why it was not merged: its entries are put aside until it is opened; or nil
 	scanned []scanned    // what the scan found, as far as entries overlap it
@@ -55,10 +56,7 @@ func (g *merge) run(j *job, s *shard) error {
 	l := &Log{id: id, label: id.String(), shard: s, directory: id.String(), config: LogConfig{}.withDefaults(), epochLead: -1}
 	content, err := j.readFile(l.directory+"/"+segment.ManifestName, manifestBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
-		// The name of a log is durable before it takes an append, so this one was
-		// deleted, durably. What is in the journal of it is nobody's.
-		g.gone = true
-		return nil
+		return g.missing(s)
 	}
 	if err != nil {
 		return err

@@ -140,14 +140,20 @@ func (l *Log) mayCreate(j *job, create bool) error {
 // before, and has used it since.
 func (l *Log) missed() error {
 	k := &l.shard.keeper
-	if i, known := k.find(l.id); known && k.loaded[i].Durable > 0 {
+	switch i, known := k.find(l.id); {
+	case known && k.loaded[i].Durable > 0:
 		return fmt.Errorf("%w: it had records below offset %d, and its files are gone", ErrUnknownLog, k.loaded[i].Durable)
+	case known && k.loaded[i].Limit > 0:
+		return fmt.Errorf("%w: it was open for writes and its directory is missing", ErrUnknownLog)
 	}
 	return nil
 }
 
 // create makes an empty log: directory, first segment, manifest, all names durable.
 func (l *Log) create(j *job) error {
+	if err := l.shard.files.makeRoom(j); err != nil {
+		return err
+	}
 	if err := j.simple(disk.MakeDirectory, l.directory); err != nil {
 		return err
 	}
@@ -163,6 +169,7 @@ func (l *Log) create(j *job) error {
 	f.Summary = segment.Summary{MaxTimestamp: -1, MaxTimestampOffset: -1, CreatedMillis: l.shard.nowMillis, AppendedMillis: l.shard.nowMillis}
 	f.index = newIndex(0)
 	f.renamed = true
+	l.writes.unrecorded = true
 	l.setActive(f)
 	if err := l.metaLock.lock(j); err != nil {
 		return err

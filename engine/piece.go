@@ -33,9 +33,17 @@ func (p *piece) bytes() []byte { return p.memory.Bytes()[p.from:p.to:p.to] }
 
 // add appends a piece, of whose memory it takes a reference, to the answer.
 func (p *ReadPart) add(x piece) {
+	x.gen = p.Log.gen
+	p.keep(x)
+}
+
+// keep is add for a piece whose generation is set. It ignores an empty one.
+func (p *ReadPart) keep(x piece) {
+	if x.from == x.to {
+		return
+	}
 	x.memory.Retain()
 	x.file.leases.Add(1)
-	x.gen = p.Log.gen
 	p.pieces = append(p.pieces, x)
 	p.Batches = append(p.Batches, x.bytes())
 	p.Bytes += int(x.to - x.from)

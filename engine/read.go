@@ -227,7 +227,10 @@ func (p *ReadPart) available(left int) (int, error) {
 		return p.BytesMax, nil
 	}
 	bytes := 0
-	l.walkTail(p.Offset, min(p.BytesMax, p.read.BytesMax), true, func(_ *chunk, from, to int64) { bytes += int(to - from) })
+	limit := min(p.BytesMax, p.read.BytesMax)
+	if l.walkTail(p.Offset, limit, true, func(_ *chunk, from, to int64) { bytes += int(to - from) }) {
+		return max(bytes, limit), nil // waiting cannot add to it
+	}
 	return bytes, nil
 }
 
@@ -238,7 +241,7 @@ func (l *Log) passed(offset int64) bool { return offset < l.start }
 // walkTail calls visit with the file ranges of chunks that hold the batches from
 // offset on, below the high watermark and within limit bytes, a piece at a time; first lets one
 // batch exceed the limit. REQUIRES: offset is in the tail and below the high watermark.
-func (l *Log) walkTail(offset int64, limit int, first bool, visit func(c *chunk, from, to int64)) {
+func (l *Log) walkTail(offset int64, limit int, first bool, visit func(c *chunk, from, to int64)) (limited bool) {
 	held := l.tail.held()
 	taken := 0
 	for i := l.tail.find(offset); i < len(held); i++ {
@@ -252,7 +255,7 @@ func (l *Log) walkTail(offset int64, limit int, first bool, visit func(c *chunk,
 			batch := record.Batch(c.bytes[to-c.start:])
 			size := batch.SizeBytes()
 			if batch.LastOffset() >= l.highWatermark || taken+size > limit && !(first && taken == 0) {
-				more = false
+				more, limited = false, batch.LastOffset() < l.highWatermark
 				break
 			}
 			if to > from && to-from+int64(size) > pieceBytesMax {
@@ -266,9 +269,10 @@ func (l *Log) walkTail(offset int64, limit int, first bool, visit func(c *chunk,
 			visit(c, from, to)
 		}
 		if !more {
-			return
+			break
 		}
 	}
+	return limited
 }
 
 // positionOf returns the file position of the batch of c that holds offset, or
@@ -301,9 +305,10 @@ func (r *readers) gather(read *Read) {
 	left, empty := read.BytesMax, !read.state.fed
 	for i := range read.Parts {
 		p := &read.Parts[i]
-		cold := p.gatherTail(&left, &empty)
-		if cold {
-			read.state.cold = coldRead{part: i, left: left, empty: empty}
+		before := coldRead{part: i, left: left, empty: empty}
+		if p.gatherTail(&left, &empty) || p.mayHaveFillers() {
+			p.release()
+			p.Bytes, read.state.cold = 0, before
 			r.cold.push(read)
 			return
 		}

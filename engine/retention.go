@@ -18,17 +18,22 @@ func (l *Log) startRetention() {
 	}
 	l.followClock()
 	r := l.retainPlan()
-	if r.Count(l.complete()) == 0 && !r.RollByTime(l.next.position, l.active.CreatedMillis, l.config.SegmentMillis) {
+	if r.Count(l.complete()) == 0 && !l.rollDue(r) {
 		return
 	}
 	l.retaining = true
 	l.runMeta("retention", func(j *job) error { return l.runRetention(j) }, func() { l.retaining = false })
 }
 
+// rollDue reports whether the active segment must be rolled because of its age.
+func (l *Log) rollDue(r plan.Retain) bool {
+	return r.RollByTime(l.next.position, l.active.CreatedMillis, l.config.SegmentMillis) || r.RecordsExpired(l.active.maxTimestamp())
+}
+
 func (l *Log) retainPlan() plan.Retain {
 	r := plan.Retain{
 		NowMillis: l.shard.nowMillis, RetentionMillis: l.config.RetentionMillis, RetentionBytes: l.config.RetentionBytes,
-		Start: l.start, HighWatermark: min(l.highWatermark, l.durable), Delete: l.config.Delete,
+		Start: l.start, HighWatermark: min(l.highWatermark, l.durable), Delete: l.config.Delete, ByRecord: l.config.RetentionByRecord,
 	}
 	for _, f := range l.segments {
 		r.LogBytes += f.Bytes
@@ -78,7 +83,7 @@ func (l *Log) followClock() {
 // that are due go all the same: they make it. REQUIRES: metaLock.
 func (l *Log) runRetention(j *job) error {
 	var short error
-	if l.retainPlan().RollByTime(l.next.position, l.active.CreatedMillis, l.config.SegmentMillis) {
+	if l.rollDue(l.retainPlan()) {
 		if short = l.rollByTime(j); short != nil && !isShortage(short) {
 			return short
 		}
@@ -368,6 +373,9 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 			s.keeper.forget(id)
 			s.engine.placement.forget(id)
 		}
+		if err := s.discardSpill(j, id); err != nil {
+			return err
+		}
 		return fmt.Errorf("%w: %s", ErrUnknownLog, id)
 	}
 	if err != nil {
@@ -381,7 +389,7 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	s.keeper.forget(id)
 	s.engine.placement.forget(id)
 	s.keeper.remove(s, id, delay)
-	return nil
+	return s.discardSpill(j, id)
 }
 
 // drain waits until nothing works on the log any more but own jobs.

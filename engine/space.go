@@ -15,6 +15,8 @@ const (
 	noSpaceRepeat = 10 * time.Second
 	// sparesMax is how many freed segments a log keeps for itself (rule 8).
 	sparesMax = 1
+	// firstStepBytes is all that a nearly empty segment preallocates.
+	firstStepBytes = 32 << 10
 )
 
 // logSpace reserves room for a log's bytes ahead of them (rule 8): a batch is
@@ -140,6 +142,11 @@ func (l *Log) prepared(err error) {
 func (l *Log) runPrepare(j *job) error {
 	small := false // the step is to be as small as can be: a larger one found no space
 	for l.usable() == nil {
+		if !l.active.isOpen {
+			if err := l.shard.files.makeRoom(j); err != nil {
+				return err
+			}
+		}
 		active := l.active
 		if err := l.shard.files.open(j, active); err != nil {
 			return err
@@ -154,6 +161,9 @@ func (l *Log) runPrepare(j *job) error {
 		}
 		if l.space.step = plan.PrepareStep(l.space.step, l.shard.since(l.space.stepAt)); small {
 			l.space.step = plan.PrepareStepMin
+		}
+		if active.prepared <= firstStepBytes && l.next.position+l.space.needBytes <= firstStepBytes*3/4 {
+			l.space.step = max(firstStepBytes-active.prepared, firstStepBytes/2) // the next step starts at 3/4
 		}
 		space := l.nextSpace()
 		if space == (plan.Space{}) {

@@ -193,6 +193,29 @@ func (q *commitJournal) releaseTo(sequence uint64) {
 	q.shard.tail.released = true // appends that waited for room try again
 }
 
+// trimBelow returns when the checkpoint on disk needs no frame below sequence.
+func (q *commitJournal) trimBelow(j *job, sequence uint64) error {
+	s := q.shard
+	for q.enabled() && q.liveFrom < sequence {
+		switch {
+		case s.err != nil:
+			return s.err
+		case s.closing:
+			return ErrClosed
+		case s.now < q.trim.notUntil:
+			if err := j.sleep(trimRetry); err != nil {
+				return err
+			}
+		case !q.trim.running:
+			s.trimTo(q.positionOf(sequence))
+		}
+		if err := j.until(func() bool { return !q.trim.running || q.liveFrom >= sequence }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // trimAll makes the journal empty, for a close in order.
 func (q *commitJournal) trimAll(j *job) error {
 	s := q.shard

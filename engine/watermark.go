@@ -37,6 +37,7 @@ type watermark struct {
 	at      time.Duration
 	known   bool
 	looking bool
+	warned  bool          // that free space is unknown
 	taken   int64         // bytes that are being reserved: the disk may not have subtracted them yet
 	low     bool          // not even the smallest step can be had
 	sayFrom time.Duration // when it may be said next
@@ -68,7 +69,8 @@ func (w *watermark) look(j *job) error {
 	s := w.shard
 	op := disk.Operation{Kind: disk.FreeSpace}
 	if err := j.do(&op); err != nil {
-		if !isClosed(err) && !w.known {
+		if !isClosed(err) && !w.known && !w.warned {
+			w.warned = true
 			s.logger.Warn("the file system does not report free space: the free-space minimum is not enforced", "directory", s.options.Directory, "error", err)
 		}
 		return err

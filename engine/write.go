@@ -27,6 +27,10 @@ type logWrites struct {
 	tailBlock bool // a write of the block that is not full is in flight: nothing else starts
 	limited   bool // the next one waits for a checkpoint with a higher limit
 	queued    bool // in shard.writable
+
+	// unrecorded: the log is new and no checkpoint lists it. Writes that bypass the journal wait
+	// for one, so that a lost directory is never mistaken for a log that was not created yet.
+	unrecorded bool
 }
 
 // write is one write in flight.
@@ -120,7 +124,7 @@ func (l *Log) submitWrites() {
 			l.submittedAll()
 			return
 		}
-		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit {
+		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit || w.unrecorded && l.entries.count == 0 {
 			w.limited = true
 			l.shard.keeper.wantCheckpoint(l.shard)
 			return

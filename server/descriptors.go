@@ -30,3 +30,14 @@ func (s *Server) segmentFiles() int {
 	}
 	return files
 }
+
+// segmentFilesLimit is how many segment files busy logs may keep open, or 0 if the descriptor
+// limit is unknown. Up to a quarter of the descriptors is left for connections.
+func (s *Server) segmentFilesLimit() int {
+	limit, known := descriptorLimit()
+	if !known {
+		return 0
+	}
+	total := int(min(limit, 1<<30))
+	return max(total-descriptorsReserved-min(int(s.config.integer("max.connections")), total/4), segmentFilesMin)
+}

@@ -151,6 +151,8 @@ func (s *Server) openEngine(context.Context) error {
 		Cold:              s.pools.cold,
 		Shards:            s.config.Shards,
 		FilesOpenMax:      s.segmentFiles(),
+		FilesOpenLimit:    s.segmentFilesLimit(),
+		SyncEachFile:      !s.checkFileSystem(root).SyncfsDurable,
 		JournalBytes:      max(s.config.JournalBytes, 0), // JournalOff is none
 		FreeBytesMin:      freeBytesMin(s.config.DiskFreeBytesMin),
 		Directory:         root,

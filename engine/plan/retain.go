@@ -24,6 +24,8 @@ type Retain struct {
 	HighWatermark int64
 	// Delete: cleanup.policy has delete; else only what lies below Start goes.
 	Delete bool
+	// ByRecord counts a segment's age from its largest record timestamp, if it has one.
+	ByRecord bool
 }
 
 // Count returns how many of the sealed segments, from the oldest on, may go: a
@@ -49,11 +51,20 @@ func (r Retain) due(s Retained, bytes int64) bool {
 	if r.RetentionBytes >= 0 && bytes-s.Bytes >= r.RetentionBytes {
 		return true
 	}
+	if r.ByRecord && s.MaxTimestamp >= 0 {
+		return r.RecordsExpired(s.MaxTimestamp)
+	}
 	age := s.RestedMillis
 	if !s.Witnessed {
 		age = max(age, r.NowMillis-s.Age(r.NowMillis))
 	}
 	return r.RetentionMillis >= 0 && age > r.RetentionMillis
+}
+
+// RecordsExpired reports whether retention counts from record timestamps and a segment with
+// this largest timestamp is past it.
+func (r Retain) RecordsExpired(maxTimestamp int64) bool {
+	return r.Delete && r.ByRecord && r.RetentionMillis >= 0 && maxTimestamp >= 0 && r.NowMillis-maxTimestamp > r.RetentionMillis
 }
 
 // Age is the moment from which the segment's age counts: its last append, by the
