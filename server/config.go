@@ -95,6 +95,10 @@ type Config struct {
 	Broker map[string]string
 	// Logger gets what operators should know; the default is slog.Default().
 	Logger *slog.Logger
+	// LogLevel is the setting log-level, for the caller that creates Logger.
+	LogLevel slog.Level
+
+	notes configNotes
 
 	// nowMillis is wall-clock time in Unix milliseconds for records and their retention; nil is the system's. A test may set it.
 	nowMillis func() int64
@@ -312,7 +316,7 @@ func (r *resolved) value(name string) string {
 	if !known {
 		panic("server: no broker configuration " + name)
 	}
-	return r.defaults.DescribeBroker(key).Value
+	return strings.TrimSpace(r.defaults.DescribeBroker(key).Value)
 }
 
 // integer is value of a configuration that is a number; resolve has checked it.
@@ -336,7 +340,7 @@ func (r *resolved) bytesPerSecond(name string) int64 {
 	return max(int64(rate), 1)
 }
 
-func (r *resolved) boolean(name string) bool { return r.value(name) == "true" }
+func (r *resolved) boolean(name string) bool { return strings.EqualFold(r.value(name), "true") }
 
 func (r *resolved) millis(name string) time.Duration {
 	const most = int64(1<<63-1) / int64(time.Millisecond)

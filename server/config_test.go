@@ -262,7 +262,7 @@ func TestBytesAreReadWithTheirUnits(t *testing.T) {
 			t.Errorf("%s: %d, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "MiB", "-1", "1.5GiB", "1 PiB", "99999999999999999999", "9999999999GiB"} {
+	for _, text := range []string{"", "MiB", "-1", "1,5GiB", "1 PiB", "99999999999999999999", "9999999999GiB"} {
 		if got, err := parseBytes(text); err == nil {
 			t.Errorf("%q is read as %d", text, got)
 		}

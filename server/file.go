@@ -2,19 +2,22 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"ringlog/internal/textfile"
 )
 
 // configFileBytesMax bounds a configuration file.
 const configFileBytesMax = 1 << 20
 
-// ReadFile sets what a TOML file says: one setting per line, by its name or
+// ReadFile applies a TOML file or Kafka's server.properties: one setting per line, by its name or
 // Kafka's.
 //
 //	data-dir = "/var/lib/ringlog"
@@ -25,18 +28,27 @@ const configFileBytesMax = 1 << 20
 // would refuse max.connections beside max.connections.per.ip. The error
 // joins all faults, each with its line.
 func (c *Config) ReadFile(path string) error {
-	info, err := os.Stat(path)
+	text, err := textfile.Read(path, configFileBytesMax)
 	if err != nil {
 		return fmt.Errorf("configuration file: %w", err)
 	}
-	if info.Size() > configFileBytesMax {
-		return fmt.Errorf("configuration file %s: %d bytes are more than %d", path, info.Size(), configFileBytesMax)
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return fmt.Errorf("configuration file: %w", err)
+	if isProperties(path, text) {
+		return c.readKafkaProperties(path, text)
 	}
 	return c.read(path, text)
+}
+
+// isProperties chooses the syntax of a file. A valid TOML configuration is TOML under any name.
+func isProperties(path string, text []byte) bool {
+	err := new(Config).read(path, text)
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".toml":
+		return false
+	case ".properties":
+		return err != nil
+	}
+	_, notTOML := errors.AsType[*unstable.ParserError](err)
+	return notTOML
 }
 
 func (c *Config) read(path string, text []byte) error {
@@ -62,14 +74,11 @@ func (c *Config) read(path string, text []byte) error {
 		name := strings.Join(parts, ".")
 		fault := func(err error) { faults = append(faults, fmt.Errorf("%s:%d: %w", path, line, err)) }
 		if expression.Kind != unstable.KeyValue {
-			fault(fmt.Errorf("[%s]: there are no tables here, write the whole name of each setting", name))
+			fault(fmt.Errorf("[%s]: tables are not supported; write the full name of each setting", name))
 			continue
 		}
-		known, err := canonical(name)
-		if err != nil {
-			fault(err)
-			continue
-		}
+		setting, _ := findSetting(name) // Set reports unknown names
+		known := cmp.Or(setting.Name, name)
 		if before, again := lineOfSetting[known]; again {
 			fault(fmt.Errorf("%s is set in line %d already", name, before))
 			continue
@@ -117,14 +126,14 @@ func tomlText(value *unstable.Node) (string, error) {
 		}
 		return strings.Join(items, ","), nil
 	}
-	return "", fmt.Errorf("a value of kind %s is not understood here", strings.ToLower(value.Kind.String()))
+	return "", fmt.Errorf("a value of kind %s is not supported", strings.ToLower(value.Kind.String()))
 }
 
 // quotesError says what a line of Kafka's own configuration files lacks here.
 type quotesError struct{ error }
 
 func (e quotesError) Error() string {
-	return e.error.Error() + `; text stands in quotes, as in log.dirs = "/var/lib/ringlog"`
+	return e.error.Error() + `; TOML strings need quotes, as in log.dirs = "/var/lib/ringlog" (or name the file *.properties)`
 }
 func (e quotesError) Unwrap() error { return e.error }
 

@@ -54,6 +54,8 @@ type identity struct {
 	nodeID      int32
 	directoryID [16]byte // drawn once: another one under the same node.id is a broker that lost its disk
 	formatted   bool
+	// readsEnvironment is the optional key environment=true: see predatesEnvironment.
+	readsEnvironment bool
 }
 
 // openIdentity reads whose data dir holds, or makes a new cluster of an empty one.
@@ -88,7 +90,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 			return identity{}, fmt.Errorf("%w: %s has %s; if the file was lost, put it back, else choose an empty directory", ErrNotOurs, dir, name)
 		}
 	}
-	id := identity{nodeID: nodeID}
+	id := identity{readsEnvironment: true, nodeID: nodeID}
 	if id.clusterID, err = meta.DrawClusterID(random); err != nil {
 		return identity{}, fmt.Errorf("server: %w", err)
 	}
@@ -130,6 +132,9 @@ func (id identity) text() string {
 	if id.formatted {
 		state = "formatted"
 	}
+	if id.readsEnvironment {
+		state += "\nenvironment=true"
+	}
 	return fmt.Sprintf("# Whose data this directory holds. Written by the broker; do not edit.\nformat.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\nstate=%s\n",
 		propertiesVersion, id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state)
 }
@@ -154,7 +159,7 @@ func parseIdentity(text string) (identity, error) {
 	case version > propertiesVersion:
 		return identity{}, fmt.Errorf("%w: the directory has format %d, this version reads up to %d; upgrade this broker, or give it a data directory of its own version", meta.ErrNewerFormat, version, propertiesVersion)
 	}
-	id := identity{clusterID: values["cluster.id"], formatted: values["state"] == "formatted"}
+	id := identity{clusterID: values["cluster.id"], formatted: values["state"] == "formatted", readsEnvironment: values["environment"] == "true"}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
 	if err != nil || node < 0 {
 		return identity{}, fmt.Errorf("%w: node.id is %q", ErrBadProperties, values["node.id"])

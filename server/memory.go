@@ -1,13 +1,10 @@
 package server
 
 import (
-	"fmt"
-	"strconv"
-	"strings"
-
 	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/engine/disk"
+	"ringlog/internal/units"
 	"ringlog/net/stream"
 )
 
@@ -80,22 +77,5 @@ func defaultMemoryBytes() int64 {
 	return min(max(total/4, memoryDefaultMin), memoryDefaultMax)
 }
 
-var byteUnits = map[string]int64{
-	"": 1, "b": 1, "kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40,
-	"kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40,
-}
-
-// parseBytes reads "512MiB", "1 GB" and plain numbers of bytes.
-func parseBytes(text string) (int64, error) {
-	digits := strings.TrimSpace(text)
-	end := strings.IndexFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
-	if end < 0 {
-		end = len(digits)
-	}
-	unit, known := byteUnits[strings.ToLower(strings.TrimSpace(digits[end:]))]
-	number, err := strconv.ParseInt(digits[:end], 10, 64)
-	if err != nil || !known || number > (1<<63-1)/unit {
-		return 0, fmt.Errorf("%q is not a number of bytes, such as 512MiB or 2GiB", text)
-	}
-	return number * unit, nil
-}
+// parseBytes reads "512MiB", "1.5 GB" and plain numbers of bytes.
+func parseBytes(text string) (int64, error) { return units.Bytes(text) }

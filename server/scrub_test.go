@@ -21,7 +21,7 @@ func TestScrubSettings(t *testing.T) {
 	if err := c.Set(scrubIntervalSetting, "3600000"); err != nil || c.ScrubInterval != time.Hour {
 		t.Errorf("an hour is %v, %v", c.ScrubInterval, err)
 	}
-	for _, value := range []string{"0", "-1", "1h", "9223372036854775807"} {
+	for _, value := range []string{"0", "-1", "1GB", "9223372036854775807"} {
 		if err := c.Set(scrubIntervalSetting, value); err == nil {
 			t.Errorf("an interval of %q is taken for %v", value, c.ScrubInterval)
 		}

@@ -3,8 +3,10 @@ package server
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
+	"ringlog/internal/units"
 	"ringlog/meta"
 )
 
@@ -60,7 +62,7 @@ const lagIntervalSetting = "ringlog.lag.interval.ms"
 var ownSettings = []Setting{
 	{Name: "data-dir", Kafka: "log.dirs", Default: "./data",
 		Documentation: "Directory for all stored data.",
-		set:           func(c *Config, value string) error { c.DataDir = value; return nil }},
+		set:           (*Config).setDataDir},
 	{Name: "kafka-addr", Kafka: "listeners", Default: "127.0.0.1:9092",
 		Documentation: "Kafka listeners: host:port, or a comma-separated list of NAME://host:port. An empty host binds all interfaces.",
 		set:           func(c *Config, value string) error { c.KafkaAddr = value; return nil }},
@@ -169,10 +171,18 @@ var ownSettings = []Setting{
 			c.MetricPartitionsMax, err = parseCount(value)
 			return err
 		}},
+	{Name: "log-level", Default: "info",
+		Documentation: "Lowest level that is logged: debug, info, warn or error.",
+		set: func(c *Config, value string) error {
+			if c.LogLevel.UnmarshalText([]byte(strings.TrimSuffix(strings.ToLower(value), "ing"))) != nil {
+				return fmt.Errorf("%q is not debug, info, warn or error", value)
+			}
+			return nil
+		}},
 	{Name: "shutdown-timeout", Default: "10s",
 		Documentation: "How long shutdown waits for requests in flight.",
 		set: func(c *Config, value string) (err error) {
-			if c.ShutdownTimeout, err = time.ParseDuration(value); err != nil {
+			if c.ShutdownTimeout, err = units.Duration(value); err != nil {
 				return fmt.Errorf("%q is not a time, such as 10s", value)
 			}
 			return nil
@@ -226,55 +236,4 @@ func Settings() []Setting {
 		settings = append(settings, Setting{Name: key.Name, Kafka: key.Name, Default: key.Default, Documentation: key.Documentation})
 	}
 	return settings
-}
-
-// canonical returns the one name under which a setting is known, by any of its names.
-func canonical(name string) (string, error) {
-	if own, ours := fieldOfKafka[name]; ours {
-		return own, nil
-	}
-	names := make([]string, 0, 2*len(ownSettings)+len(meta.BrokerConfigKeys()))
-	for _, setting := range Settings() {
-		if setting.Name == name {
-			return name, nil
-		}
-		names = append(names, setting.Name)
-		if setting.Kafka != "" && setting.Kafka != setting.Name {
-			names = append(names, setting.Kafka)
-		}
-	}
-	if near, ok := meta.Nearest(name, names); ok {
-		return "", fmt.Errorf("there is no setting %q; did you mean %s?", name, near)
-	}
-	return "", fmt.Errorf("there is no setting %q", name)
-}
-
-// Set sets one setting by its name or Kafka's. Only what cannot be understood
-// is an error here; Validate judges the whole.
-func (c *Config) Set(name, value string) error {
-	known, err := canonical(name)
-	if err != nil {
-		return err
-	}
-	for _, setting := range ownSettings {
-		if setting.Name == known {
-			if err := setting.set(c, value); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			return nil
-		}
-	}
-	key, _ := meta.BrokerConfigKey(known)
-	if err := key.Check(value); err != nil {
-		return err
-	}
-	if key.Type == meta.ConfigBoolean { // one spelling, for those who read it
-		is, _ := strconv.ParseBool(value)
-		value = strconv.FormatBool(is)
-	}
-	if c.Broker == nil {
-		c.Broker = make(map[string]string)
-	}
-	c.Broker[known] = value
-	return nil
 }

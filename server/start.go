@@ -45,6 +45,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		config: resolved, registry: prometheus.NewRegistry(), stopping: make(chan struct{}), failed: make(chan error, 1),
 		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin),
 	}
+	config.notes.log(config.Logger)
 	began := time.Now()
 	s.topics.max = max(resolved.MetricTopicsMax, 0) // MetricTopicsOff is none
 	first, second := blame("data-dir", s.openDirectory), blame("kafka-addr", s.probePort)
@@ -94,6 +95,9 @@ func (s *Server) probeMemory(context.Context) error {
 // openDirectory makes the directory ours and finds out whose data it holds.
 func (s *Server) openDirectory(context.Context) error {
 	dir := s.config.DataDir
+	if err := rejectKafkaData(dir); err != nil {
+		return err
+	}
 	if err := makeDirectory(dir); err != nil {
 		return err
 	}

@@ -17,9 +17,9 @@ const (
 )
 
 // logHandler returns who writes the broker's log, to standard error, and what the broker calls when it ends.
-func (app *application) logHandler() (log slog.Handler, finish func()) {
+func (app *application) logHandler(level slog.Level) (log slog.Handler, finish func()) {
 	handler := func(output io.Writer) slog.Handler {
-		options := &slog.HandlerOptions{ReplaceAttr: ratelog.Cut}
+		options := &slog.HandlerOptions{Level: level, ReplaceAttr: ratelog.Cut}
 		if app.json {
 			return slog.NewJSONHandler(output, options)
 		}

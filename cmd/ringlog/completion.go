@@ -23,22 +23,25 @@ const completionTimeout = time.Second
 // shell asks (ringlog __complete …), and nothing else here depends on it.
 func (app *application) complete(root *cobra.Command) {
 	arguments := map[string]cobra.CompletionFunc{
-		"consume":        atFirst(app.completeTopics),
-		"produce":        atFirst(app.completeTopics),
-		"topic describe": app.completeTopics,
-		"topic delete":   app.completeTopics,
-		"topic alter":    app.completeTopics,
-		"topic create":   completeNothing,
-		"group describe": app.completeGroups,
-		"group delete":   app.completeGroups,
-		"group reset":    atFirst(app.completeGroups),
-		"lag":            app.completeGroups,
-		"config list":    app.completeTarget,
-		"config get":     app.completeTarget,
-		"config set":     app.completeTarget,
-		"dump":           completeLogs,
-		"perf produce":   atFirst(app.completeTopics),
-		"perf consume":   atFirst(app.completeTopics),
+		"consume":             app.completeTopics,
+		"topic trim":          atFirst(app.completeTopics),
+		"group export":        atFirst(app.completeGroups),
+		"group offset-delete": atFirst(app.completeGroups),
+		"produce":             atFirst(app.completeTopics),
+		"topic describe":      app.completeTopics,
+		"topic delete":        app.completeTopics,
+		"topic alter":         app.completeTopics,
+		"topic create":        completeNothing,
+		"group describe":      app.completeGroups,
+		"group delete":        app.completeGroups,
+		"group reset":         atFirst(app.completeGroups),
+		"lag":                 app.completeGroups,
+		"config list":         app.completeTarget,
+		"config get":          app.completeTarget,
+		"config set":          app.completeTarget,
+		"dump":                completeLogs,
+		"perf produce":        atFirst(app.completeTopics),
+		"perf consume":        atFirst(app.completeTopics),
 	}
 	flags := map[string]cobra.CompletionFunc{
 		"topic create --config":   completeNames(topicConfigNames, "="),
@@ -51,8 +54,8 @@ func (app *application) complete(root *cobra.Command) {
 		"config set --subtract":   app.completeConfigFlag("="),
 		"serve --set":             completeNames(settingNames, "="),
 		"doctor --set":            completeNames(settingNames, "="),
-		"serve --config":          completeFiles("toml"),
-		"doctor --config":         completeFiles("toml"),
+		"serve --config":          completeFiles("toml", "properties"),
+		"doctor --config":         completeFiles("toml", "properties"),
 		"dump --data-dir":         completeDirectories,
 		"serve --data-dir":        completeDirectories,
 		"doctor --data-dir":       completeDirectories,
@@ -62,6 +65,8 @@ func (app *application) complete(root *cobra.Command) {
 		"produce --acks":          oneOf("all", "leader", "none"),
 		"produce --input":         oneOf("lines", "json", "whole"),
 		"consume --from":          oneOf("beginning", "end"),
+		"consume --group":         app.completeGroups,
+		"serve --log-level":       oneOf("debug", "info", "warn", "error"),
 		"consume --until":         oneOf("end"),
 		"group list --state":      oneOf(groupStates...),
 		"group list --type":       oneOf("classic", "consumer"),
@@ -145,7 +150,7 @@ func completionsOf(names []string, begun, suffix string) ([]cobra.Completion, co
 	}
 	var matching []cobra.Completion
 	for _, name := range names {
-		if strings.HasPrefix(name+suffix, begun) {
+		if strings.HasPrefix(name+suffix, begun) && printable(name) == name { // shells print candidates raw
 			matching = append(matching, name+suffix)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/units"
 	"ringlog/meta"
 )
 
@@ -328,6 +329,10 @@ func (f *configFlags) alterations() ([]kadm.AlterConfig, error) {
 					return nil, usageErrorf("%q is not name=value", text)
 				}
 				return nil, usageErrorf("%s %q is not name=value", group.flag, text)
+			}
+			value, err := units.Setting(name, value)
+			if err != nil {
+				return nil, usageErrorf("%s: %w", name, err)
 			}
 			if err := add(group.op, name, &value); err != nil {
 				return nil, err

@@ -4,45 +4,45 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"fmt"
-	"maps"
-	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // consumeFlags are what `ringlog consume` is told.
 type consumeFlags struct {
-	partitions   []int32
-	from, until  string
-	count        int64
-	keyDelimiter string
+	partitions    []int32
+	from, until   string
+	count         int64
+	keyDelimiter  string
+	group, format string
 }
 
 func newConsume(app *application) *cobra.Command {
 	var f consumeFlags
 	command := &cobra.Command{
-		Use:   "consume TOPIC",
+		Use:   "consume TOPIC...",
 		Short: "Print records to standard output",
-		Long: `Print records to standard output, one a line, and wait for more until --until or --count is
-reached, or until interrupted. That is no failure, and exits with 0, unless --until or --count was given: what
-was printed then lacks the rest, and the exit code is 130.
+		Long: `Print records, one per line, until --until or --count is reached or the command
+is interrupted. An interrupt exits with 0, or with 130 if --until or --count was
+not reached. --until names the first record that is not printed.
 
-A position (--from, --until) is beginning, end, an offset, -N for the last N records of each
-partition, a time (RFC 3339, such as 2026-05-01T12:00:00Z), or a duration for that long ago
-(90s, 1h30m). --until names the first record that is not printed.
+` + positionHelp + `
 
-It is no member of a consumer group, and commits no offset: groups are what clients are for, such as kcat -G GROUP TOPIC.
+With --group it joins a consumer group, resumes at the committed offsets and
+commits what it has printed. --from then applies only to partitions without an
+offset, and --until waits for the whole group to reach the position.
 
-With --json each record is an object with topic, partition, offset, timestamp, key, headers and
-value; produce --input json reads it.`,
+--format takes rpk's syntax: %t topic, %p partition, %o offset, %k key, %v or %s
+value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
+\n and \t. With --json each record is an object that produce --input json reads.`,
 		Example: `  ringlog consume orders --until end
-  ringlog consume orders --from end
+  ringlog consume orders payments --group billing
+  ringlog consume orders --from 7d --format '%p %o %k %v\n'
   ringlog consume orders --from -10 --until end --partition 0
   ringlog consume orders --from 1h --json | jq .value`,
-		Args: exactly("TOPIC"),
+		Args: atLeastOne("TOPIC"),
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
@@ -51,100 +51,57 @@ value; produce --input json reads it.`,
 	flags.StringVarP(&f.until, "until", "u", "", "`position` to stop at; without it consume waits for more")
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many `records`; 0 is no limit")
 	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "print the key and this `text` before each value")
+	flags.StringVarP(&f.group, "group", "g", "", "consumer `group` to join and commit offsets for")
+	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
-		return app.consume(ctx, arguments[0], f)
+		return app.consume(ctx, arguments, f)
 	})
 	return command
 }
 
-func (app *application) consume(ctx context.Context, topic string, f consumeFlags) error {
-	from, err := parsePosition("--from", f.from)
+func (app *application) consume(ctx context.Context, topics []string, f consumeFlags) error {
+	from, err := app.position("--from", f.from)
 	if err != nil {
 		return err
 	}
 	until := position{kind: positionNever}
 	if f.until != "" {
-		if until, err = parsePosition("--until", f.until); err != nil {
+		if until, err = app.position("--until", f.until); err != nil {
 			return err
 		}
 	}
 	if f.count < 0 {
 		return usageErrorf("--count %d is negative", f.count)
 	}
-	client, err := app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
-	if err != nil {
+	if f.group != "" && len(f.partitions) > 0 {
+		return usageErrorf("--partition cannot be used with --group, which assigns the partitions")
+	}
+	c := consumer{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
+	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
 	}
-	defer client.Close()
-	spans, err := resolveSpans(ctx, kadm.NewClient(client), topic, f.partitions, from, until)
-	if err != nil {
-		return err
-	}
-	starts := map[int32]kgo.Offset{}
-	for partition, span := range spans {
-		if span.next < span.end {
-			starts[partition] = kgo.NewOffset().At(span.next)
-		} else {
-			delete(spans, partition)
-		}
-	}
-	if len(spans) == 0 {
-		return nil
-	}
-	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts})
-	return app.printRecords(ctx, client, topic, f, spans)
+	return c.run(ctx, topics, from, until)
 }
 
-// printRecords polls and prints until every span is done, the count is
-// reached, or the context ends, which is how following a topic ends well, and nothing else.
-func (app *application) printRecords(ctx context.Context, client *kgo.Client, topic string, f consumeFlags, spans map[int32]*span) error {
-	output := bufio.NewWriterSize(app.output, 64<<10)
-	write := app.recordWriter(output, f.keyDelimiter)
-	incoming := poller{app: app, client: client, topic: topic, hasEnd: f.until != "" || f.count > 0}
-	if f.until == "" && len(f.partitions) == 0 {
-		following, stop := context.WithCancel(ctx)
-		defer stop()
-		go incoming.follow(following, slices.Collect(maps.Keys(spans)))
+// formatWriter is recordWriter with support for --format.
+func (app *application) formatWriter(output *bufio.Writer, f consumeFlags) (func(*kgo.Record) error, error) {
+	switch {
+	case f.format == "" || f.format == "json":
+		app.json = app.json || f.format == "json"
+		return app.recordWriter(output, unescape(f.keyDelimiter)), nil
+	case app.json || f.keyDelimiter != "":
+		return nil, usageErrorf("--format cannot be used with --json or --key-delimiter")
+	case !strings.Contains(f.format, "%"):
+		return nil, usageErrorf(`--format %q has no field; try '%%k %%v\n' or json`, f.format)
 	}
-	printed := int64(0)
-	for len(spans) > 0 {
-		fetches, err := incoming.poll(ctx)
-		incoming.takeGrown(spans)
-		if ctx.Err() != nil {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		for record := range fetches.RecordsAll() {
-			span := spans[record.Partition]
-			if span == nil {
-				continue // done already; the client had fetched ahead
-			}
-			if record.Offset < span.end && !record.Attrs.IsControl() {
-				if err := write(record); err != nil {
-					return fmt.Errorf("writing a record: %w", err)
-				}
-				if printed++; printed == f.count {
-					return output.Flush()
-				}
-			}
-			if span.next = record.Offset + 1; span.next >= span.end {
-				delete(spans, record.Partition)
-				client.RemoveConsumePartitions(map[string][]int32{topic: {record.Partition}})
-			}
-		}
-		if err := output.Flush(); err != nil {
-			return fmt.Errorf("writing records: %w", err)
-		}
-		if err := incoming.judge(ctx, fetches, spans); err != nil {
-			return err
-		}
+	formatter, err := kgo.NewRecordFormatter(strings.NewReplacer("%%", "%%", "%s", "%v", "%S", "%V").Replace(f.format))
+	if err != nil {
+		return nil, usageErrorf("--format: %w", err)
 	}
-	if err := output.Flush(); err != nil || len(spans) == 0 || !incoming.hasEnd {
+	return func(record *kgo.Record) error {
+		_, err := output.Write(formatter.AppendRecord(output.AvailableBuffer(), record))
 		return err
-	}
-	return ctx.Err() // a script must not take what is there for all that it asked for
+	}, nil
 }
 
 // recordWriter returns the function that prints one record in the form asked

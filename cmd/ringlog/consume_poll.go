@@ -4,10 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -25,15 +21,9 @@ const refusalPause = 100 * time.Millisecond
 type poller struct {
 	app    *application
 	client *kgo.Client
-	topic  string
 	hasEnd bool
 
 	refusedSince time.Time // when errors that may pass began; zero when the last answer was none
-
-	grown struct {
-		sync.Mutex
-		partitions []int32 // that the topic has got, and nobody has a span for yet
-	}
 }
 
 // growthInterval lies between two looks for partitions that a topic has got.
@@ -41,7 +31,7 @@ const growthInterval = 2 * time.Second
 
 // follow has the client read partitions that the topic gets, from their first record on, until ctx ends. Whoever follows a whole topic
 // would miss what is written there, and never know.
-func (p *poller) follow(ctx context.Context, known []int32) {
+func (p *poller) follow(ctx context.Context, topic string, known int) {
 	admin := kadm.NewClient(p.client)
 	again := time.NewTicker(growthInterval)
 	defer again.Stop()
@@ -51,36 +41,17 @@ func (p *poller) follow(ctx context.Context, known []int32) {
 			return
 		case <-again.C:
 		}
-		present, err := partitionsOf(ctx, admin, p.topic)
+		present, err := partitionsOf(ctx, admin, topic)
 		if err != nil {
 			continue // the poll says what is the matter
 		}
-		added := map[int32]kgo.Offset{}
-		for _, partition := range present {
-			if !slices.Contains(known, partition) {
-				known, added[partition] = append(known, partition), kgo.NewOffset().AtStart()
-			}
-		}
-		if len(added) > 0 {
-			p.grown.Lock()
-			p.grown.partitions = slices.AppendSeq(p.grown.partitions, maps.Keys(added))
-			p.grown.Unlock()
-			p.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{p.topic: added})
+		for ; known < len(present); known++ {
+			p.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: {int32(known): kgo.NewOffset().AtStart()}})
 		}
 	}
 }
 
-// takeGrown makes a span without an end for each partition that follow has found. It comes before what was fetched is looked at.
-func (p *poller) takeGrown(spans map[int32]*span) {
-	p.grown.Lock()
-	defer p.grown.Unlock()
-	for _, partition := range p.grown.partitions {
-		spans[partition] = &span{end: math.MaxInt64}
-	}
-	p.grown.partitions = nil
-}
-
-// poll returns what the client has fetched, errors too. It returns an error when it gives up.
+// poll returns what the client has fetched, errors too, or nothing after --timeout. It returns an error when it gives up.
 func (p *poller) poll(ctx context.Context) (kgo.Fetches, error) {
 	for {
 		polling, cancel := context.WithTimeout(ctx, p.app.timeout)
@@ -92,7 +63,7 @@ func (p *poller) poll(ctx context.Context) (kgo.Fetches, error) {
 		}
 		p.refusedSince = time.Time{}
 		if err := p.ping(ctx); err == nil || ctx.Err() != nil {
-			continue
+			return nil, nil
 		} else if err = p.app.unreachable(err); p.hasEnd {
 			return nil, err
 		} else {
@@ -123,16 +94,21 @@ func (p *poller) pause(ctx context.Context) {
 
 // judge looks at the errors among what was fetched, once its records are printed. Damage will not pass, although the protocol
 // counts it among what may: a batch can be damaged on its way too.
-func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[int32]*span) error {
+func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topicPartition]*span) error {
 	var passing error
 	for _, failed := range fetches.Errors() {
-		span := spans[failed.Partition]
-		err := fmt.Errorf("reading %s, partition %d: %w", p.topic, failed.Partition, failed.Err)
+		span := spans[topicPartition{failed.Topic, failed.Partition}]
+		err := fmt.Errorf("reading %s, partition %d: %w", failed.Topic, failed.Partition, failed.Err)
+		_, rejoins := errors.AsType[*kgo.ErrGroupSession](failed.Err)
 		switch {
+		case rejoins && (isUnreachable(failed.Err) || errors.Is(failed.Err, kerr.UnknownMemberID) || errors.Is(failed.Err, kerr.IllegalGeneration)):
+			passing = failed.Err
+		case rejoins && !kerr.IsRetriable(failed.Err):
+			return failed.Err
 		case errors.Is(failed.Err, context.Canceled), errors.Is(failed.Err, context.DeadlineExceeded): // of the poll itself
 		case failed.Partition >= 0 && span == nil: // done with
 		case errors.Is(failed.Err, kerr.CorruptMessage):
-			return damagedFailure(p.topic, failed.Partition, span.next)
+			return damagedFailure(failed.Topic, failed.Partition, span.next)
 		case !kerr.IsRetriable(failed.Err):
 			return err
 		default:

@@ -6,9 +6,12 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/units"
 )
 
 // positionKind says how a position in a topic was named.
@@ -33,9 +36,9 @@ type position struct {
 // parsePosition reads what --from and --until take.
 func parsePosition(flag, text string) (position, error) {
 	switch text {
-	case "beginning", "earliest":
+	case "start", "beginning", "earliest", "oldest":
 		return position{kind: positionBeginning}, nil
-	case "end", "latest":
+	case "end", "latest", "newest":
 		return position{kind: positionEnd}, nil
 	}
 	if number, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -44,19 +47,56 @@ func parsePosition(flag, text string) (position, error) {
 		}
 		return position{kind: positionOffset, number: number}, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, err := units.Duration(strings.TrimPrefix(text, "-")); err == nil {
 		return position{kind: positionTime, at: time.Now().Add(-ago)}, nil
 	}
-	if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
+	if at, ok := parseDate(strings.TrimPrefix(text, "@")); ok {
 		return position{kind: positionTime, at: at}, nil
 	}
-	return position{}, usageErrorf("%s %q is none of beginning, end, an offset, -N, a time such as 2026-05-01T12:00:00Z, a duration such as 1h30m", flag, text)
+	if epoch, err := strconv.ParseInt(strings.TrimPrefix(text, "@"), 10, 64); err == nil && epoch >= 0 && epoch < 1e13 {
+		if isEpochSeconds(epoch) {
+			epoch *= 1000
+		}
+		return position{kind: positionTime, at: time.UnixMilli(epoch)}, nil
+	}
+	return position{}, usageErrorf("%s %q is not start, end, an offset, -N, a duration such as 7d, or a time such as 2026-05-01T12:00:00Z", flag, text)
+}
+
+const positionHelp = `A position is start, end, an offset, -N (N records before the end), a duration
+ago (90s, 7d), a date or time (2026-05-01, 2026-05-01T12:00:00+02:00; UTC without
+a zone), or @ and an epoch time in seconds or milliseconds.`
+
+// position is parsePosition with a warning for an offset that looks like epoch milliseconds.
+func (app *application) position(flag, text string) (position, error) {
+	p, err := parsePosition(flag, text)
+	if p.kind == positionOffset && isEpochSeconds(p.number/1000) {
+		fmt.Fprintf(app.errorOutput, "warning: %s %s is read as an offset, but looks like a timestamp\n  for that time, use %[1]s %[3]s or %[1]s @%[2]s\n",
+			flag, text, time.UnixMilli(p.number).UTC().Format(time.RFC3339Nano))
+	}
+	return p, err
+}
+
+// isEpochSeconds reports whether number has ten digits, as Unix times from 2001 to 2286 do.
+func isEpochSeconds(number int64) bool { return number >= 1e9 && number < 1e10 }
+
+// parseDate reads an ISO 8601 date or time. Without a zone it is UTC, as in Kafka's tools.
+func parseDate(text string) (time.Time, bool) {
+	text = strings.Replace(text, " ", "T", 1)
+	for _, clock := range []string{"T15:04:05", "T15:04", ""} {
+		for _, zone := range []string{"Z07:00", "", "Z0700", "Z07"} {
+			if at, err := time.Parse(time.DateOnly+clock+zone, text); err == nil && (clock != "" || zone == "") {
+				return at, true
+			}
+		}
+	}
+	return time.Time{}, false
 }
 
 // span is what is left to print of a partition: offsets next to end, end
 // excluded.
 type span struct {
-	next, end int64
+	next, end        int64
+	logStart, logEnd int64 // when the span was resolved
 }
 
 // resolveSpans asks the broker what two positions mean in each partition.
@@ -83,12 +123,12 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 	}
 	spans := map[int32]*span{}
 	for _, partition := range partitions {
-		spans[partition] = &span{}
+		spans[partition] = &span{logStart: starts[partition], logEnd: ends[partition]}
 	}
 	place := func(p position, set func(s *span, offset int64)) error {
 		var times map[int32]int64
 		if p.kind == positionTime {
-			if times, err = listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, p.at.UnixMilli(), topic)); err != nil {
+			if times, err = listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.at.UnixMilli(), 0), topic)); err != nil {
 				return err
 			}
 		}

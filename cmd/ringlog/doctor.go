@@ -51,7 +51,7 @@ way.`,
 		timeout time.Duration
 	)
 	flags.register(command)
-	command.Flags().StringVar(&brokers, "brokers", app.variable("RINGLOG_BROKERS"),
+	command.Flags().StringVarP(&brokers, "brokers", "b", app.variable("RINGLOG_BROKERS"),
 		"`addresses` of a running broker to ask, separated by commas (or set RINGLOG_BROKERS); by default where one with these settings would be")
 	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "how long to wait for each answer")
 	command.Flags().BoolVar(&all, "all", false, "say what is well too, when something is not")
@@ -75,7 +75,7 @@ way.`,
 
 // examine gathers the facts and judges them. named says that a broker was asked for, and not only looked for.
 func (app *application) examine(ctx context.Context, flags *serveFlags, named bool) doctorReport {
-	config, err := flags.config()
+	config, err := flags.config(app.environ)
 	options := gather.Options{DataDir: config.DataDir}
 	if err == nil {
 		var needs server.Needs
@@ -151,8 +151,8 @@ func (app *application) printDoctor(report doctorReport, all bool) {
 			if finding.Level != level {
 				continue
 			}
-			fmt.Fprintf(app.output, "%s %s: %s\n", strings.ToUpper(level.String()), finding.Check, finding.Seen)
-			fmt.Fprintf(app.output, "    why: %s\n    do:  %s\n", finding.Why, finding.Do)
+			fmt.Fprintf(app.output, "%s %s: %s\n", strings.ToUpper(level.String()), finding.Check, escapeControls(finding.Seen))
+			fmt.Fprintf(app.output, "    why: %s\n    do:  %s\n", finding.Why, escapeControls(finding.Do))
 		}
 	}
 	well := doctor.Count(report.Findings, doctor.OK)

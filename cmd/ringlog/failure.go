@@ -132,12 +132,12 @@ func (app *application) reportFailure(f *failure) {
 			ExitCode exitCode `json:"exit_code"`
 		}{f.Error(), f.hint, f.code})
 		if err == nil {
-			fmt.Fprintf(app.errorOutput, "%s\n", line)
+			fmt.Fprintf(app.errorOutput, "%s\n", escapeControls(string(line)))
 			return
 		}
 	}
-	fmt.Fprintf(app.errorOutput, "ringlog: %v\n", f)
-	for line := range strings.Lines(f.hint) {
+	fmt.Fprintf(app.errorOutput, "ringlog: %s\n", escapeControls(f.Error()))
+	for line := range strings.Lines(escapeControls(f.hint)) {
 		fmt.Fprintf(app.errorOutput, "  %s\n", strings.TrimSuffix(line, "\n"))
 	}
 }

@@ -26,7 +26,7 @@ func newGroup(app *application) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newGroupList(app), newGroupDescribe(app), newGroupReset(app), newGroupDelete(app))
+	command.AddCommand(newGroupList(app), newGroupDescribe(app), newGroupReset(app), newGroupExport(app), newGroupOffsetDelete(app), newGroupDelete(app))
 	return command
 }
 
@@ -174,7 +174,7 @@ func groupFailure(group string, err error) error {
 		return &failure{exitNotFound, fmt.Errorf("there is no group %q", group), "see which there are: ringlog group list"}
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return &failure{exitRefused, fmt.Errorf("group %q has members", group),
-			fmt.Sprintf("stop them first; see who they are: ringlog group describe %s", group)}
+			fmt.Sprintf("stop them first; see who they are: ringlog group describe %s", printable(group))}
 	}
 	return fmt.Errorf("group %q: %w", group, err)
 }

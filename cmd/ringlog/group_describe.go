@@ -315,7 +315,7 @@ func (r *groupReport) addLag(records int64) {
 func (app *application) printGroup(r *groupReport) {
 	fmt.Fprintf(app.output, "group %s: %s, %s, %s", printable(r.Group), cmp.Or(r.Type, "classic"), r.State, count(len(r.Members), "member"))
 	if r.Protocol != "" {
-		fmt.Fprintf(app.output, ", %s", r.Protocol)
+		fmt.Fprintf(app.output, ", %s", printable(r.Protocol))
 	}
 	if r.Epoch != nil {
 		fmt.Fprintf(app.output, ", epoch %d", *r.Epoch)
@@ -327,7 +327,7 @@ func (app *application) printGroup(r *groupReport) {
 	fmt.Fprintln(app.output)
 	now := time.Now()
 	for _, note := range groupNotes(caughtUp(r.Watched, r.Rebalances, now), now) {
-		fmt.Fprintln(app.output, note)
+		fmt.Fprintln(app.output, printable(note))
 	}
 	if len(r.Members) > 0 {
 		rows := [][]string{{"MEMBER", "CLIENT", "HOST", "PARTITIONS"}}
@@ -353,7 +353,7 @@ func (app *application) printGroup(r *groupReport) {
 	app.printRebalances(r.Rebalances)
 	for _, m := range r.Members {
 		if m.Idle {
-			fmt.Fprintf(app.output, "member %s (%s, %s) is idle: the group has more members than partitions to read\n", m.Member, m.Client, m.Host)
+			fmt.Fprintf(app.output, "member %s (%s, %s) is idle: the group has more members than partitions to read\n", printable(m.Member), printable(m.Client), printable(m.Host))
 		}
 	}
 }

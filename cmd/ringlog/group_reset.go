@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +19,7 @@ import (
 type groupReset struct {
 	topics  []string // NAME or NAME:0,2; none is all that the group has committed
 	to      string
+	target  position // to, parsed
 	shift   int64
 	file    string
 	execute bool
@@ -49,6 +48,8 @@ type resetOffset struct {
 	Latest   int64 `json:"latest"`
 	// Asked is what was asked for, where the log does not hold it.
 	Asked *int64 `json:"asked,omitempty"`
+
+	line int // in --from-file
 }
 
 func newGroupReset(app *application) *cobra.Command {
@@ -56,11 +57,15 @@ func newGroupReset(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "reset GROUP",
 		Short: "Move the committed offsets of a consumer group",
-		Long: `Move the committed offsets of a consumer group, so that its members go on elsewhere when they start again. It only
-says what it would do until --execute is given. A group that has members is refused: they
-would go on where they are and commit over it.
+		Long: `Set the committed offsets of a consumer group that has no active members. This
+is a dry run unless --execute is given. Offsets outside the log are clamped to
+its start or end.
 
-An offset that the log does not hold becomes the nearest one that it does.`,
+` + positionHelp + `
+
+--from-file reads the output of group export, kafka-consumer-groups --export and
+rpk: rows of [group,]topic,partition,offset separated by commas, semicolons, tabs
+or spaces. An optional heading row may name the columns in any order.`,
 		Example: `  ringlog group reset billing --to beginning
   ringlog group reset billing --topic orders --to 2026-05-01T12:00:00Z --execute
   ringlog group reset billing --topic orders:0,3 --to 2h --execute
@@ -71,7 +76,7 @@ An offset that the log does not hold becomes the nearest one that it does.`,
 	app.clientFlags(command)
 	flags := command.Flags()
 	flags.StringArrayVar(&reset.topics, "topic", nil, "only this `topic`, or topic:0,2 for some of its partitions; may be repeated (default all that the group has committed)")
-	flags.StringVar(&reset.to, "to", "", "`position` to move to: beginning or earliest, end or latest, an offset, -N for N before the end, a time such as 2026-05-01T12:00:00Z, a duration ago such as 1h30m")
+	flags.StringVar(&reset.to, "to", "", "`position` to move to")
 	flags.Int64Var(&reset.shift, "shift", 0, "`records` to move by from what is committed, forward or, negative, back")
 	flags.StringVar(&reset.file, "from-file", "", "`file` of lines topic,partition,offset")
 	flags.BoolVar(&reset.execute, "execute", false, "write the offsets; without it nothing is changed")
@@ -87,6 +92,12 @@ An offset that the log does not hold becomes the nearest one that it does.`,
 		}
 		if reset.file != "" && len(reset.topics) > 0 {
 			return usageErrorf("--from-file names the partitions itself: leave --topic out")
+		}
+		if command.Flags().Changed("to") {
+			var err error
+			if reset.target, err = app.position("--to", reset.to); err != nil {
+				return err
+			}
 		}
 		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.resetGroup(ctx, admin, arguments[0], &reset) })
 	})
@@ -104,7 +115,7 @@ func (app *application) resetGroup(ctx context.Context, admin *kadm.Client, grou
 	}
 	report := resetReport{Group: group, New: isNew, Partitions: []resetOffset{}}
 	if reset.file != "" {
-		err = report.fromFile(reset.file)
+		err = report.fromFile(ctx, admin, reset.file)
 	} else {
 		err = report.wanted(ctx, admin, commits, reset)
 	}
@@ -139,7 +150,7 @@ func mayReset(ctx context.Context, admin *kadm.Client, group string) (isNew bool
 		return !ok, nil
 	default:
 		return false, &failure{exitRefused, fmt.Errorf("group %q is %s: its members would go on where they are and commit over it", group, g.State),
-			fmt.Sprintf("stop them first; see who they are: ringlog group describe %s", group)}
+			fmt.Sprintf("stop them first; see who they are: ringlog group describe %s", printable(group))}
 	}
 }
 
@@ -151,13 +162,6 @@ func (r *resetReport) wanted(ctx context.Context, admin *kadm.Client, commits ka
 			for partition := range partitions {
 				topics = append(topics, topic+":"+strconv.Itoa(int(partition)))
 			}
-		}
-	}
-	var to position
-	if reset.to != "" {
-		var err error
-		if to, err = parsePosition("--to", reset.to); err != nil {
-			return err
 		}
 	}
 	for _, text := range topics {
@@ -186,7 +190,7 @@ func (r *resetReport) wanted(ctx context.Context, admin *kadm.Client, commits ka
 	if reset.to == "" {
 		return nil
 	}
-	return r.moveTo(ctx, admin, to)
+	return r.moveTo(ctx, admin, reset.target)
 }
 
 // moveTo asks what a position means in each partition.
@@ -202,7 +206,7 @@ func (r *resetReport) moveTo(ctx context.Context, admin *kadm.Client, to positio
 	}
 	times := kadm.ListedOffsets{}
 	if to.kind == positionTime {
-		if times, err = admin.ListOffsetsAfterMilli(ctx, to.at.UnixMilli(), topics...); err != nil {
+		if times, err = admin.ListOffsetsAfterMilli(ctx, max(to.at.UnixMilli(), 0), topics...); err != nil {
 			return fmt.Errorf("asking for offsets at a time: %w", err)
 		}
 	}
@@ -290,33 +294,21 @@ func (r *resetReport) write(ctx context.Context, admin *kadm.Client) error {
 	return nil
 }
 
-// fromFile reads lines topic,partition,offset. Empty lines and those that begin with # are passed over.
-func (r *resetReport) fromFile(name string) error {
-	file, err := os.Open(name)
-	if err != nil {
-		return usageErrorf("--from-file: %w", err)
+// fromFile reads the offsets from a file and checks that their partitions exist.
+func (r *resetReport) fromFile(ctx context.Context, admin *kadm.Client, name string) (err error) {
+	if r.Partitions, err = readOffsetsFile(name, r.Group); err != nil {
+		return err
 	}
-	defer file.Close()
-	lines := bufio.NewScanner(file)
-	for number := 1; lines.Scan(); number++ {
-		line := strings.TrimSpace(lines.Text())
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
+	partitions := make(map[string][]int32)
+	for _, p := range r.Partitions {
+		if partitions[p.Topic] == nil {
+			if partitions[p.Topic], err = partitionsOf(ctx, admin, p.Topic); err != nil {
+				return atLine(p.line, err)
+			}
 		}
-		// A topic's name has no comma.
-		fields := strings.Split(line, ",")
-		if len(fields) != 3 {
-			return usageErrorf("%s, line %d: %q is not topic,partition,offset", name, number, line)
+		if int(p.Partition) >= len(partitions[p.Topic]) {
+			return atLine(p.line, noPartition(p.Topic, p.Partition, partitions[p.Topic]))
 		}
-		partition, partitionErr := strconv.ParseInt(strings.TrimSpace(fields[1]), 10, 32)
-		offset, offsetErr := strconv.ParseInt(strings.TrimSpace(fields[2]), 10, 64)
-		if partitionErr != nil || offsetErr != nil || partition < 0 || offset < 0 {
-			return usageErrorf("%s, line %d: partition %q and offset %q must be numbers from 0 on", name, number, fields[1], fields[2])
-		}
-		r.Partitions = append(r.Partitions, resetOffset{Topic: strings.TrimSpace(fields[0]), Partition: int32(partition), To: offset})
-	}
-	if err := lines.Err(); err != nil {
-		return fmt.Errorf("reading %s: %w", name, err)
 	}
 	return nil
 }

@@ -214,7 +214,7 @@ func (app *application) printLag(reports []lagReport, watched *watchedGroups, wa
 	slices.Sort(groups)
 	for _, group := range slices.Compact(groups) {
 		for _, note := range groupNotes(watched.byID[group], time.Now()) {
-			fmt.Fprintf(app.output, "group %s: %s\n", printable(group), note)
+			fmt.Fprintf(app.output, "group %s: %s\n", printable(group), printable(note))
 		}
 	}
 	if watch {

@@ -12,8 +12,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/term"
 )
 
 // environment is what a command sees of its process; tests bring their own.
@@ -22,8 +25,10 @@ type environment struct {
 	output      io.Writer
 	errorOutput io.Writer
 	variable    func(name string) string
-	terminal    bool // errorOutput is a person's screen
-	interactive bool // input is a person's keyboard
+	environ     []string // all variables, as NAME=value
+	columns     int      // width that tables must fit; 0 is unlimited
+	terminal    bool     // errorOutput is a person's screen
+	interactive bool     // input is a person's keyboard
 }
 
 // sameSignal is for how long a signal to stop counts as the one before: timeout(1), and whatever else tells a process and its group, sends
@@ -42,11 +47,25 @@ func main() {
 		output:      os.Stdout,
 		errorOutput: os.Stderr,
 		variable:    os.Getenv,
+		columns:     outputColumns(),
+		environ:     os.Environ(),
 		terminal:    isTerminal(os.Stderr),
 		interactive: isTerminal(os.Stdin),
 	}, os.Args[1:])
 	stop()
 	os.Exit(int(code))
+}
+
+// outputColumns returns COLUMNS, or else the terminal's width, or 0 for a pipe or file.
+func outputColumns() int {
+	if columns, err := strconv.Atoi(os.Getenv("COLUMNS")); err == nil {
+		return columns
+	}
+	columns, _, err := term.GetSize(int(os.Stdout.Fd()))
+	if err == nil && columns == 0 {
+		return helpColumns
+	}
+	return columns
 }
 
 // isTerminal says whether a file is a character device, as every terminal is

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
 )
@@ -18,12 +18,17 @@ func (app *application) print(report any, forPeople func()) error {
 		forPeople()
 		return app.written.failure()
 	}
-	encoder := json.NewEncoder(app.output)
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	if !app.jsonLines {
 		encoder.SetIndent("", "  ")
 	}
-	if err := encoder.Encode(report); err != nil {
+	err := encoder.Encode(report)
+	if err == nil {
+		_, err = io.WriteString(app.output, escapeControls(text.String()))
+	}
+	if err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
 	return nil
@@ -33,7 +38,8 @@ func (app *application) print(report any, forPeople func()) error {
 // would be cut short with exit code 0.
 type watchedOutput struct {
 	io.Writer
-	err error
+	err     error
+	columns int // see environment
 }
 
 // Write implements io.Writer.
@@ -53,27 +59,20 @@ func (o *watchedOutput) failure() error {
 	return fmt.Errorf("writing the report: %w", o.err)
 }
 
-// table writes rows of cells in aligned columns, the first being the headings.
-func table(output io.Writer, rows [][]string) {
-	columns := tabwriter.NewWriter(output, 0, 0, 2, ' ', 0)
-	for _, row := range rows {
-		for i, cell := range row {
-			if i > 0 {
-				fmt.Fprint(columns, "\t")
-			}
-			fmt.Fprint(columns, printable(cell))
-		}
-		fmt.Fprintln(columns)
-	}
-	columns.Flush()
-}
-
 // printable is a text that clients chose, for a terminal: what would steer it, or begin a line of its own, is quoted.
 func printable(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return text
 	}
 	return strconv.Quote(text)
+}
+
+var controls = regexp.MustCompile(`[\x00-\x08\x0b-\x1f\x7f-\x9f\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
+
+// escapeControls escapes terminal and text direction controls other than tab and newline. It
+// does not change the meaning of JSON.
+func escapeControls(text string) string {
+	return controls.ReplaceAllStringFunc(text, func(control string) string { return fmt.Sprintf(`\u%04x`, []rune(control)[0]) })
 }
 
 // count writes a number with its noun: "1 warning", "2 batches".

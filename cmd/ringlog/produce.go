@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +19,7 @@ import (
 // produceFlags are what `ringlog produce` is told.
 type produceFlags struct {
 	input          string
+	key            []byte // nil without --key
 	keyDelimiter   string
 	emptyAsNull    bool
 	headers        []string
@@ -35,16 +36,18 @@ func newProduce(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "produce TOPIC",
 		Short: "Send records from standard input",
-		Long: `Send records from standard input, one a line, and say which offsets they got.
+		Long: `Send records from standard input, one per line, and print their offsets. The
+command stops at the first invalid or oversized line and sends nothing after it.
 
-With --input json each line is an object with any of "key", "value" and "headers" (each
-{"name": ..., "value": ...}), "timestamp" (RFC 3339) and "partition". Bytes that are not text go
-into "key_base64" and "value_base64". It is what consume --json prints. With --input whole all of
-standard input is one record.
+--input json reads the output of consume --json, rpk topic consume and kcat -J:
+objects with any of "key", "value", "headers", "timestamp" (RFC 3339 or epoch
+milliseconds) and "partition". A key or value that is not a string is sent as
+JSON text. Binary data goes into "key_base64" and "value_base64". --input whole
+sends all of standard input as one record.
 
-With --acks all, the default, a record is reported after it is durable, and is stored once even
-when the broker restarts meanwhile. The topic must be there: a misspelt name makes no new one,
-although a broker makes topics on first use for other clients (auto.create.topics.enable).`,
+With --acks all, the default, records are reported once they are durable and are
+not duplicated by a broker restart. The topic must exist, regardless of
+auto.create.topics.enable.`,
 		Example: `  echo 'order-1:paid' | ringlog produce orders --key-delimiter :
   ringlog produce orders --codec zstd < orders.txt
   ringlog consume orders --until end --json | ringlog produce orders-copy --input json
@@ -54,9 +57,10 @@ although a broker makes topics on first use for other clients (auto.create.topic
 	app.clientFlags(command)
 	flags := command.Flags()
 	flags.StringVar(&f.input, "input", "lines", "`form` of standard input: lines, json or whole")
-	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "`text` between key and value of a line; without it records have no key")
+	flags.Func("key", "`key` for every record that has none", func(key string) error { f.key = []byte(key); return nil })
+	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "`text` between the key and value of a line, such as : or \\t")
 	flags.BoolVarP(&f.emptyAsNull, "empty-as-null", "z", false, "send empty keys and values as null: a null value deletes its key in a compacted topic")
-	flags.StringArrayVarP(&f.headers, "header", "H", nil, "header of every record as `name=value`, or a name alone for a null value; may be repeated")
+	flags.StringArrayVarP(&f.headers, "header", "H", nil, "header of every record as `name=value`, name:value, or a name alone for a null value; may be repeated")
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "`number` of the partition to send to; -1 chooses by key, as Kafka's own client does")
 	flags.BoolVar(&f.keepPartitions, "keep-partitions", false, `send each record to its own "partition"; needs --input json`)
 	flags.StringVarP(&f.acks, "acks", "a", "all", "`who` must have a record before it counts: all, leader or none")
@@ -74,10 +78,11 @@ func (app *application) produce(ctx context.Context, topic string, f produceFlag
 	if err != nil {
 		return err
 	}
-	records, err := f.reader(app.input)
-	if err != nil {
-		return err
-	}
+	f.keyDelimiter = unescape(f.keyDelimiter)
+	records := &recordReader{produceFlags: f, topic: topic}
+	var batchBytes atomic.Int32 // lowered to the topic's limit before the first record
+	batchBytes.Store(f.batchBytes)
+	options = append(options, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes.Load() }))
 	refused := &refusals{}
 	unanswered := f.acks == "none" || f.acks == "0"
 	if !unanswered {
@@ -93,9 +98,8 @@ func (app *application) produce(ctx context.Context, topic string, f produceFlag
 	if err != nil {
 		return err
 	}
-	if isCompacted(ctx, admin, topic) {
-		records = withKeys(topic, records)
-	}
+	records.readTopicLimits(ctx, admin)
+	batchBytes.Store(records.batchBytes)
 	receipt := receipt{topic: topic, unknownOffsets: unanswered}
 	err = app.send(ctx, client, topic, partitions, records, refused, &receipt)
 	return cmp.Or(err, app.print(receipt.report(), func() { receipt.print(app) }))
@@ -104,7 +108,7 @@ func (app *application) produce(ctx context.Context, topic string, f produceFlag
 // send sends records until the input ends, the context does, or one fails.
 // What was sent by then is still waited for, so that the receipt tells where to
 // go on; only a broker that answers nothing for --timeout is given up.
-func (app *application) send(ctx context.Context, client *kgo.Client, topic string, partitions []int32, records iter.Seq2[*kgo.Record, error], refused *refusals, receipt *receipt) error {
+func (app *application) send(ctx context.Context, client *kgo.Client, topic string, partitions []int32, records *recordReader, refused *refusals, receipt *receipt) error {
 	reading, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	sending, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -117,7 +121,7 @@ func (app *application) send(ctx context.Context, client *kgo.Client, topic stri
 	})
 	defer watchdog.Stop()
 
-	incoming := pump(reading, records)
+	incoming := records.pump(reading, app.input)
 	for open := true; open && reading.Err() == nil; {
 		var line incomingRecord
 		select {
@@ -172,6 +176,12 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.input != "lines" && f.input != "json" && f.input != "whole" {
+		return nil, usageErrorf("--input %q is none of lines, json, whole", f.input)
+	}
+	if f.key != nil && f.keyDelimiter != "" {
+		return nil, usageErrorf("--key cannot be used with --key-delimiter")
+	}
 	if f.keepPartitions && f.input != "json" {
 		return nil, usageErrorf("--keep-partitions needs --input json")
 	}
@@ -183,7 +193,7 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 	}
 	options := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec),
-		kgo.ProducerBatchMaxBytes(f.batchBytes),
+		kgo.MaxBufferedBytes(max(produceBufferBytes, int(f.batchBytes))),
 		kgo.BrokerMaxWriteBytes(max(100<<20, 2*f.batchBytes)),
 		kgo.ProducerLinger(f.linger),
 		// A command must end, and what it gave up it never sends again, so giving up
@@ -297,13 +307,16 @@ func countRecords(n int64) string {
 	return fmt.Sprintf("%d records", n)
 }
 
-// headersFrom parses name=value pairs; a name alone has a null value.
+// headersFrom parses name=value and name:value pairs; a name alone has a null value.
 func headersFrom(pairs []string) (headers []kgo.RecordHeader) {
 	for _, pair := range pairs {
 		header := kgo.RecordHeader{}
 		var found bool
 		var value string
-		if header.Key, value, found = strings.Cut(pair, "="); found {
+		if header.Key, value, found = strings.Cut(pair, "="); !found {
+			header.Key, value, found = strings.Cut(pair, ":")
+		}
+		if found {
 			header.Value = []byte(value)
 		}
 		headers = append(headers, header)

@@ -4,65 +4,182 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
-	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/textfile"
 )
 
-// lineBytesMax bounds what one line, or one whole input, may take in memory:
-// far above what a broker accepts in a batch.
-const lineBytesMax = 128 << 20
+// produceBufferBytes bounds the records that wait to be sent, and again those in flight.
+const produceBufferBytes = 32 << 20
 
-// reader returns the records of an input in the form that the flags name. It
-// stops at the first line that is no record.
-func (f produceFlags) reader(input io.Reader) (iter.Seq2[*kgo.Record, error], error) {
-	headers := headersFrom(f.headers)
-	finish := func(record *kgo.Record) *kgo.Record {
-		record.Headers = append(record.Headers, headers...)
-		if f.partition >= 0 {
-			record.Partition = f.partition
-		}
-		if f.emptyAsNull {
-			record.Key, record.Value = nullWhenEmpty(record.Key), nullWhenEmpty(record.Value)
-		}
-		return record
+// recordReader turns standard input into records. It checks what the broker would reject,
+// because the broker cannot name the line, and later lines would be stored by then.
+type recordReader struct {
+	produceFlags
+	topic     string
+	compacted bool
+}
+
+// readTopicLimits adopts the topic's limits. If they cannot be read, the broker enforces them.
+func (r *recordReader) readTopicLimits(ctx context.Context, admin *kadm.Client) {
+	described, err := admin.DescribeTopicConfigs(ctx, r.topic)
+	if err != nil || len(described) != 1 {
+		return
 	}
-	switch f.input {
-	case "lines":
-		return lines(input, func(line []byte) (*kgo.Record, error) {
-			record, err := f.fromLine(line)
-			if err != nil {
-				return nil, err
+	for _, config := range described[0].Configs {
+		switch config.Key {
+		case "cleanup.policy":
+			r.compacted = strings.Contains(config.MaybeValue(), "compact")
+		case "max.message.bytes": // applies after compression
+			if limit, err := strconv.ParseInt(config.MaybeValue(), 10, 64); err == nil && r.codec == "none" {
+				r.batchBytes = int32(min(int64(r.batchBytes), limit+batchPrefixBytes))
 			}
-			return finish(record), nil
-		}), nil
-	case "json":
-		return lines(input, func(line []byte) (*kgo.Record, error) {
-			record, err := fromJSON(line, f.keepPartitions)
-			if err != nil {
-				return nil, err
-			}
-			return finish(record), nil
-		}), nil
-	case "whole":
-		return func(yield func(*kgo.Record, error) bool) {
-			value, err := io.ReadAll(io.LimitReader(input, lineBytesMax+1))
-			switch {
-			case err != nil:
-				yield(nil, fmt.Errorf("reading standard input: %w", err))
-			case len(value) > lineBytesMax:
-				yield(nil, fmt.Errorf("standard input is longer than %d bytes, more than any record", lineBytesMax))
-			default:
-				yield(finish(&kgo.Record{Partition: -1, Value: value}), nil)
-			}
-		}, nil
+		}
 	}
-	return nil, usageErrorf("--input %q is none of lines, json, whole", f.input)
+}
+
+// records yields the records of input and stops at the first invalid one.
+func (r *recordReader) records(input io.Reader) iter.Seq2[*kgo.Record, error] {
+	return func(yield func(*kgo.Record, error) bool) {
+		if r.input == "whole" {
+			yield(r.readWhole(input))
+			return
+		}
+		scanner := bufio.NewScanner(textfile.NewReader(input))
+		bytesMax := int(r.batchBytes) + len(r.keyDelimiter)
+		if r.input == "json" {
+			scanner.Split(scanObjects)
+			bytesMax = bytesMax*len(`\u0000`) + 4096
+		}
+		scanner.Buffer(make([]byte, 64<<10), bytesMax)
+		line := 1
+		for ; scanner.Scan(); line += 1 + bytes.Count(scanner.Bytes(), []byte("\n")) {
+			if r.input == "json" && len(bytes.TrimSpace(scanner.Bytes())) == 0 {
+				continue
+			}
+			record, err := r.parse(scanner.Bytes())
+			if !yield(record, atLine(line, err)) || err != nil {
+				return
+			}
+		}
+		if err := scanner.Err(); errors.Is(err, bufio.ErrTooLong) {
+			yield(nil, atLine(line, r.tooLarge()))
+		} else if err != nil {
+			yield(nil, fmt.Errorf("reading standard input: %w", err))
+		}
+	}
+}
+
+// scanObjects is bufio.ScanLines, but keeps together an object as rpk and jq indent it.
+func scanObjects(data []byte, atEOF bool) (int, []byte, error) {
+	advance, line, err := bufio.ScanLines(data, atEOF)
+	if string(line) != "{" {
+		return advance, line, err
+	}
+	if last := bytes.Index(data, []byte("\n}")) + 1; last > 0 {
+		if advance, line, _ = bufio.ScanLines(data[last:], atEOF); advance > 0 {
+			return last + advance, data[:last+len(line)], nil
+		}
+	} else if atEOF {
+		return len(data), data, nil
+	}
+	return 0, nil, nil
+}
+
+// atLine prefixes a non-nil error with a line number, keeping its exit code and hint.
+func atLine(line int, err error) error {
+	if err == nil {
+		return nil
+	}
+	located := fmt.Errorf("line %d: %w", line, err)
+	if f, is := errors.AsType[*failure](err); is {
+		return &failure{f.code, located, f.hint}
+	}
+	return located
+}
+
+func (r *recordReader) readWhole(input io.Reader) (*kgo.Record, error) {
+	value, err := io.ReadAll(io.LimitReader(input, int64(r.batchBytes)))
+	if err != nil {
+		return nil, fmt.Errorf("reading standard input: %w", err)
+	}
+	return r.finish(&kgo.Record{Partition: -1, Value: value})
+}
+
+func (r *recordReader) parse(text []byte) (*kgo.Record, error) {
+	if r.input == "json" {
+		record, err := fromJSON(text, r.keepPartitions)
+		if err != nil {
+			return nil, err
+		}
+		return r.finish(record)
+	}
+	record := &kgo.Record{Partition: -1, Value: append([]byte{}, text...)} // empty, never null
+	if r.keyDelimiter != "" {
+		var found bool
+		if record.Key, record.Value, found = bytes.Cut(record.Value, []byte(r.keyDelimiter)); !found {
+			return nil, fmt.Errorf("there is no key delimiter %q", r.keyDelimiter)
+		}
+	}
+	return r.finish(record)
+}
+
+// finish applies the flags to a record and checks it against the limits.
+func (r *recordReader) finish(record *kgo.Record) (*kgo.Record, error) {
+	record.Headers = append(record.Headers, headersFrom(r.headers)...)
+	if r.partition >= 0 {
+		record.Partition = r.partition
+	}
+	if record.Key == nil {
+		record.Key = r.key
+	}
+	if r.emptyAsNull {
+		record.Key, record.Value = nullWhenEmpty(record.Key), nullWhenEmpty(record.Value)
+	}
+	if batchBytesOf(record) > int(r.batchBytes) {
+		return nil, r.tooLarge()
+	}
+	if r.compacted && record.Key == nil {
+		return nil, &failure{exitRefused, fmt.Errorf("the record has no key, which compacted topic %q requires", r.topic),
+			`set keys with --key, --key-delimiter, or "key" in --input json`}
+	}
+	return record, nil
+}
+
+func (r *recordReader) tooLarge() error {
+	return &failure{exitRefused, fmt.Errorf("the record does not fit into a batch of %d bytes (MESSAGE_TOO_LARGE)", r.batchBytes),
+		"it and the records after it were not sent\nthe limits are --batch-bytes and the topic's max.message.bytes"}
+}
+
+// batchPrefixBytes is the length field before a batch. The client counts it; the broker does not.
+const batchPrefixBytes = 4
+
+// batchBytesOf returns the size of an uncompressed batch that holds only record.
+func batchBytesOf(record *kgo.Record) int {
+	const batchHeader, attributesAndDeltas = 61, 3
+	prefixed := func(size int) int { return kbin.VarintLen(int32(size)) + size }
+	size := attributesAndDeltas + prefixed(len(record.Key)) + prefixed(len(record.Value)) + kbin.VarintLen(int32(len(record.Headers)))
+	for _, header := range record.Headers {
+		size += prefixed(len(header.Key)) + prefixed(len(header.Value))
+	}
+	return batchPrefixBytes + batchHeader + prefixed(size)
+}
+
+// unescape interprets escapes such as \t and \x1f in a delimiter. Other backslashes are literal.
+func unescape(text string) string {
+	if unquoted, err := strconv.Unquote(`"` + text + `"`); err == nil {
+		return unquoted
+	}
+	return text
 }
 
 // incomingRecord is a record on its way in, or why there is none.
@@ -74,11 +191,11 @@ type incomingRecord struct {
 // pump reads records on a goroutine of their own, so that an interrupt is not
 // kept waiting by a terminal or pipe that says nothing. The goroutine ends
 // with the input, or with ctx at the next line.
-func pump(ctx context.Context, records iter.Seq2[*kgo.Record, error]) <-chan incomingRecord {
-	incoming := make(chan incomingRecord, 256)
+func (r *recordReader) pump(ctx context.Context, input io.Reader) <-chan incomingRecord {
+	incoming := make(chan incomingRecord, min(256, produceBufferBytes/r.batchBytes))
 	go func() {
 		defer close(incoming)
-		for record, err := range records {
+		for record, err := range r.records(input) {
 			select {
 			case incoming <- incomingRecord{record, err}:
 			case <-ctx.Done():
@@ -89,75 +206,9 @@ func pump(ctx context.Context, records iter.Seq2[*kgo.Record, error]) <-chan inc
 	return incoming
 }
 
-// fromLine splits a line of text into key and value.
-func (f produceFlags) fromLine(line []byte) (*kgo.Record, error) {
-	record := &kgo.Record{Partition: -1, Value: append([]byte{}, line...)}
-	if f.keyDelimiter == "" {
-		return record, nil
-	}
-	key, value, found := bytes.Cut(record.Value, []byte(f.keyDelimiter))
-	if !found {
-		return nil, fmt.Errorf("there is no key delimiter %q", f.keyDelimiter)
-	}
-	// An empty part of a line is empty, never null: see --empty-as-null.
-	record.Key, record.Value = key, value
-	return record, nil
-}
-
-// lines yields a record for each line of an input.
-func lines(input io.Reader, parse func(line []byte) (*kgo.Record, error)) iter.Seq2[*kgo.Record, error] {
-	return func(yield func(*kgo.Record, error) bool) {
-		scanner := bufio.NewScanner(input)
-		scanner.Buffer(make([]byte, 64<<10), lineBytesMax)
-		for number := 1; scanner.Scan(); number++ {
-			record, err := parse(scanner.Bytes())
-			if err != nil {
-				yield(nil, fmt.Errorf("line %d: %w", number, err))
-				return
-			}
-			if !yield(record, nil) {
-				return
-			}
-		}
-		if err := scanner.Err(); err != nil {
-			yield(nil, fmt.Errorf("reading standard input: %w", err))
-		}
-	}
-}
-
 func nullWhenEmpty(data []byte) []byte {
 	if len(data) == 0 {
 		return nil
 	}
 	return data
-}
-
-// isCompacted says whether a topic keeps the newest record of each key. Who may not ask finds out from the broker's refusal.
-func isCompacted(ctx context.Context, admin *kadm.Client, topic string) bool {
-	described, err := admin.DescribeTopicConfigs(ctx, topic)
-	if err != nil || len(described) != 1 {
-		return false
-	}
-	return slices.ContainsFunc(described[0].Configs, func(c kadm.Config) bool {
-		return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
-	})
-}
-
-// withKeys stops at the first record without a key, which a compacted topic does not take. The broker would refuse the
-// batch that it is in, and could not say where in the input it stands.
-func withKeys(topic string, records iter.Seq2[*kgo.Record, error]) iter.Seq2[*kgo.Record, error] {
-	return func(yield func(*kgo.Record, error) bool) {
-		number := 0
-		for record, err := range records {
-			number++
-			if err == nil && record.Key == nil {
-				yield(nil, &failure{exitRefused, fmt.Errorf("record %d of the input has no key, and topic %q is compacted: it keeps the newest record of each key", number, topic),
-					"say where the key of a line ends: --key-delimiter; or give each object a \"key\": --input json"})
-				return
-			}
-			if !yield(record, err) {
-				return
-			}
-		}
-	}
 }

@@ -2,10 +2,7 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 	"unicode/utf16"
@@ -56,58 +53,6 @@ func toJSON(record *kgo.Record) jsonRecord {
 		line.Headers = append(line.Headers, h)
 	}
 	return line
-}
-
-// fromJSON parses one line into a record to be produced. Topic and offset are
-// the destination's business and are ignored; the partition is set only when
-// asked for, as the destination may have others.
-func fromJSON(text []byte, keepPartition bool) (*kgo.Record, error) {
-	if !isText(text) {
-		return nil, errors.New(`there are bytes that are not text: put them into "key_base64" and "value_base64"`)
-	}
-	var line jsonRecord
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields() // "valu" would be a record without a value, which deletes its key in a compacted topic
-	err := decoder.Decode(&line)
-	if err == nil {
-		if _, end := decoder.Token(); !errors.Is(end, io.EOF) {
-			err = errors.New("something follows the object")
-		}
-	}
-	if wrong, is := errors.AsType[*json.UnmarshalTypeError](err); is { // its own words name types of Go
-		if wrong.Field == "" {
-			err = fmt.Errorf("an object is wanted, and this is of type %s", wrong.Value)
-		} else {
-			err = fmt.Errorf("%q cannot be of type %s", wrong.Field, wrong.Value)
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("not a record as consume --json writes it: %w", err)
-	}
-	record := &kgo.Record{Partition: -1}
-	if record.Key, err = joinText("key", line.Key, line.KeyBase64); err != nil {
-		return nil, err
-	}
-	if record.Value, err = joinText("value", line.Value, line.ValueBase64); err != nil {
-		return nil, err
-	}
-	for _, header := range line.Headers {
-		value, err := joinText("header "+header.Name, header.Value, header.ValueBase64)
-		if err != nil {
-			return nil, err
-		}
-		record.Headers = append(record.Headers, kgo.RecordHeader{Key: header.Name, Value: value})
-	}
-	if line.Timestamp != nil {
-		record.Timestamp = *line.Timestamp
-	}
-	if keepPartition {
-		if line.Partition == nil {
-			return nil, fmt.Errorf(`--keep-partitions needs a "partition" in every line`)
-		}
-		record.Partition = *line.Partition
-	}
-	return record, nil
 }
 
 // isText says whether a line of JSON is what it seems: the decoder puts U+FFFD in the place of bytes that are no UTF-8, and of half a pair of

@@ -27,7 +27,7 @@ type application struct {
 
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, env environment, arguments []string) exitCode {
-	written := &watchedOutput{Writer: env.output}
+	written := &watchedOutput{Writer: env.output, columns: env.columns}
 	env.output = written
 	app := &application{environment: env, written: written}
 	root := newRoot(app)
@@ -100,6 +100,7 @@ partition, 5 refused by the broker, 6 damaged records, 7 warnings of doctor,
 		}
 	}
 	app.complete(root)
+	fitHelp(root)
 	return root
 }
 
@@ -122,7 +123,7 @@ func (app *application) clientFlags(command *cobra.Command) {
 	}
 	flags := command.Flags()
 	flags.SortFlags = false
-	flags.StringVar(&app.brokers, "brokers", brokers, "`addresses` to start from, separated by commas (or set RINGLOG_BROKERS)")
+	flags.StringVarP(&app.brokers, "brokers", "b", brokers, "`addresses` to start from, separated by commas (or set RINGLOG_BROKERS)")
 	flags.DurationVar(&app.timeout, "timeout", 10*time.Second, "how long to wait for one answer; where nobody listens at all, a command fails at once (see --wait)")
 	flags.DurationVar(&app.wait, "wait", 0, "how long to go on trying until a broker answers, such as one that is just starting")
 }

@@ -39,11 +39,11 @@ takes it; the common ones are flags too. Kafka's names of broker configurations 
 	var flags serveFlags
 	flags.register(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
-		config, err := flags.config()
+		config, err := flags.config(app.environ)
 		if err != nil {
 			return &failure{exitUsage, err, cmp.Or(deniedHint(err), "see: ringlog serve --help, and all settings: ringlog settings")}
 		}
-		log, finish := app.logHandler()
+		log, finish := app.logHandler(config.LogLevel)
 		defer finish()
 		config.Logger = slog.New(log)
 		signal.Ignore(syscall.SIGPIPE) // who reads the log may end before the broker, which its next line would end else
@@ -77,7 +77,7 @@ func (f *serveFlags) register(command *cobra.Command) {
 		f.named[setting.Name] = addSettingFlag(command, flag, setting.Documentation, setting.Default)
 	}
 	f.named["node.id"] = addSettingFlag(command, "node-id", "The broker's number in its cluster.", "1")
-	flags.StringVarP(&f.file, "config", "c", "", "TOML `file` with one setting a line, such as num.partitions = 3")
+	flags.StringVarP(&f.file, "config", "c", "", "configuration `file`: TOML, or Kafka's server.properties")
 	flags.StringArrayVarP(&f.settings, "set", "s", nil, "any setting as `name=value`; may be repeated")
 }
 
@@ -106,33 +106,15 @@ func addSettingFlag(command *cobra.Command, name, documentation, byDefault strin
 	return f
 }
 
-// config gathers what file, --set and flags say, and reports all that is wrong with it.
-func (f *serveFlags) config() (server.Config, error) {
-	var (
-		config server.Config
-		faults []error
-	)
-	if f.file != "" {
-		faults = append(faults, config.ReadFile(f.file))
-	}
-	for _, setting := range f.settings {
-		name, value, found := strings.Cut(setting, "=")
-		if !found {
-			faults = append(faults, fmt.Errorf("--set %q is not name=value", setting))
-			continue
-		}
-		faults = append(faults, config.Set(name, value))
-	}
+// config merges the file, the environment, --set and flags, and reports all faults.
+func (f *serveFlags) config(environ []string) (server.Config, error) {
+	sources := server.Sources{File: f.file, Environment: environ, Overrides: slices.Clone(f.settings)}
 	for _, name := range slices.Sorted(maps.Keys(f.named)) {
 		if f.named[name].given {
-			faults = append(faults, config.Set(name, f.named[name].text))
+			sources.Overrides = append(sources.Overrides, name+"="+f.named[name].text)
 		}
 	}
-	if err := errors.Join(faults...); err != nil {
-		return config, err
-	}
-	config.EnsureDefaults()
-	return config, config.Validate()
+	return sources.Load()
 }
 
 // explainServe says why a broker did not start, or not go on, and what to do.

@@ -74,17 +74,19 @@ func topicSettings() (settings []settingReport) {
 }
 
 func (app *application) printSetting(setting settingReport) {
-	fmt.Fprint(app.output, setting.Name)
+	var title strings.Builder
+	title.WriteString(setting.Name)
 	if setting.KafkaName != "" && setting.KafkaName != setting.Name {
-		fmt.Fprintf(app.output, ", Kafka's %s", setting.KafkaName)
+		fmt.Fprintf(&title, ", Kafka's %s", setting.KafkaName)
 	}
 	switch {
 	case setting.BrokerName != "":
-		fmt.Fprintf(app.output, " (default %s, or the broker's %s)", cmp.Or(setting.Default, "empty"), setting.BrokerName)
+		fmt.Fprintf(&title, " (default %s, or the broker's %s)", cmp.Or(setting.Default, "empty"), setting.BrokerName)
 	case setting.Default == "":
-		fmt.Fprint(app.output, " (not set)")
+		fmt.Fprint(&title, " (not set)")
 	default:
-		fmt.Fprintf(app.output, " (default %s)", setting.Default)
+		fmt.Fprintf(&title, " (default %s)", setting.Default)
 	}
-	fmt.Fprintf(app.output, "\n    %s\n", setting.Documentation)
+	fmt.Fprintln(app.output, fill("", word.FindAllString(title.String(), -1), "\n  ", helpColumns))
+	fmt.Fprintln(app.output, wrap("    ", setting.Documentation, helpColumns))
 }

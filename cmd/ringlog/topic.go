@@ -13,18 +13,20 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ringlog/internal/units"
 )
 
 func newTopic(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "topic",
-		Short: "Create, list, describe, alter and delete topics",
+		Short: "Create, list, describe, alter, trim and delete topics",
 		Example: `  ringlog topic create orders --partitions 3
   ringlog topic describe orders`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newTopicCreate(app), newTopicList(app), newTopicDescribe(app), newTopicAlter(app), newTopicDelete(app))
+	command.AddCommand(newTopicCreate(app), newTopicList(app), newTopicDescribe(app), newTopicAlter(app), newTopicTrim(app), newTopicDelete(app))
 	return command
 }
 
@@ -87,6 +89,10 @@ func newTopicCreate(app *application) *cobra.Command {
 			name, value, found := strings.Cut(config, "=")
 			if !found || name == "" {
 				return usageErrorf("--config %q is not name=value", config)
+			}
+			value, err := units.Setting(name, value)
+			if err != nil {
+				return usageErrorf("%s: %w", name, err)
 			}
 			values[name] = &value
 		}

@@ -1,0 +1,123 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+type trimFlags struct {
+	to          string
+	partitions  []int32
+	dryRun, yes bool
+}
+
+// trimReport shows the start offsets before and after a trim.
+type trimReport struct {
+	Topic      string             `json:"topic"`
+	Executed   bool               `json:"executed"`
+	Partitions []trimmedPartition `json:"partitions"`
+}
+
+type trimmedPartition struct {
+	Partition int32 `json:"partition"`
+	From      int64 `json:"from"`
+	To        int64 `json:"to"`
+}
+
+func newTopicTrim(app *application) *cobra.Command {
+	var f trimFlags
+	command := &cobra.Command{
+		Use:     "trim TOPIC",
+		Aliases: []string{"trim-prefix"},
+		Short:   "Delete the records before an offset or a time",
+		Long:    "Delete the records before a position. Asks for confirmation on a terminal.\n\n" + positionHelp,
+		Example: `  ringlog topic trim orders --to 7d --dry-run
+  ringlog topic trim orders --to 1500 --partition 0
+  ringlog topic trim orders --to end --yes`,
+		Args: exactly("TOPIC"),
+	}
+	app.clientFlags(command)
+	flags := command.Flags()
+	flags.StringVar(&f.to, "to", "", "`position` of the first record to keep (required)")
+	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "`number` of a partition to trim, all without it; may be repeated")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "show the result without deleting anything")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		if f.to == "" {
+			return usageErrorf("--to is required: the position of the first record to keep")
+		}
+		to, err := app.position("--to", f.to)
+		if err != nil {
+			return err
+		}
+		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.trim(ctx, admin, arguments[0], to, f) })
+	})
+	return command
+}
+
+func (app *application) trim(ctx context.Context, admin *kadm.Client, topic string, to position, f trimFlags) error {
+	spans, err := resolveSpans(ctx, admin, topic, f.partitions, position{kind: positionBeginning}, to)
+	if err != nil {
+		return err
+	}
+	report := trimReport{Topic: topic}
+	var records int64
+	for _, partition := range slices.Sorted(maps.Keys(spans)) {
+		s := spans[partition]
+		if to.kind == positionOffset && s.end > s.logEnd {
+			return &failure{exitNotFound, fmt.Errorf("partition %d of topic %q ends at offset %d, before %d", partition, topic, s.logEnd, s.end),
+				"nothing was deleted; to delete all records: --to end"}
+		}
+		report.Partitions = append(report.Partitions, trimmedPartition{partition, s.next, max(s.next, s.end)})
+		records += max(s.end-s.next, 0)
+	}
+	if f.dryRun {
+		fmt.Fprintln(app.errorOutput, "dry run: nothing was deleted")
+		return app.printTrim(report)
+	}
+	if app.interactive && !f.yes && records > 0 {
+		fmt.Fprintf(app.errorOutput, "This permanently deletes up to %s of %s.", countRecords(records), topic)
+		if err := app.goOn(ctx, "nothing was deleted"); err != nil {
+			return err
+		}
+	}
+	if err = report.execute(ctx, admin); !report.Executed {
+		return err
+	}
+	return errors.Join(err, app.printTrim(report))
+}
+
+// execute deletes the records. A partition that fails is reported with its old start offset.
+func (r *trimReport) execute(ctx context.Context, admin *kadm.Client) error {
+	var offsets kadm.Offsets
+	for _, p := range r.Partitions {
+		offsets.AddOffset(r.Topic, p.Partition, p.To, -1)
+	}
+	responses, err := admin.DeleteRecords(ctx, offsets)
+	for i := range r.Partitions {
+		p := &r.Partitions[i]
+		p.To = p.From
+		if response, ok := responses.Lookup(r.Topic, p.Partition); ok && response.Err == nil {
+			p.To, r.Executed = response.LowWatermark, true
+		} else if ok && err == nil {
+			err = fmt.Errorf("trimming %s, partition %d: %w", r.Topic, p.Partition, response.Err)
+		}
+	}
+	return err
+}
+
+func (app *application) printTrim(report trimReport) error {
+	return app.print(report, func() {
+		rows := [][]string{{"PARTITION", "OLD-START", "NEW-START"}}
+		for _, p := range report.Partitions {
+			rows = append(rows, []string{fmt.Sprint(p.Partition), fmt.Sprint(p.From), fmt.Sprint(p.To)})
+		}
+		table(app.output, rows)
+	})
+}

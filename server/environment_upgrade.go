@@ -1,0 +1,92 @@
+package server
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ringlog/meta"
+)
+
+// The first release did not read the environment. A variable that had no effect then must not
+// make the broker abandon or delete its data, or fail to start, after an upgrade.
+
+// predatesEnvironment reports whether dir was formatted by a release that ignored variables.
+func predatesEnvironment(dir string) bool {
+	text, err := readProperties(filepath.Join(dir, propertiesName))
+	if err != nil {
+		return false
+	}
+	id, _ := parseIdentity(text) // startup reports the error
+	return !id.readsEnvironment
+}
+
+// Prefixes of the settings that say which data a broker owns, and for how long it keeps it.
+var (
+	identitySettings = []string{"data-dir", "node.id", "broker.id", "cluster", "controller.quorum."}
+	lifetimeSettings = []string{
+		"log.retention.", "log.local.", "log.cleanup.", "log.cleaner.", "log.roll.", "log.segment.", "log.flush.",
+		"offsets.retention.", "offsets.topic.", "ringlog.retention.", "remote.log.",
+	}
+)
+
+func (v variable) isOneOf(prefixes []string) bool {
+	_, err := findSetting(v.setting)
+	return err == nil && slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(v.setting, prefix) })
+}
+
+// mergeForUpgrade applies the variables that are safe for an old data directory. plain is the
+// valid configuration without any variable.
+func (s Sources) mergeForUpgrade(file, plain Config, variables []variable) Config {
+	variables = slices.DeleteFunc(file.withoutDataLoss(plain, variables), func(v variable) bool {
+		if v.isOneOf(identitySettings) {
+			file.skipForUpgrade(v, plain.DataDir)
+			return true
+		}
+		return false
+	})
+	config, err := s.merge(file, variables)
+	if err != nil {
+		plain.notes.skipped = append(file.notes.skipped, fmt.Errorf("all variables are ignored, as before the upgrade, because of: %w", err))
+		return plain
+	}
+	return config
+}
+
+// withoutDataLoss drops, with a warning, the variables that could delete data earlier than plain.
+func (c *Config) withoutDataLoss(plain Config, variables []variable) (kept []variable) {
+	for _, v := range variables {
+		if v.isOneOf(lifetimeSettings) && !extendsRetention(plain, v) {
+			c.skipForUpgrade(v, plain.DataDir)
+		} else {
+			kept = append(kept, v)
+		}
+	}
+	return kept
+}
+
+func (c *Config) skipForUpgrade(v variable, dir string) {
+	c.notes.skipped = append(c.notes.skipped, fmt.Errorf(
+		"%s could abandon or delete data in %s, which was created by a release that ignored it; to apply it, set %s with --set or in the configuration file",
+		v.name, dir, v.setting))
+}
+
+// extendsRetention reports whether v is a retention limit that is no lower than that of plain.
+func extendsRetention(plain Config, v variable) bool {
+	changed := Config{Broker: maps.Clone(plain.Broker)}
+	if !strings.HasPrefix(v.setting, "log.retention.") || changed.setUnquoted(v.setting, v.value) != nil {
+		return false
+	}
+	before, beforeErr := meta.NewDefaults(plain.Broker)
+	after, afterErr := meta.NewDefaults(changed.Broker)
+	limit := func(defaults *meta.Defaults, name string) uint64 {
+		key, _ := meta.TopicConfigKey(name)
+		value, _ := strconv.ParseInt(defaults.DescribeTopic(&meta.Topic{}, key).Value, 10, 64)
+		return uint64(max(value, -1)) // unlimited becomes the largest value
+	}
+	return beforeErr == nil && afterErr == nil &&
+		limit(after, "retention.ms") >= limit(before, "retention.ms") && limit(after, "retention.bytes") >= limit(before, "retention.bytes")
+}

@@ -1,0 +1,22 @@
+package server
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+)
+
+// rejectKafkaData fails if dir is a log directory of Apache Kafka. It runs before the lock file is
+// created, so that the directory stays untouched.
+func rejectKafkaData(dir string) error {
+	files := os.DirFS(dir)
+	if _, err := fs.Stat(files, propertiesName); err == nil {
+		return nil
+	}
+	for _, pattern := range []string{"meta.properties", "*-offset-checkpoint", "__cluster_metadata-0", "*-[0-9]*/*.log"} {
+		if found, _ := fs.Glob(files, pattern); len(found) > 0 {
+			return fmt.Errorf("%w: %s holds Apache Kafka's data (%s), which Ringlog cannot read; choose an empty directory and copy the topics with a client such as MirrorMaker", ErrNotOurs, dir, found[0])
+		}
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package server
+
+import (
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// kafkaSettingsText lists broker settings of Kafka 0.8 to 4.4, to tell them from misspelt names.
+// It is consulted only for names that are not in Settings.
+//
+//go:embed kafka_settings.txt
+var kafkaSettingsText string
+
+var kafkaSettings = strings.Fields(kafkaSettingsText)
+
+// pluginPrefixes begin the settings of ZooKeeper and of Kafka's plugins and distributions.
+var pluginPrefixes = []string{
+	"zookeeper.", "confluent.", "cruise.control.", "kafka.metrics.", "kafka.csv.metrics.", "kafka.ganglia.", "kafka.timeline.",
+	"external.kafka.", "config.providers", "password.encoder.", "rsm.config.", "rlmm.config.",
+}
+
+// securitySwitches maps the settings that turn on a security feature to the value that does not.
+var securitySwitches = map[string]string{
+	"authorizer.class.name":          "",
+	"allow.everyone.if.no.acl.found": "true",
+	"alter.config.policy.class.name": "",
+	"create.topic.policy.class.name": "",
+	"delegation.token.secret.key":    "",
+	"principal.builder.class":        "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+	"sasl.enabled.mechanisms":        "GSSAPI",
+	"security.inter.broker.protocol": plaintext,
+	"ssl.client.auth":                "none",
+	"super.users":                    "",
+	"sasl.jaas.config":               "",
+	"ssl.keystore.location":          "",
+	"ssl.keystore.key":               "",
+	"ssl.truststore.location":        "",
+}
+
+var (
+	errUnknownSetting = errors.New("there is no setting")
+	errUnmetSecurity  = errors.New("this security setting is not supported; remove it to run without that protection")
+)
+
+// ignoreKafkaSetting records a Kafka setting that has no effect here. It rejects one that asks
+// for security, and returns unknown if Kafka has no such setting either.
+func (c *Config) ignoreKafkaSetting(name, value string, unknown error) error {
+	perListener := strings.HasPrefix(name, "listener.name.")
+	for setting, off := range securitySwitches {
+		if (name == setting || perListener && strings.HasSuffix(name, "."+setting)) && value != "" && !strings.EqualFold(value, off) {
+			return fmt.Errorf("%s: %w", name, errUnmetSecurity) // the value may be a secret
+		}
+	}
+	isPlugin := slices.ContainsFunc(pluginPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	if !perListener && !isPlugin && !slices.Contains(kafkaSettings, name) {
+		return unknown
+	}
+	c.notes.ignored = append(c.notes.ignored, name)
+	return nil
+}
+
+// leavesUnset reports whether a value in a Kafka configuration only asks for the default. Kafka's
+// stock files spell out its request size limit; here the default follows the memory budget.
+func leavesUnset(name, value string) bool {
+	switch name {
+	case "broker.id", "node.id":
+		return value == "-1"
+	case "socket.request.max.bytes":
+		return value == "104857600"
+	}
+	return false
+}

@@ -1,0 +1,61 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/magiconair/properties"
+)
+
+// readKafkaProperties applies a file in the syntax of Kafka's server.properties. As in Kafka, the
+// last of several lines for one key wins.
+func (c *Config) readKafkaProperties(path string, text []byte) error {
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
+	if !utf8.Valid(text) {
+		loader.Encoding = properties.ISO_8859_1
+	}
+	file, err := loader.LoadBytes(text)
+	if err != nil {
+		return inSetting(path, err)
+	}
+	if _, preferred := file.Get("log.dirs"); preferred {
+		file.Delete("log.dir")
+	}
+	lines := keyLines(string(text))
+	var faults []error
+	for _, name := range file.Keys() {
+		value, _ := file.Get(name)
+		faults = append(faults, inSetting(path+lines[name], c.setUnquoted(name, value)))
+	}
+	return errors.Join(faults...)
+}
+
+// keyLines maps each key to ":" and the number of its last line, which the parser does not report.
+func keyLines(text string) map[string]string {
+	lines := make(map[string]string)
+	for i, line := range strings.Split(text, "\n") {
+		if words := strings.FieldsFunc(line, func(r rune) bool { return r == '=' || r == ':' || unicode.IsSpace(r) }); len(words) > 0 {
+			lines[words[0]] = fmt.Sprint(":", i+1)
+		}
+	}
+	return lines
+}
+
+// setUnquoted is Set for properties and environment files. Neither format has quoting, but users
+// write quotes, which must not become part of a path or a host name.
+func (c *Config) setUnquoted(name, value string) error {
+	value = strings.TrimSpace(value)
+	if value != "" && (value[0] == '"' || value[0] == '\'') {
+		var closed bool
+		if value, closed = strings.CutSuffix(value[1:], value[:1]); !closed {
+			return fmt.Errorf("%s: the value starts with a quote but does not end with one", name)
+		}
+	}
+	if leavesUnset(name, value) {
+		return nil
+	}
+	return c.Set(name, value)
+}

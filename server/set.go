@@ -1,0 +1,97 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"ringlog/internal/units"
+	"ringlog/meta"
+)
+
+// variableName is a setting's name as it follows the prefix of an environment variable. All
+// spellings of one setting (journal-bytes, ringlog.journal.bytes) have the same.
+func variableName(name string) string {
+	return strings.TrimPrefix(strings.ToUpper(underscores.Replace(name)), "RINGLOG_")
+}
+
+var underscores = strings.NewReplacer(".", "_", "-", "_")
+
+// findSetting looks a setting up by its name, its flag or Kafka's name.
+func findSetting(name string) (Setting, error) {
+	wanted := variableName(name)
+	if wanted == "LOG_DIR" {
+		wanted = "LOG_DIRS"
+	}
+	var names []string
+	for _, setting := range Settings() {
+		if variableName(setting.Name) == wanted || setting.Kafka != "" && variableName(setting.Kafka) == wanted {
+			return setting, nil
+		}
+		names = append(names, setting.Name, setting.Kafka)
+	}
+	if near, ok := meta.Nearest(name, append(names, kafkaSettings...)); ok {
+		return Setting{}, fmt.Errorf("%w %q; did you mean %s?", errUnknownSetting, name, near)
+	}
+	return Setting{}, fmt.Errorf("%w %q", errUnknownSetting, name)
+}
+
+// Set sets one setting by its name, its flag or Kafka's name. Space around the value is dropped,
+// and sizes and durations may have units. Kafka settings without an effect here are accepted and
+// logged at startup. Set checks the value alone; Validate checks the whole configuration.
+func (c *Config) Set(name, value string) error {
+	name = strings.TrimSpace(name)
+	setting, err := findSetting(name)
+	if err != nil {
+		return c.ignoreKafkaSetting(name, strings.TrimSpace(value), err)
+	}
+	if setting.Name != "data-dir" { // see setDataDir
+		value = strings.TrimSpace(value)
+	}
+	if value, err = units.Setting(setting.Name, value); err != nil {
+		return inSetting(name, err)
+	}
+	if setting.set != nil {
+		return inSetting(name, setting.set(c, value))
+	}
+	return c.setBroker(setting.Name, value)
+}
+
+func (c *Config) setBroker(name, value string) error {
+	if name == "process.roles" {
+		value = strings.Join(slices.Sorted(slices.Values(splitList(value))), ",")
+	}
+	key, _ := meta.BrokerConfigKey(name)
+	if err := key.Check(value); err != nil {
+		return err
+	}
+	if key.Type == meta.ConfigBoolean {
+		value = strings.ToLower(value)
+	}
+	if c.Broker == nil {
+		c.Broker = make(map[string]string)
+	}
+	c.Broker[name] = value
+	return nil
+}
+
+// setDataDir takes an existing path literally, so that data stored under a name with a comma or
+// a trailing space is still found.
+func (c *Config) setDataDir(value string) error {
+	dirs := splitList(value)
+	switch _, err := os.Stat(value); {
+	case err == nil:
+		c.DataDir = value
+	case len(dirs) == 0:
+		return errors.New("the value is empty")
+	case len(dirs) > 1:
+		return fmt.Errorf("%q names %d directories, but a broker has one data directory; combine disks with RAID or LVM", value, len(dirs))
+	case strings.HasPrefix(dirs[0], "~/") || strings.Contains(value, "${") || strings.Contains(value, " #"):
+		return fmt.Errorf("%q: ~, ${...} and trailing comments are not interpreted; write the plain path", value)
+	default:
+		c.DataDir = dirs[0]
+	}
+	return nil
+}

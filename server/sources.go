@@ -1,0 +1,100 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Sources are the inputs of a configuration, in increasing order of precedence.
+type Sources struct {
+	// File is a TOML or Java properties file; empty for none.
+	File string
+	// Environment is in the form of os.Environ. KAFKA_* and RINGLOG_* variables are read.
+	Environment []string
+	// Overrides are "name=value"; later ones win.
+	Overrides []string
+}
+
+// Load returns the validated configuration, with defaults filled in. The error joins all faults.
+func (s Sources) Load() (Config, error) {
+	var file Config
+	var fileErr error
+	if s.File != "" {
+		fileErr = file.ReadFile(s.File)
+	}
+	variables := readVariables(s.Environment)
+	plain, plainErr := s.merge(file, nil)
+	if fileErr != nil {
+		return plain, errors.Join(fileErr, s.override(&file))
+	}
+	if plainErr == nil && predatesEnvironment(plain.DataDir) {
+		return s.mergeForUpgrade(file, plain, variables), nil
+	}
+	file.deriveListeners(variables)
+	config, err := s.merge(file, variables)
+	if err == nil && predatesEnvironment(config.DataDir) { // a variable leads to an old directory
+		file.DataDir, plain.DataDir = config.DataDir, config.DataDir
+		kept := file.withoutDataLoss(plain, variables)
+		return s.merge(file, kept)
+	}
+	return config, err
+}
+
+// merge applies variables and overrides to a copy of config, and validates the result.
+func (s Sources) merge(config Config, variables []variable) (Config, error) {
+	config.Broker = maps.Clone(config.Broker)
+	config.notes.ignored = slices.Clone(config.notes.ignored)
+	config.notes.skipped = slices.Clone(config.notes.skipped)
+	var faults []error
+	for _, v := range variables {
+		faults = append(faults, config.setVariable(v))
+	}
+	if err := errors.Join(append(faults, s.override(&config))...); err != nil {
+		return config, err
+	}
+	config.EnsureDefaults()
+	err := config.Validate()
+	if err != nil && len(config.notes.applied) > 0 {
+		err = fmt.Errorf("%w\nset by the environment: %s", err, strings.Join(config.notes.applied, " "))
+	}
+	return config, err
+}
+
+func (s Sources) override(config *Config) error {
+	var faults []error
+	for _, override := range s.Overrides {
+		if name, value, found := strings.Cut(override, "="); found {
+			faults = append(faults, config.Set(name, value))
+		} else {
+			faults = append(faults, fmt.Errorf("--set %q is not name=value", override))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// configNotes is what startup logs about the sources of a configuration.
+type configNotes struct {
+	ignored   []string // Kafka settings without an effect
+	applied   []string // environment variables
+	unrelated []string // environment variables that name no setting
+	skipped   []error  // why other variables were not applied
+}
+
+func (n *configNotes) log(log *slog.Logger) {
+	if len(n.applied) > 0 {
+		log.Info("environment variables applied", "variables", n.applied)
+	}
+	if len(n.ignored) > 0 {
+		log.Info("ignoring Kafka settings that have no effect in Ringlog", "settings", slices.Compact(slices.Sorted(slices.Values(n.ignored))))
+	}
+	if len(n.unrelated) > 0 {
+		log.Info("ignoring environment variables that are not settings", "variables", n.unrelated)
+	}
+	for _, reason := range n.skipped {
+		log.Warn("environment variable not applied", "reason", reason)
+	}
+}
