@@ -76,7 +76,7 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	if f.group != "" && len(f.partitions) > 0 {
 		return usageErrorf("--partition cannot be used with --group, which assigns the partitions")
 	}
-	c := consumer{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
+	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
 	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
 	}

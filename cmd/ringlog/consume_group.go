@@ -10,7 +10,7 @@ import (
 
 // groupOptions make a client join the group. Partitions without a committed offset start at the
 // beginning of their span.
-func (c *consumer) groupOptions(topics []string) []kgo.Opt {
+func (c *consumeRun) groupOptions(topics []string) []kgo.Opt {
 	starts := c.starts()
 	return []kgo.Opt{
 		kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(topics...), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(),
@@ -32,7 +32,7 @@ func (c *consumer) groupOptions(topics []string) []kgo.Opt {
 }
 
 // skipCommitted moves the spans to the group's offsets, which other members advance too.
-func (c *consumer) skipCommitted(ctx context.Context) error {
+func (c *consumeRun) skipCommitted(ctx context.Context) error {
 	commits, err := fetchCommits(ctx, kadm.NewClient(c.client), c.group)
 	for at, span := range c.spans {
 		if commit, ok := commits.Lookup(at.topic, at.partition); ok && commit.At >= 0 {
@@ -44,7 +44,7 @@ func (c *consumer) skipCommitted(ctx context.Context) error {
 }
 
 // commit commits records that have been written to the output, even after an interrupt.
-func (c *consumer) commit(ctx context.Context, records []*kgo.Record) error {
+func (c *consumeRun) commit(ctx context.Context, records []*kgo.Record) error {
 	defer c.client.AllowRebalance()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.app.timeout)
 	defer cancel()

@@ -16,8 +16,8 @@ type topicPartition struct {
 	partition int32
 }
 
-// consumer is one run of `ringlog consume`.
-type consumer struct {
+// consumeRun is one run of `ringlog consume`.
+type consumeRun struct {
 	consumeFlags
 	poller
 	output  *bufio.Writer
@@ -27,7 +27,7 @@ type consumer struct {
 }
 
 // run prints the records of topics between two positions.
-func (c *consumer) run(ctx context.Context, topics []string, from, until position) (err error) {
+func (c *consumeRun) run(ctx context.Context, topics []string, from, until position) (err error) {
 	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (c *consumer) run(ctx context.Context, topics []string, from, until positio
 	return c.printAll(ctx)
 }
 
-func (c *consumer) starts() map[string]map[int32]kgo.Offset {
+func (c *consumeRun) starts() map[string]map[int32]kgo.Offset {
 	var starts kadm.Offsets
 	for at, span := range c.spans {
 		starts.AddOffset(at.topic, at.partition, span.next, -1)
@@ -73,14 +73,14 @@ func (c *consumer) starts() map[string]map[int32]kgo.Offset {
 	return starts.KOffsets()
 }
 
-func (c *consumer) dropFinished() {
+func (c *consumeRun) dropFinished() {
 	maps.DeleteFunc(c.spans, func(_ topicPartition, s *span) bool { return s.next >= s.end })
 }
 
-func (c *consumer) finished() bool { return len(c.spans) == 0 || c.count > 0 && c.printed == c.count }
+func (c *consumeRun) finished() bool { return len(c.spans) == 0 || c.count > 0 && c.printed == c.count }
 
 // printAll polls and prints until it is finished or ctx ends.
-func (c *consumer) printAll(ctx context.Context) error {
+func (c *consumeRun) printAll(ctx context.Context) error {
 	for !c.finished() {
 		fetches, err := c.poll(ctx)
 		switch {
@@ -110,7 +110,7 @@ func (c *consumer) printAll(ctx context.Context) error {
 }
 
 // addNewPartitions adds spans for partitions that were created while following a topic.
-func (c *consumer) addNewPartitions(fetches kgo.Fetches) {
+func (c *consumeRun) addNewPartitions(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		if at := (topicPartition{p.Topic, p.Partition}); c.until == "" && c.spans[at] == nil {
 			c.spans[at] = &span{end: math.MaxInt64}
@@ -119,7 +119,7 @@ func (c *consumer) addNewPartitions(fetches kgo.Fetches) {
 }
 
 // print writes and flushes the records that lie within their spans, and returns them.
-func (c *consumer) print(fetches kgo.Fetches) (consumed []*kgo.Record, err error) {
+func (c *consumeRun) print(fetches kgo.Fetches) (consumed []*kgo.Record, err error) {
 	for record := range fetches.RecordsAll() {
 		if c.finished() {
 			break
