@@ -1,0 +1,75 @@
+package releasetest
+
+import (
+	"bytes"
+	"compress/gzip"
+	"go/token"
+	"go/types"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/gcexportdata"
+	"golang.org/x/tools/go/packages"
+)
+
+const apiBaseline = "testdata/api.gz"
+
+// allowedChanges are prefixes of apidiff messages that break no user, each with a comment that says why.
+var allowedChanges = []string{}
+
+func TestGoAPIIsCompatible(t *testing.T) {
+	files := token.NewFileSet()
+	loaded, err := packages.Load(&packages.Config{
+		Mode: packages.NeedName | packages.NeedTypes, Dir: sourceDir(), Fset: files, Env: append(os.Environ(), "GOOS=linux"),
+	}, "./...")
+	must(t, err)
+	var current []*types.Package
+	for _, p := range loaded {
+		if len(p.Errors) > 0 {
+			t.Fatal(p.Errors)
+		}
+		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
+			current = append(current, p.Types)
+		}
+	}
+	if *record != "" {
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		must(t, gcexportdata.WriteBundle(w, files, current))
+		must(t, w.Close())
+		must(t, os.WriteFile(apiBaseline, packed.Bytes(), 0o644))
+	}
+	released := releasedAPI(t)
+	for _, message := range incompatible(released, current) {
+		t.Error(message)
+	}
+	if len(incompatible(released, releasedAPI(t)[1:])) == 0 {
+		t.Error("the comparison misses a removed package")
+	}
+}
+
+func releasedAPI(t *testing.T) []*types.Package {
+	packed, err := os.ReadFile(apiBaseline)
+	must(t, err)
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	must(t, err)
+	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
+	must(t, err)
+	return released
+}
+
+func incompatible(released, current []*types.Package) (messages []string) {
+	report := apidiff.ModuleChanges(&apidiff.Module{Path: "ringlog", Packages: released}, &apidiff.Module{Path: "ringlog", Packages: current})
+	for _, change := range report.Changes {
+		allowed := change.Compatible
+		for _, prefix := range allowedChanges {
+			allowed = allowed || strings.HasPrefix(change.Message, prefix)
+		}
+		if !allowed {
+			messages = append(messages, change.Message)
+		}
+	}
+	return messages
+}
