@@ -1,5 +1,5 @@
-# What people run here. `make check` is everything that must be green; the other
-# targets are its parts, and what needs a quiet machine.
+# `make check` is the quick gate that CI runs. `make soak` runs the same tests at full
+# volume with fresh seeds, plus fuzzing and the whole race run.
 
 GO ?= go
 # Seconds for each fuzz target, kills for each kind of disk, and how many times
@@ -17,8 +17,12 @@ STORM_FRAMES ?= 1000000
 # For the tests of one package: those that explore crashes take minutes, more on a
 # machine that has other things to do.
 TEST_TIMEOUT ?= 30m
-# What `make test` tests.
-TESTED = ./...
+# Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
+JOBS ?= 4
+# Property tests use a fixed seed; `make soak` sets 0, which draws one.
+export RAPID_SEED ?= 1
+# The packages that `make check` also runs with the race detector.
+RACE_QUICK = ./buffer ./broker/... ./coord ./raftctl/... ./server
 
 # Packages that do all of a trial on one goroutine, where no race can be and the detector costs
 # many times the time: they are in `test`.
@@ -30,21 +34,26 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: build docs test race lint giouring fuzz kill cut accept clients check tools bench share soak clean
+.PHONY: build docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
 
 test: ## unit and end-to-end tests; those with kcat need `make tools` once
-	$(GO) test -timeout=$(TEST_TIMEOUT) $(TESTED)
+	$(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) ./...
+
+race-quick:
+	$(GO) test -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_QUICK)
 
 race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/killtest)
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/killtest -skip='^($(NO_RACE_STORIES))$$'
 
-lint:
+vet:
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
+
+lint: vet
 	$(GO) test ./internal/lint
 
 docs: ## regenerate the generated pages under docs/
@@ -64,7 +73,7 @@ fuzz:
 	GO=$(GO) scripts/fuzz.sh $(FUZZ_SECONDS)
 
 kill: ## the real binary, killed under load, with either disk, one partition and thousands
-	$(GO) test ./internal/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
+	RINGLOG_SOAK=1 $(GO) test ./internal/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
 
 cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as root on Linux, elsewhere it says what is missing
 	$(GO) test ./internal/loopfs -count=1 -v
@@ -82,9 +91,7 @@ clients: ## real clients in Java, Python, JavaScript and Go against the real bin
 tools: ## installs by package name what the tests drive the broker with
 	scripts/install-test-tools.sh
 
-# Each test of killtest and cuttest is in `race`, `kill` or `cut`, most of them for longer than in `test`.
-check: TESTED = $(call packages,internal/killtest internal/cuttest)
-check: tools lint test race giouring fuzz kill cut
+check: tools vet test race-quick
 
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
@@ -92,14 +99,15 @@ bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 share: ## the broker beside the ceiling, both at 200 MB/s by the clock, durable; figures count only on a quiet machine
 	scripts/share-of-bare.sh durable recycled --rate 200000
 
-soak: build ## ROUNDS times kills and power cuts, each from a new seed, STORM_FRAMES spoiled requests, and crashes of SEEDS scripts; as root also the disks on ext4 and xfs
+soak: export RAPID_SEED = 0
+soak: tools build race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs
+	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
-	  $(GO) test ./internal/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) || exit 1; \
+	  RINGLOG_SOAK=1 $(GO) test ./internal/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
 	done
-	$(GO) test ./internal/hostiletest -count=1 -v -timeout=60m -run TestStorm -args -frames=$(STORM_FRAMES) -seed=$$(date +%s)
-	$(GO) test ./engine/crashtest -count=1 -v -timeout=0 -run '^(TestEveryPair|TestRandom|TestCrashes|TestFlipped|TestScripts|TestCompaction)' \
+	RINGLOG_SOAK=1 $(GO) test ./internal/hostiletest -count=1 -v -timeout=60m -run TestStorm -args -frames=$(STORM_FRAMES) -seed=$$(date +%s)
+	RINGLOG_SOAK=1 $(GO) test ./engine/crashtest -count=1 -v -timeout=0 -run '^(TestEveryPair|TestRandom|TestCrashes|TestFlipped|TestScripts|TestCompaction)' \
 	  -args -crash.first=$$(date +%s) -crash.seeds=$(SEEDS) -crash.exhaustive=16
-	[ "$$(id -u)" != 0 ] || RINGLOG_SOAK=1 $(GO) test ./engine/disk/backend -count=1 # needs xfsprogs, e2fsprogs
 
 clean:
 	rm -rf bin

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ringlog/coord"
+	"ringlog/internal/testenv"
 	"ringlog/meta"
 )
 
@@ -31,7 +32,7 @@ const (
 //   - and once the clients behave, the group comes to rest, all of them in it, every partition owned.
 func TestClassicGroupsUnderRandomSchedules(t *testing.T) {
 	segments := modelSegments
-	if raceEnabled {
+	if raceEnabled || !testenv.Soak() {
 		segments = 2
 	}
 	rapid.Check(t, func(t *rapid.T) {

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/coord"
 	"ringlog/group/assign"
+	"ringlog/internal/testenv"
 	"ringlog/meta"
 )
 
@@ -41,8 +42,8 @@ func TestLargeConsumerGroupsKeepTheirPromises(t *testing.T) {
 	sizes := []int{200, 60, 6, 120, 4, 4}
 	for seed, members := range sizes {
 		s := newSchedule(t, uint64(seed), members, seed != 0)
-		for s.steps < scheduleSteps/len(sizes) {
-			for range 20_000 {
+		for s.steps < testenv.Volume(scheduleSteps/20, scheduleSteps)/len(sizes) {
+			for range testenv.Volume(4000, 20_000) {
 				s.happen()
 			}
 			s.settle()

@@ -200,6 +200,12 @@ var ringRotPlan = plan{"ring-rot", func(seed uint64) Config {
 func (p plan) explore(seed uint64, broken rule.Rule, trace bool) Result {
 	config := p.config(seed)
 	config.Broken, config.Trace = broken, trace
+	if broken == 0 && !testenv.Soak() { // the quick tier runs every plan at fewer crash points
+		config.Nested /= 4
+		if config.Shards > 1 {
+			config.Chance /= 4
+		}
+	}
 	// The epoch of a new leader is a second sign against leftovers (rule 10).
 	config.EpochStays = broken == rule.KeepLeftovers || broken == 0 && p.name == tailPlan.name
 	config.NewReplica = func() engine.Replica { return replica.New(replica.Options{}) }
@@ -212,7 +218,7 @@ func (p plan) replay(seed uint64, broken rule.Rule) string {
 	if broken != 0 {
 		command += fmt.Sprintf(" -crash.break=%q", broken)
 	}
-	return command
+	return testenv.Volume("", "RINGLOG_SOAK=1 ") + command
 }
 
 // totals of explorations that ran side by side.

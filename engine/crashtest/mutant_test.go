@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ringlog/engine/internal/rule"
+	"ringlog/internal/testenv"
 )
 
 // mutantSeedsMax is within how many seeds each broken rule must be noticed.
@@ -90,6 +91,7 @@ const tooLong = "takes a minute, and an exploration is one goroutine: make test 
 // in turn, and the explorer has to notice; with the rule kept, the same seed
 // passes.
 func TestEveryBrokenRuleIsNoticed(t *testing.T) {
+	testenv.SoakOnly(t) // TestAnObserverNoticesWithoutACrash breaks rules in the quick tier
 	if raceEnabled || testing.Short() {
 		t.Skip(tooLong)
 	}

@@ -5,14 +5,16 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"ringlog/internal/testenv"
 )
 
 const statesDefault = 1_500_000
 
 var (
-	statesFlag = flag.Int("model.states", statesDefault, "states to look at in each scope, all there are if they are no more")
+	statesFlag = flag.Int("model.states", testenv.Volume(60_000, statesDefault), "states to look at in each scope, all there are if they are no more")
 	deepFlag   = flag.Bool("model.deep", false, "explore the larger scopes, too: minutes, and gigabytes")
-	seedsFlag  = flag.Uint64("model.seeds", 400, "random walks")
+	seedsFlag  = flag.Uint64("model.seeds", testenv.Volume[uint64](40, 400), "random walks")
 	firstFlag  = flag.Uint64("model.first", 1, "the seed of the first random walk")
 )
 
@@ -176,6 +178,7 @@ func (m *Machine) replay(trace []Action) (wrong string) {
 // scopes is wrong without one of them. If one of these fails, the other rule that
 // stands for it was weakened, and docs/journal.md has to say so.
 func TestSpareRules(t *testing.T) {
+	testenv.SoakOnly(t)
 	for _, row := range []struct {
 		broken Rules
 		why    string
