@@ -1,6 +1,5 @@
-# Alerts for Ringlog, for Prometheus' rule_files. Each says why it matters and what to do. Those with severity "page" lose records or
-# refuse clients, now or soon; "ticket" can wait for the morning; "hint" makes things better.
-# Held against what a broker exports by: go test ./server -run Monitoring
+# Prometheus alert rules for Ringlog. Severity "page" means current or imminent data loss or unavailability,
+# "ticket" is not urgent, and "hint" is tuning advice. Checked by: go test ./server -run Monitoring
 groups:
   - name: ringlog-broker
     rules:
@@ -9,35 +8,35 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not answer scrapes"
-          why: Nobody can produce to or consume from the partitions that it leads.
-          action: Look whether the process runs, and at the last lines of its log. If it runs, ask /livez on the machine itself.
+          summary: "{{ $labels.instance }} is not responding to scrapes"
+          why: "The partitions it leads may be unavailable."
+          action: "Check the process and the end of its log. If it is running, query /livez on the host."
 
       - alert: RinglogNotReady
         expr: ringlog_ready == 0
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} runs and does not serve clients"
-          why: It recovers, or its disk does not answer. Recovery reads what was written since the last checkpoint, which takes seconds.
-          action: "Ask /readyz for the reason. Do not restart a broker that recovers: it would begin anew."
+          summary: "{{ $labels.instance }} is running but not ready"
+          why: "It is recovering, which normally takes seconds, or its disk is not responding."
+          action: "Query /readyz for the reason. A restart during recovery starts recovery again."
 
       - alert: RinglogLogsFailed
         expr: ringlog_offline_logs > 0 or ringlog_engine_poisoned_logs > 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} logs of {{ $labels.instance }} take no records"
-          why: A write, a flush or an open has failed. Produces to these partitions get KAFKA_STORAGE_ERROR; what is durable can be read unless the log is offline.
-          action: The broker's log names each log and the first error. Check the disk (dmesg, smartctl), then restart the broker, which opens them anew.
+          summary: "{{ $value }} logs on {{ $labels.instance }} reject appends"
+          why: "A write, fsync or open failed. Producers get KAFKA_STORAGE_ERROR; durable records stay readable unless the log is offline."
+          action: "Find the first error in the broker log, check the disk (dmesg, smartctl), then restart the broker."
 
       - alert: RinglogDamagedRecords
         expr: ringlog_engine_damaged_ranges > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} stored ranges of {{ $labels.instance }} are damaged"
-          why: The disk returned other bytes than were written. They are never served; consumers that reach them get CORRUPT_MESSAGE and stop there.
-          action: "The broker's log names topic, partition and offsets. Let consumers go on behind them (ringlog group reset), and replace the disk before there are more."
+          summary: "{{ $value }} stored ranges on {{ $labels.instance }} are corrupt"
+          why: "Consumers that reach them get CORRUPT_MESSAGE and stop."
+          action: "The broker log lists the offsets. Move consumers past them (ringlog group reset) and replace the disk."
 
       - alert: RinglogNoController
         expr: ringlog_metadata_leader < 0
@@ -45,7 +44,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} sees no leader of the metadata quorum"
-          why: Records flow on, but topics and configurations cannot change, and no partition can get another leader.
+          why: "Records still flow, but metadata changes and leader elections are blocked."
           action: Look for brokers that are down or cannot reach each other.
 
       - alert: RinglogUnderMinIsr
@@ -54,8 +53,8 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} have too few replicas in sync"
-          why: Produces with acks=all are refused, because what they promise could not be kept.
-          action: Bring the missing brokers back. Lowering min.insync.replicas trades the promise for availability.
+          why: "Produce requests with acks=all are rejected."
+          action: "Restore the missing brokers. Lowering min.insync.replicas trades durability for availability."
 
       - alert: RinglogUnderReplicated
         expr: ringlog_metadata_under_replicated_partitions > 0
@@ -70,9 +69,9 @@ groups:
         expr: increase(ringlog_kafka_panics_total[1h]) > 0 or increase(ringlog_coordinator_panics_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} hit a fault of its own"
-          why: One request or one group coordinator was given up; the others were not touched.
-          action: The broker's log has the stack. Report it.
+          summary: "{{ $labels.instance }} recovered from a panic"
+          why: "One request or group coordinator failed; others were unaffected."
+          action: "Report a bug with the stack trace from the broker log."
 
   - name: ringlog-disk
     rules:
@@ -80,9 +79,9 @@ groups:
         expr: ringlog_engine_disk_low > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} refuses records: its disk is full"
+          summary: "{{ $labels.instance }} is rejecting records because its disk is full"
           why: Less than ringlog.disk.free.min.bytes is free. Produces that need new space get KAFKA_STORAGE_ERROR; consuming, deleting and restarting work.
-          action: "Delete topics or records, or lower retention.ms and retention.bytes of the largest topics (ringlog_topic_log_bytes). Produces are taken again by themselves."
+          action: "Delete topics or records, or lower the retention of the largest topics (ringlog_topic_log_bytes). Producing resumes automatically."
 
       - alert: RinglogDiskFillsUp
         expr: ringlog_engine_disk_bytes > 0 and predict_linear(ringlog_engine_disk_free_bytes[6h], 86400) < ringlog_engine_disk_free_min_bytes
@@ -90,7 +89,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
-          why: At the pace of the last six hours less will be free than is kept free, and records will be refused.
+          why: "At the rate of the last six hours, free space will fall below the minimum and records will be rejected."
           action: Lower the retention of the topics that grow most, or give the broker more space.
 
       - alert: RinglogDiskHangs
@@ -98,18 +97,18 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has not answered for {{ $value | humanizeDuration }}"
-          why: No produce is acknowledged meanwhile. After 30 seconds the broker is not ready any more.
-          action: Look at the device (dmesg, the volume's state at the cloud provider). When it answers everything goes on, and nothing has been lost.
+          summary: "The disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}"
+          why: "No produce request is acknowledged. After 30 seconds the broker reports not ready."
+          action: "Check the device (dmesg, cloud volume status). The broker resumes without loss when it responds."
 
       - alert: RinglogSlowFlushes
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ringlog_engine_journal_flush_seconds_bucket[5m]))) > 0.1
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "One flush in a hundred of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          why: Each acknowledgement waits for a flush, so producers wait as long.
-          action: "See whether something else writes to the device, or whether a cloud volume has reached its limit of operations. `ringlog doctor` measures it."
+          summary: "p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          why: "Every acknowledgement waits for an fsync."
+          action: "Check for other writers to the device and for IOPS limits. `ringlog perf device` measures the disk."
 
       - alert: RinglogCompactionFails
         expr: ringlog_engine_uncleanable_logs > 0 or ringlog_engine_compaction_overdue_seconds > 3600
@@ -127,8 +126,8 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Batches for {{ $labels.topic }} are refused on {{ $labels.instance }}"
-          why: Producers see errors; what they do not send again is lost.
+          summary: "{{ $labels.instance }} is rejecting batches for {{ $labels.topic }}"
+          why: "Records that producers do not retry are lost."
           action: "Producers log the error with its reason. The usual ones are batches larger than max.message.bytes, records without a key on a compacted topic, and a full disk."
 
       - alert: RinglogSlowProduces
@@ -136,7 +135,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "One produce in a hundred on {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "p99 produce latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           why: Producers fill their buffers and then block, or drop records at delivery.timeout.ms.
           action: Compare with ringlog_engine_journal_flush_seconds (the disk) and ringlog_engine_waiting_appends (memory or disk space).
 
@@ -145,17 +144,17 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} turns connections away"
-          why: max.connections or max.connections.per.ip is reached; who comes now cannot connect.
-          action: Look for a client that opens a connection for each record. If all are wanted, raise the limit, which works at once.
+          summary: "{{ $labels.instance }} is rejecting connections"
+          why: "max.connections or max.connections.per.ip has been reached."
+          action: "Look for a client that leaks connections, or raise the limit (no restart needed)."
 
       - alert: RinglogClocksApart
         expr: increase(ringlog_kafka_skewed_batches_total[1h]) > 0
         labels: {severity: hint}
         annotations:
-          summary: "Records on {{ $labels.instance }} are stamped far from its clock"
-          why: Search by time and lag in seconds go by these timestamps.
-          action: The broker's log names topic and client. Set the clock of that machine, or the unit of its timestamps (milliseconds).
+          summary: "Record timestamps on {{ $labels.instance }} are far from its clock"
+          why: "Lookups by time and lag in seconds depend on them."
+          action: "The broker log names the topic and client. Check that client's clock and timestamp unit (milliseconds)."
 
       - alert: RinglogSmallBatches
         expr: rate(ringlog_topic_received_batches_total[15m]) > 100 and rate(ringlog_topic_received_records_total[15m]) / rate(ringlog_topic_received_batches_total[15m]) < 10
@@ -184,14 +183,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is about to lose records of {{ $labels.topic }}"
           why: It has used up {{ $value | humanizePercentage }} of retention. Records are deleted at 100 %, read or not.
-          action: "Raise retention.ms (or retention.bytes) of the topic now, which works at once; then see why the group is behind: `ringlog lag`."
+          action: "Raise the topic's retention.ms or retention.bytes (effective immediately), then investigate with `ringlog lag`."
 
       - alert: RinglogGroupLostRecords
         expr: ringlog_group_lost_records_last_hour > 0
         labels: {severity: page}
         annotations:
           summary: "Group {{ $labels.group }} has lost records of {{ $labels.topic }}"
-          why: Retention has deleted {{ $value | humanize }} records that the group had not committed. It will go on behind them, as auto.offset.reset says.
+          why: "Retention deleted {{ $value | humanize }} uncommitted records. The group resumes according to auto.offset.reset."
           action: "The broker's log names partitions and offsets (\"has lost records\"). If their source still has them, produce them again."
 
       - alert: RinglogRebalanceStorm
@@ -199,9 +198,9 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Group {{ $labels.group }} rebalances again and again"
-          why: Members take more records at a time than they can work off within max.poll.interval.ms, are out, and stop the whole group each time. Its lag grows, and so does what they take next.
-          action: "Lower max.poll.records: ringlog_group_safe_max_poll_records and `ringlog group describe` say to how many."
+          summary: "Group {{ $labels.group }} is rebalancing repeatedly"
+          why: "Members exceed max.poll.interval.ms and are removed, which pauses the group and increases its lag."
+          action: "Lower max.poll.records to the value in ringlog_group_safe_max_poll_records or `ringlog group describe`."
 
       - alert: RinglogGroupFallsBehind
         expr: ringlog_group_retention_consumed_ratio > 0.5
@@ -218,5 +217,5 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Group {{ $labels.group }} does not catch up with {{ $labels.topic }}"
-          why: For half an hour records have come as fast as it commits them, or faster. Its lag only grows.
+          why: "For half an hour the produce rate has matched or exceeded the commit rate."
           action: Add members, up to the number of partitions; or find out what its members wait for.

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	architecturePage = "docs/architecture.md"
+	enginePage       = "docs/internals/engine.md"
 	dependenciesPage = "docs/dependencies.md"
-	reliabilityPage  = "docs/reliability.md"
-	blackBoxPage     = "docs/black-box.md"
+	testingPage      = "docs/internals/testing.md"
+	blackBoxPage     = "docs/internals/black-box.md"
 )
 
 // tableName matches the first cell of a table's row when it is code.

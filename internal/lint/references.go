@@ -15,9 +15,9 @@ type numbered struct {
 }
 
 var numberedLists = []numbered{
-	{architecturePage, regexp.MustCompile(`^(\d+)\. `), regexp.MustCompile(`(?i)\brules? ((?:\d+|,| |to|and)+)`)},
+	{enginePage, regexp.MustCompile(`^(\d+)\. `), regexp.MustCompile(`(?i)\brules? ((?:\d+|,| |to|and)+)`)},
 	{blackBoxPage, regexp.MustCompile(`^\| (\d+) \|`), regexp.MustCompile(`(?i)\bblack-box ((?:\d+|,| |to|and)+)`)},
-	{reliabilityPage, regexp.MustCompile(`^\| (\d+) \|`), regexp.MustCompile(`(?i)\bscenarios? ((?:\d+|,| |to|and)+)`)},
+	{testingPage, regexp.MustCompile(`^\| (\d+) \|`), regexp.MustCompile(`(?i)\bscenarios? ((?:\d+|,| |to|and)+)`)},
 }
 
 // elsewhere is how a comment calls an item of a list that no page of ours has.
