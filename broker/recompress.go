@@ -103,14 +103,14 @@ func (p *Produce) recompress(part *ProducePart) error {
 	tools.level = part.Topic.Config.CompressionLevel
 	batch, err := tools.rebuild(record.Batch(part.Records), part.Topic.codec)
 	if err != nil {
-		return fmt.Errorf("broker: compressing a batch for %s-%d anew: %w", part.Topic.Name, part.Partition, err)
+		return fmt.Errorf("broker: recompressing a batch for %s-%d: %w", part.Topic.Name, part.Partition, err)
 	}
 	if limit := int(part.Topic.Config.MessageBytesMax); len(batch) > limit {
-		return fmt.Errorf("%w: the batch for %s-%d has %d bytes after it was compressed anew (compression.type=%s), max.message.bytes of the topic is %d",
+		return fmt.Errorf("%w: the batch for %s-%d has %d bytes after recompression (compression.type=%s), max.message.bytes of the topic is %d",
 			ErrBatchTooLarge, part.Topic.Name, part.Partition, len(batch), part.Topic.Config.Compression, limit)
 	}
 	if p.recompressed+int64(len(batch)) > recompressedBytesMax {
-		return fmt.Errorf("%w: the batches of one request have more than %d bytes after they were compressed anew (compression.type=%s)",
+		return fmt.Errorf("%w: the batches of one request exceed %d bytes after recompression (compression.type=%s)",
 			ErrBatchTooLarge, recompressedBytesMax, part.Topic.Config.Compression)
 	}
 	p.broker.recompressors.hold(int64(len(batch)))

@@ -8,7 +8,7 @@ import (
 )
 
 // merge goes on with a log where its segments end, by the entries that the journals have of
-// it, as a start would (docs/journal.md): entries of another generation are ignored, what
+// it, as a start would (docs/internals/journal.md): entries of another generation are ignored, what
 // overlaps is compared, a gap ends it.
 type merge struct {
 	log     *Log

@@ -97,7 +97,7 @@ func (b *boot) run(j *job) error {
 	for _, g := range m.logs {
 		if g.failed != nil {
 			b.engine.registry.setUnmerged(g.id, g.failed)
-			j.shard.logger.Error("the disk does not give a log that the commit journal has records of: they are put aside until it does, and the log is offline; all others are served",
+			j.shard.logger.Error("cannot replay the journal into a log: its entries are spilled and the log is offline until its files are accessible",
 				"id", g.id, "file", spillName(g.id), "error", g.failed)
 		}
 	}
@@ -253,7 +253,7 @@ func (b *boot) place(j *job) error {
 		if isClosed(err) {
 			return err
 		}
-		j.shard.logger.Error("the placement table cannot be written: the next start may place logs elsewhere", "error", err)
+		j.shard.logger.Error("cannot write the placement table: logs may change shards at the next startup", "error", err)
 	}
 	return nil
 }
@@ -266,7 +266,7 @@ func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 	file.there, file.bytes = err == nil, int64(len(content))
 	if errors.Is(err, fs.ErrNotExist) {
 		if len(b.logs) > 0 {
-			j.shard.logger.Warn("there is no placement table: logs are placed anew, which costs nothing else", "logs", len(b.logs))
+			j.shard.logger.Warn("no placement table: reassigning logs to shards", "logs", len(b.logs))
 		}
 		return nil, nil
 	}
@@ -279,7 +279,7 @@ func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 	case isClosed(err) || errors.Is(err, ErrNewerFormat):
 		return nil, err
 	default: // damaged, or the disk does not give it
-		j.shard.logger.Warn("the placement table cannot be read: logs are placed anew, which costs nothing else", "logs", len(b.logs), "error", err)
+		j.shard.logger.Warn("cannot read the placement table: reassigning logs to shards", "logs", len(b.logs), "error", err)
 		return nil, nil
 	}
 	stored := make(map[LogID]int, len(table.Logs))

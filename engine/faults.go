@@ -2,7 +2,7 @@ package engine
 
 import "ringlog/engine/internal/rule"
 
-// faults switches off single rules of docs/architecture.md so that a test can show
+// faults switches off single rules of docs/internals/engine.md so that a test can show
 // that it notices. All false in every program; only tests of this tree can set them.
 type faults struct {
 	flushCoversInFlight   bool // rule 2: a flush releases writes that were in flight when it was submitted

@@ -247,7 +247,7 @@ func (k *keeper) prepareNext(j *job, bytes int64) {
 		return
 	}
 	if err := k.file.prepare(j, 2*bytes); err != nil && !isFull(err) && !isClosed(err) {
-		j.shard.logger.Warn("no space can be prepared for the next checkpoint", "shard", j.shard.number, "error", err)
+		j.shard.logger.Warn("cannot reserve space for the next checkpoint", "shard", j.shard.number, "error", err)
 	}
 }
 
@@ -328,7 +328,7 @@ func (k *keeper) queue(s *shard, r removal) {
 				k.freeing--
 			}
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				s.logger.Warn("a deleted file cannot be removed; it is tried again at the next start", "path", next.path, "error", err)
+				s.logger.Warn("cannot remove a deleted file; retrying at the next startup", "path", next.path, "error", err)
 			}
 		}
 		k.removing = false

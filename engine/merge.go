@@ -78,7 +78,7 @@ func (m *merging) run(j *job) error {
 		}
 		g := m.logs[i]
 		if err := g.run(j, m.shard); err != nil {
-			g.failed = fmt.Errorf("engine: merge the journal into log %s: %w", g.id, err)
+			g.failed = fmt.Errorf("engine: replay the journal into log %s: %w", g.id, err)
 			if m.trouble == nil && !m.canWait(g) {
 				m.trouble = g.failed
 			}
@@ -149,17 +149,17 @@ func (m *merging) take(r *ring) {
 		}
 	}
 	if r.mute() {
-		m.shard.logger.Error("neither a checkpoint nor the commit journal itself tells which frames are its own: what only the journal had is lost",
+		m.shard.logger.Error("store id is unreadable in both checkpoint and commit journal: records held only in the journal are lost",
 			"shard", r.shard)
 		m.condemn(r, journal.Range{From: 1, To: math.MaxUint64})
 	}
 	for _, damage := range r.verdict.Damaged {
-		m.shard.logger.Error("frames of the commit journal that were flushed are damaged",
+		m.shard.logger.Error("durable frames of the commit journal are damaged",
 			"shard", r.shard, "from_sequence", damage.From, "to_sequence", damage.To-1)
 		m.condemn(r, damage)
 	}
 	if n := len(r.verdict.Ahead); n > 0 {
-		m.shard.logger.Error("the commit journal has frames of a later run than the checkpoint: an older checkpoint, or another journal, was put here",
+		m.shard.logger.Error("the commit journal is newer than the checkpoint: one of the files was replaced",
 			"shard", r.shard, "frames", n)
 		m.condemn(r, journal.Range{From: 1, To: math.MaxUint64})
 	}

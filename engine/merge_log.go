@@ -97,7 +97,7 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	}
 	r.checkpoint, r.hasCheckpoint = l.shard.keeper.checkpointOf(l, manifest)
 	if r.hasCheckpoint && r.checkpoint.Unproven && g.problem == nil {
-		g.problem = &segment.CorruptError{File: l.directory, Reason: "an earlier start could not prove the log complete"}
+		g.problem = &segment.CorruptError{File: l.directory, Reason: "an earlier recovery could not prove the log complete"}
 	}
 	if manifest.State == segment.Cutting {
 		// Everything was in the segments before the cut began; opening finishes it.
@@ -216,7 +216,7 @@ func (g *merge) overlap(batch record.Batch) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the journal has other bytes at offset %d than the segment", batch.BaseOffset())
+	return fmt.Errorf("the journal and the segment differ at offset %d", batch.BaseOffset())
 }
 
 // note remembers a batch that the scan found.

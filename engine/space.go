@@ -125,7 +125,7 @@ func (l *Log) prepared(err error) {
 		case isWatermark(err) && s.space.low: // it has said so
 		case l.space.full == nil && s.now >= s.fullSaid:
 			s.fullSaid = s.now + noSpaceRepeat
-			s.logger.Error("no space or no file descriptor for the next bytes of a log: its produces are refused until there is; other logs may fare the same",
+			s.logger.Error("no space or no file descriptor to extend a log: its produce requests are rejected; other logs may be affected",
 				"log", l.label, "directory", s.options.Directory, "error", err)
 		}
 		l.space.full = l.noSpace(err)

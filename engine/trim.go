@@ -60,7 +60,7 @@ func (s *shard) trimTo(position uint64) {
 			s.timers.set(&q.trim.age, q.trim.notUntil, &q.trim)
 			if s.now >= q.trim.sayFrom {
 				q.trim.sayFrom = s.now + trimRepeat
-				s.logger.Error("the journal cannot be trimmed: when it is full appends are refused for as long as space is missing", "shard", s.number, "error", err)
+				s.logger.Error("no space to trim the journal: appends are rejected once it is full", "shard", s.number, "error", err)
 			}
 			s.shortOf(err)
 			return

@@ -100,7 +100,7 @@ func documentedQueries(t *testing.T) (queries []query) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	written, _, _ := strings.Cut(string(text), "## All of them")
+	written, _, _ := strings.Cut(string(text), "## Reference")
 	for _, found := range regexp.MustCompile("`([^`\n]*\\bringlog_[^`\n]*)`").FindAllStringSubmatch(written, -1) {
 		queries = append(queries, query{"docs/metrics.md", found[1]})
 	}

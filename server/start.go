@@ -66,7 +66,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 	s.background.Go(func() { s.pools.tail.KeepWarm(s.stopping, tailWarmBytes) })
 	s.background.Go(s.watch)
 	go s.watchDirectory() // a directory that does not answer holds up no stop
-	s.config.Logger.Info("where the start spent its time", "took", time.Since(began), "phases", describePhases(s.phases))
+	s.config.Logger.Info("startup phase timings", "took", time.Since(began), "phases", describePhases(s.phases))
 	s.started.Store(true)
 	s.state.Store(int32(stateReady))
 	adminAddr := "off"
@@ -181,7 +181,7 @@ func (s *Server) openEngine(context.Context) error {
 	s.engine = opened
 	s.phases = slices.Clone(opened.StartPhases())
 	info := opened.Info()
-	log.Info("disk", "io", info.Name, "direct", info.Direct, "reason", cmp.Or(info.Reason, "the setting io asks for it"), "directory", root, "shards", s.config.Shards,
+	log.Info("disk", "io", info.Name, "direct", info.Direct, "reason", cmp.Or(info.Reason, "selected by the io setting"), "directory", root, "shards", s.config.Shards,
 		"frames", s.pools.frames.LimitBytes(), "tail", s.pools.tail.LimitBytes(), "cold", s.pools.cold.LimitBytes())
 	return nil
 }
@@ -199,7 +199,7 @@ func freeBytesMin(setting int64) int64 {
 func (s *Server) noteJournal() {
 	c, log := s.config, s.config.Logger
 	if c.JournalBytes == JournalOff {
-		log.Info("there is no commit journal: every commit is a flush of the segments", "setting", journalSetting)
+		log.Info("there is no commit journal: every commit fsyncs the segments", "setting", journalSetting)
 		return
 	}
 	log.Info("commit journal", "bytes", c.JournalBytes, "shards", c.Shards, "setting", journalSetting)
@@ -212,7 +212,7 @@ func (s *Server) noteJournal() {
 // noteMemory says that a budget is more than there is, which shows only when the broker has used it: months later, by a process that is gone.
 func (s *Server) noteMemory(limit int64) {
 	if limit > 0 && s.config.MemoryBytes > limit {
-		s.config.Logger.Warn("the setting memory is more than there is: the system will end the broker when it uses that much",
+		s.config.Logger.Warn("the memory setting exceeds system memory: the broker may be OOM-killed",
 			"bytes", s.config.MemoryBytes, "limit", limit, "recommended", limit/4)
 	}
 }

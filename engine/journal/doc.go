@@ -1,7 +1,7 @@
 // Package journal is the frames of the commit journal as bytes, and the
 // judgement of what a restart finds of them. Small appends of all logs of a shard
 // go into one frame; one flush of the journal makes all of them durable
-// (docs/journal.md). Package engine owns the ring of frames and calls this
+// (docs/internals/journal.md). Package engine owns the ring of frames and calls this
 // package from the shard's goroutine; here is no clock, no goroutine and no I/O.
 //
 // A frame is written once and never again. It begins at a block of 4096 bytes and

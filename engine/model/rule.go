@@ -3,7 +3,7 @@ package model
 // Rules is a set of broken rules; 0 keeps them all.
 type Rules uint64
 
-// The rules that a machine can be made to break, in the terms of docs/journal.md.
+// The rules that a machine can be made to break, in the terms of docs/internals/journal.md.
 const (
 	// FlushCoversInFlight: a flush of segments releases writes that were in
 	// flight when it was submitted.

@@ -45,7 +45,7 @@ var everything = Scope{
 	Logs: 2, Blocks: 5, Slots: 4, Appends: 12, Frames: 10, Flights: 3, Crashes: 3, Kills: true, Rolls: true, Cuts: 2, Deletes: true,
 }
 
-// Rules 1 to 9 of docs/architecture.md: whatever happens in whatever order, and
+// Rules 1 to 9 of docs/internals/engine.md: whatever happens in whatever order, and
 // whatever a crash leaves of it, inside recoveries too, D is a prefix that stays,
 // and recovery finds it. Every state of each scope is looked at.
 func TestEveryState(t *testing.T) {
@@ -176,7 +176,7 @@ func (m *Machine) replay(trace []Action) (wrong string) {
 
 // Rules that the others make superfluous, as far as crashes go: no state of the
 // scopes is wrong without one of them. If one of these fails, the other rule that
-// stands for it was weakened, and docs/journal.md has to say so.
+// stands for it was weakened, and docs/internals/journal.md has to say so.
 func TestSpareRules(t *testing.T) {
 	testenv.SoakOnly(t)
 	for _, row := range []struct {

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 }
 
 // The contract of docs/durability.md against power cuts, on the kernel's own
-// file systems. Scenarios 1, 3, 4, 5, 9, 11, 16, 17 and 35 of docs/reliability.md,
+// file systems. Scenarios 1, 3, 4, 5, 9, 11, 16, 17 and 35 of docs/internals/testing.md,
 // as far as a cut of this kind can show them (see the package comment: an
 // overwrite that nobody flushed survives it, so the crash disk plays those).
 func TestCutExt4(t *testing.T) { testCuts(t, loopfs.Ext4) }

@@ -29,7 +29,7 @@ type committer struct {
 }
 
 // TestKillKeepsCommittedOffsets kills the broker while groups commit: an offset that was
-// acknowledged never falls back (scenario 49 of docs/reliability.md).
+// acknowledged never falls back (scenario 49 of docs/internals/testing.md).
 func TestKillKeepsCommittedOffsets(t *testing.T) {
 	seed := *seedFlag
 	if seed == 0 {

@@ -21,7 +21,7 @@ var cutsFlag = flag.Int("cuts", testenv.Volume(3, 10), "how often the power of e
 
 // TestCutExt4 and its twin cut the power of the file system that has the whole
 // data directory, records and metadata, of the real binary. Scenarios 1, 3, 4, 16,
-// 30 and 35 of docs/reliability.md, as far as such a cut can show them (see loopfs).
+// 30 and 35 of docs/internals/testing.md, as far as such a cut can show them (see loopfs).
 func TestCutExt4(t *testing.T) { testCut(t, loopfs.Ext4) }
 
 func TestCutXFS(t *testing.T) { testCut(t, loopfs.XFS) }

@@ -25,7 +25,7 @@ import (
 )
 
 // TestFullDisk fills a file system and lets a broker work on it. Scenario 14 of
-// docs/reliability.md: produces are refused in a way that clients try again, fetches,
+// docs/internals/testing.md: produces are refused in a way that clients try again, fetches,
 // deletions, stops, kills and starts go on as before, and when there is space again
 // the refused producers go on by themselves.
 func TestFullDisk(t *testing.T) {

@@ -41,7 +41,7 @@ func TestKillOnThePortableDisk(t *testing.T) { testKill(t, "portable", subjects(
 
 // TestKillManyPartitions kills what commits of many partitions share: with the
 // journal, which is small so that it goes round and is trimmed between two kills,
-// and without it. Scenarios 16, 17 and 35 of docs/reliability.md.
+// and without it. Scenarios 16, 17 and 35 of docs/internals/testing.md.
 func TestKillManyPartitions(t *testing.T) {
 	if ringlogtest.RingRefused() {
 		t.Skip(ringRefused)

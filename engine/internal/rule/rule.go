@@ -6,7 +6,7 @@ package rule
 import "fmt"
 
 // Rule is one way to break the engine. The numbers in the comments are those of
-// the rules of the engine in docs/architecture.md.
+// the rules of the engine in docs/internals/engine.md.
 type Rule uint8
 
 const (
