@@ -139,6 +139,9 @@ func (l *lagLook) observe(ctx context.Context, topic *Topic, log *engine.Log, co
 	if status == nil {
 		return o
 	}
+	if !o.NextTimestamp.IsZero() {
+		o.NextAppended = time.UnixMilli(topic.RetainedSince(status, next, o.NextTimestamp.UnixMilli()))
+	}
 	fromDisk := next < status.TailStart
 	o.FromDisk, o.LogBytes = &fromDisk, status.Bytes
 	for i := range status.Segments {
@@ -149,13 +152,24 @@ func (l *lagLook) observe(ctx context.Context, topic *Topic, log *engine.Log, co
 			o.BytesBehind += s.Bytes
 		default:
 			o.BytesBehind += s.Bytes * (s.NextOffset - next) / (s.NextOffset - s.BaseOffset)
-			// It came between the first and the last batch of its segment, whatever its producer's clock says.
-			if !o.NextTimestamp.IsZero() {
-				o.NextAppended = time.UnixMilli(min(max(o.NextTimestamp.UnixMilli(), s.CreatedMillis), s.AppendedMillis))
-			}
 		}
 	}
 	return o
+}
+
+// RetainedSince estimates the time from which retention.ms counts for the record at offset, which
+// has the given timestamp. Unless the topic counts from timestamps, that is the time of its append:
+// between the first and the last batch of its segment, whatever its producer's clock says.
+func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64) int64 {
+	if t.Config.RetentionByRecord && timestamp >= 0 {
+		return timestamp
+	}
+	for i := range status.Segments {
+		if s := &status.Segments[i]; offset < s.NextOffset {
+			return min(max(timestamp, s.CreatedMillis), s.AppendedMillis)
+		}
+	}
+	return timestamp
 }
 
 // log describes a log, or returns nil.
@@ -191,7 +205,7 @@ func (l *lagLook) timestamp(ctx context.Context, log *engine.Log, offset int64) 
 
 // read asks for a byte and gets the batch that holds it (KIP-74).
 func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (millis int64, ok bool) {
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true}
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true, SkipRemoved: true}
 	if err := l.broker.awaitRead(ctx, read); err != nil {
 		return 0, false // retention has passed it, or the log is closed or damaged: the next round sees
 	}

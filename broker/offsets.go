@@ -52,7 +52,9 @@ func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leader
 		epoch, _, err := b.engine.EpochEnd(ctx, id, topic.Partitions[partition].LeaderEpoch)
 		return ListedOffset{Offset: log.Frontiers().HighWatermark, Timestamp: -1, LeaderEpoch: epoch}, err
 	case timestamp == TimestampEarliest, timestamp == TimestampEarliestLocal:
-		return ListedOffset{Offset: log.Frontiers().Start, Timestamp: -1, LeaderEpoch: -1}, nil
+		start := log.Frontiers().Start
+		epoch, err := b.epochAt(ctx, id, start, topic.Partitions[partition].LeaderEpoch)
+		return ListedOffset{Offset: start, Timestamp: -1, LeaderEpoch: epoch}, err
 	case timestamp == TimestampLatestTiered, timestamp == TimestampPendingUpload:
 		return noOffset, nil // no tier: nothing was ever uploaded to it
 	case timestamp == TimestampMax:
@@ -61,6 +63,22 @@ func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leader
 		return noOffset, fmt.Errorf("%w: %d", ErrUnsupportedTimestamp, timestamp)
 	}
 	return b.offsetOfTimestamp(ctx, log, id, timestamp)
+}
+
+// epochAt returns the leader epoch of the batch at offset, that of the last batch at the log end,
+// and -1 for a log that never had one. It bisects the epochs up to current and reads no record.
+func (b *Broker) epochAt(ctx context.Context, id engine.LogID, offset int64, current int32) (int32, error) {
+	high, _, err := b.engine.EpochEnd(ctx, id, current)
+	for low := int32(0); low < high && err == nil; {
+		var end int64
+		middle := low + (high-low)/2
+		if _, end, err = b.engine.EpochEnd(ctx, id, middle); end > offset {
+			high = middle
+		} else {
+			low = middle + 1
+		}
+	}
+	return high, err
 }
 
 func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engine.LogID, timestamp int64) (ListedOffset, error) {

@@ -118,6 +118,9 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 	if err := meta.CheckTopicName(spec.Name); err != nil {
 		return meta.NewTopic{}, err
 	}
+	if spec.Name == "__cluster_metadata" {
+		return meta.NewTopic{}, fmt.Errorf("%w: the name %s is reserved for the metadata log", meta.ErrInvalidRequest, spec.Name)
+	}
 	if meta.InternalTopicName(spec.Name) {
 		return meta.NewTopic{}, fmt.Errorf("%w: %s is created when it is needed", ErrInternalTopic, spec.Name)
 	}

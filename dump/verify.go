@@ -205,7 +205,7 @@ func (v *verifier) image() {
 			label := fmt.Sprintf("%s-%d", topic.Name, p.ID)
 			switch {
 			case there[p.LogID]:
-			case p.PartitionEpoch == partitionEpochUnmade || v.options.Live:
+			case p.PartitionEpoch == partitionEpochUnmade && !v.wasWritten(p.LogID) || v.options.Live:
 				v.report.note(p.LogID.String(), label, "the partition has no log yet; the broker creates one at startup")
 			default:
 				v.report.damage(Damage{Severity: Lost, File: p.LogID.String(), Log: label, What: "the partition had a log and its directory is gone", Do: doRestore})
@@ -221,6 +221,12 @@ func (v *verifier) image() {
 			v.report.note(id.String(), v.label(id), "orphaned log: the broker keeps it and does not serve it")
 		}
 	}
+}
+
+// wasWritten reports whether a checkpoint or the journal shows that a log may have had records.
+func (v *verifier) wasWritten(id meta.LogID) bool {
+	last := v.last[id]
+	return last.Durable > 0 || last.Limit > 0 || v.journals != nil && len(v.journals.entries[id]) > 0
 }
 
 func hosts(p *meta.Partition, node int32) bool {

@@ -49,11 +49,14 @@ func (o *Observation) age() (age time.Duration, ok bool) {
 	switch {
 	case o.records() == 0:
 		return 0, true
-	case o.records() < 0, o.NextTimestamp.IsZero():
+	case o.records() < 0, !o.stamped():
 		return 0, false
 	}
 	return max(o.At.Sub(o.NextTimestamp), 0), true
 }
+
+// stamped reports whether the next record is known to have a timestamp. Producers send -1 for none.
+func (o *Observation) stamped() bool { return o.NextTimestamp.UnixMilli() >= 0 }
 
 // kept is for how long the next record has used up retention; ok is false where that is not known.
 func (o *Observation) kept() (age time.Duration, ok bool) {

@@ -141,7 +141,7 @@ func (r *Report) findLoss(now, before *Observation) {
 	}
 	r.LostFrom, r.LostUntil = now.Committed, now.Start
 	if before != nil && before.Committed == now.Committed && before.Start <= before.Committed &&
-		!before.NextTimestamp.IsZero() && now.NextTimestamp.After(before.NextTimestamp) {
+		before.stamped() && now.NextTimestamp.After(before.NextTimestamp) {
 		lost := now.NextTimestamp.Sub(before.NextTimestamp)
 		r.LostTime = &lost
 	}

@@ -79,6 +79,8 @@ func (r *Rules) checkHeader(b Batch) error {
 		return invalid(ErrUnsupportedCompression, "%v", codec)
 	case codec == CodecZstd && r.ZstdRefused:
 		return invalid(ErrUnsupportedCompression, "zstd needs Produce version 7")
+	case codec == CodecZstd && zstdWindow(b.Payload()) > zstdClientWindowMax:
+		return invalid(ErrDecompress, "zstd window of %d bytes exceeds the %d that clients can decode", zstdWindow(b.Payload()), zstdClientWindowMax)
 	case b.Control():
 		return invalid(ErrControlBatch, "the control bit is set")
 	case b.Attributes()&bitDeleteHorizon != 0:

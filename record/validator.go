@@ -2,6 +2,7 @@ package record
 
 import (
 	"errors"
+	"fmt"
 	"math"
 )
 
@@ -253,6 +254,10 @@ func (v *Validator) refuse(cause error, message string) {
 
 func (v *Validator) fail(err error) error { return recordFailure(v.index, err) }
 
+// errTruncated is the cause for a produced batch that is shorter than it claims. It also matches
+// ErrInvalidRecord, because sending the same bytes again cannot help.
+var errTruncated = fmt.Errorf("%w (%w)", ErrLength, ErrInvalidRecord)
+
 // onlyBatch returns the one batch that records must be.
 func onlyBatch(records []byte) (Batch, error) {
 	if len(records) == 0 {
@@ -266,7 +271,7 @@ func onlyBatch(records []byte) (Batch, error) {
 	batch, rest, err := Next(records)
 	switch {
 	case err == ErrShort:
-		return nil, corrupt(min(lengthAt, len(records)), ErrLength, "%d bytes are not a whole batch", len(records))
+		return nil, corrupt(min(lengthAt, len(records)), errTruncated, "%d bytes are not a whole batch", len(records))
 	case err != nil:
 		return nil, err
 	case len(rest) != 0:

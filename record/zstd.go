@@ -25,6 +25,19 @@ const (
 	_ = uint(1<<(10+zstdWindowMaxCode>>3) - zstdWindowMax)
 )
 
+// zstdClientWindowMax is the largest window that libzstd, and so the Java client, decodes by default.
+const zstdClientWindowMax = 1 << 27
+
+// zstdWindow returns the window that the first frame declares, or 0. The decoder holds later
+// frames to zstdWindowMax.
+func zstdWindow(src []byte) uint64 {
+	var header zstd.Header
+	if header.Decode(src) != nil {
+		return 0
+	}
+	return header.WindowSize
+}
+
 // zstdSource reads Zstandard frames in a stream.
 //
 // A decoder allocates the window of a frame at once and on the frame's word.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/retentiontag"
 	"ringlog/lag"
 )
 
@@ -37,7 +38,7 @@ type lagSampler struct {
 	listed []kadm.ListedGroup
 
 	// timestamps are those that the sample before needed. Records do not change, so what stands still costs one fetch in all.
-	timestamps map[lagRecord]time.Time
+	timestamps map[lagRecord]lagTimes
 }
 
 // lagRecord is a record whose timestamp matters: the first from an offset on.
@@ -210,7 +211,7 @@ func retentionOf(resource kadm.ResourceConfig) (limits lag.Observation) {
 // seconds unknown.
 func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, details kadm.TopicDetails) {
 	wanted := map[lagRecord][]*lag.Observation{}
-	fetched := map[lagRecord]time.Time{}
+	fetched := map[lagRecord]lagTimes{}
 	var fetching sync.WaitGroup
 	var mu sync.Mutex // guards fetched
 	room := make(chan struct{}, lagFetchesMax)
@@ -238,8 +239,9 @@ func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, detai
 			defer func() { <-room }()
 			leader := details[place.Topic].Partitions[place.Partition].Leader
 			if timestamp, err := fetchTimestamp(ctx, s.client.Broker(int(leader)), place.Topic, record); err == nil {
+				since := retainedSince(ctx, s.client.Broker(int(leader)), place.Topic, record, timestamp)
 				mu.Lock()
-				fetched[record] = timestamp
+				fetched[record] = lagTimes{timestamp, since}
 				mu.Unlock()
 			}
 		})
@@ -247,7 +249,7 @@ func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, detai
 	fetching.Wait()
 	for record, observations := range wanted {
 		for _, o := range observations {
-			o.NextTimestamp = fetched[record]
+			o.NextTimestamp, o.NextAppended = fetched[record].stamped, fetched[record].retainedSince
 		}
 	}
 	s.timestamps = fetched
@@ -284,4 +286,22 @@ func fetchTimestamp(ctx context.Context, leader *kgo.Broker, topic string, recor
 		return time.Time{}, errors.New("there is no record")
 	}
 	return batch.Records[0].Timestamp, nil
+}
+
+// lagTimes are a record's timestamp and the time from which its retention counts.
+type lagTimes struct{ stamped, retainedSince time.Time }
+
+// retainedSince asks a leader from when a record's retention counts. It returns the zero time if
+// the broker does not say, as Kafka, which counts from the timestamp.
+func retainedSince(ctx context.Context, leader *kgo.Broker, topic string, record lagRecord, stamped time.Time) time.Time {
+	partition := kmsg.NewListOffsetsRequestTopicPartition()
+	partition.Partition, partition.Timestamp = record.partition, -1
+	retentiontag.SetRequest(&partition.UnknownTags, record.offset, stamped.UnixMilli())
+	request := kmsg.NewPtrListOffsetsRequest()
+	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
+	response, err := request.RequestWith(ctx, leader)
+	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return time.Time{}
+	}
+	return retentiontag.Response(&response.Topics[0].Partitions[0].UnknownTags)
 }

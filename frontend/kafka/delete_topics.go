@@ -30,9 +30,10 @@ func deleteTopics(ctx context.Context, c *call, asked *kmsg.DeleteTopicsRequest,
 		topic.Topic = &asked.TopicNames[i]
 		topics = append(topics, topic)
 	}
-	d := deletion{call: c, version: asked.Version, answer: answer, named: make(map[meta.TopicID]bool)}
-	for i := range topics {
-		d.find(&topics[i])
+	d := deletion{call: c, version: asked.Version, answer: answer}
+	image := c.session.protocol.broker.Image()
+	for asked, repeated := range distinct(topics, func(t *kmsg.DeleteTopicsRequestTopic) deletionKey { return deletionKeyOf(image, t) }) {
+		d.find(image, asked, repeated)
 	}
 	if len(d.ids) == 0 {
 		return
@@ -53,14 +54,28 @@ type deletion struct {
 	call    *call
 	version int16
 	answer  *kmsg.DeleteTopicsResponse
-	named   map[meta.TopicID]bool
 	ids     []meta.TopicID
 	found   []kmsg.DeleteTopicsRequestTopic // beside ids
 }
 
+// deletionKey is equal for entries that mean the same topic, by name or by id.
+type deletionKey struct {
+	name string
+	id   meta.TopicID
+}
+
+func deletionKeyOf(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic) deletionKey {
+	if asked.Topic != nil {
+		return deletionKey{*asked.Topic, asked.TopicID}
+	}
+	if topic, ok := image.TopicByID(asked.TopicID); ok {
+		return deletionKey{name: topic.Name}
+	}
+	return deletionKey{id: asked.TopicID}
+}
+
 // find looks a topic up and answers it at once if there is a fault.
-func (d *deletion) find(asked *kmsg.DeleteTopicsRequestTopic) {
-	image := d.call.session.protocol.broker.Image()
+func (d *deletion) find(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic, repeated bool) {
 	id := meta.TopicID(asked.TopicID)
 	var topic *meta.Topic
 	var err error
@@ -80,7 +95,7 @@ func (d *deletion) find(asked *kmsg.DeleteTopicsRequestTopic) {
 			err = broker.ErrUnknownTopicID
 		}
 	}
-	if err == nil && d.named[topic.ID] {
+	if repeated {
 		err = fmt.Errorf("%w: duplicate topic name", errInvalidRequest)
 	}
 	if err == nil && !d.call.session.protocol.deleteTopics {
@@ -93,7 +108,6 @@ func (d *deletion) find(asked *kmsg.DeleteTopicsRequestTopic) {
 		d.respond(asked.Topic, id, err)
 		return
 	}
-	d.named[topic.ID] = true
 	d.ids = append(d.ids, topic.ID)
 	found := kmsg.NewDeleteTopicsRequestTopic()
 	found.Topic, found.TopicID = &topic.Name, topic.ID

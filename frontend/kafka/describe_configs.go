@@ -23,15 +23,7 @@ import (
 )
 
 func describeConfigs(_ context.Context, c *call, asked *kmsg.DescribeConfigsRequest, answer *kmsg.DescribeConfigsResponse) {
-	seen := make(map[resourceKey]bool, len(asked.Resources))
-	for i := range asked.Resources {
-		resource := &asked.Resources[i]
-		// Once each, so that what is answered stays in proportion to what there is.
-		key := resourceKey{resource.ResourceType, resource.ResourceName}
-		if seen[key] {
-			continue
-		}
-		seen[key] = true
+	for _, resource := range mergeResources(asked.Resources) {
 		described := kmsg.NewDescribeConfigsResponseResource()
 		described.ResourceType, described.ResourceName = resource.ResourceType, resource.ResourceName
 		configs, err := c.describeResource(resource)
@@ -41,6 +33,25 @@ func describeConfigs(_ context.Context, c *call, asked *kmsg.DescribeConfigsRequ
 		}
 		answer.Resources = append(answer.Resources, described)
 	}
+}
+
+// mergeResources returns each resource once, with the union of the names asked of it, so that a
+// response is never larger than the configuration itself.
+func mergeResources(asked []kmsg.DescribeConfigsRequestResource) (merged []*kmsg.DescribeConfigsRequestResource) {
+	seen := make(map[resourceKey]*kmsg.DescribeConfigsRequestResource)
+	for i := range asked {
+		resource := &asked[i]
+		key := resourceKey{resource.ResourceType, resource.ResourceName}
+		switch first := seen[key]; {
+		case first == nil:
+			seen[key], merged = resource, append(merged, resource)
+		case len(first.ConfigNames) == 0 || len(resource.ConfigNames) == 0:
+			first.ConfigNames = nil // all of them
+		default:
+			first.ConfigNames = append(first.ConfigNames, resource.ConfigNames...)
+		}
+	}
+	return merged
 }
 
 // resourceKey names a resource.
@@ -53,7 +64,7 @@ type resourceKey struct {
 func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]meta.ConfigValue, error) {
 	b := c.session.protocol.broker
 	wanted := func(name string) bool {
-		return asked.ConfigNames == nil || slices.Contains(asked.ConfigNames, name)
+		return len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, name)
 	}
 	var values []meta.ConfigValue
 	switch asked.ResourceType {

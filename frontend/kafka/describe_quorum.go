@@ -3,7 +3,7 @@ package kafka
 // DescribeQuorum (key 55): versions 0 to 2.
 //
 //	0    leader, epoch, high watermark and voters of the metadata quorum (KIP-595)
-//	1    when voters last fetched and were caught up (KIP-836): not known, -1
+//	1    when voters last fetched and were caught up (KIP-836): now for the leader, else -1
 //	2    voters' directories and addresses, error messages (KIP-853)
 //
 // The quorum is etcd's raft, shown as the one partition that Kafka has for it: the term is the
@@ -72,6 +72,10 @@ func (c *call) describeQuorumPartition(quorum *broker.QuorumStatus, topic string
 		voter.ReplicaID, voter.LogEndOffset = id, -1
 		if id == self {
 			voter.LogEndOffset = int64(quorum.Applied) + 1
+		}
+		if id == quorum.LeaderID {
+			now := c.session.protocol.broker.Now()
+			voter.LastFetchTimestamp, voter.LastCaughtUpTimestamp = now, now
 		}
 		if registered, ok := image.Broker(id); ok {
 			voter.ReplicaDirectoryID = registered.DirectoryID

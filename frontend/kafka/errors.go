@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/broker"
+	"ringlog/buffer"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
 	"ringlog/meta"
@@ -22,6 +23,7 @@ var (
 	errReplicaFetch        = errors.New("kafka: replicas fetch through the links between brokers")
 	errZstdFetch           = errors.New("kafka: batches are compressed with zstd, which needs Fetch version 10")
 	errFetchSessionEpoch   = errors.New("kafka: superseded by a newer request in the fetch session")
+	errTopicRecreated      = errors.New("kafka: topic was deleted and created again with another id")
 	errOtherBroker         = errors.New("kafka: the client expects another broker or cluster")
 	errNoTransactions      = errors.New("kafka: transactions are not served") // to clients that take no other code for final
 	errTopicDeletionOff    = errors.New("kafka: delete.topic.enable is false")
@@ -86,6 +88,7 @@ var codes = []struct {
 
 	// Produce.
 	{errInvalidRequiredAcks, kerr.InvalidRequiredAcks},
+	{buffer.ErrTooLarge, kerr.MessageTooLarge},
 	{broker.ErrBatchTooLarge, kerr.MessageTooLarge},
 	{broker.ErrNotEnoughReplicas, kerr.NotEnoughReplicas},
 	{broker.ErrInternalTopic, kerr.InvalidTopicException},
@@ -112,6 +115,7 @@ var codes = []struct {
 	{broker.ErrUnsupportedTimestamp, kerr.UnsupportedVersion},
 	{errReplicaFetch, kerr.TopicAuthorizationFailed},
 	{errZstdFetch, kerr.UnsupportedCompressionType},
+	{errTopicRecreated, kerr.InconsistentTopicID},
 	{fetchsession.ErrNotFound, kerr.FetchSessionIDNotFound},
 	{fetchsession.ErrEpoch, kerr.InvalidFetchSessionEpoch},
 	{errFetchSessionEpoch, kerr.InvalidFetchSessionEpoch},

@@ -54,6 +54,7 @@ type fetchCall struct {
 	session       *session
 	fetch         *broker.Fetch
 	topics        []topicSpan
+	places        map[fetchsession.Partition]int // scratch of mergeDuplicates
 	version       int16
 	correlationID int32
 	flexible      bool
@@ -94,7 +95,7 @@ func receiveFetch(s *session, r *request) error {
 	c.session, c.version, c.correlationID, c.flexible, c.clientID = s, r.version, r.correlationID, r.flexible(), s.clientID
 	c.receivedAt = r.receivedAt
 	c.fetch = s.protocol.broker.NewFetch()
-	c.fetch.Done = c.done
+	c.fetch.Done, c.fetch.SkipRemoved = c.done, true
 	if c.undecoded = len(r.body)*fetchFactor > smallRequestBytes || s.conn.Pending() > 0; c.undecoded {
 		s.waiting.add(&c.waiting, r)
 		s.hurry()
@@ -133,6 +134,7 @@ func (c *fetchCall) decode(body []byte) error {
 	if err := b.finish("Fetch"); err != nil {
 		return err
 	}
+	c.mergeDuplicates()
 	if c.replicaID >= 0 {
 		for i := range c.fetch.Parts {
 			c.fetch.Parts[i].Err = errReplicaFetch
@@ -157,7 +159,7 @@ func (c *fetchCall) decodeTopic(b *wire) {
 		part.Topic, part.Err = topic, err
 		part.Partition = b.Int32()
 		if c.version >= 9 {
-			part.LeaderEpoch = b.Int32()
+			part.LeaderEpoch = max(b.Int32(), broker.LeaderEpochAny)
 		}
 		part.Offset = b.Int64()
 		if c.version >= 12 {
@@ -311,8 +313,11 @@ func (c *fetchCall) start() {
 		return
 	}
 	number := s.fetching.begin(c.fetch)
+	if s.waiting.framed.Load() > 0 { // queued before begin; hurry cancels for later ones
+		s.fetching.cancel()
+	}
 	c.fetch.Start(s.ctx) // the call may be gone when it returns
-	s.fetching.started(number, s.waiting.framed.Load() > 0)
+	s.fetching.started(number)
 }
 
 // hurry has a fetch that waits for records, or a member that waits for others, answered when requests wait behind it in their frames: else a few
@@ -372,7 +377,7 @@ func (c *fetchCall) answer() {
 // hasNews says that a client ought to learn of the answer at once.
 func (c *fetchCall) hasNews() bool {
 	for i := range c.fetch.Parts {
-		if part := &c.fetch.Parts[i]; part.Err != nil || part.Bytes > 0 || part.Diverges {
+		if part := &c.fetch.Parts[i]; part.Err != nil || part.Bytes > record.HeaderBytes || part.Diverges {
 			return true
 		}
 	}
@@ -387,6 +392,7 @@ func (c *fetchCall) checkParts() {
 			part.Err = errZstdFetch
 			part.HighWatermark, part.LastStable, part.Start = -1, -1, -1
 		}
+		c.checkEndMarker(part)
 		if part.Err != nil {
 			part.Batches, part.Bytes = nil, 0
 			c.session.protocol.countError(int16(kmsg.Fetch), code(part.Err), part.Err)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -144,6 +145,9 @@ func (c *fetchCall) collectWishes() {
 				Offset:    part.Offset, LeaderEpoch: part.LeaderEpoch, LastFetchedEpoch: part.LastFetchedEpoch,
 				BytesMax: int32(min(part.BytesMax, math.MaxInt32)),
 			})
+			if part.Topic != nil {
+				s.wishes[len(s.wishes)-1].KnownAs = part.Topic.Name
+			}
 		}
 	}
 }
@@ -175,7 +179,14 @@ func (c *fetchCall) fetchWishes() {
 func (c *fetchCall) findTopic(wish *fetchsession.Wish) (*broker.Topic, error) {
 	b := c.session.protocol.broker
 	if c.version >= 13 {
-		return b.TopicByID(wish.TopicID)
+		topic, err := b.TopicByID(wish.TopicID)
+		if wish.KnownAs == "" || !errors.Is(err, broker.ErrUnknownTopicID) {
+			return topic, err
+		}
+		if _, recreated := b.Image().Topic(wish.KnownAs); recreated {
+			return nil, errTopicRecreated
+		}
+		return nil, broker.ErrUnknownTopic
 	}
 	c.inSession.name = append(c.inSession.name[:0], wish.Topic...)
 	return b.Topic(c.inSession.name)

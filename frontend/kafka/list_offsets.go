@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/retentiontag"
 )
 
 // specialTimestampMin is the version from which on a special timestamp exists.
@@ -80,5 +81,10 @@ func (c *call) listOffset(ctx context.Context, version int16, topic *broker.Topi
 		return p
 	}
 	p.Offset, p.Timestamp, p.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
+	if offset, timestamp, ok := retentiontag.Request(&asked.UnknownTags); ok {
+		if status, err := c.session.protocol.broker.Status(ctx, topic, asked.Partition); err == nil {
+			retentiontag.SetResponse(&p.UnknownTags, topic.RetainedSince(&status, offset, timestamp))
+		}
+	}
 	return p
 }

@@ -1,7 +1,8 @@
 package kafka
 
-// OffsetCommit (key 8): versions 2 to 10.
+// OffsetCommit (key 8): versions 1 to 10.
 //
+//	1    a commit time per partition, which is ignored; sarama sends it without asking for versions
 //	2    a retention time of the client's own
 //	3    throttle time
 //	5    no retention time any more (KIP-211)
@@ -33,7 +34,7 @@ func offsetCommit(ctx context.Context, c *call, asked *kmsg.OffsetCommitRequest,
 		MemberEpochs: asked.Version >= 9, ImageIndex: image.Index, RetentionMillis: -1,
 		Topics: make([]group.OffsetCommitTopic, len(asked.Topics)),
 	}
-	if asked.Version < 5 {
+	if asked.Version >= 2 && asked.Version < 5 {
 		request.RetentionMillis = asked.RetentionTimeMillis
 	}
 	for i := range asked.Topics {

@@ -31,7 +31,7 @@ func TestAConsumerOfATopicThatWasMadeAnewIsTold(t *testing.T) {
 			t.Fatalf("%d records of the new topic came by the old one's position", n)
 		}
 		fetches.EachError(func(_ string, _ int32, err error) {
-			told = told || errors.Is(err, kerr.UnknownTopicID)
+			told = told || errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.InconsistentTopicID)
 			if !kerr.IsRetriable(err) {
 				t.Fatal(err)
 			}

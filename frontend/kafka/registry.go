@@ -47,7 +47,7 @@ func init() {
 		hot(kmsg.Fetch, 4, 18, receiveFetch),
 		control(kmsg.ListOffsets, 1, 11, listOffsets),
 		control(kmsg.Metadata, 0, 13, metadata),
-		control(kmsg.OffsetCommit, 2, 10, offsetCommit),
+		control(kmsg.OffsetCommit, 1, 10, offsetCommit),
 		control(kmsg.OffsetFetch, 1, 10, offsetFetch),
 		control(kmsg.FindCoordinator, 0, 6, findCoordinator),
 		control(kmsg.JoinGroup, 0, 9, joinGroup).withBytes(),

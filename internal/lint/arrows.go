@@ -58,7 +58,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/ratelog"}
+var innards = []string{"internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/ratelog", "internal/retentiontag"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/testenv", "internal/porttest"}

@@ -1,5 +1,7 @@
 package fetchsession
 
+import "cmp"
+
 // Partition names a partition, its topic by id or by name as the session does; the other
 // field is empty.
 type Partition struct {
@@ -15,6 +17,8 @@ type Wish struct {
 	LeaderEpoch      int32
 	LastFetchedEpoch int32
 	BytesMax         int32
+	// KnownAs is the topic's name, once it was found. A session keeps it after the topic is deleted.
+	KnownAs string
 }
 
 // Told is what an answer could say of a partition.
@@ -107,7 +111,9 @@ func (s *Session) Answer(number int32, told Told) (tell bool) {
 // set adds a partition, or changes what is wanted of it.
 func (s *Session) set(wish *Wish) {
 	if number, there := s.at[wish.Partition]; there {
+		name := cmp.Or(wish.KnownAs, s.slots[number].KnownAs)
 		s.slots[number].Wish = *wish
+		s.slots[number].KnownAs = name
 		return
 	}
 	var number int32
