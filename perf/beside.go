@@ -30,7 +30,7 @@ func Beside(ctx context.Context, options BesideOptions) (BesideReport, error) {
 	}
 	run := &besideRun{options: &options}
 	var err error
-	if run.cluster, err = newCluster(options.Producer.Brokers); err != nil {
+	if run.cluster, err = newCluster(options.Producer.Brokers, options.Producer.Dial); err != nil {
 		return report, err
 	}
 	defer run.cluster.close()
@@ -223,7 +223,7 @@ func (r *besideRun) read(ctx context.Context, count int, from int64, running *sy
 	for range count {
 		prepared, err := newReading(ctx, ConsumeOptions{
 			Brokers: r.options.Producer.Brokers, Topic: r.options.Producer.Topic, Connections: 1, FromOffset: from, Repeat: from != FromEnd,
-			Duration: readersDurationMax, EndToEnd: from == FromEnd,
+			Duration: readersDurationMax, EndToEnd: from == FromEnd, Dial: r.options.Producer.Dial,
 		})
 		if err != nil {
 			for _, other := range all {

@@ -20,8 +20,8 @@ type cluster struct {
 	seeds  []string
 }
 
-func newCluster(brokers []string) (*cluster, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ClientID(clientID), kgo.DisableClientMetrics())
+func newCluster(brokers []string, dial Dialer) (*cluster, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.Dialer(dial.DialContext), kgo.ClientID(clientID), kgo.DisableClientMetrics())
 	if err != nil {
 		return nil, fmt.Errorf("perf: brokers: %w", err)
 	}
@@ -100,6 +100,9 @@ func (c *cluster) settledTargets(ctx context.Context, topic string) ([]target, e
 	defer cancel()
 	for {
 		targets, err := c.targets(ctx, topic)
+		if err == nil { // metadata can name a leader before that broker serves the partition
+			_, err = c.offsets(ctx, topic, targets, FromEnd)
+		}
 		if err == nil && len(targets) > 0 {
 			return targets, nil
 		}
@@ -182,7 +185,7 @@ func (c *cluster) checkDurability(ctx context.Context, topic string, durability 
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	return []string{fmt.Sprintf("the broker does not tell flush.messages of topic %s, which was there before: its durability is unproven", topic)}, nil
+	return []string{fmt.Sprintf("the broker does not report flush.messages for existing topic %s: its durability is unproven", topic)}, nil
 }
 
 // listOffsets returns the offset of each partition at a time stamp: -2 is the

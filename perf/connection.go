@@ -12,6 +12,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ringlog/internal/pacer"
 )
 
 const (
@@ -39,7 +41,9 @@ type producer struct {
 	depth     int
 	acks      int16
 	budget    *budget
-	pace      *pace // nil: closed loop
+	pace      *pace                   // nil: closed loop
+	observer  Observer                // optional
+	lateness  *hdrhistogram.Histogram // owned by the writer; nil in a closed loop
 	// unsent is how many requests were due in the run and were not sent when the patience
 	// with the broker was over; the writer's.
 	unsent int64
@@ -100,11 +104,13 @@ type pace struct {
 	interval time.Duration
 	offset   time.Duration // of this connection's first request, so that they do not send in step
 	count    int64         // requests that are due in the run; math.MaxInt64 when nobody ends it
+	pacer    pacer.Pacer
 }
 
 // newPace is the schedule of connection number of connections, for duration (0: without end).
 func newPace(start time.Time, interval time.Duration, number, connections int, duration time.Duration) *pace {
 	p := &pace{start: start, interval: interval, offset: interval * time.Duration(number) / time.Duration(connections), count: math.MaxInt64}
+	p.pacer = pacer.New(interval / time.Duration(connections))
 	if duration > 0 {
 		p.count = int64(max(0, (duration-p.offset+interval-1)/interval))
 	}
@@ -117,9 +123,7 @@ func (p *pace) due(sequence int64) time.Time {
 }
 
 func newProducer(ctx context.Context, address string, templates []*produceTemplate, records int, load *Load) (*producer, error) {
-	var dialer net.Dialer
-	dialer.SetMultipathTCP(false)
-	socket, err := dialer.DialContext(ctx, "tcp", address)
+	socket, err := load.Dial.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("perf: connect: %w", err)
 	}
@@ -129,10 +133,14 @@ func newProducer(ctx context.Context, address string, templates []*produceTempla
 		records:    int64(records),
 		depth:      load.Depth,
 		acks:       load.Acks,
+		observer:   load.Observer,
 		slots:      make([]slot, load.Depth),
 		writerWake: make(chan struct{}, 1),
 		latency:    NewHistogram(),
 		errors:     make(map[string]int64),
+	}
+	if load.Rate > 0 {
+		p.lateness = NewHistogram()
 	}
 	if load.Stamp {
 		for i := range p.slots {
@@ -199,6 +207,9 @@ func (p *producer) write(ctx context.Context) error {
 			p.bytes += int64(bytes)
 			p.tally.sent(count, bytes)
 			p.lastReply = time.Now()
+			if p.observer != nil {
+				p.observer.Completed(time.Time{}, p.lastReply, int64(count)*p.records, int64(bytes))
+			}
 		}
 	}
 }
@@ -206,6 +217,9 @@ func (p *producer) write(ctx context.Context) error {
 // finish tells the reader that nothing more will be sent.
 func (p *producer) finish() {
 	p.finished.Store(true)
+	if p.pace != nil {
+		p.pace.pacer.Close()
+	}
 	if p.acks == 0 || p.received.Load() == p.sent.Load() {
 		_ = p.socket.Close() // the reader, if any, waits for nothing
 		return
@@ -237,15 +251,15 @@ func (p *producer) ready(ctx context.Context, room int, now time.Time) (int, err
 		return count, nil
 	}
 	sequence := p.sent.Load()
-	if wait := p.pace.due(sequence).Sub(now); wait > 0 {
-		timer := time.NewTimer(wait)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
+	if due := p.pace.due(sequence); due.After(now) {
+		if err := p.pace.pacer.Wait(ctx, due); err != nil {
+			return 0, err
 		}
 		now = time.Now()
+		RecordLatency(p.lateness, now.Sub(due), 1)
+		if p.observer != nil {
+			p.observer.Late(now.Sub(due))
+		}
 	}
 	due, count := 1, int(min(int64(count), p.pace.count-sequence))
 	for due < count && !p.pace.due(sequence+int64(due)).After(now) {
@@ -317,6 +331,9 @@ func (p *producer) match(b []byte) (used int, err error) {
 			p.errors[refusal]++
 		} else {
 			p.bytes += int64(len(s.template.batch))
+			if p.observer != nil {
+				p.observer.Completed(s.since, p.lastReply, p.records, int64(len(s.template.batch)))
+			}
 		}
 		RecordLatency(p.latency, latency, 1)
 		p.tally.replyLocked(latency, refusal, len(s.template.batch))

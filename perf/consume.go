@@ -53,7 +53,7 @@ func newReading(ctx context.Context, options ConsumeOptions) (*reading, error) {
 	if err := options.Validate(); err != nil {
 		return r, err
 	}
-	c, err := newCluster(options.Brokers)
+	c, err := newCluster(options.Brokers, options.Dial)
 	if err != nil {
 		return r, err
 	}
@@ -87,6 +87,9 @@ func (r *reading) stop() { r.limit.ended.Store(true) }
 func (r *reading) run(ctx context.Context, latency *hdrhistogram.Histogram) (Report, error) {
 	defer r.close()
 	report := &r.report
+	if r.options.Observer != nil {
+		r.options.Observer.Started(r.options.ServerPID)
+	}
 	report.Started = time.Now()
 	meter := StartCPUMeter(r.options.ServerPID)
 	start := time.Now()
@@ -160,9 +163,7 @@ func newConsumers(ctx context.Context, c *cluster, options *ConsumeOptions, targ
 				g := j % len(consumer.groups)
 				consumer.groups[g] = append(consumer.groups[g], cursor)
 			}
-			var dialer net.Dialer
-			dialer.SetMultipathTCP(false)
-			if consumer.socket, err = dialer.DialContext(ctx, "tcp", t.address); err != nil {
+			if consumer.socket, err = options.Dial.DialContext(ctx, "tcp", t.address); err != nil {
 				return consumers, fmt.Errorf("perf: connect: %w", err)
 			}
 			consumers = append(consumers, consumer)
@@ -232,8 +233,9 @@ func (c *consumer) startOver(group []*cursor) (again bool) {
 func (c *consumer) send(correlation int) error {
 	bytesMax := int32(c.options.FetchBytesMax)
 	var partitions []kmsg.FetchRequestTopicPartition
-	for _, cursor := range c.groups[correlation%len(c.groups)] {
-		if cursor.offset < cursor.end {
+	group := c.groups[correlation%len(c.groups)]
+	for i := range group { // rotated, so that a backlog in one partition does not starve the others
+		if cursor := group[(i+correlation/len(c.groups))%len(group)]; cursor.offset < cursor.end {
 			partitions = append(partitions, fetchPartition(cursor.partition, cursor.offset, bytesMax))
 		}
 	}
@@ -325,7 +327,12 @@ func (c *consumer) walk(cursor *cursor, b []byte) (records int64, err error) {
 			continue
 		}
 		skipped := max(0, cursor.offset-batch.BaseOffset())
-		records += max(0, int64(batch.RecordCount())-skipped)
+		count := max(0, int64(batch.RecordCount())-skipped)
+		records += count
+		if c.options.Observer != nil {
+			since, _ := stampOf(batch)
+			c.options.Observer.Completed(since, now, count, int64(len(batch)))
+		}
 		c.bytes += int64(len(batch))
 		cursor.offset = next
 		if c.options.EndToEnd {

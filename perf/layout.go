@@ -171,6 +171,9 @@ func buildBatch(load *Load, nowMillis int64) (batch []byte, records int, err err
 				value[i] = "the log is the truth, the rest is cache; "[i%41]
 			}
 		}
+		if load.Fill != nil {
+			load.Fill(value)
+		}
 		if load.Stamp && records == 0 {
 			copy(value, stampMark)
 			clear(value[len(stampMark):stampBytes])

@@ -73,6 +73,11 @@ type Load struct {
 	// at a time and at last what is left; 0 is none. OnWindow must not wait: the next one comes late.
 	Interval time.Duration `json:"interval_ns,omitempty"`
 	OnWindow func(Window)  `json:"-"`
+	// Fill, if set, generates record values. The default is half random bytes and half text.
+	Fill func(value []byte) `json:"-"`
+	// Dial and Observer are optional.
+	Dial     Dialer   `json:"-"`
+	Observer Observer `json:"-"`
 }
 
 // NewLoad returns the defaults. (The zero Load asks for acks=0, which is
@@ -137,6 +142,8 @@ type ProduceOptions struct {
 	Brokers []string `json:"brokers"`
 	// Topic is created when it is missing. Default "perf-<durability>-<partitions>".
 	Topic string `json:"topic"`
+	// NoCreate waits for a topic that the caller created, and does not check its durability.
+	NoCreate bool `json:"-"`
 	// ReplicationFactor of a topic to be created; default -1, the broker's own.
 	ReplicationFactor int16 `json:"replication_factor"`
 	// ServerPID names a local broker's process, for its CPU; 0 when unknown.
@@ -186,6 +193,9 @@ type ConsumeOptions struct {
 	// since the time of its newest record, in whole milliseconds: only for those stamped when sent or appended.
 	EndToEnd  bool `json:"end_to_end,omitempty"`
 	ServerPID int  `json:"-"`
+	// Dial and Observer are optional.
+	Dial     Dialer   `json:"-"`
+	Observer Observer `json:"-"`
 }
 
 // EnsureDefaults fills in what is zero.

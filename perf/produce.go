@@ -15,7 +15,7 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
-	c, err := newCluster(options.Brokers)
+	c, err := newCluster(options.Brokers, options.Dial)
 	if err != nil {
 		return report, err
 	}
@@ -24,8 +24,10 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	if report.Notes, err = c.ensureTopic(ctx, options.Topic, &options.Load, options.ReplicationFactor); err != nil {
-		return report, err
+	if !options.NoCreate {
+		if report.Notes, err = c.ensureTopic(ctx, options.Topic, &options.Load, options.ReplicationFactor); err != nil {
+			return report, err
+		}
 	}
 	targets, err := c.settledTargets(ctx, options.Topic)
 	if err != nil {

@@ -35,6 +35,8 @@ type Report struct {
 	UnsentRequests int64 `json:"unsent_requests,omitempty"`
 	// AckLatency is absent when nothing was acknowledged (acks=0) or measured.
 	AckLatency *Latency `json:"ack_latency_us,omitempty"`
+	// Lateness is how late the generator woke up for scheduled requests. AckLatency includes it.
+	Lateness *Latency `json:"generator_lateness_us,omitempty"`
 	// Errors counts replies that carried an error, by its name.
 	Errors map[string]int64 `json:"errors,omitempty"`
 	// Engine is what the broker's storage engine did meanwhile, where its metrics could be read.

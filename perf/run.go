@@ -40,6 +40,9 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 	}
 	report.Started = time.Now()
 	meter := StartCPUMeter(serverPID)
+	if load.Observer != nil {
+		load.Observer.Started(serverPID)
+	}
 	start := time.Now()
 	schedule(producers, load, records, start)
 	windows := startWindows(load, producers, serverPID, start)
@@ -113,7 +116,7 @@ func schedule(producers []*producer, load *Load, records int, start time.Time) {
 		p.budget = b
 		if load.Rate > 0 {
 			perConnection := load.Rate / float64(len(producers)) / float64(records)
-			interval := time.Duration(float64(time.Second) / perConnection)
+			interval := time.Duration(min(max(float64(time.Second)/perConnection, 1), float64(24*time.Hour)))
 			p.pace = newPace(start, interval, i, len(producers), load.Duration)
 		}
 	}
@@ -121,7 +124,7 @@ func schedule(producers []*producer, load *Load, records int, start time.Time) {
 
 // gather adds up what the producers did.
 func gather(report *Report, producers []*producer, start time.Time) {
-	latency := NewHistogram()
+	latency, lateness := NewHistogram(), NewHistogram()
 	end := start
 	for _, p := range producers {
 		refused := int64(0)
@@ -138,6 +141,9 @@ func gather(report *Report, producers []*producer, start time.Time) {
 		report.Bytes += p.bytes
 		report.UnsentRequests += p.unsent
 		latency.Merge(p.latency)
+		if p.lateness != nil {
+			lateness.Merge(p.lateness)
+		}
 		if p.lastReply.After(end) {
 			end = p.lastReply
 		}
@@ -145,6 +151,6 @@ func gather(report *Report, producers []*producer, start time.Time) {
 	if report.UnsentRequests > 0 {
 		report.Notes = append(report.Notes, fmt.Sprintf("the broker did not keep up: %d requests were due and had not been sent %v after the end, so the latencies are too low", report.UnsentRequests, openLoopPatience))
 	}
-	report.AckLatency = Summarise(latency)
+	report.AckLatency, report.Lateness = Summarise(latency), Summarise(lateness)
 	report.setRates(end.Sub(start))
 }

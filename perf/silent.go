@@ -39,7 +39,7 @@ type silence struct {
 
 // openSilence opens count connections, spread over the targets, and writes to each
 // the frames that it gets from requests.
-func openSilence(ctx context.Context, count int, targets []target, requests func(number int, t target) []byte, adjust func(*net.TCPConn) error) (*silence, error) {
+func openSilence(ctx context.Context, dial Dialer, count int, targets []target, requests func(number int, t target) []byte, adjust func(*net.TCPConn) error) (*silence, error) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil && uint64(count+filesBeside) > uint64(limit.Cur) {
 		return nil, fmt.Errorf("%w: %d connections need %d, and %d are", ErrFiles, count, count+filesBeside, limit.Cur)
@@ -50,16 +50,17 @@ func openSilence(ctx context.Context, count int, targets []target, requests func
 	for i := range s.sockets {
 		group.Go(func() error {
 			t := targets[i%len(targets)]
-			var dialer net.Dialer
-			dialer.SetMultipathTCP(false)
-			dialer.KeepAlive = -1 // ten thousand timers are not what is measured
-			socket, err := dialer.DialContext(ctx, "tcp", t.address)
+			socket, err := dial.DialContext(ctx, "tcp", t.address)
 			if err != nil {
 				return fmt.Errorf("perf: connection %d of %d: %w", i+1, count, err)
 			}
-			s.sockets[i] = socket
+			tcp, ok := transportOf(socket).(*net.TCPConn)
+			if !ok {
+				return errors.Join(errors.New("perf: idle and stuck connections require TCP"), socket.Close())
+			}
+			s.sockets[i] = tcp
 			if adjust != nil {
-				if err := adjust(socket.(*net.TCPConn)); err != nil {
+				if err := adjust(tcp); err != nil {
 					return err
 				}
 			}
@@ -129,7 +130,7 @@ func openIdle(ctx context.Context, c *cluster, o *BesideOptions, targets []targe
 	if err != nil {
 		return nil, err
 	}
-	return openSilence(ctx, o.Idle, targets, func(number int, t target) []byte {
+	return openSilence(ctx, o.Producer.Dial, o.Idle, targets, func(number int, t target) []byte {
 		partition := t.partitions[number/len(targets)%len(t.partitions)]
 		return fetchFrame(version, o.IdleTopic, partition, ends[partition], idleFetchWaitMillis, 1<<20, 1)
 	}, nil)
@@ -145,7 +146,7 @@ func openStuck(ctx context.Context, c *cluster, o *BesideOptions, targets []targ
 	if err != nil {
 		return nil, err
 	}
-	return openSilence(ctx, o.Stuck, targets, func(number int, t target) []byte {
+	return openSilence(ctx, o.Producer.Dial, o.Stuck, targets, func(number int, t target) []byte {
 		partition := t.partitions[number/len(targets)%len(t.partitions)]
 		var frames []byte
 		for i := range o.StuckFetches {

@@ -16,14 +16,14 @@ import (
 func newPerf(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "perf",
-		Short: "Measure a broker, the ceiling of this machine, and its disk",
-		Long: `Measure a broker (produce, consume, beside), the ceiling that this machine sets for it (bare), its storage
-engine without the network (commit), and the disk alone (device). A broker's figure says little
-without the others, measured beside it on the same quiet machine: BENCHMARKS.md says how.
+		Short: "Benchmark brokers, the storage engine and the disk",
+		Long: `Benchmark a broker or cluster (run, produce, consume, beside), a minimal baseline server (bare), the
+storage engine without the network (commit), or the disk (device). Start with perf run, on an
+otherwise idle machine. docs/benchmarking.md describes the method.
 
-With --json the report has everything that made the figures: parameters, machine, kernel, commit,
-and the CPU that was used by whom.`,
-		Example: `  ringlog perf device --data-dir ./data
+With --json, reports include the parameters, machine, kernel, commit and CPU use.`,
+		Example: `  ringlog perf run bulk --html report.html
+  ringlog perf device --data-dir ./data
   ringlog perf bare --data-dir ./data --connections 16
   ringlog perf commit --data-dir ./data --partitions 384
   ringlog perf produce --connections 16 --duration 30s
@@ -31,9 +31,14 @@ and the CPU that was used by whom.`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newPerfProduce(app), newPerfConsume(app), newPerfBeside(app), newPerfBare(app), newPerfCommit(app), newPerfDevice(app))
+	command.AddCommand(newPerfRun(app), newPerfCompare(app), newPerfProduce(app), newPerfConsume(app), newPerfBeside(app), newPerfBare(app), newPerfCommit(app), newPerfDevice(app))
 	return command
 }
+
+const (
+	replicasUsage   = "replication `factor` if the topic is created (default: the broker's)"
+	durabilityUsage = "`mode`: durable (fsync before acknowledgement) or written"
+)
 
 // loadFlags adds what produce and bare have in common.
 func loadFlags(command *cobra.Command, load *perf.Load) {
@@ -43,14 +48,14 @@ func loadFlags(command *cobra.Command, load *perf.Load) {
 	flags.IntVar(&load.RecordBytes, "record-bytes", load.RecordBytes, "size of a record's value, in `bytes`")
 	flags.IntVar(&load.BatchBytes, "batch-bytes", load.BatchBytes, "largest batch before compression, in `bytes`")
 	flags.IntVar(&load.Connections, "connections", load.Connections, "`number` of connections")
-	flags.IntVar(&load.Partitions, "partitions", load.Partitions, "`number` of partitions of a topic that has to be created")
+	flags.IntVar(&load.Partitions, "partitions", load.Partitions, "`number` of partitions if the topic is created")
 	flags.IntVar(&load.Depth, "depth", load.Depth, "`number` of requests in flight on each connection")
-	flags.StringVar((*string)(&load.Durability), "durability", string(load.Durability), "`promise` of an acknowledgement: durable or written")
+	flags.StringVar((*string)(&load.Durability), "durability", string(load.Durability), durabilityUsage)
 	flags.StringVar(&load.Codec, "codec", load.Codec, "`compression`: none, gzip, snappy, lz4 or zstd")
-	flags.Float64Var(&load.Rate, "rate", 0, "`records` per second of all connections together, latency measured from when each was due; 0 is as fast as possible")
+	flags.Float64Var(&load.Rate, "rate", 0, "`records` per second over all connections (open loop); 0 is unlimited")
 	flags.DurationVar(&load.Duration, "duration", load.Duration, "how long to measure")
-	flags.DurationVar(&load.Interval, "interval", 0, "also report each `interval` of the run: a line, with --json one of JSON, as the report at the end then is too")
-	flags.Int64Var(&load.Count, "count", 0, "stop after this many `records`, rounded up to whole batches, if --duration has not passed before")
+	flags.DurationVar(&load.Interval, "interval", 0, "print a line every `interval`; with --json, the output is JSON Lines")
+	flags.Int64Var(&load.Count, "count", 0, "stop after this many `records`, rounded up to whole batches, or after --duration")
 }
 
 func newPerfProduce(app *application) *cobra.Command {
@@ -60,10 +65,10 @@ func newPerfProduce(app *application) *cobra.Command {
 	)
 	command := &cobra.Command{
 		Use:   "produce [TOPIC]",
-		Short: "Send a load to a broker and measure throughput and latency",
-		Long: `Send a load to a broker and measure throughput and latency. The topic is created when it is not
-there. Without --rate each connection keeps --depth requests in flight; with it, requests are sent
-by the clock, and a broker that pauses pays for every request that was due meanwhile.`,
+		Short: "Measure produce throughput and latency",
+		Long: `Produce to the leaders of a topic and measure throughput and latency. The topic is created if it
+does not exist. Without --rate, each connection keeps --depth requests in flight (closed loop).
+With --rate, latency is measured from each request's scheduled time (open loop).`,
 		Example: `  ringlog perf produce --connections 16 --partitions 12 --duration 30s
   ringlog perf produce --rate 50000 --record-bytes 200
   ringlog perf produce --durability written`,
@@ -73,10 +78,11 @@ by the clock, and a broker that pauses pays for every request that was due meanw
 	flags := command.Flags()
 	flags.StringVar(&options.Topic, "topic", "", "`topic` to send to (default perf-DURABILITY-PARTITIONS)")
 	loadFlags(command, &options.Load)
-	flags.BoolVar(&options.Stamp, "stamp", false, "put into each batch when it was due, for perf consume --end-to-end")
-	flags.StringVar(&acks, "acks", "all", "`who` must have a record before it counts: all, leader or none")
+	flags.Int16Var(&options.ReplicationFactor, "replicas", 0, replicasUsage)
+	flags.BoolVar(&options.Stamp, "stamp", false, "embed the scheduled send time in each batch, for perf consume --end-to-end")
+	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
-	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, to report what its storage engine did, or off (default: with --json, the default admin address, if the broker is there)")
+	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for storage engine statistics, or off (default: with --json, the default admin address of a local broker)")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
 		if err := topicGiven(command, topics, &options.Topic); err != nil {
 			return err
@@ -91,9 +97,9 @@ by the clock, and a broker that pauses pays for every request that was due meanw
 		if err := app.reachable(ctx); err != nil {
 			return err
 		}
-		farewell := "the records stay in topic %[1]s; when they are not needed: ringlog topic delete %[1]s\n"
+		farewell := "the records stay in topic %[1]s; to remove them: ringlog topic delete %[1]s\n"
 		if options.Topic != "" { // it may hold what nobody wants to lose
-			farewell = "the records stay in topic %s, with whatever else it holds\n"
+			farewell = "the records stay in topic %s with its existing records\n"
 		}
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
@@ -114,9 +120,9 @@ func newPerfConsume(app *application) *cobra.Command {
 	var options perf.ConsumeOptions
 	command := &cobra.Command{
 		Use:   "consume [TOPIC]",
-		Short: "Read a topic as fast as a broker gives it",
-		Long: `Read a topic as fast as a broker gives it. Without --duration and --count it ends at what was the
-end of each partition when it began.`,
+		Short: "Measure consume throughput",
+		Long: `Consume a topic at maximum speed. Without --duration or --count, stop at the end offsets that the
+partitions had at startup.`,
 		Example: `  ringlog perf consume perf-durable-1
   ringlog perf consume orders --connections 3 --end-to-end --duration 10s`,
 		Args: atMost("TOPIC"),
@@ -126,13 +132,13 @@ end of each partition when it began.`,
 	flags := command.Flags()
 	flags.StringVar(&options.Topic, "topic", options.Topic, "`topic` to read")
 	flags.IntVar(&options.Connections, "connections", options.Connections, "`number` of connections, at most one for each partition")
-	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of fetches in flight on each connection, each for partitions of its own")
-	flags.IntVar(&options.FetchBytesMax, "fetch-bytes", options.FetchBytesMax, "largest reply, in `bytes`")
+	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of fetches in flight on each connection, each for different partitions")
+	flags.IntVar(&options.FetchBytesMax, "fetch-bytes", options.FetchBytesMax, "maximum response size, in `bytes`")
 	flags.Int64Var(&options.FromOffset, "from-offset", options.FromOffset, "`offset` where each partition starts; -2 is its earliest, -1 its end")
-	flags.BoolVar(&options.Repeat, "repeat", false, "start over at what was the end of each partition when it began, until --duration or --count")
+	flags.BoolVar(&options.Repeat, "repeat", false, "read the existing records repeatedly, until --duration or --count")
 	flags.DurationVar(&options.Duration, "duration", 0, "how long to measure")
 	flags.Int64Var(&options.Count, "count", 0, "stop after this many `records`")
-	flags.BoolVar(&options.EndToEnd, "end-to-end", false, "measure the time since each batch was due (perf produce --stamp) or its newest record was stamped; for topics that are being written to")
+	flags.BoolVar(&options.EndToEnd, "end-to-end", false, "measure latency from each batch's scheduled time (perf produce --stamp) or maximum timestamp; needs a running producer")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		if err := topicGiven(command, topics, &options.Topic); err != nil {
@@ -197,11 +203,11 @@ var perfRemedies = []struct {
 	remedy string
 }{
 	{perf.ErrDurability, exitRefused, "choose another --topic, or the --durability that the topic has"},
-	{perf.ErrReplies, exitRefused, "the figures above are of a broker that refused requests: look at its log"},
-	{perf.ErrVersion, exitRefused, "the broker is too old, or is no Kafka broker"},
+	{perf.ErrReplies, exitRefused, "the broker rejected requests during the run: check its log"},
+	{perf.ErrVersion, exitRefused, "the broker is too old, or does not support the Kafka protocol"},
 	{perf.ErrFiles, exitFailed, "raise the limit (ulimit -n), here and for the broker"},
-	{syscall.EADDRNOTAVAIL, exitFailed, "the ports of this machine are used up: widen net.ipv4.ip_local_port_range, or open fewer connections"},
-	{perf.ErrRefused, exitRefused, "look at its limits: max.connections, max.connections.per.ip and, of its process, ulimit -n"},
+	{syscall.EADDRNOTAVAIL, exitFailed, "no local ports are available: widen net.ipv4.ip_local_port_range, or open fewer connections"},
+	{perf.ErrRefused, exitRefused, "check the broker's max.connections, max.connections.per.ip and ulimit -n"},
 }
 
 // explainPerf says what to do about them.
@@ -224,7 +230,7 @@ func acksNamed(name string) (int16, error) {
 	case "none", "0":
 		return 0, nil
 	}
-	return 0, usageErrorf("--acks %q is none of all, leader, none", name)
+	return 0, usageErrorf("--acks %q must be all, leader or none", name)
 }
 
 // reachable makes sure that a broker answers before anything is measured.

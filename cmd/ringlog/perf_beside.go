@@ -18,18 +18,17 @@ func newPerfBeside(app *application) *cobra.Command {
 	var options perf.BesideOptions
 	command := &cobra.Command{
 		Use:   "beside",
-		Short: "Measure a producer alone and beside many connections or readers",
-		Long: `Measure a producer alone and beside others, in turn, so that the difference is theirs:
+		Short: "Measure how idle connections and consumers affect a producer",
+		Long: `Measure a producer alone and with other clients, alternating between the two phases:
 
-  --idle N    connections that each wait for records on one long fetch, of a topic that gets none
-  --tails N   consumers that read what is sent as it comes
-  --scans N   consumers that read from the beginning to what was the end, again and again
-  --stuck N   connections that ask for many large replies and read none
+  --idle N    connections that long-poll an empty topic
+  --tails N   consumers at the log end
+  --scans N   consumers that repeatedly read the whole history
+  --stuck N   connections that request large fetches and never read the responses
 
-With --tails and one of the others, the tails are there in both phases: they are who is disturbed.
-What a tail got is measured from when it was due at the producer. With --server-pid, memory and CPU
-of the broker stand beside; memory for each idle connection is what it grew while they were
-opened and nobody sent: the first round's, since later ones find what the first one left.`,
+If --tails is combined with another kind, the tail consumers run in both phases. Their latency is
+measured from the scheduled send time. --server-pid adds the broker's memory and CPU; memory per
+idle connection is the growth in RSS while the first round opens them.`,
 		Example: `  ringlog perf beside --idle 10000 --rate 50000 --server-pid $(pidof ringlog)
   ringlog perf beside --tails 1 --scans 1 --rate 100000 --rounds 5
   ringlog perf beside --stuck 10 --rate 50000 --json`,
@@ -41,15 +40,16 @@ opened and nobody sent: the first round's, since later ones find what the first 
 	flags.IntVar(&options.Tails, "tails", 0, "`number` of consumers at the end")
 	flags.IntVar(&options.Scans, "scans", 0, "`number` of consumers that read everything")
 	flags.IntVar(&options.Stuck, "stuck", 0, "`number` of connections that do not read")
-	flags.Int64Var(&options.HistoryBytes, "history-bytes", 0, "what the topic has to have before anything is measured, in `bytes` (default 4 GiB with --scans, 64 MiB with --stuck)")
-	flags.DurationVar(&options.Settle, "settle", time.Second, "how long to wait before the server's memory is looked at, and for the cost of waiting connections")
+	flags.Int64Var(&options.HistoryBytes, "history-bytes", 0, "minimum topic size before measuring, in `bytes` (default 4 GiB with --scans, 64 MiB with --stuck)")
+	flags.DurationVar(&options.Settle, "settle", time.Second, "how long to wait before sampling the broker's memory, and how long to sample idle CPU")
 	flags.IntVar(&options.Rounds, "rounds", 1, "`number` of times that both phases are measured; the medians are printed")
 	flags.StringVar(&options.Producer.Topic, "topic", "", "`topic` to send to and to read (default perf-DURABILITY-PARTITIONS)")
 	loadFlags(command, &options.Producer.Load)
 	for _, name := range []string{"count", "interval"} {
 		_ = flags.MarkHidden(name) // fails only for a flag that is not there
 	}
-	flags.StringVar(&acks, "acks", acks, "`who` must have a record before it counts: all, leader or none")
+	flags.Int16Var(&options.Producer.ReplicationFactor, "replicas", 0, replicasUsage)
+	flags.StringVar(&acks, "acks", acks, "required `acks`: all, leader or none")
 	flags.IntVar(&options.Producer.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its memory and CPU too")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) (err error) {
 		if options.Producer.Acks, err = acksNamed(acks); err != nil {
@@ -87,7 +87,7 @@ func printBeside(output io.Writer, report perf.BesideReport) {
 	o := report.Parameters
 	fmt.Fprintf(output, "beside: %d rounds of %v alone and %v beside %d idle, %d tails, %d scans, %d stuck\n",
 		len(report.Rounds), o.Producer.Duration, o.Producer.Duration, o.Idle, o.Tails, o.Scans, o.Stuck)
-	rows := [][]string{{"", "MB/s", "p50", "p99", "p99.9", "tails MB/s", "end to end p50", "p99", "scans MB/s", "server CPU", "RSS MB", "most"}}
+	rows := [][]string{{"", "MB/s", "p50", "p99", "p99.9", "tails MB/s", "end to end p50", "p99", "scans MB/s", "server CPU", "RSS MB", "peak"}}
 	for _, phase := range []struct {
 		name string
 		of   func(perf.BesideRound) perf.BesidePhase
@@ -110,7 +110,7 @@ func printBeside(output io.Writer, report perf.BesideReport) {
 					grouped(float64(idle.ResidentBytesBefore)), grouped(float64(idle.ResidentBytesAfter)))
 			}
 			if server := idle.CPU.Server; server != nil {
-				fmt.Fprintf(output, ", server %.1f %% CPU while nobody sends", server.User+server.System)
+				fmt.Fprintf(output, ", server %.1f %% CPU while idle", server.User+server.System)
 			}
 			fmt.Fprintf(output, "; %d closed, %d answered\n", idle.Closed, idle.Answered)
 		}
@@ -119,7 +119,7 @@ func printBeside(output io.Writer, report perf.BesideReport) {
 		}
 		for _, phase := range []perf.BesidePhase{round.Alone, round.Beside} {
 			for _, name := range slices.Sorted(maps.Keys(phase.Errors)) {
-				fmt.Fprintf(output, "error: %s: %d replies\n", name, phase.Errors[name])
+				fmt.Fprintf(output, "error: %s: %d responses\n", name, phase.Errors[name])
 			}
 		}
 	}

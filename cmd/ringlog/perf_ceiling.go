@@ -17,23 +17,22 @@ func newPerfBare(app *application) *cobra.Command {
 	)
 	command := &cobra.Command{
 		Use:   "bare",
-		Short: "Measure the ceiling: the same load against the smallest program that keeps the same promise",
-		Long: `Measure the ceiling of this machine: the load of perf produce against the smallest program that
-receives the same bytes, checks them, makes them durable by the same rule and answers. It runs as
-a process of its own, on files of its own in --data-dir, which it removes. A broker's figure is
-stated as a share of this one.`,
+		Short: "Measure a minimal server with the same durability, as a baseline",
+		Long: `Run the load of perf produce against a minimal server that only checksums, writes and acknowledges
+batches with the same durability. It is the baseline for a broker on this machine. The server runs
+in a separate process and uses temporary files in --data-dir.`,
 		Example: `  ringlog perf bare --data-dir ./data --connections 16 --partitions 12
   ringlog perf bare --data-dir ./data --durability written --json`,
 		Args: exactly(),
 	}
 	loadFlags(command, &options.Load)
 	flags := command.Flags()
-	flags.StringVar(&acks, "acks", "all", "`who` must have a record before it counts: all, leader or none")
+	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
 	flags.StringVar(&options.Server.DataDir, "data-dir", "./data", "`directory` on the disk to measure")
-	flags.StringVar(&options.Server.Disk, "io", "auto", "`way` to reach the disk: auto, uring, portable or, if built with that tag, giouring")
-	flags.Int64Var(&options.Server.FileBytes, "file-bytes", 1<<30, "space of all files together, in `bytes`; each is written from its start again when it is full")
-	flags.StringVar(&history, "history", history, "`past` of the files: recycled (written once) or prepared (only allocated)")
-	flags.BoolVar(&serving, "serve", false, "be the server of a measurement, on standard input and output")
+	flags.StringVar(&options.Server.Disk, "io", "auto", "I/O `backend`: auto, uring, portable or, if built with that tag, giouring")
+	flags.Int64Var(&options.Server.FileBytes, "file-bytes", 1<<30, "total file size, in `bytes`; writes wrap around")
+	flags.StringVar(&history, "history", history, "initial `state` of the files: recycled (written once) or prepared (only allocated)")
+	flags.BoolVar(&serving, "serve", false, "run the baseline server, controlled through standard input and output")
 	_ = flags.MarkHidden("serve") // fails only for a flag that is not there
 	command.RunE = app.runs(func(ctx context.Context, _ []string) (err error) {
 		if serving {
@@ -66,11 +65,10 @@ func newPerfDevice(app *application) *cobra.Command {
 	options.EnsureDefaults()
 	command := &cobra.Command{
 		Use:   "device",
-		Short: "Measure the disk alone, flushes included",
-		Long: `Measure the disk alone: writes of one size from one thread, some of them in flight, on files of
-its own in --data-dir, which it removes. With --flush group, as the broker does it, flushes run
-back to back and a write counts when the flush that covers it has ended; with each, every write is
-flushed by itself; with none, nothing is.`,
+		Short: "Measure disk write and fsync performance",
+		Long: `Measure fixed-size writes from one thread to temporary files in --data-dir. With --flush group,
+fsyncs run back to back as in the broker, and a write counts when an fsync has covered it. With
+each, every write has its own fsync; with none, there is no fsync.`,
 		Example: `  ringlog perf device --data-dir ./data
   ringlog perf device --data-dir ./data --flush each --chunk-bytes 4096 --depth 1
   ringlog perf device --data-dir ./data --history prepared --json`,
@@ -79,13 +77,13 @@ flushed by itself; with none, nothing is.`,
 	flags := command.Flags()
 	flags.SortFlags = false
 	flags.StringVar(&options.DataDir, "data-dir", "./data", "`directory` on the disk to measure")
-	flags.StringVar(&options.Disk, "io", options.Disk, "`way` to reach the disk: auto, uring, portable or, if built with that tag, giouring")
-	flags.StringVar(&flush, "flush", flush, "`when` to flush: group, each or none")
+	flags.StringVar(&options.Disk, "io", options.Disk, "I/O `backend`: auto, uring, portable or, if built with that tag, giouring")
+	flags.StringVar(&flush, "flush", flush, "`when` to fsync: group, each or none")
 	flags.IntVar(&options.ChunkBytes, "chunk-bytes", options.ChunkBytes, "size of a write, in `bytes`")
-	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of writes in flight, all files together")
-	flags.IntVar(&options.Files, "files", options.Files, "`number` of files, written in turn")
-	flags.Int64Var(&options.FileBytes, "file-bytes", options.FileBytes, "space of all files together, in `bytes`; each is written from its start again when it is full")
-	flags.StringVar(&history, "history", history, "`past` of the files: recycled (written once) or prepared (only allocated)")
+	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of writes in flight over all files")
+	flags.IntVar(&options.Files, "files", options.Files, "`number` of files, written round-robin")
+	flags.Int64Var(&options.FileBytes, "file-bytes", options.FileBytes, "total file size, in `bytes`; writes wrap around")
+	flags.StringVar(&history, "history", history, "initial `state` of the files: recycled (written once) or prepared (only allocated)")
 	flags.DurationVar(&options.Duration, "duration", options.Duration, "how long to measure")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		options.History, options.Flush = perf.History(history), perf.FlushMode(flush)

@@ -19,20 +19,19 @@ func newPerfCommit(app *application) *cobra.Command {
 	options.Way, options.Shards, options.SegmentBytes, options.TailBytes = "", 0, 0, 0 // of the engine alone
 	command := &cobra.Command{
 		Use:   "commit",
-		Short: "Measure the storage engine without its network, or raw writes in its place",
-		Long: `Measure what it costs to append one small batch to each of many partitions and to have all of them
-safe: the storage engine without its network (--system engine), or a raw program that does the
-same writes with no engine. Each of these copies a batch once, takes one CRC-32C over it, writes
-past the page cache into files that were written before, and flushes:
+		Short: "Measure the storage engine without the network, or a raw-write baseline",
+		Long: `Measure durable appends of one small batch to each of many partitions, through the storage engine
+(--system engine) or a baseline. Each baseline copies and checksums a batch once and writes it
+with direct I/O to previously written files:
 
-  journal  all batches of a commit one behind the other in one file, then one flush
-  syncfs   one write for each partition's file, then one syncfs and one fdatasync
-  files    one write for each partition's file, then a flush of each, in parallel
-  direct   each partition for itself: every append in whole blocks, then a flush
+  journal  all batches of a commit in one file, then one fsync
+  syncfs   one write per partition file, then one syncfs and one fdatasync
+  files    one write per partition file, then parallel fsyncs
+  direct   independent partitions: each append is block-aligned and has its own fsync
 
-An append is one batch of --record-bytes, header included, with one record. The partitions are cut
-into --groups; a group is submitted as one produce request would be, and again when all of its
-appends are answered. The latency is what an appender sees: from there to there.`,
+An append is a one-record batch of --record-bytes, header included. Partitions are divided into
+--groups. Each group is submitted like one produce request, and again once it is acknowledged.
+Latency is from submission to acknowledgement.`,
 		Example: `  ringlog perf commit --data-dir ./data --partitions 384 --record-bytes 1024
   ringlog perf commit --data-dir ./data --partitions 384 --system journal --overlap=false
   ringlog perf commit --data-dir ./data --partitions 4 --record-bytes 1048576 --system direct --json`,
@@ -40,25 +39,25 @@ appends are answered. The latency is what an appender sees: from there to there.
 	}
 	flags := command.Flags()
 	flags.SortFlags = false
-	flags.StringVar(&options.DataDir, "data-dir", "./data", "`directory` on the disk to measure; the run's own is made in it and removed")
+	flags.StringVar(&options.DataDir, "data-dir", "./data", "`directory` on the disk to measure; a temporary subdirectory is used")
 	flags.StringVar((*string)(&options.System), "system", string(options.System), "`what` to measure: engine, journal, syncfs, files or direct")
-	flags.StringVar((*string)(&options.Way), "way", "", "`how` the engine makes appends durable: auto, with its journal, or without one: sync, one syncfs, or file, a flush of each file (default auto)")
-	flags.StringVar(&options.Disk, "io", options.Disk, "`way` to reach the disk: auto, uring, portable or, if built with that tag, giouring")
+	flags.StringVar((*string)(&options.Way), "way", "", "`how` the engine makes appends durable: auto (journal), sync (one syncfs) or file (fsync per file) (default auto)")
+	flags.StringVar(&options.Disk, "io", options.Disk, "I/O `backend`: auto, uring, portable or, if built with that tag, giouring")
 	flags.IntVar(&options.Partitions, "partitions", options.Partitions, "`number` of partitions")
 	flags.IntVar(&options.RecordBytes, "record-bytes", options.RecordBytes, "size of an append, a whole batch with one record, in `bytes`")
-	flags.StringVar((*string)(&options.Durability), "durability", string(options.Durability), "`promise` of an answer: durable or written")
+	flags.StringVar((*string)(&options.Durability), "durability", string(options.Durability), durabilityUsage)
 	flags.IntVar(&options.InFlight, "in-flight", options.InFlight, "`number` of appends in flight for each partition")
-	flags.IntVar(&options.Groups, "groups", options.Groups, "`number` of groups that one append to each partition is cut into")
-	flags.Int64Var(&options.InFlightBytes, "in-flight-bytes", options.InFlightBytes, "most that is in flight, in `bytes`; beyond it partitions take turns")
+	flags.IntVar(&options.Groups, "groups", options.Groups, "`number` of groups to divide the partitions into")
+	flags.Int64Var(&options.InFlightBytes, "in-flight-bytes", options.InFlightBytes, "maximum `bytes` in flight over all partitions")
 	flags.DurationVar(&options.WarmUp, "warm-up", options.WarmUp, "how long to run before measuring")
 	flags.DurationVar(&options.Duration, "duration", options.Duration, "how long to measure")
 	flags.Int64Var(&options.JournalBytes, "journal-bytes", options.JournalBytes, "size of the journal, in `bytes`")
 	flags.IntVar(&options.Shards, "shards", 0, "`number` of the engine's shards (default 1)")
-	flags.Int64Var(&options.SpaceBytes, "space-bytes", options.SpaceBytes, "most that all files may take, in `bytes`")
+	flags.Int64Var(&options.SpaceBytes, "space-bytes", options.SpaceBytes, "maximum total file size, in `bytes`")
 	flags.Int64Var(&options.SegmentBytes, "segment-bytes", 0, "size of the engine's segments, in `bytes` (default: by --space-bytes)")
-	flags.Int64Var(&options.TailBytes, "tail-bytes", 0, "memory of the engine for what was appended, in `bytes` (default 2147483648)")
-	flags.BoolVar(&options.Prewrite, "prewrite", false, "let the engine write zeros over the space that it prepares")
-	flags.BoolVar(&overlap, "overlap", true, "let a raw program write the next commit while one is flushed")
+	flags.Int64Var(&options.TailBytes, "tail-bytes", 0, "size of the engine's tail cache, in `bytes` (default 2147483648)")
+	flags.BoolVar(&options.Prewrite, "prewrite", false, "zero-fill preallocated space")
+	flags.BoolVar(&overlap, "overlap", true, "let a baseline write the next commit during an fsync")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		options.Serial = !overlap
 		options.EnsureDefaults()
@@ -66,7 +65,7 @@ appends are answered. The latency is what an appender sees: from there to there.
 			return usageErrorf("%w", err)
 		}
 		if !app.json {
-			fmt.Fprintf(app.errorOutput, "files and journal are written once before it runs for %s\n", options.WarmUp+options.Duration)
+			fmt.Fprintf(app.errorOutput, "initialising files and journal, then running for %s\n", options.WarmUp+options.Duration)
 		}
 		done := app.progress("commit", options.WarmUp+options.Duration)
 		report, err := commit.Run(ctx, options)

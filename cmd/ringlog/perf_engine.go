@@ -16,12 +16,12 @@ func printEngine(output io.Writer, r *perf.EngineReport) {
 	if r.JournalBytes > 0 {
 		line("journal", "%s commits/s, of %s appends and %s bytes; %s logs in a frame",
 			grouped(r.CommitsPerSecond), grouped(r.AppendsPerCommit), grouped(r.BytesPerCommit), grouped(r.EntriesPerFrame))
-		line("", "flushes: %s", flushTimes(r.CommitTimes))
+		line("", "fsyncs: %s", flushTimes(r.CommitTimes))
 		line("", "%.0f %% of %s bytes in use at the end; %d trims; appends waited for one for %.2f s",
 			100*r.JournalFill, grouped(float64(r.JournalBytes)), r.Trims, r.JournalFullSeconds)
 	}
-	line("segments", "rounds of flushes: %s", flushTimes(r.SegmentFlushes))
-	line("ways", "%.0f %% of appends and %.0f %% of bytes by the journal, the rest direct; %.0f %% of appends wait for no flush",
+	line("segments", "fsync rounds: %s", flushTimes(r.SegmentFlushes))
+	line("paths", "%.0f %% of appends and %.0f %% of bytes by the journal, the rest direct; %.0f %% of appends do not wait for fsync",
 		100*r.JournalShare, 100*r.JournalByteShare, 100*r.RelaxedShare)
 	var kinds []string
 	for _, kind := range []string{"journal", "segments", "prepared", "other"} {
@@ -29,7 +29,7 @@ func printEngine(output io.Writer, r *perf.EngineReport) {
 	}
 	line("device", "%.2f bytes written for each byte appended: %s (of segments %.2f are write-back)",
 		r.Amplification, strings.Join(kinds, ", "), r.Written["write_back"])
-	line("tails", "%s bytes in memory, %s of them in no segment", grouped(float64(r.TailBytes)), grouped(float64(r.DirtyBytes)))
+	line("tails", "%s bytes in memory, %s not yet in a segment", grouped(float64(r.TailBytes)), grouped(float64(r.DirtyBytes)))
 }
 
 // flushTimes prints how long flushes took.

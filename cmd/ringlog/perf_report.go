@@ -27,6 +27,9 @@ func printReport(output io.Writer, report perf.Report) {
 		fmt.Fprintf(output, "  latency     p50 %s, p99 %s, p99.9 %s, max %s\n",
 			micros(latency.P50), micros(latency.P99), micros(latency.P999), micros(latency.Max))
 	}
+	if late := report.Lateness; late != nil {
+		fmt.Fprintf(output, "  generator   late by p50 %s, p99 %s (included in latency)\n", micros(late.P50), micros(late.P99))
+	}
 	if report.Engine != nil {
 		printEngine(output, report.Engine)
 	}
@@ -36,7 +39,7 @@ func printReport(output io.Writer, report perf.Report) {
 	}
 	fmt.Fprintf(output, ", others %.0f %% (of one core; there are %d)\n", report.CPU.Foreign, report.Environment.Cores)
 	for _, name := range slices.Sorted(maps.Keys(report.Errors)) {
-		fmt.Fprintf(output, "  error       %s: %d replies\n", name, report.Errors[name])
+		fmt.Fprintf(output, "  error       %s: %d responses\n", name, report.Errors[name])
 	}
 	for _, note := range report.Notes {
 		fmt.Fprintf(output, "  note        %s\n", note)
@@ -53,7 +56,7 @@ func printWindow(output io.Writer, window perf.Window) {
 		fmt.Fprintf(output, "  server %.0f %% CPU, %s bytes", server.User+server.System, grouped(float64(window.ServerResidentBytes)))
 	}
 	for _, name := range slices.Sorted(maps.Keys(window.Errors)) {
-		fmt.Fprintf(output, "  %s: %d replies", name, window.Errors[name])
+		fmt.Fprintf(output, "  %s: %d responses", name, window.Errors[name])
 	}
 	fmt.Fprintln(output)
 }

@@ -145,3 +145,9 @@ func (s *canvas) bar(a axis, p Point, y float64, color string) {
 	}
 	s.text(a.pixel(max(p.Y, p.High))+5, y, "start", Number(p.Y))
 }
+
+// Empty reports whether the chart has no point to draw.
+func (c Chart) Empty() bool {
+	xs, _ := c.values()
+	return len(xs) == 0
+}

@@ -1,0 +1,166 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/internal/chart"
+	"ringlog/internal/lab"
+)
+
+type perfRun struct {
+	*application
+	target             lab.Target
+	overrides          []string
+	rounds             int
+	jsonPath, htmlPath string
+	list, dryRun       bool
+}
+
+func newPerfRun(app *application) *cobra.Command {
+	run := perfRun{application: app}
+	command := &cobra.Command{
+		Use:   "run WORKLOAD...",
+		Short: "Run built-in or TOML workloads against any Kafka-compatible cluster",
+		Long: `Run workloads and report throughput, latency and resource use. WORKLOAD is a TOML file or a
+built-in name (see --list). Each run creates its own topic and deletes it afterwards.
+Flags override the workload's keys; --dry-run prints all keys as a workload file.`,
+		Example: `  ringlog perf run bulk --html report.html
+  ringlog perf run latency --rate 20000,50000,100000 --replicas 3
+  ringlog perf run orders --dry-run > mine.toml
+  ringlog perf run mine.toml --rounds 5 --out before.json`,
+	}
+	app.clientFlags(command)
+	run.addFlags(command)
+	command.RunE = app.runs(run.execute)
+	return command
+}
+
+func (r *perfRun) addFlags(command *cobra.Command) {
+	flags := command.Flags()
+	override := func(name, format, usage string) {
+		flags.Func(name, usage, func(value string) error {
+			r.overrides = append(r.overrides, fmt.Sprintf(format, value))
+			return nil
+		})
+	}
+	override("protocol", "protocol=%s", "client `driver`: "+strings.Join(lab.Protocols(), ", "))
+	override("duration", "duration=%s", "measured `duration` of each run")
+	override("warm-up", "warm_up=%s", "unmeasured `duration` before each run")
+	override("rate", "rates=[%s]", "offered `records` per second, or a comma-separated list; 0 is unlimited")
+	override("partitions", "partitions=%s", "`number` of partitions")
+	override("replicas", "replicas=%s", "replication `factor`")
+	override("groups", "groups=%s", "`number` of consumer groups")
+	override("durability", "durability=%s", durabilityUsage)
+	override("set", "%s", "override any workload key, as `key=value` (repeatable)")
+	flags.IntVar(&r.rounds, "rounds", 1, "`number` of runs of each workload; perf compare needs 3")
+	flags.StringVar(&r.target.Label, "label", "", "`name` of the system in reports (default: the broker addresses)")
+	flags.IntSliceVar(&r.target.PIDs, "server-pid", nil, "process `ids` of local brokers, to report their CPU, memory, disk and network use")
+	flags.StringVar(&r.jsonPath, "out", "", "write the JSON report to `file`")
+	flags.StringVar(&r.htmlPath, "html", "", "write a self-contained HTML report to `file`")
+	flags.BoolVar(&r.list, "list", false, "list the built-in workloads")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "validate and print the workloads without running them")
+}
+
+func (r *perfRun) execute(ctx context.Context, names []string) error {
+	if r.list {
+		names = lab.Builtins()
+	}
+	workloads, err := r.load(names)
+	switch {
+	case err != nil:
+		return usageErrorf("%w", err)
+	case r.rounds < 1:
+		return usageErrorf("--rounds must be at least 1")
+	case r.list || r.dryRun:
+		return r.print(workloads, func() { r.printWorkloads(workloads) })
+	}
+	if err := checkReportPaths(names, r.jsonPath, r.htmlPath); err != nil {
+		return err
+	}
+	if err := r.reachable(ctx); err != nil {
+		return err
+	}
+	r.target.Brokers, r.target.Label = r.brokerList(), cmp.Or(r.target.Label, r.brokers)
+	report := lab.NewReport()
+	report.Runs, err = r.runRounds(ctx, workloads)
+	if report.Runs[0].Seconds == 0 {
+		return explainPerf(err)
+	}
+	return errors.Join(explainPerf(err), lab.Save(r.jsonPath, report.WriteJSON), lab.Save(r.htmlPath, report.Page().WriteHTML),
+		r.print(report, func() {
+			for _, runs := range report.Runs.ByWorkload() {
+				r.printResults(runs.Details(), append([]string{runs[0].Workload.Caption()}, runs.Warnings()...))
+			}
+		}))
+}
+
+func (r *perfRun) load(names []string) (workloads []lab.Workload, err error) {
+	if len(names) == 0 {
+		return nil, fmt.Errorf("specify a workload file or one of: %s", strings.Join(lab.Builtins(), ", "))
+	}
+	for _, name := range names {
+		w, err := lab.Load(name, r.overrides...)
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(workloads, func(other lab.Workload) bool { return other.Name == w.Name }) {
+			return nil, fmt.Errorf("two workloads are named %q: set a distinct name in each file, or repeat one with --rounds", w.Name)
+		}
+		workloads = append(workloads, w)
+	}
+	return workloads, nil
+}
+
+func (r *perfRun) runRounds(ctx context.Context, workloads []lab.Workload) (runs lab.Runs, err error) {
+	for round := range r.rounds {
+		for _, workload := range workloads {
+			for _, step := range workload.Steps() {
+				result, err := lab.Run(ctx, step, r.target, func(status string) {
+					fmt.Fprintf(r.errorOutput, "%s, round %d/%d, %s\n", printable(step.Title()), round+1, r.rounds, status)
+				})
+				if runs = append(runs, result); err != nil {
+					return runs, err
+				}
+			}
+		}
+	}
+	return runs, nil
+}
+
+func (r *perfRun) printWorkloads(workloads []lab.Workload) {
+	for _, w := range workloads {
+		if r.list {
+			fmt.Fprintf(r.output, "%-20s%s\n", w.Name, w.Description)
+		} else {
+			fmt.Fprintln(r.output, w.TOML())
+		}
+	}
+}
+
+func (app *application) printResults(results chart.Table, notes []string) {
+	table(app.output, append([][]string{results.Header}, results.Rows...))
+	for _, note := range notes {
+		fmt.Fprintf(app.output, "note: %s\n", printable(note))
+	}
+	fmt.Fprintln(app.output)
+}
+
+// checkReportPaths rejects outputs that cannot be written or would replace an input or each other.
+func checkReportPaths(inputs []string, outputs ...string) error {
+	for i, path := range outputs {
+		if path != "" && slices.ContainsFunc(slices.Concat(inputs, outputs[:i]), func(other string) bool { return lab.SameFile(path, other) }) {
+			return usageErrorf("cannot write a report to %q: the command already uses that file", path)
+		}
+		if err := lab.CheckWritable(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package lab
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"ringlog/perf"
+)
+
+// Driver runs a workload over one protocol. Produce and Consume call job.Started
+// once they are connected, and report what they move to the job.
+type Driver interface {
+	// CreateTopic and DeleteTopic manage job.Topic.
+	CreateTopic(ctx context.Context, job Job) error
+	DeleteTopic(ctx context.Context, job Job) error
+	// Produce runs all producers and waits for their acknowledgements.
+	// Drivers for client libraries use Job.Generate.
+	Produce(ctx context.Context, job Job) error
+	// Consume reads the topic with job.Consumers consumers until ctx ends: from the
+	// log end, or, if job.Scan is set, the existing records repeatedly.
+	Consume(ctx context.Context, job Job) error
+}
+
+// drivers are the values of a workload's protocol.
+var drivers = map[string]Driver{
+	"raw":   rawDriver{},
+	"kafka": kafkaDriver{},
+}
+
+// Protocols returns the names of the built-in drivers.
+func Protocols() []string { return slices.Sorted(maps.Keys(drivers)) }
+
+// Target is the system under test.
+type Target struct {
+	// Label names the system in reports.
+	Label   string
+	Brokers []string
+	Dial    perf.Dialer
+	// PIDs are local broker processes whose resource use is sampled.
+	PIDs []int
+	// Driver, if set, replaces the driver of the workload's protocol.
+	Driver Driver
+}
+
+// Job is the input of one driver call. It implements perf.Observer.
+type Job struct {
+	Workload
+	Target
+	Topic string
+	// Producers send for Length or, if that is zero, until Count records are sent.
+	Length time.Duration
+	Count  int64
+	// Group is a unique consumer group name.
+	Group string
+	Scan  bool
+
+	flow, lateness *meter
+	started        chan<- int
+}
+
+// Started reports that the job's clients are connected. serverPID is a process
+// that the driver itself started, or 0. Only the first call counts.
+func (j *Job) Started(serverPID int) {
+	select {
+	case j.started <- serverPID:
+	default:
+	}
+}
+
+// Late records how late a waiting sender woke up.
+func (j *Job) Late(by time.Duration) {
+	now := time.Now()
+	j.lateness.add(now.Add(-by), now, Totals{Records: 1})
+}
+
+// Completed records a batch of fixed-size records.
+func (j *Job) Completed(since, now time.Time, records, batchBytes int64) {
+	if j.Scan {
+		since = time.Time{}
+	}
+	j.flow.add(since, now, Totals{records, records * int64(j.RecordBytes), batchBytes})
+}
+
+// Received records one consumed value from Generate.
+func (j *Job) Received(value []byte, now time.Time) {
+	var since time.Time
+	if !j.Scan {
+		since = stampOf(value)
+	}
+	j.flow.add(since, now, Totals{Records: 1, Bytes: int64(len(value))})
+}

@@ -1,0 +1,74 @@
+package lab
+
+import (
+	"sync"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"ringlog/perf"
+)
+
+// meter aggregates one flow over all its connections. Throughput counts what completes
+// between open and the last sample. Latency counts what was scheduled in the measured
+// period, however late it completes, so a stall at the end is not lost.
+type meter struct {
+	mutex            sync.Mutex
+	from, to         time.Time
+	total, interval  Totals
+	latency, current *hdrhistogram.Histogram
+}
+
+func newMeter() *meter { return &meter{latency: perf.NewHistogram(), current: perf.NewHistogram()} }
+
+func (m *meter) add(since, now time.Time, moved Totals) {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.interval.add(moved)
+	if since.IsZero() {
+		return
+	}
+	perf.RecordLatency(m.current, now.Sub(since), moved.Records)
+	if !since.Before(m.from) && since.Before(m.to) {
+		perf.RecordLatency(m.latency, now.Sub(since), moved.Records)
+	}
+}
+
+// open discards the warm-up and starts the measured period.
+func (m *meter) open(from, to time.Time) {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	m.from, m.to, m.total, m.interval = from, to, Totals{}, Totals{}
+	m.current.Reset()
+	m.latency.Reset()
+}
+
+// sample ends an interval.
+func (m *meter) sample(seconds float64) Flow {
+	fresh := perf.NewHistogram()
+	m.mutex.Lock()
+	moved, latency := m.interval, m.current
+	m.total.add(moved)
+	m.interval, m.current = Totals{}, fresh
+	m.mutex.Unlock()
+	return newFlow(moved, latency, seconds)
+}
+
+func (m *meter) result(seconds float64) Flow {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	flow := newFlow(m.total, m.latency, seconds)
+	if flow.Latency != nil {
+		encoded, _ := m.latency.Encode(hdrhistogram.V2CompressedEncodingCookieBase) // writes to memory
+		flow.Histogram = string(encoded)
+	}
+	return flow
+}
+
+func newFlow(moved Totals, latency *hdrhistogram.Histogram, seconds float64) Flow {
+	if seconds == 0 {
+		return Flow{}
+	}
+	return Flow{Totals: moved, RecordsPerSecond: float64(moved.Records) / seconds,
+		MBPerSecond: float64(moved.Bytes) / 1e6 / seconds, Latency: perf.Summarise(latency)}
+}

@@ -1,0 +1,90 @@
+package lab
+
+import (
+	"math"
+
+	"ringlog/perf"
+)
+
+// direction says which way a metric improves.
+type direction int
+
+const (
+	lower direction = iota - 1
+	neutral
+	higher
+)
+
+// metric is one figure of a run. Its value is not finite if it was not measured.
+type metric struct {
+	name   string
+	better direction
+	value  func(Result) float64
+}
+
+// measured treats zero as not measured.
+func measured(v float64) float64 {
+	if v == 0 {
+		return math.NaN()
+	}
+	return v
+}
+
+type percentiles struct{ p50, p99, p999 float64 }
+
+func millis(l *perf.Latency) percentiles {
+	if l == nil {
+		return percentiles{math.NaN(), math.NaN(), math.NaN()}
+	}
+	return percentiles{float64(l.P50) / 1000, float64(l.P99) / 1000, float64(l.P999) / 1000}
+}
+
+func (s Sample) megabytesPerSecond(bytes int64) float64 { return float64(bytes) / 1e6 / s.Seconds }
+
+// ofBrokers returns v if broker processes were sampled.
+func (s Sample) ofBrokers(v float64) float64 {
+	if len(s.Brokers) == 0 {
+		return math.NaN()
+	}
+	return v
+}
+
+// networkBytes is the generator's traffic in both directions. Loopback reports each byte twice.
+func (s Sample) networkBytes() (sum int64) {
+	for _, traffic := range s.Generator.Network {
+		sum += traffic.RxBytes + traffic.TxBytes
+	}
+	return sum - s.Generator.Network["lo"].RxBytes
+}
+
+var (
+	throughput = metric{"MB/s", higher, func(r Result) float64 { return r.Primary(r.Workload).MBPerSecond }}
+	p50        = metric{"p50 ms", lower, func(r Result) float64 { return millis(r.Produce.Latency).p50 }}
+	p99        = metric{"p99 ms", lower, func(r Result) float64 { return millis(r.Produce.Latency).p99 }}
+	endToEnd   = metric{"end-to-end p99 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p99 }}
+	efficiency = metric{"MB per broker CPU second", higher, func(r Result) float64 {
+		return float64(r.Primary(r.Workload).Bytes) / 1e6 / r.brokerTotal().CPUSeconds
+	}}
+	brokerCPU = metric{"broker CPU cores", neutral, func(r Result) float64 { return r.ofBrokers(r.brokerTotal().CPUSeconds / r.Seconds) }}
+	brokerRSS = metric{"broker RSS MB", neutral, func(r Result) float64 { return r.ofBrokers(float64(r.brokerTotal().RSSBytes) / 1e6) }}
+
+	headlineMetrics = []metric{throughput, p50, p99, endToEnd, efficiency, brokerRSS}
+
+	allMetrics = []metric{
+		throughput,
+		{"records/s", neutral, func(r Result) float64 { return r.Primary(r.Workload).RecordsPerSecond }},
+		p50, p99,
+		{"p99.9 ms", neutral, func(r Result) float64 { return millis(r.Produce.Latency).p999 }},
+		{"consumed MB/s", neutral, func(r Result) float64 { return measured(r.Consume.MBPerSecond) }},
+		{"end-to-end p50 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p50 }},
+		endToEnd,
+		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
+		efficiency, brokerCPU, brokerRSS,
+		{"disk write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskWriteBytes)) }},
+		{"disk read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskReadBytes)) }},
+		{"network MB/s", neutral, func(r Result) float64 { return measured(r.megabytesPerSecond(r.networkBytes())) }},
+		{"generator CPU cores", neutral, func(r Result) float64 { return measured(r.Generator.CPUSeconds / r.Seconds) }},
+		{"generator lateness p50 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p50 }},
+		{"generator lateness p99 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p99 }},
+	}
+)
