@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	kafkaVersion = "4.4.0"
+	// kafkaJavaOptions are the defaults of Kafka's start scripts.
+	kafkaJavaOptions = "-server -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
+	// retentionCheck makes retention act within a run; Kafka's default is five minutes.
+	retentionCheck = "log.retention.check.interval.ms=1000"
+
+	kafkaProject = `<project><modelVersion>4.0.0</modelVersion><groupId>ringlog</groupId><artifactId>peers</artifactId><version>1</version><dependencies>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + kafkaVersion + `</version></dependency>
+<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>` + kafkaVersion + `</version></dependency>
+</dependencies></project>`
+
+	kafkaProperties = `process.roles=broker,controller
+node.id=%d
+listeners=PLAINTEXT://%s,CONTROLLER://%s
+controller.listener.names=CONTROLLER
+controller.quorum.voters=%s
+log.dirs=%s
+offsets.topic.replication.factor=%d
+log.initial.task.delay.ms=1000
+log.segment.delete.delay.ms=1000
+` + retentionCheck
+)
+
+func (o *options) installKafka(ctx context.Context) error {
+	if o.kafkaJars != "" {
+		return nil
+	}
+	project := filepath.Join("bin", "kafka-"+kafkaVersion)
+	o.kafkaJars = filepath.Join(project, "libs")
+	if _, err := os.Stat(o.kafkaJars); err == nil {
+		return nil
+	}
+	log.Print("installing Apache Kafka ", kafkaVersion, " with Maven")
+	if err := os.MkdirAll(project, 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(project, "pom.xml"), []byte(kafkaProject), 0o644); err != nil {
+		return err
+	}
+	if _, err := output(exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DincludeScope=runtime")); err != nil {
+		return err
+	}
+	return os.Rename(filepath.Join(project, "target", "dependency"), o.kafkaJars)
+}
+
+// java returns the JVM arguments that run one of Kafka's classes.
+func (o *options) java(classAndArguments ...string) []string {
+	return slices.Concat(strings.Fields(o.javaOptions), []string{"-cp", filepath.Join(o.kafkaJars, "*")}, classAndArguments)
+}
+
+func startKafka(ctx context.Context, c *cluster) error {
+	o := c.options
+	if err := o.installKafka(ctx); err != nil {
+		return err
+	}
+	jars, _ := filepath.Glob(filepath.Join(o.kafkaJars, "kafka_*.jar"))
+	if len(jars) == 0 {
+		return fmt.Errorf("%s has no Kafka broker jar", o.kafkaJars)
+	}
+	c.version = strings.TrimSuffix(filepath.Base(jars[0]), ".jar") + " with " + o.javaOptions
+	var voters []string
+	for node := range c.nodes {
+		c.target.Brokers = append(c.target.Brokers, c.address(2*node))
+		voters = append(voters, fmt.Sprintf("%d@%s", node, c.address(2*node+1)))
+	}
+	configOf := func(node int) string { return filepath.Join(c.dir, fmt.Sprint(node, ".properties")) }
+	for node := range c.nodes {
+		config := fmt.Appendf(nil, kafkaProperties, node, c.address(2*node), c.address(2*node+1), strings.Join(voters, ","), filepath.Join(c.dir, fmt.Sprint(node)), c.nodes)
+		if err := os.WriteFile(configOf(node), config, 0o644); err != nil {
+			return err
+		}
+		format := o.java("kafka.tools.StorageTool", "format", "--cluster-id", "cmluZ2xvZy1wZWVycy0wMQ", "--config", configOf(node))
+		if _, err := output(exec.CommandContext(ctx, "java", format...)); err != nil {
+			return err
+		}
+	}
+	for node := range c.nodes {
+		if err := c.spawn(c.log, "java", o.java("kafka.Kafka", configOf(node))...); err != nil {
+			return err
+		}
+	}
+	return c.awaitReady(ctx)
+}

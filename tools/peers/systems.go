@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ringlog/internal/lab"
+	"ringlog/perf"
+)
+
+// system is a server and the durability of its topics. Systems with the same server share a cluster.
+type system struct {
+	name, server string
+	durability   perf.Durability
+	start        func(context.Context, *cluster) error
+}
+
+const defaultSystems = "ringlog,ringlog-written,kafka,kafka-fsync,jetstream,jetstream-fsync,bare"
+
+var systems = []system{
+	{"ringlog", "ringlog", perf.Durable, startCandidate()},
+	{"ringlog-written", "ringlog", perf.Written, startCandidate()},
+	{"ringlog-512m", "ringlog-512m", perf.Durable, startCandidate("memory=512MiB")},
+	{"baseline", "baseline", perf.Durable, startBaseline},
+	{"baseline-written", "baseline", perf.Written, startBaseline},
+	{"kafka", "kafka", perf.Written, startKafka},
+	{"kafka-fsync", "kafka", perf.Durable, startKafka},
+	{"jetstream", "jetstream", perf.Written, startJetStream("")},
+	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
+	{"bare", "bare", perf.Durable, startBare},
+}
+
+// pairings are the comparisons reported, as candidate and baseline:
+// default against default, fsync against fsync, and neither with fsync.
+var pairings = [][2]string{
+	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"},
+	{"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
+	{"ringlog", "bare"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
+}
+
+func systemNames() (names []string) {
+	for _, s := range systems {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+func (o *options) selectedSystems() (selected []system, _ error) {
+	names := o.systems
+	if names == "" {
+		if names = defaultSystems; o.hasBaseline() {
+			names = "ringlog,baseline"
+		}
+	}
+	for _, name := range appendNew(nil, strings.Split(names, ",")...) {
+		index := slices.Index(systemNames(), name)
+		if index < 0 {
+			return nil, fmt.Errorf("unknown system %q (available: %s)", name, strings.Join(systemNames(), ", "))
+		}
+		if systems[index].server == "baseline" && !o.hasBaseline() {
+			return nil, fmt.Errorf("system %s requires -baseline or -baseline-set", name)
+		}
+		selected = append(selected, systems[index])
+	}
+	return selected, nil
+}
+
+func (o *options) hasBaseline() bool { return o.baseline.binary != "" || o.baseline.settings != nil }
+
+func (s system) supports(w lab.Workload) bool {
+	switch s.server {
+	case "bare":
+		return produceOnly(w) && w.Replicas == 1 && w.Protocol == "raw"
+	case "jetstream", "jetstream-fsync":
+		return w.Compression == "none" && w.Acks.Code != 0
+	case "kafka":
+		return w.Protocol == "raw" || w.Protocol == "kafka"
+	}
+	return true
+}
+
+func produceOnly(w lab.Workload) bool { return w.Groups == 0 && w.PrefillBytes == 0 }

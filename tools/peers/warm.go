@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"slices"
+	"time"
+
+	"ringlog/internal/lab"
+)
+
+// warm produces and consumes small batches until the throughput stops rising.
+func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
+	// A JVM pauses between compiler tiers, which short steps would mistake for a plateau.
+	step := time.Second
+	if s.server == "kafka" {
+		step = time.Duration(4+2*c.nodes) * time.Second
+	}
+	w, err := lab.Load("bulk", "batch_bytes=4096", "partitions=6", "groups=1", "durability=written", "warm_up=0s",
+		fmt.Sprint("duration=", step), fmt.Sprint("replicas=", c.nodes))
+	if err != nil || !s.supports(w) {
+		return err
+	}
+	var rates []float64
+	for start := time.Now(); !flat(rates); {
+		if time.Since(start) >= e.warmMax {
+			e.note("%s (nodes: %d) was not warmed until its throughput was flat.", s.server, c.nodes)
+			break
+		}
+		result, err := lab.Run(ctx, w, c.target, func(string) {})
+		if err != nil {
+			return fmt.Errorf("warm %s: %w", s.server, err)
+		}
+		log.Printf("  warming %s: %v", s.server, result.Produce)
+		rates = append(rates, result.Produce.RecordsPerSecond)
+	}
+	return nil
+}
+
+// flat reports whether the last two of at least four rates exceed the earlier ones by at most 5 %.
+func flat(rates []float64) bool {
+	split := len(rates) - 2
+	return split >= 2 && slices.Max(rates[split:]) <= 1.05*slices.Max(rates[:split])
+}
