@@ -147,7 +147,7 @@ func TestTheJournalCannotBeMade(t *testing.T) {
 	if err == nil {
 		stop(t, s)
 	}
-	if err == nil || !strings.Contains(err.Error(), "make the commit journal shard-0.journal of 4194304 bytes") {
+	if err == nil || !strings.Contains(err.Error(), "create the commit journal shard-0.journal of 4194304 bytes") {
 		t.Errorf("got %v", err)
 	}
 }

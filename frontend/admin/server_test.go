@@ -219,7 +219,7 @@ func TestTheIndexNamesEveryPath(t *testing.T) {
 		}
 	}
 	status, contentType, body := get(t, server, "/v1/topic")
-	if want := `{"error":"not found: /v1/topic; see what there is: /v1/"}` + "\n"; status != 404 || contentType != "application/json" || body != want {
+	if want := `{"error":"not found: /v1/topic; resources are listed at /v1/"}` + "\n"; status != 404 || contentType != "application/json" || body != want {
 		t.Errorf("a path that is not there: %d, %s, %s", status, contentType, body)
 	}
 }
