@@ -13,6 +13,8 @@ need jq jq
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount
   need mkfs.ext4 e2fsprogs
   need mkfs.xfs xfsprogs
+  need ip iproute2
+  need nft nftables
 fi
 
 # Prometheus checks the alerts and the dashboard. Only its two programs are taken out of Debian's package, into bin:

@@ -34,7 +34,7 @@ type device struct {
 // newDevice makes a file system of the kind and mounts it, for the test's time.
 func newDevice(t *testing.T, kind string) device {
 	t.Helper()
-	if os.Getenv(soakVariable) == "" {
+	if os.Getenv(soakVariable) == "" || os.Geteuid() != 0 {
 		t.Skip(noSoak)
 	}
 	image := filepath.Join(t.TempDir(), "image")
