@@ -1,0 +1,39 @@
+package devcluster
+
+import (
+	"errors"
+	"io"
+	"net"
+)
+
+// ReservePorts finds a free port range below the ephemeral ports. It holds the
+// last port until the reservation is closed, which keeps concurrent callers
+// out of the range even while its nodes are down.
+func ReservePorts() (base int, reservation io.Closer, err error) {
+	for base := 7100; base < 9000; base += Ports {
+		listener, err := net.Listen("tcp", loopback(base+Ports-1))
+		if err != nil {
+			continue
+		}
+		for port := base; port < base+Ports-1 && err == nil; port++ {
+			err = checkFree(loopback(port))
+		}
+		if err == nil {
+			return base, listener, nil
+		}
+		listener.Close()
+	}
+	return 0, nil, errors.New("no free range of 100 ports between 7100 and 9000")
+}
+
+// checkFree keeps a cluster from mistaking another process for one of its nodes.
+func checkFree(addresses ...string) error {
+	for _, address := range addresses {
+		listener, err := net.Listen("tcp", address)
+		if err != nil {
+			return err
+		}
+		listener.Close()
+	}
+	return nil
+}

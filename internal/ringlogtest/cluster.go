@@ -1,0 +1,55 @@
+package ringlogtest
+
+import (
+	"os"
+	"testing"
+
+	"ringlog/internal/devcluster"
+)
+
+// KeptOnFailure returns a temporary directory that outlives a failed test.
+func KeptOnFailure(t testing.TB) string {
+	dir, err := os.MkdirTemp("", "ringlog-cluster-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("data and logs are kept in %s", dir)
+		} else {
+			os.RemoveAll(dir)
+		}
+	})
+	return dir
+}
+
+// ClusterPorts reserves a port range for the test and returns its base.
+func ClusterPorts(t testing.TB) int {
+	base, reservation, err := devcluster.ReservePorts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { reservation.Close() })
+	return base
+}
+
+// StartCluster runs a cluster until the test ends. Settings are name=value.
+func StartCluster(t testing.TB, nodes int, settings ...string) *devcluster.Cluster {
+	t.Helper()
+	cluster, err := devcluster.New(devcluster.Options{
+		Binary: Binary(t), Dir: KeptOnFailure(t), Nodes: nodes, BasePort: ClusterPorts(t),
+		Settings: append([]string{"ringlog.journal.bytes=4MiB"}, settings...),
+		OnExit:   func(_ *devcluster.Node, err error) { t.Error(err) },
+	})
+	if err == nil {
+		t.Cleanup(cluster.Kill)
+		err = cluster.Start(t.Context())
+	}
+	if err == nil {
+		err = cluster.AwaitInSync(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cluster
+}
