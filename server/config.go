@@ -46,7 +46,7 @@ type Config struct {
 	IO string
 	// Shards is how many threads of the storage engine, each with a way to the disk of its
 	// own, share the logs. One serves a device and up to four cores; it may be
-	// changed from one start to the next. Default 1.
+	// changed from one start to the next. Default: one per four cores, limited by memory.
 	Shards int
 	// NetworkEngine is who serves clients: "loop" is event loops, which hand over connections
 	// that move much to goroutines of their own; "stream" is goroutines for every
@@ -147,7 +147,6 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.KafkaAddr, "127.0.0.1:9092")
 	setDefault(&c.AdminAddr, "127.0.0.1:9644")
 	setDefault(&c.IO, IOAuto)
-	setDefault(&c.Shards, 1)
 	setDefault(&c.NetworkEngine, defaultNetworkEngine)
 	setDefault(&c.NetworkLoops, loop.DefaultLoopCount())
 	setDefault(&c.ScrubBytesPerSecond, defaultScrubBytesPerSecond)
@@ -160,6 +159,7 @@ func (c *Config) EnsureDefaults() {
 	}
 	setDefault(&c.ColdBytes, c.MemoryBytes/4)
 	setDefault(&c.GroupsBytes, max(c.MemoryBytes/4, 64<<20))
+	setDefault(&c.Shards, newBudget(c.MemoryBytes, c.ColdBytes).defaultShards(availableCores, c.JournalBytes))
 	if c.JournalBytes == 0 {
 		c.JournalBytes = newBudget(c.MemoryBytes, c.ColdBytes).journalBytes(c.Shards)
 	}

@@ -87,7 +87,7 @@ var ownSettings = []Setting{
 	{Name: "io", Default: IOAuto,
 		Documentation: "Disk I/O backend: uring, portable, or auto (io_uring if available). Binaries built with the giouring tag also accept giouring.",
 		set:           func(c *Config, value string) error { c.IO = value; return nil }},
-	{Name: "shards", Default: "1",
+	{Name: "shards", Default: "one per four cores, limited by memory",
 		Documentation: "Number of storage engine threads. One is enough for one device and up to four cores. Can be changed between restarts.",
 		set: func(c *Config, value string) (err error) {
 			if c.Shards, err = strconv.Atoi(value); err != nil {

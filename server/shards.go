@@ -1,0 +1,24 @@
+package server
+
+import (
+	"runtime"
+
+	"ringlog/engine"
+)
+
+const (
+	// coresPerShard leaves cores for the network, batch validation and the kernel.
+	coresPerShard = 4
+	// shardTailBytesMin keeps small memory budgets from being divided too finely.
+	shardTailBytesMin = 256 << 20
+)
+
+// availableCores respects CPU affinity and cgroup quotas. It is read before raiseProcs changes GOMAXPROCS.
+var availableCores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+
+// defaultShards is one shard per four cores, as far as the memory holds their tails
+// and any configured journal size.
+func (b Budget) defaultShards(cores int, journalBytes int64) int {
+	byMemory := b.TailBytes / max(shardTailBytesMin, 2*journalBytes)
+	return max(1, min((cores+coresPerShard-1)/coresPerShard, int(byMemory), engine.ShardsMax))
+}
