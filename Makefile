@@ -34,7 +34,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: build docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench share soak clean
+.PHONY: build docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -70,7 +70,7 @@ giouring: ## the library's ring, which only a build with this tag and flag has, 
 	$(GO) build -tags giouring -ldflags=-checklinkname=0 -o bin/ringlog-giouring ./cmd/ringlog
 
 fuzz:
-	GO=$(GO) scripts/fuzz.sh $(FUZZ_SECONDS)
+	GO=$(GO) tools/fuzz.sh $(FUZZ_SECONDS)
 
 kill: ## the real binary, killed under load, with either disk, one partition and thousands
 	RINGLOG_SOAK=1 $(GO) test ./internal/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
@@ -85,11 +85,11 @@ accept: tools ## what clients and operators see: kcat, the command line, what br
 	$(GO) test -count=1 ./cmd/ringlog ./internal/blackbox ./internal/killtest
 
 clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
-	scripts/install-clients.sh bin/clients
+	tools/install-clients.sh bin/clients
 	$(GO) test ./internal/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients"
 
 tools: ## installs by package name what the tests drive the broker with
-	scripts/install-test-tools.sh
+	tools/install-test-tools.sh
 
 check: tools vet test race-quick
 
@@ -97,7 +97,10 @@ bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
 
 share: ## the broker beside the ceiling, both at 200 MB/s by the clock, durable; figures count only on a quiet machine
-	scripts/share-of-bare.sh durable recycled --rate 200000
+	$(GO) run ./tools/peers -rows bulk -systems ringlog,bare -set rate=200000 -duration 5s
+
+benchmarks: ## compare with Kafka and JetStream and regenerate BENCHMARKS.md; PEERS holds flags, see docs/benchmarking.md
+	$(GO) run ./tools/peers -publish $(PEERS)
 
 soak: export RAPID_SEED = 0
 soak: tools build race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs

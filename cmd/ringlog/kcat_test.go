@@ -23,7 +23,7 @@ import (
 // of the world's Kafka clients, and nobody's here. Each gets a topic of its own
 // on one broker; those that stop or kill a broker start their own.
 
-const kcatMissing = "kcat is not installed here, so librdkafka does not get to speak; scripts/install-test-tools.sh " +
+const kcatMissing = "kcat is not installed here, so librdkafka does not get to speak; tools/install-test-tools.sh " +
 	"installs it, and make check runs that first"
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }

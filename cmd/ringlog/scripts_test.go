@@ -41,7 +41,7 @@ func makeTable(t *testing.T, name string, environment []string, arguments ...str
 	requireTableTools(t)
 	directory := t.TempDir()
 	out := filepath.Join(directory, "table")
-	command := exec.CommandContext(t.Context(), "../../scripts/"+name, arguments...)
+	command := exec.CommandContext(t.Context(), "../../tools/"+name, arguments...)
 	command.Env = append(os.Environ(), "RINGLOG="+ringlogtest.Binary(t), "DATA="+directory, "OUT="+out)
 	command.Env = append(command.Env, environment...)
 	output, err := command.CombinedOutput()
@@ -106,7 +106,7 @@ func TestASoakComparesItsEnds(t *testing.T) {
 		t.Helper()
 		directory, ports := t.TempDir(), porttest.Take(t, 2)
 		out := filepath.Join(directory, "soak")
-		command := exec.CommandContext(t.Context(), "../../scripts/soak.sh", arguments...)
+		command := exec.CommandContext(t.Context(), "../../tools/soak.sh", arguments...)
 		command.Env = append(os.Environ(), "RINGLOG="+binary, "DATA="+directory, "OUT="+out, "MINUTES=0.02", "INTERVAL=0.4", "COMPARE=0.01",
 			"RATE=2", "RETAIN_BYTES=2097152", "SEGMENT_BYTES=1048576", "PARTITIONS=2", "SERVE_FLAGS=--memory 256MiB --journal-bytes 4MiB",
 			fmt.Sprint("KAFKA_PORT=", ports[0]), fmt.Sprint("ADMIN_PORT=", ports[1]))
@@ -129,23 +129,5 @@ func TestASoakComparesItsEnds(t *testing.T) {
 	screen, _, err = soak("--durability", "written") // which the topic has not
 	if err == nil || !strings.Contains(screen, "soak: the load generator failed") {
 		t.Errorf("a load that was refused ended with %v\n%s", err, screen)
-	}
-}
-
-// TestTheShareOfBareIsTold: the script runs broker and ceiling by the same clock, prints the tails of both
-// and the share of each, and leaves nothing running or on the disk.
-func TestTheShareOfBareIsTold(t *testing.T) {
-	requireTableTools(t)
-	directory := t.TempDir()
-	command := exec.CommandContext(t.Context(), "../../scripts/share-of-bare.sh", "durable", "recycled", "--rate", "2000", "--batch-bytes", "2000", "--partitions", "2")
-	command.Env = append(os.Environ(), "RINGLOG="+ringlogtest.Binary(t), "DATA="+directory, "ROUNDS=1", "SECONDS_EACH=0.2", "PAUSE=0",
-		"FILE_BYTES=4194304", "SEGMENT_BYTES=1048576", "SERVE_FLAGS=--memory 256MiB --journal-bytes 4MiB", fmt.Sprint("KAFKA_PORT=", porttest.Take(t, 1)[0]))
-	output, err := command.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	requireAll(t, string(output), "durable, recycled files", "bare\t", "broker\t", "share\tthroughput ", "\tp50 ", "\tp99 ", "\tp99.9 ")
-	if left, err := os.ReadDir(directory); err != nil || len(left) != 0 {
-		t.Errorf("left behind: %v, %v", left, err)
 	}
 }

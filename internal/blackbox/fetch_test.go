@@ -107,7 +107,7 @@ func recordsAreNeverNull(s *stage) {
 func (s *stage) kcat(arguments ...string) string {
 	s.Helper()
 	if _, err := exec.LookPath("kcat"); err != nil {
-		s.Skip("kcat is not installed here, so librdkafka does not get to speak: scripts/install-test-tools.sh")
+		s.Skip("kcat is not installed here, so librdkafka does not get to speak: tools/install-test-tools.sh")
 	}
 	command := exec.CommandContext(s.context(), "kcat", append([]string{"-b", s.broker.Address, "-m", "30", "-X", "broker.address.family=v4"}, arguments...)...)
 	var said bytes.Buffer

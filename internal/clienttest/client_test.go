@@ -15,11 +15,11 @@ import (
 	"ringlog/internal/ringlogtest"
 )
 
-var installed = flag.String("clients", "", "the directory where scripts/install-clients.sh has put the clients")
+var installed = flag.String("clients", "", "the directory where tools/install-clients.sh has put the clients")
 
 const (
 	noClients = "the real clients run with `make clients`, which installs them and names their directory"
-	noClient  = "%s is not installed here; scripts/install-clients.sh says which program is missing for it"
+	noClient  = "%s is not installed here; tools/install-clients.sh says which program is missing for it"
 )
 
 // patience bounds one program of a client: it is reached only when something hangs.

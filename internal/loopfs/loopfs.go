@@ -20,4 +20,4 @@ func (k Kind) MinimumBytes() int64 {
 
 // remedy is said whenever a test that needs a file system of its own is skipped.
 const remedy = "file systems on loop devices need Linux, root (CAP_SYS_ADMIN), /dev/loop-control, e2fsprogs and xfsprogs: " +
-	"run scripts/install-test-tools.sh and then the test as root, outside of containers that forbid mounts"
+	"run tools/install-test-tools.sh and then the test as root, outside of containers that forbid mounts"

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-const natsVersion = "v2.15.4"
+const natsVersion = "v2.14.11"
 
 // installNATS builds the server outside this module, so that it is not a dependency.
 func (o *options) installNATS(ctx context.Context) error {

@@ -64,7 +64,7 @@ func parseFlags() *options {
 	flag.BoolVar(&o.javaCheck, "cross-check", false, "also send each produce-only row with Kafka's ProducerPerformance")
 	flag.StringVar(&o.from, "from", "", "report on these comma-separated result `files` instead of measuring")
 	flag.BoolVar(&o.publish, "publish", false, "regenerate a marked section of BENCHMARKS.md and its plots")
-	flag.StringVar(&o.section, "section", "peers", "`name` of the section to regenerate")
+	flag.StringVar(&o.section, "section", mainSection, "`name` of the section to regenerate")
 	flag.Parse()
 	return o
 }

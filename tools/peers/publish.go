@@ -11,7 +11,11 @@ import (
 	"ringlog/internal/lab"
 )
 
-const plotDirectory = "docs/plots"
+const (
+	plotDirectory = "docs/plots"
+	// mainSection is the one whose first plot the README shows.
+	mainSection = "peers"
+)
 
 func comparisonSection(runs lab.Runs) chart.Section {
 	section := chart.Section{Title: "Comparisons"}
@@ -71,7 +75,10 @@ type plot struct {
 }
 
 func plots(runs lab.Runs) []plot {
-	all := []plot{{"throughput", runs.ThroughputPlot()}, {"load", runs.LoadPlot()}}
+	// Reads and single-record requests would not fit on the same scale.
+	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 }).ThroughputPlot()
+	batched.YLabel = "MB/s produced (ringlog, bare and *-fsync acknowledge after fsync)"
+	all := []plot{{"throughput", batched}, {"load", runs.LoadPlot()}}
 	if paced := runs.Filter(func(r lab.Result) bool { return r.Workload.Rate > 0 }).ByWorkload(); len(paced) > 0 {
 		percentiles := paced[0].PercentilePlot()
 		percentiles.Title += ": " + paced[0][0].Workload.Title()
@@ -97,6 +104,9 @@ func publish(root, section string, report lab.Report) error {
 		if err := os.WriteFile(filepath.Join(root, path), image, 0o644); err != nil {
 			return err
 		}
+	}
+	if first, _, found := strings.Cut(images, "\n"); found && section == mainSection {
+		return chart.ReplaceSection(filepath.Join(root, "README.md"), section, first)
 	}
 	return nil
 }

@@ -3,7 +3,7 @@
 # under load as soon as its journal is as full as FILL says, the page cache dropped (as root). Each round
 # kills what the round before has written to as well.
 #
-#   PARTITIONS=10000 scripts/recovery.sh [serve flags ...]
+#   PARTITIONS=10000 tools/recovery.sh [serve flags ...]
 #
 # ROUNDS=5 JOURNAL_BYTES=536870912 FILL=0.5 (of the journal, when it is killed; if it is not reached
 # within FILL_SECONDS=30, so be it) BATCH_BYTES=16384. DATA=. is a directory on the disk to use, in which it makes its own (KEEP=1 leaves that there), OUT=./recovery.jsonl gets a

@@ -3,7 +3,7 @@
 # journal, beside the raw program that does the same writes (BENCHMARKS.md). Runs of all in turn,
 # medians, spread, and everybody else's CPU.
 #
-#   ROWS="384x1024 4x1048576" scripts/commit-table.sh [perf commit flags ...]
+#   ROWS="384x1024 4x1048576" tools/commit-table.sh [perf commit flags ...]
 #
 # ROWS are PARTITIONSxBYTES, DURABILITIES "durable written", SYSTEMS "auto sync raw serial" (the engine with
 # its journal and without, the raw program with overlap and without). ROUNDS=5 SECONDS_EACH=3 WARM_UP=1s

@@ -2,7 +2,7 @@
 # A producer at a fixed rate beside readers, each kind measured alone and beside it in turn: consumers at the
 # end, a scan of everything beside one of them, connections that read nothing, connections that wait.
 #
-#   scripts/readers.sh [perf beside flags ...]
+#   tools/readers.sh [perf beside flags ...]
 #
 # ROWS="tails=1 tails=4 tails=16 scans=1,tails=1 stuck=10,tails=1 idle=10000". RATE=100 (10^6 bytes a second) ROUNDS=5
 # SECONDS_EACH=5 PARTITIONS=4 RECORD_BYTES=1000 BATCH_BYTES=65536 CONNECTIONS=4 DEPTH=32 HISTORY_BYTES=6000000000, which

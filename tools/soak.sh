@@ -3,7 +3,7 @@
 # a look at everything that may creep every INTERVAL seconds. Prints the first minutes
 # beside the last; fails when anything went wrong.
 #
-#   scripts/soak.sh [perf produce flags ...]
+#   tools/soak.sh [perf produce flags ...]
 #
 # MINUTES=60 RATE=200 (10^6 bytes a second, at a fixed rate) INTERVAL=10 COMPARE=5 (minutes at each end),
 # RETAIN_BYTES=4294967296 in PARTITIONS=4 with SEGMENT_BYTES=134217728, RECORD_BYTES=1000,

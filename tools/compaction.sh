@@ -3,7 +3,7 @@
 # clock, in turn while the first is compacted and while it is not; in the end it is compacted alone (BENCHMARKS.md). The turns are short, because a device
 # changes its speed every few seconds, and the partitions small, so that passes begin and end within a turn.
 #
-#   scripts/compaction.sh [perf produce flags ...]
+#   tools/compaction.sh [perf produce flags ...]
 #
 # ROUNDS=10 FILL_BYTES=4294967296 in PARTITIONS=64, KEYS=1000000 VALUE_BYTES=1000 SEGMENT_BYTES=16777216; the producer has
 # RATE=20000 records a second for SECONDS_EACH=3. When there is nothing left to compact the last columns of a round say so: fill more.

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ringlog/internal/lab"
+	"ringlog/internal/ringlogtest"
+)
+
+func TestPerfRunAndCompare(t *testing.T) {
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
+	run := func(want exitCode, command string, paths ...string) string {
+		t.Helper()
+		output, complaint, code := s.execute(t, strings.NewReader(""), append(strings.Fields(command), paths...)...)
+		if code != want {
+			t.Fatalf("%s: exit code %d\n%s", command, code, complaint)
+		}
+		return output
+	}
+	directory := t.TempDir()
+	moved := func(protocol, duration string) bool {
+		path := filepath.Join(directory, protocol)
+		run(exitOK, "perf run scan --rate 500 --warm-up 0s --set prefill_bytes=500000 --protocol "+protocol+" --duration "+duration+" --out", path)
+		report, err := lab.ReadReport(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := report.Runs[0]
+		return r.Produce.BatchBytes > 0 && r.Produce.Latency != nil && r.Consume.Latency != nil && r.Scan.Records > 1000 && r.Scan.Latency == nil
+	}
+	for _, protocol := range []string{"raw", "kafka"} {
+		if !moved(protocol, "500ms") && !moved(protocol, "20s") { // the second is for a busy machine
+			t.Errorf("%s: a flow was not measured", protocol)
+		}
+	}
+	if topics := run(exitOK, "topic list"); strings.Contains(topics, "perf-") {
+		t.Errorf("topics were left behind:\n%s", topics)
+	}
+	raw, kafka, page := filepath.Join(directory, "raw"), filepath.Join(directory, "kafka"), filepath.Join(directory, "page")
+	run(exitUsage, "perf compare --html", raw, raw, kafka)
+	run(exitFailed, "perf compare --fail-if-worse", raw, kafka)
+	requireAll(t, run(exitOK, "perf compare --html", page, raw, kafka), "needs 3 runs", "protocol differs (raw, kafka)")
+	if html, err := os.ReadFile(page); !strings.Contains(string(html), "End-to-end latency percentiles") {
+		t.Errorf("the page has no percentile plot: %v", err)
+	}
+}

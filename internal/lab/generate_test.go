@@ -1,0 +1,83 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ringlog/record"
+)
+
+// delayDriver acknowledges each record after 7 ms.
+type delayDriver struct {
+	Bare
+	err     error
+	deleted bool
+}
+
+func (d *delayDriver) DeleteTopic(ctx context.Context, _ Job) error {
+	d.deleted = ctx.Err() == nil
+	return nil
+}
+
+func (d *delayDriver) Produce(ctx context.Context, job Job) error {
+	return job.Generate(ctx, []Sender{func(_, _ []byte, done func(error)) { time.AfterFunc(7*time.Millisecond, func() { done(d.err) }) }})
+}
+
+func TestRunMeasuresKnownLoadAndCleansUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := Load("ping", "warm_up=1s", "duration=7s")
+		driver := new(delayDriver)
+		r, err := Run(t.Context(), w, Target{Driver: driver}, func(string) {})
+		if err != nil || r.Produce.Records != 1000 || r.Produce.Bytes != 1e6 || r.Produce.Latency.Count != 1000 ||
+			r.Produce.Latency.P50/10 != 700 || len(r.Series) != 7 || !driver.deleted {
+			t.Errorf("%+v, %v", r.Produce, err)
+		}
+		driver = &delayDriver{err: errors.New("rejected")}
+		if r, err = Run(t.Context(), w, Target{Driver: driver}, func(string) {}); !errors.Is(err, driver.err) || r.Error == "" || !driver.deleted {
+			t.Errorf("failed run: %v, topic deleted: %v", err, driver.deleted)
+		}
+	})
+}
+
+func TestStallAtTheEndCountsAsLatencyOnly(t *testing.T) {
+	m := newMeter()
+	m.open(epoch, epoch.Add(time.Second))
+	m.sample(1)
+	m.add(epoch, epoch.Add(5*time.Second), Totals{Records: 1})
+	if flow := m.result(1); flow.Records != 0 || flow.Latency.Max < 5e6 {
+		t.Errorf("%+v", flow)
+	}
+}
+
+func TestOpenLoopScheduleIgnoresDelays(t *testing.T) {
+	for _, rate := range []float64{200, 1e6} {
+		job := Job{Workload: defaultWorkload("w"), Length: time.Minute}
+		job.Rate = rate
+		if got := newProducer(&job, 0, nil, nil).due(int64(rate), epoch, epoch.Add(time.Hour)).Sub(epoch); got != 4*time.Second {
+			t.Errorf("rate %v over four producers: due after %v", rate, got)
+		}
+	}
+}
+
+func TestPayloads(t *testing.T) {
+	for _, share := range []float64{0, 0.5, 0.9} {
+		value := newPayloads(Workload{RecordBytes: 50_000, Compressibility: share}, 0).value(nil)
+		packed, err := record.Compress(nil, record.CodecSnappy, value)
+		if saved := 1 - float64(len(packed))/50_000; err != nil || math.Abs(saved-share) > 0.03 {
+			t.Errorf("compressibility %v saved %v: %v", share, saved, err)
+		}
+	}
+	for skew, want := range map[float64]float64{0: 0.01, 1: 0.15, 2: 0.505} {
+		p, shares := newPayloads(Workload{Keys: 100, KeySkew: skew}, 0), map[string]float64{}
+		for range 200_000 {
+			shares[string(p.key(nil))] += 1.0 / 200_000
+		}
+		if len(shares) != 100 || math.Abs(shares["key-1"]/want-1) > 0.1 {
+			t.Errorf("skew %v: %d keys, the first has a share of %v", skew, len(shares), shares["key-1"])
+		}
+	}
+}
