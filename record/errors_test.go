@@ -26,7 +26,7 @@ func TestErrorsSayWhatIsWrongAndWhere(t *testing.T) {
 		"record: unsupported message format at byte 16: magic is 3, want 2":                                                            Check(changed(good, func(b Batch) { b[magicAt] = 3 })),
 		"record: invalid record: more than one batch: 3 bytes follow the first batch":                                                  validate(append(changed(good, func(Batch) {}), 1, 2, 3)),
 		"record: invalid record: wrong record count: the header counts 2 records and its last offset delta is 2":                       validate(changed(good, put32(recordCountAt, 2))),
-		"record: invalid record: record 0: a varint is corrupt or truncated":                                                             validate(wrap(CodecNone, 1, []byte{0x80, 0x80, 0x80, 0x80, 0x80, 0, 0})),
+		"record: invalid record: record 0: a varint is corrupt or truncated":                                                           validate(wrap(CodecNone, 1, []byte{0x80, 0x80, 0x80, 0x80, 0x80, 0, 0})),
 		"record: invalid record: no key: record 1: a compacted topic cannot take a record without a key":                               validateWith(one, &compacted),
 		"record: timestamp out of bounds: 2 records, the first of them record 0: a compacted topic cannot take a record without a key": validateWith(two, &compacted),
 	} {
