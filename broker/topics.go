@@ -10,6 +10,9 @@ import (
 	"ringlog/meta"
 )
 
+// metadataTopic is the name under which Kafka's tools address the metadata log.
+const metadataTopic = "__cluster_metadata"
+
 // TopicSpec asks for a topic.
 type TopicSpec struct {
 	Name string
@@ -118,7 +121,7 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 	if err := meta.CheckTopicName(spec.Name); err != nil {
 		return meta.NewTopic{}, err
 	}
-	if spec.Name == "__cluster_metadata" {
+	if spec.Name == metadataTopic {
 		return meta.NewTopic{}, fmt.Errorf("%w: the name %s is reserved for the metadata log", meta.ErrInvalidRequest, spec.Name)
 	}
 	if meta.InternalTopicName(spec.Name) {
@@ -271,6 +274,9 @@ type autoCreations struct {
 func (b *Broker) AutoCreateTopic(name string) error {
 	if err := meta.CheckTopicName(name); err != nil {
 		return err
+	}
+	if name == metadataTopic {
+		return ErrUnknownTopic
 	}
 	c := &b.creating
 	c.mu.Lock()

@@ -162,7 +162,8 @@ func (l *Log) runPrepare(j *job) error {
 		if l.space.step = plan.PrepareStep(l.space.step, l.shard.since(l.space.stepAt)); small {
 			l.space.step = plan.PrepareStepMin
 		}
-		if active.prepared <= firstStepBytes && l.next.position+l.space.needBytes <= firstStepBytes*3/4 {
+		nearlyEmpty := active.prepared <= firstStepBytes && l.next.position+l.space.needBytes <= firstStepBytes*3/4
+		if nearlyEmpty && l.config.SegmentBytes > plan.PrepareStepMin {
 			l.space.step = max(firstStepBytes-active.prepared, firstStepBytes/2) // the next step starts at 3/4
 		}
 		space := l.nextSpace()

@@ -96,7 +96,7 @@ func (r *ConsumerHeartbeat) check(config *Config) error {
 }
 
 // subscriptionBytesMax bounds what a member may say about itself: it is one record of the log.
-const subscriptionBytesMax = 256 << 10
+const subscriptionBytesMax = 1 << 20
 
 // subscriptionBytes is about how much a request says about its member.
 func (r *ConsumerHeartbeat) subscriptionBytes() int {

@@ -134,19 +134,13 @@ func oneOf(values ...string) func(string) string {
 	}
 }
 
-// listOf accepts lists, be they empty, of the values named, each at most once.
+// listOf accepts lists, be they empty, of the values named.
 func listOf(values ...string) func(string) string {
 	check := oneOf(values...)
 	return func(value string) string {
-		items := ParseConfigList(value)
-		for n, item := range items {
+		for _, item := range ParseConfigList(value) {
 			if reason := check(item); reason != "" {
 				return "each of its items: " + reason
-			}
-			for _, before := range items[:n] {
-				if item == before {
-					return fmt.Sprintf("%q is named twice", item)
-				}
 			}
 		}
 		return ""
@@ -159,8 +153,11 @@ func throttledReplicas(value string) string {
 		if item == "*" && strings.TrimSpace(value) == "*" {
 			return ""
 		}
+		if item == "" {
+			continue
+		}
 		partition, broker, found := strings.Cut(item, ":")
-		if !found || checkInteger(partition, 32) != "" || checkInteger(broker, 32) != "" {
+		if !found || strings.Contains(item, "-") || checkInteger(partition, 32) != "" || checkInteger(broker, 32) != "" {
 			return "it must be *, or a list of partition:broker"
 		}
 	}

@@ -55,7 +55,7 @@ func TestAConfigurationIsAcceptedOnlyIfItWorks(t *testing.T) {
 		{"cleanup.policy", "", accepted}, // Kafka 4.2: keep everything
 		{"cleanup.policy", "compact", accepted},
 		{"cleanup.policy", "delete, compact", accepted},
-		{"cleanup.policy", "delete,delete", "named twice"},
+		{"cleanup.policy", "delete,delete", accepted},
 		{"cleanup.policy", "shred", "one of compact, delete"},
 		{"compression.type", "producer", accepted},
 		{"compression.type", "zstd", accepted},

@@ -189,7 +189,7 @@ type resolved struct {
 	nodeID     int32
 	rack       *string
 	budget     Budget
-	frameBytes int // socket.request.max.bytes, or what memory allows
+	frameBytes int // socket.request.max.bytes
 	defaults   *meta.Defaults
 
 	listeners          []*endpoint // for clients
@@ -298,14 +298,9 @@ func (r *resolved) resolveBroker() (faults []error) {
 	}
 	r.budget = newBudget(r.MemoryBytes, r.ColdBytes)
 	r.frameBytes = int(r.integer("socket.request.max.bytes"))
-	if largest := r.budget.frameBytesMax(); r.frameBytes > largest {
-		if _, explicit := r.Broker["socket.request.max.bytes"]; explicit {
-			faults = append(faults, fmt.Errorf("socket.request.max.bytes: %d bytes do not fit into the %d that memory=%d leaves for one request", r.frameBytes, largest, r.MemoryBytes))
-		}
-		r.frameBytes = largest
-	}
-	if batch := r.integer("message.max.bytes"); batch > int64(r.frameBytes) && r.MemoryBytes >= memoryBytesMin { // else that is what is wrong
-		faults = append(faults, fmt.Errorf("message.max.bytes: %d exceeds the request size limit of %d (socket.request.max.bytes, memory)", batch, r.frameBytes))
+	largest := min(r.frameBytes, r.budget.frameBytesMax())                                                  // a request may exceed the budget, a batch may not
+	if batch := r.integer("message.max.bytes"); batch > int64(largest) && r.MemoryBytes >= memoryBytesMin { // else that is what is wrong
+		faults = append(faults, fmt.Errorf("message.max.bytes: %d exceeds the request size limit of %d (socket.request.max.bytes, memory)", batch, largest))
 	}
 	return faults
 }

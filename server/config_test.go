@@ -19,7 +19,7 @@ func TestTheZeroConfigIsSoundAndSafe(t *testing.T) {
 	if !r.listen.loopback() || r.listen.port != 9092 || r.nodeID != 1 || r.advertise(r.listen) != r.listen {
 		t.Errorf("it listens at %s, advertises %s, as broker %d", r.listen, r.advertise(r.listen), r.nodeID)
 	}
-	if r.frameBytes != min(100<<20, r.budget.frameBytesMax()) {
+	if r.frameBytes != 100<<20 {
 		t.Errorf("requests of up to %d bytes", r.frameBytes)
 	}
 	if got := r.defaults; got == nil || r.integer("num.partitions") != 1 || !r.boolean("auto.create.topics.enable") || r.millis("connections.max.idle.ms") != 10*time.Minute {
@@ -82,14 +82,13 @@ func TestWhatContradictsItselfIsRefused(t *testing.T) {
 		change func(*Config)
 		fault  string
 	}{
-		"every address":       {func(c *Config) { c.KafkaAddr = ":9092" }, "advertised-addr"},
-		"two names, two ids":  {func(c *Config) { c.Broker = map[string]string{"node.id": "1", "broker.id": "2"} }, "broker.id"},
-		"request over memory": {func(c *Config) { c.Broker = map[string]string{"socket.request.max.bytes": "104857600"} }, "memory"},
-		"batch over request":  {func(c *Config) { c.Broker = map[string]string{"message.max.bytes": "104857600"} }, "message.max.bytes"},
-		"SSL":                 {func(c *Config) { c.KafkaAddr = "SSL://127.0.0.1:9092" }, "PLAINTEXT"},
-		"two listeners":       {func(c *Config) { c.KafkaAddr = "127.0.0.1:9092,127.0.0.1:9093" }, "one listener"},
-		"no event loop":       {func(c *Config) { c.NetworkLoops = -1 }, "ringlog.network.loops"},
-		"port out of range":   {func(c *Config) { c.KafkaAddr = "127.0.0.1:65536" }, "not a port"},
+		"every address":      {func(c *Config) { c.KafkaAddr = ":9092" }, "advertised-addr"},
+		"two names, two ids": {func(c *Config) { c.Broker = map[string]string{"node.id": "1", "broker.id": "2"} }, "broker.id"},
+		"batch over request": {func(c *Config) { c.Broker = map[string]string{"message.max.bytes": "104857600"} }, "message.max.bytes"},
+		"SSL":                {func(c *Config) { c.KafkaAddr = "SSL://127.0.0.1:9092" }, "PLAINTEXT"},
+		"two listeners":      {func(c *Config) { c.KafkaAddr = "127.0.0.1:9092,127.0.0.1:9093" }, "one listener"},
+		"no event loop":      {func(c *Config) { c.NetworkLoops = -1 }, "ringlog.network.loops"},
+		"port out of range":  {func(c *Config) { c.KafkaAddr = "127.0.0.1:65536" }, "not a port"},
 	} {
 		c := Config{MemoryBytes: memoryBytesMin}
 		test.change(&c)

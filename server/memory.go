@@ -11,8 +11,8 @@ import (
 // Budget is how Config.MemoryBytes is shared out. Each part is an address range that
 // costs nothing until it is used.
 type Budget struct {
-	// FrameBytes is for requests on their way: a quarter. The largest request that can
-	// be taken is the largest power of two in its half.
+	// FrameBytes is for requests on their way: a quarter. A request larger than the largest
+	// power of two in its half is received outside of the budget, one at a time.
 	FrameBytes int64
 	// TailBytes is for records that no segment has yet and, after that, for consumers at
 	// the end of their logs: what the other two leave, a half.

@@ -331,6 +331,7 @@ func (s *Server) openListener(ctx context.Context) error {
 	s.kafka = kafka.New(kafka.Options{
 		Broker:                s.broker,
 		FrameBytesMax:         s.config.frameBytes,
+		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),
 		TopicDeletionDisabled: !s.config.boolean("delete.topic.enable"),
 		FetchSessionsMax:      s.fetchSessionsMax(),
@@ -338,9 +339,15 @@ func (s *Server) openListener(ctx context.Context) error {
 		Logger:                s.config.Logger,
 	})
 	var err error
+	stall := s.config.millis("ringlog.connections.stall.timeout.ms")
 	s.listener, err = s.listenKafka(ctx, stream.Options{
 		Pool:                     s.pools.frames,
-		FrameBytesMax:            s.config.frameBytes,
+		FrameBytesMax:            s.config.frameBytes + s.kafka.PrefixBytes(),
+		OversizedFrames:          true,
+		FirstFrameTimeout:        stall,
+		FrameTimeout:             stall,
+		WriteTimeout:             stall,
+		TimeoutsNeedPressure:     true,
 		ConnectionsMax:           int(s.config.integer("max.connections")),
 		ConnectionsPerAddressMax: int(s.config.integer("max.connections.per.ip")),
 		IdleTimeout:              s.config.millis("connections.max.idle.ms"),

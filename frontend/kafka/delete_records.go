@@ -21,14 +21,25 @@ import (
 func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsRequest, answer *kmsg.DeleteRecordsResponse) {
 	ctx, cancel := within(ctx, asked.TimeoutMillis)
 	defer cancel()
+	last := make(map[broker.PartitionName]*kmsg.DeleteRecordsRequestTopicPartition) // of duplicates the last applies
+	for _, topic := range asked.Topics {
+		for j := range topic.Partitions {
+			last[broker.PartitionName{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}] = &topic.Partitions[j]
+		}
+	}
 	for i := range asked.Topics {
 		topic, unknown := c.session.protocol.broker.Topic([]byte(asked.Topics[i].Topic))
 		answered := kmsg.NewDeleteRecordsResponseTopic()
 		answered.Topic = asked.Topics[i].Topic
 		for j := range asked.Topics[i].Partitions {
-			answered.Partitions = append(answered.Partitions, c.deleteBelow(ctx, topic, unknown, &asked.Topics[i].Partitions[j]))
+			partition := &asked.Topics[i].Partitions[j]
+			if last[broker.PartitionName{Topic: answered.Topic, Partition: partition.Partition}] == partition {
+				answered.Partitions = append(answered.Partitions, c.deleteBelow(ctx, topic, unknown, partition))
+			}
 		}
-		answer.Topics = append(answer.Topics, answered)
+		if len(answered.Partitions) > 0 {
+			answer.Topics = append(answer.Topics, answered)
+		}
 	}
 }
 

@@ -32,8 +32,10 @@ func deleteTopics(ctx context.Context, c *call, asked *kmsg.DeleteTopicsRequest,
 	}
 	d := deletion{call: c, version: asked.Version, answer: answer}
 	image := c.session.protocol.broker.Image()
-	for asked, repeated := range distinct(topics, func(t *kmsg.DeleteTopicsRequestTopic) deletionKey { return deletionKeyOf(image, t) }) {
-		d.find(image, asked, repeated)
+	repeated := make(map[*kmsg.DeleteTopicsRequestTopic]bool)
+	keyOf := func(t *kmsg.DeleteTopicsRequestTopic) deletionKey { return deletionKeyOf(image, t) }
+	for _, topic := range merged(topics, keyOf, func(first, _ *kmsg.DeleteTopicsRequestTopic) { repeated[first] = true }) {
+		d.find(image, topic, repeated[topic])
 	}
 	if len(d.ids) == 0 {
 		return

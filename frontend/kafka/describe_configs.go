@@ -37,21 +37,17 @@ func describeConfigs(_ context.Context, c *call, asked *kmsg.DescribeConfigsRequ
 
 // mergeResources returns each resource once, with the union of the names asked of it, so that a
 // response is never larger than the configuration itself.
-func mergeResources(asked []kmsg.DescribeConfigsRequestResource) (merged []*kmsg.DescribeConfigsRequestResource) {
-	seen := make(map[resourceKey]*kmsg.DescribeConfigsRequestResource)
-	for i := range asked {
-		resource := &asked[i]
-		key := resourceKey{resource.ResourceType, resource.ResourceName}
-		switch first := seen[key]; {
-		case first == nil:
-			seen[key], merged = resource, append(merged, resource)
-		case len(first.ConfigNames) == 0 || len(resource.ConfigNames) == 0:
-			first.ConfigNames = nil // all of them
-		default:
-			first.ConfigNames = append(first.ConfigNames, resource.ConfigNames...)
-		}
+func mergeResources(asked []kmsg.DescribeConfigsRequestResource) []*kmsg.DescribeConfigsRequestResource {
+	keyOf := func(r *kmsg.DescribeConfigsRequestResource) resourceKey {
+		return resourceKey{r.ResourceType, r.ResourceName}
 	}
-	return merged
+	return merged(asked, keyOf, func(first, again *kmsg.DescribeConfigsRequestResource) {
+		if len(first.ConfigNames) == 0 || len(again.ConfigNames) == 0 {
+			first.ConfigNames = nil // all of them
+		} else {
+			first.ConfigNames = append(first.ConfigNames, again.ConfigNames...)
+		}
+	})
 }
 
 // resourceKey names a resource.

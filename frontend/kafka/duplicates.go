@@ -1,26 +1,20 @@
 package kafka
 
-import (
-	"iter"
+import "ringlog/frontend/kafka/fetchsession"
 
-	"ringlog/frontend/kafka/fetchsession"
-)
-
-// distinct yields the first entry of each key, in order, and whether the key occurs again.
-func distinct[E any, K comparable](entries []E, keyOf func(*E) K) iter.Seq2[*E, bool] {
-	return func(yield func(*E, bool) bool) {
-		counts := make(map[K]int)
-		for i := range entries {
-			counts[keyOf(&entries[i])]++
-		}
-		for i := range entries {
-			key := keyOf(&entries[i])
-			if count := counts[key]; count > 0 && !yield(&entries[i], count > 1) {
-				return
-			}
-			delete(counts, key)
+// merged returns the first entry of each key, in order, and calls merge for every later one.
+func merged[E any, K comparable](entries []E, keyOf func(*E) K, merge func(first, again *E)) (distinct []*E) {
+	firsts := make(map[K]*E)
+	for i := range entries {
+		entry := &entries[i]
+		key := keyOf(entry)
+		if first, seen := firsts[key]; seen {
+			merge(first, entry)
+		} else {
+			firsts[key], distinct = entry, append(distinct, entry)
 		}
 	}
+	return distinct
 }
 
 // mergeDuplicates leaves one part for each partition. As in Kafka, the last entry for a partition

@@ -53,7 +53,7 @@ func (h *house) store(topic string, batch []byte) {
 	p.Release()
 }
 
-// black-box 26 (KIP-98, KAFKA-7467): batches without records are no end: they are served where they lie, consumers
+// black-box 26 (KIP-98, KAFKA-7467): batches without records are no end: fetches skip them, consumers
 // go on behind them from wherever they begin, and queries by time look past them. Only a client must not send one.
 func TestBatchesWithoutRecordsAreServed(t *testing.T) {
 	h := startHouse(t)
@@ -100,8 +100,8 @@ func TestBatchesWithoutRecordsAreServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	first, _, err := record.Next(response.Topics[0].Partitions[0].RecordBatches)
-	if err != nil || first.BaseOffset() != 15 || first.RecordCount() != 0 {
-		t.Errorf("from inside an empty batch: offset %d with %d records (%v), want the batch itself", first.BaseOffset(), first.RecordCount(), err)
+	if err != nil || first.BaseOffset() != 25 || first.RecordCount() != 1 {
+		t.Errorf("from inside an empty batch: offset %d with %d records (%v), want the next record", first.BaseOffset(), first.RecordCount(), err)
 	}
 	for _, c := range []struct{ ask, offset, at int64 }{{1002, 2, 1002}, {1003, 13, 1013}, {1500, -1, -1}, {-3, 25, 1025}, {-1, 26, -1}} {
 		request := kmsg.NewPtrListOffsetsRequest()

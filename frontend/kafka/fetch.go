@@ -134,7 +134,6 @@ func (c *fetchCall) decode(body []byte) error {
 	if err := b.finish("Fetch"); err != nil {
 		return err
 	}
-	c.mergeDuplicates()
 	if c.replicaID >= 0 {
 		for i := range c.fetch.Parts {
 			c.fetch.Parts[i].Err = errReplicaFetch
@@ -159,7 +158,7 @@ func (c *fetchCall) decodeTopic(b *wire) {
 		part.Topic, part.Err = topic, err
 		part.Partition = b.Int32()
 		if c.version >= 9 {
-			part.LeaderEpoch = max(b.Int32(), broker.LeaderEpochAny)
+			part.LeaderEpoch = b.Int32()
 		}
 		part.Offset = b.Int64()
 		if c.version >= 12 {

@@ -84,6 +84,10 @@ func (s *fetchSession) reset() {
 // openSession makes the partitions of the request's session those that are fetched, if it
 // goes on with one.
 func (c *fetchCall) openSession() error {
+	c.mergeDuplicates()
+	for i := range c.fetch.Parts { // in Fetch, unlike other APIs, every negative epoch means "unknown"
+		c.fetch.Parts[i].LeaderEpoch = max(c.fetch.Parts[i].LeaderEpoch, broker.LeaderEpochAny)
+	}
 	s, sessions := &c.inSession, &c.session.protocol.sessions
 	if c.version < 7 || !s.incremental() {
 		if c.version >= 7 && s.id != 0 { // it starts over, or is done

@@ -49,10 +49,8 @@ func parseHeader(frame []byte, flexible func(key, version int16) bool) (requestH
 	b := kbin.Reader{Src: frame[lengthBytes:]}
 	h.key, h.version, h.correlationID = b.Int16(), b.Int16(), b.Int32()
 	if size := int(b.Int16()); size >= 0 {
-		if size > clientIDBytesMax {
-			return h, nil, fmt.Errorf("%w: client id of %d bytes", frontend.ErrMalformed, size)
-		}
-		h.clientID = b.Span(size)
+		id := b.Span(size)
+		h.clientID = id[:min(len(id), clientIDBytesMax)] // sessions and group members keep a copy
 	}
 	if flexible(h.key, h.version) {
 		if err := skipTags(&b); err != nil {

@@ -43,7 +43,12 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 	ctx, cancel := within(ctx, asked.TimeoutMillis)
 	defer cancel()
 	b := c.session.protocol.broker
-	seen := make(map[string]bool)
+	named := make(map[broker.PartitionName]int)
+	for _, topic := range asked.Topics {
+		for j := range topic.Partitions {
+			named[broker.PartitionName{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}]++
+		}
+	}
 	for i := range asked.Topics {
 		topic, unknown := b.Topic([]byte(asked.Topics[i].Topic))
 		answered := kmsg.NewListOffsetsResponseTopic()
@@ -51,11 +56,14 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 		for j := range asked.Topics[i].Partitions {
 			partition := &asked.Topics[i].Partitions[j]
 			err := unknown
-			if name := fmt.Sprintf("%s-%d", answered.Topic, partition.Partition); seen[name] {
-				err = fmt.Errorf("%w: duplicate partition %s", errInvalidRequest, name)
-			} else {
-				seen[name] = true
+			name := broker.PartitionName{Topic: answered.Topic, Partition: partition.Partition}
+			if named[name] == 0 {
+				continue // a duplicate that has its response
 			}
+			if named[name] > 1 {
+				err = fmt.Errorf("%w: duplicate partition", errInvalidRequest)
+			}
+			delete(named, name)
 			answered.Partitions = append(answered.Partitions, c.listOffset(ctx, asked.Version, topic, partition, err))
 		}
 		answer.Topics = append(answer.Topics, answered)

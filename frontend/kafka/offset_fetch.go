@@ -39,24 +39,31 @@ func offsetFetch(ctx context.Context, c *call, asked *kmsg.OffsetFetchRequest, a
 		c.offsetFetchOne(ctx, image, asked, answer)
 		return
 	}
-	seen := make(map[string]bool, len(asked.Groups))
+	groups := mergeGroups(asked.Groups)
 	var requests []*group.OffsetFetchGroup
-	for i := range asked.Groups {
-		from := &asked.Groups[i]
-		if !seen[from.Group] {
-			seen[from.Group] = true
-			request := &group.OffsetFetchGroup{GroupID: from.Group, MemberID: from.MemberID, MemberEpoch: from.MemberEpoch, All: from.Topics == nil}
-			fetch := newFetchOfGroup(image, asked.Version)
-			for j := range from.Topics {
-				fetch.add(from.Topics[j].Topic, from.Topics[j].TopicID, from.Topics[j].Partitions)
-			}
-			requests = append(requests, fetch.finish(request))
+	for i, from := range groups {
+		request := &group.OffsetFetchGroup{GroupID: from.Group, MemberID: from.MemberID, MemberEpoch: from.MemberEpoch, All: from.Topics == nil}
+		fetch := newFetchOfGroup(image, asked.Version)
+		for j := range from.Topics {
+			fetch.add(from.Topics[j].Topic, from.Topics[j].TopicID, from.Topics[j].Partitions)
 		}
-		if len(requests) == groupsAtOnceMax || i == len(asked.Groups)-1 {
+		requests = append(requests, fetch.finish(request))
+		if len(requests) == groupsAtOnceMax || i == len(groups)-1 {
 			c.fetchGroups(ctx, image, requests, answer)
 			requests = requests[:0]
 		}
 	}
+}
+
+// mergeGroups returns each group once, with the union of the topics asked of it.
+func mergeGroups(asked []kmsg.OffsetFetchRequestGroup) []*kmsg.OffsetFetchRequestGroup {
+	return merged(asked, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group }, func(first, again *kmsg.OffsetFetchRequestGroup) {
+		if first.Topics == nil || again.Topics == nil {
+			first.Topics = nil // all of them
+		} else {
+			first.Topics = append(first.Topics, again.Topics...)
+		}
+	})
 }
 
 // fetchGroups asks for some groups at once and answers them in their order.

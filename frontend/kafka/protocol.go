@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -26,6 +27,8 @@ type Options struct {
 	// FrameBytesMax is socket.request.max.bytes: a larger frame closes its
 	// connection before memory is taken for it. The default is 100 MiB.
 	FrameBytesMax int
+	// ControlBytesMax bounds requests other than Produce and Fetch. The default is 32 MiB.
+	ControlBytesMax int
 	// AutoCreateTopics is auto.create.topics.enable: Metadata may create topics.
 	AutoCreateTopics bool
 	// TopicDeletionDisabled is delete.topic.enable=false.
@@ -49,6 +52,7 @@ const FetchSessionsOff = -1
 type Protocol struct {
 	broker           *broker.Broker
 	frameBytesMax    int
+	controlBytesMax  int
 	autoCreateTopics bool
 	deleteTopics     bool
 	log              *ratelog.Logger
@@ -79,6 +83,7 @@ func New(o Options) *Protocol {
 	return &Protocol{
 		broker:           o.Broker,
 		frameBytesMax:    o.FrameBytesMax,
+		controlBytesMax:  cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
 		autoCreateTopics: o.AutoCreateTopics,
 		deleteTopics:     !o.TopicDeletionDisabled,
 		log:              ratelog.New(o.Logger, ratelog.Interval),

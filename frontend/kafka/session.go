@@ -19,7 +19,7 @@ import (
 
 // Bounds on what a body may cost; see the package comment.
 const (
-	// controlBodyBytesMax bounds the bodies that kmsg decodes. An element of a
+	// controlBodyBytesMax bounds the bodies that kmsg decodes unchecked. An element of a
 	// collection takes two bytes at least, so no collection holds more than
 	// the 1,000,000 elements to which Kafka 4.4 caps them.
 	controlBodyBytesMax = 2_000_000
@@ -93,8 +93,8 @@ func (s *session) FrameBytes(prefix []byte) (int, error) {
 	if int64(size) > int64(s.protocol.frameBytesMax) {
 		s.protocol.metrics.Malformed.Add(1)
 		hint := otherProtocol(prefix)
-		if size <= frameBytesMaxDefault { // franz-go and sarama keep to that, and small brokers take less: see docs/clients.md
-			hint = "; reduce the client's request size, or give the broker more memory"
+		if size <= frameBytesMaxDefault {
+			hint = "; raise it, or make the client send smaller requests"
 		}
 		return 0, fmt.Errorf("%w: %d bytes, the limit (socket.request.max.bytes) is %d%s",
 			frontend.ErrFrameTooLarge, size, s.protocol.frameBytesMax, hint)
@@ -164,10 +164,9 @@ func (s *session) receiveUnsupported(r *request) error {
 // receiveControl queues a request's handler. What is small and need not wait is decoded at once,
 // so that a fault in it is found before anything follows.
 func (s *session) receiveControl(r *request) error {
-	if len(r.body) > controlBodyBytesMax {
+	if err := s.protocol.checkControlSize(r); err != nil {
 		r.frame.Release()
-		return fmt.Errorf("%w: %s request of %d bytes, the limit for all but Produce and Fetch is %d",
-			frontend.ErrMalformed, kmsg.NameForKey(r.key), len(r.body), controlBodyBytesMax)
+		return err
 	}
 	if len(r.body)*decodedFactor > smallRequestBytes || s.conn.Pending() > 0 {
 		s.start(r, nil, nil)

@@ -36,6 +36,11 @@ type Listener struct {
 	// pipelined counts the requests in flight of all connections, without the first pipelinedFree of each.
 	pipelined atomic.Int64
 
+	// grace is the least time that a stalled connection gets. Owner: the sweep goroutine.
+	grace time.Duration
+	// acceptFailed says that the system lacked something for a new connection since the last sweep.
+	acceptFailed atomic.Bool
+
 	mu struct {
 		sync.Mutex
 		stopping    bool // no further connection is served
@@ -184,6 +189,7 @@ func (l *Listener) accept() {
 			l.options.Metrics.AcceptErrors.Add(1) // the peer left before we came
 		default:
 			l.options.Metrics.AcceptErrors.Add(1)
+			l.acceptFailed.Store(true)
 			l.log.Warn("cannot accept connections", "error", err, "pause", pause)
 			if !l.sleep(pause) {
 				return

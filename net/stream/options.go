@@ -27,6 +27,9 @@ type Options struct {
 	// closes the connection before anything is allocated for it. Default 100 MiB,
 	// or what the pool can hold (FrameBytesMaxOf) when that is less.
 	FrameBytesMax int
+	// OversizedFrames lets FrameBytesMax exceed what the pool can hold. Such frames are received
+	// one at a time, in the pool's oversized buffer.
+	OversizedFrames bool
 	// InFlightBytesPerConnectionMax bounds the bytes of a connection's requests
 	// that wait for their answer; one request may exceed it alone. Default 32 MiB.
 	InFlightBytesPerConnectionMax int64
@@ -53,6 +56,9 @@ type Options struct {
 	// WriteTimeout closes a slow reader: one to whom a batch of replies could
 	// not be written in time. Default 30 s.
 	WriteTimeout time.Duration
+	// TimeoutsNeedPressure extends the three timeouts above to IdleTimeout unless half of the
+	// connections are in use, accepting fails, or a connection waits for pool memory.
+	TimeoutsNeedPressure bool
 	// MemoryTimeout is how long, up to twice as long, a connection may wait
 	// for pool memory while it holds a partial frame. Default 5 s.
 	MemoryTimeout time.Duration
@@ -141,7 +147,7 @@ func (o *Options) Validate() error {
 		require(n > 0 && n <= prefixBytesMax, "Protocol.PrefixBytes is %d, not 1 to %d", n, prefixBytesMax)
 	}
 	if o.Pool != nil {
-		require(o.FrameBytesMax <= o.Pool.MaxBytes(),
+		require(o.OversizedFrames || o.FrameBytesMax <= o.Pool.MaxBytes(),
 			"FrameBytesMax is %d but pool %s gives at most %d in one piece", o.FrameBytesMax, o.Pool.Name(), o.Pool.MaxBytes())
 	}
 	require(o.FrameBytesMax > 0, "FrameBytesMax is %d", o.FrameBytesMax)

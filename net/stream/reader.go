@@ -373,6 +373,9 @@ func (r *reader) makeRoomForLarge(have, block int) error {
 	if size > max(believed, r.trusted) {
 		size = max(due, r.trusted)
 	}
+	if size > firstBytes && r.oversized(r.frameBytes) {
+		size = r.frameBytes // its pages are touched only as bytes arrive
+	}
 	if block-r.start < size {
 		if err := r.replace(size, size); err != nil {
 			return err
@@ -420,6 +423,9 @@ func (r *reader) replace(needBytes, wantBytes int) error {
 // it can give no more; nil when not even that.
 func (r *reader) tryBlock(needBytes, wantBytes int) *buffer.Buffer {
 	pool := r.connection.listener.options.Pool
+	if r.oversized(needBytes) {
+		return pool.TryGetOversized(needBytes)
+	}
 	if wantBytes > smallFrameBytesMax {
 		block := pool.TryGetSparing(wantBytes, reserveBytes(pool))
 		if block != nil || needBytes > smallFrameBytesMax {
@@ -428,6 +434,12 @@ func (r *reader) tryBlock(needBytes, wantBytes int) *buffer.Buffer {
 		r.readAhead, wantBytes = readAheadBytesMin, needBytes
 	}
 	return pool.TryGet(wantBytes)
+}
+
+// oversized reports whether a frame of that size is received outside of the pool's budget.
+func (r *reader) oversized(size int) bool {
+	options := &r.connection.listener.options
+	return options.OversizedFrames && size > FrameBytesMaxOf(options.Pool.LimitBytes())
 }
 
 // reserveBytes is what blocks for large frames leave free.
@@ -459,6 +471,9 @@ func (r *reader) waitForMemory(size int, holding bool) (*buffer.Buffer, error) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrMemoryTimeout)
 		defer cancel()
+	}
+	if r.oversized(size) {
+		return options.Pool.GetOversized(ctx, size)
 	}
 	if size > smallFrameBytesMax {
 		return options.Pool.GetSparing(ctx, size, reserveBytes(options.Pool))

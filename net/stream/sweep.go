@@ -74,8 +74,8 @@ func (c *countedTime) advance(tick time.Time, stepMax time.Duration) time.Time {
 // the sweep goroutine.
 func (c *connection) overdue(now time.Time) error {
 	options := &c.listener.options
-	p := &c.progress
-	writes, writeTimeout := p.writes.Load(), options.WriteTimeout
+	p, grace := &c.progress, c.listener.grace
+	writes, writeTimeout := p.writes.Load(), max(options.WriteTimeout, grace)
 	if c.draining.Load() {
 		writeTimeout = min(writeTimeout, drainingWriteTimeout)
 	}
@@ -100,17 +100,29 @@ func (c *connection) overdue(now time.Time) error {
 	p.seen.stalls.restart(now)
 	if !partial {
 		p.seen.frames.restart(now)
-	} else if unfinished > options.FrameTimeout {
+	} else if unfinished > max(options.FrameTimeout, grace) {
 		return fmt.Errorf("%w: %v", ErrUnfinishedFrame, unfinished)
 	}
 	if c.pending.Load() > 0 {
 		p.seen.reads.restart(now)
-	} else if idle > options.FirstFrameTimeout && !p.spoke.Load() && !partial {
+	} else if idle > max(options.FirstFrameTimeout, grace) && !p.spoke.Load() && !partial {
 		return fmt.Errorf("%w: %v", ErrSilent, idle)
 	} else if idle > options.IdleTimeout {
 		return fmt.Errorf("%w: %v", ErrIdle, idle)
 	}
 	return nil
+}
+
+// updateGrace decides whether stalled connections are tolerated in this sweep.
+func (l *Listener) updateGrace() {
+	metrics := l.options.Metrics
+	l.mu.Lock()
+	crowded := 2*metrics.ConnectionsOpen.Load() >= int64(l.mu.connectionsMax)
+	l.mu.Unlock()
+	l.grace = 0
+	if l.options.TimeoutsNeedPressure && !l.acceptFailed.Swap(false) && !crowded && !l.options.Pool.Contended() {
+		l.grace = l.options.IdleTimeout
+	}
 }
 
 // sweep closes overdue connections until the listener stops.
@@ -130,6 +142,7 @@ func (l *Listener) sweep() {
 		case tick := <-ticker.C:
 			now = clock.advance(tick, 2*every)
 		}
+		l.updateGrace()
 		l.mu.Lock()
 		for c := range l.mu.connections {
 			if reason := c.overdue(now); reason != nil {
