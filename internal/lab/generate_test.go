@@ -66,7 +66,7 @@ func TestOpenLoopScheduleIgnoresDelays(t *testing.T) {
 func TestPayloads(t *testing.T) {
 	for _, share := range []float64{0, 0.5, 0.9} {
 		value := newPayloads(Workload{RecordBytes: 50_000, Compressibility: share}, 0).value(nil)
-		packed, err := record.Compress(nil, record.CodecSnappy, value)
+		packed, err := record.Compress(nil, record.CodecZstd, value)
 		if saved := 1 - float64(len(packed))/50_000; err != nil || math.Abs(saved-share) > 0.03 {
 			t.Errorf("compressibility %v saved %v: %v", share, saved, err)
 		}

@@ -1,14 +1,11 @@
 package lab
 
 import (
-	"bytes"
 	"cmp"
 	"embed"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strconv"
@@ -16,6 +13,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"ringlog/internal/textfile"
 )
 
 //go:embed workloads/*.toml
@@ -34,7 +33,7 @@ func Builtins() (names []string) {
 func Load(name string, overrides ...string) (Workload, error) {
 	text, err := builtins.ReadFile("workloads/" + name + ".toml")
 	if err != nil {
-		text, err = readFile(name, 1<<20)
+		text, err = textfile.Read(name, 1<<20)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return Workload{}, fmt.Errorf("%q is neither a file nor a built-in workload (%s)", name, strings.Join(Builtins(), ", "))
@@ -43,20 +42,6 @@ func Load(name string, overrides ...string) (Workload, error) {
 		return Workload{}, err
 	}
 	return parse(name, text, overrides)
-}
-
-// readFile returns at most limit bytes of text, without a byte order mark.
-func readFile(path string, limit int64) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if int64(len(text)) > limit {
-		return nil, fmt.Errorf("%s is larger than %d MiB", path, limit>>20)
-	}
-	return bytes.TrimPrefix(text, []byte("\ufeff")), err
 }
 
 func parse(path string, text []byte, overrides []string) (Workload, error) {

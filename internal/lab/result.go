@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"ringlog/internal/textfile"
 	"ringlog/perf"
 )
 
@@ -24,7 +25,7 @@ func NewReport() Report { return Report{Kind: reportKind, Environment: perf.Curr
 
 // ReadReport reads the output of ringlog perf run or tools/peers.
 func ReadReport(path string) (report Report, err error) {
-	text, err := readFile(path, 1<<30)
+	text, err := textfile.Read(path, 1<<30)
 	if err != nil {
 		return report, err
 	}

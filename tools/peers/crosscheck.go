@@ -19,6 +19,7 @@ import (
 func (o *options) crossCheck(ctx context.Context, run lab.Result, target lab.Target) (lab.Result, error) {
 	w := run.Workload
 	w.Name, w.Producers, w.Protocol, w.WarmUp = w.Name+" (ProducerPerformance)", 1, "java", lab.Duration{}
+	w.Depth = 5 // the default of max.in.flight.requests.per.connection
 	w.Description = "Kafka's own benchmark tool with the same topic, batch size and record count"
 	result := lab.Result{Label: run.Label, Workload: w, Started: time.Now()}
 	if err := o.installKafka(ctx); err != nil {
@@ -35,6 +36,7 @@ func (o *options) crossCheck(ctx context.Context, run lab.Result, target lab.Tar
 		}
 		return err
 	})
+	result.Workload.Duration.Duration = time.Duration(result.Seconds*10) * time.Second / 10 // it stops by count
 	return result, err
 }
 
