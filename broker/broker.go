@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/ratelog"
+	"ringlog/internal/replication"
 	"ringlog/meta"
 )
 
@@ -29,6 +30,8 @@ type Options struct {
 	Engine     engine.API
 	Controller Controller
 	NewReplica NewReplica
+	// Cluster is nil on a standalone broker.
+	Cluster *Cluster
 	// Defaults are the broker's own configurations, which hold for topics that set none
 	// themselves as far as none are set dynamically.
 	Defaults *meta.Defaults
@@ -71,6 +74,10 @@ type Broker struct {
 
 	// view is what requests see. Owner of the writes: the reconciler.
 	view atomic.Pointer[view]
+	// replication is set by Start on a cluster member.
+	replication   atomic.Pointer[replication.Service]
+	followerReads bool
+	racks         rackCounters
 
 	reconciler    reconciler
 	recompressors recompressors
@@ -117,6 +124,7 @@ func New(o Options) *Broker {
 	b.view.Store(&view{image: meta.NewImage(), defaults: o.Defaults, replaced: make(chan struct{})})
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)
 	b.producers.turn = make(chan struct{}, 1)
+	b.followerReads = o.Cluster != nil && configText(o.Defaults, "replica.selector.class") != "none"
 	b.recompressors.init()
 	b.reconciler.init(b)
 	b.checkers.init(b)
@@ -140,6 +148,9 @@ func (b *Broker) Now() int64 { return b.options.NowMillis() }
 func (b *Broker) Close() {
 	b.StopGroups()
 	b.close(ErrClosed)
+	if service := b.replication.Load(); service != nil {
+		service.Close()
+	}
 	b.reconciler.retry.Wait()
 	b.checkers.wait()
 }

@@ -5,6 +5,7 @@ import (
 
 	"ringlog/coord"
 	"ringlog/engine"
+	"ringlog/internal/replication"
 	"ringlog/replica"
 )
 
@@ -73,6 +74,10 @@ var (
 	ErrInvalidProducerEpoch = replica.ErrInvalidProducerEpoch
 	ErrReplicaNotLeader     = replica.ErrNotLeader
 	ErrTruncated            = replica.ErrTruncated
+
+	ErrNotEnoughReplicasAfterAppend = replica.ErrNotEnoughReplicasAfterAppend
+	ErrReplicationTimedOut          = replica.ErrTimedOut
+	ErrOffsetNotAvailable           = replication.ErrUnconfirmed
 
 	ErrNotCoordinator         = coord.ErrNotCoordinator
 	ErrCoordinatorLoading     = coord.ErrLoading

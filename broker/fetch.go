@@ -38,7 +38,10 @@ type FetchPart struct {
 	Diverges       bool
 	DivergingEpoch int32
 	DivergingEnd   int64
-	Err            error
+	// Redirected says that the consumer should fetch from PreferredReplica, which is in its rack.
+	Redirected       bool
+	PreferredReplica int32
+	Err              error
 }
 
 // Fetch reads batches of partitions and waits for them if need be. It is made by
@@ -60,6 +63,7 @@ type Fetch struct {
 
 	broker   *Broker
 	read     engine.Read
+	rack     []byte
 	partOf   []int       // of each part of read, its place in Parts
 	readOf   []int       // of each of Parts, its place in read, or -1
 	started  atomic.Bool // read is handed to the engine
@@ -100,7 +104,7 @@ func (f *Fetch) Release() {
 		f.Parts, f.partOf, f.readOf, f.read.Parts = nil, nil, nil, nil
 	}
 	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved = 0, 0, 0, false
-	f.Done, f.broker = nil, nil
+	f.Done, f.broker, f.rack = nil, nil, f.rack[:0]
 	f.read.Parts, f.read.Done = f.read.Parts[:0], nil
 	fetches.Put(f)
 }
@@ -138,8 +142,8 @@ func (f *Fetch) Start(ctx context.Context) {
 			failed = true
 			continue
 		}
-		log, err := f.broker.leaderLog(part.Topic, part.Partition, part.LeaderEpoch)
-		if err == nil && part.LastFetchedEpoch >= 0 {
+		log, err := f.source(part)
+		if err == nil && part.LastFetchedEpoch >= 0 && part.Topic.Partitions[part.Partition].Leader == f.broker.options.NodeID {
 			err = f.compareEpochs(ctx, part)
 		}
 		if err != nil {
@@ -150,6 +154,12 @@ func (f *Fetch) Start(ctx context.Context) {
 		}
 		if part.Diverges {
 			failed = true // nothing to wait for: the client has to truncate first
+		}
+		if part.Redirected {
+			ends := log.Frontiers()
+			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, ends.Start
+			failed = true
+			continue
 		}
 		read := f.addRead()
 		read.Log, read.Offset, read.BytesMax = log, part.Offset, part.BytesMax
@@ -200,6 +210,9 @@ func (f *Fetch) readDone(read *engine.Read) {
 	for i := range read.Parts {
 		from, to := &read.Parts[i], &f.Parts[f.partOf[i]]
 		err := from.Err
+		if f.beyondReplica(from) {
+			err = ErrNotLeader
+		}
 		if errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset > from.Frontiers.HighWatermark && from.Offset <= from.Frontiers.Next {
 			// The client knows of records that are appended and not yet
 			// committed (it produced with acks=0, or read them from a leader
@@ -223,6 +236,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		to.HighWatermark, to.Start = from.Frontiers.HighWatermark, from.Frontiers.Start
 		to.LastStable = to.HighWatermark // nothing is undecided: transactions are not served
 	}
+	f.countRack()
 	f.Done(f)
 }
 

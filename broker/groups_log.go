@@ -8,8 +8,10 @@ import (
 
 	"ringlog/coord"
 	"ringlog/engine"
+	"ringlog/internal/replication"
 	"ringlog/meta"
 	"ringlog/record"
+	"ringlog/replica"
 )
 
 // groupBatchBytesMax is the size at which records of a step go on in another batch.
@@ -44,19 +46,24 @@ func (l groupsLog) Append(partition, epoch int32, records []coord.Record, done f
 	a := groupAppends.Get().(*groupAppend)
 	a.done = done
 	a.group.Series = l.broker.groups.series.of(partition)
-	if err := a.build(log, records); err != nil {
+	if err := a.build(log, epoch, records); err != nil {
 		a.end(err)
 		return
 	}
 	l.broker.engine.Append(&a.group)
 }
 
-// Load implements coord.Log. What is not committed when it begins was never promised to anybody: the runtime
-// loads only when no append is under way.
+// Load implements coord.Log. It first waits until the whole log is committed: a new leader's high watermark can be below
+// commits that its predecessor acknowledged. The runtime loads only when no append is under way.
 func (l groupsLog) Load(ctx context.Context, partition, epoch int32, visit func(coord.Record) error) error {
 	log, err := l.log(partition, epoch)
 	if err != nil {
 		return err
+	}
+	if topic, ok := l.broker.Image().Topic(meta.OffsetsTopic); ok {
+		if err := l.broker.awaitReplicas(ctx, topic, partition, replication.Wait{Committed: true, Timeout: replicaWaitTimeout}); err != nil {
+			return coordinatorError(err)
+		}
 	}
 	l.broker.groups.series.begin(partition)
 	var reader record.Reader
@@ -112,7 +119,7 @@ var groupAppends = sync.Pool{New: func() any {
 }}
 
 // build makes batches of records.
-func (a *groupAppend) build(log *engine.Log, records []coord.Record) error {
+func (a *groupAppend) build(log *engine.Log, epoch int32, records []coord.Record) error {
 	for len(records) > 0 {
 		batches := len(a.group.Appends)
 		if batches == len(a.builders) {
@@ -128,7 +135,7 @@ func (a *groupAppend) build(log *engine.Log, records []coord.Record) error {
 		if err != nil {
 			return err
 		}
-		a.group.Appends = append(a.group.Appends, engine.Append{Log: log, Batch: batch})
+		a.group.Appends = append(a.group.Appends, engine.Append{Log: log, Batch: batch, CheckEpoch: true, Epoch: epoch})
 	}
 	return nil
 }
@@ -144,7 +151,18 @@ func (a *groupAppend) Answered(group *engine.AppendGroup) {
 			break
 		}
 	}
-	a.end(err)
+	a.end(coordinatorError(err))
+}
+
+// coordinatorError turns an error of replication into one that group clients understand.
+func coordinatorError(err error) error {
+	switch {
+	case errors.Is(err, replica.ErrNotLeader):
+		return fmt.Errorf("%w: %v", coord.ErrNotCoordinator, err)
+	case errors.Is(err, replica.ErrNotEnoughReplicas), errors.Is(err, replica.ErrNotEnoughReplicasAfterAppend), errors.Is(err, replica.ErrTimedOut):
+		return errors.New(err.Error()) // the runtime reports it as ErrUnavailable
+	}
+	return err
 }
 
 // groupBuildersPooledMax bounds what an append keeps for the next one.

@@ -55,6 +55,12 @@ type lagWatch struct {
 	leftOut int
 
 	look lagLook // of the goroutine
+	// forPeers serves the coordinators on other brokers.
+	forPeers struct {
+		sync.Mutex
+		look  lagLook
+		began time.Time
+	}
 }
 
 // init takes Options.NowMillis as it was given.
@@ -64,6 +70,7 @@ func (w *lagWatch) init(b *Broker, nowMillis func() int64) {
 		w.now = func() time.Time { return time.UnixMilli(nowMillis()) }
 	}
 	w.look.broker, w.hurry = b, make(chan struct{}, 1)
+	w.forPeers.look.broker = b
 	w.ending, w.cancel = context.WithCancel(b.closing)
 }
 

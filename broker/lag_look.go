@@ -20,6 +20,8 @@ type lagLook struct {
 	// timestamps are those that this round needed, earlier those of the one before: records do not change, so a
 	// group that stands still costs one read in all.
 	timestamps, earlier map[lagRecord]int64
+	// unreachable are the leaders that failed to respond in this round.
+	unreachable map[int32]bool
 }
 
 // lagRecord is a record whose timestamp matters: the first from an offset on.
@@ -29,6 +31,7 @@ type lagRecord struct {
 }
 
 func (l *lagLook) begin() {
+	l.unreachable = map[int32]bool{}
 	l.since = time.Now()
 	l.logs = map[engine.LogID]*engine.LogStatus{}
 	l.timestamps, l.earlier = map[lagRecord]int64{}, l.timestamps
@@ -53,8 +56,7 @@ func (l *lagLook) topic(positions *group.TopicPositions) *Topic {
 	return topic
 }
 
-// group looks at all that a group has committed, and if it is told so at the other partitions of the topics that it reads. What
-// this broker has no log of is left out.
+// group looks at all that a group has committed, and if it is told so at the other partitions of the topics that it reads.
 func (l *lagLook) group(ctx context.Context, g *group.GroupPositions, uncommitted bool) *lag.GroupLook {
 	look := &lag.GroupLook{Group: g.GroupID, Activity: lagActivity(&g.Activity)}
 	for i := range g.Topics {
@@ -69,18 +71,7 @@ func (l *lagLook) group(ctx context.Context, g *group.GroupPositions, uncommitte
 		if len(positions) == 0 {
 			continue
 		}
-		seen := lag.TopicLook{Topic: topic.Name, ID: topic.ID, Partitions: make([]lag.PartitionLook, 0, len(positions))}
-		for _, at := range positions {
-			log, err := l.broker.leaderLog(topic, at.Partition, LeaderEpochAny)
-			if err != nil {
-				continue
-			}
-			seen.Partitions = append(seen.Partitions, lag.PartitionLook{
-				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: l.observe(ctx, topic, log, at.Offset),
-				Falls: l.broker.lag.falls.of(log.ID()),
-			})
-		}
-		look.Topics = append(look.Topics, seen)
+		look.Topics = append(look.Topics, lag.TopicLook{Topic: topic.Name, ID: topic.ID, Partitions: l.partitions(ctx, topic, positions)})
 	}
 	return look
 }

@@ -103,7 +103,7 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*LogSize, err
 		size.Path = b.logPath(partition)
 		return size, nil
 	}
-	status, err := b.engine.Status(ctx, engine.LogID(partition.LogID))
+	status, err := b.engine.Status(ctx, b.logID(partition))
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -113,11 +113,15 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*LogSize, err
 	if size.Bytes, size.Err = status.Bytes, status.Err; size.Err != nil {
 		size.Path = b.logPath(partition)
 	}
-	size.OffsetLag = max(status.Frontiers.HighWatermark-status.Frontiers.Next, 0)
+	committed := status.Frontiers.HighWatermark
+	if role := topic.logs[name.Partition].log.State().Role; role.Kind == engine.RoleFollower {
+		committed = role.Limit
+	}
+	size.OffsetLag = max(committed-status.Frontiers.Next, 0)
 	return size, nil
 }
 
 // logPath is the directory of a partition's log. It is made for those that are at fault only: thousands of them take memory.
 func (b *Broker) logPath(partition *meta.Partition) string {
-	return filepath.Join(b.options.LogDir, partition.LogID.String())
+	return filepath.Join(b.options.LogDir, b.logID(partition).String())
 }

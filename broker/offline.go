@@ -32,8 +32,8 @@ func (r *reconciler) complain(ctx context.Context, opened *Topic) complaints {
 		last, was := before[partition.ID]
 		err := opened.logs[i].err
 		switch {
-		case err == nil && was:
-			r.broker.log.Info("log is back online", "topic", opened.Name, "partition", partition.ID, "id", partition.LogID)
+		case err == nil && was && opened.logs[i].log != nil:
+			r.broker.log.Info("log is back online", "topic", opened.Name, "partition", partition.ID, "id", r.broker.logID(partition))
 		case err == nil:
 		case ctx.Err() != nil: // the broker stops, and the log has no fault
 			now[partition.ID] = last
@@ -60,13 +60,13 @@ func (r *reconciler) foundOffline(topic *meta.Topic, partition *meta.Partition, 
 // complainOffline writes down that a partition's log is offline, why, and, of one whose files are damaged, what can be done: that does not
 // pass by itself.
 func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, err error) {
-	if !errors.Is(err, engine.ErrCorrupt) {
-		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", partition.LogID, "error", err)
+	if !errors.Is(err, engine.ErrCorrupt) || len(partition.Replicas) > 1 {
+		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err)
 		return
 	}
 	remedy := fmt.Sprintf("restore its files from a backup, or save the records before the damage: ringlog dump %s-%d --records --live --json "+
 		"| ringlog produce NEW-TOPIC --input json; then delete the topic. To list all damage: ringlog dump --verify --live", topic.Name, partition.ID)
-	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", partition.LogID, "error", err, "do", remedy)
+	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err, "do", remedy)
 }
 
 // complainUnknown names the logs on the disk that belong to no topic. The engine does not know those either that a topic has
@@ -79,7 +79,8 @@ func (b *Broker) complainUnknown(image *meta.Image) {
 	known := make(map[meta.LogID]bool)
 	for topic := range image.Topics() {
 		for i := range topic.Partitions {
-			known[topic.Partitions[i].LogID] = true
+			log, _ := topic.Partitions[i].Log(b.options.NodeID)
+			known[log.ID], known[log.Previous] = true, true
 		}
 	}
 	for _, id := range unknown {

@@ -43,7 +43,12 @@ func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leader
 	if err != nil {
 		return noOffset, err
 	}
-	id := engine.LogID(topic.Partitions[partition].LogID)
+	if timestamp >= TimestampLatest || timestamp == TimestampMax {
+		if err := b.confirmLeader(ctx, topic.Topic, partition); err != nil {
+			return noOffset, err
+		}
+	}
+	id := b.logID(&topic.Partitions[partition])
 	switch {
 	case timestamp == TimestampLatest:
 		// The epoch of the last batch, not the leader's own: a client hands it
@@ -279,6 +284,18 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 		return -1, -1, err
 	}
 	led := topic.Partitions[partition].LeaderEpoch
+	if b.options.Cluster != nil && 0 <= epoch && epoch <= led {
+		// Consumers may have read beyond the high watermark of a new leader.
+		state := log.State()
+		if state.Role.Kind == engine.RoleFollower || state.Role.Epoch != led {
+			return -1, -1, ErrNotLeader
+		}
+		if epoch == led {
+			return epoch, state.Next, nil
+		}
+		found, end := state.Epochs.End(epoch, state.Next)
+		return found, end, nil
+	}
 	if epoch == led {
 		// The leader's own epoch ends where the log does, also when nothing
 		// was appended under it yet.
@@ -287,7 +304,7 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 	if epoch > led || epoch < 0 {
 		return -1, -1, nil
 	}
-	found, end, err := b.engine.EpochEnd(ctx, engine.LogID(topic.Partitions[partition].LogID), epoch)
+	found, end, err := b.engine.EpochEnd(ctx, b.logID(&topic.Partitions[partition]), epoch)
 	if err == nil && found < 0 {
 		return epoch, log.Frontiers().Start, nil // there is no batch: the leader's own epoch begins there
 	}
@@ -299,5 +316,5 @@ func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (eng
 	if _, ok := topic.Partition(partition); !ok {
 		return engine.LogStatus{}, ErrUnknownPartition
 	}
-	return b.engine.Status(ctx, engine.LogID(topic.Partitions[partition].LogID))
+	return b.engine.Status(ctx, b.logID(&topic.Partitions[partition]))
 }

@@ -1,12 +1,15 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"sync"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/record"
+	"ringlog/replica"
 )
 
 // Acks is what a produce waits for, as Kafka numbers it.
@@ -44,6 +47,8 @@ type ProducePart struct {
 type Produce struct {
 	Parts []ProducePart
 	Acks  Acks
+	// Timeout bounds the wait for followers; 0 is no limit.
+	Timeout time.Duration
 	// Checked says that the batches come from this process and passed a
 	// Validator already.
 	Checked bool
@@ -109,7 +114,7 @@ func (p *Produce) Release() {
 		p.Parts, p.partOf, p.group.Appends = nil, nil, nil
 	}
 	p.Acks, p.Checked, p.ZstdRefused, p.Sequence = 0, false, false, nil
-	p.Consumed, p.Done, p.broker = nil, nil, nil
+	p.Consumed, p.Done, p.broker, p.Timeout = nil, nil, nil, 0
 	produces.Put(p)
 }
 
@@ -161,7 +166,7 @@ func (p *Produce) check(inPlace bool) (done bool) {
 		if part.Err != nil {
 			continue
 		}
-		log, err := p.broker.leaderLog(part.Topic, part.Partition, LeaderEpochAny)
+		log, err := p.broker.produceLog(part.Topic, part.Partition, p.Acks)
 		if err == nil && !p.validator.Busy() {
 			err = p.admit(part)
 		}
@@ -186,10 +191,17 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			record.Batch(part.Records).SetLogAppendTime(p.now)
 			part.AppendMillis = p.now
 		}
-		p.group.Appends = append(p.group.Appends, engine.Append{Log: log, Batch: part.Records})
+		p.group.Appends = append(p.group.Appends, engine.Append{Log: log, Batch: part.Records, LeaderOnly: p.Acks != AcksAll, DeadlineMillis: p.deadline()})
 		p.partOf = append(p.partOf, p.at)
 	}
 	return true
+}
+
+func (p *Produce) deadline() int64 {
+	if p.Timeout <= 0 {
+		return 0
+	}
+	return p.now + p.Timeout.Milliseconds()
 }
 
 // admit decides what can be told about a part without its records.
@@ -199,14 +211,18 @@ func (p *Produce) admit(part *ProducePart) error {
 		return fmt.Errorf("%w: %s", ErrInternalTopic, topic.Name)
 	}
 	partition := &topic.Partitions[part.Partition]
-	if inSync := len(partition.ISR); p.Acks == AcksAll && inSync < partition.MinInSync(config.MinInsyncReplicas) {
-		return fmt.Errorf("%w: %d in sync, min.insync.replicas of topic %s is %d", ErrNotEnoughReplicas, inSync, topic.Name, config.MinInsyncReplicas)
+	if inSync := len(partition.ISR); p.broker.options.Cluster == nil && p.Acks == AcksAll && inSync < partition.MinInSync(config.MinInsyncReplicas) {
+		return notEnoughReplicas(topic, inSync, config.MinInsyncReplicas)
 	}
 	if size := len(part.Records); size > int(config.MessageBytesMax) {
 		return fmt.Errorf("%w: the batch for %s-%d has %d bytes, max.message.bytes of the topic is %d",
 			ErrBatchTooLarge, topic.Name, part.Partition, size, config.MessageBytesMax)
 	}
 	return nil
+}
+
+func notEnoughReplicas(topic *Topic, inSync int, minimum int32) error {
+	return fmt.Errorf("%w: %d in sync, min.insync.replicas of topic %s is %d", ErrNotEnoughReplicas, inSync, topic.Name, minimum)
 }
 
 // validate begins or goes on with the validation of a part and, when it passes, makes
@@ -332,6 +348,10 @@ func (o produceOwner) Answered(group *engine.AppendGroup) {
 		answer, part := &group.Appends[i], &p.Parts[p.partOf[i]]
 		if answer.Err != nil {
 			part.Err, part.AppendMillis = answer.Err, -1
+			if errors.Is(part.Err, replica.ErrNotEnoughReplicas) {
+				partition := &part.Topic.Partitions[part.Partition]
+				part.Err = notEnoughReplicas(part.Topic, len(partition.ISR), partition.MinISR)
+			}
 			continue
 		}
 		part.BaseOffset, part.Start = answer.BaseOffset, answer.StartOffset

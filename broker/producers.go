@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 
-	"ringlog/engine"
 	"ringlog/replica"
 )
 
@@ -16,7 +15,7 @@ func (b *Broker) Producers(ctx context.Context, topic *Topic, partition int32) (
 	if _, err := b.leaderLog(topic, partition, LeaderEpochAny); err != nil {
 		return nil, err
 	}
-	snapshot, err := b.engine.ReplicaSnapshot(ctx, engine.LogID(topic.Partitions[partition].LogID))
+	snapshot, err := b.engine.ReplicaSnapshot(ctx, b.logID(&topic.Partitions[partition]))
 	if err != nil {
 		return nil, err
 	}

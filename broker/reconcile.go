@@ -22,10 +22,6 @@ const (
 	// logOpensParallel is how many are opened at once at the start: each is a dozen small reads
 	// one after the other, and a device answers many at a time.
 	logOpensParallel = 128
-	// partitionEpochUnmade is the partition epoch at which a log may never have been made: a
-	// partition begins there, and a start raises it once it has found the log or made it
-	// (Recover). Above it a log that is missing is lost, and an empty one must not take its place.
-	partitionEpochUnmade = 0
 	// tombstoneProposalTimeout bounds one report of removed logs; it is made again
 	// with the next change of the image, or after the next start.
 	tombstoneProposalTimeout = 30 * time.Second
@@ -48,6 +44,8 @@ type reconciler struct {
 	// reported are the logs with a tombstone that were removed here; they stay
 	// until the tombstone is gone.
 	reported map[meta.LogID]bool
+	// reopened are the topics that replication has not been told about yet.
+	reopened []*Topic
 }
 
 func (r *reconciler) init(b *Broker) {
@@ -64,6 +62,9 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	delta := meta.Delta{Index: image.Index}
 	for topic := range image.Topics() {
 		delta.TopicsCreated = append(delta.TopicsCreated, topic)
+	}
+	if err := b.startReplication(image); err != nil {
+		return err
 	}
 	b.groups.start()
 	r.mu.Lock()
@@ -114,6 +115,7 @@ func (r *reconciler) retryOffline() {
 			previous, _ := r.topics.get(topic)
 			r.topics.put(r.open(ctx, previous, topic))
 		}
+		r.replicate(image, nil)
 		r.mu.Unlock()
 	}
 }
@@ -144,6 +146,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	if r.broker.concerns(delta.BrokerConfigsChanged) {
 		r.reconfigure(ctx, delta, image)
 	}
+	r.replicate(image, delta.TopicsDeleted)
 	r.broker.groups.announce(image)
 	r.publish(image)
 	r.broker.groups.apply(&delta, image)
@@ -196,6 +199,10 @@ func (r *reconciler) open(ctx context.Context, previous *Topic, topic *meta.Topi
 		if !b.hosts(&topic.Partitions[i]) {
 			continue
 		}
+		if log := previous.localLog(int32(i)); log != nil && b.options.Cluster != nil && log.ID() == b.logID(&topic.Partitions[i]) && previous.Config == opened.Config {
+			opened.logs[i] = previous.logs[i] // at most its role has changed
+			continue
+		}
 		group.Go(func() error {
 			partition, at := &topic.Partitions[i], &opened.logs[i]
 			if at.counters = previous.countersOf(partition.ID); at.counters == nil {
@@ -211,20 +218,21 @@ func (r *reconciler) open(ctx context.Context, previous *Topic, topic *meta.Topi
 		b.log.Warn("flush.messages above 1: acknowledged records of this topic survive a crash of the process, not of the machine",
 			"topic", topic.Name, "flush.messages", opened.Config.FlushMessages, "flush.ms", opened.Config.FlushMillis)
 	}
+	r.reopened = append(r.reopened, opened)
 	return opened
 }
 
 // openLog brings one log to where the image wants it.
 func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (*engine.Log, error) {
 	b := r.broker
-	id := engine.LogID(partition.LogID)
+	id := b.logID(partition)
 	log, open := b.engine.Log(id)
 	if !open {
 		label := fmt.Sprintf("%s-%d", topic.Name, partition.ID)
 		spec := engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)}
 		var err error
 		log, err = b.openOrMake(ctx, partition, spec)
-		if errors.Is(err, engine.ErrUnknownLog) {
+		if errors.Is(err, engine.ErrUnknownLog) && len(partition.Replicas) == 1 {
 			return nil, fmt.Errorf("%w: it existed before the restart; if its data is really gone, delete the topic", err)
 		}
 		if err != nil {
@@ -234,6 +242,12 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		if err := b.engine.Configure(ctx, id, config); err != nil {
 			return nil, err
 		}
+	}
+	if b.options.Cluster != nil { // replication assigns the role
+		if err := log.State().Err; err != nil {
+			return nil, err
+		}
+		return log, nil
 	}
 	if partition.Leader != b.options.NodeID || open && previous != nil && led(previous, partition) {
 		return log, nil
@@ -246,7 +260,8 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 
 // openOrMake opens a log, and makes it when it may never have been made.
 func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec engine.LogSpec) (*engine.Log, error) {
-	if partition.PartitionEpoch > partitionEpochUnmade {
+	spec.Replicated = b.options.Cluster != nil
+	if log, _ := partition.Log(b.options.NodeID); log.Made {
 		return b.engine.Open(ctx, spec)
 	}
 	return b.engine.Create(ctx, spec)

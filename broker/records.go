@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/engine"
+	"ringlog/internal/replication"
 )
 
 // DeleteToHighWatermark as an offset of DeleteRecords is the high watermark.
@@ -26,6 +26,9 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if !topic.Config.Delete {
 		return -1, fmt.Errorf("%w: cleanup.policy of %s does not contain delete", ErrRecordsKept, topic.Name)
 	}
+	if err := b.confirmLeader(ctx, topic.Topic, partition); err != nil {
+		return -1, fmt.Errorf("%w: %v", ErrNotLeader, err)
+	}
 	frontiers := log.Frontiers()
 	if offset == DeleteToHighWatermark {
 		offset = frontiers.HighWatermark
@@ -34,9 +37,12 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, fmt.Errorf("%w: %d, the high watermark of %s-%d is %d", ErrOffsetOutOfRange, offset, topic.Name, partition, frontiers.HighWatermark)
 	}
 	if offset > frontiers.Start {
-		if err := b.engine.AdvanceStart(ctx, engine.LogID(topic.Partitions[partition].LogID), offset); err != nil {
+		if err := b.engine.AdvanceStart(ctx, b.logID(&topic.Partitions[partition]), offset); err != nil {
 			return -1, err
 		}
+	}
+	if err := b.awaitReplicas(ctx, topic.Topic, partition, replication.Wait{Start: offset, Timeout: replicaWaitTimeout}); err != nil {
+		return -1, err
 	}
 	return log.Frontiers().Start, nil
 }

@@ -54,8 +54,8 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 				defer mu.Unlock()
 				if err == nil {
 					found.EpochMax = max(found.EpochMax, epoch)
-				} else if partition.PartitionEpoch == partitionEpochUnmade {
-					found.Unmade = append(found.Unmade, partition.LogID)
+				} else if log, _ := partition.Log(b.options.NodeID); !log.Made {
+					found.Unmade = append(found.Unmade, log.ID)
 				}
 				return nil
 			})
@@ -69,7 +69,7 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 
 // recoverLog opens or makes one log and returns the highest epoch in it.
 func (b *Broker) recoverLog(ctx context.Context, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (int32, error) {
-	id, label := engine.LogID(partition.LogID), fmt.Sprintf("%s-%d", topic.Name, partition.ID)
+	id, label := b.logID(partition), fmt.Sprintf("%s-%d", topic.Name, partition.ID)
 	_, err := b.openOrMake(ctx, partition, engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)})
 	if err != nil {
 		return -1, err

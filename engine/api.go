@@ -77,6 +77,8 @@ type LogSpec struct {
 	Label   string // "orders-3": for people, logs and metrics; never part of a path
 	Config  LogConfig
 	Replica Replica
+	// Replicated opens the log as a follower without a leader. Engine.SetRole then takes the place of Lead.
+	Replicated bool
 }
 
 // Options configures an Engine.
@@ -157,6 +159,18 @@ type Append struct {
 	// AppendOwner.Consumed.
 	Batch record.Batch
 
+	// LeaderOnly responds when the batch is stored locally (acks 0 and 1), without waiting for followers.
+	LeaderOnly bool
+	// CheckEpoch rejects the batch unless the log is led under Epoch.
+	CheckEpoch bool
+	Epoch      int32
+	// DeadlineMillis is when to stop waiting for followers, in Unix milliseconds; 0 is never.
+	DeadlineMillis int64
+	// Cursor, if not 0, marks a batch copied from the leader, which keeps its offset and epoch. It must equal
+	// Role.Cursor. Age is how long ago the leader appended the batch; retention counts from then.
+	Cursor uint64
+	Age    time.Duration
+
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64
 	MaxTimestamp int64 // of the batch that is stored: of the original if this one repeats it
@@ -201,6 +215,7 @@ type ReadPart struct {
 	Log      *Log
 	Offset   int64
 	BytesMax int
+	Bound    Bound
 
 	// The answer. Each slice of Batches holds one or more whole batches, in order; the
 	// first may begin below Offset. They lie in the engine's own memory: nobody

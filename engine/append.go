@@ -57,9 +57,15 @@ func (l *Log) tryAppend(a *Append) bool {
 		l.refuse(a, series.broken)
 		return true
 	}
+	if a.Cursor != 0 {
+		if err := l.checkCopy(a); err != nil {
+			l.refuse(a, err)
+			return true
+		}
+	}
 	room, err := l.room(a.Batch)
 	if err != nil {
-		if errors.Is(err, ErrNoSpace) {
+		if errors.Is(err, ErrNoSpace) && a.Cursor == 0 {
 			l.step(Event{Kind: EventShortOfSpace, Append: a})
 		}
 		l.refuse(a, err)
@@ -69,7 +75,11 @@ func (l *Log) tryAppend(a *Append) bool {
 		return false
 	}
 	group := a.group // a may have its answer after the step
-	l.step(Event{Kind: EventProduce, Append: a})
+	if a.Cursor != 0 {
+		l.appendCopy(a)
+	} else {
+		l.step(Event{Kind: EventProduce, Append: a})
+	}
 	group.consumed()
 	return true
 }
@@ -104,13 +114,12 @@ func (l *Log) popWaiting() *Append {
 func (l *Log) refuse(a *Append, err error) {
 	if errors.Is(err, ErrNoSpace) {
 		l.shard.counters.spaceRefusals.Add(1)
+		l.replication.noSpace++
+		l.restate()
 	}
 	a.Err = err
 	a.StartOffset = l.startDurable
 	group := a.group
-	if group.Series != nil && group.Series.broken == nil {
-		group.Series.broken = err
-	}
 	l.answer(a)
 	group.consumed()
 }
@@ -121,6 +130,9 @@ func (l *Log) answer(a *Append) {
 	a.group = nil
 	if group == nil {
 		panic(fmt.Sprintf("engine: an append to %s was answered twice", l.label))
+	}
+	if a.Err != nil && group.Series != nil && group.Series.broken == nil {
+		group.Series.broken = a.Err
 	}
 	l.shard.unanswered -= int64(a.size)
 	group.answered()
@@ -180,7 +192,12 @@ func (l *Log) append(a *Append, epoch int32) {
 	batch.SetLeaderEpoch(epoch)
 	a.BaseOffset = l.next.offset
 	l.place(batch)
-	a.size = int32(len(batch))
+	if r := &l.replication; r.enabled {
+		r.unstored.push(unstoredBatch{l.next.offset, int64(len(batch))})
+		l.restate()
+	} else {
+		a.size = int32(len(batch))
+	}
 	l.shard.unanswered += int64(len(batch))
 	l.shard.appendedAt = l.shard.now
 	l.shard.counters.appends.Add(1)

@@ -58,6 +58,7 @@ func (p *cleanPass) run(j *job) error {
 	p.decision, p.epochs = d, slices.Clone(l.epochs)
 	segments := slices.Clone(l.segments[:len(of.Segments)])
 	rules := compact.Rules{NowMillis: j.shard.nowMillis, TombstoneMillis: l.config.TombstoneMillis, End: d.From}
+	rules.Replicated, rules.CleanedEverywhere = l.replication.role.Kind != RoleSole, l.replication.role.Cleaned
 	if d.Reason != compact.Expired {
 		m, err := p.mapKeys(segments)
 		if err != nil {

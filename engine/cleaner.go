@@ -137,6 +137,7 @@ func (c *cleaner) start(l *Log, d compact.Decision) {
 		c.running, c.now = false, nil
 		s.counters.cleanNanos.Add(int64(s.now - began))
 		l.cleanEnded(&p, err)
+		l.restate()
 		if !j.abandoned && err == nil {
 			c.next()
 		}
@@ -199,14 +200,18 @@ func (l *Log) enterActive() {
 // before the one that flushes have reached, so that no frontier points into a file that is swapped.
 func (l *Log) decideClean() (compact.Decision, compact.Log) {
 	of := compact.Log{NowMillis: l.shard.nowMillis, Cleaned: l.cleaning.cleaned}
-	below := min(l.flushed.segment.BaseOffset, l.durable, l.highWatermark)
+	below := min(l.flushed.segment.BaseOffset, l.durable, l.stable())
 	for _, f := range l.segments {
 		if !f.Sealed || !f.named || f.NextOffset > below {
 			break
 		}
+		horizon := f.HorizonMillis
+		if role := &l.replication.role; role.Kind != RoleSole && f.NextOffset > role.Cleaned {
+			horizon = compact.NoHorizon
+		}
 		of.Segments = append(of.Segments, compact.Segment{
 			BaseOffset: f.BaseOffset, NextOffset: f.NextOffset, Bytes: f.Bytes,
-			CreatedMillis: f.CreatedMillis, AppendedMillis: f.AppendedMillis, HorizonMillis: f.HorizonMillis,
+			CreatedMillis: f.CreatedMillis, AppendedMillis: f.AppendedMillis, HorizonMillis: horizon,
 		})
 	}
 	return of.Decide(l.cleanPolicy()), of

@@ -146,7 +146,9 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from m
 	start, end, gen := plan.RoundDown(from.position), f.Bytes, l.gen
 	below := min(l.highWatermark, l.tail.startOffset(l))
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
-	if err := w.fill(f.file, data, start); err != nil {
+	err = w.fill(f.file, data, start)
+	l.noteRead(p.Offset, err)
+	if err != nil {
 		return 0, unreadable(f, start, err)
 	}
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) || l.gen != gen || l.cut.active {
@@ -155,7 +157,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from m
 	data = data[:min(int64(len(data)), end-start)]
 	x := window{
 		log: l, data: data, at: from.position - start, next: from.offset, rest: end - start - int64(len(data)),
-		offset: p.Offset, below: min(l.highWatermark, f.NextOffset), limit: limit, first: first,
+		offset: p.Offset, below: min(p.end(), f.NextOffset), limit: limit, first: first,
 	}
 	at, to, need, bad := x.choose()
 	if bad != nil {

@@ -73,6 +73,7 @@ func (l *Log) noteDamages() {
 	}
 	l.shard.counters.damages.Add(n - l.damagesCounted)
 	l.damagesCounted = n
+	l.restate()
 }
 
 // keepDamages forgets the ranges of offsets that the log does not have any more.

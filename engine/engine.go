@@ -137,6 +137,7 @@ type call struct {
 	run   func(j *job) error
 	err   error
 	ended chan struct{}
+	done  func(error) // optional, for a caller that does not wait
 }
 
 func (c *call) begin(s *shard) {
@@ -149,6 +150,9 @@ func (c *call) finish(err error) {
 	default:
 		c.err = err
 		close(c.ended)
+		if c.done != nil {
+			c.done(err)
+		}
 	}
 }
 

@@ -21,12 +21,7 @@ func (l *Log) lead(epoch int32) error {
 }
 
 // lastEpoch is the epoch of the last batch, -1 when there is none.
-func (l *Log) lastEpoch() int32 {
-	if n := len(l.epochs); n > 0 {
-		return l.epochs[n-1].Epoch
-	}
-	return -1
-}
+func (l *Log) lastEpoch() int32 { return Epochs(l.epochs).Last() }
 
 // enterEpoch notes the epoch of the batch that is about to be appended.
 func (l *Log) enterEpoch(epoch int32) {
@@ -80,19 +75,10 @@ func (l *Log) pruneEpochs() (pruned []segment.Epoch) {
 // An epoch below all of these was deleted, and ends where the first of them began: a consumer that comes back has nothing to take for
 // a cut log, after which it would go to auto.offset.reset. -1, -1 when the log has no batch.
 func (l *Log) epochEnd(epoch int32) (largest int32, end int64) {
-	for i := len(l.epochs) - 1; i >= 0; i-- {
-		if l.epochs[i].Epoch > epoch {
-			continue
-		}
-		if i+1 < len(l.epochs) {
-			return l.epochs[i].Epoch, l.epochs[i+1].Start
-		}
-		return l.epochs[i].Epoch, l.next.offset
+	if len(l.epochs) == 0 {
+		return -1, -1
 	}
-	if len(l.epochs) > 0 {
-		return epoch, l.epochs[0].Start
-	}
-	return -1, -1
+	return Epochs(l.epochs).End(epoch, l.next.offset)
 }
 
 // configure replaces the configuration.
@@ -106,6 +92,7 @@ func (l *Log) configure(config LogConfig) {
 		return
 	}
 	l.step(Event{Kind: EventConfigured, Relaxed: l.config.relaxed()})
+	l.restate()
 }
 
 // status describes the log.

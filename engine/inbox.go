@@ -9,6 +9,7 @@ type message struct {
 	read   *Read
 	cancel *Read
 	call   *call
+	role   *Log // has a new role to take
 	leg    *leg // or its recall, that comes back to the lead
 	recall *leg
 	moving *moving // is about to come

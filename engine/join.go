@@ -144,7 +144,7 @@ func (g *leg) add(p *ReadPart) {
 		g.read.Parts = append(g.read.Parts, ReadPart{})
 	}
 	part := &g.read.Parts[n]
-	*part = ReadPart{Log: p.Log, Offset: p.Offset, BytesMax: p.BytesMax, Batches: part.Batches[:0], pieces: part.pieces[:0]}
+	*part = ReadPart{Log: p.Log, Offset: p.Offset, BytesMax: p.BytesMax, Bound: p.Bound, Batches: part.Batches[:0], pieces: part.pieces[:0]}
 }
 
 // gatherNext asks the next leg for what it has.

@@ -22,7 +22,7 @@ type Log struct {
 	// published is a copy of the frontiers for other goroutines, each an atomic
 	// of its own: see Frontiers for what that means.
 	published struct {
-		start, highWatermark, durable, written, next atomic.Int64
+		start, stable, highWatermark, durable, written, next atomic.Int64
 	}
 	usage usage // see Usage
 
@@ -71,6 +71,8 @@ type Log struct {
 	completed     mark // W: everything below has a completed write
 	next          mark // where the next batch goes, in active
 	isChanged     bool // in shard.changed
+	hasUnstable   bool
+	unstable      int64 // of the last EffectUnstable
 
 	tail   logTail
 	writes logWrites
@@ -89,6 +91,8 @@ type Log struct {
 	dirtyCounted int64  // of it in counters.dirtyBytes
 	flushWaiters []*job // resumed when flushed or durable rises
 	settleTo     int64  // what lies below is flushed to the segments for its own sake: somebody waits for it
+
+	replication logReplication
 }
 
 // mark is a place in a log: the offset, and where it lies.
@@ -144,6 +148,7 @@ func (l *Log) Label() string { return l.label }
 func (l *Log) Frontiers() Frontiers {
 	return Frontiers{
 		Start:         l.published.start.Load(),
+		Stable:        l.published.stable.Load(),
 		HighWatermark: l.published.highWatermark.Load(),
 		Durable:       l.published.durable.Load(),
 		Written:       l.published.written.Load(),
@@ -153,7 +158,7 @@ func (l *Log) Frontiers() Frontiers {
 
 // frontiers are the shard's own values.
 func (l *Log) frontiers() Frontiers {
-	return Frontiers{Start: l.startDurable, HighWatermark: l.highWatermark, Durable: l.durable, Written: l.written, Next: l.next.offset}
+	return Frontiers{Start: l.startDurable, HighWatermark: l.highWatermark, Durable: l.durable, Written: l.written, Next: l.next.offset, Stable: l.stable()}
 }
 
 // publish makes the frontiers visible to other goroutines, higher ones first.
@@ -162,10 +167,12 @@ func (l *Log) publish() {
 	l.published.written.Store(l.written)
 	l.published.durable.Store(l.durable)
 	l.published.highWatermark.Store(l.highWatermark)
+	l.published.stable.Store(l.stable())
 	if l.shard.faults.publishStartEarly {
 		l.startDurable = l.start
 	}
 	l.published.start.Store(l.startDurable)
+	l.restate()
 }
 
 // change queues the log for the report at the end of the turn.
@@ -263,6 +270,8 @@ func (l *Log) carryOut(effect *Effect, produced *Append) {
 		l.answer(effect.Append)
 	case EffectHighWatermark:
 		l.raiseHighWatermark(effect.Offset)
+	case EffectUnstable:
+		l.setUnstable(effect.Offset)
 	default:
 		panic(fmt.Sprintf("engine: effect of unknown kind %d", effect.Kind))
 	}

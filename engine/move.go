@@ -184,7 +184,7 @@ func (e *Engine) redirect(m *moving, from *shard, fence *call) {
 func (l *Log) atRest() bool {
 	s := l.shard
 	return l.usable() == nil && l.flushedAll() &&
-		l.writes.count == 0 && !l.writes.queued && !l.lazy.listed && !l.isChanged &&
+		l.writes.count == 0 && !l.writes.queued && !l.lazy.listed && !l.isChanged && !l.replication.listed &&
 		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.keeper.lock.held && !s.journal.trim.running &&
 		l.inFlight == 0 && !l.ready
 }
@@ -206,6 +206,7 @@ func (s *shard) keepLog(m *moving, err error) {
 	l.home.Store(int32(s.number))
 	m.to.inbox.send(message{moved: m})
 	s.engine.routing.Unlock()
+	l.takeRole()
 	if !s.closing {
 		l.retryWaiting()
 	}
@@ -324,6 +325,7 @@ func (s *shard) adopt(m *moving) {
 	}
 	s.keeper.dirty = true
 	s.tail.missesUntil(s.now) // its tail stayed behind
+	l.takeRole()
 	if l.config.Compact {
 		s.cleaner.arm()
 	}

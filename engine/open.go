@@ -61,7 +61,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	s.logs = append(s.logs, l)
 	l.home.Store(int32(s.number))
 	s.engine.registry.add(l)
-	l.opened()
+	l.opened(spec.Replicated)
 	l.recall()
 	if l.config.Compact {
 		s.cleaner.arm()
@@ -70,9 +70,15 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 }
 
 // opened introduces the recovered log to its replica.
-func (l *Log) opened() {
+func (l *Log) opened(replicated bool) {
 	l.highWatermark, l.startDurable = l.start, l.start
-	l.step(Event{Kind: EventOpened})
+	opened := Event{Kind: EventOpened}
+	if r := &l.replication; replicated {
+		r.enabled, r.role = true, Role{Kind: RoleFollower, Epoch: -1}
+		opened.Role = &r.role
+		defer l.publishState()
+	}
+	l.step(opened)
 	l.step(Event{Kind: EventConfigured, Relaxed: l.config.relaxed()})
 	if fence := l.fence; fence != nil {
 		l.fail(fence)
@@ -160,16 +166,10 @@ func (l *Log) create(j *job) error {
 	if err := j.simple(disk.SyncDirectory, "."); err != nil {
 		return err
 	}
-	f := l.newFile(segment.FileName(0, segment.LogSuffix))
-	file, _, err := j.open(f.path(), disk.Create|disk.Truncate)
+	f, err := l.createSegment(j, 0)
 	if err != nil {
 		return err
 	}
-	l.shard.files.opened(f, file)
-	f.Summary = segment.Summary{MaxTimestamp: -1, MaxTimestampOffset: -1, CreatedMillis: l.shard.nowMillis, AppendedMillis: l.shard.nowMillis}
-	f.index = newIndex(0)
-	f.renamed = true
-	l.writes.unrecorded = true
 	l.setActive(f)
 	if err := l.metaLock.lock(j); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"ringlog/buffer"
 	"ringlog/engine/plan"
@@ -27,6 +28,7 @@ type piece struct {
 	position int64          // in file
 	offset   int64          // of its first batch
 	gen      uint64         // the log's
+	age      time.Duration  // see ReadPart.Age
 }
 
 func (p *piece) bytes() []byte { return p.memory.Bytes()[p.from:p.to:p.to] }
@@ -34,6 +36,9 @@ func (p *piece) bytes() []byte { return p.memory.Bytes()[p.from:p.to:p.to] }
 // add appends a piece, of whose memory it takes a reference, to the answer.
 func (p *ReadPart) add(x piece) {
 	x.gen = p.Log.gen
+	if p.Bound == BoundNext {
+		x.age = x.file.age()
+	}
 	p.keep(x)
 }
 

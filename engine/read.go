@@ -206,7 +206,7 @@ func (p *ReadPart) readable() (bool, error) {
 	if p.Offset < l.startDurable || p.Offset > l.next.offset {
 		return false, fmt.Errorf("%w: %d of %s, which has [%d, %d)", ErrOffsetOutOfRange, p.Offset, l.label, l.startDurable, l.next.offset)
 	}
-	if p.Offset >= l.highWatermark || l.passed(p.Offset) {
+	if p.Offset >= p.end() || l.passed(p.Offset) {
 		return false, nil
 	}
 	if err := l.damagedAt(p.Offset); err != nil {
@@ -228,7 +228,7 @@ func (p *ReadPart) available(left int) (int, error) {
 	}
 	bytes := 0
 	limit := min(p.BytesMax, p.read.BytesMax)
-	if l.walkTail(p.Offset, limit, true, func(_ *chunk, from, to int64) { bytes += int(to - from) }) {
+	if l.walkTail(p.Offset, p.end(), limit, true, func(_ *chunk, from, to int64) { bytes += int(to - from) }) {
 		return max(bytes, limit), nil // waiting cannot add to it
 	}
 	return bytes, nil
@@ -239,9 +239,9 @@ func (p *ReadPart) available(left int) (int, error) {
 func (l *Log) passed(offset int64) bool { return offset < l.start }
 
 // walkTail calls visit with the file ranges of chunks that hold the batches from
-// offset on, below the high watermark and within limit bytes, a piece at a time; first lets one
-// batch exceed the limit. REQUIRES: offset is in the tail and below the high watermark.
-func (l *Log) walkTail(offset int64, limit int, first bool, visit func(c *chunk, from, to int64)) (limited bool) {
+// offset on, below end and within limit bytes, a piece at a time; first lets one
+// batch exceed the limit. REQUIRES: offset is in the tail and below end.
+func (l *Log) walkTail(offset, end int64, limit int, first bool, visit func(c *chunk, from, to int64)) (limited bool) {
 	held := l.tail.held()
 	taken := 0
 	for i := l.tail.find(offset); i < len(held); i++ {
@@ -254,8 +254,8 @@ func (l *Log) walkTail(offset int64, limit int, first bool, visit func(c *chunk,
 		for to < c.dataEnd {
 			batch := record.Batch(c.bytes[to-c.start:])
 			size := batch.SizeBytes()
-			if batch.LastOffset() >= l.highWatermark || taken+size > limit && !(first && taken == 0) {
-				more, limited = false, batch.LastOffset() < l.highWatermark
+			if batch.LastOffset() >= end || taken+size > limit && !(first && taken == 0) {
+				more, limited = false, batch.LastOffset() < end
 				break
 			}
 			if to > from && to-from+int64(size) > pieceBytesMax {
@@ -328,7 +328,7 @@ func (p *ReadPart) gatherTail(left *int, empty *bool) (cold bool) {
 	if p.Offset < l.tail.startOffset(l) {
 		return true
 	}
-	l.walkTail(p.Offset, min(p.BytesMax, *left), *empty, func(c *chunk, from, to int64) {
+	l.walkTail(p.Offset, p.end(), min(p.BytesMax, *left), *empty, func(c *chunk, from, to int64) {
 		p.add(piece{
 			memory: c.buffer, from: int32(from - c.start), to: int32(to - c.start),
 			file: c.segment, position: from, offset: record.Batch(c.at(from, to)).BaseOffset(),

@@ -443,7 +443,7 @@ func (w *coldWorker) takeSlot(p *ReadPart, c *coldRead, s *stream, x *slot, limi
 	}
 	data := x.memory.Bytes()[:x.end]
 	v := window{
-		log: l, data: data, at: x.at, next: x.offset, offset: x.offset, below: l.highWatermark,
+		log: l, data: data, at: x.at, next: x.offset, offset: x.offset, below: p.end(),
 		limit: limit, first: c.empty && p.Bytes == 0,
 	}
 	at, to, _, bad := v.choose()

@@ -68,6 +68,10 @@ const (
 	EventFailed
 	// EventClosing: the log closes; every parked produce is answered with Err.
 	EventClosing
+	// EventRole: Role is in effect from now on. Only logs opened with LogSpec.Replicated get it.
+	EventRole
+	// EventCopy: Append.Batch, copied from the leader, is about to be appended at Frontiers.Next. The engine responds to it.
+	EventCopy
 )
 
 // Event is one input of a Replica.
@@ -78,6 +82,7 @@ type Event struct {
 	Relaxed   bool    // flush.messages > 1: written is enough, durable follows by flush.ms
 	Append    *Append // of EventProduce, which the replica may keep until it answers, and of EventShortOfSpace
 	Err       error
+	Role      *Role // of EventRole, and of EventOpened on a replicated log
 }
 
 // EffectKind says what an Effect asks of the engine.
@@ -91,6 +96,8 @@ const (
 	EffectAnswer
 	// EffectHighWatermark: readers may see everything below Offset.
 	EffectHighWatermark
+	// EffectUnstable: Offset is the first offset of an undecided transaction, or -1 if there is none. Frontiers.Stable stops there.
+	EffectUnstable
 )
 
 // Effect is one output of a Replica.
@@ -113,4 +120,5 @@ type Frontiers struct {
 	Durable       int64 // flushed: survives a power cut
 	Written       int64 // the device took it: survives kill -9
 	Next          int64 // offset of the next record to be appended
+	Stable        int64 // last stable offset: Start ≤ Stable ≤ HighWatermark
 }

@@ -57,6 +57,7 @@ type shard struct {
 	leaving  []*Log // being deleted: closed, and not durably gone
 	writable []*Log // have bytes to write and may write them now
 	changed  []*Log // have frontiers to report at the end of the turn
+	restated []*Log // have a LogState to publish
 	starved  []*Log // wait for memory, first come first served
 	// unanswered is how many bytes of appends are in the tail and have no answer yet, of all logs.
 	unanswered int64
@@ -139,6 +140,7 @@ func (s *shard) openDisk() error {
 func (s *shard) turn(wait time.Duration) error {
 	s.now, s.nowMillis = s.options.Monotonic(), s.options.NowMillis()
 	s.takeMessages()
+	s.publishStates() // followers copy while this shard writes
 	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {
 		target.expire(s)
 	}
@@ -219,6 +221,7 @@ func (s *shard) settle() {
 			break
 		}
 	}
+	s.publishStates()
 	s.begMemory()
 	s.giveMemory()
 }
@@ -298,6 +301,10 @@ func (s *shard) handle(m message) {
 		}
 	case m.call != nil:
 		m.call.begin(s)
+	case m.role != nil:
+		if s.names[m.role.id] == m.role { // a log that is moving takes its role on arrival
+			m.role.takeRole()
+		}
 	case m.leg != nil:
 		m.leg.joined.took(m.leg)
 	case m.recall != nil:
@@ -370,6 +377,7 @@ func (s *shard) report() {
 		l.reportFrontiers()
 	}
 	s.changed = s.changed[:0]
+	s.publishStates()
 }
 
 // poison ends all logs: a flush of everything failed and names no file, or the

@@ -34,8 +34,13 @@ func (l *Log) truncate(j *job, offset int64) error {
 	if offset >= l.next.offset {
 		return nil
 	}
+	return l.holdAppends(offset, func() error { return l.runTruncate(j) })
+}
+
+// holdAppends makes appends wait while change moves the log's end to offset. A failure poisons the log.
+func (l *Log) holdAppends(offset int64, change func() error) error {
 	l.cut = cutting{active: true, offset: offset}
-	err := l.runTruncate(j)
+	err := change()
 	l.cut = cutting{}
 	if err != nil {
 		if !isClosed(err) {
@@ -77,6 +82,28 @@ func (l *Log) fenceBelow(j *job, offset int64) error {
 }
 
 func (l *Log) runTruncate(j *job) error {
+	return l.quiesced(j, func() error {
+		l.cut.recorded = true
+		if err := l.writeManifest(j); err != nil {
+			return err
+		}
+		if err := l.cutFiles(j); err != nil {
+			return err
+		}
+		// What the replica knows of producers is of batches that are gone: it starts
+		// over from a snapshot below the cut, as a recovery does.
+		if !l.shard.faults.keepSideState {
+			r := recovery{log: l, snapshots: l.side.snapshots}
+			if err := r.replay(j); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// quiesced calls change under metaLock, with everything durable and nothing in flight, and then announces the new end.
+func (l *Log) quiesced(j *job, change func() error) error {
 	if err := l.waitFlushed(j, l.next.offset); err != nil {
 		return err
 	}
@@ -97,20 +124,9 @@ func (l *Log) runTruncate(j *job) error {
 	if err := l.forgetFreed(j); err != nil {
 		return err
 	}
-	l.cut.recorded = true
-	if err := l.writeManifest(j); err != nil {
+	l.releaseStored(l.next.offset)
+	if err := change(); err != nil {
 		return err
-	}
-	if err := l.cutFiles(j); err != nil {
-		return err
-	}
-	// What the replica knows of producers is of batches that are gone: it starts
-	// over from a snapshot below the cut, as a recovery does.
-	if !l.shard.faults.keepSideState {
-		r := recovery{log: l, snapshots: l.side.snapshots}
-		if err := r.replay(j); err != nil {
-			return err
-		}
 	}
 	l.highWatermark = min(l.highWatermark, l.next.offset)
 	l.step(Event{Kind: EventTruncated})
@@ -190,10 +206,7 @@ func (l *Log) cutFiles(j *job) error {
 	f.Sealed, f.limit = false, noLimit
 	f.Bytes, f.NextOffset = end.position, end.offset
 	f.MaxTimestamp, f.MaxTimestampOffset = f.index.MaxTimestamp, f.index.MaxTimestampOffset
-	l.tail.drop(l)
-	l.shard.tail.missesUntil(l.shard.now)
-	l.shard.reads.cold.streams.forget(l)
-	l.writes.ends = deque[mark]{}
+	l.dropTail()
 	l.setEnd(end)
 	l.noteStored()
 	l.cutEpochs(end.offset)
@@ -222,6 +235,14 @@ func (l *Log) cutFiles(j *job) error {
 	return l.loadTail(j, new(walker))
 }
 
+// dropTail forgets the cached and read-ahead batches of a log whose end moves.
+func (l *Log) dropTail() {
+	l.tail.drop(l)
+	l.shard.tail.missesUntil(l.shard.now)
+	l.shard.reads.cold.streams.forget(l)
+	l.writes.ends = deque[mark]{}
+}
+
 // opening says whether the log is still being recovered.
 func (l *Log) opening() bool { return l.shard.opening[l.id] }
 
@@ -229,8 +250,8 @@ func (l *Log) opening() bool { return l.shard.opening[l.id] }
 // that segment an index that ends there.
 func (l *Log) findCut(j *job) (mark, error) {
 	f := l.segments[l.segmentAt(l.cut.offset)]
-	l.shard.indexes.forget(f)
 	x, _, err := l.runBelow(j, f, l.cut.offset)
+	l.shard.indexes.forget(f)
 	if err != nil {
 		return mark{}, err
 	}
@@ -244,6 +265,9 @@ func (l *Log) runBelow(j *job, f *segmentFile, cut int64) (x *segment.Index, rea
 	defer func() { f.pins-- }()
 	var w walker
 	x = newIndex(f.BaseOffset)
+	if l.replication.enabled && f.index != nil {
+		x = f.index.Prefix(cut) // a failover cannot wait for a scan of the whole segment
+	}
 	interval := int64(l.config.IndexIntervalBytes)
 	limit := f.Bytes
 	if !f.Sealed {

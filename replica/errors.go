@@ -20,6 +20,12 @@ var (
 	// ErrTruncated is returned for a batch that got an offset and was cut away
 	// before it was committed.
 	ErrTruncated = errors.New("replica: batch was truncated before it was committed")
+	// ErrNotEnoughReplicas is returned for acks=all while the ISR is smaller than min.insync.replicas. Nothing was appended.
+	ErrNotEnoughReplicas = errors.New("replica: not enough in-sync replicas")
+	// ErrNotEnoughReplicasAfterAppend is returned when the ISR became too small after the append. The batch may still be committed.
+	ErrNotEnoughReplicasAfterAppend = errors.New("replica: batch was appended, but there are not enough in-sync replicas")
+	// ErrTimedOut is returned when followers did not store a batch before its deadline. The batch may still be committed.
+	ErrTimedOut = errors.New("replica: timed out waiting for in-sync replicas")
 )
 
 // ErrSnapshot is returned by Restore for bytes that AppendSnapshot did not make.

@@ -8,6 +8,7 @@ type parked struct {
 	baseOffset   int64 // the answer, with
 	maxTimestamp int64 // that of the batch that is stored
 	end          int64 // offset after its last record: answered when the high watermark reaches it
+	older        bool  // a retry whose offset is no longer known: the response is ErrDuplicateSequence
 }
 
 // parkedMin is the capacity that a queue starts with, a power of two.

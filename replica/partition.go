@@ -35,6 +35,7 @@ const (
 type Partition struct {
 	epoch     int32 // leader epoch, granted by EventLead; it only rises
 	leading   bool
+	role      engine.Role      // RoleSole unless the log is replicated
 	relaxed   bool             // the written end commits, not the durable one
 	ended     error            // of the first EventFailed or EventClosing; nil before
 	frontiers engine.Frontiers // as of the last event
@@ -45,6 +46,10 @@ type Partition struct {
 
 	// queue holds appended batches in offset order, the first ending above highWatermark.
 	queue parkedQueue
+	// leaderOnly holds, likewise, the batches of a replicated partition that do not wait for followers.
+	leaderOnly parkedQueue
+	// deadline is at or before the earliest deadline of a waiting produce; 0 is none.
+	deadline int64
 	// retries holds retries of batches in queue, in order of arrival. Theirs is
 	// a list of its own because their ends do not ascend; it is nearly always empty.
 	retries []parked
@@ -72,9 +77,19 @@ func New(options Options) *Partition {
 // Replay implements engine.Replica. The log is the truth: a batch that the
 // table would refuse was accepted when its producer was not known, so it is
 // taken for that producer's first.
-func (p *Partition) Replay(batch record.Batch) {
-	if isSequenced(batch) {
-		p.producers.replay(sequencedOf(batch), batch.BaseOffset())
+func (p *Partition) Replay(batch record.Batch) { p.apply(batch, batch.BaseOffset(), touchedByReplay) }
+
+// apply updates the side state for a batch that is part of the log, whether produced, copied or replayed.
+func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
+	if !isSequenced(batch) {
+		return
+	}
+	switch b := sequencedOf(batch); {
+	case b.epoch < 0 || b.baseSequence < 0: // control batches carry no sequence
+	case nowMillis == touchedByReplay:
+		p.producers.replay(b, baseOffset)
+	default:
+		p.producers.append(b, baseOffset, nowMillis)
 	}
 }
 
@@ -91,6 +106,9 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 	p.frontiers = event.Frontiers
 	switch event.Kind {
 	case engine.EventOpened:
+		if event.Role != nil {
+			p.role, p.highWatermark = *event.Role, p.frontiers.HighWatermark
+		}
 		p.producers.touchReplayed(nowMillis)
 		if p.recovered != nil {
 			p.producers.each(p.recovered)
@@ -105,13 +123,17 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 			p.leading = true
 		}
 		return effects
+	case engine.EventRole:
+		return p.assume(nowMillis, event.Role, effects)
+	case engine.EventCopy:
+		p.producers.expire(nowMillis)
+		p.apply(event.Append.Batch, p.frontiers.Next, nowMillis)
+		return effects
 	case engine.EventProduce:
 		p.producers.expire(nowMillis)
 		return p.produce(nowMillis, event.Append, effects)
 	case engine.EventShortOfSpace:
-		if isSequenced(event.Append.Batch) {
-			p.producers.await(sequencedOf(event.Append.Batch), nowMillis)
-		}
+		p.expectRetry(nowMillis, event.Append)
 		return effects
 	case engine.EventAdvanced, engine.EventStartAdvanced:
 		return p.advance(effects)
@@ -129,22 +151,30 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 	switch {
 	case p.ended != nil:
 		return append(effects, refusal(request, p.ended))
-	case !p.leading:
+	case !p.leading || request.CheckEpoch && request.Epoch != p.epoch:
+		p.expectRetry(nowMillis, request)
 		return append(effects, refusal(request, ErrNotLeader))
+	case p.role.BelowMinISR && !request.LeaderOnly:
+		p.expectRetry(nowMillis, request)
+		return append(effects, refusal(request, ErrNotEnoughReplicas))
 	}
-	baseOffset := p.frontiers.Next
+	p.noteDeadline(request)
 	if isSequenced(request.Batch) {
-		batch := sequencedOf(request.Batch)
-		verdict, original := p.producers.judge(batch)
-		if verdict == verdictRetry {
-			return p.retry(request, original, effects)
+		switch verdict, original := p.producers.judge(sequencedOf(request.Batch)); {
+		case verdict == verdictRetry:
+			return p.retry(parked{append: request, baseOffset: original.baseOffset, maxTimestamp: original.maxTimestamp, end: original.end()}, effects)
+		case verdict == verdictOlderRetry && p.replicated():
+			return p.retry(parked{append: request, end: original.baseOffset, older: true}, effects)
+		case verdict != verdictAppend:
+			return append(effects, refusal(request, verdict.refusal()))
 		}
-		if err := verdict.refusal(); err != nil {
-			return append(effects, refusal(request, err))
-		}
-		p.producers.append(batch, baseOffset, nowMillis)
 	}
-	p.queue.push(parked{
+	baseOffset, queue := p.frontiers.Next, &p.queue
+	if request.LeaderOnly && p.replicated() {
+		queue = &p.leaderOnly
+	}
+	p.apply(request.Batch, baseOffset, nowMillis)
+	queue.push(parked{
 		append:       request,
 		baseOffset:   baseOffset,
 		maxTimestamp: request.Batch.MaxTimestamp(),
@@ -153,10 +183,16 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 	return append(effects, engine.Effect{Kind: engine.EffectAppend, Append: request, Epoch: p.epoch})
 }
 
+// expectRetry notes a batch that was rejected with a retriable error, so that its producer's later batches cannot overtake it.
+func (p *Partition) expectRetry(nowMillis int64, request *engine.Append) {
+	if isSequenced(request.Batch) {
+		p.producers.await(sequencedOf(request.Batch), nowMillis)
+	}
+}
+
 // retry answers a batch that is in the log already, as soon as the original is committed.
-func (p *Partition) retry(request *engine.Append, original sequencedAt, effects []engine.Effect) []engine.Effect {
-	waiting := parked{append: request, baseOffset: original.baseOffset, maxTimestamp: original.maxTimestamp, end: original.end()}
-	if waiting.end <= p.highWatermark {
+func (p *Partition) retry(waiting parked, effects []engine.Effect) []engine.Effect {
+	if p.satisfied(waiting) {
 		return append(effects, answer(waiting))
 	}
 	p.retries = append(p.retries, waiting)
@@ -166,24 +202,22 @@ func (p *Partition) retry(request *engine.Append, original sequencedAt, effects 
 // advance raises the high watermark to what the frontiers allow and answers
 // what it passed.
 func (p *Partition) advance(effects []engine.Effect) []engine.Effect {
-	committed := p.frontiers.Durable
-	if p.relaxed {
-		committed = p.frontiers.Written
+	if committed := p.committed(); committed > p.highWatermark {
+		p.highWatermark = committed
+		effects = append(effects, engine.Effect{Kind: engine.EffectHighWatermark, Offset: committed})
 	}
-	if committed <= p.highWatermark {
-		return effects
-	}
-	p.highWatermark = committed
-	effects = append(effects, engine.Effect{Kind: engine.EffectHighWatermark, Offset: committed})
-	for p.queue.count > 0 && p.queue.front().end <= committed {
+	for p.queue.count > 0 && p.queue.front().end <= p.highWatermark {
 		effects = append(effects, answer(p.queue.popFront()))
+	}
+	for p.leaderOnly.count > 0 && p.leaderOnly.front().end <= p.stored() {
+		effects = append(effects, answer(p.leaderOnly.popFront()))
 	}
 	if len(p.retries) == 0 {
 		return effects
 	}
 	waiting := p.retries[:0]
 	for _, r := range p.retries {
-		if r.end <= committed {
+		if p.satisfied(r) {
 			effects = append(effects, answer(r))
 		} else {
 			waiting = append(waiting, r)
@@ -202,21 +236,12 @@ func (p *Partition) truncated(effects []engine.Effect) []engine.Effect {
 		p.highWatermark = next
 		effects = append(effects, engine.Effect{Kind: engine.EffectHighWatermark, Offset: next})
 	}
-	effects = p.advance(effects) // a truncation flushes what it keeps
+	p.highWatermark = max(p.highWatermark, p.frontiers.Start) // after a reset
+	effects = p.advance(effects)                              // a truncation flushes what it keeps
 	for p.queue.count > 0 && p.queue.back().end > next {
 		effects = append(effects, refusal(p.queue.popBack().append, ErrTruncated))
 	}
-	waiting := p.retries[:0]
-	for _, r := range p.retries {
-		if r.end > next {
-			effects = append(effects, refusal(r.append, ErrTruncated))
-		} else {
-			waiting = append(waiting, r)
-		}
-	}
-	clear(p.retries[len(waiting):])
-	p.retries = waiting
-	return effects
+	return p.reject(effects, ErrTruncated, func(w parked) bool { return w.end > next })
 }
 
 // end answers everything parked with err and refuses whatever comes.
@@ -224,18 +249,13 @@ func (p *Partition) end(err error, effects []engine.Effect) []engine.Effect {
 	if p.ended == nil {
 		p.ended = err
 	}
-	for p.queue.count > 0 {
-		effects = append(effects, refusal(p.queue.popFront().append, p.ended))
-	}
-	for _, r := range p.retries {
-		effects = append(effects, refusal(r.append, p.ended))
-	}
-	clear(p.retries)
-	p.retries = p.retries[:0]
-	return effects
+	return p.reject(effects, p.ended, func(parked) bool { return true })
 }
 
 func answer(p parked) engine.Effect {
+	if p.older {
+		return refusal(p.append, ErrDuplicateSequence)
+	}
 	return engine.Effect{Kind: engine.EffectAnswer, Append: p.append, Offset: p.baseOffset, MaxTimestamp: p.maxTimestamp}
 }
 

@@ -218,7 +218,8 @@ func newProducerTable(producersMax int, expirationMillis int64) producerTable {
 	}
 }
 
-// judge says what becomes of b; for verdictRetry also which batch it repeats.
+// judge says what becomes of b; for verdictRetry also which batch it repeats,
+// and for verdictOlderRetry the oldest remembered batch.
 // The order of the questions is Kafka's: a retry is recognized before its
 // sequence is looked at.
 func (t *producerTable) judge(b sequenced) (verdict, sequencedAt) {
@@ -251,7 +252,7 @@ func (t *producerTable) judge(b sequenced) (verdict, sequencedAt) {
 	case b.baseSequence == sequenceAfter(e.lastSequence, 1):
 		return verdictAppend, sequencedAt{}
 	case e.sawBeforeKept(b):
-		return verdictOlderRetry, sequencedAt{}
+		return verdictOlderRetry, e.batches[0]
 	case e.missed && e.isBehind(b):
 		return verdictAppend, sequencedAt{}
 	}
@@ -277,7 +278,7 @@ func (t *producerTable) await(b sequenced, nowMillis int64) {
 	t.awaited[b.producerID], t.awaitedMillis = awaitedBatch{b.baseSequence, b.epoch}, nowMillis
 }
 
-// append records b, which judge let pass, at baseOffset.
+// append records b at baseOffset.
 func (t *producerTable) append(b sequenced, baseOffset, nowMillis int64) {
 	if t.newest != slotNone {
 		// A clock that steps back must not put the list out of order.
@@ -288,9 +289,7 @@ func (t *producerTable) append(b sequenced, baseOffset, nowMillis int64) {
 
 // replay records a batch of the log, which is right whatever the table says.
 func (t *producerTable) replay(b sequenced, baseOffset int64) {
-	if b.epoch >= 0 && b.baseSequence >= 0 { // control batches carry no sequence
-		t.record(b, baseOffset, touchedByReplay)
-	}
+	t.record(b, baseOffset, touchedByReplay)
 }
 
 func (t *producerTable) record(b sequenced, baseOffset, touched int64) {

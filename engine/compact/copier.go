@@ -26,6 +26,16 @@ type Rules struct {
 	// Skipped says that an older segment was left as it is. Its records may be hidden by
 	// tombstones of those that are copied, so no time is set from which these may go.
 	Skipped bool
+	// Replicated keeps expired tombstones at and above CleanedEverywhere. Another replica may still hold the records
+	// that they delete, and would revive those keys.
+	Replicated        bool
+	CleanedEverywhere int64
+}
+
+// expired reports whether the tombstones of batch may be dropped.
+func (r *Rules) expired(batch record.Batch) bool {
+	horizon, has := batch.DeleteHorizon()
+	return has && horizon <= r.NowMillis && (!r.Replicated || batch.LastOffset() < r.CleanedEverywhere)
 }
 
 // Stats is what a Copier has done.
@@ -119,8 +129,7 @@ func (c *Copier) Add(batch record.Batch) error {
 
 // choose decides which records of the batch stay.
 func (c *Copier) choose(batch record.Batch) (kept, tombstones int, err error) {
-	horizon, has := batch.DeleteHorizon()
-	expired := has && horizon <= c.rules.NowMillis
+	expired := c.rules.expired(batch)
 	c.keep = c.keep[:0]
 	c.reader.Reset(batch)
 	defer c.reader.Close()
@@ -276,7 +285,7 @@ func (c *Copier) begin(batch record.Batch, may bool) {
 	c.out = append(c.out, batch...)
 	c.lastEnd, c.lastMay = batch.LastOffset()+1, may
 	// One that has passed and is still there is of tombstones that this pass could not judge.
-	if horizon, ok := batch.DeleteHorizon(); ok && horizon > c.rules.NowMillis && (c.horizon == NoHorizon || horizon < c.horizon) {
+	if horizon, ok := batch.DeleteHorizon(); ok && !c.rules.expired(batch) && (c.horizon == NoHorizon || horizon < c.horizon) {
 		c.horizon = horizon
 	}
 }

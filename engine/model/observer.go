@@ -48,6 +48,7 @@ type Frontiers struct {
 	Durable       int64
 	Written       int64
 	Next          int64
+	Stable        int64
 }
 
 // File is one file or directory that is there when an Observer begins.

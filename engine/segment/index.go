@@ -123,6 +123,27 @@ func (x *Index) Find(offset int64) (position, baseOffset int64) {
 	return x.at(n - 1)
 }
 
+// Prefix returns a copy of the index that ends at a batch at or below offset. Adding the batches from there up to
+// offset gives the same index as adding all from the segment's start.
+func (x *Index) Prefix(offset int64) *Index {
+	prefix := new(Index)
+	prefix.Reset(x.BaseOffset)
+	n := sort.Search(len(x.entries), func(i int) bool { return x.BaseOffset+int64(x.entries[i].relative) > offset }) - 1
+	if n >= 0 && x.entries[n].before == x.MaxTimestamp {
+		prefix.MaxTimestampOffset = x.MaxTimestampOffset
+	} else if n >= 0 {
+		// Entries do not say which batch has the largest timestamp, so end before that batch.
+		largest := x.entries[n].before
+		n = sort.Search(n, func(i int) bool { return x.entries[i].before >= largest }) - 1
+	}
+	if n >= 0 {
+		prefix.entries = append(prefix.entries, x.entries[:n]...)
+		prefix.Position, prefix.NextOffset = x.at(n)
+		prefix.MaxTimestamp, prefix.skipped = x.entries[n].before, true
+	}
+	return prefix
+}
+
 // FindPosition is Find for a position instead of an offset.
 func (x *Index) FindPosition(position int64) (at, baseOffset int64) {
 	n := sort.Search(len(x.entries), func(i int) bool { return int64(x.entries[i].position) > position })

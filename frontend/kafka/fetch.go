@@ -184,7 +184,7 @@ func (c *fetchCall) decodeEnd(b *wire) {
 		}
 	}
 	if c.version >= 11 {
-		b.string() // rack
+		c.fetch.SetRack(b.string())
 	}
 	if !c.flexible || !b.Ok() {
 		return
@@ -376,7 +376,7 @@ func (c *fetchCall) answer() {
 // hasNews says that a client ought to learn of the answer at once.
 func (c *fetchCall) hasNews() bool {
 	for i := range c.fetch.Parts {
-		if part := &c.fetch.Parts[i]; part.Err != nil || part.Bytes > record.HeaderBytes || part.Diverges {
+		if part := &c.fetch.Parts[i]; part.Err != nil || part.Bytes > record.HeaderBytes || part.Diverges || part.Redirected {
 			return true
 		}
 	}
@@ -461,7 +461,11 @@ func (c *fetchCall) encodePart(out *reply, at int, moved *leadersNamed) {
 	}
 	dst = c.appendAborted(dst)
 	if c.version >= 11 {
-		dst = kbin.AppendInt32(dst, -1) // preferred read replica: this one
+		preferred := int32(-1)
+		if part.Redirected {
+			preferred = part.PreferredReplica
+		}
+		dst = kbin.AppendInt32(dst, preferred)
 	}
 	dst = appendBytesLen(dst, part.Bytes, c.flexible)
 	out.buf = dst

@@ -18,6 +18,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,6 +44,7 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 	ctx, cancel := within(ctx, asked.TimeoutMillis)
 	defer cancel()
 	b := c.session.protocol.broker
+	ctx = b.ShareConfirmation(ctx)
 	named := make(map[broker.PartitionName]int)
 	for _, topic := range asked.Topics {
 		for j := range topic.Partitions {
@@ -81,6 +83,9 @@ func (c *call) listOffset(ctx context.Context, version int16, topic *broker.Topi
 	found := broker.ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 	if err == nil {
 		found, err = c.session.protocol.broker.ListOffset(ctx, topic, asked.Partition, epoch, asked.Timestamp)
+	}
+	if version < 5 && errors.Is(err, broker.ErrOffsetNotAvailable) { // older clients do not know its code (KIP-207)
+		err = broker.ErrNotLeader
 	}
 	p := kmsg.NewListOffsetsResponseTopicPartition()
 	p.Partition = asked.Partition

@@ -69,8 +69,10 @@ func mergeGroups(asked []kmsg.OffsetFetchRequestGroup) []*kmsg.OffsetFetchReques
 // fetchGroups asks for some groups at once and answers them in their order.
 func (c *call) fetchGroups(ctx context.Context, image *meta.Image, requests []*group.OffsetFetchGroup, answer *kmsg.OffsetFetchResponse) {
 	pending := make([]broker.GroupAnswer, len(requests))
+	b := c.session.protocol.broker
+	ctx = b.ShareConfirmation(ctx)
 	for i, request := range requests {
-		pending[i] = c.session.protocol.broker.StartAskGroup(request.GroupID, request)
+		pending[i] = b.StartFetchOffsets(ctx, request)
 	}
 	for i, request := range requests {
 		fetched, err := broker.AwaitGroup[*group.OffsetsFetched](ctx, pending[i])
@@ -126,7 +128,7 @@ func (c *call) offsetFetchOne(ctx context.Context, image *meta.Image, asked *kms
 	for i := range asked.Topics {
 		fetch.add(asked.Topics[i].Topic, meta.TopicID{}, asked.Topics[i].Partitions)
 	}
-	fetched, err := broker.AskGroup[*group.OffsetsFetched](ctx, c.session.protocol.broker, asked.Group, fetch.finish(request))
+	fetched, err := broker.AwaitGroup[*group.OffsetsFetched](ctx, c.session.protocol.broker.StartFetchOffsets(ctx, fetch.finish(request)))
 	if err == nil {
 		err = fetched.Err
 	}

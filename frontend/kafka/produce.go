@@ -125,7 +125,7 @@ func (c *produceCall) decode(body []byte) error {
 		refused = broker.ErrTransactional
 	}
 	c.produce.Acks = broker.Acks(b.Int16())
-	b.Int32() // timeout: nothing waits for other replicas
+	c.produce.Timeout = time.Duration(b.Int32()) * time.Millisecond
 	if acks := c.produce.Acks; acks != broker.AcksAll && acks != broker.AcksNone && acks != broker.AcksLeader && refused == nil {
 		refused = fmt.Errorf("%w, not %d", errInvalidRequiredAcks, acks)
 	}

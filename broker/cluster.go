@@ -1,0 +1,152 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/replication"
+	"ringlog/meta"
+)
+
+// replicationProposalTimeout bounds one ISR change or log report; replication repeats it.
+const replicationProposalTimeout = 3 * time.Second
+
+// Cluster connects a broker to the other brokers. All fields are required.
+type Cluster struct {
+	// Dial opens a connection that the other broker passes to ServeReplication.
+	Dial func(ctx context.Context, node int32) (net.Conn, error)
+	// Call sends a request that the other broker passes to ServePeerCall.
+	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
+	// LeaseValid reports whether the quorum has recently confirmed that this broker is not fenced. It must not block.
+	LeaseValid func() bool
+}
+
+// ReplicationMetrics describes the replication of one broker.
+type ReplicationMetrics = replication.Metrics
+
+// startReplication starts the links of a broker that image shows as registered.
+func (b *Broker) startReplication(image *meta.Image) error {
+	if b.options.Cluster == nil {
+		return nil
+	}
+	store, isEngine := b.engine.(*engine.Engine)
+	self, registered := image.Broker(b.options.NodeID)
+	if !isEngine || !registered {
+		return errors.New("broker: a cluster member needs an *engine.Engine and an image with its registration")
+	}
+	b.replication.Store(replication.Start(replication.Options{
+		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Logger: b.log,
+		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground,
+		Disk: func() replication.DiskHealth {
+			m := store.Metrics()
+			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
+		},
+	}, b.options.Cluster.Dial))
+	return nil
+}
+
+func (b *Broker) proposeInBackground(command meta.Command, done func(meta.Result, error)) {
+	go func() {
+		ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+		defer cancel()
+		done(b.options.Controller.Propose(ctx, command))
+	}()
+}
+
+// replicate hands the roles in image to the shards, for the topics opened since the last call. REQUIRES: mu is held.
+func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
+	topics := r.reopened
+	r.reopened = nil
+	service := r.broker.replication.Load()
+	if service == nil {
+		return
+	}
+	update := replication.Update{Image: image, Deleted: deleted, Settings: replication.Settings{
+		LagMax:       time.Duration(configInteger(r.defaults, "replica.lag.time.max.ms")) * time.Millisecond,
+		LeaderRate:   configInteger(r.defaults, "leader.replication.throttled.rate"),
+		FollowerRate: configInteger(r.defaults, "follower.replication.throttled.rate"),
+	}}
+	for _, topic := range topics {
+		update.Topics = append(update.Topics, replication.Topic{
+			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1,
+			Log: func(partition int32) (*engine.Log, error) {
+				return topic.logs[partition].log, topic.logs[partition].err
+			},
+		})
+	}
+	service.Do(func(n *replication.Node) { n.Apply(update) })
+}
+
+// ServeReplication serves the follower broker at the other end of conn until the connection ends, and closes it.
+func (b *Broker) ServeReplication(from int32, conn net.Conn) {
+	if service := b.replication.Load(); service != nil {
+		service.Serve(from, conn)
+		return
+	}
+	_ = conn.Close() // not started yet: the follower dials again
+}
+
+// ServePeerCall handles a request from another broker's Cluster.Call.
+func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
+	switch method {
+	case methodObserveLag:
+		return b.lag.serveObserve(ctx, body)
+	}
+	return nil, fmt.Errorf("broker: unknown peer method %q from broker %d", method, from)
+}
+
+// LogEnd returns the epoch of the last batch and the end offset of the local replica of a partition.
+func (b *Broker) LogEnd(topic meta.TopicID, partition int32) (epoch int32, end int64, ok bool) {
+	t, err := b.TopicByID(topic)
+	if err != nil || t.localLog(partition) == nil {
+		return -1, -1, false
+	}
+	state := t.localLog(partition).State()
+	return state.Epochs.Last(), state.Next, state.Err == nil
+}
+
+// ReplicationMetrics returns the current figures; they are zero on a standalone broker.
+func (b *Broker) ReplicationMetrics() (m ReplicationMetrics) {
+	if service := b.replication.Load(); service != nil {
+		service.Do(func(n *replication.Node) { m = n.Metrics() })
+	}
+	return m
+}
+
+// localLog returns the open log of a partition, whatever its role, or nil.
+func (t *Topic) localLog(partition int32) *engine.Log {
+	if t == nil || partition < 0 || int(partition) >= len(t.logs) {
+		return nil
+	}
+	return t.logs[partition].log
+}
+
+// logID returns the id of this broker's log of a partition.
+func (b *Broker) logID(p *meta.Partition) engine.LogID {
+	log, _ := p.Log(b.options.NodeID)
+	return engine.LogID(log.ID)
+}
+
+// produceLog returns the log to append to. In a cluster the shard decides whether this broker leads: it has to see a
+// rejected batch to keep the producer's next one from overtaking it.
+func (b *Broker) produceLog(topic *Topic, partition int32, acks Acks) (*engine.Log, error) {
+	cluster, log := b.options.Cluster, topic.localLog(partition)
+	if cluster == nil || log == nil {
+		return b.leaderLog(topic, partition, LeaderEpochAny)
+	}
+	p := &topic.Partitions[partition]
+	if !slices.Contains(p.ISR, b.options.NodeID) && !slices.Contains(p.ELR, b.options.NodeID) {
+		return nil, ErrNotLeader
+	}
+	if acks != AcksAll && len(p.Replicas) > 1 && !cluster.LeaseValid() {
+		return nil, errLeaseExpired
+	}
+	return log, nil
+}
+
+var errLeaseExpired = fmt.Errorf("%w: no contact with the metadata quorum, so only acks=all is accepted", ErrNotLeader)

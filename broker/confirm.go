@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ringlog/group"
+	"ringlog/internal/replication"
+	"ringlog/meta"
+)
+
+const (
+	// confirmTimeout bounds how long a request waits for followers to confirm this broker's leaderships.
+	confirmTimeout = 2 * time.Second
+	// replicaWaitTimeout bounds other waits for followers, if the caller has no earlier deadline.
+	replicaWaitTimeout = 30 * time.Second
+)
+
+// confirmation is the leadership check that the partitions of one request share.
+type confirmation struct {
+	ticket   uint64
+	deadline time.Time
+}
+
+type confirmationKey struct{}
+
+// ShareConfirmation returns a context for the ListOffset and StartFetchOffsets calls of one request. They then share
+// one round trip to each follower, and one timeout.
+func (b *Broker) ShareConfirmation(ctx context.Context) context.Context {
+	service := b.replication.Load()
+	if service == nil || ctx.Value(confirmationKey{}) != nil {
+		return ctx
+	}
+	c := confirmation{deadline: time.Now().Add(confirmTimeout)}
+	service.Do(func(n *replication.Node) { c.ticket = n.Ticket() })
+	return context.WithValue(ctx, confirmationKey{}, c)
+}
+
+// confirmLeader waits until the partition's high watermark is known to cover all earlier acknowledgements.
+func (b *Broker) confirmLeader(ctx context.Context, topic *meta.Topic, partition int32) error {
+	c, _ := b.ShareConfirmation(ctx).Value(confirmationKey{}).(confirmation)
+	return b.awaitReplicas(ctx, topic, partition, replication.Wait{Ticket: c.ticket, Timeout: time.Until(c.deadline)})
+}
+
+// StartFetchOffsets is StartAskGroup for committed offsets. It first confirms that no other broker has taken over the group.
+func (b *Broker) StartFetchOffsets(ctx context.Context, request *group.OffsetFetchGroup) GroupAnswer {
+	if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok {
+		if err := b.confirmLeader(ctx, topic, int32(groupPartition(request.GroupID, len(topic.Partitions)))); err != nil {
+			return groupRefused(fmt.Errorf("%w: %v", ErrNotCoordinator, err))
+		}
+	}
+	return b.StartAskGroup(request.GroupID, request)
+}
+
+// awaitReplicas waits for a condition on a partition that this broker leads. A standalone broker does not wait.
+func (b *Broker) awaitReplicas(ctx context.Context, topic *meta.Topic, partition int32, w replication.Wait) error {
+	service := b.replication.Load()
+	if service == nil {
+		return nil
+	}
+	w.Topic, w.Partition, w.LeaderEpoch = topic.ID, partition, topic.Partitions[partition].LeaderEpoch
+	return service.Await(ctx, w)
+}

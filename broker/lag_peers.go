@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"ringlog/group"
+	"ringlog/lag"
+	"ringlog/meta"
+)
+
+const (
+	methodObserveLag = "lag.observe"
+	lagCallTimeout   = 5 * time.Second
+)
+
+// lagQuery asks a leader where a group's committed offsets lie in its logs.
+type lagQuery struct {
+	Topic     [16]byte
+	Positions []group.Position
+}
+
+// partitions observes a group's positions in one topic, each on its leader. Unreachable leaders are left out.
+func (l *lagLook) partitions(ctx context.Context, topic *Topic, positions []group.Position) []lag.PartitionLook {
+	b, seen := l.broker, l.ledPartitions(ctx, topic, positions)
+	if b.options.Cluster == nil {
+		return seen
+	}
+	byLeader := make(map[int32][]group.Position)
+	for _, at := range positions {
+		if p, ok := topic.Partition(at.Partition); ok && p.Leader != b.options.NodeID && p.Leader != meta.NoLeader && !l.unreachable[p.Leader] {
+			byLeader[p.Leader] = append(byLeader[p.Leader], at)
+		}
+	}
+	for leader, positions := range byLeader {
+		remote, err := l.observeOn(ctx, leader, lagQuery{topic.ID, positions})
+		l.unreachable[leader] = err != nil
+		for _, look := range remote {
+			look.Observation.At = b.lag.now() // rates need this broker's monotonic clock
+			seen = append(seen, look)
+		}
+	}
+	slices.SortFunc(seen, func(x, y lag.PartitionLook) int { return cmp.Compare(x.Partition, y.Partition) })
+	return seen
+}
+
+// ledPartitions observes the positions in the partitions that this broker leads.
+func (l *lagLook) ledPartitions(ctx context.Context, topic *Topic, positions []group.Position) []lag.PartitionLook {
+	seen := make([]lag.PartitionLook, 0, len(positions))
+	for _, at := range positions {
+		if log, err := l.broker.leaderLog(topic, at.Partition, LeaderEpochAny); err == nil {
+			seen = append(seen, lag.PartitionLook{
+				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: l.observe(ctx, topic, log, at.Offset),
+				Falls: l.broker.lag.falls.of(log.ID()),
+			})
+		}
+	}
+	return seen
+}
+
+// serveObserve responds to another coordinator's lagQuery.
+func (w *lagWatch) serveObserve(ctx context.Context, body []byte) ([]byte, error) {
+	var query lagQuery
+	if err := json.Unmarshal(body, &query); err != nil {
+		return nil, err
+	}
+	topic, err := w.broker.TopicByID(query.Topic)
+	if err != nil {
+		return nil, err
+	}
+	peers := &w.forPeers
+	peers.Lock()
+	defer peers.Unlock()
+	if time.Since(peers.began) >= w.broker.options.LagInterval {
+		peers.look.begin()
+		peers.began = time.Now()
+	}
+	peers.look.since = time.Now()
+	seen := peers.look.ledPartitions(ctx, topic, query.Positions)
+	for i := range seen {
+		if o := &seen[i].Observation; o.NextTimestamp.Year() < 0 || o.NextTimestamp.Year() > 9999 {
+			o.NextTimestamp = time.Time{} // producers choose it, and JSON cannot represent it
+		}
+	}
+	return json.Marshal(seen)
+}
+
+// observeOn sends a query to a leader.
+func (l *lagLook) observeOn(ctx context.Context, leader int32, query lagQuery) (seen []lag.PartitionLook, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lagCallTimeout)
+	defer cancel()
+	body, err := json.Marshal(query)
+	if err == nil {
+		body, err = l.broker.options.Cluster.Call(ctx, leader, methodObserveLag, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &seen)
+	}
+	return seen, err
+}

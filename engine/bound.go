@@ -1,0 +1,58 @@
+package engine
+
+import "time"
+
+// Bound says how far a ReadPart may read.
+type Bound uint8
+
+const (
+	// BoundCommitted reads below the high watermark.
+	BoundCommitted Bound = iota
+	// BoundStable reads below Frontiers.Stable.
+	BoundStable
+	// BoundNext reads everything appended, durable or not. Appends do not wake such a read: use Log.Watch.
+	BoundNext
+)
+
+// end returns the offset below which the part may read.
+func (p *ReadPart) end() int64 {
+	switch p.Bound {
+	case BoundStable:
+		return p.Log.stable()
+	case BoundNext:
+		return p.Log.next.offset
+	}
+	return p.Log.highWatermark
+}
+
+// Age returns the time since the last append to the segment of the part's last batch. It is known for BoundNext only.
+func (p *ReadPart) Age() time.Duration {
+	if len(p.pieces) == 0 {
+		return 0
+	}
+	return p.pieces[len(p.pieces)-1].age
+}
+
+// age returns the time since the last append to f.
+func (f *segmentFile) age() time.Duration {
+	s := f.log.shard
+	if f.witnessed {
+		return s.since(f.appendedAt)
+	}
+	return max(time.Duration(s.nowMillis-f.AppendedMillis)*time.Millisecond, 0)
+}
+
+// stable returns the last stable offset.
+func (l *Log) stable() int64 {
+	if !l.hasUnstable {
+		return l.highWatermark
+	}
+	return min(max(l.unstable, l.startDurable), l.highWatermark)
+}
+
+// setUnstable carries out EffectUnstable.
+func (l *Log) setUnstable(offset int64) {
+	l.unstable, l.hasUnstable = offset, offset >= 0
+	l.publish()
+	l.shard.reads.wake(l)
+}

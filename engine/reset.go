@@ -1,0 +1,103 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/segment"
+)
+
+// Reset describes an empty log that replaces the current one.
+type Reset struct {
+	// Offset is the new start and end. It must lie above the log's end or below its first segment.
+	Offset int64
+	// Epochs are the leader epochs below Offset, as far as they are known.
+	Epochs Epochs
+	// Snapshot is the replica's state at Offset, from Replica.AppendSnapshot, or nil.
+	Snapshot []byte
+}
+
+// reset replaces all segments by an empty one:
+//
+//	hold appends ─▶ fsync all ─▶ new segment and snapshot ─▶ manifest: gen+1 ─▶ remove old files
+//
+// The manifest is the commit point. Recovery removes the files on the other side of it.
+func (l *Log) reset(j *job, to Reset) error {
+	if l.cut.active {
+		return fmt.Errorf("engine: cannot reset %s during a truncation", l.label)
+	}
+	if to.Offset < 0 || l.segments[0].BaseOffset <= to.Offset && to.Offset <= l.next.offset {
+		return fmt.Errorf("%w: cannot reset %s to %d, it holds [%d, %d)", ErrOffsetOutOfRange, l.label, to.Offset, l.segments[0].BaseOffset, l.next.offset)
+	}
+	return l.holdAppends(to.Offset, func() error {
+		return l.quiesced(j, func() error {
+			f, err := l.prepareReset(j, to)
+			if err != nil {
+				return err
+			}
+			return l.commitReset(j, to, f)
+		})
+	})
+}
+
+// prepareReset makes the files of the new log durable and returns its segment.
+func (l *Log) prepareReset(j *job, to Reset) (*segmentFile, error) {
+	if err := l.replica.Restore(to.Snapshot); err != nil {
+		return nil, err
+	}
+	if err := l.cutSideState(j, mark{segment: l.active, offset: to.Offset - 1}); err != nil {
+		return nil, err
+	}
+	snapshot := segment.Snapshot{Offset: to.Offset, State: l.replica.AppendSnapshot(nil)}
+	if err := j.replaceSideFile(l.directory, segment.FileName(to.Offset, segment.SnapshotSuffix), snapshot.Encode()); err != nil {
+		return nil, err
+	}
+	f, err := l.createSegment(j, to.Offset)
+	if err != nil {
+		return nil, err
+	}
+	return f, l.syncDirectory(j)
+}
+
+func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
+	old := l.segments
+	l.dropTail()
+	l.setActive(f)
+	l.gen++
+	l.start, l.highWatermark, l.epochs = to.Offset, to.Offset, slices.Clone(to.Epochs)
+	l.cutEpochs(to.Offset)
+	l.cleaning.cleaned, l.memory.damages = 0, nil
+	l.side.snapshots, l.side.remembered = append(l.side.snapshots, to.Offset), to.Offset
+	l.side.bytes, l.side.saved = 0, mark{}
+	for _, f := range old {
+		f.gone = true
+	}
+	l.keepDamages()
+	l.noteStored()
+	if err := l.writeManifest(j); err != nil {
+		return err
+	}
+	for _, f := range old {
+		if err := l.removeSegment(j, f); err != nil {
+			return err
+		}
+	}
+	return l.syncDirectory(j)
+}
+
+// createSegment creates an empty segment under its final name. The caller syncs the directory.
+func (l *Log) createSegment(j *job, base int64) (*segmentFile, error) {
+	f := l.newFile(segment.FileName(base, segment.LogSuffix))
+	file, _, err := j.open(f.path(), disk.Create|disk.Truncate)
+	if err != nil {
+		return nil, err
+	}
+	l.shard.files.opened(f, file)
+	f.Summary = segment.Summary{
+		BaseOffset: base, NextOffset: base, MaxTimestamp: -1, MaxTimestampOffset: -1,
+		CreatedMillis: l.shard.nowMillis, AppendedMillis: l.shard.nowMillis,
+	}
+	f.index, f.renamed = newIndex(base), true
+	return f, nil
+}

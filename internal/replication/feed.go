@@ -1,0 +1,260 @@
+package replication
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"ringlog/engine"
+)
+
+const (
+	// readBytesMax and readPartsMax bound one data frame. A single larger batch is still sent.
+	readBytesMax = 1 << 20
+	readPartsMax = 512
+	// readRetry is the pause after a read of the leader's log has failed.
+	readRetry = time.Second
+)
+
+// feed is the leader's end of one cursor: the stream of one partition to one follower.
+type feed struct {
+	leader      *leader
+	remote      *remote
+	link        *Link
+	cursor      uint64
+	brokerEpoch int64
+	crossRack   bool  // consumers may read from this follower, so it gets the high watermark without delay
+	next        int64 // the next offset to send
+	told        positions
+	queued      bool // in a lane's ready list, or being read
+	failing     bool
+	resumeAt    time.Duration
+}
+
+func (l *Link) receiveFromFollower(f *Frame) {
+	defer f.Release()
+	for id, bytes := range f.grants {
+		l.lanes[id].credit = min(l.lanes[id].credit+bytes, laneWindows[id])
+	}
+	for i := range f.entries {
+		e := &f.entries[i]
+		switch feed := l.feeds[e.cursor]; {
+		case feed == nil && e.kind == kindOpen:
+			l.open(e)
+		case feed == nil:
+		case (e.kind == kindProgress || e.kind == kindUnwritable) && e.end <= feed.next:
+			r := feed.remote
+			r.start, r.end, r.cleaned, r.unwritable = e.start, e.end, e.cleaned, e.kind == kindUnwritable
+			feed.leader.p.touch()
+		case e.kind == kindClose:
+			feed.close()
+		default:
+			feed.reject()
+		}
+	}
+	if f.ticket > l.ticket {
+		l.ticket = f.ticket
+		l.node.recheckWaits()
+	}
+}
+
+// open starts a feed if the follower's log is a prefix of the leader's.
+func (l *Link) open(e *entry) {
+	n := l.node
+	p := n.byKey[e.key]
+	r := p.admit(l.Broker, e)
+	if r == nil {
+		l.queue(entry{kind: kindClose, cursor: e.cursor})
+		return
+	}
+	r.feed.reject()
+	r.end = -1
+	// The log's own end, because p.state can be older than what a previous feed has sent.
+	epoch, end := e.epoch, p.log.Frontiers().Next
+	if e.epoch >= 0 && e.epoch != e.leaderEpoch {
+		epoch, end = p.state.Epochs.End(e.epoch, p.state.Next)
+	}
+	if epoch != e.epoch || end < e.end {
+		l.queue(entry{kind: kindDiverged, cursor: e.cursor, epoch: epoch, positions: positions{end: end}})
+		return
+	}
+	r.feed = &feed{
+		leader: p.leader, remote: r, link: l, cursor: e.cursor, brokerEpoch: e.brokerEpoch, next: e.end,
+		crossRack: n.crossRack(l.Broker),
+	}
+	l.feeds[e.cursor] = r.feed
+	l.queue(r.feed.update())
+	p.touch()
+}
+
+// admit returns the replica that an open request is from, or nil if its view of the partition is not the leader's.
+func (p *partition) admit(broker int32, e *entry) *remote {
+	if p == nil || p.leader == nil || !p.leader.ready || p.state.Err != nil || e.leaderEpoch != p.meta.LeaderEpoch {
+		return nil
+	}
+	b, registered := p.node.image.Broker(broker)
+	if r := p.leader.remote(broker); r != nil && r.log == e.log && registered && b.Epoch == e.brokerEpoch {
+		return r
+	}
+	return nil
+}
+
+// crossRack reports whether broker is in a rack that this broker is not in.
+func (n *Node) crossRack(broker int32) bool {
+	self, registered := n.image.Broker(n.options.NodeID)
+	other, ok := n.image.Broker(broker)
+	return registered && ok && other.Rack != nil && (self.Rack == nil || *self.Rack != *other.Rack)
+}
+
+func (f *feed) closed() bool { return f.remote.feed != f }
+
+func (f *feed) close() {
+	delete(f.link.feeds, f.cursor)
+	f.remote.feed = nil
+	f.leader.p.touch()
+}
+
+// reject closes a feed, which may be nil, and tells the follower.
+func (f *feed) reject() {
+	if f != nil {
+		f.link.queue(entry{kind: kindClose, cursor: f.cursor})
+		f.close()
+	}
+}
+
+// update returns an entry with the leader's current positions.
+func (f *feed) update() entry {
+	p := f.leader.p
+	f.told = positions{start: p.state.Start, end: p.state.Next, highWatermark: p.state.HighWatermark, cleaned: p.role.Cleaned}
+	return entry{kind: kindUpdate, cursor: f.cursor, positions: f.told}
+}
+
+func (f *feed) offset() int64 { return max(f.next, f.leader.p.state.Start) }
+
+// step queues what the follower has not received yet.
+func (f *feed) step() {
+	p := f.leader.p
+	switch {
+	case f.queued || f.offset() >= p.state.Next || f.remote.unwritable && !f.remote.inISR:
+	case p.node.now < f.resumeAt:
+		p.later()
+	default:
+		lane := &f.link.lanes[f.lane()]
+		lane.ready, f.queued = append(lane.ready, f), true
+	}
+	stale := f.told.highWatermark != p.state.HighWatermark || f.told.cleaned != p.role.Cleaned
+	switch {
+	case f.told.start != p.state.Start, stale && (p.ticked || f.crossRack):
+		f.link.queue(f.update())
+	case stale:
+		p.later() // the next batches usually carry it
+	}
+}
+
+func (f *feed) lane() laneID {
+	p := f.leader.p
+	switch required := f.leader.required(f.remote); {
+	case required && f.offset() >= p.state.TailStart:
+		return laneLive
+	case !required && (p.throttled.leaders.has(p.key.id, p.meta.Leader) || p.throttled.followers.has(p.key.id, f.remote.broker)):
+		return laneThrottled
+	}
+	return laneCatchUp
+}
+
+// requeueThrottled releases the feeds that wait in the throttled lane and no longer belong there.
+func (l *Link) requeueThrottled() {
+	lane := &l.lanes[laneThrottled]
+	lane.ready = slices.DeleteFunc(lane.ready, func(f *feed) bool {
+		if f.queued = !f.closed() && f.lane() == laneThrottled; !f.queued {
+			f.leader.p.touch()
+		}
+		return !f.queued
+	})
+}
+
+// startRead reads the next data frame of a lane.
+func (l *Link) startRead(id laneID) {
+	lane := &l.lanes[id]
+	bytes := min(lane.credit, readBytesMax)
+	if id == laneThrottled {
+		bytes = l.node.sent.allowance(bytes)
+	}
+	if lane.reading || len(lane.ready) == 0 || bytes <= 0 {
+		return
+	}
+	if lane.ready = slices.DeleteFunc(lane.ready, (*feed).closed); len(lane.ready) == 0 {
+		return
+	}
+	f, count := newFrame(), min(len(lane.ready), readPartsMax)
+	f.link, f.lane, f.feeds = l, id, append(f.feeds, lane.ready[:count]...)
+	lane.ready, lane.reading = slices.Delete(lane.ready, 0, count), true
+	f.read.Parts = slices.Grow(f.read.Parts, count)[:count]
+	for i, feed := range f.feeds {
+		part := &f.read.Parts[i]
+		part.Log, part.Offset, part.BytesMax, part.Bound = feed.leader.p.log, feed.offset(), int(bytes), engine.BoundNext
+	}
+	f.read.BytesMax, f.read.Aside = int(bytes), id == laneLive
+	l.node.options.Engine.Read(&f.read)
+}
+
+// finishRead sends what the engine has read.
+func (l *Link) finishRead(f *Frame) {
+	n, lane := l.node, &l.lanes[f.lane]
+	lane.reading = false
+	progressed := false
+	for i, feed := range f.feeds {
+		part := &f.read.Parts[i]
+		feed.queued, progressed = false, progressed || part.Bytes > 0
+		switch {
+		case feed.closed():
+			continue
+		case part.Bytes > 0:
+			feed.addBatches(f, part)
+		case part.Err != nil || !progressed:
+			feed.pause(part.Err)
+		default:
+			feed.step() // the frame was full: this feed goes before those that were served
+		}
+		feed.leader.p.touch()
+	}
+	if len(f.entries) == 0 {
+		f.Release()
+		return
+	}
+	lane.credit -= f.payloadBytes
+	n.metrics.SentBytes += f.payloadBytes
+	if n.crossRack(l.Broker) {
+		n.metrics.CrossRackBytes += f.payloadBytes
+	}
+	if f.lane == laneThrottled {
+		n.sent.take(f.payloadBytes)
+		n.metrics.ThrottledBytes += f.payloadBytes
+	}
+	l.sendPending()
+	l.send(f)
+}
+
+func (f *feed) addBatches(frame *Frame, part *engine.ReadPart) {
+	e := f.update()
+	e.bytes, e.age = int64(part.Bytes), part.Age()
+	frame.entries, frame.payload = append(frame.entries, e), append(frame.payload, part.Batches...)
+	frame.payloadBytes += e.bytes
+	for batch := range batches(part.Batches[len(part.Batches)-1]) {
+		f.next = batch.LastOffset() + 1
+	}
+	f.failing = false
+}
+
+// pause delays a feed whose read returned nothing, because of err or because the start offset is moving.
+func (f *feed) pause(err error) {
+	p := f.leader.p
+	if err == nil || errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrClosed) {
+		f.resumeAt = p.node.now + time.Millisecond
+		return
+	}
+	if !f.failing {
+		p.node.options.Logger.Error("cannot read the log for a follower", "topic", p.topic, "partition", p.key.id, "broker", f.remote.broker, "error", err)
+	}
+	f.resumeAt, f.failing = p.node.now+readRetry, true
+}

@@ -1,0 +1,109 @@
+package replication
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ringlog/meta"
+)
+
+// laneID names one of the independent flows of a link. Each has its own credit and its own read, so a replica that is
+// catching up from disk does not delay those that producers wait for.
+type laneID uint8
+
+const (
+	laneLive laneID = iota
+	laneCatchUp
+	laneThrottled
+	laneCount
+)
+
+// laneWindows are the bytes that a follower lets be in flight.
+var laneWindows = [laneCount]int64{8 << 20, 2 << 20, 2 << 20}
+
+type lane struct {
+	// credit is what the follower has granted and the leader has not sent; on the follower, what it has not appended.
+	// One oversized batch can make it negative.
+	credit  int64
+	ready   []*feed // have batches to send
+	reading bool
+}
+
+// grant renews the leader's credit when a quarter of it is used.
+func (l *Link) grant(id laneID) {
+	window, lane := laneWindows[id], &l.lanes[id]
+	if id == laneThrottled {
+		window = l.node.received.allowance(window)
+	}
+	if used := window - lane.credit; window > 0 && used > window/4 {
+		l.pending().grants[id] = used
+		lane.credit = window
+	}
+}
+
+// throttleBurst is how much unused rate a bucket keeps.
+const throttleBurst = 4 * TickInterval
+
+// bucket is a token bucket of bytes that may go into debt.
+type bucket struct {
+	rate   float64 // per second; 0 is no limit
+	tokens float64
+	at     time.Duration
+}
+
+func (b *bucket) refill(now time.Duration, rate int64) {
+	if b.rate == 0 {
+		b.tokens = 0
+	}
+	b.rate = float64(rate)
+	b.tokens = min(b.tokens+b.rate*(now-b.at).Seconds(), b.rate*throttleBurst.Seconds())
+	b.at = now
+}
+
+// allowance returns how many bytes may be transferred now, up to most.
+func (b *bucket) allowance(most int64) int64 {
+	switch {
+	case b.rate == 0:
+		return most
+	case b.tokens <= 0:
+		return 0
+	}
+	return int64(min(float64(most), b.rate*TickInterval.Seconds()+1))
+}
+
+func (b *bucket) take(bytes int64) { b.tokens -= float64(bytes) }
+
+// throttledReplicas is a topic's leader.replication.throttled.replicas and follower.replication.throttled.replicas.
+type throttledReplicas struct{ leaders, followers replicaList }
+
+func throttledReplicasOf(topic *meta.Topic) throttledReplicas {
+	return throttledReplicas{
+		leaders:   parseReplicaList(topic.Configs["leader.replication.throttled.replicas"]),
+		followers: parseReplicaList(topic.Configs["follower.replication.throttled.replicas"]),
+	}
+}
+
+type replicaList struct {
+	all     bool
+	brokers map[int32][]int32 // by partition
+}
+
+// parseReplicaList reads "*" or a list of partition:broker. Package meta has validated the text.
+func parseReplicaList(text string) replicaList {
+	list := replicaList{all: strings.TrimSpace(text) == "*", brokers: make(map[int32][]int32)}
+	for _, item := range meta.ParseConfigList(text) {
+		left, right, _ := strings.Cut(item, ":")
+		partition, partitionErr := strconv.ParseInt(left, 10, 32)
+		broker, brokerErr := strconv.ParseInt(right, 10, 32)
+		if partitionErr == nil && brokerErr == nil {
+			list.brokers[int32(partition)] = append(list.brokers[int32(partition)], int32(broker))
+		}
+	}
+	return list
+}
+
+func (r replicaList) has(partition, broker int32) bool {
+	return r.all || slices.Contains(r.brokers[partition], broker)
+}

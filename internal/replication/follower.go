@@ -1,0 +1,247 @@
+package replication
+
+import (
+	"errors"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+const (
+	// retryMax bounds the pause between attempts to open a cursor.
+	retryMax = 500 * time.Millisecond
+	// faultRetry is the pause after a fault that is unlikely to clear soon.
+	faultRetry = 30 * time.Second
+)
+
+// follower is the follower's end of one cursor. Any failure discards it, with all that is in flight, and starts another.
+type follower struct {
+	p        *partition
+	cursor   uint64
+	link     *Link // nil until the open request is sent
+	accepted bool  // the leader has confirmed that this log is a prefix of its own
+	next     int64 // the end of what was submitted to the engine
+	leader   positions
+	reported entry
+}
+
+func (p *partition) follow() {
+	n := p.node
+	switch {
+	case p.meta.Leader == meta.NoLeader || p.state.Err != nil:
+		p.stopFollowing()
+		p.standBy()
+		return
+	case p.follower == nil && n.now < p.retryAt:
+		p.standBy()
+		p.later()
+		return
+	case p.follower == nil:
+		p.follower = &follower{p: p, cursor: n.newCursor()}
+	}
+	f := p.follower
+	p.setRole(engine.Role{Kind: engine.RoleFollower, Cursor: f.cursor, Limit: f.leader.highWatermark, Cleaned: f.leader.cleaned})
+	switch {
+	case f.link == nil && p.state.Role.Cursor == f.cursor:
+		f.open()
+	case f.accepted && p.replica.Made:
+		f.report()
+		f.adoptStart()
+	}
+}
+
+func (p *partition) stopFollowing() {
+	if f := p.follower; f != nil && f.link != nil {
+		delete(f.link.followers, f.cursor)
+		f.link.queue(entry{kind: kindClose, cursor: f.cursor})
+	}
+	p.follower = nil
+}
+
+// retry discards the cursor and opens another after a pause.
+func (p *partition) retry() {
+	p.stopFollowing()
+	p.backoff = min(max(2*p.backoff, time.Millisecond), retryMax)
+	p.retryAt = p.node.now + p.backoff
+	p.touch()
+}
+
+func (f *follower) open() {
+	p := f.p
+	f.link, f.next = p.node.linkTo(p.meta.Leader), p.state.Next
+	f.link.followers[f.cursor] = f
+	f.link.queue(entry{
+		kind: kindOpen, cursor: f.cursor, epoch: p.state.Epochs.Last(), positions: positions{end: f.next},
+		identity: identity{key: p.key, log: p.replica.ID, leaderEpoch: p.meta.LeaderEpoch, brokerEpoch: p.node.options.BrokerEpoch},
+	})
+}
+
+// report tells the leader what is stored here, if that has changed.
+func (f *follower) report() {
+	s := &f.p.state
+	e := entry{kind: kindProgress, cursor: f.cursor, positions: positions{start: s.Start, end: s.Stored, cleaned: s.Cleaned}}
+	if f.p.unwritable() {
+		e.kind = kindUnwritable
+	}
+	if e != f.reported {
+		if f.reported.kind != 0 {
+			f.p.backoff = 0
+		}
+		f.reported = e
+		f.link.queue(e)
+	}
+}
+
+// adoptStart deletes what the leader has deleted.
+func (f *follower) adoptStart() {
+	p := f.p
+	if p.advancing || f.leader.start <= p.state.Start || f.leader.start > p.state.HighWatermark {
+		return
+	}
+	p.advancing = true
+	p.node.options.Engine.StartAdvance(p.log, f.leader.start, p.whenDone(&p.advancing))
+}
+
+// whenDone returns the completion of an engine job. It clears the flag running.
+func (p *partition) whenDone(running *bool) func(error) {
+	return func(err error) {
+		p.node.post(eventFunc(func() {
+			*running = false
+			p.touch()
+			if err != nil {
+				p.fail(err)
+			}
+		}))
+	}
+}
+
+// fail starts over after an error from the engine.
+func (p *partition) fail(err error) {
+	if p.backoff < retryMax && !errors.Is(err, engine.ErrClosed) && !p.removed {
+		p.node.options.Logger.Warn("cannot update a follower's log; retrying", "topic", p.topic, "partition", p.key.id, "error", err)
+	}
+	p.backoff = retryMax
+	p.retry()
+}
+
+func (l *Link) receiveFromLeader(frame *Frame) {
+	n := l.node
+	if frame.ticket > l.ticket {
+		l.ticket = frame.ticket
+		l.pending()
+	}
+	n.metrics.ReceivedBytes += frame.payloadBytes
+	if frame.lane == laneThrottled {
+		n.received.take(frame.payloadBytes)
+	}
+	rest := frame.received
+	for i := range frame.entries {
+		e := &frame.entries[i]
+		switch f := l.followers[e.cursor]; {
+		case f == nil:
+		case e.kind == kindUpdate:
+			f.update(e, rest[:e.bytes], &frame.group)
+		case e.kind == kindDiverged:
+			_, end := f.p.state.Epochs.End(e.epoch, f.next)
+			f.p.truncate(min(end, e.end))
+		default:
+			f.p.retry()
+		}
+		rest = rest[e.bytes:]
+	}
+	if frame.link = l; len(frame.group.Appends) == 0 {
+		l.finishAppend(frame)
+		return
+	}
+	n.options.Engine.Append(&frame.group)
+}
+
+// update takes the leader's positions and adds its batches to group.
+func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
+	p := f.p
+	f.accepted, f.leader = true, e.positions
+	p.touch()
+	for batch := range batches(data) {
+		switch base := batch.BaseOffset(); {
+		case base > f.next && base <= e.start:
+			p.reset(base)
+			return
+		case base > f.next || batch.LastOffset() < f.next:
+			p.retry()
+			return
+		case base < f.next:
+			if batch = emptyRemainder(batch, f.next); batch == nil {
+				p.truncate(base)
+				return
+			}
+		}
+		f.next = batch.LastOffset() + 1
+		group.Appends = append(group.Appends, engine.Append{Log: p.log, Batch: batch, Cursor: f.cursor, Age: e.age})
+	}
+	if f.next < e.start && e.start == e.end {
+		p.reset(e.start)
+	}
+}
+
+// emptyRemainder returns an empty batch for the offsets of batch from offset on, or nil if there are records among them.
+// Compaction extends batches over the offsets of those it removes, so one can straddle a follower's log end.
+func emptyRemainder(batch record.Batch, offset int64) record.Batch {
+	var reader record.Reader
+	defer reader.Close()
+	for reader.Reset(batch); reader.Next(); {
+		if reader.Record().Offset >= offset {
+			return nil
+		}
+	}
+	var builder record.Builder
+	builder.Reset(record.BuilderOptions{BaseOffset: offset, LeaderEpoch: batch.LeaderEpoch()})
+	builder.SetLastOffsetDelta(int32(batch.LastOffset() - offset))
+	empty, err := builder.Build()
+	if err != nil || reader.Err() != nil {
+		return nil
+	}
+	return empty
+}
+
+// finishAppend frees the credit of a frame that the engine has taken.
+func (l *Link) finishAppend(frame *Frame) {
+	l.lanes[frame.lane].credit -= frame.payloadBytes
+	for i := range frame.group.Appends {
+		if a := &frame.group.Appends[i]; a.Err != nil && l.followers[a.Cursor] != nil {
+			l.followers[a.Cursor].p.fail(a.Err)
+		}
+	}
+	frame.Release()
+}
+
+// truncate removes the part of the log that diverges from the leader's.
+func (p *partition) truncate(offset int64) {
+	n, s := p.node, &p.state
+	if offset < s.HighWatermark && !p.relaxed && (p.meta.UncleanEpoch == 0 || p.meta.UncleanEpoch <= s.Epochs.Last()) {
+		n.options.Logger.Error("the leader lacks committed records that this replica holds; not truncating", "topic", p.topic,
+			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", s.HighWatermark-1)
+		p.retry()
+		p.retryAt = n.now + faultRetry
+		return
+	}
+	n.options.Logger.Info("truncating records that the leader does not have", "topic", p.topic, "partition", p.key.id, "from", offset, "to", s.Next-1)
+	n.metrics.Truncations++
+	n.options.Engine.StartRewind(p.log, offset, p.beginRewind())
+}
+
+// reset restarts a log that ends below the leader's start offset.
+func (p *partition) reset(offset int64) {
+	n := p.node
+	n.options.Logger.Info("follower is behind the leader's log start; resetting its log", "topic", p.topic, "partition", p.key.id, "offset", offset)
+	n.metrics.Resets++
+	n.options.Engine.StartReset(p.log, engine.Reset{Offset: offset}, p.beginRewind())
+}
+
+func (p *partition) beginRewind() (done func(error)) {
+	p.stopFollowing()
+	p.standBy()
+	p.rewinding = true
+	return p.whenDone(&p.rewinding)
+}

@@ -1,0 +1,132 @@
+package replication
+
+import (
+	"iter"
+	"net"
+	"sync"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// entryKind is the type of an entry. The numbers are part of the wire format.
+type entryKind uint8
+
+const (
+	kindOpen       entryKind = iota + 1 // follower: start a cursor at end, after a batch of epoch
+	kindProgress                        // follower: start, end and cleaned are stored
+	kindUnwritable                      // follower: as kindProgress, and it cannot store more
+	kindClose                           // either end: the cursor is void
+	kindDiverged                        // leader: epoch ends at end; the cursor is void
+	kindUpdate                          // leader: its positions, and bytes of batches
+)
+
+// positions are offsets of the sender's log.
+type positions struct{ start, end, highWatermark, cleaned int64 }
+
+// identity names the replica that opens a cursor.
+type identity struct {
+	key         partitionKey
+	log         meta.LogID
+	leaderEpoch int32
+	brokerEpoch int64
+}
+
+// entry is a message about one cursor.
+type entry struct {
+	kind   entryKind
+	cursor uint64
+	epoch  int32
+	bytes  int64
+	age    time.Duration
+	positions
+	identity
+}
+
+// Frame is the unit of transmission on a Link. Frames are pooled, together with the engine requests that carry their batches.
+type Frame struct {
+	lane         laneID
+	ticket       uint64
+	grants       [laneCount]int64
+	entries      []entry
+	payloadBytes int64
+	link         *Link
+	encoded      []byte // header and entries
+
+	// Outgoing batches stay in the engine's memory.
+	read            engine.Read
+	feeds           []*feed // of each part of read
+	payload         [][]byte
+	vector, writing net.Buffers
+
+	// Incoming batches.
+	memory   *[]byte
+	received []byte
+	group    engine.AppendGroup
+}
+
+var frames sync.Pool
+
+func newFrame() *Frame {
+	f, pooled := frames.Get().(*Frame)
+	if !pooled {
+		f = new(Frame)
+		f.group.Owner = frameOwner{f}
+		f.read.Done = func(*engine.Read) { f.link.node.post(f) }
+	}
+	return f
+}
+
+// handle continues after the engine has finished the frame's read or append.
+func (f *Frame) handle() {
+	if f.link.dialed {
+		f.link.finishAppend(f)
+	} else {
+		f.link.finishRead(f)
+	}
+}
+
+type frameOwner struct{ frame *Frame }
+
+// Consumed implements engine.AppendOwner.
+func (frameOwner) Consumed(*engine.AppendGroup) {}
+
+// Answered implements engine.AppendOwner.
+func (o frameOwner) Answered(*engine.AppendGroup) { o.frame.link.node.post(o.frame) }
+
+// Release frees the frame and its batches. It may be called from any goroutine.
+func (f *Frame) Release() {
+	if len(f.read.Parts) > 0 {
+		f.read.Release()
+	}
+	for i := range f.read.Parts {
+		f.read.Parts[i].Log = nil
+	}
+	if f.memory != nil {
+		putPayload(f.memory)
+	}
+	f.lane, f.grants, f.payloadBytes, f.link, f.memory, f.received = 0, [laneCount]int64{}, 0, nil, nil, nil
+	f.entries, f.read.Parts = f.entries[:0], f.read.Parts[:0]
+	f.feeds, f.payload, f.vector, f.group.Appends = emptied(f.feeds), emptied(f.payload), emptied(f.vector), emptied(f.group.Appends)
+	frames.Put(f)
+}
+
+func emptied[S ~[]E, E any](s S) S {
+	clear(s)
+	return s[:0]
+}
+
+// batches iterates over whole batches whose lengths have been verified.
+func batches(data []byte) iter.Seq[record.Batch] {
+	return func(yield func(record.Batch) bool) {
+		for len(data) > 0 {
+			size := record.Batch(data).SizeBytes()
+			if !yield(data[:size]) {
+				return
+			}
+			data = data[size:]
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package replication
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+const (
+	// sweepInterval is how often the disk's condition is polled.
+	sweepInterval = 500 * time.Millisecond
+	// fullPause is how long a replica that found no space stays out of the ISR after the disk has room again.
+	fullPause = 3 * time.Second
+)
+
+// DiskHealth is the condition of a data directory.
+type DiskHealth struct {
+	// Full: free space is below the minimum. Stalled: an operation has been pending for seconds.
+	// Failed: a shard is poisoned until the next startup.
+	Full, Stalled, Failed bool
+}
+
+// health is what a partition tracks in order to report its log to the controller.
+type health struct {
+	since     time.Duration // when the log was opened
+	noSpace   int64         // LogState.NoSpace, as last seen
+	fullUntil time.Duration
+	queued    bool // a report is queued or in flight
+	retryAt   time.Duration
+	logged    meta.LogState
+}
+
+var (
+	errDiskFull    = errors.New("the disk is full")
+	errDiskStalled = errors.New("the disk is not responding")
+)
+
+// sweep steps all partitions when the disk's condition has changed.
+func (n *Node) sweep() {
+	n.sweepAt = n.now + sweepInterval
+	if disk := n.options.Disk(); disk != n.disk {
+		n.disk = disk
+		for _, p := range n.partitions {
+			p.touch()
+		}
+	}
+}
+
+func (p *partition) unwritable() bool { return p.node.disk.Stalled || p.node.now < p.health.fullUntil }
+
+// checkHealth queues a report if the controller's view of the log is out of date.
+func (p *partition) checkHealth() {
+	n, h := p.node, &p.health
+	if p.state.NoSpace != h.noSpace || n.disk.Full && n.now < h.fullUntil {
+		h.noSpace, h.fullUntil = p.state.NoSpace, n.now+fullPause
+	}
+	if p.replica.Made && p.fault() == nil {
+		h.logged = meta.LogMade
+		return
+	}
+	p.later()
+	if _, due := p.diagnose(); due && !h.queued && n.now >= h.retryAt {
+		h.queued, n.reports = true, append(n.reports, p)
+	}
+}
+
+// fault returns what is wrong with the local log, or nil.
+func (p *partition) fault() error {
+	switch err := cmp.Or(p.openErr, p.state.Err, p.state.Damage); {
+	case err != nil:
+		return err
+	case p.node.disk.Stalled:
+		return errDiskStalled
+	case p.unwritable():
+		return errDiskFull
+	}
+	return nil
+}
+
+// diagnose returns the state to report, if a report is due.
+func (p *partition) diagnose() (state meta.LogState, due bool) {
+	n, m, fault := p.node, p.meta, p.fault()
+	isOther := func(broker int32) bool { return broker != n.options.NodeID }
+	inISR, backed := slices.Contains(m.ISR, n.options.NodeID), slices.ContainsFunc(m.ISR, isOther)
+	usable := p.log != nil && p.state.Err == nil
+	incomplete := errors.Is(fault, engine.ErrCorrupt) || errors.Is(fault, engine.ErrUnknownLog)
+	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || errors.Is(fault, engine.ErrPoisoned) && !n.disk.Failed
+	// A replacement that fails too points to a bad disk, so it is not replaced again at once.
+	mayReplace := p.replica.Previous == (meta.LogID{}) || n.now-p.health.since >= faultRetry
+	switch {
+	case p.removed || errors.Is(fault, engine.ErrClosed):
+		return 0, false
+	case usable && !p.replica.Made:
+		return meta.LogMade, true
+	case broken && mayReplace && (backed || incomplete && !usable && slices.ContainsFunc(m.ELR, isOther)):
+		return meta.LogLost, true
+	case !usable:
+		return meta.LogUnwritable, inISR && backed
+	}
+	return meta.LogUnwritable, inISR && p.unwritable() && len(m.ISR) > int(m.MinISR)
+}
+
+// reportLogs sends the queued reports in one command.
+func (n *Node) reportLogs() {
+	if len(n.reports) == 0 || n.reporting {
+		return
+	}
+	n.sweep() // a poisoned shard must not be mistaken for many broken logs
+	count := min(len(n.reports), commandItemsMax)
+	batch := n.reports[:count]
+	n.reports, n.reporting = n.reports[count:], true
+	command := meta.ReportLogs{Broker: n.options.NodeID, BrokerEpoch: n.options.BrokerEpoch}
+	for _, p := range batch {
+		if state, due := p.diagnose(); due {
+			command.Logs = append(command.Logs, meta.LogReport{Topic: p.key.topic, Partition: p.key.id, LogID: p.replica.ID, State: state})
+			p.logReport(state)
+		}
+	}
+	n.options.Propose(command, func(meta.Result, error) { // the image shows the outcome
+		n.post(eventFunc(func() {
+			n.reporting = false
+			for _, p := range batch {
+				p.health.queued, p.health.retryAt = false, n.now+proposalRetry
+			}
+		}))
+	})
+}
+
+func (p *partition) logReport(state meta.LogState) {
+	switch logger := p.node.options.Logger; state {
+	case p.health.logged:
+	case meta.LogLost:
+		p.node.metrics.Repairs++
+		logger.Warn("replacing a failed replica with a copy from another broker", "topic", p.topic, "partition", p.key.id, "id", p.replica.ID, "error", p.fault())
+	case meta.LogUnwritable:
+		logger.Warn("leaving the ISR because the log cannot be written", "topic", p.topic, "partition", p.key.id, "error", p.fault())
+	}
+	p.health.logged = state
+}

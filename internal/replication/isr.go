@@ -1,0 +1,143 @@
+package replication
+
+import (
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+const (
+	// joinLag is how close a follower must be for the high watermark to wait for it, and how long it waits.
+	joinLag = 500 * time.Millisecond
+	// proposalRetry is the pause before a command that has not taken effect is sent again.
+	proposalRetry = 500 * time.Millisecond
+	// commandItemsMax bounds the partitions in one metadata command.
+	commandItemsMax = 2048
+)
+
+// proposal is an outstanding ISR change. Only a higher partition epoch settles it: a copy whose outcome is unknown
+// can still be committed after another copy was rejected.
+type proposal struct {
+	change   meta.ISRChange
+	added    []int32
+	sending  bool
+	rejected bool
+	retryAt  time.Duration
+}
+
+func (q *proposal) adds(broker int32) bool { return slices.Contains(q.added, broker) }
+
+// track updates how far r lags in time.
+func (l *leader) track(r *remote) {
+	now, next := l.p.node.now, l.p.state.Next
+	level := r.feed != nil && r.end >= next
+	reached := level || r.feed != nil && r.end >= r.target
+	switch {
+	case level || r.level:
+		r.caughtUpAt, r.target, r.targetAt = now, next, now
+	case reached:
+		r.caughtUpAt, r.target, r.targetAt = r.targetAt, next, now
+	}
+	r.level = level
+	switch {
+	case r.inISR || !l.eligible(r):
+		r.joinBy = 0
+	case reached && now-r.caughtUpAt < joinLag:
+		r.joinBy = now + joinLag
+	}
+	if r.inISR && !level || !r.inISR && r.feed != nil {
+		l.p.later()
+	}
+}
+
+// eligible reports whether r may join the ISR once it has caught up.
+func (l *leader) eligible(r *remote) bool {
+	b, ok := l.p.node.image.Broker(r.broker)
+	return ok && !b.Fenced && r.feed != nil && r.feed.brokerEpoch == b.Epoch && !r.unwritable &&
+		r.end >= l.epochStart && r.start >= l.p.state.Start
+}
+
+// inSync reports whether r belongs in the ISR.
+func (l *leader) inSync(r *remote) bool {
+	n := l.p.node
+	if r.inISR {
+		return n.now-r.caughtUpAt <= n.settings.LagMax
+	}
+	return n.now < r.joinBy && r.end >= l.limit
+}
+
+// reviseISR proposes a new ISR if one is due, or repeats the outstanding proposal.
+func (l *leader) reviseISR() {
+	n := l.p.node
+	if l.proposal == nil {
+		if !slices.ContainsFunc(l.remotes, func(r *remote) bool { return l.inSync(r) != r.inISR }) {
+			return
+		}
+		l.proposal = new(proposal)
+		l.fillProposal(l.inSync)
+	}
+	l.p.later()
+	if q := l.proposal; !q.sending && n.now >= q.retryAt {
+		if q.rejected { // an unchanged ISR raises the partition epoch too
+			l.fillProposal(func(r *remote) bool { return r.inISR })
+		}
+		q.sending = true
+		n.proposals = append(n.proposals, q)
+	}
+}
+
+func (l *leader) fillProposal(member func(*remote) bool) {
+	p, q := l.p, l.proposal
+	q.change = meta.ISRChange{
+		Topic: p.key.topic, Partition: p.key.id, LeaderEpoch: p.meta.LeaderEpoch, PartitionEpoch: p.meta.PartitionEpoch,
+	}
+	for _, broker := range p.meta.Replicas {
+		switch r := l.remote(broker); {
+		case r == nil || r.inISR && member(r):
+			q.change.ISR = append(q.change.ISR, meta.ISRMember{Broker: broker})
+		case member(r):
+			q.change.ISR = append(q.change.ISR, meta.ISRMember{Broker: broker, BrokerEpoch: r.feed.brokerEpoch, LogID: r.log})
+			q.added = append(q.added, broker)
+		case r.inISR:
+			p.node.options.Logger.Warn("removing a lagging follower from the ISR", "topic", p.topic, "partition", p.key.id,
+				"broker", broker, "age", p.node.now-r.caughtUpAt)
+		}
+	}
+}
+
+// proposeISRs sends the queued proposals in one command. Those that arise meanwhile form the next.
+func (n *Node) proposeISRs() {
+	if len(n.proposals) == 0 || n.proposing {
+		return
+	}
+	count := min(len(n.proposals), commandItemsMax)
+	batch := n.proposals[:count]
+	n.proposals, n.proposing = n.proposals[count:], true
+	command := meta.AlterPartitions{Broker: n.options.NodeID, BrokerEpoch: n.options.BrokerEpoch}
+	for _, q := range batch {
+		command.Changes = append(command.Changes, q.change)
+	}
+	n.options.Propose(command, func(result meta.Result, err error) {
+		n.post(eventFunc(func() {
+			n.proposing = false
+			applied, _ := result.(meta.Applied)
+			for i, q := range batch {
+				q.sending, q.retryAt = false, n.now+proposalRetry
+				q.rejected = q.rejected || err == nil && i < len(applied.Errors) && applied.Errors[i] != nil
+			}
+		}))
+	})
+}
+
+// noteISR counts the ISR changes of a partition that this broker leads.
+func (p *partition) noteISR(next *meta.Partition) {
+	for _, r := range p.leader.remotes {
+		switch member := slices.Contains(next.ISR, r.broker); {
+		case r.inISR && !member:
+			p.node.metrics.ISRShrinks++
+		case !r.inISR && member:
+			p.node.metrics.ISRExpands++
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package replication
+
+import (
+	"slices"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// leader is the state of a partition during one leader epoch.
+type leader struct {
+	p      *partition
+	cursor uint64
+	ready  bool // the shard has taken the role
+	// epochStart is where this epoch begins. Everything that earlier leaders committed lies below it.
+	epochStart int64
+	// limit is an upper bound of the high watermark. It never decreases.
+	limit    int64
+	remotes  []*remote
+	proposal *proposal // at most one ISR change is outstanding
+}
+
+// remote is another replica, as the leader sees it.
+type remote struct {
+	broker int32
+	log    meta.LogID
+	inISR  bool
+	feed   *feed // nil while it is not connected
+
+	// Its last progress report; end is -1 before the first.
+	start, end, cleaned int64
+	unwritable          bool
+
+	// It holds everything that the leader had at caughtUpAt. Reaching target moves caughtUpAt to targetAt.
+	caughtUpAt, targetAt time.Duration
+	target               int64
+	level                bool // it had the whole log at the last step
+	// joinBy, while in the future, makes the high watermark wait for it so that it can be proposed for the ISR.
+	joinBy time.Duration
+}
+
+func (p *partition) lead() {
+	if p.leader == nil {
+		p.leader = &leader{p: p, cursor: p.node.newCursor()}
+		p.leader.reconcile()
+	}
+	l := p.leader
+	if !l.ready && p.state.Role.Cursor == l.cursor {
+		l.ready, l.limit = true, p.state.HighWatermark
+		_, l.epochStart = p.state.Epochs.End(p.meta.LeaderEpoch-1, p.state.Next)
+	}
+	if l.ready && p.replica.Made && p.state.Err == nil {
+		for _, r := range l.remotes {
+			l.track(r)
+		}
+		l.reviseISR()
+		l.raiseLimit()
+	}
+	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Limit: l.limit, Cleaned: l.cleaned()})
+	if p.state.HighWatermark < p.state.Next {
+		if p.later(); p.ticked {
+			p.node.options.Engine.SetRole(p.log, p.role) // expires produces
+		}
+	}
+	for _, r := range l.remotes {
+		if r.feed != nil {
+			r.feed.step()
+		}
+	}
+}
+
+func (p *partition) stopLeading() {
+	if p.leader == nil {
+		return
+	}
+	for _, r := range p.leader.remotes {
+		r.feed.reject()
+	}
+	p.leader = nil
+}
+
+// reconcile follows a change of the replica set or the ISR.
+func (l *leader) reconcile() {
+	m, n := l.p.meta, l.p.node
+	if l.proposal != nil && m.PartitionEpoch > l.proposal.change.PartitionEpoch {
+		l.proposal = nil
+	}
+	l.remotes = slices.DeleteFunc(l.remotes, func(r *remote) bool {
+		log, _ := m.Log(r.broker)
+		if log.ID != r.log {
+			r.feed.reject()
+		}
+		return log.ID != r.log
+	})
+	for _, broker := range m.Replicas {
+		if log, _ := m.Log(broker); broker != n.options.NodeID && l.remote(broker) == nil {
+			l.remotes = append(l.remotes, &remote{broker: broker, log: log.ID, end: -1, level: true})
+		}
+	}
+	for _, r := range l.remotes {
+		r.inISR = slices.Contains(m.ISR, r.broker)
+	}
+}
+
+func (l *leader) remote(broker int32) *remote {
+	for _, r := range l.remotes {
+		if r.broker == broker {
+			return r
+		}
+	}
+	return nil
+}
+
+func (l *leader) belowMinISR() bool { return len(l.p.meta.ISR) < int(l.p.meta.MinISR) }
+
+// electable reports whether r is, or may already have become, a member of the ISR.
+func (l *leader) electable(r *remote) bool {
+	return r.inISR || l.proposal != nil && l.proposal.adds(r.broker)
+}
+
+// required reports whether the high watermark waits for r.
+func (l *leader) required(r *remote) bool { return l.electable(r) || l.p.node.now < r.joinBy }
+
+func (l *leader) raiseLimit() {
+	if l.belowMinISR() {
+		return
+	}
+	limit := l.p.state.Next
+	for _, r := range l.remotes {
+		if l.required(r) {
+			limit = min(limit, r.end)
+		}
+	}
+	l.limit = max(l.limit, limit)
+}
+
+// cleaned returns the offset below which every assigned replica is compacted.
+func (l *leader) cleaned() int64 {
+	cleaned := l.p.state.Cleaned
+	for _, r := range l.remotes {
+		cleaned = min(cleaned, r.cleaned)
+	}
+	return cleaned
+}

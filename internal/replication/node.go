@@ -1,0 +1,190 @@
+// Package replication copies partitions from leaders to followers and maintains their in-sync replica sets.
+//
+// A Node makes all decisions of one broker. It has no goroutine, socket or clock: its owner passes in images, frames
+// and the time, and it drives the engine through non-blocking calls, so a simulation can run it on an engine.Stepper.
+// A Service runs a Node over real connections. See docs/internals/replication.md.
+package replication
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// TickInterval is how often Step must be called when nothing else happens.
+const TickInterval = 50 * time.Millisecond
+
+// Options configures a Node. All fields are required, and no function may block or call back into the Node.
+type Options struct {
+	NodeID      int32
+	BrokerEpoch int64
+	Engine      *engine.Engine
+	// Dial starts connecting to link.Broker. Frames sent before the connection is established are queued.
+	Dial func(link *Link) Conn
+	// Propose submits a command to the metadata quorum. done may be called from any goroutine.
+	Propose func(command meta.Command, done func(meta.Result, error))
+	// LeaseValid reports whether the quorum has recently confirmed that this broker is not fenced.
+	LeaseValid func() bool
+	// Disk reports the condition of the data directory.
+	Disk func() DiskHealth
+	// Wake asks for a call of Step. It is called from any goroutine.
+	Wake   func()
+	Logger *slog.Logger
+}
+
+// Settings are the broker configurations that concern replication.
+type Settings struct {
+	// LagMax is replica.lag.time.max.ms.
+	LagMax time.Duration
+	// LeaderRate and FollowerRate limit throttled replicas, in bytes per second; 0 is no limit.
+	LeaderRate, FollowerRate int64
+}
+
+// Topic is a topic with the logs that this broker has opened for it.
+type Topic struct {
+	*meta.Topic
+	// Relaxed says that flush.messages is above 1, so a power loss can remove committed records.
+	Relaxed bool
+	// Log returns the local log of a hosted partition, opened with LogSpec.Replicated, or why it cannot be opened.
+	Log func(partition int32) (*engine.Log, error)
+}
+
+// Update is a new metadata image and the topics that it created, changed or deleted.
+type Update struct {
+	Image    *meta.Image
+	Settings Settings
+	Topics   []Topic
+	Deleted  []*meta.Topic
+}
+
+// Node is the replication state of one broker. Its methods are not safe for concurrent use. Call Step after any of them.
+type Node struct {
+	options  Options
+	image    *meta.Image
+	settings Settings
+	now      time.Duration
+	tickAt   time.Duration
+	sweepAt  time.Duration
+	disk     DiskHealth
+
+	byKey      map[partitionKey]*partition
+	partitions []*partition
+	dirty      []*partition // to be stepped now
+	timed      []*partition // to be stepped at the next tick
+	confirming []*partition // to be stepped when a follower echoes a ticket
+	links      []*Link
+
+	cursors        uint64 // the last cursor issued
+	ticket         uint64 // the last ticket issued
+	sent, received bucket // throttled bytes
+	proposals      []*proposal
+	proposing      bool // an AlterPartitions command is in flight
+	reports        []*partition
+	reporting      bool // a ReportLogs command is in flight
+	metrics        Metrics
+
+	mu             sync.Mutex // guards events
+	events, spares []event
+}
+
+// event is a completion that arrived from another thread.
+type event interface{ handle() }
+
+type eventFunc func()
+
+func (f eventFunc) handle() { f() }
+
+// NewNode returns a Node without partitions.
+func NewNode(options Options) *Node {
+	return &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition)}
+}
+
+// post queues an event for Step. It is safe for concurrent use.
+func (n *Node) post(e event) {
+	n.mu.Lock()
+	n.events = append(n.events, e)
+	first := len(n.events) == 1
+	n.mu.Unlock()
+	if first {
+		n.options.Wake()
+	}
+}
+
+// Apply takes the next image. The following Step sends the new roles to the shards.
+func (n *Node) Apply(u Update) {
+	n.image, n.settings = u.Image, u.Settings
+	for _, topic := range u.Deleted {
+		for i := range topic.Partitions {
+			n.byKey[partitionKey{topic.ID, int32(i)}].remove()
+		}
+	}
+	for _, topic := range u.Topics {
+		throttled := throttledReplicasOf(topic.Topic)
+		for i := range topic.Partitions {
+			n.assign(topic, &topic.Partitions[i], throttled)
+		}
+	}
+	n.partitions = slices.DeleteFunc(n.partitions, func(p *partition) bool { return p.removed })
+}
+
+// Step handles everything that has happened, at the monotonic time now.
+func (n *Node) Step(now time.Duration) {
+	n.now = now
+	n.mu.Lock()
+	events := n.events
+	n.events = n.spares[:0]
+	n.mu.Unlock()
+	for _, e := range events {
+		e.handle()
+	}
+	clear(events)
+	n.spares = events
+	if now >= n.tickAt {
+		n.tick()
+	}
+	for i := 0; i < len(n.dirty); i++ {
+		p := n.dirty[i]
+		n.dirty[i], p.dirty = nil, false
+		p.step()
+	}
+	n.dirty = n.dirty[:0]
+	n.links = slices.DeleteFunc(n.links, func(l *Link) bool { return l.closed })
+	for _, l := range n.links {
+		l.flush()
+	}
+	n.proposeISRs()
+	n.reportLogs()
+}
+
+func (n *Node) tick() {
+	n.tickAt = n.now + TickInterval/2 // ticks do not arrive exactly on time
+	n.sent.refill(n.now, n.settings.LeaderRate)
+	n.received.refill(n.now, n.settings.FollowerRate)
+	for _, p := range n.timed {
+		p.timed, p.ticked = false, true
+		p.touch()
+	}
+	clear(n.timed)
+	n.timed = n.timed[:0]
+	for _, l := range n.links {
+		l.tick()
+	}
+	if n.now >= n.sweepAt {
+		n.sweep()
+	}
+}
+
+// Close ends all links and fails all waits.
+func (n *Node) Close() {
+	for _, l := range n.links {
+		l.Close()
+	}
+	for _, p := range n.partitions {
+		p.remove()
+	}
+	n.partitions = nil
+}

@@ -1,0 +1,156 @@
+package replication
+
+import (
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+type partitionKey struct {
+	topic meta.TopicID
+	id    int32
+}
+
+// partition is the local replica of one partition. Whatever affects it calls touch, and step derives all consequences
+// from the current state. A partition that is idle and in sync is never stepped.
+type partition struct {
+	node      *Node
+	key       partitionKey
+	topic     string
+	meta      *meta.Partition
+	replica   meta.ReplicaLog
+	relaxed   bool
+	throttled throttledReplicas
+	log       *engine.Log // nil if openErr says why
+	openErr   error
+
+	state    engine.LogState
+	role     engine.Role // the last one sent to the shard
+	leader   *leader     // nil unless this broker leads
+	follower *follower   // nil unless it copies from a leader
+	waits    []Wait
+	health   health
+
+	rewinding bool // a truncation or reset is running; the replica neither leads nor copies
+	advancing bool // the start offset is being raised
+	retryAt   time.Duration
+	backoff   time.Duration
+
+	dirty, timed, confirming bool // membership in the Node's lists
+	ticked                   bool // this step follows a tick
+	removed                  bool
+}
+
+// assign brings one partition in line with the image.
+func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplicas) {
+	key := partitionKey{topic.ID, m.ID}
+	p := n.byKey[key]
+	replica, hosted := m.Log(n.options.NodeID)
+	if !hosted {
+		p.remove()
+		return
+	}
+	log, err := topic.Log(m.ID)
+	if p == nil || p.log != log || p.replica.ID != replica.ID {
+		p.remove()
+		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}}
+		n.byKey[key], n.partitions = p, append(n.partitions, p)
+		if log != nil {
+			log.Watch(func() { n.post(p) })
+		}
+	}
+	if m.LeaderEpoch != p.meta.LeaderEpoch {
+		p.resign()
+		p.retryAt, p.backoff = 0, 0
+	} else if p.leader != nil {
+		p.noteISR(m)
+	}
+	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
+	if p.leader != nil {
+		p.leader.reconcile()
+	}
+	p.touch()
+}
+
+// remove ends the replication of a partition, which may be nil.
+func (p *partition) remove() {
+	if p == nil {
+		return
+	}
+	p.resign()
+	p.removed = true
+	delete(p.node.byKey, p.key)
+	if p.log != nil {
+		p.log.Watch(nil)
+		p.standBy()
+	}
+}
+
+// resign ends the current role.
+func (p *partition) resign() {
+	p.stopLeading()
+	p.stopFollowing()
+	p.failWaits()
+}
+
+func (p *partition) handle() { p.touch() }
+
+func (p *partition) touch() {
+	if !p.dirty {
+		p.dirty = true
+		p.node.dirty = append(p.node.dirty, p)
+	}
+}
+
+// later asks for another step at the next tick.
+func (p *partition) later() {
+	if !p.timed {
+		p.timed = true
+		p.node.timed = append(p.node.timed, p)
+	}
+}
+
+func (p *partition) step() {
+	if p.removed {
+		return
+	}
+	if p.log != nil {
+		p.state = p.log.State()
+	}
+	p.checkHealth()
+	switch leads := p.meta.Leader == p.node.options.NodeID; {
+	case p.log == nil:
+		p.resign()
+	case p.rewinding:
+		p.standBy()
+	case leads && len(p.meta.Replicas) == 1 && p.replica.Made:
+		p.stopLeading()
+		p.setRole(engine.Role{Kind: engine.RoleSole})
+	case leads:
+		p.lead()
+	default:
+		p.follow()
+	}
+	p.checkWaits()
+	p.ticked = false
+}
+
+// setRole sends a role to the shard, under the current leader epoch, unless it has it already.
+func (p *partition) setRole(role engine.Role) {
+	role.Epoch = p.meta.LeaderEpoch
+	if role != p.role || p.state.Role.Epoch < 0 {
+		p.role = role
+		p.node.options.Engine.SetRole(p.log, role)
+	}
+}
+
+// standBy makes the log reject both produced and copied batches.
+func (p *partition) standBy() { p.setRole(engine.Role{Kind: engine.RoleFollower}) }
+
+// newCursor returns a number that identifies one spell as leader or follower. When the log's state shows it,
+// everything submitted under earlier roles has been appended or will be rejected.
+func (n *Node) newCursor() uint64 {
+	n.cursors++
+	return n.cursors
+}

@@ -1,0 +1,199 @@
+package replication
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"ringlog/internal/ratelog"
+	"ringlog/replica"
+)
+
+const (
+	// sendQueueMax bounds the frames queued for a peer that does not read. One more closes the connection.
+	sendQueueMax = 4096
+	// pauseMax is the most time that one step counts. A process that was suspended must not blame its peers.
+	pauseMax = time.Second
+)
+
+// Dialer connects to the Serve method of another broker.
+type Dialer func(ctx context.Context, broker int32) (net.Conn, error)
+
+// Service runs a Node over real connections and a real clock. It is safe for concurrent use.
+type Service struct {
+	dial    Dialer
+	logger  *ratelog.Logger
+	wake    chan struct{}
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu        sync.Mutex
+	node      *Node
+	closed    bool
+	now       time.Duration
+	steppedAt time.Time
+}
+
+// Start starts a Service, which supplies options.Dial and options.Wake.
+func Start(options Options, dial Dialer) *Service {
+	s := &Service{dial: dial, logger: ratelog.New(options.Logger, ratelog.Interval), wake: make(chan struct{}, 1), steppedAt: time.Now()}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	options.Dial, options.Wake = s.connect, s.signal
+	s.node = NewNode(options)
+	s.running.Go(s.run)
+	return s
+}
+
+// Do calls f with the Node and steps it. After Close it returns false and does not call f.
+func (s *Service) Do(f func(*Node)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		f(s.node)
+	}
+	now := time.Now()
+	s.now, s.steppedAt = s.now+min(now.Sub(s.steppedAt), pauseMax), now
+	s.node.Step(s.now)
+	return !s.closed
+}
+
+// Await blocks until w is decided or ctx ends.
+func (s *Service) Await(ctx context.Context, w Wait) error {
+	result := make(chan error, 1)
+	w.Done = func(err error) { result <- err }
+	if !s.Do(func(n *Node) { n.Await(w) }) {
+		return replica.ErrNotLeader
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Close ends all links and waits for their goroutines.
+func (s *Service) Close() {
+	s.Do(func(n *Node) {
+		n.Close()
+		s.closed = true
+	})
+	s.cancel()
+	s.running.Wait()
+	s.step()
+}
+
+func (s *Service) step() { s.Do(func(*Node) {}) }
+
+func (s *Service) signal() {
+	if s.ctx.Err() != nil {
+		go s.step() // releases the frames that the engine returns after Close
+		return
+	}
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Service) run() {
+	ticker := time.NewTicker(TickInterval)
+	defer ticker.Stop()
+	for s.ctx.Err() == nil {
+		select {
+		case <-s.wake:
+		case <-ticker.C:
+		}
+		s.step()
+	}
+}
+
+// connection implements Conn.
+type connection struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	queue  chan *Frame
+}
+
+func (s *Service) newConnection() *connection {
+	ctx, cancel := context.WithCancel(s.ctx)
+	return &connection{ctx: ctx, cancel: cancel, queue: make(chan *Frame, sendQueueMax)}
+}
+
+// Send implements Conn.
+func (c *connection) Send(f *Frame) {
+	if len(c.queue) == cap(c.queue) {
+		c.cancel()
+	}
+	if c.ctx.Err() != nil { // no frame may follow one that was dropped
+		f.Release()
+		return
+	}
+	c.queue <- f
+}
+
+// Close implements Conn.
+func (c *connection) Close() {
+	c.cancel()
+	close(c.queue)
+}
+
+func (s *Service) connect(link *Link) Conn {
+	c := s.newConnection()
+	s.running.Go(func() {
+		socket, err := s.dial(c.ctx, link.Broker)
+		if err == nil {
+			s.pump(link, c, socket)
+			return
+		}
+		if c.ctx.Err() == nil {
+			s.logger.Warn("cannot connect to a partition leader", "broker", link.Broker, "error", err)
+		}
+		s.Do(func(*Node) { link.Close() })
+	})
+	return c
+}
+
+// Serve replicates to a follower until the connection ends, and closes it.
+func (s *Service) Serve(broker int32, socket net.Conn) {
+	c := s.newConnection()
+	var link *Link
+	if !s.Do(func(n *Node) { link = n.Accept(broker, c); s.running.Add(1) }) {
+		_ = socket.Close() // nothing was written
+		return
+	}
+	defer s.running.Done()
+	s.pump(link, c, socket)
+}
+
+// pump moves frames in both directions until the connection fails or is closed.
+func (s *Service) pump(link *Link, c *connection, socket net.Conn) {
+	context.AfterFunc(c.ctx, func() { _ = socket.Close() })
+	s.running.Go(func() { c.write(socket) })
+	reader := bufio.NewReader(socket)
+	for {
+		f, err := ReadFrame(reader)
+		if errors.Is(err, errMalformed) {
+			s.logger.Warn("closing a replication link", "broker", link.Broker, "error", err)
+		}
+		if err != nil || !s.Do(func(*Node) { link.Receive(f) }) {
+			s.Do(func(*Node) { link.Close() })
+			return
+		}
+	}
+}
+
+func (c *connection) write(socket net.Conn) {
+	for f := range c.queue {
+		if c.ctx.Err() == nil {
+			if _, err := f.WriteTo(socket); err != nil {
+				c.cancel()
+			}
+		}
+		f.Release()
+	}
+}
