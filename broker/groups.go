@@ -187,7 +187,7 @@ func (b *Broker) createOffsetsTopic(ctx context.Context) (*meta.Topic, error) {
 	d := b.options.Defaults
 	topic := meta.NewTopic{
 		Name: meta.OffsetsTopic, Internal: true,
-		ReplicationFactor: int16(min(configInteger(d, "offsets.topic.replication.factor"), int64(len(b.Image().Brokers())))),
+		ReplicationFactor: b.internalReplicationFactor("offsets.topic.replication.factor"),
 		Configs: map[string]string{
 			"cleanup.policy":   "compact",
 			"compression.type": "producer",

@@ -7,6 +7,8 @@ type QuorumStatus struct {
 	Committed uint64 // index of the last entry that is committed
 	Applied   uint64 // index of the last entry that this broker has applied
 	Voters    []int32
+	// Matched is the last index that each member is known to hold; nil if the leader could not be asked.
+	Matched map[int32]uint64
 }
 
 // Quorum describes the metadata quorum; ok is false when there is none to describe.

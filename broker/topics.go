@@ -142,7 +142,7 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 			partitions = b.options.NumPartitions
 		}
 		if topic.ReplicationFactor == -1 {
-			topic.ReplicationFactor = b.options.ReplicationFactor
+			topic.ReplicationFactor = b.defaultReplicationFactor()
 		} else if topic.ReplicationFactor < 1 {
 			return topic, fmt.Errorf("%w: %d; it has to be larger than 0, or -1 for the broker's default", meta.ErrInvalidReplicationFactor, topic.ReplicationFactor)
 		}

@@ -177,9 +177,8 @@ func (e *encoder) member(v Member) {
 	e.text(v.PeerAddress)
 	e.boolean(v.Voter)
 	e.boolean(v.Nominated)
-	e.boolean(v.Draining)
 }
 
 func (d *decoder) member() Member {
-	return Member{ID: d.int32(), Incarnation: uint32(d.unsigned()), DirectoryID: d.id(), PeerAddress: d.text(), Voter: d.boolean(), Nominated: d.boolean(), Draining: d.boolean()}
+	return Member{ID: d.int32(), Incarnation: uint32(d.unsigned()), DirectoryID: d.id(), PeerAddress: d.text(), Voter: d.boolean(), Nominated: d.boolean()}
 }

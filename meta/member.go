@@ -22,8 +22,6 @@ type Member struct {
 	PeerAddress string
 	// Voter is the node's current role in the quorum. The controller moves it towards Nominated.
 	Voter, Nominated bool
-	// Draining members are being decommissioned and receive no new replicas.
-	Draining bool
 }
 
 // Clustered reports whether the image describes a cluster rather than a standalone broker. It never reverts.
@@ -46,6 +44,11 @@ func (i *Image) Member(id int32) (Member, bool) {
 func (i *Image) Retired(id int32, incarnation uint32) bool {
 	m, known := i.Member(id)
 	return i.Clustered() && incarnation <= i.incarnations && (!known || m.Incarnation != incarnation)
+}
+
+// Cordoned reports whether a broker of a cluster takes no new replicas (KIP-1066).
+func (i *Image) Cordoned(id int32) bool {
+	return i.Clustered() && i.BrokerConfigs(id)["cordoned.log.dirs"] == "*"
 }
 
 // Voters returns the ids of the current voters and of the nominated ones.
@@ -113,9 +116,7 @@ type MemberOp uint8
 const (
 	MemberPromote MemberOp = iota // a nominated learner becomes a voter
 	MemberDemote                  // a voter that is not nominated becomes a learner
-	MemberDrain
-	MemberUndrain
-	MemberRemove // a learner without replicas leaves the cluster
+	MemberRemove                  // a learner without replicas leaves the cluster
 )
 
 // ChangeMember changes the role of one incarnation of a member.
@@ -137,8 +138,6 @@ func (command ChangeMember) apply(c *change) (Result, error) {
 		if m.Voter != m.Nominated || m.Voter && len(voters) > VotersMax || !m.Voter && len(voters) == 1 {
 			return nil, fmt.Errorf("%w: the role of node %d cannot change while the voters are %v", ErrInvalidRequest, m.ID, voters)
 		}
-	case MemberDrain, MemberUndrain:
-		m.Draining = command.Op == MemberDrain
 	case MemberRemove:
 		return c.removeMember(m)
 	}

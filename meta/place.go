@@ -25,12 +25,11 @@ func (c *change) newPlacement() *placement {
 		p.held = make(map[int32]int)
 	}
 	for _, broker := range c.next.brokers {
-		member, clustered := c.next.Member(broker.ID)
-		if member.Draining {
+		if c.next.Cordoned(broker.ID) {
 			continue
 		}
 		p.brokers = append(p.brokers, broker.ID)
-		if clustered {
+		if c.next.Clustered() {
 			p.ring = append(p.ring, broker)
 		}
 	}
@@ -123,7 +122,7 @@ func (p *placement) checkReplicas(topic *NewTopic) error {
 				return fmt.Errorf("%w: partition %d of topic %q names broker %d twice", ErrInvalidReplicaAssignment, n, topic.Name, broker)
 			}
 			if _, known := slices.BinarySearch(p.brokers, broker); !known {
-				return fmt.Errorf("%w: partition %d of topic %q names broker %d, which is not registered", ErrInvalidReplicaAssignment, n, topic.Name, broker)
+				return fmt.Errorf("%w: partition %d of topic %q names broker %d, which is not registered or is cordoned", ErrInvalidReplicaAssignment, n, topic.Name, broker)
 			}
 		}
 	}

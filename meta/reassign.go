@@ -75,8 +75,8 @@ func (i *Image) checkTarget(p *Partition, target []int32) error {
 		if _, ok := i.Broker(id); !ok {
 			return fmt.Errorf("%w: broker %d is not registered", ErrInvalidReplicaAssignment, id)
 		}
-		if m, _ := i.Member(id); m.Draining {
-			return fmt.Errorf("%w: broker %d is being decommissioned", ErrInvalidReplicaAssignment, id)
+		if i.Cordoned(id) {
+			return fmt.Errorf("%w: broker %d is cordoned (cordoned.log.dirs)", ErrInvalidReplicaAssignment, id)
 		}
 		if i.replicas[id] >= PartitionsPerBrokerMax {
 			return fmt.Errorf("%w: broker %d has reached its limit of %d replicas", ErrTooManyPartitions, id, PartitionsPerBrokerMax)

@@ -10,8 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"go.etcd.io/raft/v3"
-
+	"ringlog/internal/quorum"
 	"ringlog/meta"
 )
 
@@ -20,6 +19,7 @@ import (
 type Controller struct {
 	options Options
 	log     *slog.Logger
+	raftID  uint64
 
 	// image is the newest image; each value is immutable.
 	image atomic.Pointer[meta.Image]
@@ -28,7 +28,7 @@ type Controller struct {
 
 	proposals chan *proposal
 	slots     chan struct{} // one per command that is proposed and not yet answered
-	inputs    chan func(*raft.RawNode)
+	inputs    chan func(*quorum.Node)
 	closing   chan struct{} // closed by Close
 	closeOnce sync.Once
 	stopped   chan struct{} // closed when the loop has ended and err is set
@@ -55,6 +55,8 @@ type Status struct {
 	LogBytes      int64
 	SnapshotBytes int64
 	Voters        []int32
+	// Matched is, on the leader, the last index that each member is known to hold.
+	Matched map[int32]uint64
 }
 
 // Open opens, or with Options.Create makes, the metadata in dir and starts the
@@ -68,10 +70,13 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 		return nil, fmt.Errorf("raftctl: open: %w", err)
 	}
 	who := identity{nodeID: options.NodeID, clusterID: options.ClusterID}
-	if options.Create {
-		if err := create(dir, who, options.Voters); err != nil {
-			return nil, err
-		}
+	if options.Join != nil {
+		err = createJoined(dir, who, options.Join)
+	} else if options.Create {
+		err = create(dir, who, options.Voters)
+	}
+	if err != nil {
+		return nil, err
 	}
 	s, err := openStore(dir, who)
 	if err != nil {
@@ -94,9 +99,9 @@ func create(dir string, who identity, voters []int32) error {
 	}
 	ids := make([]uint64, len(voters))
 	for i, voter := range voters {
-		ids[i] = raftID(voter)
+		ids[i] = quorum.RaftID(image, voter)
 	}
-	return createStore(dir, who, ids, meta.AppendImage(nil, image))
+	return createStore(dir, who, snapshot{at: position{index: 1, term: 1}, voters: ids, image: meta.AppendImage(nil, image)})
 }
 
 func newController(options Options, s *store) (*Controller, error) {
@@ -111,9 +116,15 @@ func newController(options Options, s *store) (*Controller, error) {
 	if image.Index != first.at.index || image.ClusterID != options.ClusterID {
 		return nil, s.corrupt("its snapshot belongs to a different metadata image")
 	}
+	if image.Clustered() {
+		if m, _ := image.Member(options.NodeID); options.DirectoryID != ([16]byte{}) && m.DirectoryID != options.DirectoryID {
+			return nil, fmt.Errorf("%w: this data directory was removed from the cluster", ErrWrongNode)
+		}
+		s.conf = quorum.ConfState(image)
+	}
 	c := &Controller{
 		options: options, log: options.Logger,
-		proposals: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*raft.RawNode)),
+		proposals: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*quorum.Node)),
 		closing: make(chan struct{}), stopped: make(chan struct{}), ready: make(chan struct{}),
 	}
 	c.subscribers.all = make(map[*subscriber]struct{})
@@ -123,21 +134,14 @@ func newController(options Options, s *store) (*Controller, error) {
 	if _, err := rand.Read(session); err != nil {
 		return nil, fmt.Errorf("raftctl: generating a session id: %w", err)
 	}
-	c.loop.session = binary.LittleEndian.Uint64(session)
 	err = guard(func() (err error) {
-		c.loop.node, err = raft.NewRawNode(&raft.Config{
-			ID: raftID(options.NodeID), Storage: s, Applied: image.Index,
-			ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks,
-			MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: committedBytesPerRound, MaxInflightMsgs: 64,
-			MaxUncommittedEntriesSize: 64 << 20,
-			PreVote:                   true, CheckQuorum: true,
-			Logger: raftLogger{options.Logger},
-		})
+		c.loop.node, err = quorum.New(options.NodeID, s, image, binary.LittleEndian.Uint64(session), raftLogger{options.Logger})
 		return err
 	}, s.corruptPanic)
 	if err != nil {
 		return nil, err
 	}
+	c.raftID = quorum.RaftID(image, options.NodeID)
 	c.publishStatus()
 	return c, nil
 }
@@ -181,9 +185,9 @@ func (c *Controller) Err() error {
 // returns what meta.Apply answered. A command is not proposed twice: after
 // ErrUnknownOutcome the caller looks at the image, or asks again if that is harmless.
 func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
-	data := meta.AppendCommand(make([]byte, envelopeBytes, 256), command)
-	if len(data) > CommandBytesMax {
-		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(data), CommandBytesMax)
+	encoded := quorum.Encode(command)
+	if size := len(encoded.Data) - envelopeBytes; size > CommandBytesMax {
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, CommandBytesMax)
 	}
 	select {
 	case c.slots <- struct{}{}:
@@ -193,7 +197,7 @@ func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Re
 	case <-c.stopped:
 		return nil, c.endError()
 	}
-	p := &proposal{ctx: ctx, data: data, outcome: make(chan outcome, 1)}
+	p := &proposal{ctx: ctx, command: encoded, outcome: make(chan quorum.Outcome, 1)}
 	select {
 	case c.proposals <- p:
 	case <-ctx.Done():
@@ -203,13 +207,13 @@ func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Re
 	}
 	select {
 	case o := <-p.outcome:
-		return o.result, o.err
+		return o.Result, o.Err
 	case <-ctx.Done():
 	case <-c.stopped:
 	}
 	select { // it may have been answered at the same time
 	case o := <-p.outcome:
-		return o.result, o.err
+		return o.Result, o.Err
 	default:
 	}
 	if ctx.Err() != nil {

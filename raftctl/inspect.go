@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"ringlog/internal/quorum"
 	"ringlog/meta"
 )
 
@@ -87,12 +88,12 @@ func (s *store) inspect(tx *bbolt.Tx, i *Inspection) error {
 		if err != nil {
 			return s.corrupt(err.Error())
 		}
-		content, err := openEnvelope(entry)
+		content, err := quorum.Decode(entry)
 		if err != nil {
-			return err
+			return asCorrupt(err)
 		}
 		e := InspectedEntry{Index: binary.BigEndian.Uint64(key), Term: entry.GetTerm(), Bytes: len(entry.GetData()),
-			Session: content.session, Proposal: content.sequence, Command: content.command}
+			Session: content.Session, Proposal: content.Sequence, Command: content.Command}
 		// The commit index is kept with the next entry and lags; a quorum of one needs nobody else.
 		e.Committed = e.Index <= max(i.Commit, i.SnapshotIndex) || len(i.Voters) == 1
 		if e.Committed && e.Index > i.SnapshotIndex {
@@ -101,6 +102,9 @@ func (s *store) inspect(tx *bbolt.Tx, i *Inspection) error {
 			} else {
 				i.Image, _, _, e.Refusal = meta.Apply(i.Image, e.Index, e.Command)
 			}
+		}
+		if i.Image.Clustered() {
+			i.Voters, _ = i.Image.Voters()
 		}
 		i.Entries = append(i.Entries, e)
 	}

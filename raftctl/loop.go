@@ -2,63 +2,34 @@ package raftctl
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
+	"ringlog/internal/quorum"
 	"ringlog/meta"
 )
 
-const (
-	// electionTicks and heartbeatTicks are raft's times in ticks.
-	electionTicks  = 10
-	heartbeatTicks = 2
-	// proposalsPerRound bounds how many waiting proposals share one flush.
-	proposalsPerRound = 256
-	// committedBytesPerRound is about how much of the log is applied before there may be a snapshot.
-	committedBytesPerRound = 256 << 10
-)
+// proposalsPerRound bounds how many waiting proposals share one flush.
+const proposalsPerRound = 256
 
 // loop is what the loop goroutine owns.
 type loop struct {
-	node    *raft.RawNode
+	node    *quorum.Node
 	store   *store
-	leader  uint64 // raft id, 0 when there is none
-	waiting map[uint64]*proposal
-	// session and sequence name this process's proposals among all in the log.
-	session  uint64
-	sequence uint64
+	waiting map[uint64]*proposal // by sequence number
 }
 
 // proposal is one command on its way.
 type proposal struct {
 	ctx     context.Context
-	data    []byte // envelope and command
-	outcome chan outcome
+	command quorum.Proposal
+	outcome chan quorum.Outcome
 }
-
-// outcome is what became of a proposal.
-type outcome struct {
-	result meta.Result
-	err    error
-}
-
-// An entry of the log is an envelope and a command frame:
-//
-//	byte   bytes
-//	0      1      envelope version, now 1
-//	1      8      session, little-endian: random, one per process start
-//	9      8      sequence: which proposal of that session
-//	17     ...    frame of package meta
-const (
-	envelopeBytes   = 17
-	envelopeVersion = 1
-)
 
 // run is the loop: it takes what came, lets raft think, and carries out what
 // raft says, until Close or the first failure.
@@ -86,20 +57,15 @@ func (c *Controller) runUntilStopped() (err error) {
 func (c *Controller) runUntilClosed() error {
 	ticker := time.NewTicker(c.options.TickInterval)
 	defer ticker.Stop()
-	if len(c.loop.store.conf.GetVoters()) == 1 {
-		// Nobody else can be leader: do not wait for an election time-out.
-		if err := c.loop.node.Campaign(); err != nil {
-			return err
-		}
-	}
+	c.loop.node.Tick() // a sole voter campaigns at once
 	for {
-		for c.loop.node.HasReady() {
+		for c.loop.node.Raft.HasReady() {
 			select {
 			case <-c.closing: // a start may have much to apply
 				return nil
 			default:
 			}
-			if err := c.handle(c.loop.node.Ready()); err != nil {
+			if err := c.advance(); err != nil {
 				return err
 			}
 			// Here, and not only when there is nothing left to do: a start that is cut off while it applies a long log goes on from there.
@@ -113,6 +79,7 @@ func (c *Controller) runUntilClosed() error {
 		case <-ticker.C:
 			c.loop.node.Tick()
 			c.forgetAbandoned()
+			c.publishStatus()
 		case step := <-c.inputs:
 			step(c.loop.node)
 		case p := <-c.proposals:
@@ -136,19 +103,12 @@ func (c *Controller) proposeWaiting() {
 }
 
 func (c *Controller) propose(p *proposal) {
-	c.loop.sequence++
-	p.data[0] = envelopeVersion
-	binary.LittleEndian.PutUint64(p.data[1:], c.loop.session)
-	binary.LittleEndian.PutUint64(p.data[9:], c.loop.sequence)
-	err := c.loop.node.Propose(p.data)
-	switch {
-	case errors.Is(err, raft.ErrProposalDropped):
-		p.outcome <- outcome{err: ErrNoLeader}
-	case err != nil:
-		p.outcome <- outcome{err: fmt.Errorf("raftctl: propose: %w", err)}
-	default:
-		c.loop.waiting[c.loop.sequence] = p
+	sequence, err := c.loop.node.Propose(p.command)
+	if err != nil {
+		p.outcome <- quorum.Outcome{Err: err}
+		return
 	}
+	c.loop.waiting[sequence] = p
 }
 
 // forgetAbandoned drops proposals whose callers have gone: raft may have lost them with
@@ -157,120 +117,36 @@ func (c *Controller) forgetAbandoned() {
 	for sequence, p := range c.loop.waiting {
 		if p.ctx.Err() != nil {
 			delete(c.loop.waiting, sequence)
+			c.loop.node.Abandon(sequence)
 		}
 	}
 }
 
-// handle carries out one Ready in raft's order: persist, then send, then apply.
-func (c *Controller) handle(ready raft.Ready) error {
-	if err := c.loop.store.save(&ready); err != nil {
-		return err
-	}
-	if err := c.send(ready.Messages); err != nil {
-		return err
-	}
-	image := c.image.Load()
-	if !raft.IsEmptySnap(ready.Snapshot) {
-		installed, err := meta.DecodeImage(ready.Snapshot.GetData())
-		if err != nil {
-			return fmt.Errorf("snapshot from the leader: %w", asCorrupt(err))
-		}
-		image = installed.WithController(image.ControllerID)
-	}
-	if ready.SoftState != nil {
-		c.loop.leader = ready.SoftState.Lead
-		image = image.WithController(brokerID(c.loop.leader))
-	}
-	image, answers, err := c.apply(image, ready.CommittedEntries)
-	c.publish(image)
-	for _, a := range answers { // only now: Image shows what they answer
-		a.to.outcome <- a.outcome
-	}
-	if err != nil {
-		return err
-	}
-	c.loop.node.Advance(ready)
+// advance carries out one step of the node.
+func (c *Controller) advance() error {
+	messages, outcomes, err := c.loop.node.Advance()
+	c.publish(c.loop.node.Image())
 	c.publishStatus()
-	c.maybeReady(ready.CommittedEntries)
-	return nil
-}
-
-// answer is an outcome that waits for the image it tells of to be published.
-type answer struct {
-	to      *proposal
-	outcome outcome
-}
-
-// apply applies committed entries to image.
-func (c *Controller) apply(image *meta.Image, entries []*raftpb.Entry) (*meta.Image, []answer, error) {
-	var answers []answer
-	for _, entry := range entries {
-		command, sequence, err := c.open(entry)
-		if err != nil {
-			return image, answers, err
-		}
-		var result meta.Result
-		var refusal error
-		if command == nil { // a new leader's empty entry
-			image = image.WithIndex(entry.GetIndex())
-		} else {
-			image, _, result, refusal = meta.Apply(image, entry.GetIndex(), command)
-		}
-		if p, ours := c.loop.waiting[sequence]; ours {
-			delete(c.loop.waiting, sequence)
-			answers = append(answers, answer{p, outcome{result, refusal}})
-		}
+	for _, outcome := range outcomes { // only now: Image shows their effect
+		c.loop.waiting[outcome.Sequence].outcome <- outcome
+		delete(c.loop.waiting, outcome.Sequence)
 	}
-	return image, answers, nil
-}
-
-// open reads an entry: its command, nil for an empty one, and its sequence
-// number if this process proposed it, else 0.
-func (c *Controller) open(entry *raftpb.Entry) (meta.Command, uint64, error) {
-	e, err := openEnvelope(entry)
-	if err != nil || e.session != c.loop.session {
-		e.sequence = 0
-	}
-	return e.command, e.sequence, err
-}
-
-// envelope is what an entry of the log holds; its zero value is an empty entry.
-type envelope struct {
-	session, sequence uint64
-	command           meta.Command // nil for an empty entry
-}
-
-// openEnvelope reads an entry.
-func openEnvelope(entry *raftpb.Entry) (envelope, error) {
-	if entry.GetType() != raftpb.EntryType_EntryNormal {
-		return envelope{}, fmt.Errorf("%w: entry %d of the metadata log changes the voters, which this version cannot", ErrNewerFormat, entry.GetIndex())
-	}
-	data := entry.GetData()
-	if len(data) == 0 {
-		return envelope{}, nil
-	}
-	if data[0] > envelopeVersion {
-		return envelope{}, fmt.Errorf("%w: entry %d of the metadata log has envelope %d, this version reads up to %d", ErrNewerFormat, entry.GetIndex(), data[0], envelopeVersion)
-	}
-	if len(data) < envelopeBytes {
-		return envelope{}, fmt.Errorf("%w: entry %d of the metadata log is truncated", ErrCorrupt, entry.GetIndex())
-	}
-	command, err := meta.DecodeCommand(data[envelopeBytes:])
 	if err != nil {
-		return envelope{}, fmt.Errorf("entry %d of the metadata log: %w", entry.GetIndex(), asCorrupt(err))
+		return asCorrupt(err)
 	}
-	return envelope{session: binary.LittleEndian.Uint64(data[1:]), sequence: binary.LittleEndian.Uint64(data[9:]), command: command}, nil
+	c.maybeReady()
+	return c.send(messages)
 }
 
 // maybeReady opens Ready once an entry of the present leader's term is applied:
 // a leader begins its term with one, behind everything committed before it.
-func (c *Controller) maybeReady(applied []*raftpb.Entry) {
+func (c *Controller) maybeReady() {
 	select {
 	case <-c.ready:
 		return
 	default:
 	}
-	if len(applied) > 0 && c.loop.leader != raft.None && applied[len(applied)-1].GetTerm() == c.loop.store.hard.GetTerm() {
+	if term, _ := c.loop.node.Applied(); c.Image().ControllerID >= 0 && term == c.loop.store.hard.GetTerm() {
 		close(c.ready)
 	}
 }
@@ -285,10 +161,8 @@ func (c *Controller) maybeCompact() error {
 	if image.Index < s.snapshotAt.index+2*trailingEntries {
 		return nil // what is left are the entries kept for followers
 	}
-	term, err := s.Term(image.Index)
-	if err != nil {
-		return err
-	}
+	term, conf := c.loop.node.Applied()
+	s.conf = conf
 	if err := s.compact(position{index: image.Index, term: term}, meta.AppendImage(nil, image)); err != nil {
 		return err
 	}
@@ -298,11 +172,17 @@ func (c *Controller) maybeCompact() error {
 }
 
 func (c *Controller) publishStatus() {
-	s, raftStatus := c.loop.store, c.loop.node.BasicStatus()
+	s, raftStatus := c.loop.store, c.loop.node.Raft.BasicStatus()
 	status := &Status{LeaderID: brokerID(raftStatus.Lead), Term: raftStatus.GetTerm(), Committed: raftStatus.GetCommit(), Applied: c.image.Load().Index,
 		FirstIndex: s.boundary.index + 1, SnapshotIndex: s.snapshotAt.index, LogBytes: s.logBytes, SnapshotBytes: s.snapshotBytes}
-	for _, voter := range s.conf.GetVoters() {
+	_, conf := c.loop.node.Applied()
+	for _, voter := range conf.GetVoters() {
 		status.Voters = append(status.Voters, brokerID(voter))
+	}
+	slices.Sort(status.Voters)
+	if raftStatus.Lead == raftStatus.ID {
+		status.Matched = make(map[int32]uint64)
+		c.loop.node.Raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) { status.Matched[brokerID(id)] = p.Match })
 	}
 	c.status.Store(status)
 }

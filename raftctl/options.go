@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"slices"
 	"time"
+
+	"ringlog/internal/quorum"
 )
 
 const (
@@ -14,6 +16,8 @@ const (
 	// CommandBytesMax bounds one encoded command; a CreateTopics at its limit of partitions is
 	// a twentieth of it.
 	CommandBytesMax = 8 << 20
+	// envelopeBytes precede each command in the log.
+	envelopeBytes = quorum.EnvelopeBytes
 	// proposalsMax bounds the commands that are proposed and not yet answered.
 	proposalsMax = 1024
 )
@@ -27,6 +31,10 @@ type Options struct {
 	// Create makes the file, which must not be there; without it the file must
 	// be there.
 	Create bool
+	// Join, like Create, makes the file, for a node that an existing cluster has admitted.
+	Join *Snapshot
+	// DirectoryID, if set, must be the one that the cluster has for this node.
+	DirectoryID [16]byte
 	// Voters are the quorum that Create starts with, this broker among them; the default is
 	// this broker alone.
 	Voters []int32

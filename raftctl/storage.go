@@ -81,7 +81,7 @@ func (s *store) Snapshot() (*raftpb.Snapshot, error) {
 		return nil, err
 	}
 	return &raftpb.Snapshot{Data: snapshot.image, Metadata: &raftpb.SnapshotMetadata{
-		Index: &snapshot.at.index, Term: &snapshot.at.term, ConfState: &raftpb.ConfState{Voters: snapshot.voters}}}, nil
+		Index: &snapshot.at.index, Term: &snapshot.at.term, ConfState: s.conf}}, nil
 }
 
 func (s *store) readSnapshot() (found snapshot, err error) {
@@ -92,9 +92,9 @@ func (s *store) readSnapshot() (found snapshot, err error) {
 	return found, err
 }
 
-// save makes a Ready durable in one transaction. One that only moves the
+// Save makes a Ready durable in one transaction. One that only moves the
 // commit index costs nothing: it goes with the next.
-func (s *store) save(ready *raft.Ready) error {
+func (s *store) Save(ready *raft.Ready) error {
 	if ready.HardState != nil && !raft.IsEmptyHardState(ready.HardState) {
 		s.hard, s.hardPending = ready.HardState, true
 	}

@@ -82,7 +82,7 @@ type store struct {
 
 // createStore makes the file with its first snapshot. It appears under its name only when it
 // is whole and flushed.
-func createStore(dir string, who identity, voters []uint64, image []byte) (err error) {
+func createStore(dir string, who identity, initial snapshot) (err error) {
 	path := filepath.Join(dir, fileName)
 	if _, err := os.Lstat(path); err == nil {
 		return fmt.Errorf("%w: %s", ErrExists, path)
@@ -93,7 +93,7 @@ func createStore(dir string, who identity, voters []uint64, image []byte) (err e
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("raftctl: creating metadata: %w", err)
 	}
-	if err := writeFirst(temporary, who, voters, image); err != nil {
+	if err := writeFirst(temporary, who, initial); err != nil {
 		return fmt.Errorf("raftctl: creating %s: %w", temporary, err)
 	}
 	if err := reserve(temporary, reservedBytes); err != nil {
@@ -105,12 +105,12 @@ func createStore(dir string, who identity, voters []uint64, image []byte) (err e
 	return syncDirectory(dir)
 }
 
-func writeFirst(path string, who identity, voters []uint64, image []byte) error {
+func writeFirst(path string, who identity, initial snapshot) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true})
 	if err != nil {
 		return err
 	}
-	first := position{index: 1, term: 1}
+	first := initial.at
 	err = db.Update(func(tx *bbolt.Tx) error {
 		for _, name := range [][]byte{bucketIdentity, bucketState, bucketLog} {
 			if _, err := tx.CreateBucket(name); err != nil {
@@ -122,7 +122,7 @@ func writeFirst(path string, who identity, voters []uint64, image []byte) error 
 			put(tx.Bucket(bucketIdentity), keyIdentity, encodeIdentity(who)),
 			put(state, keyHard, encodeHard(&raftpb.HardState{Term: new(first.term), Vote: new(uint64(0)), Commit: new(first.index)})),
 			put(state, keyBoundary, encodePosition(first)),
-			put(state, keySnapshot, encodeSnapshot(snapshot{at: first, voters: voters, image: image})))
+			put(state, keySnapshot, encodeSnapshot(initial)))
 	})
 	return errors.Join(err, db.Close())
 }

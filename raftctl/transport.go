@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"ringlog/internal/quorum"
 )
 
 // Transport carries raft's messages to the other voters; the network implements it and
@@ -27,11 +29,8 @@ type Message struct {
 	Data     []byte
 }
 
-// raftID turns a broker id into raft's, where 0 means nobody.
-func raftID(broker int32) uint64 { return uint64(broker) + 1 }
-
 // brokerID turns raft's id into a broker's; -1 is nobody.
-func brokerID(id uint64) int32 { return int32(id) - 1 }
+func brokerID(id uint64) int32 { return quorum.NodeID(id) }
 
 // Receive takes a message from another voter. It waits while the controller is busy; a
 // message that is not for this broker or cannot be read is an error.
@@ -40,29 +39,29 @@ func (c *Controller) Receive(ctx context.Context, data []byte) error {
 	if err := proto.Unmarshal(data, message); err != nil {
 		return fmt.Errorf("raftctl: message from another broker: %w", err)
 	}
-	if message.GetTo() != raftID(c.options.NodeID) || raft.IsLocalMsg(message.GetType()) {
+	if message.GetTo() != c.raftID || raft.IsLocalMsg(message.GetType()) {
 		return fmt.Errorf("raftctl: message %s to %d does not belong here", message.GetType(), brokerID(message.GetTo()))
 	}
-	return c.input(ctx, func(node *raft.RawNode) { _ = node.Step(message) })
+	return c.input(ctx, func(node *quorum.Node) { node.Step(message) })
 }
 
 // Sent reports what became of a message.
 func (c *Controller) Sent(ctx context.Context, message Message, cause error) error {
-	return c.input(ctx, func(node *raft.RawNode) {
+	return c.input(ctx, func(node *quorum.Node) {
 		if cause != nil {
-			node.ReportUnreachable(raftID(message.To))
+			node.Raft.ReportUnreachable(quorum.RaftID(node.Image(), message.To))
 		}
 		if message.Snapshot {
 			status := raft.SnapshotFinish
 			if cause != nil {
 				status = raft.SnapshotFailure
 			}
-			node.ReportSnapshot(raftID(message.To), status)
+			node.Raft.ReportSnapshot(quorum.RaftID(node.Image(), message.To), status)
 		}
 	})
 }
 
-func (c *Controller) input(ctx context.Context, step func(*raft.RawNode)) error {
+func (c *Controller) input(ctx context.Context, step func(*quorum.Node)) error {
 	select {
 	case c.inputs <- step:
 		return nil

@@ -33,6 +33,8 @@ type Config struct {
 	ListenerProtocols string
 	// ControllerListenerNames lists the entries of KafkaAddr that do not serve clients.
 	ControllerListenerNames string
+	// Cluster makes the broker part of a cluster.
+	Cluster ClusterConfig
 	// AdminAddr is where metrics and health are served by HTTP. "off" serves
 	// none. Default "127.0.0.1:9644".
 	AdminAddr string
@@ -195,6 +197,7 @@ type resolved struct {
 	listeners          []*endpoint // for clients
 	*endpoint                      // the first of them
 	controllerListener address     // zero unless KafkaAddr has one
+	peering            *peering    // nil on a standalone broker
 }
 
 // resolve checks c and works out what follows from it. The error joins all faults.
@@ -293,6 +296,9 @@ func (r *resolved) resolveBroker() (faults []error) {
 		return append(faults, err)
 	}
 	r.nodeID = int32(r.integer("node.id"))
+	if err := r.resolveCluster(shown); err != nil {
+		return append(faults, err)
+	}
 	if rack, set := r.Broker["broker.rack"]; set {
 		r.rack = &rack
 	}

@@ -26,7 +26,7 @@ func predatesEnvironment(dir string) bool {
 
 // Prefixes of the settings that say which data a broker owns, and for how long it keeps it.
 var (
-	identitySettings = []string{"data-dir", "node.id", "broker.id", "cluster", "controller.quorum."}
+	identitySettings = []string{"data-dir", "node.id", "broker.id", "cluster", "peer", "controller.quorum."}
 	lifetimeSettings = []string{
 		"log.retention.", "log.local.", "log.cleanup.", "log.cleaner.", "log.roll.", "log.segment.", "log.flush.",
 		"offsets.retention.", "offsets.topic.", "ringlog.retention.", "remote.log.",

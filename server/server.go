@@ -17,6 +17,7 @@ import (
 	"ringlog/engine"
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
+	"ringlog/internal/cluster"
 	"ringlog/raftctl"
 )
 
@@ -45,6 +46,9 @@ type Server struct {
 	// The parts, in the order in which they were started.
 	lock       *directoryLock
 	pools      pools
+	cluster    *cluster.Node     // nil on a standalone broker
+	empty      bool              // the data directory had no metadata at startup
+	joined     *raftctl.Snapshot // what an empty directory received from the cluster
 	controller *raftctl.Controller
 	engine     *engine.Engine
 	phases     []engine.StartPhase // of the start; not written any more once started is set
@@ -203,6 +207,9 @@ func (s *Server) stop(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("server: stopping %s: %w", what, err))
 		}
 	}
+	if s.cluster != nil {
+		step("the handover of leadership", func() error { s.cluster.HandOver(ctx); return nil })
+	}
 	engineRuns := s.engine != nil && !ended(s.engine.Ended())
 	if engineRuns {
 		// Fetches that wait for records are answered now and do not hold up the others.
@@ -220,6 +227,9 @@ func (s *Server) stop(ctx context.Context) error {
 		if err := s.listener.Shutdown(ctx); err != nil {
 			s.config.Logger.Warn("in-flight requests were aborted", "reason", err)
 		}
+	}
+	if s.cluster != nil {
+		step("the peer connections", func() error { s.cluster.Close(); return nil })
 	}
 	if s.follow != nil {
 		step("the broker's view of metadata", func() error { s.follow(); return nil })

@@ -59,7 +59,7 @@ const groupsSetting = "ringlog.groups.bytes"
 const lagIntervalSetting = "ringlog.lag.interval.ms"
 
 // ownSettings are the settings that are fields of Config.
-var ownSettings = []Setting{
+var ownSettings = append([]Setting{
 	{Name: "data-dir", Kafka: "log.dirs", Default: "./data",
 		Documentation: "Directory for all stored data.",
 		set:           (*Config).setDataDir},
@@ -187,7 +187,7 @@ var ownSettings = []Setting{
 			}
 			return nil
 		}},
-}
+}, clusterSettings...)
 
 // parseCount reads how many of something there may be.
 func parseCount(value string) (int, error) {

@@ -54,7 +54,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 	}
 	for _, step := range []func(context.Context) error{
 		blame("memory", s.probeMemory), first, second, blame("admin-addr", s.openAdmin),
-		s.openEngine, s.openController, s.openBroker, blame("kafka-addr", s.openListener),
+		s.findCluster, s.openEngine, s.openController, s.openBroker, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(ctx, resolved.ShutdownTimeout)
@@ -232,11 +232,14 @@ func (s *Server) raiseProcs() {
 	runtime.GOMAXPROCS(want)
 }
 
-// openController joins the quorum, which is this broker alone.
+// openController opens the metadata store and joins the quorum.
 func (s *Server) openController(ctx context.Context) error {
 	began := time.Now()
 	dir := s.config.DataDir
-	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, Logger: s.config.Logger}
+	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Logger: s.config.Logger}
+	if s.cluster != nil {
+		options.Transport = s.cluster
+	}
 	opened, err := raftctl.Open(ctx, dir, options)
 	if errors.Is(err, raftctl.ErrMissing) && !s.identity.formatted {
 		options.Create = true
@@ -249,9 +252,7 @@ func (s *Server) openController(ctx context.Context) error {
 	if err := s.identity.finish(dir); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
-	defer cancel()
-	err = s.controller.Ready(ctx)
+	err = s.awaitQuorum(ctx)
 	s.phases = append(s.phases, engine.StartPhase{Name: "quorum", Took: time.Since(began)})
 	return err
 }
@@ -267,7 +268,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
-	s.broker = broker.New(broker.Options{
+	s.broker = broker.New(s.withCluster(broker.Options{
 		NodeID:            s.config.nodeID,
 		Engine:            s.engine,
 		Controller:        s.controller,
@@ -282,7 +283,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		LagInterval:       s.config.LagInterval,
 		NowMillis:         s.config.nowMillis,
 		Logger:            s.config.Logger,
-	})
+	}))
 	began := time.Now()
 	recovered, err := s.broker.Recover(ctx, s.controller.Image())
 	if err != nil {
@@ -293,14 +294,13 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.config.Logger.Info("logs are open", "logs", metrics.Logs, "bytes_read", metrics.RecoveredBytes, "took", time.Since(began))
 	advertised := s.advertised()
 	began = time.Now()
-	result, err := s.controller.Propose(ctx, meta.StartBroker{
+	err = s.register(ctx, meta.StartBroker{
 		ID: s.config.nodeID, DirectoryID: s.identity.directoryID, Host: advertised.host, Port: int32(advertised.port),
 		Rack: s.config.rack, LogsEpochMax: recovered.EpochMax, Unmade: recovered.Unmade,
 	})
 	if err != nil {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
-	s.config.Logger.Info("leader epoch granted", "epoch", result.(meta.StartBrokerResult).LeaderEpoch)
 	image := s.controller.Image()
 	if err := s.broker.Start(ctx, image); err != nil {
 		return err
@@ -309,13 +309,8 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.noteRecovery(image)
 	s.lock.mark(markServing) // nobody is served yet
 	s.follow = s.controller.Subscribe(image, s.broker.Apply)
+	s.servePeers()
 	return nil
-}
-
-// quorumStatus is the quorum as the broker's clients see it.
-func (s *Server) quorumStatus() broker.QuorumStatus {
-	status := s.controller.Status()
-	return broker.QuorumStatus{LeaderID: status.LeaderID, Term: status.Term, Committed: status.Committed, Applied: status.Applied, Voters: status.Voters}
 }
 
 // fetchSessionsMax is max.incremental.fetch.session.cache.slots as the protocol wants it.

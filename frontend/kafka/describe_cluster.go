@@ -4,7 +4,7 @@ package kafka
 //
 //	0    cluster id, controller and brokers (KIP-700)
 //	1    endpoint type (KIP-919): brokers only
-//	2    fenced brokers, if asked for (KIP-1073): none is ever listed
+//	2    fenced brokers, if asked for (KIP-1073)
 
 import (
 	"context"
@@ -21,7 +21,7 @@ const (
 
 func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequest, answer *kmsg.DescribeClusterResponse) {
 	image := c.session.protocol.broker.Image()
-	answer.ClusterID, answer.ControllerID = image.ClusterID, image.ControllerID
+	answer.ClusterID, answer.ControllerID = image.ClusterID, c.controllerID(image)
 	answer.EndpointType = endpointBrokers
 	answer.ClusterAuthorizedOperations = operationsNotAsked
 	if asked.Version >= 1 && asked.EndpointType != endpointBrokers {
@@ -37,8 +37,11 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 		answer.ClusterAuthorizedOperations = clusterOperations
 	}
 	for _, b := range image.Brokers() {
+		if !c.listed(b) && !asked.IncludeFencedBrokers {
+			continue
+		}
 		described := kmsg.NewDescribeClusterResponseBroker()
-		described.NodeID, described.Rack = b.ID, b.Rack
+		described.NodeID, described.Rack, described.IsFenced = b.ID, b.Rack, b.Fenced
 		described.Host, described.Port = c.session.address(b)
 		answer.Brokers = append(answer.Brokers, described)
 	}

@@ -3,17 +3,17 @@ package kafka
 // DescribeQuorum (key 55): versions 0 to 2.
 //
 //	0    leader, epoch, high watermark and voters of the metadata quorum (KIP-595)
-//	1    when voters last fetched and were caught up (KIP-836): now for the leader, else -1
+//	1    when voters last fetched and were caught up (KIP-836): now for those that are, else -1
 //	2    voters' directories and addresses, error messages (KIP-853)
 //
 // The quorum is etcd's raft, shown as the one partition that Kafka has for it: the term is the
-// leader epoch, and entries are offsets. What another voter has is not known here, which is
-// -1; there are no observers.
+// leader epoch, and entries are offsets. Learners are observers.
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -66,21 +66,33 @@ func (c *call) describeQuorumPartition(quorum *broker.QuorumStatus, topic string
 	}
 	partition.LeaderID, partition.LeaderEpoch = quorum.LeaderID, int32(quorum.Term)
 	partition.HighWatermark = int64(quorum.Committed) + 1
-	image, self := c.session.protocol.broker.Image(), c.session.protocol.broker.NodeID()
 	for _, id := range quorum.Voters {
-		voter := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
-		voter.ReplicaID, voter.LogEndOffset = id, -1
-		if id == self {
-			voter.LogEndOffset = int64(quorum.Applied) + 1
+		partition.CurrentVoters = append(partition.CurrentVoters, c.describeQuorumMember(quorum, id))
+	}
+	for _, m := range c.session.protocol.broker.Image().Members() {
+		if !slices.Contains(quorum.Voters, m.ID) {
+			partition.Observers = append(partition.Observers, c.describeQuorumMember(quorum, m.ID))
 		}
-		if id == quorum.LeaderID {
-			now := c.session.protocol.broker.Now()
-			voter.LastFetchTimestamp, voter.LastCaughtUpTimestamp = now, now
-		}
-		if registered, ok := image.Broker(id); ok {
-			voter.ReplicaDirectoryID = registered.DirectoryID
-		}
-		partition.CurrentVoters = append(partition.CurrentVoters, voter)
 	}
 	return partition
+}
+
+func (c *call) describeQuorumMember(quorum *broker.QuorumStatus, id int32) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
+	b := c.session.protocol.broker
+	state := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
+	state.ReplicaID, state.LogEndOffset = id, -1
+	matched, known := quorum.Matched[id]
+	if known {
+		state.LogEndOffset = int64(matched) + 1
+	} else if id == b.NodeID() {
+		state.LogEndOffset = int64(quorum.Applied) + 1
+	}
+	if id == quorum.LeaderID || known && matched >= quorum.Committed {
+		now := b.Now()
+		state.LastFetchTimestamp, state.LastCaughtUpTimestamp = now, now
+	}
+	if registered, ok := b.Image().Broker(id); ok {
+		state.ReplicaDirectoryID = registered.DirectoryID
+	}
+	return state
 }

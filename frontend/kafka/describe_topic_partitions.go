@@ -4,7 +4,7 @@ package kafka
 //
 // Topics in the order of their names, page by page: an answer has at most
 // responsePartitionsMax partitions, and a cursor to where the next one goes on. No names are all
-// topics. Replicas that may lead without being in sync (ELR) do not exist: the lists are empty.
+// topics.
 
 import (
 	"context"
@@ -120,7 +120,7 @@ func (p *topicsPage) describe(from *meta.Partition) kmsg.DescribeTopicPartitions
 	to := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	to.Partition, to.LeaderEpoch = from.ID, from.LeaderEpoch
 	to.Replicas, to.ISR = from.Replicas, from.ISR
-	to.EligibleLeaderReplicas, to.LastKnownELR = []int32{}, []int32{}
+	to.EligibleLeaderReplicas, to.LastKnownELR = append([]int32{}, from.ELR...), []int32{}
 	to.LeaderID, to.OfflineReplicas, to.ErrorCode = reachable(p.image, from)
 	return to
 }

@@ -137,6 +137,13 @@ var codes = []struct {
 	{errTopicDeletionOff, kerr.TopicDeletionDisabled},
 	{broker.ErrUnknownBroker, kerr.InvalidRequest},
 	{meta.ErrUnknownBroker, kerr.BrokerIDNotRegistered},
+	{meta.ErrNotClustered, kerr.InvalidRequest},
+	{meta.ErrDuplicateNode, kerr.DuplicateBrokerRegistration},
+	{meta.ErrStalePartition, kerr.InvalidUpdateVersion},
+	{meta.ErrIneligibleReplica, kerr.PreferredLeaderNotAvailable},
+	{meta.ErrLastCopy, kerr.InvalidReplicaAssignment},
+	{meta.ErrElectionNotNeeded, kerr.ElectionNotNeeded},
+	{meta.ErrNoReassignment, kerr.NoReassignmentInProgress},
 
 	{errUnsupportedVersion, kerr.UnsupportedVersion},
 	{errNoTransactions, kerr.TransactionalIDAuthorizationFailed},

@@ -32,8 +32,12 @@ func (p *listenerProtocol) NewSession(conn frontend.Conn) frontend.Session {
 
 // address returns the address at which this session's client reaches b.
 func (s *session) address(b *meta.Broker) (host string, port int32) {
-	if s.listener != nil && b.ID == s.protocol.broker.NodeID() {
+	if s.listener == nil {
+		return b.Host, b.Port
+	}
+	if b.ID == s.protocol.broker.NodeID() {
 		return s.listener.Host, s.listener.Port
 	}
-	return b.Host, b.Port
+	host, port, _ = b.Endpoint(s.listener.Name)
+	return host, port
 }

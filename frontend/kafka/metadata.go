@@ -44,13 +44,16 @@ const (
 func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *kmsg.MetadataResponse) {
 	image := c.session.protocol.broker.Image()
 	for _, b := range image.Brokers() {
+		if !c.listed(b) {
+			continue
+		}
 		described := kmsg.NewMetadataResponseBroker()
 		described.NodeID, described.Rack = b.ID, b.Rack
 		described.Host, described.Port = c.session.address(b)
 		answer.Brokers = append(answer.Brokers, described)
 	}
 	answer.ClusterID = kmsg.StringPtr(image.ClusterID)
-	answer.ControllerID = image.ControllerID
+	answer.ControllerID = c.controllerID(image)
 	answer.AuthorizedOperations = operationsNotAsked
 	if asked.IncludeClusterAuthorizedOperations {
 		answer.AuthorizedOperations = clusterOperations
@@ -72,6 +75,20 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 			answer.Topics = append(answer.Topics, m.find(&asked.Topics[i]))
 		}
 	}
+}
+
+// listed reports whether clients are told about a broker. A fenced broker lists itself until it shuts down, because
+// clients reject an empty list.
+func (c *call) listed(b *meta.Broker) bool {
+	return !b.Fenced || !b.Stopped && b.ID == c.session.protocol.broker.NodeID()
+}
+
+// controllerID is where clients send admin requests. Any broker can serve them, so during an election it is this one.
+func (c *call) controllerID(image *meta.Image) int32 {
+	if image.Clustered() && !image.Alive(image.ControllerID) {
+		return c.session.protocol.broker.NodeID()
+	}
+	return image.ControllerID
 }
 
 // topicKey is how a request names a topic.
@@ -155,10 +172,10 @@ func (m *metadataAnswer) describe(topic *meta.Topic) kmsg.MetadataResponseTopic 
 }
 
 // reachable returns what clients are told of where a partition is: its leader, the replicas on brokers that are not
-// registered, and the partition's error. A leader that the list of brokers does not have would send clients nowhere.
+// alive, and the partition's error. A leader that the list of brokers does not have would send clients nowhere.
 func reachable(image *meta.Image, partition *meta.Partition) (leader int32, offline []int32, code int16) {
 	for _, id := range partition.Replicas {
-		if _, registered := image.Broker(id); !registered {
+		if !image.Alive(id) {
 			offline = append(offline, id)
 		}
 	}

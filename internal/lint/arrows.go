@@ -38,7 +38,7 @@ var arrows = []arrow{
 	{"coord/...", leaves, "coord reaches a replicated log through its own Log interface"},
 	{"replica/...", append([]string{"engine"}, leaves...), "one partition decides from events; who sends them is not its business"},
 	{"tier/...", append([]string{"engine"}, leaves...), "tiered storage sits on the engine"},
-	{"raftctl/...", []string{"meta", "buffer"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
+	{"raftctl/...", []string{"meta", "buffer", "internal/quorum"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
 	{"client/...", []string{"record", "buffer"}, "the client is a library of its own: it shares the batch format and nothing else"},
 	{"perf/commit/...", []string{"perf", "engine/...", "replica", "record", "buffer"}, "the storage engine is measured with the replica that a broker gives it, and nothing above"},
 	{"perf/...", []string{"internal/pacer", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},
@@ -50,6 +50,9 @@ var arrows = []arrow{
 	{"internal/cuttest/...", []string{"engine", "replica", "record", "internal/..."}, "power is cut under the engine with the replica that it will run, and nothing above"},
 	{"internal/blackbox/...", []string{"record", "internal/..."}, "the real binary is met from outside: by clients, and by batches that nobody's client makes"},
 	{"internal/drill/...", []string{"client", "net/peer", "internal/..."}, "drills reach a cluster through its clients only"},
+	{"internal/quorum", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
+	{"internal/controller", []string{"meta"}, "the controller decides from images and heartbeats"},
+	{"internal/cluster", []string{"meta", "raftctl", "internal/controller", "internal/peer"}, "membership reaches the broker through cluster.Services"},
 	{"internal/...", []string{"internal/..."}, "internal helps everybody and knows nobody"},
 	{"server/...", everyone, ""},
 	{"cmd/...", everyone, ""},
@@ -143,7 +146,7 @@ var homes = []struct {
 	tests   bool // tests anywhere may
 	why     string
 }{
-	{"go.etcd.io/raft/", []string{"raftctl/...", "sim/..."}, false, "consensus stands beside the data path, in raftctl"},
+	{"go.etcd.io/raft/", []string{"raftctl/...", "internal/quorum", "sim/..."}, false, "consensus stands beside the data path, in raftctl"},
 	{"go.etcd.io/bbolt", []string{"raftctl/..."}, false, "bbolt keeps the metadata log; everything else is stored through engine/disk"},
 	{"github.com/panjf2000/gnet/", []string{"net/loop/..."}, false, "event loops live in net/loop"},
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},

@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"ringlog/internal/controller"
+	"ringlog/meta"
+)
+
+// stepInterval is the resolution of session timeouts.
+const stepInterval = 100 * time.Millisecond
+
+var errNotController = errors.New("this node is not the controller")
+
+// LeaseValid reports whether the controller has recently confirmed this broker, which acks=1 requires.
+func (n *Node) LeaseValid() bool { return int64(n.now()) < n.lease.Load() }
+
+func (n *Node) sendHeartbeats() {
+	for pause := time.Duration(0); n.beat.wait(n.ctx, pause); {
+		if pause = n.options.HeartbeatInterval; !n.heartbeat() {
+			pause = min(pause, retryInterval)
+		}
+	}
+}
+
+// heartbeat sends one heartbeat and reports whether it renewed the lease.
+func (n *Node) heartbeat() bool {
+	ctx, cancel := context.WithTimeout(n.ctx, min(n.options.HeartbeatInterval, attemptTimeout))
+	defer cancel()
+	image, services, sent := n.image(), n.services.Load(), n.now()
+	lease, err := call[time.Duration](ctx, n, image.ControllerID, methodHeartbeat, controller.Heartbeat{
+		Process: controller.Process{ID: n.id(), Epoch: n.epoch.Load()},
+		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: services != nil && services.Stalled(), Gone: n.gone(),
+	})
+	if err != nil || lease == 0 {
+		return false
+	}
+	n.lease.Store(int64(sent + lease))
+	return true
+}
+
+// leading is the state of the controller. Heartbeats reach it without passing through the raft loop and its fsyncs.
+type leading struct {
+	wake signal
+
+	sync.Mutex
+	controller *controller.Controller
+	term       uint64
+	previous   int32 // the last leader seen
+}
+
+// asController calls use if this node leads the quorum.
+func (n *Node) asController(use func(*controller.Controller)) error {
+	l, quorum := &n.leading, n.quorum.Load()
+	l.Lock()
+	defer l.Unlock()
+	status := quorum.Status()
+	if status.LeaderID == n.id() && status.Term != l.term {
+		l.controller, l.term = controller.New(n.now(), n.options.Controller, n.image(), l.previous), status.Term
+	}
+	if status.LeaderID >= 0 {
+		l.previous = status.LeaderID
+	}
+	if status.LeaderID != n.id() || quorum.Err() != nil {
+		return errNotController
+	}
+	use(l.controller)
+	return nil
+}
+
+func (n *Node) receiveHeartbeat(beat controller.Heartbeat) (lease time.Duration, err error) {
+	err = n.asController(func(c *controller.Controller) { lease = c.Heartbeat(n.now(), n.image(), beat) })
+	if lease == 0 || len(beat.Gone) > 0 {
+		n.leading.wake.notify()
+	}
+	return lease, err
+}
+
+// control proposes the controller's decisions, one at a time.
+func (n *Node) control() {
+	for n.leading.wake.wait(n.ctx, stepInterval) {
+		var decision controller.Decision
+		var decided bool
+		_ = n.asController(func(c *controller.Controller) { decision, decided = c.Step(n.now(), n.image()) })
+		if !decided {
+			continue
+		}
+		if _, err := n.attempt(n.ctx, decision.Command); err != nil {
+			sleep(n.ctx, retryInterval)
+			continue
+		}
+		switch command := decision.Command.(type) {
+		case meta.FenceBroker:
+			n.log.Warn("broker fenced", "node", command.ID, "reason", decision.Reason)
+		case meta.UnfenceBroker:
+			n.log.Info("broker unfenced", "node", command.ID, "reason", decision.Reason)
+		case meta.ChangeMember:
+			n.log.Info("metadata quorum changed", "node", command.ID, "reason", decision.Reason)
+		case meta.ElectLeaders:
+			n.log.Info("preferred leaders elected", "partitions", len(command.Elections))
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+const (
+	// formationTimeout bounds how long a node of a new cluster waits for the other founding nodes.
+	formationTimeout = 20 * time.Second
+	// handoverTimeout bounds a controlled shutdown.
+	handoverTimeout = 5 * time.Second
+)
+
+// Attach connects the opened metadata store to the peers, and waits for as long as it takes until its image is
+// current. A standalone broker becomes the first member of a cluster here.
+func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
+	self := n.identity()
+	member, _ := quorum.Image().Member(self.NodeID)
+	self.ClusterID, self.Incarnation = quorum.Image().ClusterID, member.Incarnation
+	n.self.Store(&self)
+	n.quorum.Store(quorum)
+	n.running.Go(n.follow)
+	n.running.Go(n.sendHeartbeats)
+	n.running.Go(n.control)
+	if err := n.catchUp(ctx); err != nil {
+		return err
+	}
+	if member, _ = n.image().Member(self.NodeID); member.PeerAddress != self.Address {
+		if _, err := n.insist(ctx, meta.JoinCluster{ID: self.NodeID, DirectoryID: self.DirectoryID, PeerAddress: self.Address}); err != nil {
+			return err
+		}
+	}
+	if b, ok := n.image().Broker(self.NodeID); ok && !b.Fenced { // others lead while the logs are recovered
+		_, err := n.insist(ctx, meta.FenceBroker{ID: b.ID, Epoch: b.Epoch, Stopped: true})
+		return err
+	}
+	return nil
+}
+
+// catchUp commits a command without effect, after which the image has everything committed before.
+func (n *Node) catchUp(ctx context.Context) error {
+	_, err := n.insist(ctx, meta.DeleteTopics{})
+	return err
+}
+
+// insist proposes a command until its outcome is known. The command must be safe to repeat.
+func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, error) {
+	for next := n.now() + attemptTimeout; ; {
+		result, err := n.attempt(ctx, command)
+		if !errors.Is(err, raftctl.ErrNoLeader) && !errors.Is(err, raftctl.ErrUnknownOutcome) && !errors.Is(err, context.DeadlineExceeded) {
+			return result, err
+		}
+		if n.now() > next {
+			voters, _ := n.image().Voters()
+			n.warn.Warn("waiting for a majority of the metadata quorum", "voters", fmt.Sprint(voters), "error", errors.Join(err, n.learnFromSeeds(ctx)))
+			next = n.now() + attemptTimeout
+		}
+		if !sleep(ctx, retryInterval/4) || n.ctx.Err() != nil {
+			return nil, errors.Join(ctx.Err(), context.Cause(n.ctx))
+		}
+	}
+}
+
+// Register makes this process the broker of its node id.
+func (n *Node) Register(ctx context.Context, command meta.StartBroker) error {
+	if b, ok := n.image().Broker(n.id()); ok {
+		command.PreviousEpoch = b.Epoch
+	}
+	result, err := n.insist(ctx, command)
+	if errors.Is(err, meta.ErrStaleBroker) { // an attempt with an unknown outcome was applied after all
+		return n.Register(ctx, command)
+	}
+	if err != nil {
+		return err
+	}
+	n.epoch.Store(result.(meta.StartBrokerResult).BrokerEpoch)
+	n.heartbeat()
+	return nil
+}
+
+// AwaitFormation waits, within limits, until all seeds have registered and the nominated voters vote, so that a
+// new cluster tolerates a failure as soon as its nodes report ready.
+func (n *Node) AwaitFormation(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, formationTimeout)
+	defer cancel()
+	for ok := true; ok; ok = sleep(ctx, retryInterval/4) {
+		image := n.image()
+		if voters, nominated := image.Voters(); len(image.Brokers()) >= len(n.options.Seeds) && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
+			return
+		}
+	}
+}
+
+// HandOver moves this broker's partitions and the leadership of the quorum to other nodes before a shutdown.
+func (n *Node) HandOver(ctx context.Context) {
+	if n.epoch.Load() == 0 || n.ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
+	defer cancel()
+	n.running.Go(func() { // do not wait for voters that are shutting down too
+		for sleep(ctx, retryInterval) {
+			if n.majorityGone() {
+				cancel()
+			}
+		}
+	})
+	began := time.Now()
+	if _, err := n.Propose(ctx, meta.FenceBroker{ID: n.id(), Epoch: n.epoch.Load(), Stopped: true}); err != nil {
+		n.log.Warn("shutting down without handing over leadership", "error", err)
+		return
+	}
+	for ok := true; ok && n.quorum.Load().Resign(ctx); {
+		ok = sleep(ctx, retryInterval/4)
+	}
+	n.log.Info("leadership handed over", "took", time.Since(began))
+}

@@ -1,0 +1,162 @@
+// Package cluster runs a broker's membership in a cluster: it founds or joins one, carries raft over the peer
+// transport, sends heartbeats, and drives package controller while this node leads the quorum.
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/internal/controller"
+	"ringlog/internal/peer"
+	"ringlog/internal/ratelog"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+const (
+	// retryInterval is the pause between attempts to reach a peer or the quorum.
+	retryInterval = 100 * time.Millisecond
+	// warnInterval limits repeated warnings.
+	warnInterval = 5 * time.Second
+)
+
+// Options configures a Node.
+type Options struct {
+	// Self has no ClusterID if the data directory is new.
+	Self     peer.Identity
+	Listener net.Listener
+	TLS      *tls.Config
+	// Seeds are the peer addresses through which a new node finds the cluster.
+	Seeds []string
+	// Voters is meta.JoinCluster.Voters.
+	Voters            int32
+	Controller        controller.Config
+	HeartbeatInterval time.Duration
+	// Fatal is called when this process must stop because the cluster has replaced or removed it.
+	Fatal  func(error)
+	Logger *slog.Logger
+}
+
+// Services are the broker's side of a Node.
+type Services struct {
+	// Channels are the handlers of connections that Node.Dial opens.
+	Channels map[string]func(from int32, conn net.Conn)
+	// Call serves Node.Call.
+	Call peer.CallHandler
+	// AwaitIndex returns once clients see the image with that index.
+	AwaitIndex func(ctx context.Context, index uint64) error
+	// Stalled reports whether the disk has stopped responding.
+	Stalled func() bool
+}
+
+// Node is this process's membership. It starts in the order New, Discover or Verify, Attach, Register, Serve.
+type Node struct {
+	options   Options
+	log       *slog.Logger
+	warn      *ratelog.Logger
+	transport *peer.Transport
+	caller    *peer.Caller
+	began     time.Time
+
+	self     atomic.Pointer[peer.Identity]
+	quorum   atomic.Pointer[raftctl.Controller]
+	services atomic.Pointer[Services]
+	epoch    atomic.Int64 // broker epoch, 0 before Register
+	lease    atomic.Int64 // time since began at which it expires
+	beat     signal       // asks for a heartbeat now
+
+	mu        sync.Mutex
+	links     map[int32]*link
+	addresses map[int32]peer.Identity // from handshakes, which may be newer than the image
+
+	leading   leading
+	admitting sync.Mutex // raft takes one membership change at a time
+
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	running sync.WaitGroup
+}
+
+// New starts to answer on the peer listener, which it takes over.
+func New(options Options) *Node {
+	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
+		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity)}
+	n.leading.wake = make(signal, 1)
+	n.self.Store(&options.Self)
+	n.ctx, n.cancel = context.WithCancelCause(context.Background())
+	n.transport = peer.New(peer.Options{Self: n.identity, Route: n.route, TLS: options.TLS, Logger: n.warn})
+	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
+	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
+	return n
+}
+
+// Serve makes the broker's services available to peers.
+func (n *Node) Serve(services Services) { n.services.Store(&services) }
+
+// Close closes the listener and all accepted connections, and waits for their handlers.
+func (n *Node) Close() {
+	n.cancel(raftctl.ErrClosed)
+	n.running.Wait()
+	n.caller.Close()
+}
+
+func (n *Node) id() int32               { return n.options.Self.NodeID }
+func (n *Node) identity() peer.Identity { return *n.self.Load() }
+func (n *Node) image() *meta.Image      { return n.quorum.Load().Image() }
+func (n *Node) now() time.Duration      { return time.Since(n.began) }
+
+func (n *Node) fail(err error) {
+	n.cancel(err)
+	n.options.Fatal(err)
+}
+
+// follow reacts to metadata changes until the node is closed.
+func (n *Node) follow() {
+	leader, alive := int32(-1), false
+	unsubscribe := n.quorum.Load().Subscribe(meta.NewImage(), func(_ meta.Delta, image *meta.Image) {
+		n.updateLinks(image)
+		if leader != image.ControllerID && image.ControllerID >= 0 {
+			n.log.Info("controller elected", "node", image.ControllerID)
+		}
+		if leader != image.ControllerID || alive != image.Alive(n.id()) {
+			leader, alive = image.ControllerID, image.Alive(n.id())
+			n.beat.notify()
+		}
+		n.leading.wake.notify()
+		if b, ok := image.Broker(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
+			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory"))
+		} else if image.Retired(n.id(), n.identity().Incarnation) {
+			n.fail(ErrRetired)
+		}
+	})
+	<-n.ctx.Done()
+	unsubscribe()
+}
+
+// signal wakes a goroutine. It has capacity 1.
+type signal chan struct{}
+
+func (s signal) notify() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// wait returns after a notification or after d, and reports whether ctx is still live.
+func (s signal) wait(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-s:
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+func sleep(ctx context.Context, d time.Duration) bool { return signal(nil).wait(ctx, d) }

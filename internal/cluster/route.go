@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+
+	"ringlog/internal/peer"
+	"ringlog/raftctl"
+)
+
+// The node's own channels and methods. Only probe and join are open to nodes outside the cluster.
+const (
+	channelProbe = "probe"
+	channelJoin  = "join"
+	channelRaft  = "raft"
+	channelCall  = "call"
+
+	methodHeartbeat = "cluster.heartbeat"
+	methodAwait     = "cluster.await"
+	methodProgress  = "cluster.progress"
+)
+
+// ErrRetired stops a node whose data directory is no longer part of the cluster. Its text is part of the handshake.
+const ErrRetired peer.Rejection = "this node was decommissioned or replaced; to join again, start it with an empty data directory"
+
+var (
+	errStarting    = errors.New("the node is still starting")
+	errOtherServer = errors.New("another node is at that address")
+)
+
+func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
+	switch self := n.identity(); {
+	case channel == channelProbe:
+		return nil, nil
+	case n.quorum.Load() == nil || !n.image().Clustered():
+		return nil, errStarting
+	case channel == channelJoin:
+		return n.serveJoin, nil
+	case from.ClusterID != self.ClusterID:
+		n.warn.Warn("rejected a peer with the wrong cluster id", "address", from.Address, "cluster", from.ClusterID)
+		return nil, fmt.Errorf("wrong cluster id: node %d belongs to cluster %s", self.NodeID, self.ClusterID)
+	case n.image().Retired(from.NodeID, from.Incarnation):
+		return nil, ErrRetired
+	case channel == channelRaft:
+		n.learn(from)
+		return n.serveRaft, nil
+	case channel == channelCall:
+		return peer.CallHandler(n.serveCall).Serve, nil
+	}
+	services := n.services.Load()
+	if services == nil {
+		return nil, errStarting
+	}
+	serve := services.Channels[channel]
+	if serve == nil {
+		return nil, fmt.Errorf("unknown channel %.40q", channel)
+	}
+	return func(_ context.Context, from peer.Identity, conn net.Conn) error { serve(from.NodeID, conn); return nil }, nil
+}
+
+// Dial opens a connection to one of a node's Services.Channels.
+func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, error) {
+	want, known := n.lookup(node)
+	if !known {
+		return nil, fmt.Errorf("node %d is not a member of the cluster", node)
+	}
+	conn, found, err := n.transport.Connect(ctx, want.Address, channel)
+	if found != (peer.Identity{}) && found.DirectoryID != want.DirectoryID {
+		if err == nil {
+			_ = conn.Close()
+		}
+		return nil, fmt.Errorf("dial node %d at %s: %w", node, want.Address, errOtherServer)
+	}
+	if errors.Is(err, ErrRetired) {
+		n.fail(ErrRetired)
+	}
+	return conn, err
+}
+
+// lookup returns where a node is. A handshake takes precedence over the image, so that a quorum can form after
+// addresses have changed.
+func (n *Node) lookup(node int32) (peer.Identity, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	image := n.image()
+	if heard, ok := n.addresses[node]; ok && !image.Retired(node, heard.Incarnation) {
+		return heard, true
+	}
+	m, ok := image.Member(node)
+	return peer.Identity{DirectoryID: m.DirectoryID, Address: m.PeerAddress}, ok
+}
+
+// Call sends a request to a node's Services.Call, which may be this node's.
+func (n *Node) Call(ctx context.Context, node int32, method string, request []byte) ([]byte, error) {
+	if node == n.id() {
+		return n.serveCall(ctx, node, method, request)
+	}
+	return n.caller.Call(ctx, node, method, request)
+}
+
+func (n *Node) serveCall(ctx context.Context, from int32, method string, request []byte) ([]byte, error) {
+	switch services := n.services.Load(); {
+	case method == methodHeartbeat:
+		return respond(request, n.receiveHeartbeat)
+	case method == methodProgress:
+		return json.Marshal(n.quorum.Load().Status())
+	case services == nil:
+		return nil, errStarting
+	case method == methodAwait:
+		return respond(request, func(index uint64) (struct{}, error) { return struct{}{}, services.AwaitIndex(ctx, index) })
+	default:
+		return services.Call(ctx, from, method, request)
+	}
+}
+
+// QuorumStatus returns the leader's view of the quorum, or this node's if the leader cannot be reached.
+func (n *Node) QuorumStatus() raftctl.Status {
+	ctx, cancel := context.WithTimeout(n.ctx, attemptTimeout)
+	defer cancel()
+	if status, err := call[raftctl.Status](ctx, n, n.image().ControllerID, methodProgress, struct{}{}); err == nil {
+		return status
+	}
+	return n.quorum.Load().Status()
+}
+
+func call[Response, Request any](ctx context.Context, n *Node, node int32, method string, request Request) (response Response, err error) {
+	body, err := json.Marshal(request)
+	if err == nil {
+		body, err = n.Call(ctx, node, method, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &response)
+	}
+	return response, err
+}
+
+func respond[Response, Request any](body []byte, handle func(Request) (Response, error)) ([]byte, error) {
+	var request Request
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, err
+	}
+	response, err := handle(request)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(response)
+}

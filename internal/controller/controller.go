@@ -1,0 +1,167 @@
+// Package controller makes the decisions of the node that leads the metadata quorum: which brokers to fence, which
+// members vote, and when leaderships return to their preferred replicas. It is a pure state machine whose
+// decisions are commands of package meta. Times are readings of a monotonic clock.
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+const (
+	// witnessesMin is how many nodes must find a process gone before it is fenced without waiting.
+	witnessesMin = 2
+	// electionTime is about how long the previous controller has been silent when a new one is elected.
+	electionTime = 1500 * time.Millisecond
+)
+
+// Config holds the controller's timeouts.
+type Config struct {
+	// SessionTimeout is broker.session.timeout.ms.
+	SessionTimeout time.Duration
+	// RebalanceInterval is the time between preferred leader elections; 0 disables them.
+	RebalanceInterval time.Duration
+}
+
+// Process identifies one run of a broker.
+type Process struct {
+	ID    int32
+	Epoch int64 // 0 before registration
+}
+
+// Heartbeat is what each node sends the controller, periodically and whenever its content changes.
+type Heartbeat struct {
+	Process
+	Applied uint64    // index of its image
+	Fenced  bool      // it knows that it is fenced
+	Stalled bool      // its disk does not respond
+	Gone    []Process // peers whose port refuses connections
+}
+
+// Decision is a command to propose, with its reason for the log.
+type Decision struct {
+	Command meta.Command
+	Reason  string
+}
+
+// Controller lives for one term of leadership.
+type Controller struct {
+	config             Config
+	sessions           map[int32]*session
+	stepped, rebalance time.Duration
+}
+
+type session struct {
+	epoch   int64
+	renewed time.Duration
+	// due is the index that the next heartbeat must have applied: a broker that gets no metadata is not alive.
+	due   uint64
+	last  Heartbeat
+	heard time.Duration
+}
+
+// New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
+func New(now time.Duration, config Config, image *meta.Image, previous int32) *Controller {
+	c := &Controller{config: config, sessions: make(map[int32]*session), stepped: now, rebalance: now + config.RebalanceInterval}
+	if b, ok := image.Broker(previous); ok {
+		c.session(now, b).renewed -= min(electionTime, config.SessionTimeout/6)
+	}
+	return c
+}
+
+func (c *Controller) session(now time.Duration, b *meta.Broker) *session {
+	if s := c.sessions[b.ID]; s == nil || s.epoch != b.Epoch {
+		c.sessions[b.ID] = &session{epoch: b.Epoch, renewed: now}
+	}
+	return c.sessions[b.ID]
+}
+
+// Heartbeat records a heartbeat. It returns for how long after sending it the broker may assume that it has not
+// timed out, or 0. The margin covers a controller that does not yet know that it was deposed.
+func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartbeat) (lease time.Duration) {
+	b, ok := image.Broker(beat.ID)
+	if !ok {
+		return 0
+	}
+	s := c.session(now, b)
+	fencing := c.fault(now, image, b, nil) != ""
+	s.last, s.heard = beat, now
+	if beat.Epoch != b.Epoch || beat.Applied < s.due {
+		return 0
+	}
+	s.renewed, s.due = now, image.Index
+	if b.Fenced || fencing {
+		return 0
+	}
+	return c.config.SessionTimeout / 9 * 7
+}
+
+// Step returns the next command, if any. Call it several times a second, after heartbeats, and after the outcome
+// of the previous decision.
+func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool) {
+	if now-c.stepped > c.config.SessionTimeout/2 {
+		clear(c.sessions) // this process was paused, so the silence says nothing about the others
+	}
+	c.stepped = now
+	witnesses := c.witnesses(now, image)
+	for _, b := range image.Brokers() {
+		last := c.session(now, b).last
+		switch fault := c.fault(now, image, b, witnesses); {
+		case fault != "" && !b.Fenced:
+			return Decision{meta.FenceBroker{ID: b.ID, Epoch: b.Epoch}, fault}, true
+		case fault == "" && b.Fenced && !b.Stopped && last.Fenced && last.Epoch == b.Epoch:
+			return Decision{meta.UnfenceBroker{ID: b.ID, Epoch: b.Epoch}, "heartbeats resumed"}, true
+		case !b.Fenced:
+			c.session(now, b).last.Fenced = false
+		}
+	}
+	if decision, ok := changeVoters(image); ok {
+		return decision, true
+	}
+	if c.config.RebalanceInterval == 0 || now < c.rebalance {
+		return Decision{}, false
+	}
+	c.rebalance = now + c.config.RebalanceInterval
+	return electPreferred(image)
+}
+
+// witnesses counts the nodes that currently report each process as gone.
+func (c *Controller) witnesses(now time.Duration, image *meta.Image) map[Process]int {
+	counts := make(map[Process]int)
+	for _, b := range image.Brokers() {
+		if s := c.session(now, b); now-s.heard < c.config.SessionTimeout/2 {
+			for _, gone := range s.last.Gone {
+				counts[gone]++
+			}
+		}
+	}
+	return counts
+}
+
+// fault returns why a broker should be fenced, or "".
+func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker, witnesses map[Process]int) string {
+	switch s := c.session(now, b); {
+	case now-s.renewed >= c.config.SessionTimeout:
+		return "session timed out"
+	case witnesses[Process{b.ID, b.Epoch}] >= max(1, min(witnessesMin, len(image.Brokers())-1)):
+		return "peer port refuses connections"
+	case s.last.Stalled:
+		return "disk is stalled"
+	}
+	return ""
+}
+
+// electionsMax bounds one round of preferred elections.
+const electionsMax = 10_000
+
+func electPreferred(image *meta.Image) (Decision, bool) {
+	var command meta.ElectLeaders
+	for topic, p := range image.Partitions() {
+		if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.ISR, preferred) && len(command.Elections) < electionsMax {
+			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: preferred})
+		}
+	}
+	return Decision{command, "preferred replicas are in sync"}, len(command.Elections) > 0
+}

@@ -1,0 +1,16 @@
+package meta
+
+var clusterConfigs = []*ConfigKey{
+	{Name: "broker.session.timeout.ms", Type: ConfigInt, Default: "9000", check: atLeast(500),
+		Documentation: "How long a broker may be silent, or its disk stalled, before its partitions get new leaders. A dead process is detected at once."},
+	{Name: "broker.heartbeat.interval.ms", Type: ConfigInt, Default: "2000", check: atLeast(10),
+		Documentation: "Interval between heartbeats to the controller, capped at a quarter of broker.session.timeout.ms."},
+	{Name: "initial.broker.registration.timeout.ms", Type: ConfigInt, Default: "60000", check: atLeast(1),
+		Documentation: "How long a node with an empty data directory tries to found or join a cluster before it exits."},
+	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true",
+		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
+	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1),
+		Documentation: "Interval between automatic preferred leader elections, in seconds."},
+	{Name: "cordoned.log.dirs", Type: ConfigList, Default: "", check: listOf("*"), Dynamic: true,
+		Documentation: "Set dynamically to * on one broker of a cluster, it keeps new replicas off that broker."},
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+
+	"ringlog/internal/cluster"
+	"ringlog/internal/controller"
+	"ringlog/internal/peer"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+var errNeedsPeers = errors.New("server: the data directory belongs to a cluster: start the broker with its peers and peer-addr settings")
+
+// findCluster settles which cluster the data directory belongs to, before anything else is written to it.
+func (s *Server) findCluster(ctx context.Context) error {
+	dir := s.config.DataDir
+	_, err := os.Stat(raftctl.Path(dir))
+	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); !s.empty {
+		return s.verifyCluster(ctx)
+	}
+	if err := s.discoverCluster(ctx); err != nil {
+		if os.Remove(filepath.Join(dir, logsName)) == nil { // leave the directory empty, for any node id
+			_ = os.Remove(filepath.Join(dir, propertiesName))
+		}
+		return err
+	}
+	id := cmp.Or(s.config.Cluster.ID, s.identity.clusterID)
+	if s.joined != nil {
+		id = s.joined.ClusterID
+	}
+	if id == s.identity.clusterID {
+		return nil
+	}
+	s.identity.clusterID = id
+	return s.identity.write(dir)
+}
+
+func (s *Server) verifyCluster(ctx context.Context) error {
+	if want := s.config.Cluster.ID; want != "" && want != s.identity.clusterID {
+		return fmt.Errorf("%w: %s has cluster id %s, but cluster-id is %s", raftctl.ErrWrongCluster, s.config.DataDir, s.identity.clusterID, want)
+	}
+	if s.config.peering == nil {
+		return nil
+	}
+	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
+		return err
+	}
+	return s.cluster.Verify(ctx)
+}
+
+func (s *Server) discoverCluster(ctx context.Context) (err error) {
+	if s.config.peering == nil {
+		return nil
+	}
+	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
+		return err
+	}
+	const setting = "initial.broker.registration.timeout.ms"
+	timeout := s.config.millis(setting)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting))
+	defer cancel()
+	s.joined, err = s.cluster.Discover(ctx, s.config.Cluster.ID)
+	return err
+}
+
+func (s *Server) listenPeers(ctx context.Context) error {
+	c, p := s.config, s.config.peering
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", p.listen.String())
+	if err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	p.listen.port = uint16(listener.Addr().(*net.TCPAddr).Port)
+	if !p.listen.loopback() {
+		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
+	}
+	session := c.millis("broker.session.timeout.ms")
+	options := cluster.Options{
+		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
+		Listener: listener, Seeds: p.seeds, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
+		Controller:        controller.Config{SessionTimeout: session},
+		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
+	}
+	if c.boolean("auto.leader.rebalance.enable") {
+		options.Controller.RebalanceInterval = 1000 * c.millis("leader.imbalance.check.interval.seconds")
+	}
+	if !s.empty {
+		options.Self.ClusterID = s.identity.clusterID
+	}
+	s.cluster = cluster.New(options)
+	return nil
+}
+
+func (s *Server) leaveCluster(cause error) {
+	select {
+	case s.failed <- fmt.Errorf("server: %w", cause):
+	default:
+	}
+}
+
+// awaitQuorum waits until the metadata is current.
+func (s *Server) awaitQuorum(ctx context.Context) error {
+	if s.cluster != nil {
+		return s.cluster.Attach(ctx, s.controller)
+	}
+	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	defer s.controller.Subscribe(meta.NewImage(), func(_ meta.Delta, image *meta.Image) {
+		if image.Clustered() {
+			cancel()
+		}
+	})()
+	err := s.controller.Ready(ctx)
+	if s.controller.Image().Clustered() {
+		return errNeedsPeers
+	}
+	return err
+}
+
+// register records this process in the metadata, which grants it new leader epochs.
+func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
+	if s.cluster == nil {
+		result, err := s.controller.Propose(ctx, command)
+		if err == nil {
+			s.config.Logger.Info("leader epoch granted", "epoch", result.(meta.StartBrokerResult).LeaderEpoch)
+		}
+		return err
+	}
+	for _, e := range s.config.listeners {
+		at := e.advertise(e.listen)
+		command.Endpoints = append(command.Endpoints, meta.Endpoint{Name: e.name, Host: at.host, Port: int32(at.port)})
+	}
+	command.MinISR = int32(s.config.integer("min.insync.replicas"))
+	image := s.controller.Image()
+	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
+	for topic := range image.Topics() {
+		if s.lock.interrupted && defaults.Topic(topic).FlushMessages > 1 {
+			command.Unsynced = append(command.Unsynced, topic.ID)
+		}
+	}
+	return s.cluster.Register(ctx, command)
+}
+
+// settleInCluster is the last step of startup.
+func (s *Server) settleInCluster(ctx context.Context) error {
+	if s.cluster == nil {
+		return nil
+	}
+	_, _ = s.broker.InitProducerID(ctx) // reserves a block, so that producers can start while there is no quorum
+	if s.empty {
+		s.cluster.AwaitFormation(ctx)
+	}
+	s.cluster.Propagate(ctx)
+	return nil
+}
