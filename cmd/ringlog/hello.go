@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/clusterstatus"
 )
 
 const (
@@ -55,7 +57,7 @@ func (app *application) hello(ctx context.Context, client *kgo.Client, addresses
 		})
 		defer probe.Stop()
 	}
-	err := client.Ping(ctx)
+	_, err := clusterstatus.LiveBrokers(ctx, client)
 	if err == nil {
 		return nil
 	}

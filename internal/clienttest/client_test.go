@@ -62,6 +62,9 @@ func start(t *testing.T) *ringlogtest.Broker {
 	if *installed == "" {
 		t.Skip(noClients)
 	}
+	if *onCluster {
+		return startFailingCluster(t)
+	}
 	return ringlogtest.Start(t, ringlogtest.Options{})
 }
 

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"ringlog/internal/devcluster"
+	"ringlog/internal/units"
+	"ringlog/server"
+)
+
+func newClusterDev(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a cluster on this machine",
+		Long: `Run a cluster of "ringlog serve" processes on loopback until interrupted. An existing data directory is resumed with its nodes and ports. A node that you kill stays down until you restart it; the others keep running.
+
+Kafka ports count up from the base port, admin ports from base+20, peer ports from base+40 and native ports from base+60. With --json, one line describes the nodes once they are ready; a node's "argv" restarts it.`,
+		Example: `  ringlog cluster dev
+  ringlog cluster dev --nodes 5 --data-dir ./five --base-port 19092
+  ringlog cluster dev --set num.partitions=6 --set broker.rack=rack-{id} --json`,
+		Args: exactly(),
+	}
+	var options devcluster.Options
+	var memory string
+	flags := command.Flags()
+	flags.SortFlags = false
+	flags.IntVarP(&options.Nodes, "nodes", "n", 3, "`number` of brokers")
+	flags.StringVar(&options.Dir, "data-dir", "./cluster-data", "`directory` for all nodes' data and logs")
+	flags.IntVar(&options.BasePort, "base-port", 9092, "first `port` of the 100 that the cluster may use")
+	flags.StringVar(&memory, "memory", "", "memory `size` to divide among the nodes (default: one broker's default)")
+	nodeSettingsFlag(flags, &options)
+	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
+		if err := errors.Join(resumeLayout(&options, flags), divideMemory(&options, memory), options.Validate(), checkNodeSettings(options.Settings)); err != nil {
+			return usageErrorf("%w", err)
+		}
+		return app.runDevCluster(ctx, options)
+	})
+	return command
+}
+
+func nodeSettingsFlag(flags *pflag.FlagSet, options *devcluster.Options) {
+	flags.StringArrayVarP(&options.Settings, "set", "s", nil, "setting for every broker as `name=value`, where {id} is the node id; may be repeated")
+}
+
+// assignedSettings tie a node to its own cluster, directory and ports.
+var assignedSettings = []string{"node.id", "broker.id", "data-dir", "log.dir", "log.dirs", "kafka-addr", "listeners", "advertised-addr",
+	"advertised.listeners", "admin-addr", "native-addr", "peer-addr", "peer-advertise", "peers", "controller.quorum.voters", "controller.quorum.bootstrap.servers"}
+
+func checkNodeSettings(settings []string) error {
+	var config server.Config
+	for _, setting := range settings {
+		name, value, found := strings.Cut(setting, "=")
+		switch {
+		case !found:
+			return fmt.Errorf("--set %q is not name=value", setting)
+		case slices.Contains(assignedSettings, name):
+			return fmt.Errorf("cannot set %s: this command assigns it to each node", name)
+		}
+		if err := config.Set(name, strings.ReplaceAll(value, "{id}", "1")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func resumeLayout(options *devcluster.Options, flags *pflag.FlagSet) error {
+	stored, err := devcluster.ReadLayout(options.Dir)
+	if err != nil || stored.Nodes == 0 {
+		return err
+	}
+	if !flags.Changed("nodes") {
+		options.Nodes = stored.Nodes
+	}
+	if !flags.Changed("base-port") {
+		options.BasePort = stored.BasePort
+	}
+	if options.Nodes < stored.Nodes || options.BasePort != stored.BasePort {
+		return fmt.Errorf("%s holds a cluster with --nodes %d --base-port %d; use those values or another --data-dir", options.Dir, stored.Nodes, stored.BasePort)
+	}
+	return nil
+}
+
+func divideMemory(options *devcluster.Options, memory string) (err error) {
+	if memory == "" {
+		var single server.Config
+		single.EnsureDefaults()
+		options.MemoryBytes = max(single.MemoryBytes, int64(options.Nodes)*devcluster.NodeMemoryMin)
+	} else if options.MemoryBytes, err = units.Bytes(memory); err != nil {
+		return fmt.Errorf("--memory: %w", err)
+	}
+	return nil
+}
+
+func (app *application) runDevCluster(ctx context.Context, options devcluster.Options) (err error) {
+	if options.Binary, err = os.Executable(); err != nil {
+		return err
+	}
+	signal.Ignore(syscall.SIGPIPE) // a script may read the first line and close the pipe
+	exits := make(chan string, options.Nodes)
+	options.OnExit = func(n *devcluster.Node, err error) {
+		exits <- fmt.Sprintf("%v\nrestart it with: %s", err, commandLine(n.Argv))
+	}
+	cluster, err := devcluster.New(options)
+	if err != nil {
+		return &failure{exitFailed, err, "stop the process that uses the port, or choose another --base-port"}
+	}
+	if !app.json {
+		fmt.Fprintf(app.errorOutput, "Starting %s in %s\n", count(options.Nodes, "node"), options.Dir)
+	}
+	if err := cluster.Start(ctx); err != nil {
+		return ownFailure(ctx, err, "")
+	}
+	app.jsonLines = true
+	if err = (devcluster.Layout{Nodes: options.Nodes, BasePort: options.BasePort}).Write(options.Dir); err == nil {
+		err = app.print(cluster, func() { app.printDevCluster(cluster) })
+	}
+	for err == nil && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case message := <-exits:
+			fmt.Fprintln(app.errorOutput, message)
+		}
+	}
+	return errors.Join(err, cluster.Stop())
+}
+
+// ownFailure reports an error of a cluster that this command started, without advice about --brokers.
+func ownFailure(ctx context.Context, err error, hint string) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return &failure{exitFailed, err, hint}
+}
+
+func (app *application) printDevCluster(cluster *devcluster.Cluster) {
+	rows := [][]string{{"NODE", "PID", "KAFKA", "NATIVE", "ADMIN", "LOG"}}
+	for _, n := range cluster.Nodes {
+		rows = append(rows, []string{fmt.Sprint(n.ID), fmt.Sprint(n.PID), n.Kafka, n.Native, n.Admin, n.Log})
+	}
+	table(app.output, rows)
+	fmt.Fprintf(app.output, "\nThe cluster is ready; Ctrl-C stops it. In another terminal:\n  export RINGLOG_BROKERS=%s RINGLOG_ADMIN=%s\n  ringlog cluster status\n",
+		strings.Join(cluster.Brokers(), ","), cluster.Nodes[0].Admin)
+}
+
+var plainShellWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// commandLine quotes argv for a POSIX shell.
+func commandLine(argv []string) string {
+	words := slices.Clone(argv)
+	for i, word := range words {
+		if !plainShellWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}

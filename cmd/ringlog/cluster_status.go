@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/internal/clusterstatus"
+)
+
+func newClusterStatus(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:     "status",
+		Aliases: []string{"health", "info"},
+		Short:   "Show brokers, the controller and unhealthy partitions",
+		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker is fenced or unreachable, there is no controller, or a partition lacks a leader or an in-sync replica.`,
+		Example: `  ringlog cluster status
+  ringlog cluster status --json | jq .under_replicated_partitions`,
+		Args: exactly(),
+	}
+	app.clientFlags(command)
+	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
+		client, err := app.connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		status, err := clusterstatus.Fetch(ctx, client, app.timeout/2)
+		if err != nil {
+			return err
+		}
+		if err := app.print(status, func() { app.printClusterStatus(status) }); err != nil || status.Healthy {
+			return err
+		}
+		return &failure{code: exitFailed, cause: errors.New("the cluster is unhealthy: " + strings.Join(status.Problems, "; "))}
+	})
+	return command
+}
+
+func (app *application) printClusterStatus(s clusterstatus.Status) {
+	health := "healthy"
+	if !s.Healthy {
+		health = "unhealthy"
+	}
+	fmt.Fprintf(app.output, "Cluster %s is %s\nController: %s\nPartitions: %d (%d under-replicated, %d offline)\n\n",
+		printable(s.ClusterID), health, brokerOrNone(s.Controller), s.Partitions, len(s.UnderReplicated), len(s.Offline))
+	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS"}}
+	for _, b := range s.Brokers {
+		rows = append(rows, []string{fmt.Sprint(b.ID), b.Address, b.Rack, string(b.State), b.Quorum, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas)})
+	}
+	table(app.output, rows)
+	app.printUnhealthyPartitions("OFFLINE", s.Offline)
+	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
+}
+
+func (app *application) printUnhealthyPartitions(heading string, partitions []clusterstatus.Partition) {
+	const shown = 10
+	if len(partitions) == 0 {
+		return
+	}
+	rows := [][]string{{heading, "LEADER", "REPLICAS", "IN SYNC"}}
+	for _, p := range partitions[:min(shown, len(partitions))] {
+		rows = append(rows, []string{fmt.Sprintf("%s-%d", p.Topic, p.Partition), brokerOrNone(p.Leader), joinNumbers(p.Replicas), joinNumbers(p.InSync)})
+	}
+	fmt.Fprintln(app.output)
+	table(app.output, rows)
+	if len(partitions) > shown {
+		fmt.Fprintf(app.output, "and %d more; --json lists all\n", len(partitions)-shown)
+	}
+}
+
+func brokerOrNone(id int32) string {
+	if id < 0 {
+		return "none"
+	}
+	return fmt.Sprint(id)
+}

@@ -1,0 +1,36 @@
+package clienttest
+
+import (
+	"flag"
+	"sync"
+	"testing"
+	"time"
+
+	"ringlog/internal/devcluster"
+	"ringlog/internal/ringlogtest"
+)
+
+var onCluster = flag.Bool("cluster", false, "run against three brokers and kill one of them during each test")
+
+// startFailingCluster returns the bootstrap broker of a cluster whose third node
+// is killed five seconds into the test and restarted ten seconds later.
+func startFailingCluster(t *testing.T) *ringlogtest.Broker {
+	cluster := ringlogtest.StartCluster(t, 3)
+	var killer sync.WaitGroup
+	t.Cleanup(killer.Wait)
+	killer.Go(func() {
+		ctx, victim := t.Context(), cluster.Nodes[2]
+		if devcluster.Sleep(ctx, 5*time.Second) != nil {
+			return
+		}
+		t.Logf("killing node %d", victim.ID)
+		victim.Kill()
+		if devcluster.Sleep(ctx, 10*time.Second) != nil {
+			return
+		}
+		if err := victim.Launch(); err != nil {
+			t.Error(err)
+		}
+	})
+	return &ringlogtest.Broker{Address: cluster.Nodes[0].Kafka}
+}

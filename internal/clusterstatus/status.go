@@ -1,0 +1,224 @@
+// Package clusterstatus judges a cluster's health through the Kafka protocol.
+package clusterstatus
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Status is a cluster's health as one of its brokers sees it.
+type Status struct {
+	ClusterID       string      `json:"cluster_id"`
+	Healthy         bool        `json:"healthy"`
+	Problems        []string    `json:"problems"`
+	Controller      int32       `json:"controller"` // -1: none
+	Brokers         []*Broker   `json:"brokers"`
+	Partitions      int         `json:"partitions"`
+	UnderReplicated []Partition `json:"under_replicated_partitions"`
+	Offline         []Partition `json:"offline_partitions"`
+}
+
+// State is a broker's condition.
+type State string
+
+// The states. Without a quorum nobody fences a dead broker, so it stays Unreachable.
+const (
+	Up          State = "up"
+	Fenced      State = "fenced"
+	Unreachable State = "unreachable"
+)
+
+// Broker is a registered broker.
+type Broker struct {
+	ID       int32  `json:"id"`
+	Address  string `json:"address"`
+	Rack     string `json:"rack"`
+	State    State  `json:"state"`
+	Quorum   string `json:"quorum"` // voter or observer; empty if unknown
+	Leaders  int    `json:"leaders"`
+	Replicas int    `json:"replicas"`
+}
+
+// Partition is a partition that lacks a leader or an in-sync replica.
+type Partition struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader"`
+	Replicas  []int32 `json:"replicas"`
+	InSync    []int32 `json:"in_sync"`
+}
+
+// Fetch asks the first seed broker that responds, then gives each broker timeout to respond itself.
+func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Status, error) {
+	source, metadata, err := firstMetadata(ctx, client.SeedBrokers(), kmsg.NewMetadataRequest())
+	if err != nil {
+		return Status{}, fmt.Errorf("fetching metadata: %w", err)
+	}
+	s := Status{ClusterID: text(metadata.ClusterID), Controller: metadata.ControllerID, Problems: []string{}, UnderReplicated: []Partition{}, Offline: []Partition{}}
+	for _, b := range metadata.Brokers {
+		s.describe(b.NodeID, b.Host, b.Port, b.Rack).State = Up
+	}
+	s.addPartitions(metadata.Topics)
+	s.probe(ctx, client, timeout)
+	details, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	s.addFenced(details, source)
+	s.addQuorum(details, source)
+	s.judge()
+	return s, ctx.Err()
+}
+
+// LiveBrokers returns the brokers that the first seed to respond lists.
+func LiveBrokers(ctx context.Context, client *kgo.Client) ([]kmsg.MetadataResponseBroker, error) {
+	_, metadata, err := firstMetadata(ctx, client.SeedBrokers(), kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}})
+	if err != nil {
+		return nil, err
+	}
+	return metadata.Brokers, nil
+}
+
+// firstMetadata asks all brokers at once, so that one that hangs costs no time.
+func firstMetadata(ctx context.Context, brokers []*kgo.Broker, request kmsg.MetadataRequest) (*kgo.Broker, *kmsg.MetadataResponse, error) {
+	type result struct {
+		broker   *kgo.Broker
+		metadata *kmsg.MetadataResponse
+		err      error
+	}
+	results := make(chan result, len(brokers))
+	for _, broker := range brokers {
+		go func() {
+			metadata, err := new(request).RequestWith(ctx, broker)
+			results <- result{broker, metadata, err}
+		}()
+	}
+	var last result
+	for range brokers {
+		if last = <-results; last.err == nil {
+			break
+		}
+	}
+	return last.broker, last.metadata, last.err
+}
+
+func text(optional *string) string { return *cmp.Or(optional, new("")) }
+
+// broker returns the entry for an id. One that Metadata did not list is fenced.
+func (s *Status) broker(id int32) *Broker {
+	i, found := slices.BinarySearchFunc(s.Brokers, id, func(b *Broker, id int32) int { return cmp.Compare(b.ID, id) })
+	if !found {
+		s.Brokers = slices.Insert(s.Brokers, i, &Broker{ID: id, State: Fenced})
+	}
+	return s.Brokers[i]
+}
+
+func (s *Status) describe(id int32, host string, port int32, rack *string) *Broker {
+	b := s.broker(id)
+	b.Address, b.Rack = net.JoinHostPort(host, fmt.Sprint(port)), text(rack)
+	return b
+}
+
+func (s *Status) addPartitions(topics []kmsg.MetadataResponseTopic) {
+	slices.SortFunc(topics, func(a, b kmsg.MetadataResponseTopic) int {
+		return strings.Compare(text(a.Topic), text(b.Topic))
+	})
+	for _, topic := range topics {
+		s.Partitions += len(topic.Partitions)
+		for _, p := range topic.Partitions {
+			for _, id := range p.Replicas {
+				s.broker(id).Replicas++
+			}
+			partition := Partition{text(topic.Topic), p.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...)}
+			if p.Leader < 0 || slices.Contains(p.OfflineReplicas, p.Leader) {
+				s.Offline = append(s.Offline, partition)
+				continue
+			}
+			s.broker(p.Leader).Leaders++
+			if len(p.ISR) < len(p.Replicas) {
+				s.UnderReplicated = append(s.UnderReplicated, partition)
+			}
+		}
+	}
+}
+
+func (s *Status) probe(ctx context.Context, client *kgo.Client, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var probes sync.WaitGroup
+	for _, b := range s.Brokers {
+		probes.Go(func() {
+			if b.State == Up && !responds(ctx, client, b.Address) {
+				b.State = Unreachable
+			}
+		})
+	}
+	probes.Wait()
+}
+
+func responds(ctx context.Context, like *kgo.Client, address string) bool {
+	client, err := kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.WithContext(ctx))...)
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	return client.Ping(ctx) == nil
+}
+
+// addFenced and addQuorum add detail that older or quorum-less clusters do not give.
+func (s *Status) addFenced(ctx context.Context, source *kgo.Broker) {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeFencedBrokers = true
+	if response, err := request.RequestWith(ctx, source); err == nil {
+		for _, b := range response.Brokers {
+			s.describe(b.NodeID, b.Host, b.Port, b.Rack)
+		}
+	}
+}
+
+func (s *Status) addQuorum(ctx context.Context, source *kgo.Broker) {
+	request := kmsg.NewPtrDescribeQuorumRequest()
+	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	response, err := request.RequestWith(ctx, source)
+	if err != nil || len(response.Topics) == 0 || len(response.Topics[0].Partitions) == 0 {
+		return
+	}
+	quorum, roles := response.Topics[0].Partitions[0], map[int32]string{}
+	if quorum.ErrorCode == 0 { // Metadata may name any broker that forwards admin requests
+		s.Controller = quorum.LeaderID
+	}
+	for _, replica := range quorum.Observers {
+		roles[replica.ReplicaID] = "observer"
+	}
+	for _, replica := range quorum.CurrentVoters {
+		roles[replica.ReplicaID] = "voter"
+	}
+	for _, b := range s.Brokers {
+		b.Quorum = roles[b.ID]
+	}
+}
+
+func (s *Status) judge() {
+	if s.Controller < 0 {
+		s.Problems = append(s.Problems, "no controller")
+	}
+	for _, b := range s.Brokers {
+		if b.State != Up {
+			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is %s", b.ID, b.State))
+		}
+	}
+	if n := len(s.Offline); n > 0 {
+		s.Problems = append(s.Problems, fmt.Sprintf("%d of %d partitions offline", n, s.Partitions))
+	}
+	if n := len(s.UnderReplicated); n > 0 {
+		s.Problems = append(s.Problems, fmt.Sprintf("%d of %d partitions under-replicated", n, s.Partitions))
+	}
+	s.Healthy = len(s.Problems) == 0
+}
