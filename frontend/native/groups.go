@@ -19,7 +19,7 @@ func (c *call) findCoordinator(ctx context.Context, request *wire.FindCoordinato
 	if err != nil {
 		return nil, err
 	}
-	return &wire.Broker{ID: b.ID, Address: c.protocol.options.Address(b)}, nil
+	return &wire.Broker{ID: b.ID, Address: b.Native}, nil
 }
 
 // heartbeat always passes the member's full state, so the coordinator always returns the full assignment.

@@ -14,7 +14,6 @@ import (
 	"ringlog/internal/admission"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/ratelog"
-	"ringlog/meta"
 )
 
 // Options configures a Protocol. All fields are required.
@@ -22,8 +21,6 @@ type Options struct {
 	Broker *broker.Broker
 	// Memory is the request memory budget, shared with the other frontends.
 	Memory *admission.Memory
-	// Address returns a broker's advertised native address, or "" if it has none.
-	Address func(*meta.Broker) string
 	// FrameBytesMax is socket.request.max.bytes.
 	FrameBytesMax int
 	// AutoCreateTopics is auto.create.topics.enable.

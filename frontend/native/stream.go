@@ -144,6 +144,7 @@ func (t *stream) advance() {
 func (t *stream) newFetch(sub *subscription) *broker.Fetch {
 	b := t.session.broker
 	f := b.NewFetch()
+	f.SkipRemoved = true
 	f.BytesMin, f.BytesMax, f.Wait, f.Done = 1, int(min(sub.credit, pushBytesMax)), fetchWait, t.done
 	for i := range sub.cursors {
 		c, part := sub.cursorOfPart(i), f.Add()

@@ -10,6 +10,9 @@ import (
 	"ringlog/meta"
 )
 
+// produceOverheadBytes is the size of a Produce frame without its batch.
+const produceOverheadBytes = wire.HeaderBytes + 24
+
 // describedPartitionBytes is the heap cost of one partition in a Metadata response.
 const describedPartitionBytes = 16
 
@@ -29,16 +32,21 @@ func (c *call) metadata(ctx context.Context, request *wire.MetadataRequest) (wir
 	}
 	response := &wire.Metadata{ClusterID: image.ClusterID, Index: image.Index, Topics: make([]wire.Topic, len(names))}
 	for _, b := range image.Brokers() {
-		response.Brokers = append(response.Brokers, wire.Broker{ID: b.ID, Address: c.protocol.options.Address(b)})
+		if !b.Fenced {
+			response.Brokers = append(response.Brokers, wire.Broker{ID: b.ID, Address: b.Native})
+		}
 	}
 	for i, name := range names {
-		response.Topics[i] = c.describeTopic(name)
+		response.Topics[i] = c.describeTopic(image, name)
 	}
 	return response, nil
 }
 
-func (c *call) describeTopic(name string) wire.Topic {
+func (c *call) describeTopic(image *meta.Image, name string) wire.Topic {
 	topic, err := c.broker.Topic([]byte(name))
+	if _, ok := image.Topic(name); !ok { // a client takes a topic that is missing at the same index for deleted
+		err = broker.ErrUnknownTopic
+	}
 	if err != nil {
 		return wire.Topic{Name: name, Code: codeOf(cmp.Or(meta.CheckTopicName(name), err))}
 	}
@@ -46,7 +54,12 @@ func (c *call) describeTopic(name string) wire.Topic {
 	for i := range leaders {
 		leaders[i] = topic.Partitions[i].Leader
 	}
-	return wire.Topic{Name: name, ID: topic.ID, BatchBytesMax: int32(topic.Config.MessageBytesMax), Leaders: leaders}
+	limit := min(int(topic.Config.MessageBytesMax), c.protocol.options.FrameBytesMax-produceOverheadBytes)
+	described := wire.Topic{Name: name, ID: topic.ID, BatchBytesMax: int32(limit), Leaders: leaders}
+	if topic.Config.Compact {
+		described.Compacted = 1
+	}
+	return described
 }
 
 func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire.Message, error) {

@@ -55,7 +55,7 @@ func (m *Metadata) fields(c *Codec) {
 	c.str(&m.ClusterID)
 	c.u64(&m.Index)
 	list(c, &m.Brokers, 6, nested[*Broker])
-	list(c, &m.Topics, 28, nested[*Topic])
+	list(c, &m.Topics, 29, nested[*Topic])
 }
 
 // Broker is a member of the cluster, and the response to FindCoordinator.
@@ -75,6 +75,7 @@ type Topic struct {
 	Code          Code
 	ID            [16]byte
 	BatchBytesMax int32
+	Compacted     uint8   // 1: records need a key
 	Leaders       []int32 // by partition, -1 if there is none
 }
 
@@ -83,10 +84,11 @@ func (m *Topic) fields(c *Codec) {
 	c.code(&m.Code)
 	c.id(&m.ID)
 	c.i32(&m.BatchBytesMax)
+	c.u8(&m.Compacted)
 	list(c, &m.Leaders, 4, (*Codec).i32)
 }
 
-// Changed is pushed when metadata that the connection requested is out of date.
+// Changed is pushed when metadata that the connection requested is out of date. It is also the response to CreateTopic.
 type Changed struct{ Index uint64 }
 
 func (m *Changed) fields(c *Codec) { c.u64(&m.Index) }

@@ -1,0 +1,154 @@
+// Package client is the Go client for Ringlog's native protocol.
+//
+// [Dial] returns a [Client], which creates topics, a [Producer] or a [Consumer]. Topics, consumer groups
+// and committed offsets are shared with Kafka clients. Leader changes and broker restarts are retried
+// internally, without duplicating or reordering records.
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+	"ringlog/record"
+)
+
+const (
+	retryBackoff     = 50 * time.Millisecond
+	clientIDBytesMax = 1024
+)
+
+// Config configures a Client.
+type Config struct {
+	// Brokers are native addresses (host:port) of one or more brokers. The others are discovered.
+	Brokers []string
+	// ClientID names the application in group descriptions. Default "ringlog-go".
+	ClientID string
+	// RetryTimeout bounds how long an operation is retried, unless its context ends first. Default 30 s.
+	RetryTimeout time.Duration
+	// BrokerTimeout is how long a broker may stay silent before its connection is replaced. Default 10 s.
+	BrokerTimeout time.Duration
+	// DialContext opens connections. The default is that of net.Dialer.
+	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// Record is a record to produce, or one that was consumed.
+type Record struct {
+	Topic string
+	// Partition is ignored by a Producer unless ProducerConfig.ManualPartition is set.
+	Partition int32
+	// Offset is set on consumed records.
+	Offset int64
+	// Key and Value may be nil, which differs from empty.
+	Key, Value []byte
+	Headers    []Header
+	// Timestamp has millisecond precision. When producing, zero means now.
+	Timestamp time.Time
+}
+
+// Header is a record header.
+type Header = record.Header
+
+// TopicPartition names a partition.
+type TopicPartition struct {
+	Topic     string
+	Partition int32
+}
+
+// String returns "topic-partition".
+func (p TopicPartition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+// Client is a connection to a cluster. It is safe for concurrent use.
+type Client struct {
+	config   Config
+	ctx      context.Context // ends with Close
+	cancel   context.CancelCauseFunc
+	running  sync.WaitGroup
+	conns    *pool
+	metadata metadataCache
+}
+
+// Dial connects to a cluster. It tries each of config.Brokers once and fails if none responds.
+func Dial(ctx context.Context, config Config) (*Client, error) {
+	if len(config.Brokers) == 0 || len(config.ClientID) > clientIDBytesMax || min(config.RetryTimeout, config.BrokerTimeout) < 0 {
+		return nil, fmt.Errorf("%w: Config needs a broker, no negative timeout and a ClientID of at most %d bytes", ErrInvalidRequest, clientIDBytesMax)
+	}
+	config.Brokers = slices.Clone(config.Brokers)
+	config.ClientID = cmp.Or(config.ClientID, "ringlog-go")
+	config.RetryTimeout = cmp.Or(config.RetryTimeout, 30*time.Second)
+	config.BrokerTimeout = cmp.Or(config.BrokerTimeout, 10*time.Second)
+	if config.DialContext == nil {
+		config.DialContext = new(net.Dialer).DialContext
+	}
+	c := &Client{config: config}
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.conns = newPool(c.ctx, &c.config, c.metadata.onPush)
+	c.metadata.init(c.conns, config.Brokers)
+	var err error
+	for _, address := range config.Brokers {
+		if err = c.metadata.refreshFrom(ctx, address); err == nil {
+			c.running.Go(func() { c.metadata.run(c.ctx) })
+			return c, nil
+		}
+	}
+	c.Close()
+	return nil, err
+}
+
+// Close closes all connections. Close producers and consumers first: records that are still buffered
+// fail with ErrClosed, and consumers do not leave their groups.
+func (c *Client) Close() {
+	c.cancel(ErrClosed)
+	c.running.Wait()
+	c.conns.wait()
+}
+
+// retry calls attempt until it succeeds, fails permanently, or the time is up.
+func (c *Client) retry(ctx context.Context, attempt func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, c.config.RetryTimeout, ErrTimeout)
+	defer cancel()
+	for {
+		err := attempt(ctx)
+		if !retriable(err) || ctx.Err() != nil {
+			return err
+		}
+		c.metadata.invalidate()
+		if !pause(ctx, retryBackoff) {
+			return fmt.Errorf("%w (last error: %w)", context.Cause(ctx), err)
+		}
+	}
+}
+
+// callAny sends a request that any broker can serve.
+func (c *Client) callAny(ctx context.Context, kind wire.Kind, request, response wire.Message) error {
+	return c.retry(ctx, func(ctx context.Context) error {
+		return c.conns.call(ctx, c.metadata.source(), kind, request, response)
+	})
+}
+
+// pause waits for d and reports whether ctx is still active.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// signal wakes one goroutine without blocking the sender.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) notify() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}

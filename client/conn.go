@@ -1,0 +1,217 @@
+package client
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	wire "ringlog/internal/nativewire"
+)
+
+const (
+	readBufferBytes = 32 << 10
+	// inlineBytesMax is how much may be unanswered for a caller to write to the socket itself. Any socket
+	// buffer holds that much, so the write does not block.
+	inlineBytesMax = 8 << 10
+	silenceChecks  = 4 // per BrokerTimeout
+)
+
+// responder receives a response on the connection's reader. body is valid only during the call.
+type responder func(body []byte, err error)
+
+type pendingRequest struct {
+	respond responder
+	bytes   int
+}
+
+// conn is one connection. Requests can be queued while it is still being established.
+type conn struct {
+	pool     *pool
+	address  string
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	socket   net.Conn
+	writable signal
+	heard    atomic.Bool
+
+	mu           sync.Mutex
+	codec        wire.Codec
+	out, spare   []byte
+	idle         bool // established, and no goroutine is writing
+	lastID       uint32
+	pending      map[uint32]pendingRequest
+	pendingBytes int
+}
+
+func newConn(p *pool, address string) *conn {
+	c := &conn{pool: p, address: address, writable: newSignal(), pending: map[uint32]pendingRequest{}}
+	c.ctx, c.cancel = context.WithCancelCause(p.ctx)
+	return c
+}
+
+func (c *conn) failed() bool { return c.ctx.Err() != nil }
+
+// fail closes the connection. Its pending requests get a retriable error.
+func (c *conn) fail(cause error) {
+	c.cancel(fmt.Errorf("%w: %s: %w", ErrUnavailable, c.address, cause))
+}
+
+// enqueue adds a request to the output buffer. Unless it fails, respond is called exactly once.
+func (c *conn) enqueue(kind wire.Kind, request wire.Message, respond responder) (id uint32, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failed() {
+		return 0, context.Cause(c.ctx)
+	}
+	c.lastID++
+	out := c.codec.AppendFrame(c.out, wire.Header{Kind: kind, ID: c.lastID}, request)
+	bytes := len(out) - len(c.out)
+	if kind != wire.KindProduce && bytes > wire.ControlBytesMax {
+		return 0, fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, bytes, wire.ControlBytesMax)
+	}
+	c.out, c.pending[c.lastID] = out, pendingRequest{respond, bytes}
+	c.pendingBytes += bytes
+	return c.lastID, nil
+}
+
+// grant sends credit to a subscription.
+func (c *conn) grant(id uint32, bytes int) {
+	c.mu.Lock()
+	c.out = c.codec.AppendFrame(c.out, wire.Header{Kind: wire.KindCredit, ID: id}, &wire.Credit{Bytes: int32(bytes)})
+	c.mu.Unlock()
+	c.flush()
+}
+
+// flush sends the output buffer without blocking: directly if little is outstanding, else by the writer.
+func (c *conn) flush() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pendingBytes <= inlineBytesMax {
+		c.writeLocked()
+	} else {
+		c.writable.notify()
+	}
+}
+
+// writeLocked releases the lock during the write.
+func (c *conn) writeLocked() {
+	if !c.idle || len(c.out) == 0 {
+		return
+	}
+	out := c.out
+	c.out, c.idle = c.spare[:0], false
+	c.mu.Unlock()
+	if _, err := c.socket.Write(out); err != nil {
+		c.fail(err)
+	}
+	c.mu.Lock()
+	if c.spare, c.idle = out, true; len(c.out) > 0 {
+		c.writable.notify()
+	}
+}
+
+func (c *conn) run() {
+	c.pool.running.Go(c.monitor)
+	c.fail(c.serve())
+	c.mu.Lock()
+	pending := c.pending
+	c.pending = nil
+	c.mu.Unlock()
+	for _, request := range pending {
+		request.respond(nil, context.Cause(c.ctx))
+	}
+	c.pool.onPush(nil)
+}
+
+func (c *conn) serve() (err error) {
+	if c.socket, err = c.pool.config.DialContext(c.ctx, "tcp", c.address); err != nil {
+		return err
+	}
+	context.AfterFunc(c.ctx, func() { _ = c.socket.Close() })
+	if err := c.handshake(); err != nil {
+		return fmt.Errorf("native protocol handshake: %w", err)
+	}
+	c.pool.running.Go(c.writeLoop)
+	reader := bufio.NewReaderSize(c, readBufferBytes)
+	for err == nil {
+		f := frames.Get().(*frame)
+		if err = f.read(reader); err == nil {
+			err = c.dispatch(f)
+		}
+	}
+	return err
+}
+
+// Read reads from the socket and records that the broker is alive.
+func (c *conn) Read(p []byte) (int, error) {
+	defer c.heard.Store(true)
+	return c.socket.Read(p)
+}
+
+func (c *conn) handshake() error {
+	var codec wire.Codec
+	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version, ClientID: c.pool.config.ClientID}
+	if _, err := c.socket.Write(codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, hello)); err != nil {
+		return err
+	}
+	var f frame
+	if err := f.read(c); err != nil {
+		return fmt.Errorf("%w (is this the broker's native-addr?)", err)
+	}
+	if err := f.err(); err != nil {
+		return err
+	}
+	return codec.Decode(f.body, &wire.Welcome{})
+}
+
+func (c *conn) dispatch(f *frame) error {
+	if f.Kind == wire.KindRecords || f.Kind == wire.KindChanged {
+		f.conn = c
+		c.pool.onPush(f)
+		return nil
+	}
+	defer f.release()
+	c.mu.Lock()
+	request, ok := c.pending[f.ID]
+	delete(c.pending, f.ID)
+	c.pendingBytes -= request.bytes
+	c.mu.Unlock()
+	if !ok {
+		return fmt.Errorf("%w: response to unknown request %d", wire.ErrMalformed, f.ID)
+	}
+	request.respond(f.body, f.err())
+	return nil
+}
+
+func (c *conn) writeLoop() {
+	c.mu.Lock()
+	c.idle = true
+	for {
+		c.writeLocked()
+		c.mu.Unlock()
+		select {
+		case <-c.writable:
+			c.mu.Lock()
+		case <-c.ctx.Done():
+			return
+		}
+	}
+}
+
+// monitor pings the broker, which also prevents its idle timeout, and fails a silent connection.
+func (c *conn) monitor() {
+	for silent := 0; pause(c.ctx, c.pool.config.BrokerTimeout/silenceChecks); {
+		if silent++; c.heard.Swap(false) {
+			silent = 0
+		}
+		if silent == silenceChecks {
+			c.fail(errors.New("broker does not respond"))
+		} else if _, err := c.enqueue(wire.KindPing, &wire.Empty{}, func([]byte, error) {}); err == nil {
+			c.writable.notify()
+		}
+	}
+}

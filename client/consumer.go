@@ -1,0 +1,216 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// ConsumerConfig configures a Consumer. Set either Topics or Partitions.
+type ConsumerConfig struct {
+	// Topics are read in full, or shared with the other members of Group. New partitions are picked up.
+	Topics []string
+	// Partitions are read directly, without a group, each from its own position.
+	Partitions map[TopicPartition]Position
+	// Group is the consumer group to join.
+	Group string
+	// Start is where to begin in Topics if the group has no committed offset. Default Earliest().
+	Start Position
+	// ManualCommit leaves commits to the application. By default the records of earlier Poll calls are
+	// committed every 5 seconds, before a partition is given up, and by Close.
+	ManualCommit bool
+	// MaxPollInterval is how long a member may go without polling before it loses its partitions. Default 5 minutes.
+	MaxPollInterval time.Duration
+	// MaxPollRecords bounds the records that one Poll returns. Default 500.
+	MaxPollRecords int
+	// PrefetchBytes is how far each broker may send ahead of Poll. Default 4 MiB.
+	PrefetchBytes int
+}
+
+// Consumer reads records. Only one goroutine may use it at a time; cancel the context to interrupt Poll.
+type Consumer struct {
+	client *Client
+	config ConsumerConfig
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	conns  *pool
+	member *member // nil without a group
+	inbox  inbox
+	timer  *time.Timer // schedules the next reconcile
+
+	view       *snapshot // that the last reconcile saw
+	cursors    []*cursor
+	feeds      map[string]*feed // by broker address
+	decoder    decoder
+	errs       []error // for Poll to report
+	lastCommit time.Time
+}
+
+// NewConsumer returns a consumer with its own connections. The topics must exist. Without a group, the start
+// positions are resolved before it returns; with one, partitions are assigned during Poll.
+func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consumer, error) {
+	if err := config.normalize(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
+	}
+	cursors, err := c.initialCursors(ctx, &config)
+	if err != nil {
+		return nil, err
+	}
+	s := &Consumer{client: c, config: config, cursors: cursors, feeds: map[string]*feed{}, lastCommit: time.Now()}
+	s.inbox.wake = newSignal()
+	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
+	context.AfterFunc(s.ctx, s.inbox.wake.notify)
+	s.conns = newPool(s.ctx, &c.config, s.inbox.onPush)
+	s.timer = time.AfterFunc(0, s.inbox.invalidate)
+	if config.Group != "" {
+		s.member = startMember(s)
+	}
+	return s, nil
+}
+
+func (c *ConsumerConfig) normalize() error {
+	switch {
+	case (len(c.Topics) == 0) == (len(c.Partitions) == 0):
+		return errors.New("set either Topics or Partitions")
+	case c.Group != "" && len(c.Partitions) > 0:
+		return errors.New("a group assigns its own partitions: set Topics instead of Partitions")
+	case len(c.Group) > math.MaxInt16:
+		return errors.New("group name is too long")
+	case c.MaxPollInterval < 0 || c.MaxPollRecords < 0 || c.PrefetchBytes < 0:
+		return errors.New("negative MaxPollInterval, MaxPollRecords or PrefetchBytes")
+	}
+	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
+	c.Partitions = maps.Clone(c.Partitions)
+	c.MaxPollInterval = min(cmp.Or(c.MaxPollInterval, 5*time.Minute), math.MaxInt32*time.Millisecond)
+	c.MaxPollRecords = cmp.Or(c.MaxPollRecords, 500)
+	c.PrefetchBytes = min(cmp.Or(c.PrefetchBytes, 4<<20), 1<<30)
+	return nil
+}
+
+// Poll waits for records and returns them, in order within each partition. The slice and the keys, values and
+// headers are valid until the next Poll; copy what must live longer.
+//
+// Poll returns either records or an error, and may be called again after any error except ErrClosed. After
+// ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if Start is Latest().
+func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
+	if s.member != nil {
+		s.member.polls.Add(1)
+		defer s.member.polls.Add(1)
+	}
+	for {
+		if s.ctx.Err() != nil {
+			return nil, ErrClosed
+		}
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		if s.inbox.stale.Swap(false) || s.view != s.client.metadata.current.Load() {
+			if err := s.reconcile(ctx); err != nil {
+				return nil, err
+			}
+		}
+		if len(s.errs) > 0 {
+			err := errors.Join(s.errs...)
+			s.errs = nil
+			return nil, err
+		}
+		if records := s.decode(); len(records) > 0 {
+			return records, nil
+		}
+		select {
+		case <-s.inbox.wake:
+		case <-s.view.replaced:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Assignment returns the partitions that the consumer reads. It changes only during Poll.
+func (s *Consumer) Assignment() []TopicPartition {
+	assigned := make([]TopicPartition, len(s.cursors))
+	for i, c := range s.cursors {
+		assigned[i] = c.TopicPartition
+	}
+	return assigned
+}
+
+// Offsets returns the next offset to be read in each assigned partition whose position is known.
+func (s *Consumer) Offsets() map[TopicPartition]int64 {
+	offsets := map[TopicPartition]int64{}
+	for _, c := range s.cursors {
+		if c.resolved() {
+			offsets[c.TopicPartition] = c.next.value
+		}
+	}
+	return offsets
+}
+
+// Seek makes the next Poll continue an assigned partition at a position. It also sets what Commit commits.
+func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Position) error {
+	i := slices.IndexFunc(s.cursors, func(c *cursor) bool { return c.TopicPartition == partition })
+	if i < 0 {
+		return &PartitionError{partition, ErrNotAssigned}
+	}
+	moved := *s.cursors[i]
+	moved.next, moved.feed, moved.retryAt = to, nil, time.Time{}
+	if err := s.client.retry(ctx, func(ctx context.Context) error { return s.client.resolve(ctx, []*cursor{&moved}) }); err != nil {
+		return err
+	}
+	*s.cursors[i] = moved
+	s.inbox.invalidate()
+	return nil
+}
+
+// Commit stores the group's position after the records that Poll has returned.
+func (s *Consumer) Commit(ctx context.Context) error { return s.CommitOffsets(ctx, s.Offsets()) }
+
+// CommitOffsets stores, for assigned partitions, the offset of the next record that the group has to process.
+// Use it with ManualCommit. If a partition is not assigned, nothing is committed.
+func (s *Consumer) CommitOffsets(ctx context.Context, offsets map[TopicPartition]int64) error {
+	if s.member == nil {
+		return fmt.Errorf("%w: committing needs ConsumerConfig.Group", ErrInvalidRequest)
+	}
+	return s.client.retry(ctx, func(ctx context.Context) error { return s.commitOnce(ctx, offsets) })
+}
+
+func (s *Consumer) commitOnce(ctx context.Context, offsets map[TopicPartition]int64) error {
+	named := s.cursorsWhere(func(c *cursor) bool { _, ok := offsets[c.TopicPartition]; return ok })
+	if len(named) < len(offsets) {
+		return ErrNotAssigned
+	}
+	view, changed := s.client.metadata.current.Load(), map[*cursor]*cursor{}
+	for _, c := range named {
+		if offset := offsets[c.TopicPartition]; offset != c.committed && view.byID[c.id.Topic] != nil {
+			changed[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: AtOffset(offset)}] = c
+			c.committed = -1 // unknown if the request fails
+		}
+	}
+	s.lastCommit = time.Now()
+	return s.member.exchangeOffsets(ctx, wire.KindCommit, slices.Collect(maps.Keys(changed)), func(c *cursor, offset int64) { changed[c].committed = offset })
+}
+
+func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
+	return slices.DeleteFunc(slices.Clone(s.cursors), func(c *cursor) bool { return !keep(c) })
+}
+
+// Close commits (unless ManualCommit is set), leaves the group and releases the consumer.
+func (s *Consumer) Close(ctx context.Context) (err error) {
+	if s.member != nil && s.ctx.Err() == nil {
+		if !s.config.ManualCommit {
+			err = s.Commit(ctx)
+		}
+		s.member.close(ctx)
+	}
+	s.cancel(ErrClosed)
+	s.timer.Stop()
+	s.conns.wait()
+	s.decoder.reader.Close()
+	return err
+}

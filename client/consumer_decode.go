@@ -1,0 +1,160 @@
+package client
+
+import (
+	"fmt"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+	"ringlog/record"
+)
+
+// pollBytesMax ends a Poll early once it holds this much, so that large records do not multiply by MaxPollRecords.
+const pollBytesMax = 4 << 20
+
+// decoder is Poll's place in the received data (frame, section, batch, record) and the memory of its result.
+type decoder struct {
+	frame    *frame
+	feed     *feed
+	sections []byte // the rest of frame
+	codec    wire.Codec
+	section  wire.Section
+	cursor   *cursor
+	batches  []byte // the rest of the section
+	batch    record.Batch
+	reader   record.Reader
+
+	records []Record
+	bytes   int
+	headers []Header
+	copies  []byte   // of decompressed fields, which the reader overwrites
+	spent   []*frame // that records may point into
+}
+
+// decode returns the next records that have arrived, and invalidates those it returned before.
+func (s *Consumer) decode() []Record {
+	d := &s.decoder
+	for _, f := range d.spent {
+		f.release()
+	}
+	d.spent, d.records, d.headers, d.copies, d.bytes = d.spent[:0], d.records[:0], d.headers[:0], d.copies[:0], 0
+	for s.pollHasRoom() {
+		switch {
+		case d.cursor != nil && d.cursor.feed != d.feed: // moved, revoked or failed
+			d.cursor, d.batch, d.batches = nil, nil, nil
+		case d.batch != nil:
+			s.readRecords()
+		case len(d.batches) > 0:
+			s.nextBatch()
+		case len(d.sections) > 0:
+			s.nextSection()
+		case !s.nextFrame():
+			return d.records
+		}
+	}
+	return d.records
+}
+
+func (s *Consumer) pollHasRoom() bool {
+	return len(s.decoder.records) < s.config.MaxPollRecords && s.decoder.bytes < pollBytesMax
+}
+
+func (s *Consumer) nextFrame() bool {
+	d := &s.decoder
+	if d.frame != nil {
+		d.spent = append(d.spent, d.frame)
+	}
+	if d.frame, d.cursor = s.inbox.take(), nil; d.frame == nil {
+		return false
+	}
+	if f := s.feeds[d.frame.conn.address]; f != nil && f.conn == d.frame.conn && f.id == d.frame.ID {
+		d.feed, d.sections = f, d.frame.body
+		if f.consumed += len(d.sections); f.consumed >= s.config.PrefetchBytes/4 {
+			f.conn.grant(f.id, f.consumed)
+			f.consumed = 0
+		}
+	}
+	return true
+}
+
+func (s *Consumer) nextSection() {
+	d := &s.decoder
+	var err error
+	d.batches, d.sections, err = d.codec.NextSection(d.sections, &d.section)
+	if err != nil || uint(d.section.Index) >= uint(len(d.feed.cursors)) {
+		d.batches, d.sections = nil, nil
+		for _, c := range d.feed.cursors {
+			s.suspend(c, fmt.Errorf("%w: %w", ErrCorrupt, wire.ErrMalformed))
+		}
+		return
+	}
+	if d.cursor = d.feed.cursors[d.section.Index]; d.section.Code != 0 && d.cursor.feed == d.feed {
+		s.suspend(d.cursor, d.section.Code)
+	}
+}
+
+func (s *Consumer) nextBatch() {
+	d := &s.decoder
+	batch, rest, err := record.Next(d.batches)
+	if d.batches = rest; err == nil {
+		err = batch.Check()
+	}
+	switch {
+	case err != nil:
+		s.suspend(d.cursor, fmt.Errorf("%w: %w", ErrCorrupt, err))
+	case batch.Control():
+		d.pass(batch)
+	default:
+		d.batch = batch
+		d.reader.Reset(batch)
+	}
+}
+
+// pass moves the cursor past a batch, whose last records compaction may have removed.
+func (d *decoder) pass(batch record.Batch) {
+	d.cursor.next.value, d.batch = max(d.cursor.next.value, batch.LastOffset()+1), nil
+}
+
+func (s *Consumer) readRecords() {
+	d := &s.decoder
+	compressed := d.batch.Codec() != record.CodecNone
+	for d.reader.Next() {
+		if r := d.reader.Record(); r.Offset >= d.cursor.next.value {
+			d.emit(r, compressed)
+		}
+		if !s.pollHasRoom() {
+			return
+		}
+	}
+	if err := d.reader.Err(); err != nil {
+		s.suspend(d.cursor, fmt.Errorf("%w: %w", ErrCorrupt, err))
+	} else {
+		d.pass(d.batch)
+	}
+}
+
+func (d *decoder) emit(r *record.Record, compressed bool) {
+	d.cursor.next.value = r.Offset + 1
+	d.records = append(d.records, Record{})
+	out := &d.records[len(d.records)-1]
+	out.Topic, out.Partition, out.Offset, out.Timestamp = d.cursor.Topic, d.cursor.Partition, r.Offset, time.UnixMilli(r.Timestamp)
+	out.Key, out.Value = d.keep(r.Key, compressed), d.keep(r.Value, compressed)
+	if r.HeaderCount == 0 {
+		return
+	}
+	first, headers := len(d.headers), r.Headers()
+	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
+		d.headers = append(d.headers, Header{Key: d.keep(h.Key, compressed), Value: d.keep(h.Value, compressed)})
+	}
+	d.bytes += r.HeaderCount * headerOverheadBytes
+	out.Headers = d.headers[first:len(d.headers):len(d.headers)]
+}
+
+// keep makes a field last until the next Poll.
+func (d *decoder) keep(field []byte, compressed bool) []byte {
+	if d.bytes += len(field); !compressed || len(field) == 0 {
+		return field
+	}
+	start := len(d.copies)
+	d.copies = append(d.copies, field...)
+	return d.copies[start:len(d.copies):len(d.copies)]
+}

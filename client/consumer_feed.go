@@ -1,0 +1,141 @@
+package client
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// feed is a consumer's subscription on one broker.
+type feed struct {
+	conn     *conn
+	id       uint32
+	cursors  []*cursor // in request order
+	consumed int       // bytes not yet returned as credit
+}
+
+// inbox passes pushed frames and events from other goroutines to Poll. Credit bounds the frames.
+type inbox struct {
+	wake  signal
+	stale atomic.Bool // Poll has to reconcile
+
+	mu     sync.Mutex
+	frames []*frame
+	taken  int
+}
+
+func (b *inbox) invalidate() {
+	b.stale.Store(true)
+	b.wake.notify()
+}
+
+func (b *inbox) onPush(f *frame) {
+	switch {
+	case f == nil:
+		b.invalidate()
+	case f.Kind != wire.KindRecords || len(f.body) == 0:
+		f.release()
+	default:
+		b.mu.Lock()
+		b.frames = append(b.frames, f)
+		b.mu.Unlock()
+		b.wake.notify()
+	}
+}
+
+// take returns the oldest frame, or nil.
+func (b *inbox) take() *frame {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.frames) == 0 {
+		return nil
+	}
+	f := b.frames[b.taken]
+	if b.taken++; b.taken > len(b.frames)/2 {
+		b.frames, b.taken = slices.Delete(b.frames, 0, b.taken), 0
+	}
+	return f
+}
+
+// subscribe replaces each subscription whose partitions have changed. Frames of the old one are discarded.
+func (s *Consumer) subscribe() (err error) {
+	now, wanted := time.Now(), map[string][]*cursor{}
+	for address, f := range s.feeds {
+		if !f.conn.failed() {
+			wanted[address] = nil
+			continue
+		}
+		delete(s.feeds, address)
+		for _, c := range f.cursors {
+			c.feed, c.retryAt = nil, now.Add(retryBackoff)
+		}
+	}
+	for _, c := range s.cursors {
+		if now.Before(c.retryAt) {
+			err = ErrUnavailable
+		} else if leader := s.view.leader(c.id); c.resolved() {
+			wanted[leader] = append(wanted[leader], c)
+		}
+	}
+	for address, cursors := range wanted {
+		if !s.feeds[address].delivers(cursors) {
+			err = cmp.Or(s.openFeed(address, cursors), err)
+		}
+	}
+	return err
+}
+
+// delivers reports whether f carries exactly these cursors.
+func (f *feed) delivers(cursors []*cursor) bool {
+	return f != nil && len(f.cursors) == len(cursors) && !slices.ContainsFunc(cursors, func(c *cursor) bool { return c.feed != f })
+}
+
+func (s *Consumer) openFeed(address string, cursors []*cursor) error {
+	for _, c := range cursors {
+		c.feed = nil
+	}
+	conn, err := s.conns.get(address)
+	if err != nil {
+		return err
+	}
+	f := &feed{conn: conn, cursors: cursors}
+	request := &wire.Subscribe{Credit: int32(s.config.PrefetchBytes), Positions: positionsOf(cursors)}
+	f.id, err = conn.enqueue(wire.KindSubscribe, request, func(_ []byte, err error) {
+		if err != nil {
+			conn.fail(err)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	conn.flush()
+	s.feeds[address] = f
+	for _, c := range cursors {
+		c.feed = f
+	}
+	return nil
+}
+
+// suspend stops reading a partition after an error; reconcile subscribes it again later.
+func (s *Consumer) suspend(c *cursor, err error) {
+	c.feed, c.retryAt = nil, time.Now().Add(retryBackoff)
+	s.inbox.invalidate()
+	if retriable(err) {
+		return
+	}
+	s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)})
+	switch {
+	case !errors.Is(err, ErrOffsetOutOfRange):
+		c.retryAt = c.retryAt.Add(time.Second)
+	case s.config.Start == Latest():
+		c.next = Latest()
+	default:
+		c.next = Earliest()
+	}
+}

@@ -1,0 +1,71 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// cursor is a consumer's place in one partition.
+type cursor struct {
+	TopicPartition
+	id        wire.Partition
+	next      Position // of the first record that Poll has not returned
+	committed int64    // the offset last committed, or -1
+	feed      *feed    // the subscription that delivers it, or nil
+	retryAt   time.Time
+}
+
+func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
+	return &cursor{TopicPartition: TopicPartition{t.Name, partition}, id: wire.Partition{Topic: t.ID, Number: partition}, next: at, committed: -1}
+}
+
+func (c *cursor) resolved() bool { return c.next.kind == atOffset }
+
+func (c *cursor) moveTo(offset int64) { c.next = AtOffset(offset) }
+
+func positionsOf(cursors []*cursor) []wire.Position {
+	positions := make([]wire.Position, len(cursors))
+	for i, c := range cursors {
+		positions[i] = wire.Position{Partition: c.id, Offset: c.next.timestamp()}
+	}
+	return positions
+}
+
+// applyPositions calls apply for each partition that succeeded and returns the first error of the others.
+func applyPositions(cursors []*cursor, response *wire.Positions, apply func(c *cursor, offset int64)) (err error) {
+	if len(response.Positions) != len(cursors) {
+		return fmt.Errorf("%w: %d positions for %d partitions", wire.ErrMalformed, len(response.Positions), len(cursors))
+	}
+	for i, p := range response.Positions {
+		if p.Code == 0 {
+			apply(cursors[i], p.Offset)
+		} else if err == nil {
+			err = &PartitionError{cursors[i].TopicPartition, p.Code}
+		}
+	}
+	return err
+}
+
+// resolve makes one attempt to turn the cursors' positions into offsets.
+func (c *Client) resolve(ctx context.Context, cursors []*cursor) (first error) {
+	view, byLeader := c.metadata.current.Load(), map[string][]*cursor{}
+	for _, cur := range cursors {
+		if !cur.resolved() && cur.next.kind != atCommitted {
+			leader := view.leader(cur.id)
+			byLeader[leader] = append(byLeader[leader], cur)
+		}
+	}
+	for leader, cursors := range byLeader {
+		var response wire.Positions
+		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Positions: positionsOf(cursors)}, &response)
+		if err == nil {
+			err = applyPositions(cursors, &response, (*cursor).moveTo)
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}

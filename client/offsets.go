@@ -1,0 +1,79 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// Position is a place in a partition. The zero value is Earliest().
+type Position struct {
+	kind  positionKind
+	value int64
+}
+
+type positionKind uint8
+
+const (
+	atEarliest positionKind = iota
+	atLatest
+	atTime
+	atOffset
+	atCommitted
+)
+
+// Earliest is the oldest retained record.
+func Earliest() Position { return Position{} }
+
+// Latest is the end of the partition: the next record to be committed.
+func Latest() Position { return Position{kind: atLatest} }
+
+// AtOffset is the record with that offset.
+func AtOffset(offset int64) Position { return Position{atOffset, offset} }
+
+// AtTime is the first record with a timestamp of t or later, or the end if there is none.
+func AtTime(t time.Time) Position { return Position{atTime, max(t.UnixMilli(), 0)} }
+
+// timestamp is the position as a ListOffsets query.
+func (p Position) timestamp() int64 {
+	switch p.kind {
+	case atEarliest:
+		return -2
+	case atLatest:
+		return -1
+	}
+	return p.value
+}
+
+// Offsets returns the offset of a position in every partition of a topic, indexed by partition.
+func (c *Client) Offsets(ctx context.Context, topic string, at Position) ([]int64, error) {
+	return c.lookUp(ctx, topic, at, c.resolve)
+}
+
+// CommittedOffsets returns a group's offset in every partition of a topic, or -1 where it has none.
+func (c *Client) CommittedOffsets(ctx context.Context, group, topic string) ([]int64, error) {
+	coordinator := &coordinator{client: c, conns: c.conns, group: group}
+	return c.lookUp(ctx, topic, Position{}, func(ctx context.Context, cursors []*cursor) error {
+		return coordinator.exchangeOffsets(ctx, wire.KindCommitted, wire.Member{Group: group, Epoch: -1}, cursors, (*cursor).moveTo)
+	})
+}
+
+func (c *Client) lookUp(ctx context.Context, topic string, at Position, resolve func(context.Context, []*cursor) error) ([]int64, error) {
+	t, err := c.topic(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	cursors := make([]*cursor, len(t.Leaders))
+	for i := range cursors {
+		cursors[i] = newCursor(t, int32(i), at)
+	}
+	if err := c.retry(ctx, func(ctx context.Context) error { return resolve(ctx, cursors) }); err != nil {
+		return nil, err
+	}
+	offsets := make([]int64, len(cursors))
+	for i := range offsets {
+		offsets[i] = cursors[i].next.value
+	}
+	return offsets, nil
+}

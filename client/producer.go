@@ -1,0 +1,254 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+	"ringlog/record"
+)
+
+// Upper bounds of the framing that a batch adds to a record and to a header.
+const (
+	recordOverheadBytes = 36
+	headerOverheadBytes = 10
+)
+
+// ProducerConfig configures a Producer. The zero value is ready to use.
+type ProducerConfig struct {
+	// Compression is "none" (the default), "gzip", "snappy", "lz4" or "zstd".
+	Compression string
+	// BatchBytes bounds a batch before compression; a larger record is sent alone. Default 256 KiB.
+	BatchBytes int
+	// BufferBytes bounds the records that are not acknowledged yet. Default 32 MiB.
+	BufferBytes int
+	// MaxBlock is how long to wait for buffer space before ErrBufferFull. Default 60 s; negative does not wait.
+	MaxBlock time.Duration
+	// DeliveryTimeout is how long a record is retried before ErrTimeout. Default 2 minutes.
+	DeliveryTimeout time.Duration
+	// ManualPartition sends each record to Record.Partition.
+	ManualPartition bool
+	// AutoCreateTopics creates missing topics if the broker has auto.create.topics.enable.
+	AutoCreateTopics bool
+}
+
+// Result says where a record was stored. Offset is -1 after an error, and in the rare case that the broker
+// recognizes a retry as a duplicate but no longer knows its offset.
+type Result struct {
+	Partition int32
+	Offset    int64
+}
+
+// Producer writes records. It is idempotent, waits for all in-sync replicas, and keeps the order of
+// records within a partition. It is safe for concurrent use.
+type Producer struct {
+	client  *Client
+	config  ProducerConfig
+	codec   record.Codec
+	id      int64
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	conns   *pool
+	running sync.WaitGroup
+
+	mu       sync.Mutex
+	closed   bool
+	view     *snapshot
+	topics   map[[16]byte]*topicState
+	last     *topicState // spares most records the lookup
+	inFlight int
+	decoder  wire.Codec
+	outbox
+}
+
+// NewProducer returns a producer with its own connections.
+func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Producer, error) {
+	codec, ok := record.ParseCodec(cmp.Or(config.Compression, "none"))
+	if !ok {
+		return nil, fmt.Errorf("%w: compression %q is not none, gzip, snappy, lz4 or zstd", ErrInvalidRequest, config.Compression)
+	}
+	if config.BatchBytes < 0 || config.BufferBytes < 0 || config.DeliveryTimeout < 0 {
+		return nil, fmt.Errorf("%w: negative BatchBytes, BufferBytes or DeliveryTimeout", ErrInvalidRequest)
+	}
+	config.BatchBytes = cmp.Or(config.BatchBytes, 256<<10)
+	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
+	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
+	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, 2*time.Minute)
+	id, err := c.newProducerID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &Producer{client: c, config: config, codec: codec, id: id, topics: map[[16]byte]*topicState{}}
+	p.deliverable = newSignal()
+	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
+	p.conns = newPool(p.ctx, &c.config, c.metadata.onPush)
+	p.running.Go(p.maintain)
+	p.running.Go(p.deliver)
+	return p, nil
+}
+
+func (c *Client) newProducerID(ctx context.Context) (int64, error) {
+	var response wire.Producer
+	err := c.callAny(ctx, wire.KindInitProducer, &wire.InitProducer{}, &response)
+	return response.ID, err
+}
+
+// waiter adapts a callback to a synchronous call.
+type waiter struct {
+	result   Result
+	done     chan error
+	callback func(Result, error)
+}
+
+var waiters = sync.Pool{New: func() any {
+	w := &waiter{done: make(chan error, 1)}
+	w.callback = func(result Result, err error) {
+		w.result = result
+		w.done <- err
+	}
+	return w
+}}
+
+// Produce writes a record and waits for its acknowledgement. If ctx ends first, the record may still be stored.
+func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
+	w := waiters.Get().(*waiter)
+	if err := p.ProduceAsync(ctx, r, w.callback); err != nil {
+		return Result{-1, -1}, err
+	}
+	select {
+	case err := <-w.done:
+		defer waiters.Put(w)
+		return w.result, err
+	case <-ctx.Done():
+		return Result{-1, -1}, context.Cause(ctx)
+	}
+}
+
+// ProduceAsync copies a record into the buffer. ctx bounds only the wait for metadata and buffer space.
+//
+// If it returns nil, done is called exactly once. Callbacks run one at a time, in order within a partition,
+// and must not call Produce, Flush or Close. If done is nil, the next Flush or Close reports a failure.
+func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result, error)) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if r.Timestamp.IsZero() {
+		r.Timestamp = time.Now()
+	}
+	p.mu.Lock()
+	c, err := p.add(ctx, &r, done)
+	p.mu.Unlock()
+	if c != nil {
+		c.flush()
+	}
+	return err
+}
+
+// add buffers r and returns the connection to flush, if any. It releases the lock while it waits.
+func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error)) (*conn, error) {
+	bytes := recordOverheadBytes + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		bytes += headerOverheadBytes + len(h.Key) + len(h.Value)
+	}
+	t, err := p.admit(ctx, r.Topic, bytes)
+	if err != nil {
+		return nil, err
+	}
+	// The margin is for incompressible data, which a codec makes slightly larger.
+	batchBytes := min(p.config.BatchBytes, int(t.BatchBytesMax-t.BatchBytesMax/16))
+	var part *partition
+	switch {
+	case r.Key == nil && t.Compacted != 0: // the broker would reject the whole batch
+		return nil, fmt.Errorf("%w: compacted topic %s needs a key", ErrInvalidRecord, t.Name)
+	case p.config.ManualPartition && uint(r.Partition) >= uint(len(t.partitions)):
+		return nil, &PartitionError{TopicPartition{t.Name, r.Partition}, ErrUnknownTopic}
+	case p.config.ManualPartition:
+		part = t.partitions[r.Partition]
+	case r.Key != nil:
+		part = t.partitions[partitionOfKey(r.Key, len(t.partitions))]
+	default:
+		part = t.stickyPartition(bytes, batchBytes)
+	}
+	b := part.openBatch(bytes, batchBytes)
+	if b == nil {
+		b = p.newBatch(part)
+	}
+	b.builder.Append(r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers...)
+	b.callbacks = append(b.callbacks, done)
+	b.bytes += bytes
+	p.buffered += bytes
+	return part.send(), nil
+}
+
+// admit waits until the buffer has room and the topic is known.
+func (p *Producer) admit(ctx context.Context, topic string, bytes int) (*topicState, error) {
+	if limit := min(p.config.BufferBytes, wire.FrameBytesMax); bytes > limit {
+		return nil, fmt.Errorf("%w: %d bytes, the producer's limit is %d", ErrTooLarge, bytes, limit)
+	}
+	for {
+		if err := p.awaitSpace(ctx, bytes); err != nil {
+			return nil, err
+		}
+		if t := p.topicState(topic); t != nil {
+			return t, nil
+		}
+		p.mu.Unlock()
+		err := p.client.ensureTopic(ctx, strings.Clone(topic), p.config.AutoCreateTopics) // the copy keeps the record off the heap
+		p.mu.Lock()
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (p *Producer) topicState(name string) *topicState {
+	p.syncMetadata()
+	if p.last != nil && p.last.Name == name {
+		return p.last
+	}
+	topic := p.view.topics[name]
+	if topic == nil {
+		return nil
+	}
+	if p.last = p.topics[topic.ID]; p.last == nil {
+		p.last = &topicState{Topic: topic, sticky: rand.N(len(topic.Leaders))}
+		p.topics[topic.ID] = p.last
+		p.syncTopic(p.last)
+	}
+	return p.last
+}
+
+func (p *Producer) syncMetadata() {
+	if view := p.client.metadata.current.Load(); view != p.view {
+		p.view, p.last = view, nil
+		for _, t := range p.topics {
+			p.syncTopic(t)
+		}
+	}
+}
+
+func (p *Producer) syncTopic(t *topicState) {
+	t.Topic = cmp.Or(p.view.byID[t.ID], t.Topic)
+	for n := len(t.partitions); n < len(t.Leaders); n++ {
+		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id})
+	}
+	for _, part := range t.partitions {
+		part.leader = p.view.leader(part.id)
+	}
+}
+
+// Close flushes the producer and releases it. Records still unacknowledged when ctx ends fail with ErrClosed.
+func (p *Producer) Close(ctx context.Context) error {
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	err := p.Flush(ctx)
+	p.cancel(ErrClosed)
+	p.running.Wait()
+	return err
+}

@@ -1,0 +1,171 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+	"ringlog/record"
+)
+
+// batch is a record batch from its first record until its callbacks have run.
+type batch struct {
+	builder   record.Builder
+	callbacks []func(Result, error) // one per record
+	respond   responder
+	batchState
+}
+
+type batchState struct {
+	partition *partition
+	serial    uint64
+	bytes     int // counted in the buffer
+	deadline  time.Time
+	sequenced bool // it has sequence numbers and takes no more records
+	done      bool
+	err       error
+	request   wire.Produce
+	response  wire.Produced
+}
+
+var batches sync.Pool
+
+// outbox accounts for a producer's batches. It is guarded by Producer.mu.
+type outbox struct {
+	buffered    int           // bytes
+	freed       chan struct{} // closed when buffered falls; nil if nobody waits
+	created     uint64        // batches
+	delivered   uint64
+	finished    []*batch // waiting for their callbacks
+	deliverable signal
+	flushes     []*flush
+	unreported  error // first failure of a record without a callback
+}
+
+// flush waits for the batches up to a serial number.
+type flush struct {
+	serial, remaining uint64
+	done              signal
+}
+
+func (p *Producer) newBatch(part *partition) *batch {
+	b, ok := batches.Get().(*batch)
+	if !ok {
+		b = new(batch)
+		b.respond = b.onResponse
+	}
+	p.created++
+	b.batchState = batchState{partition: part, serial: p.created, deadline: time.Now().Add(p.config.DeliveryTimeout)}
+	b.builder.Reset(record.BuilderOptions{Codec: p.codec})
+	part.queue = append(part.queue, b)
+	return b
+}
+
+// awaitSpace releases the lock while it waits.
+func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
+	var expired <-chan time.Time
+	for err == nil && !p.closed && p.buffered+bytes > p.config.BufferBytes {
+		if expired == nil {
+			expired = time.After(p.config.MaxBlock)
+		}
+		if p.freed == nil {
+			p.freed = make(chan struct{})
+		}
+		freed := p.freed
+		p.mu.Unlock()
+		select {
+		case <-freed:
+		case <-expired:
+			err = ErrBufferFull
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+		p.mu.Lock()
+	}
+	if p.closed {
+		return ErrClosed
+	}
+	return err
+}
+
+// Flush waits until all records buffered before the call have completed and their callbacks have returned.
+// It returns the first failure since the last Flush among records that had no callback.
+func (p *Producer) Flush(ctx context.Context) (err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if f := (&flush{p.created, p.created - p.delivered, newSignal()}); f.remaining > 0 {
+		p.flushes = append(p.flushes, f)
+		p.mu.Unlock()
+		select {
+		case <-f.done:
+		case <-ctx.Done():
+		}
+		p.mu.Lock()
+		p.flushes = slices.DeleteFunc(p.flushes, func(other *flush) bool { return other == f })
+		if f.remaining > 0 {
+			return context.Cause(ctx)
+		}
+	}
+	err, p.unreported = p.unreported, nil
+	return err
+}
+
+// deliver runs callbacks, away from the connections' readers.
+func (p *Producer) deliver() {
+	var finished []*batch
+	for range p.deliverable {
+		p.mu.Lock()
+		finished, p.finished = p.finished, finished[:0]
+		p.freeSpace(finished)
+		p.mu.Unlock()
+		for _, b := range finished {
+			p.retire(b, b.runCallbacks())
+		}
+		clear(finished)
+	}
+}
+
+func (o *outbox) freeSpace(finished []*batch) {
+	for _, b := range finished {
+		o.buffered -= b.bytes
+	}
+	if o.freed != nil {
+		close(o.freed)
+		o.freed = nil
+	}
+}
+
+func (b *batch) runCallbacks() (unreported error) {
+	for i, callback := range b.callbacks {
+		result := Result{Partition: b.partition.id.Number, Offset: -1}
+		if b.err == nil && b.response.BaseOffset >= 0 {
+			result.Offset = b.response.BaseOffset + int64(i)
+		}
+		if callback != nil {
+			callback(result, b.err)
+		} else {
+			unreported = b.err
+		}
+	}
+	return unreported
+}
+
+func (p *Producer) retire(b *batch, unreported error) {
+	p.mu.Lock()
+	p.delivered++
+	p.unreported = cmp.Or(p.unreported, unreported)
+	for _, f := range p.flushes {
+		if b.serial <= f.serial {
+			if f.remaining--; f.remaining == 0 {
+				f.done.notify()
+			}
+		}
+	}
+	p.mu.Unlock()
+	clear(b.callbacks)
+	b.callbacks, b.batchState = b.callbacks[:0], batchState{}
+	batches.Put(b)
+}

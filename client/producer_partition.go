@@ -1,0 +1,168 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// windowBatches is how many of a producer's batches a partition remembers for deduplication.
+const windowBatches = 5
+
+// partition sends one partition's batches in order. It is guarded by Producer.mu.
+//
+// After any error it waits for all outstanding responses and resends from the oldest batch with the same
+// sequence numbers. That batch goes alone until it is acknowledged: a broker that does not know the
+// producer accepts any first sequence number, so a later batch could otherwise overtake it.
+type partition struct {
+	producer *Producer
+	topic    *topicState
+	id       wire.Partition
+	leader   string
+
+	queue     []*batch
+	sent      int // queue[:sent] were sent since the last rewind
+	inFlight  int
+	conn      *conn // of the batches in flight
+	pipelined bool  // the last response was a success
+	rewinding bool
+	backoff   bool // wait for the next retry tick
+	lastErr   error
+
+	producerID int64
+	epoch      int16 // negative once exhausted
+	sequence   int32
+}
+
+// openBatch returns the batch that has room for another record, or nil.
+func (p *partition) openBatch(bytes, batchBytes int) *batch {
+	if n := len(p.queue); n > 0 {
+		if b := p.queue[n-1]; !b.sequenced && b.builder.PlainBytes()+bytes <= batchBytes {
+			return b
+		}
+	}
+	return nil
+}
+
+// ready is the batching policy. There is no timer: the newest batch keeps growing only while the producer
+// is busy and a response for this partition is due, which then sends it.
+func (p *partition) ready() bool {
+	switch {
+	case p.sent == len(p.queue) || p.rewinding || p.backoff || p.epoch < 0:
+		return false
+	case p.inFlight == 0:
+		return true
+	}
+	return p.pipelined && p.sent < windowBatches && (p.sent < len(p.queue)-1 || p.producer.inFlight < windowBatches)
+}
+
+// send queues all batches that are ready and returns the connection to flush, if any.
+func (p *partition) send() (flush *conn) {
+	for p.ready() {
+		b := p.queue[p.sent]
+		if p.sent++; b.done {
+			continue
+		}
+		if err := p.transmit(b); err != nil {
+			p.settle(b, err)
+			continue
+		}
+		p.inFlight++
+		p.producer.inFlight++
+		flush = p.conn
+	}
+	return flush
+}
+
+func (p *partition) transmit(b *batch) (err error) {
+	if p.inFlight == 0 {
+		if p.conn, err = p.producer.conns.get(p.leader); err != nil {
+			return err
+		}
+	}
+	if !b.sequenced {
+		b.builder.SetProducer(p.producerID, p.epoch, p.sequence)
+		b.request = wire.Produce{Partition: p.id, Acks: -1}
+		if b.request.Batch, err = b.builder.Build(); err != nil {
+			return err
+		}
+		if size := len(b.request.Batch); size > int(p.topic.BatchBytesMax) {
+			return fmt.Errorf("%w: %d bytes, the topic's limit (max.message.bytes) is %d", ErrTooLarge, size, p.topic.BatchBytesMax)
+		}
+		b.sequenced, p.sequence = true, (p.sequence+int32(len(b.callbacks)))&math.MaxInt32
+	}
+	_, err = p.conn.enqueue(wire.KindProduce, &b.request, b.respond)
+	return err
+}
+
+func (b *batch) onResponse(body []byte, err error) {
+	p := b.partition
+	p.producer.mu.Lock()
+	defer p.producer.mu.Unlock()
+	p.inFlight--
+	p.producer.inFlight--
+	if err == nil {
+		err = p.producer.decoder.Decode(body, &b.response)
+	} else if errors.Is(err, wire.CodeDuplicateSequence) {
+		b.response.BaseOffset, err = -1, nil
+	}
+	p.settle(b, err)
+	if c := p.send(); c != nil {
+		c.writable.notify()
+	}
+}
+
+// settle applies the outcome of one attempt.
+func (p *partition) settle(b *batch, err error) {
+	p.rewinding, p.pipelined = p.rewinding || err != nil, err == nil
+	switch {
+	case err == nil:
+		b.done, p.lastErr = true, nil
+	case retriable(err):
+		p.backoff, p.lastErr = true, err
+		p.producer.client.metadata.invalidate()
+	case b != p.queue[0] || p.inFlight > 0:
+		// Possibly caused by an earlier batch. It is judged when it is resent alone.
+	case errors.Is(err, wire.CodeOutOfOrderSequence):
+		// An earlier batch was rejected or lost, so neither this one nor any later one is in the log.
+		p.backoff, p.lastErr = true, err
+		p.bumpEpoch()
+	default:
+		p.fail(b, err)
+	}
+	p.popDone()
+	if p.rewinding && p.inFlight == 0 {
+		p.sent, p.rewinding, p.pipelined = 0, false, false
+	}
+}
+
+func (p *partition) fail(b *batch, err error) {
+	if !b.done {
+		b.done, b.err = true, &PartitionError{TopicPartition{p.topic.Name, p.id.Number}, err}
+	}
+}
+
+// bumpEpoch restarts the sequence numbers (KIP-360). REQUIRES: nothing is in flight.
+func (p *partition) bumpEpoch() {
+	p.epoch++
+	p.sequence, p.pipelined = 0, false
+	for _, b := range p.queue {
+		b.sequenced = b.done
+	}
+}
+
+// popDone hands the completed prefix of the queue to the callback goroutine.
+func (p *partition) popDone() {
+	n := 0
+	for n < len(p.queue) && p.queue[n].done {
+		n++
+	}
+	if n > 0 {
+		p.producer.finished = append(p.producer.finished, p.queue[:n]...)
+		p.producer.deliverable.notify()
+		p.queue, p.sent = slices.Delete(p.queue, 0, n), max(p.sent-n, 0)
+	}
+}

@@ -1,0 +1,112 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// maintain retries and expires batches, and fails the remaining ones when the producer ends.
+func (p *Producer) maintain() {
+	ticker := time.NewTicker(retryBackoff)
+	defer ticker.Stop()
+	for {
+		select {
+		case now := <-ticker.C:
+			if exhausted := p.tick(now); exhausted != nil {
+				p.renewID(exhausted)
+			}
+		case <-p.ctx.Done():
+			p.abort()
+			return
+		}
+	}
+}
+
+// tick returns a partition that has used up its producer epochs, if there is one.
+func (p *Producer) tick(now time.Time) (exhausted *partition) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.syncMetadata()
+	for id, t := range p.topics {
+		deleted, queued := p.view.byID[id] == nil, 0
+		for _, part := range t.partitions {
+			part.tick(now, deleted)
+			if queued += len(part.queue); part.epoch < 0 {
+				exhausted = part
+			}
+		}
+		if deleted && queued == 0 {
+			delete(p.topics, id)
+		}
+	}
+	return exhausted
+}
+
+func (p *partition) tick(now time.Time, deleted bool) {
+	if p.backoff = false; len(p.queue) == 0 {
+		return
+	}
+	expired := now.After(p.queue[0].deadline)
+	switch {
+	case p.inFlight > 0 && (expired || p.leader != p.conn.address):
+		p.conn.fail(errors.New("no response before the delivery timeout or a leader change"))
+	case p.inFlight > 0:
+	case deleted:
+		p.failAll(ErrUnknownTopic)
+	case expired:
+		p.expire(now)
+	}
+	if c := p.send(); c != nil {
+		c.writable.notify()
+	}
+}
+
+// expire fails the batches past their deadline, and all that were sent after them: those may be in the
+// log, so they cannot be renumbered.
+func (p *partition) expire(now time.Time) {
+	err := ErrTimeout
+	if p.lastErr != nil {
+		err = fmt.Errorf("%w (last error: %w)", err, p.lastErr)
+	}
+	for _, b := range p.queue {
+		if b.sequenced || now.After(b.deadline) {
+			p.fail(b, err)
+		}
+	}
+	if p.queue[0].sequenced {
+		p.bumpEpoch()
+	}
+	p.popDone()
+}
+
+func (p *partition) failAll(err error) {
+	for _, b := range p.queue {
+		p.fail(b, err)
+	}
+	p.popDone()
+}
+
+func (p *Producer) renewID(part *partition) {
+	ctx, cancel := context.WithTimeout(p.ctx, time.Second)
+	defer cancel()
+	if id, err := p.client.newProducerID(ctx); err == nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		part.producerID, part.epoch = id, 0
+	}
+}
+
+func (p *Producer) abort() {
+	p.conns.wait() // no response arrives after this
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
+	for _, t := range p.topics {
+		for _, part := range t.partitions {
+			part.failAll(ErrClosed)
+		}
+	}
+	close(p.deliverable)
+}

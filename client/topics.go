@@ -1,0 +1,101 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+
+	wire "ringlog/internal/nativewire"
+)
+
+var topicNamePattern = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
+
+const topicNameBytesMax = 249
+
+// TopicConfig describes a new topic. Zero values mean the broker's defaults.
+type TopicConfig struct {
+	Partitions        int32
+	ReplicationFactor int16
+	// Configs are topic settings by their Kafka names, such as "retention.ms".
+	Configs map[string]string
+}
+
+// CreateTopic creates a topic. The error is ErrTopicExists if there already is one of that name.
+func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
+	request := &wire.CreateTopic{Name: name, Partitions: cmp.Or(config.Partitions, -1), ReplicationFactor: cmp.Or(config.ReplicationFactor, -1)}
+	for key, value := range config.Configs {
+		if len(value) > wire.StringBytesMax {
+			return fmt.Errorf("%w: value of %s", ErrTooLarge, key)
+		}
+		request.Configs = append(request.Configs, wire.Config{Name: key, Value: value})
+	}
+	return c.createTopic(ctx, request)
+}
+
+// createTopic returns once the client's metadata is recent enough to contain the topic.
+func (c *Client) createTopic(ctx context.Context, request *wire.CreateTopic) error {
+	var created wire.Changed
+	if err := c.callAny(ctx, wire.KindCreateTopic, request, &created); err != nil {
+		return fmt.Errorf("topic %q: %w", request.Name, err)
+	}
+	return c.refreshUntil(ctx, func(s *snapshot) bool { return s.index >= created.Index })
+}
+
+func (c *Client) refreshUntil(ctx context.Context, done func(*snapshot) bool) error {
+	return c.retry(ctx, func(ctx context.Context) error {
+		err := c.metadata.refreshFrom(ctx, c.metadata.source())
+		if err == nil && !done(c.metadata.current.Load()) {
+			return wire.CodeUnknownTopicID
+		}
+		return err
+	})
+}
+
+// topic returns a topic's metadata and keeps it up to date from then on.
+func (c *Client) topic(ctx context.Context, name string) (*wire.Topic, error) {
+	if t := c.metadata.current.Load().topics[name]; t != nil {
+		return t, nil
+	}
+	if len(name) > topicNameBytesMax || !topicNamePattern.MatchString(name) {
+		return nil, fmt.Errorf("%w name %.300q", ErrInvalidTopic, name)
+	}
+	c.metadata.track(name)
+	var t *wire.Topic
+	err := c.refreshUntil(ctx, func(s *snapshot) bool { t = s.topics[name]; return true })
+	if err == nil && t == nil {
+		err = fmt.Errorf("%w: %s", ErrUnknownTopic, name)
+	}
+	return t, err
+}
+
+// ensureTopic loads a topic's metadata, creating the topic if create is set and the broker allows it.
+func (c *Client) ensureTopic(ctx context.Context, name string, create bool) error {
+	if _, err := c.topic(ctx, name); !create || !errors.Is(err, ErrUnknownTopic) {
+		return err
+	}
+	err := c.createTopic(ctx, &wire.CreateTopic{Name: name, OnDemand: 1, Partitions: -1, ReplicationFactor: -1})
+	if errors.Is(err, ErrTopicExists) {
+		return c.refreshUntil(ctx, func(s *snapshot) bool { return s.topics[name] != nil })
+	}
+	return err
+}
+
+// TopicInfo describes an existing topic.
+type TopicInfo struct {
+	Partitions int
+	// MaxBatchBytes is the size limit of a batch after compression.
+	MaxBatchBytes int
+	// Compacted topics reject records without a key.
+	Compacted bool
+}
+
+// DescribeTopic returns the client's current view of a topic.
+func (c *Client) DescribeTopic(ctx context.Context, name string) (TopicInfo, error) {
+	t, err := c.topic(ctx, name)
+	if err != nil {
+		return TopicInfo{}, err
+	}
+	return TopicInfo{len(t.Leaders), int(t.BatchBytesMax), t.Compacted != 0}, nil
+}
