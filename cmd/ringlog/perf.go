@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/perf"
 )
@@ -37,7 +38,7 @@ With --json, reports include the parameters, machine, kernel, commit and CPU use
 
 const (
 	replicasUsage   = "replication `factor` if the topic is created (default: the broker's)"
-	durabilityUsage = "`mode`: durable (fsync before acknowledgement) or written"
+	durabilityUsage = "acknowledgement `mode`: durable (after fsync) or written"
 )
 
 // loadFlags adds what produce and bare have in common.
@@ -204,6 +205,7 @@ var perfRemedies = []struct {
 }{
 	{perf.ErrDurability, exitRefused, "choose another --topic, or the --durability that the topic has"},
 	{perf.ErrReplies, exitRefused, "the broker rejected requests during the run: check its log"},
+	{kerr.InvalidReplicationFactor, exitRefused, "set --replicas to at most the number of brokers"},
 	{perf.ErrVersion, exitRefused, "the broker is too old, or does not support the Kafka protocol"},
 	{perf.ErrFiles, exitFailed, "raise the limit (ulimit -n), here and for the broker"},
 	{syscall.EADDRNOTAVAIL, exitFailed, "no local ports are available: widen net.ipv4.ip_local_port_range, or open fewer connections"},

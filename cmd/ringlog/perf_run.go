@@ -54,6 +54,8 @@ func (r *perfRun) addFlags(command *cobra.Command) {
 	override("duration", "duration=%s", "measured `duration` of each run")
 	override("warm-up", "warm_up=%s", "unmeasured `duration` before each run")
 	override("rate", "rates=[%s]", "offered `records` per second, or a comma-separated list; 0 is unlimited")
+	override("record-bytes", "record_bytes=%s", "size of a record's value, in `bytes`")
+	override("batch-bytes", "batch_bytes=%s", "largest batch before compression, in `bytes`")
 	override("partitions", "partitions=%s", "`number` of partitions")
 	override("replicas", "replicas=%s", "replication `factor`")
 	override("groups", "groups=%s", "`number` of consumer groups")

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-const natsVersion = "v2.14.11"
+// natsVersion is the latest release that builds with this module's Go version.
+const natsVersion = "v2.15.3"
 
 // installNATS builds the server outside this module, so that it is not a dependency.
 func (o *options) installNATS(ctx context.Context) error {
