@@ -32,6 +32,8 @@ go_clients() {
 python_clients() {
   python3 -m venv "$to/python"
   "$to/python/bin/pip" install --quiet --disable-pip-version-check -r "$from/python/requirements.txt"
+  python3 -m venv "$to/python-2.0"
+  "$to/python-2.0/bin/pip" install --quiet --disable-pip-version-check kafka-python==2.0.2 six
   cp "$from"/python/*.py "$to/python/"
 }
 

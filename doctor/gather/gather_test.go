@@ -122,3 +122,17 @@ func TestATakenPortIsNamed(t *testing.T) {
 		t.Errorf("%+v", f.Network)
 	}
 }
+
+func TestNestedControlGroupsV1(t *testing.T) {
+	const cgroup = "5:cpu,cpuacct:/other\n4:memory:/pods/a\n0::/\n"
+	for root, want := range map[string][]string{
+		"/":       {"/cg/memory/pods/a", "/cg/memory/pods", "/cg/memory"},
+		"/pods":   {"/cg/memory/a", "/cg/memory"},
+		"/pods/a": {"/cg/memory"},
+	} {
+		mounts := "30 25 0:26 " + root + " /cg/memory rw - cgroup cgroup rw,memory\n31 25 0:27 / /cg/cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
+		if got := controlGroupsV1(cgroup, mounts, "memory"); !slices.Equal(got, want) {
+			t.Errorf("with %s mounted: %q, want %q", root, got, want)
+		}
+	}
+}

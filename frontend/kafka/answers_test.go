@@ -154,6 +154,7 @@ func TestFetchAnswersAreWhatKmsgWrites(t *testing.T) {
 		request.MaxBytes = 1 << 20
 		request.IsolationLevel = int8(rapid.IntRange(0, 1).Draw(t, "isolation"))
 		store.reads = store.reads[:0]
+		named := map[string]bool{}
 		var want []outcome
 		for range rapid.IntRange(0, 4).Draw(t, "topics") {
 			topic := kmsg.NewFetchRequestTopic()
@@ -164,6 +165,11 @@ func TestFetchAnswersAreWhatKmsgWrites(t *testing.T) {
 				partition.CurrentLeaderEpoch, partition.LastFetchedEpoch, partition.PartitionMaxBytes = -1, -1, 1<<20
 				o := outcome{partition: int32(rapid.IntRange(0, 4).Draw(t, "partition")), first: -1, second: -1, leader: -1}
 				partition.Partition = o.partition
+				name := fmt.Sprint(topic.Topic, o.partition)
+				if named[name] {
+					continue // duplicates are merged
+				}
+				named[name] = true
 				switch {
 				case topic.Topic == "missing" && request.Version >= 13:
 					o.code = 100

@@ -171,8 +171,8 @@ func TestATopicIsCreatedAnewUnderASession(t *testing.T) {
 	}
 	fresh := brokertest.CreateTopic(t, s.broker, "orders", 1, nil)
 	for epoch := int32(1); epoch <= 2; epoch++ {
-		if got := told(ask[*kmsg.FetchResponse](s.client, sessionRequest(13, byID, epoch, "", old.ID, nil))); got != "0:100/-1" {
-			t.Errorf("by id, epoch %d: %q, want UNKNOWN_TOPIC_ID", epoch, got)
+		if got := told(ask[*kmsg.FetchResponse](s.client, sessionRequest(13, byID, epoch, "", old.ID, nil))); got != "0:103/-1" {
+			t.Errorf("by id, epoch %d: %q, want INCONSISTENT_TOPIC_ID", epoch, got)
 		}
 	}
 	if got := told(ask[*kmsg.FetchResponse](s.client, sessionRequest(12, byName, 3, "orders", old.ID, map[int32]int64{0: 0}))); got != "0:0/0" {

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"testing"
+	"time"
 
 	"ringlog/frontend/frontendtest"
 	"ringlog/internal/testenv"
@@ -91,4 +93,18 @@ func TestTheLastConnectionsAreForOthers(t *testing.T) {
 	if got := l.Metrics().ConnectionsRefused.Load(); got != 2 {
 		t.Errorf("%d refused connections are counted", got)
 	}
+}
+
+func TestTimeoutsApplyOnlyUnderPressure(t *testing.T) {
+	l := listen(t, &frontendtest.Lines{}, stream.Options{FirstFrameTimeout: time.Millisecond, TimeoutsNeedPressure: true})
+	late, silent := dial(t, l), dial(t, l)
+	_ = late.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+	if _, err := late.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("a silent connection to an idle listener: %v", err)
+	}
+	_ = late.SetReadDeadline(time.Time{})
+	roundTrip(t, late)
+	l.SetLimits(4, 4)
+	frontendtest.ExpectEnd(t, silent)
+	roundTrip(t, late)
 }

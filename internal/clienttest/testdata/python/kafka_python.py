@@ -25,7 +25,8 @@ class KafkaPython:
         consumer, left = self.member(address, topic, group), int(count)
         for record in consumer:
             story.show(record.key, record.value, record.headers)
-            consumer.commit({TopicPartition(record.topic, record.partition): OffsetAndMetadata(record.offset + 1, "", -1)})
+            position = (record.offset + 1, "", -1)[:len(OffsetAndMetadata._fields)]  # 2.0 has no leader epoch
+            consumer.commit({TopicPartition(record.topic, record.partition): OffsetAndMetadata(*position)})
             left -= 1
             if left == 0:
                 break
