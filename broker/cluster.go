@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -96,6 +97,8 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 	switch method {
 	case methodObserveLag:
 		return b.lag.serveObserve(ctx, body)
+	case methodLagSnapshot:
+		return json.Marshal(b.Lag())
 	}
 	return nil, fmt.Errorf("broker: unknown peer method %q from broker %d", method, from)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 	"time"
 
 	"ringlog/group"
@@ -13,8 +14,10 @@ import (
 )
 
 const (
-	methodObserveLag = "lag.observe"
-	lagCallTimeout   = 5 * time.Second
+	methodObserveLag   = "lag.observe"
+	methodLagSnapshot  = "lag.snapshot"
+	lagSnapshotTimeout = time.Second
+	lagCallTimeout     = 5 * time.Second
 )
 
 // lagQuery asks a leader where a group's committed offsets lie in its logs.
@@ -100,4 +103,34 @@ func (l *lagLook) observeOn(ctx context.Context, leader int32, query lagQuery) (
 		err = json.Unmarshal(body, &seen)
 	}
 	return seen, err
+}
+
+// ClusterLag is Lag for the groups of all brokers that respond.
+func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot {
+	all := b.Lag()
+	if b.options.Cluster == nil {
+		return all
+	}
+	ctx, cancel := context.WithTimeout(ctx, lagSnapshotTimeout)
+	defer cancel()
+	brokers := b.Image().Brokers()
+	snapshots := make([]lag.Snapshot, len(brokers))
+	var calls sync.WaitGroup
+	for i, peer := range brokers {
+		if peer.ID == b.options.NodeID || peer.Fenced {
+			continue
+		}
+		calls.Go(func() {
+			if body, err := b.options.Cluster.Call(ctx, peer.ID, methodLagSnapshot, nil); err != nil || json.Unmarshal(body, &snapshots[i]) != nil {
+				snapshots[i] = lag.Snapshot{}
+			}
+		})
+	}
+	calls.Wait()
+	for _, s := range snapshots {
+		all.Groups, all.LeftOut = append(all.Groups, s.Groups...), all.LeftOut+s.LeftOut
+	}
+	slices.SortStableFunc(all.Groups, func(x, y lag.GroupStanding) int { return cmp.Compare(x.Group, y.Group) })
+	all.Groups = slices.CompactFunc(all.Groups, func(x, y lag.GroupStanding) bool { return x.Group == y.Group })
+	return all
 }

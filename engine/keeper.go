@@ -269,6 +269,9 @@ func (l *Log) checkpointEntry() (segment.CheckpointLog, *segmentFile) {
 		Position: at.position, Offset: at.offset, Durable: max(at.offset, l.durable), Limit: noLimit, EpochsBelow: l.epochsBelow(),
 		AppendedMillis: f.AppendedMillis,
 	}
+	if l.replication.enabled {
+		entry.HighWatermark = min(l.highWatermark, entry.Durable)
+	}
 	switch {
 	case l.settled:
 		entry.Limit = max(roundUp(at.position), entry.Position)

@@ -287,6 +287,7 @@ func (l *Log) raiseHighWatermark(offset int64) {
 		return
 	}
 	l.highWatermark = offset
+	l.shard.keeper.dirty = l.shard.keeper.dirty || l.replication.enabled
 	l.publish()
 	l.shard.reads.wake(l)
 }

@@ -195,7 +195,7 @@ func (g *merge) conclude(j *job, l *Log, r *recovery) error {
 	g.result, _ = l.checkpointEntry()
 	g.result.EpochsBelow = 0
 	if r.hasCheckpoint {
-		g.result.EpochsBelow = r.checkpoint.EpochsBelow
+		g.result.EpochsBelow, g.result.HighWatermark = r.checkpoint.EpochsBelow, r.checkpoint.HighWatermark
 	}
 	g.result.AppendedMillis = r.lastAppend()
 	return nil

@@ -76,6 +76,9 @@ func (l *Log) opened(replicated bool) {
 	if r := &l.replication; replicated {
 		r.enabled, r.role = true, Role{Kind: RoleFollower, Epoch: -1}
 		opened.Role = &r.role
+		if last := l.shard.keeper.entryOf(l.id); last.Gen == l.gen {
+			l.highWatermark = max(l.start, min(last.HighWatermark, l.durable))
+		}
 		defer l.publishState()
 	}
 	l.step(opened)

@@ -1,14 +1,25 @@
 package server
 
 import (
+	"context"
+	"net"
+
 	"ringlog/broker"
 	"ringlog/internal/cluster"
 )
+
+const replicationChannel = "replication"
 
 // withCluster connects a broker to its peers.
 func (s *Server) withCluster(options broker.Options) broker.Options {
 	if s.cluster != nil {
 		options.Controller = s.cluster
+		options.Cluster = &broker.Cluster{
+			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid,
+			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
+				return s.cluster.Dial(ctx, node, replicationChannel)
+			},
+		}
 	}
 	return options
 }
@@ -20,6 +31,8 @@ func (s *Server) servePeers() {
 	}
 	stalledAfter := s.config.millis("broker.session.timeout.ms")
 	s.cluster.Serve(cluster.Services{
+		Channels:   map[string]func(int32, net.Conn){replicationChannel: s.broker.ServeReplication},
+		Call:       s.broker.ServePeerCall,
 		AwaitIndex: s.broker.AwaitIndex,
 		Stalled:    func() bool { return s.engine.Metrics().OldestOperation >= stalledAfter },
 	})

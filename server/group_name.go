@@ -30,8 +30,9 @@ func groupName(id string) string {
 }
 
 // watchedGroups is how far groups are behind, by their names.
-func (s *Server) watchedGroups() lag.Snapshot {
-	snapshot := s.broker.Lag()
+func (s *Server) watchedGroups() lag.Snapshot { return printableGroups(s.broker.Lag()) }
+
+func printableGroups(snapshot lag.Snapshot) lag.Snapshot {
 	for i := range snapshot.Groups {
 		g := &snapshot.Groups[i]
 		g.Group = groupName(g.Group)

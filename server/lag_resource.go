@@ -14,7 +14,7 @@ import (
 
 // lagShape is what /v1/lag answers.
 type lagShape struct {
-	Groups  []lag.GroupStanding `json:"groups" about:"groups coordinated by this broker, sorted by id, as of the last sample"`
+	Groups  []lag.GroupStanding `json:"groups" about:"groups coordinated by this broker (with cluster=true, by any broker), sorted by id, as of the last sample"`
 	LeftOut int                 `json:"left_out,omitempty" about:"group partitions not monitored because the limit was reached"`
 	Next    string              `json:"next,omitempty" about:"cursor for the next page: pass it as after="`
 }
@@ -23,8 +23,11 @@ type lagShape struct {
 // never divided.
 const lagPartitionsMax = 5000
 
-func (s *Server) lagResource(_ context.Context, question admin.Question) (any, error) {
+func (s *Server) lagResource(ctx context.Context, question admin.Question) (any, error) {
 	snapshot, only := s.watchedGroups(), question.Value("group")
+	if question.Value("cluster") == "true" {
+		snapshot = printableGroups(s.broker.ClusterLag(ctx))
+	}
 	withPartitions := only != "" || question.Value("partitions") == "true"
 	answer := lagShape{Groups: []lag.GroupStanding{}, LeftOut: snapshot.LeftOut}
 	partitions := 0

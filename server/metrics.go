@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/coord"
 	"ringlog/engine"
@@ -49,7 +50,9 @@ type sample struct {
 	// topics is what the topics of this broker are and were given.
 	topics topicLook
 	// offsetsCommitted counts offsets that consumers were told are committed.
-	offsetsCommitted int64
+	offsetsCommitted              int64
+	replication                   broker.ReplicationMetrics
+	sameRackBytes, crossRackBytes int64
 }
 
 // metric is one figure without labels.
@@ -131,7 +134,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, engineMetrics...)
+}, slices.Concat(engineMetrics, replicationMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -192,6 +195,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	defer cancel()
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
+	look.replication = s.broker.ReplicationMetrics()
+	look.sameRackBytes, look.crossRackBytes = s.broker.RackFetchBytes()
 	for n, m := range metrics {
 		out <- prometheus.MustNewConstMetric(descriptions[n], m.kind, m.value(&look))
 	}

@@ -1,6 +1,13 @@
 package segment
 
-const checkpointVersion = 3
+import "slices"
+
+const (
+	checkpointVersion = 3
+	// checkpointVersionReplicated adds the high watermark. It is written only when a log has one, so that the
+	// directory of a standalone broker stays readable by earlier releases.
+	checkpointVersionReplicated = 4
+)
 
 // Checkpoint is what one shard knew to be durable at one moment: where the
 // recovery of each log begins, how far leftovers can lie, and where its journal
@@ -14,7 +21,7 @@ const checkpointVersion = 3
 //	         8 B position in it · 8 B offset at that position · 8 B durable end
 //	         8 B limit: the position that no write to that segment may pass
 //	         1 B flags: bit 0 unproven · 8 B epochs known below this offset
-//	         8 B last append
+//	         8 B last append · 8 B high watermark (version 4 only)
 //
 // Version 1 began with the number of logs and had no flags, version 2 no last append; they are read as zeros.
 type Checkpoint struct {
@@ -53,6 +60,8 @@ type CheckpointLog struct {
 	// AppendedMillis is the broker's clock at the last append to the segment, 0 when it is not known. The
 	// manifest says it only of segments that are complete.
 	AppendedMillis int64
+	// HighWatermark is a lower bound of a replicated log's high watermark; 0 for other logs.
+	HighWatermark int64 `json:",omitempty"`
 }
 
 const (
@@ -72,8 +81,15 @@ func (p *Checkpoint) Encode() []byte {
 	body = appendInt64(body, p.FromPosition)
 	body = appendInt64(body, int64(p.Flushed))
 	body = appendCount(body, len(p.Logs))
+	replicated := slices.ContainsFunc(p.Logs, func(l CheckpointLog) bool { return l.HighWatermark > 0 })
 	for i := range p.Logs {
 		body = p.Logs[i].append(body)
+		if replicated {
+			body = appendInt64(body, p.Logs[i].HighWatermark)
+		}
+	}
+	if replicated {
+		return AppendStored(nil, KindCheckpoint, checkpointVersionReplicated, body)
 	}
 	return AppendStored(nil, KindCheckpoint, checkpointVersion, body)
 }
@@ -96,7 +112,7 @@ func (l *CheckpointLog) append(body []byte) []byte {
 // DecodeCheckpoint reads what Encode wrote, and versions 1 and 2. The error is
 // ErrNewerFormat or a *CorruptError.
 func DecodeCheckpoint(file []byte) (*Checkpoint, error) {
-	c, err := openStored(file, KindCheckpoint, checkpointVersion)
+	c, err := openStored(file, KindCheckpoint, checkpointVersionReplicated)
 	if err != nil {
 		return nil, err
 	}
@@ -133,6 +149,9 @@ func decodeCheckpoint(c *cursor) (*Checkpoint, error) {
 		}
 		if c.version > 2 {
 			l.AppendedMillis = c.millis("last append")
+		}
+		if c.version >= checkpointVersionReplicated {
+			l.HighWatermark = c.int64("high watermark")
 		}
 	}
 	if err := c.end(); err != nil {

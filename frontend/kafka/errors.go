@@ -91,6 +91,9 @@ var codes = []struct {
 	{buffer.ErrTooLarge, kerr.MessageTooLarge},
 	{broker.ErrBatchTooLarge, kerr.MessageTooLarge},
 	{broker.ErrNotEnoughReplicas, kerr.NotEnoughReplicas},
+	{broker.ErrNotEnoughReplicasAfterAppend, kerr.NotEnoughReplicasAfterAppend},
+	{broker.ErrReplicationTimedOut, kerr.RequestTimedOut},
+	{broker.ErrOffsetNotAvailable, kerr.OffsetNotAvailable},
 	{broker.ErrInternalTopic, kerr.InvalidTopicException},
 	{broker.ErrCheckFailed, kerr.UnknownServerError},
 	{broker.ErrTransactional, kerr.InvalidTxnState}, // as in Kafka: no transaction is open

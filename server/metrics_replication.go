@@ -1,0 +1,31 @@
+package server
+
+// replicationMetrics are zero on a standalone broker, except for those about consumers' racks.
+var replicationMetrics = []metric{
+	{"replication_sent_bytes_total", "Batch bytes sent to followers (Kafka: ReplicationBytesOutPerSec).", counter,
+		func(s *sample) float64 { return float64(s.replication.SentBytes) }},
+	{"replication_received_bytes_total", "Batch bytes received from leaders (Kafka: ReplicationBytesInPerSec).", counter,
+		func(s *sample) float64 { return float64(s.replication.ReceivedBytes) }},
+	{"replication_cross_rack_bytes_total", "Batch bytes sent to followers in other racks.", counter,
+		func(s *sample) float64 { return float64(s.replication.CrossRackBytes) }},
+	{"replication_throttled_bytes_total", "Batch bytes sent to throttled replicas.", counter,
+		func(s *sample) float64 { return float64(s.replication.ThrottledBytes) }},
+	{"replication_isr_shrinks_total", "Followers that left the ISR of a partition led by this broker (Kafka: IsrShrinksPerSec).", counter,
+		func(s *sample) float64 { return float64(s.replication.ISRShrinks) }},
+	{"replication_isr_expands_total", "Followers that joined the ISR of a partition led by this broker (Kafka: IsrExpandsPerSec).", counter,
+		func(s *sample) float64 { return float64(s.replication.ISRExpands) }},
+	{"replication_truncations_total", "Truncations of local logs that diverged from their leader.", counter,
+		func(s *sample) float64 { return float64(s.replication.Truncations) }},
+	{"replication_resets_total", "Local logs that were reset because they ended below their leader's start offset.", counter,
+		func(s *sample) float64 { return float64(s.replication.Resets) }},
+	{"replication_repairs_total", "Corrupt, missing or failed local logs reported for replacement from another replica.", counter,
+		func(s *sample) float64 { return float64(s.replication.Repairs) }},
+	{"replication_followers", "Partitions of which this broker has a replica that it does not lead.", gauge,
+		func(s *sample) float64 { return float64(s.replication.Followers) }},
+	{"replication_lag_max", "Largest follower lag in offsets, over the partitions led by this broker (Kafka: MaxLag).", gauge,
+		func(s *sample) float64 { return float64(s.replication.LagMax) }},
+	{"fetch_same_rack_bytes_total", "Batch bytes sent to consumers whose client.rack is this broker's rack.", counter,
+		func(s *sample) float64 { return float64(s.sameRackBytes) }},
+	{"fetch_cross_rack_bytes_total", "Batch bytes sent to consumers whose client.rack is another rack.", counter,
+		func(s *sample) float64 { return float64(s.crossRackBytes) }},
+}
