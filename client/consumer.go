@@ -13,11 +13,11 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-// ConsumerConfig configures a Consumer. Set either Topics or Partitions.
+// ConsumerConfig configures a Consumer. It needs Topics, Partitions or both.
 type ConsumerConfig struct {
 	// Topics are read in full, or shared with the other members of Group. New partitions are picked up.
 	Topics []string
-	// Partitions are read directly, without a group, each from its own position.
+	// Partitions overrides Start for single partitions. Without a group, they are read in addition to Topics.
 	Partitions map[TopicPartition]Position
 	// Group is the consumer group to join.
 	Group string
@@ -77,10 +77,10 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 
 func (c *ConsumerConfig) normalize() error {
 	switch {
-	case (len(c.Topics) == 0) == (len(c.Partitions) == 0):
-		return errors.New("set either Topics or Partitions")
-	case c.Group != "" && len(c.Partitions) > 0:
-		return errors.New("a group assigns its own partitions: set Topics instead of Partitions")
+	case len(c.Topics)+len(c.Partitions) == 0:
+		return errors.New("set Topics or Partitions")
+	case c.Group != "" && len(c.Topics) == 0:
+		return errors.New("a group needs Topics")
 	case len(c.Group) > math.MaxInt16:
 		return errors.New("group name is too long")
 	case c.MaxPollInterval < 0 || c.MaxPollRecords < 0 || c.PrefetchBytes < 0:
@@ -92,6 +92,18 @@ func (c *ConsumerConfig) normalize() error {
 	c.MaxPollRecords = cmp.Or(c.MaxPollRecords, 500)
 	c.PrefetchBytes = min(cmp.Or(c.PrefetchBytes, 4<<20), 1<<30)
 	return nil
+}
+
+func (c *ConsumerConfig) startOf(p TopicPartition) Position {
+	if start, ok := c.Partitions[p]; ok {
+		return start
+	}
+	return c.Start
+}
+
+// readsDirectly reports whether an entry of Partitions adds a partition to those of Topics.
+func (c *ConsumerConfig) readsDirectly(p TopicPartition) bool {
+	return c.Group == "" && !slices.Contains(c.Topics, p.Topic)
 }
 
 // Poll waits for records and returns them, in order within each partition. The slice and the keys, values and

@@ -19,7 +19,7 @@ func (c *Client) initialCursors(ctx context.Context, config *ConsumerConfig) (cu
 			return nil, err
 		}
 		for i := 0; config.Group == "" && i < len(t.Leaders); i++ {
-			cursors = append(cursors, newCursor(t, int32(i), config.Start))
+			cursors = append(cursors, newCursor(t, int32(i), config.startOf(TopicPartition{name, int32(i)})))
 		}
 	}
 	for p, start := range config.Partitions {
@@ -30,7 +30,9 @@ func (c *Client) initialCursors(ctx context.Context, config *ConsumerConfig) (cu
 		if uint(p.Partition) >= uint(len(t.Leaders)) {
 			return nil, &PartitionError{p, ErrUnknownTopic}
 		}
-		cursors = append(cursors, newCursor(t, p.Partition, start))
+		if config.readsDirectly(p) {
+			cursors = append(cursors, newCursor(t, p.Partition, start))
+		}
 	}
 	return cursors, c.retry(ctx, func(ctx context.Context) error { return c.resolve(ctx, cursors) })
 }
@@ -67,7 +69,7 @@ func (s *Consumer) followTopics() {
 		}
 	}
 	for p := range s.config.Partitions {
-		if t := s.view.topics[p.Topic]; t != nil {
+		if t := s.view.topics[p.Topic]; t != nil && s.config.readsDirectly(p) {
 			wanted = append(wanted, wire.Partition{Topic: t.ID, Number: p.Partition})
 		}
 	}
@@ -118,7 +120,7 @@ func (s *Consumer) loadCommitted(ctx context.Context) error {
 	fresh := s.cursorsWhere(func(c *cursor) bool { return c.next.kind == atCommitted })
 	return s.member.exchangeOffsets(ctx, wire.KindCommitted, fresh, func(c *cursor, offset int64) {
 		if c.next, c.committed = AtOffset(offset), offset; offset < 0 {
-			c.next = s.config.Start
+			c.next = s.config.startOf(c.TopicPartition)
 		}
 	})
 }

@@ -35,6 +35,10 @@ type Config struct {
 	ControllerListenerNames string
 	// Cluster makes the broker part of a cluster.
 	Cluster ClusterConfig
+	// NativeAddr is the listener for the native protocol; "" or "off" disables it.
+	NativeAddr string
+	// NativeAdvertisedAddr is the address that native clients are given, if it differs from NativeAddr.
+	NativeAdvertisedAddr string
 	// AdminAddr is where metrics and health are served by HTTP. "off" serves
 	// none. Default "127.0.0.1:9644".
 	AdminAddr string
@@ -196,6 +200,7 @@ type resolved struct {
 
 	listeners          []*endpoint // for clients
 	*endpoint                      // the first of them
+	native             *endpoint   // nil if the native protocol is off
 	controllerListener address     // zero unless KafkaAddr has one
 	peering            *peering    // nil on a standalone broker
 }
@@ -213,6 +218,7 @@ func (c *Config) resolve() (*resolved, error) {
 		fault(errors.New("data-dir is empty"))
 	}
 	fault(r.resolveListeners())
+	fault(r.resolveNative())
 	if c.AdminAddr != AdminOff {
 		switch at, err := parseAddress(c.AdminAddr); {
 		case err != nil:

@@ -11,7 +11,7 @@ import (
 	"ringlog/net/stream"
 )
 
-// listenerGroup presents all Kafka listeners as one. It is never empty, and its members share
+// listenerGroup presents all client listeners as one. It is never empty, and its members share
 // their metrics.
 type listenerGroup []listener
 
@@ -34,7 +34,7 @@ func (g listenerGroup) Shutdown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// listenKafka starts to serve the Kafka protocol on every client listener.
+// listenKafka starts to serve the Kafka protocol on every client listener, and the native protocol if it is enabled.
 func (s *Server) listenKafka(ctx context.Context, options stream.Options) (listener, error) {
 	options.Metrics = new(stream.Metrics)
 	var group listenerGroup
@@ -49,11 +49,22 @@ func (s *Server) listenKafka(ctx context.Context, options stream.Options) (liste
 		if len(s.config.listeners) > 1 {
 			s.config.Logger.Info("listener started", "name", e.name, "address", l.Addr().String(), "advertised", advertised.String())
 		}
-		if !e.listen.loopback() {
-			s.config.Logger.Warn("the listener is open to other machines, without encryption or authentication", "address", l.Addr().String())
+		s.warnIfExposed(e, l)
+	}
+	if s.config.native != nil {
+		l, err := s.listenNative(ctx, options)
+		if err != nil {
+			return nil, errors.Join(err, group.Shutdown(ctx))
 		}
+		group = append(group, l)
 	}
 	return group, nil
+}
+
+func (s *Server) warnIfExposed(e *endpoint, l listener) {
+	if !e.listen.loopback() {
+		s.config.Logger.Warn("the listener is open to other machines, without encryption or authentication", "address", l.Addr().String())
+	}
 }
 
 // probePort checks before recovery that every listener can bind, and replaces port 0 with a free

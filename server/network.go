@@ -60,6 +60,9 @@ func (c *Config) busyThreads() int {
 	threads := c.Shards
 	if c.NetworkEngine == NetworkLoop {
 		threads += c.NetworkLoops
+		if c.nativeEnabled() {
+			threads += c.NetworkLoops
+		}
 	}
 	return threads
 }

@@ -53,7 +53,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		first, second = second, first // a port in use leaves no new directory behind
 	}
 	for _, step := range []func(context.Context) error{
-		blame("memory", s.probeMemory), first, second, blame("admin-addr", s.openAdmin),
+		blame("memory", s.probeMemory), first, second, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.findCluster, s.openEngine, s.openController, s.openBroker, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
@@ -296,7 +296,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	began = time.Now()
 	err = s.register(ctx, meta.StartBroker{
 		ID: s.config.nodeID, DirectoryID: s.identity.directoryID, Host: advertised.host, Port: int32(advertised.port),
-		Rack: s.config.rack, LogsEpochMax: recovered.EpochMax, Unmade: recovered.Unmade,
+		Rack: s.config.rack, Native: s.NativeAddr(), LogsEpochMax: recovered.EpochMax, Unmade: recovered.Unmade,
 	})
 	if err != nil {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)

@@ -13,7 +13,7 @@ import (
 
 const (
 	controlsMax    = 64 // concurrent control requests per connection
-	controlTimeout = 30 * time.Second
+	requestTimeout = 30 * time.Second
 	decodedFactor  = 64 // heap bytes per request byte, response included
 )
 
@@ -75,7 +75,7 @@ func (c *call) run(serve handler) {
 	reply := frontend.Reply{Release: c.release}
 	defer func() { c.slots.complete(reply) }()
 	defer c.contain()
-	ctx, cancel := context.WithTimeout(c.ctx, controlTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
 	response, err := serve(c, ctx)
 	out := appendResponse(new(wire.Codec), nil, c.header, response, err)

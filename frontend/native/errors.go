@@ -25,7 +25,7 @@ var codes = []struct {
 	{wire.CodeCorrupt, []error{broker.ErrCorruptLog}},
 	{wire.CodeStorage, []error{broker.ErrLogOffline, broker.ErrNoSpace, broker.ErrStorage, broker.ErrUnreadable}},
 	{wire.CodeNotLeader, []error{broker.ErrNotLeader, broker.ErrReplicaNotLeader, broker.ErrLogClosed, broker.ErrUnknownLog, broker.ErrTruncated, broker.ErrClosed}},
-	{wire.CodeNotEnoughReplicas, []error{broker.ErrNotEnoughReplicas}},
+	{wire.CodeNotEnoughReplicas, []error{broker.ErrNotEnoughReplicas, broker.ErrNotEnoughReplicasAfterAppend}},
 	{wire.CodeTooLarge, []error{broker.ErrBatchTooLarge, record.ErrDecompressedTooLarge, group.ErrCommitTooLarge}},
 	{wire.CodeOutOfOrderSequence, []error{broker.ErrOutOfOrderSequence}},
 	{wire.CodeDuplicateSequence, []error{broker.ErrDuplicateSequence}},
@@ -41,8 +41,8 @@ var codes = []struct {
 		group.ErrInvalidGroupID, group.ErrInvalidRequest, group.ErrGroupNotFound, group.ErrGroupFull, group.ErrMembersFull,
 		group.ErrOffsetsFull, group.ErrInconsistentProtocol, group.ErrUnsupportedVersion,
 	}},
-	{wire.CodeTimedOut, []error{context.DeadlineExceeded, context.Canceled}},
-	{wire.CodeUnavailable, []error{broker.ErrControlPlane, broker.ErrNoProducerIDs}},
+	{wire.CodeTimedOut, []error{broker.ErrReplicationTimedOut, context.DeadlineExceeded, context.Canceled}},
+	{wire.CodeUnavailable, []error{broker.ErrOffsetNotAvailable, broker.ErrControlPlane, broker.ErrNoProducerIDs}},
 }
 
 func codeOf(err error) wire.Code {

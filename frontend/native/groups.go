@@ -89,7 +89,7 @@ func (c *call) committed(ctx context.Context, request *wire.GroupOffsets) (wire.
 		fetch.Topics = append(fetch.Topics, group.OffsetFetchTopic{Topic: name, ID: p.Partition.Topic,
 			Partitions: []group.OffsetFetchPartition{{Partition: p.Partition.Number, Err: err}}})
 	}
-	result, err := broker.AskGroup[*group.OffsetsFetched](ctx, c.broker, fetch.GroupID, fetch)
+	result, err := broker.AwaitGroup[*group.OffsetsFetched](ctx, c.broker.StartFetchOffsets(ctx, fetch))
 	if err != nil {
 		return nil, err
 	}

@@ -51,6 +51,7 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 	c.session, c.header, c.frame = s, h, frame
 	p := s.broker.NewProduce()
 	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
+	p.Timeout = requestTimeout
 	part := p.Add()
 	part.Partition, part.Records = c.request.Partition.Number, c.request.Batch
 	switch {

@@ -84,6 +84,7 @@ func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire
 	if request.Isolation != 0 {
 		return nil, errNoTransactions
 	}
+	ctx = c.broker.ShareConfirmation(ctx)
 	for i := range request.Positions {
 		p := &request.Positions[i]
 		offset, err := c.listOffset(ctx, p.Partition, p.Offset)
