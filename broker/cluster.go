@@ -48,6 +48,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
 		},
 	}, b.options.Cluster.Dial))
+	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	return nil
 }
 
@@ -95,6 +96,8 @@ func (b *Broker) ServeReplication(from int32, conn net.Conn) {
 // ServePeerCall handles a request from another broker's Cluster.Call.
 func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
 	switch method {
+	case methodSurvey:
+		return b.serveSurvey(ctx, body)
 	case methodObserveLag:
 		return b.lag.serveObserve(ctx, body)
 	case methodLagSnapshot:

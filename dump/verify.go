@@ -26,10 +26,6 @@ type Options struct {
 	Progress func(done, total int64)
 }
 
-// partitionEpochUnmade is the partition epoch at which a log may never have been made: the
-// same as for package broker, which makes one then.
-const partitionEpochUnmade = 0
-
 // verifier is the state of one Verify.
 type verifier struct {
 	store    *Store
@@ -198,17 +194,18 @@ func (v *verifier) image() {
 	for topic := range image.Topics() {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
-			if !hosts(p, v.options.NodeID) {
+			log, hosted := p.Log(v.options.NodeID)
+			if !hosted {
 				continue
 			}
-			named[p.LogID] = true
+			named[log.ID] = true
 			label := fmt.Sprintf("%s-%d", topic.Name, p.ID)
 			switch {
-			case there[p.LogID]:
-			case p.PartitionEpoch == partitionEpochUnmade && !v.wasWritten(p.LogID) || v.options.Live:
-				v.report.note(p.LogID.String(), label, "the partition has no log yet; the broker creates one at startup")
+			case there[log.ID]:
+			case !log.Made && !v.wasWritten(log.ID) || v.options.Live:
+				v.report.note(log.ID.String(), label, "the partition has no log yet; the broker creates one at startup")
 			default:
-				v.report.damage(Damage{Severity: Lost, File: p.LogID.String(), Log: label, What: "the partition had a log and its directory is gone", Do: doRestore})
+				v.report.damage(Damage{Severity: Lost, File: log.ID.String(), Log: label, What: "the partition had a log and its directory is gone", Do: doRestore})
 			}
 		}
 	}
@@ -227,15 +224,6 @@ func (v *verifier) image() {
 func (v *verifier) wasWritten(id meta.LogID) bool {
 	last := v.last[id]
 	return last.Durable > 0 || last.Limit > 0 || v.journals != nil && len(v.journals.entries[id]) > 0
-}
-
-func hosts(p *meta.Partition, node int32) bool {
-	for _, replica := range p.Replicas {
-		if replica == node {
-			return true
-		}
-	}
-	return false
 }
 
 // label is what a log's manifest calls it.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 	"ringlog/meta"
 )
 
@@ -28,7 +28,7 @@ type Controller struct {
 
 	proposals chan *proposal
 	slots     chan struct{} // one per command that is proposed and not yet answered
-	inputs    chan func(*quorum.Node)
+	inputs    chan func(*raftnode.Node)
 	closing   chan struct{} // closed by Close
 	closeOnce sync.Once
 	stopped   chan struct{} // closed when the loop has ended and err is set
@@ -99,7 +99,7 @@ func create(dir string, who identity, voters []int32) error {
 	}
 	ids := make([]uint64, len(voters))
 	for i, voter := range voters {
-		ids[i] = quorum.RaftID(image, voter)
+		ids[i] = raftnode.RaftID(image, voter)
 	}
 	return createStore(dir, who, snapshot{at: position{index: 1, term: 1}, voters: ids, image: meta.AppendImage(nil, image)})
 }
@@ -120,11 +120,11 @@ func newController(options Options, s *store) (*Controller, error) {
 		if m, _ := image.Member(options.NodeID); options.DirectoryID != ([16]byte{}) && m.DirectoryID != options.DirectoryID {
 			return nil, fmt.Errorf("%w: this data directory was removed from the cluster", ErrWrongNode)
 		}
-		s.conf = quorum.ConfState(image)
+		s.conf = raftnode.ConfState(image)
 	}
 	c := &Controller{
 		options: options, log: options.Logger,
-		proposals: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*quorum.Node)),
+		proposals: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*raftnode.Node)),
 		closing: make(chan struct{}), stopped: make(chan struct{}), ready: make(chan struct{}),
 	}
 	c.subscribers.all = make(map[*subscriber]struct{})
@@ -135,13 +135,13 @@ func newController(options Options, s *store) (*Controller, error) {
 		return nil, fmt.Errorf("raftctl: generating a session id: %w", err)
 	}
 	err = guard(func() (err error) {
-		c.loop.node, err = quorum.New(options.NodeID, s, image, binary.LittleEndian.Uint64(session), raftLogger{options.Logger})
+		c.loop.node, err = raftnode.New(options.NodeID, s, image, binary.LittleEndian.Uint64(session), raftLogger{options.Logger})
 		return err
 	}, s.corruptPanic)
 	if err != nil {
 		return nil, err
 	}
-	c.raftID = quorum.RaftID(image, options.NodeID)
+	c.raftID = raftnode.RaftID(image, options.NodeID)
 	c.publishStatus()
 	return c, nil
 }
@@ -185,7 +185,7 @@ func (c *Controller) Err() error {
 // returns what meta.Apply answered. A command is not proposed twice: after
 // ErrUnknownOutcome the caller looks at the image, or asks again if that is harmless.
 func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
-	encoded := quorum.Encode(command)
+	encoded := raftnode.Encode(command)
 	if size := len(encoded.Data) - envelopeBytes; size > CommandBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, CommandBytesMax)
 	}
@@ -197,7 +197,7 @@ func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Re
 	case <-c.stopped:
 		return nil, c.endError()
 	}
-	p := &proposal{ctx: ctx, command: encoded, outcome: make(chan quorum.Outcome, 1)}
+	p := &proposal{ctx: ctx, command: encoded, outcome: make(chan raftnode.Outcome, 1)}
 	select {
 	case c.proposals <- p:
 	case <-ctx.Done():

@@ -3,7 +3,7 @@ package raftctl
 import (
 	"errors"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 	"ringlog/meta"
 )
 
@@ -13,10 +13,10 @@ var (
 	ErrClosed = errors.New("raftctl: controller is closed")
 	// ErrNoLeader is returned when the quorum has no leader to take a command: most
 	// voters are down, or an election is under way. Nothing has happened.
-	ErrNoLeader = quorum.ErrNoLeader
+	ErrNoLeader = raftnode.ErrNoLeader
 	// ErrUnknownOutcome is returned when the caller stopped waiting for a command
 	// that was already proposed: it may still be applied.
-	ErrUnknownOutcome = quorum.ErrUnknownOutcome
+	ErrUnknownOutcome = raftnode.ErrUnknownOutcome
 	// ErrTooLarge is returned for a command larger than CommandBytesMax.
 	ErrTooLarge = errors.New("raftctl: command is too large")
 	// ErrFailed is returned after the store failed: the first error, wrapped,

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 	"ringlog/meta"
 )
 
@@ -88,7 +88,7 @@ func (s *store) inspect(tx *bbolt.Tx, i *Inspection) error {
 		if err != nil {
 			return s.corrupt(err.Error())
 		}
-		content, err := quorum.Decode(entry)
+		content, err := raftnode.Decode(entry)
 		if err != nil {
 			return asCorrupt(err)
 		}

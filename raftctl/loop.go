@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 	"ringlog/meta"
 )
 
@@ -19,7 +19,7 @@ const proposalsPerRound = 256
 
 // loop is what the loop goroutine owns.
 type loop struct {
-	node    *quorum.Node
+	node    *raftnode.Node
 	store   *store
 	waiting map[uint64]*proposal // by sequence number
 }
@@ -27,8 +27,8 @@ type loop struct {
 // proposal is one command on its way.
 type proposal struct {
 	ctx     context.Context
-	command quorum.Proposal
-	outcome chan quorum.Outcome
+	command raftnode.Proposal
+	outcome chan raftnode.Outcome
 }
 
 // run is the loop: it takes what came, lets raft think, and carries out what
@@ -105,7 +105,7 @@ func (c *Controller) proposeWaiting() {
 func (c *Controller) propose(p *proposal) {
 	sequence, err := c.loop.node.Propose(p.command)
 	if err != nil {
-		p.outcome <- quorum.Outcome{Err: err}
+		p.outcome <- raftnode.Outcome{Err: err}
 		return
 	}
 	c.loop.waiting[sequence] = p

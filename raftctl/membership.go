@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 	"ringlog/meta"
 )
 
@@ -18,7 +18,7 @@ type Snapshot struct {
 // Snapshot returns the current metadata for a node that has just joined.
 func (c *Controller) Snapshot(ctx context.Context) (Snapshot, error) {
 	taken := make(chan Snapshot, 1)
-	err := c.input(ctx, func(node *quorum.Node) {
+	err := c.input(ctx, func(node *raftnode.Node) {
 		defer close(taken)
 		term, _ := node.Applied()
 		taken <- Snapshot{ClusterID: c.options.ClusterID, Term: term, Image: meta.AppendImage(nil, node.Image())}
@@ -35,17 +35,17 @@ func createJoined(dir string, who identity, from *Snapshot) error {
 	if err != nil {
 		return fmt.Errorf("raftctl: snapshot from the cluster: %w", err)
 	}
-	return createStore(dir, who, snapshot{at: position{image.Index, from.Term}, voters: quorum.ConfState(image).Voters, image: from.Image})
+	return createStore(dir, who, snapshot{at: position{image.Index, from.Term}, voters: raftnode.ConfState(image).Voters, image: from.Image})
 }
 
 // PeerDied reports that a broker's process is gone. If it led the quorum, an election starts early.
 func (c *Controller) PeerDied(ctx context.Context, broker int32) error {
-	return c.input(ctx, func(node *quorum.Node) { node.PeerDied(broker) })
+	return c.input(ctx, func(node *raftnode.Node) { node.PeerDied(broker) })
 }
 
 // Resign starts to transfer the leadership of the quorum. It returns false if this broker does not lead, or if no
 // other voter can.
 func (c *Controller) Resign(ctx context.Context) bool {
 	started := make(chan bool, 1)
-	return c.input(ctx, func(node *quorum.Node) { defer close(started); started <- node.Resign() }) == nil && <-started
+	return c.input(ctx, func(node *raftnode.Node) { defer close(started); started <- node.Resign() }) == nil && <-started
 }

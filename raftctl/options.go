@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 	// a twentieth of it.
 	CommandBytesMax = 8 << 20
 	// envelopeBytes precede each command in the log.
-	envelopeBytes = quorum.EnvelopeBytes
+	envelopeBytes = raftnode.EnvelopeBytes
 	// proposalsMax bounds the commands that are proposed and not yet answered.
 	proposalsMax = 1024
 )

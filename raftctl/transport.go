@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"ringlog/internal/quorum"
+	"ringlog/internal/raftnode"
 )
 
 // Transport carries raft's messages to the other voters; the network implements it and
@@ -30,7 +30,7 @@ type Message struct {
 }
 
 // brokerID turns raft's id into a broker's; -1 is nobody.
-func brokerID(id uint64) int32 { return quorum.NodeID(id) }
+func brokerID(id uint64) int32 { return raftnode.NodeID(id) }
 
 // Receive takes a message from another voter. It waits while the controller is busy; a
 // message that is not for this broker or cannot be read is an error.
@@ -42,26 +42,26 @@ func (c *Controller) Receive(ctx context.Context, data []byte) error {
 	if message.GetTo() != c.raftID || raft.IsLocalMsg(message.GetType()) {
 		return fmt.Errorf("raftctl: message %s to %d does not belong here", message.GetType(), brokerID(message.GetTo()))
 	}
-	return c.input(ctx, func(node *quorum.Node) { node.Step(message) })
+	return c.input(ctx, func(node *raftnode.Node) { node.Step(message) })
 }
 
 // Sent reports what became of a message.
 func (c *Controller) Sent(ctx context.Context, message Message, cause error) error {
-	return c.input(ctx, func(node *quorum.Node) {
+	return c.input(ctx, func(node *raftnode.Node) {
 		if cause != nil {
-			node.Raft.ReportUnreachable(quorum.RaftID(node.Image(), message.To))
+			node.Raft.ReportUnreachable(raftnode.RaftID(node.Image(), message.To))
 		}
 		if message.Snapshot {
 			status := raft.SnapshotFinish
 			if cause != nil {
 				status = raft.SnapshotFailure
 			}
-			node.Raft.ReportSnapshot(quorum.RaftID(node.Image(), message.To), status)
+			node.Raft.ReportSnapshot(raftnode.RaftID(node.Image(), message.To), status)
 		}
 	})
 }
 
-func (c *Controller) input(ctx context.Context, step func(*quorum.Node)) error {
+func (c *Controller) input(ctx context.Context, step func(*raftnode.Node)) error {
 	select {
 	case c.inputs <- step:
 		return nil

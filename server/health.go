@@ -13,6 +13,9 @@ import (
 func (s *Server) health(context.Context) admin.Health {
 	switch state(s.state.Load()) {
 	case stateStarting:
+		if s.config.peering != nil {
+			return admin.Health{Alive: true, Sentence: "starting: joining the cluster and opening logs"}
+		}
 		return admin.Health{Alive: true, Sentence: "starting: logs are being opened"}
 	case stateStopping, stateStopped:
 		return admin.Health{Alive: true, Sentence: "stopping"}
@@ -39,6 +42,9 @@ func (s *Server) health(context.Context) admin.Health {
 	case logs.OldestOperation >= diskHungAfter:
 		health.Ready, health.Healthy = false, false
 		health.Sentence = fmt.Sprintf("the disk has not responded for %v", logs.OldestOperation.Round(time.Second))
+	case !s.controller.Image().Alive(s.config.nodeID):
+		health.Healthy = false
+		health.Sentence = "fenced by the controller: this broker leads no partitions"
 	case s.broker.OfflineLogs() > 0:
 		health.Healthy = false
 		health.Sentence = fmt.Sprintf("serving, but %d log(s) could not be opened and are offline; see the broker log", s.broker.OfflineLogs())

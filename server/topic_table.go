@@ -128,7 +128,7 @@ func (l *topicLook) count(topic *broker.Topic, node int32) {
 			continue
 		}
 		l.partitions.led++
-		if len(partition.ISR) < len(partition.Replicas) {
+		if len(partition.ISR) < len(partition.Established()) {
 			l.partitions.underReplicated++
 		}
 		if len(partition.ISR) < partition.MinInSync(topic.Config.MinInsyncReplicas) {

@@ -132,7 +132,7 @@ func (a *alteration) resolve(key resourceKey, change *meta.ConfigAlteration) err
 		if err != nil {
 			return fmt.Errorf("%w: node id must be an integer, but it is: %s", errInvalidRequest, clip(key.name))
 		}
-		if int32(id) != a.broker.NodeID() {
+		if _, member := a.broker.Image().Member(int32(id)); !member && int32(id) != a.broker.NodeID() {
 			return fmt.Errorf("%w: unexpected broker id, expected %d or an empty string, but received %s", broker.ErrUnknownBroker, a.broker.NodeID(), clip(key.name))
 		}
 		change.Broker = int32(id)

@@ -6,10 +6,8 @@ package kafka
 //	1    or any live replica, be it not in sync (KIP-460); an error for the whole answer
 //	2    flexible
 //
-// A leader never leaves its partition while its broker is there, and elections among several
-// brokers are not there yet: who leads already is ELECTION_NOT_NEEDED, and what is led by
-// nobody stays so. As in Kafka, a request for all partitions is answered with those only of
-// which there is something to tell.
+// As in Kafka, the response to a request for all partitions omits those that need no election. After an unclean
+// election, the error message says what may have been lost.
 
 import (
 	"context"
@@ -28,82 +26,52 @@ const (
 	electionUnclean   = 1
 )
 
-// Errors of elections.
-var (
-	errElectionNotNeeded      = errors.New("kafka: leader election not needed for topic partition")
-	errPreferredNotAvailable  = errors.New("kafka: the preferred leader was not available")
-	errEligibleLeadersMissing = errors.New("kafka: eligible topic partition leaders are not available")
-)
-
-func electLeaders(_ context.Context, c *call, asked *kmsg.ElectLeadersRequest, answer *kmsg.ElectLeadersResponse) {
+func electLeaders(ctx context.Context, c *call, asked *kmsg.ElectLeadersRequest, answer *kmsg.ElectLeadersResponse) {
 	if asked.ElectionType != electionPreferred && asked.ElectionType != electionUnclean {
 		answer.ErrorCode = c.failed(fmt.Errorf("%w: unknown election type %d", errInvalidRequest, asked.ElectionType))
 		return
 	}
-	image := c.session.protocol.broker.Image()
-	if asked.Topics == nil {
-		for topic := range image.Topics() {
-			c.electAll(image, topic, asked.ElectionType, answer)
+	ctx, cancel := within(ctx, asked.TimeoutMillis)
+	defer cancel()
+	b := c.session.protocol.broker
+	names := electionNames(b.Image(), asked)
+	var losses []string
+	var errs []error
+	if asked.ElectionType == electionUnclean {
+		losses, errs = b.ElectUnclean(ctx, names)
+	} else {
+		errs = b.ElectPreferred(ctx, names)
+	}
+	for i, name := range names {
+		if asked.Topics == nil && errors.Is(errs[i], meta.ErrElectionNotNeeded) {
+			continue
 		}
-		return
+		result := kmsg.ElectLeadersResponseTopicPartition{Partition: name.Partition}
+		if result.ErrorCode, result.ErrorMessage = c.answerTo(errs[i]); errs[i] == nil && losses != nil {
+			result.ErrorMessage = new(losses[i][:min(len(losses[i]), messageBytesMax)])
+		}
+		if n := len(answer.Topics); n == 0 || answer.Topics[n-1].Topic != name.Topic {
+			answer.Topics = append(answer.Topics, kmsg.ElectLeadersResponseTopic{Topic: name.Topic})
+		}
+		topic := &answer.Topics[len(answer.Topics)-1]
+		topic.Partitions = append(topic.Partitions, result)
+	}
+}
+
+// electionNames returns the requested partitions, each once.
+func electionNames(image *meta.Image, asked *kmsg.ElectLeadersRequest) (names []broker.PartitionName) {
+	if asked.Topics == nil {
+		for topic, p := range image.Partitions() {
+			names = append(names, broker.PartitionName{Topic: topic.Name, Partition: p.ID})
+		}
 	}
 	seen := make(map[broker.PartitionName]bool)
-	for i := range asked.Topics {
-		elected := kmsg.NewElectLeadersResponseTopic()
-		elected.Topic = asked.Topics[i].Topic
-		for _, number := range asked.Topics[i].Partitions {
-			if name := (broker.PartitionName{Topic: elected.Topic, Partition: number}); !seen[name] {
-				seen[name] = true
-				elected.Partitions = append(elected.Partitions, c.elected(number, electionOf(image, name, asked.ElectionType)))
+	for _, topic := range asked.Topics {
+		for _, number := range topic.Partitions {
+			if name := (broker.PartitionName{Topic: topic.Topic, Partition: number}); !seen[name] {
+				names, seen[name] = append(names, name), true
 			}
 		}
-		answer.Topics = append(answer.Topics, elected)
 	}
-}
-
-// electAll answers for the partitions of a topic that have another answer than that no
-// election is needed.
-func (c *call) electAll(image *meta.Image, topic *meta.Topic, kind int8, answer *kmsg.ElectLeadersResponse) {
-	elected := kmsg.NewElectLeadersResponseTopic()
-	elected.Topic = topic.Name
-	for i := range topic.Partitions {
-		if err := election(image, &topic.Partitions[i], kind); !errors.Is(err, errElectionNotNeeded) {
-			elected.Partitions = append(elected.Partitions, c.elected(int32(i), err))
-		}
-	}
-	if len(elected.Partitions) > 0 {
-		answer.Topics = append(answer.Topics, elected)
-	}
-}
-
-func (c *call) elected(number int32, err error) kmsg.ElectLeadersResponseTopicPartition {
-	partition := kmsg.NewElectLeadersResponseTopicPartition()
-	partition.Partition = number
-	partition.ErrorCode, partition.ErrorMessage = c.answerTo(err)
-	return partition
-}
-
-// electionOf finds a partition and returns what becomes of its election.
-func electionOf(image *meta.Image, name broker.PartitionName, kind int8) error {
-	topic, ok := image.Topic(name.Topic)
-	if !ok {
-		return fmt.Errorf("%w: no such topic as %s", broker.ErrUnknownTopic, clip(name.Topic))
-	}
-	partition, ok := topic.Partition(name.Partition)
-	if !ok {
-		return fmt.Errorf("%w: no such partition as %s-%d", broker.ErrUnknownPartition, name.Topic, name.Partition)
-	}
-	return election(image, partition, kind)
-}
-
-// election returns what becomes of a partition's election; never nil.
-func election(image *meta.Image, partition *meta.Partition, kind int8) error {
-	_, led := image.Broker(partition.Leader)
-	switch {
-	case led && (kind == electionUnclean || partition.Leader == partition.Replicas[0]):
-		return errElectionNotNeeded
-	case kind == electionUnclean:
-		return errEligibleLeadersMissing
-	}
-	return errPreferredNotAvailable
+	return names
 }

@@ -155,9 +155,7 @@ var codes = []struct {
 	{errSecurityDisabled, kerr.SecurityDisabled},
 	{errNoAuthentication, kerr.IllegalSaslState},
 	{errNoQuorum, kerr.UnsupportedVersion},
-	{errElectionNotNeeded, kerr.ElectionNotNeeded},
-	{errPreferredNotAvailable, kerr.PreferredLeaderNotAvailable},
-	{errEligibleLeadersMissing, kerr.EligibleLeadersNotAvailable},
+	{broker.ErrNoLiveReplica, kerr.EligibleLeadersNotAvailable},
 
 	// Who ran out of time hears that, not who was being asked.
 	{context.DeadlineExceeded, kerr.RequestTimedOut},

@@ -2,14 +2,34 @@ package kafka
 
 // ListPartitionReassignments (key 46): version 0 (KIP-455).
 //
-// Replicas do not move between brokers yet, so that none is ever on its way: as in Kafka, a
-// partition that is not being reassigned, or does not exist, is left out.
+// As in Kafka, a partition that is not being reassigned, or does not exist, is left out.
 
 import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/broker"
 )
 
-func listPartitionReassignments(context.Context, *call, *kmsg.ListPartitionReassignmentsRequest, *kmsg.ListPartitionReassignmentsResponse) {
+func listPartitionReassignments(_ context.Context, c *call, request *kmsg.ListPartitionReassignmentsRequest, response *kmsg.ListPartitionReassignmentsResponse) {
+	wanted := make(map[broker.PartitionName]bool)
+	for _, topic := range request.Topics {
+		for _, number := range topic.Partitions {
+			wanted[broker.PartitionName{Topic: topic.Topic, Partition: number}] = true
+		}
+	}
+	for topic := range c.session.protocol.broker.Image().Topics() {
+		listed := kmsg.ListPartitionReassignmentsResponseTopic{Topic: topic.Name}
+		for _, p := range topic.Partitions {
+			if p.Reassigning() && (request.Topics == nil || wanted[broker.PartitionName{Topic: topic.Name, Partition: p.ID}]) {
+				listed.Partitions = append(listed.Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
+					Partition: p.ID, Replicas: p.Replicas, AddingReplicas: p.Adding(), RemovingReplicas: p.Removing(),
+				})
+			}
+		}
+		if len(listed.Partitions) > 0 {
+			response.Topics = append(response.Topics, listed)
+		}
+	}
 }

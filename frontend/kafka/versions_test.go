@@ -249,6 +249,13 @@ func TestEveryAdvertisedVersionIsAnsweredInItsOwnLayout(t *testing.T) {
 			return r
 		},
 		kmsg.ListPartitionReassignments: func(int16) kmsg.Request { return kmsg.NewPtrListPartitionReassignmentsRequest() },
+		kmsg.UnregisterBroker:           func(int16) kmsg.Request { return kmsg.NewPtrUnregisterBrokerRequest() },
+		kmsg.AddRaftVoter:               func(int16) kmsg.Request { return kmsg.NewPtrAddRaftVoterRequest() },
+		kmsg.RemoveRaftVoter:            func(int16) kmsg.Request { return kmsg.NewPtrRemoveRaftVoterRequest() },
+		kmsg.AlterPartitionAssignments: func(int16) kmsg.Request {
+			partitions := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}, {Partition: 1, Replicas: []int32{7}}}
+			return &kmsg.AlterPartitionAssignmentsRequest{Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: "orders", Partitions: partitions}}}
+		},
 		kmsg.ElectLeaders: func(int16) kmsg.Request {
 			r := kmsg.NewPtrElectLeadersRequest()
 			for _, name := range names {

@@ -1,4 +1,4 @@
-package quorum
+package raftnode
 
 import (
 	"encoding/binary"

@@ -1,6 +1,6 @@
-// Package quorum is one node of the metadata quorum as a state machine: etcd raft and meta.Apply over a storage
+// Package raftnode is one node of the metadata quorum as a state machine: etcd raft and meta.Apply over a storage
 // interface, without goroutines, clocks or sockets. raftctl drives it in a broker.
-package quorum
+package raftnode
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package quorum
+package raftnode
 
 import (
 	"go.etcd.io/raft/v3/raftpb"

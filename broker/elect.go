@@ -1,0 +1,184 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/group"
+	"ringlog/meta"
+)
+
+const (
+	methodSurvey = "broker.survey"
+	// surveyTimeout bounds the wait for the brokers' log ends before an unclean election.
+	surveyTimeout = 3 * time.Second
+	// uncleanInterval is how often the controller checks for partitions with unclean.leader.election.enable.
+	uncleanInterval = time.Second
+)
+
+// ErrNoLiveReplica is returned by an unclean election when no replica of the partition responds.
+var ErrNoLiveReplica = errors.New("broker: no replica of the partition is available")
+
+// ElectPreferred makes each partition's first replica its leader, and returns one error per partition.
+func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []error {
+	image, errs := b.Image(), make([]error, len(names))
+	var command meta.ElectLeaders
+	for i, name := range names {
+		switch topic, p, err := findPartition(image, name); {
+		case err != nil:
+			errs[i] = err
+		case p.Leader == p.Replicas[0]:
+			errs[i] = meta.ErrElectionNotNeeded
+		default:
+			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: p.Replicas[0]})
+		}
+	}
+	b.proposeRemaining(ctx, command, errs)
+	return errs
+}
+
+// ElectUnclean gives each leaderless partition to the live replica with the most recent log. For each partition it
+// returns an error, or a sentence on what may have been lost.
+func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losses []string, errs []error) {
+	image := b.Image()
+	losses, errs = make([]string, len(names)), make([]error, len(names))
+	survivors := b.survey(ctx, image, slices.DeleteFunc(slices.Clone(names), func(name PartitionName) bool {
+		_, p, err := findPartition(image, name)
+		return err != nil || p.Leader != meta.NoLeader
+	}))
+	var command meta.ElectLeaders
+	for i, name := range names {
+		switch topic, p, err := findPartition(image, name); {
+		case err != nil:
+			errs[i] = err
+		case p.Leader != meta.NoLeader:
+			errs[i] = meta.ErrElectionNotNeeded
+		case !survivors[name].HasLog:
+			errs[i] = ErrNoLiveReplica
+		default:
+			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: survivors[name].Broker, Unclean: true})
+		}
+	}
+	b.proposeRemaining(ctx, command, errs)
+	for i, name := range names {
+		if s := survivors[name]; errs[i] == nil {
+			slices.Sort(s.Groups)
+			losses[i] = fmt.Sprintf("broker %d leads; records from offset %d on may be lost; affected groups: %q", s.Broker, s.Committed, s.Groups)
+			b.log.Error("unclean leader election: acknowledged records may be lost", "topic", name.Topic, "partition", name.Partition,
+				"leader", s.Broker, "from", s.Committed, "end", s.End, "groups", fmt.Sprintf("%q", s.Groups))
+		}
+	}
+	return losses, errs
+}
+
+// survivor is what a broker has of a leaderless partition.
+type survivor struct {
+	PartitionName
+	Broker int32
+	HasLog bool
+	Epoch  int32
+	// Records between Committed and End may differ from those that the lost leader committed.
+	Committed, End int64
+	Groups         []string // with a committed offset in the partition
+}
+
+// survey asks all live brokers, and returns each partition's best replica together with all its groups.
+func (b *Broker) survey(ctx context.Context, image *meta.Image, names []PartitionName) map[PartitionName]survivor {
+	request, err := json.Marshal(names)
+	if err != nil || len(names) == 0 || b.options.Cluster == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	responses := make([][]survivor, len(image.Brokers()))
+	var calls sync.WaitGroup
+	for i, peer := range image.Brokers() {
+		if !peer.Fenced {
+			calls.Go(func() {
+				if body, err := b.options.Cluster.Call(ctx, peer.ID, methodSurvey, request); err == nil {
+					_ = json.Unmarshal(body, &responses[i])
+				}
+			})
+		}
+	}
+	calls.Wait()
+	for i, peer := range image.Brokers() {
+		if !peer.Fenced && responses[i] == nil {
+			return nil // it may have the best log: wait until it responds or is fenced
+		}
+	}
+	return bestSurvivors(slices.Concat(responses...))
+}
+
+func bestSurvivors(all []survivor) map[PartitionName]survivor {
+	bests := make(map[PartitionName]survivor)
+	for _, s := range all {
+		best := bests[s.PartitionName]
+		groups := append(best.Groups, s.Groups...)
+		if s.HasLog && (!best.HasLog || cmp.Or(cmp.Compare(s.Epoch, best.Epoch), cmp.Compare(s.End, best.End)) > 0) {
+			best = s
+		}
+		best.Groups = groups
+		bests[s.PartitionName] = best
+	}
+	return bests
+}
+
+func (b *Broker) serveSurvey(ctx context.Context, request []byte) ([]byte, error) {
+	var names []PartitionName
+	if err := json.Unmarshal(request, &names); err != nil {
+		return nil, err
+	}
+	groups, found := b.groupsByPartition(ctx), make([]survivor, len(names))
+	for i, name := range names {
+		s := survivor{PartitionName: name, Broker: b.options.NodeID, Groups: groups[name]}
+		if topic, err := b.Topic([]byte(name.Topic)); err == nil && topic.localLog(name.Partition) != nil {
+			s.Epoch, s.End, s.HasLog = b.LogEnd(topic.ID, name.Partition)
+			s.Committed = topic.localLog(name.Partition).Frontiers().HighWatermark
+		}
+		found[i] = s
+	}
+	return json.Marshal(found)
+}
+
+// groupsByPartition lists the groups of this broker's loaded coordinators by the partitions they have committed in.
+func (b *Broker) groupsByPartition(ctx context.Context) map[PartitionName][]string {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout/2)
+	defer cancel()
+	pages, _ := AskAllGroups[*group.PositionsPage](ctx, b, func() any { return &group.Positions{OffsetsMax: lagOffsetsMax} })
+	groups := make(map[PartitionName][]string)
+	for _, page := range pages {
+		for _, g := range page.Groups {
+			for _, topic := range g.Topics {
+				for _, position := range topic.Partitions {
+					name := PartitionName{topic.Topic, position.Partition}
+					groups[name] = append(groups[name], g.GroupID)
+				}
+			}
+		}
+	}
+	return groups
+}
+
+// electUncleanWhereEnabled applies unclean.leader.election.enable while this broker is the controller.
+func (b *Broker) electUncleanWhereEnabled() {
+	for ; b.closing.Err() == nil; sleep(b.closing, uncleanInterval) {
+		image := b.Image()
+		if image.ControllerID != b.options.NodeID {
+			continue
+		}
+		var names []PartitionName
+		for topic, p := range image.Partitions() {
+			if p.Leader == meta.NoLeader && slices.ContainsFunc(p.Replicas, image.Alive) && b.Defaults().Topic(topic).UncleanLeaderElection {
+				names = append(names, PartitionName{topic.Name, p.ID})
+			}
+		}
+		b.ElectUnclean(b.closing, names)
+	}
+}

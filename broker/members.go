@@ -1,0 +1,84 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+// votersTimeout bounds the wait for the controller to change the voters.
+const votersTimeout = 20 * time.Second
+
+func findMember(image *meta.Image, id int32) (meta.Member, error) {
+	m, ok := image.Member(id)
+	switch {
+	case !image.Clustered():
+		return m, meta.ErrNotClustered
+	case !ok:
+		return m, fmt.Errorf("%w: %d", meta.ErrUnknownBroker, id)
+	}
+	return m, nil
+}
+
+// SetVoter makes a member a voter of the metadata quorum, or a learner. A second voter waits for the third.
+func (b *Broker) SetVoter(ctx context.Context, id int32, voter bool) error {
+	image := b.Image()
+	if _, err := findMember(image, id); err != nil {
+		return err
+	}
+	ids := nominatedExcept(image, id)
+	if voter {
+		ids = append(ids, id)
+	}
+	return b.nominate(ctx, ids, id)
+}
+
+func nominatedExcept(image *meta.Image, id int32) []int32 {
+	_, nominated := image.Voters()
+	return slices.DeleteFunc(nominated, func(other int32) bool { return other == id })
+}
+
+// nominate names the voters and waits until one member has its new role.
+func (b *Broker) nominate(ctx context.Context, ids []int32, changed int32) error {
+	ctx, cancel := context.WithTimeout(ctx, votersTimeout)
+	defer cancel()
+	if _, err := b.proposeChange(ctx, meta.NominateVoters{IDs: ids}); err != nil {
+		return err
+	}
+	return b.await(ctx, func(image *meta.Image) bool {
+		m, _ := image.Member(changed)
+		return m.Voter == m.Nominated || m.Nominated && len(ids) == 2
+	})
+}
+
+// Unregister removes a broker without replicas from the cluster, which stops its process. A live learner, if there
+// is one, takes over its vote.
+func (b *Broker) Unregister(ctx context.Context, id int32) error {
+	image := b.Image()
+	m, err := findMember(image, id)
+	if err != nil {
+		return err
+	}
+	for topic, p := range image.Partitions() {
+		if slices.Contains(p.Replicas, id) {
+			return fmt.Errorf("%w: broker %d still has a replica of %s-%d; use ringlog cluster decommission", meta.ErrInvalidRequest, id, topic.Name, p.ID)
+		}
+	}
+	if m.Voter || m.Nominated {
+		ids, members := nominatedExcept(image, id), image.Members()
+		spare := slices.IndexFunc(members, func(s meta.Member) bool { return !s.Nominated && image.Alive(s.ID) && !image.Cordoned(s.ID) })
+		if m.Nominated && spare >= 0 {
+			ids = append(ids, members[spare].ID)
+		}
+		if err := b.nominate(ctx, ids, id); err != nil {
+			return err
+		}
+	}
+	if _, err = b.proposeChange(ctx, meta.ChangeMember{ID: id, Incarnation: m.Incarnation, Op: meta.MemberRemove}); err == nil {
+		b.log.Info("broker removed from the cluster", "node", id)
+	}
+	return err
+}

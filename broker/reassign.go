@@ -1,0 +1,94 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// Move names the replicas that a partition is to have. Nil Replicas cancels its reassignment.
+type Move struct {
+	PartitionName
+	Replicas []int32
+}
+
+// Reassign starts or cancels reassignments and returns one error per move. The copying goes on in the background.
+func (b *Broker) Reassign(ctx context.Context, moves []Move, allowFactorChange bool) []error {
+	image, errs := b.Image(), make([]error, len(moves))
+	var command meta.ReassignPartitions
+	for i, move := range moves {
+		topic, p, err := findPartition(image, move.PartitionName)
+		if err == nil {
+			err = checkMove(image, p, move.Replicas, allowFactorChange)
+		}
+		if errs[i] = err; err == nil {
+			command.Partitions = append(command.Partitions, meta.Reassignment{Topic: topic.ID, Partition: p.ID, Replicas: move.Replicas})
+		}
+	}
+	if image.Clustered() {
+		b.proposeRemaining(ctx, command, errs)
+	}
+	return errs
+}
+
+func checkMove(image *meta.Image, p *meta.Partition, replicas []int32, allowFactorChange bool) error {
+	switch {
+	case replicas == nil && !p.Reassigning():
+		return meta.ErrNoReassignment
+	case replicas == nil:
+	case len(replicas) == 0 || len(replicas) > meta.ReplicationFactorMax:
+		return fmt.Errorf("%w: a partition has 1 to %d replicas", meta.ErrInvalidReplicaAssignment, meta.ReplicationFactorMax)
+	case !allowFactorChange && len(replicas) != len(p.Assigned()):
+		return fmt.Errorf("%w: the request does not allow a change from %d to %d", meta.ErrInvalidReplicationFactor, len(p.Assigned()), len(replicas))
+	case !image.Clustered() && !slices.Equal(replicas, p.Replicas):
+		return fmt.Errorf("%w: this broker is not part of a cluster", meta.ErrInvalidReplicaAssignment)
+	}
+	return nil
+}
+
+func findPartition(image *meta.Image, name PartitionName) (*meta.Topic, *meta.Partition, error) {
+	topic, ok := image.Topic(name.Topic)
+	if !ok {
+		return nil, nil, ErrUnknownTopic
+	}
+	p, ok := topic.Partition(name.Partition)
+	if !ok {
+		return nil, nil, ErrUnknownPartition
+	}
+	return topic, p, nil
+}
+
+// proposeRemaining proposes a command that has one item for each nil in errs, and stores their outcomes there.
+func (b *Broker) proposeRemaining(ctx context.Context, command meta.Command, errs []error) {
+	if !slices.Contains(errs, nil) {
+		return
+	}
+	applied, err := b.proposeChange(ctx, command)
+	for i := range errs {
+		switch {
+		case errs[i] != nil:
+		case err != nil:
+			errs[i] = err
+		default:
+			errs[i], applied.Errors = applied.Errors[0], applied.Errors[1:]
+		}
+	}
+}
+
+// proposeChange proposes a command whose result is a meta.Applied. What the current image rejects is not proposed.
+func (b *Broker) proposeChange(ctx context.Context, command meta.Command) (meta.Applied, error) {
+	ctx, cancel := b.withClosing(ctx)
+	defer cancel()
+	image := b.Image()
+	if _, _, _, err := meta.Apply(image, image.Index+1, command); err != nil {
+		return meta.Applied{}, err
+	}
+	result, err := b.options.Controller.Propose(ctx, command)
+	if err != nil {
+		return meta.Applied{}, fmt.Errorf("%w: %w", ErrControlPlane, err)
+	}
+	applied := result.(meta.Applied)
+	return applied, b.awaitIndex(ctx, applied.Index)
+}

@@ -1,0 +1,141 @@
+package rebalance
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	rateSetting     = "follower.replication.throttled.rate"
+	replicasSetting = "follower.replication.throttled.replicas"
+	// listedReplicasMax keeps replicasSetting within the size of a configuration value.
+	listedReplicasMax = 1500
+
+	pollInterval = 500 * time.Millisecond
+	// outageMax is for how long polling may fail, as it does during a failover.
+	outageMax = time.Minute
+)
+
+// Execute starts the moves, reports what remains until they are done, removes the throttle and elects the
+// preferred leaders. If ctx ends first, the cluster carries on with the moves.
+func (c *Cluster) Execute(ctx context.Context, plan *Plan, progress func(remaining *Plan)) error {
+	if err := c.throttle(ctx, plan); err != nil {
+		return fmt.Errorf("setting the throttle: %w", err)
+	}
+	if err := c.reassign(ctx, plan.Moves, func(p *Partition) []int32 { return p.To }); err != nil {
+		return err
+	}
+	if err := c.await(ctx, *plan, progress); err != nil {
+		return err
+	}
+	if err := c.unthrottle(ctx); err != nil {
+		return fmt.Errorf("removing the throttle: %w", err)
+	}
+	_, err := c.Elect(ctx, nil, false)
+	return err
+}
+
+// Cancel cancels all reassignments in progress, removes the throttle and returns how many there were.
+func (c *Cluster) Cancel(ctx context.Context) (int, error) {
+	partitions, err := c.partitions(ctx)
+	if err != nil {
+		return 0, err
+	}
+	moves := moving(partitions)
+	return len(moves), cmp.Or(c.reassign(ctx, moves, func(*Partition) []int32 { return nil }), c.unthrottle(ctx))
+}
+
+func (c *Cluster) reassign(ctx context.Context, moves []*Partition, target func(*Partition) []int32) error {
+	var request kadm.AlterPartitionAssignmentsReq
+	for _, p := range moves {
+		request.Assign(p.Topic, p.Partition, target(p))
+	}
+	responses, err := c.admin.AlterPartitionAssignments(ctx, request)
+	for _, r := range responses.Sorted() {
+		if r.Err != nil {
+			return fmt.Errorf("reassigning %s-%d: %s", r.Topic, r.Partition, cmp.Or(r.ErrMessage, r.Err.Error()))
+		}
+	}
+	return err
+}
+
+func (c *Cluster) await(ctx context.Context, plan Plan, progress func(*Plan)) error {
+	for reached := time.Now(); len(plan.Moves) > 0; {
+		progress(&plan)
+		if err := sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+		partitions, err := c.partitions(ctx)
+		if err != nil && time.Since(reached) < outageMax {
+			continue
+		} else if err != nil {
+			return err
+		}
+		if plan.Moves, err = unfinished(plan.Moves, partitions); err != nil {
+			return err
+		}
+		plan.measure(c.sizes(ctx))
+		reached = time.Now()
+	}
+	return nil
+}
+
+func unfinished(moves, current []*Partition) (left []*Partition, err error) {
+	planned := make(map[string]*Partition, len(moves))
+	for _, move := range moves {
+		planned[move.String()] = move
+	}
+	for _, p := range current {
+		switch move := planned[p.String()]; {
+		case move == nil:
+		case !slices.Equal(p.To, move.To):
+			return nil, fmt.Errorf("the move of %s was canceled or replaced", p)
+		case !slices.Equal(p.From, p.To):
+			left = append(left, move)
+		}
+	}
+	return left, nil
+}
+
+func (c *Cluster) throttle(ctx context.Context, plan *Plan) error {
+	if plan.Throttle == 0 {
+		return c.unthrottle(ctx)
+	}
+	lists := map[string][]string{}
+	for _, p := range plan.Moves {
+		for _, id := range p.added() {
+			lists[p.Topic] = append(lists[p.Topic], fmt.Sprintf("%d:%d", p.Partition, id))
+		}
+	}
+	changes := []configChange{setConfig(kmsg.ConfigResourceTypeBroker, "", rateSetting, strconv.FormatInt(plan.Throttle, 10))}
+	for topic, list := range lists {
+		if len(list) > listedReplicasMax {
+			list = []string{"*"}
+		}
+		changes = append(changes, setConfig(kmsg.ConfigResourceTypeTopic, topic, replicasSetting, strings.Join(list, ",")))
+	}
+	return c.alter(ctx, changes...)
+}
+
+// unthrottle covers all topics, because an interrupted run may have throttled any of them.
+func (c *Cluster) unthrottle(ctx context.Context) error {
+	partitions, err := c.partitions(ctx)
+	if err != nil {
+		return err
+	}
+	changes := []configChange{setConfig(kmsg.ConfigResourceTypeBroker, "", rateSetting, "")}
+	for _, p := range partitions {
+		if p.Partition == 0 {
+			changes = append(changes, setConfig(kmsg.ConfigResourceTypeTopic, p.Topic, replicasSetting, ""))
+		}
+	}
+	return c.alter(ctx, changes...)
+}

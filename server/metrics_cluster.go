@@ -1,0 +1,36 @@
+package server
+
+import "ringlog/meta"
+
+// clusterMetrics describe the whole cluster, so every broker reports the same values.
+var clusterMetrics = []metric{
+	{"cluster_active_brokers", "Brokers that are not fenced (Kafka: ActiveBrokerCount).", gauge, countBrokers(false)},
+	{"cluster_fenced_brokers", "Brokers that are down, silent or stalled (Kafka: FencedBrokerCount).", gauge, countBrokers(true)},
+	{"cluster_voters", "Voters of the metadata quorum.", gauge, func(s *sample) float64 { return float64(len(s.quorum.Voters)) }},
+	{"cluster_offline_partitions", "Partitions without a leader (Kafka: OfflinePartitionsCount).", gauge,
+		countPartitions(func(p *meta.Partition) bool { return p.Leader == meta.NoLeader })},
+	{"cluster_imbalanced_partitions", "Partitions not led by their first replica (Kafka: PreferredReplicaImbalanceCount).", gauge,
+		countPartitions(func(p *meta.Partition) bool { return p.Leader != p.Replicas[0] })},
+	{"cluster_reassigning_partitions", "Partitions that are being reassigned (Kafka: ReassigningPartitions).", gauge,
+		countPartitions((*meta.Partition).Reassigning)},
+	{"cluster_unclean_partitions", "Partitions that have ever had an unclean leader election.", gauge,
+		countPartitions(func(p *meta.Partition) bool { return p.UncleanEpoch > 0 })},
+}
+
+func countBrokers(fenced bool) func(*sample) float64 {
+	return func(s *sample) (count float64) {
+		for _, b := range s.image.Brokers() {
+			count += truth(b.Fenced == fenced)
+		}
+		return count
+	}
+}
+
+func countPartitions(match func(*meta.Partition) bool) func(*sample) float64 {
+	return func(s *sample) (count float64) {
+		for _, p := range s.image.Partitions() {
+			count += truth(match(p))
+		}
+		return count
+	}
+}
