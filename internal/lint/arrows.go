@@ -50,7 +50,7 @@ var arrows = []arrow{
 	{"internal/replication/...", append([]string{"engine", "replica"}, leaves...), "replication drives the engine from images and frames; the broker supplies both"},
 	{"internal/cuttest/...", []string{"engine", "replica", "record", "internal/..."}, "power is cut under the engine with the replica that it will run, and nothing above"},
 	{"internal/blackbox/...", []string{"record", "internal/..."}, "the real binary is met from outside: by clients, and by batches that nobody's client makes"},
-	{"internal/drill/...", []string{"client", "net/peer", "internal/..."}, "drills reach a cluster through its clients only"},
+	{"internal/drill/...", []string{"client", "internal/..."}, "drills reach a cluster through its clients only"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
 	{"internal/controller", []string{"meta"}, "the controller decides from images and heartbeats"},

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"ringlog/internal/devcluster"
+	"ringlog/internal/ringlogtest"
+)
+
+// launchDev runs `cluster dev --json` and returns its nodes and a function that interrupts it.
+func launchDev(t *testing.T, flags ...string) (devcluster.Cluster, func()) {
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), append([]string{"cluster", "dev", "--json", "--memory", "768MiB", "-s", "ringlog.journal.bytes=4MiB"}, flags...)...)
+	command.Stderr = t.Output()
+	output, err := command.StdoutPipe()
+	if err == nil {
+		err = command.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = command.Wait() })
+	var cluster devcluster.Cluster
+	line, _ := bufio.NewReader(output).ReadBytes('\n')
+	if err := json.Unmarshal(line, &cluster); err != nil || len(cluster.Nodes) != 3 {
+		t.Fatalf("first line %q: %v", line, err)
+	}
+	return cluster, func() {
+		_ = command.Process.Signal(os.Interrupt)
+		if err := command.Wait(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// awaitOutput repeats a command line until it exits with the code and prints the text.
+func awaitOutput(t *testing.T, line, input string, code exitCode, text string) {
+	t.Helper()
+	err := devcluster.Await(t.Context(), line, func(context.Context) error {
+		command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), strings.Fields(line)...)
+		command.Stdin = strings.NewReader(input)
+		output, _ := command.CombinedOutput()
+		if got := exitCode(command.ProcessState.ExitCode()); got != code || !strings.Contains(string(output), text) {
+			return fmt.Errorf("exit code %d, want %d and %q:\n%s", got, code, text, output)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDevClusterSurvivesAKillAndResumes(t *testing.T) {
+	t.Parallel()
+	dir := ringlogtest.KeptOnFailure(t)
+	cluster, interrupt := launchDev(t, "--data-dir", dir, "--base-port", fmt.Sprint(ringlogtest.ClusterPorts(t)), "-s", "broker.rack=zone-{id}")
+	brokers := " --brokers " + strings.Join(cluster.Brokers(), ",")
+	awaitOutput(t, "topic create orders -p 3 --if-not-exists"+brokers, "", exitOK, "orders")
+	awaitOutput(t, "produce orders"+brokers, "first\n", exitOK, "")
+	awaitOutput(t, "cluster status"+brokers, "", exitOK, "zone-3")
+	awaitOutput(t, "cluster dev --data-dir "+dir, "", exitFailed, "address already in use")
+
+	node := cluster.Nodes[0]
+	if err := syscall.Kill(node.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	awaitOutput(t, "cluster status"+brokers, "", exitFailed, "broker 1 is fenced; 3 of 3 partitions under-replicated")
+	awaitOutput(t, "topic describe orders"+brokers, "", exitOK, "IN SYNC")
+	defer node.Kill()
+	if err := node.Start(t.Context()); err != nil { // runs the printed argv
+		t.Fatal(err)
+	}
+	awaitOutput(t, "cluster status --json"+brokers, "", exitOK, `"healthy": true`)
+	node.Kill()
+	interrupt()
+
+	awaitOutput(t, "cluster dev --nodes 2 --data-dir "+dir, "", exitUsage, "--nodes 3")
+	_, interrupt = launchDev(t, "--data-dir", dir)
+	awaitOutput(t, "consume orders --until end"+brokers, "", exitOK, "first")
+	interrupt()
+}
+
+func TestLocalClusterUsageErrors(t *testing.T) {
+	dir := t.TempDir()
+	dev := fmt.Sprintf("cluster dev --data-dir %s --base-port %d ", dir, ringlogtest.ClusterPorts(t))
+	for line, text := range map[string]string{
+		dev + "--nodes 0": "--nodes must be", dev + "--base-port 65500": "--base-port must be", dev + "--memory 100MiB": "192MiB",
+		dev + "--set num.partitions": "name=value", dev + "--set node.id=7": "cannot set",
+		"drill flood": "kill-leader", "drill pause --acks 2": "--acks must be", "drill pause -p 0": "--partitions must be",
+	} {
+		awaitOutput(t, line, "", exitUsage, text)
+	}
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 {
+		t.Errorf("rejected commands created %v", entries)
+	}
+}
+
+func TestDrillCommand(t *testing.T) {
+	t.Parallel()
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "kill-controller", "--json")
+	temporary := ringlogtest.KeptOnFailure(t)
+	command.Env, command.Stderr = append(os.Environ(), "TMPDIR="+temporary), t.Output()
+	output, err := command.Output()
+	var report drillReport
+	if err != nil || json.Unmarshal(output, &report) != nil || report.Acknowledged == 0 || report.Lost+report.Duplicated > 0 || report.UnavailableSeconds <= 0 {
+		t.Errorf("%v\n%s", err, output)
+	}
+	if entries, _ := os.ReadDir(temporary); len(entries) > 0 {
+		t.Errorf("the drill left %v behind", entries)
+	}
+}

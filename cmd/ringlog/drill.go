@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/internal/drill"
+)
+
+var drillAcks = map[string]drill.Acks{
+	"all": drill.AcksAll, "-1": drill.AcksAll, "leader": drill.AcksLeader, "1": drill.AcksLeader, "none": drill.AcksNone, "0": drill.AcksNone,
+}
+
+func newDrill(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "drill FAULT",
+		Short: "Apply a fault to a throwaway cluster and report what was lost",
+		Long: `Start three brokers in a temporary directory, apply a fault under load, and check every record. No other cluster is contacted. FAULT is one of:
+
+  kill-leader      kill -9 a partition leader
+  kill-controller  kill -9 the controller
+  pause            freeze a leader with SIGSTOP
+  partition        cut a leader off from its peers, but not from clients
+  rolling-restart  stop and restart each broker in turn
+
+The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs are then kept. With --acks leader or none, lost and duplicated records are reported but allowed.`,
+		Example: `  ringlog drill kill-leader
+  ringlog drill partition --acks leader
+  ringlog drill pause --set broker.session.timeout.ms=3000 --json`,
+		Args:      exactly("FAULT"),
+		ValidArgs: slices.Sorted(maps.Keys(drill.Scenarios)),
+	}
+	var options drill.Options
+	acks := command.Flags().StringP("acks", "a", "all", "acknowledgement `level`: all, leader (1) or none (0)")
+	command.Flags().Int32VarP(&options.Partitions, "partitions", "p", 6, "`number` of partitions, each with three replicas")
+	nodeSettingsFlag(command.Flags(), &options.Cluster)
+	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		options.Acks = drillAcks[*acks]
+		switch err := checkNodeSettings(options.Cluster.Settings); {
+		case err != nil:
+			return usageErrorf("%w", err)
+		case !slices.Contains(command.ValidArgs, arguments[0]):
+			return usageErrorf("unknown fault %q; choose one of %s", arguments[0], strings.Join(command.ValidArgs, ", "))
+		case options.Acks == "":
+			return usageErrorf("--acks must be all, leader or none, not %q", *acks)
+		case options.Partitions < 1 || options.Partitions > 10_000:
+			return usageErrorf("--partitions must be between 1 and 10000, not %d", options.Partitions)
+		}
+		return app.runDrill(ctx, arguments[0], options)
+	})
+	return command
+}
+
+type drillReport struct {
+	Drill string `json:"drill"`
+	drill.Report
+}
+
+func (app *application) runDrill(ctx context.Context, name string, options drill.Options) (err error) {
+	if options.Cluster.Binary, err = os.Executable(); err != nil {
+		return err
+	}
+	if options.Cluster.Dir, err = os.MkdirTemp("", "ringlog-drill-"); err != nil {
+		return err
+	}
+	options.Cluster.Nodes = drill.Replicas
+	options.Log = func(event string) {
+		if !app.json || app.terminal {
+			fmt.Fprintln(app.errorOutput, event)
+		}
+	}
+	report, err := drill.Scenarios[name].Execute(ctx, options)
+	if err == nil {
+		err = app.print(drillReport{name, report}, func() { app.printDrill(report) })
+	}
+	if report.Violated() {
+		err = errors.New("the cluster broke a guarantee:\n" + strings.Join(report.Examples, "\n"))
+	}
+	if err != nil && ctx.Err() == nil {
+		return ownFailure(ctx, err, "data and logs are kept in "+options.Cluster.Dir)
+	}
+	return errors.Join(ctx.Err(), os.RemoveAll(options.Cluster.Dir))
+}
+
+func (app *application) printDrill(r drill.Report) {
+	fmt.Fprintf(app.output, "acknowledged  %d of %d\nlost          %d\nduplicated    %d\nunavailable   %.2f s\n",
+		r.Acknowledged, r.Sent, r.Lost, r.Duplicated, r.UnavailableSeconds)
+	if r.Lost+r.Duplicated > 0 && !r.Violated() {
+		fmt.Fprintf(app.output, "acks=%s allows this; acks=all with an idempotent producer prevents it.\n", r.Acks)
+	}
+}

@@ -1,0 +1,87 @@
+package chaos
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/internal/devcluster"
+	"ringlog/internal/drill"
+	"ringlog/internal/loopfs"
+	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testenv"
+)
+
+var (
+	faultsFlag  = flag.Int("faults", testenv.Volume(8, 500), "number of faults")
+	seedFlag    = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
+	nodesFlag   = flag.Int("nodes", 4, "number of brokers")
+	kindsFlag   = flag.String("kinds", testenv.Volume("", "process,")+"network,power", "kinds of fault: process, network, power, wipe, flip, reassign")
+	compactFlag = flag.Bool("compact", false, "use a compacted topic")
+)
+
+const (
+	session    = 2 * time.Second
+	partitions = 6
+)
+
+func TestMain(m *testing.M) {
+	errIsolation = isolateNetwork()
+	loopfs.Isolate()
+	ringlogtest.Main(m)
+}
+
+// lab is the machinery around the brokers.
+type lab struct {
+	binary    string
+	network   network
+	disks     map[int32]*loopfs.FileSystem
+	powerCuts int // of all nodes at once
+}
+
+func TestChaos(t *testing.T) {
+	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.FileSystem{}}
+	for id := range l.network {
+		l.disks[id] = loopfs.New(t, []loopfs.Kind{loopfs.XFS, loopfs.Ext4}[id%2], 4<<30)
+	}
+	var steps []drill.Step
+	for kind := range strings.SplitSeq(*kindsFlag, ",") {
+		if l.steps()[kind] == nil {
+			t.Fatalf("unknown kind of fault %q", kind)
+		}
+		steps = append(steps, l.steps()[kind]...)
+	}
+	options := drill.Options{Partitions: partitions, Compact: *compactFlag, Log: func(event string) { t.Log(event) }, Cluster: devcluster.Options{
+		Binary: l.binary, Dir: ringlogtest.KeptOnFailure(t), Nodes: *nodesFlag, Place: l.place,
+		Settings: []string{
+			fmt.Sprint("broker.session.timeout.ms=", session.Milliseconds()), fmt.Sprint("replica.lag.time.max.ms=", 2*session.Milliseconds()),
+			"admin-allow-remote=true", "ringlog.journal.bytes=4MiB", "log.segment.bytes=1048576", "log.roll.ms=10000",
+			"ringlog.scrub.interval.ms=5000", "ringlog.scrub.bytes.per.second=64MiB",
+		},
+	}}
+	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
+		return r.Schedule(*seedFlag, *faultsFlag, steps)
+	})
+	t.Logf("%d power cuts of all nodes; %+v", l.powerCuts, report)
+	if err != nil || report.Violated() || report.Acknowledged == 0 {
+		t.Errorf("seed %d: error %v, anomalies %v", *seedFlag, err, report.Anomalies)
+		l.saveDisks(t, options.Cluster.Dir)
+	}
+}
+
+func (l *lab) place(node *devcluster.Node) {
+	l.network.place(node)
+	node.DataDir = filepath.Join(l.disks[node.ID].Path, "data")
+}
+
+func (l *lab) saveDisks(t *testing.T, dir string) {
+	for id, disk := range l.disks {
+		if err := feed("", "cp", "-a", "--sparse=always", filepath.Join(disk.Path, "data"), filepath.Join(dir, fmt.Sprint("node-", id))); err != nil {
+			t.Log(err)
+		}
+	}
+}
