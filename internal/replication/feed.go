@@ -33,6 +33,7 @@ type feed struct {
 
 func (l *Link) receiveFromFollower(f *Frame) {
 	defer f.Release()
+	l.withheld = f.withheld
 	for id, bytes := range f.grants {
 		l.lanes[id].credit = min(l.lanes[id].credit+bytes, laneWindows[id])
 	}
@@ -178,7 +179,7 @@ func (l *Link) startRead(id laneID) {
 	lane := &l.lanes[id]
 	bytes := min(lane.credit, readBytesMax)
 	if id == laneThrottled {
-		bytes = l.node.sent.allowance(bytes)
+		bytes = l.node.sent.allowance(min(bytes, lane.credit-l.withheld))
 	}
 	if lane.reading || len(lane.ready) == 0 || bytes <= 0 {
 		return

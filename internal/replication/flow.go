@@ -31,13 +31,17 @@ type lane struct {
 	reading bool
 }
 
-// grant renews the leader's credit when a quarter of it is used.
+// grant renews the leader's credit when a quarter of it is used. The follower's throttle withholds part of the window.
 func (l *Link) grant(id laneID) {
 	window, lane := laneWindows[id], &l.lanes[id]
+	usable := window
 	if id == laneThrottled {
-		window = l.node.received.allowance(window)
+		if usable = l.node.received.allowance(window); l.withheld != window-usable {
+			l.withheld = window - usable
+			l.pending()
+		}
 	}
-	if used := window - lane.credit; window > 0 && used > window/4 {
+	if used := window - lane.credit; used > usable/4 {
 		l.pending().grants[id] = used
 		lane.credit = window
 	}

@@ -50,6 +50,7 @@ type Frame struct {
 	lane         laneID
 	ticket       uint64
 	grants       [laneCount]int64
+	withheld     int64
 	entries      []entry
 	payloadBytes int64
 	link         *Link
@@ -108,7 +109,7 @@ func (f *Frame) Release() {
 		putPayload(f.memory)
 	}
 	f.lane, f.grants, f.payloadBytes, f.link, f.memory, f.received = 0, [laneCount]int64{}, 0, nil, nil, nil
-	f.entries, f.read.Parts = f.entries[:0], f.read.Parts[:0]
+	f.withheld, f.entries, f.read.Parts = 0, f.entries[:0], f.read.Parts[:0]
 	f.feeds, f.payload, f.vector, f.group.Appends = emptied(f.feeds), emptied(f.payload), emptied(f.vector), emptied(f.group.Appends)
 	frames.Put(f)
 }

@@ -88,9 +88,11 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	inISR, backed := slices.Contains(m.ISR, n.options.NodeID), slices.ContainsFunc(m.ISR, isOther)
 	usable := p.log != nil && p.state.Err == nil
 	incomplete := errors.Is(fault, engine.ErrCorrupt) || errors.Is(fault, engine.ErrUnknownLog)
-	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || errors.Is(fault, engine.ErrPoisoned) && !n.disk.Failed
+	settled := n.now-p.health.since >= faultRetry
+	unopenable := p.log == nil && p.replica.Made && settled && !errors.Is(fault, engine.ErrNewerFormat)
+	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || n.disk == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
 	// A replacement that fails too points to a bad disk, so it is not replaced again at once.
-	mayReplace := p.replica.Previous == (meta.LogID{}) || n.now-p.health.since >= faultRetry
+	mayReplace := p.replica.Previous == (meta.LogID{}) || settled
 	switch {
 	case p.removed || errors.Is(fault, engine.ErrClosed):
 		return 0, false

@@ -32,6 +32,7 @@ type Link struct {
 	heardAt, sentAt time.Duration
 	out             *Frame // control entries that flush will send
 	lanes           [laneCount]lane
+	withheld        int64 // credit of the throttled lane that the follower does not allow to be used now
 	// ticket is the last one received: the one to echo on a follower, the one echoed on a leader.
 	ticket, ticketSent uint64
 
@@ -124,7 +125,7 @@ func (l *Link) sendPending() {
 
 func (l *Link) send(f *Frame) {
 	if f.ticket = l.node.ticket; l.dialed {
-		f.ticket = l.ticket
+		f.ticket, f.withheld = l.ticket, l.withheld
 	}
 	l.sentAt, l.ticketSent = l.node.now, f.ticket
 	l.conn.Send(f)

@@ -116,7 +116,7 @@ func (n *Node) post(e event) {
 
 // Apply takes the next image. The following Step sends the new roles to the shards.
 func (n *Node) Apply(u Update) {
-	n.image, n.settings = u.Image, u.Settings
+	n.image, n.settings, n.tickAt = u.Image, u.Settings, 0
 	for _, topic := range u.Deleted {
 		for i := range topic.Partitions {
 			n.byKey[partitionKey{topic.ID, int32(i)}].remove()

@@ -50,7 +50,7 @@ func putPayload(memory *[]byte) { payloads[bits.Len(uint(len(*memory)-1))].Put(m
 // WriteTo writes the frame without copying its batches.
 func (f *Frame) WriteTo(w io.Writer) (int64, error) {
 	b := slices.Grow(f.encoded[:0], headerBytes)[:headerBytes]
-	b = appendNumbers(b, wireVersion, int64(f.lane), int64(f.ticket))
+	b = appendNumbers(b, wireVersion, int64(f.lane), int64(f.ticket), f.withheld)
 	b = appendNumbers(b, f.grants[:]...)
 	for i := range f.entries {
 		e := &f.entries[i]
@@ -130,7 +130,7 @@ func (f *Frame) decodeBody() error {
 	if version := d.number(8); version != wireVersion {
 		return fmt.Errorf("%w: unsupported version %d", errMalformed, version)
 	}
-	f.lane, f.ticket = laneID(d.number(8)), uint64(d.number(63))
+	f.lane, f.ticket, f.withheld = laneID(d.number(8)), uint64(d.number(63)), d.number(31)
 	for i := range f.grants {
 		f.grants[i] = d.number(31)
 	}

@@ -1,0 +1,57 @@
+package replication
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+)
+
+func sampleFrame() (*Frame, []byte) {
+	batch := plain("a", "1")
+	f := &Frame{lane: laneCatchUp, ticket: 9, grants: [laneCount]int64{1, 2, 3}, payload: [][]byte{batch}, entries: []entry{
+		{kind: kindOpen, cursor: 1, epoch: -1, identity: identity{partitionKey{[16]byte{1}, 2}, [16]byte{3}, 4, 5}},
+		{kind: kindUpdate, cursor: 2, bytes: int64(len(batch)), age: time.Hour, positions: positions{1, 4, 3, 2}},
+	}}
+	var encoded bytes.Buffer
+	_, _ = f.WriteTo(&encoded)
+	return f, encoded.Bytes()
+}
+
+func TestFrameRoundTrip(t *testing.T) {
+	want, encoded := sampleFrame()
+	got, err := ReadFrame(bytes.NewReader(encoded))
+	if err != nil || got.lane != want.lane || got.ticket != want.ticket || got.grants != want.grants ||
+		!slices.Equal(got.entries, want.entries) || !bytes.Equal(got.received, want.payload[0]) {
+		t.Fatalf("decoded %+v, %v", got, err)
+	}
+}
+
+func TestEveryBitFlipAndTruncationIsRejected(t *testing.T) {
+	_, encoded := sampleFrame()
+	for bit := range 8 * len(encoded) {
+		flipped := slices.Clone(encoded)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		for _, damaged := range [][]byte{flipped, encoded[:bit/8]} {
+			if _, err := ReadFrame(bytes.NewReader(damaged)); err == nil {
+				t.Fatalf("accepted %d bytes, damaged at bit %d", len(damaged), bit)
+			}
+		}
+	}
+}
+
+func FuzzFrameBody(f *testing.F) {
+	sample, _ := sampleFrame()
+	f.Add(sample.encoded[headerBytes:])
+	f.Fuzz(func(t *testing.T, body []byte) {
+		frame := &Frame{encoded: slices.Clone(body)}
+		if frame.decodeBody() != nil {
+			return
+		}
+		_, _ = frame.WriteTo(new(bytes.Buffer))
+		again := &Frame{encoded: frame.encoded[headerBytes:]}
+		if err := again.decodeBody(); err != nil || !slices.Equal(again.entries, frame.entries) {
+			t.Fatalf("%+v became %+v, %v", frame.entries, again.entries, err)
+		}
+	})
+}
