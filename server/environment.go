@@ -66,6 +66,9 @@ func (c *Config) setVariable(v variable) error {
 		notes.skipped = append(notes.skipped, fmt.Errorf("%s is empty", v.name))
 		return nil
 	}
+	if v.setting == "data-dir" && strings.Contains(v.name, "_LOG_") {
+		v.setting = "log.dirs" // a list, unlike data-dir
+	}
 	ignored := len(notes.ignored)
 	err := inSetting(v.name, c.setUnquoted(v.setting, v.value))
 	switch unknown := errors.Is(err, errUnknownSetting); {

@@ -47,10 +47,10 @@ func (c *Config) Set(name, value string) error {
 	if err != nil {
 		return c.ignoreKafkaSetting(name, strings.TrimSpace(value), err)
 	}
-	if setting.Name != "data-dir" { // see setDataDir
-		value = strings.TrimSpace(value)
+	if setting.Name == "data-dir" {
+		return inSetting(name, c.setDataDirs(value, strings.HasPrefix(variableName(name), "LOG_")))
 	}
-	if value, err = units.Setting(setting.Name, value); err != nil {
+	if value, err = units.Setting(setting.Name, strings.TrimSpace(value)); err != nil {
 		return inSetting(name, err)
 	}
 	if setting.set != nil {
@@ -77,10 +77,15 @@ func (c *Config) setBroker(name, value string) error {
 	return nil
 }
 
-// setDataDir takes an existing path literally, so that data stored under a name with a comma or
-// a trailing space is still found.
-func (c *Config) setDataDir(value string) error {
+func (c *Config) setDataDir(value string) error { return c.setDataDirs(value, false) }
+
+// setDataDirs takes an existing path literally, so that data stored under a name with a comma or
+// a trailing space is still found. log.dirs is a list; in data-dir only ",/" starts a second path.
+func (c *Config) setDataDirs(value string, isList bool) error {
 	dirs := splitList(value)
+	if !isList && len(dirs) > 1 && !strings.HasPrefix(dirs[1], "/") {
+		dirs = []string{strings.TrimSpace(value)}
+	}
 	switch _, err := os.Stat(value); {
 	case err == nil:
 		c.DataDir = value
