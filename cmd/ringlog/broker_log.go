@@ -27,7 +27,7 @@ func (app *application) logHandler(level slog.Level) (log slog.Handler, finish f
 	}
 	output := newLogWriter(app.errorOutput, logPatience, func(count int) []byte {
 		var line bytes.Buffer
-		slog.New(handler(&line)).Warn("lines of this log are left out: for a while nobody took them", "withheld", count)
+		slog.New(handler(&line)).Warn("log lines dropped because standard error was blocked", "withheld", count)
 		return line.Bytes()
 	})
 	return handler(output), output.finish

@@ -30,7 +30,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		return nil, usageErrorf("--brokers names no address")
 	}
 	if app.timeout <= 0 {
-		return nil, usageErrorf("--timeout %s leaves no time for an answer", app.timeout)
+		return nil, usageErrorf("--timeout %s must be positive", app.timeout)
 	}
 	if app.wait < 0 {
 		return nil, usageErrorf("--wait %s is negative", app.wait)
@@ -59,7 +59,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		case errors.As(err, &known):
 			return nil, known
 		case errors.As(err, &kafka): // somebody did answer
-			return nil, fmt.Errorf("saying hello to %s: %w", app.brokers, err)
+			return nil, fmt.Errorf("connecting to %s: %w", app.brokers, err)
 		}
 		return nil, app.unreachable(err)
 	}
@@ -96,8 +96,8 @@ func (app *application) silence(err error) *failure {
 		}
 		_ = connection.Close()
 		return &failure{exitUnreachable, fmt.Errorf("%s accepts connections, and does not answer within %s", address, app.timeout),
-			"it may hang, be stopped (kill -STOP), or have too much to do; look at it on its machine: ringlog doctor\n" +
-				"to give it more time: --timeout"}
+			"the broker may be hung, suspended or overloaded; on its machine, run: ringlog doctor\n" +
+				"to wait longer: --timeout"}
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func rootCause(err error) error {
 func (app *application) checkAdvertised(ctx context.Context, client *kgo.Client) error {
 	metadata, err := kadm.NewClient(client).BrokerMetadata(ctx)
 	if err != nil {
-		return fmt.Errorf("asking for the cluster's brokers: %w", err)
+		return fmt.Errorf("fetching cluster metadata: %w", err)
 	}
 	var first error
 	for _, broker := range metadata.Brokers {
@@ -149,7 +149,7 @@ func (app *application) checkAdvertised(ctx context.Context, client *kgo.Client)
 func partitionsOf(ctx context.Context, admin *kadm.Client, topic string) ([]int32, error) {
 	topics, err := admin.ListTopicsWithInternal(ctx, topic)
 	if err != nil {
-		return nil, fmt.Errorf("asking for topic %q: %w", topic, err)
+		return nil, fmt.Errorf("fetching metadata of topic %q: %w", topic, err)
 	}
 	detail := topics[topic]
 	if detail.Err != nil {
@@ -163,7 +163,7 @@ func topicFailure(ctx context.Context, admin *kadm.Client, topic string, err err
 	if !isMissing(err) {
 		return fmt.Errorf("topic %q: %w", topic, err)
 	}
-	hint := fmt.Sprintf("create it: ringlog topic create %s\nsee which there are: ringlog topic list", topic)
+	hint := fmt.Sprintf("create it: ringlog topic create %s\nlist topics: ringlog topic list", topic)
 	if present, err := admin.ListTopics(ctx); err == nil { // else the hint has to do without
 		delete(present, topic) // it may have come back meanwhile, or have just been deleted
 		if similar, ok := meta.Nearest(topic, present.Names()); ok {

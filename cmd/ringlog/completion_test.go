@@ -27,7 +27,7 @@ func TestShellsCompleteWhatABrokerHas(t *testing.T) {
 		wanted string
 	}{
 		{[]string{"consume", "o"}, "offers orders"},
-		{[]string{"consume", "orders", ""}, ""},
+		{[]string{"consume", "orders", ""}, "audit offers"},
 		{[]string{"topic", "describe", "orders", "o"}, "offers"},
 		{[]string{"config", "get", "t"}, "topic"},
 		{[]string{"config", "get", "topic", "a"}, "audit"},

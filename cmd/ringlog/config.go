@@ -23,8 +23,8 @@ func newConfig(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "config",
 		Short: "Show and change the configuration of topics and brokers",
-		Long: `Show and change the configuration of topics and brokers. What they are about is named by two words:
-topic NAME, broker ID, or broker all for what holds on all brokers that have no value of their own.`,
+		Long: `Show and change the configuration of topics and brokers. The target is topic
+NAME, broker ID, or broker all for the cluster-wide defaults.`,
 		Example: `  ringlog config list topic orders
   ringlog config get broker 1 log.retention.ms
   ringlog config set broker all log.retention.ms=86400000`,
@@ -59,7 +59,7 @@ func parseTarget(kind, name string) (configTarget, error) {
 		return configTarget{kmsg.ConfigResourceTypeBroker, name}, nil
 	}
 	return configTarget{}, &failure{exitUsage, fmt.Errorf("%q is neither topic nor broker", kind),
-		"say first which of them is meant: topic NAME, broker ID, or broker " + everyBroker}
+		"start with the target: topic NAME, broker ID, or broker " + everyBroker}
 }
 
 // targetFirst demands that the arguments begin with what they are about, before it asks for others: who leaves that out has given a name,
@@ -116,8 +116,8 @@ func (t configTarget) refused(alterations []kadm.AlterConfig, err error) error {
 	if t.kind == kmsg.ConfigResourceTypeBroker {
 		for _, change := range alterations {
 			if _, isDynamic := meta.BrokerConfigKey(change.Name); !isDynamic && slices.Contains(settingNames(), change.Name) {
-				return &failure{exitRefused, fmt.Errorf("%s: %s is read when a broker starts, and cannot change while it runs", t, change.Name),
-					"start it again with: ringlog serve --set " + change.Name + "=VALUE, or with that line in the file of --config"}
+				return &failure{exitRefused, fmt.Errorf("%s: %s is read at startup and cannot be changed dynamically", t, change.Name),
+					"restart with: ringlog serve --set " + change.Name + "=VALUE, or set it in the --config file"}
 			}
 		}
 	}
@@ -157,7 +157,7 @@ func (app *application) describe(ctx context.Context, target configTarget, names
 	request.Resources = append(request.Resources, resource)
 	response, err := request.RequestWith(ctx, client)
 	if err != nil {
-		return nil, target.unanswered(ctx, kadm.NewClient(client), fmt.Errorf("asking for the configuration of %s: %w", target, err))
+		return nil, target.unanswered(ctx, kadm.NewClient(client), fmt.Errorf("describing the configuration of %s: %w", target, err))
 	}
 	described := response.Resources[0]
 	if err := kerr.ErrorForCode(described.ErrorCode); err != nil {
@@ -201,7 +201,7 @@ func newConfigList(app *application) *cobra.Command {
 	var all bool
 	command := &cobra.Command{
 		Use:   "list topic|broker NAME",
-		Short: "List what is configured, and with --all the defaults too",
+		Short: "List configuration overrides, or all values with --all",
 		Example: `  ringlog config list topic orders
   ringlog config list broker 1 --all --json`,
 		Args: targetFirst(exactly("topic|broker", "NAME")),
@@ -222,7 +222,7 @@ func newConfigList(app *application) *cobra.Command {
 		}
 		return app.print(reports, func() {
 			if len(reports) == 0 {
-				fmt.Fprintf(app.errorOutput, "Nothing is configured on %s: the defaults hold. See them: --all\n", target)
+				fmt.Fprintf(app.errorOutput, "No overrides on %s. To show the defaults: --all\n", target)
 				return
 			}
 			rows := [][]string{{"NAME", "VALUE", "SOURCE"}}
@@ -238,7 +238,7 @@ func newConfigList(app *application) *cobra.Command {
 func newConfigGet(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "get topic|broker NAME CONFIG...",
-		Short: "Show configurations: what holds, and what stands behind it",
+		Short: "Show effective configuration values and their sources",
 		Example: `  ringlog config get topic orders retention.ms
   ringlog config get broker 1 log.retention.ms --json | jq -r '.[0].value'`,
 		Args: targetFirst(func(_ *cobra.Command, arguments []string) error {
@@ -262,7 +262,7 @@ func newConfigGet(app *application) *cobra.Command {
 		for _, name := range names {
 			if !slices.ContainsFunc(reports, func(r configReport) bool { return r.Name == name }) {
 				return &failure{exitNotFound, fmt.Errorf("%s has no configuration %s", target, name),
-					fmt.Sprintf("see which there are: ringlog config list %s %s --all", arguments[0], arguments[1])}
+					fmt.Sprintf("list the names: ringlog config list %s %s --all", arguments[0], arguments[1])}
 			}
 		}
 		return app.print(reports, func() {
@@ -300,9 +300,9 @@ type configFlags struct {
 
 func (f *configFlags) register(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.set, "set", nil, "set a configuration, as `name=value`; may be repeated")
-	flags.StringArrayVar(&f.unset, "unset", nil, "go back to the default of a configuration, by its `name`; may be repeated")
+	flags.StringArrayVar(&f.unset, "unset", nil, "reset the configuration `name` to its default; may be repeated")
 	flags.StringArrayVar(&f.add, "append", nil, "add items to a list, as `name=item,item`; may be repeated")
-	flags.StringArrayVar(&f.subtract, "subtract", nil, "take items out of a list, as `name=item,item`; may be repeated")
+	flags.StringArrayVar(&f.subtract, "subtract", nil, "remove items from a list, as `name=item,item`; may be repeated")
 }
 
 // alterations turns the flags into what a broker is asked for.
@@ -311,7 +311,7 @@ func (f *configFlags) alterations() ([]kadm.AlterConfig, error) {
 	named := make(map[string]bool)
 	add := func(op kadm.IncrementalOp, name string, value *string) error {
 		if name == "" || named[name] {
-			return usageErrorf("configuration %q is named twice, or not at all", name)
+			return usageErrorf("configuration name %q is empty or repeated", name)
 		}
 		named[name] = true
 		changes = append(changes, kadm.AlterConfig{Op: op, Name: name, Value: value})
@@ -381,7 +381,7 @@ func checkUnset(ctx context.Context, admin *kadm.Client, target configTarget, ch
 		if change.Op != kadm.DeleteConfig || slices.Contains(names, change.Name) {
 			continue
 		}
-		hint := "see which there are: ringlog config list " + target.words() + " --all"
+		hint := "list the names: ringlog config list " + target.words() + " --all"
 		if similar, ok := meta.Nearest(change.Name, names); ok {
 			hint = "did you mean: --unset " + similar + "\n" + hint
 		}
@@ -417,9 +417,9 @@ func newConfigSet(app *application) *cobra.Command {
 	)
 	command := &cobra.Command{
 		Use:   "set topic|broker NAME [CONFIG=VALUE...]",
-		Short: "Change configurations, at once and lastingly",
-		Long: `Change configurations. They hold at once, and are kept with the cluster's metadata: a broker's flags
-and file stay as they are, and give way. All changes of one call are made, or none.`,
+		Short: "Set configuration values (persistent, no restart needed)",
+		Long: `Set configuration values atomically. They apply immediately, are stored in the
+cluster metadata, and override the broker's flags, environment and file.`,
 		Example: `  ringlog config set topic orders retention.ms=86400000 segment.ms=3600000
   ringlog config set topic orders --unset retention.ms
   ringlog config set broker all log.retention.ms=604800000 --dry-run`,
@@ -432,7 +432,7 @@ and file stay as they are, and give way. All changes of one call are made, or no
 	}
 	app.clientFlags(command)
 	changes.register(command.Flags())
-	command.Flags().BoolVar(&dryRun, "dry-run", false, "have the broker check the changes, and make none")
+	command.Flags().BoolVar(&dryRun, "dry-run", false, "validate the changes without applying them")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		target, err := parseTarget(arguments[0], arguments[1])
 		if err != nil {
@@ -444,7 +444,7 @@ and file stay as they are, and give way. All changes of one call are made, or no
 			return err
 		}
 		if len(alterations) == 0 {
-			return usageErrorf("there is nothing to do: name a CONFIG=VALUE, or give --unset, --append or --subtract")
+			return usageErrorf("no change given: use CONFIG=VALUE, --unset, --append or --subtract")
 		}
 		return app.setConfigs(ctx, target, alterations, dryRun)
 	})
@@ -461,7 +461,7 @@ func (app *application) setConfigs(ctx context.Context, target configTarget, alt
 			return target.unanswered(ctx, admin, fmt.Errorf("altering %s: %w", target, err))
 		}
 		if len(altered) == 0 {
-			return fmt.Errorf("altering %s: %w", target, errors.New("the broker has not answered"))
+			return fmt.Errorf("altering %s: %w", target, errors.New("no answer from the broker"))
 		}
 		if response := altered[0]; response.Err != nil {
 			if target.kind == kmsg.ConfigResourceTypeTopic && isMissing(response.Err) {

@@ -67,13 +67,13 @@ func (p *poller) poll(ctx context.Context) (kgo.Fetches, error) {
 		} else if err = p.app.unreachable(err); p.hasEnd {
 			return nil, err
 		} else {
-			fmt.Fprintf(p.app.errorOutput, "%v; waiting for an answer\n", err)
+			fmt.Fprintf(p.app.errorOutput, "%v; waiting for a response\n", err)
 		}
 		for p.ping(ctx) != nil && ctx.Err() == nil {
 			p.pause(ctx)
 		}
 		if ctx.Err() == nil {
-			fmt.Fprintf(p.app.errorOutput, "a broker answers again: going on\n")
+			fmt.Fprintf(p.app.errorOutput, "a broker answers again: resuming\n")
 		}
 	}
 }
@@ -133,6 +133,6 @@ func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topic
 // damagedFailure says that the records of a partition from offset on are not what was written.
 func damagedFailure(topic string, partition int32, offset int64) error {
 	return &failure{exitDamaged, fmt.Errorf("partition %d of topic %q is damaged at offset %d: the broker does not serve what is stored there", partition, topic, offset),
-		fmt.Sprintf("see on the broker's machine which offsets are damaged: ringlog dump --verify --live\n"+
-			"read on behind them: ringlog consume %s --partition %d --from OFFSET", topic, partition)}
+		fmt.Sprintf("find the corrupt offsets on the broker's machine: ringlog dump --verify --live\n"+
+			"skip them: ringlog consume %s --partition %d --from OFFSET", topic, partition)}
 }

@@ -182,16 +182,16 @@ func (p position) offset(start, end, byTime int64) int64 {
 func listed(partitions []int32, topic string) func(kadm.ListedOffsets, error) (map[int32]int64, error) {
 	return func(offsets kadm.ListedOffsets, err error) (map[int32]int64, error) {
 		if err != nil {
-			return nil, fmt.Errorf("asking for offsets of %q: %w", topic, err)
+			return nil, fmt.Errorf("listing offsets of %q: %w", topic, err)
 		}
 		found := map[int32]int64{}
 		for _, partition := range partitions {
 			offset, ok := offsets.Lookup(topic, partition)
 			switch {
 			case !ok:
-				return nil, fmt.Errorf("the broker told no offset of %q, partition %d", topic, partition)
+				return nil, fmt.Errorf("the broker returned no offset for %q, partition %d", topic, partition)
 			case offset.Err != nil:
-				return nil, fmt.Errorf("asking for offsets of %q, partition %d: %w", topic, partition, offset.Err)
+				return nil, fmt.Errorf("listing offsets of %q, partition %d: %w", topic, partition, offset.Err)
 			}
 			found[partition] = offset.Offset
 		}

@@ -27,18 +27,18 @@ type doctorReport struct {
 func newDoctor(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "doctor",
-		Short: "Examine whether this machine suits a broker, and a broker that runs",
-		Long: `Examine whether this machine suits a broker with the given settings: kernel and io_uring, what a
-container or sandbox forbids, limits, the data directory's file system and disk, space, memory,
-CPUs, clock, and the addresses that clients are told. If a broker runs, ask it too: does it answer
-at the addresses that it tells its clients, with the same ones, and is it healthy?
+		Short: "Check this machine, the configuration and a running broker",
+		Long: `Check whether this machine suits a broker with the given settings: kernel,
+io_uring, sandbox restrictions, resource limits, file system, disk space,
+memory, CPUs, clock and advertised addresses. If a broker is running, also check
+its health and that its advertised addresses reach it.
 
-It takes the flags of serve, and changes nothing. Each finding says what was seen, why it matters
-and what to do. Exit code 0: all is well; 7: there are warnings; 8: there are errors.
+doctor takes the flags of serve and changes nothing. Each finding has a cause
+and a remedy. The exit code is 7 for warnings and 8 for errors.
 
-On macOS and FreeBSD, in most containers and on kernels before 5.15 there is no io_uring: the
-broker uses ordinary system calls then, keeps the same promise, and doctor says what stands in the
-way.`,
+io_uring is unavailable on macOS, FreeBSD, Linux before 5.15 and in most
+containers. The broker then uses ordinary system calls, with the same
+durability.`,
 		Example: `  ringlog doctor
   ringlog doctor --data-dir /var/lib/ringlog --kafka-addr 0.0.0.0:9092 --advertised-addr log1.example.org:9092
   ringlog doctor --config ringlog.toml --json | jq -r '.findings[] | select(.level != "ok") | .do'`,
@@ -52,9 +52,9 @@ way.`,
 	)
 	flags.register(command)
 	command.Flags().StringVarP(&brokers, "brokers", "b", app.variable("RINGLOG_BROKERS"),
-		"`addresses` of a running broker to ask, separated by commas (or set RINGLOG_BROKERS); by default where one with these settings would be")
-	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "how long to wait for each answer")
-	command.Flags().BoolVar(&all, "all", false, "say what is well too, when something is not")
+		"comma-separated `addresses` of a running broker (or set RINGLOG_BROKERS); default: the configured listener")
+	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "timeout for each request")
+	command.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		app.brokers, app.timeout = brokers, timeout // whose defaults are not those of the other commands
 		// A variable is there for clients too, and says nothing of whether a broker should run by now.
@@ -157,9 +157,9 @@ func (app *application) printDoctor(report doctorReport, all bool) {
 	}
 	well := doctor.Count(report.Findings, doctor.OK)
 	if report.Level != doctor.OK && !all {
-		fmt.Fprintf(app.output, "%s well (--all shows them)\n", count(well, "check"))
+		fmt.Fprintf(app.output, "%s passed (--all shows them)\n", count(well, "check"))
 		if report.Facts.NoBroker() && !report.Facts.Broker.Named { // else an error has said it
-			fmt.Fprintf(app.output, "no broker runs with these settings: nobody answers at %s\n", report.Facts.Broker.Asked)
+			fmt.Fprintf(app.output, "no broker runs with these settings: no response from %s\n", report.Facts.Broker.Asked)
 		}
 		return
 	}

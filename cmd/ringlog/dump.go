@@ -37,21 +37,22 @@ func newDump(app *application) *cobra.Command {
 	d := &dumper{application: app}
 	command := &cobra.Command{
 		Use:   "dump [TOPIC | TOPIC-PARTITION | LOG-ID | FILE]...",
-		Short: "Look into a data directory, and verify it, without a broker",
-		Long: `Look into a data directory without a broker, and change nothing.
+		Short: "Inspect and verify a data directory offline",
+		Long: `Inspect a data directory, read-only and without a broker.
 
-Without arguments: what it holds. With the name of a topic, of a partition (orders-3) or of a log's
-directory: its batches, those that only the commit journal has yet included; --records unpacks
-them, --hex names every byte. With a file of a data directory: what is in it, whichever it is:
-segment, index, log.meta, snapshot, checkpoint, placement, journal, metadata.db.
+Without arguments, print a summary. With a topic, partition (orders-3) or log
+id, print its batches, including those only in the commit journal; --records
+decodes them and --hex annotates every byte. With a file, print its contents:
+segment, index, log.meta, snapshot, checkpoint, placement, journal or
+metadata.db.
 
---verify reads everything and holds it against everything else: checksums, offsets without gaps,
-leader epochs, log.meta against segments, indexes against batches, the journal against the ends
-of logs, metadata against directories. It names each damaged range with file, position, offsets,
-and what to do, and ends with exit code 6. With --records it unpacks every record as well.
+--verify checks checksums, offset continuity and leader epochs, and cross-checks
+log.meta, segments, indexes, the journal and metadata. It reports each corrupt
+range with file, position, offsets and remedy, and exits with 6. With --records
+it also decodes every record.
 
-A directory that a broker uses is refused. With --live it is read all the same: what is being
-written meanwhile may look torn, so the ends of logs and the journal are not judged.`,
+A directory in use by a broker requires --live. Concurrent writes can look torn,
+so log tails and the journal are then not verified.`,
 		Example: `  ringlog dump --data-dir ./data
   ringlog dump --verify
   ringlog dump orders-0 --records --from 100 --limit 10
@@ -61,13 +62,13 @@ written meanwhile may look torn, so the ends of logs and the journal are not jud
 	flags := command.Flags()
 	flags.SortFlags = false
 	flags.StringVar(&d.dataDir, "data-dir", "./data", "the broker's data `directory`")
-	flags.BoolVar(&d.records, "records", false, "show records instead of batches; with --verify, unpack every record")
+	flags.BoolVar(&d.records, "records", false, "show records instead of batches; with --verify, decode every record")
 	flags.Int64Var(&d.from, "from", 0, "first `offset` to show")
 	flags.Int64Var(&d.to, "to", -1, "`offset` to stop before; -1 is the end")
-	flags.Int64Var(&d.limit, "limit", 0, "how many batches, records or frames to show at most; 0 is all")
+	flags.Int64Var(&d.limit, "limit", 0, "maximum number of batches, records or frames; 0 is no limit")
 	flags.BoolVar(&d.hex, "hex", false, "show every byte, with the name of its field")
 	flags.BoolVar(&d.verify, "verify", false, "check the whole data directory")
-	flags.BoolVar(&d.live, "live", false, "read although a broker uses the directory")
+	flags.BoolVar(&d.live, "live", false, "read the directory even if a broker is using it")
 	command.RunE = app.runs(func(ctx context.Context, what []string) error {
 		if d.to < 0 {
 			d.to = math.MaxInt64
@@ -76,9 +77,9 @@ written meanwhile may look torn, so the ends of logs and the journal are not jud
 		case d.verify && len(what) > 0:
 			return usageErrorf("--verify checks the whole of --data-dir and takes no other argument")
 		case d.verify && d.hex, d.records && d.hex:
-			return usageErrorf("--hex shows batches and files: it goes with neither --records nor --verify")
+			return usageErrorf("--hex cannot be used with --records or --verify")
 		case d.limit < 0 || d.from < 0:
-			return usageErrorf("--limit and --from are not negative")
+			return usageErrorf("--limit and --from must not be negative")
 		}
 		return d.run(ctx, what)
 	})
@@ -137,11 +138,11 @@ func (d *dumper) hold(dataDir string) (release func(), err error) {
 	case err == nil:
 		return func() { _ = give() }, nil // the end of the process would do it too
 	case errors.As(err, &locked) && d.live:
-		fmt.Fprintf(d.errorOutput, "process %s writes to %s: what is read is of several moments, and ends may look torn\n", locked.Holder, dataDir)
+		fmt.Fprintf(d.errorOutput, "process %s writes to %s: the output is not a consistent snapshot, and log tails may look torn\n", locked.Holder, dataDir)
 		return func() {}, nil
 	case errors.As(err, &locked):
 		return nil, &failure{exitFailed, fmt.Errorf("a broker (process %s) uses %s", locked.Holder, dataDir),
-			"stop it, so that what is read is of one moment; or read it all the same, with --live"}
+			"stop it for a consistent view, or read anyway with --live"}
 	}
 	return nil, err
 }

@@ -229,14 +229,14 @@ func (d *dumper) showJournal(ctx context.Context, output *bufio.Writer, path str
 	}
 	if !d.json {
 		report := newRingReport(r)
-		fmt.Fprintf(output, "%s: %d bytes, run %d, %d frames, of which a start merges %d\n", path, report.Bytes, report.Run, report.Frames, report.Needed)
+		fmt.Fprintf(output, "%s: %d bytes, run %d, %d frames, of which startup replays %d\n", path, report.Bytes, report.Run, report.Frames, report.Needed)
 		for _, err := range []error{r.HeadError, r.CheckpointError} {
 			if err != nil {
 				fmt.Fprintf(output, "  %v\n", err)
 			}
 		}
 		for _, damaged := range r.Verdict.Damaged {
-			fmt.Fprintf(output, "  frames %d to %d were flushed and are damaged or gone\n", damaged.From, damaged.To-1)
+			fmt.Fprintf(output, "  frames %d to %d were fsynced but are corrupt or missing\n", damaged.From, damaged.To-1)
 		}
 	}
 	return d.showFrames(ctx, output, s, filepath.Base(path), r.Frames, r.Store)
@@ -250,7 +250,7 @@ func (d *dumper) showSpill(ctx context.Context, output *bufio.Writer, path strin
 	}
 	store, ok := s.StoreID()
 	if !ok {
-		return fmt.Errorf("%s: neither a checkpoint nor a journal beside it says the id of its store, without which frames cannot be told from other bytes", path)
+		return fmt.Errorf("%s: cannot identify frames: no checkpoint or journal in the same directory has the store id", path)
 	}
 	id, _ := dump.SpillOf(path)
 	frames, damage := s.Spill(id, store)
@@ -357,7 +357,7 @@ type metadataEntry struct {
 // showMetadata shows the metadata log and the cluster that it comes to.
 func (d *dumper) showMetadata(ctx context.Context, path string) error {
 	if d.hex {
-		return usageErrorf("%s is a bbolt file, whose pages are that library's: --hex names the bytes of every other file", path)
+		return usageErrorf("%s is a bbolt file, which --hex does not support", path)
 	}
 	found, err := d.metadata(ctx, path)
 	if errors.Is(err, raftctl.ErrCorrupt) {
@@ -399,7 +399,7 @@ func (d *dumper) printMetadata(r *metadataReport) {
 			return
 		}
 		d.shown++
-		text := "begin of a term"
+		text := "start of a term"
 		if e.Command != "" {
 			content, err := json.Marshal(e.Content)
 			if err != nil {

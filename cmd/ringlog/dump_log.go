@@ -85,7 +85,7 @@ func (d *dumper) showLogs(ctx context.Context, names []string) error {
 		}
 		if len(logs) == 0 {
 			return errors.Join(output.Flush(), &failure{exitNotFound, fmt.Errorf("%s has no topic, partition or log %q, and there is no such file", d.dataDir, name),
-				"see what it has: ringlog dump --data-dir " + d.dataDir})
+				"list its contents: ringlog dump --data-dir " + d.dataDir})
 		}
 	}
 	return output.Flush()

@@ -94,7 +94,7 @@ func (d *dumper) printStore(report *storeReport) {
 	if o := report.Owner; o != nil {
 		fmt.Fprintf(d.output, "%s: broker %d of cluster %s\n", report.Directory, o.NodeID, o.ClusterID)
 	} else {
-		fmt.Fprintf(d.output, "%s: nobody knows whose; ringlog.properties is missing or damaged\n", report.Directory)
+		fmt.Fprintf(d.output, "%s: owner unknown; ringlog.properties is missing or corrupt\n", report.Directory)
 	}
 	rows := [][]string{{"LOG", "ID", "START", "END", "SEGMENTS", "BYTES", "ON DISK", "IN THE JOURNAL ALONE"}}
 	logs, unused := usersFirst(report.Logs)
@@ -113,16 +113,16 @@ func (d *dumper) printStore(report *storeReport) {
 	}
 	for i := range report.Journals {
 		r := &report.Journals[i]
-		fmt.Fprintf(d.output, "journal of shard %d: run %d, %d bytes, %d frames, of which a start merges %d with %d entries\n", r.Shard, r.Run, r.Bytes, r.Frames, r.Needed, r.Entries)
+		fmt.Fprintf(d.output, "journal of shard %d: run %d, %d bytes, %d frames, of which startup replays %d with %d entries\n", r.Shard, r.Run, r.Bytes, r.Frames, r.Needed, r.Entries)
 		if r.Damaged > 0 || r.Error != "" {
 			fmt.Fprintf(d.output, "  damaged: ringlog dump --verify --data-dir %s says where\n", report.Directory)
 		}
 	}
 	for _, id := range report.Spills {
-		fmt.Fprintf(d.output, "%s.spill: what the journal held of a failed log\n", id)
+		fmt.Fprintf(d.output, "%s.spill: journal entries saved from a failed log\n", id)
 	}
 	for _, name := range report.Unknown {
-		fmt.Fprintf(d.output, "%s: not a name that the engine gives\n", name)
+		fmt.Fprintf(d.output, "%s: unrecognized file name", name)
 	}
 }
 
@@ -200,7 +200,7 @@ func (d *dumper) verifyOwner(result *verifyReport, found *raftctl.Inspection) {
 	case errors.Is(err, os.ErrNotExist):
 		err = errors.New("it is missing")
 	case err == nil && found != nil && (owner.ClusterID != found.ClusterID || owner.NodeID != found.NodeID):
-		err = fmt.Errorf("it is of broker %d of cluster %s, and metadata.db of broker %d of cluster %s", owner.NodeID, owner.ClusterID, found.NodeID, found.ClusterID)
+		err = fmt.Errorf("it belongs to broker %d of cluster %s, but metadata.db to broker %d of cluster %s", owner.NodeID, owner.ClusterID, found.NodeID, found.ClusterID)
 	}
 	if err != nil {
 		result.Damages = append(result.Damages, dump.OwnerDamage(err))

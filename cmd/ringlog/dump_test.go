@@ -240,7 +240,7 @@ func TestADirectoryInUseIsRefused(t *testing.T) {
 			t.Errorf("%q: exit code %d, %s", arguments, code, complaint)
 		}
 		output, complaint, code := s.execute(t, strings.NewReader(""), append(arguments, "--live")...)
-		if code != exitOK || !strings.Contains(complaint, "several moments") {
+		if code != exitOK || !strings.Contains(complaint, "not a consistent snapshot") {
 			t.Errorf("%q with --live: exit code %d, %s%s", arguments, code, output, complaint)
 		}
 	}

@@ -158,7 +158,7 @@ func (app *application) explain(err error) error {
 		if f := app.silence(err); f != nil {
 			return f
 		}
-		return &failure{exitUnreachable, fmt.Errorf("no answer from a broker at %s: %w", app.brokers, err), unreachableHint}
+		return &failure{exitUnreachable, fmt.Errorf("no response from a broker at %s: %w", app.brokers, err), unreachableHint}
 	}
 	return &failure{code: exitFailed, cause: err, hint: deniedHint(err)}
 }
@@ -173,7 +173,7 @@ func deniedHint(err error) string {
 	if owner := gather.DeniedBy(err); owner != "" {
 		return fmt.Sprintf("it belongs to user %s: run the same command as that user: %s", owner, doctor.AsUser(owner, "…"))
 	}
-	return "this user may not do that: look at the permissions of " + refused.Path + " and of the directories above it"
+	return "check the permissions of " + refused.Path + " and its parent directories"
 }
 
 // isUnreachable says whether an error means that nobody answered, as opposed to
@@ -212,8 +212,8 @@ func brokerError(err error, message string) error {
 	return err
 }
 
-const unreachableHint = "is a broker running there? start one: ringlog serve\n" +
-	"is it elsewhere? name it: --brokers host:port, or RINGLOG_BROKERS=host:port"
+const unreachableHint = "to start a broker: ringlog serve\n" +
+	"to use another address: --brokers host:port, or RINGLOG_BROKERS=host:port"
 
 // sentenceFirst reads like the error that it wraps, but has the name of Kafka's code, which is for looking it up, behind the sentence
 // about it.
@@ -250,7 +250,7 @@ func explainKafka(err error, kafka *kerr.Error) *failure {
 	case errors.Is(kafka, kerr.UnknownTopicOrPartition), errors.Is(kafka, kerr.UnknownTopicID):
 		f.code = exitNotFound
 	case f.hint == "" && kafka.Retriable:
-		f.hint = "this may pass: try again"
+		f.hint = "the error may be temporary: try again"
 	}
 	return f
 }
@@ -260,39 +260,39 @@ var reasonHints = []struct {
 	code         int16
 	phrase, hint string
 }{
-	{kerr.KafkaStorageError.Code, "no space left", "when the disk is full: delete topics or old records, or make room beside them; records are taken again at once"},
+	{kerr.KafkaStorageError.Code, "no space left", "when the disk is full: delete topics, run ringlog topic trim or free other space; writes resume automatically"},
 	{kerr.InvalidTopicException.Code, "collides", "choose a name that differs in more than . and _"},
-	{kerr.InvalidTopicException.Code, "offsets of all groups", "see which groups there are: ringlog group list"},
-	{kerr.InvalidTopicException.Code, "by the broker alone", "there is nothing to do: the broker makes and keeps it by itself"},
-	{kerr.InvalidPartitions.Code, "would not be an increase", "a topic never loses partitions: their records would go with them, and most keys would move\n" +
-		"make a topic with fewer and copy what is there: ringlog consume OLD --until end --json | ringlog produce NEW --input json"},
+	{kerr.InvalidTopicException.Code, "offsets of all groups", "list groups: ringlog group list"},
+	{kerr.InvalidTopicException.Code, "by the broker alone", "no action needed: the broker manages this topic"},
+	{kerr.InvalidPartitions.Code, "would not be an increase", "the partition count cannot be reduced\n" +
+		"create a smaller topic and copy the records: ringlog consume OLD --until end --json | ringlog produce NEW --input json"},
 	{kerr.InvalidPartitions.Code, "already has", "there is nothing to do"},
-	{kerr.InvalidReplicationFactor.Code, "larger than 0", "leave --replication-factor out to take the broker's default"},
-	{kerr.InvalidConfig.Code, "there is no topic configuration", "see all that there are: ringlog settings --topic"},
-	{kerr.InvalidConfig.Code, "it is more than", "set both, so that they agree; what holds where one is not set: ringlog settings --topic"},
-	{kerr.InvalidRequest.Code, "there is no broker configuration", "see which there are: ringlog settings"},
+	{kerr.InvalidReplicationFactor.Code, "larger than 0", "omit --replication-factor to use the broker's default"},
+	{kerr.InvalidConfig.Code, "there is no topic configuration", "list topic settings: ringlog settings --topic"},
+	{kerr.InvalidConfig.Code, "it is more than", "set both to consistent values; for the defaults: ringlog settings --topic"},
+	{kerr.InvalidRequest.Code, "there is no broker configuration", "list broker settings: ringlog settings"},
 	{kerr.InvalidConfig.Code, "committed offsets", "see when offsets expire: ringlog config get broker 1 offsets.retention.minutes"},
 }
 
 var kafkaHints = map[int16]string{
-	kerr.UnknownTopicOrPartition.Code: "see which topics there are: ringlog topic list",
-	kerr.UnknownTopicID.Code:          "the topic was deleted meanwhile; if there is one of its name again, start this command anew",
-	kerr.TopicAlreadyExists.Code:      "to go on when it is there already: --if-not-exists",
+	kerr.UnknownTopicOrPartition.Code: "list topics: ringlog topic list",
+	kerr.UnknownTopicID.Code:          "the topic was deleted; if it has been recreated, run this command again",
+	kerr.TopicAlreadyExists.Code:      "to ignore existing topics: --if-not-exists",
 	kerr.InvalidTopicException.Code:   "a topic's name has 1 to 249 of the characters a-z A-Z 0-9 . _ -",
 	kerr.InvalidPartitions.Code:       "ask for 1 or more partitions",
-	kerr.InvalidReplicationFactor.Code: "there are fewer brokers than replicas asked for: " +
-		"leave --replication-factor out to take the broker's default",
-	kerr.InvalidConfig.Code: "names and values are those of Kafka; see what they mean: ringlog settings --topic, and of a broker ringlog settings",
+	kerr.InvalidReplicationFactor.Code: "the replication factor exceeds the number of brokers: " +
+		"omit --replication-factor to use the broker's default",
+	kerr.InvalidConfig.Code: "for names and values, see ringlog settings --topic (topics) or ringlog settings (brokers)",
 	kerr.MessageTooLarge.Code: "the limits are the topic's max.message.bytes and this command's --batch-bytes; " +
-		"of large things keep the bytes elsewhere and send their name",
+		"store large payloads elsewhere and send a reference",
 	kerr.RecordListTooLarge.Code:           "send smaller batches: --batch-bytes",
 	kerr.NotEnoughReplicas.Code:            "fewer replicas are in sync than the topic's min.insync.replicas: wait for brokers to return",
 	kerr.NotEnoughReplicasAfterAppend.Code: "the records are stored, but not on min.insync.replicas brokers: sending them again may store them twice",
 	kerr.InvalidTimestamp.Code:             "the topic takes timestamps within message.timestamp.before.max.ms and message.timestamp.after.max.ms of now",
-	kerr.KafkaStorageError.Code: "the broker's log says why, and what can be done\n" +
-		"damaged files are named by ringlog dump --verify --live, on the broker's machine\n" +
-		"a disk that is full or has failed is in its /healthz too: http://" + defaultAdmin + "/healthz, unless it was told another address",
-	kerr.InvalidRecord.Code:    "a compacted topic takes no record without a key; other reasons are in the broker's own sentence",
-	kerr.OffsetOutOfRange.Code: "see which offsets there are: ringlog topic describe TOPIC",
-	kerr.CorruptMessage.Code:   "the bytes were changed on the way or on disk: look at the broker's log",
+	kerr.KafkaStorageError.Code: "the broker's log says why\n" +
+		"to find corrupt files, on the broker's machine: ringlog dump --verify --live\n" +
+		"a full or failed disk also shows in the health check: http://" + defaultAdmin + "/healthz by default",
+	kerr.InvalidRecord.Code:    "a compacted topic requires a key; for other causes, see the message above",
+	kerr.OffsetOutOfRange.Code: "show the valid offsets: ringlog topic describe TOPIC",
+	kerr.CorruptMessage.Code:   "the data was corrupted in transit or on disk: see the broker's log",
 }

@@ -46,11 +46,11 @@ var (
 	groupTypes  = []string{"classic", "consumer"}
 )
 
-// knownWords refuses a word that is none of those known, in whatever case. Nothing is found by it, which looks like an answer.
+// knownWords refuses a word that is not one of those known, in whatever case. Nothing is found by it, which looks like an answer.
 func knownWords(flag string, words, known []string) error {
 	for _, word := range words {
 		if !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, word) }) {
-			return usageErrorf("%s %q is none of %s", flag, word, strings.Join(known, ", "))
+			return usageErrorf("%s %q is not one of %s", flag, word, strings.Join(known, ", "))
 		}
 	}
 	return nil
@@ -89,7 +89,7 @@ func newGroupList(app *application) *cobra.Command {
 					if len(states)+len(types) > 0 {
 						fmt.Fprintln(app.errorOutput, "there are no such groups")
 					} else {
-						fmt.Fprintln(app.errorOutput, "there are no groups yet: they come with their first consumer")
+						fmt.Fprintln(app.errorOutput, "there are no groups yet: a group is created by its first consumer")
 					}
 					return
 				}
@@ -116,13 +116,13 @@ func newGroupDelete(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "delete GROUP...",
 		Short: "Delete consumer groups with their committed offsets",
-		Long: `Delete consumer groups with their committed offsets. A group that has members is refused. Whoever joins under that
-name later starts where its auto.offset.reset says.`,
+		Long: `Delete consumer groups and their committed offsets. Groups with active members
+are rejected. Consumers that join later start according to auto.offset.reset.`,
 		Example: "  ringlog group delete billing",
 		Args:    atLeastOne("GROUP"),
 	}
 	app.clientFlags(command)
-	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed when a group is not there")
+	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if a group does not exist")
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
 			deleted, err := admin.DeleteGroups(ctx, groups...)
@@ -171,10 +171,10 @@ func (app *application) reportGroupDeletions(groups []string, deleted kadm.Delet
 func groupFailure(group string, err error) error {
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
-		return &failure{exitNotFound, fmt.Errorf("there is no group %q", group), "see which there are: ringlog group list"}
+		return &failure{exitNotFound, fmt.Errorf("there is no group %q", group), "list groups: ringlog group list"}
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return &failure{exitRefused, fmt.Errorf("group %q has members", group),
-			fmt.Sprintf("stop them first; see who they are: ringlog group describe %s", printable(group))}
+			fmt.Sprintf("stop the members first; to list them: ringlog group describe %s", printable(group))}
 	}
 	return fmt.Errorf("group %q: %w", group, err)
 }

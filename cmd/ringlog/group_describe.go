@@ -65,15 +65,17 @@ func newGroupDescribe(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "describe [GROUP...]",
 		Short: "Show members, committed offsets and lag of consumer groups",
-		Long: `Show members, committed offsets and lag of consumer groups, of all without a name. LAG counts the records that are not
-committed yet. LOST counts those that were deleted by retention before the group had read them.
+		Long: `Show members, committed offsets and lag of the given consumer groups, or of all.
+LAG is the number of records after the committed offset. LOST is the number that
+retention deleted before the group read them.
 
-All partitions of the topics that a group reads are shown. Where it has committed nothing, LAG is "-" unless there is
-nothing to read: auto.offset.reset of its members decides whether they begin at START or at END. While members join, brokers do
-not tell what they read.
+Every partition of the group's topics is listed. Without a committed offset, LAG
+is "-" unless the partition is empty, because auto.offset.reset decides where
+members start. Subscriptions are unknown while members are joining.
 
-A Ringlog broker that --admin reaches adds what only it knows: rebalances of the last hour with their causes, the
-max.poll.records that is safe, and what is read twice because members die between two commits.`,
+If --admin reaches a Ringlog broker, the output adds the last hour's rebalances
+and their causes, a safe max.poll.records, and the records redelivered after
+member failures.`,
 		Example: `  ringlog group describe billing
   ringlog group describe --json`,
 		Args: cobra.ArbitraryArgs,
@@ -143,11 +145,11 @@ func describeGroups(ctx context.Context, admin *kadm.Client, names []string) ([]
 	}
 	starts, err := admin.ListStartOffsets(ctx, topics.Topics()...)
 	if err != nil {
-		return nil, fmt.Errorf("asking where logs start: %w", err)
+		return nil, fmt.Errorf("listing start offsets: %w", err)
 	}
 	ends, err := admin.ListEndOffsets(ctx, topics.Topics()...)
 	if err != nil {
-		return nil, fmt.Errorf("asking where logs end: %w", err)
+		return nil, fmt.Errorf("listing end offsets: %w", err)
 	}
 	for i := range reports {
 		reports[i].takeBounds(starts, ends)
@@ -386,7 +388,7 @@ func (r *groupReport) lagInWords() string {
 		words += fmt.Sprintf(more, r.Uncommitted, count(uncommitted, "partition"))
 	}
 	if unknown > 0 && unknown < len(r.Partitions) {
-		words += fmt.Sprintf(", and what is not known of %s", count(unknown, "partition"))
+		words += fmt.Sprintf(", unknown for %s", count(unknown, "partition"))
 	}
 	if joining {
 		words += "; topics without a commit are known once members have joined"

@@ -56,7 +56,7 @@ func newGroupReset(app *application) *cobra.Command {
 	var reset groupReset
 	command := &cobra.Command{
 		Use:   "reset GROUP",
-		Short: "Move the committed offsets of a consumer group",
+		Short: "Reset the committed offsets of a consumer group",
 		Long: `Set the committed offsets of a consumer group that has no active members. This
 is a dry run unless --execute is given. Offsets outside the log are clamped to
 its start or end.
@@ -77,7 +77,7 @@ or spaces. An optional heading row may name the columns in any order.`,
 	flags := command.Flags()
 	flags.StringArrayVar(&reset.topics, "topic", nil, "only this `topic`, or topic:0,2 for some of its partitions; may be repeated (default all that the group has committed)")
 	flags.StringVar(&reset.to, "to", "", "`position` to move to")
-	flags.Int64Var(&reset.shift, "shift", 0, "`records` to move by from what is committed, forward or, negative, back")
+	flags.Int64Var(&reset.shift, "shift", 0, "number of `records` to shift the offsets by; negative moves back")
 	flags.StringVar(&reset.file, "from-file", "", "`file` of lines topic,partition,offset")
 	flags.BoolVar(&reset.execute, "execute", false, "write the offsets; without it nothing is changed")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
@@ -123,7 +123,7 @@ func (app *application) resetGroup(ctx context.Context, admin *kadm.Client, grou
 		return err
 	}
 	if len(report.Partitions) == 0 {
-		return &failure{exitNotFound, fmt.Errorf("group %q has committed nothing", group), "name what it is to have: --topic TOPIC"}
+		return &failure{exitNotFound, fmt.Errorf("group %q has committed nothing", group), "choose topics with --topic TOPIC"}
 	}
 	if err := report.bound(ctx, admin, commits); err != nil {
 		return err
@@ -149,8 +149,8 @@ func mayReset(ctx context.Context, admin *kadm.Client, group string) (isNew bool
 	case !ok, !hasMembers(g.State):
 		return !ok, nil
 	default:
-		return false, &failure{exitRefused, fmt.Errorf("group %q is %s: its members would go on where they are and commit over it", group, g.State),
-			fmt.Sprintf("stop them first; see who they are: ringlog group describe %s", printable(group))}
+		return false, &failure{exitRefused, fmt.Errorf("cannot reset offsets: group %q is %s, and active members would overwrite them", group, g.State),
+			fmt.Sprintf("stop the members first; to list them: ringlog group describe %s", printable(group))}
 	}
 }
 
@@ -179,8 +179,8 @@ func (r *resetReport) wanted(ctx context.Context, admin *kadm.Client, commits ka
 			if reset.to == "" {
 				commit, ok := commits.Lookup(topic, partition)
 				if !ok || commit.At < 0 {
-					return &failure{exitNotFound, fmt.Errorf("group %q has committed nothing in partition %d of %q that could be shifted", r.Group, partition, topic),
-						"give a place: --to"}
+					return &failure{exitNotFound, fmt.Errorf("group %q has no committed offset to shift in partition %d of %q", r.Group, partition, topic),
+						"set a position with --to"}
 				}
 				offset.To = commit.At + reset.shift
 			}
@@ -198,16 +198,16 @@ func (r *resetReport) moveTo(ctx context.Context, admin *kadm.Client, to positio
 	topics := r.topics()
 	starts, err := admin.ListStartOffsets(ctx, topics...)
 	if err != nil {
-		return fmt.Errorf("asking where logs start: %w", err)
+		return fmt.Errorf("listing start offsets: %w", err)
 	}
 	ends, err := admin.ListEndOffsets(ctx, topics...)
 	if err != nil {
-		return fmt.Errorf("asking where logs end: %w", err)
+		return fmt.Errorf("listing end offsets: %w", err)
 	}
 	times := kadm.ListedOffsets{}
 	if to.kind == positionTime {
 		if times, err = admin.ListOffsetsAfterMilli(ctx, max(to.at.UnixMilli(), 0), topics...); err != nil {
-			return fmt.Errorf("asking for offsets at a time: %w", err)
+			return fmt.Errorf("listing offsets by timestamp: %w", err)
 		}
 	}
 	for i := range r.Partitions {
@@ -237,11 +237,11 @@ func (r *resetReport) bound(ctx context.Context, admin *kadm.Client, commits kad
 	})
 	starts, err := admin.ListStartOffsets(ctx, r.topics()...)
 	if err != nil {
-		return fmt.Errorf("asking where logs start: %w", err)
+		return fmt.Errorf("listing start offsets: %w", err)
 	}
 	ends, err := admin.ListEndOffsets(ctx, r.topics()...)
 	if err != nil {
-		return fmt.Errorf("asking where logs end: %w", err)
+		return fmt.Errorf("listing end offsets: %w", err)
 	}
 	for i := range r.Partitions {
 		p := &r.Partitions[i]
@@ -252,7 +252,7 @@ func (r *resetReport) bound(ctx context.Context, admin *kadm.Client, commits kad
 		end, hasEnd := ends.Lookup(p.Topic, p.Partition)
 		switch {
 		case !ok, !hasEnd:
-			return &failure{exitNotFound, fmt.Errorf("topic %q has no partition %d", p.Topic, p.Partition), "see which there are: ringlog topic describe " + p.Topic}
+			return &failure{exitNotFound, fmt.Errorf("topic %q has no partition %d", p.Topic, p.Partition), "list partitions: ringlog topic describe " + p.Topic}
 		case start.Err != nil, end.Err != nil:
 			return topicFailure(ctx, admin, p.Topic, cmp.Or(start.Err, end.Err))
 		}
@@ -285,7 +285,7 @@ func (r *resetReport) write(ctx context.Context, admin *kadm.Client) error {
 		err = responses.Error()
 	}
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) {
-		return &failure{exitRefused, fmt.Errorf("group %q has got members meanwhile", r.Group), "stop them and try again"}
+		return &failure{exitRefused, fmt.Errorf("members joined group %q during the reset", r.Group), "stop them and try again"}
 	}
 	if err != nil {
 		return groupFailure(r.Group, err)
@@ -325,7 +325,7 @@ func parseTopicPartitions(text string) (topic string, partitions []int32, err er
 	for number := range strings.SplitSeq(list, ",") {
 		partition, err := strconv.ParseInt(strings.TrimSpace(number), 10, 32)
 		if err != nil || partition < 0 {
-			return "", nil, usageErrorf("--topic %q: %q is no partition", text, number)
+			return "", nil, usageErrorf("--topic %q: %q is not a partition number", text, number)
 		}
 		partitions = append(partitions, int32(partition))
 	}
@@ -346,14 +346,14 @@ func (app *application) printReset(r *resetReport) {
 	}
 	table(app.output, rows)
 	for _, topic := range slices.Sorted(maps.Keys(r.LeftOut)) {
-		fmt.Fprintf(app.errorOutput, "%s of %s left out, since the group has committed nothing there: it begins where its auto.offset.reset says.\n"+
-			"  to place it there too: --topic %s --to POSITION\n", count(len(r.LeftOut[topic]), "partition"), topic, topic)
+		fmt.Fprintf(app.errorOutput, "%s of %s skipped: the group has no committed offset there, so auto.offset.reset applies.\n"+
+			"  to reset all partitions: --topic %s --to POSITION\n", count(len(r.LeftOut[topic]), "partition"), topic, topic)
 	}
 	switch {
 	case r.New && r.Executed:
-		fmt.Fprintf(app.errorOutput, "group %s is new: whoever joins it begins there\n", printable(r.Group))
+		fmt.Fprintf(app.errorOutput, "group %s is new: its consumers will start at these offsets\n", printable(r.Group))
 	case r.New:
-		fmt.Fprintf(app.errorOutput, "there is no group %q yet: it would be made, for whoever joins it later; see which there are: ringlog group list\n", r.Group)
+		fmt.Fprintf(app.errorOutput, "group %q does not exist and would be created; list groups: ringlog group list\n", r.Group)
 	}
 	if !r.Executed {
 		fmt.Fprintln(app.errorOutput, "nothing was changed: to write this, add --execute")

@@ -34,30 +34,33 @@ func newLag(app *application) *cobra.Command {
 	var watch bool
 	command := &cobra.Command{
 		Use:   "lag [GROUP...]",
-		Short: "Show how far consumer groups are behind, and when that will cost them records",
-		Long: `Show how far consumer groups are behind, of all without a name, and when that will cost them records. It looks
-twice, --interval apart, because one look has no speed; the worst comes first.
+		Short: "Show consumer lag and the risk of losing records to retention",
+		Long: `Show the lag of the given consumer groups, or of all, worst first. Rates come
+from two samples taken --interval apart.
 
-LAG counts the records that are not committed, SECONDS is the age of the first of them by its
-own timestamp. CHANGE/S is by how many records the lag grows each second. DRAIN is how long the group takes to catch
-up at the speed it has, "never" if it does not get nearer. RETENTION is how much of retention.ms or
-retention.bytes it has used up, whichever is more; by bytes that is an estimate. LOSS-AT is from when on records may
-be deleted unread, if it goes on like this.
+  LAG        records after the committed offset
+  SECONDS    age of the first such record
+  CHANGE/S   growth of the lag, in records per second
+  DRAIN      time to catch up at the current rate, or "never"
+  RETENTION  share of retention.ms or (estimated) retention.bytes used
+  LOSS-AT    when retention may start to delete unread records
+  STATE      ok, warning (50% of retention), critical (80%) or lost
 
-STATE is ok, warning at 50 % of retention, critical at 80 %, or lost; stuck says that the log grew and the members of the
-group committed nothing. A group that commits every five seconds looks stuck to an --interval of two. Of a group without members
-it says so: nobody reads, unless a consumer does that has not joined and assigns partitions to itself.
+"stuck" means that the log grew and the members committed nothing between the
+samples, so choose an --interval above their commit interval. A group with "no
+members" may still have consumers that assign partitions manually.
 
-All partitions of the topics that a group reads are shown: those in which it has committed, and those that its members are
-subscribed to. Without a commit LAG is "-" unless there is nothing to read, because auto.offset.reset of the members decides
-where they begin; STATE says what it comes to.
+Every partition that the group has committed to or subscribes to is listed.
+Without a committed offset, LAG is "-" unless the partition is empty, because
+auto.offset.reset decides where members start.
 
-A Ringlog broker that --admin reaches adds what only it knows: who reads from disk because the records
-are no longer in memory, rebalance storms with the max.poll.records that ends them, and what is read twice because members
-die between two commits.
+If --admin reaches a Ringlog broker, the output adds which groups read from
+disk, rebalance storms with a safe max.poll.records, and the records redelivered
+after member failures.
 
-With --json it prints one list, with --watch one on each line. Each entry has the group's state (group_state); of a group whose
-members are still joining, or that was named and has no lag, there is one entry with that, no topic and partition -1. A watch goes on when the broker restarts.`,
+--json prints one list, or one per line with --watch. Entries include
+group_state. A group that is still joining, or was named and has no lag, has one
+entry with no topic and partition -1. --watch survives broker restarts.`,
 		Example: `  ringlog lag
   ringlog lag billing --interval 10s
   ringlog lag --watch --json | jq -c '.[] | select(.level != "none")'`,
@@ -66,11 +69,11 @@ members are still joining, or that was named and has no lag, there is one entry 
 	app.clientFlags(command)
 	app.adminFlag(command)
 	flags := command.Flags()
-	flags.DurationVarP(&interval, "interval", "i", 2*time.Second, "time between two looks")
-	flags.BoolVarP(&watch, "watch", "w", false, "go on until interrupted, which is no failure")
+	flags.DurationVarP(&interval, "interval", "i", 2*time.Second, "time between samples")
+	flags.BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
 		if interval <= 0 {
-			return usageErrorf("--interval %s leaves no time between two looks", interval)
+			return usageErrorf("--interval %s must be positive", interval)
 		}
 		return app.lag(ctx, groups, interval, watch)
 	})

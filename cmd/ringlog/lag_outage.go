@@ -19,7 +19,7 @@ type outage struct {
 func (o *outage) take(err error) (waits bool) {
 	if err == nil {
 		if o.waiting {
-			fmt.Fprintln(o.app.errorOutput, "a broker answers again: going on")
+			fmt.Fprintln(o.app.errorOutput, "a broker answers again: resuming")
 		}
 		o.waiting = false
 		return false
@@ -37,6 +37,6 @@ func (o *outage) take(err error) (waits bool) {
 		err = o.app.unreachable(err)
 	}
 	o.waiting = true
-	fmt.Fprintf(o.app.errorOutput, "%v; waiting for an answer\n", err)
+	fmt.Fprintf(o.app.errorOutput, "%v; waiting for a response\n", err)
 	return true
 }

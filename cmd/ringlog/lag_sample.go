@@ -83,7 +83,7 @@ func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	}
 	details, err := s.admin.ListTopicsWithInternal(ctx, topics.Topics()...)
 	if err != nil {
-		return nil, fmt.Errorf("asking for topics: %w", err)
+		return nil, fmt.Errorf("listing topics: %w", err)
 	}
 	for place, seen := range sample {
 		seen.observation.NoMembers = isEmpty[place.Group]
@@ -142,11 +142,11 @@ func (s *lagSampler) subscribedTopics(ctx context.Context, listed []kadm.ListedG
 func (s *lagSampler) takeBounds(ctx context.Context, sample lagSample, topics kadm.TopicsSet, read []lag.Place) error {
 	starts, err := s.admin.ListStartOffsets(ctx, topics.Topics()...)
 	if err != nil {
-		return fmt.Errorf("asking where logs start: %w", err)
+		return fmt.Errorf("listing start offsets: %w", err)
 	}
 	ends, err := s.admin.ListEndOffsets(ctx, topics.Topics()...)
 	if err != nil {
-		return fmt.Errorf("asking where logs end: %w", err)
+		return fmt.Errorf("listing end offsets: %w", err)
 	}
 	sample.addUncommitted(ends, read)
 	at := time.Now()
@@ -275,7 +275,7 @@ func fetchTimestamp(ctx context.Context, leader *kgo.Broker, topic string, recor
 		return time.Time{}, err
 	}
 	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-		return time.Time{}, errors.New("the answer is not for the partition that was asked for")
+		return time.Time{}, errors.New("the response is for a different partition")
 	}
 	options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: record.offset, Topic: topic, Partition: record.partition}
 	batch, _ := kgo.ProcessFetchPartition(options, &answer.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)

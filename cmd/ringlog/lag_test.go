@@ -291,9 +291,9 @@ func TestNotesOnAGroup(t *testing.T) {
 			Shorter: lag.CommitPrice{CommitInterval: 1, CommitsPerSecond: 10, PerSecond: 0.08}},
 	}
 	want := `generation 12, 6 rebalances in the last hour: member joined 3, poll overrun 3
-rebalance storm: in the last hour members were out 3 times because they had taken more records than they could work off in 5m0s; lower max.poll.records
+rebalance storm: in the last hour members were removed 3 times because they polled more records than they could process in 5m0s; lower max.poll.records
 max.poll.records is safe up to 30000: a record takes 10ms, and a member has 5m0s
-commits every 5s: when a member dies, up to 500 records are read twice; the deaths of the last hour made that 0.42 records/s. With a commit every 1s it would be 0.08, for 10.0 commits/s in place of 2.0`
+commits every 5s: when a member dies, up to 500 records are read twice; member failures in the last hour caused 0.42 records/s. With a commit every 1s it would be 0.08, at 10.0 commits/s instead of 2.0`
 	if got := strings.Join(groupNotes(g, time.Now()), "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -121,7 +121,7 @@ func groupNotes(g *lag.GroupStanding, now time.Time) (notes []string) {
 		notes = append(notes, note)
 	}
 	if g.Storm {
-		notes = append(notes, fmt.Sprintf("rebalance storm: in the last hour members were out %s because they had taken more records than they could work off in %s; lower max.poll.records",
+		notes = append(notes, fmt.Sprintf("rebalance storm: in the last hour members were removed %s because they polled more records than they could process in %s; lower max.poll.records",
 			count(g.Overruns, "time"), roundDuration(g.PollInterval)))
 	}
 	if g.RecordsPerPollMax != nil {
@@ -139,7 +139,7 @@ func duplicatesNote(d *lag.Duplicates) string {
 	if d.PerSecond < recordsPerSecondShownMin {
 		return note
 	}
-	return note + fmt.Sprintf("; the deaths of the last hour made that %.2f records/s. With a commit every %s it would be %.2f, for %.1f commits/s in place of %.1f",
+	return note + fmt.Sprintf("; member failures in the last hour caused %.2f records/s. With a commit every %s it would be %.2f, at %.1f commits/s instead of %.1f",
 		d.PerSecond, roundDuration(d.Shorter.CommitInterval), d.Shorter.PerSecond, d.Shorter.CommitsPerSecond, d.CommitsPerSecond)
 }
 

@@ -56,14 +56,14 @@ auto.create.topics.enable.`,
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
-	flags.StringVar(&f.input, "input", "lines", "`form` of standard input: lines, json or whole")
+	flags.StringVar(&f.input, "input", "lines", "input `format`: lines, json or whole")
 	flags.Func("key", "`key` for every record that has none", func(key string) error { f.key = []byte(key); return nil })
 	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "`text` between the key and value of a line, such as : or \\t")
 	flags.BoolVarP(&f.emptyAsNull, "empty-as-null", "z", false, "send empty keys and values as null: a null value deletes its key in a compacted topic")
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "header of every record as `name=value`, name:value, or a name alone for a null value; may be repeated")
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "`number` of the partition to send to; -1 chooses by key, as Kafka's own client does")
 	flags.BoolVar(&f.keepPartitions, "keep-partitions", false, `send each record to its own "partition"; needs --input json`)
-	flags.StringVarP(&f.acks, "acks", "a", "all", "`who` must have a record before it counts: all, leader or none")
+	flags.StringVarP(&f.acks, "acks", "a", "all", "acknowledgement `level`: all, leader or none")
 	flags.StringVarP(&f.codec, "codec", "c", "none", "`compression`: none, gzip, snappy, lz4 or zstd")
 	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch to send, in `bytes`; a record must fit into one")
 	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long to wait for more records before a batch is sent")
@@ -159,7 +159,7 @@ var errStalled = errors.New("no answer from the broker")
 // stalledFailure is why a command gives up that got no record stored for --timeout: the broker refused them all the time, or said nothing.
 func stalledFailure(topic string, last *refusal) error {
 	if last != nil {
-		return explainKafka(fmt.Errorf("sending to %s: the broker refuses the records, however often they are sent: %w", topic, last), last.code)
+		return explainKafka(fmt.Errorf("sending to %s: the broker rejected every retry: %w", topic, last), last.code)
 	}
 	return &failure{exitUnreachable, fmt.Errorf("sending to %s: %w", topic, errStalled),
 		"the records counted above are stored; the next ones may or may not be: look before sending them again"}
@@ -177,7 +177,7 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 		return nil, err
 	}
 	if f.input != "lines" && f.input != "json" && f.input != "whole" {
-		return nil, usageErrorf("--input %q is none of lines, json, whole", f.input)
+		return nil, usageErrorf("--input %q is not one of lines, json, whole", f.input)
 	}
 	if f.key != nil && f.keyDelimiter != "" {
 		return nil, usageErrorf("--key cannot be used with --key-delimiter")
@@ -189,7 +189,7 @@ func (f produceFlags) options() ([]kgo.Opt, error) {
 		return nil, usageErrorf("--partition %d is negative; -1 chooses by key", f.partition)
 	}
 	if f.batchBytes < 1024 {
-		return nil, usageErrorf("--batch-bytes %d is less than 1024, too small for a batch", f.batchBytes)
+		return nil, usageErrorf("--batch-bytes %d is below the minimum of 1024", f.batchBytes)
 	}
 	options := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec),
@@ -232,7 +232,7 @@ func codecNamed(name string) (kgo.CompressionCodec, error) {
 	case "zstd":
 		return kgo.ZstdCompression(), nil
 	}
-	return kgo.CompressionCodec{}, usageErrorf("--codec %q is none of none, gzip, snappy, lz4, zstd", name)
+	return kgo.CompressionCodec{}, usageErrorf("--codec %q is not one of none, gzip, snappy, lz4, zstd", name)
 }
 
 // receipt gathers which offsets the broker gave. Its add is called from the
@@ -288,7 +288,7 @@ func (r *receipt) print(app *application) {
 	fmt.Fprintf(app.output, "%s to %s\n", countRecords(report.Records), report.Topic)
 	for _, p := range report.Partitions {
 		if r.unknownOffsets {
-			fmt.Fprintf(app.output, "  partition %d: %s, offsets not told (--acks none)\n", p.Partition, countRecords(p.Records))
+			fmt.Fprintf(app.output, "  partition %d: %s, offsets unknown (--acks none)\n", p.Partition, countRecords(p.Records))
 			continue
 		}
 		if p.FirstOffset == p.LastOffset {

@@ -54,9 +54,9 @@ func newRoot(app *application) *cobra.Command {
 		Short: "A partitioned, append-only log that Kafka clients use unchanged",
 		Long: `Ringlog is a partitioned, append-only log that Kafka clients use unchanged.
 
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no broker reached, 4 no such topic or
-partition, 5 refused by the broker, 6 damaged records, 7 warnings of doctor,
-8 errors of doctor, 130 interrupted.`,
+Exit codes: 0 success, 1 failure, 2 invalid usage, 3 broker unreachable, 4 not
+found, 5 rejected by the broker, 6 corrupt records, 7 doctor warnings, 8 doctor
+errors, 130 interrupted.`,
 		Example: `  ringlog serve --data-dir ./data
   ringlog topic create orders --partitions 3
   echo 'order-1:paid' | ringlog produce orders --key-delimiter :
@@ -123,9 +123,9 @@ func (app *application) clientFlags(command *cobra.Command) {
 	}
 	flags := command.Flags()
 	flags.SortFlags = false
-	flags.StringVarP(&app.brokers, "brokers", "b", brokers, "`addresses` to start from, separated by commas (or set RINGLOG_BROKERS)")
-	flags.DurationVar(&app.timeout, "timeout", 10*time.Second, "how long to wait for one answer; where nobody listens at all, a command fails at once (see --wait)")
-	flags.DurationVar(&app.wait, "wait", 0, "how long to go on trying until a broker answers, such as one that is just starting")
+	flags.StringVarP(&app.brokers, "brokers", "b", brokers, "comma-separated bootstrap `addresses`, or set RINGLOG_BROKERS")
+	flags.DurationVar(&app.timeout, "timeout", 10*time.Second, "timeout for each request; a refused connection fails immediately (see --wait)")
+	flags.DurationVar(&app.wait, "wait", 0, "how long to retry the first connection, for a broker that is starting")
 }
 
 // defaultAdmin is where a broker serves HTTP unless it is told otherwise.
@@ -137,7 +137,7 @@ func (app *application) adminFlag(command *cobra.Command) {
 	if admin == "" {
 		admin = defaultAdmin
 	}
-	command.Flags().StringVar(&app.admin, "admin", admin, "`address` of the broker's HTTP, which is asked for what only it knows, if it is of the same cluster (or set RINGLOG_ADMIN)")
+	command.Flags().StringVar(&app.admin, "admin", admin, "`address` of the admin API of a broker in the same cluster, for extra detail, or set RINGLOG_ADMIN")
 }
 
 // brokerList returns the addresses of --brokers.
@@ -157,7 +157,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 			return fmt.Errorf("%s is missing", strings.Join(names[len(arguments):], " "))
 		}
 		if len(arguments) > len(names) {
-			return fmt.Errorf("%q is one argument too many", arguments[len(names)])
+			return fmt.Errorf("unexpected argument %q", arguments[len(names)])
 		}
 		return nil
 	}
@@ -167,7 +167,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 func atMost(name string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, arguments []string) error {
 		if len(arguments) > 1 {
-			return fmt.Errorf("%q is one argument too many: give one %s", arguments[1], name)
+			return fmt.Errorf("unexpected argument %q: give one %s", arguments[1], name)
 		}
 		return nil
 	}

@@ -24,13 +24,14 @@ func newServe(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
-		Long: `Run a broker until it is interrupted. Its log goes to standard error, one line each, as JSON
-with --json. Interrupted again, a second later or more, it ends at once, and its next start recovers what is there.
+		Long: `Run a broker until it is interrupted. It logs to standard error, as JSON with
+--json. A second interrupt, at least a second later, exits immediately; the next
+startup then runs recovery.
 
-Every setting has a name, which is its key in the file of --config, and the name by which --set
-takes it; the common ones are flags too. Kafka's names of broker configurations work
-(num.partitions, log.retention.hours, …). What is given later wins: defaults, then the file, then
---set, then flags. ringlog settings lists them all.`,
+Settings come from these sources; later ones win: defaults, the --config file
+(TOML or Kafka's server.properties), KAFKA_* variables, RINGLOG_* variables,
+--set, flags. Kafka's setting names work, and sizes and durations take units
+(512MiB, 7d). ringlog settings lists every setting.`,
 		Example: `  ringlog serve
   ringlog serve --data-dir /var/lib/ringlog --kafka-addr 0.0.0.0:9092 --advertised-addr log1.example.org:9092
   ringlog serve --config ringlog.toml --set num.partitions=3`,
@@ -76,7 +77,7 @@ func (f *serveFlags) register(command *cobra.Command) {
 		}
 		f.named[setting.Name] = addSettingFlag(command, flag, setting.Documentation, setting.Default)
 	}
-	f.named["node.id"] = addSettingFlag(command, "node-id", "The broker's number in its cluster.", "1")
+	f.named["node.id"] = addSettingFlag(command, "node-id", "The broker's id in its cluster.", "1")
 	flags.StringVarP(&f.file, "config", "c", "", "configuration `file`: TOML, or Kafka's server.properties")
 	flags.StringArrayVarP(&f.settings, "set", "s", nil, "any setting as `name=value`; may be repeated")
 }
@@ -125,16 +126,16 @@ func explainServe(err error, config server.Config) error {
 	case errors.Is(err, context.Canceled):
 		return &failure{code: exitInterrupted, cause: errors.New("interrupted before the broker was ready")}
 	case errors.As(err, &locked) && locked.Read:
-		f.hint = "start the broker when ringlog dump has ended; with --live it keeps none away"
+		f.hint = "start the broker when ringlog dump has ended, or run dump with --live, which takes no lock"
 	case errors.Is(err, server.ErrLocked):
 		f.hint = fmt.Sprintf("another broker runs on %s: stop it, or choose another directory with --data-dir", config.DataDir)
 	case errors.Is(err, admin.ErrNotLoopback):
 		f.code = exitUsage
-		f.hint = "take one of this machine's own, such as 127.0.0.1; or, where something in front of it asks who is there: --admin-allow-remote"
+		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote behind an authenticating proxy"
 	case errors.Is(err, syscall.ENOSPC):
-		f.hint = fmt.Sprintf("there is no room on the disk of %s: make some, or take a smaller --journal-bytes (now %d for each shard)", config.DataDir, max(config.JournalBytes, 0))
+		f.hint = fmt.Sprintf("the disk of %s is full: free some space, or lower --journal-bytes (now %d per shard)", config.DataDir, max(config.JournalBytes, 0))
 	case errors.Is(err, syscall.EROFS):
-		f.hint = fmt.Sprintf("the file system of %s is read-only: mount it for writing; the system's log says why it is, if nobody asked for it", config.DataDir)
+		f.hint = fmt.Sprintf("the file system of %s is read-only: mount it for writing, and check the kernel log for errors", config.DataDir)
 	default:
 		f.hint = settingHint(err, config)
 	}
@@ -157,13 +158,13 @@ func settingHint(err error, config server.Config) string {
 	case address && errors.Is(err, syscall.EACCES):
 		return fmt.Sprintf("this user may not listen there: choose a port from 1024 on with --%s", setting)
 	case setting == "memory" && errors.Is(err, syscall.ENOMEM):
-		return "choose a smaller --memory; or lift what limits this process: ulimit -v, or vm.overcommit_memory=2, which counts address space as memory"
+		return "choose a smaller --memory, or lift the address space limit (ulimit -v, vm.overcommit_memory=2)"
 	case !address && gather.DeniedBy(err) != "":
 		return fmt.Sprintf("%s\nor choose a directory of this user's own with --data-dir", deniedHint(err))
 	case !address && (errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EPERM)):
-		return fmt.Sprintf("this user may not do that: look at the owner of %s, or choose another directory with --data-dir", config.DataDir)
+		return fmt.Sprintf("look at the owner of %s, or choose another directory with --data-dir", config.DataDir)
 	case setting == "data-dir" && path:
-		return fmt.Sprintf("no data can be kept in %s: choose a directory that can be written with --data-dir", config.DataDir)
+		return fmt.Sprintf("cannot store data in %s: choose a writable directory with --data-dir", config.DataDir)
 	}
 	return ""
 }

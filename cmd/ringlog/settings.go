@@ -27,11 +27,10 @@ func newSettings(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "settings",
 		Short: "List every setting of a broker or a topic, with its default",
-		Long: `List every setting of a broker, with its default and what it does: what serve takes with --set and
-from the file of --config. Where Kafka has another name for one, it follows, and works too.
+		Long: `List every broker setting with its default, its description and any Kafka alias.
 
-With --topic it lists what a topic can be told: by topic create --config, topic alter --set and
-config set topic. It needs no broker and no topic; what holds on one is in config list.`,
+With --topic, list the settings for topic create --config, topic alter --set and
+config set topic. No broker is needed; config list shows the values in effect.`,
 		Example: `  ringlog settings
   ringlog settings --topic
   ringlog settings --json | jq -r '.[].name'`,

@@ -71,7 +71,7 @@ func newTopicCreate(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "create TOPIC...",
 		Short: "Create topics",
-		Long:  "Create topics. What is not given is the broker's default.",
+		Long:  "Create topics. Omitted options use the broker's defaults.",
 		Example: `  ringlog topic create orders --partitions 3
   ringlog topic create audit --config retention.ms=-1 --config max.message.bytes=4000000
   ringlog topic create clicks --config flush.messages=1000 --config flush.ms=200`,
@@ -82,7 +82,7 @@ func newTopicCreate(app *application) *cobra.Command {
 	flags.Int32VarP(&partitions, "partitions", "p", -1, "`number` of partitions; -1 is the broker's default")
 	flags.Int16Var(&replication, "replication-factor", -1, "`number` of replicas of each partition; -1 is the broker's default")
 	flags.StringArrayVarP(&configs, "config", "c", nil, "topic configuration as `name=value`; may be repeated")
-	flags.BoolVar(&ifNotExists, "if-not-exists", false, "succeed when a topic is there already, whatever it looks like")
+	flags.BoolVar(&ifNotExists, "if-not-exists", false, "succeed if a topic already exists, even with other settings")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		values := map[string]*string{}
 		for _, config := range configs {
@@ -121,16 +121,17 @@ func newTopicCreate(app *application) *cobra.Command {
 func newTopicDelete(app *application) *cobra.Command {
 	var ifExists, yes bool
 	command := &cobra.Command{
-		Use:        "delete TOPIC...",
-		Short:      "Delete topics with all their records",
-		Long:       `Delete topics with all their records. At a terminal it asks first when there are records; a script is not asked.`,
+		Use:   "delete TOPIC...",
+		Short: "Delete topics with all their records",
+		Long: `Delete topics and all their records. On a terminal, asks for confirmation if a
+topic has records.`,
 		Example:    "  ringlog topic delete orders",
 		Args:       atLeastOne("TOPIC"),
 		SuggestFor: []string{"rm", "remove", "drop"},
 	}
 	app.clientFlags(command)
-	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed when a topic is not there")
-	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if a topic does not exist")
+	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
 			if app.interactive && !yes {
@@ -162,11 +163,11 @@ func newTopicDelete(app *application) *cobra.Command {
 func (app *application) confirmDeletion(ctx context.Context, admin *kadm.Client, topics []string) error {
 	starts, err := admin.ListStartOffsets(ctx, topics...)
 	if err != nil {
-		return fmt.Errorf("asking where logs start: %w", err)
+		return fmt.Errorf("listing start offsets: %w", err)
 	}
 	ends, err := admin.ListEndOffsets(ctx, topics...)
 	if err != nil {
-		return fmt.Errorf("asking where logs end: %w", err)
+		return fmt.Errorf("listing end offsets: %w", err)
 	}
 	offsets := map[string]int64{}
 	ends.Each(func(end kadm.ListedOffset) {
@@ -250,7 +251,7 @@ func newTopicList(app *application) *cobra.Command {
 		Args:       exactly(),
 	}
 	app.clientFlags(command)
-	command.Flags().BoolVar(&internal, "internal", false, "list the broker's own topics too")
+	command.Flags().BoolVar(&internal, "internal", false, "include internal topics")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
 			topics, err := admin.ListTopicsWithInternal(ctx)

@@ -35,13 +35,13 @@ func newTopicAlter(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "alter TOPIC...",
 		Short: "Change the configuration and the number of partitions of topics",
-		Long: `Change the configuration and the number of partitions of topics that exist. What is changed holds at
-once, for records that come from then on, and without a restart of anything.
+		Long: `Change the configuration and partition count of topics. Changes apply
+immediately, without a restart.
 
-A topic can get more partitions, never fewer. Producers put a key into the partition hash(key) modulo
-the number of partitions, so that most keys then belong elsewhere, while their earlier records stay where
-they are. How many keys, and which groups read the topic, is said first, and at a terminal asked about; a
-script says --yes.`,
+The partition count can only grow. Producers choose partition hash(key) modulo
+the count, so most keys move while their earlier records stay in place. The
+command shows the share of keys and the groups affected and asks for
+confirmation; scripts must pass --yes.`,
 		Example: `  ringlog topic alter orders --set retention.ms=86400000 --unset max.message.bytes
   ringlog topic alter orders --partitions 12
   ringlog topic alter orders --partitions 12 --dry-run --json`,
@@ -49,20 +49,20 @@ script says --yes.`,
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
-	flags.Int32VarP(&alteration.partitions, "partitions", "p", 0, "`number` of partitions that the topics are to have")
+	flags.Int32VarP(&alteration.partitions, "partitions", "p", 0, "new total `number` of partitions")
 	changes.register(flags)
-	flags.BoolVar(&alteration.dryRun, "dry-run", false, "say what would be done, have the broker check it, and do nothing")
+	flags.BoolVar(&alteration.dryRun, "dry-run", false, "validate and show the changes without applying them")
 	flags.BoolVarP(&alteration.yes, "yes", "y", false, "do not ask before partitions are added")
-	flags.BoolVar(&alteration.force, "force", false, "add partitions to a compacted topic, which then keeps two newest values of a key that moves")
+	flags.BoolVar(&alteration.force, "force", false, "allow adding partitions to a compacted topic; moved keys keep a stale value in their old partition")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
 		if alteration.configs, err = changes.alterations(); err != nil {
 			return err
 		}
 		if len(alteration.configs) == 0 && alteration.partitions == 0 {
-			return usageErrorf("there is nothing to do: give --partitions, --set, --unset, --append or --subtract")
+			return usageErrorf("no change given: use --partitions, --set, --unset, --append or --subtract")
 		}
 		if alteration.partitions < 0 {
-			return usageErrorf("--partitions %d is no number of partitions", alteration.partitions)
+			return usageErrorf("--partitions %d is not a valid partition count", alteration.partitions)
 		}
 		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.alterTopics(ctx, admin, topics, &alteration) })
 	})

@@ -49,9 +49,12 @@ func newTopicDescribe(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "describe [TOPIC...]",
 		Short: "Show a topic's partitions, offsets and configuration",
-		Long: `Show a topic's partitions, offsets and configuration, and how old its records become; without a name those of all topics. Retention deletes whole segments, so that
-the first record of one stays longer than retention.ms: by segment.ms at most, also when nothing is produced any more. Where
-retention.ms has to be the most, as for a promise to delete, set ringlog.retention.strict=true.`,
+		Long: `Show the partitions, offsets, configuration and effective retention of the given
+topics, or of all.
+
+Retention deletes whole segments, so a record can outlive retention.ms by up to
+segment.ms, even on an idle topic. To make retention.ms an upper bound, set
+ringlog.retention.strict=true.`,
 		Example: `  ringlog topic describe orders
   ringlog topic describe orders --all-configs --json`,
 		Args: cobra.ArbitraryArgs,
@@ -89,7 +92,7 @@ retention.ms has to be the most, as for a promise to delete, set ringlog.retenti
 func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, allConfigs bool) ([]topicDescription, error) {
 	details, err := admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
-		return nil, fmt.Errorf("asking for topics: %w", err)
+		return nil, fmt.Errorf("listing topics: %w", err)
 	}
 	for _, topic := range topics {
 		if err := details[topic].Err; err != nil {
@@ -100,7 +103,7 @@ func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, al
 	ends, endErr := admin.ListEndOffsets(ctx, topics...)
 	configs, configErr := admin.DescribeTopicConfigs(ctx, topics...)
 	if err := errors.Join(startErr, endErr, configErr); err != nil {
-		return nil, fmt.Errorf("asking for offsets and configuration: %w", err)
+		return nil, fmt.Errorf("fetching offsets and configuration: %w", err)
 	}
 	descriptions := make([]topicDescription, 0, len(topics))
 	for _, topic := range topics {
@@ -161,7 +164,7 @@ func (app *application) printTopic(topic topicDescription) {
 	}
 	fmt.Fprintf(app.output, "  %s\n", topic.RecordAge)
 	if topic.RetentionBytes != nil {
-		fmt.Fprintf(app.output, "  unless a partition has more than %d bytes: its oldest segments go then, whatever their age (retention.bytes)\n", *topic.RetentionBytes)
+		fmt.Fprintf(app.output, "  unless a partition exceeds %d bytes (retention.bytes)\n", *topic.RetentionBytes)
 	}
 	rows := [][]string{{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "START", "HIGH WATERMARK"}}
 	for _, p := range topic.Partitions {

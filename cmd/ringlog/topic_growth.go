@@ -31,7 +31,7 @@ type growth struct {
 func growthsOf(ctx context.Context, admin *kadm.Client, topics []string, partitions int32) ([]growth, error) {
 	details, err := admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
-		return nil, fmt.Errorf("asking for topics: %w", err)
+		return nil, fmt.Errorf("listing topics: %w", err)
 	}
 	growths := make([]growth, len(topics))
 	for i, topic := range topics {
@@ -46,7 +46,7 @@ func growthsOf(ctx context.Context, admin *kadm.Client, topics []string, partiti
 	}
 	configs, err := admin.DescribeTopicConfigs(ctx, topics...)
 	if err != nil {
-		return nil, fmt.Errorf("asking for configurations: %w", err)
+		return nil, fmt.Errorf("describing configurations: %w", err)
 	}
 	for i := range growths {
 		described, err := describeConfigs(configs, growths[i].Topic, true)
@@ -143,7 +143,7 @@ func addClassicMembers(ctx context.Context, admin *kadm.Client, groups []string,
 	}
 	described, err := admin.DescribeGroups(ctx, groups...)
 	if err != nil {
-		return fmt.Errorf("asking for the members of groups: %w", err)
+		return fmt.Errorf("describing groups: %w", err)
 	}
 	for _, group := range described {
 		for _, member := range group.Members {
@@ -163,7 +163,7 @@ func addConsumerMembers(ctx context.Context, admin *kadm.Client, groups []string
 	}
 	described, err := admin.DescribeConsumerGroups(ctx, groups...)
 	if err != nil {
-		return fmt.Errorf("asking for the members of groups: %w", err)
+		return fmt.Errorf("describing groups: %w", err)
 	}
 	for _, group := range described {
 		for _, member := range group.Members {
@@ -224,8 +224,8 @@ func (app *application) confirmGrowth(ctx context.Context, growths []growth, alt
 			continue // the broker refuses it, in its own words
 		}
 		if g.compacted && !alteration.force {
-			return &failure{exitRefused, fmt.Errorf("topic %q is compacted, and %.0f%% of its keys would get a second newest value in another partition", g.Topic, 100*g.KeysMoved),
-				"make a topic with as many partitions and copy the records; or, when no key is ever written again: --force"}
+			return &failure{exitRefused, fmt.Errorf("topic %q is compacted, and %.0f%% of its keys would keep a stale value in their old partition", g.Topic, 100*g.KeysMoved),
+				"create a larger topic and copy the records; or, if keys are never updated: --force"}
 		}
 		grows = true
 		fmt.Fprintf(app.errorOutput, "%s, from %d to %d partitions: %.0f%% of its keys will go to another partition than before.\n", g.Topic, g.From, g.To, 100*g.KeysMoved)
@@ -236,18 +236,18 @@ func (app *application) confirmGrowth(ctx context.Context, growths []growth, alt
 	if !grows || alteration.yes || alteration.dryRun {
 		return nil
 	}
-	fmt.Fprint(app.errorOutput, "Earlier records stay where they are: who relies on the order by key may read a key's new records before its old ones.\n"+
+	fmt.Fprint(app.errorOutput, "Earlier records do not move: consumers may read a key's new records before its old ones.\n"+
 		"It cannot be undone.")
 	if !app.interactive {
 		fmt.Fprintln(app.errorOutput)
-		return &failure{exitUsage, errors.New("nothing was changed, since nobody is there to be asked"), "to add the partitions: --yes; to see what it does alone: --dry-run"}
+		return &failure{exitUsage, errors.New("nothing was changed: confirmation requires a terminal"), "to add the partitions: --yes; to preview: --dry-run"}
 	}
 	return app.goOn(ctx, "nothing was changed")
 }
 
 // goOn ends a sentence with a question to whoever sits at the terminal. Any answer but yes is a failure that says what was left undone.
 func (app *application) goOn(ctx context.Context, undone string) error {
-	fmt.Fprint(app.errorOutput, " Go on? [y/N] ")
+	fmt.Fprint(app.errorOutput, " Continue? [y/N] ")
 	var answer string
 	read := make(chan error, 1)
 	go func() { // a terminal that says nothing would keep an interrupt waiting; this ends with the process
@@ -266,7 +266,7 @@ func (app *application) goOn(ctx context.Context, undone string) error {
 	}
 	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
 		fmt.Fprintln(app.errorOutput)
-		return &failure{exitFailed, errors.New(undone), "to go on without being asked: --yes"}
+		return &failure{exitFailed, errors.New(undone), "to skip confirmation: --yes"}
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func TestTheGroupsOfATopicAreNamedBeforeItGrows(t *testing.T) {
 	readers := []string{"classic-members", "consumer-members", "went-home"}
 
 	_, complaint := alter(exitUsage)
-	requireAll(t, complaint, "50% of its keys", "Read by 3 groups: "+strings.Join(readers, ", "), "nobody is there to be asked", "--yes")
+	requireAll(t, complaint, "50% of its keys", "Read by 3 groups: "+strings.Join(readers, ", "), "confirmation requires a terminal", "--yes")
 
 	for _, flag := range []string{"--dry-run", "--yes"} {
 		output, _ := alter(exitOK, flag, "--json")
