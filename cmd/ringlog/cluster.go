@@ -14,6 +14,10 @@ func newCluster(app *application) *cobra.Command {
 	command.AddCommand(
 		newClusterDev(app),
 		newClusterStatus(app),
+		newClusterBalance(app),
+		newClusterDecommission(app),
+		newClusterVoters(app),
+		newClusterElect(app),
 	)
 	return command
 }

@@ -422,8 +422,9 @@ func (d *dumper) printMetadata(r *metadataReport) {
 		fmt.Fprintf(d.output, "topic %s (%s)\n", topic.Name, topic.ID)
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]
+			log, _ := p.Log(r.NodeID)
 			fmt.Fprintf(d.output, "  partition %d: log %s, leader %d, leader epoch %d, partition epoch %d, replicas %s, in sync %s\n",
-				p.ID, p.LogID, p.Leader, p.LeaderEpoch, p.PartitionEpoch, joinNumbers(p.Replicas), joinNumbers(p.ISR))
+				p.ID, log.ID, p.Leader, p.LeaderEpoch, p.PartitionEpoch, joinNumbers(p.Replicas), joinNumbers(p.ISR))
 		}
 	}
 	for _, t := range r.image.Tombstones() {

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/internal/rebalance"
+	"ringlog/internal/units"
+)
+
+const (
+	movesShown           = 20
+	moveProgressInterval = 2 * time.Second
+)
+
+func newClusterBalance(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "balance",
+		Short: "Spread replicas and leaders evenly, or change the replication factor",
+		Long:  `Plan moves that spread each topic's replicas and leaders over the racks and running brokers, and show the bytes to copy and the estimated time. Nothing changes without --execute. If the command is interrupted the moves continue; run it again to follow them and to remove the throttle.`,
+		Example: `  ringlog cluster balance
+  ringlog cluster balance --execute --throttle 50MiB
+  ringlog cluster balance --topic orders --replicas 3 --execute`,
+		Args: exactly(),
+	}
+	var goal rebalance.Goal
+	execute := command.Flags().Bool("execute", false, "run the plan and wait for it")
+	command.Flags().IntVarP(&goal.Replicas, "replicas", "r", 0, "change the replication factor to this `number`")
+	command.Flags().StringSliceVarP(&goal.Topics, "topic", "t", nil, "move only this `topic`; may be repeated")
+	throttle, cancel := moveFlags(command)
+	command.MarkFlagsMutuallyExclusive("cancel", "topic")
+	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, _ []string) error {
+		if command.Flags().Changed("replicas") && goal.Replicas < 1 {
+			return usageErrorf("--replicas must be at least 1")
+		}
+		if *cancel {
+			return app.cancelMoves(ctx, cluster)
+		}
+		plan, err := app.planMoves(ctx, cluster, goal, *throttle)
+		if err != nil {
+			return err
+		}
+		if !*execute {
+			return app.reportMoves(plan, false, "Dry run: add --execute to apply the plan.")
+		}
+		if err := cluster.Execute(ctx, plan, app.moveProgress(plan)); err != nil {
+			return interruptedMoves(ctx, err)
+		}
+		return app.reportMoves(plan, true, "Done.")
+	})
+}
+
+func newClusterDecommission(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "decommission BROKER",
+		Short: "Move all replicas off a broker and remove it from the cluster",
+		Long:  `Keep new replicas off a running or dead broker, move its replicas to the others, pass its vote to a learner if there is one, and remove it. Its process then exits. The command fails if a partition would be left with fewer replicas or the quorum would be lost. Run it again to resume.`,
+		Example: `  ringlog cluster decommission 4 --dry-run
+  ringlog cluster decommission 4`,
+		Args: exactly("BROKER"),
+	}
+	dryRun := command.Flags().Bool("dry-run", false, "show the plan and change nothing")
+	throttle, cancel := moveFlags(command)
+	command.MarkFlagsMutuallyExclusive("cancel", "dry-run")
+	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, arguments []string) error {
+		ids, err := parseBrokerIDs(arguments)
+		if err != nil {
+			return err
+		}
+		if *cancel {
+			if err := cluster.Uncordon(ctx, ids[0]); err != nil {
+				return err
+			}
+			return app.cancelMoves(ctx, cluster)
+		}
+		plan, err := app.planMoves(ctx, cluster, rebalance.Goal{Evacuate: ids}, *throttle)
+		if err != nil {
+			return err
+		}
+		if *dryRun {
+			return app.reportMoves(plan, false, "Dry run: nothing was changed.")
+		}
+		if err := cluster.Decommission(ctx, ids[0], plan, app.moveProgress(plan)); err != nil {
+			return interruptedMoves(ctx, err)
+		}
+		return app.reportMoves(plan, true, fmt.Sprintf("Broker %d was removed from the cluster.", ids[0]))
+	})
+}
+
+func moveFlags(command *cobra.Command) (throttle *string, cancel *bool) {
+	return command.Flags().String("throttle", "100MiB", "`bytes` per second that each broker may copy; 0 is no limit"),
+		command.Flags().Bool("cancel", false, "cancel all moves in progress")
+}
+
+// operates makes command run with a connection to the cluster.
+func (app *application) operates(command *cobra.Command, run func(context.Context, *rebalance.Cluster, []string) error) *cobra.Command {
+	app.clientFlags(command)
+	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		client, err := app.connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return run(ctx, rebalance.New(client), arguments)
+	})
+	return command
+}
+
+func parseBrokerIDs(arguments []string) (ids []int32, err error) {
+	for _, argument := range arguments {
+		id, err := strconv.ParseUint(argument, 10, 31)
+		if err != nil {
+			return nil, usageErrorf("%q is not a broker id", argument)
+		}
+		ids = append(ids, int32(id))
+	}
+	return ids, nil
+}
+
+func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluster, goal rebalance.Goal, throttle string) (*rebalance.Plan, error) {
+	rate, err := units.Bytes(throttle)
+	if err != nil || rate < 0 {
+		return nil, usageErrorf("--throttle %q is not a number of bytes, such as 50MiB", throttle)
+	}
+	plan, err := cluster.Plan(ctx, goal, rate)
+	if err != nil || app.json {
+		return plan, err
+	}
+	rows := [][]string{{"PARTITION", "FROM", "TO", "SIZE"}}
+	for _, p := range plan.Moves[:min(len(plan.Moves), movesShown)] {
+		rows = append(rows, []string{p.String(), joinNumbers(p.From), joinNumbers(p.To), fmt.Sprintf("%.1f MiB", float64(p.Bytes)/(1<<20))})
+	}
+	if len(plan.Moves) > 0 {
+		table(app.output, rows)
+	}
+	if len(plan.Moves) > movesShown {
+		fmt.Fprintf(app.output, "and %d more (--json lists all)\n", len(plan.Moves)-movesShown)
+	}
+	fmt.Fprintln(app.output, summarizeMoves(plan))
+	return plan, nil
+}
+
+func summarizeMoves(plan *rebalance.Plan) string {
+	text := fmt.Sprintf("%s to move, %.1f MiB to copy", count(len(plan.Moves), "partition"), float64(plan.Bytes)/(1<<20))
+	switch {
+	case plan.ETASeconds != nil:
+		return fmt.Sprintf("%s, ETA %s", text, time.Duration(*plan.ETASeconds*float64(time.Second)).Round(time.Second))
+	case plan.Throttle > 0:
+		return text + "; producers outpace the copy, so raise --throttle"
+	}
+	return text
+}
+
+func (app *application) moveProgress(plan *rebalance.Plan) func(*rebalance.Plan) {
+	last := time.Now()
+	return func(left *rebalance.Plan) {
+		if time.Since(last) >= moveProgressInterval && !app.json {
+			last = time.Now()
+			fmt.Fprintf(app.errorOutput, "%3d%%  %s\n", max(100-100*left.Bytes/max(plan.Bytes, 1), 0), summarizeMoves(left))
+		}
+	}
+}
+
+func (app *application) reportMoves(plan *rebalance.Plan, executed bool, sentence string) error {
+	return app.print(struct {
+		*rebalance.Plan
+		Executed bool `json:"executed"`
+	}{plan, executed}, func() { fmt.Fprintln(app.output, sentence) })
+}
+
+func (app *application) cancelMoves(ctx context.Context, cluster *rebalance.Cluster) error {
+	canceled, err := cluster.Cancel(ctx)
+	if err != nil {
+		return err
+	}
+	return app.print(map[string]int{"canceled": canceled}, func() { fmt.Fprintf(app.output, "Canceled %s.\n", count(canceled, "move")) })
+}
+
+func interruptedMoves(ctx context.Context, err error) error {
+	f := &failure{exitFailed, err, "moves that have started continue: run the command again to resume, or with --cancel"}
+	if ctx.Err() != nil {
+		f.code = exitInterrupted
+	}
+	return f
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/internal/rebalance"
+)
+
+func newClusterElect(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "elect [TOPIC...]",
+		Short: "Elect preferred leaders, or bring offline partitions back",
+		Long:  `Make each partition's first replica its leader. With --unclean, give each offline partition to its most recent surviving replica instead, and report the offsets that may be lost and the consumer groups affected.`,
+		Example: `  ringlog cluster elect
+  ringlog cluster elect orders --unclean`,
+	}
+	unclean := command.Flags().Bool("unclean", false, "elect replicas that may lack acknowledged records")
+	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, topics []string) error {
+		if *unclean && len(topics) == 0 {
+			return usageErrorf("--unclean can lose records, so name the topics")
+		}
+		elections, err := cluster.Elect(ctx, topics, *unclean)
+		if err == nil {
+			err = app.print(elections, func() { app.printElections(elections) })
+		}
+		if err == nil && slices.ContainsFunc(elections, func(e rebalance.Election) bool { return !e.Elected }) {
+			return errors.New("some elections failed")
+		}
+		return err
+	})
+}
+
+func (app *application) printElections(elections []rebalance.Election) {
+	if len(elections) == 0 {
+		fmt.Fprintln(app.output, "No election is needed.")
+	}
+	for _, e := range elections {
+		fmt.Fprintf(app.output, "%s-%d: %s\n", printable(e.Topic), e.Partition, printable(cmp.Or(e.Message, "elected")))
+	}
+}
