@@ -134,7 +134,7 @@ func TestFailedReplicaIsRefilled(t *testing.T) {
 			h.disk.AddFault(crash.Fault{Kind: disk.Read, Path: directory + segment.ManifestName, Err: syscall.EIO})
 		},
 		"write errors": func(_ *rig, h *host, directory string) {
-			h.disk.AddFault(crash.Fault{Kind: disk.Write, Path: directory + "*.log", Err: syscall.EIO})
+			h.disk.AddFault(crash.Fault{Kind: disk.Write, Path: directory + "*", Err: syscall.EIO})
 		},
 	}
 	for name, inject := range faults {
