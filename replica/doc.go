@@ -1,7 +1,8 @@
 // Package replica decides for one partition: which produced batch gets an
 // offset, which is a retry of one that is already in the log, how far readers
 // may see, and when a producer hears that its batch is safe. On a cluster an
-// engine.Role says whether it leads and how much the other replicas hold.
+// engine.Role says whether it leads and how much the other replicas hold; see
+// docs/internals/replication.md.
 //
 // A Partition is the engine.Replica of one log. The engine owns it and calls it
 // on the shard's thread only; it has no clock, goroutine, lock or I/O of its

@@ -51,7 +51,7 @@ func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) 
 			Groups []lag.GroupStanding `json:"groups"`
 			Next   string              `json:"next"`
 		}
-		if err := app.askAdmin(ctx, "lag", url.Values{"after": {after}, "limit": {"1000"}, "partitions": {"true"}}, &page); err != nil {
+		if err := app.askAdmin(ctx, "lag", url.Values{"after": {after}, "limit": {"1000"}, "partitions": {"true"}, "cluster": {"true"}}, &page); err != nil {
 			return watched
 		}
 		for i := range page.Groups {
