@@ -2,6 +2,7 @@
 # volume with fresh seeds, plus fuzzing and the whole race run.
 
 GO ?= go
+PREFIX ?= /usr/local
 # Seconds for each fuzz target, kills for each kind of disk, and how many times
 # `make soak` goes round.
 FUZZ_SECONDS ?= 5
@@ -34,10 +35,22 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: build docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench benchmarks share soak clean
+.PHONY: build install dist docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
+
+install: ## the binary and shell completions, under PREFIX
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ringlog ./cmd/ringlog
+	mkdir -p $(foreach dir,bin share/bash-completion/completions share/zsh/site-functions share/fish/vendor_completions.d,"$(INSTALLED)/$(dir)")
+	install -m 755 bin/ringlog "$(INSTALLED)/bin/ringlog"
+	bin/ringlog completion bash >"$(INSTALLED)/share/bash-completion/completions/ringlog"
+	bin/ringlog completion zsh >"$(INSTALLED)/share/zsh/site-functions/_ringlog"
+	bin/ringlog completion fish >"$(INSTALLED)/share/fish/vendor_completions.d/ringlog.fish"
+install: INSTALLED = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))
+
+dist: ## archives, Debian packages and checksums in dist/
+	GO=$(GO) tools/packaging/dist.sh
 
 test: ## unit and end-to-end tests; those with kcat need `make tools` once
 	$(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) ./...
@@ -113,4 +126,4 @@ soak: tools build race giouring fuzz cut ## hours; as root it includes power cut
 	  -args -crash.first=$$(date +%s) -crash.seeds=$(SEEDS) -crash.exhaustive=16
 
 clean:
-	rm -rf bin
+	rm -rf bin dist

@@ -61,15 +61,3 @@ func (c *Config) ignoreKafkaSetting(name, value string, unknown error) error {
 	c.notes.ignored = append(c.notes.ignored, name)
 	return nil
 }
-
-// leavesUnset reports whether a value in a Kafka configuration only asks for the default. Kafka's
-// stock files spell out its request size limit; here the default follows the memory budget.
-func leavesUnset(name, value string) bool {
-	switch name {
-	case "broker.id", "node.id":
-		return value == "-1"
-	case "socket.request.max.bytes":
-		return value == "104857600"
-	}
-	return false
-}

@@ -54,7 +54,7 @@ func (c *Config) setUnquoted(name, value string) error {
 			return fmt.Errorf("%s: the value starts with a quote but does not end with one", name)
 		}
 	}
-	if leavesUnset(name, value) {
+	if value == "-1" && (name == "broker.id" || name == "node.id") { // Kafka's "not set"
 		return nil
 	}
 	return c.Set(name, value)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -20,6 +21,9 @@ type versionReport struct {
 	Platform string `json:"platform"`
 }
 
+// releaseVersion is set by the linker in `make dist`.
+var releaseVersion string
+
 // buildVersion reads what the toolchain wrote into the binary.
 func buildVersion() versionReport {
 	report := versionReport{Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
@@ -27,7 +31,7 @@ func buildVersion() versionReport {
 	if !ok {
 		return report
 	}
-	report.Version = info.Main.Version
+	report.Version = cmp.Or(releaseVersion, info.Main.Version)
 	for _, setting := range info.Settings {
 		switch setting.Key {
 		case "vcs.revision":
