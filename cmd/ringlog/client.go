@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/clusterstatus"
 	"ringlog/meta"
 )
 
@@ -117,12 +118,12 @@ func rootCause(err error) error {
 // Kafka's users hit, and clients only ever show it as a time-out. A broker of
 // several that is down is no reason to stop.
 func (app *application) checkAdvertised(ctx context.Context, client *kgo.Client) error {
-	metadata, err := kadm.NewClient(client).BrokerMetadata(ctx)
+	brokers, err := clusterstatus.LiveBrokers(ctx, client)
 	if err != nil {
 		return fmt.Errorf("fetching cluster metadata: %w", err)
 	}
 	var first error
-	for _, broker := range metadata.Brokers {
+	for _, broker := range brokers {
 		address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
 		if slices.Contains(app.brokerList(), address) {
 			return nil

@@ -78,6 +78,8 @@ errors, 130 interrupted.`,
 	root.PersistentFlags().SortFlags = false
 	root.AddCommand(
 		newServe(app),
+		newCluster(app),
+		newDrill(app),
 		newSettings(app),
 		newTopic(app),
 		newConfig(app),

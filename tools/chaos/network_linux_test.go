@@ -26,7 +26,7 @@ func isolateNetwork() error {
 	if os.Getenv(isolatedVariable) != "" {
 		return nil
 	}
-	probe := exec.Command("unshare", "--net", "sh", "-c", "ip link add b type bridge && ip link add v type veth && nft add table ip chaos")
+	probe := exec.Command("unshare", "--net", "sh", "-c", "ip link add br0 type bridge && ip link add v0 type veth && nft add table ip chaos")
 	if output, err := probe.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, output)
 	}
