@@ -35,7 +35,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: build install dist docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench benchmarks share soak clean
+.PHONY: examples build install dist docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -82,6 +82,10 @@ giouring: ## the library's ring, which only a build with this tag and flag has, 
 	$(GO) test -tags giouring -ldflags=-checklinkname=0 ./engine/disk/giouring ./engine/disk/backend
 	$(GO) build -tags giouring -ldflags=-checklinkname=0 -o bin/ringlog-giouring ./cmd/ringlog
 
+examples: ## a separate module, because SQLite is slow to compile
+	$(GO) -C examples vet ./...
+	$(GO) -C examples test -timeout=$(TEST_TIMEOUT) ./...
+
 fuzz:
 	GO=$(GO) tools/fuzz.sh $(FUZZ_SECONDS)
 
@@ -116,7 +120,7 @@ benchmarks: ## compare with Kafka and JetStream and regenerate BENCHMARKS.md; PE
 	$(GO) run ./tools/peers -publish $(PEERS)
 
 soak: export RAPID_SEED = 0
-soak: tools build race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs
+soak: tools build examples race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

@@ -12,6 +12,7 @@ import (
 
 // consumeFlags are what `ringlog consume` is told.
 type consumeFlags struct {
+	protocolFlags
 	partitions    []int32
 	from, until   string
 	count         int64
@@ -45,6 +46,7 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 		Args: atLeastOne("TOPIC"),
 	}
 	app.clientFlags(command)
+	f.addProtocolFlags(command)
 	flags := command.Flags()
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "`number` of a partition to read, all without it; may be repeated")
 	flags.StringVarP(&f.from, "from", "f", "beginning", "`position` of the first record")
@@ -79,6 +81,9 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
 	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
+	}
+	if !f.useKafka() {
+		return explainNative(c.runNative(ctx, topics, from, until))
 	}
 	return c.run(ctx, topics, from, until)
 }

@@ -105,6 +105,22 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 	if err != nil {
 		return nil, err
 	}
+	return placeSpans(topic, partitions, only, from, until, func(partitions []int32, p position) (map[int32]int64, error) {
+		switch p.kind {
+		case positionBeginning:
+			return listed(partitions, topic)(admin.ListStartOffsets(ctx, topic))
+		case positionEnd:
+			return listed(partitions, topic)(admin.ListEndOffsets(ctx, topic))
+		}
+		return listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.at.UnixMilli(), 0), topic))
+	})
+}
+
+// offsetLister looks up the beginning, the end or a time in partitions of one topic.
+type offsetLister func(partitions []int32, p position) (map[int32]int64, error)
+
+// placeSpans is the part of resolveSpans that does not depend on the protocol.
+func placeSpans(topic string, partitions, only []int32, from, until position, list offsetLister) (map[int32]*span, error) {
 	for _, wanted := range only {
 		if !slices.Contains(partitions, wanted) {
 			return nil, noPartition(topic, wanted, partitions)
@@ -113,11 +129,11 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 	if len(only) > 0 {
 		partitions = only
 	}
-	starts, err := listed(partitions, topic)(admin.ListStartOffsets(ctx, topic))
+	starts, err := list(partitions, position{kind: positionBeginning})
 	if err != nil {
 		return nil, err
 	}
-	ends, err := listed(partitions, topic)(admin.ListEndOffsets(ctx, topic))
+	ends, err := list(partitions, position{kind: positionEnd})
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +144,7 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 	place := func(p position, set func(s *span, offset int64)) error {
 		var times map[int32]int64
 		if p.kind == positionTime {
-			if times, err = listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.at.UnixMilli(), 0), topic)); err != nil {
+			if times, err = list(partitions, p); err != nil {
 				return err
 			}
 		}

@@ -51,6 +51,7 @@ func (r *perfRun) addFlags(command *cobra.Command) {
 		})
 	}
 	override("protocol", "protocol=%s", "client `driver`: "+strings.Join(lab.Protocols(), ", "))
+	flags.StringSliceVar(&r.target.NativeBrokers, "native-addr", nil, nativeAddrUsage)
 	override("duration", "duration=%s", "measured `duration` of each run")
 	override("warm-up", "warm_up=%s", "unmeasured `duration` before each run")
 	override("rate", "rates=[%s]", "offered `records` per second, or a comma-separated list; 0 is unlimited")

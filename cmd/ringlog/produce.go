@@ -18,6 +18,7 @@ import (
 
 // produceFlags are what `ringlog produce` is told.
 type produceFlags struct {
+	protocolFlags
 	input          string
 	key            []byte // nil without --key
 	keyDelimiter   string
@@ -55,6 +56,7 @@ auto.create.topics.enable.`,
 		Args: exactly("TOPIC"),
 	}
 	app.clientFlags(command)
+	f.addProtocolFlags(command)
 	flags := command.Flags()
 	flags.StringVar(&f.input, "input", "lines", "input `format`: lines, json or whole")
 	flags.Func("key", "`key` for every record that has none", func(key string) error { f.key = []byte(key); return nil })
@@ -80,6 +82,9 @@ func (app *application) produce(ctx context.Context, topic string, f produceFlag
 	}
 	f.keyDelimiter = unescape(f.keyDelimiter)
 	records := &recordReader{produceFlags: f, topic: topic}
+	if !f.useKafka() {
+		return explainNative(app.produceNative(ctx, records))
+	}
 	var batchBytes atomic.Int32 // lowered to the topic's limit before the first record
 	batchBytes.Store(f.batchBytes)
 	options = append(options, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes.Load() }))

@@ -103,6 +103,7 @@ func Run(t *testing.T, start Start) {
 		{"the bytes in flight of one connection are bounded", byteBudget},
 		{"replies before a malformed frame are still written", malformedFrame},
 		{"a session can hang up", sessionHangsUp},
+		{"pushes pass an open turn, stay whole and ordered, and are released", pushes},
 		{"connections that come and go in storms mix nothing up", closingStorm},
 		{"memory that was released never reaches the wire", poisonedMemory},
 		{"a reply completed after the connection is gone is released once", lateCompletion},

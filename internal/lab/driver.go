@@ -25,8 +25,9 @@ type Driver interface {
 
 // drivers are the values of a workload's protocol.
 var drivers = map[string]Driver{
-	"raw":   rawDriver{},
-	"kafka": kafkaDriver{},
+	"raw":    rawDriver{},
+	"kafka":  kafkaDriver{},
+	"native": nativeDriver{},
 }
 
 // Protocols returns the names of the built-in drivers.
@@ -38,6 +39,8 @@ type Target struct {
 	Label   string
 	Brokers []string
 	Dial    perf.Dialer
+	// NativeBrokers are the addresses for the native protocol.
+	NativeBrokers []string
 	// PIDs are local broker processes whose resource use is sampled.
 	PIDs []int
 	// Driver, if set, replaces the driver of the workload's protocol.

@@ -40,6 +40,7 @@ var arrows = []arrow{
 	{"tier/...", append([]string{"engine"}, leaves...), "tiered storage sits on the engine"},
 	{"raftctl/...", []string{"meta", "buffer", "internal/raftnode"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
 	{"client/...", []string{"record", "buffer"}, "the client is a library of its own: it shares the batch format and nothing else"},
+	{"examples/...", []string{"client", "internal/ringlogtest"}, "examples use the public client"},
 	{"perf/commit/...", []string{"perf", "engine/...", "replica", "record", "buffer"}, "the storage engine is measured with the replica that a broker gives it, and nothing above"},
 	{"perf/...", []string{"internal/pacer", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},
 	{"doctor/gather/...", []string{"doctor", "engine/disk/...", "engine/segment"}, "facts are gathered from the system and the disk seam; what a configuration or a broker says is handed in"},
@@ -67,7 +68,7 @@ var arrows = []arrow{
 var innards = []string{"internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/ratelog", "internal/retentiontag"}
 
 // scenery may be imported by everybody's tests.
-var scenery = []string{"internal/testenv", "internal/porttest"}
+var scenery = []string{"internal/ringlogtest", "internal/testenv", "internal/porttest"}
 
 func arrowOf(name string) (arrow, bool) {
 	for _, a := range arrows {

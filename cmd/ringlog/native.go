@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/client"
+	"ringlog/internal/nativewire"
+)
+
+const nativeAddrUsage = "native `addresses` of brokers, separated by commas, for --protocol native"
+
+// protocolFlags select the protocol of produce and consume.
+type protocolFlags struct {
+	protocol    string
+	nativeAddrs []string
+}
+
+func (f *protocolFlags) addProtocolFlags(command *cobra.Command) {
+	command.Flags().StringVar(&f.protocol, "protocol", "kafka", "`protocol` to use: kafka or native")
+	command.Flags().StringSliceVar(&f.nativeAddrs, "native-addr", nil, nativeAddrUsage)
+}
+
+// useKafka reports whether the flags ask for nothing else. dialNative validates all other combinations.
+func (f protocolFlags) useKafka() bool { return f.protocol == "kafka" && len(f.nativeAddrs) == 0 }
+
+func (app *application) dialNative(ctx context.Context, f protocolFlags) (*client.Client, error) {
+	switch {
+	case f.protocol != "kafka" && f.protocol != "native":
+		return nil, usageErrorf("--protocol %q is not kafka or native", f.protocol)
+	case f.protocol == "kafka" || len(f.nativeAddrs) == 0:
+		return nil, usageErrorf("--protocol native and --native-addr must be used together")
+	case app.timeout <= 0 || app.wait < 0:
+		return nil, usageErrorf("--timeout must be positive and --wait must not be negative")
+	}
+	config := client.Config{ClientID: "ringlog-cli", RetryTimeout: app.timeout, BrokerTimeout: app.timeout}
+	for _, address := range f.nativeAddrs {
+		config.Brokers = append(config.Brokers, strings.TrimSpace(address))
+	}
+	for deadline := time.Now().Add(app.wait); ; time.Sleep(refusalPause) {
+		c, err := client.Dial(ctx, config)
+		if !errors.Is(err, client.ErrUnavailable) || time.Now().After(deadline) {
+			return c, err
+		}
+	}
+}
+
+// explainNative gives an error of the native client the exit code that it would have over Kafka.
+func explainNative(err error) error {
+	_, rejected := errors.AsType[*client.Error](err)
+	_, known := errors.AsType[nativewire.Code](err)
+	switch {
+	case !known || errors.Is(err, context.Canceled):
+		return err
+	case errors.Is(err, client.ErrUnknownTopic):
+		return &failure{exitNotFound, err, "list the topics: ringlog topic list"}
+	case errors.Is(err, client.ErrCorrupt):
+		return &failure{exitDamaged, err, "check the data on the broker's machine: ringlog dump --verify --live"}
+	case !rejected && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrTimeout)):
+		return &failure{exitUnreachable, err, "every broker needs a reachable native listener: ringlog serve --native-addr host:port"}
+	}
+	return &failure{code: exitRefused, cause: err}
+}
