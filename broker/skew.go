@@ -12,6 +12,8 @@ const skewAheadMillis = 3_600_000
 // at once, or never. Here retention counts from the append (engine/plan), and somebody should know. 0 otherwise.
 func clockSkew(config *meta.TopicConfig, maxTimestamp, now int64) int64 {
 	switch {
+	case config.RetentionByRecord: // the operator has chosen to trust timestamps
+		return 0
 	case maxTimestamp < 0: // it has none
 		return 0
 	case maxTimestamp > now && maxTimestamp-now > skewAheadMillis:

@@ -83,7 +83,7 @@ func (l *Log) leaveBehind(gone []*segmentFile) {
 	s.reads.cold.streams.forget(l)
 	for {
 		held := l.tail.held()
-		if len(held) < 2 || !held[0].clean || !slices.Contains(gone, held[0].segment) {
+		if len(held) == 0 || !held[0].clean || !slices.Contains(gone, held[0].segment) {
 			return
 		}
 		s.tail.missesUntil(held[0].cleanedAt)

@@ -33,7 +33,7 @@ func TestLagIsSeenFromOutside(t *testing.T) {
 		}
 		return output
 	}
-	command("topic", "create", "orders", "--partitions", "3", "--config", "retention.ms=3600000")
+	command("topic", "create", "orders", "--partitions", "3", "--config", "retention.ms=3600000", "--config", "ringlog.retention.timestamp=record")
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerLinger(0))
 	if err != nil {

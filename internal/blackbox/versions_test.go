@@ -163,7 +163,7 @@ func aTopicIsCreatedAnew(s *stage) {
 		request := kmsg.NewPtrFetchRequest()
 		request.ReplicaID, request.MaxBytes, request.SessionID, request.SessionEpoch = -1, 1<<20, session, epoch
 		answer := ask[*kmsg.FetchResponse](c, 13, request)
-		if answer.ErrorCode != 0 || len(answer.Topics) != 1 || answer.Topics[0].TopicID != old || answer.Topics[0].Partitions[0].ErrorCode != unknownTopicID {
+		if answer.ErrorCode != 0 || len(answer.Topics) != 1 || answer.Topics[0].TopicID != old || answer.Topics[0].Partitions[0].ErrorCode != kerr.InconsistentTopicID.Code {
 			s.Errorf("the session of the old topic: code %d, %+v", answer.ErrorCode, answer.Topics)
 		}
 	}
