@@ -140,7 +140,7 @@ func (b *Broker) logID(p *meta.Partition) engine.LogID {
 
 // produceLog returns the log to append to. In a cluster the shard decides whether this broker leads: it has to see a
 // rejected batch to keep the producer's next one from overtaking it.
-func (b *Broker) produceLog(topic *Topic, partition int32, acks Acks) (*engine.Log, error) {
+func (b *Broker) produceLog(topic *Topic, partition int32) (*engine.Log, error) {
 	cluster, log := b.options.Cluster, topic.localLog(partition)
 	if cluster == nil || log == nil {
 		return b.leaderLog(topic, partition, LeaderEpochAny)
@@ -149,10 +149,11 @@ func (b *Broker) produceLog(topic *Topic, partition int32, acks Acks) (*engine.L
 	if !slices.Contains(p.ISR, b.options.NodeID) && !slices.Contains(p.ELR, b.options.NodeID) {
 		return nil, ErrNotLeader
 	}
-	if acks != AcksAll && len(p.Replicas) > 1 && !cluster.LeaseValid() {
-		return nil, errLeaseExpired
-	}
 	return log, nil
 }
 
-var errLeaseExpired = fmt.Errorf("%w: no contact with the metadata quorum, so only acks=all is accepted", ErrNotLeader)
+// leaderOnly reports whether a produce may be acknowledged without the followers. A broker whose lease has expired may
+// have been replaced, so it treats every produce as acks=all.
+func (b *Broker) leaderOnly(acks Acks) bool {
+	return acks != AcksAll && (b.options.Cluster == nil || b.options.Cluster.LeaseValid())
+}

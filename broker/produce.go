@@ -166,7 +166,7 @@ func (p *Produce) check(inPlace bool) (done bool) {
 		if part.Err != nil {
 			continue
 		}
-		log, err := p.broker.produceLog(part.Topic, part.Partition, p.Acks)
+		log, err := p.broker.produceLog(part.Topic, part.Partition)
 		if err == nil && !p.validator.Busy() {
 			err = p.admit(part)
 		}
@@ -191,7 +191,7 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			record.Batch(part.Records).SetLogAppendTime(p.now)
 			part.AppendMillis = p.now
 		}
-		p.group.Appends = append(p.group.Appends, engine.Append{Log: log, Batch: part.Records, LeaderOnly: p.Acks != AcksAll, DeadlineMillis: p.deadline()})
+		p.group.Appends = append(p.group.Appends, engine.Append{Log: log, Batch: part.Records, LeaderOnly: p.broker.leaderOnly(p.Acks), DeadlineMillis: p.deadline()})
 		p.partOf = append(p.partOf, p.at)
 	}
 	return true

@@ -63,7 +63,10 @@ func (l *Log) tryAppend(a *Append) bool {
 			return true
 		}
 	}
-	room, err := l.room(a.Batch)
+	room, err := true, error(nil)
+	if a.Cursor != 0 || l.replication.role.Kind != RoleFollower { // a follower needs no room to reject a produce
+		room, err = l.room(a.Batch)
+	}
 	if err != nil {
 		if errors.Is(err, ErrNoSpace) && a.Cursor == 0 {
 			l.step(Event{Kind: EventShortOfSpace, Append: a})
@@ -228,6 +231,10 @@ func (l *Log) place(batch record.Batch) {
 	l.side.bytes += size
 	l.wantWrites()
 	l.published.next.Store(nextOffset)
-	l.usage.took(batch)
+	if l.replication.role.Kind == RoleFollower {
+		l.usage.stored.Add(size) // the leader has counted it as produced
+	} else {
+		l.usage.took(batch)
+	}
 	l.reserveAhead()
 }

@@ -27,6 +27,8 @@ type Role struct {
 	Epoch int32
 	// BelowMinISR says that a leader has fewer in-sync replicas than min.insync.replicas.
 	BelowMinISR bool
+	// Isolated says that a leader reaches neither the metadata quorum nor all in-sync replicas, so it cannot commit.
+	Isolated bool
 	// Limit bounds the high watermark. On a leader it is what all in-sync followers hold, on a follower the leader's
 	// high watermark.
 	Limit int64
@@ -146,8 +148,12 @@ func (l *Log) takeRole() {
 		l.fail(fmt.Errorf("cannot lead under epoch %d: the log has batches of epoch %d", role.Epoch, l.lastEpoch()))
 		return
 	}
+	replaced := role.Cursor != r.role.Cursor
 	r.role, l.epochLead = role, role.Epoch
 	l.step(Event{Kind: EventRole, Role: &r.role})
+	if replaced {
+		l.retryWaiting() // appends of the previous role must not wait for the disk to be rejected
+	}
 	l.restate()
 }
 

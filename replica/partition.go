@@ -153,7 +153,7 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		return append(effects, refusal(request, p.ended))
 	case !p.leading || request.CheckEpoch && request.Epoch != p.epoch:
 		p.expectRetry(nowMillis, request)
-		return append(effects, refusal(request, ErrNotLeader))
+		return append(effects, refusal(request, notLeader(&p.role)))
 	case p.role.BelowMinISR && !request.LeaderOnly:
 		p.expectRetry(nowMillis, request)
 		return append(effects, refusal(request, ErrNotEnoughReplicas))

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 
 	"ringlog/engine"
@@ -8,15 +9,24 @@ import (
 
 // assume takes on a role. A produce that fails here may still be committed later, so its outcome is unknown.
 func (p *Partition) assume(nowMillis int64, role *engine.Role, effects []engine.Effect) []engine.Effect {
-	leading := role.Kind != engine.RoleFollower
+	leading := role.Kind != engine.RoleFollower && !role.Isolated
 	if p.leading && (!leading || role.Epoch != p.epoch) {
-		effects = p.reject(effects, ErrNotLeader, func(parked) bool { return true })
+		effects = p.reject(effects, notLeader(role), func(parked) bool { return true })
 	}
 	if role.BelowMinISR && !p.role.BelowMinISR {
 		effects = p.reject(effects, ErrNotEnoughReplicasAfterAppend, func(w parked) bool { return !w.append.LeaderOnly })
 	}
 	p.role, p.epoch, p.leading = *role, role.Epoch, leading
 	return p.expire(nowMillis, p.advance(effects))
+}
+
+var errIsolated = fmt.Errorf("%w: this broker cannot reach the metadata quorum or an in-sync replica", ErrNotLeader)
+
+func notLeader(role *engine.Role) error {
+	if role.Isolated {
+		return errIsolated
+	}
+	return ErrNotLeader
 }
 
 // replicated reports whether the partition has other replicas.

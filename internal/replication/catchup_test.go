@@ -175,7 +175,9 @@ func TestLeaderWithUnusableDiskHandsOver(t *testing.T) {
 		h, log := r.leader(), r.leader().log
 		h.health = health
 		h.disk.AddFault(fault)
-		h.submit(engine.Append{Batch: plain("a", "rejected")})
+		if r.result(h.submit(engine.Append{Batch: plain("a", "rejected")})) == nil {
+			t.Fatal("the produce was acknowledged")
+		}
 		r.until("another leader", func() bool { return r.leader() != h })
 		if r.pass(10 * time.Second); len(r.partition().ISR) != 2 {
 			t.Fatalf("%+v: ISR %v", health, r.partition().ISR)

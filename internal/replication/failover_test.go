@@ -122,6 +122,23 @@ func TestDeposedLeaderConfirmsNothingAndTruncates(t *testing.T) {
 	r.expect("k=0", "new=leader", "k=1")
 }
 
+func TestLeaderWithoutQuorumServesWhileItsISRHolds(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, nil)
+	r.noQuorum, r.leader().leaseLost = true, true
+	r.produce(plain("a", "1"))
+	r.check(r.await(r.leader(), Wait{Ticket: r.leader().node.Ticket()}))
+	r.hosts[3].isolated = true
+	r.expectError(r.result(r.leader().submit(engine.Append{Batch: plain("a", "2")})), replica.ErrNotLeader)
+	r.expectError(r.result(r.leader().submit(engine.Append{Batch: plain("a", "rejected")})), replica.ErrNotLeader)
+	r.hosts[3].isolated = false
+	r.converge()
+	r.produce(plain("a", "3"))
+	r.expect("a=1", "a=2", "a=3")
+	if usage := r.hosts[3].log.Usage(); usage.Records != 0 || usage.StoredBytes == 0 {
+		t.Errorf("a follower's usage is %+v", usage)
+	}
+}
+
 func TestOldDuplicateWaitsForTheHighWatermark(t *testing.T) {
 	r := newRig(t, engine.LogConfig{}, nil)
 	r.hosts[3].isolated = true

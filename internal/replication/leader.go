@@ -57,7 +57,7 @@ func (p *partition) lead() {
 		l.reviseISR()
 		l.raiseLimit()
 	}
-	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Limit: l.limit, Cleaned: l.cleaned()})
+	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Cleaned: l.cleaned()})
 	if p.state.HighWatermark < p.state.Next {
 		if p.later(); p.ticked {
 			p.node.options.Engine.SetRole(p.log, p.role) // expires produces
@@ -113,6 +113,11 @@ func (l *leader) remote(broker int32) *remote {
 }
 
 func (l *leader) belowMinISR() bool { return len(l.p.meta.ISR) < int(l.p.meta.MinISR) }
+
+// isolated reports whether an in-sync follower is disconnected and cannot be removed. Producers should look for another leader.
+func (l *leader) isolated() bool {
+	return slices.ContainsFunc(l.remotes, func(r *remote) bool { return r.inISR && r.feed == nil }) && !l.p.node.options.LeaseValid()
+}
 
 // electable reports whether r is, or may already have become, a member of the ISR.
 func (l *leader) electable(r *remote) bool {

@@ -34,13 +34,14 @@ type rig struct {
 }
 
 type host struct {
-	id       int32
-	disk     *crash.Disk
-	engine   *engine.Stepper
-	node     *Node // nil while the broker is down
-	log      *engine.Log
-	health   DiskHealth
-	isolated bool // its frames wait, and it gets no images
+	id        int32
+	disk      *crash.Disk
+	engine    *engine.Stepper
+	node      *Node // nil while the broker is down
+	log       *engine.Log
+	health    DiskHealth
+	leaseLost bool
+	isolated  bool // its frames wait, and it gets no images
 }
 
 // pipe is one direction of a connection.
@@ -125,7 +126,7 @@ func (r *rig) start(id int32) {
 	h.engine, h.isolated = stepper, false
 	h.node = NewNode(Options{
 		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Logger: logger, Wake: func() {},
-		LeaseValid: func() bool { return true }, Disk: func() DiskHealth { return h.health },
+		LeaseValid: func() bool { return !h.leaseLost }, Disk: func() DiskHealth { return h.health },
 		Dial: func(link *Link) Conn {
 			out := &pipe{from: h, to: r.hosts[link.Broker]}
 			out.back = &pipe{from: out.to, to: h, back: out, link: link}
