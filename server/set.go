@@ -63,6 +63,9 @@ func (c *Config) setBroker(name, value string) error {
 	if name == "process.roles" {
 		value = strings.Join(slices.Sorted(slices.Values(splitList(value))), ",")
 	}
+	if name == "connections.max.idle.ms" && value == "-1" { // Kafka's "never"
+		value = "3153600000000" // 100 years
+	}
 	key, _ := meta.BrokerConfigKey(name)
 	if err := key.Check(value); err != nil {
 		return err

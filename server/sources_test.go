@@ -50,6 +50,7 @@ func TestConfigurationFileSyntax(t *testing.T) {
 		{"a.toml", "memory = '512Mi'\njournal-bytes = '48MiB'", "memory=536870912 journal=50331648"},
 		{"a.toml", "log.retention.ms = '7d'\nlog.retention.bytes = '10GiB'", "bytes:10737418240 log.retention.ms:604800000]"},
 		{"a.toml", `data-dir = "a,b"`, `dir="a,b"`},
+		{"a.properties", "connections.max.idle.ms=-1", "idle.ms:3153600000000]"},
 		{"a.conf", `data-dir = "x" # TOML under any name`, `dir="x"`},
 		{"a.conf", "log.dirs=x \nlog.dir=y", `dir="x"`},
 		{"a.properties", "! caf\xe9\nlog.dirs : a\\\n   b", `dir="ab"`},

@@ -33,7 +33,7 @@ func TestInputFromOtherTools(t *testing.T) {
 		}
 	}
 	expect(nil, "topic create orders -c max.message.bytes=2000", exitOK, "created")
-	expect(strings.NewReader("\uFEFFa\t1\r\na\t2\r\n"), `produce orders -k \t -H source:web`, exitOK, "2 records")
+	expect(strings.NewReader("\uFEFFa\t1\r\na\t2\r\n \r\n\r\n"), `produce orders -k \t -H source:web`, exitOK, "2 records")
 	expect(strings.NewReader("{}\n\n \n{}\n"), "produce orders --input json --key k", exitOK, "2 records")
 	expect(strings.NewReader("3\n"+strings.Repeat("x", 1000)+"\nlost"), "produce orders --batch-bytes 1024", exitRefused, "line 2")
 	expect(strings.NewReader("4\n"+strings.Repeat("x", 1931)+"\nlost"), "produce orders", exitRefused, "line 2")
@@ -56,6 +56,7 @@ func TestInputFromOtherTools(t *testing.T) {
 	for offset, text := range []string{
 		"\"orders\",0,0\n\n", "audit,orders,0,9\nbilling,orders,0,1\n", "\uFEFFtopic,partition,offset\r\norders,0,2\r\n",
 		"orders 0 3", "sep=;\nOffset;Topic;Partition\n4;orders;0;;\n;;\n", "GROUP  TOPIC  PARTITION  CURRENT-OFFSET  LAG\nbilling  orders  0  5  1",
+		",topic,partition,offset\n0,orders,0,6", // with an index column
 	} {
 		reset(text, exitOK, "orders")
 		expect(nil, "group export billing", exitOK, fmt.Sprintf("orders,0,%d\n", offset))

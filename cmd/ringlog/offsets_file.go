@@ -22,8 +22,8 @@ func readOffsetsFile(path, group string) (offsets []resetOffset, err error) {
 	}
 	var headings []string
 	for i, line := range strings.Split(string(text), "\n") {
-		line = strings.TrimSpace(line)
-		if strings.Trim(line, ",;\t \"") == "" || line[0] == '#' || strings.HasPrefix(line, "sep=") {
+		line = strings.Trim(line, " ") // a leading tab is an empty cell
+		if strings.Trim(line, ",;\t \"") == "" || strings.HasPrefix(strings.TrimSpace(line), "#") || strings.HasPrefix(line, "sep=") {
 			continue
 		}
 		if names := splitRow(strings.ToLower(line)); slices.Contains(names, "topic") && slices.Contains(names, "partition") {
@@ -49,7 +49,7 @@ func readOffsetsFile(path, group string) (offsets []resetOffset, err error) {
 // splitRow splits a row at the first kind of separator that gives at least three cells.
 func splitRow(line string) []string {
 	for _, separator := range "\t;," {
-		reader := csv.NewReader(strings.NewReader(strings.Trim(line, string(separator))))
+		reader := csv.NewReader(strings.NewReader(strings.TrimRight(line, string(separator))))
 		reader.Comma, reader.TrimLeadingSpace = separator, separator != '\t'
 		if cells, err := reader.Read(); err == nil && len(cells) >= 3 {
 			for i := range cells {

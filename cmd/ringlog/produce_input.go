@@ -63,7 +63,7 @@ func (r *recordReader) records(input io.Reader) iter.Seq2[*kgo.Record, error] {
 		scanner.Buffer(make([]byte, 64<<10), bytesMax)
 		line := 1
 		for ; scanner.Scan(); line += 1 + bytes.Count(scanner.Bytes(), []byte("\n")) {
-			if r.input == "json" && len(bytes.TrimSpace(scanner.Bytes())) == 0 {
+			if r.isBlank(scanner.Bytes()) {
 				continue
 			}
 			record, err := r.parse(scanner.Bytes())
@@ -77,6 +77,11 @@ func (r *recordReader) records(input io.Reader) iter.Seq2[*kgo.Record, error] {
 			yield(nil, fmt.Errorf("reading standard input: %w", err))
 		}
 	}
+}
+
+// isBlank reports whether a line is only spacing. Among plain values, every line is a record.
+func (r *recordReader) isBlank(line []byte) bool {
+	return len(bytes.TrimSpace(line)) == 0 && (r.input == "json" || !bytes.Contains(line, []byte(r.keyDelimiter)))
 }
 
 // scanObjects is bufio.ScanLines, but keeps together an object as rpk and jq indent it.

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,6 +39,8 @@ func fromJSON(text []byte, keepPartition bool) (record *kgo.Record, err error) {
 	}
 	var line *inputRecord
 	switch err := decodeStrictly(text, &line); {
+	case bytes.HasPrefix(text, []byte("[")):
+		return nil, errors.New("expected one object per line, got an array; convert it with jq -c '.[]'")
 	case err != nil:
 		return nil, fmt.Errorf("invalid JSON record: %v", err) // not wrapped: io.EOF would be blamed on the broker
 	case line == nil:
@@ -72,7 +75,7 @@ func decodeStrictly[T any](text []byte, into *T) error {
 		if wrong.Field == "" {
 			return fmt.Errorf("expected an object, got %s", wrong.Value)
 		}
-		return fmt.Errorf("%q cannot be of type %s", wrong.Field, wrong.Value)
+		return fmt.Errorf("%q cannot be of type %s", wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:], wrong.Value)
 	}
 	if _, end := decoder.Token(); err == nil && !errors.Is(end, io.EOF) {
 		return errors.New("unexpected text after the object")
