@@ -43,6 +43,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		kgo.DialTimeout(min(app.timeout, dialTimeoutMax)),
 		kgo.RequestTimeoutOverhead(app.timeout),
 		kgo.RetryTimeout(app.timeout),
+		kgo.MetadataMinAge(250 * time.Millisecond), // the default of 5 s would outlast a failover
 	}, options...)
 	client, err := kgo.NewClient(options...)
 	if err != nil {
