@@ -27,7 +27,9 @@ func TestSingleBroker(t *testing.T) {
 		{"codecs", 1, codecs}, {"keys", 7, keys}, {"sticky", 3, sticky}, {"seek", 1, seek}, {"rejections", 1, rejections},
 		{"lost responses", 3, lostResponses}, {"full buffer", 1, fullBuffer}, {"delivery timeout", 1, deliveryTimeout},
 		{"topic changes", 1, topicChanges}, {"group resumes", 3, groupResumes}, {"stalled member", 1, stalledMember},
-		{"group shared with franz-go", 4, sharedGroup}, {"large records", 2, largeRecords},
+		{"classic franz-go member", 4, func(f *fixture) { sharedGroup(f, kgo.HeartbeatInterval(100*time.Millisecond)) }},
+		{"KIP-848 franz-go member", 4, func(f *fixture) { sharedGroup(f, kgo.ServerSideBalancer()) }},
+		{"short polls", 1, shortPolls}, {"large records", 2, largeRecords},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -226,12 +228,25 @@ func stalledMember(f *fixture) {
 	f.wantNumbers(f.read(stalled, 1), 1, 2)
 }
 
-func sharedGroup(f *fixture) {
+func shortPolls(f *fixture) {
+	f.send(f.producer(client.ProducerConfig{}), 0, 1)
+	c := f.consumer(client.ConsumerConfig{Group: f.topic})
+	f.slow.Store(true)
+	var records []client.Record
+	for len(records) == 0 && f.ctx.Err() == nil {
+		ctx, cancel := context.WithTimeout(f.ctx, time.Millisecond)
+		records, _ = c.Poll(ctx)
+		cancel()
+	}
+	f.wantNumbers(records, 0, 1)
+}
+
+func sharedGroup(f *fixture, protocol kgo.Opt) {
 	p, c := f.producer(client.ProducerConfig{}), f.consumer(client.ConsumerConfig{Group: f.topic})
 	f.send(p, 0, 100)
 	f.read(c, 100)
 	var assigned atomic.Int64
-	other := f.franz(kgo.ConsumerGroup(f.topic), kgo.ConsumeTopics(f.topic), kgo.HeartbeatInterval(100*time.Millisecond),
+	other := f.franz(kgo.ConsumerGroup(f.topic), kgo.ConsumeTopics(f.topic), protocol,
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
 			assigned.Add(int64(len(added[f.topic])))
 		}))

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"runtime"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 
 	"ringlog/client"
 	"ringlog/internal/ringlogtest"
-	"ringlog/perf"
 )
 
 var (
@@ -63,9 +63,9 @@ func (p pipe) roundTrip() {
 }
 
 // latency sends one record at a time and waits until the consumer has it.
-func latency(p pipe, _ int) map[string]float64 {
+func latency(p pipe, _ *ringlogtest.Broker, length time.Duration) map[string]float64 {
 	var micros []float64
-	for start := time.Now(); time.Since(start) < *length; {
+	for start := time.Now(); time.Since(start) < length; {
 		sent := time.Now()
 		p.roundTrip()
 		micros = append(micros, float64(time.Since(sent))/1e3)
@@ -74,15 +74,22 @@ func latency(p pipe, _ int) map[string]float64 {
 	return map[string]float64{"p50-µs": micros[len(micros)/2], "p99-µs": micros[len(micros)*99/100]}
 }
 
+// cpuSeconds is the CPU time of this process and the broker so far.
+func cpuSeconds(broker *ringlogtest.Broker) float64 {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	return float64(usage.Utime.Nano()+usage.Stime.Nano())/1e9 + broker.Metric("process_cpu_seconds_total")
+}
+
 // throughput produces at full speed, never more than 250,000 records ahead of the consumer.
-func throughput(p pipe, brokerPID int) map[string]float64 {
+func throughput(p pipe, broker *ringlogtest.Broker, length time.Duration) map[string]float64 {
 	const chunk = 1000
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	chunks, meter, start := make(chan struct{}, 250), perf.StartCPUMeter(brokerPID), time.Now()
+	chunks, cpuBefore, start := make(chan struct{}, 250), cpuSeconds(broker), time.Now()
 	go func() {
 		defer close(chunks)
-		for time.Since(start) < *length {
+		for time.Since(start) < length {
 			chunks <- struct{}{}
 			for range chunk {
 				p.send()
@@ -95,11 +102,11 @@ func throughput(p pipe, brokerPID int) map[string]float64 {
 			received += p.receive()
 		}
 	}
-	rate, cpu := float64(received)/time.Since(start).Seconds(), meter.Stop()
+	rate, cpu := float64(received)/time.Since(start).Seconds(), cpuSeconds(broker)-cpuBefore
 	runtime.ReadMemStats(&after)
 	return map[string]float64{
 		"Mrec/s":     rate / 1e6,
-		"Mrec/CPU-s": rate / 1e6 / ((cpu.User + cpu.System + cpu.Server.User + cpu.Server.System) / 100),
+		"Mrec/CPU-s": float64(received) / 1e6 / cpu,
 		"allocs/rec": float64(after.Mallocs-before.Mallocs) / float64(received),
 	}
 }
@@ -111,7 +118,7 @@ func BenchmarkCompare(b *testing.B) {
 	for _, scenario := range []struct {
 		name, flushMessages string
 		linger              time.Duration
-		measure             func(pipe, int) map[string]float64
+		measure             func(pipe, *ringlogtest.Broker, time.Duration) map[string]float64
 	}{
 		{"latency-relaxed", "1000000000", 0, latency},
 		{"latency-durable", "1", 0, latency},
@@ -125,11 +132,10 @@ func BenchmarkCompare(b *testing.B) {
 				side := (run + run/2) % 2 // ABBA
 				f := newFixture(b, broker.Address, client.Config{Brokers: []string{address}}, topic)
 				p := open[side](f)
-				for range 100 {
-					p.roundTrip()
-				}
 				runtime.GC()
-				for unit, value := range scenario.measure(p, broker.PID()) {
+				p.roundTrip()
+				scenario.measure(p, broker, *length/4) // warm-up
+				for unit, value := range scenario.measure(p, broker, *length) {
 					samples[side][unit] = append(samples[side][unit], value)
 				}
 				p.close()

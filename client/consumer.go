@@ -45,12 +45,13 @@ type Consumer struct {
 	inbox  inbox
 	timer  *time.Timer // schedules the next reconcile
 
-	view       *snapshot // that the last reconcile saw
-	cursors    []*cursor
-	feeds      map[string]*feed // by broker address
-	decoder    decoder
-	errs       []error // for Poll to report
-	lastCommit time.Time
+	view        *snapshot // that the last reconcile saw
+	cursors     []*cursor
+	feeds       map[string]*feed // by broker address
+	decoder     decoder
+	errs        []error // for Poll to report
+	lastCommit  time.Time
+	interrupted bool // the last reconcile ran into the deadline of Poll
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. Without a group, the start
@@ -111,6 +112,9 @@ func (c *ConsumerConfig) readsDirectly(p TopicPartition) bool {
 //
 // Poll returns either records or an error, and may be called again after any error except ErrClosed. After
 // ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if Start is Latest().
+//
+// If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
+// to finish it.
 func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 	if s.member != nil {
 		s.member.polls.Add(1)

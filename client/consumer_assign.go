@@ -40,6 +40,11 @@ func (c *Client) initialCursors(ctx context.Context, config *ConsumerConfig) (cu
 // reconcile brings the assignment, positions and subscriptions up to date. It tries each step once and
 // schedules another run if one fails, so that an unavailable partition does not hold up the others.
 func (s *Consumer) reconcile(ctx context.Context) error {
+	if s.interrupted { // or an application that polls with short deadlines would never make progress
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(context.WithoutCancel(ctx), time.Second, ErrTimeout)
+		defer cancel()
+	}
 	s.view = s.client.metadata.current.Load()
 	var assignErr error
 	if s.member != nil {
@@ -48,6 +53,7 @@ func (s *Consumer) reconcile(ctx context.Context) error {
 		s.followTopics()
 	}
 	err := cmp.Or(assignErr, s.client.resolve(ctx, s.cursors), s.subscribe())
+	s.interrupted = errors.Is(err, context.DeadlineExceeded)
 	if err == nil {
 		s.timer.Reset(autoCommitInterval / 5)
 		return nil

@@ -126,7 +126,7 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 func (s *Consumer) suspend(c *cursor, err error) {
 	c.feed, c.retryAt = nil, time.Now().Add(retryBackoff)
 	s.inbox.invalidate()
-	if retriable(err) {
+	if retriable(err) && !errors.Is(err, ErrStorage) {
 		return
 	}
 	s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)})

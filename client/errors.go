@@ -30,6 +30,8 @@ var (
 	ErrInvalidRecord error = wire.CodeInvalidRecord
 	// ErrCorrupt: a batch failed its checksum or could not be decoded.
 	ErrCorrupt error = wire.CodeCorrupt
+	// ErrStorage: the broker's disk is full or has failed.
+	ErrStorage error = wire.CodeStorage
 	// ErrOffsetOutOfRange: the consumer's position is not in the log.
 	ErrOffsetOutOfRange error = wire.CodeOffsetOutOfRange
 	// ErrFenced: the consumer lost its partitions. The next Poll rejoins the group.

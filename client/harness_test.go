@@ -27,6 +27,7 @@ type fixture struct {
 	// While deaf is set, what the broker sends is lost. lose makes that many reads break their connection.
 	deaf atomic.Bool
 	lose atomic.Int64
+	slow atomic.Bool // adds network latency
 }
 
 var topicCount atomic.Int64
@@ -55,6 +56,9 @@ type lossyConn struct {
 
 func (c *lossyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if c.fixture.slow.Load() {
+		<-time.After(10 * time.Millisecond)
+	}
 	if f := c.fixture; f.deaf.Load() || f.lose.Load() > 0 && f.lose.Add(-1) >= 0 {
 		return 0, errors.New("injected connection loss")
 	}

@@ -137,9 +137,6 @@ func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result,
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if r.Timestamp.IsZero() {
-		r.Timestamp = time.Now()
-	}
 	p.mu.Lock()
 	c, err := p.add(ctx, &r, done)
 	p.mu.Unlock()
@@ -178,7 +175,7 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error))
 	if b == nil {
 		b = p.newBatch(part)
 	}
-	b.builder.Append(r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers...)
+	b.builder.Append(b.timestampMillis(r.Timestamp), r.Key, r.Value, r.Headers...)
 	b.callbacks = append(b.callbacks, done)
 	b.bytes += bytes
 	p.buffered += bytes

@@ -23,7 +23,7 @@ type batchState struct {
 	partition *partition
 	serial    uint64
 	bytes     int // counted in the buffer
-	deadline  time.Time
+	created   time.Time
 	sequenced bool // it has sequence numbers and takes no more records
 	done      bool
 	err       error
@@ -58,10 +58,23 @@ func (p *Producer) newBatch(part *partition) *batch {
 		b.respond = b.onResponse
 	}
 	p.created++
-	b.batchState = batchState{partition: part, serial: p.created, deadline: time.Now().Add(p.config.DeliveryTimeout)}
+	b.batchState = batchState{partition: part, serial: p.created, created: time.Now()}
 	b.builder.Reset(record.BuilderOptions{Codec: p.codec})
 	part.queue = append(part.queue, b)
 	return b
+}
+
+// timestampMillis returns t, or the current time if t is zero. Counting from the batch's creation reads one
+// clock, where time.Now reads two.
+func (b *batch) timestampMillis(t time.Time) int64 {
+	if !t.IsZero() {
+		return t.UnixMilli()
+	}
+	return (time.Duration(b.created.UnixNano()) + time.Since(b.created)).Milliseconds()
+}
+
+func (b *batch) expired(now time.Time) bool {
+	return now.Sub(b.created) > b.partition.producer.config.DeliveryTimeout
 }
 
 // awaitSpace releases the lock while it waits.

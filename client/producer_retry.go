@@ -48,7 +48,7 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	if p.backoff = false; len(p.queue) == 0 {
 		return
 	}
-	expired := now.After(p.queue[0].deadline)
+	expired := p.queue[0].expired(now)
 	switch {
 	case p.inFlight > 0 && (expired || p.leader != p.conn.address):
 		p.conn.fail(errors.New("no response before the delivery timeout or a leader change"))
@@ -71,7 +71,7 @@ func (p *partition) expire(now time.Time) {
 		err = fmt.Errorf("%w (last error: %w)", err, p.lastErr)
 	}
 	for _, b := range p.queue {
-		if b.sequenced || now.After(b.deadline) {
+		if b.sequenced || b.expired(now) {
 			p.fail(b, err)
 		}
 	}

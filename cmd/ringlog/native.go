@@ -14,7 +14,7 @@ import (
 
 const nativeAddrUsage = "native `addresses` of brokers, separated by commas, for --protocol native"
 
-// protocolFlags select the protocol of produce and consume.
+// protocolFlags select the protocol of produce, consume and perf.
 type protocolFlags struct {
 	protocol    string
 	nativeAddrs []string
@@ -64,4 +64,13 @@ func explainNative(err error) error {
 		return &failure{exitUnreachable, err, "every broker needs a reachable native listener: ringlog serve --native-addr host:port"}
 	}
 	return &failure{code: exitRefused, cause: err}
+}
+
+// checkNative validates the flags and that a broker responds.
+func (app *application) checkNative(ctx context.Context, f protocolFlags) error {
+	c, err := app.dialNative(ctx, f)
+	if err == nil {
+		c.Close()
+	}
+	return explainNative(err)
 }

@@ -30,7 +30,13 @@ func TestNativeProtocol(t *testing.T) {
 	expect(t, "group resumes", run(exitOK, "", "consume TOPIC -g g -u end NATIVE"), "3\n4\n")
 	expect(t, "offsets are shared", run(exitOK, "", "consume TOPIC -g g -u end -b KAFKA"), "")
 	run(exitOK, "", "perf run latency --rate 200 --duration 200ms --warm-up 0s -b KAFKA NATIVE")
+	for _, line := range []string{"perf produce load --partitions 3 --count 777 --stamp NATIVE", "perf consume load NATIVE"} {
+		if output := run(exitOK, "", line); !strings.Contains(output, " 777 records,") {
+			t.Errorf("%s: %s", line, output)
+		}
+	}
 
+	run(exitNotFound, "", "perf consume missing NATIVE")
 	run(exitNotFound, "x\n", "produce missing NATIVE")
 	run(exitNotFound, "x\n", "produce TOPIC -p 9 NATIVE")
 	run(exitNotFound, "", "consume TOPIC -f 99 NATIVE")

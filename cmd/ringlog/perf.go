@@ -61,8 +61,9 @@ func loadFlags(command *cobra.Command, load *perf.Load) {
 
 func newPerfProduce(app *application) *cobra.Command {
 	var (
-		options perf.ProduceOptions
-		acks    string
+		options  perf.ProduceOptions
+		acks     string
+		protocol protocolFlags
 	)
 	command := &cobra.Command{
 		Use:   "produce [TOPIC]",
@@ -78,6 +79,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 	app.clientFlags(command)
 	flags := command.Flags()
 	flags.StringVar(&options.Topic, "topic", "", "`topic` to send to (default perf-DURABILITY-PARTITIONS)")
+	protocol.addProtocolFlags(command)
 	loadFlags(command, &options.Load)
 	flags.Int16Var(&options.ReplicationFactor, "replicas", 0, replicasUsage)
 	flags.BoolVar(&options.Stamp, "stamp", false, "embed the scheduled send time in each batch, for perf consume --end-to-end")
@@ -94,8 +96,13 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 		if options.MetricsURL == "" && !app.json { // a dozen figures that only who knows the engine can read
 			options.MetricsURL = "off"
 		}
-		options.Brokers = app.brokerList()
-		if err := app.reachable(ctx); err != nil {
+		produce := perf.Produce
+		if protocol.useKafka() {
+			options.Brokers, err = app.brokerList(), app.reachable(ctx)
+		} else {
+			produce, options.Brokers, err = perf.ProduceNative, protocol.nativeAddrs, app.checkNative(ctx, protocol)
+		}
+		if err != nil {
 			return err
 		}
 		farewell := "the records stay in topic %[1]s; to remove them: ringlog topic delete %[1]s\n"
@@ -107,7 +114,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 			return usageErrorf("%w", err)
 		}
 		err = app.measureLoad(ctx, "produce", &options.Load, func(ctx context.Context) (perf.Report, error) {
-			return perf.Produce(ctx, options)
+			return produce(ctx, options)
 		})
 		if !app.json {
 			fmt.Fprintf(app.errorOutput, farewell, options.Topic)
@@ -119,6 +126,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 
 func newPerfConsume(app *application) *cobra.Command {
 	var options perf.ConsumeOptions
+	var protocol protocolFlags
 	command := &cobra.Command{
 		Use:   "consume [TOPIC]",
 		Short: "Measure consume throughput",
@@ -132,6 +140,7 @@ partitions had at startup.`,
 	options.EnsureDefaults()
 	flags := command.Flags()
 	flags.StringVar(&options.Topic, "topic", options.Topic, "`topic` to read")
+	protocol.addProtocolFlags(command)
 	flags.IntVar(&options.Connections, "connections", options.Connections, "`number` of connections, at most one for each partition")
 	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of fetches in flight on each connection, each for different partitions")
 	flags.IntVar(&options.FetchBytesMax, "fetch-bytes", options.FetchBytesMax, "maximum response size, in `bytes`")
@@ -149,11 +158,19 @@ partitions had at startup.`,
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
-		if err := app.topicThere(ctx, options.Topic); err != nil {
+		consume := perf.Consume
+		var err error
+		if protocol.useKafka() {
+			err = app.topicThere(ctx, options.Topic)
+		} else {
+			consume, options.Brokers, err = perf.ConsumeNative, protocol.nativeAddrs, app.checkNative(ctx, protocol)
+		}
+		if err != nil {
 			return err
 		}
 		return app.measure(ctx, "consume", options.Duration, func(ctx context.Context) (perf.Report, error) {
-			return perf.Consume(ctx, options)
+			report, err := consume(ctx, options)
+			return report, explainNative(err)
 		})
 	})
 	return command

@@ -1,4 +1,4 @@
-// Idempotent applies payments to balances in SQLite exactly once, although they may be delivered or
+// Command idempotent applies payments to balances in SQLite exactly once, although they may be delivered or
 // published more than once. The event ID is stored in the same transaction as the effect.
 //
 //	go run ./idempotent

@@ -1,4 +1,4 @@
-// Outbox stores a payment and its event in one SQLite transaction, then publishes all pending events.
+// Command outbox stores a payment and its event in one SQLite transaction, then publishes all pending events.
 // A crash can publish an event twice, with the same ID, but cannot lose one.
 //
 //	go run ./outbox -account alice -cents 250

@@ -110,7 +110,9 @@ func (t *stream) replace(next *subscription) {
 	case !t.starting && !t.fetched:
 		t.push.fetch.Cancel()
 	}
-	t.current = next
+	if t.current = next; t.serving == nil {
+		t.push = recordsPush{}
+	}
 	t.mu.Unlock()
 	t.advance()
 }

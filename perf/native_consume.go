@@ -1,0 +1,134 @@
+package perf
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/client"
+)
+
+// nativeConsumer uses the counters of a raw consumer.
+type nativeConsumer struct {
+	consumer
+	client  *client.Consumer
+	cursors map[client.TopicPartition]cursor
+}
+
+// ConsumeNative is Consume through package client. options.Brokers are native addresses.
+func ConsumeNative(ctx context.Context, options ConsumeOptions) (Report, error) {
+	options.EnsureDefaults()
+	report := Report{Kind: "consume", Parameters: options, Environment: CurrentEnvironment(), Notes: []string{nativeNote}}
+	if err := options.Validate(); err != nil {
+		return report, err
+	}
+	c, err := client.Dial(ctx, client.Config{Brokers: options.Brokers, DialContext: options.Dial.DialContext})
+	if err != nil {
+		return report, err
+	}
+	defer c.Close()
+	readers, err := newNativeConsumers(ctx, c, &options)
+	if err != nil {
+		return report, err
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	if options.Duration > 0 {
+		defer time.AfterFunc(options.Duration, stop).Stop()
+	}
+	var total atomic.Int64
+	count := func(records int) {
+		if options.Count > 0 && total.Add(int64(records)) >= options.Count {
+			stop()
+		}
+	}
+	var counters []*consumer
+	group, running := errgroup.WithContext(running)
+	meter := StartCPUMeter(options.ServerPID)
+	report.Started = time.Now()
+	for _, r := range readers {
+		counters = append(counters, &r.consumer)
+		group.Go(func() error { return r.read(running, count) })
+	}
+	if err = group.Wait(); errors.Is(err, context.Canceled) {
+		err = context.Cause(ctx)
+	}
+	report.CPU = meter.Stop()
+	gatherConsumers(&report, counters, NewHistogram(), time.Since(report.Started))
+	return report, err
+}
+
+func newNativeConsumers(ctx context.Context, c *client.Client, o *ConsumeOptions) (readers []*nativeConsumer, err error) {
+	ends, err := c.Offsets(ctx, o.Topic, client.Latest())
+	if err != nil {
+		return nil, err
+	}
+	from, special := map[int64]client.Position{FromEarliest: client.Earliest(), FromEnd: client.Latest()}[o.FromOffset]
+	if !special {
+		from = client.AtOffset(o.FromOffset)
+	}
+	for i := range min(o.Connections, len(ends)) {
+		config := client.ConsumerConfig{Partitions: map[client.TopicPartition]client.Position{}, PrefetchBytes: o.Depth * o.FetchBytesMax, MaxPollRecords: 5000}
+		for partition := i; partition < len(ends); partition += o.Connections {
+			config.Partitions[client.TopicPartition{Topic: o.Topic, Partition: int32(partition)}] = from
+		}
+		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}}
+		if r.client, err = c.NewConsumer(ctx, config); err != nil {
+			return nil, err
+		}
+		for at, first := range r.client.Offsets() {
+			if !o.Repeat && (o.Duration > 0 || o.Count > 0) {
+				ends[at.Partition] = math.MaxInt64
+			}
+			if first < ends[at.Partition] {
+				r.cursors[at] = cursor{first: first, end: ends[at.Partition]}
+			}
+		}
+		readers = append(readers, r)
+	}
+	return readers, nil
+}
+
+func (r *nativeConsumer) read(ctx context.Context, count func(records int)) error {
+	defer r.client.Close(ctx)
+	for len(r.cursors) > 0 {
+		polling, cancel := context.WithTimeout(ctx, fetchWait) // the last offsets may hold no record
+		records, err := r.client.Poll(polling)
+		if cancel(); err != nil && (ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded)) {
+			return err
+		}
+		r.measure(records)
+		count(len(records))
+		for at, offset := range r.client.Offsets() {
+			if c, active := r.cursors[at]; !active || offset < c.end {
+				continue
+			} else if !r.options.Repeat {
+				delete(r.cursors, at)
+			} else if err := r.client.Seek(ctx, at, client.AtOffset(c.first)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *nativeConsumer) measure(records []client.Record) {
+	r.requests++
+	r.records += int64(len(records))
+	now := time.Now()
+	for i := range records {
+		value, since := records[i].Value, records[i].Timestamp
+		if r.bytes += int64(len(value)); !r.options.EndToEnd {
+			continue
+		}
+		if len(value) >= stampBytes && string(value[:len(stampMark)]) == stampMark {
+			since = time.UnixMicro(int64(binary.BigEndian.Uint64(value[len(stampMark):])))
+		}
+		RecordLatency(r.latency, now.Sub(since), 1)
+	}
+}

@@ -1,0 +1,153 @@
+package perf
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"math"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/client"
+	"ringlog/record"
+)
+
+const nativeNote = "native client: requests count client calls, bytes count record values, and latency is per record"
+
+// ProduceNative is Produce through package client. options.Brokers are native addresses. Each connection is a
+// producer that buffers up to Depth times BatchBytes.
+func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) {
+	options.EnsureDefaults()
+	report := Report{Kind: "produce", Parameters: options, Environment: CurrentEnvironment(), Notes: []string{nativeNote}}
+	if err := options.Validate(); err != nil {
+		return report, err
+	}
+	if options.Acks != -1 {
+		return report, errors.New("perf: the native client supports only acks=all")
+	}
+	c, err := client.Dial(ctx, client.Config{Brokers: options.Brokers, DialContext: options.Dial.DialContext})
+	if err != nil {
+		return report, err
+	}
+	defer c.Close()
+	if err := prepareNativeTopic(ctx, c, &options, &report); err != nil {
+		return report, err
+	}
+	metrics := newMetricsReader(options.MetricsURL, options.Brokers)
+	if err := metrics.begin(ctx); err != nil {
+		return report, err
+	}
+	if err := generateNative(ctx, c, &options, &report); err != nil {
+		return report, err
+	}
+	report.Engine, err = metrics.end(ctx, report.Bytes, report.Seconds)
+	return report, err
+}
+
+func prepareNativeTopic(ctx context.Context, c *client.Client, o *ProduceOptions, report *Report) error {
+	_, err := c.DescribeTopic(ctx, o.Topic)
+	if err == nil {
+		report.Notes = append(report.Notes, "the topic exists, so its own flush.messages decides the durability")
+	} else if errors.Is(err, client.ErrUnknownTopic) && !o.NoCreate {
+		err = c.CreateTopic(ctx, o.Topic, client.TopicConfig{Partitions: int32(o.Partitions), ReplicationFactor: o.ReplicationFactor,
+			Configs: map[string]string{"flush.messages": o.Durability.flushMessages()}})
+	}
+	if err == nil {
+		_, err = c.Offsets(ctx, o.Topic, client.Latest()) // waits for the leaders
+	}
+	return err
+}
+
+// nativeProducer uses the schedule and counters of a raw producer, with one record per request.
+type nativeProducer struct {
+	producer
+	options *ProduceOptions
+	client  *client.Producer
+	values  [][]byte
+}
+
+func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, report *Report) (err error) {
+	senders, producers := make([]nativeProducer, o.Connections), make([]*producer, o.Connections)
+	for i := range senders {
+		if err := senders[i].open(ctx, c, o); err != nil {
+			return err
+		}
+		producers[i] = &senders[i].producer
+	}
+	meter := StartCPUMeter(o.ServerPID)
+	report.Started = time.Now()
+	schedule(producers, &o.Load, 1, report.Started)
+	windows := startWindows(&o.Load, producers, o.ServerPID, report.Started)
+	group, ctx := errgroup.WithContext(ctx)
+	for i := range senders {
+		group.Go(func() error { return errors.Join(senders[i].send(ctx), senders[i].client.Close(ctx)) })
+	}
+	err = group.Wait()
+	report.CPU = meter.Stop()
+	windows.finish()
+	gather(report, producers, report.Started)
+	return errors.Join(err, report.failure())
+}
+
+func (p *nativeProducer) open(ctx context.Context, c *client.Client, o *ProduceOptions) error {
+	batch, _, err := buildBatch(&o.Load, 0)
+	if err != nil {
+		return err
+	}
+	var reader record.Reader
+	defer reader.Close()
+	for reader.Reset(batch); reader.Next(); {
+		p.values = append(p.values, bytes.Clone(reader.Record().Value))
+	}
+	p.options, p.records, p.latency, p.lateness, p.errors = o, 1, NewHistogram(), NewHistogram(), map[string]int64{}
+	p.client, err = c.NewProducer(ctx, client.ProducerConfig{Compression: o.Codec, BatchBytes: o.BatchBytes,
+		BufferBytes: o.Depth * max(o.BatchBytes, o.RecordBytes+record.HeaderBytes), MaxBlock: math.MaxInt64, DeliveryTimeout: drainTimeout})
+	return errors.Join(err, reader.Err())
+}
+
+func (p *nativeProducer) send(ctx context.Context) error {
+	if p.pace != nil {
+		defer p.pace.pacer.Close()
+	}
+	for n := int64(0); p.pace == nil || n < p.pace.count; n++ {
+		since := time.Now()
+		if p.budget.take(1, since) == 0 {
+			if p.pace != nil && !p.budget.counted {
+				p.unsent = p.pace.count - n
+			}
+			break
+		}
+		if p.pace != nil {
+			if since = p.pace.due(n); time.Until(since) > 0 && p.pace.pacer.Wait(ctx, since) == nil {
+				RecordLatency(p.lateness, time.Since(since), 1)
+			}
+		}
+		if err := p.sendOne(ctx, p.values[n%int64(len(p.values))], since); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *nativeProducer) sendOne(ctx context.Context, value []byte, since time.Time) error {
+	if p.options.Stamp {
+		binary.BigEndian.PutUint64(value[copy(value, stampMark):], uint64(since.UnixMicro()))
+	}
+	return p.client.ProduceAsync(ctx, client.Record{Topic: p.options.Topic, Value: value, Timestamp: since}, func(_ client.Result, err error) {
+		failure, latency := "", time.Since(since)
+		if err == nil {
+			p.bytes += int64(p.options.RecordBytes)
+		} else {
+			failure = err.Error()
+			p.errors[failure]++
+		}
+		p.lastReply = since.Add(latency)
+		p.received.Add(1)
+		RecordLatency(p.latency, latency, 1)
+		p.tally.lock()
+		defer p.tally.unlock()
+		p.tally.replyLocked(latency, failure, p.options.RecordBytes)
+	})
+}
