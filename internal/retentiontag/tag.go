@@ -6,20 +6,24 @@ package retentiontag
 import (
 	"encoding/binary"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // tag is far above the numbers that Kafka assigns.
 const tag = 0x524c
 
+// Tags are the tagged fields of a message: a *kmsg.Tags.
+type Tags interface {
+	Set(key uint32, value []byte)
+	Each(func(key uint32, value []byte))
+}
+
 // SetRequest names the record by its offset and timestamp.
-func SetRequest(tags *kmsg.Tags, offset, timestamp int64) {
+func SetRequest(tags Tags, offset, timestamp int64) {
 	tags.Set(tag, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(offset)), uint64(timestamp)))
 }
 
 // Request reads what SetRequest wrote.
-func Request(tags *kmsg.Tags) (offset, timestamp int64, ok bool) {
+func Request(tags Tags) (offset, timestamp int64, ok bool) {
 	tags.Each(func(key uint32, value []byte) {
 		if key == tag && len(value) == 16 {
 			offset, timestamp, ok = int64(binary.BigEndian.Uint64(value)), int64(binary.BigEndian.Uint64(value[8:])), true
@@ -29,12 +33,12 @@ func Request(tags *kmsg.Tags) (offset, timestamp int64, ok bool) {
 }
 
 // SetResponse writes the time in Unix milliseconds.
-func SetResponse(tags *kmsg.Tags, millis int64) {
+func SetResponse(tags Tags, millis int64) {
 	tags.Set(tag, binary.BigEndian.AppendUint64(nil, uint64(millis)))
 }
 
 // Response reads what SetResponse wrote, or returns the zero time.
-func Response(tags *kmsg.Tags) (since time.Time) {
+func Response(tags Tags) (since time.Time) {
 	tags.Each(func(key uint32, value []byte) {
 		if key == tag && len(value) == 8 {
 			since = time.UnixMilli(int64(binary.BigEndian.Uint64(value)))
