@@ -47,6 +47,24 @@ groups:
           why: "Records still flow, but metadata changes and leader elections are blocked."
           action: Look for brokers that are down or cannot reach each other.
 
+      - alert: RinglogPartitionsOffline
+        expr: ringlog_cluster_offline_partitions > 0 and ringlog_metadata_active_controller == 1
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions have no leader"
+          why: "No running broker holds all their committed records. They can be neither read nor written."
+          action: "`ringlog cluster status` lists them. Restart their brokers; `ringlog cluster elect --unclean` is the last resort."
+
+      - alert: RinglogBrokerFenced
+        expr: ringlog_cluster_fenced_brokers > 0 and ringlog_metadata_active_controller == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} brokers are fenced"
+          why: "They are down, unreachable or have a stalled disk. Another failure may stop writes."
+          action: "`ringlog cluster status` lists them. Restart or decommission them."
+
       - alert: RinglogUnderMinIsr
         expr: ringlog_metadata_under_min_isr_partitions > 0
         for: 1m

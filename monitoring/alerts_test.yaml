@@ -16,6 +16,11 @@ tests:
       - {series: 'ringlog_engine_damaged_ranges{instance="well"}', values: '0x600'}
       - {series: 'ringlog_metadata_leader{instance="sick"}', values: '-1x600'}
       - {series: 'ringlog_metadata_leader{instance="well"}', values: '1x600'}
+      - {series: 'ringlog_cluster_offline_partitions{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_cluster_offline_partitions{instance="well"}', values: '1x600'}
+      - {series: 'ringlog_cluster_fenced_brokers{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_cluster_fenced_brokers{instance="well"}', values: '1x600'}
+      - {series: 'ringlog_metadata_active_controller{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_metadata_under_min_isr_partitions{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_metadata_under_min_isr_partitions{instance="well"}', values: '0x600'}
       - {series: 'ringlog_metadata_under_replicated_partitions{instance="sick"}', values: '1x600'}
@@ -97,6 +102,8 @@ tests:
           - {labels: '{alertname="RinglogSlowFlushes", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSlowProduces", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSmallBatches", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogPartitionsOffline", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogBrokerFenced", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnevenTopic", instance="sick"}', value: 1}

@@ -145,7 +145,11 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
 	}
-	return s.cluster.Register(ctx, command)
+	err := s.cluster.Register(ctx, command)
+	if err == nil && s.empty {
+		s.cluster.AwaitFormation(ctx)
+	}
+	return err
 }
 
 // settleInCluster is the last step of startup.
@@ -154,9 +158,6 @@ func (s *Server) settleInCluster(ctx context.Context) error {
 		return nil
 	}
 	_, _ = s.broker.InitProducerID(ctx) // reserves a block, so that producers can start while there is no quorum
-	if s.empty {
-		s.cluster.AwaitFormation(ctx)
-	}
 	s.cluster.Propagate(ctx)
 	return nil
 }

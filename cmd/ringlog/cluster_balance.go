@@ -24,18 +24,18 @@ func newClusterBalance(app *application) *cobra.Command {
 		Long:  `Plan moves that spread each topic's replicas and leaders over the racks and running brokers, and show the bytes to copy and the estimated time. Nothing changes without --execute. If the command is interrupted the moves continue; run it again to follow them and to remove the throttle.`,
 		Example: `  ringlog cluster balance
   ringlog cluster balance --execute --throttle 50MiB
-  ringlog cluster balance --topic orders --replicas 3 --execute`,
+  ringlog cluster balance --topic orders --replication-factor 3 --execute`,
 		Args: exactly(),
 	}
 	var goal rebalance.Goal
 	execute := command.Flags().Bool("execute", false, "run the plan and wait for it")
-	command.Flags().IntVarP(&goal.Replicas, "replicas", "r", 0, "change the replication factor to this `number`")
+	command.Flags().IntVarP(&goal.Replicas, "replication-factor", "r", 0, "change the replication factor to this `number`")
 	command.Flags().StringSliceVarP(&goal.Topics, "topic", "t", nil, "move only this `topic`; may be repeated")
 	throttle, cancel := moveFlags(command)
 	command.MarkFlagsMutuallyExclusive("cancel", "topic")
 	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, _ []string) error {
-		if command.Flags().Changed("replicas") && goal.Replicas < 1 {
-			return usageErrorf("--replicas must be at least 1")
+		if command.Flags().Changed("replication-factor") && goal.Replicas < 1 {
+			return usageErrorf("--replication-factor must be at least 1")
 		}
 		if *cancel {
 			return app.cancelMoves(ctx, cluster)

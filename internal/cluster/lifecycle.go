@@ -90,7 +90,7 @@ func (n *Node) Register(ctx context.Context, command meta.StartBroker) error {
 func (n *Node) AwaitFormation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, formationTimeout)
 	defer cancel()
-	for ok := true; ok; ok = sleep(ctx, retryInterval/4) {
+	for ok := true; ok && n.image().TopicCount() == 0; ok = sleep(ctx, retryInterval/4) {
 		image := n.image()
 		if voters, nominated := image.Voters(); len(image.Brokers()) >= len(n.options.Seeds) && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
 			return
@@ -105,19 +105,12 @@ func (n *Node) HandOver(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
-	n.running.Go(func() { // do not wait for voters that are shutting down too
-		for sleep(ctx, retryInterval) {
-			if n.majorityGone() {
-				cancel()
-			}
-		}
-	})
 	began := time.Now()
 	if _, err := n.Propose(ctx, meta.FenceBroker{ID: n.id(), Epoch: n.epoch.Load(), Stopped: true}); err != nil {
 		n.log.Warn("shutting down without handing over leadership", "error", err)
 		return
 	}
-	for ok := true; ok && n.quorum.Load().Resign(ctx); {
+	for ok := true; ok && !n.majorityGone() && n.quorum.Load().Resign(ctx); {
 		ok = sleep(ctx, retryInterval/4)
 	}
 	n.log.Info("leadership handed over", "took", time.Since(began))

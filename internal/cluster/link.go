@@ -113,6 +113,7 @@ func (n *Node) sent(message raftctl.Message, err error) {
 }
 
 func (n *Node) runLink(ctx context.Context, l *link) {
+	var warned time.Time
 	for pause := time.Duration(0); l.redial.wait(ctx, pause); pause = min(max(2*pause, redialMin), redialMax) {
 		process := &controller.Process{ID: l.node}
 		if b, ok := n.image().Broker(l.node); ok {
@@ -134,8 +135,9 @@ func (n *Node) runLink(ctx context.Context, l *link) {
 			pause = 0
 			continue
 		}
-		if pause == redialMax && n.image().Alive(l.node) && ctx.Err() == nil {
-			n.warn.Warn("peer is unreachable", "node", l.node, "error", err)
+		if pause == redialMax && time.Since(warned) > time.Minute && n.image().Alive(l.node) && ctx.Err() == nil {
+			warned = time.Now()
+			n.log.Warn("peer is unreachable", "node", l.node, "error", err)
 		}
 		for range len(l.queue) {
 			n.sent(<-l.queue, err)

@@ -38,7 +38,7 @@ type Options struct {
 	Voters            int32
 	Controller        controller.Config
 	HeartbeatInterval time.Duration
-	// Fatal is called when this process must stop because the cluster has replaced or removed it.
+	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger
 }
@@ -112,8 +112,10 @@ func (n *Node) image() *meta.Image      { return n.quorum.Load().Image() }
 func (n *Node) now() time.Duration      { return time.Since(n.began) }
 
 func (n *Node) fail(err error) {
-	n.cancel(err)
-	n.options.Fatal(err)
+	if n.ctx.Err() == nil {
+		n.cancel(err)
+		n.options.Fatal(err)
+	}
 }
 
 // follow reacts to metadata changes until the node is closed.
@@ -135,7 +137,11 @@ func (n *Node) follow() {
 			n.fail(ErrRetired)
 		}
 	})
-	<-n.ctx.Done()
+	select {
+	case <-n.ctx.Done():
+	case <-n.quorum.Load().Failed(): // clients must not be given metadata that no longer changes
+		n.fail(n.quorum.Load().Err())
+	}
 	unsubscribe()
 }
 

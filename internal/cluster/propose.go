@@ -27,30 +27,81 @@ const (
 // A change made for a client returns once all live brokers show it, so the client may ask any of them next.
 func (n *Node) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
 	result, err := n.propose(ctx, command)
+	if err != nil {
+		return nil, err
+	}
 	switch command.(type) {
 	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths:
-	default:
-		if err == nil {
-			n.Propagate(ctx)
+		return result, nil
+	}
+	switch result := result.(type) {
+	case meta.CreateTopicsResult:
+		n.awaitLogs(ctx, result.Topics)
+	case meta.CreatePartitionsResult:
+		n.awaitLogs(ctx, result.Topics)
+	}
+	n.Propagate(ctx)
+	return result, nil
+}
+
+// awaitLogs waits briefly until the in-sync replicas of new partitions have created their logs.
+func (n *Node) awaitLogs(ctx context.Context, topics []meta.TopicResult) {
+	ctx, done := context.WithTimeout(ctx, propagationTimeout)
+	defer done()
+	unmade := func(p meta.Partition) bool {
+		return slices.ContainsFunc(p.ISR, func(id int32) bool { log, _ := p.Log(id); return !log.Made })
+	}
+	defer n.quorum.Load().Subscribe(meta.NewImage(), func(_ meta.Delta, image *meta.Image) {
+		for _, created := range topics {
+			if topic, ok := image.TopicByID(created.ID); ok && slices.ContainsFunc(topic.Partitions, unmade) {
+				return
+			}
+		}
+		done()
+	})()
+	<-ctx.Done()
+}
+
+func (n *Node) propose(ctx context.Context, command meta.Command) (result meta.Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
+	defer cancel()
+	go n.cancelWithoutQuorum(ctx, cancel)
+	err = raftctl.ErrNoLeader
+	for ok := true; ok && !n.majorityGone(); ok = errors.Is(err, raftctl.ErrNoLeader) && sleep(ctx, retryInterval/4) {
+		result, err = n.quorum.Load().Propose(ctx, command)
+	}
+	for _, outcome := range []error{raftctl.ErrNoLeader, raftctl.ErrUnknownOutcome} {
+		if errors.Is(err, outcome) {
+			voters, _ := n.image().Voters()
+			return nil, &noQuorumError{voters, outcome}
 		}
 	}
 	return result, err
 }
 
-func (n *Node) propose(ctx context.Context, command meta.Command) (meta.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
-	defer cancel()
-	for deadline := n.now() + electionWait; !n.majorityGone(); {
-		result, err := n.quorum.Load().Propose(ctx, command)
-		if !errors.Is(err, raftctl.ErrNoLeader) {
-			return result, err
-		}
-		if n.now() > deadline || !sleep(ctx, retryInterval/4) {
-			break
+// cancelWithoutQuorum ends the wait for a proposal early when it cannot be committed.
+func (n *Node) cancelWithoutQuorum(ctx context.Context, cancel context.CancelFunc) {
+	for deadline := n.now() + electionWait; sleep(ctx, retryInterval); {
+		if n.majorityGone() || n.now() > deadline && n.image().ControllerID < 0 {
+			cancel()
 		}
 	}
-	voters, _ := n.image().Voters()
-	return nil, fmt.Errorf("%w: metadata cannot change until a majority of the voters %v is reachable", raftctl.ErrNoLeader, voters)
+}
+
+// noQuorumError counts as a timeout, so that clients show it instead of looking for another controller.
+type noQuorumError struct {
+	voters  []int32
+	outcome error
+}
+
+func (e *noQuorumError) Unwrap() []error { return []error{e.outcome, context.DeadlineExceeded} }
+
+func (e *noQuorumError) Error() string {
+	text := fmt.Sprintf("no metadata quorum: a majority of the voters %v must be reachable", e.voters)
+	if e.outcome == raftctl.ErrUnknownOutcome {
+		return text + "; the change may still take effect"
+	}
+	return text
 }
 
 func (n *Node) attempt(ctx context.Context, command meta.Command) (meta.Result, error) {
