@@ -19,6 +19,10 @@ const (
 	FrameBytesMax   = 129 << 20 // any frame
 )
 
+// lengthBytes is the size of the length field. As in Kafka it does not count itself, so a Kafka listener
+// rejects a misdirected Hello at once.
+const lengthBytes = 4
+
 // ErrMalformed reports bytes that violate the format.
 var ErrMalformed = errors.New("malformed native frame")
 
@@ -55,7 +59,7 @@ type Header struct {
 
 // ParseHeader decodes the first HeaderBytes of b.
 func ParseHeader(b []byte) (Header, error) {
-	length := binary.BigEndian.Uint32(b)
+	length := int64(binary.BigEndian.Uint32(b)) + lengthBytes
 	if length < HeaderBytes || length > FrameBytesMax || b[5] != 0 {
 		return Header{}, fmt.Errorf("%w: length %d, flags %#x", ErrMalformed, length, b[5])
 	}
@@ -64,7 +68,7 @@ func ParseHeader(b []byte) (Header, error) {
 
 // Put encodes h into the first HeaderBytes of b.
 func (h Header) Put(b []byte) {
-	binary.BigEndian.PutUint32(b, uint32(h.Length))
+	binary.BigEndian.PutUint32(b, uint32(h.Length-lengthBytes))
 	b[4], b[5] = byte(h.Kind), 0
 	binary.BigEndian.PutUint16(b[6:], uint16(h.Code))
 	binary.BigEndian.PutUint32(b[8:], h.ID)
