@@ -211,7 +211,8 @@ func (p *Produce) admit(part *ProducePart) error {
 		return fmt.Errorf("%w: %s", ErrInternalTopic, topic.Name)
 	}
 	partition := &topic.Partitions[part.Partition]
-	if inSync := len(partition.ISR); p.broker.options.Cluster == nil && p.Acks == AcksAll && inSync < partition.MinInSync(config.MinInsyncReplicas) {
+	// A partition of a cluster has MinISR, which its shard enforces.
+	if inSync := len(partition.ISR); partition.MinISR == 0 && p.Acks == AcksAll && inSync < partition.MinInSync(config.MinInsyncReplicas) {
 		return notEnoughReplicas(topic, inSync, config.MinInsyncReplicas)
 	}
 	if size := len(part.Records); size > int(config.MessageBytesMax) {
