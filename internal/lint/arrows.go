@@ -54,6 +54,7 @@ var arrows = []arrow{
 	{"internal/drill/...", []string{"client", "internal/..."}, "drills reach a cluster through its clients only"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
+	{"internal/opstest", []string{"raftctl", "internal/..."}, "runbooks are run on the real binary; only its stored metadata is read directly"},
 	{"internal/controller", []string{"meta"}, "the controller decides from images and heartbeats"},
 	{"internal/cluster", []string{"meta", "raftctl", "internal/controller", "internal/peer"}, "membership reaches the broker through cluster.Services"},
 	{"internal/...", []string{"internal/..."}, "internal helps everybody and knows nobody"},
