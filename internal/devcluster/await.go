@@ -14,7 +14,7 @@ const Timeout = 2 * time.Minute
 
 // Await polls until check returns nil. After Timeout it reports check's last error.
 func Await(ctx context.Context, what string, check func(context.Context) error) error {
-	deadline := time.Now().Add(Timeout)
+	began := time.Now()
 	for {
 		attempt, cancel := context.WithTimeout(ctx, Timeout/4)
 		err := check(attempt)
@@ -22,10 +22,10 @@ func Await(ctx context.Context, what string, check func(context.Context) error) 
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > Timeout {
 			return fmt.Errorf("timed out waiting for %s: %v", what, err)
 		}
-		if err := Sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := Sleep(ctx, 30*time.Millisecond+time.Since(began)/20); err != nil {
 			return err
 		}
 	}

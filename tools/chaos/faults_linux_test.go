@@ -104,7 +104,9 @@ func (l *lab) flipBit(ctx context.Context, r *drill.Run, random *rand.Rand) erro
 		return corruptBatch(dump, node.DataDir, random)
 	})
 	if err == nil {
-		err = devcluster.Await(ctx, "the repair", func(context.Context) error { return feed("", append(dump, "--verify", "--live")...) })
+		err = devcluster.Await(ctx, "the repair", func(context.Context) error {
+			return feed("", l.binary, "dump", "--verify", "--live", "--data-dir", node.DataDir)
+		})
 	}
 	if err != nil {
 		return err
