@@ -35,7 +35,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: examples build install dist docs test race race-quick vet lint giouring fuzz kill cut accept clients check tools bench benchmarks share soak clean
+.PHONY: examples build install dist docs test race race-quick vet lint giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -98,12 +98,15 @@ cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as 
 	$(GO) test ./internal/cuttest -count=1 -v -run 'Cut' -args -cuts=$(CUTS) -journal=1048576
 	$(GO) test ./internal/killtest -count=1 -v -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled' -args -cuts=$(BINARY_CUTS)
 
+chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
+	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(SEED),-seed=$(SEED))
+
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
 	$(GO) test -count=1 ./cmd/ringlog ./internal/blackbox ./internal/killtest
 
 clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
 	tools/install-clients.sh bin/clients
-	$(GO) test ./internal/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients"
+	$(GO) test ./internal/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster)
 
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh

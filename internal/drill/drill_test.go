@@ -45,7 +45,7 @@ func expectIntact(t testing.TB, report Report, err error) {
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	options := testOptions(t)
-	options.Compact = *compactFlag
+	options.Compact, options.Interval = *compactFlag, 50*time.Millisecond
 	report, err := Execute(t.Context(), options, func(_ context.Context, r *Run) error {
 		return r.Schedule(*seedFlag, *faultsFlag, ProcessSteps(session))
 	})

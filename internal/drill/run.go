@@ -39,12 +39,14 @@ const (
 
 // Options configure a run.
 type Options struct {
-	Cluster    devcluster.Options // BasePort 0 picks a free range
-	Partitions int32
-	Acks       Acks // empty is AcksAll
-	Compact    bool // compact the topic continuously
-	Proxy      bool // route peer traffic through proxies, which Isolate needs
-	Log        func(event string)
+	Cluster      devcluster.Options // BasePort 0 picks a free range
+	Partitions   int32
+	Acks         Acks          // empty is AcksAll
+	Compact      bool          // compact the topic continuously
+	Transactions bool          // add a transactional producer
+	Interval     time.Duration // between a producer's sends to a partition; 0 is 20 ms
+	Proxy        bool          // route peer traffic through proxies, which Isolate needs
+	Log          func(event string)
 }
 
 // Run is a cluster under load.
@@ -59,6 +61,7 @@ type Run struct {
 	network         network
 	producers       []string
 	failed, commits atomic.Int64
+	transactions    atomic.Int64
 	logging         sync.Mutex
 
 	ctx, load           context.Context // load ends first, so that clients can drain
@@ -70,7 +73,7 @@ type Run struct {
 // Execute starts a cluster and its load, calls faults, and verifies the result.
 // faults must leave every node running. A node that exits by itself fails the run.
 func Execute(ctx context.Context, options Options, faults func(context.Context, *Run) error) (Report, error) {
-	options.Acks = cmp.Or(options.Acks, AcksAll)
+	options.Acks, options.Interval = cmp.Or(options.Acks, AcksAll), cmp.Or(options.Interval, sendInterval)
 	r := &Run{options: options, began: time.Now(), history: history.New(classicGroup, consumerGroup, nativeGroup)}
 	if options.Cluster.BasePort == 0 {
 		base, reservation, err := devcluster.ReservePorts()
@@ -162,6 +165,9 @@ func (r *Run) startLoad() error {
 	}
 	if r.options.Acks == AcksAll {
 		r.writers.Go(r.probeEnds)
+	}
+	if r.options.Transactions {
+		r.writers.Go(r.produceTransactions)
 	}
 	for i := range 3 { // consecutive names hash to different coordinators
 		r.writers.Go(func() { r.probeCommits(fmt.Sprint("drill-commits-", i)) })

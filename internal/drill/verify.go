@@ -25,6 +25,8 @@ type Report struct {
 	Duplicated int `json:"duplicated"`
 	// Failed counts sends that returned an error after the client's retries.
 	Failed int64 `json:"failed"`
+	// Transactions counts acknowledged commits.
+	Transactions int64 `json:"transactions,omitempty"`
 	// UnavailableSeconds is the longest time that a producer got no acknowledgement from a partition.
 	UnavailableSeconds float64 `json:"unavailable_seconds"`
 }
@@ -59,7 +61,7 @@ func (r *Run) verify(ctx context.Context) (Report, error) {
 	result := r.history.Check(final)
 	return Report{
 		Acks: r.options.Acks, Result: result, Lost: result.Anomalies[history.Lost], Duplicated: result.Anomalies[history.Duplicated],
-		Failed: r.failed.Load(), UnavailableSeconds: float64(r.history.TakeLongestGap().Milliseconds()) / 1000,
+		Failed: r.failed.Load(), Transactions: r.transactions.Load(), UnavailableSeconds: float64(r.history.TakeLongestGap().Milliseconds()) / 1000,
 	}, nil
 }
 

@@ -62,7 +62,7 @@ func (r *Run) startProducer(name string, send sendFunc) {
 	r.producers = append(r.producers, name)
 	r.writers.Go(func() {
 		var partition int32
-		for devcluster.Sleep(r.load, sendInterval) == nil {
+		for devcluster.Sleep(r.load, r.options.Interval) == nil {
 			for range min(r.options.Partitions, sendsPerTick) {
 				partition = (partition + 1) % r.options.Partitions
 				id := r.history.Send(history.Stream{Producer: name, Partition: partition})
@@ -120,7 +120,7 @@ func (r *Run) startMember(group string, options ...kgo.Opt) error {
 	}
 	r.background.Go(func() {
 		defer client.Close()
-		for devcluster.Sleep(r.ctx, sendInterval) == nil {
+		for devcluster.Sleep(r.ctx, 2*r.options.Interval) == nil {
 			// The client recovers from fetch errors; the history shows what they cost.
 			client.PollFetches(r.ctx).EachRecord(func(fetched *kgo.Record) {
 				if record, ok := tracked(fetched); ok {

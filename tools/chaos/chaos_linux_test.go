@@ -17,11 +17,12 @@ import (
 )
 
 var (
-	faultsFlag  = flag.Int("faults", testenv.Volume(8, 500), "number of faults")
-	seedFlag    = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
-	nodesFlag   = flag.Int("nodes", 4, "number of brokers")
-	kindsFlag   = flag.String("kinds", testenv.Volume("", "process,")+"network,power", "kinds of fault: process, network, power, wipe, flip, reassign")
-	compactFlag = flag.Bool("compact", false, "use a compacted topic")
+	faultsFlag       = flag.Int("faults", testenv.Volume(13, 500), "number of faults")
+	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
+	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
+	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,flip,")+"network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign")
+	transactionsFlag = flag.Bool("transactions", false, "add a transactional producer")
+	compactFlag      = flag.Bool("compact", false, "use a compacted topic")
 )
 
 const (
@@ -55,7 +56,7 @@ func TestChaos(t *testing.T) {
 		}
 		steps = append(steps, l.steps()[kind]...)
 	}
-	options := drill.Options{Partitions: partitions, Compact: *compactFlag, Log: func(event string) { t.Log(event) }, Cluster: devcluster.Options{
+	options := drill.Options{Partitions: partitions, Compact: *compactFlag, Transactions: *transactionsFlag, Interval: 50 * time.Millisecond, Log: func(event string) { t.Log(event) }, Cluster: devcluster.Options{
 		Binary: l.binary, Dir: ringlogtest.KeptOnFailure(t), Nodes: *nodesFlag, Place: l.place,
 		Settings: []string{
 			fmt.Sprint("broker.session.timeout.ms=", session.Milliseconds()), fmt.Sprint("replica.lag.time.max.ms=", 2*session.Milliseconds()),
@@ -67,7 +68,7 @@ func TestChaos(t *testing.T) {
 		return r.Schedule(*seedFlag, *faultsFlag, steps)
 	})
 	t.Logf("%d power cuts of all nodes; %+v", l.powerCuts, report)
-	if err != nil || report.Violated() || report.Acknowledged == 0 {
+	if err != nil || report.Violated() || report.Acknowledged == 0 || *transactionsFlag && report.Transactions == 0 {
 		t.Errorf("seed %d: error %v, anomalies %v", *seedFlag, err, report.Anomalies)
 		l.saveDisks(t, options.Cluster.Dir)
 	}

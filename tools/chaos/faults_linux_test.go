@@ -14,6 +14,9 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"ringlog/internal/devcluster"
 	"ringlog/internal/drill"
@@ -99,12 +102,15 @@ func (l *lab) flipBit(ctx context.Context, r *drill.Run, random *rand.Rand) erro
 		return err
 	}
 	dump := []string{l.binary, "dump", fmt.Sprint(drill.Topic, "-", partition), "--data-dir", node.DataDir}
-	err = r.Apply(drill.Terminate, node, func() error {
+	var offset int64
+	err = r.Apply(drill.Terminate, node, func() (err error) {
 		r.Log(fmt.Sprintf("node %d: bit flip in partition %d", node.ID, partition))
-		return corruptBatch(dump, node.DataDir, random)
+		offset, err = corruptBatch(dump, node.DataDir, random)
+		return err
 	})
 	if err == nil {
-		err = devcluster.Await(ctx, "the repair", func(context.Context) error {
+		err = devcluster.Await(ctx, "the repair", func(ctx context.Context) error {
+			fetchFrom(ctx, node, partition, offset)
 			return feed("", l.binary, "dump", "--verify", "--live", "--data-dir", node.DataDir)
 		})
 	}
@@ -114,26 +120,42 @@ func (l *lab) flipBit(ctx context.Context, r *drill.Run, random *rand.Rand) erro
 	return r.Settle()
 }
 
-func corruptBatch(dump []string, dataDir string, random *rand.Rand) error {
+func corruptBatch(dump []string, dataDir string, random *rand.Rand) (offset int64, err error) {
 	output, err := exec.Command(dump[0], append(dump[1:], "--json")...).Output()
 	lines := slices.Collect(bytes.Lines(output))
 	if err != nil || len(lines) == 0 {
-		return fmt.Errorf("%s lists no batches: %v", dump, err)
+		return 0, fmt.Errorf("%s lists no batches: %v", dump, err)
 	}
 	var batch struct {
 		File            string
 		Position, Bytes int
+		Offset          int64 `json:"base_offset"`
 	}
 	if err := json.Unmarshal(lines[int(random.Float64()*float64(len(lines)))], &batch); err != nil {
-		return err
+		return 0, err
 	}
 	path := filepath.Join(dataDir, "logs", batch.File)
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	data[batch.Position+int(random.Float64()*float64(batch.Bytes))] ^= 1 << random.IntN(8)
-	return os.WriteFile(path, data, 0o600)
+	return batch.Offset, os.WriteFile(path, data, 0o600)
+}
+
+// fetchFrom makes a replica read a batch, which finds corruption a minute before the scrubber would.
+func fetchFrom(ctx context.Context, node *devcluster.Node, partition int32, offset int64) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(node.Kafka), kgo.MaxVersions(kversion.V2_8_0())) // fetches by topic name
+	if err != nil {
+		return
+	}
+	defer client.Close()
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
+	request := kmsg.NewPtrFetchRequest()
+	request.MinBytes, request.MaxWaitMillis, request.Rack = 1, 200, "chaos"
+	request.Topics = []kmsg.FetchRequestTopic{{Topic: drill.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	_, _ = request.RequestWith(ctx, client.SeedBrokers()[0])
 }
 
 // reassign moves a partition and kills a node while the move is in flight.
