@@ -173,6 +173,7 @@ func (l *Log) create(j *job) error {
 	if err != nil {
 		return err
 	}
+	l.writes.unrecorded = true
 	l.setActive(f)
 	if err := l.metaLock.lock(j); err != nil {
 		return err
