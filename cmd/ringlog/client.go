@@ -123,9 +123,18 @@ func (app *application) checkAdvertised(ctx context.Context, client *kgo.Client)
 	if err != nil {
 		return fmt.Errorf("fetching cluster metadata: %w", err)
 	}
-	var first error
+	var live []string
 	for _, broker := range brokers {
-		address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
+		live = append(live, net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))))
+	}
+	if len(app.brokerList()) > 1 && len(live) > 0 { // the client would keep trying a seed that hangs
+		if err := client.UpdateSeedBrokers(live...); err != nil {
+			return err
+		}
+	}
+	var first error
+	for i, broker := range brokers {
+		address := live[i]
 		if slices.Contains(app.brokerList(), address) {
 			return nil
 		}

@@ -63,6 +63,7 @@ func TestDevClusterSurvivesAKillAndResumes(t *testing.T) {
 	cluster, interrupt := launchDev(t, "--data-dir", dir, "--base-port", fmt.Sprint(ringlogtest.ClusterPorts(t)), "-s", "broker.rack=zone-{id}")
 	brokers := " --brokers " + strings.Join(cluster.Brokers(), ",")
 	awaitOutput(t, "topic create orders -p 3 --if-not-exists"+brokers, "", exitOK, "orders")
+	awaitOutput(t, "topic create single -p 3 --replication-factor 1 --if-not-exists"+brokers, "", exitOK, "single")
 	awaitOutput(t, "produce orders"+brokers, "first\n", exitOK, "")
 	awaitOutput(t, "cluster status"+brokers, "", exitOK, "zone-3")
 	awaitOutput(t, "cluster dev --data-dir "+dir, "", exitFailed, "address already in use")
@@ -71,8 +72,8 @@ func TestDevClusterSurvivesAKillAndResumes(t *testing.T) {
 	if err := syscall.Kill(node.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	awaitOutput(t, "cluster status"+brokers, "", exitFailed, "broker 1 is fenced; 3 of 3 partitions under-replicated")
-	awaitOutput(t, "topic describe orders"+brokers, "", exitOK, "IN SYNC")
+	awaitOutput(t, "cluster status"+brokers, "", exitFailed, "broker 1 is fenced; 1 of 6 partitions offline; 3 of 6 partitions under-replicated")
+	awaitOutput(t, "topic describe single --json"+brokers, "", exitOK, `"leader": -1`)
 	defer node.Kill()
 	if err := node.Start(t.Context()); err != nil { // runs the printed argv
 		t.Fatal(err)

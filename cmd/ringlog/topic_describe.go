@@ -102,7 +102,7 @@ func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, al
 	starts, startErr := admin.ListStartOffsets(ctx, topics...)
 	ends, endErr := admin.ListEndOffsets(ctx, topics...)
 	configs, configErr := admin.DescribeTopicConfigs(ctx, topics...)
-	if err := errors.Join(startErr, endErr, configErr); err != nil {
+	if err := errors.Join(unlessPartial(startErr), unlessPartial(endErr), configErr); err != nil {
 		return nil, fmt.Errorf("fetching offsets and configuration: %w", err)
 	}
 	descriptions := make([]topicDescription, 0, len(topics))
@@ -124,15 +124,27 @@ func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, al
 	return descriptions, nil
 }
 
+// unlessPartial drops the failures of single leaders, which are shown with their partitions.
+func unlessPartial(err error) error {
+	if _, partial := errors.AsType[*kadm.ShardErrors](err); partial {
+		return nil
+	}
+	return err
+}
+
 func describePartition(p kadm.PartitionDetail, starts, ends kadm.ListedOffsets) partitionDescription {
 	description := partitionDescription{
 		Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 		Replicas: p.Replicas, InSync: p.ISR, StartOffset: -1, HighWatermark: -1,
 	}
-	start, _ := starts.Lookup(p.Topic, p.Partition)
-	end, _ := ends.Lookup(p.Topic, p.Partition)
+	start, hasStart := starts.Lookup(p.Topic, p.Partition)
+	end, hasEnd := ends.Lookup(p.Topic, p.Partition)
 	if err := cmp.Or(p.Err, start.Err, end.Err); err != nil { // one is enough: a log that is offline has the same for all
 		description.Error = inWords(err)
+		return description
+	}
+	if !hasStart || !hasEnd {
+		description.Error = "no response from the leader"
 		return description
 	}
 	description.StartOffset, description.HighWatermark = start.Offset, end.Offset

@@ -54,6 +54,9 @@ func java(version, class string) []string {
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if *onCluster {
+		os.Setenv("BROKER_COUNT", "3")
+	}
 	ringlogtest.Main(m)
 }
 

@@ -34,3 +34,11 @@ func startFailingCluster(t *testing.T) *ringlogtest.Broker {
 	})
 	return &ringlogtest.Broker{Address: cluster.Nodes[0].Kafka}
 }
+
+// stableAddress is for programs that count brokers or use unreplicated topics, so that none may be killed.
+func stableAddress(t *testing.T, broker *ringlogtest.Broker) string {
+	if *onCluster {
+		return ringlogtest.StartCluster(t, 3).Nodes[0].Kafka
+	}
+	return broker.Address
+}

@@ -68,11 +68,12 @@ func firstDifference(got, want []string) string {
 
 func TestEveryClientManagesTopicsAndSharesPartitions(t *testing.T) {
 	broker := start(t)
+	stable := stableAddress(t, broker)
 	createTopic(t, broker, "shared")
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			succeed(t, c.run, "admin", broker.Address, "of-"+c.name)
+			succeed(t, c.run, "admin", stable, "of-"+c.name)
 			succeed(t, c.run, "share", broker.Address, "shared", "by-"+c.name)
 		})
 	}

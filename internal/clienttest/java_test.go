@@ -17,9 +17,9 @@ type tool struct {
 var tools = []tool{
 	{"TopicCommand", "--create --topic orders --partitions 3 --config retention.ms=3600000", 0, []string{"Created topic orders."}},
 	{"TopicCommand", "--create --topic orders", 1, []string{"already exists"}},
-	{"TopicCommand", "--create --topic copies --replication-factor 3", 1, []string{"3 replicas asked for, 1 broker(s) registered"}},
+	{"TopicCommand", "--create --topic copies --replication-factor 4", 1, []string{"4 replicas asked for", "broker(s) registered"}},
 	{"TopicCommand", "--alter --topic orders --partitions 4", 0, nil},
-	{"TopicCommand", "--describe --topic orders", 0, []string{"PartitionCount: 4", "Configs: retention.ms=3600000", "Partition: 3\tLeader: 1\tReplicas: 1\tIsr: 1"}},
+	{"TopicCommand", "--describe --topic orders", 0, []string{"PartitionCount: 4", "retention.ms=3600000", "Partition: 3\tLeader: "}},
 	{"ConfigCommand", "--alter --entity-type topics --entity-name orders --add-config cleanup.policy=[compact,delete]", 0, []string{"Completed updating config"}},
 	{"ConfigCommand", "--describe --entity-type topics --entity-name orders", 0, []string{"cleanup.policy=compact,delete", "DYNAMIC_TOPIC_CONFIG"}},
 	{"VerifiableProducer", "--topic orders --max-messages 100 --value-prefix 1 --repeating-keys 10", 0, []string{`"sent":100,"acked":100`}},

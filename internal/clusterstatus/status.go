@@ -67,8 +67,8 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 	for _, b := range metadata.Brokers {
 		s.describe(b.NodeID, b.Host, b.Port, b.Rack).State = Up
 	}
-	s.addPartitions(metadata.Topics)
 	s.probe(ctx, client, timeout)
+	s.addPartitions(metadata.Topics)
 	details, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s.addFenced(details, source)
@@ -128,7 +128,8 @@ func (s *Status) describe(id int32, host string, port int32, rack *string) *Brok
 
 func (s *Status) addPartitions(topics []kmsg.MetadataResponseTopic) {
 	slices.SortFunc(topics, func(a, b kmsg.MetadataResponseTopic) int {
-		return strings.Compare(text(a.Topic), text(b.Topic))
+		rank := map[bool]int{true: 1} // users' topics first
+		return cmp.Or(rank[a.IsInternal]-rank[b.IsInternal], strings.Compare(text(a.Topic), text(b.Topic)))
 	})
 	for _, topic := range topics {
 		s.Partitions += len(topic.Partitions)
@@ -137,7 +138,7 @@ func (s *Status) addPartitions(topics []kmsg.MetadataResponseTopic) {
 				s.broker(id).Replicas++
 			}
 			partition := Partition{text(topic.Topic), p.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...)}
-			if p.Leader < 0 || slices.Contains(p.OfflineReplicas, p.Leader) {
+			if s.offline(p) {
 				s.Offline = append(s.Offline, partition)
 				continue
 			}
@@ -147,6 +148,11 @@ func (s *Status) addPartitions(topics []kmsg.MetadataResponseTopic) {
 			}
 		}
 	}
+}
+
+// offline includes partitions whose leader is gone while no controller can replace it.
+func (s *Status) offline(p kmsg.MetadataResponseTopicPartition) bool {
+	return p.Leader < 0 || slices.Contains(p.OfflineReplicas, p.Leader) || s.Controller < 0 && s.broker(p.Leader).State != Up
 }
 
 func (s *Status) probe(ctx context.Context, client *kgo.Client, timeout time.Duration) {

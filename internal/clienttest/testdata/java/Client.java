@@ -122,7 +122,7 @@ public class Client {
             AlterConfigOp change = new AlterConfigOp(new ConfigEntry("retention.ms", "7200000"), AlterConfigOp.OpType.SET);
             admin.incrementalAlterConfigs(Map.of(resource, List.of(change))).all().get();
             expect("retention.ms", admin.describeConfigs(List.of(resource)).all().get().get(resource).get("retention.ms").value(), "7200000");
-            expect("brokers", admin.describeCluster().nodes().get().size(), 1);
+            expect("brokers", admin.describeCluster().nodes().get().size(), Integer.parseInt(System.getenv().getOrDefault("BROKER_COUNT", "1")));
             admin.listConsumerGroups().all().get();
             admin.deleteRecords(Map.of(new TopicPartition(topic, 0), RecordsToDelete.beforeOffset(0))).all().get();
             admin.deleteTopics(List.of(topic)).all().get();

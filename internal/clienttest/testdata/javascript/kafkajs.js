@@ -112,7 +112,7 @@ const commands = {
     const { resources } = await admin.describeConfigs({ resources: [{ ...resource, configNames: ["retention.ms"] }] });
     expect("retention.ms", resources[0].configEntries.map((entry) => entry.configValue), ["7200000"]);
     await admin.listGroups();
-    expect("brokers", (await admin.describeCluster()).brokers.length, 1);
+    expect("brokers", (await admin.describeCluster()).brokers.length, Number(process.env.BROKER_COUNT ?? 1));
     await admin.deleteTopics({ topics: [topic] });
     await admin.disconnect();
   },

@@ -68,7 +68,7 @@ class Confluent:
             ConfigEntry("retention.ms", "7200000", incremental_operation=AlterConfigOpType.SET)])]))
         entries = done(admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]))[0]
         story.expect("retention.ms", entries["retention.ms"].value, "7200000")
-        story.expect("brokers", len(admin.describe_cluster().result(story.PATIENCE_SECONDS).nodes), 1)
+        story.expect("brokers", len(admin.describe_cluster().result(story.PATIENCE_SECONDS).nodes), story.BROKER_COUNT)
         done(admin.delete_records([TopicPartition(topic, 0, 0)]))
         done(admin.delete_topics([topic]))
 

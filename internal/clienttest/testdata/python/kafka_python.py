@@ -58,7 +58,7 @@ class KafkaPython:
         entries = admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])["topic"][topic]
         story.expect("retention.ms", entries["retention.ms"]["value"], "7200000")
         admin.list_groups()
-        story.expect("brokers", len(admin.describe_cluster()["brokers"]), 1)
+        story.expect("brokers", len(admin.describe_cluster()["brokers"]), story.BROKER_COUNT)
         admin.delete_topics([topic])
         admin.close()
 

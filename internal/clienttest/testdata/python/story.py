@@ -5,11 +5,13 @@ same records and print what they read in the same way, so that one can be held a
 the other.
 """
 
+import os
 import sys
 import time
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 RECORDS = 10  # of each codec
+BROKER_COUNT: int = int(os.environ.get("BROKER_COUNT", "1"))
 PATIENCE_SECONDS = 60
 
 

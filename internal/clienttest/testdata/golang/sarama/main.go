@@ -2,9 +2,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 
@@ -196,7 +198,7 @@ func (client) Admin(address, topic string) error {
 	if _, err := admin.ListConsumerGroups(); err != nil {
 		return err
 	}
-	if brokers, _, err := admin.DescribeCluster(); err != nil || len(brokers) != 1 {
+	if brokers, _, err := admin.DescribeCluster(); err != nil || fmt.Sprint(len(brokers)) != cmp.Or(os.Getenv("BROKER_COUNT"), "1") {
 		return fmt.Errorf("DescribeCluster: %v %v", brokers, err)
 	}
 	if err := admin.DeleteRecords(topic, map[int32]int64{0: 0}); err != nil {
