@@ -54,8 +54,8 @@ func nodeSettingsFlag(flags *pflag.FlagSet, options *devcluster.Options) {
 }
 
 // assignedSettings tie a node to its own cluster, directory and ports.
-var assignedSettings = []string{"node.id", "broker.id", "data-dir", "log.dir", "log.dirs", "kafka-addr", "listeners", "advertised-addr",
-	"advertised.listeners", "admin-addr", "native-addr", "peer-addr", "peer-advertise", "peers", "controller.quorum.voters", "controller.quorum.bootstrap.servers"}
+var assignedSettings = []string{"node.id", "broker.id", "data-dir", "log.dir", "log.dirs", "kafka-addr", "listeners",
+	"admin-addr", "native-addr", "peer-addr", "peers", "controller.quorum.voters", "controller.quorum.bootstrap.servers"}
 
 func checkNodeSettings(settings []string) error {
 	var config server.Config
@@ -64,7 +64,7 @@ func checkNodeSettings(settings []string) error {
 		switch {
 		case !found:
 			return fmt.Errorf("--set %q is not name=value", setting)
-		case slices.Contains(assignedSettings, name):
+		case slices.Contains(assignedSettings, name), strings.Contains(name, "advertise"):
 			return fmt.Errorf("cannot set %s: this command assigns it to each node", name)
 		}
 		if err := config.Set(name, strings.ReplaceAll(value, "{id}", "1")); err != nil {

@@ -107,7 +107,7 @@ func TestDrillCommand(t *testing.T) {
 	t.Parallel()
 	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "kill-controller", "--json")
 	temporary := ringlogtest.KeptOnFailure(t)
-	command.Env, command.Stderr = append(os.Environ(), "TMPDIR="+temporary), t.Output()
+	command.Env, command.Stderr = append(os.Environ(), "TMPDIR="+temporary, "KAFKA_NUM_PARTITIONS=ignored"), t.Output()
 	output, err := command.Output()
 	var report drillReport
 	if err != nil || json.Unmarshal(output, &report) != nil || report.Acknowledged == 0 || report.Lost+report.Duplicated > 0 || report.UnavailableSeconds <= 0 {

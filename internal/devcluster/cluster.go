@@ -33,6 +33,7 @@ type Options struct {
 	BasePort    int
 	MemoryBytes int64    // of all nodes together; 0 is 256 MiB each
 	Settings    []string // name=value, for every node
+	Env         []string // nil inherits the environment
 	// Place, if set, may change a node's addresses and data directory, and set Argv to a launcher.
 	Place func(*Node)
 	// OnExit, if set, is called when a node exits without Stop or Kill.
@@ -73,7 +74,7 @@ func New(o Options) (*Cluster, error) {
 	for i := range o.Nodes {
 		address := func(kind int) string { return loopback(o.BasePort + kind*NodesMax + i) }
 		path := filepath.Join(dir, fmt.Sprint("node-", i+1))
-		n := &Node{ID: int32(i + 1), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", onExit: o.OnExit}
+		n := &Node{ID: int32(i + 1), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", env: o.Env, onExit: o.OnExit}
 		if err := checkFree(n.Kafka, n.Admin, n.Peer, n.Native); err != nil {
 			return nil, err
 		}

@@ -27,6 +27,7 @@ type Node struct {
 	Log            string   `json:"log"`
 	Argv           []string `json:"argv"`
 
+	env     []string
 	onExit  func(*Node, error)
 	process *process
 }
@@ -54,7 +55,7 @@ func (n *Node) Launch() error {
 	}
 	defer log.Close()
 	p := &process{Cmd: exec.Command(n.Argv[0], n.Argv[1:]...)}
-	p.Stdout, p.Stderr, p.SysProcAttr = log, log, processAttributes()
+	p.Stdout, p.Stderr, p.Env, p.SysProcAttr = log, log, n.env, processAttributes()
 	if err := p.Start(); err != nil {
 		return fmt.Errorf("starting node %d: %w", n.ID, err)
 	}

@@ -28,6 +28,9 @@ const (
 // encode gives each send a unique key, which survives compaction, and a value that follows from it.
 func encode(id history.ID) (key, value []byte) {
 	key = strconv.AppendInt(nil, int64(id), 10)
+	if id%997 == 0 { // large batches bypass the commit journal
+		return key, bytes.Repeat(key, 160<<10/len(key))
+	}
 	return key, bytes.Repeat(key, 1+int(id)%61)
 }
 
@@ -48,7 +51,7 @@ func (r *Run) newClient(ctx context.Context, options ...kgo.Opt) (*kgo.Client, e
 	return kgo.NewClient(append([]kgo.Opt{
 		kgo.WithContext(ctx), kgo.SeedBrokers(r.Brokers()...), kgo.ClientID("ringlog-drill"),
 		kgo.MetadataMinAge(retryInterval), kgo.RetryBackoffFn(func(int) time.Duration { return retryInterval }),
-		kgo.DialTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
+		kgo.Dialer(dial), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
 		kgo.DefaultProduceTopic(Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
 		kgo.FetchMaxWait(500 * time.Millisecond), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 	}, options...)...)

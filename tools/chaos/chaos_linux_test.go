@@ -17,11 +17,12 @@ import (
 )
 
 var (
-	faultsFlag       = flag.Int("faults", testenv.Volume(13, 500), "number of faults")
+	faultsFlag       = flag.Int("faults", testenv.Volume(14, 500), "number of faults")
 	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
-	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,flip,")+"network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign")
+	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,")+"flip,network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign")
 	transactionsFlag = flag.Bool("transactions", false, "add a transactional producer")
+	settingsFlag     = flag.String("set", "", "more broker settings as name=value, separated by spaces")
 	compactFlag      = flag.Bool("compact", false, "use a compacted topic")
 )
 
@@ -60,10 +61,11 @@ func TestChaos(t *testing.T) {
 		Binary: l.binary, Dir: ringlogtest.KeptOnFailure(t), Nodes: *nodesFlag, Place: l.place,
 		Settings: []string{
 			fmt.Sprint("broker.session.timeout.ms=", session.Milliseconds()), fmt.Sprint("replica.lag.time.max.ms=", 2*session.Milliseconds()),
-			"admin-allow-remote=true", "ringlog.journal.bytes=4MiB", "log.segment.bytes=1048576", "log.roll.ms=10000",
+			"admin-allow-remote=true", "broker.rack=rack-{id}", "ringlog.journal.bytes=4MiB", "log.segment.bytes=1048576", "log.roll.ms=10000",
 			"ringlog.scrub.interval.ms=5000", "ringlog.scrub.bytes.per.second=64MiB",
 		},
 	}}
+	options.Cluster.Settings = append(options.Cluster.Settings, strings.Fields(*settingsFlag)...)
 	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
 		return r.Schedule(*seedFlag, *faultsFlag, steps)
 	})

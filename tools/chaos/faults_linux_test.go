@@ -153,7 +153,7 @@ func fetchFrom(ctx context.Context, node *devcluster.Node, partition int32, offs
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
 	request := kmsg.NewPtrFetchRequest()
-	request.MinBytes, request.MaxWaitMillis, request.Rack = 1, 200, "chaos"
+	request.MinBytes, request.MaxWaitMillis, request.Rack = 1, 200, fmt.Sprint("rack-", node.ID)
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: drill.Topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	_, _ = request.RequestWith(ctx, client.SeedBrokers()[0])
 }
