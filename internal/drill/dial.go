@@ -3,25 +3,51 @@ package drill
 import (
 	"context"
 	"net"
+	"os"
+	"sync"
 	"time"
 )
 
-// dial bounds connecting and the first response. A frozen broker still accepts
-// connections, and franz-go would wait 10 s for its ApiVersions response.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+// dialer briefly fails connections to an address that has just timed out.
+// franz-go reconnects once for each request queued for a silent broker, and a
+// metadata request behind them would wait for all those timeouts in turn.
+type dialer struct {
+	mu       sync.Mutex
+	timeouts map[string]time.Time
+}
+
+func newDialer() *dialer { return &dialer{timeouts: map[string]time.Time{}} }
+
+func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	d.mu.Lock()
+	last := d.timeouts[address]
+	d.mu.Unlock()
+	if time.Since(last) < 5*retryInterval {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
+	}
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, network, address)
 	if err != nil {
-		return nil, err
+		return nil, d.observe(address, err)
 	}
-	return handshakeConn{conn, time.AfterFunc(time.Second, func() { conn.Close() })}, nil
+	return observedConn{conn, d, address}, nil
 }
 
-type handshakeConn struct {
+func (d *dialer) observe(address string, err error) error {
+	if os.IsTimeout(err) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.timeouts[address] = time.Now()
+	}
+	return err
+}
+
+type observedConn struct {
 	net.Conn
-	timeout *time.Timer
+	dialer  *dialer
+	address string
 }
 
-func (c handshakeConn) Read(p []byte) (int, error) {
-	defer c.timeout.Stop()
-	return c.Conn.Read(p)
+func (c observedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	return n, c.dialer.observe(c.address, err)
 }

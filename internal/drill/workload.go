@@ -51,7 +51,7 @@ func (r *Run) newClient(ctx context.Context, options ...kgo.Opt) (*kgo.Client, e
 	return kgo.NewClient(append([]kgo.Opt{
 		kgo.WithContext(ctx), kgo.SeedBrokers(r.Brokers()...), kgo.ClientID("ringlog-drill"),
 		kgo.MetadataMinAge(retryInterval), kgo.RetryBackoffFn(func(int) time.Duration { return retryInterval }),
-		kgo.Dialer(dial), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
+		kgo.DialTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
 		kgo.DefaultProduceTopic(Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
 		kgo.FetchMaxWait(500 * time.Millisecond), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 	}, options...)...)
@@ -93,7 +93,7 @@ func (r *Run) sent(producer string, id history.ID, offset int64, err error) {
 }
 
 func (r *Run) startKafkaProducer(name string, codec kgo.CompressionCodec) error {
-	options := []kgo.Opt{kgo.ProducerBatchCompression(codec)}
+	options := []kgo.Opt{kgo.Dialer(newDialer().dial), kgo.ProducerBatchCompression(codec)}
 	switch r.options.Acks {
 	case AcksLeader:
 		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
