@@ -1,19 +1,28 @@
 package ringlogtest
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"ringlog/internal/devcluster"
 )
 
 // KeptOnFailure returns a temporary directory that outlives a failed test.
+// A data race in a node's log there fails the test.
 func KeptOnFailure(t testing.TB) string {
 	dir, err := os.MkdirTemp("", "ringlog-cluster-")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		logs, _ := filepath.Glob(filepath.Join(dir, "*.log"))
+		for _, log := range logs {
+			if text, _ := os.ReadFile(log); bytes.Contains(text, []byte("WARNING: DATA RACE")) {
+				t.Errorf("the race detector found a race: see %s", log)
+			}
+		}
 		if t.Failed() {
 			t.Logf("data and logs are kept in %s", dir)
 		} else {
