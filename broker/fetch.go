@@ -28,6 +28,8 @@ type FetchPart struct {
 	// Offset. Their memory stays until Fetch.Release.
 	Batches [][]byte
 	Bytes   int
+	// Aborted are the aborted transactions that overlap Batches, with Fetch.ReadCommitted.
+	Aborted []engine.AbortedTxn
 	// HighWatermark, LastStable and Start are the partition's positions, -1 when Err
 	// is not nil.
 	HighWatermark int64
@@ -57,6 +59,8 @@ type Fetch struct {
 	Wait     time.Duration
 	// SkipRemoved hides the batches that only stand in for compacted records; see engine.Read.
 	SkipRemoved bool
+	// ReadCommitted stops at the last stable offset and lists aborted transactions.
+	ReadCommitted bool
 	// Done is called once, on a shard's thread or in the goroutine of Start; it must
 	// not block.
 	Done func(*Fetch)
@@ -103,7 +107,7 @@ func (f *Fetch) Release() {
 	if cap(f.Parts) > partsPooledMax {
 		f.Parts, f.partOf, f.readOf, f.read.Parts = nil, nil, nil, nil
 	}
-	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved = 0, 0, 0, false
+	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved, f.ReadCommitted = 0, 0, 0, false, false
 	f.Done, f.broker, f.rack = nil, nil, f.rack[:0]
 	f.read.Parts, f.read.Done = f.read.Parts[:0], nil
 	fetches.Put(f)
@@ -163,6 +167,9 @@ func (f *Fetch) Start(ctx context.Context) {
 		}
 		read := f.addRead()
 		read.Log, read.Offset, read.BytesMax = log, part.Offset, part.BytesMax
+		if read.Bound = engine.BoundCommitted; f.ReadCommitted {
+			read.Bound = engine.BoundStable
+		}
 		if part.Diverges {
 			read.BytesMax = 0
 		}
@@ -210,6 +217,9 @@ func (f *Fetch) readDone(read *engine.Read) {
 	for i := range read.Parts {
 		from, to := &read.Parts[i], &f.Parts[f.partOf[i]]
 		err := from.Err
+		if f.ReadCommitted && err == nil {
+			to.Aborted, err = abortedIn(from)
+		}
 		if f.beyondReplica(from) {
 			err = ErrNotLeader
 		}
@@ -234,7 +244,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		}
 		to.countFetch()
 		to.HighWatermark, to.Start = from.Frontiers.HighWatermark, from.Frontiers.Start
-		to.LastStable = to.HighWatermark // nothing is undecided: transactions are not served
+		to.LastStable = from.Frontiers.Stable
 	}
 	f.countRack()
 	f.Done(f)

@@ -170,6 +170,9 @@ type Append struct {
 	// Role.Cursor. Age is how long ago the leader appended the batch; retention counts from then.
 	Cursor uint64
 	Age    time.Duration
+	// Guard lets a transactional batch open a transaction in the log. It is what Log.Guard returned before the
+	// coordinator confirmed the transaction; a marker of the producer since then makes it void (KIP-890).
+	Guard uint64
 
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64
