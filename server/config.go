@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -289,8 +290,8 @@ func (r *resolved) resolveBroker() (faults []error) {
 	if shown == nil {
 		shown = make(map[string]string)
 	}
-	if shown["node.id"] == "" && shown["broker.id"] != "" {
-		shown["node.id"] = shown["broker.id"]
+	if id := cmp.Or(shown["node.id"], shown["broker.id"]); id != "" {
+		shown["node.id"], shown["broker.id"] = id, id
 	}
 	listeners, advertised := r.describeListeners()
 	shown["log.dirs"], shown["listeners"] = r.DataDir, listeners

@@ -12,7 +12,7 @@ import (
 )
 
 // The first release did not read the environment. A variable that had no effect then must not
-// make the broker abandon or delete its data, or fail to start, after an upgrade.
+// make the broker abandon, delete or expose its data, or fail to start, after an upgrade.
 
 // predatesEnvironment reports whether dir was formatted by a release that ignored variables.
 func predatesEnvironment(dir string) bool {
@@ -24,9 +24,10 @@ func predatesEnvironment(dir string) bool {
 	return !id.readsEnvironment
 }
 
-// Prefixes of the settings that say which data a broker owns, and for how long it keeps it.
+// Prefixes of the settings that say which data a broker owns, where it serves it and for how long it keeps it.
 var (
 	identitySettings = []string{"data-dir", "node.id", "broker.id", "cluster", "peer", "controller.quorum."}
+	addressSettings  = []string{"kafka-addr", "advertised-addr", "admin-", "native-"}
 	lifetimeSettings = []string{
 		"log.retention.", "log.local.", "log.cleanup.", "log.cleaner.", "log.roll.", "log.segment.", "log.flush.",
 		"offsets.retention.", "offsets.topic.", "ringlog.retention.", "remote.log.",
@@ -42,7 +43,7 @@ func (v variable) isOneOf(prefixes []string) bool {
 // valid configuration without any variable.
 func (s Sources) mergeForUpgrade(file, plain Config, variables []variable) Config {
 	variables = slices.DeleteFunc(file.withoutDataLoss(plain, variables), func(v variable) bool {
-		if v.isOneOf(identitySettings) {
+		if v.isOneOf(identitySettings) || v.isOneOf(addressSettings) {
 			file.skipForUpgrade(v, plain.DataDir)
 			return true
 		}
@@ -70,7 +71,7 @@ func (c *Config) withoutDataLoss(plain Config, variables []variable) (kept []var
 
 func (c *Config) skipForUpgrade(v variable, dir string) {
 	c.notes.skipped = append(c.notes.skipped, fmt.Errorf(
-		"%s could abandon or delete data in %s, which was created by a release that ignored it; to apply it, set %s with --set or in the configuration file",
+		"%s could abandon, delete or expose data in %s, which was created by a release that ignored it; to apply it, set %s with --set or in the configuration file",
 		v.name, dir, v.setting))
 }
 

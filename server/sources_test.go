@@ -104,7 +104,10 @@ func TestVariablesKeepTheDataOfAnUpgradedBroker(t *testing.T) {
 	}
 	requireParts(t, loadSources(t, "", "", risky+" KAFKA_LOG_DIRS=new KAFKA_NODE_ID=2"), `dir="./data"`, "map[num.partitions:6]", "KAFKA_LOG_DIRS could abandon")
 	requireParts(t, loadSources(t, "", "", "KAFKA_LOG_RETENTION_HOURS=720"), "hours:720")
-	requireParts(t, loadSources(t, "", "", "KAFKA_LISTENERS=nonsense"), `dir="./data"`, "WARN")
+	requireParts(t, loadSources(t, "", "", "KAFKA_NUM_PARTITIONS=nonsense"), `dir="./data"`, "WARN")
+	for _, name := range []string{"KAFKA_LISTENERS", "KAFKA_ADVERTISED_LISTENERS", "RINGLOG_NATIVE_ADDR", "RINGLOG_ADMIN_ADDR"} {
+		requireParts(t, loadSources(t, "", "", name+"=PLAINTEXT://:9000"), "listeners=127.0.0.1:9092", name+" could abandon, delete or expose")
+	}
 	requireParts(t, loadSources(t, "", "", risky, "log.retention.ms=5"), "log.retention.ms:5 ")
 	requireParts(t, loadSources(t, "a.toml", `data-dir = "other"`, risky+" RINGLOG_DATA_DIR=data"), `dir="data"`, "map[num.partitions:6]")
 }
