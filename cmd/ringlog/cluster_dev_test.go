@@ -66,6 +66,10 @@ func TestDevClusterSurvivesAKillAndResumes(t *testing.T) {
 	awaitOutput(t, "topic create single -p 3 --replication-factor 1 --if-not-exists"+brokers, "", exitOK, "single")
 	awaitOutput(t, "produce orders"+brokers, "first\n", exitOK, "")
 	awaitOutput(t, "cluster status"+brokers, "", exitOK, "zone-3")
+	awaitOutput(t, "topic list -b PLAINTEXT://"+cluster.Brokers()[0], "", exitOK, "orders")
+	if member := (&application{timeout: devcluster.Timeout}).examineMember(t.Context(), 3, cluster.Brokers()[2]); member.AnsweredAs != 3 {
+		t.Errorf("doctor does not recognize broker 3: %+v", member)
+	}
 	awaitOutput(t, "cluster dev --data-dir "+dir, "", exitFailed, "address already in use")
 
 	node := cluster.Nodes[0]

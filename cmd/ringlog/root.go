@@ -145,6 +145,9 @@ func (app *application) adminFlag(command *cobra.Command) {
 // brokerList returns the addresses of --brokers.
 func (app *application) brokerList() (addresses []string) {
 	for address := range strings.SplitSeq(app.brokers, ",") {
+		if name, rest, _ := strings.Cut(address, "://"); rest != "" && strings.EqualFold(strings.TrimSpace(name), "PLAINTEXT") {
+			address = rest
+		}
 		if address = strings.TrimSpace(address); address != "" {
 			addresses = append(addresses, address)
 		}
