@@ -49,8 +49,9 @@ func keyLines(text string) map[string]string {
 func (c *Config) setUnquoted(name, value string) error {
 	value = strings.TrimSpace(value)
 	if value != "" && (value[0] == '"' || value[0] == '\'') {
-		var closed bool
-		if value, closed = strings.CutSuffix(value[1:], value[:1]); !closed {
+		if unquoted, closed := strings.CutSuffix(value[1:], value[:1]); closed {
+			value = unquoted
+		} else if _, err := findSetting(name); err == nil {
 			return fmt.Errorf("%s: the value starts with a quote but does not end with one", name)
 		}
 	}

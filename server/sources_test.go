@@ -81,12 +81,14 @@ func TestEnvironmentVariables(t *testing.T) {
 	for environment, want := range map[string][]string{
 		"KAFKA_LOG_DIRS=shop KAFKA_LOG_RETENTION_HOURS=-1":                             {`dir="shop"`, "hours:-1", "KAFKA_LOG_DIRS KAFKA_LOG_RETENTION_HOURS"},
 		"KAFKA_PORT=tcp://10.0.0.1:9092 KAFKA_MEMORY=lots KAFKA_DATA_DIR=x RINGLOG_=1": {`dir="./data"`, "map[]"},
-		"KAFKA_LOG_DIRS=a,b":                                 {"names 2 directories"},
-		"KAFKA_NUM_PARTITONS=3":                              {"WARN", "did you mean num.partitions"},
-		"KAFKA_COMPRESSION_TYPE=none":                        {"WARN", "map[]"},
-		"KAFKA_NUM_PARTITIONS=many":                          {"error: KAFKA_NUM_PARTITIONS"},
-		"KAFKA_AUTHORIZER_CLASS_NAME=org.example.Authorizer": {"error: KAFKA_AUTHORIZER_CLASS_NAME"},
-		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092": {"listeners=PLAINTEXT://:29092 "},
+		`KAFKA_OPTS="-Da"=b KAFKA_PASSWORD='x`:                                         {"map[]", "not settings"},
+		`KAFKA_LOG_DIRS="a`:                                                            {"starts with a quote"},
+		"KAFKA_LOG_DIRS=a,b":                                                           {"names 2 directories"},
+		"KAFKA_NUM_PARTITONS=3":                                                        {"WARN", "did you mean num.partitions"},
+		"KAFKA_COMPRESSION_TYPE=none":                                                  {"WARN", "map[]"},
+		"KAFKA_NUM_PARTITIONS=many":                                                    {"error: KAFKA_NUM_PARTITIONS"},
+		"KAFKA_AUTHORIZER_CLASS_NAME=org.example.Authorizer":                           {"error: KAFKA_AUTHORIZER_CLASS_NAME"},
+		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092":                           {"listeners=PLAINTEXT://:29092 "},
 	} {
 		requireParts(t, loadSources(t, "", "", environment), want...)
 	}

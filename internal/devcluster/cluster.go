@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,7 +35,7 @@ type Options struct {
 	BasePort    int
 	MemoryBytes int64    // of all nodes together; 0 is 256 MiB each
 	Settings    []string // name=value, for every node
-	Env         []string // nil inherits the environment
+	Env         []string // nil inherits the environment, except for broker settings
 	// Place, if set, may change a node's addresses and data directory, and set Argv to a launcher.
 	Place func(*Node)
 	// OnExit, if set, is called when a node exits without Stop or Kill.
@@ -74,7 +76,7 @@ func New(o Options) (*Cluster, error) {
 	for i := range o.Nodes {
 		address := func(kind int) string { return loopback(o.BasePort + kind*NodesMax + i) }
 		path := filepath.Join(dir, fmt.Sprint("node-", i+1))
-		n := &Node{ID: int32(i + 1), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", env: o.Env, onExit: o.OnExit}
+		n := &Node{ID: int32(i + 1), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", env: o.environment(), onExit: o.OnExit}
 		if err := checkFree(n.Kafka, n.Admin, n.Peer, n.Native); err != nil {
 			return nil, err
 		}
@@ -144,3 +146,13 @@ func (c *Cluster) Brokers() (addresses []string) {
 }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+
+// environment leaves out inherited settings, which may describe a real cluster.
+func (o *Options) environment() []string {
+	if o.Env != nil {
+		return o.Env
+	}
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		return strings.HasPrefix(variable, "KAFKA_") || strings.HasPrefix(variable, "RINGLOG_")
+	})
+}

@@ -8,9 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -125,9 +122,6 @@ func (r *Run) startCluster() (err error) {
 	o.Settings = append([]string{"offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=1000",
 		"group.consumer.min.heartbeat.interval.ms=500", "group.consumer.heartbeat.interval.ms=500",
 		"group.consumer.min.session.timeout.ms=10000", "group.consumer.session.timeout.ms=10000"}, o.Settings...)
-	o.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool { // these may describe a real cluster
-		return strings.HasPrefix(variable, "KAFKA_") || strings.HasPrefix(variable, "RINGLOG_")
-	})
 	o.OnExit = func(_ *devcluster.Node, err error) { r.abort(err) }
 	if r.options.Proxy {
 		o.Place = r.proxy
