@@ -12,6 +12,7 @@ import (
 	"ringlog/internal/devcluster"
 	"ringlog/internal/drill"
 	"ringlog/internal/loopfs"
+	"ringlog/internal/netns"
 	"ringlog/internal/ringlogtest"
 	"ringlog/internal/testenv"
 )
@@ -32,7 +33,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	errIsolation = isolateNetwork()
+	errIsolation = netns.Isolate("nft add table ip chaos")
 	loopfs.Isolate()
 	ringlogtest.Main(m)
 }
@@ -47,7 +48,7 @@ type lab struct {
 
 func TestChaos(t *testing.T) {
 	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.FileSystem{}}
-	for id := range l.network {
+	for id := range l.network.Enter {
 		l.disks[id] = loopfs.New(t, []loopfs.Kind{loopfs.XFS, loopfs.Ext4}[id%2], 4<<30)
 	}
 	var steps []drill.Step
@@ -77,13 +78,13 @@ func TestChaos(t *testing.T) {
 }
 
 func (l *lab) place(node *devcluster.Node) {
-	l.network.place(node)
+	l.network.Place(node)
 	node.DataDir = filepath.Join(l.disks[node.ID].Path, "data")
 }
 
 func (l *lab) saveDisks(t *testing.T, dir string) {
 	for id, disk := range l.disks {
-		if err := feed("", "cp", "-a", "--sparse=always", filepath.Join(disk.Path, "data"), filepath.Join(dir, fmt.Sprint("node-", id))); err != nil {
+		if err := netns.Feed("", "cp", "-a", "--sparse=always", filepath.Join(disk.Path, "data"), filepath.Join(dir, fmt.Sprint("node-", id))); err != nil {
 			t.Log(err)
 		}
 	}

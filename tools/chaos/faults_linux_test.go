@@ -20,16 +20,17 @@ import (
 
 	"ringlog/internal/devcluster"
 	"ringlog/internal/drill"
+	"ringlog/internal/netns"
 )
 
 func (l *lab) steps() map[string][]drill.Step {
-	const fromPeers, toPeers = "iif eth0 ip saddr != " + clients, "oif eth0 ip daddr != " + clients
+	const fromPeers, toPeers = "iif eth0 ip saddr != " + netns.Clients, "oif eth0 ip daddr != " + netns.Clients
 	split := l.partition("cut off from peers", fromPeers, toPeers)
 	deaf := l.partition("receives nothing from peers", fromPeers, "")
 	mute := l.partition("sends nothing to peers", "", toPeers)
 	unplugged := l.partition("cut off from peers and clients", "iif eth0", "oif eth0")
-	partial := l.partition("cut off from nodes 1 and 2", "iif eth0 ip saddr "+host(1)+"-"+host(2), "")
-	unanswered := l.partition("responses to clients are lost", "", "ip daddr "+clients)
+	partial := l.partition("cut off from nodes 1 and 2", "iif eth0 ip saddr "+netns.Host(1)+"-"+netns.Host(2), "")
+	unanswered := l.partition("responses to clients are lost", "", "ip daddr "+netns.Clients)
 	power := drill.Fault{Name: "power cut", Inject: func(_ *drill.Run, n *devcluster.Node) error { return l.cutPower(n) }, Heal: drill.Kill.Heal}
 	return map[string][]drill.Step{
 		"process": drill.ProcessSteps(session),
@@ -111,7 +112,7 @@ func (l *lab) flipBit(ctx context.Context, r *drill.Run, random *rand.Rand) erro
 	if err == nil {
 		err = devcluster.Await(ctx, "the repair", func(ctx context.Context) error {
 			fetchFrom(ctx, node, partition, offset)
-			return feed("", l.binary, "dump", "--verify", "--live", "--data-dir", node.DataDir)
+			return netns.Feed("", l.binary, "dump", "--verify", "--live", "--data-dir", node.DataDir)
 		})
 	}
 	if err != nil {
