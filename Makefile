@@ -35,7 +35,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: examples build install dist docs test race race-quick vet lint giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
+.PHONY: niclab examples build install dist docs test race race-quick vet lint giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -121,6 +121,9 @@ share: ## the broker beside the ceiling, both at 200 MB/s by the clock, durable;
 
 benchmarks: ## compare with Kafka and JetStream and regenerate BENCHMARKS.md; PEERS holds flags, see docs/benchmarking.md
 	$(GO) run ./tools/peers -publish $(PEERS)
+
+niclab: build ## throughput on shaped links against `ringlog plan`; needs root; NICLAB holds flags
+	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
 soak: tools build examples race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs

@@ -90,6 +90,7 @@ errors, 130 interrupted.`,
 		newDoctor(app),
 		newDump(app),
 		newPerf(app),
+		newPlan(app),
 		newVersion(app),
 	)
 	root.InitDefaultCompletionCmd()

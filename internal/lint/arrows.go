@@ -54,6 +54,7 @@ var arrows = []arrow{
 	{"internal/drill/...", []string{"client", "internal/..."}, "drills reach a cluster through its clients only"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
+	{"internal/sizing", []string{"meta", "perf", "internal/..."}, "the sizing model reads measurements and contacts no broker"},
 	{"internal/opstest", []string{"raftctl", "internal/..."}, "runbooks are run on the real binary; only its stored metadata is read directly"},
 	{"internal/controller", []string{"meta"}, "the controller decides from images and heartbeats"},
 	{"internal/cluster", []string{"meta", "raftctl", "internal/controller", "internal/peer"}, "membership reaches the broker through cluster.Services"},
@@ -154,14 +155,14 @@ var homes = []struct {
 	{"go.etcd.io/bbolt", []string{"raftctl/..."}, false, "bbolt keeps the metadata log; everything else is stored through engine/disk"},
 	{"github.com/panjf2000/gnet/", []string{"net/loop/..."}, false, "event loops live in net/loop"},
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},
-	{"github.com/twmb/franz-go/pkg/kgo", []string{"internal/rebalance", "internal/lab", "internal/clusterstatus", "internal/devcluster", "internal/drill", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
-	{"github.com/twmb/franz-go/pkg/kadm", []string{"internal/rebalance", "internal/lab", "internal/clusterstatus", "internal/devcluster", "internal/drill", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
+	{"github.com/twmb/franz-go/pkg/kgo", []string{"internal/traffic", "internal/rebalance", "internal/lab", "internal/clusterstatus", "internal/devcluster", "internal/drill", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
+	{"github.com/twmb/franz-go/pkg/kadm", []string{"internal/traffic", "internal/rebalance", "internal/lab", "internal/clusterstatus", "internal/devcluster", "internal/drill", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
 	{"github.com/twmb/franz-go/pkg/kmsg", []string{"internal/rebalance", "internal/clusterstatus", "internal/devcluster", "internal/drill", "frontend/kafka/...", "group", "perf/...", "cmd/...", "tools/...", "internal/ringlogtest"}, true, "Kafka's messages end in frontend/kafka, but for what is stored in Kafka's formats; inside, pass our own types"},
 	{"github.com/twmb/franz-go/pkg/kerr", []string{"internal/rebalance", "internal/drill", "frontend/kafka/...", "perf/...", "cmd/...", "tools/..."}, true, "Kafka's error codes are set in frontend/kafka and nowhere else: return a sentinel"},
 	{"github.com/spf13/cobra", []string{"cmd/..."}, false, "flags belong to the command line"},
 	{"github.com/vbauerster/mpb/", []string{"cmd/..."}, false, "progress bars belong to the command line"},
 	{"github.com/prometheus/", []string{"server/...", "frontend/admin/...", "cmd/..."}, true, "export figures as plain structs; frontend/admin and server turn them into metrics"},
-	{"github.com/pelletier/go-toml/", []string{"internal/lab", "server/...", "cmd/..."}, true, "configuration is read at the edge and handed in as a struct"},
+	{"github.com/pelletier/go-toml/", []string{"internal/sizing", "internal/lab", "server/...", "cmd/..."}, true, "configuration is read at the edge and handed in as a struct"},
 }
 
 // checkLibraries keeps the libraries with a strong shape in their rooms.

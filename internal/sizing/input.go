@@ -1,0 +1,165 @@
+package sizing
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ringlog/meta"
+)
+
+// Field describes one input. Name is its TOML key and its name in formulas.
+type Field struct {
+	Name     string
+	Unit     Unit
+	Default  string
+	min, max float64
+	Help     string
+}
+
+// Flag returns the field's name on the command line.
+func (f Field) Flag() string { return strings.ReplaceAll(f.Name, "_", "-") }
+
+// Bounds that keep every figure finite.
+const (
+	tiny = 1e-6
+	huge = 1e18
+)
+
+// Fields lists every input of the model.
+var Fields = []Field{
+	{"rate", PerSecond, "1M/s", tiny, 1e12, "average records per second"},
+	{"record_bytes", Bytes, "1000", 1, 1 << 31, "average record size before compression"},
+	{"peak", Number, "1", 1, 1e4, "peak rate divided by average rate"},
+	{"compression", Number, "1", 0.1, 1e4, "uncompressed size divided by compressed size"},
+	{"replicas", Count, "3", 1, 100, "replication factor"},
+	{"groups", Number, "1", 0, 1e6, "consumer groups that read every record"},
+	{"retention", Seconds, "7d", 1e-3, 1e11, "how long records are kept"},
+	{"partitions", Count, "0", 0, 1e9, "partitions in the cluster; 0 derives them"},
+	{"tiered", Switch, "false", 0, 1, "keep only the local retention on the brokers"},
+	{"local_retention", Seconds, "12h", 1e-3, 1e11, "local retention with tiered storage"},
+	{"peak_uploads", Switch, "true", 0, 1, "uploads to object storage continue at the average rate during the peak"},
+	{"zones", Count, "1", 1, 100, "availability zones"},
+	{"follower_reads", Switch, "false", 0, 1, "consumers read from a replica in their zone"},
+
+	{"nic", BitRate, "10Gbps", 1e3, 1e15, "link speed of a broker; a comma-separated list compares speeds"},
+	{"full_duplex", Switch, "true", 0, 1, "each direction has the full link speed; false adds both against one budget"},
+	{"nic_efficiency", Fraction, "94%", 0.01, 1, "TCP payload as a share of the link speed"},
+	{"disks", Count, "1", 1, 1e4, "disks per broker"},
+	{"disk_size", Bytes, "0", 0, huge, "capacity of a disk; 0 reports the capacity needed"},
+	{"disk_throughput", ByteRate, "1GB/s", 1e3, huge, "sequential write throughput of a disk"},
+	{"memory", Bytes, "4GiB", 1, huge, "memory setting of a broker"},
+	{"cache_share", Fraction, "50%", 0.01, 1, "share of memory that holds recent records"},
+	{"cores", Number, "8", 0.01, 1e5, "CPU cores per broker"},
+	{"broker_count", Count, "0", 0, 1e6, "evaluate this many brokers; 0 derives the count"},
+	{"utilization", Fraction, "60%", 0.01, 1, "highest planned use of link, disk throughput and CPU"},
+	{"disk_fill", Fraction, "60%", 0.01, 1, "highest planned use of disk capacity"},
+	{"headroom", Fraction, "20%", 0, 5, "spare broker and consumer throughput"},
+	{"refill_rate", ByteRate, "0", 0, huge, "throttle for refilling a broker; 0 uses spare link and disk throughput"},
+
+	{"record_overhead", Bytes, "0", 0, 1e9, "record and batch framing per record"},
+	{"write_amplification", Number, "1", 1, 1e4, "disk bytes written per log byte; about 2 through the journal"},
+	{"cpu_produce", Seconds, "0", 0, 1e6, "broker CPU time per GB produced"},
+	{"cpu_replicate", Seconds, "0", 0, 1e6, "broker CPU time per GB copied to a follower"},
+	{"cpu_consume", Seconds, "0", 0, 1e6, "broker CPU time per GB consumed"},
+
+	{"ms_per_record", Number, "1", tiny, 1e9, "milliseconds a consumer spends on a record"},
+	{"stall", Seconds, "30s", 0, 1e11, "consumer outage to recover from"},
+	{"commit_interval", Seconds, "5s", tiny, 1e11, "time between offset commits"},
+	{"crashes_per_day", Number, "1", 0, 1e6, "unclean restarts of each consumer per day"},
+	{"offsets_partitions", Count, "50", 1, 1e6, "partitions of __consumer_offsets"},
+	{"max_poll_interval", Seconds, "5m", tiny, 1e11, "the consumers' max.poll.interval.ms"},
+	{"fetch_wait", Seconds, "500ms", tiny, 1e11, "the consumers' fetch.max.wait.ms"},
+	{"poll_interval", Seconds, "100ms", tiny, 1e11, "polling interval to compare with long polling"},
+	{"session_timeout", Seconds, "45s", 0, 1e11, "time to detect a dead consumer"},
+	{"rebalance_time", Seconds, "15s", 0, 1e11, "time to rebalance and resume"},
+	{"dedup_key_bytes", Bytes, "16", 1, 1e6, "size of a deduplication key"},
+	{"producer_buffer", Bytes, "32MiB", 1, huge, "the producers' buffer.memory"},
+	{"producer_rate", PerSecond, "1000/s", tiny, 1e12, "records per second of one producer"},
+	{"round_trip", Seconds, "0.5ms", 0, 1e3, "network round-trip time"},
+	{"follower_lag", Seconds, "10ms", 0, 1e11, "usual replication delay"},
+	{"replica_lag_max", Seconds, "30s", 0, 1e11, "replica.lag.time.max.ms"},
+	{"hot_key_share", Fraction, "0", 0, 1, "share of records with the most frequent key"},
+
+	{"broker_price", Dollars, "1", 0, 1e9, "price of a broker per hour"},
+	{"disk_price", Dollars, "0", 0, 1e9, "price of local disk per GB and month, if not in the broker's"},
+	{"object_price", Dollars, "0.023", 0, 1e9, "price of object storage per GB and month"},
+	{"cross_zone_price", Dollars, "0.02", 0, 1e9, "price per GB between zones"},
+	{"managed_price", Dollars, "0.40", 0, 1e9, "price of a managed queue per million requests"},
+	{"managed_batch", Count, "10", 1, 1e9, "records per request to a managed queue"},
+	{"random_throughput", ByteRate, "100MB/s", 1e3, huge, "random write throughput of a disk"},
+	{"table_write_bytes", Bytes, "32KiB", 1, huge, "pages a database queue writes per record"},
+	{"record_header", Bytes, "24", 0, 1e6, "log header per record, for the comparison with a database queue"},
+}
+
+// Input is the value of a field and where it came from.
+type Input struct {
+	Value  float64 `json:"value"`
+	Unit   Unit    `json:"unit"`
+	Source string  `json:"source"`
+}
+
+// Inputs holds a valid value for every field, by name.
+type Inputs map[string]Input
+
+func defaults() Inputs {
+	in := Inputs{}
+	for _, field := range Fields {
+		if err := in.set(field.Name, field.Default, "default"); err != nil {
+			panic(err)
+		}
+	}
+	return in
+}
+
+func (in Inputs) field(name string) (Field, error) {
+	name = strings.ReplaceAll(name, "-", "_")
+	if i := slices.IndexFunc(Fields, func(f Field) bool { return f.Name == name }); i >= 0 {
+		return Fields[i], nil
+	}
+	if similar, ok := meta.Nearest(name, slices.Sorted(maps.Keys(in))); ok {
+		return Field{}, fmt.Errorf("unknown input %q; did you mean %s?", name, similar)
+	}
+	return Field{}, fmt.Errorf("unknown input %q", name)
+}
+
+// set sets a field from text with a unit. The error names the field.
+func (in Inputs) set(name, text, source string) error {
+	field, err := in.field(name)
+	if err != nil {
+		return err
+	}
+	value, err := field.Unit.Parse(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	switch {
+	case value > field.max:
+		return fmt.Errorf("%s: must be at most %s", name, field.Unit.Format(field.max))
+	case value < field.min:
+		return fmt.Errorf("%s: must be at least %s", name, field.Unit.Format(field.min))
+	case value > 0 && value < 1/huge:
+		return fmt.Errorf("%s: %g is too close to zero", name, value)
+	}
+	in[field.Name] = Input{value, field.Unit, source}
+	return nil
+}
+
+// Assign converts values in their fields' base units to assignments.
+func Assign(source string, values map[string]float64) (assignments []Assignment) {
+	suffixes := map[Unit]string{ByteRate: "B/s", BitRate: "bps", Seconds: "s"}
+	for _, field := range Fields {
+		if value, ok := values[field.Name]; ok {
+			assignments = append(assignments, Assignment{field.Name, fmt.Sprint(value, suffixes[field.Unit]), source})
+		}
+	}
+	return assignments
+}
+
+// with returns a copy with one value replaced.
+func (in Inputs) with(name string, value float64) Inputs {
+	changed := maps.Clone(in)
+	changed[name] = Input{value, in[name].Unit, in[name].Source}
+	return changed
+}

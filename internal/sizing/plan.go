@@ -1,0 +1,167 @@
+// Package sizing computes how much hardware a workload needs. input.go lists the
+// inputs and model.go the formulas; Calibrate derives inputs from measurements.
+package sizing
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"sync"
+)
+
+// Plan is the model's result for one set of inputs.
+type Plan struct {
+	NIC         string        `json:"nic"`
+	Brokers     float64       `json:"brokers"`
+	Binding     string        `json:"binding_resource"`
+	Warnings    []string      `json:"warnings"`
+	Sections    []Section     `json:"sections"`
+	Inputs      Inputs        `json:"inputs"`
+	Sensitivity []Sensitivity `json:"sensitivity,omitempty"`
+
+	values map[string]float64
+}
+
+// Section is a group of related figures.
+type Section struct {
+	Title   string   `json:"title"`
+	Figures []Figure `json:"figures"`
+}
+
+// Figure is one computed value with its derivation.
+type Figure struct {
+	Name     string   `json:"name"`
+	Label    string   `json:"label"`
+	Value    *float64 `json:"value"` // nil if infinite
+	Unit     Unit     `json:"unit"`
+	Text     string   `json:"text"`
+	Formula  string   `json:"formula"`
+	Operands []string `json:"operands"` // "name = value"
+}
+
+var formulas = sync.OnceValue(func() []formula {
+	compiled := make([]formula, len(model))
+	for i, d := range model {
+		compiled[i] = compile(d.formula)
+	}
+	return compiled
+})
+
+// solve returns the value of every input and figure.
+func (in Inputs) solve() map[string]float64 {
+	values := make(map[string]float64, len(in)+len(model))
+	for name, input := range in {
+		values[name] = input.Value
+	}
+	for i, f := range formulas() {
+		values[model[i].name] = evaluate(f.expression, values)
+	}
+	return values
+}
+
+// Plans holds one plan per link speed.
+type Plans []*Plan
+
+// Evaluate applies the assignments to the defaults, in order, and evaluates the model.
+func Evaluate(assignments ...Assignment) (plans Plans, err error) {
+	in := defaults()
+	nics := []Input{in["nic"]}
+	for _, a := range assignments {
+		texts := []string{a.Text}
+		if a.Name == "nic" {
+			texts, nics = strings.Split(a.Text, ","), nil
+		}
+		for _, text := range texts {
+			if err := in.set(a.Name, text, a.Source); err != nil {
+				return nil, fmt.Errorf("%w (%s)", err, a.Source)
+			}
+			if a.Name == "nic" {
+				nics = append(nics, in["nic"])
+			}
+		}
+	}
+	for _, nic := range nics {
+		plan, err := in.with("nic", nic.Value).plan()
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, plan)
+	}
+	return plans, nil
+}
+
+func (in Inputs) plan() (*Plan, error) {
+	values := in.solve()
+	if values["brokers"] < values["replicas"] {
+		return nil, fmt.Errorf("broker-count: %g brokers cannot hold %g replicas", values["brokers"], values["replicas"])
+	}
+	plan := &Plan{NIC: BitRate.Format(values["nic"]), Brokers: values["recommended"], Binding: binding(values),
+		Warnings: warnings(values), Inputs: in, values: values}
+	for _, title := range sectionTitles {
+		plan.Sections = append(plan.Sections, Section{Title: title})
+	}
+	texts := map[string]string{}
+	for name, input := range in {
+		texts[name] = input.Unit.Format(input.Value)
+	}
+	for i, d := range model {
+		value := values[d.name]
+		texts[d.name] = d.unit.Format(value)
+		figure := Figure{Name: d.name, Label: d.label, Unit: d.unit, Text: texts[d.name], Formula: d.formula}
+		if !math.IsInf(value, 0) {
+			figure.Value = &value
+		}
+		for _, operand := range formulas()[i].operands {
+			figure.Operands = append(figure.Operands, operand+" = "+texts[operand])
+		}
+		plan.Sections[d.section].Figures = append(plan.Sections[d.section].Figures, figure)
+	}
+	return plan, nil
+}
+
+// Saturation returns the highest record rate that the planned brokers can carry
+// and the resource that runs out first.
+func (p *Plan) Saturation() (rate float64, resource string) {
+	resource, _ = scarcest(p.Inputs.with("disk_size", 0).solve())
+	return p.values["max_rate"], resource
+}
+
+func scarcest(values map[string]float64) (resource string, brokers float64) {
+	for _, r := range resources {
+		if values[r.figure] > brokers {
+			resource, brokers = r.name, values[r.figure]
+		}
+	}
+	return resource, brokers
+}
+
+func binding(values map[string]float64) string {
+	resource, brokers := scarcest(values)
+	if ceil(brokers) < values["replicas"] {
+		return "replication factor"
+	}
+	return resource
+}
+
+func warnings(v map[string]float64) []string {
+	found := []string{}
+	for _, w := range []struct {
+		applies bool
+		text    string
+	}{
+		{v["brokers"] < v["minimum"], "--broker-count is below the minimum for this workload."},
+		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
+		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},
+		{v["partition_count"] < v["partitions_min"], "There are fewer partitions than the consumers or brokers need."},
+		{v["broker_stored"] > 50e12, "Over 50 TB per broker is slow to refill; see the tiered variant."},
+		{v["broker_rate"] > 1e6, "Over 1,000,000 records/s per broker: confirm with a measurement."},
+		{v["broker_replicas"] > 4000, "Over 4,000 replicas per broker slow down failover and startup."},
+		{v["peak_rate"] > 800e3 || v["partition_count"] > 200e3, "Over 800,000 records/s or 200,000 partitions: consider several clusters."},
+		{v["peak_rate"] < 50e3, "Below 50,000 records/s you may not need this: a database table may do."},
+	} {
+		if w.applies {
+			found = append(found, w.text)
+		}
+	}
+	return found
+}

@@ -1,0 +1,80 @@
+// Command niclab checks the predictions of ringlog plan against brokers on
+// shaped links. docs/sizing.md describes the method.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"ringlog/internal/netns"
+)
+
+var (
+	binary   = pflag.String("ringlog", "bin/ringlog", "broker binary")
+	out      = pflag.String("out", "bin/niclab", "directory for the reports and the brokers' temporary data")
+	speeds   = pflag.Float64Slice("gbps", []float64{0.25, 1, 2.5, 10}, "link speeds")
+	replicas = pflag.IntSlice("replicas", []int{1, 3}, "replication factors, each run on as many brokers")
+	groups   = pflag.IntSlice("groups", []int{0, 1, 2, 3, 4}, "numbers of consumer groups")
+	codecs   = pflag.StringSlice("codecs", []string{"none", "lz4"}, "compression codecs")
+	duration = pflag.Duration("duration", 10*time.Second, "measured time of a run; the warm-up is half as long")
+	publish  = pflag.Bool("publish", false, "write the table and plot to BENCHMARKS.md")
+)
+
+func main() {
+	pflag.Parse()
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "niclab:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	if err := prerequisites(); err != nil {
+		return err
+	}
+	if err := netns.Isolate("tc qdisc add dev v0 root tbf rate 1gbit burst 1mb latency 1ms"); err != nil {
+		return fmt.Errorf("network namespaces, bridge, veth and tbf are required: %w", err)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := os.MkdirAll(*out, 0o755); err != nil {
+		return err
+	}
+	var all results
+	for _, count := range *replicas {
+		measured, err := measureCluster(ctx, count)
+		if all = append(all, measured...); err != nil {
+			return errors.Join(err, all.save())
+		}
+	}
+	fmt.Print(all.table().Markdown())
+	if err := all.save(); err != nil || !*publish {
+		return err
+	}
+	return all.publish()
+}
+
+func prerequisites() (missing error) {
+	if slices.Min(*speeds) <= 0 || slices.Min(*replicas) < 1 || slices.Min(*groups) < 0 {
+		return errors.New("--gbps and --replicas must be positive, and --groups not negative")
+	}
+	if os.Geteuid() != 0 {
+		missing = errors.New("root is required to create network namespaces")
+	}
+	for tool, source := range map[string]string{"ip": "package iproute2", "tc": "package iproute2", "iperf3": "package iperf3",
+		"unshare": "package util-linux", "nsenter": "package util-linux", *binary: "make build"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			missing = errors.Join(missing, fmt.Errorf("%s is missing (%s)", tool, source))
+		}
+	}
+	return missing
+}
