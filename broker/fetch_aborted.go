@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"ringlog/engine"
 	"ringlog/record"
 )
@@ -18,5 +20,25 @@ func abortedIn(part *engine.ReadPart) ([]engine.AbortedTxn, error) {
 	if part.Log.Frontiers().Start > part.Offset { // retention has overtaken the read and pruned the index
 		return nil, engine.ErrOffsetOutOfRange
 	}
-	return aborted, nil
+	return withRecords(aborted, part.Batches)
+}
+
+// withRecords keeps the transactions that have records in batches. Compaction may have removed the marker of any other,
+// and a client would then discard the producer's later transactions too.
+func withRecords(aborted []engine.AbortedTxn, batches [][]byte) ([]engine.AbortedTxn, error) {
+	if len(aborted) == 0 {
+		return nil, nil
+	}
+	offsets := map[int64][]int64{}
+	_, _, err := visitAll(batches, 0, func(batch record.Batch) (bool, error) {
+		if batch.Transactional() {
+			offsets[batch.ProducerID()] = append(offsets[batch.ProducerID()], batch.BaseOffset())
+		}
+		return true, nil
+	})
+	return slices.DeleteFunc(aborted, func(a engine.AbortedTxn) bool {
+		own := offsets[a.ProducerID]
+		at, _ := slices.BinarySearch(own, a.First)
+		return at == len(own) || own[at] > a.Last
+	}), err
 }

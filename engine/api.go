@@ -170,9 +170,10 @@ type Append struct {
 	// Role.Cursor. Age is how long ago the leader appended the batch; retention counts from then.
 	Cursor uint64
 	Age    time.Duration
-	// Guard lets a transactional batch open a transaction in the log. It is what Log.Guard returned before the
-	// coordinator confirmed the transaction; a marker of the producer since then makes it void (KIP-890).
-	Guard uint64
+	// Verified lets a batch open a transaction in the log: the coordinator has confirmed that the partition belongs to
+	// the producer's transaction number Serial (KIP-890). On a marker it means that an operator ends the open transaction.
+	Verified bool
+	Serial   int32
 
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64

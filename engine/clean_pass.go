@@ -59,6 +59,7 @@ func (p *cleanPass) run(j *job) error {
 	segments := slices.Clone(l.segments[:len(of.Segments)])
 	rules := compact.Rules{NowMillis: j.shard.nowMillis, TombstoneMillis: l.config.TombstoneMillis, End: d.From}
 	rules.Replicated, rules.CleanedEverywhere = l.replication.role.Kind != RoleSole, l.replication.role.Cleaned
+	rules.Transactions = l.transactionRules()
 	if d.Reason != compact.Expired {
 		m, err := p.mapKeys(segments)
 		if err != nil {
@@ -74,6 +75,9 @@ func (p *cleanPass) run(j *job) error {
 	slices.Sort(rules.Remembered)
 	if err := p.cleanAll(of, segments, of.Chosen(d, rules.End), rules); err != nil {
 		return err
+	}
+	if index, ok := l.replica.(TransactionIndex); ok {
+		index.ForgetAborted(rules.Transactions.ExpiredEnd)
 	}
 	return p.record(rules.End)
 }
@@ -135,6 +139,7 @@ func (p *cleanPass) awaitSpace() (waited bool, err error) {
 func (p *cleanPass) mapKeys(segments []*segmentFile) (*compact.Mapper, error) {
 	d, s := p.decision, p.job.shard
 	m := compact.NewMapper(compact.NewKeys(d.From, d.To-d.From, s.options.CleanKeyBytes/int64(len(s.engine.shards))), d.From)
+	m.Transactions = p.log.transactionRules()
 	for _, f := range segments {
 		if f.NextOffset <= d.From || f.BaseOffset >= d.To || m.Full() {
 			continue

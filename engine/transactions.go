@@ -1,5 +1,13 @@
 package engine
 
+import (
+	"math"
+	"slices"
+
+	"ringlog/engine/compact"
+	"ringlog/record"
+)
+
 // AbortedTxn is the part of one log that an aborted transaction wrote.
 type AbortedTxn struct {
 	ProducerID int64
@@ -7,12 +15,12 @@ type AbortedTxn struct {
 	Last       int64 // offset of its abort marker
 }
 
-// TransactionIndex is implemented by a Replica that tracks transactions. Any goroutine may call its methods.
+// TransactionIndex is implemented by a Replica that tracks transactions. Any goroutine may call Aborted and InTransaction.
 type TransactionIndex interface {
 	// Aborted appends the aborted transactions that overlap the offsets [from, to), in the order of their markers.
 	Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn
-	// Guard returns the value for Append.Guard, and whether the producer has an open transaction under epoch.
-	Guard(producerID int64, epoch int16) (guard uint64, open bool)
+	// InTransaction reports whether the producer has an open transaction under epoch.
+	InTransaction(producerID int64, epoch int16) bool
 	// ForgetAborted drops the aborted transactions whose markers are below offset.
 	ForgetAborted(offset int64)
 }
@@ -26,10 +34,24 @@ func (l *Log) Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn {
 	return dst
 }
 
-// Guard is TransactionIndex.Guard of the log's replica.
-func (l *Log) Guard(producerID int64, epoch int16) (guard uint64, open bool) {
-	if index, ok := l.replica.(TransactionIndex); ok {
-		return index.Guard(producerID, epoch)
+// InTransaction reports whether the producer has an open transaction in the log. Any goroutine may call it.
+func (l *Log) InTransaction(producerID int64, epoch int16) bool {
+	index, ok := l.replica.(TransactionIndex)
+	return ok && index.InTransaction(producerID, epoch)
+}
+
+// transactionRules returns what compaction needs to resolve transactions, or nil if the replica tracks none.
+func (l *Log) transactionRules() *compact.Transactions {
+	index, ok := l.replica.(TransactionIndex)
+	if !ok {
+		return nil
 	}
-	return 0, false
+	rules := &compact.Transactions{KeepMarkersFrom: math.MaxInt64, Aborted: func(batch record.Batch) bool {
+		overlapping := index.Aborted(nil, batch.BaseOffset(), batch.BaseOffset()+1)
+		return slices.ContainsFunc(overlapping, func(a AbortedTxn) bool { return a.ProducerID == batch.ProducerID() })
+	}}
+	if len(l.side.snapshots) > 0 {
+		rules.KeepMarkersFrom = l.side.snapshots[0]
+	}
+	return rules
 }

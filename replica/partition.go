@@ -55,6 +55,7 @@ type Partition struct {
 	retries []parked
 
 	producers producerTable
+	txns      transactions
 	recovered func(producerID int64) // Options.Recovered
 }
 
@@ -84,6 +85,9 @@ func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
 	if !isSequenced(batch) {
 		return
 	}
+	if batch.Transactional() {
+		p.txns.apply(batch, baseOffset, p.producers.producersMax)
+	}
 	switch b := sequencedOf(batch); {
 	case b.epoch < 0 || b.baseSequence < 0: // control batches carry no sequence
 	case nowMillis == touchedByReplay:
@@ -106,6 +110,7 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 	p.frontiers = event.Frontiers
 	switch event.Kind {
 	case engine.EventOpened:
+		p.txns.rebuilding = false
 		if event.Role != nil {
 			p.role, p.highWatermark = *event.Role, p.frontiers.HighWatermark
 		}
@@ -138,6 +143,7 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 	case engine.EventAdvanced, engine.EventStartAdvanced:
 		return p.advance(effects)
 	case engine.EventTruncated:
+		p.txns.rebuilding = false
 		p.producers.touchReplayed(nowMillis)
 		return p.truncated(effects)
 	case engine.EventFailed, engine.EventClosing:
@@ -159,7 +165,17 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		return append(effects, refusal(request, ErrNotEnoughReplicas))
 	}
 	p.noteDeadline(request)
-	if isSequenced(request.Batch) {
+	if request.Batch.Control() {
+		if p.txns.obsolete(request) { // succeeds once the original is committed
+			return p.retry(parked{append: request, baseOffset: -1, end: p.frontiers.Next}, effects)
+		}
+	} else if isSequenced(request.Batch) {
+		if err := p.txns.admit(request, p.producers.producersMax); err != nil {
+			if err == ErrUnverified {
+				p.expectRetry(nowMillis, request)
+			}
+			return append(effects, refusal(request, err))
+		}
 		switch verdict, original := p.producers.judge(sequencedOf(request.Batch)); {
 		case verdict == verdictRetry:
 			return p.retry(parked{append: request, baseOffset: original.baseOffset, maxTimestamp: original.maxTimestamp, end: original.end()}, effects)
@@ -185,7 +201,7 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 
 // expectRetry notes a batch that was rejected with a retriable error, so that its producer's later batches cannot overtake it.
 func (p *Partition) expectRetry(nowMillis int64, request *engine.Append) {
-	if isSequenced(request.Batch) {
+	if isSequenced(request.Batch) && !request.Batch.Control() {
 		p.producers.await(sequencedOf(request.Batch), nowMillis)
 	}
 }
@@ -202,7 +218,10 @@ func (p *Partition) retry(waiting parked, effects []engine.Effect) []engine.Effe
 // advance raises the high watermark to what the frontiers allow and answers
 // what it passed.
 func (p *Partition) advance(effects []engine.Effect) []engine.Effect {
-	if committed := p.committed(); committed > p.highWatermark {
+	committed := max(p.committed(), p.highWatermark)
+	p.ForgetAborted(p.frontiers.Start)
+	effects = p.txns.announce(committed, effects)
+	if committed > p.highWatermark {
 		p.highWatermark = committed
 		effects = append(effects, engine.Effect{Kind: engine.EffectHighWatermark, Offset: committed})
 	}

@@ -46,7 +46,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // AppendSnapshot implements engine.Replica.
 func (p *Partition) AppendSnapshot(dst []byte) []byte {
-	return p.producers.appendSnapshot(dst)
+	return p.producers.appendSnapshot(p.txns.appendSnapshot(dst))
 }
 
 // Restore implements engine.Replica. It fails with ErrSnapshot, and leaves the
@@ -54,14 +54,17 @@ func (p *Partition) AppendSnapshot(dst []byte) []byte {
 func (p *Partition) Restore(snapshot []byte) error {
 	table := newProducerTable(p.producers.producersMax, p.producers.expirationMillis)
 	p.producers = table
+	p.txns.rebuild(txnState{})
 	if snapshot == nil {
 		return nil
 	}
-	if err := table.restore(snapshot); err != nil {
+	txns, err := restoreSnapshot(snapshot, &table)
+	if err != nil {
 		p.producers = newProducerTable(table.producersMax, table.expirationMillis)
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	p.producers = table
+	p.txns.rebuild(txns)
 	return nil
 }
 
@@ -190,13 +193,19 @@ type ProducerState struct {
 	LastTimestamp int64
 	// LastAppend is when that was appended, in Unix milliseconds by the broker's clock.
 	LastAppend int64
+	// InTransaction says that it has an open transaction, whose first offset is TransactionStart.
+	InTransaction    bool
+	TransactionStart int64
+	// MarkerSerial is the serial number of its last marker, or 0.
+	MarkerSerial int32
 }
 
 // ReadProducers returns the producers of a snapshot that AppendSnapshot made, the one that
 // appended longest ago first. It fails with ErrSnapshot for anything else.
 func ReadProducers(snapshot []byte) ([]ProducerState, error) {
 	table := newProducerTable(math.MaxInt32, math.MaxInt64)
-	if err := table.restore(snapshot); err != nil {
+	txns, err := restoreSnapshot(snapshot, &table)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	states := make([]ProducerState, 0, len(table.slots))
@@ -205,5 +214,5 @@ func ReadProducers(snapshot []byte) ([]ProducerState, error) {
 		states = append(states, ProducerState{ID: e.id, Epoch: e.epoch, LastSequence: e.lastSequence,
 			LastTimestamp: e.batches[e.kept-1].maxTimestamp, LastAppend: e.touched})
 	}
-	return states, nil
+	return txns.describe(states, &table), nil
 }

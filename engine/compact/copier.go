@@ -30,6 +30,8 @@ type Rules struct {
 	// that they delete, and would revive those keys.
 	Replicated        bool
 	CleanedEverywhere int64
+	// Transactions is nil to treat transactional batches like others and keep all markers.
+	Transactions *Transactions
 }
 
 // expired reports whether the tombstones of batch may be dropped.
@@ -109,11 +111,14 @@ func (c *Copier) Add(batch record.Batch) error {
 	}
 	c.next = batch.LastOffset() + 1
 	c.Batches++
-	if batch.Control() || batch.BaseOffset() >= c.rules.End {
+	if batch.BaseOffset() >= c.rules.End {
 		c.copy(batch)
 		return nil
 	}
-	if batch.RecordCount() == 0 {
+	if batch.Control() {
+		return c.addMarker(batch)
+	}
+	if batch.RecordCount() == 0 || c.rules.Transactions.aborted(batch) {
 		c.cover(batch)
 		return nil
 	}
@@ -181,7 +186,7 @@ func (c *Copier) put(batch record.Batch, kept, tombstones int) error {
 		c.changed = true
 		c.cover(batch)
 		return nil
-	case kept == len(c.keep) && !sets:
+	case kept == len(c.keep) && !sets && !c.rules.Transactions.resolves(batch):
 		c.copy(batch)
 		return nil
 	case sets:
@@ -209,7 +214,7 @@ func after(millis, delta int64) int64 {
 // rebuild makes a batch of the records that stay: the same offsets, timestamps, producer, epoch and
 // codec. horizon is 0 for none.
 func (c *Copier) rebuild(batch record.Batch, horizon int64) (record.Batch, error) {
-	options := headerOf(batch)
+	options := c.headerOf(batch)
 	options.Codec, options.DeleteHorizonMillis = batch.Codec(), horizon
 	if batch.LogAppendTime() {
 		options.LogAppendTimeMillis = batch.MaxTimestamp()
@@ -240,11 +245,11 @@ func (c *Copier) rebuild(batch record.Batch, horizon int64) (record.Batch, error
 }
 
 // headerOf is what a batch keeps whatever happens to its records.
-func headerOf(batch record.Batch) record.BuilderOptions {
+func (c *Copier) headerOf(batch record.Batch) record.BuilderOptions {
 	return record.BuilderOptions{
 		BaseOffset: batch.BaseOffset(), LeaderEpoch: batch.LeaderEpoch(),
 		Idempotent: batch.HasProducerID(), ProducerID: batch.ProducerID(), ProducerEpoch: batch.ProducerEpoch(), BaseSequence: batch.BaseSequence(),
-		Transactional: batch.Transactional(),
+		Transactional: batch.Transactional() && !c.rules.Transactions.resolves(batch), Control: batch.Control(),
 	}
 }
 
@@ -265,7 +270,7 @@ func (c *Copier) cover(batch record.Batch) {
 		return
 	}
 	c.changed = true
-	options := headerOf(batch)
+	options := c.headerOf(batch)
 	if !remembered {
 		options = record.BuilderOptions{BaseOffset: batch.BaseOffset(), LeaderEpoch: batch.LeaderEpoch()}
 	}

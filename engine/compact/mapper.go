@@ -10,6 +10,8 @@ import (
 type Mapper struct {
 	Keys   *Keys
 	Reader record.Reader // with the limit of what may be decompressed
+	// Transactions keeps aborted records from superseding others.
+	Transactions *Transactions
 
 	end  int64
 	full bool
@@ -29,7 +31,7 @@ func (m *Mapper) Add(batch record.Batch) error {
 	if m.full || batch.LastOffset() < m.end {
 		return nil
 	}
-	if !batch.Control() && batch.RecordCount() > 0 {
+	if !batch.Control() && batch.RecordCount() > 0 && !m.Transactions.aborted(batch) {
 		if err := m.addRecords(batch); err != nil {
 			return fmt.Errorf("the batch at offset %d: %w", batch.BaseOffset(), err)
 		}

@@ -1,0 +1,103 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"maps"
+	"slices"
+
+	"ringlog/engine"
+)
+
+// A log that has seen transactions writes snapshot version 2: a header, rows of five int64, and then a whole snapshot
+// of version 1. See docs/format/transactions.md.
+const (
+	txnSnapshotPrefix = snapshotMagic + "\x02\x00\x00\x00"
+	txnRowBytes       = 5 * 8
+)
+
+// Kinds of rows.
+const (
+	rowOpen = iota + 1
+	rowMarker
+	rowEnded
+	rowAborted
+)
+
+func (t *txnState) appendSnapshot(dst []byte) []byte {
+	rows := len(t.open) + len(t.markers) + len(t.ended) + len(t.aborted)
+	if rows == 0 {
+		return dst
+	}
+	start := len(dst)
+	dst = append(slices.Grow(dst, snapshotHeadBytes+rows*txnRowBytes), txnSnapshotPrefix...)
+	dst = binary.LittleEndian.AppendUint32(append(dst, 0, 0, 0, 0), uint32(rows))
+	row := func(fields ...int64) {
+		for _, field := range fields {
+			dst = binary.LittleEndian.AppendUint64(dst, uint64(field))
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(t.open)) {
+		row(rowOpen, id, t.open[id].first, int64(t.open[id].epoch), 0)
+	}
+	for _, id := range slices.Sorted(maps.Keys(t.markers)) {
+		m := t.markers[id]
+		row(rowMarker, id, m.offset, int64(m.epoch), int64(m.serial))
+	}
+	for _, e := range t.ended {
+		row(rowEnded, 0, e.first, e.marker, 0)
+	}
+	for _, a := range t.aborted {
+		row(rowAborted, a.ProducerID, a.First, a.Last, a.floor)
+	}
+	binary.LittleEndian.PutUint32(dst[start+snapshotCRCAt:], crc32.Checksum(dst[start+snapshotCheckedAt:], castagnoli))
+	return dst
+}
+
+// restoreSnapshot decodes a snapshot of either version; the producers go into the empty table.
+func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err error) {
+	if len(snapshot) < snapshotHeadBytes || !bytes.HasPrefix(snapshot, []byte(txnSnapshotPrefix)) {
+		return t, producers.restore(snapshot)
+	}
+	end := snapshotHeadBytes + int64(binary.LittleEndian.Uint32(snapshot[snapshotCheckedAt:]))*txnRowBytes
+	if end > int64(len(snapshot)) || crc32.Checksum(snapshot[snapshotCheckedAt:end], castagnoli) != binary.LittleEndian.Uint32(snapshot[snapshotCRCAt:]) {
+		return t, errors.New("transactions are truncated or fail their checksum")
+	}
+	t.open, t.markers = map[int64]openTxn{}, map[int64]marker{}
+	for row := range slices.Chunk(snapshot[snapshotHeadBytes:end], txnRowBytes) {
+		field := func(i int) int64 { return int64(binary.LittleEndian.Uint64(row[8*i:])) }
+		switch id, offset := field(1), field(2); field(0) {
+		case rowOpen:
+			t.open[id] = openTxn{first: offset, epoch: int16(field(3))}
+		case rowMarker:
+			t.markers[id] = marker{offset: offset, epoch: int16(field(3)), serial: int32(field(4))}
+		case rowEnded:
+			t.ended = append(t.ended, endedTxn{first: offset, marker: field(3)})
+		case rowAborted:
+			t.aborted = append(t.aborted, abortedTxn{engine.AbortedTxn{ProducerID: id, First: offset, Last: field(3)}, field(4)})
+		default:
+			return t, errors.New("unknown kind of transaction row")
+		}
+	}
+	return t, producers.restore(snapshot[end:])
+}
+
+// describe adds transactions to the producers of a table, including open ones whose producer the table has forgotten.
+func (t *txnState) describe(states []ProducerState, table *producerTable) []ProducerState {
+	for _, id := range slices.Sorted(maps.Keys(t.open)) {
+		if _, known := table.slots[id]; !known {
+			states = append(states, ProducerState{ID: id, Epoch: t.open[id].epoch, LastSequence: -1, LastTimestamp: -1})
+		}
+	}
+	for i := range states {
+		s := &states[i]
+		open, isOpen := t.open[s.ID]
+		s.InTransaction, s.TransactionStart, s.MarkerSerial = isOpen, open.first, t.markers[s.ID].serial
+		if epoch := t.markers[s.ID].epoch; epoch > s.Epoch {
+			s.Epoch, s.LastSequence = epoch, -1
+		}
+	}
+	return states
+}
