@@ -49,6 +49,8 @@ type Record struct {
 	Headers    []Header
 	// Timestamp has millisecond precision. When producing, zero means now.
 	Timestamp time.Time
+	// AppendTime is set on a consumed record whose Timestamp is the broker's (LogAppendTime).
+	AppendTime bool
 }
 
 // Header is a record header.

@@ -137,6 +137,7 @@ func (d *decoder) emit(r *record.Record, compressed bool) {
 	d.records = append(d.records, Record{})
 	out := &d.records[len(d.records)-1]
 	out.Topic, out.Partition, out.Offset, out.Timestamp = d.cursor.Topic, d.cursor.Partition, r.Offset, time.UnixMilli(r.Timestamp)
+	out.AppendTime = d.batch.LogAppendTime()
 	out.Key, out.Value = d.keep(r.Key, compressed), d.keep(r.Value, compressed)
 	if r.HeaderCount == 0 {
 		return

@@ -135,6 +135,9 @@ func (n *nativeConsume) printRecords(records []client.Record) (map[client.TopicP
 			continue
 		}
 		out = kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp, Headers: out.Headers[:0]}
+		if r.AppendTime {
+			out.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: 1})
+		}
 		for _, h := range r.Headers {
 			out.Headers = append(out.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
 		}

@@ -21,6 +21,7 @@ func TestNativeProtocol(t *testing.T) {
 		return output
 	}
 	run(exitOK, "a:1\na:2\n", "produce TOPIC -k : -H h=v -c zstd NATIVE")
+	run(exitOK, "", "config set topic TOPIC message.timestamp.type=LogAppendTime -b KAFKA")
 	k.produce("a:3\na:4\n", "-K:", "-H", "h=v", "-z", "lz4", "-X", "partitioner=murmur2")
 	expect(t, "kcat", k.consume(`%o,%k,%s,%h\n`), "0,a,1,h=v\n1,a,2,h=v\n2,a,3,h=v\n3,a,4,h=v\n")
 	expect(t, "native", run(exitOK, "", `consume TOPIC -u end --format %p,%o,%d,%k,%v,%h{%k=%v}\n NATIVE`), k.consume(`%p,%o,%T,%k,%s,%h\n`))
