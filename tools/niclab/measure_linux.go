@@ -34,7 +34,7 @@ func measureCluster(ctx context.Context, brokers int) (results, error) {
 	}
 	defer os.RemoveAll(data)
 	cluster, err := devcluster.New(devcluster.Options{Binary: *binary, Dir: data, Nodes: brokers, BasePort: 9092,
-		MemoryBytes: int64(brokers) << 30, Place: network.Place})
+		MemoryBytes: int64(brokers) << 30, Place: network.Place, Settings: []string{"admin-allow-remote=true"}})
 	if err != nil {
 		return nil, err
 	}
