@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"ringlog/internal/planted"
 )
 
 // AlterPartitions is a leader's batch of ISR changes (KIP-497). Its result is an Applied with one error per change.
@@ -37,7 +39,7 @@ func (command AlterPartitions) apply(c *change) (Result, error) {
 		return nil, err
 	}
 	return updateEach(c, command.Changes, func(a ISRChange, p *Partition) error {
-		if p.Leader != command.Broker || p.LeaderEpoch != a.LeaderEpoch || p.PartitionEpoch != a.PartitionEpoch {
+		if p.Leader != command.Broker || p.LeaderEpoch != a.LeaderEpoch || p.PartitionEpoch != a.PartitionEpoch && !planted.IgnorePartitionEpoch.On() {
 			return ErrStalePartition
 		}
 		var isr []int32

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"ringlog/internal/planted"
 )
 
 // Applied is the result of the commands that manage a cluster.
@@ -104,6 +106,9 @@ func (e *partitionsEdit) put(topic *Topic, p *Partition, minISR int32) {
 	old := &topic.Partitions[p.ID]
 	if e.next.settle(p, minISR); p.equal(old) {
 		return
+	}
+	if planted.KeepLeaderEpoch.On() && old.Leader == NoLeader {
+		p.LeaderEpoch = max(old.LeaderEpoch-1, 0)
 	}
 	p.PartitionEpoch = old.PartitionEpoch + 1
 	e.tombstones = append(e.tombstones, droppedLogs(topic, old, p)...)

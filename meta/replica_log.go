@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+
+	"ringlog/internal/planted"
 )
 
 // ReplicaLog identifies the log of one replica.
@@ -68,7 +70,7 @@ func droppedLogs(topic *Topic, old, now *Partition) (dropped []*Tombstone) {
 		log, _ := old.Log(broker)
 		kept, _ := now.Log(broker)
 		for _, id := range []LogID{log.ID, log.Previous} {
-			if id != (LogID{}) && id != kept.ID && id != kept.Previous {
+			if id != (LogID{}) && id != kept.ID && (id != kept.Previous || planted.DropPreviousLog.On()) {
 				dropped = append(dropped, &Tombstone{LogID: id, Label: fmt.Sprintf("%s-%d", topic.Name, old.ID), Brokers: []int32{broker}})
 			}
 		}

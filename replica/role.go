@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ringlog/engine"
+	"ringlog/internal/planted"
 )
 
 // assume takes on a role. A produce that fails here may still be committed later, so its outcome is unknown.
@@ -15,6 +16,9 @@ func (p *Partition) assume(nowMillis int64, role *engine.Role, effects []engine.
 	}
 	if role.BelowMinISR && !p.role.BelowMinISR {
 		effects = p.reject(effects, ErrNotEnoughReplicasAfterAppend, func(w parked) bool { return !w.append.LeaderOnly })
+	}
+	if planted.ForgetProducers.On() && leading && !p.leading {
+		p.producers = New(Options{}).producers
 	}
 	p.role, p.epoch, p.leading = *role, role.Epoch, leading
 	return p.expire(nowMillis, p.advance(effects))
@@ -53,7 +57,7 @@ func (p *Partition) committed() int64 {
 
 // satisfied reports whether a waiting produce is as safe as its acks require.
 func (p *Partition) satisfied(w parked) bool {
-	return w.end <= p.highWatermark || w.append.LeaderOnly && w.end <= p.stored()
+	return w.end <= p.highWatermark || (w.append.LeaderOnly || planted.AcknowledgeRetryEarly.On()) && w.end <= p.stored()
 }
 
 // noteDeadline makes sure that expire looks at request in time.

@@ -52,6 +52,8 @@ var arrows = []arrow{
 	{"internal/cuttest/...", []string{"engine", "replica", "record", "internal/..."}, "power is cut under the engine with the replica that it will run, and nothing above"},
 	{"internal/blackbox/...", []string{"record", "internal/..."}, "the real binary is met from outside: by clients, and by batches that nobody's client makes"},
 	{"internal/drill/...", []string{"client", "internal/..."}, "drills reach a cluster through its clients only"},
+	{"internal/sim/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
+	{"internal/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/..."}, leaves...), "the simulation runs only code without goroutines"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
 	{"internal/sizing", []string{"meta", "perf", "internal/..."}, "the sizing model reads measurements and contacts no broker"},
@@ -67,10 +69,10 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/ratelog", "internal/retentiontag"}
+var innards = []string{"internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
 
 // scenery may be imported by everybody's tests.
-var scenery = []string{"internal/ringlogtest", "internal/testenv", "internal/porttest"}
+var scenery = []string{"internal/sim/simengine", "internal/ringlogtest", "internal/testenv", "internal/porttest"}
 
 func arrowOf(name string) (arrow, bool) {
 	for _, a := range arrows {
@@ -151,7 +153,7 @@ var homes = []struct {
 	tests   bool // tests anywhere may
 	why     string
 }{
-	{"go.etcd.io/raft/", []string{"raftctl/...", "internal/raftnode", "sim/..."}, false, "consensus stands beside the data path, in raftctl"},
+	{"go.etcd.io/raft/", []string{"raftctl/...", "internal/raftnode", "internal/sim", "sim/..."}, false, "consensus stands beside the data path, in raftctl"},
 	{"go.etcd.io/bbolt", []string{"raftctl/..."}, false, "bbolt keeps the metadata log; everything else is stored through engine/disk"},
 	{"github.com/panjf2000/gnet/", []string{"net/loop/..."}, false, "event loops live in net/loop"},
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"ringlog/internal/planted"
 	"ringlog/meta"
 )
 
@@ -10,6 +11,9 @@ import (
 // that lost its disk therefore never votes under its old identity.
 func RaftID(image *meta.Image, node int32) uint64 {
 	m, _ := image.Member(node)
+	if planted.ReuseRaftID.On() {
+		m.Incarnation = 0
+	}
 	return uint64(m.Incarnation)<<32 | (uint64(node) + 1)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/planted"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -82,6 +83,9 @@ func (f *follower) open() {
 func (f *follower) report() {
 	s := &f.p.state
 	e := entry{kind: kindProgress, cursor: f.cursor, positions: positions{start: s.Start, end: s.Stored, cleaned: s.Cleaned}}
+	if planted.ReportUnsynced.On() {
+		e.end = s.Written
+	}
 	if f.p.unwritable() {
 		e.kind = kindUnwritable
 	}

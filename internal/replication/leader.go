@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/planted"
 	"ringlog/meta"
 )
 
@@ -112,7 +113,9 @@ func (l *leader) remote(broker int32) *remote {
 	return nil
 }
 
-func (l *leader) belowMinISR() bool { return len(l.p.meta.ISR) < int(l.p.meta.MinISR) }
+func (l *leader) belowMinISR() bool {
+	return len(l.p.meta.ISR) < int(l.p.meta.MinISR) && !planted.IgnoreMinISR.On()
+}
 
 // isolated reports whether an in-sync follower is disconnected and cannot be removed. Producers should look for another leader.
 func (l *leader) isolated() bool {
@@ -121,7 +124,7 @@ func (l *leader) isolated() bool {
 
 // electable reports whether r is, or may already have become, a member of the ISR.
 func (l *leader) electable(r *remote) bool {
-	return r.inISR || l.proposal != nil && l.proposal.adds(r.broker)
+	return r.inISR || l.proposal != nil && l.proposal.adds(r.broker) && !planted.IgnoreProposedMember.On()
 }
 
 // required reports whether the high watermark waits for r.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/planted"
 	"ringlog/meta"
 	"ringlog/replica"
 )
@@ -86,7 +87,7 @@ func (p *partition) checkWaits() {
 func (p *partition) satisfies(w *Wait) bool {
 	l := p.leader
 	switch {
-	case w.Committed && p.state.HighWatermark < p.state.Next:
+	case w.Committed && p.state.HighWatermark < p.state.Next && !planted.LoadUncommitted.On():
 		return false
 	case l == nil:
 		return p.state.Role.Kind == engine.RoleSole && p.state.Role.Epoch == w.LeaderEpoch
@@ -119,7 +120,7 @@ func (l *leader) confirmed(ticket uint64) bool {
 	if silent > 0 && !p.confirming {
 		p.confirming, n.confirming = true, append(n.confirming, p)
 	}
-	if !successor && len(p.meta.ELR) == 0 {
+	if !successor && len(p.meta.ELR) == 0 || planted.SkipConfirmation.On() {
 		return true
 	}
 	return (!successor || silent < int(p.meta.MinISR)) && n.options.LeaseValid()

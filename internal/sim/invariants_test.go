@@ -1,0 +1,29 @@
+package sim
+
+import "fmt"
+
+// invariant names a row of the table in docs/internals/testing.md.
+type invariant string
+
+const (
+	oneLeader     invariant = "one-leader"
+	acknowledged  invariant = "acknowledged"
+	electable     invariant = "electable"
+	agreement     invariant = "agreement"
+	noRegression  invariant = "no-regression"
+	highWatermark invariant = "high-watermark"
+	progress      invariant = "progress"
+	fencing       invariant = "fencing"
+	idempotence   invariant = "idempotence"
+	groupOffsets  invariant = "group-offsets"
+	metadata      invariant = "metadata"
+	deletion      invariant = "deletion"
+	liveness      invariant = "liveness"
+)
+
+// violate ends the run after the current event.
+func (w *world) violate(broken invariant, format string, args ...any) {
+	if w.violated == "" && (w.hunted == "" || w.hunted == broken) {
+		w.violated, w.violation = broken, fmt.Sprintf("%s violated at %v: %s", broken, w.now, fmt.Sprintf(format, args...))
+	}
+}
