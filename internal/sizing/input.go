@@ -49,7 +49,7 @@ var Fields = []Field{
 	{"disks", Count, "1", 1, 1e4, "disks per broker"},
 	{"disk_size", Bytes, "0", 0, huge, "capacity of a disk; 0 reports the capacity needed"},
 	{"disk_throughput", ByteRate, "1GB/s", 1e3, huge, "sequential write throughput of a disk"},
-	{"memory", Bytes, "4GiB", 1, huge, "memory setting of a broker"},
+	{"memory", Bytes, "4GiB", 1e6, huge, "memory setting of a broker"},
 	{"cache_share", Fraction, "50%", 0.01, 1, "share of memory that holds recent records"},
 	{"cores", Number, "8", 0.01, 1e5, "CPU cores per broker"},
 	{"broker_count", Count, "0", 0, 1e6, "evaluate this many brokers; 0 derives the count"},
@@ -79,7 +79,7 @@ var Fields = []Field{
 	{"producer_rate", PerSecond, "1000/s", tiny, 1e12, "records per second of one producer"},
 	{"round_trip", Seconds, "0.5ms", 0, 1e3, "network round-trip time"},
 	{"follower_lag", Seconds, "10ms", 0, 1e11, "usual replication delay"},
-	{"replica_lag_max", Seconds, "30s", 0, 1e11, "replica.lag.time.max.ms"},
+	{"replica_lag_max", Seconds, "10s", 0, 1e11, "replica.lag.time.max.ms"},
 	{"hot_key_share", Fraction, "0", 0, 1, "share of records with the most frequent key"},
 
 	{"broker_price", Dollars, "1", 0, 1e9, "price of a broker per hour"},
@@ -139,6 +139,8 @@ func (in Inputs) set(name, text, source string) error {
 		return fmt.Errorf("%s: must be at most %s", name, field.Unit.Format(field.max))
 	case value < field.min:
 		return fmt.Errorf("%s: must be at least %s", name, field.Unit.Format(field.min))
+	case field.Name == "disk_size" && value > 0 && value < 1e6:
+		return fmt.Errorf("%s: must be 0 or at least 1 MB; give a unit, as in 8TB", name)
 	case value > 0 && value < 1/huge:
 		return fmt.Errorf("%s: %g is too close to zero", name, value)
 	}

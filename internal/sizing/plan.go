@@ -137,7 +137,10 @@ func scarcest(values map[string]float64) (resource string, brokers float64) {
 
 func binding(values map[string]float64) string {
 	resource, brokers := scarcest(values)
-	if ceil(brokers) < values["replicas"] {
+	switch {
+	case max(ceil(brokers), values["replicas"]) < values["zones"]:
+		return "zone count"
+	case ceil(brokers) < values["replicas"]:
 		return "replication factor"
 	}
 	return resource

@@ -73,6 +73,7 @@ func TestGoldenFigures(t *testing.T) {
 		{"tiered", "network", `stored=130e12 tiered_remote=604.8e12 minimum=15 brokers=18 tiered_brokers=18
 			broker_stored=7.2e12 broker_in=500e6 refill_time=14400 cache_window=200`},
 		{"rate=300k ms_per_record=0.4 headroom=0 hot_key_share=30%", "replication factor", "partitions_min=120 hot_backlog=87500"},
+		{"rate=10 replicas=1 zones=3", "zone count", "brokers=3 replica_lag_max=10"},
 		{"cpu_produce=40s", "CPU", "brokers=10"},
 		{"write_amplification=2", "disk throughput", "brokers=12"},
 	} {
@@ -126,7 +127,8 @@ func TestEquivalentUnitsGiveEqualPlans(t *testing.T) {
 
 func TestInvalidInputNamesTheField(t *testing.T) {
 	for word := range strings.FieldsSeq(`rate=0 rate=-1 rate=NaN rate=1e999 rate=1,5 rate=5MB/s nic=10 nic=10GB nic=1Gbps, memory=8Gb
-		retention=7 replicas=2.5 headroom=20 utilization=0 tiered=maybe broker-count=2 replcas=3`) {
+		retention=7 replicas=2.5 headroom=20 utilization=0 tiered=maybe broker-count=2 replcas=3
+		headroom=5 disk-throughput=500mb/s disk-size=8 memory=64`) {
 		name, text, _ := strings.Cut(word, "=")
 		if _, err := Evaluate(Assignment{name, text, "test"}); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", word, err)

@@ -76,8 +76,9 @@ func (u Unit) Parse(text string) (float64, error) {
 	number, err := strconv.ParseFloat(strings.NewReplacer(",", "", "_", "").Replace(parts[1]), 64)
 	factor := u.factor(parts[2])
 	bareZero := number == 0 && parts[2] == ""
+	barePercent := u == Fraction && number > 1 && parts[2] == "" // 5 may mean 5% or 500%
 	value := number * factor
-	if err != nil || factor == 0 && !bareZero || u == Count && value != math.Trunc(value) {
+	if err != nil || barePercent || factor == 0 && !bareZero || u == Count && value != math.Trunc(value) {
 		return 0, invalid
 	}
 	return value, nil
@@ -113,6 +114,8 @@ func (u Unit) dataFactor(suffix string) float64 {
 	isBits := parts[2] != "B"
 	switch {
 	case isRate == (u == Bytes), isBits && u == Bytes:
+		return 0
+	case u == ByteRate && strings.HasSuffix(suffix, "b/s") && suffix == strings.ToLower(suffix): // mb/s may mean MB/s
 		return 0
 	case isBits && u == ByteRate:
 		return factor / 8
