@@ -26,6 +26,9 @@ func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlte
 			answers[i] = b.checkByDefaults(image, &alterations[i])
 		}
 		if answers[i] == nil {
+			answers[i] = b.probeAlteredTier(ctx, &alterations[i])
+		}
+		if answers[i] == nil {
 			command.Resources = append(command.Resources, alterations[i])
 			at = append(at, i)
 		}

@@ -9,6 +9,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/ratelog"
 	"ringlog/internal/replication"
+	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 
@@ -78,6 +79,7 @@ type Broker struct {
 	replication   atomic.Pointer[replication.Service]
 	followerReads bool
 	racks         rackCounters
+	tier          *tier.Tier // set by Start if ringlog.remote.url is
 
 	reconciler    reconciler
 	recompressors recompressors

@@ -16,6 +16,9 @@ func (b *Broker) Defaults() *meta.Defaults { return b.view.Load().defaults }
 // logConfig is what an engine log needs to know of a topic's configuration. Where zero is a topic's
 // "at once" or "nothing", it is the engine's "not said": one stands for it, which is the same to anybody.
 func logConfig(c *meta.TopicConfig) engine.LogConfig {
+	if c.Tier.Enabled {
+		return tieredLogConfig(*c)
+	}
 	keep := c.Keep()
 	return engine.LogConfig{
 		SegmentBytes:       c.SegmentBytes,

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,6 +73,9 @@ type Fetch struct {
 	readOf   []int       // of each of Parts, its place in read, or -1
 	started  atomic.Bool // read is handed to the engine
 	answered func(*engine.Read)
+
+	remoteParts []int // the places in Parts that tiered storage serves
+	remote      atomic.Pointer[remoteFetch]
 }
 
 var fetches = sync.Pool{New: func() any {
@@ -99,6 +103,10 @@ func (f *Fetch) Release() {
 	if f.started.Swap(false) {
 		f.read.Release()
 	}
+	if f.remoteParts != nil {
+		f.remoteParts = nil
+		f.remote.Store(nil)
+	}
 	clear(f.Parts)
 	for i := range f.read.Parts {
 		f.read.Parts[i].Log = nil
@@ -116,12 +124,21 @@ func (f *Fetch) Release() {
 // Return gives the memory of all batches back before Release, of those before a slice for good: the
 // others may not be looked at until Lend has brought them again. Return, Lend and Release are
 // called by one goroutine at a time, after Done.
-func (f *Fetch) Return(part, slice int) { f.read.Return(f.readOf[part], slice) }
+func (f *Fetch) Return(part, slice int) {
+	if at, local := slices.BinarySearch(f.partOf, part); local {
+		f.read.Return(at, slice)
+	} else if len(f.partOf) > 0 {
+		f.read.Return(at, 0)
+	}
+}
 
 // Lend brings slice number slice of Parts[part].Batches back after Return, and returns it: it may lie elsewhere than
 // before. nil says that it is not in memory any more, and has to be restored.
 func (f *Fetch) Lend(part, slice int) []byte {
 	at := f.readOf[part]
+	if at < 0 {
+		return f.Parts[part].Batches[slice] // remote batches stay until Release
+	}
 	if !f.read.Lend(at, slice) {
 		return nil
 	}
@@ -161,8 +178,14 @@ func (f *Fetch) Start(ctx context.Context) {
 		}
 		if part.Redirected {
 			ends := log.Frontiers()
-			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, ends.Start
+			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.LogStart(part.Topic, part.Partition, ends.Start)
 			failed = true
+			continue
+		}
+		if f.isRemote(part, log) {
+			if failed = failed || part.Err != nil; part.Err == nil && !part.Diverges {
+				f.remoteParts = append(f.remoteParts, i)
+			}
 			continue
 		}
 		read := f.addRead()
@@ -176,7 +199,11 @@ func (f *Fetch) Start(ctx context.Context) {
 		f.readOf[i] = len(f.partOf)
 		f.partOf = append(f.partOf, i)
 	}
-	if len(f.read.Parts) == 0 {
+	f.startReads(failed)
+}
+
+func (f *Fetch) startReads(failed bool) {
+	if len(f.read.Parts) == 0 && f.remoteParts == nil {
 		f.Done(f)
 		return
 	}
@@ -186,6 +213,10 @@ func (f *Fetch) Start(ctx context.Context) {
 		f.read.BytesMin, f.read.Wait = 0, 0
 	}
 	f.read.Done, f.read.SkipRemoved = f.answered, f.SkipRemoved
+	if f.remoteParts != nil {
+		f.startRemote(failed)
+		return
+	}
 	f.started.Store(true)
 	f.broker.engine.Read(&f.read)
 }
@@ -207,7 +238,9 @@ func (f *Fetch) addRead() *engine.ReadPart {
 // have no effect: who cannot exclude that calls it again after Start. REQUIRES:
 // Release was not called.
 func (f *Fetch) Cancel() {
-	if f.started.Load() {
+	if remote := f.remote.Load(); remote != nil {
+		remote.cancel()
+	} else if f.started.Load() {
 		f.broker.engine.Cancel(&f.read)
 	}
 }
@@ -220,6 +253,10 @@ func (f *Fetch) readDone(read *engine.Read) {
 		if f.ReadCommitted && err == nil {
 			to.Aborted, err = abortedIn(from)
 		}
+		if err != nil && f.isRemote(to, from.Log) {
+			continue // deleted locally since Start: the next fetch reads it from tiered storage
+		}
+		start := f.broker.LogStart(to.Topic, to.Partition, from.Frontiers.Start)
 		if f.beyondReplica(from) {
 			err = ErrNotLeader
 		}
@@ -232,7 +269,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		}
 		if err != nil {
 			if errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset < from.Frontiers.Start {
-				f.broker.lag.fell(from.Log.ID(), from.Offset, from.Frontiers.Start)
+				f.broker.lag.fell(from.Log.ID(), from.Offset, start)
 			}
 			to.Err = err
 			to.countFetch()
@@ -243,7 +280,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 			to.Batches, to.Bytes = from.Batches, from.Bytes
 		}
 		to.countFetch()
-		to.HighWatermark, to.Start = from.Frontiers.HighWatermark, from.Frontiers.Start
+		to.HighWatermark, to.Start = from.Frontiers.HighWatermark, start
 		to.LastStable = from.Frontiers.Stable
 	}
 	f.countRack()

@@ -39,6 +39,13 @@ var noOffset = ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 // timestamp is at least the one given, exactly, also inside a compressed batch.
 // Nothing at or above the high watermark is found.
 func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
+	if topic.Config.Tier.Enabled {
+		return b.listTieredOffset(ctx, topic, partition, leaderEpoch, timestamp)
+	}
+	return b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
+}
+
+func (b *Broker) listLocalOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
 	log, err := b.leaderLog(topic, partition, leaderEpoch)
 	if err != nil {
 		return noOffset, err
@@ -61,7 +68,7 @@ func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leader
 		epoch, err := b.epochAt(ctx, id, start, topic.Partitions[partition].LeaderEpoch)
 		return ListedOffset{Offset: start, Timestamp: -1, LeaderEpoch: epoch}, err
 	case timestamp == TimestampLatestTiered, timestamp == TimestampPendingUpload:
-		return noOffset, nil // no tier: nothing was ever uploaded to it
+		return noOffset, nil
 	case timestamp == TimestampMax:
 		return b.offsetOfMaxTimestamp(ctx, log, id)
 	case timestamp < 0:
@@ -311,10 +318,12 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 	return found, end, err
 }
 
-// Status describes a partition's log.
+// Status describes a partition's log, including the segments in tiered storage.
 func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (engine.LogStatus, error) {
 	if _, ok := topic.Partition(partition); !ok {
 		return engine.LogStatus{}, ErrUnknownPartition
 	}
-	return b.engine.Status(ctx, b.logID(&topic.Partitions[partition]))
+	status, err := b.engine.Status(ctx, b.logID(&topic.Partitions[partition]))
+	b.addRemoteSegments(topic, partition, &status)
+	return status, err
 }

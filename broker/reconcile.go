@@ -63,6 +63,9 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	for topic := range image.Topics() {
 		delta.TopicsCreated = append(delta.TopicsCreated, topic)
 	}
+	if err := b.openTier(image); err != nil {
+		return err
+	}
 	if err := b.startReplication(image); err != nil {
 		return err
 	}
@@ -76,6 +79,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	b.complainUnknown(image)
 	r.retry.Add(1)
 	go r.retryOffline()
+	r.retry.Go(b.runTier)
 	b.lag.start()
 	return nil
 }

@@ -36,6 +36,9 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if offset < 0 || offset > frontiers.HighWatermark {
 		return -1, fmt.Errorf("%w: %d, the high watermark of %s-%d is %d", ErrOffsetOutOfRange, offset, topic.Name, partition, frontiers.HighWatermark)
 	}
+	if err := b.trimRemote(ctx, topic, partition, offset); err != nil {
+		return -1, err
+	}
 	if offset > frontiers.Start {
 		if err := b.engine.AdvanceStart(ctx, b.logID(&topic.Partitions[partition]), offset); err != nil {
 			return -1, err
@@ -44,5 +47,5 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if err := b.awaitReplicas(ctx, topic.Topic, partition, replication.Wait{Start: offset, Timeout: replicaWaitTimeout}); err != nil {
 		return -1, err
 	}
-	return log.Frontiers().Start, nil
+	return b.LogStart(topic, partition, log.Frontiers().Start), nil
 }

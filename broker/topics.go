@@ -64,6 +64,9 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 			continue
 		}
 		topic, err := b.newTopic(&specs[i])
+		if err == nil {
+			err = b.probeTier(ctx, topic.Configs)
+		}
 		if err != nil {
 			answers[i].Err = err
 			continue

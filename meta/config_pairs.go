@@ -16,6 +16,9 @@ const (
 // the broker that is asked knows its defaults, so this is no part of CheckTopicConfigs and CheckAlteration.
 // A topic that sets neither of a pair is not at fault.
 func (d *Defaults) CheckTopicPairs(configs map[string]string) error {
+	if err := d.checkTier(configs); err != nil {
+		return err
+	}
 	_, least := configs[compactionLagMin]
 	_, most := configs[compactionLagMax]
 	if !least && !most {
@@ -28,6 +31,9 @@ func (d *Defaults) CheckTopicPairs(configs map[string]string) error {
 func (d *Defaults) CheckAlteredPairs(image *Image, a *ConfigAlteration) error {
 	configs, err := image.configsOf(a)
 	if err != nil {
+		return err
+	}
+	if err := d.checkTierDisabled(configs, a.changed(configs)); err != nil {
 		return err
 	}
 	return d.CheckTopicPairs(a.changed(configs))

@@ -65,7 +65,7 @@ func TestAConfigurationIsAcceptedOnlyIfItWorks(t *testing.T) {
 		{"compression.gzip.level", "10", "at most 9"},
 		{"remote.storage.enable", "false", accepted},
 		{"remote.storage.enable", "FALSE", accepted},
-		{"remote.storage.enable", "true", "not there yet"},
+		{"remote.storage.enable", "true", accepted},
 		{"remote.storage.enable", "yes", "true or false"},
 		{"local.retention.ms", "-2", accepted},
 		{"local.retention.ms", "5", accepted},

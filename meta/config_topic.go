@@ -4,8 +4,6 @@ import (
 	"slices"
 )
 
-const withoutTier = "tiered storage is not there yet, so only the default is accepted"
-
 const maxLong = "9223372036854775807"
 
 // same, inLog and inCleaner name synonyms the way Kafka does.
@@ -114,7 +112,7 @@ var replicationConfigs = []*ConfigKey{
 }
 
 var tierConfigs = []*ConfigKey{
-	{Name: "remote.storage.enable", Type: ConfigBoolean, Default: "false", unsupported: withoutTier,
+	{Name: "remote.storage.enable", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether sealed segments are copied to tiered storage."},
 	{Name: "local.retention.ms", Type: ConfigLong, Default: "-2", check: atLeast(-2), Synonyms: inLog("local.retention.ms"),
 		Documentation: "How many milliseconds a copied segment stays on local disk; -2 follows retention.ms."},
@@ -125,7 +123,7 @@ var tierConfigs = []*ConfigKey{
 	{Name: "remote.log.delete.on.disable", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether what is in tiered storage is deleted when remote.storage.enable is turned off."},
 	{Name: "remote.copy.lag.ms", Type: ConfigLong, Default: "0", check: atLeast(-1),
-		Documentation: "How many milliseconds after it was sealed a segment is copied (KIP-1241); -1 follows local.retention.ms."},
+		Documentation: "Accepted without effect: segments are uploaded as soon as they are sealed."},
 	{Name: "remote.copy.lag.bytes", Type: ConfigLong, Default: "-1", check: atLeast(-1),
-		Documentation: "How many bytes must follow a segment before it is copied (KIP-1241); -1 follows local.retention.bytes."},
+		Documentation: "Accepted without effect, like remote.copy.lag.ms."},
 }

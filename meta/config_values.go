@@ -209,6 +209,7 @@ type TopicConfig struct {
 	RetentionByRecord        bool    // ringlog.retention.timestamp is record
 	CompressionLevel         int     // compression.<type>.level; 0 for a type without levels
 	DecompressedRecordMax    int64   // max.decompressed.message.bytes; 0 is no limit
+	Tier                     TierConfig
 }
 
 // Topic returns what holds on topic, of which only Configs is asked. It parses
@@ -243,6 +244,7 @@ func (d *Defaults) Topic(topic *Topic) TopicConfig {
 		RetentionByRecord:        v.text("ringlog.retention.timestamp") == "record",
 		CompressionLevel:         v.compressionLevel(),
 		DecompressedRecordMax:    v.limit("max.decompressed.message.bytes"),
+		Tier:                     v.tier(),
 	}
 }
 

@@ -20,6 +20,7 @@ type section struct {
 var sections = []section{
 	{1, hasBrokerDetails, encodeBrokerDetails, decodeBrokerDetails},
 	{2, (*Image).Clustered, encodeCluster, decodeCluster},
+	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
@@ -38,6 +39,7 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindReportLogs:         decodeReportLogs,
 	kindElectLeaders:       decodeElectLeaders,
 	kindReassignPartitions: decodeReassignPartitions,
+	kindChangeRemoteLog:    decodeChangeRemoteLog,
 }
 
 func presentSections(image *Image) []section {

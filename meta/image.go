@@ -26,6 +26,7 @@ type Image struct {
 	brokerConfigs  []*BrokerConfigs // in id order, EveryBroker first
 	groupConfigs   []*GroupConfigs  // in the order of the groups' ids
 	growths        []*Growth        // in the order of topic ids
+	remoteLogs     []*RemoteLog     // by topic id and partition
 	partitions     int              // of all topics
 	replicas       map[int32]int    // how many each broker holds; copied when changed
 	placements     uint64           // partitions ever placed; where the next one starts

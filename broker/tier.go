@@ -1,0 +1,173 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/objstore"
+	"ringlog/internal/tier"
+	"ringlog/meta"
+	"ringlog/replica"
+)
+
+const (
+	remoteCommitTimeout = 10 * time.Second
+	// remoteStateTimeout bounds how long a new replica waits for the store before it starts without producer state.
+	remoteStateTimeout = 5 * time.Second
+)
+
+var errNoRemoteStore = fmt.Errorf("%w: ringlog.remote.url is not set on this broker", ErrUnreadable)
+
+// Tier returns the broker's tiered storage, or nil if it has none. REQUIRES: Start has returned.
+func (b *Broker) Tier() *tier.Tier { return b.tier }
+
+// openTier rejects a malformed configuration. An unreachable store does not keep a broker from starting.
+func (b *Broker) openTier(image *meta.Image) error {
+	d := b.options.Defaults
+	config := objstore.Config{
+		URL: configText(d, "ringlog.remote.url"), Endpoint: configText(d, "ringlog.remote.endpoint"),
+		Region: configText(d, "ringlog.remote.region"), Credentials: configText(d, "ringlog.remote.credentials"),
+	}
+	if config.URL == "" {
+		for topic := range image.Topics() {
+			if enablesTier(topic.Configs) {
+				return fmt.Errorf("topic %s uses tiered storage, but ringlog.remote.url is not set", topic.Name)
+			}
+		}
+		return nil
+	}
+	store, err := objstore.Open(config)
+	if err != nil {
+		return err
+	}
+	producers := replica.Options{ProducerExpiration: time.Duration(configInteger(d, "producer.id.expiration.ms")) * time.Millisecond}
+	b.tier = tier.New(b.closing, tier.Options{
+		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: configInteger(d, "ringlog.remote.cache.bytes"),
+		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, Logger: b.log,
+		NewReplica:   func() engine.Replica { return replica.New(producers) },
+		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
+		DownloadRate: func() int64 { return configInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
+	})
+	return nil
+}
+
+func (b *Broker) runTier() {
+	if b.tier != nil {
+		interval := time.Duration(configInteger(b.options.Defaults, "remote.log.manager.task.interval.ms")) * time.Millisecond
+		b.tier.Run(b.closing, interval, b.tieredPartitions)
+	}
+}
+
+func (b *Broker) tieredPartitions() (led []tier.Partition) {
+	image := b.Image()
+	for found, p := range image.Partitions() {
+		topic, err := b.TopicByID(found.ID)
+		if err != nil || !topic.Config.Tier.Enabled && image.RemoteLog(topic.ID, p.ID).Version == 0 {
+			continue
+		}
+		if log, err := b.leaderLog(topic, p.ID, LeaderEpochAny); err == nil {
+			led = append(led, tier.Partition{Topic: topic.Topic, ID: p.ID, Config: topic.Config, Log: tieredLog{b, log}})
+		}
+	}
+	return led
+}
+
+func (b *Broker) commitRemote(ctx context.Context, change meta.ChangeRemoteLog) error {
+	ctx, cancel := context.WithTimeout(ctx, remoteCommitTimeout)
+	defer cancel()
+	result, err := b.options.Controller.Propose(ctx, change)
+	if err != nil {
+		return err
+	}
+	return b.awaitIndex(ctx, result.(meta.ChangeRemoteLogResult).Index)
+}
+
+// trimRemote is the remote part of DeleteRecords. It needs no request to the store.
+func (b *Broker) trimRemote(ctx context.Context, topic *Topic, partition int32, offset int64) error {
+	remote := b.remoteLog(topic, partition)
+	if !topic.Config.Tier.Enabled || offset <= remote.Start {
+		return nil
+	}
+	remote.Start = offset
+	if err := b.commitRemote(ctx, meta.ChangeRemoteLog{Op: meta.RemoteTrim, LeaderEpoch: topic.Partitions[partition].LeaderEpoch, Log: remote}); err != nil {
+		return fmt.Errorf("%w: %v", ErrNotLeader, err)
+	}
+	return nil
+}
+
+// remoteLog returns the readable remote part of a partition. Read the local start offset first: the result then covers
+// everything that the leader has deleted locally.
+func (b *Broker) remoteLog(topic *Topic, partition int32) meta.RemoteLog {
+	if !topic.Config.Tier.Enabled {
+		return meta.RemoteLog{}
+	}
+	return b.Image().RemoteLog(topic.ID, partition)
+}
+
+// LogStart returns the first offset in either tier, given the start of the local log.
+func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64 {
+	if remote := b.remoteLog(topic, partition); !remote.Empty() {
+		return min(remote.Start, localStart)
+	}
+	return localStart
+}
+
+// addRemoteSegments extends the status of a local log by the segments that are only in tiered storage.
+func (b *Broker) addRemoteSegments(topic *Topic, partition int32, status *engine.LogStatus) {
+	if remote := b.remoteLog(topic, partition); b.tier != nil && !remote.Empty() && len(status.Segments) > 0 {
+		older := b.tier.Segments(remote, status.Segments[0].BaseOffset)
+		for i := range older {
+			status.Bytes += older[i].Bytes
+		}
+		status.Segments = append(older, status.Segments...)
+	}
+}
+
+// resetState finds the epochs and producer state with which a new replica starts at offset.
+func (b *Broker) resetState(topic meta.TopicID, partition int32, offset int64, done func(engine.Reset)) {
+	if b.tier == nil || b.Image().RemoteLog(topic, partition).Empty() {
+		done(engine.Reset{Offset: offset})
+		return
+	}
+	go func() {
+		ctx, cancel := context.WithTimeout(b.closing, remoteStateTimeout)
+		defer cancel()
+		behind := b.await(ctx, func(image *meta.Image) bool { return image.RemoteLog(topic, partition).End >= offset })
+		state, err := b.tier.State(ctx, b.Image().RemoteLog(topic, partition), offset)
+		if err = errors.Join(behind, err); err != nil {
+			b.limitedLogger.Warn("cannot load producer state from tiered storage; the replica starts without it", "id", topic, "partition", partition, "error", err)
+			state = engine.Reset{Offset: offset}
+		}
+		done(state)
+	}()
+}
+
+const remoteStorageEnable = "remote.storage.enable"
+
+func enablesTier(configs map[string]string) bool {
+	return strings.EqualFold(strings.TrimSpace(configs[remoteStorageEnable]), "true")
+}
+
+// probeTier rejects configs that enable tiered storage while the store does not work.
+func (b *Broker) probeTier(ctx context.Context, configs map[string]string) error {
+	if b.tier == nil || !enablesTier(configs) {
+		return nil
+	}
+	if err := b.tier.Probe(ctx); err != nil {
+		return &meta.ConfigError{Name: remoteStorageEnable, Value: "true", Reason: "tiered storage is unavailable: " + err.Error()}
+	}
+	return nil
+}
+
+func (b *Broker) probeAlteredTier(ctx context.Context, a *meta.ConfigAlteration) error {
+	at := slices.IndexFunc(a.Changes, func(c meta.ConfigChange) bool { return c.Name == remoteStorageEnable })
+	if topic, ok := b.Image().TopicByID(a.Topic); at < 0 || !ok || enablesTier(topic.Configs) {
+		return nil
+	}
+	return b.probeTier(ctx, map[string]string{remoteStorageEnable: a.Changes[at].Value})
+}

@@ -1,0 +1,139 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/tier"
+)
+
+const (
+	// remotePartsMax bounds the partitions that one fetch downloads for. Each contributes at most one block.
+	remotePartsMax = 8
+	// remoteAheadBlocks is the read-ahead that the remote parts of a fetch share.
+	remoteAheadBlocks = 8
+	// remoteWaitMin is how long a fetch without local parts waits for the store, even if it asked for less.
+	remoteWaitMin = 500 * time.Millisecond
+)
+
+// remoteFetch is the state of a fetch that has parts in tiered storage.
+type remoteFetch struct {
+	cancel    context.CancelFunc
+	localDone chan struct{}
+}
+
+// isRemote reports whether a part's offset is only in tiered storage, and then sets its positions. Followers
+// do not serve such offsets: their metadata may be older than their log's start.
+func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
+	if !part.Topic.Config.Tier.Enabled {
+		return false
+	}
+	b, ends := f.broker, log.Frontiers()
+	start := b.LogStart(part.Topic, part.Partition, ends.Start)
+	switch {
+	case part.Offset >= ends.Start:
+		return false
+	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
+		part.Err = ErrNotLeader
+	case part.Offset < start:
+		return false
+	case b.tier == nil:
+		part.Err = errNoRemoteStore
+	default:
+		part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, start
+	}
+	return true
+}
+
+// startRemote starts the local read, and a goroutine that responds as soon as either tier has a result.
+func (f *Fetch) startRemote(failed bool) {
+	wait := f.read.Wait
+	if len(f.read.Parts) == 0 && !failed {
+		wait = max(wait, remoteWaitMin)
+	}
+	ctx, cancel := context.WithTimeout(f.broker.closing, wait)
+	remote := &remoteFetch{cancel: cancel}
+	f.remote.Store(remote)
+	if len(f.read.Parts) > 0 {
+		remote.localDone = make(chan struct{})
+		f.read.Done = func(*engine.Read) { close(remote.localDone) }
+		f.started.Store(true)
+		f.broker.engine.Read(&f.read)
+	}
+	go func() {
+		defer cancel()
+		f.awaitRemote(ctx, remote.localDone)
+		if remote.localDone != nil {
+			f.broker.engine.Cancel(&f.read)
+			<-remote.localDone
+		}
+		f.fitRemote()
+		f.readDone(&f.read)
+	}()
+}
+
+func (f *Fetch) awaitRemote(ctx context.Context, localDone <-chan struct{}) {
+	for loaded := f.broker.tier.Loaded(); !f.readRemote(); loaded = f.broker.tier.Loaded() {
+		select {
+		case <-loaded:
+		case <-localDone:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// readRemote fills remote parts from the cache and reports whether any has a result.
+func (f *Fetch) readRemote() (ready bool) {
+	active := 0
+	for _, i := range f.remoteParts {
+		part := &f.Parts[i]
+		err := f.readRemotePart(part)
+		if !errors.Is(err, tier.ErrPending) {
+			part.Err, ready = err, true
+		}
+		if part.Err != nil {
+			part.HighWatermark, part.LastStable, part.Start = -1, -1, -1
+		} else if active++; active == remotePartsMax {
+			break
+		}
+	}
+	return ready
+}
+
+func (f *Fetch) readRemotePart(part *FetchPart) error {
+	remote := f.broker.remoteLog(part.Topic, part.Partition)
+	if part.Offset < remote.Start {
+		return ErrOffsetOutOfRange
+	}
+	chunk, err := f.broker.tier.Read(remote, part.Offset, min(part.BytesMax, f.read.BytesMax), remoteAheadBlocks/len(f.remoteParts))
+	if err != nil {
+		return err
+	}
+	if part.Batches, part.Bytes = [][]byte{chunk.Batches}, len(chunk.Batches); f.ReadCommitted {
+		part.Aborted = chunk.Aborted
+	}
+	return nil
+}
+
+// fitRemote drops the remote results that exceed the limits, except in the first non-empty part (KIP-74).
+func (f *Fetch) fitRemote() {
+	room, first := f.read.BytesMax, slices.IndexFunc(f.Parts, func(p FetchPart) bool { return p.Bytes > 0 })
+	for i := range f.read.Parts {
+		if bytes := f.read.Parts[i].Bytes; bytes > 0 {
+			room, first = room-bytes, min(first, f.partOf[i])
+		}
+	}
+	for _, i := range f.remoteParts {
+		part := &f.Parts[i]
+		if i != first && part.Bytes > min(room, part.BytesMax) {
+			part.Batches, part.Bytes, part.Aborted = nil, 0, nil
+		}
+		room -= part.Bytes
+		part.countFetch()
+	}
+}

@@ -1,0 +1,59 @@
+package broker
+
+import (
+	"context"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// tieredLogConfig leaves deletion to package tier. Segments still roll in time to be uploaded and deleted.
+func tieredLogConfig(c meta.TopicConfig) engine.LogConfig {
+	local := c.Tier.LocalMillis
+	c.Tier = meta.TierConfig{}
+	config := logConfig(&c)
+	config.Delete, config.Compact = false, false
+	if local >= 0 {
+		config.SegmentMillis = min(config.SegmentMillis, oneForZero(local))
+	}
+	return config
+}
+
+// tieredLog implements tier.Log.
+type tieredLog struct {
+	broker *Broker
+	log    *engine.Log
+}
+
+func (l tieredLog) Status(ctx context.Context) (engine.LogStatus, error) {
+	return l.broker.engine.Status(ctx, l.log.ID())
+}
+
+// Read copies, so that a slow store pins none of the engine's memory.
+func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax int) ([]byte, error) {
+	for {
+		read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytesMax}}, BytesMax: bytesMax, Aside: true}
+		if err := l.broker.awaitRead(ctx, read); err != nil {
+			return nil, err
+		}
+		part := &read.Parts[0]
+		for _, batches := range part.Batches {
+			dst = append(dst, batches...)
+		}
+		final := part.Bytes > 0 || offset >= part.Frontiers.HighWatermark
+		if read.Release(); final {
+			return dst, nil
+		}
+		sleep(ctx, emptyAnswerPause)
+	}
+}
+
+func (l tieredLog) Aborted(from, to int64) []engine.AbortedTxn { return l.log.Aborted(nil, from, to) }
+
+func (l tieredLog) EpochEnd(ctx context.Context, epoch int32) (int32, int64, error) {
+	return l.broker.engine.EpochEnd(ctx, l.log.ID(), epoch)
+}
+
+func (l tieredLog) AdvanceStart(ctx context.Context, offset int64) error {
+	return l.broker.engine.AdvanceStart(ctx, l.log.ID(), offset)
+}

@@ -1,0 +1,82 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ringlog/internal/tier"
+	"ringlog/record"
+)
+
+// remoteLookupTimeout is the default of Kafka's remote.list.offsets.request.timeout.ms.
+const remoteLookupTimeout = 30 * time.Second
+
+// listTieredOffset is ListOffset across both tiers. It searches the local log first, so that a concurrent local deletion hides nothing.
+func (b *Broker) listTieredOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
+	local, err := b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
+	for errors.Is(err, ErrOffsetOutOfRange) && ctx.Err() == nil {
+		local, err = b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
+	}
+	if err != nil {
+		return noOffset, err
+	}
+	localStart := topic.localLog(partition).Frontiers().Start
+	switch remote := b.remoteLog(topic, partition); {
+	case remote.Empty():
+	case timestamp == TimestampLatestTiered:
+		return ListedOffset{remote.End - 1, -1, remote.EndEpoch}, nil
+	case timestamp == TimestampPendingUpload:
+		return ListedOffset{remote.End, -1, -1}, nil
+	case remote.Start >= localStart:
+	case timestamp == TimestampEarliest: // without the epoch, which would take a request to the store
+		return ListedOffset{remote.Start, -1, -1}, nil
+	case timestamp >= 0 || timestamp == TimestampMax:
+		if b.tier == nil {
+			return noOffset, errNoRemoteStore
+		}
+		ctx, cancel := context.WithTimeoutCause(ctx, remoteLookupTimeout, fmt.Errorf("%w: tiered storage does not respond", ErrUnreadable))
+		defer cancel()
+		s := timeSearch{found: local, timestamp: timestamp, start: remote.Start}
+		err := b.tier.Search(ctx, remote, tier.Search{End: localStart, LatestFirst: timestamp == TimestampMax, Wanted: s.wanted, Visit: s.visit})
+		return s.found, err
+	}
+	return local, nil
+}
+
+// timeSearch improves on the result of a lookup by timestamp.
+type timeSearch struct {
+	found            ListedOffset
+	timestamp, start int64
+}
+
+// wanted reports whether records from offset first on, with this largest timestamp, may include a better result.
+func (s *timeSearch) wanted(first, latest int64) bool {
+	if s.timestamp == TimestampMax {
+		return latest > s.found.Timestamp || latest == s.found.Timestamp && first < s.found.Offset
+	}
+	return latest >= s.timestamp && (s.found == noOffset || first < s.found.Offset)
+}
+
+func (s *timeSearch) visit(batch record.Batch) (err error) {
+	candidate, ok := ListedOffset{LeaderEpoch: batch.LeaderEpoch()}, false
+	if s.timestamp == TimestampMax {
+		candidate.Offset, candidate.Timestamp, ok, err = maxTimestamp(batch, s.start)
+	} else {
+		candidate.Offset, candidate.Timestamp, ok, err = findTimestamp(batch, s.timestamp, s.start)
+	}
+	if ok && s.wanted(candidate.Offset, candidate.Timestamp) {
+		s.found = candidate
+	}
+	return err
+}
+
+// remoteTimestamp returns the timestamp of the first remote record from offset on, once its block is cached.
+func (b *Broker) remoteTimestamp(topic *Topic, partition int32, offset int64) (millis int64, ok bool) {
+	chunk, err := b.tier.Read(b.remoteLog(topic, partition), offset, 1, 0)
+	if err == nil {
+		_, millis, ok, err = findTimestamp(chunk.Batches, 0, offset)
+	}
+	return millis, ok && err == nil
+}

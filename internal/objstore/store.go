@@ -1,0 +1,49 @@
+// Package objstore stores immutable objects in S3 or in a directory.
+package objstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/url"
+	"path/filepath"
+	"sync/atomic"
+)
+
+// ErrMissing is returned when an object does not exist or is shorter than the requested range.
+var ErrMissing = errors.New("object is missing or truncated")
+
+// Object names a stored object or, if Upload is set, an unfinished upload.
+type Object struct{ Key, Upload string }
+
+// Store is safe for concurrent use. Keys are slash-separated paths.
+type Store interface {
+	// Put stores body durably. The object appears whole or not at all.
+	Put(ctx context.Context, key string, body io.Reader) error
+	// ReadAt fills dst from position on.
+	ReadAt(ctx context.Context, key string, dst []byte, position int64) error
+	// List returns the objects and unfinished uploads below prefix, which ends in a slash.
+	List(ctx context.Context, prefix string) ([]Object, error)
+	// Delete succeeds if the object is already gone.
+	Delete(ctx context.Context, object Object) error
+	// Requests returns the store's counters.
+	Requests() *Requests
+}
+
+// Requests counts the requests sent to a store, including retries.
+type Requests struct{ Put, Get, List, Delete atomic.Int64 }
+
+// Config holds the values of the ringlog.remote settings.
+type Config struct{ URL, Endpoint, Region, Credentials string }
+
+// Open checks the configuration and returns its store, without contacting it.
+func Open(config Config) (Store, error) {
+	switch u, err := url.Parse(config.URL); {
+	case err != nil || u.User != nil || u.RawQuery != "" || u.Fragment != "":
+	case u.Scheme == "s3" && u.Host != "":
+		return openS3(u, config)
+	case u.Scheme == "file" && u.Host == "" && filepath.IsAbs(u.Path):
+		return &directory{root: filepath.Clean(u.Path)}, nil
+	}
+	return nil, errors.New("ringlog.remote.url: expected s3://bucket/prefix or file:///directory, without credentials or a query")
+}

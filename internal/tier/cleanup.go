@@ -1,0 +1,94 @@
+package tier
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/internal/objstore"
+	"ringlog/meta"
+)
+
+const (
+	deletesParallel = 8
+	// purgeGrace is how long a deleted topic is watched for uploads that were still in flight.
+	purgeGrace = 2 * objstore.RequestTimeout
+)
+
+func (t *Tier) deleteAll(ctx context.Context, objects []objstore.Object) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(deletesParallel)
+	for _, object := range objects {
+		group.Go(func() error { return t.options.Store.Delete(ctx, object) })
+	}
+	return group.Wait()
+}
+
+// unreferenced lists the objects that the log does not use: orphans, which no commit can adopt any more, and those
+// written for the next version.
+func (t *Tier) unreferenced(ctx context.Context, log meta.RemoteLog, segments catalogue) (orphans, uncommitted []objstore.Object, err error) {
+	objects, err := t.options.Store.List(ctx, t.prefix(log))
+	used := map[string]bool{t.catalogueKey(log): true}
+	for _, s := range segments {
+		used[t.segmentKey(log, s)] = true
+	}
+	for _, object := range objects {
+		switch version, ok := versionOf(object.Key); {
+		case !ok || used[object.Key] && object.Upload == "":
+		case version <= log.Version:
+			orphans = append(orphans, object)
+		case version == log.Version+1:
+			uncommitted = append(uncommitted, object)
+		}
+	}
+	return orphans, uncommitted, err
+}
+
+// sweep deletes what interrupted uploads and deletions left behind.
+func (r *round) sweep(ctx context.Context) error {
+	if !r.dirty || r.remote.Version == 0 {
+		return nil
+	}
+	orphans, uncommitted, err := r.unreferenced(ctx, r.remote, r.segments)
+	if err == nil && len(uncommitted) > 0 { // their commit may still be in flight: take its version
+		err = r.commit(ctx, meta.RemoteCommit, r.next(), r.segments)
+	}
+	if err != nil {
+		return err
+	}
+	return r.deleteAll(ctx, slices.Concat(orphans, uncommitted))
+}
+
+// purge deletes the objects of deleted topics, on the controller. since holds when each topic was first seen deleted.
+func (t *Tier) purge(ctx context.Context, since map[meta.TopicID]time.Time) map[meta.TopicID]time.Time {
+	image, deleted := t.options.Image(), map[meta.TopicID]time.Time{}
+	if image.Clustered() && image.ControllerID != t.options.NodeID {
+		return nil
+	}
+	for _, log := range image.RemoteLogs() {
+		if _, exists := image.TopicByID(log.Topic); exists || !deleted[log.Topic].IsZero() {
+			continue
+		}
+		if deleted[log.Topic] = since[log.Topic]; since[log.Topic].IsZero() {
+			deleted[log.Topic] = time.Now()
+		}
+		if err := t.purgeTopic(ctx, *log, time.Since(deleted[log.Topic]) > purgeGrace); err != nil && ctx.Err() == nil {
+			t.failures.Add(1)
+			t.log.Error("cannot delete the objects of a deleted topic", "id", log.Topic, "error", err)
+		}
+	}
+	return deleted
+}
+
+func (t *Tier) purgeTopic(ctx context.Context, log meta.RemoteLog, final bool) error {
+	objects, err := t.options.Store.List(ctx, t.topicPrefix(log.Topic))
+	if err != nil {
+		return err
+	}
+	if err := t.deleteAll(ctx, objects); err != nil || !final {
+		return err
+	}
+	return t.options.Commit(ctx, meta.ChangeRemoteLog{Op: meta.RemoteForget, Log: log})
+}

@@ -1,0 +1,111 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"ringlog/engine"
+	local "ringlog/engine/segment"
+	"ringlog/meta"
+)
+
+func (t *Tier) download(ctx context.Context, key string, position, bytes int64) ([]byte, error) {
+	data := make([]byte, bytes)
+	if err := t.options.Store.ReadAt(ctx, key, data, position); err != nil {
+		return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, err)
+	}
+	return data, nil
+}
+
+func (t *Tier) downloadFrame(ctx context.Context, key string, position, bytes int64) *frameReader {
+	data, err := t.download(ctx, key, position, bytes)
+	if err != nil {
+		return &frameReader{err: err}
+	}
+	return openFrame(key, data)
+}
+
+func (t *Tier) downloadCatalogue(ctx context.Context, log meta.RemoteLog) (catalogue, error) {
+	r := t.downloadFrame(ctx, t.catalogueKey(log), 0, frameBytes+countBytes+log.Segments*segmentBytes)
+	segments := readList[segment](r)
+	return segments, r.err
+}
+
+func (t *Tier) downloadIndex(ctx context.Context, key string, s segment) (index, error) {
+	r := t.downloadFrame(ctx, key, s.Bytes, int64(s.IndexBytes))
+	x := index{readList[block](r), readList[engine.AbortedTxn](r)}
+	return x, r.err
+}
+
+// downloadState returns the leader epochs and producer state at the end of a segment, if it has them.
+func (t *Tier) downloadState(ctx context.Context, key string, s segment) (engine.Reset, error) {
+	if s.StateBytes == 0 {
+		return engine.Reset{Offset: s.Next}, nil
+	}
+	r := t.downloadFrame(ctx, key, s.Bytes+int64(s.IndexBytes), int64(s.StateBytes))
+	state := engine.Reset{Offset: s.Next, Epochs: readList[local.Epoch](r), Snapshot: readList[byte](r)}
+	return state, r.err
+}
+
+func (t *Tier) downloadBlock(ctx context.Context, key string, b block) ([]byte, error) {
+	if err := t.downloads.wait(ctx, int(b.Bytes)); err != nil {
+		return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, err)
+	}
+	data, err := t.download(ctx, key, b.Position, int64(b.Bytes))
+	if err == nil && crc32.Checksum(data, castagnoli) != b.Checksum {
+		return nil, fmt.Errorf("%w: object %s: checksum mismatch in offsets %d to %d", engine.ErrCorrupt, key, b.Base, b.Next-1)
+	}
+	return data, err
+}
+
+func (t *Tier) catalogue(log meta.RemoteLog) (catalogue, error) {
+	if log.Empty() {
+		return nil, nil
+	}
+	return t.catalogues.get(cacheKey{object: t.catalogueKey(log)}, log.Segments*segmentBytes,
+		func(ctx context.Context) (catalogue, error) { return t.downloadCatalogue(ctx, log) })
+}
+
+func (t *Tier) awaitCatalogue(ctx context.Context, log meta.RemoteLog) (catalogue, error) {
+	return await(ctx, t, func() (catalogue, error) { return t.catalogue(log) })
+}
+
+func (t *Tier) index(key string, s segment) (index, error) {
+	return t.indexes.get(cacheKey{object: key}, int64(s.IndexBytes), func(ctx context.Context) (index, error) { return t.downloadIndex(ctx, key, s) })
+}
+
+func (t *Tier) block(key string, b block) ([]byte, error) {
+	return t.blocks.get(cacheKey{key, b.Position}, int64(b.Bytes), func(ctx context.Context) ([]byte, error) { return t.downloadBlock(ctx, key, b) })
+}
+
+func (t *Tier) loadEnded(err error) {
+	if err != nil && !errors.Is(err, context.Canceled) {
+		t.failures.Add(1)
+		if errors.Is(err, engine.ErrCorrupt) {
+			t.corrupt.Add(1)
+		}
+		t.log.Error("cannot read from tiered storage", "error", err)
+	}
+	t.loaded.fire()
+}
+
+// Loaded returns a channel that is closed when the next download ends. Take it before the call that may return ErrPending.
+func (t *Tier) Loaded() <-chan struct{} { return t.loaded.channel() }
+
+// await repeats try while it returns ErrPending.
+func await[V any](ctx context.Context, t *Tier, try func() (V, error)) (V, error) {
+	for {
+		loaded := t.Loaded()
+		value, err := try()
+		if !errors.Is(err, ErrPending) {
+			return value, err
+		}
+		select {
+		case <-loaded:
+		case <-ctx.Done():
+			return value, context.Cause(ctx)
+		}
+	}
+}

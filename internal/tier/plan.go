@@ -1,0 +1,75 @@
+package tier
+
+import (
+	"math"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/engine/plan"
+	"ringlog/meta"
+)
+
+// localOnly returns the sealed, stable local segments that are not uploaded, and the size of the other local-only
+// data. Replicas roll at different offsets, so the first segment may be a remainder, whose size is an estimate.
+func localOnly(status *engine.LogStatus, remote meta.RemoteLog) (sealed catalogue, otherBytes int64) {
+	from := max(remote.Start, remote.End, status.Frontiers.Start)
+	for i, s := range status.Segments {
+		base := max(s.BaseOffset, from)
+		if base >= s.NextOffset {
+			continue
+		}
+		bytes := int64(float64(s.Bytes) * float64(s.NextOffset-base) / float64(s.NextOffset-s.BaseOffset))
+		if i == len(status.Segments)-1 || s.NextOffset > status.Frontiers.Stable {
+			otherBytes += bytes
+			continue
+		}
+		sealed = append(sealed, segment{Base: base, Next: s.NextOffset, Bytes: bytes, MaxTimestamp: s.MaxTimestamp, CreatedMillis: s.CreatedMillis, AppendedMillis: s.AppendedMillis})
+	}
+	return sealed, otherBytes
+}
+
+// retain returns the start offsets that retention asks for: of the whole log and of its local part.
+func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.RemoteLog, segments catalogue, nowMillis int64) (start, localStart int64) {
+	sealed, otherBytes := localOnly(status, remote)
+	rule := plan.Retain{
+		NowMillis: nowMillis, HighWatermark: math.MaxInt64, Delete: true, ByRecord: config.RetentionByRecord,
+		RetentionMillis: config.Tier.LocalMillis, RetentionBytes: config.Tier.LocalBytes,
+	}
+	inBoth := segments.from(status.Frontiers.Start)
+	rule.LogBytes = inBoth.bytes() + sealed.bytes() + otherBytes
+	localStart = expiredBelow(rule, inBoth)
+
+	segments = segments.from(remote.Start)
+	rule.Delete, rule.RetentionMillis, rule.RetentionBytes = config.Delete, config.Keep().RetentionMillis, config.RetentionBytes
+	rule.LogBytes = segments.bytes() + sealed.bytes() + otherBytes
+	if config.Tier.CopyDisabled { // these will never be uploaded
+		segments = slices.Concat(segments, sealed)
+	}
+	start = max(remote.Start, expiredBelow(rule, segments))
+	return start, max(start, localStart)
+}
+
+// expiredBelow returns the end of the expired prefix of segments, or 0.
+func expiredBelow(rule plan.Retain, segments catalogue) (end int64) {
+	for _, s := range segments {
+		if rule.Count([]plan.Retained{{Bytes: s.Bytes, NextOffset: s.Next, MaxTimestamp: s.MaxTimestamp, AppendedMillis: s.AppendedMillis}}) == 0 {
+			break
+		}
+		end, rule.LogBytes = s.Next, rule.LogBytes-s.Bytes
+	}
+	return end
+}
+
+// below returns a copy of the catalogue that ends at or below offset.
+func (c catalogue) below(offset int64) (kept catalogue) {
+	for _, s := range c {
+		if s.Base >= offset {
+			break
+		}
+		if s.Next > offset {
+			s.Next, s.StateBytes = offset, 0
+		}
+		kept = append(kept, s)
+	}
+	return kept
+}

@@ -1,0 +1,194 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/internal/objstore"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// One commit covers segments up to either limit, and at least one.
+const (
+	commitSegmentsMax = 16
+	commitBytesMax    = 16 << 20
+)
+
+// Log is the local log of a partition.
+type Log interface {
+	Status(ctx context.Context) (engine.LogStatus, error)
+	// Read appends about bytesMax of committed batches, from offset on, to dst.
+	Read(ctx context.Context, dst []byte, offset int64, bytesMax int) ([]byte, error)
+	// Aborted returns the aborted transactions that overlap [from, to).
+	Aborted(from, to int64) []engine.AbortedTxn
+	EpochEnd(ctx context.Context, epoch int32) (int32, int64, error)
+	AdvanceStart(ctx context.Context, offset int64) error
+}
+
+// Partition is a partition that this broker leads.
+type Partition struct {
+	Topic  *meta.Topic
+	ID     int32
+	Config meta.TopicConfig
+	Log    Log
+}
+
+func (p *Partition) leaderEpoch() int32 { return p.Topic.Partitions[p.ID].LeaderEpoch }
+
+// round is one pass of a leader over a partition.
+type round struct {
+	*Tier
+	*Partition
+	status   engine.LogStatus
+	remote   meta.RemoteLog
+	segments catalogue
+	// more says that further segments are ready for upload.
+	more bool
+	// dirty says that the store may hold orphans.
+	dirty bool
+}
+
+func (r *round) run(ctx context.Context) (err error) {
+	r.remote = r.options.Image().RemoteLog(r.Topic.ID, r.ID)
+	if r.status, err = r.Log.Status(ctx); err != nil {
+		return err
+	}
+	if !r.Config.Tier.Enabled {
+		return r.clear(ctx)
+	}
+	if r.segments, err = r.awaitCatalogue(ctx, r.remote); err != nil {
+		return err
+	}
+	// Retention also runs first, so that failing uploads do not keep it from freeing space.
+	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.copy, r.expire, r.sweep} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// next returns the base for a commit.
+func (r *round) next() meta.RemoteLog {
+	next := r.remote
+	next.Version, next.Nonce = next.Version+1, rand.Uint64()
+	return next
+}
+
+// commit stores the catalogue, makes it current and deletes the previous one.
+func (r *round) commit(ctx context.Context, op meta.RemoteLogOp, next meta.RemoteLog, segments catalogue) error {
+	next.Segments, next.Bytes, next.End = int64(len(segments)), segments.bytes(), 0
+	key, old := r.catalogueKey(next), r.remote
+	if len(segments) > 0 {
+		next.End = segments[len(segments)-1].Next
+		if err := r.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, appendList(newFrame(), segments)))); err != nil {
+			return err
+		}
+		r.catalogues.put(cacheKey{object: key}, next.Segments*segmentBytes, segments)
+	}
+	if err := r.options.Commit(ctx, meta.ChangeRemoteLog{Op: op, LeaderEpoch: r.leaderEpoch(), Log: next}); err != nil {
+		r.catalogues.remove(cacheKey{object: key})
+		return err
+	}
+	if r.remote, r.segments = next, segments; old.Segments == 0 {
+		return nil
+	}
+	r.catalogues.remove(cacheKey{object: r.catalogueKey(old)})
+	return r.options.Store.Delete(ctx, objstore.Object{Key: r.catalogueKey(old)})
+}
+
+// clear deletes the remote log of a topic on which tiered storage was turned off.
+func (r *round) clear(ctx context.Context) error {
+	if r.remote.Segments > 0 {
+		r.dirty = true
+		if err := r.commit(ctx, meta.RemoteCommit, r.next(), nil); err != nil {
+			return err
+		}
+	}
+	return r.sweep(ctx)
+}
+
+// diverged reports whether the remote log refers to offsets that the partition has since lost, as after an unclean election.
+func (r *round) diverged(ctx context.Context) (bool, error) {
+	if r.remote.End > r.status.Frontiers.Start {
+		epoch, end, err := r.Log.EpochEnd(ctx, r.remote.EndEpoch)
+		return epoch != r.remote.EndEpoch || end < r.remote.End, err
+	}
+	if r.remote.Start > r.status.Frontiers.Start {
+		_, end, err := r.Log.EpochEnd(ctx, r.remote.StartEpoch)
+		return end < r.remote.Start, err
+	}
+	return false, nil
+}
+
+// rewind cuts a diverged remote log back to the local start, because new records reuse the lost offsets.
+func (r *round) rewind(ctx context.Context) error {
+	if diverged, err := r.diverged(ctx); err != nil || !diverged {
+		return err
+	}
+	next, start := r.next(), r.status.Frontiers.Start
+	r.log.Warn("remote log diverges from the leader's log; uploading again", "topic", r.Topic.Name, "partition", r.ID, "offset", start)
+	segments := r.segments.below(start)
+	if next.Start >= start {
+		next.Start, segments = start, nil
+	}
+	r.dirty = true
+	return r.commit(ctx, meta.RemoteRewind, next, segments)
+}
+
+// copy uploads and commits the next sealed segments.
+func (r *round) copy(ctx context.Context) error {
+	sealed, _ := localOnly(&r.status, r.remote)
+	if len(sealed) == 0 || r.Config.Tier.CopyDisabled {
+		return nil
+	}
+	if r.remote.Version == 0 { // from now on, deleting the topic deletes its objects
+		if err := r.commit(ctx, meta.RemoteCommit, r.next(), nil); err != nil {
+			return err
+		}
+	}
+	state, err := r.previousState(ctx, sealed[0].Base)
+	if err != nil {
+		return err
+	}
+	next, count := r.next(), 0
+	for ; count < min(len(sealed), commitSegmentsMax) && sealed[:count].bytes() < commitBytesMax; count++ {
+		s := &sealed[count]
+		s.Version, s.Nonce, s.Bytes, s.MaxTimestamp = next.Version, next.Nonce, 0, record.NoTimestamp
+		if err := r.upload(ctx, s, &state); err != nil {
+			return err
+		}
+	}
+	segments := slices.Concat(r.segments, sealed[:count])
+	next.Start, next.EndEpoch, r.more = max(next.Start, segments[0].Base), state.Epochs.Last(), count < len(sealed)
+	return r.commit(ctx, meta.RemoteCommit, next, segments)
+}
+
+// expire applies retention and DeleteRecords to both tiers. Followers adopt the leader's local start offset.
+func (r *round) expire(ctx context.Context) error {
+	start, localStart := retain(&r.Config, &r.status, r.remote, r.segments, r.options.NowMillis())
+	kept := r.segments.from(start)
+	expired := r.segments[:len(r.segments)-len(kept)]
+	if start > r.remote.Start || int64(len(kept)) < r.remote.Segments {
+		next := r.next()
+		next.Start, r.dirty = start, r.dirty || r.remote.Empty() // an empty log's catalogue is not loaded
+		if err := r.commit(ctx, meta.RemoteCommit, next, kept); err != nil {
+			return err
+		}
+	}
+	if at := &r.status.Frontiers; at.Start < localStart && localStart <= at.HighWatermark {
+		if err := r.Log.AdvanceStart(ctx, localStart); err != nil {
+			return err
+		}
+		at.Start = localStart
+	}
+	objects := make([]objstore.Object, len(expired))
+	for i, s := range expired {
+		objects[i].Key = r.segmentKey(r.remote, s)
+	}
+	return r.deleteAll(ctx, objects)
+}
