@@ -109,9 +109,9 @@ func lagActivity(from *group.Activity) lag.Activity {
 }
 
 // observe looks at one log from where a group stands. What cannot be read now stays unknown.
-func (l *lagLook) observe(ctx context.Context, topic *Topic, log *engine.Log, committed int64) lag.Observation {
+func (l *lagLook) observe(ctx context.Context, topic *Topic, partition int32, log *engine.Log, committed int64) lag.Observation {
 	frontiers := log.Frontiers()
-	o := lag.Observation{Committed: committed, Start: frontiers.Start, End: frontiers.HighWatermark, At: l.broker.lag.now()}
+	o := lag.Observation{Committed: committed, Start: l.broker.LogStart(topic, partition, frontiers.Start), End: frontiers.HighWatermark, At: l.broker.lag.now()}
 	if committed < 0 {
 		return o // nobody knows which record is next
 	}
@@ -123,10 +123,10 @@ func (l *lagLook) observe(ctx context.Context, topic *Topic, log *engine.Log, co
 	if next >= o.End {
 		return o
 	}
-	if millis, ok := l.timestamp(ctx, log, next); ok {
+	if millis, ok := l.timestamp(ctx, topic, partition, log, next); ok {
 		o.NextTimestamp = time.UnixMilli(millis)
 	}
-	status := l.log(ctx, log.ID())
+	status := l.log(ctx, topic, partition, log.ID())
 	if status == nil {
 		return o
 	}
@@ -164,12 +164,12 @@ func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64)
 }
 
 // log describes a log, or returns nil.
-func (l *lagLook) log(ctx context.Context, id engine.LogID) *engine.LogStatus {
+func (l *lagLook) log(ctx context.Context, topic *Topic, partition int32, id engine.LogID) *engine.LogStatus {
 	if known, ok := l.logs[id]; ok {
 		return known
 	}
 	l.pause(ctx)
-	status, err := l.broker.engine.Status(ctx, id)
+	status, err := l.broker.Status(ctx, topic, partition)
 	if err != nil {
 		l.logs[id] = nil
 		return nil
@@ -179,12 +179,14 @@ func (l *lagLook) log(ctx context.Context, id engine.LogID) *engine.LogStatus {
 }
 
 // timestamp reads the timestamp of the first record from offset on; ok is false where there is none now.
-func (l *lagLook) timestamp(ctx context.Context, log *engine.Log, offset int64) (millis int64, ok bool) {
+func (l *lagLook) timestamp(ctx context.Context, topic *Topic, partition int32, log *engine.Log, offset int64) (millis int64, ok bool) {
 	key := lagRecord{log.ID(), offset}
 	if millis, ok = l.timestamps[key]; !ok {
 		millis, ok = l.earlier[key]
 	}
-	if !ok {
+	if !ok && l.broker.tier != nil && offset < log.Frontiers().Start {
+		millis, ok = l.broker.remoteTimestamp(topic, partition, offset)
+	} else if !ok {
 		l.pause(ctx)
 		millis, ok = l.read(ctx, log, offset)
 	}

@@ -56,7 +56,7 @@ func (l *lagLook) ledPartitions(ctx context.Context, topic *Topic, positions []g
 	for _, at := range positions {
 		if log, err := l.broker.leaderLog(topic, at.Partition, LeaderEpochAny); err == nil {
 			seen = append(seen, lag.PartitionLook{
-				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: l.observe(ctx, topic, log, at.Offset),
+				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: l.observe(ctx, topic, at.Partition, log, at.Offset),
 				Falls: l.broker.lag.falls.of(log.ID()),
 			})
 		}

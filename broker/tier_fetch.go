@@ -115,9 +115,9 @@ func (f *Fetch) readRemotePart(part *FetchPart) error {
 		return err
 	}
 	if part.Batches, part.Bytes = [][]byte{chunk.Batches}, len(chunk.Batches); f.ReadCommitted {
-		part.Aborted = chunk.Aborted
+		part.Aborted, err = withRecords(chunk.Aborted, part.Batches)
 	}
-	return nil
+	return err
 }
 
 // fitRemote drops the remote results that exceed the limits, except in the first non-empty part (KIP-74).

@@ -15,6 +15,7 @@ import (
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
+	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/net/stream"
 	"ringlog/raftctl"
@@ -52,6 +53,7 @@ type sample struct {
 	// offsetsCommitted counts offsets that consumers were told are committed.
 	offsetsCommitted              int64
 	replication                   broker.ReplicationMetrics
+	tier                          tier.Metrics
 	sameRackBytes, crossRackBytes int64
 }
 
@@ -134,7 +136,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, tierMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -196,6 +198,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
 	look.replication = s.broker.ReplicationMetrics()
+	if remote := s.broker.Tier(); remote != nil {
+		look.tier = remote.Metrics()
+	}
 	look.sameRackBytes, look.crossRackBytes = s.broker.RackFetchBytes()
 	for n, m := range metrics {
 		out <- prometheus.MustNewConstMetric(descriptions[n], m.kind, m.value(&look))

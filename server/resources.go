@@ -23,6 +23,8 @@ func (s *Server) resources() []admin.Resource {
 		{Name: "groups", Get: s.groupsResource},
 		{Name: "lag", Get: s.lagResource},
 		{Name: "rebalances", Get: s.rebalancesResource},
+		{Name: "tier", Get: s.tierResource},
+		{Name: "tier-verify", Get: s.tierVerifyResource},
 	}
 	for i := range list {
 		get := list[i].Get
@@ -107,7 +109,7 @@ func (s *Server) partitionsResource(_ context.Context, question admin.Question) 
 		usage, _ := topic.Usage(partition.ID)
 		answer.Partitions = append(answer.Partitions, partitionShape{
 			Partition: partition.ID, Leader: partition.Leader, LeaderEpoch: partition.LeaderEpoch, Replicas: partition.Replicas, ISR: partition.ISR,
-			StartOffset: usage.Start, EndOffset: usage.HighWatermark, usageShape: shapeUsage(&usage),
+			StartOffset: s.broker.LogStart(topic, partition.ID, usage.Start), EndOffset: usage.HighWatermark, usageShape: shapeUsage(&usage),
 		})
 	}
 	return &answer, nil

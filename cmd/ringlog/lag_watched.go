@@ -85,7 +85,8 @@ func (app *application) askAdmin(ctx context.Context, resource string, query url
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", address, response.Status)
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1024))
+		return fmt.Errorf("%s: %s %s", address, response.Status, escapeControls(strings.Join(strings.Fields(string(reason)), " ")))
 	}
 	return json.NewDecoder(io.LimitReader(response.Body, watchedBytesMax)).Decode(answer)
 }

@@ -36,6 +36,8 @@ type partitionDescription struct {
 	StartOffset   int64   `json:"start_offset"`   // first offset that can be read
 	HighWatermark int64   `json:"high_watermark"` // one past the last that can be read
 	Error         string  `json:"error,omitempty"`
+	// LocalStartOffset is set on tiered topics: older records are in tiered storage only.
+	LocalStartOffset *int64 `json:"local_start_offset,omitempty"`
 }
 
 type configDescription struct {
@@ -118,10 +120,25 @@ func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, al
 		}
 		if resource, err := configs.On(topic, nil); err == nil && len(detail.Partitions) > 0 {
 			description.RecordAge, description.RetentionBytes = ageOfRecords(ctx, admin, resource, detail.Partitions[0].Leader)
+			addLocalStarts(ctx, admin, resource, description.Partitions)
 		}
 		descriptions = append(descriptions, description)
 	}
 	return descriptions, nil
+}
+
+func addLocalStarts(ctx context.Context, admin *kadm.Client, topic kadm.ResourceConfig, partitions []partitionDescription) {
+	if !slices.ContainsFunc(topic.Configs, func(c kadm.Config) bool {
+		return c.Key == "remote.storage.enable" && strings.EqualFold(c.MaybeValue(), "true")
+	}) {
+		return
+	}
+	starts, _ := admin.ListLocalLogStartOffsets(ctx, topic.Name) // failed leaders are already shown
+	for i := range partitions {
+		if start, ok := starts.Lookup(topic.Name, partitions[i].Partition); ok && start.Err == nil {
+			partitions[i].LocalStartOffset = &start.Offset
+		}
+	}
 }
 
 // unlessPartial drops the failures of single leaders, which are shown with their partitions.
@@ -179,6 +196,9 @@ func (app *application) printTopic(topic topicDescription) {
 		fmt.Fprintf(app.output, "  unless a partition exceeds %d bytes (retention.bytes)\n", *topic.RetentionBytes)
 	}
 	rows := [][]string{{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "IN SYNC", "START", "HIGH WATERMARK"}}
+	if slices.ContainsFunc(topic.Partitions, func(p partitionDescription) bool { return p.LocalStartOffset != nil }) {
+		rows[0] = append(rows[0], "LOCAL START")
+	}
 	for _, p := range topic.Partitions {
 		leader := strconv.Itoa(int(p.Leader))
 		if p.Leader < 0 {
@@ -189,6 +209,9 @@ func (app *application) printTopic(topic topicDescription) {
 			row = append(row, p.Error)
 		} else {
 			row = append(row, strconv.FormatInt(p.StartOffset, 10), strconv.FormatInt(p.HighWatermark, 10))
+		}
+		if p.Error == "" && p.LocalStartOffset != nil {
+			row = append(row, strconv.FormatInt(*p.LocalStartOffset, 10))
 		}
 		rows = append(rows, row)
 	}

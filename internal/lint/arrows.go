@@ -15,7 +15,7 @@ type arrow struct {
 var leaves = []string{"record", "buffer", "meta"}
 
 // everyone is a composition root's reach.
-var everyone = []string{"net/...", "frontend/...", "broker/...", "coord/...", "group/...", "txn/...", "replica/...", "tier/...",
+var everyone = []string{"net/...", "frontend/...", "broker/...", "coord/...", "group/...", "txn/...", "replica/...",
 	"engine/...", "record/...", "buffer/...", "meta/...", "raftctl/...", "client/...", "perf/...", "server/...", "doctor/...", "dump/...", "lag/...", "internal/..."}
 
 // arrows is the whole house; the first row whose pattern matches a package is
@@ -32,12 +32,12 @@ var arrows = []arrow{
 	{"net/...", []string{"frontend", "buffer"}, "the network moves frames and knows no protocol: what it needs of one belongs in package frontend"},
 	{"frontend/kafka/fetchsession/...", nil, "fetch sessions are numbers and names: who reads and encodes is frontend/kafka"},
 	{"frontend/...", append([]string{"frontend", "broker", "group/..."}, leaves...), "a protocol reaches the log through package broker only; of coordinators it sees requests and answers"},
-	{"broker/...", append([]string{"group", "txn", "coord", "replica", "engine", "lag", "internal/replication"}, leaves...), "broker is protocol-free and does no I/O of its own"},
+	{"broker/...", append([]string{"group", "txn", "coord", "replica", "engine", "lag", "internal/tier", "internal/objstore", "internal/replication"}, leaves...), "broker is protocol-free and does no I/O of its own"},
 	{"group/...", append([]string{"coord"}, leaves...), "a coordinator reaches its log through coord"},
 	{"txn/...", append([]string{"coord"}, leaves...), "a coordinator reaches its log through coord"},
 	{"coord/...", leaves, "coord reaches a replicated log through its own Log interface"},
 	{"replica/...", append([]string{"engine"}, leaves...), "one partition decides from events; who sends them is not its business"},
-	{"tier/...", append([]string{"engine"}, leaves...), "tiered storage sits on the engine"},
+	{"internal/tier", append([]string{"engine", "engine/plan", "engine/segment", "internal/objstore"}, leaves...), "tiered storage sits on the engine"},
 	{"raftctl/...", []string{"meta", "buffer", "internal/raftnode"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
 	{"client/...", []string{"record", "buffer"}, "the client is a library of its own: it shares the batch format and nothing else"},
 	{"examples/...", []string{"client", "internal/ringlogtest"}, "examples use the public client"},

@@ -240,7 +240,13 @@ func (p *partition) reset(offset int64) {
 	n := p.node
 	n.options.Logger.Info("follower is behind the leader's log start; resetting its log", "topic", p.topic, "partition", p.key.id, "offset", offset)
 	n.metrics.Resets++
-	n.options.Engine.StartReset(p.log, engine.Reset{Offset: offset}, p.beginRewind())
+	log, done := p.log, p.beginRewind()
+	start := func(state engine.Reset) { n.options.Engine.StartReset(log, state, done) }
+	if n.options.ResetState == nil {
+		start(engine.Reset{Offset: offset})
+		return
+	}
+	n.options.ResetState(p.key.topic, p.key.id, offset, start)
 }
 
 func (p *partition) beginRewind() (done func(error)) {

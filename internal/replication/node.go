@@ -31,6 +31,8 @@ type Options struct {
 	LeaseValid func() bool
 	// Disk reports the condition of the data directory.
 	Disk func() DiskHealth
+	// ResetState, if set, finds the state with which a follower restarts at offset. done may be called from any goroutine.
+	ResetState func(topic meta.TopicID, partition int32, offset int64, done func(engine.Reset))
 	// Wake asks for a call of Step. It is called from any goroutine.
 	Wake   func()
 	Logger *slog.Logger

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/internal/tier"
+)
+
+const tierRequestTimeout = 30 * time.Second
+
+func newTier(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:     "tier",
+		Short:   "Inspect and verify tiered storage",
+		Example: "  ringlog tier status\n  ringlog tier verify orders",
+		Args:    cobra.NoArgs,
+		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
+	}
+	command.AddCommand(&cobra.Command{
+		Use:     "status [TOPIC...]",
+		Short:   "Show what is remote, local and waiting for upload",
+		Example: "  ringlog tier status orders",
+		RunE:    app.runs(app.tierStatus),
+	}, &cobra.Command{
+		Use:   "verify [TOPIC...]",
+		Short: "Check remote segments for gaps and corruption",
+		Long: `Have the broker download and check every remote segment of the given topics, or
+of all. The command fails on a gap and on a corrupt or missing object. It also
+counts orphans: unused objects that the leader has yet to delete.`,
+		Example: "  ringlog tier verify orders",
+		RunE:    app.runs(app.tierVerify),
+	})
+	for _, sub := range command.Commands() {
+		app.adminFlag(sub)
+		sub.Flag("admin").Usage = "`address` of any broker's admin API, or set RINGLOG_ADMIN"
+	}
+	return command
+}
+
+func askTier[T any](ctx context.Context, app *application, resource string, query url.Values) (response T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, tierRequestTimeout)
+	defer cancel()
+	if err := app.askAdmin(ctx, resource, query, &response); err != nil {
+		return response, fmt.Errorf("admin API (--admin): %v", err)
+	}
+	return response, nil
+}
+
+// tieredPartitions returns the partitions of the given topics, or of all tiered ones.
+func (app *application) tieredPartitions(ctx context.Context, topics []string) ([]tier.Status, error) {
+	all := []tier.Status{}
+	for after, more := "", true; more; more = after != "" {
+		page, err := askTier[tier.StatusPage](ctx, app, "tier", url.Values{"after": {after}})
+		if err != nil {
+			return nil, err
+		}
+		all, after = append(all, page.Partitions...), page.Next
+	}
+	for _, topic := range topics {
+		if !slices.ContainsFunc(all, func(s tier.Status) bool { return s.Topic == topic }) {
+			return nil, fmt.Errorf("no topic %q with remote.storage.enable=true", topic)
+		}
+	}
+	if len(all) == 0 {
+		fmt.Fprintln(app.errorOutput, "No topic has remote.storage.enable=true.")
+	}
+	return slices.DeleteFunc(all, func(s tier.Status) bool { return len(topics) > 0 && !slices.Contains(topics, s.Topic) }), nil
+}
+
+func (app *application) tierStatus(ctx context.Context, topics []string) error {
+	partitions, err := app.tieredPartitions(ctx, topics)
+	if err != nil {
+		return err
+	}
+	return app.print(partitions, func() {
+		rows := [][]string{{"TOPIC", "PARTITION", "REMOTE START", "REMOTE END", "SEGMENTS", "REMOTE BYTES", "LOCAL START", "LOCAL BYTES", "BACKLOG BYTES", "STATE"}}
+		for _, p := range partitions {
+			row := []string{printable(p.Topic)}
+			for _, n := range []int64{int64(p.Partition), p.RemoteStart, p.RemoteEnd, p.RemoteSegments, p.RemoteBytes, p.LocalStart, p.LocalBytes, p.BacklogBytes} {
+				row = append(row, fmt.Sprint(n))
+			}
+			rows = append(rows, append(row, escapeControls(cmp.Or(p.Error, "ok"))))
+		}
+		table(app.output, rows)
+	})
+}
+
+type verifiedPartition struct {
+	Topic     string   `json:"topic"`
+	Partition int32    `json:"partition"`
+	Bytes     int64    `json:"bytes"`
+	Orphans   int      `json:"orphans"`
+	Problems  []string `json:"problems"`
+}
+
+func (app *application) tierVerify(ctx context.Context, topics []string) error {
+	partitions, err := app.tieredPartitions(ctx, topics)
+	if err != nil {
+		return err
+	}
+	results, err := app.verifyPartitions(ctx, partitions)
+	if err != nil {
+		return err
+	}
+	err = app.print(results, func() {
+		for _, r := range results {
+			fmt.Fprintf(app.output, "%s-%d: %d bytes checked, %s, %s\n", printable(r.Topic), r.Partition, r.Bytes, count(len(r.Problems), "problem"), count(r.Orphans, "orphan"))
+			for _, problem := range r.Problems {
+				fmt.Fprintf(app.output, "  %s\n", escapeControls(problem))
+			}
+		}
+	})
+	if err == nil && slices.ContainsFunc(results, func(r verifiedPartition) bool { return len(r.Problems) > 0 }) {
+		return errors.New("tiered storage has corrupt or missing data")
+	}
+	return err
+}
+
+func (app *application) verifyPartitions(ctx context.Context, partitions []tier.Status) (results []verifiedPartition, err error) {
+	var done, total int64
+	for _, p := range partitions {
+		total += p.RemoteBytes
+	}
+	progress := app.bytesProgress("verifying")
+	defer progress.done()
+	results = []verifiedPartition{}
+	for _, p := range partitions {
+		result := verifiedPartition{Topic: p.Topic, Partition: p.Partition, Problems: []string{}}
+		for page := (tier.Verification{}); !page.Done; {
+			query := url.Values{"topic": {p.Topic}, "partition": {fmt.Sprint(p.Partition)}, "offset": {fmt.Sprint(page.Next)}}
+			if page, err = askTier[tier.Verification](ctx, app, "tier-verify", query); err != nil {
+				return nil, err
+			}
+			result.Bytes, result.Orphans, result.Problems = result.Bytes+page.Bytes, page.Orphans, append(result.Problems, page.Problems...)
+			done += page.Bytes
+			progress.set(done, max(done, total))
+		}
+		results = append(results, result)
+	}
+	return results, nil
+}

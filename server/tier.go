@@ -1,0 +1,44 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"ringlog/frontend/admin"
+	"ringlog/internal/tier"
+)
+
+// tierPageTime is how long one request works before it ends its page.
+const tierPageTime = time.Second
+
+// tierResource lists the partitions of tiered topics. A page holds whole topics.
+func (s *Server) tierResource(ctx context.Context, question admin.Question) (any, error) {
+	page, until := tier.StatusPage{Partitions: []tier.Status{}}, time.Now().Add(tierPageTime)
+	for topic := range s.broker.Image().TopicsFrom(question.After) {
+		if topic.Name == question.After {
+			continue
+		}
+		page.Partitions = append(page.Partitions, s.broker.TierStatus(ctx, topic.Name)...)
+		if len(page.Partitions) >= question.Limit || time.Now().After(until) {
+			page.Next = topic.Name
+			break
+		}
+	}
+	return &page, nil
+}
+
+func (s *Server) tierVerifyResource(ctx context.Context, question admin.Question) (any, error) {
+	partition, badPartition := strconv.ParseUint(question.Value("partition"), 10, 31)
+	offset, badOffset := strconv.ParseUint(cmp.Or(question.Value("offset"), "0"), 10, 63)
+	if badPartition != nil || badOffset != nil {
+		return nil, fmt.Errorf("%w: use /v1/tier-verify?topic=NAME&partition=NUMBER&offset=NUMBER", admin.ErrBadQuestion)
+	}
+	topic, err := s.broker.Topic([]byte(question.Value("topic")))
+	if err != nil || !topic.Config.Tier.Enabled || int(partition) >= len(topic.Partitions) || s.broker.Tier() == nil {
+		return nil, fmt.Errorf("tiered partition %d of %q: %w", partition, question.Value("topic"), admin.ErrNotFound)
+	}
+	return s.broker.Tier().Verify(ctx, topic.ID, int32(partition), int64(offset), time.Now().Add(tierPageTime))
+}
