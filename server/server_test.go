@@ -55,7 +55,8 @@ func stop(t *testing.T, s *Server) {
 
 func client(t *testing.T, s *Server, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Addr().String()))...)
+	// By default the client waits five seconds before it asks for a new topic again.
+	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Addr().String()), kgo.MetadataMinAge(100*time.Millisecond))...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,6 +46,8 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin),
 	}
 	config.notes.log(config.Logger)
+	releasePorts := resolved.reservePorts()
+	defer releasePorts()
 	began := time.Now()
 	s.topics.max = max(resolved.MetricTopicsMax, 0) // MetricTopicsOff is none
 	first, second := blame("data-dir", s.openDirectory), blame("kafka-addr", s.probePort)
