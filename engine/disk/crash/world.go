@@ -203,7 +203,11 @@ func (w *world) store(file *inode, buffer []byte, offset int64, keep func(sector
 func (w *world) flush(file *inode, sequence uint64) {
 	count := 0
 	for count < len(file.effects) && file.effects[count].sequence <= sequence {
-		file.effects[count].apply(&file.durable)
+		e := &file.effects[count]
+		e.apply(&file.durable)
+		if e.kind == stored { // fdatasync includes the size needed to read the data, even if a failed one dropped it
+			file.durable.size = max(file.durable.size, e.offset+e.length)
+		}
 		count++
 	}
 	w.forget(file, count)
