@@ -111,7 +111,11 @@ func (r *rig) epochOf(id int32) int64 {
 
 func (r *rig) start(id int32) {
 	h, logger := r.hosts[id], slog.New(slog.NewTextHandler(r.Output(), nil)).With("node", id)
-	r.commit(meta.StartBroker{ID: id, Host: "h", Port: id, DirectoryID: [16]byte{byte(id)}, MinISR: 2, PreviousEpoch: r.epochOf(id)})
+	command := meta.StartBroker{ID: id, Host: "h", Port: id, DirectoryID: [16]byte{byte(id)}, MinISR: 2, PreviousEpoch: r.epochOf(id)}
+	if r.config.FlushMessages > 1 && r.topic() != nil {
+		command.Unsynced = []meta.TopicID{r.topic().ID}
+	}
+	r.commit(command)
 	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
 	stepper, err := engine.NewStepper(engine.Options{
 		OpenDisk: func() (disk.Disk, error) { return h.disk, nil }, Tail: tail, Cold: cold,
@@ -178,7 +182,7 @@ func (r *rig) turn() {
 			continue
 		}
 		if h.node.image != r.image && !h.isolated {
-			topic := Topic{Topic: r.topic(), Log: func(int32) (*engine.Log, error) { return r.openLog(h) }}
+			topic := Topic{Topic: r.topic(), Relaxed: r.config.FlushMessages > 1, Log: func(int32) (*engine.Log, error) { return r.openLog(h) }}
 			h.node.Apply(Update{Image: r.image, Settings: r.settings, Topics: []Topic{topic}})
 		}
 		h.node.Step(r.now)
