@@ -7,6 +7,8 @@ var clusterConfigs = []*ConfigKey{
 		Documentation: "Interval between heartbeats to the controller, capped at a quarter of broker.session.timeout.ms."},
 	{Name: "initial.broker.registration.timeout.ms", Type: ConfigInt, Default: "60000", check: atLeast(1),
 		Documentation: "How long a node with an empty data directory tries to found or join a cluster before it exits."},
+	{Name: "ringlog.discard.last.copies", Type: ConfigBoolean, Default: "false",
+		Documentation: "Whether an empty data directory may replace one that has the only complete replica of a partition. Set it for one startup, after a disk is lost for good."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
 	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1),

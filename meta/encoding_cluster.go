@@ -27,10 +27,11 @@ func (command JoinCluster) encode(e *encoder) {
 	e.id(command.DirectoryID)
 	e.text(command.PeerAddress)
 	e.signed(int64(command.Voters))
+	e.boolean(command.KeepLastCopies)
 }
 
 func decodeJoinCluster(d *decoder) Command {
-	return JoinCluster{ID: d.int32(), DirectoryID: d.id(), PeerAddress: d.text(), Voters: d.int32()}
+	return JoinCluster{ID: d.int32(), DirectoryID: d.id(), PeerAddress: d.text(), Voters: d.int32(), KeepLastCopies: d.boolean()}
 }
 
 func (command ChangeMember) encode(e *encoder) {

@@ -76,6 +76,23 @@ type JoinCluster struct {
 	PeerAddress string
 	// Voters is the wanted size of the quorum: a new member is nominated while there are fewer.
 	Voters int32
+	// KeepLastCopies rejects a replacement with ErrLastCopy if the old directory has a partition's only complete replica.
+	KeepLastCopies bool
+}
+
+// checkReplaceable returns an error if committed records would be lost with the broker's data directory.
+func (i *Image) checkReplaceable(broker int32) error {
+	var names []string
+	for topic, p := range i.Partitions() {
+		if (slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker)) && p.lastCopy(broker) {
+			names = append(names, fmt.Sprintf("%s-%d", topic.Name, p.ID))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: the previous data directory of node %d has the last copy of %d partition(s), including %s",
+		ErrLastCopy, broker, len(names), names[0])
 }
 
 func (command JoinCluster) apply(c *change) (Result, error) {
@@ -94,6 +111,9 @@ func (command JoinCluster) apply(c *change) (Result, error) {
 	case !known && len(c.next.members) >= MembersMax:
 		return nil, fmt.Errorf("%w: the cluster has reached its limit of %d nodes", ErrInvalidRequest, MembersMax)
 	default:
+		if err := c.next.checkReplaceable(id); err != nil && command.KeepLastCopies {
+			return nil, err
+		}
 		c.next.incarnations++
 		m.Incarnation, m.Voter = c.next.incarnations, false
 		m.Nominated = m.Nominated || !known && len(nominated) < min(int(command.Voters), VotersMax)

@@ -33,7 +33,7 @@ func randomClusterCommand(r *rand.Rand, image *Image, topic *Topic) Command {
 		FenceBroker{ID: b.ID, Epoch: b.Epoch, Stopped: r.IntN(2) == 0},
 		UnfenceBroker{ID: b.ID, Epoch: b.Epoch},
 		StartBroker{ID: b.ID, DirectoryID: member.DirectoryID, PreviousEpoch: b.Epoch, MinISR: 1 + r.Int32N(2)},
-		JoinCluster{ID: b.ID, DirectoryID: [16]byte{byte(r.IntN(2))}, PeerAddress: "peer:2"},
+		JoinCluster{ID: b.ID, DirectoryID: [16]byte{byte(r.IntN(2))}, PeerAddress: "peer:2", KeepLastCopies: r.IntN(2) == 0},
 		ReportLogs{b.ID, b.Epoch, []LogReport{{topic.ID, 0, log.ID, LogState(r.IntN(3))}}},
 		ReassignPartitions{[]Reassignment{{topic.ID, 0, some}}},
 		ElectLeaders{[]Election{{topic.ID, 0, b.ID, r.IntN(2) == 0}}},
@@ -72,7 +72,8 @@ func TestOnlyCompleteReplicasAreEligible(t *testing.T) {
 				log, _ := p.Log(p.Leader)
 				holds[log.ID] = committed
 			}
-			_, wiped := command.(JoinCluster)
+			join, joined := command.(JoinCluster)
+			wiped := joined && !join.KeepLastCopies
 			start, started := command.(StartBroker)
 			sound := (p.Leader == NoLeader) == (len(p.ISR) == 0) && (wiped || old.lastCopy(NoLeader) || !p.lastCopy(NoLeader)) &&
 				(p.LeaderEpoch > old.LeaderEpoch || p.Leader == old.Leader && !(started && start.ID == p.Leader))

@@ -87,6 +87,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Listener: listener, Seeds: p.seeds, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
+		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
 	}
 	if c.boolean("auto.leader.rebalance.enable") {
 		options.Controller.RebalanceInterval = 1000 * c.millis("leader.imbalance.check.interval.seconds")

@@ -13,12 +13,24 @@ import (
 	"ringlog/raftctl"
 )
 
-type joinRequest struct{ Voters int32 }
+type joinRequest struct {
+	Voters            int32
+	DiscardLastCopies bool
+}
 
 type joinResponse struct {
 	Snapshot  raftctl.Snapshot
 	Rejection peer.Rejection
 	Duplicate bool // retrying will not help
+	LastCopy  bool // nor here
+}
+
+var errEmptyDirectory = errors.New("the data directory is empty; check its mount and the node id, " +
+	"or set ringlog.discard.last.copies=true if the disk is lost for good")
+
+// final reports whether the outcome of an attempt to join is one that another attempt would not change.
+func final(err error) bool {
+	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory)
 }
 
 // seed is a node that answered at one of Options.Seeds.
@@ -102,7 +114,7 @@ func duplicate(other peer.Identity) error {
 func (n *Node) Discover(ctx context.Context, clusterID string) (*raftctl.Snapshot, error) {
 	for cause := error(nil); ; {
 		snapshot, err := n.discover(ctx, clusterID)
-		if err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) {
+		if final(err) {
 			return snapshot, err
 		}
 		if cause == nil || ctx.Err() == nil {
@@ -137,7 +149,7 @@ func (n *Node) discover(ctx context.Context, clusterID string) (*raftctl.Snapsho
 	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot
-		if snapshot, err = n.join(ctx, member.dialed); err == nil || errors.Is(err, meta.ErrDuplicateNode) {
+		if snapshot, err = n.join(ctx, member.dialed); final(err) {
 			return snapshot, err
 		}
 	}
@@ -160,7 +172,7 @@ func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, err
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	if err := peer.WriteJSON(conn, joinRequest{n.options.Voters}); err != nil {
+	if err := peer.WriteJSON(conn, joinRequest{n.options.Voters, n.options.DiscardLastCopies}); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -168,6 +180,8 @@ func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, err
 		return nil, fmt.Errorf("joining through %s: %w", address, err)
 	case response.Duplicate:
 		return nil, fmt.Errorf("%w: %w", meta.ErrDuplicateNode, response.Rejection)
+	case response.LastCopy:
+		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
 	case response.Rejection != "":
 		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
 	default:
@@ -191,7 +205,7 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 		}
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
-		response.Rejection = peer.Rejection(err.Error())
+		response.Rejection, response.LastCopy = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy)
 	}
 	return peer.WriteJSON(conn, response)
 }
@@ -207,7 +221,10 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	n.admitting.Lock()
 	defer n.admitting.Unlock()
-	if _, err := n.attempt(ctx, meta.JoinCluster{ID: node.NodeID, DirectoryID: node.DirectoryID, PeerAddress: node.Address, Voters: request.Voters}); err != nil {
+	command := meta.JoinCluster{
+		ID: node.NodeID, DirectoryID: node.DirectoryID, PeerAddress: node.Address, Voters: request.Voters, KeepLastCopies: !request.DiscardLastCopies,
+	}
+	if _, err := n.attempt(ctx, command); err != nil {
 		return raftctl.Snapshot{}, err
 	}
 	n.log.Info("node joined the cluster", "node", node.NodeID, "address", node.Address)

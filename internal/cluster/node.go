@@ -34,6 +34,8 @@ type Options struct {
 	TLS      *tls.Config
 	// Seeds are the peer addresses through which a new node finds the cluster.
 	Seeds []string
+	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
+	DiscardLastCopies bool
 	// Voters is meta.JoinCluster.Voters.
 	Voters            int32
 	Controller        controller.Config
