@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"ringlog/engine"
+	"ringlog/internal/planted"
 	"ringlog/record"
 )
 
@@ -107,6 +108,7 @@ func (t *transactions) admit(request *engine.Append, openMax int) error {
 	open, isOpen := t.open[id]
 	last, marked := t.markers[id]
 	switch {
+	case planted.SkipVerification.On():
 	case marked && epoch < last.epoch, isOpen && epoch < open.epoch:
 		return ErrInvalidProducerEpoch
 	case isOpen && (epoch != open.epoch || !request.Batch.Transactional()), request.Verified && marked && !last.precedes(epoch, request.Serial):
@@ -126,7 +128,7 @@ func (t *transactions) obsolete(request *engine.Append) bool {
 	if request.Verified {
 		return !isOpen || epoch != open.epoch || marked && serial != last.serial
 	}
-	return isOpen && epoch < open.epoch || marked && !last.precedes(epoch, serial)
+	return isOpen && epoch < open.epoch || marked && !last.precedes(epoch, serial) && !planted.RepeatMarker.On()
 }
 
 // apply records a transactional batch that is part of the log.
@@ -154,7 +156,7 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 	}
 	delete(t.open, id)
 	t.ended = append(t.ended, endedTxn{open.first, offset})
-	if kind == record.ControlAbort {
+	if kind == record.ControlAbort && (!planted.ForgetAborted.On() || open.epoch == batch.ProducerEpoch()) {
 		t.aborted = append(t.aborted, abortedTxn{engine.AbortedTxn{ProducerID: id, First: open.first, Last: offset}, min(t.firstOpen(), offset)})
 	}
 }

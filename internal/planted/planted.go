@@ -20,7 +20,7 @@ const (
 	ReuseRaftID
 	DropPreviousLog
 	ForgetAborted
-	SkipMarker
+	RepeatMarker
 	AbortPreparedCommit
 	SkipVerification
 )

@@ -19,6 +19,11 @@ const (
 	metadata      invariant = "metadata"
 	deletion      invariant = "deletion"
 	liveness      invariant = "liveness"
+
+	abortedRead      invariant = "aborted-read"
+	tornTransaction  invariant = "torn-transaction"
+	lostWrite        invariant = "lost-write"
+	stuckTransaction invariant = "stuck-transaction"
 )
 
 // violate ends the run after the current event.

@@ -27,6 +27,10 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 		{planted.LoadUncommitted, groupOffsets, runCluster},
 		{planted.ReuseRaftID, metadata, runCluster},
 		{planted.DropPreviousLog, deletion, runCluster},
+		{planted.ForgetAborted, abortedRead, runTransactions},
+		{planted.RepeatMarker, tornTransaction, runTransactions},
+		{planted.AbortPreparedCommit, lostWrite, runTransactions},
+		{planted.SkipVerification, stuckTransaction, runTransactions},
 	} {
 		t.Run(string(c.by), func(t *testing.T) {
 			defer func() { planted.Active = 0 }()

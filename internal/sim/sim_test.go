@@ -14,7 +14,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("sim.first", testenv.Seed(), "the first seed")
-	seeds     = flag.Uint64("sim.seeds", testenv.Volume[uint64](40, 10_000), "how many seeds to run")
+	seeds     = flag.Uint64("sim.seeds", testenv.Volume[uint64](crashPlans, 10_000), "how many seeds to run")
 )
 
 // scenario runs one seed until its end or a violation.
@@ -119,7 +119,7 @@ func TestCluster(t *testing.T) { runSeeds(t, runCluster, *seeds) }
 
 func TestEqualSeedsGiveEqualTraces(t *testing.T) {
 	seen := make(map[uint64]bool)
-	for _, run := range []scenario{runCluster} {
+	for _, run := range []scenario{runCluster, runTransactions} {
 		for i := range 2 + *seeds/50 {
 			seed := *firstSeed + i
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ringlog/coord"
+	"ringlog/internal/planted"
 )
 
 const (
@@ -93,6 +94,9 @@ func (c call) reject(err error) { c.respond(Result{Err: err}) }
 func (m *Machine) Loaded(nowMillis int64, _ *coord.Effects) {
 	for _, e := range m.open {
 		e.StartMillis = min(e.StartMillis, nowMillis) // the last coordinator's clock may have been ahead
+		if planted.AbortPreparedCommit.On() && e.State == PrepareCommit {
+			e.State = PrepareAbort
+		}
 	}
 	m.checkAt, m.expireAt = nowMillis, nowMillis
 	m.requeue()
