@@ -88,6 +88,7 @@ type Broker struct {
 	creating      autoCreations
 	groups        groups
 	lag           lagWatch
+	txns          transactions
 
 	closing context.Context
 	close   context.CancelCauseFunc
@@ -155,6 +156,7 @@ func (b *Broker) Close() {
 	}
 	b.reconciler.retry.Wait()
 	b.checkers.wait()
+	b.txns.stop()
 }
 
 // withClosing returns a context that ends with ctx or with the broker.

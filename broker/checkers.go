@@ -39,6 +39,7 @@ type checkers struct {
 		sync.Mutex
 		head, tail *Sequence // queued, linked by Sequence.next
 		running    int       // goroutines
+		verifying  int       // produces that wait for their transaction coordinator
 		inPlace    int       // batches that are being decompressed in place
 		moved      int       // batches that were begun in place and wait, or are at a checker, with their decompressor
 	}
@@ -133,6 +134,10 @@ func (c *checkers) work() {
 	for s := c.take(); s != nil; s = c.take() {
 		p := s.pop()
 		c.check(p)
+		if producer, opens := p.opensTransaction(); opens {
+			p.launchVerified(producer)
+			continue
+		}
 		p.launch() // p may be somebody else's from here on
 		if !s.giveBack() {
 			c.mu.Lock()
@@ -158,7 +163,7 @@ func (c *checkers) check(p *Produce) {
 func (c *checkers) wait() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.mu.running > 0 {
+	for c.mu.running > 0 || c.mu.verifying > 0 {
 		c.idle.Wait()
 	}
 }

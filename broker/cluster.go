@@ -96,6 +96,10 @@ func (b *Broker) ServeReplication(from int32, conn net.Conn) {
 // ServePeerCall handles a request from another broker's Cluster.Call.
 func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
 	switch method {
+	case methodVerify:
+		return serveBroker(ctx, body, b.serveVerify)
+	case methodMarkers:
+		return serveBroker(ctx, body, b.serveMarkers)
 	case methodSurvey:
 		return b.serveSurvey(ctx, body)
 	case methodObserveLag:

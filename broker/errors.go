@@ -40,8 +40,8 @@ var (
 	// ErrNoRoomForOffsets is returned when partitions are to be added and the offsets that groups get in them (see growths) would take
 	// more memory than groups may.
 	ErrNoRoomForOffsets = errors.New("broker: no room for the offsets of consumer groups in new partitions")
-	// ErrTransactional is returned for a batch that belongs to a transaction.
-	ErrTransactional = errors.New("broker: transactions are not served")
+	// ErrTransactional is returned for a transactional batch in a request without a transactional id.
+	ErrTransactional = errors.New("broker: a transactional batch needs a transactional id")
 	// ErrCheckFailed is returned for what was not checked because of a fault of ours.
 	ErrCheckFailed = errors.New("broker: batch validation failed")
 	// ErrUnsupportedTimestamp is returned by ListOffset for a negative timestamp

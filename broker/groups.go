@@ -2,10 +2,8 @@ package broker
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"ringlog/coord"
 	"ringlog/group"
@@ -17,7 +15,7 @@ import (
 //
 //	reconciler ──leads, resigns, image──▶ coord.Runtime ──▶ group.Machine, one a partition
 //	frontends ──AskGroup──────────────────────▲    │
-//	                                               └──▶ groupsLog ──▶ engine
+//	                                               └──▶ coordinatorLog ──▶ engine
 type groups struct {
 	broker  *Broker
 	config  *group.Config
@@ -26,7 +24,7 @@ type groups struct {
 	nowMillis func() int64
 	series    groupSeries
 
-	// creating is held by who creates the offsets topic; a channel, because waiting for it ends
+	// creating is held by who creates an internal topic; a channel, because waiting for it ends
 	// with the caller's context.
 	creating chan struct{}
 
@@ -83,7 +81,7 @@ func consumerGroupConfig(d *meta.Defaults) group.ConsumerConfig {
 // start begins to coordinate, with nothing to lead yet.
 func (g *groups) start() {
 	g.runtime = coord.New(coord.Options{
-		Log: groupsLog{g.broker},
+		Log: coordinatorLog{g.broker, meta.OffsetsTopic, &g.series},
 		NewMachine: func(int32) coord.Machine {
 			return group.New(g.config, g.newestImage())
 		},
@@ -112,110 +110,13 @@ func (g *groups) apply(delta *meta.Delta, image *meta.Image) {
 		}
 		g.runtime.Notify(changed)
 	}
-	for _, topic := range delta.TopicsDeleted {
-		if topic.Name == meta.OffsetsTopic {
-			for i := range topic.Partitions {
-				g.runtime.Resign(topic.Partitions[i].ID)
-			}
-		}
-	}
-	for _, topics := range [][]*meta.Topic{delta.TopicsCreated, delta.TopicsChanged} {
-		for _, topic := range topics {
-			if topic.Name == meta.OffsetsTopic {
-				g.lead(topic)
-			}
-		}
-	}
-}
-
-// lead coordinates by the partitions that this broker leads, and no others.
-func (g *groups) lead(topic *meta.Topic) {
-	for i := range topic.Partitions {
-		p := &topic.Partitions[i]
-		if p.Leader == g.broker.options.NodeID {
-			g.runtime.Lead(p.ID, p.LeaderEpoch)
-		} else {
-			g.runtime.Resign(p.ID)
-		}
-	}
+	g.broker.leadCoordinators(g.runtime, meta.OffsetsTopic, delta)
 }
 
 // FindGroupCoordinator returns the broker that coordinates a group. The offsets topic is created when it is not there yet, which
 // is waited for.
 func (b *Broker) FindGroupCoordinator(ctx context.Context, groupID string) (*meta.Broker, error) {
-	topic, err := b.ensureOffsetsTopic(ctx)
-	if err != nil {
-		return nil, err
-	}
-	image := b.Image()
-	leader := topic.Partitions[groupPartition(groupID, len(topic.Partitions))].Leader
-	coordinator, ok := image.Broker(leader)
-	if !ok {
-		return nil, fmt.Errorf("%w: the partition of group %q has no leader", ErrCoordinatorUnavailable, groupID)
-	}
-	return coordinator, nil
-}
-
-// ensureOffsetsTopic returns the offsets topic and creates it if need be.
-func (b *Broker) ensureOffsetsTopic(ctx context.Context) (*meta.Topic, error) {
-	if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok {
-		return topic, nil
-	}
-	ctx, cancel := b.withClosing(ctx)
-	defer cancel()
-	select {
-	case b.groups.creating <- struct{}{}:
-		defer func() { <-b.groups.creating }()
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrCoordinatorUnavailable, context.Cause(ctx))
-	}
-	if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok {
-		return topic, nil // somebody was faster
-	}
-	created, err := b.createOffsetsTopic(ctx)
-	if err != nil {
-		b.limitedLogger.Error("cannot create the offsets topic", "topic", meta.OffsetsTopic, "error", err)
-		return nil, fmt.Errorf("%w: %w", ErrCoordinatorUnavailable, err)
-	}
-	b.reconciler.settle() // until the coordinators know of it, too
-	return created, nil
-}
-
-// createOffsetsTopic creates the topic with what is set for it. Its configurations are not checked as those of clients are:
-// they come from here.
-func (b *Broker) createOffsetsTopic(ctx context.Context) (*meta.Topic, error) {
-	d := b.options.Defaults
-	topic := meta.NewTopic{
-		Name: meta.OffsetsTopic, Internal: true,
-		ReplicationFactor: b.internalReplicationFactor("offsets.topic.replication.factor"),
-		Configs: map[string]string{
-			"cleanup.policy":   "compact",
-			"compression.type": "producer",
-			"segment.bytes":    strconv.FormatInt(configInteger(d, "offsets.topic.segment.bytes"), 10),
-		},
-	}
-	if err := topic.Draw(rand.Reader, int(configInteger(d, "offsets.topic.num.partitions"))); err != nil {
-		return nil, err
-	}
-	result, err := b.options.Controller.Propose(ctx, meta.CreateTopics{Topics: []meta.NewTopic{topic}})
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrControlPlane, err)
-	}
-	index, made := result.(meta.CreateTopicsResult).Index, result.(meta.CreateTopicsResult).Topics[0]
-	answers := []CreatedTopic{{Name: made.Name, Topic: made.Topic, Err: made.Err}}
-	if errors.Is(made.Err, meta.ErrTopicExists) { // another broker was faster
-		err := b.await(ctx, func(image *meta.Image) bool {
-			_, ok := image.Topic(meta.OffsetsTopic)
-			return ok
-		})
-		found, ok := b.Image().Topic(meta.OffsetsTopic)
-		if err == nil && !ok {
-			err = ErrUnknownTopic
-		}
-		return found, err
-	}
-	b.awaitCreated(ctx, index, answers)
-	return answers[0].Topic, answers[0].Err
+	return b.findCoordinator(ctx, meta.OffsetsTopic, groupID)
 }
 
 // AskGroup has the coordinator of a group take a request, one of package group's request types, and waits for its answer, which
@@ -277,8 +178,12 @@ func AskAllGroups[A any](ctx context.Context, b *Broker, request func() any) ([]
 }
 
 func (g *groups) ask(partition int32, request any) GroupAnswer {
+	return askCoordinator(g.runtime, partition, request)
+}
+
+func askCoordinator(runtime *coord.Runtime, partition int32, request any) GroupAnswer {
 	pending := GroupAnswer{from: make(chan answered, 1)}
-	g.runtime.Ask(partition, request, func(answer any, err error) { pending.from <- answered{answer, err} })
+	runtime.Ask(partition, request, func(answer any, err error) { pending.from <- answered{answer, err} })
 	return pending
 }
 

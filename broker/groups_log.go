@@ -9,7 +9,6 @@ import (
 	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/internal/replication"
-	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"
 )
@@ -20,12 +19,16 @@ const groupBatchBytesMax = 512 << 10
 // groupReadBytes is how much of a partition is read at a time while it is loaded, as a whole and in order.
 const groupReadBytes = 1 << 20
 
-// groupsLog is the offsets topic as the coordinators' runtime sees it: coord.Log.
-type groupsLog struct{ broker *Broker }
+// coordinatorLog is an internal topic as the coordinators' runtime sees it: coord.Log.
+type coordinatorLog struct {
+	broker *Broker
+	topic  string
+	series *groupSeries
+}
 
 // log returns the log of a partition that this broker leads under epoch.
-func (l groupsLog) log(partition, epoch int32) (*engine.Log, error) {
-	topic, err := l.broker.Topic([]byte(meta.OffsetsTopic))
+func (l coordinatorLog) log(partition, epoch int32) (*engine.Log, error) {
+	topic, err := l.broker.Topic([]byte(l.topic))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", coord.ErrNotCoordinator, err)
 	}
@@ -37,7 +40,7 @@ func (l groupsLog) log(partition, epoch int32) (*engine.Log, error) {
 }
 
 // Append implements coord.Log.
-func (l groupsLog) Append(partition, epoch int32, records []coord.Record, done func(error)) {
+func (l coordinatorLog) Append(partition, epoch int32, records []coord.Record, done func(error)) {
 	log, err := l.log(partition, epoch)
 	if err != nil {
 		done(err)
@@ -45,7 +48,7 @@ func (l groupsLog) Append(partition, epoch int32, records []coord.Record, done f
 	}
 	a := groupAppends.Get().(*groupAppend)
 	a.done = done
-	a.group.Series = l.broker.groups.series.of(partition)
+	a.group.Series = l.series.of(partition)
 	if err := a.build(log, epoch, records); err != nil {
 		a.end(err)
 		return
@@ -55,17 +58,17 @@ func (l groupsLog) Append(partition, epoch int32, records []coord.Record, done f
 
 // Load implements coord.Log. It first waits until the whole log is committed: a new leader's high watermark can be below
 // commits that its predecessor acknowledged. The runtime loads only when no append is under way.
-func (l groupsLog) Load(ctx context.Context, partition, epoch int32, visit func(coord.Record) error) error {
+func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit func(coord.Record) error) error {
 	log, err := l.log(partition, epoch)
 	if err != nil {
 		return err
 	}
-	if topic, ok := l.broker.Image().Topic(meta.OffsetsTopic); ok {
+	if topic, ok := l.broker.Image().Topic(l.topic); ok {
 		if err := l.broker.awaitReplicas(ctx, topic, partition, replication.Wait{Committed: true, Timeout: replicaWaitTimeout}); err != nil {
 			return coordinatorError(err)
 		}
 	}
-	l.broker.groups.series.begin(partition)
+	l.series.begin(partition)
 	var reader record.Reader
 	defer reader.Close()
 	return l.broker.scanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {

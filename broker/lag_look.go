@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"ringlog/engine"
@@ -23,6 +24,9 @@ type lagLook struct {
 	// unreachable are the leaders that failed to respond in this round.
 	unreachable map[int32]bool
 }
+
+// markerTimestamp stands for the timestamp of a transaction marker.
+const markerTimestamp = math.MinInt64
 
 // lagRecord is a record whose timestamp matters: the first from an offset on.
 type lagRecord struct {
@@ -120,11 +124,17 @@ func (l *lagLook) observe(ctx context.Context, topic *Topic, partition int32, lo
 		o.RetentionBytes = topic.Config.RetentionBytes
 	}
 	next := max(o.Committed, o.Start)
+	for ; next < o.End && o.Markers < lag.MarkersMax; next++ {
+		if millis, ok := l.timestamp(ctx, topic, partition, log, next); !ok {
+			break
+		} else if millis != markerTimestamp {
+			o.NextTimestamp = time.UnixMilli(millis)
+			break
+		}
+		o.Markers++
+	}
 	if next >= o.End {
 		return o
-	}
-	if millis, ok := l.timestamp(ctx, topic, partition, log, next); ok {
-		o.NextTimestamp = time.UnixMilli(millis)
 	}
 	status := l.log(ctx, topic, partition, log.ID())
 	if status == nil {
@@ -206,6 +216,10 @@ func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (mill
 	var reader record.Reader
 	defer reader.Close()
 	_, _, err := visitAll(read.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
+		if batch.Control() {
+			millis, ok = markerTimestamp, true
+			return false, nil
+		}
 		reader.Reset(batch)
 		for reader.Next() {
 			if r := reader.Record(); r.Offset >= offset {

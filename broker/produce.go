@@ -49,6 +49,10 @@ type Produce struct {
 	Acks  Acks
 	// Timeout bounds the wait for followers; 0 is no limit.
 	Timeout time.Duration
+	// TransactionalID is required for transactional batches. It must stay until Consumed.
+	TransactionalID []byte
+	// AddPartitions adds the partitions to the transaction; otherwise the client must have done so (KIP-890).
+	AddPartitions bool
 	// Checked says that the batches come from this process and passed a
 	// Validator already.
 	Checked bool
@@ -115,6 +119,7 @@ func (p *Produce) Release() {
 	}
 	p.Acks, p.Checked, p.ZstdRefused, p.Sequence = 0, false, false, nil
 	p.Consumed, p.Done, p.broker, p.Timeout = nil, nil, nil, 0
+	p.TransactionalID, p.AddPartitions = nil, false
 	produces.Put(p)
 }
 
@@ -140,6 +145,14 @@ func (p *Produce) Start() {
 		p.move()
 		s.lend(p)
 		c.submit(s)
+		return
+	}
+	if producer, opens := p.opensTransaction(); opens {
+		if s != nil {
+			s.lend(p)
+			s.pop()
+		}
+		p.launchVerified(producer)
 		return
 	}
 	p.launch()
@@ -191,7 +204,8 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			record.Batch(part.Records).SetLogAppendTime(p.now)
 			part.AppendMillis = p.now
 		}
-		p.group.Appends = append(p.group.Appends, engine.Append{Log: log, Batch: part.Records, LeaderOnly: p.broker.leaderOnly(p.Acks), DeadlineMillis: p.deadline()})
+		leaderOnly := len(p.TransactionalID) == 0 && p.broker.leaderOnly(p.Acks) // a lost batch would tear its transaction
+		p.group.Appends = append(p.group.Appends, engine.Append{Log: log, Batch: part.Records, LeaderOnly: leaderOnly, DeadlineMillis: p.deadline()})
 		p.partOf = append(p.partOf, p.at)
 	}
 	return true
@@ -270,7 +284,7 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 	}
 	p.leave()
 	batch := record.Batch(part.Records)
-	if batch.Transactional() {
+	if batch.Transactional() && len(p.TransactionalID) == 0 {
 		return true, ErrTransactional
 	}
 	if config := &part.Topic.Config; !config.LogAppendTime {

@@ -70,6 +70,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 		return err
 	}
 	b.groups.start()
+	b.startTransactions()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.apply(ctx, delta, image)
@@ -154,6 +155,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	r.broker.groups.announce(image)
 	r.publish(image)
 	r.broker.groups.apply(&delta, image)
+	r.broker.applyTransactions(&delta, image)
 	for _, old := range replaced {
 		r.topics.remove(old)
 	}

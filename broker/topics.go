@@ -289,7 +289,7 @@ func (b *Broker) AutoCreateTopic(name string) error {
 	}
 	if meta.InternalTopicName(name) {
 		b.startCreatingLocked(name, func() error {
-			_, err := b.ensureOffsetsTopic(b.closing)
+			_, err := b.ensureInternalTopic(b.closing, name)
 			return err
 		})
 		return nil

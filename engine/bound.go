@@ -50,8 +50,17 @@ func (l *Log) stable() int64 {
 	return min(max(l.unstable, l.startDurable), l.highWatermark)
 }
 
+// UnstableSince returns when the transaction that holds back the last stable offset began to do so, in Unix
+// milliseconds, or 0 if none does. Any goroutine may call it.
+func (l *Log) UnstableSince() int64 { return l.published.unstableMillis.Load() }
+
 // setUnstable carries out EffectUnstable.
 func (l *Log) setUnstable(offset int64) {
+	if offset < 0 {
+		l.published.unstableMillis.Store(0)
+	} else if !l.hasUnstable || offset != l.unstable {
+		l.published.unstableMillis.Store(l.shard.nowMillis)
+	}
 	l.unstable, l.hasUnstable = offset, offset >= 0
 	l.publish()
 	l.shard.reads.wake(l)

@@ -23,6 +23,7 @@ type Log struct {
 	// of its own: see Frontiers for what that means.
 	published struct {
 		start, stable, highWatermark, durable, written, next atomic.Int64
+		unstableMillis                                       atomic.Int64 // when unstable got its value
 	}
 	usage usage // see Usage
 

@@ -268,7 +268,7 @@ func (g *classicGroup) checkCommit(_ *Machine, c call, commit *OffsetCommit) err
 		return err
 	case commit.Generation != g.generation:
 		return ErrIllegalGeneration
-	case g.state == StateCompletingRebalance:
+	case g.state == StateCompletingRebalance && commit.Transaction == nil:
 		return ErrRebalanceInProgress
 	}
 	g.refresh(c, member)

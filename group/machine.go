@@ -20,6 +20,10 @@ type Machine struct {
 	groups map[string]*group
 	order  []*group
 
+	// txns has the latest transaction of each producer; unstable counts the pending offsets of each partition.
+	txns     map[int64]*txnOffsets
+	unstable map[offsetName]int
+
 	// loadedMillis is when this machine took over.
 	loadedMillis int64
 
@@ -40,6 +44,7 @@ type Machine struct {
 // New returns a machine before its log was replayed.
 func New(config *Config, image *meta.Image) *Machine {
 	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}}
+	m.txns, m.unstable = map[int64]*txnOffsets{}, map[offsetName]int{}
 	m.expiry.fire = m.expireOffsets
 	m.losing.fire = m.tombstoneLost
 	m.first.writing.fire = m.writeFirstOffsets
@@ -77,6 +82,8 @@ func (m *Machine) Replay(record coord.Record) error {
 		return m.replayOffset(record)
 	case version == keyGroupMetadata:
 		return m.replayClassic(record)
+	case version == keyPendingOffset, version == keyTransaction:
+		return m.replayTransaction(version, record)
 	case isConsumerKey(version):
 		return m.replayConsumer(version, record)
 	}

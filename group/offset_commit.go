@@ -28,6 +28,8 @@ type OffsetCommit struct {
 	// what the broker has set. Clients before OffsetCommit 5 could ask for that.
 	RetentionMillis int64
 	Topics          []OffsetCommitTopic
+	// Transaction, if not nil, keeps the offsets pending until its EndTransaction.
+	Transaction *Transaction
 }
 
 // OffsetCommitTopic are the offsets of one topic. Errors that are there already, because the topic or
@@ -91,6 +93,9 @@ func (m *Machine) groupOfCommit(c call, r *OffsetCommit) (*group, error) {
 	if r.recordBytes() > commitBytesMax {
 		return nil, ErrCommitTooLarge
 	}
+	if err := m.checkTransaction(r.Transaction); err != nil {
+		return nil, err
+	}
 	g := m.group(r.GroupID)
 	if g == nil {
 		switch {
@@ -101,6 +106,9 @@ func (m *Machine) groupOfCommit(c call, r *OffsetCommit) (*group, error) {
 		default:
 			return nil, ErrIllegalGeneration
 		}
+	}
+	if r.Transaction != nil && r.Generation < 0 && r.MemberID == "" && instanceOf(r.InstanceID) == "" {
+		return g, nil // a producer that does not know the member (before KIP-447)
 	}
 	if members := g.membership(); members != nil {
 		return g, members.checkCommit(m, c, r)
@@ -170,6 +178,10 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 			if p.Offset < was.lossToldUntil { // a consumer that stands still commits the same again and again
 				at.lossToldUntil = was.lossToldUntil
 			}
+		}
+		if r.Transaction != nil {
+			m.stage(c, r, topic, at)
+			continue
 		}
 		m.setOffset(g, topic.Topic, topic.ID, at)
 		c.effects.Append(offsetRecord(g.id, topic.Topic, topic.ID, &at))

@@ -27,6 +27,7 @@ func (m *Machine) expireOffsets(c call) {
 			return
 		}
 	}
+	m.expireTransactions(c)
 	m.maybeScheduleExpiry(c.nowMillis)
 }
 

@@ -12,6 +12,8 @@ type OffsetFetchGroup struct {
 	// All asks for every offset of the group; Topics are then nil.
 	All    bool
 	Topics []OffsetFetchTopic
+	// RequireStable returns ErrUnstableOffset for offsets that an open transaction may change (KIP-447).
+	RequireStable bool
 }
 
 // OffsetFetchTopic asks for offsets of one topic.
@@ -53,7 +55,7 @@ func (r *OffsetFetchGroup) step(m *Machine, c call) {
 		}
 	}
 	if r.All {
-		c.answer(&OffsetsFetched{Topics: g.allOffsets()})
+		c.answer(&OffsetsFetched{Topics: m.hideUnstable(r, g.allOffsets())})
 		return
 	}
 	for i := range r.Topics {
@@ -73,7 +75,7 @@ func (r *OffsetFetchGroup) step(m *Machine, c call) {
 			}
 		}
 	}
-	c.answer(&OffsetsFetched{Topics: r.Topics})
+	c.answer(&OffsetsFetched{Topics: m.hideUnstable(r, r.Topics)})
 }
 
 // allOffsets lists every offset of a group, in the order of topics and partitions. g may be nil.

@@ -5,6 +5,9 @@ import "time"
 // None stands for an offset that is not there.
 const None int64 = -1
 
+// MarkersMax bounds the reads for Observation.Markers.
+const MarkersMax = 32
+
 // Observation is one group's place in one partition at one instant.
 type Observation struct {
 	// At should have a reading of the monotonic clock, as time.Now has: speeds and pauses outlive a wall clock that is put right.
@@ -14,6 +17,8 @@ type Observation struct {
 	Committed int64
 	// Start is the first offset that the log holds, End the one that the next record gets.
 	Start, End int64
+	// Markers is how many transaction markers come before the next record, up to MarkersMax. They are not backlog.
+	Markers int64
 	// NextTimestamp is that of the first record from max(Committed, Start) on; zero is unknown, or that there is none.
 	NextTimestamp time.Time
 	// NextAppended is when that record was appended, by the clock of the broker; zero is unknown. A producer that repeats
@@ -41,7 +46,7 @@ func (o *Observation) records() int64 {
 	if o.Committed < 0 {
 		return None
 	}
-	return max(o.End-o.position(), 0)
+	return max(o.End-o.position()-o.Markers, 0)
 }
 
 // age is how old the next record is; ok is false where that is not known. A producer whose clock is ahead makes none.

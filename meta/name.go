@@ -42,4 +42,4 @@ const OffsetsTopic = "__consumer_offsets"
 
 // InternalTopicName reports whether a topic of that name is written by the broker itself, and made
 // by it alone.
-func InternalTopicName(name string) bool { return name == OffsetsTopic }
+func InternalTopicName(name string) bool { return name == OffsetsTopic || name == TransactionsTopic }

@@ -213,6 +213,9 @@ func recordToJSON(label string, batch record.Batch, r *record.Record) jsonRecord
 	if line.Topic == meta.OffsetsTopic {
 		line.Says = groupRecord(r.Key, r.Value)
 	}
+	if batch.Control() {
+		line.Says = controlText(batch)
+	}
 	timestamp := time.UnixMilli(r.Timestamp).UTC()
 	line.Timestamp = &timestamp
 	line.Key, line.KeyBase64 = splitText(r.Key)
@@ -226,11 +229,19 @@ func recordToJSON(label string, batch record.Batch, r *record.Record) jsonRecord
 	return line
 }
 
+func controlText(batch record.Batch) string {
+	kind, serial, ok := batch.Marker()
+	if !ok {
+		return "control record of an unknown type"
+	}
+	name := [...]string{record.ControlAbort: "ABORT", record.ControlCommit: "COMMIT"}[kind]
+	return fmt.Sprintf("%s marker of producer %d, epoch %d, transaction %d", name, batch.ProducerID(), batch.ProducerEpoch(), serial)
+}
+
 func printRecord(output *bufio.Writer, label string, batch record.Batch, r *record.Record) {
 	fmt.Fprintf(output, "%12d  %s", r.Offset, timeText(r.Timestamp))
 	if batch.Control() {
-		kind, ok := r.ControlType()
-		fmt.Fprintf(output, "  control %d (known: %t)\n", kind, ok)
+		fmt.Fprintf(output, "  %s\n", controlText(batch))
 		return
 	}
 	if topic, _ := splitLabel(label); topic == meta.OffsetsTopic {

@@ -227,7 +227,7 @@ func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, detai
 		}
 		mu.Lock()
 		timestamp, ok := s.timestamps[record]
-		if ok {
+		if ok = ok && !timestamp.stamped.IsZero(); ok {
 			fetched[record] = timestamp
 		}
 		mu.Unlock()
@@ -238,21 +238,37 @@ func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, detai
 		fetching.Go(func() {
 			defer func() { <-room }()
 			leader := details[place.Topic].Partitions[place.Partition].Leader
-			if timestamp, err := fetchTimestamp(ctx, s.client.Broker(int(leader)), place.Topic, record); err == nil {
-				since := retainedSince(ctx, s.client.Broker(int(leader)), place.Topic, record, timestamp)
-				mu.Lock()
-				fetched[record] = lagTimes{timestamp, since}
-				mu.Unlock()
-			}
+			times := fetchTimes(ctx, s.client.Broker(int(leader)), place.Topic, record, o.End)
+			mu.Lock()
+			defer mu.Unlock()
+			fetched[record] = times
 		})
 	}
 	fetching.Wait()
 	for record, observations := range wanted {
 		for _, o := range observations {
 			o.NextTimestamp, o.NextAppended = fetched[record].stamped, fetched[record].retainedSince
+			o.Markers = fetched[record].markers
 		}
 	}
 	s.timestamps = fetched
+}
+
+var errMarker = errors.New("the record is a transaction marker")
+
+// fetchTimes finds the times of the first record below end that is not a transaction marker.
+func fetchTimes(ctx context.Context, leader *kgo.Broker, topic string, record lagRecord, end int64) (times lagTimes) {
+	for ; record.offset < end && times.markers < lag.MarkersMax; record.offset++ {
+		stamped, err := fetchTimestamp(ctx, leader, topic, record)
+		if err == nil {
+			times.stamped, times.retainedSince = stamped, retainedSince(ctx, leader, topic, record, stamped)
+		}
+		if err != errMarker {
+			break
+		}
+		times.markers++
+	}
+	return times
 }
 
 // fetchTimestamp asks a leader for one batch and returns the timestamp of its first record from the offset on.
@@ -284,12 +300,17 @@ func fetchTimestamp(ctx context.Context, leader *kgo.Broker, topic string, recor
 		return time.Time{}, batch.Err
 	case len(batch.Records) == 0:
 		return time.Time{}, errors.New("there is no record")
+	case batch.Records[0].Attrs.IsControl():
+		return time.Time{}, errMarker
 	}
 	return batch.Records[0].Timestamp, nil
 }
 
 // lagTimes are a record's timestamp and the time from which its retention counts.
-type lagTimes struct{ stamped, retainedSince time.Time }
+type lagTimes struct {
+	stamped, retainedSince time.Time
+	markers                int64 // that come before it
+}
 
 // retainedSince asks a leader from when a record's retention counts. It returns the zero time if
 // the broker does not say, as Kafka, which counts from the timestamp.

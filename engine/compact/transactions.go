@@ -23,10 +23,12 @@ func (t *Transactions) aborted(batch record.Batch) bool { return t.resolves(batc
 func (c *Copier) addMarker(batch record.Batch) error {
 	t := c.rules.Transactions
 	switch _, hasHorizon := batch.DeleteHorizon(); {
-	case t != nil && c.rules.expired(batch):
+	case t == nil || c.rules.Skipped || batch.BaseOffset() >= t.KeepMarkersFrom:
+		c.copy(batch)
+	case c.rules.expired(batch):
 		t.ExpiredEnd = c.next
 		c.cover(batch)
-	case t == nil || hasHorizon || c.rules.Skipped || batch.BaseOffset() >= t.KeepMarkersFrom || batch.RecordCount() != 1:
+	case hasHorizon || batch.RecordCount() != 1:
 		c.copy(batch)
 	default:
 		c.keep = append(c.keep[:0], true)

@@ -1,0 +1,184 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"ringlog/coord"
+	"ringlog/group"
+	"ringlog/internal/txn"
+	"ringlog/meta"
+	"ringlog/replica"
+)
+
+// Errors of transactional produces; see package replica.
+var (
+	ErrInvalidTxnState = replica.ErrInvalidTxnState
+	ErrUnverified      = replica.ErrUnverified
+)
+
+// transactions runs a txn.Machine for each partition of the transaction state topic that this broker leads.
+type transactions struct {
+	runtime *coord.Runtime // nil before Broker.Start
+	series  groupSeries
+	// senders is the number of partitions whose sendMarkers is running. It belongs to the reconciler.
+	senders int32
+	running sync.WaitGroup
+}
+
+func (b *Broker) startTransactions() {
+	d := b.options.Defaults
+	config := txn.Config{TimeoutMaxMillis: configInteger(d, "transaction.max.timeout.ms"), ExpirationMillis: configInteger(d, "transactional.id.expiration.ms")}
+	b.txns.runtime = coord.New(coord.Options{
+		Log:          coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
+		NewMachine:   func(int32) coord.Machine { return txn.New(config) },
+		NowMillis:    b.groups.nowMillis,
+		HeldBytesMax: configInteger(d, "ringlog.transactions.max.bytes"),
+		Logger:       b.log.With("topic", meta.TransactionsTopic),
+	})
+}
+
+// applyTransactions follows the leadership of the transaction state topic.
+func (b *Broker) applyTransactions(delta *meta.Delta, image *meta.Image) {
+	b.leadCoordinators(b.txns.runtime, meta.TransactionsTopic, delta)
+	for topic, ok := image.Topic(meta.TransactionsTopic); ok && int(b.txns.senders) < len(topic.Partitions); b.txns.senders++ {
+		partition := b.txns.senders
+		b.txns.running.Go(func() { b.sendMarkers(partition) })
+	}
+}
+
+// stop waits for all transactional work. REQUIRES: the broker is closing and the checkers are idle.
+func (t *transactions) stop() {
+	if t.runtime != nil {
+		t.runtime.Close()
+	}
+	t.running.Wait()
+}
+
+// FindTransactionCoordinator returns the coordinator of a transactional id. The first call creates the state topic.
+func (b *Broker) FindTransactionCoordinator(ctx context.Context, id string) (*meta.Broker, error) {
+	return b.findCoordinator(ctx, meta.TransactionsTopic, id)
+}
+
+// coordinatorPartition returns the partition of an internal topic that holds key.
+func (b *Broker) coordinatorPartition(name, key string) (*meta.Partition, error) {
+	topic, ok := b.Image().Topic(name)
+	if !ok {
+		return nil, fmt.Errorf("%w: there is no topic %s", ErrNotCoordinator, name)
+	}
+	return &topic.Partitions[groupPartition(key, len(topic.Partitions))], nil
+}
+
+func (t *transactions) ask(ctx context.Context, partition int32, request txn.Request) txn.Result {
+	result, err := awaitAnswer[*txn.Result](ctx, askCoordinator(t.runtime, partition, request))
+	if err != nil {
+		return txn.Result{Err: err}
+	}
+	return *result
+}
+
+// askTransaction sends a request to the coordinator of id, which has to be this broker.
+func (b *Broker) askTransaction(ctx context.Context, id string, request txn.Request) txn.Result {
+	p, err := b.coordinatorPartition(meta.TransactionsTopic, id)
+	if err != nil {
+		return txn.Result{Err: err}
+	}
+	result := b.txns.ask(ctx, p.ID, request)
+	if _, rejected := result.Err.(txn.Error); rejected && result.Err != txn.ErrNeedProducerID {
+		// Clients treat most rejections as fatal, so a replaced coordinator must not issue them from stale state.
+		topic, ok := b.Image().Topic(meta.TransactionsTopic)
+		if !ok || topic.Partitions[p.ID].LeaderEpoch != p.LeaderEpoch || b.confirmLeader(ctx, topic, p.ID) != nil {
+			result.Err = ErrNotCoordinator
+		}
+	}
+	return result
+}
+
+// askForProducer is askTransaction for a request that may need a new producer id in its field fresh.
+func (b *Broker) askForProducer(ctx context.Context, id string, request txn.Request, fresh **int64) (txn.Producer, error) {
+	result := b.askTransaction(ctx, id, request)
+	if result.Err == txn.ErrNeedProducerID {
+		producerID, err := b.InitProducerID(ctx)
+		if err != nil {
+			return txn.NoProducer, err
+		}
+		*fresh = &producerID
+		result = b.askTransaction(ctx, id, request)
+	}
+	if result.Err != nil {
+		return txn.NoProducer, result.Err
+	}
+	return result.Producer, nil
+}
+
+// InitTransactions fences older producers of a transactional id and returns the new one.
+func (b *Broker) InitTransactions(ctx context.Context, r txn.Init) (txn.Producer, error) {
+	return b.askForProducer(ctx, r.ID, &r, &r.Fresh)
+}
+
+// EndTransaction commits or aborts, and returns the producer for the next transaction.
+func (b *Broker) EndTransaction(ctx context.Context, r txn.End) (txn.Producer, error) {
+	return b.askForProducer(ctx, r.ID, &r, &r.Fresh)
+}
+
+// AddToTransaction adds partitions, which the caller has checked, to a transaction that this broker coordinates.
+func (b *Broker) AddToTransaction(ctx context.Context, r txn.Add) error {
+	return b.askTransaction(ctx, r.ID, &r).Err
+}
+
+// OffsetsPartition returns the partition that a transaction needs in order to commit offsets of a group.
+func (b *Broker) OffsetsPartition(ctx context.Context, groupID string) ([]txn.Partition, error) {
+	topic, err := b.ensureInternalTopic(ctx, meta.OffsetsTopic)
+	if err != nil {
+		return nil, err
+	}
+	return []txn.Partition{{Topic: topic.Name, Number: int32(groupPartition(groupID, len(topic.Partitions)))}}, nil
+}
+
+// CommitInTransaction stores offsets that take effect when the transaction commits. It sets add.Partitions.
+func (b *Broker) CommitInTransaction(ctx context.Context, add txn.Add, commit *group.OffsetCommit) (_ *group.OffsetCommitted, err error) {
+	if add.Partitions, err = b.OffsetsPartition(ctx, commit.GroupID); err != nil {
+		return nil, err
+	}
+	serial, err := b.verify(ctx, add)
+	if errors.Is(err, ErrUnverified) {
+		err = fmt.Errorf("%w: %v", ErrCoordinatorLoading, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	commit.Transaction = &group.Transaction{ProducerID: add.Producer.ID, Epoch: add.Producer.Epoch, Serial: serial}
+	return AskGroup[*group.OffsetCommitted](ctx, b, commit.GroupID, commit)
+}
+
+// DescribeTransaction returns the status of a transactional id that this broker coordinates.
+func (b *Broker) DescribeTransaction(ctx context.Context, id string) (txn.Status, error) {
+	if _, ok := b.Image().Topic(meta.TransactionsTopic); !ok {
+		return txn.Status{}, txn.ErrUnknownID
+	}
+	result := b.askTransaction(ctx, id, &txn.Describe{ID: id})
+	if result.Err != nil {
+		return txn.Status{}, result.Err
+	}
+	return result.Statuses[0], nil
+}
+
+// ListTransactions visits the transactional ids that this broker coordinates. It continues after an error.
+func (b *Broker) ListTransactions(ctx context.Context, r txn.List, visit func(txn.Status)) (err error) {
+	topic, ok := b.Image().Topic(meta.TransactionsTopic)
+	for i := 0; ok && i < len(topic.Partitions); i++ {
+		result := b.txns.ask(ctx, int32(i), &r)
+		if err == nil && !errors.Is(result.Err, ErrNotCoordinator) {
+			err = result.Err
+		}
+		for _, status := range result.Statuses {
+			visit(status)
+		}
+	}
+	return err
+}
+
+// TransactionMetrics returns the figures of the transaction coordinators. REQUIRES: the broker was started.
+func (b *Broker) TransactionMetrics() *coord.Metrics { return b.txns.runtime.Metrics() }

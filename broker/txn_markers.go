@@ -1,0 +1,160 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/group"
+	"ringlog/internal/txn"
+	"ringlog/meta"
+)
+
+// Bounds of the pause between attempts to complete a transaction.
+const markerPauseMin, markerPauseMax = 10 * time.Millisecond, 500 * time.Millisecond
+
+// retryUntil calls attempt with growing pauses until it succeeds or ctx ends.
+func retryUntil(ctx context.Context, attempt func() bool) {
+	for pause := markerPauseMin; ctx.Err() == nil && !attempt(); pause = min(2*pause, markerPauseMax) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// sendMarkers completes the decided transactions of one coordinator partition whenever this broker leads it.
+func (b *Broker) sendMarkers(partition int32) {
+	leads := func(image *meta.Image) bool {
+		topic, ok := image.Topic(meta.TransactionsTopic)
+		return ok && int(partition) < len(topic.Partitions) && topic.Partitions[partition].Leader == b.options.NodeID
+	}
+	for b.closing.Err() == nil && b.await(b.closing, leads) == nil {
+		retryUntil(b.closing, func() bool {
+			b.takeDecisions(partition)
+			return !leads(b.Image())
+		})
+	}
+}
+
+// takeDecisions works for a coordinator until it becomes unavailable.
+func (b *Broker) takeDecisions(partition int32) {
+	ctx, cancel := context.WithCancel(b.closing)
+	defer cancel()
+	for result := b.txns.ask(ctx, partition, &txn.Take{Again: true}); result.Err == nil; result = b.txns.ask(ctx, partition, &txn.Take{}) {
+		for _, d := range result.Decisions {
+			b.txns.running.Go(func() {
+				retryUntil(ctx, func() bool {
+					d.Partitions = b.deliverMarker(ctx, d.Marker, d.Partitions)
+					return len(d.Partitions) == 0 && b.txns.ask(ctx, partition, &txn.Written{ID: d.ID, Marker: d.Marker}).Err == nil
+				})
+			})
+		}
+	}
+}
+
+type markersRequest struct {
+	Marker     txn.Marker
+	Partitions []txn.Partition
+	ImageIndex uint64
+}
+
+// deliverMarker sends a marker to the leaders of partitions and returns the partitions that still need it. Deleted ones do not.
+func (b *Broker) deliverMarker(ctx context.Context, marker txn.Marker, partitions []txn.Partition) (remaining []txn.Partition) {
+	image, byLeader := b.Image(), map[int32][]txn.Partition{}
+	for _, name := range partitions {
+		if topic, ok := image.Topic(name.Topic); ok {
+			if p, ok := topic.Partition(name.Number); ok {
+				byLeader[p.Leader] = append(byLeader[p.Leader], name)
+			}
+		}
+	}
+	var mu sync.Mutex
+	var calls sync.WaitGroup
+	for leader, led := range byLeader {
+		calls.Go(func() {
+			failed, err := callBroker(ctx, b, leader, methodMarkers, markersRequest{marker, led, image.Index}, b.serveMarkers)
+			if err != nil {
+				failed = led
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			remaining = append(remaining, failed...)
+		})
+	}
+	calls.Wait()
+	return remaining
+}
+
+// serveMarkers writes a marker to partitions that this broker leads, and returns those where it is not known to be committed.
+func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []txn.Partition, err error) {
+	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+		return nil, err
+	}
+	results := make([]GroupAnswer, len(r.Partitions))
+	for i, p := range r.Partitions {
+		if m := r.Marker; p.Topic == meta.OffsetsTopic {
+			id := group.Transaction{ProducerID: m.Producer.ID, Epoch: m.Producer.Epoch, Serial: m.Serial}
+			results[i] = b.groups.ask(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit})
+		} else {
+			results[i] = b.appendMarker(p, m, false)
+		}
+	}
+	for i, result := range results {
+		if _, err := awaitAnswer[*group.TransactionEnded](ctx, result); err != nil {
+			failed = append(failed, r.Partitions[i])
+		}
+	}
+	return failed, nil
+}
+
+// appendMarker starts to append a marker. The result has the form of a group coordinator's.
+func (b *Broker) appendMarker(p txn.Partition, marker txn.Marker, forced bool) GroupAnswer {
+	a := engine.Append{Verified: forced, DeadlineMillis: b.Now() + txnCallTimeout.Milliseconds()}
+	topic, err := b.Topic([]byte(p.Topic))
+	if err == nil {
+		a.Log, err = b.leaderLog(topic, p.Number, LeaderEpochAny)
+	}
+	if err == nil {
+		a.Batch, err = marker.Batch(b.Now())
+	}
+	if err != nil {
+		return groupRefused(err)
+	}
+	result := make(markerOwner, 1)
+	b.engine.Append(&engine.AppendGroup{Appends: []engine.Append{a}, Owner: result})
+	return GroupAnswer{from: result}
+}
+
+type markerOwner chan answered
+
+// Consumed implements engine.AppendOwner.
+func (markerOwner) Consumed(*engine.AppendGroup) {}
+
+// Answered implements engine.AppendOwner.
+func (o markerOwner) Answered(g *engine.AppendGroup) {
+	o <- answered{&group.TransactionEnded{}, g.Appends[0].Err}
+}
+
+// ForceMarker ends a producer's open transaction in one partition, without its coordinator.
+func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
+	topic, err := b.Topic([]byte(p.Topic))
+	if err != nil {
+		return err
+	}
+	producers, err := b.Producers(ctx, topic, p.Number)
+	at := slices.IndexFunc(producers, func(s ActiveProducer) bool { return s.ID == marker.Producer.ID })
+	switch {
+	case err != nil || at < 0:
+		return err
+	case marker.Producer.Epoch < producers[at].Epoch:
+		return ErrInvalidProducerEpoch
+	case marker.Serial < producers[at].MarkerSerial:
+		return txn.ErrCoordinatorFenced
+	}
+	marker.Producer.Epoch, marker.Serial = producers[at].Epoch, producers[at].MarkerSerial // higher ones would fence the coordinator
+	_, err = awaitAnswer[*group.TransactionEnded](ctx, b.appendMarker(p, marker, true))
+	return err
+}

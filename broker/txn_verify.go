@@ -1,0 +1,162 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"ringlog/internal/txn"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+const (
+	methodVerify  = "txn.verify"
+	methodMarkers = "txn.markers"
+	// txnCallTimeout bounds one attempt at a verification or at writing markers.
+	txnCallTimeout = 3 * time.Second
+)
+
+// callBroker runs serve on node, which may be this broker.
+func callBroker[Q, R any](ctx context.Context, b *Broker, node int32, method string, request Q, serve func(context.Context, Q) (R, error)) (response R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, txnCallTimeout)
+	defer cancel()
+	if node == b.options.NodeID {
+		return serve(ctx, request)
+	}
+	if node == meta.NoLeader || b.options.Cluster == nil {
+		return response, ErrNotLeader
+	}
+	body, err := json.Marshal(request)
+	if err == nil {
+		body, err = b.options.Cluster.Call(ctx, node, method, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &response)
+	}
+	return response, err
+}
+
+// serveBroker is the other end of callBroker.
+func serveBroker[Q, R any](ctx context.Context, body []byte, serve func(context.Context, Q) (R, error)) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, txnCallTimeout)
+	defer cancel()
+	var request Q
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, err
+	}
+	response, err := serve(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(response)
+}
+
+type verifyRequest struct {
+	txn.Add
+	ID []byte // in place of Add.ID, because JSON would alter invalid UTF-8
+	// ImageIndex is metadata that has the partitions. Without it the coordinator might take them for deleted.
+	ImageIndex uint64
+}
+
+type verifyResponse struct {
+	Serial   int32
+	Rejected txn.Error
+}
+
+// verify sends add to its coordinator and returns the transaction's serial number. ErrUnverified is temporary.
+func (b *Broker) verify(ctx context.Context, add txn.Add) (int32, error) {
+	p, err := b.coordinatorPartition(meta.TransactionsTopic, add.ID)
+	if err != nil && b.options.Cluster == nil {
+		return 0, txn.ErrInvalidState // no transaction was ever begun
+	}
+	var response verifyResponse
+	if err == nil {
+		response, err = callBroker(ctx, b, p.Leader, methodVerify, verifyRequest{add, []byte(add.ID), b.Image().Index}, b.serveVerify)
+	}
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("%w: %v", ErrUnverified, err)
+	case response.Rejected == txn.ErrFenced: // only coordinators report PRODUCER_FENCED
+		return 0, ErrInvalidProducerEpoch
+	case response.Rejected != "":
+		return 0, response.Rejected
+	}
+	return response.Serial, nil
+}
+
+func (b *Broker) serveVerify(ctx context.Context, r verifyRequest) (verifyResponse, error) {
+	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+		return verifyResponse{}, err
+	}
+	r.Add.ID = string(r.ID)
+	result := b.askTransaction(ctx, r.Add.ID, &r.Add)
+	if rejected, ok := result.Err.(txn.Error); ok && rejected != txn.ErrConcurrent {
+		return verifyResponse{Rejected: rejected}, nil
+	}
+	return verifyResponse{Serial: result.Serial}, result.Err
+}
+
+func producerOf(batch record.Batch) txn.Producer {
+	return txn.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
+}
+
+// opensTransaction returns the producer of a checked batch that would open a transaction in its log, if there is one.
+func (p *Produce) opensTransaction() (txn.Producer, bool) {
+	for i := 0; len(p.TransactionalID) > 0 && i < len(p.group.Appends); i++ {
+		if a := &p.group.Appends[i]; a.Batch.Transactional() && !a.Log.InTransaction(a.Batch.ProducerID(), a.Batch.ProducerEpoch()) {
+			return producerOf(a.Batch), true
+		}
+	}
+	return txn.NoProducer, false
+}
+
+// launchVerified launches p in the background after asking the coordinator. Later produces of its connection wait.
+// REQUIRES: the caller has borrowed p.Sequence, if there is one.
+func (p *Produce) launchVerified(producer txn.Producer) {
+	c, s := &p.broker.checkers, p.Sequence
+	c.countVerifying(1)
+	go func() {
+		defer c.countVerifying(-1)
+		p.verify(producer)
+		p.launch()
+		if s != nil && !s.giveBack() {
+			c.submit(s)
+		}
+	}()
+}
+
+func (c *checkers) countVerifying(change int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.verifying += change
+	c.idle.Broadcast()
+}
+
+// verify marks the producer's batches as verified, or rejects them.
+func (p *Produce) verify(producer txn.Producer) {
+	belongs := func(batch record.Batch) bool { return batch.Transactional() && producerOf(batch) == producer }
+	add := txn.Add{ID: string(p.TransactionalID), Producer: producer, VerifyOnly: !p.AddPartitions}
+	for i, at := range p.partOf {
+		if belongs(p.group.Appends[i].Batch) {
+			add.Partitions = append(add.Partitions, txn.Partition{Topic: p.Parts[at].Topic.Name, Number: p.Parts[at].Partition})
+		}
+	}
+	serial, err := p.broker.verify(p.broker.closing, add)
+	if errors.Is(err, ErrUnverified) {
+		return // the shard rejects the batches, and keeps later ones from overtaking their retries
+	}
+	appends, partOf := p.group.Appends[:0], p.partOf[:0]
+	for i, at := range p.partOf {
+		a := p.group.Appends[i]
+		if a.Verified, a.Serial = belongs(a.Batch), serial; a.Verified && err != nil {
+			p.Parts[at].Err, p.Parts[at].AppendMillis = err, -1
+			continue
+		}
+		appends, partOf = append(appends, a), append(partOf, at)
+	}
+	clear(p.group.Appends[len(appends):])
+	p.group.Appends, p.partOf = appends, partOf
+}

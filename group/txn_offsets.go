@@ -1,0 +1,211 @@
+package group
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/coord"
+	"ringlog/meta"
+)
+
+// Offsets of an open transaction are stored under keys of their own. A commit rewrites them as ordinary offsets, so the
+// offsets topic needs no control batches. See docs/format/transactions.md.
+const (
+	keyPendingOffset = 10_000
+	keyTransaction   = 10_001
+	txnKeyBytes      = 2 + 8
+	// endedRetentionMillis is how long an ended transaction is remembered in order to reject its late commits.
+	endedRetentionMillis = 3_600_000
+	txnHeldBytes         = 128
+)
+
+var (
+	// ErrUnstableOffset is returned with RequireStable for an offset that an open transaction may change.
+	ErrUnstableOffset = errors.New("group: an open transaction has a pending offset for the partition")
+	// ErrTransactionEnded is returned for offsets of a transaction that is not open.
+	ErrTransactionEnded = errors.New("group: the transaction is not open")
+)
+
+// Transaction identifies a transaction. Serial numbers begin at 1 and wrap.
+type Transaction struct {
+	ProducerID int64
+	Epoch      int16
+	Serial     int32
+}
+
+func (t Transaction) precedes(other Transaction) bool {
+	return t.Epoch < other.Epoch || t.Epoch == other.Epoch && other.Serial-t.Serial > 0
+}
+
+// txnHeader is the stored state of a producer's latest transaction.
+type txnHeader struct {
+	Transaction
+	EndedMillis int64 // 0 while it is open
+}
+
+type txnOffsets struct {
+	txnHeader
+	pending map[offsetName]pendingOffset
+}
+
+type offsetName struct {
+	group, topic string
+	partition    int32
+}
+
+type pendingOffset struct {
+	committed
+	topicID    meta.TopicID
+	imageIndex uint64
+}
+
+func txnKey(kind uint16, producerID int64) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, kind), uint64(producerID))
+}
+
+// pendingRecord moves the record of an offset to the producer's pending keys.
+func pendingRecord(producerID int64, r coord.Record) coord.Record {
+	r.Key = append(txnKey(keyPendingOffset, producerID), r.Key...)
+	return r
+}
+
+func (m *Machine) makeTxn(producerID int64) *txnOffsets {
+	if m.txns[producerID] == nil {
+		m.txns[producerID] = &txnOffsets{pending: map[offsetName]pendingOffset{}}
+		m.offsetBytes += txnHeldBytes
+	}
+	return m.txns[producerID]
+}
+
+func (m *Machine) removeTxn(producerID int64) {
+	delete(m.txns, producerID)
+	m.offsetBytes -= txnHeldBytes
+}
+
+func (t *txnOffsets) save(c call, header txnHeader) {
+	t.txnHeader = header
+	value, _ := binary.Append(nil, binary.BigEndian, header) // of fixed size: cannot fail
+	c.effects.Append(coord.Record{Key: txnKey(keyTransaction, t.ProducerID), Value: value, TimestampMillis: c.nowMillis})
+}
+
+// setPending replaces a pending offset in the state; nil removes it.
+func (m *Machine) setPending(t *txnOffsets, name offsetName, offset *pendingOffset) {
+	size := txnHeldBytes + offsetHeldBytes + len(name.group)
+	if old, ok := t.pending[name]; ok {
+		m.offsetBytes -= size + len(old.metadata)
+		delete(t.pending, name)
+		if m.unstable[name]--; m.unstable[name] == 0 {
+			delete(m.unstable, name)
+		}
+	}
+	if offset != nil {
+		m.offsetBytes += size + len(offset.metadata)
+		t.pending[name] = *offset
+		m.unstable[name]++
+	}
+}
+
+// checkTransaction rejects a commit that its own marker has overtaken. id may be nil.
+func (m *Machine) checkTransaction(id *Transaction) error {
+	if id == nil {
+		return nil
+	}
+	if t := m.txns[id.ProducerID]; t == nil || t.txnHeader == (txnHeader{Transaction: *id}) || len(t.pending) == 0 && t.precedes(*id) {
+		return nil
+	}
+	return ErrTransactionEnded
+}
+
+// stage stores an offset until its transaction ends.
+func (m *Machine) stage(c call, r *OffsetCommit, topic *OffsetCommitTopic, at committed) {
+	t := m.makeTxn(r.Transaction.ProducerID)
+	if header := (txnHeader{Transaction: *r.Transaction}); t.txnHeader != header {
+		t.save(c, header)
+	}
+	m.setPending(t, offsetName{r.GroupID, topic.Topic, at.partition}, &pendingOffset{at, topic.ID, r.ImageIndex})
+	c.effects.Append(pendingRecord(t.ProducerID, offsetRecord(r.GroupID, topic.Topic, topic.ID, &at)))
+}
+
+// EndTransaction applies or discards the pending offsets of a transaction. It may be late or repeated.
+type EndTransaction struct {
+	Transaction
+	Commit bool
+}
+
+// TransactionEnded is the response to EndTransaction.
+type TransactionEnded struct{}
+
+func (r *EndTransaction) step(m *Machine, c call) {
+	c.answer(&TransactionEnded{})
+	if t := m.txns[r.ProducerID]; t != nil && r.precedes(t.Transaction) {
+		return
+	}
+	t := m.makeTxn(r.ProducerID)
+	for _, name := range slices.SortedFunc(maps.Keys(t.pending), compareOffsetNames) {
+		p := t.pending[name]
+		topic, exists := m.image.Topic(name.topic)
+		if r.Commit && (m.image.Index < p.imageIndex || exists && topic.ID == p.topicID) {
+			m.setOffset(m.makeGroup(name.group), name.topic, p.topicID, p.committed)
+			c.effects.Append(offsetRecord(name.group, name.topic, p.topicID, &p.committed))
+		}
+		m.setPending(t, name, nil)
+		c.effects.Append(pendingRecord(r.ProducerID, offsetTombstone(name.group, name.topic, name.partition, c.nowMillis)))
+	}
+	t.pending = map[offsetName]pendingOffset{} // an emptied map would keep its memory
+	t.save(c, txnHeader{r.Transaction, max(c.nowMillis, 1)})
+}
+
+func compareOffsetNames(a, b offsetName) int {
+	return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+}
+
+// hideUnstable replaces the fetched offsets that an open transaction may change with an error.
+func (m *Machine) hideUnstable(r *OffsetFetchGroup, topics []OffsetFetchTopic) []OffsetFetchTopic {
+	for _, topic := range topics {
+		for i, p := range topic.Partitions {
+			if r.RequireStable && p.Err == nil && m.unstable[offsetName{r.GroupID, topic.Topic, p.Partition}] > 0 {
+				topic.Partitions[i] = OffsetFetchPartition{Partition: p.Partition, Err: ErrUnstableOffset, Offset: NoOffset, LeaderEpoch: -1}
+			}
+		}
+	}
+	return topics
+}
+
+// expireTransactions forgets transactions that ended long ago.
+func (m *Machine) expireTransactions(c call) {
+	for _, id := range slices.Sorted(maps.Keys(m.txns)) {
+		if t := m.txns[id]; len(t.pending) == 0 && c.nowMillis-t.EndedMillis >= endedRetentionMillis {
+			m.removeTxn(id)
+			c.effects.Append(coord.Record{Key: txnKey(keyTransaction, id), TimestampMillis: c.nowMillis})
+		}
+	}
+}
+
+func (m *Machine) replayTransaction(kind int16, r coord.Record) error {
+	if len(r.Key) < txnKeyBytes {
+		return fmt.Errorf("%w: a transaction key of %d bytes", ErrRecord, len(r.Key))
+	}
+	id := int64(binary.BigEndian.Uint64(r.Key[2:]))
+	t := m.makeTxn(id)
+	switch {
+	case kind == keyPendingOffset:
+		key, topicID, at, err := readOffset(coord.Record{Key: r.Key[txnKeyBytes:], Value: r.Value})
+		var offset *pendingOffset
+		if at != nil {
+			offset = &pendingOffset{committed: *at, topicID: topicID}
+		}
+		m.setPending(t, offsetName{key.Group, key.Topic, key.Partition}, offset)
+		return err
+	case r.Value == nil:
+		m.removeTxn(id)
+	default:
+		if _, err := binary.Decode(r.Value, binary.BigEndian, &t.txnHeader); err != nil {
+			return fmt.Errorf("%w: the transaction of producer %d: %w", ErrRecord, id, err)
+		}
+	}
+	return nil
+}
