@@ -21,6 +21,7 @@ var sections = []section{
 	{1, hasBrokerDetails, encodeBrokerDetails, decodeBrokerDetails},
 	{2, (*Image).Clustered, encodeCluster, decodeCluster},
 	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
+	{8, hasAccess, encodeAccess, decodeAccess},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
@@ -31,6 +32,7 @@ type selfApplying interface {
 // commandDecoders has the commands of frameVersionSections.
 var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindJoinCluster:        decodeJoinCluster,
+	kindAlterAccess:        decodeAlterAccess,
 	kindChangeMember:       decodeChangeMember,
 	kindNominateVoters:     decodeNominateVoters,
 	kindFenceBroker:        decodeFenceBroker,

@@ -78,13 +78,13 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		return fmt.Errorf("server: %w", err)
 	}
 	p.listen.port = uint16(listener.Addr().(*net.TCPAddr).Port)
-	if !p.listen.loopback() {
+	if !p.listen.loopback() && c.peerTLS == nil {
 		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
 	}
 	session := c.millis("broker.session.timeout.ms")
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
-		Listener: listener, Seeds: p.seeds, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
+		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),

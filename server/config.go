@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/net/loop"
 )
@@ -106,6 +107,8 @@ type Config struct {
 	LogLevel slog.Level
 
 	notes configNotes
+	// security holds the TLS, SASL and ACL settings given to Set.
+	security security.Settings
 
 	// nowMillis is wall-clock time in Unix milliseconds for records and their retention; nil is the system's. A test may set it.
 	nowMillis func() int64
@@ -193,6 +196,7 @@ func (c *Config) Validate() error {
 // resolved is a Config in the form in which the parts want it.
 type resolved struct {
 	Config
+	secured
 	nodeID     int32
 	rack       *string
 	budget     Budget
@@ -265,7 +269,7 @@ func (c *Config) resolve() (*resolved, error) {
 	if len(faults) > 0 {
 		return nil, errors.Join(faults...)
 	}
-	return r, nil
+	return r, r.resolveSecurity()
 }
 
 // resolveBroker checks Kafka's configurations and takes from them what the

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"ringlog/internal/security"
 )
 
 // kafkaSettingsText lists broker settings of Kafka 0.8 to 4.4, to tell them from misspelt names.
@@ -30,14 +32,14 @@ var securitySwitches = map[string]string{
 	"create.topic.policy.class.name": "",
 	"delegation.token.secret.key":    "",
 	"principal.builder.class":        "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
-	"sasl.enabled.mechanisms":        "GSSAPI",
-	"security.inter.broker.protocol": plaintext,
-	"ssl.client.auth":                "none",
 	"super.users":                    "",
-	"sasl.jaas.config":               "",
-	"ssl.keystore.location":          "",
-	"ssl.keystore.key":               "",
-	"ssl.truststore.location":        "",
+	"ssl.cipher.suites":              "",
+	"ssl.engine.factory.class":       "",
+	"client.quota.callback.class":    "",
+	"max.connection.creation.rate":   "2147483647",
+
+	"sasl.server.callback.handler.class":   "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
+	"sasl.oauthbearer.jwt.validator.class": "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
 }
 
 var (
@@ -48,6 +50,9 @@ var (
 // ignoreKafkaSetting records a Kafka setting that has no effect here. It rejects one that asks
 // for security, and returns unknown if Kafka has no such setting either.
 func (c *Config) ignoreKafkaSetting(name, value string, unknown error) error {
+	if _, ok := security.Find(name); ok { // with a listener prefix
+		return inSetting(name, c.setSecurity(name, value))
+	}
 	perListener := strings.HasPrefix(name, "listener.name.")
 	for setting, off := range securitySwitches {
 		if (name == setting || perListener && strings.HasSuffix(name, "."+setting)) && value != "" && !strings.EqualFold(value, off) {

@@ -40,7 +40,8 @@ func (s *Server) listenKafka(ctx context.Context, options stream.Options) (liste
 	var group listenerGroup
 	for _, e := range s.config.listeners {
 		advertised := e.advertise(e.listen)
-		options.Protocol = s.kafka.ForListener(kafka.Listener{Name: e.name, Host: advertised.host, Port: int32(advertised.port)})
+		options.Protocol = s.kafka.ForListener(kafka.Listener{Name: e.name, Host: advertised.host, Port: int32(advertised.port), Security: e.guard})
+		options.TLS = e.guard.TLS
 		l, err := s.listen(ctx, e.listen.String(), options)
 		if err != nil {
 			return nil, errors.Join(err, group.Shutdown(ctx))
@@ -62,7 +63,10 @@ func (s *Server) listenKafka(ctx context.Context, options stream.Options) (liste
 }
 
 func (s *Server) warnIfExposed(e *endpoint, l listener) {
-	if !e.listen.loopback() {
+	if !e.listen.loopback() && e.protocol == "SASL_PLAINTEXT" {
+		s.config.Logger.Warn("the listener sends credentials and records to other machines unencrypted", "address", l.Addr().String())
+	}
+	if !e.listen.loopback() && e.protocol == plaintext {
 		s.config.Logger.Warn("the listener is open to other machines, without encryption or authentication", "address", l.Addr().String())
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"ringlog/internal/security"
 )
 
 const (
@@ -27,6 +29,7 @@ type endpoint struct {
 	protocol   string // one of securityProtocols
 	listen     address
 	advertised address // zero: the same as listen
+	guard      *security.Listener
 }
 
 // advertise returns the address that clients are given when the listener is bound to bound.
@@ -89,9 +92,6 @@ func (c *Config) securityProtocol(listener string) (string, error) {
 	}
 	if !slices.Contains(securityProtocols, protocol) {
 		return "", fmt.Errorf("listener %s has no security protocol: add %[1]s:PLAINTEXT to %s", listener, protocolMapSetting)
-	}
-	if protocol != plaintext {
-		return "", fmt.Errorf("listener %s uses %s, but only PLAINTEXT is supported", listener, protocol)
 	}
 	return protocol, nil
 }

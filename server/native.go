@@ -66,7 +66,9 @@ func (s *Server) probeNativePort(ctx context.Context) error {
 
 // listenNative starts the native listener with the Kafka listeners' limits, memory and network metrics.
 func (s *Server) listenNative(ctx context.Context, options stream.Options) (listener, error) {
+	options.TLS = s.config.native.guard.TLS
 	options.Protocol = native.New(native.Options{
+		Security:         s.config.native.guard,
 		Broker:           s.broker,
 		Memory:           s.kafka.Admission(),
 		FrameBytesMax:    min(options.FrameBytesMax, stream.FrameBytesMaxOf(options.Pool.LimitBytes())),

@@ -141,6 +141,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.state.Store(int32(stateStopping))
 		close(s.stopping)
 		s.result = s.stopInTime(ctx)
+		_ = s.config.auditFile.Close() // unbuffered, and may be nil
 		s.state.Store(int32(stateStopped))
 	})
 	return s.result

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -234,7 +235,7 @@ var fieldOfKafka = func() map[string]string {
 // Settings returns all settings: our own, then Kafka's broker configurations in
 // the order of their names.
 func Settings() []Setting {
-	settings := append([]Setting(nil), ownSettings...)
+	settings := slices.Concat(ownSettings, securitySettings())
 	for _, key := range meta.BrokerConfigKeys() {
 		if _, ours := fieldOfKafka[key.Name]; ours {
 			continue

@@ -32,7 +32,8 @@ func (s Sources) Load() (Config, error) {
 		return plain, errors.Join(fileErr, s.override(&file))
 	}
 	if plainErr == nil && predatesEnvironment(plain.DataDir) {
-		return s.mergeForUpgrade(file, plain, variables), nil
+		config := s.mergeForUpgrade(file, plain, variables)
+		return config, config.checkSecurityApplied(variables)
 	}
 	file.deriveListeners(variables)
 	config, err := s.merge(file, variables)

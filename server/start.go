@@ -55,8 +55,8 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		first, second = second, first // a port in use leaves no new directory behind
 	}
 	for _, step := range []func(context.Context) error{
-		blame("memory", s.probeMemory), first, second, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
-		s.findCluster, s.openEngine, s.openController, s.openBroker, blame("kafka-addr", s.openListener), s.settleInCluster,
+		blame("memory", s.probeMemory), first, second, s.openSecurity, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
+		s.findCluster, s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(ctx, resolved.ShutdownTimeout)
@@ -127,6 +127,8 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	s.admin, err = admin.Listen(ctx, admin.Options{
 		Address:     at.String(),
 		AllowRemote: s.config.AdminAllowRemote,
+		TLS:         s.config.adminSecurity.TLS,
+		Protect:     s.protectAdmin,
 		Gatherer:    s.registry,
 		Health:      s.health,
 		Resources:   s.resources(),

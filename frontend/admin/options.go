@@ -2,10 +2,12 @@ package admin
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -41,6 +43,10 @@ type Options struct {
 	Address string
 	// AllowRemote lets Address be other than loopback.
 	AllowRemote bool
+	// TLS, if set, makes the server use HTTPS.
+	TLS *tls.Config
+	// Protect, if set, wraps the handler of all requests.
+	Protect func(http.Handler) http.Handler
 
 	// Gatherer gives the metrics. Required.
 	Gatherer prometheus.Gatherer

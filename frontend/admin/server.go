@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -54,7 +55,14 @@ func Listen(ctx context.Context, options Options) (*Server, error) {
 		socket: socket,
 		ended:  make(chan error, 1),
 	}
-	go func() { s.ended <- s.http.Serve(newLimitedListener(socket.(*net.TCPListener), options.ConnectionsMax)) }()
+	if options.Protect != nil {
+		s.http.Handler = options.Protect(s.http.Handler)
+	}
+	socket = newLimitedListener(socket.(*net.TCPListener), options.ConnectionsMax)
+	if options.TLS != nil {
+		socket = tls.NewListener(socket, options.TLS)
+	}
+	go func() { s.ended <- s.http.Serve(socket) }()
 	return s, nil
 }
 

@@ -1,17 +1,12 @@
 package kafka
 
-// DescribeClientQuotas (key 48): versions 0 and 1 (KIP-546).
-//
-//	1    flexible
-//
-// There are no quotas, and nothing to set any with: AlterClientQuotas is not named in ApiVersions. So this answers like
-// Kafka's broker on which none is set. Tools ask it when they start, or before they show users and clients.
-
 import (
 	"context"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/meta"
 )
 
 // What quotas are for. An address has its own; a user and a client id may have one together.
@@ -26,7 +21,7 @@ func describeClientQuotas(_ context.Context, c *call, asked *kmsg.DescribeClient
 		answer.ErrorCode, answer.ErrorMessage = c.answerTo(err)
 		return
 	}
-	answer.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null stands for an error
+	answer.Entries = matchQuotas(c.session.protocol.broker.Image().Access().Quotas, asked)
 }
 
 // checkQuotaFilter refuses what Kafka refuses.
@@ -51,4 +46,41 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		return fmt.Errorf("%w: an ip filter cannot be combined with user or client-id", errInvalidRequest)
 	}
 	return nil
+}
+
+func matchQuotas(quotas []meta.Quota, filter *kmsg.DescribeClientQuotasRequest) []kmsg.DescribeClientQuotasResponseEntry {
+	entries := []kmsg.DescribeClientQuotasResponseEntry{} // null stands for an error
+	for i, quota := range quotas {
+		entity := matchEntity(quota.QuotaEntity, filter)
+		if entity == nil {
+			continue
+		}
+		if i == 0 || quota.QuotaEntity != quotas[i-1].QuotaEntity {
+			entries = append(entries, kmsg.DescribeClientQuotasResponseEntry{Entity: entity})
+		}
+		entry := &entries[len(entries)-1]
+		entry.Values = append(entry.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: quota.Key, Value: quota.Value})
+	}
+	return entries
+}
+
+// matchEntity returns nil if the filter excludes the entity.
+func matchEntity(e meta.QuotaEntity, filter *kmsg.DescribeClientQuotasRequest) (parts []kmsg.DescribeClientQuotasResponseEntryEntity) {
+	fields := entityFields(&e)
+	for _, c := range filter.Components {
+		if name := *fields[c.EntityType]; name == "" || !nilOr(c.Match, name) || c.MatchType == kmsg.QuotasMatchTypeDefault && name != meta.QuotaDefault {
+			return nil
+		}
+	}
+	for _, kind := range []string{quotaOfUser, quotaOfClientID, quotaOfAddress} {
+		if name := fields[kind]; *name == meta.QuotaDefault {
+			parts = append(parts, kmsg.DescribeClientQuotasResponseEntryEntity{Type: kind})
+		} else if *name != "" {
+			parts = append(parts, kmsg.DescribeClientQuotasResponseEntryEntity{Type: kind, Name: name})
+		}
+	}
+	if filter.Strict && len(parts) != len(filter.Components) {
+		return nil
+	}
+	return parts
 }

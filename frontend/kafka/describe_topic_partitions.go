@@ -34,6 +34,9 @@ func describeTopicPartitions(_ context.Context, c *call, asked *kmsg.DescribeTop
 		return
 	}
 	for name := range describedNames(image, asked, from.Topic) {
+		if !c.session.security.Allows(meta.OpDescribe, meta.ACLTopic, name) {
+			continue
+		}
 		first := int32(0)
 		if name == from.Topic {
 			first = from.Partition

@@ -11,6 +11,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
+	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -154,6 +155,18 @@ var codes = []struct {
 	{errOtherBroker, kerr.RebootstrapRequired},
 	{errSecurityDisabled, kerr.SecurityDisabled},
 	{errNoAuthentication, kerr.IllegalSaslState},
+	{security.ErrState, kerr.IllegalSaslState},
+	{security.ErrMechanism, kerr.UnsupportedSaslMechanism},
+	{security.ErrAuthentication, kerr.SaslAuthenticationFailed},
+	{security.ErrTopicDenied, kerr.TopicAuthorizationFailed},
+	{security.ErrGroupDenied, kerr.GroupAuthorizationFailed},
+	{security.ErrClusterDenied, kerr.ClusterAuthorizationFailed},
+	{security.ErrTransactionalDenied, kerr.TransactionalIDAuthorizationFailed},
+	{security.ErrQuota, kerr.ThrottlingQuotaExceeded},
+	{security.ErrCredential, kerr.UnacceptableCredential},
+	{errNoCredential, kerr.ResourceNotFound},
+	{errDuplicateUser, kerr.DuplicateResource},
+	{errOtherTopicDenied, kerr.OperationNotAttempted},
 	{errNoQuorum, kerr.UnsupportedVersion},
 	{broker.ErrNoLiveReplica, kerr.EligibleLeadersNotAvailable},
 

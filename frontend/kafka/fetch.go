@@ -311,6 +311,7 @@ func (c *fetchCall) start() {
 		c.onDone(c.fetch)
 		return
 	}
+	c.guard()
 	number := s.fetching.begin(c.fetch)
 	if s.waiting.framed.Load() > 0 { // queued before begin; hurry cancels for later ones
 		s.fetching.cancel()
@@ -418,7 +419,7 @@ func holdsZstd(batches [][]byte) bool {
 
 // encode writes the answer; see kmsg.FetchResponse for the layout.
 func (c *fetchCall) encode(out *reply) {
-	out.buf = kbin.AppendInt32(out.buf, 0) // throttle time
+	out.buf = kbin.AppendInt32(out.buf, c.charge())
 	if c.version >= 7 {
 		out.buf = kbin.AppendInt16(out.buf, code(c.refused))
 		out.buf = kbin.AppendInt32(out.buf, c.inSession.id)

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"ringlog/frontend"
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -12,6 +13,8 @@ type Listener struct {
 	// Host and Port are this broker's advertised address on that network.
 	Host string
 	Port int32
+	// Security is nil for a listener without authentication, ACLs and quotas.
+	Security *security.Listener
 }
 
 // ForListener returns the protocol for one listener. Its clients are given broker addresses of
@@ -27,6 +30,7 @@ type listenerProtocol struct {
 func (p *listenerProtocol) NewSession(conn frontend.Conn) frontend.Session {
 	s := p.Protocol.NewSession(conn).(*session)
 	s.listener = &p.listener
+	s.security = p.listener.Security.NewSession(conn)
 	return s
 }
 

@@ -139,6 +139,9 @@ func (m *metadataAnswer) maybeCreate(name string) error {
 	if !p.autoCreateTopics || m.asked.Version >= 4 && !m.asked.AllowAutoTopicCreation {
 		return broker.ErrUnknownTopic
 	}
+	if err := m.call.session.security.CheckCreate(name); err != nil {
+		return err
+	}
 	if err := p.broker.AutoCreateTopic(name); err != nil {
 		return err
 	}

@@ -99,6 +99,7 @@ func receiveProduce(s *session, r *request) error {
 	c.produce.ZstdRefused = c.version < 7
 	c.produce.Sequence = &s.produces
 	c.produce.Consumed, c.produce.Done = c.consumed, c.done
+	c.guard(r.body)
 	c.produce.Start()
 	return nil
 }
@@ -269,7 +270,7 @@ func (c *produceCall) appendResponse(dst []byte) []byte {
 		dst = appendNoTags(dst, c.flexible)
 	}
 	if c.version >= 1 {
-		dst = kbin.AppendInt32(dst, 0) // throttle time
+		dst = kbin.AppendInt32(dst, c.session.throttleMillis())
 	}
 	if !c.flexible {
 		return dst

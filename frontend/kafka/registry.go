@@ -22,6 +22,8 @@ type api struct {
 	hasBytes bool
 	// handle answers all others, in a goroutine of its own.
 	handle func(ctx context.Context, c *call) kmsg.Response
+	// rule authorizes what handle serves.
+	rule rule
 
 	// answerBytes says what an answer may hold on the heap while it is made, for APIs whose answers
 	// are out of proportion to their requests; see answer_bytes.go.
@@ -57,6 +59,7 @@ func init() {
 		control(kmsg.DescribeGroups, 0, 6, describeGroups),
 		control(kmsg.ListGroups, 0, 5, listGroups),
 		control(kmsg.SASLHandshake, 0, 1, saslHandshake),
+		control(kmsg.SASLAuthenticate, 0, 2, saslAuthenticate).withBytes(),
 		control(kmsg.ApiVersions, 0, 5, apiVersions),
 		control(kmsg.CreateTopics, 2, 7, createTopics),
 		control(kmsg.DeleteTopics, 1, 6, deleteTopics),
@@ -80,6 +83,9 @@ func init() {
 		control(kmsg.ListPartitionReassignments, 0, 0, listPartitionReassignments),
 		control(kmsg.OffsetDelete, 0, 0, offsetDelete),
 		control(kmsg.DescribeClientQuotas, 0, 1, describeClientQuotas),
+		control(kmsg.AlterClientQuotas, 0, 1, alterClientQuotas),
+		control(kmsg.DescribeUserSCRAMCredentials, 0, 0, describeUserSCRAMCredentials),
+		control(kmsg.AlterUserSCRAMCredentials, 0, 0, alterUserSCRAMCredentials).withBytes(),
 		control(kmsg.DescribeQuorum, 0, 2, describeQuorum),
 		control(kmsg.DescribeCluster, 0, 2, describeCluster),
 		control(kmsg.DescribeProducers, 0, 0, describeProducers),
@@ -92,6 +98,9 @@ func init() {
 	} {
 		if registry[row.key] != nil {
 			panic(fmt.Sprintf("kafka: API %s is registered twice", row.key.Name()))
+		}
+		if row.rule = rules[row.key]; row.rule == nil && row.key != kmsg.Produce && row.key != kmsg.Fetch {
+			panic(fmt.Sprintf("kafka: API %s has no authorization rule", row.key.Name()))
 		}
 		row.flexibleMin = flexibleMin(row.key)
 		row.answerBytes = answerBytes[row.key]
@@ -111,7 +120,7 @@ func hot(key kmsg.Key, min, max int16, receive func(*session, *request) error) a
 func control[Q kmsg.Request, R kmsg.Response](key kmsg.Key, min, max int16, handle func(context.Context, *call, Q, R)) api {
 	return api{key: key, min: min, max: max, handle: func(ctx context.Context, c *call) kmsg.Response {
 		response := c.body.ResponseKind()
-		handle(ctx, c, c.body.(Q), response.(R))
+		c.guarded(response, func() { handle(ctx, c, c.body.(Q), response.(R)) })
 		return response
 	}}
 }

@@ -15,6 +15,7 @@ import (
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/security"
 )
 
 // Bounds on what a body may cost; see the package comment.
@@ -57,6 +58,9 @@ type session struct {
 	ctx      context.Context // ends with the connection
 	cancel   context.CancelCauseFunc
 
+	security   *security.Session // nil allows everything
+	bareTokens atomic.Bool       // frames are SASL tokens without a header
+
 	// request is the frame that Receive is working on: a field because it is
 	// handed to functions that the compiler cannot see through, and would be
 	// allocated for each frame. Owner: Receive.
@@ -86,7 +90,10 @@ type software struct{ name, version string }
 // FrameBytes implements frontend.Session.
 func (s *session) FrameBytes(prefix []byte) (int, error) {
 	size := int32(binary.BigEndian.Uint32(prefix))
-	if size < requestHeaderBytesMin {
+	if size > security.FrameBytesMax && s.security.NeedsSASL() {
+		return 0, fmt.Errorf("%w: %d bytes before authentication%s", frontend.ErrFrameTooLarge, size, otherProtocol(prefix))
+	}
+	if size < 0 || size < requestHeaderBytesMin && !s.bareTokens.Load() {
 		s.protocol.metrics.Malformed.Add(1)
 		return 0, fmt.Errorf("%w: frame of %d bytes", frontend.ErrMalformed, size)
 	}
@@ -116,6 +123,10 @@ func otherProtocol(prefix []byte) string {
 
 // Receive implements frontend.Session.
 func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
+	if s.bareTokens.Load() {
+		defer frame.Release()
+		return s.receiveToken(bytes.Clone(data[lengthBytes:]))
+	}
 	r := &s.request
 	*r = request{frame: frame, receivedAt: instant()}
 	defer func() {
@@ -127,6 +138,9 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		}
 	}()
 	r.requestHeader, r.body, err = parseHeader(data, flexible)
+	if err == nil {
+		err = s.security.Admit(allowedBeforeAuthentication(kmsg.Key(r.key)))
+	}
 	if err != nil {
 		frame.Release()
 		return err
@@ -143,7 +157,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		return s.receiveUnsupported(r)
 	}
 	if r.api.receive != nil {
-		return r.api.receive(s, r)
+		return s.receiveHot(r)
 	}
 	return s.receiveControl(r)
 }
@@ -203,5 +217,6 @@ func (s *session) Closed(reason error) {
 		go s.carryOut(farewells)
 	}
 	s.fetching.close()
+	s.security.Closed(reason)
 	s.protocol.metrics.Sessions.Add(-1)
 }

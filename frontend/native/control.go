@@ -20,6 +20,7 @@ const (
 type handler func(c *call, ctx context.Context) (wire.Message, error)
 
 var handlers = map[wire.Kind]handler{
+	wire.KindAuthenticate:    (*call).authenticate,
 	wire.KindPing:            handle((*call).ping),
 	wire.KindMetadata:        handle((*call).metadata),
 	wire.KindCreateTopic:     handle((*call).createTopic),
@@ -39,6 +40,9 @@ func handle[T any, M interface {
 	return func(c *call, ctx context.Context) (wire.Message, error) {
 		request := M(new(T))
 		if err := c.decode(ctx, request); err != nil {
+			return nil, err
+		}
+		if err := c.authorize(request); err != nil {
 			return nil, err
 		}
 		return serve(c, ctx, request)

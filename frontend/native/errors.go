@@ -8,6 +8,7 @@ import (
 	"ringlog/broker"
 	"ringlog/group"
 	wire "ringlog/internal/nativewire"
+	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -41,6 +42,9 @@ var codes = []struct {
 		group.ErrInvalidGroupID, group.ErrInvalidRequest, group.ErrGroupNotFound, group.ErrGroupFull, group.ErrMembersFull,
 		group.ErrOffsetsFull, group.ErrInconsistentProtocol, group.ErrUnsupportedVersion,
 	}},
+	{wire.CodeDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrClusterDenied, security.ErrTransactionalDenied}},
+	{wire.CodeAuthentication, []error{security.ErrAuthentication, security.ErrUnauthenticated, security.ErrMechanism, security.ErrState}},
+	{wire.CodeUnavailable, []error{security.ErrQuota}},
 	{wire.CodeTimedOut, []error{broker.ErrReplicationTimedOut, context.DeadlineExceeded, context.Canceled}},
 	{wire.CodeUnavailable, []error{broker.ErrOffsetNotAvailable, broker.ErrControlPlane, broker.ErrNoProducerIDs}},
 }

@@ -60,7 +60,7 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 	case c.request.TransactionalID != "":
 		part.Err = errNoTransactions
 	default:
-		part.Topic, part.Err = s.broker.TopicByID(c.request.Partition.Topic)
+		part.Topic, part.Err = s.writableTopic(&c.request)
 	}
 	s.slots.reserve(s.conn)
 	p.Start()

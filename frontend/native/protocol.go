@@ -14,6 +14,7 @@ import (
 	"ringlog/internal/admission"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/ratelog"
+	"ringlog/internal/security"
 )
 
 // Options configures a Protocol. All fields are required.
@@ -26,6 +27,8 @@ type Options struct {
 	// AutoCreateTopics is auto.create.topics.enable.
 	AutoCreateTopics bool
 	Logger           *slog.Logger
+	// Security is nil for a listener without authentication, ACLs and quotas.
+	Security *security.Listener
 }
 
 // Protocol implements frontend.Protocol. Its connections must implement frontend.Pusher.
@@ -51,6 +54,7 @@ func (p *Protocol) PrefixBytes() int { return wire.HeaderBytes }
 func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s := &session{protocol: p, broker: p.options.Broker, conn: conn, pusher: conn.(frontend.Pusher)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.security = p.options.Security.NewSession(conn)
 	s.stream.init(s)
 	p.watchers.add(s)
 	return s

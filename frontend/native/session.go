@@ -7,11 +7,13 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
 	wire "ringlog/internal/nativewire"
+	"ringlog/internal/security"
 )
 
 var errPanicked = errors.New("native: internal error")
@@ -21,6 +23,7 @@ type session struct {
 	protocol *Protocol
 	broker   *broker.Broker
 	conn     frontend.Conn
+	security *security.Session // nil allows everything
 	pusher   frontend.Pusher
 	ctx      context.Context // ends with the connection
 	cancel   context.CancelFunc
@@ -68,6 +71,8 @@ func (s *session) FrameBytes(prefix []byte) (int, error) {
 	h, err := wire.ParseHeader(prefix)
 	limit := wire.ControlBytesMax
 	switch {
+	case err == nil && (h.Kind == wire.KindAuthenticate || s.greeted && s.security.NeedsSASL()):
+		limit = security.FrameBytesMax
 	case !s.greeted && h.Kind != wire.KindHello:
 		return 0, s.reject(errors.New("connection does not start with the native handshake"))
 	case err != nil:
@@ -89,8 +94,17 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 	defer frame.Release()
 	h, _ := wire.ParseHeader(data) // checked by FrameBytes
 	body := data[wire.HeaderBytes:]
+	if err := s.security.Admit(!s.greeted || h.Kind == wire.KindAuthenticate); err != nil {
+		if s.security.NeedsSASL() { // after an expiry the client only has to reconnect
+			s.respond(h, nil, err)
+		}
+		return err
+	}
+	if s.security.HasQuotas() {
+		defer s.chargeSince(time.Now())
+	}
 	switch {
-	case !s.greeted:
+	case !s.greeted && h.Kind != wire.KindAuthenticate:
 		err = s.hello(h, body)
 	case h.Kind == wire.KindProduce:
 		err = s.produce(h, frame, body)
@@ -116,7 +130,7 @@ func (s *session) hello(h wire.Header, body []byte) error {
 	if hello.VersionMin > wire.Version || hello.VersionMax < wire.Version {
 		err = fmt.Errorf("%w: the broker supports version %d", wire.CodeUnsupported, wire.Version)
 	}
-	s.respond(h, &wire.Welcome{Version: wire.Version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax)}, err)
+	s.respond(h, &wire.Welcome{Version: wire.Version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax), Mechanisms: s.security.Mechanisms()}, err)
 	s.greeted, s.clientID = err == nil, hello.ClientID
 	return err
 }
@@ -139,7 +153,8 @@ func (s *session) contain() {
 }
 
 // Closed implements frontend.Session.
-func (s *session) Closed(error) {
+func (s *session) Closed(reason error) {
+	s.security.Closed(reason)
 	s.cancel()
 	s.protocol.watchers.remove(s)
 	s.stream.replace(nil)

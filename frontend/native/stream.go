@@ -9,6 +9,8 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	wire "ringlog/internal/nativewire"
+	"ringlog/internal/security"
+	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -121,7 +123,7 @@ func (t *stream) replace(next *subscription) {
 func (t *stream) advance() {
 	t.mu.Lock()
 	sub := t.current
-	if t.serving != nil || sub == nil || sub.credit <= 0 || len(sub.cursors) == 0 {
+	if t.serving != nil || sub == nil || sub.credit <= 0 || len(sub.cursors) == 0 || t.paused() {
 		t.mu.Unlock()
 		return
 	}
@@ -148,10 +150,11 @@ func (t *stream) newFetch(sub *subscription) *broker.Fetch {
 	f := b.NewFetch()
 	f.SkipRemoved = true
 	f.BytesMin, f.BytesMax, f.Wait, f.Done = 1, int(min(sub.credit, pushBytesMax)), fetchWait, t.done
+	f.BytesMax = t.session.security.FetchBytesMax(t.session.clientID, f.BytesMax)
 	for i := range sub.cursors {
 		c, part := sub.cursorOfPart(i), f.Add()
 		part.Partition, part.Offset, part.BytesMax = c.Partition.Number, c.Offset, f.BytesMax
-		part.Topic, part.Err = b.TopicByID(c.Partition.Topic)
+		part.Topic, part.Err = t.session.topicFor(meta.OpRead, c.Partition.Topic)
 	}
 	return f
 }
@@ -170,6 +173,7 @@ func (t *stream) onFetched(*broker.Fetch) {
 func (t *stream) send() {
 	sub := t.serving
 	bytes := t.push.encode(sub)
+	t.session.security.Charge(security.FetchRate, t.session.clientID, bytes)
 	sub.moveCursors(t.push.fetch)
 	t.mu.Lock()
 	sub.credit -= int64(bytes)

@@ -43,6 +43,9 @@ func (c *call) metadata(ctx context.Context, request *wire.MetadataRequest) (wir
 }
 
 func (c *call) describeTopic(image *meta.Image, name string) wire.Topic {
+	if err := c.security.Check(meta.OpDescribe, meta.ACLTopic, name); err != nil {
+		return wire.Topic{Name: name, Code: codeOf(err)}
+	}
 	topic, err := c.broker.Topic([]byte(name))
 	if _, ok := image.Topic(name); !ok { // a client takes a topic that is missing at the same index for deleted
 		err = broker.ErrUnknownTopic
@@ -96,7 +99,7 @@ func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire
 // listOffset returns the end offset if no record is as recent as timestamp. It reads the end first, so
 // that a record appended during the search is not skipped.
 func (c *call) listOffset(ctx context.Context, p wire.Partition, timestamp int64) (int64, error) {
-	topic, err := c.broker.TopicByID(p.Topic)
+	topic, err := c.topicFor(meta.OpDescribe, p.Topic)
 	if err != nil {
 		return -1, err
 	}

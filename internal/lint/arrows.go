@@ -58,6 +58,7 @@ var arrows = []arrow{
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
 	{"internal/sizing", []string{"meta", "perf", "internal/..."}, "the sizing model reads measurements and contacts no broker"},
 	{"internal/opstest", []string{"raftctl", "internal/..."}, "runbooks are run on the real binary; only its stored metadata is read directly"},
+	{"internal/security", []string{"meta", "frontend", "internal/jaas", "internal/pemstore"}, "access is decided from settings and the metadata image"},
 	{"internal/controller", []string{"meta"}, "the controller decides from images and heartbeats"},
 	{"internal/cluster", []string{"meta", "raftctl", "internal/controller", "internal/peer"}, "membership reaches the broker through cluster.Services"},
 	{"internal/...", []string{"internal/..."}, "internal helps everybody and knows nobody"},
@@ -69,7 +70,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
+var innards = []string{"internal/security", "internal/clientauth", "internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/sim/simengine", "internal/ringlogtest", "internal/testenv", "internal/porttest"}
@@ -159,8 +160,8 @@ var homes = []struct {
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},
 	{"github.com/twmb/franz-go/pkg/kgo", []string{"internal/traffic", "internal/rebalance", "internal/lab", "internal/clusterstatus", "internal/devcluster", "internal/drill", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
 	{"github.com/twmb/franz-go/pkg/kadm", []string{"internal/traffic", "internal/rebalance", "internal/lab", "internal/clusterstatus", "internal/devcluster", "internal/drill", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},
-	{"github.com/twmb/franz-go/pkg/kmsg", []string{"internal/rebalance", "internal/clusterstatus", "internal/devcluster", "internal/drill", "frontend/kafka/...", "group", "perf/...", "cmd/...", "tools/...", "internal/ringlogtest"}, true, "Kafka's messages end in frontend/kafka, but for what is stored in Kafka's formats; inside, pass our own types"},
-	{"github.com/twmb/franz-go/pkg/kerr", []string{"internal/rebalance", "internal/drill", "frontend/kafka/...", "perf/...", "cmd/...", "tools/..."}, true, "Kafka's error codes are set in frontend/kafka and nowhere else: return a sentinel"},
+	{"github.com/twmb/franz-go/pkg/kmsg", []string{"internal/clientauth", "internal/rebalance", "internal/clusterstatus", "internal/devcluster", "internal/drill", "frontend/kafka/...", "group", "perf/...", "cmd/...", "tools/...", "internal/ringlogtest"}, true, "Kafka's messages end in frontend/kafka, but for what is stored in Kafka's formats; inside, pass our own types"},
+	{"github.com/twmb/franz-go/pkg/kerr", []string{"internal/clientauth", "internal/rebalance", "internal/drill", "frontend/kafka/...", "perf/...", "cmd/...", "tools/..."}, true, "Kafka's error codes are set in frontend/kafka and nowhere else: return a sentinel"},
 	{"github.com/spf13/cobra", []string{"cmd/..."}, false, "flags belong to the command line"},
 	{"github.com/vbauerster/mpb/", []string{"cmd/..."}, false, "progress bars belong to the command line"},
 	{"github.com/prometheus/", []string{"server/...", "frontend/admin/...", "cmd/..."}, true, "export figures as plain structs; frontend/admin and server turn them into metrics"},

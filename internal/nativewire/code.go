@@ -18,6 +18,7 @@ const (
 	CodeNotCoordinator     Code = 16
 	CodeInvalidTopic       Code = 17
 	CodeNotEnoughReplicas  Code = 19
+	CodeDenied             Code = 29
 	CodeUnsupported        Code = 35
 	CodeTopicExists        Code = 36
 	CodeInvalidRequest     Code = 42
@@ -25,6 +26,7 @@ const (
 	CodeDuplicateSequence  Code = 46
 	CodeProducerFenced     Code = 47
 	CodeStorage            Code = 56
+	CodeAuthentication     Code = 58
 	CodeInvalidRecord      Code = 87
 	CodeUnknownTopicID     Code = 100
 	CodeMemberFenced       Code = 110
@@ -46,6 +48,8 @@ var codes = map[Code]struct {
 	CodeNotCoordinator:     {"coordinator moved or is loading", true},
 	CodeInvalidTopic:       {"invalid topic", false},
 	CodeNotEnoughReplicas:  {"not enough in-sync replicas", true},
+	CodeDenied:             {"not authorized", false},
+	CodeAuthentication:     {"authentication failed", false},
 	CodeUnsupported:        {"unsupported request or version", false},
 	CodeTopicExists:        {"topic already exists", false},
 	CodeInvalidRequest:     {"invalid request", false},

@@ -120,8 +120,14 @@ func (t *Transport) Connect(ctx context.Context, address, channel string) (net.C
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	dial := new(net.Dialer).DialContext
-	if t.options.TLS != nil {
-		dial = (&tls.Dialer{Config: t.options.TLS}).DialContext
+	if config := t.options.TLS; config != nil {
+		if config.GetConfigForClient != nil { // has the current certificates
+			var err error
+			if config, err = config.GetConfigForClient(nil); err != nil {
+				return nil, Identity{}, err
+			}
+		}
+		dial = (&tls.Dialer{Config: config}).DialContext
 	}
 	conn, err := dial(ctx, "tcp", address)
 	if err != nil {

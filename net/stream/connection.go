@@ -86,6 +86,9 @@ type connection struct {
 
 	// silent is the connection's place among those that never sent a whole frame.
 	silent silentPlace
+
+	tls        *tlsConn // nil without TLS; set before the first frame
+	mutedUntil atomic.Pointer[time.Time]
 }
 
 // heavyParts are what a connection with goroutines has and a light one does

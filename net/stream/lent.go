@@ -42,7 +42,7 @@ func (l *lentWrite) write(w *writer, t *turn) error {
 	c.progress.writes.Add(1) // odd: a batch is under way
 	defer c.progress.writes.Add(1)
 	for {
-		if err := l.send(c); err != nil {
+		if err := l.transmit(c); err != nil {
 			return err
 		}
 		if l.err != nil || l.part == len(l.reply.Parts) {

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -70,6 +71,8 @@ type Options struct {
 	// Loops carry the connections that are light. Default none: every connection has
 	// goroutines of its own from the start. Package loop sets it.
 	Loops Loops
+	// TLS, if set, encrypts every connection. It excludes Loops.
+	TLS *tls.Config
 
 	// Logger gets rare events only. Default slog.Default().
 	Logger *slog.Logger
@@ -141,6 +144,7 @@ func (o *Options) Validate() error {
 		}
 	}
 	require(o.Protocol != nil, "Protocol is missing")
+	require(o.TLS == nil || o.Loops == nil, "event loops do not support TLS")
 	require(o.Pool != nil, "Pool is missing")
 	if o.Protocol != nil {
 		n := o.Protocol.PrefixBytes()

@@ -104,6 +104,9 @@ func (r *reader) init(c *connection) {
 // broke the protocol or is shut out yes, to one that is gone no.
 func (r *reader) run() (reason error, polite bool) {
 	r.attempt = r.readOnce
+	if err := r.connection.handshake(); err != nil {
+		return r.connection.ended(err), false
+	}
 	if r.ending != nil {
 		return r.connection.ended(r.ending), true
 	}
@@ -195,6 +198,9 @@ func (r *reader) measure() (whole bool, err error) {
 // admit waits until the connection's own budget has room for one more request.
 func (r *reader) admit() error {
 	c := r.connection
+	if err := c.awaitUnmuted(); err != nil {
+		return err
+	}
 	if c.closed.Load() || c.draining.Load() {
 		return ErrShutdown // ended names the true reason
 	}
@@ -243,7 +249,7 @@ func (r *reader) fill() error {
 	r.notePartial()
 	for {
 		r.count, r.err, r.starved = 0, nil, false
-		if err := r.connection.raw.Read(r.attempt); err != nil {
+		if err := r.read(); err != nil {
 			return err
 		}
 		if r.starved {

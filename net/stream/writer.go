@@ -127,8 +127,7 @@ func (w *writer) write(count int) error {
 	var err error
 	if len(w.parts) > 0 {
 		var n int64
-		w.buffers = w.parts
-		n, err = w.buffers.WriteTo(c.socket)
+		n, err = w.writeParts()
 		metrics.BytesOut.Add(n)
 		clear(w.parts) // hold no reply's memory
 		if cap(w.parts) > partsKept {

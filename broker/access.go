@@ -1,0 +1,17 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+
+	"ringlog/meta"
+)
+
+// AlterAccess changes ACLs, users and quotas, and returns once this broker enforces the change.
+func (b *Broker) AlterAccess(ctx context.Context, command meta.AlterAccess) error {
+	if len(command.Credentials) > 0 {
+		command.DecoyKey = meta.Secret(rand.Text())
+	}
+	_, err := b.proposeChange(ctx, command)
+	return err
+}

@@ -1,0 +1,92 @@
+package kafka
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"ringlog/broker"
+	"ringlog/internal/security"
+	"ringlog/meta"
+)
+
+// checkSpan authorizes a topic of a Produce or Fetch, whether or not its name exists.
+func (s *session) checkSpan(op meta.Operation, span *topicSpan, topic *broker.Topic) error {
+	switch {
+	case topic != nil:
+		return s.security.Check(op, meta.ACLTopic, topic.Name)
+	case span.name != "":
+		return s.security.Check(op, meta.ACLTopic, span.name)
+	}
+	return nil // an unknown id, which has its error already
+}
+
+// guard charges the request and fails the partitions that the principal may not write.
+func (c *produceCall) guard(body []byte) {
+	s := c.session.security
+	if s.Charge(security.ProduceRate, c.clientID, len(body)); !s.Enforcing() {
+		return
+	}
+	var transactionalID string
+	if b := (kbin.Reader{Src: body}); c.flexible {
+		transactionalID = orEmpty(b.CompactNullableString())
+	} else if c.version >= produceVersionMin {
+		transactionalID = orEmpty(b.NullableString())
+	}
+	for i := range c.topics {
+		parts := c.produce.Parts[c.topics[i].start:c.topics[i].end]
+		if len(parts) == 0 {
+			continue
+		}
+		denial := c.session.checkSpan(meta.OpWrite, &c.topics[i], parts[0].Topic)
+		for j := range parts {
+			if err := cmp.Or(s.CheckBatch(transactionalID, parts[j].Records), denial); err != nil {
+				parts[j].Topic, parts[j].Err = nil, err
+			}
+		}
+	}
+}
+
+// guard fails the partitions that the principal may not read, those from the fetch session included.
+func (c *fetchCall) guard() {
+	s := c.session.security
+	if limit := s.FetchBytesMax(c.clientID, c.fetch.BytesMax); limit < c.fetch.BytesMax {
+		c.fetch.BytesMax, c.fetch.BytesMin = limit, min(c.fetch.BytesMin, limit)
+	}
+	if !s.Enforcing() {
+		return
+	}
+	for i := range c.topics {
+		parts := c.fetch.Parts[c.topics[i].start:c.topics[i].end]
+		if len(parts) == 0 {
+			continue
+		}
+		if err := c.session.checkSpan(meta.OpRead, &c.topics[i], parts[0].Topic); err != nil {
+			for j := range parts {
+				parts[j].Topic, parts[j].Err = nil, err
+			}
+		}
+	}
+}
+
+// charge counts the fetched bytes and returns the throttle time.
+func (c *fetchCall) charge() int32 {
+	if !c.session.security.HasQuotas() {
+		return 0
+	}
+	bytes := 0
+	for i := range c.fetch.Parts {
+		bytes += c.fetch.Parts[i].Bytes
+	}
+	c.session.security.Charge(security.FetchRate, c.clientID, bytes)
+	return c.session.throttleMillis()
+}
+
+// receiveHot charges the time that decoding and starting a Produce or Fetch takes.
+func (s *session) receiveHot(r *request) error {
+	err := r.api.receive(s, r)
+	if s.security.HasQuotas() {
+		s.security.ChargeTime(s.clientID, instant()-r.receivedAt)
+	}
+	return err
+}

@@ -1,0 +1,105 @@
+package native
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"ringlog/broker"
+	wire "ringlog/internal/nativewire"
+	"ringlog/internal/security"
+	"ringlog/meta"
+)
+
+func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
+	body := bytes.Clone(c.body)
+	c.frame.Release()
+	var request wire.Authenticate
+	if err = new(wire.Codec).Decode(body, &request); err == nil && request.Mechanism != "" {
+		err = c.security.Begin(request.Mechanism)
+	}
+	if err != nil {
+		return nil, err
+	}
+	token, _, err := c.security.Step(ctx, request.Token)
+	return &wire.Authenticate{Token: token}, err
+}
+
+// authorize has the operations that each control request requires. A request that is not listed is denied.
+func (c *call) authorize(request wire.Message) error {
+	s := c.security
+	switch q := request.(type) {
+	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets: // the handlers check each topic
+		return nil
+	case *wire.CreateTopic:
+		if err := s.CheckCreate(q.Name); err != nil {
+			return err
+		}
+		return s.Reserve(security.MutationRate, c.clientID, int(max(q.Partitions, 1)))
+	case *wire.InitProducer:
+		return s.CheckProducer(q.TransactionalID)
+	case *wire.FindCoordinator:
+		if q.Type != 0 {
+			return s.Check(meta.OpDescribe, meta.ACLTransactionalID, q.Key)
+		}
+		return s.Check(meta.OpDescribe, meta.ACLGroup, q.Key)
+	case *wire.Heartbeat:
+		return s.CheckSubscription(q.Member.Group, q.Topics)
+	case *wire.GroupOffsets:
+		if c.header.Kind == wire.KindCommitted {
+			return c.checkOffsets(meta.OpDescribe, q)
+		}
+		return c.checkOffsets(meta.OpRead, q)
+	}
+	if s.Enforcing() {
+		return security.ErrClusterDenied
+	}
+	return nil
+}
+
+func (c *call) checkOffsets(op meta.Operation, q *wire.GroupOffsets) error {
+	err := c.security.Check(op, meta.ACLGroup, q.Member.Group)
+	for i := 0; err == nil && i < len(q.Positions); i++ {
+		if topic, ok := c.broker.Image().TopicByID(q.Positions[i].Partition.Topic); ok {
+			err = c.security.Check(op, meta.ACLTopic, topic.Name)
+		}
+	}
+	return err
+}
+
+// topicFor returns a topic if the principal may use it for op.
+func (s *session) topicFor(op meta.Operation, id meta.TopicID) (*broker.Topic, error) {
+	topic, err := s.broker.TopicByID(id)
+	if err == nil {
+		err = s.security.Check(op, meta.ACLTopic, topic.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return topic, nil
+}
+
+// writableTopic charges and authorizes a produce.
+func (s *session) writableTopic(request *wire.Produce) (*broker.Topic, error) {
+	s.security.Charge(security.ProduceRate, s.clientID, len(request.Batch))
+	if err := s.security.CheckBatch(request.TransactionalID, request.Batch); err != nil {
+		return nil, err
+	}
+	return s.topicFor(meta.OpWrite, request.Partition.Topic)
+}
+
+func (s *session) chargeSince(began time.Time) { s.security.ChargeTime(s.clientID, time.Since(began)) }
+
+// paused reports whether the stream must not push now. Pushes need no request, so muting does not stop them.
+func (t *stream) paused() bool {
+	s := t.session.security
+	if err := s.Admit(false); err != nil {
+		go t.session.conn.Close(err)
+		return true
+	}
+	pause := s.Throttle()
+	if pause > 0 {
+		time.AfterFunc(pause, t.advance)
+	}
+	return pause > 0
+}

@@ -1,0 +1,134 @@
+package security
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"ringlog/meta"
+)
+
+// Errors of Check. They name no resource, because the client may know it by id only.
+var (
+	ErrTopicDenied         = errors.New("security: topic authorization failed")
+	ErrGroupDenied         = errors.New("security: group authorization failed")
+	ErrClusterDenied       = errors.New("security: cluster authorization failed")
+	ErrTransactionalDenied = errors.New("security: transactional id authorization failed")
+)
+
+var denials = [...]error{
+	meta.ACLTopic: ErrTopicDenied, meta.ACLGroup: ErrGroupDenied, meta.ACLCluster: ErrClusterDenied, meta.ACLTransactionalID: ErrTransactionalDenied,
+}
+
+const everyUser = userPrefix + "*"
+
+// Enforcing reports whether ACLs are on.
+func (s *Session) Enforcing() bool { return s != nil && s.listener.authority.enforcing }
+
+// Supervised reports whether ACLs, quotas or auditing apply.
+func (s *Session) Supervised() bool {
+	return s.Enforcing() || s.HasQuotas() || s != nil && s.listener.authority.Audit != nil
+}
+
+func (s *Session) unrestricted() bool {
+	return !s.Enforcing() || slices.Contains(s.listener.authority.superUsers, s.principal())
+}
+
+// Allows decides as Kafka's StandardAuthorizer does. It audits nothing, which suits listings.
+func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name string) bool {
+	if s.unrestricted() {
+		return true
+	}
+	var found, allowed, denied bool
+	s.access().VisitACLs(resource, name, func(acls []meta.ACL) {
+		found = found || len(acls) > 0
+		for _, principal := range [...]string{s.principal(), everyUser} {
+			i, _ := slices.BinarySearchFunc(acls, principal, func(a meta.ACL, p string) int { return strings.Compare(a.Principal, p) })
+			for ; i < len(acls) && acls[i].Principal == principal; i++ {
+				if s.applies(&acls[i], op) {
+					allowed, denied = true, denied || acls[i].Deny
+				}
+			}
+		}
+	})
+	return s.principal() != "" && !denied && (allowed || !found && s.listener.authority.allowByDefault)
+}
+
+func (s *Session) applies(a *meta.ACL, op meta.Operation) bool {
+	implied := op == meta.OpDescribeConfigs && a.Operation == meta.OpAlterConfigs ||
+		op == meta.OpDescribe && slices.Contains([]meta.Operation{meta.OpRead, meta.OpWrite, meta.OpDelete, meta.OpAlter}, a.Operation)
+	return (a.Operation == op || a.Operation == meta.OpAll || implied && !a.Deny) &&
+		(a.Principal == everyUser || a.Principal == s.principal()) && (a.Host == "*" || a.Network().Contains(s.address))
+}
+
+// decidesAny reports whether Allows returns want for any resource of a type.
+func (s *Session) decidesAny(want bool, op meta.Operation, resource meta.ACLResource) bool {
+	const unnamed = "\x00" // a suffix that stands for the names without a literal ACL
+	if s.unrestricted() {
+		return want
+	}
+	return s.Allows(op, resource, unnamed) == want || slices.ContainsFunc(s.access().ACLs, func(a meta.ACL) bool {
+		if a.Resource != resource || want && !s.applies(&a, op) {
+			return false
+		}
+		return s.Allows(op, resource, a.Name) == want || a.Prefixed && s.Allows(op, resource, a.Name+unnamed) == want
+	})
+}
+
+// Check is Allows with an error. It audits denials and administrative operations.
+func (s *Session) Check(op meta.Operation, resource meta.ACLResource, name string) error {
+	if !s.Allows(op, resource, name) {
+		s.auditDecision(eventDenied, op, resource, name)
+		return denials[resource]
+	}
+	if op == meta.OpCreate || op == meta.OpDelete || op == meta.OpAlter || op == meta.OpAlterConfigs {
+		s.auditDecision(eventAuthorized, op, resource, name)
+	}
+	return nil
+}
+
+// CheckCluster is Check for the cluster.
+func (s *Session) CheckCluster(op meta.Operation) error {
+	return s.Check(op, meta.ACLCluster, meta.ClusterResourceName)
+}
+
+// CheckCreate requires Create on the cluster or on the topic.
+func (s *Session) CheckCreate(topic string) error {
+	if s.Allows(meta.OpCreate, meta.ACLCluster, meta.ClusterResourceName) {
+		s.auditDecision(eventAuthorized, meta.OpCreate, meta.ACLTopic, topic)
+		return nil
+	}
+	return s.Check(meta.OpCreate, meta.ACLTopic, topic)
+}
+
+// CheckProducer decides who gets a producer id. transactionalID is empty for an idempotent producer.
+func (s *Session) CheckProducer(transactionalID string) error {
+	if transactionalID != "" {
+		return s.Check(meta.OpWrite, meta.ACLTransactionalID, transactionalID)
+	}
+	if s.decidesAny(true, meta.OpWrite, meta.ACLTopic) {
+		return nil
+	}
+	return s.CheckCluster(meta.OpIdempotentWrite)
+}
+
+// CheckBatch requires Write on the transactional id if the request or its unvalidated batch is transactional.
+func (s *Session) CheckBatch(transactionalID string, batch []byte) error {
+	const attributesAt, transactionalBit = 22, 0x10
+	switch {
+	case transactionalID != "":
+		return s.Check(meta.OpWrite, meta.ACLTransactionalID, transactionalID)
+	case s.Enforcing() && len(batch) > attributesAt && batch[attributesAt]&transactionalBit != 0:
+		return ErrTransactionalDenied
+	}
+	return nil
+}
+
+// CheckSubscription requires Read on a group and Describe on the topics that a member subscribes to.
+func (s *Session) CheckSubscription(group string, topics []string) error {
+	err := s.Check(meta.OpRead, meta.ACLGroup, group)
+	for i := 0; err == nil && i < len(topics); i++ {
+		err = s.Check(meta.OpDescribe, meta.ACLTopic, topics[i])
+	}
+	return err
+}

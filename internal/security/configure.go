@@ -1,0 +1,101 @@
+package security
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"ringlog/internal/jaas"
+	"ringlog/meta"
+)
+
+var allMechanisms = []string{mechanismPlain, "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth}
+
+// NewAuthority returns the authority that the settings describe, also with an error.
+func (s Settings) NewAuthority() (*Authority, error) {
+	a := &Authority{enforcing: s[authorizer] != "", allowByDefault: s[allowEveryone] == "true", superUsers: split(s[superUsers], ";")}
+	a.buckets.paid = map[meta.Quota]time.Time{}
+	if !a.enforcing && (len(a.superUsers) > 0 || s[allowEveryone] == "false") {
+		return a, fmt.Errorf("%s and %s need %s=%s", superUsers, allowEveryone, authorizer, standardAuthorizer)
+	}
+	for _, principal := range a.superUsers {
+		if !strings.HasPrefix(principal, userPrefix) || strings.Contains(principal, ","+userPrefix) {
+			return a, fmt.Errorf("%s: write %q as User:NAME, with semicolons between users", superUsers, principal)
+		}
+	}
+	_, err := s.BootstrapUser()
+	return a, err
+}
+
+// NewListener configures a port for one of Kafka's security protocols. names are the listener's own
+// name and those whose settings it inherits.
+func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, names ...string) (l *Listener, err error) {
+	l = &Listener{authority: a, name: names[0]}
+	in := scope{s, names}
+	mode := in.get(clientAuth)
+	if strings.HasPrefix(protocol, "SASL") {
+		mode = in.override(clientAuth) // as in Kafka (KIP-684)
+		if err := l.configureSASL(in); err != nil {
+			return nil, err
+		}
+	}
+	if strings.HasSuffix(protocol, "SSL") {
+		if l.rules, err = parseRules(in.get(mappingRules)); err != nil {
+			return nil, err
+		}
+		l.TLS, err = reloading(log, func() (*tls.Config, error) { return in.loadTLS(clientAuthModes[mode]) })
+	}
+	return l, err
+}
+
+func (l *Listener) configureSASL(s scope) (err error) {
+	l.mechanisms, l.passwords = split(strings.ToUpper(s.get(saslMechanisms)), ","), map[string]string{}
+	if len(l.mechanisms) == 0 {
+		return errors.New(saslMechanisms + " is empty")
+	}
+	for _, mechanism := range l.mechanisms {
+		if !slices.Contains(allMechanisms, mechanism) {
+			return fmt.Errorf("%s: %s is not supported; use %s", saslMechanisms, mechanism, strings.Join(allMechanisms, ", "))
+		}
+		if d := s.forMechanism(mechanism).duration(reauthMillis, time.Millisecond); d > 0 && (l.lifetime == 0 || d < l.lifetime) {
+			l.lifetime = d
+		}
+	}
+	for option, password := range jaas.Options(s.forMechanism(mechanismPlain).get(jaasConfig)) {
+		if user, ok := strings.CutPrefix(option, "user_"); ok {
+			if strings.HasPrefix(password, "${") {
+				return errors.New(jaasConfig + ": config providers (${...}) are not supported")
+			}
+			l.passwords[user] = password
+		}
+	}
+	if slices.Contains(l.mechanisms, mechanismOAuth) {
+		l.tokens, err = newTokenVerifier(s.forMechanism(mechanismOAuth))
+	}
+	return err
+}
+
+// Unused returns the TLS and SASL settings that no listener would honour, given each listener's protocol.
+func (s Settings) Unused(protocols map[string]string) (unused []string) {
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		d, _ := Find(key)
+		layer, _, _ := strings.Cut(strings.ToUpper(d.Name), ".")
+		isDefault := s[key] == "" || s[key] == d.Default && d.Name != saslMechanisms || s[key] == "GSSAPI"
+		used := isDefault || layer != "SSL" && layer != "SASL" || d.Name == tlsVersions && key == d.Name
+		for name, protocol := range protocols {
+			in := scope{Settings{key: "set"}, []string{name}}
+			reads := in.get(d.Name) == "set" || layer == "SASL" && d.Name != saslMechanisms &&
+				slices.ContainsFunc(allMechanisms, func(m string) bool { return in.forMechanism(m).get(d.Name) == "set" })
+			used = used || reads && strings.Contains(protocol, layer) && (key != clientAuth || protocol == "SSL")
+		}
+		if !used {
+			unused = append(unused, key)
+		}
+	}
+	return unused
+}

@@ -1,0 +1,147 @@
+package security
+
+import (
+	"errors"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"ringlog/meta"
+)
+
+// The quota keys.
+const (
+	ProduceRate    = "producer_byte_rate"
+	FetchRate      = "consumer_byte_rate"
+	RequestPercent = "request_percentage"
+	MutationRate   = "controller_mutation_rate"
+	ConnectionRate = "connection_creation_rate"
+)
+
+// bursts is how much unused time a client can save up.
+var bursts = map[string]time.Duration{
+	ProduceRate: time.Second / 4, FetchRate: time.Second / 4, RequestPercent: time.Second, MutationRate: 11 * time.Second, ConnectionRate: time.Second,
+}
+
+const (
+	throttleMax = 30 * time.Second
+	debtMax     = time.Hour
+	bucketsMax  = 100_000
+)
+
+// ErrQuota is returned by Reserve.
+var ErrQuota = errors.New("security: the quota is exceeded")
+
+// buckets has, for each client and limit, the time until which its usage is paid for.
+type buckets struct {
+	mu    sync.Mutex
+	paid  map[meta.Quota]time.Time
+	swept time.Time
+}
+
+// charge returns how long the client must pause. If strict, a client in debt is rejected and not charged.
+func (b *buckets) charge(quota meta.Quota, amount float64, strict bool, now time.Time) (time.Duration, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Sub(b.swept) > time.Minute {
+		b.swept = now
+		maps.DeleteFunc(b.paid, func(_ meta.Quota, paid time.Time) bool { return now.Sub(paid) > time.Minute })
+	}
+	if _, known := b.paid[quota]; !known && len(b.paid) >= bucketsMax {
+		quota.QuotaEntity = meta.QuotaEntity{} // the overflow shares a bucket
+	}
+	debt := max(b.paid[quota].Sub(now), -bursts[quota.Key])
+	if strict && debt > 0 {
+		return debt, ErrQuota
+	}
+	debt = time.Duration(min(float64(debt)+amount/quota.Value*float64(time.Second), float64(debtMax)))
+	b.paid[quota] = now.Add(debt)
+	return debt, nil
+}
+
+// HasQuotas reports whether the cluster has any quota.
+func (s *Session) HasQuotas() bool { return s != nil && len(s.access().Quotas) > 0 }
+
+// quota returns the most specific limit in Kafka's order, with the entity that shares it. Value is 0 if there is none.
+func (s *Session) quota(key, clientID string) meta.Quota {
+	const clientIDBytesMax = 1024
+	q := meta.Quota{Key: key}
+	if !s.HasQuotas() {
+		return q
+	}
+	access := s.access()
+	if key == ConnectionRate {
+		q.IP = s.address.String()
+		if q.Value = access.Quota(q.QuotaEntity, key); q.Value == 0 {
+			q.Value = access.Quota(meta.QuotaEntity{IP: meta.QuotaDefault}, key)
+		}
+		return q
+	}
+	name := strings.TrimPrefix(s.principal(), userPrefix)
+	if clientID == "" || len(clientID) > clientIDBytesMax {
+		clientID = meta.QuotaDefault
+	}
+	for _, user := range [...]string{name, meta.QuotaDefault, ""} {
+		for _, client := range [...]string{clientID, meta.QuotaDefault, ""} {
+			if q.Value = access.Quota(meta.QuotaEntity{User: user, ClientID: client}, key); q.Value == 0 {
+				continue
+			}
+			if user != "" {
+				q.User = name
+			}
+			if client != "" {
+				q.ClientID = clientID
+			}
+			return q
+		}
+	}
+	return q
+}
+
+// Charge counts usage and mutes the connection while the client is over its quota.
+func (s *Session) Charge(key, clientID string, amount int) {
+	_ = s.charge(key, clientID, float64(amount), false)
+}
+
+// ChargeTime is Charge for time spent on a request.
+func (s *Session) ChargeTime(clientID string, spent time.Duration) {
+	if !s.NeedsSASL() {
+		_ = s.charge(RequestPercent, clientID, 100*spent.Seconds(), false)
+	}
+}
+
+// Reserve is Charge, but rejects a client that is already over its quota.
+func (s *Session) Reserve(key, clientID string, amount int) error {
+	return s.charge(key, clientID, float64(amount), true)
+}
+
+func (s *Session) charge(key, clientID string, amount float64, strict bool) error {
+	quota := s.quota(key, clientID)
+	if quota.Value == 0 {
+		return nil
+	}
+	pause, err := s.listener.authority.buckets.charge(quota, amount, strict, time.Now())
+	if pause > s.Throttle() {
+		until := time.Now().Add(min(pause, throttleMax))
+		s.mutedUntil.Store(&until)
+		s.conn.Mute(until)
+	}
+	return err
+}
+
+// Throttle returns how much longer the connection is muted.
+func (s *Session) Throttle() time.Duration {
+	if s == nil || s.mutedUntil.Load() == nil {
+		return 0
+	}
+	return max(time.Until(*s.mutedUntil.Load()), 0)
+}
+
+// FetchBytesMax caps a fetch at one burst, so that a throttled consumer reads evenly.
+func (s *Session) FetchBytesMax(clientID string, requested int) int {
+	if rate := s.quota(FetchRate, clientID).Value; rate > 0 {
+		return int(min(float64(requested), rate*bursts[FetchRate].Seconds()+1))
+	}
+	return requested
+}

@@ -1,0 +1,116 @@
+package security
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	mechanismPlain = "PLAIN"
+	mechanismOAuth = "OAUTHBEARER"
+
+	failureDelay = 100 * time.Millisecond
+)
+
+// Reasons for the audit log. They never quote the client's message, which may hold a secret.
+var (
+	errMalformed   = errors.New("malformed SASL message")
+	errPassword    = errors.New("unknown user or wrong password")
+	errImpersonate = errors.New("the authorization id or the earlier principal differs from the user")
+)
+
+// step is the outcome of one SASL message.
+type step struct {
+	response    string
+	user, actAs string
+	done        bool
+	expires     time.Time
+}
+
+type exchange func(ctx context.Context, message string) (step, error)
+
+// Begin starts authentication or re-authentication.
+func (s *Session) Begin(mechanism string) error {
+	if len(s.Mechanisms()) == 0 {
+		return ErrState
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.exchange != nil || s.failed.Load():
+		return ErrState
+	case !slices.Contains(s.listener.mechanisms, mechanism):
+		s.auditFailure("", ErrMechanism)
+		return ErrMechanism
+	case mechanism == mechanismPlain:
+		s.exchange = s.plain
+	case mechanism == mechanismOAuth:
+		s.exchange = s.listener.tokens.exchange
+	case mechanism == scramMechanisms[scramSHA256].name:
+		s.exchange = s.scram(scramSHA256)
+	default:
+		s.exchange = s.scram(scramSHA512)
+	}
+	return nil
+}
+
+// Step takes one SASL message and may block. lifetime is positive if it starts a session that expires.
+// After ErrAuthentication no request is admitted.
+func (s *Session) Step(ctx context.Context, message []byte) (response []byte, lifetime time.Duration, err error) {
+	if s == nil {
+		return nil, 0, ErrState
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.exchange == nil {
+		return nil, 0, ErrState
+	}
+	began := time.Now()
+	result, err := s.exchange(ctx, string(message))
+	if err == nil && result.done {
+		lifetime, err = s.establish(result)
+	}
+	if err != nil {
+		s.exchange = nil
+		s.failed.Store(true)
+		s.deadline.Reset(time.Second) // leaves time for the response
+		return nil, 0, s.reject(began, result.user, err)
+	}
+	return []byte(result.response), lifetime, nil
+}
+
+// reject gives every failure the same error and the same delay.
+func (s *Session) reject(began time.Time, user string, reason error) error {
+	s.auditFailure(user, reason)
+	time.Sleep(failureDelay - time.Since(began))
+	return ErrAuthentication
+}
+
+func (s *Session) establish(result step) (lifetime time.Duration, err error) {
+	id := &identity{userPrefix + result.user, result.expires}
+	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
+		return 0, errImpersonate
+	}
+	if limit := time.Now().Add(s.listener.lifetime); s.listener.lifetime > 0 && (id.expires.IsZero() || limit.Before(id.expires)) {
+		id.expires = limit
+	}
+	s.exchange = nil
+	s.deadline.Stop()
+	s.identity.Store(id)
+	if id.expires.IsZero() {
+		return 0, nil
+	}
+	return max(time.Until(id.expires), time.Millisecond), nil
+}
+
+// plain implements RFC 4616.
+func (s *Session) plain(_ context.Context, message string) (step, error) {
+	parts := strings.SplitN(message, "\x00", 4)
+	if len(parts) != 3 {
+		return step{}, errMalformed
+	}
+	return step{actAs: parts[0], user: parts[1], done: true}, s.checkPassword(parts[1], parts[2])
+}

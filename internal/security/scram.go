@@ -1,0 +1,146 @@
+package security
+
+import (
+	"cmp"
+	"context"
+	"crypto/hkdf"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/xdg-go/scram"
+
+	"ringlog/meta"
+)
+
+const (
+	scramSHA256, scramSHA512     int8 = 1, 2
+	iterationsMin, iterationsMax      = 4096, 16384
+	saltBytes                         = 24
+	credentialBytesMax                = 1024
+)
+
+var scramMechanisms = map[int8]struct {
+	name string
+	hash scram.HashGeneratorFcn
+}{scramSHA256: {"SCRAM-SHA-256", scram.SHA256}, scramSHA512: {"SCRAM-SHA-512", scram.SHA512}}
+
+// ErrCredential is returned for a credential that cannot be stored.
+var ErrCredential = errors.New("security: unacceptable credential")
+
+// NewCredential derives the verifier of a salted password.
+func NewCredential(user string, mechanism int8, iterations int32, salt, salted []byte) (meta.Credential, error) {
+	m, known := scramMechanisms[mechanism]
+	switch {
+	case !known:
+		return meta.Credential{}, ErrMechanism
+	case user == "" || len(salt) == 0 || len(salted) == 0 || max(len(user), len(salt)) > credentialBytesMax:
+		return meta.Credential{}, fmt.Errorf("%w: user, salt and password need 1 to %d bytes", ErrCredential, credentialBytesMax)
+	case iterations < iterationsMin || iterations > iterationsMax:
+		return meta.Credential{}, fmt.Errorf("%w: iterations must be between %d and %d", ErrCredential, iterationsMin, iterationsMax)
+	}
+	key := func(label string) []byte {
+		mac := hmac.New(m.hash, salted)
+		mac.Write([]byte(label))
+		return mac.Sum(nil)
+	}
+	stored := m.hash()
+	stored.Write(key("Client Key"))
+	return meta.Credential{User: user, Mechanism: mechanism, Iterations: iterations,
+		Salt: meta.Secret(salt), StoredKey: meta.Secret(stored.Sum(nil)), ServerKey: meta.Secret(key("Server Key"))}, nil
+}
+
+// hashing keeps password checks from occupying every CPU.
+var hashing = make(chan struct{}, max(runtime.NumCPU()/2, 1))
+
+// withPassword returns c with the keys of a password.
+func withPassword(c meta.Credential, password string) (meta.Credential, error) {
+	hashing <- struct{}{}
+	defer func() { <-hashing }()
+	hash := scramMechanisms[c.Mechanism].hash
+	salted, err := pbkdf2.Key(hash, password, []byte(c.Salt), int(c.Iterations), hash().Size())
+	if err != nil {
+		return meta.Credential{}, err
+	}
+	return NewCredential(c.User, c.Mechanism, c.Iterations, []byte(c.Salt), salted)
+}
+
+// BootstrapUser returns the command that creates the first user. It has no credentials if none is configured.
+func (s Settings) BootstrapUser() (meta.AlterAccess, error) {
+	command := meta.AlterAccess{Bootstrap: true}
+	if s[bootstrapUser] == "" {
+		return command, nil
+	}
+	user, password, _ := strings.Cut(s[bootstrapUser], ":")
+	for mechanism := range scramMechanisms {
+		salt := make([]byte, saltBytes)
+		rand.Read(salt)
+		c, err := withPassword(meta.Credential{User: user, Mechanism: mechanism, Iterations: iterationsMin, Salt: meta.Secret(salt)}, password)
+		if err != nil || password == "" {
+			return command, errors.New(bootstrapUser + ": the value must be NAME:PASSWORD")
+		}
+		command.Credentials = append(command.Credentials, c)
+	}
+	return command, nil
+}
+
+// credential returns a user's verifier. An unknown user gets a decoy that matches no password,
+// is the same on every broker and is shaped like a stored verifier.
+func credential(access *meta.Access, user string, mechanism int8) meta.Credential {
+	const javaAlphabet = "0123456789abcdefghijklmnopqrstuvwxyz" // of the salts that Kafka's tools make
+	var model meta.Credential
+	if at := slices.IndexFunc(access.Credentials, func(c meta.Credential) bool { return c.Mechanism == mechanism }); at >= 0 {
+		model = access.Credentials[at]
+	}
+	salt, _ := hkdf.Key(sha256.New, []byte(access.DecoyKey), []byte{byte(mechanism)}, user, cmp.Or(len(model.Salt), saltBytes))
+	if strings.Trim(string(model.Salt), javaAlphabet) == "" {
+		for i, b := range salt {
+			salt[i] = javaAlphabet[int(b)%len(javaAlphabet)]
+		}
+	}
+	stored, _ := access.Credential(user, mechanism)
+	return cmp.Or(stored, meta.Credential{User: user, Mechanism: mechanism, Iterations: cmp.Or(model.Iterations, iterationsMin), Salt: meta.Secret(salt)})
+}
+
+func (s *Session) checkPassword(user, password string) error {
+	if want := s.listener.passwords[user]; want != "" && hmac.Equal([]byte(want), []byte(password)) {
+		return nil
+	}
+	for _, mechanism := range []int8{scramSHA256, scramSHA512} {
+		want := credential(s.access(), user, mechanism)
+		if got, err := withPassword(want, password); err == nil && hmac.Equal([]byte(got.StoredKey), []byte(want.StoredKey)) {
+			return nil
+		}
+	}
+	return errPassword
+}
+
+func (s *Session) scram(mechanism int8) exchange {
+	server, _ := scramMechanisms[mechanism].hash.NewServer(func(user string) (scram.StoredCredentials, error) { // cannot fail
+		c := credential(s.access(), user, mechanism)
+		return scram.StoredCredentials{
+			KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: int(c.Iterations)}, StoredKey: []byte(c.StoredKey), ServerKey: []byte(c.ServerKey),
+		}, nil
+	})
+	conversation := server.NewConversation()
+	var clientFirst, serverFirst string
+	return func(_ context.Context, message string) (step, error) {
+		if repeatsNonce(clientFirst, serverFirst, message) {
+			return verifyRepeatedNonce(credential(s.access(), conversation.Username(), mechanism), clientFirst, serverFirst, message)
+		}
+		response, err := conversation.Step(message)
+		clientFirst, serverFirst = message, response
+		if response == scram.ErrInvalidProof {
+			err = errPassword
+		} else if err != nil {
+			err = errMalformed
+		}
+		return step{response: response, user: conversation.Username(), actAs: conversation.AuthzID(), done: conversation.Valid()}, err
+	}
+}

@@ -1,0 +1,175 @@
+// Package security authenticates connections and decides on ACLs and quotas for every frontend.
+// An Authority belongs to a broker, a Listener to a port and a Session to a connection.
+package security
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/frontend"
+	"ringlog/meta"
+)
+
+const (
+	// FrameBytesMax bounds a request before authentication.
+	FrameBytesMax = 64 << 10
+
+	authenticationTimeout = 10 * time.Second
+	pipelinedMax          = 8 // requests before authentication
+	userPrefix            = "User:"
+)
+
+// Errors of authentication.
+var (
+	ErrAuthentication  = errors.New("security: authentication failed: invalid credentials")
+	ErrUnauthenticated = errors.New("security: SASL authentication is required")
+	ErrMechanism       = errors.New("security: the SASL mechanism is not enabled")
+	ErrState           = errors.New("security: unexpected SASL request")
+)
+
+// Authority holds what the listeners of a broker share.
+type Authority struct {
+	// Image returns the current metadata. It must be set before the first session starts.
+	Image func() *meta.Image
+	// Audit is nil if nothing is audited.
+	Audit *Audit
+
+	enforcing, allowByDefault bool
+	superUsers                []string
+	buckets                   buckets
+}
+
+// Enforcing reports whether ACLs are on.
+func (a *Authority) Enforcing() bool { return a.enforcing }
+
+// Listener is the security configuration of one port.
+type Listener struct {
+	// TLS is nil without encryption.
+	TLS *tls.Config
+
+	authority  *Authority
+	name       string
+	mechanisms []string // none without SASL
+	rules      []mappingRule
+	passwords  map[string]string // from sasl.jaas.config
+	tokens     *tokenVerifier
+	lifetime   time.Duration
+}
+
+type identity struct {
+	principal string
+	expires   time.Time // zero: never
+}
+
+var anonymous = &identity{principal: userPrefix + "ANONYMOUS"}
+
+// Session is safe for concurrent use. A nil Session allows everything.
+type Session struct {
+	listener   *Listener
+	conn       frontend.SecureConn // nil for HTTP
+	address    netip.Addr
+	rejected   error // by the connection rate
+	deadline   *time.Timer
+	identity   atomic.Pointer[identity]
+	mutedUntil atomic.Pointer[time.Time]
+
+	mu       sync.Mutex // guards the SASL exchange
+	exchange exchange
+	failed   atomic.Bool
+}
+
+// NewSession returns nil for a nil Listener. REQUIRES: conn is a frontend.SecureConn.
+func (l *Listener) NewSession(conn frontend.Conn) *Session {
+	if l == nil {
+		return nil
+	}
+	s := l.sessionFrom(conn.RemoteAddr().String())
+	s.conn = conn.(frontend.SecureConn)
+	s.rejected = s.Reserve(ConnectionRate, "", 1)
+	if len(l.mechanisms) > 0 {
+		s.deadline = time.AfterFunc(authenticationTimeout, func() { conn.Close(ErrUnauthenticated) })
+	}
+	return s
+}
+
+func (l *Listener) sessionFrom(remote string) *Session {
+	at, _ := netip.ParseAddrPort(remote)
+	return &Session{listener: l, address: at.Addr().Unmap().WithZone("")}
+}
+
+// Closed is called when the connection has ended.
+func (s *Session) Closed(reason error) {
+	if s == nil {
+		return
+	}
+	if s.deadline != nil {
+		s.deadline.Stop()
+	}
+	if errors.Is(reason, frontend.ErrHandshake) || errors.Is(reason, ErrUnauthenticated) {
+		s.auditFailure("", reason)
+	}
+}
+
+// Mechanisms returns the SASL mechanisms of the listener.
+func (s *Session) Mechanisms() []string {
+	if s == nil {
+		return nil
+	}
+	return s.listener.mechanisms
+}
+
+// NeedsSASL reports whether the client has yet to authenticate.
+func (s *Session) NeedsSASL() bool { return len(s.Mechanisms()) > 0 && s.identity.Load() == nil }
+
+// Admit is called for every request; handshake says that it is allowed before authentication.
+// An error must close the connection.
+func (s *Session) Admit(handshake bool) error {
+	if s == nil {
+		return nil
+	}
+	switch id := s.identity.Load(); {
+	case s.rejected != nil:
+		return s.rejected
+	case s.failed.Load():
+		return ErrAuthentication
+	case id != nil && (handshake || id.expires.IsZero() || time.Now().Before(id.expires)):
+		return nil
+	case id != nil:
+		return fmt.Errorf("%w: the session has expired", ErrUnauthenticated)
+	case len(s.listener.mechanisms) == 0:
+		return s.identify(s.conn.PeerCertificate())
+	case handshake && s.conn.Pending() < pipelinedMax:
+		return nil
+	}
+	return ErrUnauthenticated
+}
+
+func (s *Session) identify(certificate *x509.Certificate) error {
+	if certificate == nil {
+		s.identity.Store(anonymous)
+		return nil
+	}
+	name := mapSubject(s.listener.rules, subjectOf(certificate))
+	if name == "" {
+		s.auditFailure(subjectOf(certificate), errors.New("no principal mapping rule matches"))
+		return ErrAuthentication
+	}
+	s.identity.Store(&identity{principal: userPrefix + name})
+	return nil
+}
+
+// principal is empty before authentication.
+func (s *Session) principal() string {
+	if id := s.identity.Load(); id != nil {
+		return id.principal
+	}
+	return ""
+}
+
+func (s *Session) access() *meta.Access { return s.listener.authority.Image().Access() }

@@ -1,0 +1,122 @@
+package stream
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"ringlog/frontend"
+)
+
+const (
+	handshakeTimeout = 10 * time.Second
+	tlsRecordBytes   = 16 << 10
+)
+
+// tlsConn is the TLS layer of a connection.
+type tlsConn struct {
+	*tls.Conn
+	first [512]byte // receives the start of a frame, so that an idle connection holds no pool memory
+}
+
+// PeerCertificate implements frontend.SecureConn.
+func (c *connection) PeerCertificate() *x509.Certificate {
+	if c.tls != nil {
+		if chains := c.tls.ConnectionState().VerifiedChains; len(chains) > 0 {
+			return chains[0][0]
+		}
+	}
+	return nil
+}
+
+// handshake starts TLS if the listener has it.
+func (c *connection) handshake() error {
+	config := c.listener.options.TLS
+	if config == nil {
+		return nil
+	}
+	c.tls = &tlsConn{Conn: tls.Server(c.socket, config)}
+	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
+	defer cancel()
+	done := make(chan error)
+	go func() { done <- c.tls.HandshakeContext(ctx) }() // keeps the reader's stack small
+	err := <-done
+	if err == nil || errors.Is(err, io.EOF) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", frontend.ErrHandshake, err)
+}
+
+// read waits for input and leaves the outcome where readOnce does.
+func (r *reader) read() (err error) {
+	t := r.connection.tls
+	switch {
+	case t == nil:
+		return r.connection.raw.Read(r.attempt)
+	case len(r.early) > 0:
+	case r.start < r.end:
+		if r.count, err = t.Read(r.block.Bytes()[r.end:r.limit]); r.count > 0 {
+			return nil // the next read repeats any error
+		}
+		return err
+	default:
+		r.releaseBlock()
+		n, err := t.Read(t.first[:])
+		if n == 0 {
+			return err
+		}
+		r.early = t.first[:n]
+	}
+	r.readOnce(0) // takes early and does not use the descriptor
+	return nil
+}
+
+// recordWriters join small parts into one TLS record.
+var recordWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, tlsRecordBytes) }}
+
+func (t *tlsConn) writeParts(parts [][]byte, skip int) (total int64, err error) {
+	w := recordWriters.Get().(*bufio.Writer)
+	defer recordWriters.Put(w)
+	defer w.Reset(nil)
+	w.Reset(t.Conn)
+	for _, part := range parts {
+		n, _ := w.Write(part[skip:]) // Flush returns the error
+		total, skip = total+int64(n), 0
+	}
+	return total, w.Flush()
+}
+
+func (w *writer) writeParts() (int64, error) {
+	if t := w.connection.tls; t != nil {
+		return t.writeParts(w.parts, 0)
+	}
+	w.buffers = w.parts
+	return w.buffers.WriteTo(w.connection.socket)
+}
+
+// transmit is send with or without TLS. A TLS write blocks, and holds batchBytesMax or one larger part meanwhile.
+func (l *lentWrite) transmit(c *connection) error {
+	if c.tls == nil {
+		return l.send(c)
+	}
+	held := 0
+	for _, part := range l.reply.Parts[l.part:l.end] {
+		held += len(part)
+	}
+	if held > batchBytesMax {
+		l.giveBack()
+	}
+	for l.lend() {
+		n, err := c.tls.writeParts(l.reply.Parts[l.part:l.end], l.skip)
+		if l.wrote(int(n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"ringlog/internal/security"
+	"ringlog/meta"
+)
+
+// Names of the other ports in listener.security.protocol.map and in listener.name.* settings.
+const (
+	adminListener = "ADMIN"
+	peerListener  = "PEER"
+)
+
+// secured is the resolved security configuration.
+type secured struct {
+	authority     *security.Authority
+	adminSecurity *security.Listener
+	peerTLS       *tls.Config
+	protocols     map[string]string // by listener name
+	auditFile     *os.File
+}
+
+func securitySettings() (settings []Setting) {
+	for _, d := range security.Definitions {
+		settings = append(settings, Setting{Name: d.Name, Kafka: d.Name, Default: d.Default, Documentation: d.Documentation,
+			set: func(c *Config, value string) error { return c.setSecurity(d.Name, value) }})
+	}
+	return settings
+}
+
+func (c *Config) setSecurity(name, value string) error {
+	next := security.Settings{} // copies of c must not see the change
+	maps.Copy(next, c.security)
+	c.security = next
+	return next.Set(name, value)
+}
+
+// mappedProtocol returns "" if listener.security.protocol.map does not have the name.
+func (c *Config) mappedProtocol(name string) string {
+	protocol, _ := (&Config{ListenerProtocols: c.ListenerProtocols}).securityProtocol(name)
+	return protocol
+}
+
+// firstSecure returns the first Kafka listener with SASL, or else with TLS, or else the first.
+func (r *resolved) firstSecure() *endpoint {
+	with := func(layer string) int {
+		return slices.IndexFunc(r.listeners, func(e *endpoint) bool { return strings.Contains(e.protocol, layer) }) + 1
+	}
+	return r.listeners[cmp.Or(with("SASL_SSL"), with("SASL"), with("SSL"), 1)-1]
+}
+
+func (r *resolved) isSecure() bool {
+	return r.authority.Enforcing() || slices.ContainsFunc(slices.Collect(maps.Values(r.protocols)), func(p string) bool { return p != "" && p != plaintext })
+}
+
+// resolveSecurity configures every port. REQUIRES: the rest is resolved without a fault.
+func (r *resolved) resolveSecurity() (err error) {
+	r.authority, err = r.security.NewAuthority()
+	faults := []error{err}
+	r.protocols = map[string]string{}
+	configure := func(protocol string, names ...string) *security.Listener {
+		r.protocols[names[0]] = protocol
+		l, err := r.security.NewListener(r.authority, r.Logger, protocol, names...)
+		faults = append(faults, inSetting("listener "+names[0], err))
+		return l
+	}
+	for _, e := range r.listeners {
+		e.guard = configure(e.protocol, e.name)
+	}
+	if e, model := r.native, r.firstSecure(); e != nil {
+		e.protocol = cmp.Or(r.mappedProtocol(e.name), model.protocol)
+		e.guard = configure(e.protocol, e.name, model.name)
+	}
+	if r.AdminAddr != AdminOff {
+		r.adminSecurity = configure(cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
+	}
+	faults = append(faults, inSetting("peer port", r.resolvePeerSecurity()))
+	for _, name := range r.security.Unused(r.protocols) {
+		if !slices.Contains(clientSettings, name) || !slices.Contains(r.notes.applied, "KAFKA_"+variableName(name)) { // meant for a client
+			faults = append(faults, fmt.Errorf("%s would have no effect: it applies to no listener with that security protocol; see listeners and %s", name, protocolMapSetting))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// resolvePeerSecurity takes the PEER entry, or else what Kafka's controller and inter-broker settings ask for.
+func (r *resolved) resolvePeerSecurity() (err error) {
+	names := splitList(strings.ToUpper(peerListener + "," + r.ControllerListenerNames + "," + r.security[security.InterBrokerListener]))
+	protocol := r.security[security.InterBrokerProtocol]
+	for _, name := range names {
+		r.protocols[name] = cmp.Or(r.protocols[name], r.mappedProtocol(name), protocol)
+		if protocol == "" || protocol == plaintext {
+			protocol = cmp.Or(r.mappedProtocol(name), protocol)
+		}
+	}
+	switch protocol = cmp.Or(r.mappedProtocol(peerListener), protocol); {
+	case r.peering == nil, protocol == plaintext:
+	case protocol == "SSL":
+		r.protocols[peerListener] = protocol
+		r.peerTLS, err = r.security.PeerTLS(r.Logger, names...)
+	case protocol != "":
+		err = fmt.Errorf("brokers authenticate each other by certificate, not by %s: add PEER:SSL to %s", protocol, protocolMapSetting)
+	case r.isSecure() && !r.peering.listen.loopback():
+		err = fmt.Errorf("it would give full access without authentication: add PEER:SSL to %s, or PEER:PLAINTEXT on a trusted network", protocolMapSetting)
+	}
+	return err
+}
+
+// openSecurity opens the audit log and fetches token keys, before any port is open.
+func (s *Server) openSecurity(ctx context.Context) (err error) {
+	c := s.config
+	c.authority.Image = func() *meta.Image { return s.broker.Image() }
+	if path := c.security[security.AuditFile]; path != "" {
+		if c.auditFile, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
+			return inSetting(security.AuditFile, err)
+		}
+		c.authority.Audit = &security.Audit{Logger: slog.New(slog.NewJSONHandler(c.auditFile, nil))}
+	} else if c.isSecure() {
+		c.authority.Audit = &security.Audit{Logger: c.Logger}
+	}
+	for _, e := range append(slices.Clone(c.listeners), c.native, &endpoint{guard: c.adminSecurity}) {
+		if e != nil && e.guard != nil && err == nil {
+			err = e.guard.LoadKeys(ctx)
+		}
+	}
+	return err
+}
+
+// bootstrapUser creates the first user before clients are served.
+func (s *Server) bootstrapUser(ctx context.Context) error {
+	access := s.broker.Image().Access()
+	if len(access.ACLs) > 0 && !s.config.authority.Enforcing() {
+		s.config.Logger.Warn("the cluster has ACLs, but this broker does not enforce them: set authorizer.class.name")
+	}
+	command, err := s.config.security.BootstrapUser()
+	if err != nil || len(command.Credentials) == 0 || access.DecoyKey != "" {
+		return err
+	}
+	return inSetting("creating the first user", s.broker.AlterAccess(ctx, command))
+}
+
+func (s *Server) protectAdmin(next http.Handler) http.Handler {
+	return s.config.adminSecurity.Protect(next, s.started.Load)
+}
