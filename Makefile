@@ -35,7 +35,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: niclab examples build install dist docs test race race-quick vet lint giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
+.PHONY: tier niclab examples build install dist docs test race race-quick vet lint giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -107,6 +107,10 @@ accept: tools ## what clients and operators see: kcat, the command line, what br
 clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
 	tools/install-clients.sh bin/clients
 	$(GO) test ./internal/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster)
+
+tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs from conda-forge
+	test -x bin/seaweedfs/bin/weed || micromamba create -y -p "$(CURDIR)/bin/seaweedfs" -c conda-forge seaweedfs
+	$(GO) test ./internal/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed"
 
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh

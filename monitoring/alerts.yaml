@@ -128,6 +128,15 @@ groups:
           why: "Every acknowledgement waits for an fsync."
           action: "Check for other writers to the device and for IOPS limits. `ringlog perf device` measures the disk."
 
+      - alert: RinglogTierFailing
+        expr: ringlog_tier_failing_partitions > 0 or increase(ringlog_tier_errors_total[15m]) > 0
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Requests from {{ $labels.instance }} to tiered storage keep failing"
+          why: "Local disks fill while uploads fail, and remote records may be unreadable."
+          action: "`ringlog tier status` and the broker's log show the error; `ringlog tier verify` finds corrupt objects."
+
       - alert: RinglogCompactionFails
         expr: ringlog_engine_uncleanable_logs > 0 or ringlog_engine_compaction_overdue_seconds > 3600
         for: 1h

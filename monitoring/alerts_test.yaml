@@ -8,6 +8,8 @@ tests:
       - {series: 'up{instance="well", job="ringlog"}', values: '1x600'}
       - {series: 'ringlog_ready{instance="sick"}', values: '0x600'}
       - {series: 'ringlog_ready{instance="well"}', values: '1x600'}
+      - {series: 'ringlog_tier_failing_partitions{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_tier_failing_partitions{instance="well"}', values: '0x600'}
       - {series: 'ringlog_offline_logs{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_offline_logs{instance="well"}', values: '0x600'}
       - {series: 'ringlog_engine_poisoned_logs{instance="sick"}', values: '0x600'}
@@ -104,6 +106,7 @@ tests:
           - {labels: '{alertname="RinglogSmallBatches", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogPartitionsOffline", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerFenced", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnevenTopic", instance="sick"}', value: 1}

@@ -40,7 +40,7 @@ type s3 struct {
 }
 
 func openS3(location *url.URL, config Config) (Store, error) {
-	if err := s3utils.CheckValidBucketName(location.Host); err != nil {
+	if err := s3utils.CheckValidBucketNameStrict(location.Host); err != nil {
 		return nil, fmt.Errorf("ringlog.remote.url: %w (a server address belongs in ringlog.remote.endpoint)", err)
 	}
 	endpoint, err := url.Parse(cmp.Or(config.Endpoint, "https://s3.amazonaws.com"))

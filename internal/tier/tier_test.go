@@ -59,7 +59,7 @@ func newRig(t *testing.T) *rig {
 	r.config = meta.TopicConfig{Delete: true, RetentionMillis: -1, RetentionBytes: -1, Tier: meta.TierConfig{Enabled: true, LocalMillis: -1, LocalBytes: -1}}
 	r.check(r.apply(meta.FormatCluster{ClusterID: "c"}))
 	r.elect()
-	r.check(r.apply(meta.CreateTopics{Topics: []meta.NewTopic{{Name: "t", ID: topicID, NEWTOPIC}}}))
+	r.check(r.apply(meta.CreateTopics{Topics: []meta.NewTopic{{Name: "t", ID: topicID, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 1}}}))
 	unlimited := func() int64 { return math.MaxInt64 }
 	r.Tier = New(t.Context(), Options{
 		Store: must(objstore.Open(objstore.Config{URL: "file://" + t.TempDir()})), ClusterID: "c", CacheBytes: 1 << 20,
@@ -184,6 +184,17 @@ func TestDeposedLeaderCommitsAndDeletesNothing(t *testing.T) {
 	}
 	r.config.RetentionMillis = 1
 	r.expect(8, 8)
+}
+
+func TestNothingIsCommittedToAnEmptiedStore(t *testing.T) {
+	r := newRig(t)
+	r.produce(4)
+	r.expect(0, 4)
+	r.produce(4)
+	r.options.Store = must(objstore.Open(objstore.Config{URL: "file://" + t.TempDir()}))
+	if err := r.round().run(t.Context()); !errors.Is(err, objstore.ErrMissing) || r.remote().End != 4 {
+		t.Errorf("%+v, %v", r.remote(), err)
+	}
 }
 
 func TestReusedOffsetsAreUploadedAgain(t *testing.T) {

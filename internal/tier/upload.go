@@ -47,7 +47,8 @@ func (r *round) previousState(ctx context.Context, offset int64) (engine.Reset, 
 	state, err := r.State(ctx, r.remote, offset)
 	if errors.Is(err, engine.ErrCorrupt) || errors.Is(err, objstore.ErrMissing) {
 		r.loadEnded(err)
-		return engine.Reset{}, nil
+		_, err = r.downloadCatalogue(ctx, r.remote) // fails if the whole store is gone, as with an unmounted directory
+		return engine.Reset{}, err
 	}
 	return state, err
 }

@@ -104,7 +104,9 @@ func open(t testing.TB, config objstore.Config) *store {
 	return &store{Store: opened, config: config}
 }
 
-func startDirectory(t testing.TB) *store { return open(t, objstore.Config{URL: "file://" + t.TempDir()}) }
+func startDirectory(t testing.TB) *store {
+	return open(t, objstore.Config{URL: "file://" + t.TempDir()})
+}
 
 func startS3(t testing.TB) *store {
 	address := serveS3(t)

@@ -37,7 +37,7 @@ func TestReadsReachRemoteRecords(t *testing.T) {
 				t.Errorf("ListOffsets(%d) = %d, want %d", timestamp, got, want)
 			}
 		}
-		output, err := s.cli("consume", topic, "--protocol", "native", "--brokers", s.native, "--until", "end")
+		output, err := s.cli("consume", topic, "--protocol", "native", "--native-addr", s.native, "--until", "end")
 		if !strings.HasPrefix(output, value(0)) || strings.Count(output, "\n") != 600 {
 			t.Errorf("the native consumer read %d records: %v", strings.Count(output, "\n"), err)
 		}
@@ -103,8 +103,9 @@ func TestInvalidSettingsAreExplained(t *testing.T) {
 
 	store.config.URL = ""
 	s.contains(startSite(t, store, 1).alter(tiered...), "set ringlog.remote.url")
-	if store.config.URL = "s3://missing"; *weed == "" {
-		s.contains(startSite(t, store, 1).alter(tiered...), "bucket does not exist")
+	store.config.URL = "s3://missing"
+	s.contains(startSite(t, store, 1).alter(tiered...), "bucket does not exist")
+	if *weed == "" {
 		store.inject(reject(http.StatusForbidden, "SignatureDoesNotMatch")) // the in-process server checks no signatures
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
