@@ -141,6 +141,9 @@ func (b *Broker) serveSurvey(ctx context.Context, request []byte) ([]byte, error
 		if topic, err := b.Topic([]byte(name.Topic)); err == nil && topic.localLog(name.Partition) != nil {
 			s.Epoch, s.End, s.HasLog = b.LogEnd(topic.ID, name.Partition)
 			s.Committed = topic.localLog(name.Partition).Frontiers().HighWatermark
+			if end := b.Image().RemoteEnd(topic.Topic, name.Partition); end > s.End {
+				s.Committed = end // it would continue there
+			}
 		}
 		found[i] = s
 	}

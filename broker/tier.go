@@ -70,11 +70,16 @@ func (b *Broker) tieredPartitions() (led []tier.Partition) {
 		if err != nil || !topic.Config.Tier.Enabled && image.RemoteLog(topic.ID, p.ID).Version == 0 {
 			continue
 		}
-		if log, err := b.leaderLog(topic, p.ID, LeaderEpochAny); err == nil {
+		if log, err := b.leaderLog(topic, p.ID, LeaderEpochAny); err == nil && b.hasTakenLead(log) {
 			led = append(led, tier.Partition{Topic: topic.Topic, ID: p.ID, Config: topic.Config, Log: tieredLog{b, log}})
 		}
 	}
 	return led
+}
+
+// hasTakenLead is false while an elected replica is still being reset to the end of its remote log.
+func (b *Broker) hasTakenLead(log *engine.Log) bool {
+	return b.options.Cluster == nil || log.State().Role.Kind != engine.RoleFollower
 }
 
 func (b *Broker) commitRemote(ctx context.Context, change meta.ChangeRemoteLog) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 const kindChangeRemoteLog commandKind = 25
@@ -66,6 +67,14 @@ func (i *Image) RemoteLog(topic TopicID, partition int32) RemoteLog {
 		return *i.remoteLogs[at]
 	}
 	return log
+}
+
+// RemoteEnd returns the end of a partition's readable records in tiered storage, or 0 if it has none.
+func (i *Image) RemoteEnd(topic *Topic, partition int32) int64 {
+	if log := i.RemoteLog(topic.ID, partition); !log.Empty() && strings.EqualFold(strings.TrimSpace(topic.Configs[remoteStorageEnable]), "true") {
+		return log.End
+	}
+	return 0
 }
 
 func compareRemoteLog(a *RemoteLog, b RemoteLog) int {

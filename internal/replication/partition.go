@@ -21,6 +21,7 @@ type partition struct {
 	meta      *meta.Partition
 	replica   meta.ReplicaLog
 	relaxed   bool
+	remoteEnd int64 // of tiered storage, as of the last assignment
 	throttled throttledReplicas
 	log       *engine.Log // nil if openErr says why
 	openErr   error
@@ -67,6 +68,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		p.noteISR(m)
 	}
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
+	p.remoteEnd = n.image.RemoteEnd(topic.Topic, m.ID)
 	if p.leader != nil {
 		p.leader.reconcile()
 	}
@@ -124,6 +126,8 @@ func (p *partition) step() {
 		p.resign()
 	case p.rewinding:
 		p.standBy()
+	case leads && p.state.Next < p.remoteEnd:
+		p.skipToRemoteEnd()
 	case leads && len(p.meta.Replicas) == 1 && p.replica.Made:
 		p.stopLeading()
 		p.setRole(engine.Role{Kind: engine.RoleSole})
@@ -134,6 +138,17 @@ func (p *partition) step() {
 	}
 	p.checkWaits()
 	p.ticked = false
+}
+
+// skipToRemoteEnd keeps a replica that won an unclean election from reusing the offsets of records in tiered storage.
+func (p *partition) skipToRemoteEnd() {
+	if p.state.Err != nil || p.node.now < p.retryAt {
+		p.standBy()
+		p.later()
+		return
+	}
+	p.stopLeading()
+	p.reset(p.remoteEnd)
 }
 
 // setRole sends a role to the shard, under the current leader epoch, unless it has it already.
