@@ -16,16 +16,18 @@ import (
 
 // resources is the JSON API: its shapes are in resource_shapes.go.
 func (s *Server) resources() []admin.Resource {
-	list := []admin.Resource{
+	return s.whenReady([]admin.Resource{
 		{Name: "broker", Get: s.brokerResource},
 		{Name: "topics", Get: s.topicsResource},
 		{Name: "partitions", Get: s.partitionsResource},
 		{Name: "groups", Get: s.groupsResource},
 		{Name: "lag", Get: s.lagResource},
 		{Name: "rebalances", Get: s.rebalancesResource},
-		{Name: "tier", Get: s.tierResource},
-		{Name: "tier-verify", Get: s.tierVerifyResource},
-	}
+	})
+}
+
+// whenReady makes resources fail unless the broker is ready.
+func (s *Server) whenReady(list []admin.Resource) []admin.Resource {
 	for i := range list {
 		get := list[i].Get
 		list[i].Get = func(ctx context.Context, question admin.Question) (any, error) {

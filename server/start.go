@@ -131,7 +131,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 		Protect:     s.protectAdmin,
 		Gatherer:    s.registry,
 		Health:      s.health,
-		Resources:   s.resources(),
+		Resources:   append(s.resources(), s.tierResources()...),
 		Profiling:   s.config.Profiling,
 		Logger:      s.config.Logger,
 	})

@@ -14,6 +14,10 @@ import (
 // tierPageTime is how long one request works before it ends its page.
 const tierPageTime = time.Second
 
+func (s *Server) tierResources() []admin.Resource {
+	return s.whenReady([]admin.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource}})
+}
+
 // tierResource lists the partitions of tiered topics. A page holds whole topics.
 func (s *Server) tierResource(ctx context.Context, question admin.Question) (any, error) {
 	page, until := tier.StatusPage{Partitions: []tier.Status{}}, time.Now().Add(tierPageTime)

@@ -13,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/devcluster"
 	"ringlog/internal/tier"
 )
 
@@ -78,7 +79,7 @@ func (s *site) produceP99(name string) float64 {
 	latencies, payload, began := make([]time.Duration, *length/pause), []byte(value(0)), time.Now()
 	for i := range latencies {
 		due := began.Add(time.Duration(i) * pause)
-		time.Sleep(time.Until(due))
+		check(s, devcluster.Sleep(s.ctx, time.Until(due)))
 		s.producer.Produce(s.ctx, &kgo.Record{Topic: name, Value: payload}, func(_ *kgo.Record, err error) {
 			if latencies[i] = time.Since(due); err != nil {
 				s.Error(err)

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+const noKcat = "kcat is not installed; this runs after make tools"
+
 // Transactions span segments, so their markers lie in later objects than their first records.
 func TestReadCommittedAfterLeaderChange(t *testing.T) {
 	t.Parallel()
@@ -36,7 +38,7 @@ func TestReadCommittedAfterLeaderChange(t *testing.T) {
 	}
 	t.Run("kcat", func(t *testing.T) {
 		if _, err := exec.LookPath("kcat"); err != nil {
-			t.Skip("kcat is not installed: make tools")
+			t.Skip(noKcat)
 		}
 		for position, first := range map[string]int64{"beginning": 0, fmt.Sprint("s@", firstMillis+77): 77} {
 			output, err := exec.CommandContext(s.ctx, "kcat", "-C", "-e", "-b", strings.Join(s.brokers, ","), "-t", topic, "-o", position, "-X", "isolation.level=read_committed").Output()
