@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -106,6 +107,20 @@ func TestQuorumSize(t *testing.T) {
 	for nodes, want := range map[int32]int{1: 1, 2: 1, 3: 3, 6: 3} {
 		if voters, _ := newScene(t, nodes).image.Voters(); len(voters) != want {
 			t.Errorf("%d nodes have the voters %v", nodes, voters)
+		}
+	}
+}
+
+func TestVoterStaysUntilItsReplacementVotes(t *testing.T) {
+	s := newScene(t, 4)
+	s.apply(meta.NominateVoters{IDs: []int32{0, 2, 3}})
+	for _, c := range []struct {
+		stalled bool
+		want    []int32
+	}{{true, []int32{0, 1, 2}}, {false, []int32{0, 2, 3}}} {
+		s.run(2, func(h *Heartbeat) bool { h.Stalled = c.stalled && h.ID == 3; return true })
+		if voters, _ := s.image.Voters(); !slices.Equal(voters, c.want) {
+			t.Errorf("replacement stalled %t: voters %v, want %v", c.stalled, voters, c.want)
 		}
 	}
 }
