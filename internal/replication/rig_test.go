@@ -10,10 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/buffer"
 	"ringlog/engine"
-	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/internal/sim/simengine"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"
@@ -100,7 +99,7 @@ func (r *rig) topic() *meta.Topic {
 
 func (r *rig) partition() *meta.Partition { return &r.topic().Partitions[0] }
 func (r *rig) leader() *host              { return r.hosts[r.partition().Leader] }
-func (r *rig) millis() int64              { return 1_700_000_000_000 + r.now.Milliseconds() }
+func (r *rig) millis() int64              { return simengine.Millis(r.now) }
 
 func (r *rig) epochOf(id int32) int64 {
 	if b, ok := r.image.Broker(id); ok {
@@ -116,17 +115,9 @@ func (r *rig) start(id int32) {
 		command.Unsynced = []meta.TopicID{r.topic().ID}
 	}
 	r.commit(command)
-	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
-	stepper, err := engine.NewStepper(engine.Options{
-		OpenDisk: func() (disk.Disk, error) { return h.disk, nil }, Tail: tail, Cold: cold,
-		JournalBytes: engine.JournalBytesMin, CleanInterval: 100 * time.Millisecond, CleanKeyBytes: 1 << 20,
-		NowMillis: r.millis, Monotonic: func() time.Duration { return r.now }, Logger: logger,
-	})
+	stepper, free, err := simengine.Start(h.disk, &r.now, logger)
 	r.check(err)
-	r.Cleanup(func() {
-		stepper.Abandon()
-		_, _ = tail.Close(), cold.Close()
-	})
+	r.Cleanup(free)
 	h.engine, h.isolated = stepper, false
 	h.node = NewNode(Options{
 		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Logger: logger, Wake: func() {},
@@ -161,12 +152,7 @@ func (r *rig) cut(ids ...int32) {
 
 func (r *rig) openLog(h *host) (log *engine.Log, err error) {
 	assigned, _ := r.partition().Log(h.id)
-	spec := engine.LogSpec{ID: engine.LogID(assigned.ID), Label: "t-0", Config: r.config, Replica: replica.New(replica.Options{}), Replicated: true}
-	if _, open := h.engine.Log(spec.ID); open || !assigned.Made {
-		h.log, err = h.engine.Create(r.Context(), spec)
-	} else {
-		h.log, err = h.engine.Open(r.Context(), spec)
-	}
+	h.log, err = simengine.OpenLog(r.Context(), h.engine, assigned, engine.LogSpec{Label: "t-0", Config: r.config, Replica: replica.New(replica.Options{})})
 	return h.log, err
 }
 
@@ -231,28 +217,14 @@ type produced struct {
 	done bool
 }
 
-func (p *produced) Consumed(*engine.AppendGroup) {}
-func (p *produced) Answered(*engine.AppendGroup) { p.done = true }
-
-// batchOf makes a batch of key and value pairs. An empty value is a tombstone.
-func batchOf(options record.BuilderOptions, pairs ...string) record.Batch {
-	var b record.Builder
-	b.Reset(options)
-	for pair := range slices.Chunk(pairs, 2) {
-		b.Append(1_700_000_000_000, []byte(pair[0]), append([]byte(nil), pair[1]...))
-	}
-	batch, _ := b.Build()
-	return batch
-}
+var batchOf = simengine.Batch
 
 func plain(pairs ...string) record.Batch { return batchOf(record.BuilderOptions{}, pairs...) }
 
 func (h *host) submit(a engine.Append) *produced {
 	a.Log = h.log
-	group := &engine.AppendGroup{Appends: []engine.Append{a}}
-	p := &produced{Append: &group.Appends[0]}
-	group.Owner = p
-	h.engine.Append(group)
+	p := new(produced)
+	p.Append = simengine.Submit(h.engine, nil, a, func(*engine.Append) { p.done = true })
 	return p
 }
 

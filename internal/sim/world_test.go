@@ -98,7 +98,7 @@ func (w *world) bootstrap(command meta.Command) {
 }
 
 func (h *host) joining(voters int32) meta.JoinCluster {
-	return meta.JoinCluster{ID: h.id, DirectoryID: h.directory, PeerAddress: fmt.Sprint("peer:", h.id), Voters: voters}
+	return meta.JoinCluster{ID: h.id, DirectoryID: h.directory, PeerAddress: fmt.Sprint("peer:", h.id), Voters: voters, KeepLastCopies: true}
 }
 
 func (h *host) registration(previous int64) meta.StartBroker {
