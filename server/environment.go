@@ -72,6 +72,8 @@ func (c *Config) setVariable(v variable) error {
 	ignored := len(notes.ignored)
 	err := inSetting(v.name, c.setUnquoted(v.setting, v.value))
 	switch unknown := errors.Is(err, errUnknownSetting); {
+	case unknown && v.isMisspeltSecurity():
+		return err
 	case unknown && !looksMisspelt(v.setting):
 		notes.unrelated = append(notes.unrelated, v.name)
 	case unknown, err != nil && v.rank == 0 && slices.Contains(clientSettings, v.setting):

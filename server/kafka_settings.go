@@ -60,9 +60,16 @@ func (c *Config) ignoreKafkaSetting(name, value string, unknown error) error {
 		}
 	}
 	isPlugin := slices.ContainsFunc(pluginPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-	if !perListener && !isPlugin && !slices.Contains(kafkaSettings, name) {
+	if !(perListener && endsInSetting(name)) && !isPlugin && !slices.Contains(kafkaSettings, name) {
 		return unknown
 	}
 	c.notes.ignored = append(c.notes.ignored, name)
 	return nil
+}
+
+// endsInSetting reports whether a known setting follows the listener prefix of name. A misspelt
+// one could leave the listener unprotected.
+func endsInSetting(name string) bool {
+	follows := func(setting string) bool { return strings.HasSuffix(name, "."+setting) }
+	return slices.ContainsFunc(kafkaSettings, follows) || slices.ContainsFunc(Settings(), func(s Setting) bool { return follows(s.Name) })
 }

@@ -99,6 +99,9 @@ func (r *resolved) resolveSecurity() (err error) {
 func (r *resolved) resolvePeerSecurity() (err error) {
 	names := splitList(strings.ToUpper(peerListener + "," + r.ControllerListenerNames + "," + r.security[security.InterBrokerListener]))
 	protocol := r.security[security.InterBrokerProtocol]
+	if r.peering == nil && cmp.Or(protocol, plaintext) != plaintext && r.firstSecure().protocol == plaintext {
+		return fmt.Errorf("%s would have no effect: the broker has no peers and only PLAINTEXT listeners", security.InterBrokerProtocol)
+	}
 	for _, name := range names {
 		r.protocols[name] = cmp.Or(r.protocols[name], r.mappedProtocol(name), protocol)
 		if protocol == "" || protocol == plaintext {

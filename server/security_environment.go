@@ -32,3 +32,9 @@ func (v variable) asksForSecurity() bool {
 	_, known := security.Find(v.setting)
 	return known || errors.Is(new(Config).Set(v.setting, v.value), errUnmetSecurity)
 }
+
+// isMisspeltSecurity reports whether an unknown variable can only have been meant to protect the broker.
+func (v variable) isMisspeltSecurity() bool {
+	near := strings.HasPrefix(v.setting, "authorizer.cl") || strings.HasPrefix(v.setting, "ssl.client.au")
+	return near || strings.HasPrefix(v.setting, "listener.name.") && (strings.Contains(v.setting, ".ssl.") || strings.Contains(v.setting, ".sasl."))
+}
