@@ -289,9 +289,5 @@ func TestThereAreNoQuotasAndNoTransactions(t *testing.T) {
 	if got := ask[*kmsg.DescribeTransactionsResponse](s.client, describe).TransactionStates; len(got) != 1 || got[0].TransactionalID != "payments" || got[0].ErrorCode != kerr.TransactionalIDNotFound.Code {
 		t.Errorf("a transaction: %+v", got)
 	}
-	for _, key := range []kmsg.Key{kmsg.AlterClientQuotas, kmsg.AddPartitionsToTxn, kmsg.EndTxn} {
-		if lookup(int16(key)) != nil {
-			t.Errorf("%s is named", key.Name())
-		}
-	}
+
 }

@@ -35,6 +35,9 @@ var answerBytes = map[kmsg.Key]func(c *call) int64{
 		}
 		return int64(len(asked.Topics))*topicAnswerBytes + int64(partitions)*partitionAnswerBytes
 	},
+	kmsg.ListTransactions: func(c *call) int64 {
+		return c.session.protocol.broker.TransactionMetrics().HeldBytes.Load()
+	},
 	kmsg.DescribeConfigs: func(c *call) int64 {
 		return int64(len(c.body.(*kmsg.DescribeConfigsRequest).Resources)) * configsAnswerBytes
 	},

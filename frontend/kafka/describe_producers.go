@@ -2,8 +2,8 @@ package kafka
 
 // DescribeProducers (key 61): version 0 (KIP-664).
 //
-// What a partition remembers of idempotent producers. None is ever in a transaction, so there
-// is no coordinator epoch and no first offset of one. A producer that is remembered past its
+// What a partition remembers of idempotent producers. The coordinator epoch is the serial number of
+// the last marker. A producer that is remembered past its
 // time (producer.id.expiration.ms) is shown until the partition is written to again.
 
 import (
@@ -46,6 +46,12 @@ func (c *call) describeProducersOf(ctx context.Context, name broker.PartitionNam
 		producer.ProducerID, producer.ProducerEpoch = producers[i].ID, int32(producers[i].Epoch)
 		producer.LastSequence, producer.LastTimestamp = producers[i].LastSequence, producers[i].LastTimestamp
 		producer.CoordinatorEpoch = -1
+		if producers[i].InTransaction || producers[i].MarkerSerial != 0 {
+			producer.CoordinatorEpoch = producers[i].MarkerSerial
+		}
+		if producers[i].InTransaction {
+			producer.CurrentTxnStartOffset = producers[i].TransactionStart
+		}
 		described.ActiveProducers = append(described.ActiveProducers, producer)
 	}
 	return described

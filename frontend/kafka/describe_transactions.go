@@ -1,22 +1,31 @@
 package kafka
 
 // DescribeTransactions (key 65): version 0 (KIP-664).
-//
-// There are no transactions, see ListTransactions: whichever is asked for is not found.
 
 import (
 	"context"
-	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/txn"
 )
 
-var errNoSuchTransaction = errors.New("kafka: no transactional id of that name")
-
-func describeTransactions(_ context.Context, c *call, asked *kmsg.DescribeTransactionsRequest, answer *kmsg.DescribeTransactionsResponse) {
+func describeTransactions(ctx context.Context, c *call, asked *kmsg.DescribeTransactionsRequest, answer *kmsg.DescribeTransactionsResponse) {
+	seen := map[string]bool{}
 	for _, id := range asked.TransactionalIDs {
-		missing := kmsg.NewDescribeTransactionsResponseTransactionState()
-		missing.TransactionalID, missing.ErrorCode = id, c.failed(errNoSuchTransaction)
-		answer.TransactionStates = append(answer.TransactionStates, missing)
+		if seen[id] {
+			continue
+		}
+		seen[id] = true
+		status, err := c.session.protocol.broker.DescribeTransaction(ctx, id)
+		state := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id, ErrorCode: c.failed(err)}
+		if err == nil {
+			state.State, state.TimeoutMillis, state.StartTimestamp = status.State.String(), status.TimeoutMillis, status.StartMillis
+			state.ProducerID, state.ProducerEpoch = status.Producer.ID, status.Producer.Epoch
+		}
+		for topic, numbers := range txn.ByTopic(status.Partitions) {
+			state.Topics = append(state.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: topic, Partitions: numbers})
+		}
+		answer.TransactionStates = append(answer.TransactionStates, state)
 	}
 }

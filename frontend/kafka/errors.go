@@ -12,6 +12,7 @@ import (
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
 	"ringlog/internal/security"
+	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -26,7 +27,6 @@ var (
 	errFetchSessionEpoch   = errors.New("kafka: superseded by a newer request in the fetch session")
 	errTopicRecreated      = errors.New("kafka: topic was deleted and created again with another id")
 	errOtherBroker         = errors.New("kafka: the client expects another broker or cluster")
-	errNoTransactions      = errors.New("kafka: transactions are not served") // to clients that take no other code for final
 	errTopicDeletionOff    = errors.New("kafka: delete.topic.enable is false")
 )
 
@@ -70,6 +70,23 @@ var codes = []struct {
 	{group.ErrCommitTooLarge, kerr.InvalidCommitOffsetSize},
 	{group.ErrOffsetsFull, kerr.InvalidCommitOffsetSize},
 	{group.ErrUnknownTopic, kerr.UnknownTopicOrPartition},
+
+	// Transactions.
+	{txn.ErrInvalidID, kerr.InvalidRequest},
+	{txn.ErrInvalidTimeout, kerr.InvalidTransactionTimeout},
+	{txn.ErrUnknownID, kerr.TransactionalIDNotFound},
+	{txn.ErrProducerMapping, kerr.InvalidProducerIDMapping},
+	{txn.ErrFenced, kerr.ProducerFenced},
+	{txn.ErrCoordinatorFenced, kerr.TransactionCoordinatorFenced},
+	{txn.ErrInvalidState, kerr.InvalidTxnState},
+	{txn.ErrConcurrent, kerr.ConcurrentTransactions},
+	{txn.ErrFull, kerr.PolicyViolation},
+	{txn.ErrTooLarge, kerr.PolicyViolation},
+	{broker.ErrInvalidTxnState, kerr.InvalidTxnState},
+	{broker.ErrUnverified, kerr.NotEnoughReplicas}, // as in Kafka: every producer retries it
+	{group.ErrTransactionEnded, kerr.InvalidTxnState},
+	{group.ErrUnstableOffset, kerr.UnstableOffsetCommit},
+	{errNotAttempted, kerr.OperationNotAttempted},
 
 	// The partition and who leads it.
 	{broker.ErrUnknownTopicID, kerr.UnknownTopicID},
@@ -150,8 +167,6 @@ var codes = []struct {
 	{meta.ErrNoReassignment, kerr.NoReassignmentInProgress},
 
 	{errUnsupportedVersion, kerr.UnsupportedVersion},
-	{errNoTransactions, kerr.TransactionalIDAuthorizationFailed},
-	{errNoSuchTransaction, kerr.TransactionalIDNotFound},
 	{errOtherBroker, kerr.RebootstrapRequired},
 	{errSecurityDisabled, kerr.SecurityDisabled},
 	{errNoAuthentication, kerr.IllegalSaslState},

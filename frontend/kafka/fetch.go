@@ -124,6 +124,7 @@ func (c *fetchCall) decode(body []byte) error {
 	c.fetch.BytesMin = int(max(b.Int32(), 0))
 	c.fetch.BytesMax = int(max(b.Int32(), 0))
 	c.committedOnly = b.Int8() == isolationReadCommitted
+	c.fetch.ReadCommitted = c.committedOnly
 	if c.version >= 7 {
 		c.inSession.id, c.inSession.epoch = b.Int32(), b.Int32()
 	}
@@ -460,7 +461,7 @@ func (c *fetchCall) encodePart(out *reply, at int, moved *leadersNamed) {
 	if c.version >= 5 {
 		dst = kbin.AppendInt64(dst, part.Start)
 	}
-	dst = c.appendAborted(dst)
+	dst = c.appendAborted(dst, part)
 	if c.version >= 11 {
 		preferred := int32(-1)
 		if part.Redirected {
@@ -492,11 +493,15 @@ func (c *fetchCall) encodePart(out *reply, at int, moved *leadersNamed) {
 	}
 }
 
-// appendAborted appends the aborted transactions among the batches: none, which
+// appendAborted appends the aborted transactions among the batches. The list
 // is null for a client that reads uncommitted records, as in Kafka.
-func (c *fetchCall) appendAborted(dst []byte) []byte {
+func (c *fetchCall) appendAborted(dst []byte, part *broker.FetchPart) []byte {
 	if c.committedOnly {
-		return appendArrayLen(dst, 0, c.flexible)
+		dst = appendArrayLen(dst, len(part.Aborted), c.flexible)
+		for _, aborted := range part.Aborted {
+			dst = appendNoTags(kbin.AppendInt64(kbin.AppendInt64(dst, aborted.ProducerID), aborted.First), c.flexible)
+		}
+		return dst
 	}
 	if c.flexible {
 		return append(dst, 0)

@@ -13,12 +13,7 @@ package kafka
 // COORDINATOR_NOT_AVAILABLE until it is there; here the answer waits for it, which spares
 // clients their back-off.
 //
-// Transactions and share groups are not served: INVALID_REQUEST, which clients take for
-// final, with a message; COORDINATOR_NOT_AVAILABLE would have them ask for ever. So does
-// every code but one with librdkafka, which asks for the coordinator of transactions with
-// version 2: before version 3 it is TRANSACTIONAL_ID_AUTHORIZATION_FAILED. The message
-// says what is meant, and librdkafka shows it. Java's client, which asks with later versions,
-// would not.
+// The same holds for transactions. Share groups are unsupported: INVALID_REQUEST, which clients treat as final.
 
 import (
 	"context"
@@ -56,10 +51,8 @@ func (c *call) findCoordinator(ctx context.Context, asked *kmsg.FindCoordinatorR
 	switch {
 	case asked.CoordinatorType == coordinatorOfGroup:
 		coordinator, err = c.session.protocol.broker.FindGroupCoordinator(ctx, key)
-	case asked.CoordinatorType == coordinatorOfTransaction && asked.Version >= 3:
-		err = fmt.Errorf("%w: transactions are not served", errInvalidRequest)
-	case asked.CoordinatorType == coordinatorOfTransaction && asked.Version >= 1:
-		err = errNoTransactions
+	case asked.CoordinatorType == coordinatorOfTransaction:
+		coordinator, err = c.session.protocol.broker.FindTransactionCoordinator(ctx, key)
 	case asked.CoordinatorType == coordinatorOfShareGroup && asked.Version >= 6:
 		err = fmt.Errorf("%w: share groups are not served", errInvalidRequest)
 	default:

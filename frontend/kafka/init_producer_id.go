@@ -9,24 +9,27 @@ package kafka
 //	5    as 4
 //
 // Without a transactional id every request gets a new id at epoch 0, as in Kafka,
-// also one that names an old id. A transactional id is INVALID_REQUEST: clients
-// take every code that they do not expect here as fatal, and this one's text
-// speaks of a broker that cannot do it. TRANSACTIONAL_ID_AUTHORIZATION_FAILED would
-// blame the user's rights, UNSUPPORTED_VERSION have clients look for another
-// version. Clients rarely come this far: they ask for the transaction
-// coordinator first, and get the same answer.
+// also one that names an old id.
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/txn"
 )
 
 func initProducerID(ctx context.Context, c *call, asked *kmsg.InitProducerIDRequest, answer *kmsg.InitProducerIDResponse) {
 	answer.ProducerID, answer.ProducerEpoch = -1, -1
 	if asked.TransactionalID != nil {
-		answer.ErrorCode = c.failed(fmt.Errorf("%w: transactions are not served", errInvalidRequest))
+		current := txn.Producer{ID: asked.ProducerID, Epoch: asked.ProducerEpoch}
+		if (current.ID == -1) != (current.Epoch == -1) {
+			answer.ErrorCode = c.failed(fmt.Errorf("%w: producer id and epoch must be given together", errInvalidRequest))
+			return
+		}
+		next, err := c.session.protocol.broker.InitTransactions(ctx, txn.Init{ID: *asked.TransactionalID, TimeoutMillis: asked.TransactionTimeoutMillis, Producer: current})
+		answer.ProducerID, answer.ProducerEpoch, answer.ErrorCode = next.ID, next.Epoch, c.failed(c.fencedFrom(4, err))
 		return
 	}
 	id, err := c.session.protocol.broker.InitProducerID(ctx)

@@ -3,7 +3,7 @@ package kafka
 // ListOffsets (key 2): versions 1 to 11.
 //
 //	1    one offset by timestamp (KIP-79); -1 is the end, -2 the start
-//	2    isolation level (KIP-98): without transactions the last stable offset is the high watermark
+//	2    isolation level (KIP-98)
 //	4    leader epochs (KIP-320)
 //	6    flexible
 //	7    -3, the record with the largest timestamp (KIP-734)
@@ -66,13 +66,13 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 				err = fmt.Errorf("%w: duplicate partition", errInvalidRequest)
 			}
 			delete(named, name)
-			answered.Partitions = append(answered.Partitions, c.listOffset(ctx, asked.Version, topic, partition, err))
+			answered.Partitions = append(answered.Partitions, c.listOffset(ctx, asked.Version, asked.IsolationLevel, topic, partition, err))
 		}
 		answer.Topics = append(answer.Topics, answered)
 	}
 }
 
-func (c *call) listOffset(ctx context.Context, version int16, topic *broker.Topic, asked *kmsg.ListOffsetsRequestTopicPartition, err error) kmsg.ListOffsetsResponseTopicPartition {
+func (c *call) listOffset(ctx context.Context, version int16, isolation int8, topic *broker.Topic, asked *kmsg.ListOffsetsRequestTopicPartition, err error) kmsg.ListOffsetsResponseTopicPartition {
 	epoch := asked.CurrentLeaderEpoch
 	if version < 4 {
 		epoch = broker.LeaderEpochAny
@@ -81,7 +81,9 @@ func (c *call) listOffset(ctx context.Context, version int16, topic *broker.Topi
 		err = fmt.Errorf("%w: timestamp %d, use version %d", errUnsupportedVersion, asked.Timestamp, from)
 	}
 	found := broker.ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
-	if err == nil {
+	if err == nil && isolation == isolationReadCommitted {
+		found, err = c.session.protocol.broker.ListStableOffset(ctx, topic, asked.Partition, epoch, asked.Timestamp)
+	} else if err == nil {
 		found, err = c.session.protocol.broker.ListOffset(ctx, topic, asked.Partition, epoch, asked.Timestamp)
 	}
 	if version < 5 && errors.Is(err, broker.ErrOffsetNotAvailable) { // older clients do not know its code (KIP-207)

@@ -5,39 +5,51 @@ package kafka
 //	0    flexible
 //	1    a filter for how long they have been open (KIP-994)
 //	2    a regular expression for their ids (KIP-1152)
-//
-// Transactions are not served, so that there never is one: a list without any is what Kafka's broker answers where nobody has begun
-// one. Producers find out from InitProducerID and FindCoordinator that none can be begun.
 
 import (
 	"context"
-	"fmt"
-	"regexp/syntax"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/group"
+	"ringlog/internal/txn"
 )
 
-// transactionPatternBytesMax bounds the expression, which is compiled to find out whether it is one.
+// transactionPatternBytesMax bounds the expression.
 const transactionPatternBytesMax = 4096
 
-func listTransactions(_ context.Context, c *call, asked *kmsg.ListTransactionsRequest, answer *kmsg.ListTransactionsResponse) {
-	if pattern := asked.TransactionalIDPattern; pattern != nil {
-		err := fmt.Errorf("it is longer than %d bytes", transactionPatternBytesMax)
-		if len(*pattern) <= transactionPatternBytesMax {
-			_, err = syntax.Parse(*pattern, syntax.Perl) // nothing is looked for, and compiled it might be 100 MB
-		}
-		if err != nil {
-			answer.ErrorCode = c.failed(fmt.Errorf("%w: %w", group.ErrInvalidRegularExpression, err))
+func listTransactions(ctx context.Context, c *call, asked *kmsg.ListTransactionsRequest, answer *kmsg.ListTransactionsResponse) {
+	matches := func(string) bool { return true }
+	if pattern := asked.TransactionalIDPattern; pattern != nil && *pattern != "" {
+		if len(*pattern) > transactionPatternBytesMax {
+			answer.ErrorCode = c.failed(group.ErrInvalidRegularExpression)
 			return
 		}
+		expression, err := group.CompilePattern(*pattern)
+		if answer.ErrorCode = c.failed(err); err != nil {
+			return
+		}
+		matches = expression.MatchString
 	}
+	states := map[string]bool{}
 	for _, state := range asked.StateFilters {
-		if !isTransactionState(state) {
+		if states[state] = true; !isTransactionState(state) {
 			answer.UnknownStateFilters = append(answer.UnknownStateFilters, state)
 		}
 	}
+	slices.Sort(asked.ProducerIDFilters)
+	b := c.session.protocol.broker
+	now := b.Now()
+	answer.ErrorCode = c.failed(b.ListTransactions(ctx, txn.List{}, func(s txn.Status) {
+		_, named := slices.BinarySearch(asked.ProducerIDFilters, s.Producer.ID)
+		old := asked.DurationFilterMillis < 0 || now-s.StartMillis > asked.DurationFilterMillis
+		if old && (named || len(asked.ProducerIDFilters) == 0) && (len(states) == 0 || states[s.State.String()]) && ctx.Err() == nil && matches(s.ID) {
+			answer.TransactionStates = append(answer.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+				TransactionalID: s.ID, ProducerID: s.Producer.ID, TransactionState: s.State.String(),
+			})
+		}
+	}))
 }
 
 // isTransactionState says whether Kafka has a state of that name.

@@ -7,7 +7,7 @@ package kafka
 //	3    throttle time
 //	5    leader epochs (KIP-320)
 //	6    flexible
-//	7    require_stable (KIP-447): without transactions every offset is stable
+//	7    require_stable (KIP-447): UNSTABLE_OFFSET_COMMIT
 //	8    many groups at once (KIP-709)
 //	9    member id and epoch, which are checked (KIP-848): UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH
 //	10   topics by id (KIP-848): UNKNOWN_TOPIC_ID
@@ -42,7 +42,7 @@ func offsetFetch(ctx context.Context, c *call, asked *kmsg.OffsetFetchRequest, a
 	groups := mergeGroups(asked.Groups)
 	var requests []*group.OffsetFetchGroup
 	for i, from := range groups {
-		request := &group.OffsetFetchGroup{GroupID: from.Group, MemberID: from.MemberID, MemberEpoch: from.MemberEpoch, All: from.Topics == nil}
+		request := &group.OffsetFetchGroup{GroupID: from.Group, MemberID: from.MemberID, MemberEpoch: from.MemberEpoch, All: from.Topics == nil, RequireStable: asked.RequireStable}
 		fetch := newFetchOfGroup(image, asked.Version)
 		for j := range from.Topics {
 			fetch.add(from.Topics[j].Topic, from.Topics[j].TopicID, from.Topics[j].Partitions)
@@ -123,7 +123,7 @@ func (c *call) offsetsOfGroup(image *meta.Image, version int16, fetched []group.
 
 // offsetFetchOne answers versions 1 to 7: one group.
 func (c *call) offsetFetchOne(ctx context.Context, image *meta.Image, asked *kmsg.OffsetFetchRequest, answer *kmsg.OffsetFetchResponse) {
-	request := &group.OffsetFetchGroup{GroupID: asked.Group, MemberEpoch: -1, All: asked.Version >= 2 && asked.Topics == nil}
+	request := &group.OffsetFetchGroup{GroupID: asked.Group, MemberEpoch: -1, All: asked.Version >= 2 && asked.Topics == nil, RequireStable: asked.RequireStable}
 	fetch := newFetchOfGroup(image, asked.Version)
 	for i := range asked.Topics {
 		fetch.add(asked.Topics[i].Topic, meta.TopicID{}, asked.Topics[i].Partitions)
@@ -146,6 +146,7 @@ func (c *call) offsetFetchOne(ctx context.Context, image *meta.Image, asked *kms
 		for j := range topic.Partitions {
 			from, to := &fetched.Topics[i].Partitions[j], &topic.Partitions[j]
 			to.Partition, to.Offset, to.LeaderEpoch, to.Metadata = from.Partition, from.Offset, from.LeaderEpoch, &from.Metadata
+			to.ErrorCode = c.failed(from.Err)
 		}
 		answer.Topics = append(answer.Topics, topic)
 	}

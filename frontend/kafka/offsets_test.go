@@ -87,8 +87,7 @@ func TestCoordinatorsOfWhatIsNotServedAreRefusedForGood(t *testing.T) {
 		version int16
 		kind    int8
 		want    int16
-	}{{4, 0, 0}, {4, 1, 42}, {4, 2, 42}, {6, 2, 42}, {6, 3, 42}, {6, -1, 42}, {3, 1, 42},
-		{1, 1, 53}, {2, 1, 53}} { // all that librdkafka takes for final
+	}{{4, 0, 0}, {4, 1, 0}, {4, 2, 42}, {6, 2, 42}, {6, 3, 42}, {6, -1, 42}, {3, 2, 42}} {
 		r := at(c.version, kmsg.NewPtrFindCoordinatorRequest())
 		r.CoordinatorType, r.CoordinatorKey, r.CoordinatorKeys = c.kind, "a", []string{"a", "b"}
 		answer := ask[*kmsg.FindCoordinatorResponse](s.client, r)

@@ -14,13 +14,13 @@ package kafka
 //	8    record errors and an error message (KIP-467)
 //	9    flexible (KIP-482)
 //	10   current leader in the answer (KIP-951)
-//	12   as 11: both are about transactions
+//	12   adds its partitions to the transaction (KIP-890)
 //	13   topics by id (KIP-516), UNKNOWN_TOPIC_ID
 //
 // Each partition carries exactly one batch. acks other than -1, 0 and 1 are
 // INVALID_REQUIRED_ACKS. acks=0 gets no answer at all; when one of its
 // partitions fails, the connection is closed, as in Kafka, so that the
-// client learns of it. A transactional id is refused: transactions are not served.
+// client learns of it.
 
 import (
 	"errors"
@@ -122,8 +122,8 @@ func (c *produceCall) decode(body []byte) error {
 	var refused error
 	if c.version < produceVersionMin {
 		refused = fmt.Errorf("%w: Produce version %d, use %d or above", errUnsupportedVersion, c.version, produceVersionMin)
-	} else if b.hasNullableString() {
-		refused = broker.ErrTransactional
+	} else if size := b.stringLen(); size >= 0 {
+		c.produce.TransactionalID, c.produce.AddPartitions = b.Span(size), c.version >= 12
 	}
 	c.produce.Acks = broker.Acks(b.Int16())
 	c.produce.Timeout = time.Duration(b.Int32()) * time.Millisecond

@@ -24,7 +24,6 @@ func TestProduceRefusesWithKafkasCodes(t *testing.T) {
 	s := newScene(t, Options{})
 	topic := brokertest.CreateTopic(t, s.broker, "orders", 1, map[string]string{"max.message.bytes": "1000"})
 	good := batch(record.CodecNone, "a")
-	transaction := "tx"
 	flipped := batch(record.CodecNone, "a")
 	flipped[len(flipped)-1] ^= 1
 
@@ -44,7 +43,6 @@ func TestProduceRefusesWithKafkasCodes(t *testing.T) {
 		{"no batch", produceRequest(9, "orders", [16]byte{}, nil), nil, 87, ""},
 		{"two batches", produceRequest(9, "orders", [16]byte{}, append(batch(record.CodecNone, "a"), good...)), nil, 87, ""},
 		{"zstd before v7 (KIP-110)", produceRequest(6, "orders", [16]byte{}, batch(record.CodecZstd, "a")), nil, 76, ""},
-		{"transactional id", produceRequest(9, "orders", [16]byte{}, good), func(r *kmsg.ProduceRequest) { r.TransactionID = &transaction }, 48, "transactions"},
 		{"v0 (KAFKA-18659)", produceRequest(0, "orders", [16]byte{}, good), nil, 35, ""},
 		{"v2 (KAFKA-18659)", produceRequest(2, "orders", [16]byte{}, good), nil, 35, ""},
 	} {
@@ -196,7 +194,7 @@ func TestProducerIDsAreNeverGivenTwice(t *testing.T) {
 	transaction := "tx"
 	request := at(4, kmsg.NewPtrInitProducerIDRequest())
 	request.TransactionalID = &transaction
-	if got := ask[*kmsg.InitProducerIDResponse](s.client, request); got.ErrorCode != 42 || got.ProducerID != -1 {
-		t.Errorf("a transactional id is answered code %d, id %d; want INVALID_REQUEST (42) and -1", got.ErrorCode, got.ProducerID)
+	if got := ask[*kmsg.InitProducerIDResponse](s.client, request); got.ErrorCode != 16 || got.ProducerID != -1 {
+		t.Errorf("a transactional id is answered code %d, id %d; want NOT_COORDINATOR (16) and -1", got.ErrorCode, got.ProducerID)
 	}
 }

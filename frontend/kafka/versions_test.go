@@ -272,6 +272,9 @@ func TestEveryAdvertisedVersionIsAnsweredInItsOwnLayout(t *testing.T) {
 		},
 	}
 	maps.Copy(requests, groupRequests())
+	for _, key := range []kmsg.Key{kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.TxnOffsetCommit} {
+		requests[key] = func(int16) kmsg.Request { return key.Request() }
+	}
 	for _, row := range registry {
 		if row == nil {
 			continue

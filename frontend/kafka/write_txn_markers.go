@@ -1,0 +1,29 @@
+package kafka
+
+// WriteTxnMarkers (key 27): versions 1 and 2.
+//
+// Administrators use it to abort a hanging transaction (KIP-664). Coordinators send their markers over the peer port.
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/txn"
+)
+
+func writeTxnMarkers(ctx context.Context, c *call, request *kmsg.WriteTxnMarkersRequest, response *kmsg.WriteTxnMarkersResponse) {
+	for _, m := range request.Markers {
+		marker := txn.Marker{Producer: txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}, Serial: m.CoordinatorEpoch, Commit: m.Committed}
+		result := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
+		for _, t := range m.Topics {
+			topic := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic}
+			for _, number := range once(t.Partitions) {
+				err := c.session.protocol.broker.ForceMarker(ctx, txn.Partition{Topic: t.Topic, Number: number}, marker)
+				topic.Partitions = append(topic.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: number, ErrorCode: c.failed(err)})
+			}
+			result.Topics = append(result.Topics, topic)
+		}
+		response.Markers = append(response.Markers, result)
+	}
+}
