@@ -24,6 +24,7 @@ type Log struct {
 	published struct {
 		start, stable, highWatermark, durable, written, next atomic.Int64
 		unstableMillis                                       atomic.Int64 // when unstable got its value
+		transactions                                         atomic.Pointer[TransactionView]
 	}
 	usage usage // see Usage
 

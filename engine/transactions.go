@@ -15,12 +15,18 @@ type AbortedTxn struct {
 	Last       int64 // offset of its abort marker
 }
 
-// TransactionIndex is implemented by a Replica that tracks transactions. Any goroutine may call Aborted and InTransaction.
-type TransactionIndex interface {
+// TransactionView is an immutable picture of the transactions in a log.
+type TransactionView interface {
 	// Aborted appends the aborted transactions that overlap the offsets [from, to), in the order of their markers.
 	Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn
 	// InTransaction reports whether the producer has an open transaction under epoch.
 	InTransaction(producerID int64, epoch int16) bool
+}
+
+// TransactionIndex is implemented by a Replica that tracks transactions.
+type TransactionIndex interface {
+	// Transactions returns the view that the engine publishes with each EffectUnstable.
+	Transactions() TransactionView
 	// ForgetAborted drops the aborted transactions whose markers are below offset.
 	ForgetAborted(offset int64)
 }
@@ -28,26 +34,26 @@ type TransactionIndex interface {
 // Aborted appends the aborted transactions that overlap the offsets [from, to). The result is complete between
 // Frontiers.Start and Frontiers.Stable. Any goroutine may call it.
 func (l *Log) Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn {
-	if index, ok := l.replica.(TransactionIndex); ok {
-		return index.Aborted(dst, from, to)
+	if view := l.published.transactions.Load(); view != nil {
+		return (*view).Aborted(dst, from, to)
 	}
 	return dst
 }
 
-// InTransaction reports whether the producer has an open transaction in the log. Any goroutine may call it.
+// InTransaction reports whether the producer has an open transaction in the log. Any goroutine may call it; the result
+// lags behind appends that are not written yet.
 func (l *Log) InTransaction(producerID int64, epoch int16) bool {
-	index, ok := l.replica.(TransactionIndex)
-	return ok && index.InTransaction(producerID, epoch)
+	view := l.published.transactions.Load()
+	return view != nil && (*view).InTransaction(producerID, epoch)
 }
 
 // transactionRules returns what compaction needs to resolve transactions, or nil if the replica tracks none.
 func (l *Log) transactionRules() *compact.Transactions {
-	index, ok := l.replica.(TransactionIndex)
-	if !ok {
+	if _, ok := l.replica.(TransactionIndex); !ok {
 		return nil
 	}
 	rules := &compact.Transactions{KeepMarkersFrom: math.MaxInt64, Aborted: func(batch record.Batch) bool {
-		overlapping := index.Aborted(nil, batch.BaseOffset(), batch.BaseOffset()+1)
+		overlapping := l.Aborted(nil, batch.BaseOffset(), batch.BaseOffset()+1)
 		return slices.ContainsFunc(overlapping, func(a AbortedTxn) bool { return a.ProducerID == batch.ProducerID() })
 	}}
 	if len(l.side.snapshots) > 0 {

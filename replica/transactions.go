@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"sync"
 
 	"ringlog/engine"
 	"ringlog/internal/planted"
@@ -55,24 +54,24 @@ type txnState struct {
 	aborted []abortedTxn // by marker offset; entries are never overwritten
 }
 
-// transactions is txnState with what is announced of it. Only the shard writes, so it reads without the lock.
+// transactions is txnState with the state of its announcement to the engine.
 type transactions struct {
 	txnState
-	mu        sync.Mutex   // guards open and published
-	published []abortedTxn // aborted, as of the last announcement
-	changed   bool
+	changed bool
 	// rebuilding suspends announcements between Restore and the end of the replay.
 	rebuilding bool
 }
 
 var _ engine.TransactionIndex = (*Partition)(nil)
 
-// Aborted implements engine.TransactionIndex.
-func (p *Partition) Aborted(dst []engine.AbortedTxn, from, to int64) []engine.AbortedTxn {
-	p.txns.mu.Lock()
-	index := p.txns.published
-	p.txns.mu.Unlock()
-	for _, a := range abortedFrom(index, from) {
+// Transactions implements engine.TransactionIndex.
+func (p *Partition) Transactions() engine.TransactionView {
+	return &txnState{open: maps.Clone(p.txns.open), aborted: p.txns.aborted}
+}
+
+// Aborted implements engine.TransactionView.
+func (t *txnState) Aborted(dst []engine.AbortedTxn, from, to int64) []engine.AbortedTxn {
+	for _, a := range abortedFrom(t.aborted, from) {
 		if a.First < to {
 			dst = append(dst, a.AbortedTxn)
 		}
@@ -87,11 +86,9 @@ func abortedFrom(index []abortedTxn, offset int64) []abortedTxn {
 	return index[sort.Search(len(index), func(i int) bool { return index[i].Last >= offset }):]
 }
 
-// InTransaction implements engine.TransactionIndex.
-func (p *Partition) InTransaction(producerID int64, epoch int16) bool {
-	p.txns.mu.Lock()
-	defer p.txns.mu.Unlock()
-	open, ok := p.txns.open[producerID]
+// InTransaction implements engine.TransactionView.
+func (t *txnState) InTransaction(producerID int64, epoch int16) bool {
+	open, ok := t.open[producerID]
 	return ok && open.epoch == epoch
 }
 
@@ -139,8 +136,6 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 	if !isMarker && (isOpen || batch.Control()) {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	if t.changed = true; t.open == nil {
 		t.open, t.markers = map[int64]openTxn{}, map[int64]marker{}
 	}
@@ -164,7 +159,7 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 // forgetOlderMarkers drops the older half of the markers, except those that protect an open transaction.
 func (t *txnState) forgetOlderMarkers() {
 	offsets := make([]int64, 0, len(t.markers))
-	for _, m := range t.markers {
+	for _, m := range t.markers { // in any order: sorted below
 		offsets = append(offsets, m.offset)
 	}
 	slices.Sort(offsets)
@@ -177,7 +172,7 @@ func (t *txnState) forgetOlderMarkers() {
 // firstOpen returns the first offset of any open transaction, or math.MaxInt64.
 func (t *txnState) firstOpen() int64 {
 	first := int64(math.MaxInt64)
-	for _, open := range t.open {
+	for _, open := range t.open { // the minimum is the same in any order
 		first = min(first, open.first)
 	}
 	return first
@@ -194,9 +189,7 @@ func (t *transactions) announce(highWatermark int64, effects []engine.Effect) []
 	if !t.changed {
 		return effects
 	}
-	t.mu.Lock()
-	t.published, t.changed = t.aborted, false
-	t.mu.Unlock()
+	t.changed = false
 	first := t.firstOpen()
 	for _, e := range t.ended {
 		first = min(first, e.first)
@@ -209,8 +202,6 @@ func (t *transactions) announce(highWatermark int64, effects []engine.Effect) []
 
 // rebuild starts over from state. Readers keep the old index until the replay has ended.
 func (t *transactions) rebuild(state txnState) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.changed = t.changed || t.open != nil || state.open != nil
 	t.txnState, t.rebuilding = state, true
 }

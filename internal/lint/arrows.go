@@ -54,6 +54,8 @@ var arrows = []arrow{
 	{"internal/drill/...", []string{"client", "internal/..."}, "drills reach a cluster through its clients only"},
 	{"internal/sim/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
 	{"internal/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/..."}, leaves...), "the simulation runs only code without goroutines"},
+	{"internal/txn", []string{"coord", "record"}, "a coordinator reaches its log through coord"},
+	{"internal/txntest", []string{"client", "internal/..."}, "transactions are tested through clients"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
 	{"internal/sizing", []string{"meta", "perf", "internal/..."}, "the sizing model reads measurements and contacts no broker"},
@@ -70,7 +72,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/security", "internal/clientauth", "internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
+var innards = []string{"internal/txn", "internal/security", "internal/clientauth", "internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/sim/simengine", "internal/ringlogtest", "internal/testenv", "internal/porttest"}
