@@ -8,12 +8,17 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"ringlog/internal/clientauth"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -35,6 +40,10 @@ type Config struct {
 	BrokerTimeout time.Duration
 	// DialContext opens connections. The default is that of net.Dialer.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+	// TLS, if set, encrypts connections. An empty ServerName means the host of each broker.
+	TLS *tls.Config
+	// SASL, if set, authenticates connections with a mechanism from the plain, scram or oauth package of franz-go.
+	SASL sasl.Mechanism
 }
 
 // Record is a record to produce, or one that was consumed.
@@ -87,6 +96,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	if config.DialContext == nil {
 		config.DialContext = new(net.Dialer).DialContext
 	}
+	config.DialContext = clientauth.Config{TLS: config.TLS, SASL: config.SASL}.Native(config.DialContext)
 	c := &Client{config: config}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, &c.config, c.metadata.onPush)
@@ -99,6 +109,9 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 		}
 	}
 	c.Close()
+	if errors.Is(err, ErrAuthentication) { // on later connections it is retried, as credentials may be rotating
+		err = ErrAuthentication
+	}
 	return nil, err
 }
 

@@ -40,6 +40,10 @@ var (
 	ErrInvalidRequest error = wire.CodeInvalidRequest
 	// ErrUnsupported: the broker does not support the request or protocol version.
 	ErrUnsupported error = wire.CodeUnsupported
+	// ErrAuthentication means that credentials are missing or were rejected.
+	ErrAuthentication error = wire.CodeAuthentication
+	// ErrDenied means that the ACLs do not allow the operation.
+	ErrDenied error = wire.CodeDenied
 )
 
 // Error is an error response from a broker. It matches the Err variable for its code.

@@ -20,6 +20,7 @@ const (
 
 // snapshot is an immutable view of the cluster.
 type snapshot struct {
+	denied   []string // topics
 	cluster  string
 	index    uint64
 	source   string // the address it came from
@@ -42,6 +43,8 @@ func newSnapshot(m *wire.Metadata, source string) *snapshot {
 	for i := range m.Topics {
 		if t := &m.Topics[i]; t.Code == 0 && len(t.Leaders) > 0 {
 			s.topics[t.Name], s.byID[t.ID] = t, t
+		} else if t.Code == wire.CodeDenied {
+			s.denied = append(s.denied, t.Name)
 		}
 	}
 	return s

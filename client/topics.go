@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -64,6 +65,9 @@ func (c *Client) topic(ctx context.Context, name string) (*wire.Topic, error) {
 	c.metadata.track(name)
 	var t *wire.Topic
 	err := c.refreshUntil(ctx, func(s *snapshot) bool { t = s.topics[name]; return true })
+	if t == nil && slices.Contains(c.metadata.current.Load().denied, name) {
+		err = fmt.Errorf("%w: topic %s", ErrDenied, name)
+	}
 	if err == nil && t == nil {
 		err = fmt.Errorf("%w: %s", ErrUnknownTopic, name)
 	}

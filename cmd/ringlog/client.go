@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"slices"
@@ -45,7 +47,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		kgo.RetryTimeout(app.timeout),
 		kgo.MetadataMinAge(250 * time.Millisecond), // the default of 5 s would outlast a failover
 	}, options...)
-	client, err := kgo.NewClient(options...)
+	client, err := app.newKafkaClient(options...)
 	if err != nil {
 		return nil, usageErrorf("%w", err)
 	}
@@ -76,6 +78,9 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 
 // unreachable is the failure to reach any broker of --brokers.
 func (app *application) unreachable(err error) error {
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || errors.Is(err, io.EOF) {
+		return &failure{exitUnreachable, fmt.Errorf("no broker answers at %s: %w", app.brokers, err), securityHint + "\n" + unreachableHint}
+	}
 	if f := app.silence(err); f != nil {
 		return f
 	}

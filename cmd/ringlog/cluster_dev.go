@@ -39,6 +39,7 @@ Kafka ports count up from the base port, admin ports from base+20, peer ports fr
 	flags.StringVar(&options.Dir, "data-dir", "./cluster-data", "`directory` for all nodes' data and logs")
 	flags.IntVar(&options.BasePort, "base-port", 9092, "first `port` of the 100 that the cluster may use")
 	flags.StringVar(&memory, "memory", "", "memory `size` to divide among the nodes (default: one broker's default)")
+	flags.BoolVar(&options.Secure, "secure", false, "use TLS, SASL and ACLs, with a generated CA and admin user")
 	nodeSettingsFlag(flags, &options)
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		if err := errors.Join(resumeLayout(&options, flags), divideMemory(&options, memory), options.Validate(), checkNodeSettings(options.Settings)); err != nil {
@@ -149,8 +150,12 @@ func (app *application) printDevCluster(cluster *devcluster.Cluster) {
 		rows = append(rows, []string{fmt.Sprint(n.ID), fmt.Sprint(n.PID), n.Kafka, n.Native, n.Admin, n.Log})
 	}
 	table(app.output, rows)
-	fmt.Fprintf(app.output, "\nThe cluster is ready; Ctrl-C stops it. In another terminal:\n  export RINGLOG_BROKERS=%s RINGLOG_ADMIN=%s\n  ringlog cluster status\n",
+	fmt.Fprintf(app.output, "\nThe cluster is ready; Ctrl-C stops it. In another terminal:\n  export RINGLOG_BROKERS=%s RINGLOG_ADMIN=%s\n",
 		strings.Join(cluster.Brokers(), ","), cluster.Nodes[0].Admin)
+	if cluster.ClientConfig != "" {
+		fmt.Fprintf(app.output, "  export RINGLOG_COMMAND_CONFIG=%s\n", commandLine([]string{cluster.ClientConfig}))
+	}
+	fmt.Fprintln(app.output, "  ringlog cluster status")
 }
 
 var plainShellWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)

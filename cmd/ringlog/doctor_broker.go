@@ -75,7 +75,7 @@ func (app *application) askSeeds(ctx context.Context, client *kgo.Client) (*kmsg
 
 // plainClient is a client that does not try again: what fails once is what clients see.
 func (app *application) plainClient(addresses ...string) (*kgo.Client, error) {
-	return kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.ClientID("ringlog-doctor"), kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
+	return app.newKafkaClient(kgo.SeedBrokers(addresses...), kgo.ClientID("ringlog-doctor"), kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
 		kgo.DialTimeout(min(app.timeout, dialTimeoutMax)), kgo.RequestTimeoutOverhead(app.timeout), kgo.RetryTimeout(app.timeout), kgo.RequestRetries(0))
 }
 
@@ -149,11 +149,11 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 	address = net.JoinHostPort(host, port)
 	ctx, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/healthz?format=json", http.NoBody)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, adminURL(address)+"/healthz?format=json", http.NoBody)
 	if err != nil {
 		return
 	}
-	answer, err := http.DefaultClient.Do(request)
+	answer, err := app.auth.Do(request)
 	if err != nil {
 		return // the admin address may be another's, or off
 	}
@@ -168,7 +168,7 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 	if err := json.NewDecoder(io.LimitReader(answer.Body, healthBytesMax)).Decode(&health); err != nil || health.Healthy == nil {
 		return // somebody else's
 	}
-	b.HealthAddress = fmt.Sprintf("http://%s/healthz", address)
+	b.HealthAddress = fmt.Sprintf("%s/healthz", adminURL(address))
 	b.Health, b.Healthy = health.Sentence, doctor.AnswerOf(*health.Healthy)
 	b.DamagedRanges = health.Details.DamagedRanges
 }

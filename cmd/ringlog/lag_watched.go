@@ -74,12 +74,12 @@ func (w *watchedGroups) take(g *lag.GroupStanding) {
 
 // askAdmin gets a resource of the broker's JSON API.
 func (app *application) askAdmin(ctx context.Context, resource string, query url.Values, answer any) error {
-	address := "http://" + app.admin + "/v1/" + resource + "?" + query.Encode()
+	address := adminURL(app.admin) + "/v1/" + resource + "?" + query.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil {
 		return err
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := app.auth.Do(request)
 	if err != nil {
 		return err
 	}

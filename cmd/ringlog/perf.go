@@ -97,6 +97,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 			options.MetricsURL = "off"
 		}
 		produce := perf.Produce
+		options.Dial = app.perfDialer(protocol.useKafka())
 		if protocol.useKafka() {
 			options.Brokers, err = app.brokerList(), app.reachable(ctx)
 		} else {
@@ -159,6 +160,7 @@ partitions had at startup.`,
 			return usageErrorf("%w", err)
 		}
 		consume := perf.Consume
+		options.Dial = app.perfDialer(protocol.useKafka())
 		var err error
 		if protocol.useKafka() {
 			err = app.topicThere(ctx, options.Topic)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"ringlog/internal/clientauth"
 )
 
 const defaultBrokers = "127.0.0.1:9092"
@@ -20,6 +22,7 @@ type application struct {
 	json      bool
 	jsonLines bool // a command prints several JSON values, each on a line
 	brokers   string
+	auth      clientauth.Config
 	admin     string
 	timeout   time.Duration
 	wait      time.Duration // for a broker to answer for the first time
@@ -86,6 +89,9 @@ errors, 130 interrupted.`,
 		newProduce(app),
 		newConsume(app),
 		newGroup(app),
+		newUser(app),
+		newACL(app),
+		newQuota(app),
 		newLag(app),
 		newTier(app),
 		newDoctor(app),
@@ -130,6 +136,7 @@ func (app *application) clientFlags(command *cobra.Command) {
 	flags.StringVarP(&app.brokers, "brokers", "b", brokers, "comma-separated bootstrap `addresses`, or set RINGLOG_BROKERS")
 	flags.DurationVar(&app.timeout, "timeout", 10*time.Second, "timeout for each request; a refused connection fails immediately (see --wait)")
 	flags.DurationVar(&app.wait, "wait", 0, "how long to retry the first connection, for a broker that is starting")
+	app.securityFlags(command)
 }
 
 // defaultAdmin is where a broker serves HTTP unless it is told otherwise.

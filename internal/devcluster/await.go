@@ -3,6 +3,7 @@ package devcluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -42,7 +43,7 @@ func Sleep(ctx context.Context, duration time.Duration) error {
 
 // AwaitInSync waits until every node sees all nodes alive and all replicas in sync.
 func (c *Cluster) AwaitInSync(ctx context.Context) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers()...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.Dialer(c.auth.Kafka((&net.Dialer{Timeout: 10 * time.Second}).DialContext)))
 	if err != nil {
 		return err
 	}

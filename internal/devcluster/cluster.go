@@ -16,6 +16,8 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"ringlog/internal/clientauth"
 )
 
 const (
@@ -36,6 +38,7 @@ type Options struct {
 	MemoryBytes int64    // of all nodes together; 0 is 256 MiB each
 	Settings    []string // name=value, for every node
 	Env         []string // nil inherits the environment, except for broker settings
+	Secure      bool     // generate certificates and an admin user
 	// Place, if set, may change a node's addresses and data directory, and set Argv to a launcher.
 	Place func(*Node)
 	// OnExit, if set, is called when a node exits without Stop or Kill.
@@ -60,6 +63,10 @@ func (o Options) Validate() error {
 // Cluster is a set of nodes. Nodes[i] has id i+1.
 type Cluster struct {
 	Nodes []*Node `json:"nodes"`
+	// ClientConfig is the client.properties of a secure cluster's admin user.
+	ClientConfig string `json:"client_config,omitempty"`
+
+	auth clientauth.Config
 }
 
 // New lays out a cluster without starting it.
@@ -88,7 +95,7 @@ func New(o Options) (*Cluster, error) {
 	for _, n := range c.Nodes {
 		n.Argv = append(n.Argv, o.serve(n, peers)...)
 	}
-	return c, nil
+	return c, c.secure(dir, o.Secure)
 }
 
 func (o Options) serve(n *Node, peers []string) []string {

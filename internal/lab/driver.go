@@ -39,6 +39,8 @@ type Target struct {
 	Label   string
 	Brokers []string
 	Dial    perf.Dialer
+	// NativeDial is Dial for the native protocol.
+	NativeDial perf.Dialer
 	// NativeBrokers are the addresses for the native protocol.
 	NativeBrokers []string
 	// PIDs are local broker processes whose resource use is sampled.

@@ -18,7 +18,7 @@ func (j *Job) nativeClient(ctx context.Context) (*client.Client, error) {
 	if len(j.NativeBrokers) == 0 {
 		return nil, errors.New("protocol native needs the brokers' native addresses (--native-addr)")
 	}
-	return client.Dial(ctx, client.Config{Brokers: j.NativeBrokers, DialContext: j.Dial.DialContext})
+	return client.Dial(ctx, client.Config{Brokers: j.NativeBrokers, DialContext: j.NativeDial.DialContext})
 }
 
 func (nativeDriver) Produce(ctx context.Context, job Job) error {

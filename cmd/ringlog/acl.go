@@ -1,0 +1,105 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+type aclReport struct {
+	Principal  string                      `json:"principal"`
+	Host       string                      `json:"host"`
+	Permission kmsg.ACLPermissionType      `json:"permission"`
+	Operation  kmsg.ACLOperation           `json:"operation"`
+	Resource   kmsg.ACLResourceType        `json:"resource_type"`
+	Pattern    kmsg.ACLResourcePatternType `json:"pattern_type"`
+	Name       string                      `json:"resource_name"`
+}
+
+func newACL(app *application) *cobra.Command {
+	verb := func(use, short, example, pattern string, run func(context.Context, *kgo.Client, aclFilter) ([]aclReport, error)) *cobra.Command {
+		command := &cobra.Command{Use: use, Short: short, Example: "  ringlog acl " + use + " " + example, Args: exactly()}
+		var flags aclFlags
+		flags.add(command.Flags())
+		return app.withClient(command, func(ctx context.Context, client *kgo.Client, _ []string) error {
+			filters, err := flags.filters(pattern)
+			all := []aclReport{}
+			for i := 0; err == nil && i < len(filters); i++ {
+				var acls []aclReport
+				if acls, err = run(ctx, client, filters[i]); err == nil {
+					all = append(all, acls...)
+				}
+			}
+			if len(all) == 0 && use == "delete" {
+				err = cmp.Or[error](err, &failure{exitNotFound, errors.New("no ACL matches"), "list them: ringlog acl list"})
+			}
+			if len(all) == 0 && err != nil {
+				return err
+			}
+			return cmp.Or(err, app.printACLs(all)) // also what was done before an error
+		})
+	}
+	return commandGroup("acl", "Manage access control lists",
+		verb("create", "Create an ACL for every combination of the flags", "--allow-principal alice --operation read --topic orders", "literal", createACL),
+		verb("list", "List the ACLs that match the flags", "--topic orders --resource-pattern-type match", "any", listACLs),
+		verb("delete", "Delete and print the ACLs that match the flags", "--allow-principal alice --topic orders", "any", deleteACLs))
+}
+
+func (app *application) printACLs(acls []aclReport) error {
+	return app.print(acls, func() {
+		rows := [][]string{{"PRINCIPAL", "HOST", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME"}}
+		for _, a := range acls {
+			rows = append(rows, []string{printable(a.Principal), printable(a.Host), a.Permission.String(), a.Operation.String(), a.Resource.String(), a.Pattern.String(), printable(a.Name)})
+		}
+		table(app.output, rows)
+	})
+}
+
+func createACL(ctx context.Context, client *kgo.Client, f aclFilter) ([]aclReport, error) {
+	if f.Principal == nil || f.ResourceName == nil || f.Operation == kmsg.ACLOperationAny {
+		return nil, usageErrorf("an ACL needs --allow-principal or --deny-principal, --operation, and --topic, --group, --transactional-id or --cluster")
+	}
+	a := aclReport{*f.Principal, *cmp.Or(f.Host, new("*")), f.PermissionType, f.Operation, f.ResourceType, f.ResourcePatternType, *f.ResourceName}
+	response, err := (&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+		Principal: a.Principal, Host: a.Host, PermissionType: a.Permission, Operation: a.Operation, ResourceType: a.Resource, ResourcePatternType: a.Pattern, ResourceName: a.Name,
+	}}}).RequestWith(ctx, client)
+	if err != nil || len(response.Results) == 0 {
+		return nil, err
+	}
+	return []aclReport{a}, responseError(response.Results[0].ErrorCode, response.Results[0].ErrorMessage)
+}
+
+func listACLs(ctx context.Context, client *kgo.Client, f aclFilter) (acls []aclReport, err error) {
+	response, err := (&kmsg.DescribeACLsRequest{
+		Principal: f.Principal, Host: f.Host, PermissionType: f.PermissionType, Operation: f.Operation,
+		ResourceType: f.ResourceType, ResourcePatternType: f.ResourcePatternType, ResourceName: f.ResourceName,
+	}).RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range response.Resources {
+		for _, a := range r.ACLs {
+			acls = append(acls, aclReport{a.Principal, a.Host, a.PermissionType, a.Operation, r.ResourceType, r.ResourcePatternType, r.ResourceName})
+		}
+	}
+	return acls, responseError(response.ErrorCode, response.ErrorMessage)
+}
+
+func deleteACLs(ctx context.Context, client *kgo.Client, f aclFilter) (acls []aclReport, err error) {
+	if f.Principal == nil && f.ResourceName == nil {
+		return nil, usageErrorf("name a principal or a resource whose ACLs to delete")
+	}
+	response, err := (&kmsg.DeleteACLsRequest{Filters: []aclFilter{f}}).RequestWith(ctx, client)
+	if err != nil || len(response.Results) == 0 {
+		return nil, err
+	}
+	result := response.Results[0]
+	for _, a := range result.MatchingACLs {
+		acls = append(acls, aclReport{a.Principal, a.Host, a.PermissionType, a.Operation, a.ResourceType, a.ResourcePatternType, a.ResourceName})
+	}
+	return acls, responseError(result.ErrorCode, result.ErrorMessage)
+}

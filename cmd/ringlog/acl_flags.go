@@ -1,0 +1,88 @@
+package main
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/meta"
+)
+
+type aclFilter = kmsg.DeleteACLsRequestFilter
+
+type aclFlags struct {
+	allow, deny, hosts, operations, topics, groups, transactions []string
+	cluster                                                      bool
+	pattern                                                      string
+}
+
+func (f *aclFlags) add(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.allow, "allow-principal", nil, "`principal` that is allowed, such as alice or User:alice")
+	flags.StringArrayVar(&f.deny, "deny-principal", nil, "`principal` that is denied")
+	flags.StringSliceVar(&f.operations, "operation", nil, "`operations`, such as read, write, create, describe or all")
+	flags.StringSliceVar(&f.topics, "topic", nil, "topic `names`, or *")
+	flags.StringArrayVar(&f.groups, "group", nil, "group `name`, or *")
+	flags.StringArrayVar(&f.transactions, "transactional-id", nil, "transactional `id`, or *")
+	flags.BoolVar(&f.cluster, "cluster", false, "the cluster resource")
+	flags.StringSliceVar(&f.hosts, "host", nil, "client IP `addresses` or CIDR ranges")
+	flags.StringVar(&f.pattern, "resource-pattern-type", "", "`type` of the names: literal or prefixed; in filters also any or match")
+}
+
+// filters returns every combination of the flags. What is not given matches anything.
+func (f *aclFlags) filters(defaultPattern string) ([]aclFilter, error) {
+	pattern, err := kmsg.ParseACLResourcePatternType(cmp.Or(f.pattern, defaultPattern))
+	if err != nil {
+		return nil, usageErrorf("--resource-pattern-type %q is not literal, prefixed, any or match", f.pattern)
+	}
+	var operations, hosts []func(*aclFilter)
+	for _, name := range f.operations {
+		op, err := kmsg.ParseACLOperation(name)
+		if err != nil {
+			return nil, usageErrorf("--operation %q is not all, read, write, create, delete, alter, describe, describe-configs, alter-configs or idempotent-write", name)
+		}
+		operations = append(operations, func(a *aclFilter) { a.Operation = op })
+	}
+	for _, host := range f.hosts {
+		hosts = append(hosts, func(a *aclFilter) { a.Host = &host })
+	}
+	anything := aclFilter{ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: pattern, Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}
+	return varyFilters(varyFilters(varyFilters(varyFilters([]aclFilter{anything}, f.principals()), f.resources()), operations), hosts), nil
+}
+
+func varyFilters(filters []aclFilter, choices []func(*aclFilter)) (varied []aclFilter) {
+	if len(choices) == 0 {
+		return filters
+	}
+	for _, filter := range filters {
+		for _, choose := range choices {
+			choose(&filter)
+			varied = append(varied, filter)
+		}
+	}
+	return varied
+}
+
+func (f *aclFlags) principals() (choices []func(*aclFilter)) {
+	for permission, names := range [][]string{kmsg.ACLPermissionTypeAllow: f.allow, kmsg.ACLPermissionTypeDeny: f.deny} {
+		for _, name := range names {
+			name = "User:" + strings.TrimPrefix(name, "User:")
+			choices = append(choices, func(a *aclFilter) { a.Principal, a.PermissionType = &name, kmsg.ACLPermissionType(permission) })
+		}
+	}
+	return choices
+}
+
+func (f *aclFlags) resources() (choices []func(*aclFilter)) {
+	byType := [][]string{meta.ACLTopic: f.topics, meta.ACLGroup: f.groups, meta.ACLTransactionalID: f.transactions}
+	if f.cluster {
+		byType[meta.ACLCluster] = []string{meta.ClusterResourceName}
+	}
+	for resource, names := range byType {
+		for _, name := range names {
+			choices = append(choices, func(a *aclFilter) { a.ResourceName, a.ResourceType = &name, kmsg.ACLResourceType(resource) })
+		}
+	}
+	return choices
+}

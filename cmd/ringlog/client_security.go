@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/clientauth"
+	"ringlog/perf"
+)
+
+const securityHint = "if the listener uses TLS or SASL, pass --command-config client.properties, or -X tls.ca=FILE -X user=NAME -X pass=PASSWORD"
+
+func (app *application) securityFlags(command *cobra.Command) {
+	path := command.Flags().String("command-config", app.variable("RINGLOG_COMMAND_CONFIG"), "client.properties `file` with TLS and SASL settings, or set RINGLOG_COMMAND_CONFIG")
+	overrides := command.Flags().StringArrayP("client-option", "X", nil, "TLS or SASL setting as `name=value`, such as user, pass or tls.ca")
+	command.PreRunE = func(*cobra.Command, []string) (err error) {
+		if app.auth, err = clientauth.Load(*path, *overrides); err != nil {
+			return usageErrorf("%w", err)
+		}
+		return nil
+	}
+}
+
+// newKafkaClient is kgo.NewClient with the command's TLS and SASL settings.
+func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
+	if app.auth.TLS != nil {
+		options = append(options, kgo.DialTLSConfig(app.auth.TLS))
+	}
+	if app.auth.SASL != nil {
+		options = append(options, kgo.SASL(app.auth.SASL))
+	}
+	return kgo.NewClient(options...)
+}
+
+func (app *application) perfDialer(kafka bool) perf.Dialer {
+	if kafka {
+		return app.auth.Kafka(perf.Dialer(nil).DialContext)
+	}
+	return app.auth.Native(perf.Dialer(nil).DialContext)
+}
+
+// adminURL accepts host:port and https://host:port.
+func adminURL(address string) string {
+	if strings.Contains(address, "://") {
+		return address
+	}
+	return "http://" + address
+}
+
+// withClient makes a command that runs with a connected client.
+func (app *application) withClient(command *cobra.Command, run func(context.Context, *kgo.Client, []string) error) *cobra.Command {
+	app.clientFlags(command)
+	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		client, err := app.connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return run(ctx, client, arguments)
+	})
+	return command
+}
+
+func commandGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
+	group := &cobra.Command{Use: use, Short: short, Example: commands[0].Example, Args: cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error { return command.Help() }}
+	group.AddCommand(commands...)
+	return group
+}
+
+// responseError returns the error of a response with the broker's message, or nil.
+func responseError(code int16, message *string) error {
+	if code == 0 || message == nil {
+		return kerr.ErrorForCode(code)
+	}
+	return &failure{code: exitRefused, cause: fmt.Errorf("%s (%s)", escapeControls(*message), kerr.TypedErrorForCode(code).Message)}
+}

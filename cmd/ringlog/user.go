@@ -1,0 +1,88 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	passwordBytesMax = 4096
+	scramIterations  = 4096
+)
+
+type userReport struct {
+	User      string `json:"user"`
+	Mechanism string `json:"mechanism"`
+}
+
+func newUser(app *application) *cobra.Command {
+	return commandGroup("user", "Manage SASL users", newUserCreate(app),
+		app.withClient(&cobra.Command{Use: "list", Short: "List users", Example: "  ringlog user list", Args: exactly()}, app.listUsers),
+		app.withClient(&cobra.Command{Use: "delete NAME", Short: "Delete a user, but not its ACLs", Example: "  ringlog user delete alice", Args: exactly("NAME")}, app.deleteUser))
+}
+
+func newUserCreate(app *application) *cobra.Command {
+	command := &cobra.Command{Use: "create NAME", Short: "Create a user or change its password", Args: exactly("NAME"),
+		Example: "  ringlog user create alice --password-stdin < password.txt"}
+	fromInput := command.Flags().Bool("password-stdin", false, "read the password from standard input (required)")
+	name := command.Flags().String("mechanism", "SCRAM-SHA-256", "`mechanism`: SCRAM-SHA-256 or SCRAM-SHA-512")
+	return app.withClient(command, func(ctx context.Context, client *kgo.Client, users []string) error {
+		mechanism := map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.ScramSha256, "SCRAM-SHA-512": kadm.ScramSha512}[strings.ToUpper(*name)]
+		if mechanism == 0 {
+			return usageErrorf("--mechanism %q is not SCRAM-SHA-256 or SCRAM-SHA-512", *name)
+		}
+		if !*fromInput {
+			return usageErrorf("pass the password on standard input, with --password-stdin")
+		}
+		text, err := io.ReadAll(io.LimitReader(app.input, passwordBytesMax+1))
+		password := strings.TrimRight(strings.TrimPrefix(string(text), "\ufeff"), "\r\n")
+		if err != nil || password == "" || len(text) > passwordBytesMax || strings.ContainsAny(password, "\n\x00") {
+			return cmp.Or[error](err, usageErrorf("the password must be one line of 1 to %d bytes", passwordBytesMax))
+		}
+		upsert := kadm.UpsertSCRAM{User: users[0], Mechanism: mechanism, Iterations: scramIterations, Password: password}
+		results, err := kadm.NewClient(client).AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{upsert})
+		if err = cmp.Or(err, results.Error()); err != nil {
+			return err
+		}
+		return app.print(userReport{users[0], mechanism.String()}, func() { fmt.Fprintf(app.output, "Set the %s password of user %q\n", mechanism, users[0]) })
+	})
+}
+
+func (app *application) listUsers(ctx context.Context, client *kgo.Client, _ []string) error {
+	users, err := kadm.NewClient(client).DescribeUserSCRAMs(ctx)
+	if err != nil {
+		return err
+	}
+	reports, rows := []userReport{}, [][]string{{"USER", "MECHANISM"}}
+	for _, user := range users.Sorted() {
+		for _, info := range user.CredInfos {
+			reports, rows = append(reports, userReport{user.User, info.Mechanism.String()}), append(rows, []string{printable(user.User), info.Mechanism.String()})
+		}
+	}
+	return app.print(reports, func() { table(app.output, rows) })
+}
+
+func (app *application) deleteUser(ctx context.Context, client *kgo.Client, names []string) error {
+	admin, name := kadm.NewClient(client), names[0]
+	users, err := admin.DescribeUserSCRAMs(ctx, name)
+	if err = cmp.Or(err, users.Error()); errors.Is(err, kerr.ResourceNotFound) {
+		return &failure{exitNotFound, fmt.Errorf("there is no user %q", name), "list users: ringlog user list"}
+	}
+	for _, info := range users[name].CredInfos {
+		results, requestErr := admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: name, Mechanism: info.Mechanism}}, nil)
+		err = cmp.Or(err, requestErr, results.Error())
+	}
+	if err != nil {
+		return err
+	}
+	return app.print(map[string]string{"deleted": name}, func() { fmt.Fprintf(app.output, "Deleted user %q\n", name) })
+}
