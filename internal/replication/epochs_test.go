@@ -110,3 +110,22 @@ func TestRelaxedReplicasAgreeAfterAllLosePower(t *testing.T) {
 		r.converge()
 	}
 }
+
+func TestUncleanLeaderContinuesAtTheRemoteEnd(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"})
+	r.cut(3)
+	for _, value := range []string{"remote", "remote", "lost"} {
+		r.produce(plain("a", value))
+	}
+	r.commit(meta.ChangeRemoteLog{LeaderEpoch: r.partition().LeaderEpoch, Log: meta.RemoteLog{Topic: r.topic().ID, Version: 1, End: 2}})
+	r.cut(1, 2)
+	r.start(3)
+	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 3, Unclean: true}}})
+	r.start(1)
+	r.start(2)
+	r.converge()
+	if offset := r.produce(plain("a", "new")); offset != 2 {
+		t.Fatalf("the next offset is %d", offset)
+	}
+	r.expect("a=new")
+}
