@@ -116,7 +116,8 @@ func startS3(t testing.TB) *store {
 	check(t, err)
 	check(t, devcluster.Await(t.Context(), "a writable bucket", func(ctx context.Context) error {
 		_ = s.core.MakeBucket(ctx, bucket, minio.MakeBucketOptions{})
-		return s.Put(ctx, "ready", bytes.NewReader(make([]byte, 1<<20)))
+		// A new SeaweedFS accepts one write and stalls the next until it has warmed up.
+		return errors.Join(s.Put(ctx, "first", strings.NewReader("x")), s.Put(ctx, "second", strings.NewReader("x")))
 	}))
 	next := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
 	next.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
