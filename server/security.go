@@ -70,21 +70,24 @@ func (r *resolved) resolveSecurity() (err error) {
 	r.authority, err = r.security.NewAuthority()
 	faults := []error{err}
 	r.protocols = map[string]string{}
-	configure := func(protocol string, names ...string) *security.Listener {
+	configure := func(loopback bool, protocol string, names ...string) *security.Listener {
 		r.protocols[names[0]] = protocol
 		l, err := r.security.NewListener(r.authority, r.Logger, protocol, names...)
+		if l.AcceptsUnsigned() && !loopback {
+			err = errors.New("unsigned tokens are accepted only on a loopback address")
+		}
 		faults = append(faults, inSetting("listener "+names[0], err))
 		return l
 	}
 	for _, e := range r.listeners {
-		e.guard = configure(e.protocol, e.name)
+		e.guard = configure(e.listen.loopback(), e.protocol, e.name)
 	}
 	if e, model := r.native, r.firstSecure(); e != nil {
 		e.protocol = cmp.Or(r.mappedProtocol(e.name), model.protocol)
-		e.guard = configure(e.protocol, e.name, model.name)
+		e.guard = configure(e.listen.loopback(), e.protocol, e.name, model.name)
 	}
 	if r.AdminAddr != AdminOff {
-		r.adminSecurity = configure(cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
+		r.adminSecurity = configure(!r.AdminAllowRemote, cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
 	}
 	faults = append(faults, inSetting("peer port", r.resolvePeerSecurity()))
 	for _, name := range r.security.Unused(r.protocols) {

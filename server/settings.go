@@ -86,7 +86,7 @@ var ownSettings = append([]Setting{
 		Documentation: "HTTP address for metrics and health checks: host:port, or off.",
 		set:           func(c *Config, value string) error { c.AdminAddr = value; return nil }},
 	{Name: "admin-allow-remote", Default: "false",
-		Documentation: "Allow a non-loopback admin-addr. The admin API has no authentication.",
+		Documentation: "Allow a non-loopback admin-addr. Without ACLs or SASL, the admin API is open.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.AdminAllowRemote, value) }},
 	{Name: "profiling", Default: "false",
 		Documentation: "Serve Go profiles at /debug/pprof/ on admin-addr.",

@@ -352,6 +352,7 @@ func (c *fetchCall) answer() {
 	s := c.session
 	defer s.contain(int16(kmsg.Fetch), c.version)
 	s.fetching.answered()
+	c.guard() // access may have been revoked during the wait
 	c.checkParts()
 	if err := c.answerSession(); err != nil {
 		c.refused = err

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
@@ -58,12 +59,13 @@ func (c *fetchCall) guard() {
 	}
 	for i := range c.topics {
 		parts := c.fetch.Parts[c.topics[i].start:c.topics[i].end]
-		if len(parts) == 0 {
+		if len(parts) == 0 || errors.Is(parts[0].Err, security.ErrTopicDenied) {
 			continue
 		}
 		if err := c.session.checkSpan(meta.OpRead, &c.topics[i], parts[0].Topic); err != nil {
 			for j := range parts {
-				parts[j].Topic, parts[j].Err = nil, err
+				parts[j].Topic, parts[j].Err, parts[j].Diverges, parts[j].Redirected = nil, err, false, false
+				parts[j].HighWatermark, parts[j].LastStable, parts[j].Start = -1, -1, -1
 			}
 		}
 	}

@@ -88,6 +88,15 @@ func (s *session) writableTopic(request *wire.Produce) (*broker.Topic, error) {
 	return s.topicFor(meta.OpWrite, request.Partition.Topic)
 }
 
+// dropRevoked withholds records if access was revoked while the fetch waited.
+func (s *session) dropRevoked(f *broker.Fetch) {
+	for i := 0; s.security.Enforcing() && i < len(f.Parts); i++ {
+		if part := &f.Parts[i]; part.Bytes > 0 && !s.security.Allows(meta.OpRead, meta.ACLTopic, part.Topic.Name) {
+			part.Batches, part.Bytes, part.HighWatermark, part.Err = nil, 0, -1, security.ErrTopicDenied
+		}
+	}
+}
+
 func (s *session) chargeSince(began time.Time) { s.security.ChargeTime(s.clientID, time.Since(began)) }
 
 // paused reports whether the stream must not push now. Pushes need no request, so muting does not stop them.

@@ -172,6 +172,7 @@ func (t *stream) onFetched(*broker.Fetch) {
 
 func (t *stream) send() {
 	sub := t.serving
+	t.session.dropRevoked(t.push.fetch)
 	bytes := t.push.encode(sub)
 	t.session.security.Charge(security.FetchRate, t.session.clientID, bytes)
 	sub.moveCursors(t.push.fetch)

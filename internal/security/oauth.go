@@ -28,6 +28,7 @@ const (
 
 // tokenVerifier checks JWTs against a JSON Web Key Set.
 type tokenVerifier struct {
+	unsigned      bool
 	source        *url.URL
 	expected      jwt.Expected
 	algorithms    []jose.SignatureAlgorithm
@@ -44,6 +45,9 @@ func newTokenVerifier(s scope) (*tokenVerifier, error) {
 		expected:     jwt.Expected{Issuer: s.get(oauthIssuer), AnyAudience: split(s.get(oauthAudience), ",")},
 		subjectClaim: s.get(oauthSubject), skew: s.duration(oauthSkew, time.Second), refresh: s.duration(oauthRefresh, time.Millisecond),
 	}
+	if v.unsigned = s.get(oauthAlgorithms) == "none" && s.get(oauthKeys) == ""; v.unsigned {
+		return v, nil
+	}
 	v.source, _ = url.Parse(s.get(oauthKeys))
 	if v.source == nil || v.source.Scheme == "" || v.expected.Issuer == "" || len(v.expected.AnyAudience) == 0 {
 		return nil, fmt.Errorf("OAUTHBEARER needs %s, %s and %s", oauthKeys, oauthIssuer, oauthAudience)
@@ -59,7 +63,7 @@ func newTokenVerifier(s scope) (*tokenVerifier, error) {
 
 // LoadKeys fetches the OAUTHBEARER keys, if the listener needs any. It is called before the listener starts.
 func (l *Listener) LoadKeys(ctx context.Context) error {
-	if l.tokens == nil {
+	if l.tokens == nil || l.tokens.unsigned {
 		return nil
 	}
 	return l.tokens.load(ctx)
@@ -131,11 +135,15 @@ func (v *tokenVerifier) exchange(ctx context.Context, message string) (step, err
 		return step{}, errMalformed
 	}
 	result, err := v.verify(ctx, token)
+	result.bearer = true
 	result.actAs = strings.TrimPrefix(strings.TrimSuffix(header[2:], ","), "a=")
 	return result, err
 }
 
 func (v *tokenVerifier) verify(ctx context.Context, text string) (step, error) {
+	if v.unsigned {
+		return v.readUnsigned(text)
+	}
 	token, err := jwt.ParseSigned(text, v.algorithms)
 	if err != nil {
 		return step{}, errors.New("the token is not a JWT signed with an allowed algorithm")

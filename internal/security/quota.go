@@ -122,7 +122,7 @@ func (s *Session) charge(key, clientID string, amount float64, strict bool) erro
 		return nil
 	}
 	pause, err := s.listener.authority.buckets.charge(quota, amount, strict, time.Now())
-	if pause > s.Throttle() {
+	if pause > s.Throttle() && (err == nil || key != ConnectionRate) { // a rejected connection is closed instead
 		until := time.Now().Add(min(pause, throttleMax))
 		s.mutedUntil.Store(&until)
 		s.conn.Mute(until)

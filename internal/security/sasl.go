@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +25,7 @@ var (
 
 // step is the outcome of one SASL message.
 type step struct {
+	bearer      bool // the message had a token
 	response    string
 	user, actAs string
 	done        bool
@@ -77,7 +79,10 @@ func (s *Session) Step(ctx context.Context, message []byte) (response []byte, li
 		s.exchange = nil
 		s.failed.Store(true)
 		s.deadline.Reset(time.Second) // leaves time for the response
-		return nil, 0, s.reject(began, result.user, err)
+		if err = s.reject(began, result.user, err); result.bearer {
+			err = fmt.Errorf("%w (invalid_token)", err) // the status of RFC 7628
+		}
+		return nil, 0, err
 	}
 	return []byte(result.response), lifetime, nil
 }

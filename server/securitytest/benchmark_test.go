@@ -1,0 +1,140 @@
+package securitytest
+
+import (
+	"context"
+	"crypto/tls"
+	"flag"
+	"fmt"
+	"net"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/clientauth"
+	"ringlog/meta"
+)
+
+var (
+	rounds = flag.Int("rounds", 3, "rounds of each benchmark")
+	length = flag.Duration("length", 2*time.Second, "length of one measurement")
+)
+
+// report runs the rounds and reports their median and range.
+func report(b *testing.B, unit string, round func() float64) {
+	var values []float64
+	for range *rounds {
+		values = append(values, round())
+	}
+	slices.Sort(values)
+	b.ReportMetric(values[len(values)/2], unit)
+	b.ReportMetric(values[0], unit+"-min")
+	b.ReportMetric(values[len(values)-1], unit+"-max")
+}
+
+// rate repeats step, after a warm-up, and returns the sum of its results per second.
+func rate(step func() int) float64 {
+	for began := time.Now(); time.Since(began) < *length/4; {
+		step()
+	}
+	began, total := time.Now(), 0
+	for time.Since(began) < *length {
+		total += step()
+	}
+	return float64(total) / time.Since(began).Seconds()
+}
+
+func (f *fixture) producing(client *kgo.Client, topic string, bytes int) func() int {
+	value := make([]byte, bytes)
+	return func() int {
+		check(client.ProduceSync(f.ctx, &kgo.Record{Topic: topic, Value: value}).FirstErr())
+		return bytes
+	}
+}
+
+func (f *fixture) fillBacklog() {
+	for range 1000 {
+		f.producing(f.admin, name, 50_000)()
+	}
+	f.grant(rights{topic: meta.OpAll})
+	f.setQuota("user", "alice", "consumer_byte_rate", 1e6)
+}
+
+func BenchmarkQuota(b *testing.B) {
+	f := start(b)
+	f.fillBacklog()
+	f.setQuota("user", "alice", "producer_byte_rate", 1e6)
+	produce := f.producing(f.client(f.sasl, f.as("alice")), name, 50_000)
+	report(b, "produced/quota", func() float64 { return rate(produce) / 1e6 })
+	consumer := f.client(f.sasl, f.as("alice"), kgo.ConsumeTopics(name))
+	report(b, "fetched/quota", func() float64 {
+		return rate(func() int { return consumer.PollFetches(f.ctx).NumRecords() * 50_000 }) / 1e6
+	})
+}
+
+func BenchmarkTailBesideThrottledBackfill(b *testing.B) {
+	f := start(b)
+	f.fillBacklog()
+	must(kadm.NewClient(f.admin).CreateTopic(f.ctx, 1, 1, nil, "tail"))
+	tail, backfill := f.client(f.sasl, f.as("admin"), kgo.ConsumeTopics("tail")), f.client(f.sasl, f.as("alice"), kgo.ConsumeTopics(name))
+	p99 := func() float64 {
+		var latencies []time.Duration
+		rate(func() int {
+			began := time.Now()
+			f.producing(f.admin, "tail", 100)()
+			check(tail.PollFetches(f.ctx).Err())
+			latencies = append(latencies, time.Since(began))
+			return 0
+		})
+		slices.Sort(latencies)
+		return float64(latencies[len(latencies)*99/100])
+	}
+	report(b, "p99/alone", func() float64 {
+		alone := p99()
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		ctx, cancel := context.WithCancel(f.ctx)
+		defer cancel()
+		reading.Go(func() {
+			for ctx.Err() == nil {
+				backfill.PollFetches(ctx)
+			}
+		})
+		return p99() / alone
+	})
+}
+
+func BenchmarkTenThousandACLs(b *testing.B) {
+	with, without := start(b), start(b, "authorizer.class.name=", "super.users=")
+	prefixes, users := []string{"pay"}, []string{"User:ANONYMOUS"}
+	for i := range 99 {
+		prefixes, users = append(prefixes, fmt.Sprint("team", i)), append(users, fmt.Sprint("User:", i))
+	}
+	must(kadm.NewClient(with.admin).CreateACLs(with.ctx, kadm.NewACLs().Topics(prefixes...).Allow(users...).Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed)))
+	throughput := func(f *fixture) float64 { return rate(f.producing(f.client(f.open, clientauth.Config{}), name, 1000)) }
+	report(b, "throughput/unchecked", func() float64 { return throughput(with) / throughput(without) })
+}
+
+func BenchmarkIdleTLSConnection(b *testing.B) {
+	const connections = 300
+	f := start(b)
+	used := func() float64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc + stats.StackInuse)
+	}
+	report(b, "B/connection", func() float64 {
+		before := used()
+		for range connections {
+			socket := must(f.as("alice").Kafka(new(net.Dialer).DialContext)(f.ctx, "tcp", f.sasl)).(*tls.Conn).NetConn() // drops the client's TLS state
+			b.Cleanup(func() { _ = socket.Close() })
+		}
+		return (used() - before) / connections
+	})
+}

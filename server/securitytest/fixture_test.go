@@ -1,0 +1,138 @@
+package securitytest
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"ringlog/internal/clientauth"
+	"ringlog/internal/devcert"
+	"ringlog/internal/porttest"
+	"ringlog/meta"
+	"ringlog/server"
+)
+
+const (
+	password = "correct-horse"
+	name     = "payroll" // of the topic, the group and the transactional id
+)
+
+var tomorrow = time.Now().AddDate(0, 0, 1)
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// fixture is a broker with one topic, the super user admin and the user alice.
+type fixture struct {
+	testing.TB
+	ctx                      context.Context
+	dir                      string
+	sasl, mutual, open, peer string
+	ca                       *tls.Certificate
+	config                   server.Config
+	server                   *server.Server
+	admin                    *kgo.Client
+	topicID                  [16]byte
+}
+
+func start(t testing.TB, settings ...string) *fixture {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	ports := porttest.Take(t, 4)
+	at := func(i int) string { return fmt.Sprint("127.0.0.1:", ports[i]) }
+	f := &fixture{TB: t, ctx: ctx, dir: t.TempDir(), sasl: at(0), mutual: at(1), open: at(2), peer: at(3)}
+	f.ca = must(devcert.Issue(f.path("ca"), "ca", tomorrow, nil))
+	f.issue("broker", tomorrow, f.ca)
+	f.config = must(server.Sources{Overrides: append([]string{
+		"data-dir=" + f.path("data"), "memory=256MiB", "admin-addr=127.0.0.1:0", "native-addr=127.0.0.1:0", "peer-addr=" + f.peer,
+		"offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
+		"listeners=SASL_SSL://" + f.sasl + ",SSL://" + f.mutual + ",PLAINTEXT://" + f.open, "listener.security.protocol.map=PEER:SSL,ADMIN:SASL_SSL",
+		"ssl.keystore.location=" + f.path("broker"), "ssl.truststore.location=" + f.path("ca"), "ssl.client.auth=required",
+		"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/L", "ringlog.peer.principals=CN=broker", "ringlog.audit.log.file=" + f.path("audit"),
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "ringlog.bootstrap.user=admin:" + password,
+	}, settings...)}.Load())
+	f.config.Logger = slog.New(slog.DiscardHandler)
+	f.server = must(server.Start(ctx, f.config))
+	t.Cleanup(func() { check(f.server.Shutdown(context.Background())) })
+	f.admin = f.client(f.sasl, f.as("admin"))
+	admin := kadm.NewClient(f.admin)
+	f.topicID = must(admin.CreateTopic(ctx, 1, 1, nil, name)).ID
+	check(must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
+	return f
+}
+
+func (f *fixture) path(file string) string { return filepath.Join(f.dir, file) }
+
+func (f *fixture) issue(subject string, expires time.Time, ca *tls.Certificate) tls.Certificate {
+	return *must(devcert.Issue(f.path(subject), subject, expires, ca))
+}
+
+func (f *fixture) tls(certificates ...tls.Certificate) *tls.Config {
+	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: certificates}
+	config.RootCAs.AddCert(f.ca.Leaf)
+	return config
+}
+
+func (f *fixture) as(user string) clientauth.Config {
+	return clientauth.Config{TLS: f.tls(), SASL: scram.Auth{User: user, Pass: password}.AsSha256Mechanism()}
+}
+
+func (f *fixture) dial(address string, auth clientauth.Config) (net.Conn, error) {
+	conn, err := auth.Kafka(new(net.Dialer).DialContext)(f.ctx, "tcp", address)
+	if err == nil {
+		f.Cleanup(func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
+func (f *fixture) client(address string, auth clientauth.Config, options ...kgo.Opt) *kgo.Client {
+	options = append(options, kgo.SeedBrokers(address), kgo.DialTLSConfig(auth.TLS), kgo.DefaultProduceTopic(name), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	if auth.SASL != nil {
+		options = append(options, kgo.SASL(auth.SASL))
+	}
+	client := must(kgo.NewClient(options...))
+	f.Cleanup(client.Close)
+	return client
+}
+
+// rights are operations by resource type.
+type rights map[meta.ACLResource]meta.Operation
+
+// grant replaces the ACLs of alice.
+func (f *fixture) grant(r rights) {
+	everything := kmsg.DeleteACLsRequestFilter{Principal: new("User:alice"), ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}
+	must(f.admin.Request(f.ctx, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{everything}}))
+	for resource, op := range r {
+		acl := kmsg.CreateACLsRequestCreation{Principal: "User:alice", Host: "*", ResourceType: kmsg.ACLResourceType(resource), ResourceName: name,
+			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperation(op), PermissionType: kmsg.ACLPermissionTypeAllow}
+		if resource == meta.ACLCluster {
+			acl.ResourceName = meta.ClusterResourceName
+		}
+		must(f.admin.Request(f.ctx, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{acl}}))
+	}
+}
+
+func (f *fixture) setQuota(kind, entity, key string, value float64) {
+	check(must(kadm.NewClient(f.admin).AlterClientQuotas(f.ctx, []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: kind, Name: &entity}}, Ops: []kadm.AlterClientQuotaOp{{Key: key, Value: value}},
+	}}))[0].Err)
+}
