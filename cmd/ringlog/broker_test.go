@@ -16,6 +16,7 @@ var topicIDText = regexp.MustCompile(`([("])[A-Za-z0-9_-]{22}([)"])`)
 // TestAgainstBroker runs each script of testdata/broker against a broker of its
 // own.
 func TestAgainstBroker(t *testing.T) {
+	t.Parallel()
 	datadriven.Walk(t, "testdata/broker", func(t *testing.T, path string) {
 		broker := ringlogtest.Start(t, ringlogtest.Options{})
 		s := script{

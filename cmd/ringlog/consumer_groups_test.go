@@ -66,6 +66,7 @@ func (g *consumerGroup) groupType() string {
 // KIP-848: the broker assigns, uniform or by range, and there is no barrier. Members come and go; no partition ever
 // has two owners, and nobody but those that give something up notices.
 func TestTheBrokerAssignsToFranzGo(t *testing.T) {
+	t.Parallel()
 	broker := startConsumerGroupBroker(t)
 	for name, balancer := range map[string]kgo.GroupBalancer{"uniform": kgo.CooperativeStickyBalancer(), "range": kgo.RangeBalancer()} {
 		t.Run(name, func(t *testing.T) {
@@ -92,6 +93,7 @@ func TestTheBrokerAssignsToFranzGo(t *testing.T) {
 
 // A topic that gets more partitions, and, with a regular expression that the broker resolves, one that comes later.
 func TestTheBrokerAssignsWhatComesLater(t *testing.T) {
+	t.Parallel()
 	broker := startConsumerGroupBroker(t)
 	g := newConsumerGroup(t, broker, 2)
 	options := []kgo.Opt{kgo.ServerSideBalancer(), kgo.MetadataMinAge(50 * time.Millisecond), kgo.MetadataMaxAge(200 * time.Millisecond)}
@@ -151,6 +153,7 @@ func (g *consumerGroup) createTopic(name string) {
 
 // The coordinator is killed and comes back: the members are those that they were, at the same epoch.
 func TestAConsumerGroupOutlivesItsCoordinator(t *testing.T) {
+	t.Parallel()
 	broker := startConsumerGroupBroker(t)
 	g := newConsumerGroup(t, broker, 4)
 	g.join("a", kgo.ServerSideBalancer())
@@ -176,6 +179,7 @@ func TestAConsumerGroupOutlivesItsCoordinator(t *testing.T) {
 
 // KIP-848, static membership: a member that restarts finds its partitions, and the group's epoch stays.
 func TestStaticMembersOfAConsumerGroupRestart(t *testing.T) {
+	t.Parallel()
 	broker := startConsumerGroupBroker(t)
 	const members = 4
 	g := newConsumerGroup(t, broker, members)
@@ -203,6 +207,7 @@ func TestStaticMembersOfAConsumerGroupRestart(t *testing.T) {
 
 // KIP-848, "Online migration": an application is updated instance by instance, and back.
 func TestAClassicGroupBecomesAConsumerGroupAndBack(t *testing.T) {
+	t.Parallel()
 	for name, balancer := range map[string]kgo.GroupBalancer{"eager": kgo.RangeBalancer(), "cooperative": kgo.CooperativeStickyBalancer()} {
 		t.Run(name, func(t *testing.T) {
 			broker := startConsumerGroupBroker(t)

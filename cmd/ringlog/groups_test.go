@@ -255,6 +255,7 @@ func (g *consumerGroup) awaitCommitted() {
 // Eager protocols, where all give up everything (range, roundrobin, sticky), and the cooperative one,
 // where only what moves stands still (KIP-429). Members come and go; no partition ever has two owners.
 func TestFranzGoSharesATopicWithEveryBalancer(t *testing.T) {
+	t.Parallel()
 	broker := startGroupBroker(t)
 	for name, balancer := range map[string]kgo.GroupBalancer{
 		"range": kgo.RangeBalancer(), "roundrobin": kgo.RoundRobinBalancer(), "sticky": kgo.StickyBalancer(), "cooperative": kgo.CooperativeStickyBalancer(),
@@ -279,6 +280,7 @@ func TestFranzGoSharesATopicWithEveryBalancer(t *testing.T) {
 // The coordinator is killed and comes back: the members are those that they were, in the same generation, and nobody
 // rebalances.
 func TestAGroupOutlivesItsCoordinator(t *testing.T) {
+	t.Parallel()
 	broker := startGroupBroker(t)
 	g := newConsumerGroup(t, broker, 4)
 	a, _ := g.join("a")
@@ -302,6 +304,7 @@ func TestAGroupOutlivesItsCoordinator(t *testing.T) {
 
 // KIP-345: static members restart one after the other, and nobody else notices: one generation for all of it.
 func TestStaticMembersRestartOneByOne(t *testing.T) {
+	t.Parallel()
 	const members = 12
 	broker := startGroupBroker(t)
 	g := newConsumerGroup(t, broker, members)
@@ -340,6 +343,7 @@ func TestStaticMembersRestartOneByOne(t *testing.T) {
 // kcat, which is librdkafka, and franz-go in one group: whichever leads, the other follows, with an eager
 // assignor and with a cooperative one, and a broker that is killed under them costs nobody its partitions.
 func TestKcatAndFranzGoShareAGroup(t *testing.T) {
+	t.Parallel()
 	requireKcat(t)
 	broker := startGroupBroker(t)
 	for strategy, balancer := range map[string]kgo.GroupBalancer{"range": kgo.RangeBalancer(), "cooperative-sticky": kgo.CooperativeStickyBalancer()} {
@@ -372,6 +376,7 @@ func TestKcatAndFranzGoShareAGroup(t *testing.T) {
 // Scenario 50: a member is stopped for longer than its session, as a long pause of its machine does, and others take over.
 // When it goes on it still believes that it owns what it had: what it commits must not count.
 func TestAMemberThatWasAwayTakesNoCommitBack(t *testing.T) {
+	t.Parallel()
 	requireKcat(t)
 	g := newConsumerGroup(t, startGroupBroker(t), 4)
 	k := g.kcat("range", "-X", "session.timeout.ms=1000", "-X", "auto.commit.interval.ms=50")

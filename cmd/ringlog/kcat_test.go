@@ -123,6 +123,7 @@ func numbered(prefix string, from, to int) string {
 }
 
 func TestKcat(t *testing.T) {
+	t.Parallel()
 	requireKcat(t)
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 
@@ -332,6 +333,7 @@ func tstype(k *kcat) string {
 // TestKcatAfterRestart: what was acknowledged is there after a clean stop and
 // after SIGKILL, offsets go on where they were, and so do idempotent producers.
 func TestKcatAfterRestart(t *testing.T) {
+	t.Parallel()
 	requireKcat(t)
 	for _, end := range []struct {
 		name string

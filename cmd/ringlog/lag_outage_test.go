@@ -12,6 +12,7 @@ import (
 
 // The broker is killed under a watch and comes back: the watch says each once, goes on, and ends without a failure when it is interrupted.
 func TestAWatchOutlivesARestart(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, ask, "", "topic", "create", "orders")

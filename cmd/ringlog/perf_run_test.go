@@ -11,6 +11,7 @@ import (
 )
 
 func TestPerfRunAndCompare(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	run := func(want exitCode, command string, paths ...string) string {

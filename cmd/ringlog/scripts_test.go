@@ -61,6 +61,7 @@ func makeTable(t *testing.T, name string, environment []string, arguments ...str
 // TestTheCommitTableIsMade: the script runs each system once for each row, keeps
 // every report, and makes a line for each row.
 func TestTheCommitTableIsMade(t *testing.T) {
+	t.Parallel()
 	table, reports := makeTable(t, "commit-table.sh", []string{"ROWS=3x200 2x262144", "DURABILITIES=durable", "ROUNDS=1",
 		"SECONDS_EACH=0.05", "WARM_UP=10ms", "PAUSE=0", "SPACE_BYTES=67108864"}, "--tail-bytes", "16777216", "--journal-bytes", "4194304")
 	requireAll(t, table, "| 3 × 200 | durable | ", "| 2 × 262144 | durable | ", "| journal", "| direct: ")
@@ -75,6 +76,7 @@ func TestTheCommitTableIsMade(t *testing.T) {
 // TestReadersAreCompared: the script starts a broker, measures each row, keeps every report, and
 // makes a line for each row.
 func TestReadersAreCompared(t *testing.T) {
+	t.Parallel()
 	table, reports := makeTable(t, "readers.sh", []string{"ROWS=tails=2 scans=1,tails=1 idle=10", "ROUNDS=1", "SECONDS_EACH=0.2", "RATE=1",
 		"HISTORY_BYTES=500000", "SERVE_FLAGS=--memory 256MiB --journal-bytes 4MiB", fmt.Sprint("KAFKA_PORT=", porttest.Take(t, 1)[0])},
 		"--batch-bytes", "1000", "--settle", "50ms")
@@ -87,6 +89,7 @@ func TestReadersAreCompared(t *testing.T) {
 // TestCompactionIsMeasured: the script compacts a topic in each round, measures a producer beside it and alone, and says
 // how fast both were.
 func TestCompactionIsMeasured(t *testing.T) {
+	t.Parallel()
 	ports := porttest.Take(t, 2)
 	table, reports := makeTable(t, "compaction.sh", []string{"ROUNDS=2", "FILL_BYTES=8000000", "PARTITIONS=1", "SEGMENT_BYTES=1048576", "KEYS=100", "SECONDS_EACH=0.2", "PAUSE=0",
 		"RATE=500", "SERVE_FLAGS=--memory 256MiB --journal-bytes 4MiB", fmt.Sprint("KAFKA_PORT=", ports[0]), fmt.Sprint("ADMIN_PORT=", ports[1])})
@@ -100,6 +103,7 @@ func TestCompactionIsMeasured(t *testing.T) {
 // look, compares the first with the last, leaves nothing running or on the disk, and says so when
 // something went wrong.
 func TestASoakComparesItsEnds(t *testing.T) {
+	t.Parallel()
 	requireTableTools(t)
 	binary := ringlogtest.Binary(t)
 	soak := func(arguments ...string) (screen, looks string, err error) {

@@ -31,6 +31,7 @@ type committer struct {
 // TestKillKeepsCommittedOffsets kills the broker while groups commit: an offset that was
 // acknowledged never falls back (scenario 49 of docs/internals/testing.md).
 func TestKillKeepsCommittedOffsets(t *testing.T) {
+	t.Parallel()
 	seed := *seedFlag
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -51,6 +52,7 @@ func TestKillKeepsCommittedOffsets(t *testing.T) {
 		for _, g := range groups {
 			running.Go(func() { g.run(ctx, client) })
 		}
+		await(t, "a first commit", func() bool { return groups[0].acknowledged.Load() > 0 })
 		pause(t, 100*time.Millisecond, 500*time.Millisecond, random)
 		broker.Kill()
 		cancel()

@@ -37,6 +37,7 @@ func compacted() *subject {
 // newest value of every key, what was deleted stays deleted, and retries of what was compacted meanwhile are stored
 // once. Scenarios 16 and 35 of docs/internals/testing.md.
 func TestKillWhileCompacting(t *testing.T) {
+	t.Parallel()
 	seed := *seedFlag
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -78,7 +79,9 @@ func TestKillWhileCompacting(t *testing.T) {
 	}
 	// After the last kill compaction still goes on.
 	load := startLoad(t, subjects, random)
-	await(t, "a compaction after the last kill", func() bool { return broker.Metric("ringlog_engine_compactions_total") > 0 })
+	await(t, "a compaction after the last kill", func() bool {
+		return broker.Metric("ringlog_engine_compactions_total") > 0 && broker.Metric("ringlog_engine_compaction_dropped_records_total") > 0
+	})
 	load.finish()
 	s.checkTable(t, broker.Address, end)
 	look()

@@ -22,9 +22,15 @@ var cutsFlag = flag.Int("cuts", testenv.Volume(3, 10), "how often the power of e
 // TestCutExt4 and its twin cut the power of the file system that has the whole
 // data directory, records and metadata, of the real binary. Scenarios 1, 3, 4, 16,
 // 30 and 35 of docs/internals/testing.md, as far as such a cut can show them (see loopfs).
-func TestCutExt4(t *testing.T) { testCut(t, loopfs.Ext4) }
+func TestCutExt4(t *testing.T) {
+	t.Parallel()
+	testCut(t, loopfs.Ext4)
+}
 
-func TestCutXFS(t *testing.T) { testCut(t, loopfs.XFS) }
+func TestCutXFS(t *testing.T) {
+	t.Parallel()
+	testCut(t, loopfs.XFS)
+}
 
 const (
 	// cutBytes and cutBytesEach are more than the records of all lives, or of one, take.

@@ -25,6 +25,7 @@ import (
 // TestFailingDisk runs the real binary on a file system that fails on command (docs/faults.md): what was
 // acknowledged is there after the restart that each failure asks for, and who asks is told what is wrong.
 func TestFailingDisk(t *testing.T) {
+	t.Parallel()
 	for _, failure := range []struct {
 		operation faultfs.Operation
 		pattern   string
@@ -203,6 +204,7 @@ func awaitHealth(t *testing.T, broker *ringlogtest.Broker, status int, sentence 
 // finds something wrong. Readers go on, a start says why it is refused, and when the file system is writable
 // again nothing is missing.
 func TestReadOnlyFileSystem(t *testing.T) {
+	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
 	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data")})
 	subjects := fillingSubjects(t, broker.Address)
@@ -234,6 +236,7 @@ func TestReadOnlyFileSystem(t *testing.T) {
 
 // TestTwoBrokersOnOneDirectory: the second is refused, says who is in its way, and harms nobody.
 func TestTwoBrokersOnOneDirectory(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	output := refusedStart(t, broker.DataDirectory)
 	if !strings.Contains(output, fmt.Sprintf("locked by process %d;", broker.PID())) || !strings.Contains(output, "--data-dir") {

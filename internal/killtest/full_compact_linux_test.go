@@ -16,8 +16,8 @@ import (
 
 const (
 	oldValuesDisk  = 400 << 20
-	oldValuesBytes = 64 << 10 // of a value
-	oldValuesKeys  = 16       // so a mebibyte is live
+	oldValuesBytes = 256 << 10 // of a value
+	oldValuesKeys  = 4         // so a mebibyte is live
 	// oldValuesTotal is written in all, which is more than the disk has.
 	oldValuesTotal = 600 << 20
 )
@@ -26,6 +26,7 @@ const (
 // Produces are refused then. Once the topic is to be compacted they are taken again, without a restart: compaction makes
 // room on the disk that is full, and goes on to do so.
 func TestFullDiskOfOldValues(t *testing.T) {
+	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, oldValuesDisk)
 	broker := ringlogtest.Start(t, ringlogtest.Options{
 		DataDirectory: filepath.Join(fs.Path, "data"),

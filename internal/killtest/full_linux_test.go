@@ -29,6 +29,7 @@ import (
 // deletions, stops, kills and starts go on as before, and when there is space again
 // the refused producers go on by themselves.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	t.Run("ext4, a topic is deleted", func(t *testing.T) {
 		testFullDisk(t, loopfs.Ext4, func(v *victims, _ *ballast) { v.delete(largeVictim) })
 	})
@@ -92,6 +93,7 @@ func testFullDisk(t *testing.T, kind loopfs.Kind, makeRoom func(*victims, *balla
 // there is still room for everything else, the broker says so, and what a deleted topic
 // gives back is used at once.
 func TestNearlyFullDisk(t *testing.T) {
+	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
 	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data"), Flags: []string{"--set", fmt.Sprint("ringlog.disk.free.min.bytes=", keptBytes)}})
 	victims := newVictims(t, broker.Address)

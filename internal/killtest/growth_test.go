@@ -19,6 +19,7 @@ const readersCount = 30
 // afterwards, whether anybody was told or not, have offset 0 for every one of these groups by the time that one can be
 // asked for: else consumers with auto.offset.reset=latest pass over what is written there.
 func TestKillKeepsFirstOffsets(t *testing.T) {
+	t.Parallel()
 	seed := *seedFlag
 	if seed == 0 {
 		seed = rand.Uint64()

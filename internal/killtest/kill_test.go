@@ -31,18 +31,23 @@ func TestMain(m *testing.M) {
 // (docs/durability.md): no acknowledged record is lost, moved, changed, doubled
 // or reordered, and nothing is taken back that a consumer was shown.
 func TestKillOnTheRing(t *testing.T) {
+	t.Parallel()
 	if ringlogtest.RingRefused() {
 		t.Skip(ringRefused)
 	}
 	testKill(t, "uring", subjects())
 }
 
-func TestKillOnThePortableDisk(t *testing.T) { testKill(t, "portable", subjects()) }
+func TestKillOnThePortableDisk(t *testing.T) {
+	t.Parallel()
+	testKill(t, "portable", subjects())
+}
 
 // TestKillManyPartitions kills what commits of many partitions share: with the
 // journal, which is small so that it goes round and is trimmed between two kills,
 // and without it. Scenarios 16, 17 and 35 of docs/internals/testing.md.
 func TestKillManyPartitions(t *testing.T) {
+	t.Parallel()
 	if ringlogtest.RingRefused() {
 		t.Skip(ringRefused)
 	}

@@ -50,6 +50,7 @@ type crewMember struct {
 // word, and their topics get more partitions: no committed offset falls back or is lost, and when it is quiet each
 // group settles with whoever is there and has consumed everything. Scenario 49 of docs/internals/testing.md.
 func TestKillWithMembers(t *testing.T) {
+	t.Parallel()
 	seed := *seedFlag
 	if seed == 0 {
 		seed = rand.Uint64()

@@ -25,6 +25,7 @@ const (
 // takes and are not refused, the broker says why, whoever does not need the disk to write is answered as ever, and
 // nothing is lost, also not by a kill in the middle of it.
 func TestThrottledDisk(t *testing.T) {
+	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
 	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data")})
 	subjects := fillingSubjects(t, broker.Address)
