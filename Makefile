@@ -19,11 +19,13 @@ STORM_FRAMES ?= 1000000
 # machine that has other things to do.
 TEST_TIMEOUT ?= 30m
 # Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
-JOBS ?= 4
+JOBS ?= 5
+# The longest packages start first, so that none of them runs alone at the end.
+LONGEST = ./cmd/ringlog ./internal/killtest ./server ./tools/chaos
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # The packages that `make check` also runs with the race detector.
-RACE_QUICK = ./buffer ./broker/... ./coord ./raftctl/... ./server
+RACE_QUICK = ./server ./buffer ./broker/... ./coord ./internal/peer ./raftctl/...
 
 # Packages that do all of a trial on one goroutine, where no race can be and the detector costs
 # many times the time: they are in `test`.
@@ -53,7 +55,7 @@ dist: ## archives, Debian packages and checksums in dist/
 	GO=$(GO) tools/packaging/dist.sh
 
 test: ## unit and end-to-end tests; those with kcat need `make tools` once
-	$(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) ./...
+	$(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
 
 race-quick:
 	$(GO) test -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_QUICK)
