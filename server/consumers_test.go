@@ -144,6 +144,7 @@ func readNumbered(ctx context.Context, c *kgo.Client, from, to int) error {
 // consumer at the tail, nor one that reads the whole history from disk. When one of them reads at last, it
 // gets what it asked for.
 func TestConsumersWhoDoNotReadCostNothing(t *testing.T) {
+	t.Parallel()
 	const before, after = 40_000, 90_000 // records of 1 KB
 	config := testConfig(t, t.TempDir())
 	s := start(t, config)

@@ -177,6 +177,7 @@ const (
 // A group stands still on a topic that keeps records for ten seconds: operators are warned at half of that, again at four
 // fifths, and when the records are gone they are told exactly which, once, also across a restart.
 func TestAGroupThatStandsStillIsSeenBeforeItLosesRecords(t *testing.T) {
+	t.Parallel()
 	d := newLagDrill(t, 10*time.Second)
 	d.produce(10)
 	d.commit(4)
@@ -219,6 +220,7 @@ func TestAGroupThatStandsStillIsSeenBeforeItLosesRecords(t *testing.T) {
 // A backlog of 30 s of production goes away in 150 s when consumers can do a fifth more than comes, in 600 s with a twentieth
 // more, and never with nothing to spare.
 func TestDrainTimeIsSetByHeadroom(t *testing.T) {
+	t.Parallel()
 	const perSecond, seconds, backlog = 100, 5, 30 * 100
 	d := newLagDrill(t, 10*time.Second)
 	groups := []struct {
@@ -248,6 +250,7 @@ func TestDrainTimeIsSetByHeadroom(t *testing.T) {
 // A consumer whose records retention has deleted goes on behind them, and commits there, before the broker's next look: what
 // its group has lost is told all the same, because the consumer had to ask for it.
 func TestALossIsSeenBetweenTwoLooks(t *testing.T) {
+	t.Parallel()
 	d := newLagDrill(t, 10*time.Second)
 	d.produce(10)
 	d.commit(4)
@@ -267,6 +270,7 @@ func TestALossIsSeenBetweenTwoLooks(t *testing.T) {
 // A consumer whose records retention has deleted goes on at the end of the log, as auto.offset.reset=latest has it: what was deleted is
 // told as lost, and what it passes over, though it is still there, as skipped; each once.
 func TestWhatAResetToTheEndSkipsIsTold(t *testing.T) {
+	t.Parallel()
 	d := newLagDrill(t, 10*time.Second)
 	d.produce(10)
 	d.commit(4)
@@ -299,6 +303,7 @@ func TestWhatAResetToTheEndSkipsIsTold(t *testing.T) {
 // A member takes 10 ms for a record and has five minutes between two polls. It takes too much at a time, leaves its group for that
 // reason, as the Java client does, and comes back: the third time it is called a storm, and 30,000 records are said to be safe.
 func TestAStormIsNamedWithWhatEndsIt(t *testing.T) {
+	t.Parallel()
 	d := newLagDrill(t, 24*time.Hour)
 	d.produce(1)
 	member := client(t, d.server, kgo.ClientID("slow"), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.HeartbeatInterval(20*time.Millisecond),

@@ -225,7 +225,7 @@ func prometheusOf(t *testing.T, s *Server) func(expression string) (series int, 
 	binary := toolOfPrometheus(t, "prometheus")
 	address, dir := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0]), t.TempDir()
 	config := filepath.Join(dir, "prometheus.yaml")
-	write(t, config, fmt.Sprintf("scrape_configs: [{job_name: ringlog, scrape_interval: 200ms, scrape_timeout: 200ms, static_configs: [{targets: [%q]}]}]", s.AdminAddr()))
+	write(t, config, fmt.Sprintf("scrape_configs: [{job_name: ringlog, scrape_interval: 2s, scrape_timeout: 2s, static_configs: [{targets: [%q]}]}]", s.AdminAddr()))
 	command := exec.Command(binary, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+address)
 	command.Stderr = t.Output()
 	if err := command.Start(); err != nil {
@@ -272,9 +272,10 @@ func TestEveryPanelShowsSomething(t *testing.T) {
 			if err := producer.ProduceSync(t.Context(), kgo.StringRecord("v")).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
+			<-time.After(100 * time.Millisecond) // polling at full speed would starve the scrapes
 		}
 	}
-	shows(query{"scrapes", "count_over_time(ringlog_ready[1m]) > 5"})
+	shows(query{"scrapes", "count_over_time(ringlog_ready[1m]) > 2"})
 	for _, q := range panels(t) {
 		shows(q)
 	}

@@ -98,6 +98,7 @@ func (g *growingTopic) endsGrowth() {
 // KAFKA-12261, with real clients: partitions are added under consumers that begin at the end, and what is written there before
 // they notice is not lost to them.
 func TestConsumersOfTheEndMissNothingInNewPartitions(t *testing.T) {
+	t.Parallel()
 	for name, options := range map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}} {
 		t.Run(name+" group with a member", func(t *testing.T) {
 			g := newGrowingTopic(t, options...)
@@ -123,6 +124,7 @@ func TestConsumersOfTheEndMissNothingInNewPartitions(t *testing.T) {
 // One request may bring each of thousands of groups thousands of offsets. What would burst the memory for groups is refused
 // before anything is made, for nobody may go without his offset.
 func TestPartitionsWhoseOffsetsHaveNoRoomAreRefused(t *testing.T) {
+	t.Parallel()
 	config := testConfig(t, t.TempDir())
 	config.GroupsBytes = 8 << 10
 	s := start(t, config)
@@ -152,6 +154,7 @@ func TestPartitionsWhoseOffsetsHaveNoRoomAreRefused(t *testing.T) {
 
 // Two requests at the same instant find the room for one of them: each would fit alone.
 func TestPartitionsAddedTogetherShareTheRoom(t *testing.T) {
+	t.Parallel()
 	config := testConfig(t, t.TempDir())
 	config.GroupsBytes = 8 << 10
 	s := start(t, config)

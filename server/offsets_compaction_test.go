@@ -12,6 +12,7 @@ import (
 // The topic of committed offsets is compacted: what thousands of commits leave is about one record for each offset, and a
 // restart loads that and finds every offset where it was left, also those that were deleted.
 func TestCompactionKeepsEveryCommittedOffset(t *testing.T) {
+	t.Parallel()
 	const (
 		groups     = 10
 		partitions = 8
