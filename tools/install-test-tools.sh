@@ -10,11 +10,14 @@ need() { # command, package
 }
 need kcat kcat
 need jq jq
+need curl curl
+need gcc build-essential # the race detector needs cgo
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount
   need mkfs.ext4 e2fsprogs
   need mkfs.xfs xfsprogs
   need ip iproute2
   need nft nftables
+  need nsenter util-linux
 fi
 
 # Prometheus checks the alerts and the dashboard. Only its two programs are taken out of Debian's package, into bin:
