@@ -29,7 +29,7 @@ RACE_QUICK = ./server ./buffer ./broker/... ./coord ./internal/peer ./raftctl/..
 
 # Packages that do all of a trial on one goroutine, where no race can be and the detector costs
 # many times the time: they are in `test`.
-ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/lint
+ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/lint internal/sim
 # Stories of the real binary that `race` leaves out: of many partitions, which `kill` tells, and of bad disks, which
 # `cut` tells. The other kills and the cuts are in `race`, with a binary that looks for races.
 NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk
@@ -37,7 +37,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: tier niclab examples build install dist docs test race race-quick vet lint giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
+.PHONY: tier niclab examples build install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -78,6 +78,9 @@ docs: ## regenerate the generated pages under docs/
 	$(GO) test ./cmd/ringlog -run TheManual -rewrite
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
+planted: ## checks that the simulation catches deliberate bugs
+	$(GO) test -tags planted ./internal/sim -run TestPlanted
+
 giouring: ## the library's ring, which only a build with this tag and flag has, through the tests of every disk
 	$(GO) vet -tags giouring ./engine/disk/...
 	$(GO) tool staticcheck -tags giouring ./engine/disk/...
@@ -117,7 +120,7 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
-check: tools vet test race-quick
+check: tools vet test planted race-quick
 
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
