@@ -1,0 +1,45 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"ringlog/internal/devcluster"
+	"ringlog/internal/ringlogtest"
+)
+
+func TestCommandsOnASecureCluster(t *testing.T) {
+	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: t.TempDir(), Nodes: 2, BasePort: ringlogtest.ClusterPorts(t), Secure: true})
+	if err == nil {
+		err = cluster.Start(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cluster.Stop() })
+	alice, native := " -X user=alice -X pass=input", " --protocol native --native-addr "+cluster.Nodes[0].Native
+	for _, step := range []struct {
+		line, want string
+		code       exitCode
+	}{
+		{"topic create orders", "created", exitOK},
+		{"user create alice --password-stdin", "SCRAM-SHA-256", exitOK},
+		{"produce orders" + alice, "TOPIC_AUTHORIZATION_FAILED", exitRefused},
+		{"produce orders" + alice + native, "not authorized", exitRefused},
+		{"acl create --allow-principal alice --operation read,write --topic orders", "WRITE", exitOK},
+		{"produce orders" + alice, "offset 0", exitOK},
+		{"produce orders" + alice + native, "offset 1", exitOK},
+		{"consume orders --until end" + alice, "input\ninput", exitOK},
+		{"perf produce orders --count 10" + alice, "throughput", exitOK},
+		{"quota set --default user producer_byte_rate=1MB", "1000000", exitOK},
+		{"acl delete --topic orders", "User:alice", exitOK},
+		{"user delete alice", "Deleted", exitOK},
+		{"topic list" + alice, "SASL_AUTHENTICATION_FAILED", exitRefused},
+	} {
+		arguments := append(strings.Fields(step.line), "--brokers", cluster.Nodes[0].Kafka, "--command-config", cluster.ClientConfig, "--timeout", "1m")
+		output, complaint, code := (script{}).execute(t, strings.NewReader("input\n"), arguments...)
+		if code != step.code || !strings.Contains(output+complaint, step.want) {
+			t.Errorf("%s: exit code %d\n%s%s", step.line, code, output, complaint)
+		}
+	}
+}
