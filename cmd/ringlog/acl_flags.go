@@ -36,6 +36,11 @@ func (f *aclFlags) filters(defaultPattern string) ([]aclFilter, error) {
 	if err != nil {
 		return nil, usageErrorf("--resource-pattern-type %q is not literal, prefixed, any or match", f.pattern)
 	}
+	for _, list := range [][]string{f.operations, f.topics, f.hosts} {
+		if list != nil && len(list) == 0 { // such as an unset shell variable, which must not match everything
+			return nil, usageErrorf("--operation, --topic and --host must not be empty")
+		}
+	}
 	var operations, hosts []func(*aclFilter)
 	for _, name := range f.operations {
 		op, err := kmsg.ParseACLOperation(name)

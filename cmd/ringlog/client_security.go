@@ -2,8 +2,11 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
+	"net"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,12 +32,22 @@ func (app *application) securityFlags(command *cobra.Command) {
 // newKafkaClient is kgo.NewClient with the command's TLS and SASL settings.
 func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	if app.auth.TLS != nil {
-		options = append(options, kgo.DialTLSConfig(app.auth.TLS))
+		dial := dialerFor(app.auth.TLS, min(app.timeout, dialTimeoutMax))
+		options = append([]kgo.Opt{kgo.Dialer(dial)}, options...) // produce brings its own
 	}
 	if app.auth.SASL != nil {
 		options = append(options, kgo.SASL(app.auth.SASL))
 	}
 	return kgo.NewClient(options...)
+}
+
+// dialerFor returns a plaintext dialer if config is nil.
+func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
+	plain := &net.Dialer{Timeout: timeout}
+	if config == nil {
+		return plain.DialContext
+	}
+	return (&tls.Dialer{NetDialer: plain, Config: config}).DialContext
 }
 
 func (app *application) perfDialer(kafka bool) perf.Dialer {

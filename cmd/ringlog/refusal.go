@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ import (
 // pass, a full disk among it, without a word until its time is up, and of what does not pass it keeps
 // the code and drops the broker's sentence (KIP-467).
 type refusals struct {
+	tls *tls.Config // nil for plaintext
+
 	mu   sync.Mutex
 	last *refusal
 }
@@ -38,7 +41,7 @@ func (r *refusals) explain(err error) error {
 
 // dial connects and reads along.
 func (r *refusals) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	connection, err := (&net.Dialer{Timeout: dialTimeoutMax}).DialContext(ctx, network, address)
+	connection, err := dialerFor(r.tls, dialTimeoutMax)(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -48,13 +48,29 @@ func newUserCreate(app *application) *cobra.Command {
 		if err != nil || password == "" || len(text) > passwordBytesMax || strings.ContainsAny(password, "\n\x00") {
 			return cmp.Or[error](err, usageErrorf("the password must be one line of 1 to %d bytes", passwordBytesMax))
 		}
-		upsert := kadm.UpsertSCRAM{User: users[0], Mechanism: mechanism, Iterations: scramIterations, Password: password}
-		results, err := kadm.NewClient(client).AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{upsert})
-		if err = cmp.Or(err, results.Error()); err != nil {
+		if err := setPassword(ctx, kadm.NewClient(client), users[0], password, mechanism); err != nil {
 			return err
 		}
 		return app.print(userReport{users[0], mechanism.String()}, func() { fmt.Fprintf(app.output, "Set the %s password of user %q\n", mechanism, users[0]) })
 	})
+}
+
+// setPassword also replaces the user's credentials for other mechanisms, or the old password would stay valid.
+func setPassword(ctx context.Context, admin *kadm.Client, user, password string, mechanism kadm.ScramMechanism) error {
+	existing, err := admin.DescribeUserSCRAMs(ctx, user)
+	if err != nil {
+		return err
+	}
+	iterations := map[kadm.ScramMechanism]int32{mechanism: scramIterations}
+	for _, info := range existing[user].CredInfos {
+		iterations[info.Mechanism] = info.Iterations
+	}
+	var upserts []kadm.UpsertSCRAM
+	for m, count := range iterations {
+		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: count, Password: password})
+	}
+	results, err := admin.AlterUserSCRAMs(ctx, nil, upserts)
+	return cmp.Or(err, results.Error())
 }
 
 func (app *application) listUsers(ctx context.Context, client *kgo.Client, _ []string) error {
