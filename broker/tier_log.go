@@ -14,7 +14,7 @@ func tieredLogConfig(c meta.TopicConfig) engine.LogConfig {
 	config := logConfig(&c)
 	config.Delete, config.Compact = false, false
 	if local >= 0 {
-		config.SegmentMillis = min(config.SegmentMillis, oneForZero(local))
+		config.SegmentMillis = min(config.SegmentMillis, max(local, c.RetentionCheckMillis, 1)) // not an object per batch
 	}
 	return config
 }

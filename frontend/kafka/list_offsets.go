@@ -8,9 +8,9 @@ package kafka
 //	6    flexible
 //	7    -3, the record with the largest timestamp (KIP-734)
 //	8    -4, the first offset on a local disk (KIP-405)
-//	9    -5, the last offset in the tier (KIP-1005): -1, there is none
+//	9    -5, the last offset in the tier (KIP-1005)
 //	10   a timeout (KIP-1075)
-//	11   -6, the first offset not yet in the tier (KIP-1023): -1
+//	11   -6, the first offset not yet in the tier (KIP-1023)
 //
 // A special timestamp that the version does not know yet is UNSUPPORTED_VERSION,
 // as in Kafka; so is one that no version knows. No record late enough: offset -1
