@@ -7,7 +7,7 @@
 //	read ADDRESS TOPIC GROUP COUNT    as a member of a group; each is printed and committed
 //	share ADDRESS TOPIC GROUP         two members share four partitions, then one leaves
 //	admin ADDRESS TOPIC               create, grow, describe, configure and delete a topic
-//	transact ADDRESS TOPIC            begin a transaction, and print how that was refused
+//	transact ADDRESS TOPIC            abort a record "aborted", then commit a record "committed" with the same key
 //
 // So every client has to read what every other client wrote. What only one family of
 // clients has, Kafka's command line tools and Kafka Streams among it, has tests of its own.

@@ -78,19 +78,3 @@ func TestEveryClientManagesTopicsAndSharesPartitions(t *testing.T) {
 		})
 	}
 }
-
-// Transactions are not served: a client has to hear that, and not to wait for them.
-func TestEveryClientIsToldThatThereAreNoTransactions(t *testing.T) {
-	broker := start(t)
-	createTopic(t, broker, "payments")
-	for _, c := range clients {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			refusal := succeed(t, c.run, "transact", broker.Address, "payments")
-			if !strings.Contains(refusal, "refused: ") || strings.Contains(strings.ToLower(refusal), "timed out") {
-				t.Errorf("it was told: %s", refusal)
-			}
-			t.Log(strings.TrimSpace(refusal))
-		})
-	}
-}

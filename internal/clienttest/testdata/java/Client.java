@@ -18,7 +18,6 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
-import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.header.Header;
@@ -129,14 +128,16 @@ public class Client {
         }
     }
 
-    static void transact(String address) {
+    static void transact(String address, String topic) throws Exception {
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings(address, "transactional.id", NAME), new StringSerializer(), new StringSerializer())) {
             producer.initTransactions();
-        } catch (KafkaException refusal) {
-            System.out.println("refused: " + refusal);
-            return;
+            producer.beginTransaction();
+            producer.send(new ProducerRecord<>(topic, "key", "aborted")).get();
+            producer.abortTransaction();
+            producer.beginTransaction();
+            producer.send(new ProducerRecord<>(topic, "key", "committed"));
+            producer.commitTransaction();
         }
-        throw new AssertionError("a transaction was not refused");
     }
 
     public static void main(String[] arguments) throws Exception {
@@ -150,7 +151,7 @@ public class Client {
                 break;
             case "share-consumer": share(address, topic, arguments[3], "group.protocol", "consumer"); break;
             case "admin": admin(address, topic); break;
-            case "transact": transact(address); break;
+            case "transact": transact(address, topic); break;
             default: throw new IllegalArgumentException(arguments[0]);
         }
     }

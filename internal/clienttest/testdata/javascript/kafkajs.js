@@ -119,15 +119,14 @@ const commands = {
 
   async transact(kafka, topic) {
     const producer = kafka.producer({ transactionalId: "kafkajs", maxInFlightRequests: 1, idempotent: true });
-    try {
-      await producer.connect();
-      await producer.transaction();
-    } catch (error) {
-      console.log("refused:", error.name, error.message);
-      await producer.disconnect();
-      return;
+    await producer.connect();
+    for (const [value, end] of [["aborted", "abort"], ["committed", "commit"]]) {
+      const transaction = await producer.transaction();
+      await transaction.send({ topic, messages: [{ key: "key", value }] });
+      await transaction.sendOffsets({ consumerGroupId: topic, topics: [{ topic, partitions: [{ partition: 0, offset: "1" }] }] });
+      await transaction[end]();
     }
-    throw new Error("a transaction was not refused");
+    await producer.disconnect();
   },
 };
 

@@ -5,7 +5,7 @@ import asyncio
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
-from aiokafka.errors import GroupLoadInProgressError, KafkaError
+from aiokafka.errors import GroupLoadInProgressError
 
 import story
 
@@ -75,14 +75,11 @@ class AIOKafka:
 
     async def transact(self, address, topic):
         producer = AIOKafkaProducer(bootstrap_servers=address, transactional_id="aiokafka", request_timeout_ms=20000)
-        try:
-            await asyncio.wait_for(producer.start(), story.PATIENCE_SECONDS)
-            async with producer.transaction():
-                await producer.send_and_wait(topic, b"x")
-        except KafkaError as error:
-            story.refused(error)
-        else:
-            raise SystemExit("a transaction was not refused")
+        async with producer:
+            for value, end in (b"aborted", producer.abort_transaction), (b"committed", producer.commit_transaction):
+                await producer.begin_transaction()
+                await producer.send_and_wait(topic, value, key=b"key")
+                await end()
 
 
 class Awaited:

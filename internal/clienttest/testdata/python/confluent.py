@@ -74,12 +74,17 @@ class Confluent:
 
     def transact(self, address, topic):
         producer = Producer({"bootstrap.servers": address, "transactional.id": "confluent-kafka"})
-        try:
-            producer.init_transactions(20)
-        except KafkaException as error:
-            story.refused(error)
-        else:
-            raise SystemExit("a transaction was not refused")
+        consumer = Consumer({"bootstrap.servers": address, "group.id": topic, "isolation.level": "read_committed"})
+        producer.init_transactions(story.PATIENCE_SECONDS)
+        for value, end in (b"aborted", producer.abort_transaction), (b"committed", producer.commit_transaction):
+            producer.begin_transaction()
+            producer.produce(topic, value, partition=0)
+            producer.flush()
+            producer.send_offsets_to_transaction([TopicPartition(topic, 0, len(value))], consumer.consumer_group_metadata())
+            end()
+        assert consumer.committed([TopicPartition(topic, 0)])[0].offset == len(b"committed")
+        consumer.assign([TopicPartition(topic, 0, 0)])
+        assert consumer.poll(story.PATIENCE_SECONDS).value() == b"committed"
 
 
 story.tell(Confluent())

@@ -2,7 +2,6 @@
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
-from kafka.errors import KafkaError
 from kafka.structs import OffsetAndMetadata
 
 import story
@@ -64,12 +63,11 @@ class KafkaPython:
 
     def transact(self, address, topic):
         producer = KafkaProducer(bootstrap_servers=address, transactional_id="kafka-python", max_block_ms=20000)
-        try:
-            producer.init_transactions()
-        except KafkaError as error:
-            story.refused(error)
-        else:
-            raise SystemExit("a transaction was not refused")
+        producer.init_transactions()
+        for value, end in (b"aborted", producer.abort_transaction), (b"committed", producer.commit_transaction):
+            producer.begin_transaction()
+            producer.send(topic, key=b"key", value=value).get()
+            end()
 
 
 story.tell(KafkaPython())

@@ -42,11 +42,6 @@ def expect(what, got, wanted):
         sys.exit(f"{what}: got {got!r}, not {wanted!r}")
 
 
-def refused(error):
-    """Prints the error that a client got for what the broker does not do."""
-    print("refused:", type(error).__name__, error)
-
-
 def tell(client):
     command, arguments = sys.argv[1], sys.argv[2:]
     getattr(client, command)(*arguments)

@@ -207,7 +207,7 @@ func (client) Admin(address, topic string) error {
 	return admin.DeleteTopic(topic)
 }
 
-func (client) Transact(address, _ string) error {
+func (client) Transact(address, topic string) error {
 	config := config()
 	config.Producer.Transaction.ID = "sarama"
 	producer, err := sarama.NewSyncProducer([]string{address}, config)
@@ -215,7 +215,13 @@ func (client) Transact(address, _ string) error {
 		return err
 	}
 	defer producer.Close()
-	return producer.BeginTxn()
+	send := func(value sarama.StringEncoder) error {
+		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Key: sarama.StringEncoder("key"), Value: value})
+		return err
+	}
+	offsets := map[string][]*sarama.PartitionOffsetMetadata{topic: {{Offset: 1}}}
+	return errors.Join(producer.BeginTxn(), send("aborted"), producer.AbortTxn(),
+		producer.BeginTxn(), send("committed"), producer.AddOffsetsToTxn(offsets, topic), producer.CommitTxn())
 }
 
 func main() { story.Tell(client{}) }

@@ -64,7 +64,7 @@ type Client interface {
 	Read(address, topic, group string, count int) error
 	Share(address, topic, group string) error
 	Admin(address, topic string) error
-	Transact(address, topic string) error // returns the refusal
+	Transact(address, topic string) error
 }
 
 // Tell runs the command of the program's arguments.
@@ -84,11 +84,7 @@ func Tell(client Client) {
 	case "admin":
 		err = client.Admin(address, topic)
 	case "transact":
-		refusal := client.Transact(address, topic)
-		if refusal == nil {
-			log.Fatal("a transaction was not refused")
-		}
-		fmt.Println("refused:", refusal)
+		err = client.Transact(address, topic)
 	default:
 		err = errors.New("no such command: " + os.Args[1])
 	}
