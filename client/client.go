@@ -36,6 +36,8 @@ type Config struct {
 	ClientID string
 	// RetryTimeout bounds how long an operation is retried, unless its context ends first. Default 30 s.
 	RetryTimeout time.Duration
+	// ReadCommitted hides open and aborted transactions from consumers, and makes Latest() the last stable offset.
+	ReadCommitted bool
 	// BrokerTimeout is how long a broker may stay silent before its connection is replaced. Default 10 s.
 	BrokerTimeout time.Duration
 	// DialContext opens connections. The default is that of net.Dialer.

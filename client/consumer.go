@@ -52,6 +52,7 @@ type Consumer struct {
 	errs        []error // for Poll to report
 	lastCommit  time.Time
 	interrupted bool // the last reconcile ran into the deadline of Poll
+	lostPolled  bool // a partition was revoked whose cursor was polled
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. Without a group, the start

@@ -100,7 +100,7 @@ func (s *Consumer) assign(wanted []wire.Partition, start Position) map[wire.Part
 		}
 	}
 	for _, c := range old {
-		c.feed = nil
+		c.feed, s.lostPolled = nil, s.lostPolled || c.polled
 	}
 	return old
 }

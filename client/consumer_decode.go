@@ -101,7 +101,7 @@ func (s *Consumer) nextBatch() {
 	switch {
 	case err != nil:
 		s.suspend(d.cursor, fmt.Errorf("%w: %w", ErrCorrupt, err))
-	case batch.Control():
+	case d.aborted(batch) || batch.Control():
 		d.pass(batch)
 	default:
 		d.batch = batch
@@ -133,6 +133,9 @@ func (s *Consumer) readRecords() {
 }
 
 func (d *decoder) emit(r *record.Record, compressed bool) {
+	if !d.cursor.polled {
+		d.cursor.polled, d.cursor.firstPolled = true, r.Offset
+	}
 	d.cursor.next.value = r.Offset + 1
 	d.records = append(d.records, Record{})
 	out := &d.records[len(d.records)-1]

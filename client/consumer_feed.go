@@ -105,7 +105,7 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 		return err
 	}
 	f := &feed{conn: conn, cursors: cursors}
-	request := &wire.Subscribe{Credit: int32(s.config.PrefetchBytes), Positions: positionsOf(cursors)}
+	request := &wire.Subscribe{Isolation: s.client.config.isolation(), Credit: int32(s.config.PrefetchBytes), Positions: positionsOf(cursors)}
 	f.id, err = conn.enqueue(wire.KindSubscribe, request, func(_ []byte, err error) {
 		if err != nil {
 			conn.fail(err)

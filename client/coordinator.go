@@ -7,12 +7,13 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-// coordinator routes requests to the broker that coordinates a group.
+// coordinator routes requests to the broker that coordinates a group or a transactional ID.
 type coordinator struct {
-	client *Client
-	conns  *pool
-	group  string
-	broker atomic.Pointer[wire.Broker] // nil if it has to be looked up
+	client  *Client
+	conns   *pool
+	group   string // or the transactional ID
+	keyType uint8
+	broker  atomic.Pointer[wire.Broker] // nil if it has to be looked up
 }
 
 // call makes one attempt at a request.
@@ -20,7 +21,7 @@ func (c *coordinator) call(ctx context.Context, kind wire.Kind, request, respons
 	broker := c.broker.Load()
 	if broker == nil {
 		broker = new(wire.Broker)
-		err = c.conns.call(ctx, c.client.metadata.source(), wire.KindFindCoordinator, &wire.FindCoordinator{Key: c.group}, broker)
+		err = c.conns.call(ctx, c.client.metadata.source(), wire.KindFindCoordinator, &wire.FindCoordinator{Type: c.keyType, Key: c.group}, broker)
 	}
 	if err == nil {
 		c.broker.Store(broker)

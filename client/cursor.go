@@ -17,6 +17,9 @@ type cursor struct {
 	committed int64    // the offset last committed, or -1
 	feed      *feed    // the subscription that delivers it, or nil
 	retryAt   time.Time
+	// polled says that Poll has returned records, from firstPolled on, since the last transaction ended.
+	polled      bool
+	firstPolled int64
 }
 
 func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
@@ -61,7 +64,7 @@ func (c *Client) resolve(ctx context.Context, cursors []*cursor) (first error) {
 	}
 	for leader, cursors := range byLeader {
 		var response wire.Positions
-		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Positions: positionsOf(cursors)}, &response)
+		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Isolation: c.config.isolation(), Positions: positionsOf(cursors)}, &response)
 		if err == nil {
 			err = applyPositions(cursors, &response, (*cursor).moveTo)
 		}

@@ -35,6 +35,10 @@ type ProducerConfig struct {
 	ManualPartition bool
 	// AutoCreateTopics creates missing topics if the broker has auto.create.topics.enable.
 	AutoCreateTopics bool
+	// TransactionalID makes every record part of a transaction; see CommitTransaction.
+	TransactionalID string
+	// TransactionTimeout is how long a transaction may stay open before the broker aborts it. Default 1 minute.
+	TransactionTimeout time.Duration
 }
 
 // Result says where a record was stored. Offset is -1 after an error, and in the rare case that the broker
@@ -55,6 +59,7 @@ type Producer struct {
 	cancel  context.CancelCauseFunc
 	conns   *pool
 	running sync.WaitGroup
+	txn     transaction
 
 	mu       sync.Mutex
 	closed   bool
@@ -79,11 +84,10 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
 	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
 	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, 2*time.Minute)
-	id, err := c.newProducerID(ctx)
-	if err != nil {
+	p := &Producer{client: c, config: config, codec: codec, topics: map[[16]byte]*topicState{}}
+	if err := p.initID(ctx); err != nil {
 		return nil, err
 	}
-	p := &Producer{client: c, config: config, codec: codec, id: id, topics: map[[16]byte]*topicState{}}
 	p.deliverable = newSignal()
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
 	p.conns = newPool(p.ctx, &c.config, c.metadata.onPush)
@@ -160,6 +164,8 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error))
 	batchBytes := min(p.config.BatchBytes, int(t.BatchBytesMax-t.BatchBytesMax/16))
 	var part *partition
 	switch {
+	case p.txn.ending:
+		return nil, errEnding
 	case r.Key == nil && t.Compacted != 0: // the broker would reject the whole batch
 		return nil, fmt.Errorf("%w: compacted topic %s needs a key", ErrInvalidRecord, t.Name)
 	case p.config.ManualPartition && uint(r.Partition) >= uint(len(t.partitions)):
@@ -232,7 +238,7 @@ func (p *Producer) syncMetadata() {
 func (p *Producer) syncTopic(t *topicState) {
 	t.Topic = cmp.Or(p.view.byID[t.ID], t.Topic)
 	for n := len(t.partitions); n < len(t.Leaders); n++ {
-		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id})
+		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id, epoch: p.txn.epoch})
 	}
 	for _, part := range t.partitions {
 		part.leader = p.view.leader(part.id)
@@ -240,11 +246,15 @@ func (p *Producer) syncTopic(t *topicState) {
 }
 
 // Close flushes the producer and releases it. Records still unacknowledged when ctx ends fail with ErrClosed.
+// An open transaction is aborted.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
 	err := p.Flush(ctx)
+	if p.txn.coordinator != nil && p.ctx.Err() == nil {
+		err = cmp.Or(err, p.AbortTransaction(ctx))
+	}
 	p.cancel(ErrClosed)
 	p.running.Wait()
 	return err

@@ -59,7 +59,8 @@ func (p *Producer) newBatch(part *partition) *batch {
 	}
 	p.created++
 	b.batchState = batchState{partition: part, serial: p.created, created: time.Now()}
-	b.builder.Reset(record.BuilderOptions{Codec: p.codec})
+	b.builder.Reset(record.BuilderOptions{Codec: p.codec, Transactional: p.txn.coordinator != nil})
+	p.txn.used = true
 	part.queue = append(part.queue, b)
 	return b
 }

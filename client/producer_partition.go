@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -85,7 +86,7 @@ func (p *partition) transmit(b *batch) (err error) {
 	}
 	if !b.sequenced {
 		b.builder.SetProducer(p.producerID, p.epoch, p.sequence)
-		b.request = wire.Produce{Partition: p.id, Acks: -1}
+		b.request = wire.Produce{Partition: p.id, Acks: -1, TransactionalID: p.producer.config.TransactionalID}
 		if b.request.Batch, err = b.builder.Build(); err != nil {
 			return err
 		}
@@ -126,7 +127,7 @@ func (p *partition) settle(b *batch, err error) {
 		p.producer.client.metadata.invalidate()
 	case b != p.queue[0] || p.inFlight > 0:
 		// Possibly caused by an earlier batch. It is judged when it is resent alone.
-	case errors.Is(err, wire.CodeOutOfOrderSequence):
+	case errors.Is(err, wire.CodeOutOfOrderSequence) && p.producer.txn.coordinator == nil:
 		// An earlier batch was rejected or lost, so neither this one nor any later one is in the log.
 		p.backoff, p.lastErr = true, err
 		p.bumpEpoch()
@@ -142,6 +143,7 @@ func (p *partition) settle(b *batch, err error) {
 func (p *partition) fail(b *batch, err error) {
 	if !b.done {
 		b.done, b.err = true, &PartitionError{TopicPartition{p.topic.Name, p.id.Number}, err}
+		p.producer.txn.failed = cmp.Or(p.producer.txn.failed, b.err)
 	}
 }
 

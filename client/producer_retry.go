@@ -75,7 +75,7 @@ func (p *partition) expire(now time.Time) {
 			p.fail(b, err)
 		}
 	}
-	if p.queue[0].sequenced {
+	if p.queue[0].sequenced && p.producer.txn.coordinator == nil { // the abort bumps a transactional one
 		p.bumpEpoch()
 	}
 	p.popDone()

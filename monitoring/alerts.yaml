@@ -229,6 +229,15 @@ groups:
           why: "Members exceed max.poll.interval.ms and are removed, which pauses the group and increases its lag."
           action: "Lower max.poll.records to the value in ringlog_group_safe_max_poll_records or `ringlog group describe`."
 
+      - alert: RinglogTransactionStuck
+        expr: ringlog_transactions_blocked_seconds > 900
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "A transaction blocks read-committed consumers on {{ $labels.instance }}"
+          why: It has been open for longer than the default transaction.max.timeout.ms.
+          action: "Find it with `ringlog txn list`; docs/transactions.md has the remedies."
+
       - alert: RinglogGroupFallsBehind
         expr: ringlog_group_retention_consumed_ratio > 0.5
         for: 15m

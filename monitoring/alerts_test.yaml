@@ -27,6 +27,8 @@ tests:
       - {series: 'ringlog_metadata_under_min_isr_partitions{instance="well"}', values: '0x600'}
       - {series: 'ringlog_metadata_under_replicated_partitions{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_metadata_under_replicated_partitions{instance="well"}', values: '0x600'}
+      - {series: 'ringlog_transactions_blocked_seconds{instance="sick"}', values: '1000x600'}
+      - {series: 'ringlog_transactions_blocked_seconds{instance="well"}', values: '5x600'}
       - {series: 'ringlog_kafka_panics_total{instance="sick"}', values: '0+1x600'}
       - {series: 'ringlog_kafka_panics_total{instance="well"}', values: '0x600'}
       - {series: 'ringlog_coordinator_panics_total{instance="sick"}', values: '0x600'}
@@ -109,4 +111,5 @@ tests:
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTransactionStuck", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnevenTopic", instance="sick"}', value: 1}

@@ -53,6 +53,7 @@ type sample struct {
 	// offsetsCommitted counts offsets that consumers were told are committed.
 	offsetsCommitted              int64
 	replication                   broker.ReplicationMetrics
+	transactions                  transactionSample
 	tier                          tier.Metrics
 	sameRackBytes, crossRackBytes int64
 }
@@ -136,7 +137,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, tierMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -197,6 +198,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	defer cancel()
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
+	look.transactions = sampleTransactions(ctx, s.broker)
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {
 		look.tier = remote.Metrics()

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+const readCommitted, readUncommitted = "read_committed", "read_uncommitted"
+
 // consumeFlags are what `ringlog consume` is told.
 type consumeFlags struct {
 	protocolFlags
@@ -55,6 +57,7 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "print the key and this `text` before each value")
 	flags.StringVarP(&f.group, "group", "g", "", "consumer `group` to join and commit offsets for")
 	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
+	flags.StringVar(&f.isolation, "isolation", readUncommitted, "isolation `level`; read_committed hides open and aborted transactions")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		return app.consume(ctx, arguments, f)
 	})
@@ -71,6 +74,9 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 		if until, err = app.position("--until", f.until); err != nil {
 			return err
 		}
+	}
+	if f.isolation != readCommitted && f.isolation != readUncommitted {
+		return usageErrorf("--isolation %q is not %s or %s", f.isolation, readCommitted, readUncommitted)
 	}
 	if f.count < 0 {
 		return usageErrorf("--count %d is negative", f.count)

@@ -15,7 +15,7 @@ func (c *consumeRun) groupOptions(topics []string) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(topics...), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
+		c.isolationOption(), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		// Offer every standard assignor, to be able to join a group of any other client.
 		kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer(), kgo.CooperativeStickyBalancer()),
 		kgo.AdjustFetchOffsetsFn(func(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {

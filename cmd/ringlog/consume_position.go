@@ -100,7 +100,7 @@ type span struct {
 }
 
 // resolveSpans asks the broker what two positions mean in each partition.
-func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []int32, from, until position) (map[int32]*span, error) {
+func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []int32, from, until position, isolation string) (map[int32]*span, error) {
 	partitions, err := partitionsOf(ctx, admin, topic)
 	if err != nil {
 		return nil, err
@@ -110,6 +110,9 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 		case positionBeginning:
 			return listed(partitions, topic)(admin.ListStartOffsets(ctx, topic))
 		case positionEnd:
+			if isolation == readCommitted {
+				return listed(partitions, topic)(admin.ListCommittedOffsets(ctx, topic))
+			}
 			return listed(partitions, topic)(admin.ListEndOffsets(ctx, topic))
 		}
 		return listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.at.UnixMilli(), 0), topic))

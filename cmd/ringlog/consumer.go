@@ -28,14 +28,14 @@ type consumeRun struct {
 
 // run prints the records of topics between two positions.
 func (c *consumeRun) run(ctx context.Context, topics []string, from, until position) (err error) {
-	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
+	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), c.isolationOption(), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
 	if err != nil {
 		return err
 	}
 	defer c.client.Close()
 	c.spans = make(map[topicPartition]*span)
 	for _, topic := range topics {
-		spans, err := resolveSpans(ctx, kadm.NewClient(c.client), topic, c.partitions, from, until)
+		spans, err := resolveSpans(ctx, kadm.NewClient(c.client), topic, c.partitions, from, until, c.isolation)
 		if err != nil {
 			return err
 		}
@@ -63,6 +63,13 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until posit
 		}
 	}
 	return c.printAll(ctx)
+}
+
+func (c *consumeRun) isolationOption() kgo.Opt {
+	if c.isolation == readCommitted {
+		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
+	}
+	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
 }
 
 func (c *consumeRun) starts() map[string]map[int32]kgo.Offset {

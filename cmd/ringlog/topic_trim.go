@@ -62,7 +62,7 @@ func newTopicTrim(app *application) *cobra.Command {
 }
 
 func (app *application) trim(ctx context.Context, admin *kadm.Client, topic string, to position, f trimFlags) error {
-	spans, err := resolveSpans(ctx, admin, topic, f.partitions, position{kind: positionBeginning}, to)
+	spans, err := resolveSpans(ctx, admin, topic, f.partitions, position{kind: positionBeginning}, to, readUncommitted)
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,8 @@ var handlers = map[wire.Kind]handler{
 	wire.KindHeartbeat:       handle((*call).heartbeat),
 	wire.KindCommit:          handle((*call).commit),
 	wire.KindCommitted:       handle((*call).committed),
+	wire.KindTxnCommit:       handle((*call).txnCommit),
+	wire.KindEndTxn:          handle((*call).endTxn),
 }
 
 // handle adds decoding to a method that takes a typed request.

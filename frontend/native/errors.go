@@ -9,6 +9,7 @@ import (
 	"ringlog/group"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
+	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -30,7 +31,8 @@ var codes = []struct {
 	{wire.CodeTooLarge, []error{broker.ErrBatchTooLarge, record.ErrDecompressedTooLarge, group.ErrCommitTooLarge}},
 	{wire.CodeOutOfOrderSequence, []error{broker.ErrOutOfOrderSequence}},
 	{wire.CodeDuplicateSequence, []error{broker.ErrDuplicateSequence}},
-	{wire.CodeProducerFenced, []error{broker.ErrInvalidProducerEpoch}},
+	{wire.CodeProducerFenced, []error{broker.ErrInvalidProducerEpoch, txn.ErrFenced, txn.ErrProducerMapping}},
+	{wire.CodeInvalidTxnState, []error{txn.ErrInvalidState, broker.ErrInvalidTxnState, group.ErrTransactionEnded}},
 	{wire.CodeInvalidRecord, []error{record.ErrInvalidRecord, record.ErrInvalidTimestamp, record.ErrUnsupportedCompression, record.ErrUnsupportedMagic, broker.ErrTransactional}},
 	{wire.CodeCorrupt, []error{record.ErrCorrupt}},
 	{wire.CodeOffsetOutOfRange, []error{broker.ErrOffsetOutOfRange}},
@@ -41,12 +43,13 @@ var codes = []struct {
 		meta.ErrInvalidPartitions, meta.ErrTooManyPartitions, meta.ErrInvalidReplicationFactor, meta.ErrInvalidConfig, meta.ErrInvalidRequest,
 		group.ErrInvalidGroupID, group.ErrInvalidRequest, group.ErrGroupNotFound, group.ErrGroupFull, group.ErrMembersFull,
 		group.ErrOffsetsFull, group.ErrInconsistentProtocol, group.ErrUnsupportedVersion,
+		txn.ErrInvalidID, txn.ErrInvalidTimeout, txn.ErrFull, txn.ErrTooLarge,
 	}},
 	{wire.CodeDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrClusterDenied, security.ErrTransactionalDenied}},
 	{wire.CodeAuthentication, []error{security.ErrAuthentication, security.ErrUnauthenticated, security.ErrMechanism, security.ErrState}},
 	{wire.CodeUnavailable, []error{security.ErrQuota}},
 	{wire.CodeTimedOut, []error{broker.ErrReplicationTimedOut, context.DeadlineExceeded, context.Canceled}},
-	{wire.CodeUnavailable, []error{broker.ErrOffsetNotAvailable, broker.ErrControlPlane, broker.ErrNoProducerIDs}},
+	{wire.CodeUnavailable, []error{broker.ErrOffsetNotAvailable, broker.ErrControlPlane, broker.ErrNoProducerIDs, broker.ErrUnverified, txn.ErrConcurrent, group.ErrUnstableOffset}},
 }
 
 func codeOf(err error) wire.Code {
@@ -66,7 +69,7 @@ func codeOf(err error) wire.Code {
 	return wire.CodeUnknown
 }
 
-var errNoTransactions = fmt.Errorf("%w: transactions", wire.CodeUnsupported)
+var errUnknownVariant = fmt.Errorf("%w: isolation level or coordinator type", wire.CodeUnsupported)
 
 const messageBytesMax = 512
 

@@ -12,10 +12,14 @@ import (
 )
 
 func (c *call) findCoordinator(ctx context.Context, request *wire.FindCoordinator) (wire.Message, error) {
-	if request.Type != 0 {
-		return nil, errNoTransactions
+	if request.Type > wire.TransactionCoordinator {
+		return nil, errUnknownVariant
 	}
-	b, err := c.broker.FindGroupCoordinator(ctx, request.Key)
+	find := c.broker.FindGroupCoordinator
+	if request.Type == wire.TransactionCoordinator {
+		find = c.broker.FindTransactionCoordinator
+	}
+	b, err := find(ctx, request.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +68,12 @@ func topicName(image *meta.Image, p wire.Partition) (string, error) {
 }
 
 func (c *call) commit(ctx context.Context, request *wire.GroupOffsets) (wire.Message, error) {
+	return c.commitWith(request, func(commit *group.OffsetCommit) (*group.OffsetCommitted, error) {
+		return broker.AskGroup[*group.OffsetCommitted](ctx, c.broker, commit.GroupID, commit)
+	})
+}
+
+func (c *call) commitWith(request *wire.GroupOffsets, store func(*group.OffsetCommit) (*group.OffsetCommitted, error)) (wire.Message, error) {
 	image, m := c.broker.Image(), request.Member
 	commit := &group.OffsetCommit{GroupID: m.Group, MemberID: m.ID, Generation: m.Epoch, MemberEpochs: true, ImageIndex: image.Index, RetentionMillis: -1}
 	for _, p := range request.Positions {
@@ -71,7 +81,7 @@ func (c *call) commit(ctx context.Context, request *wire.GroupOffsets) (wire.Mes
 		commit.Topics = append(commit.Topics, group.OffsetCommitTopic{Topic: name, ID: p.Partition.Topic,
 			Partitions: []group.OffsetCommitPartition{{Partition: p.Partition.Number, Offset: p.Offset, LeaderEpoch: -1, Err: err}}})
 	}
-	result, err := broker.AskGroup[*group.OffsetCommitted](ctx, c.broker, m.Group, commit)
+	result, err := store(commit)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +93,7 @@ func (c *call) commit(ctx context.Context, request *wire.GroupOffsets) (wire.Mes
 
 func (c *call) committed(ctx context.Context, request *wire.GroupOffsets) (wire.Message, error) {
 	image := c.broker.Image()
-	fetch := &group.OffsetFetchGroup{GroupID: request.Member.Group, MemberEpoch: -1}
+	fetch := &group.OffsetFetchGroup{GroupID: request.Member.Group, MemberEpoch: -1, RequireStable: true}
 	for _, p := range request.Positions {
 		name, err := topicName(image, p.Partition)
 		fetch.Topics = append(fetch.Topics, group.OffsetFetchTopic{Topic: name, ID: p.Partition.Topic,

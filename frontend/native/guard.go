@@ -45,6 +45,13 @@ func (c *call) authorize(request wire.Message) error {
 		return s.Check(meta.OpDescribe, meta.ACLGroup, q.Key)
 	case *wire.Heartbeat:
 		return s.CheckSubscription(q.Member.Group, q.Topics)
+	case *wire.EndTxn:
+		return s.Check(meta.OpWrite, meta.ACLTransactionalID, q.TransactionalID)
+	case *wire.TxnCommit:
+		if err := s.Check(meta.OpWrite, meta.ACLTransactionalID, q.TransactionalID); err != nil {
+			return err
+		}
+		return c.checkOffsets(meta.OpRead, &q.Offsets)
 	case *wire.GroupOffsets:
 		if c.header.Kind == wire.KindCommitted {
 			return c.checkOffsets(meta.OpDescribe, q)

@@ -52,13 +52,12 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 	p := s.broker.NewProduce()
 	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
 	p.Timeout = requestTimeout
+	p.TransactionalID, p.AddPartitions = []byte(c.request.TransactionalID), true
 	part := p.Add()
 	part.Partition, part.Records = c.request.Partition.Number, c.request.Batch
 	switch {
 	case p.Acks != broker.AcksAll && p.Acks != broker.AcksLeader:
 		part.Err = fmt.Errorf("%w: acks must be -1 or 1", wire.CodeInvalidRequest)
-	case c.request.TransactionalID != "":
-		part.Err = errNoTransactions
 	default:
 		part.Topic, part.Err = s.writableTopic(&c.request)
 	}
@@ -77,7 +76,7 @@ func (c *produceCall) respond(p *broker.Produce) {
 
 func (c *call) initProducer(ctx context.Context, request *wire.InitProducer) (wire.Message, error) {
 	if request.TransactionalID != "" {
-		return nil, errNoTransactions
+		return c.initTransactions(ctx, request)
 	}
 	id, err := c.broker.InitProducerID(ctx)
 	return &wire.Producer{ID: id}, err

@@ -33,6 +33,9 @@ func (r *recordsPush) encode(sub *subscription) (bytes int) {
 			continue
 		}
 		r.section = wire.Section{Index: sub.cursorOfPart(i).index, Code: codeOf(part.Err), HighWatermark: part.HighWatermark, Bytes: int32(part.Bytes)}
+		for _, a := range part.Aborted {
+			r.section.Aborted = append(r.section.Aborted, wire.Aborted{ProducerID: a.ProducerID, FirstOffset: a.First})
+		}
 		start := len(r.encoded)
 		r.encoded = r.codec.Append(r.encoded, &r.section)
 		r.parts = append(r.parts, r.encoded[start:])

@@ -30,6 +30,8 @@ type subscription struct {
 	cursors []cursor
 	counted int64 // against subscribedMax
 	rotate  int   // the cursor that is read first, so that a busy partition cannot starve the others
+
+	readCommitted bool
 }
 
 type cursor struct {
@@ -72,8 +74,8 @@ func (s *session) subscribe(h wire.Header, body []byte) error {
 }
 
 func (p *Protocol) newSubscription(id uint32, request *wire.Subscribe) (*subscription, error) {
-	if request.Isolation != 0 {
-		return nil, errNoTransactions
+	if request.Isolation > wire.ReadCommitted {
+		return nil, errUnknownVariant
 	}
 	counted := int64(max(len(request.Positions)-subscribedFree, 0))
 	if p.subscribed.Add(counted) > subscribedMax && counted > 0 {
@@ -81,6 +83,7 @@ func (p *Protocol) newSubscription(id uint32, request *wire.Subscribe) (*subscri
 		return nil, fmt.Errorf("%w: more than %d subscribed partitions", wire.CodeUnavailable, subscribedMax)
 	}
 	sub := &subscription{id: id, credit: int64(request.Credit), counted: counted, cursors: make([]cursor, len(request.Positions))}
+	sub.readCommitted = request.Isolation == wire.ReadCommitted
 	for i, position := range request.Positions {
 		sub.cursors[i] = cursor{position, int32(i)}
 	}
@@ -148,7 +151,7 @@ func (t *stream) advance() {
 func (t *stream) newFetch(sub *subscription) *broker.Fetch {
 	b := t.session.broker
 	f := b.NewFetch()
-	f.SkipRemoved = true
+	f.SkipRemoved, f.ReadCommitted = true, sub.readCommitted
 	f.BytesMin, f.BytesMax, f.Wait, f.Done = 1, int(min(sub.credit, pushBytesMax)), fetchWait, t.done
 	f.BytesMax = t.session.security.FetchBytesMax(t.session.clientID, f.BytesMax)
 	for i := range sub.cursors {

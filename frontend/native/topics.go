@@ -84,13 +84,13 @@ func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire
 }
 
 func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire.Message, error) {
-	if request.Isolation != 0 {
-		return nil, errNoTransactions
+	if request.Isolation > wire.ReadCommitted {
+		return nil, errUnknownVariant
 	}
 	ctx = c.broker.ShareConfirmation(ctx)
 	for i := range request.Positions {
 		p := &request.Positions[i]
-		offset, err := c.listOffset(ctx, p.Partition, p.Offset)
+		offset, err := c.listOffset(ctx, p.Partition, p.Offset, request.Isolation)
 		p.Offset, p.Code = offset, codeOf(err)
 	}
 	return &wire.Positions{Positions: request.Positions}, nil
@@ -98,16 +98,20 @@ func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire
 
 // listOffset returns the end offset if no record is as recent as timestamp. It reads the end first, so
 // that a record appended during the search is not skipped.
-func (c *call) listOffset(ctx context.Context, p wire.Partition, timestamp int64) (int64, error) {
+func (c *call) listOffset(ctx context.Context, p wire.Partition, timestamp int64, isolation uint8) (int64, error) {
 	topic, err := c.topicFor(meta.OpDescribe, p.Topic)
 	if err != nil {
 		return -1, err
 	}
-	end, err := c.broker.ListOffset(ctx, topic, p.Number, broker.LeaderEpochAny, broker.TimestampLatest)
+	list := c.broker.ListOffset
+	if isolation == wire.ReadCommitted {
+		list = c.broker.ListStableOffset
+	}
+	end, err := list(ctx, topic, p.Number, broker.LeaderEpochAny, broker.TimestampLatest)
 	if err != nil || timestamp == broker.TimestampLatest {
 		return end.Offset, err
 	}
-	found, err := c.broker.ListOffset(ctx, topic, p.Number, broker.LeaderEpochAny, timestamp)
+	found, err := list(ctx, topic, p.Number, broker.LeaderEpochAny, timestamp)
 	if found.Offset < 0 {
 		found = end
 	}

@@ -25,6 +25,7 @@ const (
 	CodeOutOfOrderSequence Code = 45
 	CodeDuplicateSequence  Code = 46
 	CodeProducerFenced     Code = 47
+	CodeInvalidTxnState    Code = 48
 	CodeStorage            Code = 56
 	CodeAuthentication     Code = 58
 	CodeInvalidRecord      Code = 87
@@ -56,6 +57,7 @@ var codes = map[Code]struct {
 	CodeOutOfOrderSequence: {"out of order sequence number", false},
 	CodeDuplicateSequence:  {"duplicate sequence number", false},
 	CodeProducerFenced:     {"producer epoch is fenced", false},
+	CodeInvalidTxnState:    {"invalid transaction state", false},
 	CodeStorage:            {"storage error", true},
 	CodeInvalidRecord:      {"invalid record", false},
 	CodeUnknownTopicID:     {"topic or partition not known to this broker", true},

@@ -47,6 +47,8 @@ const (
 	KindHeartbeat
 	KindCommit
 	KindCommitted
+	KindTxnCommit
+	KindEndTxn
 )
 
 // Header starts every frame.

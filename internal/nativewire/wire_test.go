@@ -24,6 +24,7 @@ var vectors = []Message{
 	&Subscribe{0, 4096, positions}, &Credit{4096}, &Section{1, 0, 43, []Aborted{}, 70},
 	&FindCoordinator{0, "g"}, &Heartbeat{member, 1000, []string{"t"}, []Partition{partition}},
 	&Assignment{3, 5000, []Partition{partition}}, &GroupOffsets{member, positions},
+	&TxnCommit{Transaction{"x", Producer{5, 1}}, GroupOffsets{member, []Position{}}}, &EndTxn{Transaction{"x", Producer{5, 1}}, 1},
 }
 
 func blank(m Message) Message { return reflect.New(reflect.TypeOf(m).Elem()).Interface().(Message) }

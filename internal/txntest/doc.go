@@ -1,0 +1,2 @@
+// Package txntest tests and benchmarks transactions against broker processes.
+package txntest
