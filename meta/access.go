@@ -84,10 +84,11 @@ func (a *Access) Quota(entity QuotaEntity, key string) float64 {
 
 // AlterAccess changes ACLs, users and quotas atomically. Its result is Applied.
 type AlterAccess struct {
-	AddACLs, RemoveACLs []ACL
-	Credentials         []Credential // zero Iterations deletes
-	Quotas              []Quota      // a zero Value deletes
-	DecoyKey            Secret       // used if there is none yet
+	AddACLs     []ACL        `json:"add_acls"`
+	RemoveACLs  []ACL        `json:"remove_acls"`
+	Credentials []Credential // zero Iterations deletes
+	Quotas      []Quota      // a zero Value deletes
+	DecoyKey    Secret       // used if there is none yet
 	// Bootstrap makes the command do nothing if a user was ever created.
 	Bootstrap bool
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/twmb/franz-go/pkg/kbin"
-
 	"ringlog/broker"
 	"ringlog/internal/security"
 	"ringlog/meta"
@@ -28,12 +26,7 @@ func (c *produceCall) guard(body []byte) {
 	if s.Charge(security.ProduceRate, c.clientID, len(body)); !s.Enforcing() {
 		return
 	}
-	var transactionalID string
-	if b := (kbin.Reader{Src: body}); c.flexible {
-		transactionalID = orEmpty(b.CompactNullableString())
-	} else if c.version >= produceVersionMin {
-		transactionalID = orEmpty(b.NullableString())
-	}
+	transactionalID := string(c.produce.TransactionalID)
 	for i := range c.topics {
 		parts := c.produce.Parts[c.topics[i].start:c.topics[i].end]
 		if len(parts) == 0 {
