@@ -8,7 +8,8 @@ import (
 	"ringlog/internal/ringlogtest"
 )
 
-func TestCommandsOnASecureCluster(t *testing.T) {
+func TestUserACLAndQuotaCommands(t *testing.T) {
+	t.Parallel()
 	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: t.TempDir(), Nodes: 2, BasePort: ringlogtest.ClusterPorts(t), Secure: true})
 	if err == nil {
 		err = cluster.Start(t.Context())

@@ -176,18 +176,17 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindMetadata, &wire.MetadataRequest{}, rights{topic: meta.OpDescribe}, 27},
 		{wire.KindCreateTopic, &wire.CreateTopic{}, rights{topic: meta.OpCreate}, 0},
 		{wire.KindInitProducer, &wire.InitProducer{}, rights{txn: meta.OpWrite}, 0},
-		{wire.KindProduce, &wire.Produce{}, rights{topic: meta.OpWrite}, 0},
+		{wire.KindProduce, &wire.Produce{}, rights{topic: meta.OpWrite, txn: meta.OpWrite}, 0},
 		{wire.KindListOffsets, &wire.ListOffsets{}, rights{topic: meta.OpDescribe}, 2},
 		{wire.KindSubscribe, &wire.Subscribe{Credit: 1}, rights{topic: meta.OpRead}, 18},
 		{wire.KindFindCoordinator, &wire.FindCoordinator{}, rights{group: meta.OpDescribe}, 0},
 		{wire.KindHeartbeat, &wire.Heartbeat{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
 		{wire.KindCommit, &wire.GroupOffsets{}, rights{group: meta.OpRead, topic: meta.OpRead}, 0},
+		{wire.KindEndTxn, &wire.EndTxn{}, rights{txn: meta.OpWrite}, 0},
+		{wire.KindTxnCommit, &wire.TxnCommit{}, rights{txn: meta.OpWrite, group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindCommitted, &wire.GroupOffsets{}, rights{group: meta.OpDescribe, topic: meta.OpDescribe}, 0},
 	} {
 		f.fill(reflect.ValueOf(row.request).Elem(), "")
-		if produce, ok := row.request.(*wire.Produce); ok {
-			produce.TransactionalID = ""
-		}
 		if h, _ := f.nativeCall(clientauth.Config{TLS: f.tls()}, row.kind, row.request); h.Code != wire.CodeAuthentication {
 			t.Errorf("kind %d before authentication: code %d", row.kind, h.Code)
 		}
