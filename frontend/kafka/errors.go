@@ -130,6 +130,7 @@ var codes = []struct {
 	{broker.ErrCorruptLog, kerr.CorruptMessage},
 	{broker.ErrStorage, kerr.KafkaStorageError},
 	{broker.ErrUnreadable, kerr.KafkaStorageError},
+	{meta.ErrStaleRemoteLog, kerr.NotLeaderForPartition},
 
 	// Fetch and offsets.
 	{broker.ErrOffsetOutOfRange, kerr.OffsetOutOfRange},
