@@ -127,6 +127,7 @@ func TestEveryKafkaAPI(t *testing.T) {
 					if key == kmsg.Produce && version < 3 || key == kmsg.DescribeLogDirs && version < 3 { // unsupported; no error field
 						continue
 					}
+					wantDenied := wantDenied || key == kmsg.AddPartitionsToTxn && version >= 4 // needs ClusterAction
 					if text := responseText(alice, f.request(key, version)); denial.MatchString(text) != wantDenied {
 						t.Errorf("%s v%d with %v: %s", key.Name(), version, granted, text)
 					}
