@@ -39,6 +39,7 @@ counts orphans: unused objects that the leader has yet to delete.`,
 		RunE:    app.runs(app.tierVerify),
 	})
 	for _, sub := range command.Commands() {
+		app.securityFlags(sub)
 		app.adminFlag(sub)
 		sub.Flag("admin").Usage = "`address` of any broker's admin API, or set RINGLOG_ADMIN"
 	}
