@@ -1,7 +1,6 @@
 package security
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,7 +19,7 @@ import (
 )
 
 const (
-	signatureAlgorithms = "RS256,RS384,RS512,PS256,PS384,PS512,ES256,ES384,ES512,EdDSA"
+	signatureAlgorithms = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
 	keySetBytesMax      = 1 << 20
 	keySetTimeout       = 5 * time.Second
 	keySetRetry         = 5 * time.Second
@@ -52,7 +51,7 @@ func newTokenVerifier(s scope) (*tokenVerifier, error) {
 	if v.source == nil || v.source.Scheme == "" || v.expected.Issuer == "" || len(v.expected.AnyAudience) == 0 {
 		return nil, fmt.Errorf("OAUTHBEARER needs %s, %s and %s", oauthKeys, oauthIssuer, oauthAudience)
 	}
-	for _, name := range split(cmp.Or(s.get(oauthAlgorithms), signatureAlgorithms), ",") {
+	for _, name := range split(s.get(oauthAlgorithms), ",") {
 		if !slices.Contains(split(signatureAlgorithms, ","), name) {
 			return nil, fmt.Errorf("%s: %q is not one of %s", oauthAlgorithms, name, signatureAlgorithms)
 		}

@@ -76,7 +76,7 @@ var Definitions = []Definition{
 	{oauthAudience, "", "Audiences, one of which a token must have.", ""},
 	{oauthSubject, "sub", "Claim that holds the user name.", ""},
 	{oauthSkew, "30", "Tolerance for the times in a token.", ""},
-	{oauthAlgorithms, "", "Allowed signature algorithms; by default all RSA, ECDSA and EdDSA ones.", ""},
+	{oauthAlgorithms, signatureAlgorithms, "Allowed signature algorithms.", ""},
 }
 
 // Settings holds values by normalized name. Some are secrets.
