@@ -42,11 +42,22 @@ func (b *Broker) startTransactions() {
 
 // applyTransactions follows the leadership of the transaction state topic.
 func (b *Broker) applyTransactions(delta *meta.Delta, image *meta.Image) {
+	if checkTransactionsTopic(image) != nil {
+		return
+	}
 	b.leadCoordinators(b.txns.runtime, meta.TransactionsTopic, delta)
 	for topic, ok := image.Topic(meta.TransactionsTopic); ok && int(b.txns.senders) < len(topic.Partitions); b.txns.senders++ {
 		partition := b.txns.senders
 		b.txns.running.Go(func() { b.sendMarkers(partition) })
 	}
+}
+
+// checkTransactionsTopic protects a user's topic that was created before its name was reserved.
+func checkTransactionsTopic(image *meta.Image) error {
+	if topic, ok := image.Topic(meta.TransactionsTopic); ok && !topic.Internal {
+		return fmt.Errorf("%w: %s is an ordinary topic; delete it to use transactions", meta.ErrInvalidRequest, topic.Name)
+	}
+	return nil
 }
 
 // stop waits for all transactional work. REQUIRES: the broker is closing and the checkers are idle.
@@ -59,6 +70,9 @@ func (t *transactions) stop() {
 
 // FindTransactionCoordinator returns the coordinator of a transactional id. The first call creates the state topic.
 func (b *Broker) FindTransactionCoordinator(ctx context.Context, id string) (*meta.Broker, error) {
+	if err := checkTransactionsTopic(b.Image()); err != nil {
+		return nil, err
+	}
 	return b.findCoordinator(ctx, meta.TransactionsTopic, id)
 }
 

@@ -95,7 +95,7 @@ func expectExactSequence(t *testing.T, backlog int, program func(brokers string)
 				t.Fatalf("no output after %d records", next-1)
 			}
 		}
-		t.Logf("%d records are exact", next-1)
+		t.Logf("%s: %d records are exact", time.Now().Format(time.TimeOnly), next-1)
 	}
 	for _, node := range cluster.Nodes {
 		kill := launch(t, arguments)
@@ -110,6 +110,9 @@ func expectExactSequence(t *testing.T, backlog int, program func(brokers string)
 			t.Fatal(err)
 		}
 	}
+	launch(t, arguments)
+	verify()
+	verify() // the first may see only output from before the kill
 }
 
 // launch starts a client's program and returns a function that kills it.

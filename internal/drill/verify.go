@@ -55,7 +55,7 @@ func (r *Run) verify(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 	r.close() // kills the nodes: in-sync replicas must have everything on disk already
-	if err := r.compareReplicas(ctx, ends); err != nil {
+	if err := r.compareReplicas(ctx, ends, r.comparedKeys(final)); err != nil {
 		return Report{}, err
 	}
 	result := r.history.Check(final)
@@ -128,14 +128,26 @@ func (r *Run) awaitReaders(unread []history.Record) {
 	})
 }
 
+// comparedKeys selects the records that compaction keeps on every replica: no fillers, markers or aborted records.
+func (r *Run) comparedKeys(final []history.Record) func(key string) bool {
+	if !r.options.Compact || !r.options.Transactions {
+		return func(key string) bool { return key != fillerKey }
+	}
+	committed := map[string]bool{}
+	for _, record := range final {
+		committed[fmt.Sprint(record.ID)] = true
+	}
+	return func(key string) bool { return committed[key] }
+}
+
 // compareReplicas reads the stopped nodes' files and flags partitions without enough identical copies.
-func (r *Run) compareReplicas(ctx context.Context, ends map[int32]int64) error {
+func (r *Run) compareReplicas(ctx context.Context, ends map[int32]int64, compared func(key string) bool) error {
 	copies := map[int32]map[digest][]int32{}
 	for partition := range ends {
 		copies[partition] = map[digest][]int32{}
 	}
 	for _, node := range r.Nodes {
-		digests, err := r.digests(ctx, node, ends)
+		digests, err := r.digests(ctx, node, ends, compared)
 		if err != nil {
 			return fmt.Errorf("reading the files of node %d: %w", node.ID, err)
 		}
@@ -171,7 +183,7 @@ type dumped struct {
 }
 
 // digests covers batches, or tracked records where each replica compacts by its own schedule.
-func (r *Run) digests(ctx context.Context, node *devcluster.Node, ends map[int32]int64) (map[int32]digest, error) {
+func (r *Run) digests(ctx context.Context, node *devcluster.Node, ends map[int32]int64, compared func(key string) bool) (map[int32]digest, error) {
 	var stderr bytes.Buffer
 	command := exec.CommandContext(ctx, r.options.Cluster.Binary, "dump", Topic, "--json", "--data-dir", node.DataDir, fmt.Sprint("--records=", r.options.Compact))
 	command.Stderr = &stderr
@@ -190,7 +202,7 @@ func (r *Run) digests(ctx context.Context, node *devcluster.Node, ends map[int32
 		if err != nil {
 			return nil, err
 		}
-		if d := digests[entry.Partition]; entry.Key != fillerKey && max(entry.Offset, entry.BaseOffset) < ends[entry.Partition] {
+		if d := digests[entry.Partition]; compared(entry.Key) && max(entry.Offset, entry.BaseOffset) < ends[entry.Partition] {
 			digests[entry.Partition] = digest{d.entries + 1, crc32.Update(d.sum, crc32.IEEETable, fmt.Append(nil, entry))}
 		}
 	}

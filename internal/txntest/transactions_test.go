@@ -48,7 +48,7 @@ func TestOperatorFindsAndAbortsTransaction(t *testing.T) {
 	r.transact(stuck, "first", kgo.TryCommit)
 	r.expect("first")
 	r.run("consume out --group billing --count 1")
-	if got := r.run("lag billing --json"); regexp.MustCompile(`"records": ?[1-9]`).MatchString(got) || !strings.Contains(got, `"records"`) {
+	if got := r.run("lag billing --json"); !strings.Contains(got, `"lag": 0,`) {
 		t.Errorf("a marker counts as lag: %s", got)
 	}
 	r.begin(stuck, "never")

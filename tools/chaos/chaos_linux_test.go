@@ -22,7 +22,7 @@ var (
 	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
 	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,")+"flip,network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign")
-	transactionsFlag = flag.Bool("transactions", false, "add a transactional producer")
+	transactionsFlag = flag.Bool("transactions", true, "add a transactional producer")
 	settingsFlag     = flag.String("set", "", "more broker settings as name=value, separated by spaces")
 	compactFlag      = flag.Bool("compact", false, "use a compacted topic")
 )
