@@ -14,7 +14,7 @@ func abortedIn(part *engine.ReadPart) ([]engine.AbortedTxn, error) {
 	}
 	end, _, err := visitAll(part.Batches[len(part.Batches)-1:], part.Offset, func(record.Batch) (bool, error) { return true, nil })
 	if err != nil {
-		return nil, err
+		end = part.Frontiers.Stable // end only narrows the search
 	}
 	aborted := part.Log.Aborted(nil, part.Offset, end)
 	if part.Log.Frontiers().Start > part.Offset { // retention has overtaken the read and pruned the index

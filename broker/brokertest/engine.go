@@ -142,7 +142,7 @@ func (e *Engine) gatherLocked(read *engine.Read) (enough bool) {
 }
 
 func (l *log) frontiers() engine.Frontiers {
-	return engine.Frontiers{Start: l.start, HighWatermark: l.next, Durable: l.next, Written: l.next, Next: l.next}
+	return engine.Frontiers{Start: l.start, HighWatermark: l.next, Durable: l.next, Written: l.next, Next: l.next, Stable: l.next}
 }
 
 // Log implements engine.API.
