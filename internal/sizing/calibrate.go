@@ -97,7 +97,7 @@ func Calibrate(runs lab.Runs) ([]Assignment, error) {
 			stored, written = stored+produced*copies, written+disk
 			values["write_amplification"] = max(1, written/stored)
 		}
-		if run.Workload.Rate == 0 { // only an unthrottled run bounds the disk's speed
+		if run.Workload.Rate == 0 && run.Seconds >= 1 { // a throttled or very short run does not show the disk's speed
 			values["disk_throughput"] = max(values["disk_throughput"], max(disk, produced)/run.Seconds)
 		}
 		if cpu > 0 {

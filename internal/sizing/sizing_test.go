@@ -168,3 +168,13 @@ func TestCalibrateRecoversCosts(t *testing.T) {
 	expect(t, planOf(t, "", measured...),
 		"cpu_produce=3.00 cpu_replicate=2.00 cpu_consume=1.00 write_amplification=2.00 record_overhead=10 disk_throughput=600e6")
 }
+
+func TestShortRunDoesNotLimitTheDisk(t *testing.T) {
+	var run lab.Result
+	run.Seconds, run.Produce.Totals = 0.05, lab.Totals{Records: 2000, Bytes: 2e6, BatchBytes: 2e6}
+	measured, err := Calibrate(lab.Runs{run})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, planOf(t, "", measured...), "disk_throughput=1.000e9")
+}
