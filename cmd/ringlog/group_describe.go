@@ -88,6 +88,7 @@ member failures.`,
 			if err != nil {
 				return err
 			}
+			app.discountMarkers(ctx, reports)
 			watched := app.watchedGroups(ctx, admin)
 			for i := range reports {
 				if reports[i].Watched = watched.byID[reports[i].Group]; reports[i].Watched != nil {

@@ -28,7 +28,7 @@ func initProducerID(ctx context.Context, c *call, asked *kmsg.InitProducerIDRequ
 			answer.ErrorCode = c.failed(fmt.Errorf("%w: producer id and epoch must be given together", errInvalidRequest))
 			return
 		}
-		next, err := c.session.protocol.broker.InitTransactions(ctx, txn.Init{ID: *asked.TransactionalID, TimeoutMillis: asked.TransactionTimeoutMillis, Producer: current})
+		next, err := c.session.protocol.broker.InitTransactions(ctx, txn.Init{AbortOnly: abortOnly(&asked.UnknownTags), ID: *asked.TransactionalID, TimeoutMillis: asked.TransactionTimeoutMillis, Producer: current})
 		answer.ProducerID, answer.ProducerEpoch, answer.ErrorCode = next.ID, next.Epoch, c.failed(c.fencedFrom(4, err))
 		return
 	}
@@ -38,4 +38,9 @@ func initProducerID(ctx context.Context, c *call, asked *kmsg.InitProducerIDRequ
 		return
 	}
 	answer.ProducerID, answer.ProducerEpoch = id, 0
+}
+
+func abortOnly(tags *kmsg.Tags) (found bool) {
+	tags.Each(func(tag uint32, _ []byte) { found = found || tag == txn.AbortOnlyTag })
+	return found
 }

@@ -94,7 +94,7 @@ func TestTheDocumentationHasEveryRow(t *testing.T) {
 		if len(cells) != 5 || strings.Trim(cells[0], " 0123456789") != "" {
 			continue
 		}
-		if test := strings.TrimSpace(cells[3]); strings.HasPrefix(test, "waits for ") {
+		if test := strings.TrimSpace(cells[3]); strings.HasPrefix(test, "waits for ") || strings.HasPrefix(test, "see `") {
 			continue
 		}
 		documented = append(documented, fmt.Sprintf("%s: %s: %s", strings.TrimSpace(cells[0]), strings.TrimSpace(cells[3]), strings.TrimSpace(cells[4])))

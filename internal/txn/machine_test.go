@@ -22,7 +22,7 @@ var orders = []Partition{{"orders", 1}}
 func newRig(t *testing.T, epoch int16) (*rig, Producer) {
 	r, p := &rig{T: t, results: []*Result{nil}}, Producer{7, epoch}
 	r.reload()
-	r.expect(&Init{"a", 5000, NoProducer, &p.ID}, Result{Producer: Producer{ID: 7}})
+	r.expect(&Init{"a", 5000, NoProducer, &p.ID, false}, Result{Producer: Producer{ID: 7}})
 	r.machine.entries["a"].Producer = p
 	r.expect(&Add{"a", p, orders, false}, Result{Serial: 1})
 	return r, p
@@ -80,10 +80,10 @@ func TestRejectionsChangeNothing(t *testing.T) {
 	r, p := newRig(t, 3)
 	r.full = true
 	for request, err := range map[Request]error{
-		&Init{"", 1, NoProducer, nil}:                  ErrInvalidID,
-		&Init{"a", 5001, NoProducer, nil}:              ErrInvalidTimeout,
-		&Init{"a", 1, Producer{7, 2}, nil}:             ErrFenced,
-		&Init{"b", 1, NoProducer, nil}:                 ErrFull,
+		&Init{"", 1, NoProducer, nil, false}:           ErrInvalidID,
+		&Init{"a", 5001, NoProducer, nil, false}:       ErrInvalidTimeout,
+		&Init{"a", 1, Producer{7, 2}, nil, false}:      ErrFenced,
+		&Init{"b", 1, NoProducer, nil, false}:          ErrFull,
 		&Add{"b", p, orders, false}:                    ErrProducerMapping,
 		&Add{"a", Producer{8, 3}, orders, false}:       ErrProducerMapping,
 		&Add{"a", p, []Partition{{"orders", 2}}, true}: ErrInvalidState,
@@ -127,16 +127,16 @@ func TestTimeoutFencesButAllowsRecovery(t *testing.T) {
 		r.reload()
 		r.complete(Marker{Producer{7, epoch + 1}, 1, false})
 		r.expect(&End{"a", p, true, true, nil}, Result{Err: ErrFenced})
-		r.expect(&Init{"a", 5000, p, new(int64(8))}, Result{Producer: next})
-		r.expect(&Init{"a", 5000, p, nil}, Result{Producer: next})
+		r.expect(&Init{"a", 5000, p, new(int64(8)), false}, Result{Producer: next})
+		r.expect(&Init{"a", 5000, p, nil, false}, Result{Producer: next})
 	}
 }
 
 func TestNewInstanceFencesAndIdleIDExpires(t *testing.T) {
 	r, p := newRig(t, 3)
-	successor := r.send(&Init{"a", 5000, NoProducer, nil})
+	successor := r.send(&Init{"a", 5000, NoProducer, nil, false})
 	r.complete(Marker{Producer{7, 4}, 1, false})
-	r.expect(&Init{"a", 5000, p, nil}, Result{Err: ErrFenced})
+	r.expect(&Init{"a", 5000, p, nil, false}, Result{Err: ErrFenced})
 	r.advance(60_000)
 	r.reload()
 	r.expect(&Describe{"a"}, Result{Err: ErrUnknownID})

@@ -20,7 +20,12 @@ type Init struct {
 	Producer Producer
 	// Fresh is an unused producer id, or nil.
 	Fresh *int64
+	// AbortOnly fails if the producer has ended its transaction itself.
+	AbortOnly bool
 }
+
+// AbortOnlyTag is the empty tagged field of InitProducerId that sets Init.AbortOnly. Other brokers ignore it.
+const AbortOnlyTag = 10_000
 
 func (r *Init) step(m *Machine, c call) {
 	e := m.entries[r.ID]
@@ -29,6 +34,8 @@ func (r *Init) step(m *Machine, c call) {
 		c.reject(ErrInvalidID)
 	case r.TimeoutMillis <= 0 || int64(r.TimeoutMillis) > m.config.TimeoutMaxMillis:
 		c.reject(ErrInvalidTimeout)
+	case r.AbortOnly && (e == nil || e.State != Ongoing && !e.forced):
+		c.reject(ErrInvalidState)
 	case e == nil && c.Full:
 		c.effects.Event("transaction memory limit reached: new transactional ids are rejected", "setting", "ringlog.transactions.max.bytes")
 		c.reject(ErrFull)

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/txn"
 )
 
 // describedAtOnce keeps requests small.
@@ -141,9 +143,13 @@ func Abort(ctx context.Context, client *kgo.Client, id string) (Transaction, err
 		return Transaction{}, fmt.Errorf("transactional id %q has no transaction to abort: its state is %s", id, d.State)
 	}
 	request := kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: d.TimeoutMillis, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch}
+	request.UnknownTags.Set(txn.AbortOnlyTag, nil)
 	response, err := request.RequestWith(ctx, client)
 	if err == nil {
 		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if errors.Is(err, kerr.InvalidTxnState) || errors.Is(err, kerr.ProducerFenced) {
+		return Transaction{}, fmt.Errorf("the transaction of %q has already ended and may have committed", id)
 	}
 	if err != nil && !errors.Is(err, kerr.ConcurrentTransactions) { // decided, with markers still to be written
 		return Transaction{}, fmt.Errorf("aborting the transaction of %q: %w", id, err)
