@@ -56,6 +56,7 @@ type Tier struct {
 	catalogues cache[catalogue]
 	indexes    cache[index]
 	blocks     cache[[]byte]
+	probing    sync.Mutex
 
 	uploads, downloads throttle
 	failures, corrupt  atomic.Int64
@@ -74,19 +75,24 @@ func New(ctx context.Context, o Options) *Tier {
 	return t
 }
 
-// Probe checks that the store accepts each kind of request.
+// Probe checks that the store accepts each kind of request. It also deletes the objects
+// that interrupted probes of this broker left behind.
 func (t *Tier) Probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	store, key := t.options.Store, fmt.Sprintf("%s/probe-%x", t.options.ClusterID, rand.Uint64())
-	if _, err := store.List(ctx, key+"/"); err != nil {
+	t.probing.Lock()
+	defer t.probing.Unlock()
+	store, prefix := t.options.Store, fmt.Sprintf("%s/probe-%d/", t.options.ClusterID, t.options.NodeID)
+	leftovers, err := store.List(ctx, prefix)
+	if err != nil {
 		return err
 	}
+	key := fmt.Sprintf("%s%x", prefix, rand.Uint64())
 	if err := store.Put(ctx, key, strings.NewReader(frameMagic)); err != nil {
 		return err
 	}
 	readErr := store.ReadAt(ctx, key, make([]byte, len(frameMagic)), 0)
-	if err := store.Delete(ctx, objstore.Object{Key: key}); err != nil {
+	if err := t.deleteAll(ctx, append(leftovers, objstore.Object{Key: key})); err != nil {
 		return err
 	}
 	return readErr

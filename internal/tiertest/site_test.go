@@ -61,11 +61,11 @@ func startSite(t testing.TB, store *store, nodes int, configs ...string) *site {
 		s.brokers, s.adminAPI, s.native = s.cluster.Brokers(), s.cluster.Nodes[0].Admin, s.cluster.Nodes[0].Native
 	}
 	s.admin, s.producer = kadm.NewClient(s.client()), s.client()
-	_, err := s.admin.CreateTopic(ctx, 1, int16(nodes), map[string]*string{"segment.bytes": new("1048576")}, topic)
+	created, err := s.admin.CreateTopic(ctx, 1, int16(nodes), map[string]*string{"segment.bytes": new("1048576")}, topic)
 	check(t, err)
 	metadata, err := s.admin.BrokerMetadata(ctx)
 	check(t, errors.Join(err, s.alter(configs...)))
-	s.objects = metadata.Cluster + "/"
+	s.objects = fmt.Sprintf("%s/%x/", metadata.Cluster, created.ID[:])
 	return s
 }
 
