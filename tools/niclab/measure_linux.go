@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"runtime"
 	"slices"
 
 	"ringlog/internal/devcluster"
@@ -86,14 +87,15 @@ func (e experiment) sweep(ctx context.Context) (all results, err error) {
 
 // calibrate measures the machine without a link limit. Brokers, clients and the
 // kernel share its cores and disk, so all CPU time counts and each broker gets a share.
+// The disk's speed varies from run to run, so it is the mean.
 func (e experiment) calibrate(ctx context.Context, codec string) ([]sizing.Assignment, error) {
 	fmt.Fprintf(os.Stderr, "calibrating RF %d, compression %s\n", len(e.target.PIDs), codec)
 	if err := shape(e.network, calibrationGbps); err != nil {
 		return nil, err
 	}
 	var runs lab.Runs
-	var cores, disk float64
-	for i, readers := range []int{0, 0, 3} {
+	var disk float64
+	for i, readers := range []int{0, 0, 3, 0} {
 		run, err := e.run(ctx, codec, readers, 0)
 		if err != nil {
 			return nil, err
@@ -105,14 +107,14 @@ func (e experiment) calibrate(ctx context.Context, codec string) ([]sizing.Assig
 		for _, broker := range run.Brokers {
 			written += broker.DiskWriteBytes
 		}
-		cores, disk = max(cores, busyCores(run)), max(disk, float64(written)/run.Seconds)
+		disk += float64(written) / run.Seconds
 		run.Brokers[0].CPUSeconds += run.Generator.CPUSeconds + run.OtherCPUSeconds
 		runs = append(runs, run)
 	}
 	inputs, err := sizing.Calibrate(runs)
 	n := float64(len(e.target.PIDs))
 	return slices.Concat(inputs, sizing.Assign("machine", map[string]float64{
-		"cores": cores / n, "disk_throughput": disk / n, "replicas": n, "broker_count": n})), err
+		"cores": float64(runtime.NumCPU()) / n, "disk_throughput": disk / float64(len(runs)) / n, "replicas": n, "broker_count": n})), err
 }
 
 // saturate searches for the highest rate at which consumers keep up. Unthrottled
