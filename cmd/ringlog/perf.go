@@ -106,9 +106,9 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 		if err != nil {
 			return err
 		}
-		farewell := "the records stay in topic %[1]s; to remove them: ringlog topic delete %[1]s\n"
+		farewell := "the test records remain in topic %[1]s; to remove them: ringlog topic delete %[1]s\n"
 		if options.Topic != "" { // it may hold what nobody wants to lose
-			farewell = "the records stay in topic %s with its existing records\n"
+			farewell = "the test records remain in topic %s\n"
 		}
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {

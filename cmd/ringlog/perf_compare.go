@@ -59,10 +59,14 @@ func (c *perfCompare) execute(_ context.Context, paths []string) error {
 	if baseline.Machine() != report.Machine() {
 		comparison.Notes = append(comparison.Notes, "the baseline ran in a different environment: "+baseline.Machine())
 	}
+	failed := slices.ContainsFunc(report.Runs, func(r lab.Result) bool { return r.Error != "" })
 	report.Runs = append(baseline.Runs, report.Runs...)
 	comparison.Notes = append(comparison.Notes, report.Runs.Warnings()...)
 	page := report.Page(chart.Section{Title: "Comparison", Text: comparison.Notes, Tables: []chart.Table{results}})
 	err = errors.Join(lab.Save(c.htmlPath, page.WriteHTML), c.print(comparison, func() { c.printResults(results, comparison.Notes) }))
+	if c.failIfWorse && failed {
+		return errors.Join(err, errors.New("a run of the candidate failed"))
+	}
 	if c.failIfWorse && slices.ContainsFunc(comparison.Differences, func(d lab.Difference) bool { return d.Verdict == lab.Worse || d.Verdict == lab.TooFewRuns }) {
 		return errors.Join(err, errors.New("the candidate is worse, or has too few runs for a verdict"))
 	}

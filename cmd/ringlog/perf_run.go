@@ -122,20 +122,21 @@ func (r *perfRun) load(names []string) (workloads []lab.Workload, err error) {
 	return workloads, nil
 }
 
-func (r *perfRun) runRounds(ctx context.Context, workloads []lab.Workload) (runs lab.Runs, err error) {
+// runRounds continues after a failed run, unless the very first one cannot start.
+func (r *perfRun) runRounds(ctx context.Context, workloads []lab.Workload) (runs lab.Runs, firstErr error) {
 	for round := range r.rounds {
 		for _, workload := range workloads {
 			for _, step := range workload.Steps() {
 				result, err := lab.Run(ctx, step, r.target, func(status string) {
 					fmt.Fprintf(r.errorOutput, "%s, round %d/%d, %s\n", printable(step.Title()), round+1, r.rounds, status)
 				})
-				if runs = append(runs, result); err != nil {
-					return runs, err
+				if runs, firstErr = append(runs, result), cmp.Or(firstErr, err); ctx.Err() != nil || runs[0].Seconds == 0 {
+					return runs, cmp.Or(err, context.Cause(ctx))
 				}
 			}
 		}
 	}
-	return runs, nil
+	return runs, firstErr
 }
 
 func (r *perfRun) printWorkloads(workloads []lab.Workload) {

@@ -49,3 +49,17 @@ func TestPerfRunAndCompare(t *testing.T) {
 		t.Errorf("the page has no percentile plot: %v", err)
 	}
 }
+
+func TestPerfRunContinuesAfterAFailedWorkload(t *testing.T) {
+	t.Parallel()
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
+	path := filepath.Join(t.TempDir(), "report.json")
+	_, complaint, code := s.execute(t, strings.NewReader(""), append(strings.Fields("perf run ping replicated calibrate --warm-up 0s --duration 50ms --out"), path)...)
+	report, err := lab.ReadReport(path)
+	if runs := report.Runs; code == exitOK || len(runs) != 3 || runs[1].Error == "" || runs[2].Error != "" {
+		t.Fatalf("exit code %d, %d runs, %v, %v\n%s", code, len(runs), runs.Warnings(), err, complaint)
+	}
+	_, complaint, _ = s.execute(t, strings.NewReader(""), "perf", "compare", "--fail-if-worse", path, path)
+	requireAll(t, complaint, "a run of the candidate failed")
+}

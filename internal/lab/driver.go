@@ -23,6 +23,11 @@ type Driver interface {
 	Consume(ctx context.Context, job Job) error
 }
 
+// retentionReporter is a Driver that can count the records that retention has deleted from job.Topic.
+type retentionReporter interface {
+	DeletedRecords(ctx context.Context, job Job) (int64, error)
+}
+
 // drivers are the values of a workload's protocol.
 var drivers = map[string]Driver{
 	"raw":    rawDriver{},

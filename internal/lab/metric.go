@@ -82,6 +82,8 @@ var (
 		efficiency, brokerCPU, brokerRSS,
 		{"disk write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskWriteBytes)) }},
 		{"disk read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskReadBytes)) }},
+		{"dirty page cache at the end, MB", neutral, func(r Result) float64 { return r.ofBrokers(measured(float64(r.DirtyBytes) / 1e6)) }},
+		{"records deleted by retention", neutral, func(r Result) float64 { return measured(float64(r.DeletedRecords)) }},
 		{"network MB/s", neutral, func(r Result) float64 { return measured(r.megabytesPerSecond(r.networkBytes())) }},
 		{"generator CPU cores", neutral, func(r Result) float64 { return measured(r.Generator.CPUSeconds / r.Seconds) }},
 		{"generator lateness p50 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p50 }},

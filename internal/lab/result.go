@@ -49,6 +49,10 @@ type Result struct {
 	Sample
 	// Lateness is how late the generator woke up for scheduled sends. Latencies include it.
 	Lateness *perf.Latency `json:"generator_lateness_us,omitempty"`
+	// DeletedRecords were removed by retention, during the warm-up too.
+	DeletedRecords int64 `json:"deleted_records,omitempty"`
+	// DirtyBytes is what the machine's page cache had yet to write when the measurement ended.
+	DirtyBytes int64 `json:"dirty_bytes,omitempty"`
 	// OtherCPUSeconds was used by the rest of the machine, kernel threads included.
 	OtherCPUSeconds float64  `json:"other_cpu_seconds"`
 	Series          []Sample `json:"series"`

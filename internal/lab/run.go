@@ -110,7 +110,25 @@ func (r *run) execute(ctx context.Context) error {
 		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
 	}
 	r.summarise()
+	r.checkRetention(ctx)
 	return context.Cause(ctx)
+}
+
+// checkRetention warns if a run that is long enough to publish never reached the steady state of deleting records.
+func (r *run) checkRetention(ctx context.Context) {
+	reporter, ok := r.job.Driver.(retentionReporter)
+	if !ok || r.job.PartitionRetention() < 0 {
+		return
+	}
+	deleted, err := reporter.DeletedRecords(ctx, r.job)
+	switch {
+	case err != nil:
+		r.result.Notes = append(r.result.Notes, "retention could not be checked: "+err.Error())
+	case deleted == 0 && r.job.Duration.Duration >= publishedDuration:
+		r.result.Notes = append(r.result.Notes, "retention deleted nothing during a run")
+	default:
+		r.result.DeletedRecords = deleted
+	}
 }
 
 // start runs a driver method in the background. Any error but overload fails the run.
@@ -214,6 +232,7 @@ func (r *run) measure(ctx context.Context, phase string, duration time.Duration)
 		r.progress(fmt.Sprintf("%s %v/%v: %v", phase, next, duration, sample.Primary(result.Workload)))
 	}
 	result.Generator = generator.total()
+	result.DirtyBytes = (perf.ProcessFigure("/proc/meminfo", "Dirty:") + perf.ProcessFigure("/proc/meminfo", "Writeback:")) << 10
 	for _, broker := range brokers {
 		result.Brokers = append(result.Brokers, broker.total())
 	}

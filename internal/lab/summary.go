@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"ringlog/internal/chart"
 )
@@ -59,8 +60,13 @@ func (w Workload) Caption() string {
 	if w.RecordBytesMax > w.RecordBytes {
 		size += fmt.Sprint(" to ", w.RecordBytesMax)
 	}
-	return fmt.Sprintf("records %s B, batches %d B, partitions %d, replicas %d, producers %d x %d, groups %d, acks %s, %v after %v warm-up",
-		size, w.BatchBytes, w.Partitions, w.Replicas, w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], w.Duration, w.WarmUp)
+	retention := "off"
+	if w.RetentionBytes > 0 && w.Scanners == 0 {
+		retention = fmt.Sprint(w.RetentionBytes>>20, " MiB")
+	}
+	topic := strings.Join(append([]string{"retention " + retention}, w.TopicConfig...), ", ")
+	return fmt.Sprintf("records %s B, batches %d B, partitions %d, replicas %d, producers %d x %d, groups %d, acks %s, %s, %v after %v warm-up",
+		size, w.BatchBytes, w.Partitions, w.Replicas, w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], topic, w.Duration, w.WarmUp)
 }
 
 // values returns the sorted values of a metric over the successful runs.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -69,6 +70,17 @@ func (kafkaTopics) DeleteTopic(ctx context.Context, job Job) error {
 	defer client.Close()
 	_, err = kadm.NewClient(client).DeleteTopic(ctx, job.Topic)
 	return err
+}
+
+func (kafkaTopics) DeletedRecords(ctx context.Context, job Job) (deleted int64, _ error) {
+	client, err := job.kafkaClient()
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	starts, err := kadm.NewClient(client).ListStartOffsets(ctx, job.Topic)
+	starts.Each(func(o kadm.ListedOffset) { deleted += o.Offset })
+	return deleted, cmp.Or(err, starts.Error())
 }
 
 // endOffsets waits until every partition is served and returns its log end offset.

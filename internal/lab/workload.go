@@ -47,10 +47,13 @@ type Workload struct {
 	PrefillBytes int64 `toml:"prefill_bytes" json:"prefill_bytes"`
 }
 
+// publishedDuration is the default length of a run, and the shortest that is fit to publish.
+const publishedDuration = 30 * time.Second
+
 func defaultWorkload(name string) Workload {
 	return Workload{
-		Name: name, WarmUp: Duration{5 * time.Second}, Duration: Duration{30 * time.Second},
-		Partitions: 4, Replicas: 1, Durability: perf.Durable, RetentionBytes: 8 << 30,
+		Name: name, WarmUp: Duration{5 * time.Second}, Duration: Duration{publishedDuration},
+		Partitions: 4, Replicas: 1, Durability: perf.Durable, RetentionBytes: 4 << 30,
 		Producers: 4, Acks: Acks{-1}, Depth: 5, BatchBytes: 64 << 10, Compression: "none",
 		RecordBytes: 1000, Compressibility: 0.5, Consumers: 1,
 	}

@@ -65,6 +65,18 @@ func (jetStreamDriver) DeleteTopic(ctx context.Context, job lab.Job) error {
 	})
 }
 
+func (jetStreamDriver) DeletedRecords(ctx context.Context, job lab.Job) (deleted int64, err error) {
+	err = eachStream(ctx, &job, func(ctx context.Context, client jetstream.JetStream, name string) error {
+		stream, err := client.Stream(ctx, name)
+		if err == nil {
+			state := stream.CachedInfo().State
+			deleted += int64(state.LastSeq - state.Msgs)
+		}
+		return err
+	})
+	return deleted, err
+}
+
 func (jetStreamDriver) Produce(ctx context.Context, job lab.Job) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -31,6 +32,7 @@ type options struct {
 	dataDir, out        string
 	section             string
 	javaCheck, publish  bool
+	dryRun              bool
 }
 
 // build is a Ringlog binary and its settings.
@@ -44,8 +46,8 @@ func parseFlags() *options {
 	collect := func(list *[]string, name, prefix, usage string) {
 		flag.Func(name, usage, func(value string) error { *list = append(*list, prefix+value); return nil })
 	}
-	flag.StringVar(&o.rows, "rows", "bulk,partitions,latency,connections,ping,read,replicated", "workload files or built-in names: "+strings.Join(lab.Builtins(), ", "))
-	flag.StringVar(&o.systems, "systems", "", "systems to run (default "+defaultSystems+"; with -baseline: ringlog,baseline).\nAvailable: "+strings.Join(systemNames(), ", "))
+	flag.StringVar(&o.rows, "rows", publishedRows, "workload files or built-in names, each with optional systems as in bulk:ringlog+kafka.\nBuilt in: "+strings.Join(lab.Builtins(), ", "))
+	flag.StringVar(&o.systems, "systems", "", "systems for rows that name none (default: those published for the row; with -baseline: ringlog,baseline).\nAvailable: "+strings.Join(systemNames(), ", "))
 	flag.IntVar(&o.rounds, "rounds", 3, "runs per row and system")
 	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the workload's)")
 	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the workload's)")
@@ -65,6 +67,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.from, "from", "", "report on these comma-separated result `files` instead of measuring")
 	flag.BoolVar(&o.publish, "publish", false, "regenerate a marked section of BENCHMARKS.md and its plots")
 	flag.StringVar(&o.section, "section", mainSection, "`name` of the section to regenerate")
+	flag.BoolVar(&o.dryRun, "dry-run", false, "print the rows, their systems and the duration, and measure nothing")
 	flag.Parse()
 	return o
 }
@@ -83,6 +86,9 @@ func run(ctx context.Context, o *options) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q: select workloads with -rows", flag.Arg(0))
 	}
+	if err := o.checkSection(); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
@@ -91,13 +97,16 @@ func run(ctx context.Context, o *options) error {
 		obtain = merge
 	}
 	report, err := obtain(ctx, o)
-	if len(report.Runs) == 0 {
+	if len(report.Runs) == 0 || o.dryRun {
 		return err
 	}
 	page := filepath.Join(o.out, "report.html")
 	fmt.Printf("%s\n%s\nReport: %s\n", markdown(report), comparisonsMarkdown(report.Runs), page)
-	if err = errors.Join(err, lab.Save(page, report.Page(comparisonSection(report.Runs)).WriteHTML)); err != nil || !o.publish {
+	if err = errors.Join(err, lab.Save(page, report.Page(comparisonSection(report.Runs)).WriteHTML)); !o.publish {
 		return err
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nnothing was published; to publish the completed runs, use -from %s -publish", err, cmp.Or(o.from, o.resultsPath()))
 	}
 	return publish(".", o.section, report)
 }

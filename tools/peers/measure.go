@@ -1,15 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -17,70 +16,68 @@ import (
 	"ringlog/internal/lab"
 )
 
+// failuresMax is how often a system may fail in a row of the table before its remaining rounds are skipped.
+const failuresMax = 2
+
 // experiment is one invocation's runs.
 type experiment struct {
 	*options
-	selected []system
-	report   lab.Report
+	report lab.Report
 	// clusters are running, by server. They all have the same number of nodes.
 	clusters map[string]*cluster
+	ports    map[string]int // by server
 	failures error
+	start    func(ctx context.Context, o *options, s system, nodes, port int) (*cluster, error)
+	isolate  bool // wait for the disk between runs
+}
+
+func newExperiment(o *options) *experiment {
+	return &experiment{options: o, report: lab.NewReport(), clusters: map[string]*cluster{}, ports: map[string]int{}, start: startCluster}
 }
 
 func measure(ctx context.Context, o *options) (lab.Report, error) {
-	e := experiment{options: o, report: lab.NewReport(), clusters: map[string]*cluster{}}
-	defer e.stopClusters()
-	rows, err := e.prepare(ctx)
+	if o.rounds < 1 {
+		return lab.Report{}, errors.New("-rounds must be at least 1")
+	}
+	rows, err := o.selectedRows()
 	if err != nil {
-		return e.report, err
+		return lab.Report{}, err
 	}
-	for _, nodes := range slices.Sorted(maps.Keys(rows)) {
-		for _, w := range rows[nodes] {
-			if err := e.measureRow(ctx, w); err != nil {
-				return e.report, err
-			}
-		}
-		e.stopClusters()
+	if fmt.Fprintln(os.Stderr, schedule(rows, o.rounds)); o.dryRun {
+		return lab.Report{}, nil
 	}
-	return e.report, e.failures
+	if err := errors.Join(os.MkdirAll(o.dataDir, 0o755), o.buildRinglog(ctx), keepCopy(o.resultsPath())); err != nil {
+		return lab.Report{}, err
+	}
+	e := newExperiment(o)
+	e.isolate = true
+	e.describe(ctx)
+	err = e.measureRows(ctx, rows)
+	return e.report, err
 }
 
-// prepare checks the options and returns the rows by the number of nodes they need.
-func (e *experiment) prepare(ctx context.Context) (rows map[int][]lab.Workload, err error) {
-	if e.rounds < 1 {
-		return nil, errors.New("-rounds must be at least 1")
+func (o *options) resultsPath() string { return filepath.Join(o.out, "results.json") }
+
+// keepCopy renames a file, if it exists, so that it is not overwritten.
+func keepCopy(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil
 	}
-	if e.selected, err = e.selectedSystems(); err != nil {
-		return nil, err
-	}
-	rows = map[int][]lab.Workload{}
-	for name := range strings.SplitSeq(e.rows, ",") {
-		w, err := lab.Load(name, e.overrides...)
-		if err != nil {
-			return nil, err
-		}
-		if !slices.ContainsFunc(e.selected, func(s system) bool { return s.supports(w) }) {
-			return nil, fmt.Errorf("none of the selected systems supports row %s", name)
-		}
-		rows[w.Replicas] = append(rows[w.Replicas], w.Steps()...)
-	}
-	if err := os.MkdirAll(e.dataDir, 0o755); err != nil {
-		return nil, err
-	}
-	e.describe(ctx)
-	return rows, e.buildRinglog(ctx)
+	extension := filepath.Ext(path)
+	return os.Rename(path, strings.TrimSuffix(path, extension)+info.ModTime().Format("-20060102-150405")+extension)
 }
 
 // describe records how to repeat the experiment, without this machine's paths.
 func (e *experiment) describe(ctx context.Context) {
-	var rows, names []string
+	var rows []string
 	for row := range strings.SplitSeq(e.rows, ",") {
 		rows = append(rows, filepath.Base(row))
 	}
-	for _, s := range e.selected {
-		names = append(names, s.name)
+	command := fmt.Sprintf("go run ./tools/peers -rows %s -rounds %d -warm-max %v", strings.Join(rows, ","), e.rounds, e.warmMax)
+	if e.systems != "" {
+		command += " -systems " + e.systems
 	}
-	command := fmt.Sprintf("go run ./tools/peers -rows %s -systems %s -rounds %d -warm-max %v", strings.Join(rows, ","), strings.Join(names, ","), e.rounds, e.warmMax)
 	if e.javaCheck {
 		command += " -cross-check"
 	}
@@ -95,38 +92,76 @@ func (e *experiment) note(format string, arguments ...any) {
 	e.report.Notes = appendNew(e.report.Notes, fmt.Sprintf(format, arguments...))
 }
 
-// measureRow rotates the order of the systems, so that each takes a different position in each round.
-func (e *experiment) measureRow(ctx context.Context, w lab.Workload) error {
-	able := slices.DeleteFunc(slices.Clone(e.selected), func(s system) bool { return !s.supports(w) })
-	for _, s := range able {
-		if err := e.ensureCluster(ctx, s, w.Replicas); err != nil {
+// measureRows ends at once if a server of the first row does not start. Later failures cost only their own runs.
+func (e *experiment) measureRows(ctx context.Context, rows []row) error {
+	defer e.stopClusters()
+	for _, s := range rows[0].systems {
+		if err := e.ensureCluster(ctx, s, rows[0].Replicas); err != nil {
 			return err
 		}
 	}
-	for round := range e.rounds {
-		for i := range able {
-			s := able[(i+round)%len(able)]
-			if err := e.runOnce(ctx, s, w, fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round+1, e.rounds, s.name)); err != nil {
-				return err
-			}
+	for i, r := range rows {
+		if i > 0 && r.Replicas != rows[i-1].Replicas {
+			e.stopClusters()
 		}
+		e.measureRow(ctx, r)
 	}
-	return nil
+	return errors.Join(e.failures, context.Cause(ctx))
 }
 
-// runOnce records one run. A failed run does not end the experiment unless its server has exited.
-func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, title string) error {
-	c := e.clusters[s.server]
-	c.target.Label, w.Durability = s.name, s.durability
-	syscall.Sync() // the previous run's dirty pages must not slow this one
-	result, err := lab.Run(ctx, w, c.target, progress(title))
-	e.record(title, result, err)
-	if err == nil && e.javaCheck && c.target.Driver == nil && produceOnly(w) {
-		syscall.Sync()
-		result, err = e.crossCheck(ctx, result, c.target)
-		e.record(title+", ProducerPerformance", result, err)
+// measureRow rotates the order of the systems, so that each takes a different position in each round.
+func (e *experiment) measureRow(ctx context.Context, r row) {
+	failed := map[string]int{}
+	for round := range e.rounds {
+		for i := range r.systems {
+			s := r.systems[(i+round)%len(r.systems)]
+			if ctx.Err() != nil || failed[s.name] == failuresMax {
+				continue
+			}
+			if !e.runOnce(ctx, s, r.Workload, fmt.Sprintf("%s, round %d/%d, %s", r.Title(), round+1, e.rounds, s.name)) {
+				failed[s.name]++
+				e.discardCluster(s.server)
+			}
+			e.failures = errors.Join(e.failures, e.save())
+		}
 	}
-	return errors.Join(lab.Save(filepath.Join(e.out, "results.json"), e.report.WriteJSON), context.Cause(ctx), context.Cause(c.alive))
+}
+
+// runOnce records one run and reports whether it succeeded.
+func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, title string) bool {
+	w.Durability = s.durability
+	if err := e.ensureCluster(ctx, s, w.Replicas); err != nil {
+		e.record(title, lab.Result{Label: s.name, Workload: w}, err)
+		return false
+	}
+	c := e.clusters[s.server]
+	c.target.Label = s.name
+	result, err := e.alone(ctx, func() (lab.Result, error) { return lab.Run(ctx, w, c.target, progress(title)) })
+	err = cmp.Or(context.Cause(c.alive), err)
+	e.record(title, result, err)
+	if err == nil && e.javaCheck && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) {
+		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.crossCheck(ctx, result, c.target) })
+		e.record(title+", ProducerPerformance", checked, err)
+	}
+	return err == nil
+}
+
+// alone keeps a run apart from the writeback and file deletions of other runs.
+func (e *experiment) alone(ctx context.Context, run func() (lab.Result, error)) (lab.Result, error) {
+	if e.isolate {
+		syscall.Sync()
+		defer awaitCleanup(ctx, e.dataDir, freeBytes(e.dataDir))
+	}
+	return run()
+}
+
+// save replaces the results atomically, so that a full disk does not destroy the earlier ones.
+func (e *experiment) save() error {
+	path := e.resultsPath()
+	if err := lab.Save(path+".tmp", e.report.WriteJSON); err != nil {
+		return err
+	}
+	return os.Rename(path+".tmp", path)
 }
 
 func (e *experiment) record(title string, result lab.Result, err error) {
@@ -154,13 +189,24 @@ func (e *experiment) ensureCluster(ctx context.Context, s system, nodes int) err
 		return nil
 	}
 	log.Printf("starting %s (nodes: %d)", s.server, nodes)
-	c, err := startCluster(ctx, e.options, s, nodes, e.port+portsPerCluster*len(e.clusters))
+	e.ports[s.server] = cmp.Or(e.ports[s.server], e.port+portsPerCluster*len(e.ports))
+	c, err := e.start(ctx, e.options, s, nodes, e.ports[s.server])
 	if err != nil {
 		return err
 	}
 	e.clusters[s.server] = c
 	e.note("%s: %s", s.server, c.version)
-	return e.warm(ctx, s, c)
+	_, err = e.alone(ctx, func() (lab.Result, error) { return lab.Result{}, e.warm(ctx, s, c) })
+	return err
+}
+
+// discardCluster stops a server after a failed run, which may have left it degraded, and keeps its log.
+func (e *experiment) discardCluster(server string) {
+	if c := e.clusters[server]; c != nil {
+		c.stop()
+		delete(e.clusters, server)
+		e.failures = errors.Join(e.failures, keepCopy(c.log.Name()))
+	}
 }
 
 func (e *experiment) stopClusters() {

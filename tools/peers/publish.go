@@ -87,6 +87,18 @@ func plots(runs lab.Runs) []plot {
 	return slices.DeleteFunc(all, plot.Empty)
 }
 
+// checkSection rejects a misspelt -section before anything is measured.
+func (o *options) checkSection() error {
+	if !o.publish {
+		return nil
+	}
+	page, err := os.ReadFile("BENCHMARKS.md")
+	if marker := "<!-- begin " + o.section + " -->"; err == nil && !strings.Contains(string(page), marker) {
+		return fmt.Errorf("BENCHMARKS.md has no %s", marker)
+	}
+	return err
+}
+
 // publish regenerates a section of BENCHMARKS.md and its plots in the repository at root.
 func publish(root, section string, report lab.Report) error {
 	images, files := "", map[string][]byte{}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"slices"
+	"strings"
 	"time"
 
 	"ringlog/internal/lab"
@@ -14,7 +15,7 @@ import (
 func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
 	// A JVM pauses between compiler tiers, which short steps would mistake for a plateau.
 	step := time.Second
-	if s.server == "kafka" {
+	if strings.HasPrefix(s.server, "kafka") {
 		step = time.Duration(4+2*c.nodes) * time.Second
 	}
 	w, err := lab.Load("bulk", "batch_bytes=4096", "partitions=6", "groups=1", "durability=written", "warm_up=0s",
