@@ -104,7 +104,7 @@ cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as 
 	$(GO) test ./internal/killtest -count=1 -v -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled' -args -cuts=$(BINARY_CUTS)
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
-	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(SEED),-seed=$(SEED))
+	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))
 
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
 	$(GO) test -count=1 ./cmd/ringlog ./internal/blackbox ./internal/killtest

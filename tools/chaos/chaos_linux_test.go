@@ -19,6 +19,7 @@ import (
 
 var (
 	faultsFlag       = flag.Int("faults", testenv.Volume(14, 500), "number of faults")
+	durationFlag     = flag.Duration("duration", 0, "add faults until the run has lasted this long")
 	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
 	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,")+"flip,network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign")
@@ -67,10 +68,16 @@ func TestChaos(t *testing.T) {
 		},
 	}}
 	options.Cluster.Settings = append(options.Cluster.Settings, strings.Fields(*settingsFlag)...)
+	faults := *faultsFlag
 	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
-		return r.Schedule(*seedFlag, *faultsFlag, steps)
+		began := time.Now()
+		err := r.Schedule(*seedFlag, faults, steps)
+		for ; err == nil && time.Since(began) < *durationFlag; faults += len(steps) {
+			err = r.Schedule(*seedFlag+uint64(faults), len(steps), steps)
+		}
+		return err
 	})
-	t.Logf("%d power cuts of all nodes; %+v", l.powerCuts, report)
+	t.Logf("%d faults, %d power cuts of all nodes; %+v", faults, l.powerCuts, report)
 	if err != nil || report.Violated() || report.Acknowledged == 0 || *transactionsFlag && report.Transactions == 0 {
 		t.Errorf("seed %d: error %v, anomalies %v", *seedFlag, err, report.Anomalies)
 		l.saveDisks(t, options.Cluster.Dir)
