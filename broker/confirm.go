@@ -2,12 +2,15 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ringlog/group"
 	"ringlog/internal/replication"
 	"ringlog/meta"
+	"ringlog/replica"
 )
 
 const (
@@ -41,6 +44,28 @@ func (b *Broker) ShareConfirmation(ctx context.Context) context.Context {
 func (b *Broker) confirmLeader(ctx context.Context, topic *meta.Topic, partition int32) error {
 	c, _ := b.ShareConfirmation(ctx).Value(confirmationKey{}).(confirmation)
 	return b.awaitReplicas(ctx, topic, partition, replication.Wait{Ticket: c.ticket, Timeout: time.Until(c.deadline)})
+}
+
+// rejectedByState reports whether err says that the log lacks earlier batches or markers of the producer.
+func rejectedByState(err error) bool {
+	return errors.Is(err, replica.ErrOutOfOrderSequence) || errors.Is(err, replica.ErrInvalidTxnState)
+}
+
+func (p *Produce) needsConfirmation() bool {
+	return slices.ContainsFunc(p.Parts, func(part ProducePart) bool { return rejectedByState(part.Err) })
+}
+
+// confirmRejections completes a produce with errors that clients treat as final. A deposed leader lacks its successor's
+// batches, so without confirmation the client is told to retry instead.
+func (p *Produce) confirmRejections() {
+	ctx := p.broker.ShareConfirmation(p.broker.closing)
+	for i := range p.Parts {
+		if part := &p.Parts[i]; rejectedByState(part.Err) && p.broker.confirmLeader(ctx, part.Topic.Topic, part.Partition) != nil {
+			part.Err = ErrNotLeader
+		}
+	}
+	p.countErrors()
+	p.Done(p)
 }
 
 // StartFetchOffsets is StartAskGroup for committed offsets. It first confirms that no other broker has taken over the group.

@@ -374,6 +374,10 @@ func (o produceOwner) Answered(group *engine.AppendGroup) {
 			part.AppendMillis = answer.MaxTimestamp
 		}
 	}
+	if p.broker.options.Cluster != nil && p.needsConfirmation() {
+		go p.confirmRejections()
+		return
+	}
 	p.countErrors()
 	p.Done(p)
 }

@@ -57,6 +57,8 @@ type Status struct {
 	Voters        []int32
 	// Matched is, on the leader, the last index that each member is known to hold.
 	Matched map[int32]uint64
+	// Current says that the image holds everything committed before this term.
+	Current bool
 }
 
 // Open opens, or with Options.Create makes, the metadata in dir and starts the

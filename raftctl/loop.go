@@ -173,7 +173,7 @@ func (c *Controller) maybeCompact() error {
 
 func (c *Controller) publishStatus() {
 	s, raftStatus := c.loop.store, c.loop.node.Raft.BasicStatus()
-	status := &Status{LeaderID: brokerID(raftStatus.Lead), Term: raftStatus.GetTerm(), Committed: raftStatus.GetCommit(), Applied: c.image.Load().Index,
+	status := &Status{Current: c.loop.node.Current(), LeaderID: brokerID(raftStatus.Lead), Term: raftStatus.GetTerm(), Committed: raftStatus.GetCommit(), Applied: c.image.Load().Index,
 		FirstIndex: s.boundary.index + 1, SnapshotIndex: s.snapshotAt.index, LogBytes: s.logBytes, SnapshotBytes: s.snapshotBytes}
 	_, conf := c.loop.node.Applied()
 	for _, voter := range conf.GetVoters() {

@@ -38,6 +38,10 @@ func (n *Node) heartbeat() bool {
 	if err != nil || lease == 0 {
 		return false
 	}
+	// The broker may have been fenced meanwhile, and must give up its old roles first.
+	if !n.LeaseValid() && services != nil && services.AwaitIndex(ctx, image.Index) != nil {
+		return false
+	}
 	n.lease.Store(int64(sent + lease))
 	return true
 }
@@ -58,6 +62,9 @@ func (n *Node) asController(use func(*controller.Controller)) error {
 	l.Lock()
 	defer l.Unlock()
 	status := quorum.Status()
+	if status.LeaderID == n.id() && !status.Current {
+		return errNotController // its image may lack a fencing that the previous controller committed
+	}
 	if status.LeaderID == n.id() && status.Term != l.term {
 		l.controller, l.term = controller.New(n.now(), n.options.Controller, n.image(), l.previous), status.Term
 	}

@@ -214,3 +214,10 @@ func (n *Node) fail(outcomes []Outcome, term uint64, err error) []Outcome {
 	}
 	return outcomes
 }
+
+// Current reports whether the image holds everything committed before this term. A new leader's does not until it has
+// applied an entry of its own.
+func (n *Node) Current() bool {
+	status := n.Raft.BasicStatus()
+	return n.appliedTerm == status.GetTerm()
+}

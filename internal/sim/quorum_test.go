@@ -91,6 +91,9 @@ func (p *process) tick() {
 func (p *process) controls() bool {
 	status := p.quorum.Raft.BasicStatus()
 	leader := raftnode.NodeID(status.Lead)
+	if leader == p.id && !p.quorum.Current() {
+		return false
+	}
 	if leader == p.id && status.GetTerm() != p.term {
 		config := controller.Config{SessionTimeout: 9 * time.Second, RebalanceInterval: 15 * time.Second}
 		p.controller, p.term = controller.New(p.world.now, config, p.quorum.Image(), p.lastController), status.GetTerm()
