@@ -23,4 +23,5 @@ const (
 	RepeatMarker
 	AbortPreparedCommit
 	SkipVerification
+	ControlEarly
 )

@@ -44,6 +44,19 @@ func (w *world) checkImage(image *meta.Image) {
 	w.encodings[image.Index] = encoded
 }
 
+// checkTakeover requires a new controller to know all that any node has applied from earlier terms.
+func (p *process) checkTakeover(term uint64) {
+	for _, h := range p.world.hosts {
+		if h == nil || h.process == nil || h.process.quorum == nil {
+			continue
+		}
+		other := h.process.quorum
+		if applied, _ := other.Applied(); applied < term && other.Image().Index > p.quorum.Image().Index {
+			p.world.violate(fencing, "node %d controls term %d from index %d, but %d was committed", p.id, term, p.quorum.Image().Index, other.Image().Index)
+		}
+	}
+}
+
 func (w *world) checkMembers() {
 	for _, m := range w.image.Members() {
 		id := raftnode.RaftID(w.image, m.ID)

@@ -23,6 +23,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 		{planted.IgnoreMinISR, highWatermark, runCluster},
 		{planted.ReportUnsynced, progress, runCluster},
 		{planted.IgnorePartitionEpoch, fencing, runCluster},
+		{planted.ControlEarly, fencing, runCluster},
 		{planted.ForgetProducers, idempotence, runCluster},
 		{planted.LoadUncommitted, groupOffsets, runCluster},
 		{planted.ReuseRaftID, metadata, runCluster},

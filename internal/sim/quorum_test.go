@@ -95,6 +95,7 @@ func (p *process) controls() bool {
 		return false
 	}
 	if leader == p.id && status.GetTerm() != p.term {
+		p.checkTakeover(status.GetTerm())
 		config := controller.Config{SessionTimeout: 9 * time.Second, RebalanceInterval: 15 * time.Second}
 		p.controller, p.term = controller.New(p.world.now, config, p.quorum.Image(), p.lastController), status.GetTerm()
 	}
