@@ -28,6 +28,8 @@ type cluster struct {
 
 	target  lab.Target
 	version string
+	// tlsSettings is nil without TLS.
+	tlsSettings []string
 
 	// alive ends when the cluster is stopped or one of its processes exits.
 	alive     context.Context

@@ -25,7 +25,7 @@ const (
 
 	kafkaProperties = `process.roles=broker,controller
 node.id=%d
-listeners=PLAINTEXT://%s,CONTROLLER://%s
+listeners=%s,CONTROLLER://%s
 controller.listener.names=CONTROLLER
 controller.quorum.voters=%s
 log.dirs=%s
@@ -79,7 +79,10 @@ func startKafka(ctx context.Context, c *cluster) error {
 	}
 	configOf := func(node int) string { return filepath.Join(c.dir, fmt.Sprint(node, ".properties")) }
 	for node := range c.nodes {
-		config := fmt.Appendf(nil, kafkaProperties, node, c.address(2*node), c.address(2*node+1), strings.Join(voters, ","), filepath.Join(c.dir, fmt.Sprint(node)), c.nodes)
+		config := fmt.Appendf(nil, kafkaProperties, node, c.listener(2*node), c.address(2*node+1), strings.Join(voters, ","), filepath.Join(c.dir, fmt.Sprint(node)), c.nodes)
+		if c.tlsSettings != nil {
+			config = append(config, kafkaTLS+strings.Join(c.tlsSettings, "\n")...)
+		}
 		if err := os.WriteFile(configOf(node), config, 0o644); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -43,15 +44,15 @@ func (b build) start(ctx context.Context, c *cluster) error {
 		return err
 	}
 	c.version = strings.Join(append(strings.Fields(version), b.settings...), " ")
-	flags := []string{"--data-dir", c.dir, "--set", retentionCheck}
-	for _, setting := range b.settings {
+	flags := []string{"--data-dir", filepath.Join(c.dir, "data"), "--set", retentionCheck}
+	for _, setting := range slices.Concat(b.settings, c.tlsSettings) {
 		flags = append(flags, "--set", setting)
 	}
 	if c.nodes > 1 {
 		err = b.startDevCluster(c, flags)
 	} else {
 		c.target.Brokers = []string{c.address(0)}
-		err = c.spawn(c.log, b.binary, append([]string{"serve", "--kafka-addr", c.address(0), "--admin-addr", c.address(1)}, flags...)...)
+		err = c.spawn(c.log, b.binary, append([]string{"serve", "--kafka-addr", c.listener(0), "--admin-addr", c.address(1)}, flags...)...)
 	}
 	if err != nil {
 		return err

@@ -27,6 +27,9 @@ var systems = []system{
 	{"baseline-written", "baseline", perf.Written, startBaseline},
 	{"kafka", "kafka", perf.Written, startKafka},
 	{"kafka-fsync", "kafka", perf.Durable, startKafka},
+	{"ringlog-tls", "ringlog-tls", perf.Written, withTLS(startCandidate())},
+	{"baseline-tls", "baseline-tls", perf.Written, withTLS(startBaseline)},
+	{"kafka-tls", "kafka-tls", perf.Written, withTLS(startKafka)},
 	{"jetstream", "jetstream", perf.Written, startJetStream("")},
 	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
 	{"bare", "bare", perf.Durable, startBare},
@@ -38,6 +41,7 @@ var pairings = [][2]string{
 	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"},
 	{"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
 	{"ringlog", "bare"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
+	{"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 }
 
 func systemNames() (names []string) {
@@ -59,7 +63,7 @@ func (o *options) selectedSystems() (selected []system, _ error) {
 		if index < 0 {
 			return nil, fmt.Errorf("unknown system %q (available: %s)", name, strings.Join(systemNames(), ", "))
 		}
-		if systems[index].server == "baseline" && !o.hasBaseline() {
+		if strings.HasPrefix(name, "baseline") && !o.hasBaseline() {
 			return nil, fmt.Errorf("system %s requires -baseline or -baseline-set", name)
 		}
 		selected = append(selected, systems[index])
@@ -75,6 +79,8 @@ func (s system) supports(w lab.Workload) bool {
 		return produceOnly(w) && w.Replicas == 1 && w.Protocol == "raw"
 	case "jetstream", "jetstream-fsync":
 		return w.Compression == "none" && w.Acks.Code != 0
+	case "ringlog-tls", "baseline-tls", "kafka-tls":
+		return w.Replicas == 1 && (w.Protocol == "raw" || w.Protocol == "kafka")
 	case "kafka":
 		return w.Protocol == "raw" || w.Protocol == "kafka"
 	}
