@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/internal/pacer"
+	"ringlog/internal/tlsconn"
 )
 
 const (
@@ -199,7 +200,7 @@ func (p *producer) write(ctx context.Context) error {
 			bytes += len(t.batch)
 		}
 		p.sent.Add(int64(count)) // the reader may look at the slots from here on
-		if _, err := parts.WriteTo(p.socket); err != nil {
+		if _, err := tlsconn.WriteBuffers(p.socket, &parts); err != nil {
 			return fmt.Errorf("perf: send: %w", err)
 		}
 		if p.acks == 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	wire "ringlog/internal/nativewire"
+	"ringlog/internal/tlsconn"
 )
 
 const responseBytesMax = 64 << 10
@@ -58,11 +59,8 @@ func (c Config) wrap(dial Dialer, send roundTrip) Dialer {
 		}
 		defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 		conn := socket
-		if config := c.TLS.Clone(); config != nil {
-			if config.ServerName == "" {
-				config.ServerName, _, _ = net.SplitHostPort(address)
-			}
-			secured := tls.Client(socket, config)
+		if c.TLS != nil {
+			secured := tlsconn.Client(socket, c.TLS, address)
 			conn, err = secured, secured.Handshake()
 		}
 		if err == nil && c.SASL != nil {

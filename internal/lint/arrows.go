@@ -72,7 +72,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/txn", "internal/security", "internal/clientauth", "internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
+var innards = []string{"internal/tlsconn", "internal/txn", "internal/security", "internal/clientauth", "internal/admission", "internal/nativewire", "internal/fsinfo", "internal/invariants", "internal/layout", "internal/planted", "internal/ratelog", "internal/retentiontag"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/sim/simengine", "internal/ringlogtest", "internal/testenv", "internal/porttest"}

@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
+
+	"ringlog/internal/tlsconn"
 )
 
 // A frame is its body's length and CRC-32C, 4 bytes each and big-endian, then the body.
@@ -32,7 +34,7 @@ func WriteFrame(w io.Writer, parts ...[]byte) error {
 	}
 	header := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, size), sum)
 	frame := append(net.Buffers{header}, parts...)
-	_, err := frame.WriteTo(w)
+	_, err := tlsconn.WriteBuffers(w, &frame)
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/internal/ratelog"
+	"ringlog/internal/tlsconn"
 )
 
 const (
@@ -67,9 +68,6 @@ func New(options Options) *Transport { return &Transport{options} }
 
 // Serve accepts connections until ctx ends. It then closes the listener and waits for the handlers.
 func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
-	if t.options.TLS != nil {
-		listener = tls.NewListener(listener, t.options.TLS)
-	}
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	handlers.Go(func() { <-ctx.Done(); _ = listener.Close() })
@@ -94,6 +92,9 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 }
 
 func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
+	if t.options.TLS != nil {
+		conn = tlsconn.Server(conn, t.options.TLS)
+	}
 	defer conn.Close()
 	defer CloseWith(ctx, conn)()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -115,21 +116,25 @@ func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
 	return handler(ctx, request.Identity, conn)
 }
 
+// dial leaves a TLS handshake to the first write.
+func (t *Transport) dial(ctx context.Context, address string) (conn net.Conn, err error) {
+	config := t.options.TLS
+	if config != nil && config.GetConfigForClient != nil { // has the current certificates
+		if config, err = config.GetConfigForClient(nil); err != nil {
+			return nil, err
+		}
+	}
+	if conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err != nil || config == nil {
+		return conn, err
+	}
+	return tlsconn.Client(conn, config, address), nil
+}
+
 // Connect opens a channel to the node at address. The identity is also returned with a Rejection.
 func (t *Transport) Connect(ctx context.Context, address, channel string) (net.Conn, Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	dial := new(net.Dialer).DialContext
-	if config := t.options.TLS; config != nil {
-		if config.GetConfigForClient != nil { // has the current certificates
-			var err error
-			if config, err = config.GetConfigForClient(nil); err != nil {
-				return nil, Identity{}, err
-			}
-		}
-		dial = (&tls.Dialer{Config: config}).DialContext
-	}
-	conn, err := dial(ctx, "tcp", address)
+	conn, err := t.dial(ctx, address)
 	if err != nil {
 		return nil, Identity{}, err
 	}

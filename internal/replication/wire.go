@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/tlsconn"
 	"ringlog/record"
 )
 
@@ -71,7 +72,7 @@ func (f *Frame) WriteTo(w io.Writer) (int64, error) {
 	binary.LittleEndian.PutUint32(b[8:], prefixes)
 	f.encoded, f.vector = b, append(append(f.vector[:0], b), f.payload...)
 	f.writing = f.vector
-	return f.writing.WriteTo(w)
+	return tlsconn.WriteBuffers(w, &f.writing)
 }
 
 func appendNumbers(b []byte, numbers ...int64) []byte {

@@ -1,27 +1,22 @@
 package stream
 
 import (
-	"bufio"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/internal/tlsconn"
 )
 
-const (
-	handshakeTimeout = 10 * time.Second
-	tlsRecordBytes   = 16 << 10
-)
+const handshakeTimeout = 10 * time.Second
 
 // tlsConn is the TLS layer of a connection.
 type tlsConn struct {
-	*tls.Conn
+	*tlsconn.Conn
 	first [512]byte // receives the start of a frame, so that an idle connection holds no pool memory
 }
 
@@ -41,7 +36,7 @@ func (c *connection) handshake() error {
 	if config == nil {
 		return nil
 	}
-	c.tls = &tlsConn{Conn: tls.Server(c.socket, config)}
+	c.tls = &tlsConn{Conn: tlsconn.Server(c.socket, config)}
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
 	done := make(chan error)
@@ -77,24 +72,9 @@ func (r *reader) read() (err error) {
 	return nil
 }
 
-// recordWriters join small parts into one TLS record.
-var recordWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, tlsRecordBytes) }}
-
-func (t *tlsConn) writeParts(parts [][]byte, skip int) (total int64, err error) {
-	w := recordWriters.Get().(*bufio.Writer)
-	defer recordWriters.Put(w)
-	defer w.Reset(nil)
-	w.Reset(t.Conn)
-	for _, part := range parts {
-		n, _ := w.Write(part[skip:]) // Flush returns the error
-		total, skip = total+int64(n), 0
-	}
-	return total, w.Flush()
-}
-
 func (w *writer) writeParts() (int64, error) {
 	if t := w.connection.tls; t != nil {
-		return t.writeParts(w.parts, 0)
+		return t.WriteParts(w.parts, 0)
 	}
 	w.buffers = w.parts
 	return w.buffers.WriteTo(w.connection.socket)
@@ -113,7 +93,7 @@ func (l *lentWrite) transmit(c *connection) error {
 		l.giveBack()
 	}
 	for l.lend() {
-		n, err := c.tls.writeParts(l.reply.Parts[l.part:l.end], l.skip)
+		n, err := c.tls.WriteParts(l.reply.Parts[l.part:l.end], l.skip)
 		if l.wrote(int(n)); err != nil {
 			return err
 		}

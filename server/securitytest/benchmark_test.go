@@ -2,7 +2,6 @@ package securitytest
 
 import (
 	"context"
-	"crypto/tls"
 	"flag"
 	"fmt"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/clientauth"
+	"ringlog/internal/tlsconn"
 	"ringlog/meta"
 )
 
@@ -132,7 +132,7 @@ func BenchmarkIdleTLSConnection(b *testing.B) {
 	report(b, "B/connection", func() float64 {
 		before := used()
 		for range connections {
-			socket := must(f.as("alice").Kafka(new(net.Dialer).DialContext)(f.ctx, "tcp", f.sasl)).(*tls.Conn).NetConn() // drops the client's TLS state
+			socket := must(f.as("alice").Kafka(new(net.Dialer).DialContext)(f.ctx, "tcp", f.sasl)).(*tlsconn.Conn).NetConn() // drops the client's TLS state
 			b.Cleanup(func() { _ = socket.Close() })
 		}
 		return (used() - before) / connections

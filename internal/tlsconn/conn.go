@@ -1,0 +1,89 @@
+// Package tlsconn wraps crypto/tls so that one system call moves many records instead of one.
+package tlsconn
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/tls"
+	"io"
+	"net"
+	"sync"
+)
+
+const recordBytes = 16 << 10
+
+// Conn is a TLS connection. It borrows buffers only while data is in transit.
+type Conn struct {
+	*tls.Conn
+	socket  socket
+	writing sync.Mutex
+}
+
+func wrap(side func(net.Conn, *tls.Config) *tls.Conn, conn net.Conn, config *tls.Config) *Conn {
+	c := &Conn{socket: socket{Conn: conn}}
+	c.Conn = side(&c.socket, config)
+	return c
+}
+
+// Client secures a connection to address, whose host is the default server name.
+func Client(conn net.Conn, config *tls.Config, address string) *Conn {
+	if config = config.Clone(); config.ServerName == "" {
+		config.ServerName, _, _ = net.SplitHostPort(address)
+	}
+	return wrap(tls.Client, conn, config)
+}
+
+// Server secures an accepted connection.
+func Server(conn net.Conn, config *tls.Config) *Conn { return wrap(tls.Server, conn, config) }
+
+// NetConn returns the underlying connection.
+func (c *Conn) NetConn() net.Conn { return c.socket.Conn }
+
+// Write implements net.Conn.
+func (c *Conn) Write(p []byte) (int, error) {
+	n, err := c.WriteParts([][]byte{p}, 0)
+	return int(n), err
+}
+
+// recordWriters join small parts into one record.
+var recordWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, recordBytes) }}
+
+// WriteParts writes the parts, without the first skip bytes of the first. After an error the count is an upper bound.
+func (c *Conn) WriteParts(parts [][]byte, skip int) (total int64, err error) {
+	if err := c.Handshake(); err != nil { // its messages must not be held back
+		return 0, err
+	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	w := recordWriters.Get().(*bufio.Writer)
+	defer recordWriters.Put(w)
+	defer w.Reset(nil)
+	w.Reset(c.Conn)
+	c.socket.cork()
+	for _, part := range parts {
+		n, _ := w.Write(part[skip:]) // Flush returns the error
+		total, skip = total+int64(n), 0
+	}
+	return total, cmp.Or(w.Flush(), c.socket.uncork())
+}
+
+// Close interrupts a blocked write, or else sends close_notify.
+func (c *Conn) Close() error {
+	if !c.writing.TryLock() {
+		return c.socket.Close()
+	}
+	defer c.writing.Unlock()
+	return c.Conn.Close()
+}
+
+// WriteBuffers is parts.WriteTo(w), which for a Conn would write each part as a record of its own.
+func WriteBuffers(w io.Writer, parts *net.Buffers) (int64, error) {
+	c, ok := w.(*Conn)
+	if !ok {
+		return parts.WriteTo(w)
+	}
+	n, err := c.WriteParts(*parts, 0)
+	clear(*parts)
+	*parts = nil
+	return n, err
+}
