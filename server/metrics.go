@@ -15,6 +15,7 @@ import (
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
+	"ringlog/internal/security"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/net/stream"
@@ -36,6 +37,8 @@ type sample struct {
 	stream *stream.Metrics
 	quorum raftctl.Status
 	image  *meta.Image
+	// security counts rejections and throttling.
+	security *security.Metrics
 	// fetching describes the fetch sessions of consumers.
 	fetching fetchsession.Status
 	// requests is what large requests hold.
@@ -137,7 +140,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics, securityMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -199,6 +202,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
 	look.transactions = sampleTransactions(ctx, s.broker)
+	look.security = &s.config.authority.Metrics
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {
 		look.tier = remote.Metrics()

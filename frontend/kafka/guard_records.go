@@ -13,7 +13,7 @@ import (
 func (s *session) checkSpan(op meta.Operation, span *topicSpan, topic *broker.Topic) error {
 	switch {
 	case topic != nil:
-		return s.security.Check(op, meta.ACLTopic, topic.Name)
+		return s.security.CheckTopic(op, topic.ID, topic.Name)
 	case span.name != "":
 		return s.security.Check(op, meta.ACLTopic, span.name)
 	}

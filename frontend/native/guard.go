@@ -78,7 +78,7 @@ func (c *call) checkOffsets(op meta.Operation, q *wire.GroupOffsets) error {
 func (s *session) topicFor(op meta.Operation, id meta.TopicID) (*broker.Topic, error) {
 	topic, err := s.broker.TopicByID(id)
 	if err == nil {
-		err = s.security.Check(op, meta.ACLTopic, topic.Name)
+		err = s.security.CheckTopic(op, id, topic.Name)
 	}
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (s *session) writableTopic(request *wire.Produce) (*broker.Topic, error) {
 // dropRevoked withholds records if access was revoked while the fetch waited.
 func (s *session) dropRevoked(f *broker.Fetch) {
 	for i := 0; s.security.Enforcing() && i < len(f.Parts); i++ {
-		if part := &f.Parts[i]; part.Bytes > 0 && !s.security.Allows(meta.OpRead, meta.ACLTopic, part.Topic.Name) {
+		if part := &f.Parts[i]; part.Bytes > 0 && s.security.CheckTopic(meta.OpRead, part.Topic.ID, part.Topic.Name) != nil {
 			part.Batches, part.Bytes, part.HighWatermark, part.Err = nil, 0, -1, security.ErrTopicDenied
 		}
 	}

@@ -45,10 +45,19 @@ func (a *Audit) admit(event string) (dropped int, ok bool) {
 }
 
 func (s *Session) audit(event, detail string) {
-	if s == nil || s.listener.authority.Audit == nil {
+	if s == nil {
 		return
 	}
+	switch event {
+	case eventFailed:
+		s.listener.authority.Metrics.AuthenticationFailures.Add(1)
+	case eventDenied:
+		s.listener.authority.Metrics.Denials.Add(1)
+	}
 	a := s.listener.authority.Audit
+	if a == nil {
+		return
+	}
 	if dropped, ok := a.admit(event); ok {
 		a.Logger.Info("audit", "event", event, "principal", s.principal(), "address", s.address.String(), "listener", s.listener.name,
 			"detail", detail[:min(len(detail), detailBytesMax)], "dropped", dropped)

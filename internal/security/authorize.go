@@ -119,6 +119,7 @@ func (s *Session) CheckBatch(transactionalID string, batch []byte) error {
 	case transactionalID != "":
 		return s.Check(meta.OpWrite, meta.ACLTransactionalID, transactionalID)
 	case s.Enforcing() && len(batch) > attributesAt && batch[attributesAt]&transactionalBit != 0:
+		s.auditDecision(eventDenied, meta.OpWrite, meta.ACLTransactionalID, "")
 		return ErrTransactionalDenied
 	}
 	return nil

@@ -40,7 +40,7 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 	mode := in.get(clientAuth)
 	if strings.HasPrefix(protocol, "SASL") {
 		mode = in.override(clientAuth) // as in Kafka (KIP-684)
-		if err := l.configureSASL(in); err != nil {
+		if err := l.configureSASL(in, log); err != nil {
 			return nil, err
 		}
 	}
@@ -53,7 +53,7 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 	return l, err
 }
 
-func (l *Listener) configureSASL(s scope) (err error) {
+func (l *Listener) configureSASL(s scope, log *slog.Logger) (err error) {
 	l.mechanisms, l.passwords = split(strings.ToUpper(s.get(saslMechanisms)), ","), map[string]string{}
 	if len(l.mechanisms) == 0 {
 		return errors.New(saslMechanisms + " is empty")
@@ -75,7 +75,7 @@ func (l *Listener) configureSASL(s scope) (err error) {
 		}
 	}
 	if slices.Contains(l.mechanisms, mechanismOAuth) {
-		l.tokens, err = newTokenVerifier(s.forMechanism(mechanismOAuth))
+		l.tokens, err = newTokenVerifier(s.forMechanism(mechanismOAuth), log)
 	}
 	return err
 }

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -34,16 +36,25 @@ type tokenVerifier struct {
 	subjectClaim  string
 	skew, refresh time.Duration
 
-	mu            sync.Mutex
-	keys          []jose.JSONWebKey
-	loaded, tried time.Time
+	log *slog.Logger
+
+	keys      atomic.Pointer[keySet]
+	reloading sync.Mutex // guards tried
+	tried     time.Time
 }
 
-func newTokenVerifier(s scope) (*tokenVerifier, error) {
+type keySet struct {
+	keys   []jose.JSONWebKey
+	loaded time.Time
+}
+
+func newTokenVerifier(s scope, log *slog.Logger) (*tokenVerifier, error) {
 	v := &tokenVerifier{
+		log:          log,
 		expected:     jwt.Expected{Issuer: s.get(oauthIssuer), AnyAudience: split(s.get(oauthAudience), ",")},
 		subjectClaim: s.get(oauthSubject), skew: s.duration(oauthSkew, time.Second), refresh: s.duration(oauthRefresh, time.Millisecond),
 	}
+	v.keys.Store(new(keySet))
 	if v.unsigned = s.get(oauthAlgorithms) == "none" && s.get(oauthKeys) == ""; v.unsigned {
 		return v, nil
 	}
@@ -77,13 +88,17 @@ func (v *tokenVerifier) load(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", oauthKeys, err)
 	}
-	v.keys, v.loaded = nil, time.Now()
+	if set.Keys == nil { // an empty list, in contrast, revokes every key
+		return errors.New(oauthKeys + ": the response is not a key set")
+	}
+	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys {
 		if key := (jose.JSONWebKey{}); key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
-			v.keys = append(v.keys, key)
+			keys = append(keys, key)
 		}
 	}
-	if len(v.keys) == 0 {
+	v.keys.Store(&keySet{keys, time.Now()})
+	if len(keys) == 0 {
 		return errors.New(oauthKeys + ": the key set has no public signing key")
 	}
 	return nil
@@ -110,18 +125,27 @@ func (v *tokenVerifier) read(ctx context.Context) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(response.Body, keySetBytesMax))
 }
 
-// keysFor reloads the set when it is old or lacks the id. If that fails, it returns the previous keys with the error.
-func (v *tokenVerifier) keysFor(ctx context.Context, id string) (keys []jose.JSONWebKey, err error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	matching := func() []jose.JSONWebKey {
-		return slices.DeleteFunc(slices.Clone(v.keys), func(key jose.JSONWebKey) bool { return id != "" && key.KeyID != id })
+// anyKey reports whether a key passes verifies. It reloads the set when that is old or has no such key.
+// A token with a known key does not wait for another connection's reload.
+func (v *tokenVerifier) anyKey(ctx context.Context, verifies func(jose.JSONWebKey) bool) bool {
+	set := v.keys.Load()
+	known := slices.ContainsFunc(set.keys, verifies)
+	if !known {
+		v.reloading.Lock()
+	} else if time.Since(set.loaded) <= v.refresh || !v.reloading.TryLock() {
+		return true
 	}
-	if (len(matching()) == 0 || time.Since(v.loaded) > v.refresh) && time.Since(v.tried) > min(keySetRetry, v.refresh) {
-		err = v.load(context.WithoutCancel(ctx)) // a client that hangs up must not prevent the reload
+	if time.Since(v.tried) > min(keySetRetry, v.refresh) {
+		if err := v.load(context.WithoutCancel(ctx)); err != nil { // a client that hangs up must not prevent the reload
+			v.log.Warn("cannot reload the OAUTHBEARER keys", "error", err)
+		}
 		v.tried = time.Now()
 	}
-	return matching(), err
+	v.reloading.Unlock()
+	if next := v.keys.Load(); next != set {
+		return slices.ContainsFunc(next.keys, verifies)
+	}
+	return known
 }
 
 // exchange implements RFC 7628.
@@ -149,9 +173,11 @@ func (v *tokenVerifier) verify(ctx context.Context, text string) (step, error) {
 	}
 	var claims jwt.Claims
 	var all map[string]json.RawMessage
-	keys, err := v.keysFor(ctx, token.Headers[0].KeyID)
-	if !slices.ContainsFunc(keys, func(key jose.JSONWebKey) bool { return token.Claims(key, &claims, &all) == nil }) {
-		return step{}, errors.Join(errors.New("no known key signed the token"), err)
+	id := token.Headers[0].KeyID
+	if !v.anyKey(ctx, func(key jose.JSONWebKey) bool {
+		return (id == "" || id == key.KeyID) && token.Claims(key, &claims, &all) == nil
+	}) {
+		return step{}, errors.New("no known key signed the token")
 	}
 	result := step{done: true, expires: claims.Expiry.Time().Add(v.skew)}
 	if json.Unmarshal(all[v.subjectClaim], &result.user) != nil || result.user == "" || claims.Expiry == nil {

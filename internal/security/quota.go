@@ -122,8 +122,15 @@ func (s *Session) charge(key, clientID string, amount float64, strict bool) erro
 		return nil
 	}
 	pause, err := s.listener.authority.buckets.charge(quota, amount, strict, time.Now())
-	if pause > s.Throttle() && (err == nil || key != ConnectionRate) { // a rejected connection is closed instead
-		until := time.Now().Add(min(pause, throttleMax))
+	if pause <= 0 {
+		return nil
+	}
+	metrics := &s.listener.authority.Metrics
+	metrics.Throttles.Add(1)
+	pause = min(pause, throttleMax)
+	if longer := pause - s.Throttle(); longer > 0 && (err == nil || key != ConnectionRate) { // a rejected connection is closed instead
+		metrics.ThrottledMicros.Add(longer.Microseconds())
+		until := time.Now().Add(pause)
 		s.mutedUntil.Store(&until)
 		s.conn.Mute(until)
 	}

@@ -38,12 +38,16 @@ type Authority struct {
 	// Image returns the current metadata. It must be set before the first session starts.
 	Image func() *meta.Image
 	// Audit is nil if nothing is audited.
-	Audit *Audit
+	Audit   *Audit
+	Metrics Metrics
 
 	enforcing, allowByDefault bool
 	superUsers                []string
 	buckets                   buckets
 }
+
+// Metrics count rejections and throttling on all listeners.
+type Metrics struct{ AuthenticationFailures, Denials, Throttles, ThrottledMicros atomic.Int64 }
 
 // Enforcing reports whether ACLs are on.
 func (a *Authority) Enforcing() bool { return a.enforcing }
@@ -78,6 +82,7 @@ type Session struct {
 	deadline   *time.Timer
 	identity   atomic.Pointer[identity]
 	mutedUntil atomic.Pointer[time.Time]
+	grants     grants
 
 	mu       sync.Mutex // guards the SASL exchange
 	exchange exchange
@@ -111,7 +116,7 @@ func (s *Session) Closed(reason error) {
 	if s.deadline != nil {
 		s.deadline.Stop()
 	}
-	if errors.Is(reason, frontend.ErrHandshake) || errors.Is(reason, ErrUnauthenticated) {
+	if errors.Is(reason, frontend.ErrHandshake) || errors.Is(reason, ErrUnauthenticated) && !s.failed.Load() { // Step reports its own failures
 		s.auditFailure("", reason)
 	}
 }
