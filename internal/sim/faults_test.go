@@ -79,9 +79,11 @@ func (p *process) replaceDisk() {
 	p.store, p.disk = nil, crash.New(crash.Options{Seed: w.random.Uint64()})
 }
 
-func (p *process) pause() {
+func (p *process) pause() { p.pauseFor(p.outage("paused")) }
+
+func (p *process) pauseFor(d time.Duration) {
 	p.paused = true
-	p.world.after(p.outage("paused"), func() {
+	p.world.after(d, func() {
 		held := p.held
 		p.paused, p.held = false, nil
 		for _, input := range held {
