@@ -27,6 +27,8 @@ type ClusterConfig struct {
 	PeerAdvertise string
 	// ID, if set, is the id of the only cluster that this node founds, joins or serves.
 	ID string
+	// Learner makes a new node join without a vote in the metadata quorum (process.roles=broker).
+	Learner bool
 }
 
 var clusterSettings = []Setting{
@@ -101,7 +103,7 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 	}
 	entries, err := parsePeers(r.Cluster.Peers)
 	if err != nil || r.Cluster.PeerAddr == "" && r.namesOnlySelf(entries) {
-		return inSetting("peers", err)
+		return cmp.Or(inSetting("peers", err), r.resolveLearner(nil))
 	}
 	r.peering = &peering{voters: clusterReplicas}
 	var own address
@@ -120,7 +122,19 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 	if r.defaults, err = meta.NewDefaults(configs); err != nil {
 		return err
 	}
-	return r.resolvePeerAddresses(own)
+	return cmp.Or(r.resolvePeerAddresses(own), r.resolveLearner(entries))
+}
+
+func (r *resolved) resolveLearner(peers []peerEntry) error {
+	if !r.Cluster.Learner {
+		return nil
+	}
+	isSelf := func(e peerEntry) bool { return e.id == r.nodeID || e.address == r.peering.advertise(r.peering.listen) }
+	if len(peers) == 0 || slices.ContainsFunc(peers, isSelf) {
+		return errors.New("process.roles: with the broker role alone, controller.quorum.voters must list only other nodes; otherwise use broker,controller")
+	}
+	r.peering.voters = 0
+	return nil
 }
 
 func (r *resolved) resolvePeerAddresses(own address) (err error) {

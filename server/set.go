@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 
 	"ringlog/internal/units"
@@ -60,11 +59,10 @@ func (c *Config) Set(name, value string) error {
 }
 
 func (c *Config) setBroker(name, value string) error {
-	if name == "process.roles" {
-		value = strings.Join(slices.Sorted(slices.Values(splitList(value))), ",")
-	}
-	if name == "connections.max.idle.ms" && value == "-1" { // Kafka's "never"
-		value = "3153600000000" // 100 years
+	if value = translateKafkaValue(name, value); name == "process.roles" {
+		if c.Cluster.Learner = value == "broker"; c.Cluster.Learner {
+			return nil
+		}
 	}
 	key, _ := meta.BrokerConfigKey(name)
 	if err := key.Check(value); err != nil {
