@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,6 +35,7 @@ func newClusterBalance(app *application) *cobra.Command {
 	command.Flags().StringSliceVarP(&goal.Topics, "topic", "t", nil, "move only this `topic`; may be repeated")
 	throttle, cancel := moveFlags(command)
 	command.MarkFlagsMutuallyExclusive("cancel", "topic")
+	command.MarkFlagsMutuallyExclusive("cancel", "replication-factor")
 	return app.operates(command, func(ctx context.Context, cluster *rebalance.Cluster, _ []string) error {
 		if command.Flags().Changed("replication-factor") && goal.Replicas < 1 {
 			return usageErrorf("--replication-factor must be at least 1")
@@ -116,13 +119,16 @@ func parseBrokerIDs(arguments []string) (ids []int32, err error) {
 		if err != nil {
 			return nil, usageErrorf("%q is not a broker id", argument)
 		}
+		if slices.Contains(ids, int32(id)) {
+			return nil, usageErrorf("broker %d is named twice", id)
+		}
 		ids = append(ids, int32(id))
 	}
 	return ids, nil
 }
 
 func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluster, goal rebalance.Goal, throttle string) (*rebalance.Plan, error) {
-	rate, err := units.Bytes(throttle)
+	rate, err := units.Bytes(strings.TrimSuffix(throttle, "/s"))
 	if err != nil || rate < 0 {
 		return nil, usageErrorf("--throttle %q is not a number of bytes, such as 50MiB", throttle)
 	}
@@ -147,6 +153,8 @@ func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluste
 func summarizeMoves(plan *rebalance.Plan) string {
 	text := fmt.Sprintf("%s to move, %.1f MiB to copy", count(len(plan.Moves), "partition"), float64(plan.Bytes)/(1<<20))
 	switch {
+	case len(plan.WaitingFor) > 0:
+		return fmt.Sprintf("%s; waiting for broker %s (not responding)", text, joinNumbers(plan.WaitingFor))
 	case plan.ETASeconds != nil:
 		return fmt.Sprintf("%s, ETA %s", text, time.Duration(*plan.ETASeconds*float64(time.Second)).Round(time.Second))
 	case plan.Throttle > 0:

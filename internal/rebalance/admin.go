@@ -67,6 +67,10 @@ func (c *Cluster) alter(ctx context.Context, changes ...configChange) error {
 
 // Uncordon lets a broker take new replicas again.
 func (c *Cluster) Uncordon(ctx context.Context, id int32) error {
+	brokers, err := c.brokers(ctx)
+	if err = cmp.Or(err, Goal{Evacuate: []int32{id}}.check(brokers, nil)); err != nil {
+		return err
+	}
 	return c.alter(ctx, setConfig(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), cordonSetting, ""))
 }
 

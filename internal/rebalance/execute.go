@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -50,7 +51,10 @@ func (c *Cluster) Cancel(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	moves := moving(partitions)
-	return len(moves), cmp.Or(c.reassign(ctx, moves, func(*Partition) []int32 { return nil }), c.unthrottle(ctx))
+	if err := c.reassign(ctx, moves, func(*Partition) []int32 { return nil }); err != nil {
+		return 0, err // moves that continue keep their throttle
+	}
+	return len(moves), c.unthrottle(ctx)
 }
 
 func (c *Cluster) reassign(ctx context.Context, moves []*Partition, target func(*Partition) []int32) error {
@@ -60,7 +64,7 @@ func (c *Cluster) reassign(ctx context.Context, moves []*Partition, target func(
 	}
 	responses, err := c.admin.AlterPartitionAssignments(ctx, request)
 	for _, r := range responses.Sorted() {
-		if r.Err != nil {
+		if r.Err != nil && r.Err != kerr.NoReassignmentInProgress && r.Err != kerr.UnknownTopicOrPartition { // unless finished or deleted meanwhile
 			return fmt.Errorf("reassigning %s-%d: %s", r.Topic, r.Partition, cmp.Or(r.ErrMessage, r.Err.Error()))
 		}
 	}

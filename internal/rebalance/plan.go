@@ -140,17 +140,33 @@ func (pl *planner) resize(p *Partition, goal Goal) error {
 	if p.offline && (want != len(p.To) || want != len(to)) {
 		return fmt.Errorf("partition %s is offline, and its last copy may be on broker(s) %v: restore it or delete the topic first", p, p.From)
 	}
-	for to = to[:min(want, len(to))]; len(to) < want; {
+	pl.count(p, -1)
+	if len(to) > want {
+		to = pl.shrink(p.Topic, to, want)
+	}
+	for len(to) < want {
 		candidates := except(pl.open, to...)
 		if len(candidates) == 0 {
 			return fmt.Errorf("partition %s needs %d replicas, but only %d broker(s) could hold one: add a broker or lower the replication factor", p, want, len(to))
 		}
 		to = append(to, pl.best(p.Topic, candidates, to))
 	}
-	pl.count(p, -1)
 	p.To = to
 	pl.count(p, 1)
 	return nil
+}
+
+// shrink chooses the replicas to keep, on running brokers if it can: a move waits until they are in sync.
+func (pl *planner) shrink(topic string, replicas []int32, want int) []int32 {
+	dropped := replicas
+	for range want {
+		candidates := except(dropped, except(dropped, pl.open...)...)
+		if len(candidates) == 0 {
+			candidates = dropped
+		}
+		dropped = except(dropped, pl.best(topic, candidates, except(replicas, dropped...)))
+	}
+	return except(replicas, dropped...)
 }
 
 func (pl *planner) spreadReplicas(p *Partition) {
@@ -163,7 +179,7 @@ func (pl *planner) spreadReplicas(p *Partition) {
 
 func (pl *planner) spreadLeader(p *Partition) {
 	for i, id := range p.To {
-		if pl.leaders.compare(p.Topic, id, p.To[0]) < 0 {
+		if slices.Contains(pl.open, id) && pl.leaders.compare(p.Topic, id, p.To[0]) < 0 {
 			p.To[0], p.To[i] = id, p.To[0]
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,7 +33,9 @@ type Plan struct {
 	Bytes int64 `json:"bytes"`
 	// Throttle limits what each broker copies, in bytes per second; 0 is no limit.
 	Throttle int64 `json:"throttle_bytes_per_second"`
-	// ETASeconds is nil without a throttle, and if producers outpace it.
+	// WaitingFor lists the brokers that are to receive replicas but do not respond.
+	WaitingFor []int32 `json:"waiting_for_brokers,omitempty"`
+	// ETASeconds is nil without a throttle, if producers outpace it, and while waiting for a broker.
 	ETASeconds *float64 `json:"eta_seconds"`
 }
 
@@ -46,7 +49,7 @@ func (c *Cluster) Plan(ctx context.Context, goal Goal, throttle int64) (*Plan, e
 	if err != nil {
 		return nil, fmt.Errorf("describing the partitions: %w", err)
 	}
-	if err := cmp.Or(goal.check(brokers, partitions), place(brokers, partitions, goal)); err != nil {
+	if err := cmp.Or(goal.check(brokers, partitions), place(brokers, partitions, goal), c.checkRemoval(ctx, brokers, goal.Evacuate)); err != nil {
 		return nil, err
 	}
 	plan := &Plan{Throttle: throttle, Moves: moving(partitions)}
@@ -72,6 +75,14 @@ func (g Goal) check(brokers []Broker, partitions []*Partition) error {
 		if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id }) {
 			return fmt.Errorf("the cluster has no broker %d", id)
 		}
+		if len(brokers) == 1 {
+			return fmt.Errorf("broker %d is the only broker", id)
+		}
+	}
+	// It would count as a rack of its own, and attract a replica of every partition.
+	rackless := slices.IndexFunc(brokers, func(b Broker) bool { return b.Rack == "" && !b.Down && !b.Cordoned })
+	if g.Evacuate == nil && rackless >= 0 && slices.ContainsFunc(brokers, func(b Broker) bool { return b.Rack != "" }) {
+		return fmt.Errorf("broker %d has no rack, but others do: set broker.rack on all brokers or on none", brokers[rackless].ID)
 	}
 	for _, topic := range g.Topics {
 		if !slices.ContainsFunc(partitions, func(p *Partition) bool { return p.Topic == topic }) {
@@ -92,10 +103,11 @@ func (plan *Plan) measure(sizes logSizes) {
 			plan.Bytes, inbound[id], growth[id] = plan.Bytes+left, inbound[id]+left, growth[id]+p.growth
 		}
 	}
+	plan.WaitingFor = slices.DeleteFunc(slices.Sorted(maps.Keys(inbound)), func(id int32) bool { return sizes[id] != nil })
 	var seconds float64
 	for id, bytes := range inbound {
 		rate := float64(plan.Throttle) - growth[id]
-		if rate <= 0 {
+		if rate <= 0 || len(plan.WaitingFor) > 0 {
 			return
 		}
 		seconds = max(seconds, float64(bytes)/rate)

@@ -50,12 +50,7 @@ func (c *Cluster) ChangeVoters(ctx context.Context, add, remove []int32) error {
 // checkVoters rejects a change up front that the cluster would reject halfway.
 func (c *Cluster) checkVoters(ctx context.Context, voters, add, remove []int32) error {
 	brokers, err := c.brokers(ctx)
-	var up []int32
-	for _, b := range brokers {
-		if !b.Down {
-			up = append(up, b.ID)
-		}
-	}
+	up := running(brokers)
 	switch after := append(except(voters, remove...), add...); {
 	case err != nil:
 		return err
@@ -69,10 +64,43 @@ func (c *Cluster) checkVoters(ctx context.Context, voters, add, remove []int32) 
 		return fmt.Errorf("a quorum has at most %d voters", meta.VotersMax)
 	case len(voters) == 1 && len(after) == 2:
 		return fmt.Errorf("two voters are less available than one: add %v together with another broker", add)
-	case 2*len(except(after, up...)) >= len(after):
-		return fmt.Errorf("the quorum would be lost: the voters would be %v, and the running brokers are %v", after, up)
+	default:
+		return checkMajority(after, up)
+	}
+}
+
+// checkRemoval rejects a decommission that would fail at its last step, after all the copying.
+func (c *Cluster) checkRemoval(ctx context.Context, brokers []Broker, ids []int32) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	voters, err := c.Voters(ctx)
+	if err != nil {
+		return err
+	}
+	after := except(voters, ids...)
+	for _, b := range brokers {
+		if len(after) < len(voters) && !b.Down && !b.Cordoned && !slices.Contains(voters, b.ID) {
+			after = append(after, b.ID) // it inherits the vote
+		}
+	}
+	return checkMajority(after, running(brokers))
+}
+
+func checkMajority(voters, up []int32) error {
+	if 2*len(except(voters, up...)) >= len(voters) {
+		return fmt.Errorf("the quorum would be lost: the voters would be %v, and the running brokers are %v", voters, up)
 	}
 	return nil
+}
+
+func running(brokers []Broker) (ids []int32) {
+	for _, b := range brokers {
+		if !b.Down {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
 }
 
 func (c *Cluster) setVoter(ctx context.Context, id int32, voter bool) error {
