@@ -137,12 +137,13 @@ func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
 //
 // If it returns nil, done is called exactly once. Callbacks run one at a time, in order within a partition,
 // and must not call Produce, Flush or Close. If done is nil, the next Flush or Close reports a failure.
+// In a transaction, a rejected record also fails the commit.
 func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result, error)) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
 	p.mu.Lock()
 	c, err := p.add(ctx, &r, done)
+	if err != nil && !p.txn.ending && p.txn.failed == nil {
+		p.txn.failed = err
+	}
 	p.mu.Unlock()
 	if c != nil {
 		c.flush()
@@ -152,6 +153,9 @@ func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result,
 
 // add buffers r and returns the connection to flush, if any. It releases the lock while it waits.
 func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error)) (*conn, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
 	bytes := recordOverheadBytes + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		bytes += headerOverheadBytes + len(h.Key) + len(h.Value)

@@ -15,6 +15,7 @@ func (r *Delete) step(m *Machine, c call) {
 		c.answer(&Deleted{Err: ErrNonEmptyGroup})
 	default:
 		m.deleteGroup(c, g)
+		m.supersedeGroup(c, r.GroupID)
 		c.answer(&Deleted{})
 	}
 }

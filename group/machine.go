@@ -20,9 +20,9 @@ type Machine struct {
 	groups map[string]*group
 	order  []*group
 
-	// txns has the latest transaction of each producer; unstable counts the pending offsets of each partition.
+	// txns has the latest transaction of each producer; unstable has those with a pending offset for a partition, in log order.
 	txns     map[int64]*txnOffsets
-	unstable map[offsetName]int
+	unstable map[offsetName][]*txnOffsets
 
 	// loadedMillis is when this machine took over.
 	loadedMillis int64
@@ -44,7 +44,7 @@ type Machine struct {
 // New returns a machine before its log was replayed.
 func New(config *Config, image *meta.Image) *Machine {
 	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}}
-	m.txns, m.unstable = map[int64]*txnOffsets{}, map[offsetName]int{}
+	m.txns, m.unstable = map[int64]*txnOffsets{}, map[offsetName][]*txnOffsets{}
 	m.expiry.fire = m.expireOffsets
 	m.losing.fire = m.tombstoneLost
 	m.first.writing.fire = m.writeFirstOffsets

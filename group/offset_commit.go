@@ -185,6 +185,7 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 		}
 		m.setOffset(g, topic.Topic, topic.ID, at)
 		c.effects.Append(offsetRecord(g.id, topic.Topic, topic.ID, &at))
+		m.supersede(c, offsetName{g.id, topic.Topic, p.Partition}, nil)
 	}
 	return advanced
 }

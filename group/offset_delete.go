@@ -49,6 +49,9 @@ func (r *OffsetDelete) step(m *Machine, c call) {
 			case m.unsetOffset(g, topic.Topic, p.Partition):
 				c.effects.Append(offsetTombstone(g.id, topic.Topic, p.Partition, c.nowMillis))
 			}
+			if p.Err == nil {
+				m.supersede(c, offsetName{g.id, topic.Topic, p.Partition}, nil)
+			}
 		}
 	}
 	m.maybeRemove(g)

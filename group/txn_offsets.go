@@ -76,6 +76,7 @@ func pendingRecord(producerID int64, r coord.Record) coord.Record {
 func (m *Machine) makeTxn(producerID int64) *txnOffsets {
 	if m.txns[producerID] == nil {
 		m.txns[producerID] = &txnOffsets{pending: map[offsetName]pendingOffset{}}
+		m.txns[producerID].ProducerID = producerID
 		m.offsetBytes += txnHeldBytes
 	}
 	return m.txns[producerID]
@@ -98,14 +99,37 @@ func (m *Machine) setPending(t *txnOffsets, name offsetName, offset *pendingOffs
 	if old, ok := t.pending[name]; ok {
 		m.offsetBytes -= size + len(old.metadata)
 		delete(t.pending, name)
-		if m.unstable[name]--; m.unstable[name] == 0 {
+		m.unstable[name] = slices.DeleteFunc(m.unstable[name], func(other *txnOffsets) bool { return other == t })
+		if len(m.unstable[name]) == 0 {
 			delete(m.unstable, name)
 		}
 	}
 	if offset != nil {
 		m.offsetBytes += size + len(offset.metadata)
 		t.pending[name] = *offset
-		m.unstable[name]++
+		m.unstable[name] = append(m.unstable[name], t)
+	}
+}
+
+func (m *Machine) dropPending(c call, t *txnOffsets, name offsetName) {
+	m.setPending(t, name, nil)
+	c.effects.Append(pendingRecord(t.ProducerID, offsetTombstone(name.group, name.topic, name.partition, c.nowMillis)))
+}
+
+// supersede drops a partition's pending offsets that were written before that of by, or all if by is nil.
+// As in Kafka, the later write wins, whichever transaction commits last.
+func (m *Machine) supersede(c call, name offsetName, by *txnOffsets) {
+	for len(m.unstable[name]) > 0 && m.unstable[name][0] != by {
+		m.dropPending(c, m.unstable[name][0], name)
+	}
+}
+
+// supersedeGroup keeps open transactions from restoring the offsets of a deleted group.
+func (m *Machine) supersedeGroup(c call, group string) {
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(m.unstable)), func(name offsetName) bool { return name.group != group })
+	slices.SortFunc(names, compareOffsetNames)
+	for _, name := range names {
+		m.supersede(c, name, nil)
 	}
 }
 
@@ -151,9 +175,9 @@ func (r *EndTransaction) step(m *Machine, c call) {
 		if r.Commit && (m.image.Index < p.imageIndex || exists && topic.ID == p.topicID) {
 			m.setOffset(m.makeGroup(name.group), name.topic, p.topicID, p.committed)
 			c.effects.Append(offsetRecord(name.group, name.topic, p.topicID, &p.committed))
+			m.supersede(c, name, t)
 		}
-		m.setPending(t, name, nil)
-		c.effects.Append(pendingRecord(r.ProducerID, offsetTombstone(name.group, name.topic, name.partition, c.nowMillis)))
+		m.dropPending(c, t, name)
 	}
 	t.pending = map[offsetName]pendingOffset{} // an emptied map would keep its memory
 	t.save(c, txnHeader{r.Transaction, max(c.nowMillis, 1)})
@@ -167,7 +191,7 @@ func compareOffsetNames(a, b offsetName) int {
 func (m *Machine) hideUnstable(r *OffsetFetchGroup, topics []OffsetFetchTopic) []OffsetFetchTopic {
 	for _, topic := range topics {
 		for i, p := range topic.Partitions {
-			if r.RequireStable && p.Err == nil && m.unstable[offsetName{r.GroupID, topic.Topic, p.Partition}] > 0 {
+			if r.RequireStable && p.Err == nil && len(m.unstable[offsetName{r.GroupID, topic.Topic, p.Partition}]) > 0 {
 				topic.Partitions[i] = OffsetFetchPartition{Partition: p.Partition, Err: ErrUnstableOffset, Offset: NoOffset, LeaderEpoch: -1}
 			}
 		}
@@ -178,7 +202,8 @@ func (m *Machine) hideUnstable(r *OffsetFetchGroup, topics []OffsetFetchTopic) [
 // expireTransactions forgets transactions that ended long ago.
 func (m *Machine) expireTransactions(c call) {
 	for _, id := range slices.Sorted(maps.Keys(m.txns)) {
-		if t := m.txns[id]; len(t.pending) == 0 && c.nowMillis-t.EndedMillis >= endedRetentionMillis {
+		t := m.txns[id]
+		if open := t.EndedMillis == 0 && t.Serial != 0; !open && len(t.pending) == 0 && c.nowMillis-t.EndedMillis >= endedRetentionMillis {
 			m.removeTxn(id)
 			c.effects.Append(coord.Record{Key: txnKey(keyTransaction, id), TimestampMillis: c.nowMillis})
 		}
