@@ -93,7 +93,7 @@ type Turn interface {
 	// Complete gives the reply; called exactly once per Turn, by any
 	// goroutine, and never blocks. The connection writes it when its place comes and calls
 	// reply.Release exactly once when the bytes are no longer needed, also when
-	// the connection is already closed.
+	// the connection is already closed. Both may happen before Complete returns.
 	Complete(reply Reply)
 }
 

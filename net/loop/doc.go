@@ -33,7 +33,7 @@
 //
 // # Completions
 //
-// A reply that is finished elsewhere puts its connection on the loop's list, once, and
+// A reply that is finished elsewhere, and not written from there, puts its connection on the loop's list, once, and
 // whoever does so while the loop is not at the list rings its bell, an eventfd that is enrolled like a
 // connection. So a burst of replies costs one wake-up. There and back that takes 5 µs (BenchmarkWake).
 // gnet's own ways, Conn.Wake and EventLoop.Execute, take 3.5 but leave two objects to the

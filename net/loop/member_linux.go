@@ -12,7 +12,7 @@ import (
 	"ringlog/net/stream"
 )
 
-// member is a connection at its loop: stream.Descriptor. All but Signal belongs to
+// member is a connection at its loop: stream.Descriptor. All but Signal and Fd belongs to
 // the loop's goroutine, once open was called.
 type member struct {
 	light *stream.Light
@@ -125,6 +125,9 @@ func (m *member) Writev(parts [][]byte) (sent int, err error) {
 	}
 	return sent, nil
 }
+
+// Fd allows direct writes. gnet closes the descriptor only after Light.Gone or Light.Start has returned.
+func (m *member) Fd() uintptr { return uintptr(m.descriptor) }
 
 // Signal implements stream.Descriptor.
 func (m *member) Signal() {

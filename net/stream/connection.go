@@ -48,8 +48,7 @@ type connection struct {
 
 	// reader is the part that only the owner touches.
 	reader reader
-	// writer is the part that only the writer goroutine touches once it runs;
-	// before, the loop.
+	// writer is the part that the writer goroutine drives once it runs; before, the loop.
 	writer writer
 	turns  turnQueue
 	pushes pushQueue
@@ -139,14 +138,17 @@ func (c *connection) start(socket *net.TCPConn) {
 		readerWake: make(chan struct{}, 1), writerWake: make(chan struct{}, 1),
 		memoryContext: ctx, memoryCancel: cancel,
 	}
+	c.writer.direct = c.writer.sendFirst
 	c.heavy.Store(true) // whoever completes a turn from here on wakes the writer
 	c.closing.Unlock()
 	if c.draining.Load() {
 		c.interruptReading() // drain may have come when there was nothing to interrupt
 	}
+	c.writer.mu.Lock()                            // also waits for a direct write to the loop's descriptor
 	if c.turns.first() != nil || c.writer.wrote { // after its first turn a session may push
 		c.startWriter()
 	}
+	c.writer.mu.Unlock()
 	go c.serve()
 }
 
@@ -170,8 +172,10 @@ func (c *connection) serve() {
 func (c *connection) finish() {
 	c.reader.releaseBlock()
 	c.session.Closed(c.reason())
+	c.writer.mu.Lock()
 	c.movePushes()
 	c.turns.abandon()
+	c.writer.mu.Unlock()
 	c.countPending(-c.pending.Load())
 	c.listener.forget(c)
 	c.listener.serving.Done()

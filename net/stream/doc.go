@@ -42,7 +42,7 @@
 // Turns form a queue in request order. Whoever completes the turn at the head
 // wakes the writer, which takes everything that is ready behind it and writes
 // it with one writev. Nobody else is ever woken: see turn.go for the proof that
-// no wake-up is lost.
+// no wake-up is lost. A lone small response skips the writer: see direct.go.
 //
 // # Strangers
 //

@@ -161,7 +161,7 @@ func (l *Light) verdict(heavy bool) Verdict {
 	switch {
 	case c.closed.Load():
 		return End
-	case c.reader.refused && !c.writer.wrote && c.pending.Load() == 0:
+	case c.reader.refused && c.pending.Load() == 0 && !c.writer.wrote:
 		// Nothing is on its way to the peer that a reset could overtake.
 		c.end(c.reader.ending)
 		return End
@@ -277,6 +277,10 @@ func (l *Light) admit() error {
 // the socket did not take everything: the writer goroutine goes on from there.
 func (l *Light) flush() (heavy bool) {
 	c := l.connection
+	if !c.writer.mu.TryLock() {
+		return false // a direct write is in progress, and signals if anything is left
+	}
+	defer c.writer.mu.Unlock()
 	for !c.closed.Load() {
 		parts, count := c.writer.list(l.scratch.parts[:0], true)
 		l.scratch.parts = parts
@@ -326,7 +330,7 @@ func (l *Light) write(parts [][]byte, count int) bool {
 	case err != nil && err != syscall.EAGAIN:
 		c.end(os.NewSyscallError("writev", err))
 	case sent < bytes:
-		c.writer.sentBytes = sent
+		c.writer.sentBytes += sent
 		return false
 	default:
 		metrics.Replies.Add(int64(count))

@@ -35,6 +35,8 @@ type Listener struct {
 
 	// pipelined counts the requests in flight of all connections, without the first pipelinedFree of each.
 	pipelined atomic.Int64
+	// directAt is the time since clockStart of the last candidate for a direct write.
+	directAt atomic.Int64
 
 	// grace is the least time that a stalled connection gets. Owner: the sweep goroutine.
 	grace time.Duration

@@ -49,6 +49,9 @@ type turn struct {
 func (t *turn) Complete(reply frontend.Reply) {
 	c := t.connection // after the Swap the turn may already be somebody else's
 	t.reply = reply
+	if c.completeDirectly(t) {
+		return
+	}
 	switch t.state.Swap(turnDone) {
 	case turnAwaited:
 		c.wakeWriter()

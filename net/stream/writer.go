@@ -2,6 +2,7 @@ package stream
 
 import (
 	"net"
+	"sync"
 )
 
 // Bounds of one batch of replies. A single reply may exceed the bytes and has
@@ -14,14 +15,16 @@ const (
 // partsKept is how large the list of parts may stay between batches.
 const partsKept = 1024
 
-// writer is the write side of a connection: one goroutine that owns the head
-// of the turn queue and alone writes to the socket.
+// writer is the write side of a connection: the head of the turn queue and writes to the socket.
 type writer struct {
 	connection *connection
 	done       chan struct{} // closed when the goroutine ended; nil until it starts
 
-	// sentBytes of the replies at the head were sent by the loop that drove the
-	// connection before.
+	// mu guards the write side. The writer goroutine or the loop holds it while awake, a direct write in between.
+	mu     sync.Mutex
+	direct func(descriptor uintptr) // sendFirst, bound when the connection becomes heavy
+
+	// sentBytes of the replies at the head were sent by a loop or a direct write.
 	sentBytes int
 	// wrote says that a reply was written by a loop.
 	wrote bool
@@ -41,6 +44,8 @@ type writer struct {
 // run writes replies in order until the connection closes.
 func (w *writer) run() {
 	defer close(w.done)
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	c := w.connection
 	for !c.closed.Load() {
 		if count := w.gather(); count > 0 {
@@ -71,7 +76,7 @@ func (w *writer) run() {
 			continue
 		}
 		if head.state.CompareAndSwap(turnOpen, turnAwaited) || head.state.Load() == turnAwaited {
-			<-c.writerWake
+			w.sleep()
 		}
 	}
 }
@@ -81,13 +86,20 @@ func (w *writer) sleepIdle() {
 	c := w.connection
 	c.writerIdle.Store(true)
 	// The reader pushes before it looks at writerIdle, so one of us sees the other.
-	if c.turns.first() != nil && c.writerIdle.CompareAndSwap(true, false) {
+	if c.turns.first() != nil {
+		c.writerIdle.Store(false) // the reader may have cleared it, but for a later turn than the first
 		return
 	}
 	if c.closed.Load() {
 		return
 	}
-	<-c.writerWake
+	w.sleep()
+}
+
+func (w *writer) sleep() {
+	w.mu.Unlock()
+	<-w.connection.writerWake
+	w.mu.Lock()
 }
 
 // gather lists the parts of the replies that are ready at the head, in order, up to one
