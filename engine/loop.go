@@ -3,7 +3,12 @@ package engine
 import (
 	"context"
 	"runtime"
+	"time"
 )
+
+// yieldInterval is how often a busy shard passes through the Go scheduler. After 10 ms without that, the runtime's
+// monitor thread takes the shard's P away in every system call that it sees, and so keeps waking every 20 µs.
+const yieldInterval = 5 * time.Millisecond
 
 // New opens a data directory and drives each shard with a goroutine locked to its
 // thread, on which the shard's disk is opened, used and closed (a ring belongs to one
@@ -70,8 +75,15 @@ func (e *Engine) loop(s *shard) {
 		e.finish(s, err)
 		return
 	}
-	for {
-		err := s.turn(-1)
+	for yieldedAt := s.now; ; {
+		var err error
+		if s.now-yieldedAt < yieldInterval {
+			err = s.turn(-1)
+		} else {
+			err = s.turn(0) // submit first, so that the device works meanwhile
+			runtime.Gosched()
+			yieldedAt = s.now
+		}
 		if err != nil {
 			e.options.Logger.Error("engine stopping: disk backend failed", "shard", s.number, "error", err)
 		} else if !s.closed && s.halted.Load() {
