@@ -24,11 +24,6 @@ type Engine struct {
 	phases    []StartPhase // of New
 	recovered Recovered    // by New
 
-	// routing is held, shared, from the look at where logs live to the end of the sending,
-	// and alone while a log changes its shard: what is sent to the old one
-	// lies in its inbox before the word that the log has moved. With one shard nobody takes it.
-	routing sync.RWMutex
-
 	// drive is how a blocking method waits: nil when loops drive the shards, else
 	// it does a turn of all itself (Stepper).
 	drive func() error

@@ -21,7 +21,10 @@ type message struct {
 // first out. A mutex around two slices that swap is all it takes: a sender
 // holds it for an append, the receiver once a turn for a swap.
 type inbox struct {
-	wake func() // ends the receiver's sleep; called with mu held, so never after close
+	wake func() // ends the receiver's sleep; may be called after close
+
+	// routing is this shard's stripe of the routing lock: see Engine.pinRoutes.
+	routing sync.RWMutex
 
 	mu struct {
 		sync.Mutex
@@ -34,14 +37,16 @@ type inbox struct {
 // send queues m and wakes the receiver if it sleeps; false when it is gone.
 func (b *inbox) send(m message) bool {
 	b.mu.Lock()
-	defer b.mu.Unlock()
 	if b.mu.closed {
+		b.mu.Unlock()
 		return false
 	}
 	b.mu.messages = append(b.mu.messages, m)
-	if b.mu.sleeping {
-		b.mu.sleeping = false
-		b.wake()
+	sleeping := b.mu.sleeping
+	b.mu.sleeping = false
+	b.mu.Unlock()
+	if sleeping {
+		b.wake() // without mu, which is the first thing that the receiver needs
 	}
 	return true
 }

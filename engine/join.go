@@ -160,18 +160,17 @@ func (x *joined) gatherNext() {
 
 // send hands a leg to its shard. It is false when one of its logs does not live there any more.
 func (x *joined) send(g *leg) bool {
-	e := x.lead.engine
-	e.routing.RLock()
+	routes := x.lead.engine.pinRoutes(int32(g.shard.number))
 	for i := range g.read.Parts {
 		if int(g.read.Parts[i].Log.home.Load()) != g.shard.number {
-			e.routing.RUnlock()
+			routes.RUnlock()
 			return false
 		}
 	}
 	x.out++
 	g.away = true
 	sent := g.shard.inbox.send(message{read: &g.read})
-	e.routing.RUnlock()
+	routes.RUnlock()
 	if !sent {
 		refuseRead(&g.read, ErrClosed)
 	}

@@ -172,11 +172,11 @@ func (s *shard) mayMove(l *Log) error {
 // redirect makes whatever is sent to a log from now on go to its new shard. Behind
 // all that was sent to the old one lies fence.
 func (e *Engine) redirect(m *moving, from *shard, fence *call) {
-	e.routing.Lock()
-	defer e.routing.Unlock()
-	m.log.home.Store(int32(m.to.number))
-	m.to.inbox.send(message{moving: m})
-	from.inbox.send(message{call: fence})
+	e.reroute(func() {
+		m.log.home.Store(int32(m.to.number))
+		m.to.inbox.send(message{moving: m})
+		from.inbox.send(message{call: fence})
+	})
 }
 
 // atRest says whether nothing of the log is under way on its shard any more: all is flushed to its
@@ -202,10 +202,10 @@ func (s *shard) keepLog(m *moving, err error) {
 	l.leaving = false
 	m.err = err
 	m.block = nil
-	s.engine.routing.Lock()
-	l.home.Store(int32(s.number))
-	m.to.inbox.send(message{moved: m})
-	s.engine.routing.Unlock()
+	s.engine.reroute(func() {
+		l.home.Store(int32(s.number))
+		m.to.inbox.send(message{moved: m})
+	})
 	l.takeRole()
 	if !s.closing {
 		l.retryWaiting()

@@ -129,8 +129,7 @@ func (e *Engine) SetRole(l *Log, role Role) {
 
 // sendToLog sends m to the shard of l and reports whether that shard is running.
 func (e *Engine) sendToLog(l *Log, m message) bool {
-	e.routing.RLock()
-	defer e.routing.RUnlock()
+	defer e.pinRoutes(l.home.Load()).RUnlock()
 	return e.shards[l.home.Load()].inbox.send(m)
 }
 

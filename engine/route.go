@@ -4,15 +4,34 @@ import (
 	"context"
 	"errors"
 	"math/bits"
+	"sync"
 )
 
 // ShardsMax is how many shards an engine can have: the bits of a word.
 const ShardsMax = 64
 
+// pinRoutes keeps every log on its shard until the caller read-unlocks the result, so what it sends to a shard
+// arrives before the notice that a log has left. Any stripe will do, because a move locks them all. Senders name a
+// shard that they are about to send to, and so share no lock with the senders of other shards.
+func (e *Engine) pinRoutes(shard int32) *sync.RWMutex {
+	stripe := &e.shards[shard].inbox.routing
+	stripe.RLock()
+	return stripe
+}
+
+// reroute runs change, which assigns a log to a shard, while no routes are pinned.
+func (e *Engine) reroute(change func()) {
+	for _, s := range e.shards {
+		s.inbox.routing.Lock()
+		defer s.inbox.routing.Unlock()
+	}
+	change()
+}
+
 // Append implements API. A group whose logs live on several shards goes to each
 // of them whole, and each takes its own appends of it.
 func (e *Engine) Append(group *AppendGroup) {
-	if len(e.shards) > 1 {
+	if len(e.shards) > 1 && len(group.Appends) > 0 {
 		e.appendSplit(group)
 		return
 	}
@@ -26,15 +45,12 @@ func (e *Engine) Append(group *AppendGroup) {
 }
 
 func (e *Engine) appendSplit(group *AppendGroup) {
-	e.routing.RLock()
+	routes := e.pinRoutes(group.Appends[0].Log.home.Load())
 	touched := uint64(0)
 	for i := range group.Appends {
 		a := &group.Appends[i]
 		a.shard = a.Log.home.Load()
 		touched |= 1 << a.shard
-	}
-	if touched == 0 {
-		touched = 1
 	}
 	group.expect(bits.OnesCount64(touched))
 	gone := uint64(0)
@@ -44,7 +60,7 @@ func (e *Engine) appendSplit(group *AppendGroup) {
 			gone |= 1 << n
 		}
 	}
-	e.routing.RUnlock()
+	routes.RUnlock()
 	// Without the lock: an owner may append again.
 	for ; gone != 0; gone &= gone - 1 {
 		group.refuse(bits.TrailingZeros64(gone), ErrClosed)
@@ -62,11 +78,11 @@ func (g *AppendGroup) expect(shards int) {
 func (e *Engine) Read(read *Read) {
 	read.state.deadline = e.options.Monotonic() + max(read.Wait, 0)
 	lead, split, sent := e.shards[0], false, false
-	if len(e.shards) == 1 {
+	if len(e.shards) == 1 || len(read.Parts) == 0 {
 		read.state.lead, read.state.split = lead, false
 		sent = lead.inbox.send(message{read: read})
 	} else {
-		e.routing.RLock()
+		routes := e.pinRoutes(read.Parts[0].Log.home.Load())
 		for i := range read.Parts {
 			s := e.shards[read.Parts[i].Log.home.Load()]
 			if i == 0 {
@@ -76,7 +92,7 @@ func (e *Engine) Read(read *Read) {
 		}
 		read.state.lead, read.state.split = lead, split
 		sent = lead.inbox.send(message{read: read})
-		e.routing.RUnlock()
+		routes.RUnlock()
 	}
 	if !sent {
 		refuseRead(read, ErrClosed)
@@ -114,8 +130,7 @@ func (e *Engine) callOwner(ctx context.Context, id LogID, f func(j *job) error) 
 
 // sendTo sends m to the shard where the log of the id lives, or would.
 func (e *Engine) sendTo(id LogID, m message) bool {
-	e.routing.RLock()
-	defer e.routing.RUnlock()
+	defer e.pinRoutes(0).RUnlock()
 	number := 0
 	if l, ok := e.registry.get(id); ok {
 		number = int(l.home.Load())
