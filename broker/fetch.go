@@ -105,7 +105,7 @@ func (f *Fetch) Release() {
 	}
 	if f.remoteParts != nil {
 		f.remoteParts = nil
-		f.remote.Store(nil)
+		f.remote.Swap(nil).release()
 	}
 	clear(f.Parts)
 	for i := range f.read.Parts {
@@ -125,6 +125,9 @@ func (f *Fetch) Release() {
 // others may not be looked at until Lend has brought them again. Return, Lend and Release are
 // called by one goroutine at a time, after Done.
 func (f *Fetch) Return(part, slice int) {
+	if f.remoteParts != nil {
+		f.remote.Load().returnChunks()
+	}
 	if at, local := slices.BinarySearch(f.partOf, part); local {
 		f.read.Return(at, slice)
 	} else if len(f.partOf) > 0 {
@@ -137,7 +140,7 @@ func (f *Fetch) Return(part, slice int) {
 func (f *Fetch) Lend(part, slice int) []byte {
 	at := f.readOf[part]
 	if at < 0 {
-		return f.Parts[part].Batches[slice] // remote batches stay until Release
+		return f.remote.Load().lend(part)
 	}
 	if !f.read.Lend(at, slice) {
 		return nil
@@ -148,6 +151,10 @@ func (f *Fetch) Lend(part, slice int) []byte {
 // Restore reads a slice that Lend did not find from disk again, and calls done once, by
 // another goroutine, which it must not block. Release is not called before.
 func (f *Fetch) Restore(part, slice int, done func(error)) {
+	if f.readOf[part] < 0 {
+		f.restoreRemote(part, done)
+		return
+	}
 	f.broker.engine.Restore(&f.read, f.readOf[part], slice, done)
 }
 

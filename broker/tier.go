@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/objstore"
 	"ringlog/internal/tier"
@@ -45,9 +46,13 @@ func (b *Broker) openTier(image *meta.Image) error {
 	if err != nil {
 		return err
 	}
+	cacheBytes := configInteger(d, "ringlog.remote.cache.bytes")
+	if err := buffer.ProbeAddressSpace(cacheBytes); err != nil {
+		return fmt.Errorf("ringlog.remote.cache.bytes: %w", err)
+	}
 	producers := replica.Options{ProducerExpiration: time.Duration(configInteger(d, "producer.id.expiration.ms")) * time.Millisecond}
 	b.tier = tier.New(b.closing, tier.Options{
-		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: configInteger(d, "ringlog.remote.cache.bytes"),
+		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes,
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, Logger: b.log,
 		NewReplica:   func() engine.Replica { return replica.New(producers) },
 		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },

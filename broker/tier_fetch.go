@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"ringlog/engine"
@@ -17,12 +18,17 @@ const (
 	remoteAheadBlocks = 8
 	// remoteWaitMin is how long a fetch without local parts waits for the store, even if it asked for less.
 	remoteWaitMin = 500 * time.Millisecond
+	// remoteRestoreTimeout is how long a partly sent response waits for the store before its connection is closed.
+	remoteRestoreTimeout = 10 * time.Second
 )
 
 // remoteFetch is the state of a fetch that has parts in tiered storage.
 type remoteFetch struct {
 	cancel    context.CancelFunc
 	localDone chan struct{}
+	chunks    map[int]*tier.Chunk // by place in Parts
+	// restored holds the result of Restore until the next Lend, which is for the same part.
+	restored atomic.Pointer[tier.Chunk]
 }
 
 // isRemote reports whether a part's offset is only in tiered storage, and then sets its positions. Followers
@@ -55,7 +61,7 @@ func (f *Fetch) startRemote(failed bool) {
 		wait = max(wait, remoteWaitMin)
 	}
 	ctx, cancel := context.WithTimeout(f.broker.closing, wait)
-	remote := &remoteFetch{cancel: cancel}
+	remote := &remoteFetch{cancel: cancel, chunks: map[int]*tier.Chunk{}}
 	f.remote.Store(remote)
 	if len(f.read.Parts) > 0 {
 		remote.localDone = make(chan struct{})
@@ -92,7 +98,7 @@ func (f *Fetch) readRemote() (ready bool) {
 	active := 0
 	for _, i := range f.remoteParts {
 		part := &f.Parts[i]
-		err := f.readRemotePart(part)
+		err := f.readRemotePart(i)
 		if !errors.Is(err, tier.ErrPending) {
 			part.Err, ready = err, true
 		}
@@ -105,7 +111,8 @@ func (f *Fetch) readRemote() (ready bool) {
 	return ready
 }
 
-func (f *Fetch) readRemotePart(part *FetchPart) error {
+func (f *Fetch) readRemotePart(i int) error {
+	part := &f.Parts[i]
 	remote := f.broker.remoteLog(part.Topic, part.Partition)
 	if part.Offset < remote.Start {
 		return ErrOffsetOutOfRange
@@ -114,6 +121,7 @@ func (f *Fetch) readRemotePart(part *FetchPart) error {
 	if err != nil {
 		return err
 	}
+	f.remote.Load().chunks[i] = &chunk
 	if part.Batches, part.Bytes = [][]byte{chunk.Batches}, len(chunk.Batches); f.ReadCommitted {
 		part.Aborted, err = withRecords(chunk.Aborted, part.Batches)
 	}
@@ -136,4 +144,40 @@ func (f *Fetch) fitRemote() {
 		room -= part.Bytes
 		part.countFetch()
 	}
+}
+
+func (r *remoteFetch) returnChunks() {
+	for _, chunk := range r.chunks {
+		chunk.Release()
+	}
+}
+
+func (r *remoteFetch) release() {
+	r.returnChunks()
+	if chunk := r.restored.Swap(nil); chunk != nil {
+		chunk.Release()
+	}
+}
+
+func (r *remoteFetch) lend(part int) []byte {
+	if chunk := r.restored.Swap(nil); chunk != nil {
+		r.chunks[part] = chunk
+	}
+	if chunk := r.chunks[part]; chunk.Retain() {
+		return chunk.Batches
+	}
+	return nil
+}
+
+// restoreRemote downloads batches again that left the cache while their response waited for the client.
+func (f *Fetch) restoreRemote(part int, done func(error)) {
+	b, remote := f.broker, f.remote.Load()
+	released := *remote.chunks[part]
+	go func() {
+		ctx, cancel := context.WithTimeout(b.closing, remoteRestoreTimeout)
+		defer cancel()
+		chunk, err := b.tier.Reload(ctx, released)
+		remote.restored.Store(&chunk)
+		done(err)
+	}()
 }

@@ -74,7 +74,8 @@ func (s *timeSearch) visit(batch record.Batch) (err error) {
 
 // remoteTimestamp returns the timestamp of the first remote record from offset on, once its block is cached.
 func (b *Broker) remoteTimestamp(topic *Topic, partition int32, offset int64) (millis int64, ok bool) {
-	chunk, err := b.tier.Read(b.remoteLog(topic, partition), offset, 1, 0)
+	chunk, err := b.tier.Read(b.remoteLog(topic, partition), offset, 1, tier.NoScan)
+	defer chunk.Release()
 	if err == nil {
 		_, millis, ok, err = findTimestamp(chunk.Batches, 0, offset)
 	}

@@ -32,8 +32,7 @@ func (d *directory) Put(_ context.Context, key string, body io.Reader) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(file, body)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+	if err := errors.Join(writeDurably(file, body), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(file.Name()))
 	}
 	for err = os.Rename(file.Name(), path); err == nil && path != d.root; {
@@ -41,6 +40,16 @@ func (d *directory) Put(_ context.Context, key string, body io.Reader) error {
 		err = syncDirectory(path)
 	}
 	return err
+}
+
+// writeDurably fsyncs part by part, so that no single fsync takes long.
+func writeDurably(file *os.File, body io.Reader) error {
+	for {
+		n, err := io.Copy(file, io.LimitReader(body, partBytes))
+		if err = errors.Join(err, file.Sync()); err != nil || n < partBytes {
+			return err
+		}
+	}
 }
 
 func syncDirectory(path string) error {

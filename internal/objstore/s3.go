@@ -183,17 +183,28 @@ func (s *s3) putParts(ctx context.Context, name, upload string, part []byte, bod
 	return err
 }
 
-func (s *s3) ReadAt(ctx context.Context, key string, dst []byte, position int64) error {
+// get also returns the length of the body, or -1 if it is unknown.
+func (s *s3) get(ctx context.Context, key string, from, to int64) (io.ReadCloser, int64, error) {
 	var options minio.GetObjectOptions
-	if err := options.SetRange(position, position+int64(len(dst))-1); err != nil {
-		return err
+	if err := options.SetRange(from, to-1); err != nil {
+		return nil, 0, err
 	}
 	body, info, _, err := s.core.GetObject(ctx, s.bucket, s.prefix+key, options)
+	return body, info.Size, s.explain("get", key, err)
+}
+
+func (s *s3) Stream(ctx context.Context, key string, from, to int64) (io.ReadCloser, error) {
+	body, _, err := s.get(ctx, key, from, to)
+	return body, err
+}
+
+func (s *s3) ReadAt(ctx context.Context, key string, dst []byte, position int64) error {
+	body, length, err := s.get(ctx, key, position, position+int64(len(dst)))
 	if err != nil {
-		return s.explain("get", key, err)
+		return err
 	}
 	defer body.Close()
-	if 0 <= info.Size && info.Size < int64(len(dst)) {
+	if 0 <= length && length < int64(len(dst)) {
 		return s.explain("get", key, ErrMissing)
 	}
 	_, err = io.ReadFull(body, dst)

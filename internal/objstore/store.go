@@ -30,6 +30,12 @@ type Store interface {
 	Requests() *Requests
 }
 
+// Streamer is implemented by a Store for which one long read is cheaper than many short ones.
+type Streamer interface {
+	// Stream returns the bytes in [from, to), or fewer if the object is shorter. Reads fail after RequestTimeout.
+	Stream(ctx context.Context, key string, from, to int64) (io.ReadCloser, error)
+}
+
 // Requests counts the requests sent to a store, including retries.
 type Requests struct{ Put, Get, List, Delete atomic.Int64 }
 
@@ -43,7 +49,7 @@ func Open(config Config) (Store, error) {
 	case u.Scheme == "s3" && u.Host != "":
 		return openS3(u, config)
 	case u.Scheme == "file" && u.Host == "" && filepath.IsAbs(u.Path):
-		return &directory{root: filepath.Clean(u.Path)}, nil
+		return withDeadline(&directory{root: filepath.Clean(u.Path)}, RequestTimeout), nil
 	}
 	return nil, errors.New("ringlog.remote.url: expected s3://bucket/prefix or file:///directory, without credentials or a query")
 }

@@ -57,9 +57,10 @@ type cacheEntry[V any] struct {
 // cache is an LRU cache that loads in the background. Loads count towards its limit and take at most half of it, except
 // that one load is always allowed. They outlive their requests, so a consumer with short timeouts still makes progress.
 type cache[V any] struct {
-	ctx   context.Context
-	limit int64
-	ended func(error)
+	ctx     context.Context
+	limit   int64
+	ended   func(error)
+	evicted func(V) // optional
 
 	mu                  sync.Mutex
 	entries             map[cacheKey]*cacheEntry[V]
@@ -71,8 +72,15 @@ func (c *cache[V]) init(ctx context.Context, limit int64, ended func(error)) {
 	c.ctx, c.limit, c.ended, c.entries = ctx, limit, ended, map[cacheKey]*cacheEntry[V]{}
 }
 
+type loader[V any] func(context.Context) (V, error)
+
 // get returns the cached result of load, or ErrPending. It does not block.
-func (c *cache[V]) get(key cacheKey, bytes int64, load func(context.Context) (V, error)) (none V, err error) {
+func (c *cache[V]) get(key cacheKey, bytes int64, load loader[V]) (V, error) {
+	return c.getOrdered(key, bytes, func() loader[V] { return load })
+}
+
+// getOrdered is get for loads whose order matters. It calls prepare, under the lock, if it starts a load.
+func (c *cache[V]) getOrdered(key cacheKey, bytes int64, prepare func() loader[V]) (none V, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch e := c.entries[key]; {
@@ -88,7 +96,7 @@ func (c *cache[V]) get(key cacheKey, bytes int64, load func(context.Context) (V,
 	if loads := len(c.entries) - c.order.Len(); loads >= loadsMax || loads > 0 && c.loadingBytes+bytes > c.limit/2 {
 		return none, ErrPending
 	}
-	e := c.reserve(key, bytes)
+	e, load := c.reserve(key, bytes), prepare()
 	c.loadingBytes += bytes
 	go func() {
 		value, err := load(c.ctx)
@@ -124,10 +132,24 @@ func (c *cache[V]) remove(key cacheKey) {
 	c.evict(key)
 }
 
+// evictOldest reports whether there was an entry to evict.
+func (c *cache[V]) evictOldest() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	oldest := c.order.Front()
+	if oldest != nil {
+		c.evict(oldest.Value.(cacheKey))
+	}
+	return oldest != nil
+}
+
 func (c *cache[V]) evict(key cacheKey) {
 	if e := c.entries[key]; e != nil && e.element != nil {
 		c.order.Remove(e.element)
 		c.bytes -= e.bytes
 		delete(c.entries, key)
+		if c.evicted != nil && e.err == nil {
+			c.evicted(e.value)
+		}
 	}
 }

@@ -4,25 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 
 	"ringlog/engine"
 	local "ringlog/engine/segment"
 	"ringlog/meta"
 )
 
-func (t *Tier) download(ctx context.Context, key string, position, bytes int64) ([]byte, error) {
+func (t *Tier) downloadFrame(ctx context.Context, key string, position, bytes int64) *frameReader {
 	data := make([]byte, bytes)
 	if err := t.options.Store.ReadAt(ctx, key, data, position); err != nil {
-		return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, err)
-	}
-	return data, nil
-}
-
-func (t *Tier) downloadFrame(ctx context.Context, key string, position, bytes int64) *frameReader {
-	data, err := t.download(ctx, key, position, bytes)
-	if err != nil {
-		return &frameReader{err: err}
+		return &frameReader{err: fmt.Errorf("%w: %w", engine.ErrUnreadable, err)}
 	}
 	return openFrame(key, data)
 }
@@ -49,17 +40,6 @@ func (t *Tier) downloadState(ctx context.Context, key string, s segment) (engine
 	return state, r.err
 }
 
-func (t *Tier) downloadBlock(ctx context.Context, key string, b block) ([]byte, error) {
-	if err := t.downloads.wait(ctx, int(b.Bytes)); err != nil {
-		return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, err)
-	}
-	data, err := t.download(ctx, key, b.Position, int64(b.Bytes))
-	if err == nil && crc32.Checksum(data, castagnoli) != b.Checksum {
-		return nil, fmt.Errorf("%w: object %s: checksum mismatch in offsets %d to %d", engine.ErrCorrupt, key, b.Base, b.Next-1)
-	}
-	return data, err
-}
-
 func (t *Tier) catalogue(log meta.RemoteLog) (catalogue, error) {
 	if log.Empty() {
 		return nil, nil
@@ -74,10 +54,6 @@ func (t *Tier) awaitCatalogue(ctx context.Context, log meta.RemoteLog) (catalogu
 
 func (t *Tier) index(key string, s segment) (index, error) {
 	return t.indexes.get(cacheKey{object: key}, int64(s.IndexBytes), func(ctx context.Context) (index, error) { return t.downloadIndex(ctx, key, s) })
-}
-
-func (t *Tier) block(key string, b block) ([]byte, error) {
-	return t.blocks.get(cacheKey{key, b.Position}, int64(b.Bytes), func(ctx context.Context) ([]byte, error) { return t.downloadBlock(ctx, key, b) })
 }
 
 func (t *Tier) loadEnded(err error) {

@@ -12,14 +12,11 @@ import (
 	"ringlog/record"
 )
 
-// Chunk is one or more whole batches and the aborted transactions that overlap them. Batches must not be modified.
-type Chunk struct {
-	Batches []byte
-	Aborted []engine.AbortedTxn
-}
+// NoScan as the read-ahead of Read says that no read of the following offsets is expected.
+const NoScan = -1
 
 // Read returns batches from offset on, up to bytesMax but at least one, and starts downloading the next ahead blocks.
-// It does not block: it returns ErrPending until the data is cached.
+// It does not block: it returns ErrPending until the data is cached. The caller releases the chunk.
 func (t *Tier) Read(log meta.RemoteLog, offset int64, bytesMax, ahead int) (Chunk, error) {
 	segments, err := t.catalogue(log)
 	if err != nil {
@@ -33,14 +30,18 @@ func (t *Tier) Read(log meta.RemoteLog, offset int64, bytesMax, ahead int) (Chun
 	if err != nil {
 		return Chunk{}, err
 	}
-	b := x.from(offset)[0]
-	data, err := t.block(key, b)
-	t.readAhead(log, segments, b.Next, ahead)
+	b, scanEnd := x.from(offset)[0], s.Bytes
+	if ahead == NoScan {
+		scanEnd = 0
+	}
+	memory, err := t.block(key, b, scanEnd)
+	t.readAhead(log, segments, b.Next, ahead+1-b.weight())
 	if err != nil {
 		return Chunk{}, err
 	}
-	var chunk Chunk
+	chunk, data := Chunk{memory: memory, weak: memory.Weak(), key: key, block: b}, memory.Bytes()[:b.Bytes]
 	chunk.Batches, s.Next = cut(data, offset, s.Next, bytesMax)
+	chunk.skipped = cap(data) - cap(chunk.Batches)
 	for _, a := range x.aborted {
 		if a.Last >= offset && a.First < s.Next {
 			chunk.Aborted = append(chunk.Aborted, a)
@@ -58,13 +59,17 @@ func (t *Tier) readAhead(log meta.RemoteLog, segments catalogue, offset int64, c
 			count -= int(segments[0].Bytes/blockBytes) + 1
 			continue
 		}
-		blocks := x.from(offset)
-		for _, b := range blocks[:min(count, len(blocks))] {
-			_, _ = t.block(key, b) // reported by loadEnded
+		for _, b := range x.from(offset) {
+			if count -= b.weight(); count < 0 {
+				return
+			}
+			_, _ = t.requestBlock(key, b, segments[0].Bytes) // reported by loadEnded
 		}
-		count -= len(blocks)
 	}
 }
+
+// weight is the number of ordinary blocks that b counts for in read-ahead.
+func (b block) weight() int { return int(max(b.memoryBytes()/blockBytes, 1)) }
 
 // batches iterates over a verified block.
 func batches(data []byte) iter.Seq[record.Batch] {
@@ -134,13 +139,16 @@ func (t *Tier) searchSegment(ctx context.Context, log meta.RemoteLog, s segment,
 		if !search.Wanted(b.Base, b.MaxTimestamp) {
 			continue
 		}
-		data, err := await(ctx, t, func() ([]byte, error) { return t.block(key, b) })
-		for batch := range batches(data) {
+		memory, err := t.awaitBlock(ctx, key, b)
+		if err != nil {
+			return err
+		}
+		for batch := range batches(memory.Bytes()[:b.Bytes]) {
 			if err == nil && batch.LastOffset() >= log.Start && batch.BaseOffset() < min(s.Next, search.End) && search.Wanted(batch.BaseOffset(), batch.MaxTimestamp()) {
 				err = search.Visit(batch)
 			}
 		}
-		if err != nil {
+		if memory.Release(); err != nil {
 			return err
 		}
 	}

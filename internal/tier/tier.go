@@ -10,6 +10,7 @@ package tier
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/objstore"
 	"ringlog/internal/ratelog"
@@ -55,7 +57,9 @@ type Tier struct {
 	loaded     signal
 	catalogues cache[catalogue]
 	indexes    cache[index]
-	blocks     cache[[]byte]
+	blocks     cache[cachedBlock]
+	memory     *buffer.Pool // of all blocks: loading, cached and in responses
+	streams    streams
 	probing    sync.Mutex
 
 	uploads, downloads throttle
@@ -72,6 +76,9 @@ func New(ctx context.Context, o Options) *Tier {
 	t.catalogues.init(ctx, catalogueCacheBytes, t.loadEnded)
 	t.indexes.init(ctx, indexCacheBytes, t.loadEnded)
 	t.blocks.init(ctx, o.CacheBytes, t.loadEnded)
+	t.blocks.evicted = func(b cachedBlock) { b.memory.Release() }
+	t.memory = buffer.NewPool("remote", max(o.CacheBytes, blockBytes))
+	t.streams.next = map[cacheKey]chan io.ReadCloser{}
 	return t
 }
 

@@ -144,6 +144,7 @@ func (r *rig) expect(start, end int64) {
 		if last < offset || !bytes.HasPrefix(slices.Concat(r.local[offset:]...), chunk.Batches) || (len(chunk.Aborted) == 1) != (last >= 2 && offset <= 5) {
 			r.t.Fatalf("offset %d: %+v", offset, chunk)
 		}
+		chunk.Release()
 	}
 	if v := must(r.Verify(ctx, topicID, 0, 0, time.Now().Add(time.Hour))); len(v.Problems) > 0 || v.Orphans > 0 {
 		r.t.Fatalf("%+v", v)
@@ -276,13 +277,15 @@ func TestLargeCatalogueStaysSmall(t *testing.T) {
 
 func TestCacheEvictsToItsLimit(t *testing.T) {
 	r := newRig(t)
+	var c cache[[]byte]
+	c.init(t.Context(), 1<<20, r.loadEnded)
 	for i := range int64(100) {
 		must(await(t.Context(), r.Tier, func() ([]byte, error) {
-			return r.blocks.get(cacheKey{position: i}, 100_000, func(context.Context) ([]byte, error) { return nil, nil })
+			return c.get(cacheKey{position: i}, 100_000, func(context.Context) ([]byte, error) { return nil, nil })
 		}))
 	}
-	if len(r.blocks.entries) != 10 {
-		t.Errorf("%d entries of 100 KB in 1 MiB", len(r.blocks.entries))
+	if len(c.entries) != 10 {
+		t.Errorf("%d entries of 100 KB in 1 MiB", len(c.entries))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"ringlog/engine"
@@ -71,8 +73,14 @@ func (t *Tier) verifySegment(ctx context.Context, key string, s segment, v *Veri
 		v.Next = s.Next
 		return v.note(err)
 	}
+	var data []byte
+	own := streams{next: map[cacheKey]chan io.ReadCloser{}} // these end with ctx, so consumers must not inherit them
 	for _, b := range x.from(v.Next) {
-		if _, err := t.downloadBlock(ctx, key, b); v.note(err) != nil {
+		data = slices.Grow(data[:0], int(b.Bytes))[:b.Bytes]
+		read := own.enqueue(t.options.Store, key, b, s.Bytes)
+		read.awaitTurn()
+		err := t.downloadBlock(ctx, read, b, data)
+		if read.finish(); v.note(err) != nil {
 			return err
 		}
 		v.Next, v.Bytes = min(b.Next, s.Next), v.Bytes+int64(b.Bytes)

@@ -1,0 +1,45 @@
+package tier
+
+import (
+	"context"
+
+	"ringlog/buffer"
+	"ringlog/engine"
+)
+
+// Chunk is one or more whole batches and the aborted transactions that overlap them.
+type Chunk struct {
+	// Batches lie in the cache's memory. They must not be modified, or read after Release.
+	Batches []byte
+	Aborted []engine.AbortedTxn
+
+	memory  *buffer.Buffer // nil when released
+	weak    buffer.Weak
+	key     string
+	block   block
+	skipped int // bytes of the block before Batches
+}
+
+// Release lets the cache reuse the memory. It may be repeated.
+func (c *Chunk) Release() {
+	if c.memory != nil {
+		c.memory.Release()
+		c.memory = nil
+	}
+}
+
+// Retain undoes Release, unless the memory has been reused.
+func (c *Chunk) Retain() bool {
+	if c.memory == nil {
+		c.memory = c.weak.Retain()
+	}
+	return c.memory != nil
+}
+
+// Reload returns a copy of a released chunk that is in memory again.
+func (t *Tier) Reload(ctx context.Context, c Chunk) (_ Chunk, err error) {
+	if c.memory, err = t.awaitBlock(ctx, c.key, c.block); err == nil {
+		c.weak, c.Batches = c.memory.Weak(), c.memory.Bytes()[c.skipped:][:len(c.Batches)]
+	}
+	return c, err
+}
