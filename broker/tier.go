@@ -75,16 +75,21 @@ func (b *Broker) tieredPartitions() (led []tier.Partition) {
 		if err != nil || !topic.Config.Tier.Enabled && image.RemoteLog(topic.ID, p.ID).Version == 0 {
 			continue
 		}
-		if log, err := b.leaderLog(topic, p.ID, LeaderEpochAny); err == nil && b.hasTakenLead(log) {
+		if log, err := b.leaderLog(topic, p.ID, LeaderEpochAny); err == nil && b.hasTakenLead(log, topic.Partitions[p.ID].LeaderEpoch) {
 			led = append(led, tier.Partition{Topic: topic.Topic, ID: p.ID, Config: topic.Config, Log: tieredLog{b, log}})
 		}
 	}
 	return led
 }
 
-// hasTakenLead is false while an elected replica is still being reset to the end of its remote log.
-func (b *Broker) hasTakenLead(log *engine.Log) bool {
-	return b.options.Cluster == nil || log.State().Role.Kind != engine.RoleFollower
+// hasTakenLead is false until an elected replica has been reset to the end of its remote log, if it needs that.
+// A round before then would take the remote records for diverged and delete them.
+func (b *Broker) hasTakenLead(log *engine.Log, epoch int32) bool {
+	if b.options.Cluster == nil {
+		return true
+	}
+	role := log.State().Role
+	return role.Kind != engine.RoleFollower && role.Epoch == epoch
 }
 
 func (b *Broker) commitRemote(ctx context.Context, change meta.ChangeRemoteLog) error {
@@ -99,8 +104,8 @@ func (b *Broker) commitRemote(ctx context.Context, change meta.ChangeRemoteLog) 
 
 // trimRemote is the remote part of DeleteRecords. It needs no request to the store.
 func (b *Broker) trimRemote(ctx context.Context, topic *Topic, partition int32, offset int64) error {
-	remote := b.remoteLog(topic, partition)
-	if !topic.Config.Tier.Enabled || offset <= remote.Start {
+	remote := b.Image().RemoteLog(topic.ID, partition) // a disabled one may be enabled again before it is cleared
+	if !topic.Config.Tier.Enabled && remote.Empty() || offset <= remote.Start {
 		return nil
 	}
 	remote.Start = offset

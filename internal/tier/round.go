@@ -54,6 +54,9 @@ type round struct {
 
 func (r *round) run(ctx context.Context) (err error) {
 	r.remote = r.options.Image().RemoteLog(r.Topic.ID, r.ID)
+	if ctx.Err() != nil { // r.remote may be the work of a successor with another configuration
+		return ctx.Err()
+	}
 	if r.status, err = r.Log.Status(ctx); err != nil {
 		return err
 	}
@@ -116,9 +119,11 @@ func (r *round) clear(ctx context.Context) error {
 func (r *round) diverged(ctx context.Context) (bool, error) {
 	if r.remote.End > r.status.Frontiers.Start {
 		epoch, end, err := r.Log.EpochEnd(ctx, r.remote.EndEpoch)
-		return epoch != r.remote.EndEpoch || end < r.remote.End, err
+		if err != nil || epoch != r.remote.EndEpoch || end < r.remote.End {
+			return true, err
+		}
 	}
-	if r.remote.Start > r.status.Frontiers.Start {
+	if r.remote.Start > max(r.remote.End, r.status.Frontiers.Start) {
 		_, end, err := r.Log.EpochEnd(ctx, r.remote.StartEpoch)
 		return end < r.remote.Start, err
 	}

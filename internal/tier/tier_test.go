@@ -298,3 +298,29 @@ func TestThrottleKeepsItsRate(t *testing.T) {
 		t.Errorf("%d bytes in 100 s at 1 MB/s", total)
 	}
 }
+
+func TestTrimOfLostOffsetsSparesTheirNewRecords(t *testing.T) {
+	r := newRig(t)
+	r.produce(7)
+	r.expect(0, 4)
+	r.check(r.apply(meta.ChangeRemoteLog{Op: meta.RemoteTrim, LeaderEpoch: r.round().leaderEpoch(), Log: meta.RemoteLog{Topic: topicID, Start: 7}}))
+	r.elect()
+	r.local = r.local[:5]
+	r.produce(4)
+	if r.check(r.round().run(t.Context())); r.start > 5 || r.remote().Start > 5 {
+		t.Errorf("new records from offset 5 on were deleted: local start %d, %+v", r.start, r.remote())
+	}
+}
+
+func TestCancelledRoundDoesNotClearItsSuccessorsUploads(t *testing.T) {
+	r := newRig(t)
+	disabled := r.round()
+	disabled.Config.Tier.Enabled = false
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	r.produce(4)
+	r.expect(0, 4)
+	if err := disabled.run(ctx); r.remote().End != 4 {
+		t.Errorf("%+v, %v", r.remote(), err)
+	}
+}
