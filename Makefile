@@ -115,7 +115,8 @@ clients: ## real clients in Java, Python, JavaScript and Go against the real bin
 
 tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs from conda-forge
 	test -x bin/seaweedfs/bin/weed || micromamba create -y -p "$(CURDIR)/bin/seaweedfs" -c conda-forge seaweedfs
-	$(GO) test ./internal/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed"
+	test -f bin/clients/java/classes/ReadCommitted.class || tools/install-clients.sh bin/clients java
+	$(GO) test ./internal/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
 
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh

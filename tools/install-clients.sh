@@ -2,6 +2,7 @@
 # Installs the Kafka clients that internal/clienttest runs, in the versions that are pinned
 # here and in its testdata, into the directory that is named. Uses the package managers as
 # they are set up. A client whose language is not there is left out, and named.
+# With "java" after the directory, only the Java clients are installed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p "$1"
@@ -55,7 +56,9 @@ java_clients() {
   done
 }
 
-go_clients
-if need "kafka-python, confluent-kafka and aiokafka" "python3 python3-venv" "python3 -c 'import ensurepip'"; then python_clients; fi
-if need "kafkajs" "nodejs npm" "node --version && npm --version"; then javascript_clients; fi
+if [ "${2:-}" != java ]; then
+  go_clients
+  if need "kafka-python, confluent-kafka and aiokafka" "python3 python3-venv" "python3 -c 'import ensurepip'"; then python_clients; fi
+  if need "kafkajs" "nodejs npm" "node --version && npm --version"; then javascript_clients; fi
+fi
 if need "Kafka's own clients and tools, and Kafka Streams" "default-jdk-headless maven" "javac -version && mvn --version"; then java_clients; fi

@@ -48,7 +48,7 @@ func TestHungCallsTimeOut(t *testing.T) {
 		if synctest.Wait(); dst[0] != 0 {
 			t.Error("an abandoned read wrote to the caller's buffer")
 		}
-		slow := readerFunc(func([]byte) (int, error) { time.Sleep(time.Hour); return 0, io.EOF })
+		slow := readerFunc(func([]byte) (int, error) { <-time.After(time.Hour); return 0, io.EOF })
 		if err := s.Put(ctx, "a", slow); err != nil {
 			t.Errorf("a throttled upload returned %v", err)
 		}

@@ -62,7 +62,7 @@ func TestScanSharesOneResponseAndReplacesBrokenOnes(t *testing.T) {
 				chunk := r.readBlock(offset)
 				chunk.Release()
 			}
-			time.Sleep(2 * streamIdleMax)
+			<-time.After(2 * streamIdleMax)
 			if opened, closed := store.opened.Load(), store.closed.Load(); opened != want || closed != want {
 				t.Errorf("limit %d: %d responses opened and %d closed, want %d", limit, opened, closed, want)
 			}
@@ -79,7 +79,7 @@ func TestHeldChunksCountTowardsTheCacheLimit(t *testing.T) {
 			if _, err := r.Tier.Read(r.remote(), 1, blockBytes, 0); err != ErrPending {
 				t.Fatalf("a read without free memory returned %v", err)
 			}
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 		}
 		first.Release()
 		for offset := int64(1); offset < 3; offset++ {

@@ -49,6 +49,7 @@ func startSite(t testing.TB, store *store, nodes int, configs ...string) *site {
 	s := &site{TB: t, store: store, ctx: ctx}
 	settings := []string{"ringlog.remote.url=" + store.config.URL, "ringlog.remote.endpoint=" + store.proxy, "ringlog.remote.region=" + region,
 		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "ringlog.lag.interval.ms=100"}
+	settings = append(settings, store.settings...)
 	if nodes == 1 {
 		var options ringlogtest.Options
 		for _, setting := range settings {

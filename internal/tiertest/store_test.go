@@ -57,6 +57,8 @@ type store struct {
 	proxy  string
 	core   *minio.Core
 	fault  atomic.Pointer[fault]
+	// settings are further broker settings.
+	settings []string
 }
 
 type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -171,11 +172,14 @@ func TestCorruptObjectIsReportedAndNotServed(t *testing.T) {
 	s.expectAll(250, kgo.ConsumeResetOffset(kgo.NewOffset().At(250)))
 }
 
-// killDuringUpload kills the leader when the store has taken an object with this suffix and has not yet responded.
-func (s *site) killDuringUpload(suffix string, faults fault) {
-	leader, stored, killed := s.leader(), make(chan struct{}, 1), make(chan struct{})
+const firstPart = "partNumber=1&"
+
+// killDuringUpload kills the leader when the store has taken a PUT with this text in its URL and has not yet responded.
+func (s *site) killDuringUpload(text string, segmentMiB int, faults fault) {
+	check(s, s.alter(fmt.Sprint("segment.bytes=", segmentMiB<<20)))
+	stored, killed := make(chan struct{}, 1), make(chan struct{})
 	s.store.inject(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
-		if r.Method != http.MethodPut || !strings.HasSuffix(r.URL.Path, suffix) {
+		if r.Method != http.MethodPut || !strings.Contains(r.RequestURI, text) {
 			faults(w, r, next)
 			return
 		}
@@ -190,8 +194,15 @@ func (s *site) killDuringUpload(suffix string, faults fault) {
 		}
 		w.WriteHeader(http.StatusBadGateway)
 	})
-	s.produce(3 * perSegment)
-	s.await("an upload", func() (bool, any) { return len(stored) > 0, nil })
+	s.produce((segmentMiB + 2) * perSegment)
+	s.await("an upload", func() (bool, any) {
+		s.produce(1) // the leader may have learned of the segment size late
+		return len(stored) > 0, nil
+	})
+	if text == firstPart && !slices.ContainsFunc(s.list(), func(o objstore.Object) bool { return o.Upload != "" }) {
+		s.Fatalf("no multipart upload is in progress: %v", s.list())
+	}
+	leader := s.leader()
 	leader.Kill()
 	s.store.inject(faults)
 	close(killed)
@@ -202,8 +213,10 @@ func (s *site) killDuringUpload(suffix string, faults fault) {
 func TestLeadersKilledDuringUploads(t *testing.T) {
 	t.Parallel()
 	s, faults := startSite(t, startS3(t), 3, tiered...), unreliable(testenv.Seed())
-	for i := range testenv.Volume(2, 12) {
-		s.killDuringUpload([]string{".segment", ".catalogue"}[i%2], faults)
+	for range testenv.Volume(1, 4) {
+		s.killDuringUpload(".segment", 1, faults)
+		s.killDuringUpload(firstPart, 9, faults)
+		s.killDuringUpload(".catalogue", 1, faults)
 	}
 	s.expectAll(0)
 	s.store.inject(healthy)
@@ -242,4 +255,20 @@ func TestNewReplicaCopiesOnlyTheLocalPart(t *testing.T) {
 		t.Errorf("the new replica knows producers %v, want also the one whose batch is remote: %v", producers, err)
 	}
 	s.expectAll(0)
+}
+
+// The leader clears a disabled remote log in its next round, which here comes too late.
+func TestRecordsDeletedWhileDisabledStayDeleted(t *testing.T) {
+	t.Parallel()
+	store := startDirectory(t)
+	store.settings = []string{"remote.log.manager.task.interval.ms=1000"}
+	s := startSite(t, store, 1, tiered...)
+	s.produce(2 * perSegment)
+	s.awaitRemote()
+	check(t, s.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
+	_, err := s.admin.DeleteRecords(s.ctx, kadm.OffsetsList{{Topic: topic, At: s.produced}}.Offsets())
+	check(t, errors.Join(err, s.alter("remote.storage.enable=true")))
+	if start := s.offset(-2); start != s.produced {
+		t.Errorf("the log starts at %d, want %d", start, s.produced)
+	}
 }

@@ -1,6 +1,7 @@
 package tiertest
 
 import (
+	"flag"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -9,7 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const noKcat = "kcat is not installed; this runs after make tools"
+const (
+	noKcat = "kcat is not installed; this runs after make tools"
+	noJava = "Kafka's Java client is not installed; make tier runs this"
+)
+
+var javaClient = flag.String("java", "", "the directory with Kafka's Java client, from tools/install-clients.sh")
 
 // Transactions span segments, so their markers lie in later objects than their first records.
 func TestReadCommittedAfterLeaderChange(t *testing.T) {
@@ -36,15 +42,27 @@ func TestReadCommittedAfterLeaderChange(t *testing.T) {
 	if got.String() != want.String() {
 		t.Error("franz-go read other records than the committed ones")
 	}
+	brokers := strings.Join(s.brokers, ",")
 	t.Run("kcat", func(t *testing.T) {
 		if _, err := exec.LookPath("kcat"); err != nil {
 			t.Skip(noKcat)
 		}
-		for position, first := range map[string]int64{"beginning": 0, fmt.Sprint("s@", firstMillis+77): 77} {
-			output, err := exec.CommandContext(s.ctx, "kcat", "-C", "-e", "-b", strings.Join(s.brokers, ","), "-t", topic, "-o", position, "-X", "isolation.level=read_committed").Output()
-			if rest := want.String()[int(first)*(len(value(0))+1):]; string(output) != rest {
-				t.Errorf("from %s: %d bytes, want %d: %v", position, len(output), len(rest), err)
-			}
-		}
+		s.expectPrinted(t, want.String(), "kcat", "-C", "-e", "-b", brokers, "-t", topic, "-X", "isolation.level=read_committed", "-o")
 	})
+	t.Run("java", func(t *testing.T) {
+		if *javaClient == "" {
+			t.Skip(noJava)
+		}
+		s.expectPrinted(t, want.String(), "java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", *javaClient+"/classes:"+*javaClient+"/lib/*", "ReadCommitted", brokers, topic)
+	})
+}
+
+// expectPrinted runs a consumer from the start and from a timestamp. The position is its last argument.
+func (s *site) expectPrinted(t *testing.T, want, program string, args ...string) {
+	for position, first := range map[string]int{"beginning": 0, fmt.Sprint("s@", firstMillis+77): 77} {
+		output, err := exec.CommandContext(s.ctx, program, append(args, position)...).Output()
+		if rest := want[first*(len(value(0))+1):]; string(output) != rest {
+			t.Errorf("from %s: %d bytes, want %d: %v", position, len(output), len(rest), err)
+		}
+	}
 }
