@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -30,13 +31,14 @@ type pendingRequest struct {
 
 // conn is one connection. Requests can be queued while it is still being established.
 type conn struct {
-	pool     *pool
-	address  string
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	socket   net.Conn
-	writable signal
-	heard    atomic.Bool
+	pool       *pool
+	address    string
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	socket     net.Conn
+	writable   signal
+	heard      atomic.Bool
+	mutedUntil atomic.Pointer[time.Time] // by a quota
 
 	mu           sync.Mutex
 	codec        wire.Codec
@@ -175,6 +177,12 @@ func (c *conn) dispatch(f *frame) error {
 		return nil
 	}
 	defer f.release()
+	if f.Kind == wire.KindThrottled {
+		var throttled wire.Throttled
+		err := new(wire.Codec).Decode(f.body, &throttled)
+		c.mutedUntil.Store(new(time.Now().Add(time.Duration(throttled.Millis) * time.Millisecond)))
+		return err
+	}
 	c.mu.Lock()
 	request, ok := c.pending[f.ID]
 	delete(c.pending, f.ID)
@@ -205,6 +213,9 @@ func (c *conn) writeLoop() {
 // monitor pings the broker, which also prevents its idle timeout, and fails a silent connection.
 func (c *conn) monitor() {
 	for silent := 0; pause(c.ctx, c.pool.config.BrokerTimeout/silenceChecks); {
+		if until := c.mutedUntil.Load(); until != nil && time.Now().Before(*until) {
+			continue
+		}
 		if silent++; c.heard.Swap(false) {
 			silent = 0
 		}

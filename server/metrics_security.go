@@ -1,7 +1,5 @@
 package server
 
-import "time"
-
 var securityMetrics = []metric{
 	{"security_authentication_failures_total", "Failed TLS handshakes and SASL or HTTP logins, and connections closed for not authenticating (Kafka: failed-authentication-total).", counter,
 		func(s *sample) float64 { return float64(s.security.AuthenticationFailures.Load()) }},
@@ -11,6 +9,6 @@ var securityMetrics = []metric{
 		func(s *sample) float64 { return float64(s.security.Throttles.Load()) }},
 	{"security_throttled_seconds_total", "Time for which quotas muted connections, summed over connections (Kafka: throttle-time).", counter,
 		func(s *sample) float64 {
-			return float64(s.security.ThrottledMicros.Load()) * time.Microsecond.Seconds()
+			return float64(s.security.ThrottledMicros.Load()) / 1e6
 		}},
 }

@@ -3,7 +3,6 @@ package native
 import (
 	"bytes"
 	"context"
-	"time"
 
 	"ringlog/broker"
 	wire "ringlog/internal/nativewire"
@@ -35,6 +34,7 @@ func (c *call) authorize(request wire.Message) error {
 		if err := s.CheckCreate(q.Name); err != nil {
 			return err
 		}
+		defer c.announceThrottle()
 		return s.Reserve(security.MutationRate, c.clientID, int(max(q.Partitions, 1)))
 	case *wire.InitProducer:
 		return s.CheckProducer(q.TransactionalID)
@@ -102,20 +102,4 @@ func (s *session) dropRevoked(f *broker.Fetch) {
 			part.Batches, part.Bytes, part.HighWatermark, part.Err = nil, 0, -1, security.ErrTopicDenied
 		}
 	}
-}
-
-func (s *session) chargeSince(began time.Time) { s.security.ChargeTime(s.clientID, time.Since(began)) }
-
-// paused reports whether the stream must not push now. Pushes need no request, so muting does not stop them.
-func (t *stream) paused() bool {
-	s := t.session.security
-	if err := s.Admit(false); err != nil {
-		go t.session.conn.Close(err)
-		return true
-	}
-	pause := s.Throttle()
-	if pause > 0 {
-		time.AfterFunc(pause, t.advance)
-	}
-	return pause > 0
 }

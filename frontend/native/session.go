@@ -38,6 +38,8 @@ type session struct {
 	controls atomic.Int32 // control requests whose response is not written yet
 	stream   stream
 	watch    watch
+
+	unreadNotices atomic.Int32 // Throttled frames
 }
 
 // slots makes responses independent of request order. Each request reserves a turn, which applies the
@@ -100,7 +102,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		}
 		return err
 	}
-	if s.security.HasQuotas() {
+	if s.greeted && s.security.HasQuotas() {
 		defer s.chargeSince(time.Now())
 	}
 	switch {

@@ -9,7 +9,6 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -48,11 +47,12 @@ func (s *subscription) cursorOfPart(part int) *cursor {
 type stream struct {
 	session *session
 
-	mu       sync.Mutex
-	current  *subscription
-	serving  *subscription // of the active cycle, or nil
-	starting bool          // fetch.Start has not returned
-	fetched  bool          // the fetch has completed
+	mu        sync.Mutex
+	current   *subscription
+	serving   *subscription // of the active cycle, or nil
+	starting  bool          // fetch.Start has not returned
+	fetched   bool          // the fetch has completed
+	throttled bool          // over the fetch quota
 
 	push    recordsPush
 	done    func(*broker.Fetch)
@@ -177,10 +177,10 @@ func (t *stream) send() {
 	sub := t.serving
 	t.session.dropRevoked(t.push.fetch)
 	bytes := t.push.encode(sub)
-	t.session.security.Charge(security.FetchRate, t.session.clientID, bytes)
 	sub.moveCursors(t.push.fetch)
 	t.mu.Lock()
 	sub.credit -= int64(bytes)
+	t.charge(bytes)
 	t.mu.Unlock()
 	if !t.session.pusher.Push(frontend.Reply{Parts: t.push.parts, Loan: &t.push, Release: t.written}) {
 		t.endCycle()

@@ -49,6 +49,7 @@ const (
 	KindCommitted
 	KindTxnCommit
 	KindEndTxn
+	KindThrottled
 )
 
 // Header starts every frame.

@@ -227,6 +227,11 @@ type Credit struct{ Bytes int32 }
 
 func (m *Credit) fields(c *Codec) { c.i32(&m.Bytes) }
 
+// Throttled is pushed when a quota makes the broker stop reading the connection.
+type Throttled struct{ Millis int32 }
+
+func (m *Throttled) fields(c *Codec) { c.i32(&m.Millis) }
+
 // Section precedes the batches of one partition in a Records frame.
 type Section struct {
 	Index         int32 // into Subscribe.Positions

@@ -25,6 +25,7 @@ var vectors = []Message{
 	&FindCoordinator{0, "g"}, &Heartbeat{member, 1000, []string{"t"}, []Partition{partition}},
 	&Assignment{3, 5000, []Partition{partition}}, &GroupOffsets{member, positions},
 	&TxnCommit{Transaction{"x", Producer{5, 1}}, GroupOffsets{member, []Position{}}}, &EndTxn{Transaction{"x", Producer{5, 1}}, 1},
+	&Throttled{1500},
 }
 
 func blank(m Message) Message { return reflect.New(reflect.TypeOf(m).Elem()).Interface().(Message) }

@@ -116,20 +116,32 @@ func (s *Session) Reserve(key, clientID string, amount int) error {
 	return s.charge(key, clientID, float64(amount), true)
 }
 
+// ChargePush counts fetched bytes that were sent without a request, and returns how long to pause further ones.
+func (s *Session) ChargePush(clientID string, bytes int) time.Duration {
+	pause, _ := s.debit(FetchRate, clientID, float64(bytes), false)
+	if pause > 0 {
+		s.listener.authority.Metrics.ThrottledMicros.Add(pause.Microseconds())
+	}
+	return pause
+}
+
+func (s *Session) debit(key, clientID string, amount float64, strict bool) (pause time.Duration, err error) {
+	if quota := s.quota(key, clientID); quota.Value > 0 {
+		pause, err = s.listener.authority.buckets.charge(quota, amount, strict, time.Now())
+	}
+	if pause > 0 {
+		s.listener.authority.Metrics.Throttles.Add(1)
+	}
+	return min(pause, throttleMax), err
+}
+
 func (s *Session) charge(key, clientID string, amount float64, strict bool) error {
-	quota := s.quota(key, clientID)
-	if quota.Value == 0 {
-		return nil
+	pause, err := s.debit(key, clientID, amount, strict)
+	if pause <= 0 || err != nil && key == ConnectionRate { // a rejected connection is closed instead
+		return err
 	}
-	pause, err := s.listener.authority.buckets.charge(quota, amount, strict, time.Now())
-	if pause <= 0 {
-		return nil
-	}
-	metrics := &s.listener.authority.Metrics
-	metrics.Throttles.Add(1)
-	pause = min(pause, throttleMax)
-	if longer := pause - s.Throttle(); longer > 0 && (err == nil || key != ConnectionRate) { // a rejected connection is closed instead
-		metrics.ThrottledMicros.Add(longer.Microseconds())
+	if longer := pause - s.Throttle(); longer > 0 {
+		s.listener.authority.Metrics.ThrottledMicros.Add(longer.Microseconds())
 		until := time.Now().Add(pause)
 		s.mutedUntil.Store(&until)
 		s.conn.Mute(until)
