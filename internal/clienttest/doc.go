@@ -9,6 +9,8 @@
 //	admin ADDRESS TOPIC               create, grow, describe, configure and delete a topic
 //	transact ADDRESS TOPIC            abort a record "aborted", then commit a record "committed" with the same key
 //
+// For write and read, CLIENT_SETTINGS may hold TLS and SASL settings: properties for Java, else JSON.
+//
 // So every client has to read what every other client wrote. What only one family of
 // clients has, Kafka's command line tools and Kafka Streams among it, has tests of its own.
 //

@@ -37,9 +37,12 @@ var tools = []tool{
 }
 
 func TestKafkasCommandLineTools(t *testing.T) {
-	broker := start(t)
+	runTools(t, tools, "--bootstrap-server", start(t).Address)
+}
+
+func runTools(t *testing.T, tools []tool, connection ...string) {
 	for _, c := range tools {
-		arguments := append(strings.Fields(c.arguments), "--bootstrap-server", broker.Address)
+		arguments := append(strings.Fields(c.arguments), connection...)
 		ended := run(t, java("java", "org.apache.kafka.tools."+c.class), arguments...)
 		said := ended.output + ended.errors
 		if ended.code != c.code {

@@ -37,6 +37,7 @@ public class Client {
         Map<String, Object> settings = new HashMap<>();
         settings.put("bootstrap.servers", address);
         for (int at = 0; at < more.length; at += 2) settings.put(more[at], more[at + 1]);
+        System.getenv().getOrDefault("CLIENT_SETTINGS", "").lines().map(line -> line.split("=", 2)).forEach(pair -> settings.put(pair[0], pair[1]));
         return settings;
     }
 

@@ -45,7 +45,7 @@ async function until(what, happened) {
   }
 }
 
-const connect = (address) => new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
+const connect = (address) => new Kafka({ brokers: [address], logLevel: logLevel.NOTHING, ...JSON.parse(process.env.CLIENT_SETTINGS ?? "{}") });
 
 // member joins a group and notes how many partitions it has.
 async function member(kafka, topic, group) {

@@ -10,7 +10,7 @@ class Confluent:
     def write(self, address, topic):
         for codec in story.CODECS:
             failed = []
-            producer = Producer({"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": True, "linger.ms": 20})
+            producer = Producer({"bootstrap.servers": address, "compression.type": codec, "enable.idempotence": True, "linger.ms": 20, **story.SETTINGS})
             for key, value, headers in story.records("confluent-kafka", codec):
                 producer.produce(topic, key=key, value=value, headers=headers,
                                  on_delivery=lambda error, _: error and failed.append(error))
@@ -20,7 +20,7 @@ class Confluent:
     protocol = {}
 
     def member(self, address, topic, group):
-        consumer = Consumer({"bootstrap.servers": address, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False, **self.protocol})
+        consumer = Consumer({"bootstrap.servers": address, "group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False, **self.protocol, **story.SETTINGS})
         consumer.subscribe([topic])
         return consumer
 

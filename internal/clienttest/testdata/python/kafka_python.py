@@ -10,7 +10,7 @@ import story
 class KafkaPython:
     def write(self, address, topic):
         for codec in story.CODECS:
-            producer = KafkaProducer(bootstrap_servers=address, compression_type=None if codec == "none" else codec, linger_ms=20)
+            producer = KafkaProducer(bootstrap_servers=address, compression_type=None if codec == "none" else codec, linger_ms=20, **story.SETTINGS)
             sent = [producer.send(topic, key=key, value=value, headers=headers)
                     for key, value, headers in story.records("kafka-python", codec)]
             for future in sent:
@@ -18,7 +18,7 @@ class KafkaPython:
             producer.close()
 
     def member(self, address, topic, group):
-        return KafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False)
+        return KafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False, **story.SETTINGS)
 
     def read(self, address, topic, group, count):
         consumer, left = self.member(address, topic, group), int(count)

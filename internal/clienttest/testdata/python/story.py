@@ -5,6 +5,7 @@ same records and print what they read in the same way, so that one can be held a
 the other.
 """
 
+import json
 import os
 import sys
 import time
@@ -12,6 +13,7 @@ import time
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 RECORDS = 10  # of each codec
 BROKER_COUNT: int = int(os.environ.get("BROKER_COUNT", "1"))
+SETTINGS: dict[str, str] = json.loads(os.environ.get("CLIENT_SETTINGS", "{}"))
 PATIENCE_SECONDS = 60
 
 

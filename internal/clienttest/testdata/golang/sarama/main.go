@@ -27,6 +27,7 @@ func config() *sarama.Config {
 	config.Net.MaxOpenRequests = 1
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Enable = false
+	secure(config)
 	return config
 }
 
