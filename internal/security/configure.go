@@ -35,7 +35,7 @@ func (s Settings) NewAuthority() (*Authority, error) {
 // NewListener configures a port for one of Kafka's security protocols. names are the listener's own
 // name and those whose settings it inherits.
 func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, names ...string) (l *Listener, err error) {
-	l = &Listener{authority: a, name: names[0]}
+	l = &Listener{FailureDelay: failureDelay, authority: a, name: names[0]}
 	in := scope{s, names}
 	mode := in.get(clientAuth)
 	if strings.HasPrefix(protocol, "SASL") {

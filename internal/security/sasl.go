@@ -90,7 +90,7 @@ func (s *Session) Step(ctx context.Context, message []byte) (response []byte, li
 // reject gives every failure the same error and the same delay.
 func (s *Session) reject(began time.Time, user string, reason error) error {
 	s.auditFailure(user, reason)
-	time.Sleep(failureDelay - time.Since(began))
+	time.Sleep(s.listener.FailureDelay - time.Since(began))
 	return ErrAuthentication
 }
 

@@ -45,6 +45,9 @@ func TestACLSemantics(t *testing.T) {
 	if !s.Allows(meta.OpDescribe, meta.ACLTopic, "ab") || s.Allows(meta.OpWrite, meta.ACLTopic, "a") {
 		t.Error("Read must imply Describe only, and only when it allows")
 	}
+	if s.CheckTopic(meta.OpRead, meta.TopicID{1}, "a") != nil || s.CheckTopic(meta.OpWrite, meta.TopicID{1}, "a") == nil || s.CheckTopic(meta.OpRead, meta.TopicID{2}, "ab") == nil {
+		t.Error("a cached grant must cover one operation on one topic")
+	}
 	if n := testing.AllocsPerRun(10, func() { _ = s.Check(meta.OpRead, meta.ACLTopic, "abc") }); n > 0 {
 		t.Errorf("%v allocations per check", n)
 	}
@@ -101,6 +104,24 @@ func FuzzSASL(f *testing.F) {
 			if err == nil {
 				t.Fatal("authenticated without a credential")
 			}
+		}
+	})
+}
+
+func BenchmarkCheckAmongTenThousandACLs(b *testing.B) {
+	acls := []meta.ACL{{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: "team42", Prefixed: true}, Principal: "User:alice", Host: "*", Operation: meta.OpWrite}}
+	for i := range 9999 {
+		acl := acls[0]
+		acl.Name, acl.Principal = fmt.Sprint("team", i/100), fmt.Sprint(userPrefix, i%100)
+		acls = append(acls, acl)
+	}
+	s := aliceWith(b, meta.AlterAccess{AddACLs: acls})
+	b.Run("search", func(b *testing.B) {
+		for b.Loop() && s.Check(meta.OpWrite, meta.ACLTopic, "team42.orders") == nil {
+		}
+	})
+	b.Run("cached", func(b *testing.B) {
+		for b.Loop() && s.CheckTopic(meta.OpWrite, meta.TopicID{1}, "team42.orders") == nil {
 		}
 	})
 }

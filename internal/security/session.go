@@ -56,6 +56,8 @@ func (a *Authority) Enforcing() bool { return a.enforcing }
 type Listener struct {
 	// TLS is nil without encryption.
 	TLS *tls.Config
+	// FailureDelay is how long every failed authentication takes.
+	FailureDelay time.Duration
 
 	authority  *Authority
 	name       string

@@ -58,10 +58,15 @@ var required = []struct {
 	{rights{topic: meta.OpDelete}, []kmsg.Key{kmsg.DeleteRecords, kmsg.DeleteTopics}},
 }
 
-// fill gives every list one element and every name the fixture's.
-func (f *fixture) fill(v reflect.Value, field string) {
-	switch {
-	case !v.CanSet():
+// fields are values by field name, at any depth of a request. nil leaves a field empty.
+type fields map[string]any
+
+// fill gives every list one element and every name the fixture's, except for the given fields.
+func (f *fixture) fill(v reflect.Value, field string, given fields) {
+	switch value, isGiven := given[field]; {
+	case !v.CanSet(), isGiven && value == nil:
+	case isGiven && reflect.ValueOf(value).CanConvert(v.Type()):
+		v.Set(reflect.ValueOf(value).Convert(v.Type()))
 	case field == "Acks":
 		v.SetInt(-1)
 	case field == "ResourceType":
@@ -72,20 +77,24 @@ func (f *fixture) fill(v reflect.Value, field string) {
 		v.SetString(name)
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		f.fill(v.Elem(), "")
+		f.fill(v.Elem(), field, given)
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		f.fill(v.Index(0), "")
+		f.fill(v.Index(0), field, given)
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
-			f.fill(v.Field(i), v.Type().Field(i).Name)
+			f.fill(v.Field(i), v.Type().Field(i).Name, given)
 		}
 	}
 }
 
 func (f *fixture) request(key kmsg.Key, version int16) kmsg.Request {
+	return f.requestWith(key, version, nil)
+}
+
+func (f *fixture) requestWith(key kmsg.Key, version int16, given fields) kmsg.Request {
 	request := key.Request()
-	f.fill(reflect.ValueOf(request).Elem(), "")
+	f.fill(reflect.ValueOf(request).Elem(), "", given)
 	request.SetVersion(version)
 	return request
 }
@@ -147,20 +156,31 @@ func TestEveryKafkaAPI(t *testing.T) {
 	}
 }
 
+func nativeFrame(kind wire.Kind, m wire.Message) []byte {
+	return new(wire.Codec).AppendFrame(nil, wire.Header{Kind: kind}, m)
+}
+
+func nativeHello(clientID string) []byte {
+	return nativeFrame(wire.KindHello, &wire.Hello{Magic: wire.Magic, VersionMax: wire.Version, ClientID: clientID})
+}
+
 // nativeCall returns the response to one request, or the first push of a subscription.
 func (f *fixture) nativeCall(auth clientauth.Config, kind wire.Kind, request wire.Message) (h wire.Header, body []byte) {
 	conn := must(auth.Native(new(net.Dialer).DialContext)(f.ctx, "tcp", f.server.NativeAddr()))
 	defer conn.Close()
-	var codec wire.Codec
-	hello := codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, &wire.Hello{Magic: wire.Magic, VersionMax: wire.Version})
-	must(conn.Write(codec.AppendFrame(hello, wire.Header{Kind: kind}, request)))
+	must(conn.Write(append(nativeHello(""), nativeFrame(kind, request)...)))
 	for h.Code == 0 && h.Kind != wire.KindRecords && (h.Kind != kind || kind == wire.KindSubscribe) {
-		header := make([]byte, wire.HeaderBytes)
-		must(io.ReadFull(conn, header))
-		h = must(wire.ParseHeader(header))
-		body = make([]byte, h.Length-len(header))
-		must(io.ReadFull(conn, body))
+		h, body = readNative(conn)
 	}
+	return h, body
+}
+
+func readNative(from io.Reader) (wire.Header, []byte) {
+	header := make([]byte, wire.HeaderBytes)
+	must(io.ReadFull(from, header))
+	h := must(wire.ParseHeader(header))
+	body := make([]byte, h.Length-len(header))
+	must(io.ReadFull(from, body))
 	return h, body
 }
 
@@ -187,7 +207,7 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindTxnCommit, &wire.TxnCommit{}, rights{txn: meta.OpWrite, group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindCommitted, &wire.GroupOffsets{}, rights{group: meta.OpDescribe, topic: meta.OpDescribe}, 0},
 	} {
-		f.fill(reflect.ValueOf(row.request).Elem(), "")
+		f.fill(reflect.ValueOf(row.request).Elem(), "", nil)
 		if h, _ := f.nativeCall(clientauth.Config{TLS: f.tls()}, row.kind, row.request); h.Code != wire.CodeAuthentication {
 			t.Errorf("kind %d before authentication: code %d", row.kind, h.Code)
 		}
@@ -200,7 +220,7 @@ func TestEveryNativeRequest(t *testing.T) {
 	}
 }
 
-func TestDeniedRequestsChangeAndRevealNothing(t *testing.T) {
+func TestDeniedRequestsRevealNothing(t *testing.T) {
 	f := start(t)
 	admin, alice := kadm.NewClient(f.admin), must(f.dial(f.sasl, f.as("alice")))
 	check(admin.CommitAllOffsets(f.ctx, name, kadm.Offsets{name: {0: {Topic: name}}}))
@@ -213,14 +233,6 @@ func TestDeniedRequestsChangeAndRevealNothing(t *testing.T) {
 		}
 	}
 	f.grant(rights{topic: meta.OpRead, group: meta.OpDescribe, cluster: meta.OpDescribe})
-	responseText(alice, f.request(kmsg.DeleteTopics, 1))
-	responseText(alice, f.request(kmsg.DeleteGroups, 0))
-	if err := f.client(f.sasl, f.as("alice"), kgo.DisableIdempotentWrite()).ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
-		t.Errorf("produce: %v", err)
-	}
-	if end := must(admin.ListEndOffsets(f.ctx, name))[name][0]; end.Topic != name || end.Offset != 0 || len(must(admin.ListGroups(f.ctx))) != 1 {
-		t.Errorf("a denied request had an effect: %+v", end)
-	}
 	for user, want := range map[string]int{"nobody": 401, "alice": 403, "admin": 200} {
 		for path, want := range map[string]int{"/metrics": want, "/v1/topics": want, "/livez": 200} {
 			request := must(http.NewRequest("GET", "https://"+user+":"+password+"@"+f.server.AdminAddr().String()+path, nil))

@@ -1,9 +1,11 @@
 package securitytest
 
 import (
+	"bytes"
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"net"
 	"runtime"
 	"slices"
@@ -12,9 +14,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/clientauth"
+	"ringlog/internal/ringlogtest"
 	"ringlog/internal/tlsconn"
 	"ringlog/meta"
 )
@@ -108,15 +113,44 @@ func BenchmarkTailBesideThrottledBackfill(b *testing.B) {
 	})
 }
 
+// pipelining returns a function that times a burst of one-record requests without fsync, where a check costs the most.
+func (f *fixture) pipelining() func() float64 {
+	const requests = 500
+	check(must(kadm.NewClient(f.admin).AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Name: "flush.messages", Value: new("1000000000")}}, name))[0].Err)
+	conn, request := must(f.dial(f.open, clientauth.Config{})), f.requestWith(kmsg.Produce, 7, fields{"TransactionID": nil, "Records": batchOf(nil)})
+	response := must(ringlogtest.Exchange[*kmsg.ProduceResponse](conn, request))
+	check(kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
+	out, in := bytes.Repeat(kafkaFrame(request), requests), make([]byte, requests*(8+len(response.AppendTo(nil))))
+	return func() float64 {
+		began := time.Now()
+		must(conn.Write(out))
+		must(io.ReadFull(conn, in))
+		return time.Since(began).Seconds()
+	}
+}
+
+// speedRatio times a and b in turns of about a millisecond, so that both meet the same noise. It returns the median of b/a.
+func speedRatio(a, b func() float64) float64 {
+	var ratios []float64
+	for began := time.Now(); time.Since(began) < *length; {
+		a1, b1, b2, a2, b3, a3, a4, b4 := a(), b(), b(), a(), b(), a(), a(), b()
+		ratios = append(ratios, (b1+b2+b3+b4)/(a1+a2+a3+a4))
+	}
+	slices.Sort(ratios)
+	return ratios[len(ratios)/2]
+}
+
+// The control compares two brokers without an authorizer, which shows the resolution.
 func BenchmarkTenThousandACLs(b *testing.B) {
-	with, without := start(b), start(b, "authorizer.class.name=", "super.users=")
+	off := []string{"authorizer.class.name=", "super.users="}
+	with, without, control := start(b), start(b, off...), start(b, off...)
 	prefixes, users := []string{"pay"}, []string{"User:ANONYMOUS"}
 	for i := range 99 {
 		prefixes, users = append(prefixes, fmt.Sprint("team", i)), append(users, fmt.Sprint("User:", i))
 	}
 	must(kadm.NewClient(with.admin).CreateACLs(with.ctx, kadm.NewACLs().Topics(prefixes...).Allow(users...).Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed)))
-	throughput := func(f *fixture) float64 { return rate(f.producing(f.client(f.open, clientauth.Config{}), name, 1000)) }
-	report(b, "throughput/unchecked", func() float64 { return throughput(with) / throughput(without) })
+	report(b, "checked/unchecked", func() float64 { return speedRatio(with.pipelining(), without.pipelining()) })
+	report(b, "control/unchecked", func() float64 { return speedRatio(control.pipelining(), without.pipelining()) })
 }
 
 func BenchmarkIdleTLSConnection(b *testing.B) {
@@ -132,7 +166,11 @@ func BenchmarkIdleTLSConnection(b *testing.B) {
 	report(b, "B/connection", func() float64 {
 		before := used()
 		for range connections {
-			socket := must(f.as("alice").Kafka(new(net.Dialer).DialContext)(f.ctx, "tcp", f.sasl)).(*tlsconn.Conn).NetConn() // drops the client's TLS state
+			conn := must(f.as("alice").Kafka(new(net.Dialer).DialContext)(f.ctx, "tcp", f.sasl))
+			for _, size := range []int{12_000, 200_000} { // so that buffers have grown
+				responseText(conn, f.requestWith(kmsg.Produce, 7, fields{"Records": make([]byte, size)}))
+			}
+			socket := conn.(*tlsconn.Conn).NetConn() // drops the client's TLS state
 			b.Cleanup(func() { _ = socket.Close() })
 		}
 		return (used() - before) / connections

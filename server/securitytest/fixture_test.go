@@ -5,9 +5,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,6 +22,7 @@ import (
 	"ringlog/internal/clientauth"
 	"ringlog/internal/devcert"
 	"ringlog/internal/porttest"
+	"ringlog/internal/ringlogtest"
 	"ringlog/meta"
 	"ringlog/server"
 )
@@ -29,6 +33,8 @@ const (
 )
 
 var tomorrow = time.Now().AddDate(0, 0, 1)
+
+func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
 func must[T any](value T, err error) T {
 	check(err)
@@ -64,7 +70,7 @@ func start(t testing.TB, settings ...string) *fixture {
 	f.issue("broker", tomorrow, f.ca)
 	f.config = must(server.Sources{Overrides: append([]string{
 		"data-dir=" + f.path("data"), "memory=256MiB", "admin-addr=127.0.0.1:0", "native-addr=127.0.0.1:0", "peer-addr=" + f.peer,
-		"offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
+		"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
 		"listeners=SASL_SSL://" + f.sasl + ",SSL://" + f.mutual + ",PLAINTEXT://" + f.open, "listener.security.protocol.map=PEER:SSL,ADMIN:SASL_SSL",
 		"ssl.keystore.location=" + f.path("broker"), "ssl.truststore.location=" + f.path("ca"), "ssl.client.auth=required",
 		"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/L", "ringlog.peer.principals=CN=broker", "ringlog.audit.log.file=" + f.path("audit"),
@@ -74,10 +80,14 @@ func start(t testing.TB, settings ...string) *fixture {
 	f.server = must(server.Start(ctx, f.config))
 	t.Cleanup(func() { check(f.server.Shutdown(context.Background())) })
 	f.admin = f.client(f.sasl, f.as("admin"))
-	admin := kadm.NewClient(f.admin)
-	f.topicID = must(admin.CreateTopic(ctx, 1, 1, nil, name)).ID
-	check(must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
+	f.createTopicAndUser(1)
 	return f
+}
+
+func (f *fixture) createTopicAndUser(replicas int16) {
+	ctx, admin := f.ctx, kadm.NewClient(f.admin)
+	f.topicID = must(admin.CreateTopic(ctx, 1, replicas, nil, name)).ID
+	check(must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
 }
 
 func (f *fixture) path(file string) string { return filepath.Join(f.dir, file) }
@@ -112,6 +122,16 @@ func (f *fixture) client(address string, auth clientauth.Config, options ...kgo.
 	client := must(kgo.NewClient(options...))
 	f.Cleanup(client.Close)
 	return client
+}
+
+// metric returns the value of ringlog_security_NAME_total.
+func (f *fixture) metric(name string) (value float64) {
+	request := must(http.NewRequest("GET", "https://admin:"+password+"@"+f.server.AdminAddr().String()+"/metrics", nil))
+	response := must(clientauth.Config{TLS: f.tls()}.Do(request))
+	defer response.Body.Close()
+	_, text, _ := strings.Cut(string(must(io.ReadAll(response.Body))), "\nringlog_security_"+name+"_total ")
+	must(fmt.Sscan(text, &value))
+	return value
 }
 
 // rights are operations by resource type.
