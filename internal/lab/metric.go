@@ -67,8 +67,9 @@ var (
 	}}
 	brokerCPU = metric{"broker CPU cores", neutral, func(r Result) float64 { return r.ofBrokers(r.brokerTotal().CPUSeconds / r.Seconds) }}
 	brokerRSS = metric{"broker RSS MB", neutral, func(r Result) float64 { return r.ofBrokers(float64(r.brokerTotal().RSSBytes) / 1e6) }}
+	lateness  = metric{"generator lateness p99 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p99 }}
 
-	headlineMetrics = []metric{throughput, p50, p99, endToEnd, efficiency, brokerRSS}
+	headlineMetrics = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, brokerRSS}
 
 	allMetrics = []metric{
 		throughput,
@@ -87,6 +88,6 @@ var (
 		{"network MB/s", neutral, func(r Result) float64 { return measured(r.megabytesPerSecond(r.networkBytes())) }},
 		{"generator CPU cores", neutral, func(r Result) float64 { return measured(r.Generator.CPUSeconds / r.Seconds) }},
 		{"generator lateness p50 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p50 }},
-		{"generator lateness p99 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p99 }},
+		lateness,
 	}
 )
