@@ -126,7 +126,12 @@ func (m *Machine) supersede(c call, name offsetName, by *txnOffsets) {
 
 // supersedeGroup keeps open transactions from restoring the offsets of a deleted group.
 func (m *Machine) supersedeGroup(c call, group string) {
-	names := slices.DeleteFunc(slices.Collect(maps.Keys(m.unstable)), func(name offsetName) bool { return name.group != group })
+	var names []offsetName
+	for name := range m.unstable { // in any order: sorted below
+		if name.group == group {
+			names = append(names, name)
+		}
+	}
 	slices.SortFunc(names, compareOffsetNames)
 	for _, name := range names {
 		m.supersede(c, name, nil)
