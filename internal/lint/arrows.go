@@ -56,6 +56,7 @@ var arrows = []arrow{
 	{"internal/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/..."}, leaves...), "the simulation runs only code without goroutines"},
 	{"internal/txn", []string{"coord", "record"}, "a coordinator reaches its log through coord"},
 	{"internal/txntest", []string{"client", "internal/..."}, "transactions are tested through clients"},
+	{"internal/replicationtest", []string{"record", "internal/..."}, "replication is tested on the real binary, partly with raw batches"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/rebalance", []string{"meta"}, "replicas are moved through the admin APIs, as any client would"},
 	{"internal/sizing", []string{"meta", "perf", "internal/..."}, "the sizing model reads measurements and contacts no broker"},
