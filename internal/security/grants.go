@@ -1,13 +1,10 @@
 package security
 
 import (
-	"sync"
+	"sync/atomic"
 
 	"ringlog/meta"
 )
-
-// grantsMax bounds a session's cache. Further topics are checked each time.
-const grantsMax = 200
 
 type grant struct {
 	topic meta.TopicID
@@ -15,33 +12,30 @@ type grant struct {
 }
 
 // grants caches what a session may do under one metadata image. Its principal and address never change.
+// A grant whose slot is taken is looked up in the ACLs each time.
 type grants struct {
-	mu      sync.Mutex
-	index   uint64
-	allowed map[grant]bool
+	index uint64
+	slots [256]atomic.Pointer[grant]
 }
 
-// CheckTopic is Check for reading, writing or describing an existing topic, at a cost that does not depend on the ACLs.
+// CheckTopic is Check for reading, writing or describing an existing topic. It caches grants.
 func (s *Session) CheckTopic(op meta.Operation, id meta.TopicID, name string) error {
 	if !s.Enforcing() {
 		return nil
 	}
-	g := &s.grants
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.allowed == nil {
-		g.allowed = map[grant]bool{}
+	cache := s.grants.Load()
+	if index := s.listener.authority.Image().Index; cache == nil || cache.index != index {
+		cache = &grants{index: index}
+		s.grants.Store(cache)
 	}
-	if index := s.listener.authority.Image().Index; index != g.index {
-		g.index = index
-		clear(g.allowed)
-	}
-	if g.allowed[grant{id, op}] {
+	slot := &cache.slots[id[len(id)-1]+byte(op)] // topic ids are random
+	cached := slot.Load()
+	if cached != nil && cached.topic == id && cached.op == op {
 		return nil
 	}
 	err := s.Check(op, meta.ACLTopic, name)
-	if err == nil && len(g.allowed) < grantsMax {
-		g.allowed[grant{id, op}] = true
+	if err == nil && cached == nil {
+		slot.Store(&grant{id, op})
 	}
 	return err
 }

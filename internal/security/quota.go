@@ -101,7 +101,9 @@ func (s *Session) quota(key, clientID string) meta.Quota {
 
 // Charge counts usage and mutes the connection while the client is over its quota.
 func (s *Session) Charge(key, clientID string, amount int) {
-	_ = s.charge(key, clientID, float64(amount), false)
+	if s.HasQuotas() {
+		_ = s.charge(key, clientID, float64(amount), false)
+	}
 }
 
 // ChargeTime is Charge for time spent on a request.

@@ -84,7 +84,7 @@ type Session struct {
 	deadline   *time.Timer
 	identity   atomic.Pointer[identity]
 	mutedUntil atomic.Pointer[time.Time]
-	grants     grants
+	grants     atomic.Pointer[grants]
 
 	mu       sync.Mutex // guards the SASL exchange
 	exchange exchange

@@ -3,6 +3,7 @@ package securitytest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -142,15 +143,22 @@ func speedRatio(a, b func() float64) float64 {
 
 // The control compares two brokers without an authorizer, which shows the resolution.
 func BenchmarkTenThousandACLs(b *testing.B) {
-	off := []string{"authorizer.class.name=", "super.users="}
-	with, without, control := start(b), start(b, off...), start(b, off...)
 	prefixes, users := []string{"pay"}, []string{"User:ANONYMOUS"}
 	for i := range 99 {
 		prefixes, users = append(prefixes, fmt.Sprint("team", i)), append(users, fmt.Sprint("User:", i))
 	}
-	must(kadm.NewClient(with.admin).CreateACLs(with.ctx, kadm.NewACLs().Topics(prefixes...).Allow(users...).Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed)))
-	report(b, "checked/unchecked", func() float64 { return speedRatio(with.pipelining(), without.pipelining()) })
-	report(b, "control/unchecked", func() float64 { return speedRatio(control.pipelining(), without.pipelining()) })
+	off := []string{"authorizer.class.name=", "super.users="}
+	againstUnchecked := func(f *fixture) float64 { // new brokers in each round, since two alike can differ for their lifetime
+		without := start(b, off...)
+		defer func() { check(errors.Join(f.server.Shutdown(f.ctx), without.server.Shutdown(f.ctx))) }()
+		return speedRatio(f.pipelining(), without.pipelining())
+	}
+	report(b, "checked/unchecked", func() float64 {
+		f := start(b)
+		must(kadm.NewClient(f.admin).CreateACLs(f.ctx, kadm.NewACLs().Topics(prefixes...).Allow(users...).Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed)))
+		return againstUnchecked(f)
+	})
+	report(b, "control/unchecked", func() float64 { return againstUnchecked(start(b, off...)) })
 }
 
 func BenchmarkIdleTLSConnection(b *testing.B) {
