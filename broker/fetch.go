@@ -140,7 +140,7 @@ func (f *Fetch) Return(part, slice int) {
 func (f *Fetch) Lend(part, slice int) []byte {
 	at := f.readOf[part]
 	if at < 0 {
-		return f.remote.Load().lend(part)
+		return f.remote.Load().lend(part, slice)
 	}
 	if !f.read.Lend(at, slice) {
 		return nil
@@ -152,7 +152,7 @@ func (f *Fetch) Lend(part, slice int) []byte {
 // another goroutine, which it must not block. Release is not called before.
 func (f *Fetch) Restore(part, slice int, done func(error)) {
 	if f.readOf[part] < 0 {
-		f.restoreRemote(part, done)
+		f.restoreRemote(part, slice, done)
 		return
 	}
 	f.broker.engine.Restore(&f.read, f.readOf[part], slice, done)

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// remotePartsMax bounds the partitions that one fetch downloads for. Each contributes at most one block.
+	// remotePartsMax bounds the partitions that one fetch downloads for.
 	remotePartsMax = 8
-	// remoteAheadBlocks is the read-ahead that the remote parts of a fetch share.
+	// remoteAheadBlocks is the read-ahead that the remote parts of a fetch share. It also bounds the blocks of a response.
 	remoteAheadBlocks = 8
 	// remoteWaitMin is how long a fetch without local parts waits for the store, even if it asked for less.
 	remoteWaitMin = 500 * time.Millisecond
@@ -22,12 +22,15 @@ const (
 	remoteRestoreTimeout = 10 * time.Second
 )
 
+// sliceID names Parts[part].Batches[slice].
+type sliceID struct{ part, slice int }
+
 // remoteFetch is the state of a fetch that has parts in tiered storage.
 type remoteFetch struct {
 	cancel    context.CancelFunc
 	localDone chan struct{}
-	chunks    map[int]*tier.Chunk // by place in Parts
-	// restored holds the result of Restore until the next Lend, which is for the same part.
+	chunks    map[sliceID]*tier.Chunk
+	// restored holds the result of Restore until the next Lend, which is for the same slice.
 	restored atomic.Pointer[tier.Chunk]
 }
 
@@ -61,7 +64,7 @@ func (f *Fetch) startRemote(failed bool) {
 		wait = max(wait, remoteWaitMin)
 	}
 	ctx, cancel := context.WithTimeout(f.broker.closing, wait)
-	remote := &remoteFetch{cancel: cancel, chunks: map[int]*tier.Chunk{}}
+	remote := &remoteFetch{cancel: cancel, chunks: map[sliceID]*tier.Chunk{}}
 	f.remote.Store(remote)
 	if len(f.read.Parts) > 0 {
 		remote.localDone = make(chan struct{})
@@ -111,19 +114,36 @@ func (f *Fetch) readRemote() (ready bool) {
 	return ready
 }
 
-func (f *Fetch) readRemotePart(i int) error {
+// readRemotePart takes consecutive cached blocks. Only the first one can make it fail or wait.
+func (f *Fetch) readRemotePart(i int) (err error) {
 	part := &f.Parts[i]
 	remote := f.broker.remoteLog(part.Topic, part.Partition)
 	if part.Offset < remote.Start {
 		return ErrOffsetOutOfRange
 	}
-	chunk, err := f.broker.tier.Read(remote, part.Offset, min(part.BytesMax, f.read.BytesMax), remoteAheadBlocks/len(f.remoteParts))
-	if err != nil {
-		return err
+	room, ahead := min(part.BytesMax, f.read.BytesMax), remoteAheadBlocks/len(f.remoteParts)
+	var aborted []engine.AbortedTxn
+	for offset, more := part.Offset, true; more; {
+		chunk, err := f.broker.tier.Read(remote, offset, room, ahead)
+		if part.Bytes > 0 && (err != nil || len(chunk.Batches) > room) {
+			chunk.Release()
+			break
+		}
+		if err != nil {
+			return err
+		}
+		for _, a := range chunk.Aborted {
+			if part.Bytes == 0 || a.First >= offset { // the others overlap the previous chunk
+				aborted = append(aborted, a)
+			}
+		}
+		f.remote.Load().chunks[sliceID{i, len(part.Batches)}] = &chunk
+		part.Batches, part.Bytes = append(part.Batches, chunk.Batches), part.Bytes+len(chunk.Batches)
+		offset, room = chunk.Next, room-len(chunk.Batches)
+		more = room >= len(chunk.Batches) && len(part.Batches) < ahead && offset < remote.End
 	}
-	f.remote.Load().chunks[i] = &chunk
-	if part.Batches, part.Bytes = [][]byte{chunk.Batches}, len(chunk.Batches); f.ReadCommitted {
-		part.Aborted, err = withRecords(chunk.Aborted, part.Batches)
+	if f.ReadCommitted {
+		part.Aborted, err = withRecords(aborted, part.Batches)
 	}
 	return err
 }
@@ -159,20 +179,20 @@ func (r *remoteFetch) release() {
 	}
 }
 
-func (r *remoteFetch) lend(part int) []byte {
+func (r *remoteFetch) lend(part, slice int) []byte {
 	if chunk := r.restored.Swap(nil); chunk != nil {
-		r.chunks[part] = chunk
+		r.chunks[sliceID{part, slice}] = chunk
 	}
-	if chunk := r.chunks[part]; chunk.Retain() {
+	if chunk := r.chunks[sliceID{part, slice}]; chunk.Retain() {
 		return chunk.Batches
 	}
 	return nil
 }
 
 // restoreRemote downloads batches again that left the cache while their response waited for the client.
-func (f *Fetch) restoreRemote(part int, done func(error)) {
+func (f *Fetch) restoreRemote(part, slice int, done func(error)) {
 	b, remote := f.broker, f.remote.Load()
-	released := *remote.chunks[part]
+	released := *remote.chunks[sliceID{part, slice}]
 	go func() {
 		ctx, cancel := context.WithTimeout(b.closing, remoteRestoreTimeout)
 		defer cancel()

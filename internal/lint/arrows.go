@@ -55,6 +55,7 @@ var arrows = []arrow{
 	{"internal/sim/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
 	{"internal/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/..."}, leaves...), "the simulation runs only code without goroutines"},
 	{"internal/txn", []string{"coord", "record"}, "a coordinator reaches its log through coord"},
+	{"internal/tiertest", []string{"client", "internal/..."}, "tiered storage is tested through clients"},
 	{"internal/txntest", []string{"client", "internal/..."}, "transactions are tested through clients"},
 	{"internal/replicationtest", []string{"record", "internal/..."}, "replication is tested on the real binary, partly with raw batches"},
 	{"internal/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},

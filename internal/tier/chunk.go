@@ -12,6 +12,8 @@ type Chunk struct {
 	// Batches lie in the cache's memory. They must not be modified, or read after Release.
 	Batches []byte
 	Aborted []engine.AbortedTxn
+	// Next is the offset after Batches.
+	Next int64
 
 	memory  *buffer.Buffer // nil when released
 	weak    buffer.Weak

@@ -40,10 +40,10 @@ func (t *Tier) Read(log meta.RemoteLog, offset int64, bytesMax, ahead int) (Chun
 		return Chunk{}, err
 	}
 	chunk, data := Chunk{memory: memory, weak: memory.Weak(), key: key, block: b}, memory.Bytes()[:b.Bytes]
-	chunk.Batches, s.Next = cut(data, offset, s.Next, bytesMax)
+	chunk.Batches, chunk.Next = cut(data, offset, s.Next, bytesMax)
 	chunk.skipped = cap(data) - cap(chunk.Batches)
 	for _, a := range x.aborted {
-		if a.Last >= offset && a.First < s.Next {
+		if a.Last >= offset && a.First < chunk.Next {
 			chunk.Aborted = append(chunk.Aborted, a)
 		}
 	}

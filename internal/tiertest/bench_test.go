@@ -1,18 +1,23 @@
 package tiertest
 
 import (
+	"bytes"
+	"context"
+	"encoding/binary"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/client"
 	"ringlog/internal/devcluster"
 	"ringlog/internal/tier"
 )
@@ -23,10 +28,10 @@ var (
 	dataMiB = flag.Int("mib", 512, "data that a scan reads, and the largest segment; keep it above the 64 MiB cache")
 )
 
-// benchSite is a broker that reaches the store without the proxy.
+// benchSite is a broker that reaches the store without the proxy. Its journal has the default size.
 func benchSite(b *testing.B, segmentMiB int) *site {
 	store := startS3(b)
-	store.proxy = store.config.Endpoint
+	store.proxy, store.flags = store.config.Endpoint, []string{"--journal-bytes", "32MiB"}
 	return startSite(b, store, 1, append(tiered, fmt.Sprint("segment.bytes=", segmentMiB<<20))...)
 }
 
@@ -44,41 +49,74 @@ func reportSpread(b *testing.B, unit string, values []float64) {
 	b.Logf("%s: %.2f", unit, values)
 }
 
+// download returns the seconds that it takes to GET the topic's objects in sequence and discard them.
+func (s *site) download() float64 {
+	objects, buffer, began := s.list(), make([]byte, 1<<20), time.Now()
+	for _, object := range objects {
+		body, _, _, err := s.store.core.GetObject(s.ctx, bucket, "some/prefix/"+object.Key, minio.GetObjectOptions{})
+		check(s, err)
+		_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, body, buffer)
+		check(s, err)
+		body.Close()
+	}
+	return time.Since(began).Seconds()
+}
+
+// scan returns the seconds that a new consumer takes to reach offset end.
+func (s *site) scan(end int64, options ...kgo.Opt) float64 {
+	began := time.Now()
+	consumer := s.client(append(options, kgo.ConsumeTopics(topic))...)
+	defer consumer.Close()
+	for count := 0; int64(count) < end; {
+		fetches := consumer.PollFetches(s.ctx)
+		check(s, fetches.Err())
+		count += fetches.NumRecords()
+	}
+	return time.Since(began).Seconds()
+}
+
+func (s *site) scanNative(end int64) float64 {
+	began := time.Now()
+	c, err := client.Dial(s.ctx, client.Config{Brokers: []string{s.native}})
+	check(s, err)
+	defer c.Close()
+	consumer, err := c.NewConsumer(s.ctx, client.ConsumerConfig{Topics: []string{topic}})
+	check(s, err)
+	defer consumer.Close(s.ctx)
+	for count := 0; int64(count) < end; {
+		records, err := consumer.Poll(s.ctx)
+		check(s, err)
+		count += len(records)
+	}
+	return time.Since(began).Seconds()
+}
+
 // BenchmarkRemoteScan compares one consumer with sequential downloads of the same objects.
 func BenchmarkRemoteScan(b *testing.B) {
 	s := benchSite(b, *dataMiB/4)
 	p := s.fill()
-	var ratios, speeds []float64
-	for range *rounds {
-		objects, began := s.list(), time.Now()
-		for _, object := range objects {
-			body, _, _, err := s.store.core.GetObject(s.ctx, bucket, "some/prefix/"+object.Key, minio.GetObjectOptions{})
-			check(b, err)
-			_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, body, make([]byte, 1<<20))
-			check(b, err)
-			body.Close()
+	for name, consume := range map[string]func(int64) float64{
+		"franz-go":      func(end int64) float64 { return s.scan(end) },
+		"franz-go-8MiB": func(end int64) float64 { return s.scan(end, kgo.FetchMaxPartitionBytes(8<<20)) },
+		"native":        s.scanNative,
+	} {
+		var ratios, speeds []float64
+		for range *rounds {
+			download, scan := s.download(), consume(p.RemoteEnd)
+			ratios, speeds = append(ratios, download/scan), append(speeds, float64(p.RemoteBytes)/1e6/scan)
 		}
-		download := time.Since(began)
-		consumer := s.client(kgo.ConsumeTopics(topic))
-		for count := 0; int64(count) < p.RemoteEnd; {
-			fetches := consumer.PollFetches(s.ctx)
-			check(b, fetches.Err())
-			count += fetches.NumRecords()
-		}
-		scan := (time.Since(began) - download).Seconds()
-		consumer.Close()
-		ratios, speeds = append(ratios, download.Seconds()/scan), append(speeds, float64(p.RemoteBytes)/1e6/scan)
+		reportSpread(b, name+"-MB/s", speeds)
+		reportSpread(b, name+"/download", ratios)
 	}
-	reportSpread(b, "scan-MB/s", speeds)
-	reportSpread(b, "scan/download", ratios)
 }
+
+const producePause = 500 * time.Microsecond
 
 // produceP99 produces 20 MB/s in an open loop and returns the 99th percentile in milliseconds.
 func (s *site) produceP99(name string) float64 {
-	const pause = 500 * time.Microsecond
-	latencies, payload, began := make([]time.Duration, *length/pause), []byte(value(0)), time.Now()
+	latencies, payload, began := make([]time.Duration, *length/producePause), []byte(value(0)), time.Now()
 	for i := range latencies {
-		due := began.Add(time.Duration(i) * pause)
+		due := began.Add(time.Duration(i) * producePause)
 		check(s, devcluster.Sleep(s.ctx, time.Until(due)))
 		s.producer.Produce(s.ctx, &kgo.Record{Topic: name, Value: payload}, func(_ *kgo.Record, err error) {
 			if latencies[i] = time.Since(due); err != nil {
@@ -91,6 +129,28 @@ func (s *site) produceP99(name string) float64 {
 	return latencies[len(latencies)*99/100].Seconds() * 1000
 }
 
+// produceP99BesideUploads is the control for the store's use of the machine: the broker serves a local topic,
+// while this process uploads objects of a segment's size at the same rate.
+func (s *site) produceP99BesideUploads() float64 {
+	const records = 1670
+	var uploads sync.WaitGroup
+	defer uploads.Wait()
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	object := make([]byte, 0, 16<<20)
+	for n := range int64(records) {
+		object = append(binary.BigEndian.AppendUint64(object, uint64(n)), value(0)...)
+	}
+	uploads.Go(func() {
+		for due := time.Now().Add(records * producePause / 2); devcluster.Sleep(ctx, time.Until(due)) == nil; due = due.Add(records * producePause) {
+			if err := s.store.Put(s.ctx, "control", bytes.NewReader(object)); err != nil {
+				s.Error(err)
+			}
+		}
+	})
+	return s.produceP99("local")
+}
+
 // BenchmarkProduceDuringUpload compares a tiered topic with a local one.
 func BenchmarkProduceDuringUpload(b *testing.B) {
 	s := benchSite(b, 16)
@@ -98,14 +158,17 @@ func BenchmarkProduceDuringUpload(b *testing.B) {
 	_, err := s.admin.CreateTopic(s.ctx, 1, 1, map[string]*string{"segment.bytes": new(fmt.Sprint(16 << 20))}, "local")
 	check(b, err)
 	check(b, s.producer.ProduceSync(s.ctx, &kgo.Record{}, &kgo.Record{Topic: "local"}).FirstErr())
-	var ratios, locals []float64
+	s.produceP99("local") // warms up the broker's memory
+	var ratios, locals, controls []float64
 	for range *rounds {
 		local := s.produceP99("local")
 		ratios, locals = append(ratios, s.produceP99(topic)/local), append(locals, local)
 		s.awaitStatus("the upload", func(p tier.Status) bool { return p.BacklogBytes == 0 })
+		controls = append(controls, s.produceP99BesideUploads()/local)
 	}
 	reportSpread(b, "local-p99-ms", locals)
 	reportSpread(b, "tiered/local", ratios)
+	reportSpread(b, "control/local", controls)
 }
 
 // BenchmarkMemory reports the broker's peak memory for the same data in small and large segments.

@@ -49,12 +49,12 @@ func startSite(t testing.TB, store *store, nodes int, configs ...string) *site {
 	s := &site{TB: t, store: store, ctx: ctx}
 	settings := []string{"ringlog.remote.url=" + store.config.URL, "ringlog.remote.endpoint=" + store.proxy, "ringlog.remote.region=" + region,
 		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "ringlog.lag.interval.ms=100"}
-	settings = append(settings, store.settings...)
 	if nodes == 1 {
 		var options ringlogtest.Options
 		for _, setting := range settings {
 			options.Flags = append(options.Flags, "--set", setting)
 		}
+		options.Flags = append(options.Flags, store.flags...)
 		s.single, s.native = ringlogtest.StartNative(t, options)
 		s.brokers, s.adminAPI = []string{s.single.Address}, s.single.AdminAddress
 	} else {

@@ -31,7 +31,7 @@ func TestStalledConsumersHoldNoCacheMemory(t *testing.T) {
 	t.Parallel()
 	const consumers, batchBytes = 3, 7 << 20
 	store := startDirectory(t)
-	store.settings = []string{"ringlog.remote.cache.bytes=16777216"}
+	store.flags = []string{"--set", "ringlog.remote.cache.bytes=16777216"}
 	s := startSite(t, store, 1, append(tiered, "max.message.bytes=8000000", "segment.bytes=8388608")...)
 	producer := s.client(kgo.ProducerBatchMaxBytes(8_000_000))
 	for i := range consumers + 1 {

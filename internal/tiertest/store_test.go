@@ -32,7 +32,10 @@ import (
 	"ringlog/internal/ringlogtest"
 )
 
-var weed = flag.String("weed", "", "the SeaweedFS binary to use as the S3 server")
+var (
+	weed    = flag.String("weed", "", "the SeaweedFS binary to use as the S3 server")
+	weedDir = flag.String("weed-dir", "", "where SeaweedFS keeps its data; on the brokers' file system, their syncfs calls write it too")
+)
 
 const bucket, region, accessKey, secretKey = "ringlog", "us-east-1", "test-key", "test-secret"
 
@@ -57,8 +60,8 @@ type store struct {
 	proxy  string
 	core   *minio.Core
 	fault  atomic.Pointer[fault]
-	// settings are further broker settings.
-	settings []string
+	// flags are further flags of a standalone broker.
+	flags []string
 }
 
 type fault func(w http.ResponseWriter, r *http.Request, next http.Handler)
@@ -136,7 +139,10 @@ func serveS3(t testing.TB) (address string) {
 		t.Cleanup(server.Close)
 		return server.Listener.Addr().String()
 	}
-	dir, port := t.TempDir(), ringlogtest.ClusterPorts(t)
+	dir, err := os.MkdirTemp(*weedDir, "ringlog-weed-")
+	check(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	port := ringlogtest.ClusterPorts(t)
 	check(t, os.WriteFile(filepath.Join(dir, "s3.json"), fmt.Appendf(nil,
 		`{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","Write","List"]}]}`, accessKey, secretKey), 0o600))
 	server := exec.CommandContext(t.Context(), *weed, strings.Fields(`-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false

@@ -261,7 +261,7 @@ func TestNewReplicaCopiesOnlyTheLocalPart(t *testing.T) {
 func TestRecordsDeletedWhileDisabledStayDeleted(t *testing.T) {
 	t.Parallel()
 	store := startDirectory(t)
-	store.settings = []string{"remote.log.manager.task.interval.ms=1000"}
+	store.flags = []string{"--set", "remote.log.manager.task.interval.ms=1000"}
 	s := startSite(t, store, 1, tiered...)
 	s.produce(2 * perSegment)
 	s.awaitRemote()

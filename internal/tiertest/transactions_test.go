@@ -22,7 +22,7 @@ func TestReadCommittedAfterLeaderChange(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, startS3(t), 3, tiered...)
 	s.producer = s.client(kgo.TransactionalID("writer"))
-	var want, got strings.Builder
+	var want strings.Builder
 	for _, commit := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
 		check(t, s.producer.BeginTransaction())
 		for i := int64(0); i < 150 && commit; i++ {
@@ -33,14 +33,17 @@ func TestReadCommittedAfterLeaderChange(t *testing.T) {
 	}
 	s.awaitRemote()
 	s.leader().Kill()
-	consumer := s.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(300_000))
-	for got.Len() < want.Len() {
-		fetches := consumer.PollFetches(s.ctx)
-		check(t, fetches.Err())
-		fetches.EachRecord(func(r *kgo.Record) { fmt.Fprintf(&got, "%s\n", r.Value) })
-	}
-	if got.String() != want.String() {
-		t.Error("franz-go read other records than the committed ones")
+	for _, fetchBytes := range []int32{300_000, 8 << 20} { // part of a block, then several
+		var got strings.Builder
+		consumer := s.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(fetchBytes))
+		for got.Len() < want.Len() {
+			fetches := consumer.PollFetches(s.ctx)
+			check(t, fetches.Err())
+			fetches.EachRecord(func(r *kgo.Record) { fmt.Fprintf(&got, "%s\n", r.Value) })
+		}
+		if got.String() != want.String() {
+			t.Error("franz-go read other records than the committed ones")
+		}
 	}
 	brokers := strings.Join(s.brokers, ",")
 	t.Run("kcat", func(t *testing.T) {
