@@ -229,6 +229,9 @@ func (l *Log) place(batch record.Batch) {
 	l.writes.push(l.next)
 	l.noteDirty()
 	l.side.bytes += size
+	if l.streamCount > 0 {
+		s.reads.cold.pace.appended(size, l.streamCount)
+	}
 	l.wantWrites()
 	l.published.next.Store(nextOffset)
 	if l.replication.role.Kind == RoleFollower {

@@ -37,6 +37,7 @@ type coldQueue struct {
 	deep       []*job // wait for room in flight
 	inFlight   int64  // bytes
 	streams    streams
+	pace       coldPace
 }
 
 // coldWorker serves one read at a time, or reads ahead. Its job stays when there is nothing to do,
@@ -46,6 +47,7 @@ type coldWorker struct {
 	job     *job
 	read    *Read   // that it serves
 	stream  *stream // that it reads ahead for
+	pause   sleeper
 }
 
 func (q *coldQueue) push(read *Read) {
@@ -256,9 +258,22 @@ func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
 	}
 }
 
-// fill is readers.fill for the worker's job.
+// fill is readers.fill for a consumer, which is paced while appends arrive.
 func (w *coldWorker) fill(file disk.File, data []byte, offset int64) error {
-	return w.readers.fill(w.job, file, data, offset)
+	s, pace := w.readers.shard, &w.readers.cold.pace
+	for len(data) > 0 {
+		size := min(int64(len(data)), s.coldPlan().StepBytes())
+		if delay := pace.delay(s.now, s.since(s.appendedAt), size); delay > 0 {
+			if err := w.pause.sleep(w.job, delay); err != nil {
+				return err
+			}
+		}
+		if err := w.readers.fill(w.job, file, data[:size], offset); err != nil {
+			return err
+		}
+		data, offset = data[size:], offset+size
+	}
+	return nil
 }
 
 // fill reads data from offset of file on, in steps of several reads in flight, each when there is room for
@@ -279,7 +294,9 @@ func (r *readers) fill(j *job, file disk.File, data []byte, offset int64) error 
 			}
 		}
 		q.inFlight += size
+		began := r.shard.now
 		err := j.readPieces(file, data[:size], offset)
+		q.pace.took = r.shard.since(began)
 		q.inFlight -= size
 		if len(q.deep) > 0 {
 			q.deep = r.wakeAll(q.deep)

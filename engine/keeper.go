@@ -411,9 +411,12 @@ func (w *sleeper) expire(s *shard) {
 }
 
 // sleep waits for d.
-func (j *job) sleep(d time.Duration) error {
-	w := sleeper{job: j}
-	j.shard.timers.set(&w.timer, j.shard.now+d, &w)
+func (j *job) sleep(d time.Duration) error { return new(sleeper).sleep(j, d) }
+
+// sleep parks j for d without allocating.
+func (w *sleeper) sleep(j *job, d time.Duration) error {
+	w.job, w.fired = j, false
+	j.shard.timers.set(&w.timer, j.shard.now+d, w)
 	for !w.fired {
 		if err := j.park(); err != nil {
 			j.shard.timers.clear(&w.timer)

@@ -81,14 +81,15 @@ type Log struct {
 	space  logSpace
 	lazy   logLazy
 	logJournal
-	side     logSide
-	waiting  appendQueue // appends that wait for room
-	starving bool        // in shard.starved
-	parked   parkedParts // readers that wait for the high watermark
-	streams  *stream     // consumers behind the tail that go on where they stopped
-	metaLock jobLock     // held by the job that changes files and manifest
-	meta     pair        // log.meta
-	jobs     int         // that work on this log: it is not given up before they end
+	side        logSide
+	waiting     appendQueue // appends that wait for room
+	starving    bool        // in shard.starved
+	parked      parkedParts // readers that wait for the high watermark
+	streams     *stream     // consumers behind the tail that go on where they stopped
+	streamCount int
+	metaLock    jobLock // held by the job that changes files and manifest
+	meta        pair    // log.meta
+	jobs        int     // that work on this log: it is not given up before they end
 
 	dirtyCounted int64  // of it in counters.dirtyBytes
 	flushWaiters []*job // resumed when flushed or durable rises

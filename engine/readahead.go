@@ -109,6 +109,7 @@ func (q *streams) begin(l *Log, place mark) {
 		l.streams.previousOfLog = s
 	}
 	l.streams = s
+	l.streamCount++
 	q.count++
 	q.link(s)
 	if q.timer.index == 0 {
@@ -185,6 +186,7 @@ func (q *streams) drop(s *stream) {
 		s.nextOfLog.previousOfLog = s.previousOfLog
 	}
 	s.previousOfLog, s.nextOfLog = nil, nil
+	s.log.streamCount--
 	q.count--
 	q.free(s)
 }
