@@ -20,6 +20,8 @@ const (
 	removeRate     = 256 << 20 // bytes a pause
 	removePause    = 200 * time.Millisecond
 	removePauseMin = time.Millisecond
+	// removeStep is how much of a large file is freed at a time.
+	removeStep = 4 << 20
 	// removeLook is how often it is looked whether what is to stay for a while may stay.
 	removeLook = time.Second
 )
@@ -50,6 +52,7 @@ type removal struct {
 	id    LogID
 	whole bool // a directory with all that is in it
 	bytes int64
+	owner *Log          // of a single file
 	after time.Duration // on the shard's clock
 	// sequence is the journal's next frame when the log was deleted.
 	sequence uint64
@@ -307,9 +310,9 @@ func (k *keeper) remove(s *shard, id LogID, delay time.Duration) {
 
 // removeFile queues one file for slow removal. It goes at once where space is scarce: who may have to read it has
 // been waited for.
-func (k *keeper) removeFile(s *shard, path string, bytes int64, delay time.Duration) {
+func (k *keeper) removeFile(l *Log, path string, bytes int64, delay time.Duration) {
 	k.freeing++
-	k.queue(s, removal{path: path, bytes: bytes, after: s.now + delay})
+	k.queue(l.shard, removal{path: path, bytes: bytes, owner: l, after: l.shard.now + delay})
 }
 
 func (k *keeper) queue(s *shard, r removal) {
@@ -368,14 +371,14 @@ func (k *keeper) nextRemoval(j *job) (removal, error) {
 
 func (k *keeper) runRemoval(j *job, r removal) error {
 	if !r.whole {
-		return k.unlinkSlowly(j, r.path, r.bytes)
+		return k.unlinkSlowly(j, r.path, r.bytes, r.owner)
 	}
 	list := disk.Operation{Kind: disk.ReadDirectory, Path: r.path}
 	if err := j.do(&list); err != nil {
 		return err
 	}
 	for _, entry := range list.Entries {
-		if err := k.unlinkSlowly(j, r.path+"/"+entry.Name, entry.Bytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := k.unlinkSlowly(j, r.path+"/"+entry.Name, entry.Bytes, nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -389,8 +392,20 @@ func (k *keeper) runRemoval(j *job, r removal) error {
 	return j.simple(disk.SyncDirectory, ".")
 }
 
-// unlinkSlowly removes a file and waits as long as its size asks for.
-func (k *keeper) unlinkSlowly(j *job, path string, bytes int64) error {
+// unlinkSlowly removes a file and waits as long as its size asks for. A large file is first
+// truncated in steps, so that commits never wait behind one long discard.
+func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) error {
+	for ; bytes > removeStep && !j.shard.scarce(); bytes -= removeStep {
+		if owner != nil && j.shard.names[owner.id] != owner {
+			break // a reopened log may use the name again
+		}
+		if j.do(&disk.Operation{Kind: disk.Shrink, Path: path, Length: bytes - removeStep}) != nil {
+			break // the unlink frees the rest
+		}
+		if err := j.sleep(removePause * removeStep / removeRate); err != nil {
+			return err
+		}
+	}
 	if err := j.simple(disk.Unlink, path); err != nil {
 		return err
 	}

@@ -243,7 +243,7 @@ func (l *Log) recycle(j *job, f *segmentFile) error {
 	case l.reusable(f):
 		l.spares = append(l.spares, spare)
 	default:
-		l.shard.keeper.removeFile(l.shard, spare.path(), f.prepared, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)
+		l.shard.keeper.removeFile(l, spare.path(), f.prepared, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)
 	}
 	return nil
 }

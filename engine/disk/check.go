@@ -52,7 +52,7 @@ func (op *Operation) Check() error {
 			return syscall.EINVAL
 		}
 		return op.checkPaths(false)
-	case Rename, Exchange, Unlink, MakeDirectory, RemoveDirectory:
+	case Rename, Exchange, Unlink, MakeDirectory, RemoveDirectory, Shrink:
 		return op.checkPaths(false)
 	case SyncDirectory, ReadDirectory:
 		return op.checkPaths(true)

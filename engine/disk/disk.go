@@ -93,6 +93,9 @@ const (
 	// FreeSpace says in Length how many bytes of the root's file system this process may still
 	// take, and in TotalBytes how many there are.
 	FreeSpace
+	// Shrink truncates the file at Path, which is about to be unlinked, to at most Length bytes.
+	// It fails for a file with other links. A Disk need not support it.
+	Shrink
 )
 
 var kindNames = [...]string{
@@ -100,7 +103,7 @@ var kindNames = [...]string{
 	Preallocate: "preallocate", ZeroRange: "zero range", Open: "open", Close: "close",
 	Rename: "rename", Exchange: "exchange", Unlink: "unlink", SyncDirectory: "sync directory",
 	MakeDirectory: "make directory", RemoveDirectory: "remove directory", ReadDirectory: "read directory",
-	FreeSpace: "free space",
+	FreeSpace: "free space", Shrink: "shrink",
 }
 
 // String returns the operation's name as errors and metrics use it.

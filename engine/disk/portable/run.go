@@ -46,6 +46,8 @@ func (d *Disk) run(j *job) {
 		err = system.Exchange(d.root, op.Path, op.NewPath)
 	case disk.FreeSpace:
 		op.Length, op.TotalBytes, err = system.FreeSpace(d.root)
+	case disk.Shrink:
+		err = system.Shrink(d.root, op.Path, op.Length)
 	case disk.Unlink:
 		err = d.unlink(op.Path, 0)
 	case disk.RemoveDirectory:

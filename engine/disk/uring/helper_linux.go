@@ -20,7 +20,7 @@ type helper struct {
 	root  *os.Root
 	waker *waker
 	jobs  chan helperJob // as long as there are slots: handing over never blocks
-	lists chan helperJob // the same, of directories to be read
+	lists chan helperJob // the same, of directories to be read and files to shrink
 	ended sync.WaitGroup
 
 	finished struct {
@@ -66,7 +66,7 @@ func (h *helper) take() []helperJob {
 
 // give hands an operation over.
 func (h *helper) give(job helperJob) {
-	if job.op.Kind == disk.ReadDirectory {
+	if job.op.Kind == disk.ReadDirectory || job.op.Kind == disk.Shrink {
 		h.lists <- job
 	} else {
 		h.jobs <- job
@@ -100,6 +100,8 @@ func (h *helper) run(job helperJob) (err error) {
 	case disk.FreeSpace:
 		op.Length, op.TotalBytes, err = system.FreeSpace(h.root)
 		return err
+	case disk.Shrink:
+		return system.Shrink(h.root, op.Path, op.Length)
 	case disk.MakeDirectory:
 		return system.MakeDirectory(h.root, op.Path)
 	case disk.ReadDirectory:
