@@ -109,6 +109,9 @@ type Options struct {
 	// FilesFlushMax is up to how many segment files are flushed one by one, side by side; more are
 	// one syncfs. 0 is 8.
 	FilesFlushMax int
+	// TrimFilesMax is up to how many segment files a journal trim fsyncs one by one. With more, or
+	// with 0, it calls syncfs, which also writes out the dirty pages of every other process.
+	TrimFilesMax int
 	// NewStore makes the secret that the journal's frames bear, once for a data
 	// directory; nil draws it at random.
 	NewStore func() [16]byte

@@ -186,7 +186,7 @@ func (r *round) add(f *segmentFile) {
 func (s *shard) submitRound(r *round) {
 	r.startedAt, r.err = s.now, nil
 	s.counters.flushes.Add(1)
-	if r.way == plan.Everything && !s.faults.flushOneFile && !s.options.SyncEachFile {
+	if r.way == plan.Everything && !s.faults.flushOneFile && !s.syncsEachFile(r) {
 		r.take(1)
 		r.ops[0] = disk.Operation{Kind: disk.SyncFilesystem, File: s.anyFile(r), Owner: r}
 		s.submit(&r.ops[0])
@@ -207,6 +207,13 @@ func (s *shard) submitRound(r *round) {
 		r.ops[i] = disk.Operation{Kind: disk.Flush, File: r.files[i].file.file, Owner: r}
 		s.submit(&r.ops[i])
 	}
+}
+
+// syncsEachFile reports whether a round over all logs avoids syncfs. Shutdown does not: it
+// relies on syncfs for side files.
+func (s *shard) syncsEachFile(r *round) bool {
+	trim := r == &s.commit.back && !s.closing
+	return s.options.SyncEachFile || trim && max(len(r.files), 1) <= s.options.TrimFilesMax
 }
 
 // take makes room for n operations, which are pending from now on.
@@ -321,8 +328,8 @@ func (r *round) outcome(s *shard) error {
 	return first
 }
 
-// syncEverything makes all that has completed durable by one syncfs, in the
-// back round. REQUIRES: called by one job at a time.
+// syncEverything makes all that has completed durable, in the back round.
+// REQUIRES: called by one job at a time.
 func (s *shard) syncEverything(j *job) error {
 	r := &s.commit.back
 	r.way, r.job = plan.Everything, j

@@ -110,6 +110,7 @@ func (l *life) start() error {
 		Cold:               l.pools.cold,
 		JournalBytes:       l.journalBytes,
 		FilesFlushMax:      l.filesFlushMax,
+		TrimFilesMax:       int(l.x.config.Seed % 3),
 		NewStore:           l.x.newStore,
 		CheckpointInterval: checkpointInterval,
 		RetentionInterval:  retentionInterval,

@@ -66,6 +66,7 @@ func start(t *testing.T, fs *loopfs.FileSystem, mode string, a aim, lie disk.Kin
 			return &wire{Disk: d, aim: a, pull: r.pull, lie: lie}, nil
 		},
 		Tail: r.pools[0], Cold: r.pools[1],
+		TrimFilesMax:       2,
 		Prewrite:           prewrite,
 		JournalBytes:       *journalFlag,
 		CheckpointInterval: 10 * time.Millisecond,
