@@ -95,6 +95,8 @@ type commitJournal struct {
 	store [16]byte
 	run   uint64
 
+	durableWrites bool // the disk supports disk.Durable
+
 	builder    journal.Builder
 	frameBytes int64
 	buffers    [][]byte // for frames, idle
@@ -368,8 +370,23 @@ func (q *commitJournal) submit(f *frame, data []byte) {
 	q.flushBy = min(q.flushBy, f.flushBy)
 	q.pace.frameAt, q.pace.idleTurns = s.now, 0
 	q.trim.expectAge(s)
+	q.combineFlush(f)
 	for i := range f.ops {
 		s.submit(&f.ops[i].op)
+	}
+}
+
+// durableWriteMax is the largest frame that is committed by a single write. Larger frames
+// gain more from overlapping the next frame's write with their fsync.
+const durableWriteMax = 32 << 10
+
+// combineFlush makes the write of f its flush too, which saves a round trip through the shard
+// and a kernel worker. Such a write covers only itself, so all earlier frames must be durable.
+func (q *commitJournal) combineFlush(f *frame) {
+	op, now := &f.ops[0].op, q.shard.now
+	if q.durableWrites && q.first == f && f.flushBy <= now && len(f.ops) == 1 && len(op.Buffer) <= durableWriteMax {
+		op.Flags = disk.Durable
+		q.flushing, q.flushCovers, q.flushStarted = true, f.sequence, now
 	}
 }
 
@@ -406,7 +423,9 @@ func (q *commitJournal) wrote(w *frameWrite) {
 	q.writing--
 	q.buffers = append(q.buffers, f.buffer)
 	f.buffer = nil
+	durable := w.op.Flags&disk.Durable != 0
 	if err := f.err; err != nil {
+		q.flushing = q.flushing && !durable
 		s.poison(fmt.Errorf("cannot write the commit journal: %w", err))
 		return
 	}
@@ -419,6 +438,9 @@ func (q *commitJournal) wrote(w *frameWrite) {
 			q.writtenTo = f.sequence
 			q.releaseWritten(f)
 		}
+	}
+	if durable {
+		q.flushed()
 	}
 }
 

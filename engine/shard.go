@@ -129,6 +129,8 @@ func (s *shard) openDisk() error {
 		return fmt.Errorf("engine: open the disk: %w", err)
 	}
 	s.disk, s.info = d, d.Info()
+	writer, ok := d.(disk.DurableWriter)
+	s.journal.durableWrites = ok && writer.DurableWrites()
 	s.inbox.wake = d.Wake
 	s.now, s.nowMillis = s.options.Monotonic(), s.options.NowMillis()
 	s.tail.missesUntil(s.now) // what came before this start is in no memory
@@ -361,7 +363,9 @@ func (s *shard) doubtFlush(op *disk.Operation) {
 		}
 	case disk.Flush, disk.SyncDirectory:
 	default:
-		return
+		if op.Flags&disk.Durable == 0 {
+			return
+		}
 	}
 	if failed := s.engine.syncFailed.Load(); failed != nil && op.Err == nil {
 		op.Err = *failed

@@ -139,6 +139,7 @@ func (l *life) openDisk() func() (disk.Disk, error) {
 	}
 	return func() (disk.Disk, error) {
 		p := &probe{Disk: next, look: l.look, progress: l.progress, number: number, observer: l.observer, published: l.holdPublished}
+		p.durableWrites = l.x.config.Seed%2 == 1
 		number++
 		if p.Disk == nil {
 			p.Disk = l.disk.Sibling()

@@ -22,7 +22,12 @@ type probe struct {
 	number    int             // of the disk, among those of the engine
 	observer  *model.Observer // is told what the engine does and learns; nil in lives that are not observed
 	published func() error    // holds what the engine has published against what it was told so far
+
+	durableWrites bool
 }
+
+// DurableWrites implements disk.DurableWriter.
+func (p *probe) DurableWrites() bool { return p.durableWrites }
 
 // Submit implements disk.Disk.
 func (p *probe) Submit(op *disk.Operation) {

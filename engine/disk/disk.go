@@ -126,7 +126,16 @@ const (
 	Truncate
 	// ReadOnly opens for reading only.
 	ReadOnly
+	// Durable is a flag of a Write to a DurableWriter: the bytes written are durable when it
+	// completes (RWF_DSYNC). It promises nothing for other writes, and must not overlap an unflushed one.
+	Durable
 )
+
+// DurableWriter is a Disk that may support the Durable flag.
+type DurableWriter interface {
+	// DurableWrites reports whether it does.
+	DurableWrites() bool
+}
 
 // Entry is one name in a directory.
 type Entry struct {

@@ -197,6 +197,9 @@ func (o *Observer) fileChanged(op *disk.Operation, at handle) {
 	if f.live.read != read {
 		o.forget()
 	}
+	if op.Flags&disk.Durable != 0 && len(f.pending) == 1 { // after an unflushed write it proves no prefix
+		o.harden(f, w.sequence)
+	}
 }
 
 func (o *Observer) nameChanged(op *disk.Operation, at handle) {

@@ -89,6 +89,12 @@ func (w *wire) Submit(op *disk.Operation) {
 	w.Disk.Wake()
 }
 
+// DurableWrites implements disk.DurableWriter. A lying disk needs separate flushes to drop.
+func (w *wire) DurableWrites() bool {
+	writer, ok := w.Disk.(disk.DurableWriter)
+	return ok && w.lie == 0 && writer.DurableWrites()
+}
+
 // InFlight implements disk.Disk.
 func (w *wire) InFlight() int { return w.Disk.InFlight() + len(w.liars) }
 

@@ -118,6 +118,9 @@ func (w *world) write(r *request, c chooser) (result, error) {
 	if err := w.store(r.target.inode, buffer, offset, nil, tearable); err != nil {
 		return result{}, err
 	}
+	if r.flags&disk.Durable != 0 && len(buffer) > 0 {
+		w.flushLast(r.target.inode)
+	}
 	return result{done: len(buffer)}, nil
 }
 

@@ -213,6 +213,15 @@ func (w *world) flush(file *inode, sequence uint64) {
 	w.forget(file, count)
 }
 
+// flushLast makes only the newest effect of file durable.
+func (w *world) flushLast(file *inode) {
+	last := file.effects[len(file.effects)-1]
+	copy(file.effects[1:], file.effects)
+	last.sequence = 0
+	file.effects[0] = last
+	w.flush(file, 0)
+}
+
 // scatter is what a failed Flush leaves behind: of each effect up to sequence
 // some part is durable and the rest never will be, although it stays visible.
 // (Linux marks pages clean after a failed write-back; a later fsync that

@@ -131,6 +131,8 @@ func (d *Disk) act(s *slot) {
 			if !s.target.mapped {
 				e.EntryFlags = entryAsync
 			}
+		} else if op.Flags&disk.Durable != 0 {
+			e.Flags = unix.RWF_DSYNC
 		}
 		d.push(s, s.target.fd, e)
 	case disk.Flush:
