@@ -97,9 +97,21 @@ func (l *Log) flushesItself() bool {
 	return !l.shard.journal.enabled() || l.way == direct || l.settleTo > l.flushed.offset
 }
 
+// overlapBytes is the backlog from which a direct log's writes overlap its fsync. Below it they
+// alternate, so that one fsync acknowledges everything that it had to wait for.
+const overlapBytes = 2 << 20
+
+// writingGroup reports whether the log's fsync waits for the rest of its direct writes.
+func (l *Log) writingGroup() bool {
+	return l.way == direct && !l.config.relaxed() && l.writes.count > 0 && l.completed.total-l.flushed.total < overlapBytes
+}
+
 // wantsFlush says whether a log's completed batches should be durable now.
 func (l *Log) wantsFlush() bool {
 	if l.failed != nil || l.closed != nil || !l.flushesItself() {
+		return false
+	}
+	if l.writingGroup() {
 		return false
 	}
 	if !l.config.relaxed() || l.settleTo > l.flushed.offset {

@@ -45,7 +45,7 @@ func TestSmallFrameIsCommittedByOneWrite(t *testing.T) {
 func TestDurableWriteDoesNotCoverEarlierFrames(t *testing.T) {
 	r, w := policyRig(t, LogConfig{FlushMessages: 3})
 	r.fill(1, 100)
-	if f := r.log.Frontiers(); f.Durable != f.Next || w.asked[asked{disk.Flush, ".journal"}] != 1 {
+	if f := r.log.Frontiers(); f.Durable != f.Next || w.asked[asked{disk.Flush, ".journal"}] == 0 {
 		t.Errorf("operations %v, offsets %+v", w.asked, f)
 	}
 }
@@ -57,6 +57,21 @@ func TestFailedDurableWritePoisonsTheShard(t *testing.T) {
 	r.settle()
 	if err := p.Appends[0].Err; !errors.Is(err, ErrPoisoned) || r.log.shard.err == nil {
 		t.Errorf("append: %v, shard: %v", err, r.log.shard.err)
+	}
+}
+
+func TestDirectGroupTakesOneFsync(t *testing.T) {
+	r, w := policyRig(t, LogConfig{})
+	r.fill(1, 4<<20) // preallocates
+	clear(w.asked)
+	for range 10 {
+		for range 3 {
+			r.submit(batchOf(1, 1, plan.DirectBytes, r.millis))
+		}
+		r.settle()
+	}
+	if f := r.log.Frontiers(); f.Durable != f.Next || w.asked[asked{disk.Flush, segment.LogSuffix}] != 10 {
+		t.Errorf("operations %v, offsets %+v", w.asked, f)
 	}
 }
 

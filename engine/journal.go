@@ -26,7 +26,7 @@ const (
 // logJournal is what the journal keeps of a log.
 type logJournal struct {
 	way       way
-	directAll bool  // direct has just begun: the whole dirty tail goes, its last block too
+	directAll bool  // a direct group is being submitted: the whole dirty tail goes, its last block too
 	ready     bool  // in commitJournal.ready
 	counted   int64 // bytes of it in commitJournal.waiting
 
@@ -174,6 +174,7 @@ func (l *Log) route() {
 		return
 	}
 	if l.way == direct {
+		l.directAll = l.directAll || !l.config.relaxed() && l.next.total-l.writes.submitted.total >= overlapBytes
 		l.submitWrites()
 		if l.writes.chunk == nil {
 			l.directAll = false // there is nothing that it could write

@@ -84,7 +84,7 @@ func (l *Log) mayWrite(idle bool) (full, tail, ok bool) {
 	case !l.shard.journal.enabled(), l.way == direct && l.config.relaxed():
 		return idle, idle, true // a relaxed log does not wait for a flush to go on
 	case l.way == direct:
-		return l.directAll, l.directAll, true
+		return true, true, l.directAll
 	case l.back.allowed == backAll:
 		return true, true, true
 	}
@@ -118,7 +118,7 @@ func (l *Log) submitWrites() {
 			w.chunk = c.next
 			continue
 		}
-		piece := plan.Piece{From: from, Bytes: end - from, Sealed: c.next != nil || c.segment != l.active, Last: last, Idle: full, Tail: tail, Begun: w.submitted.position > from}
+		piece := plan.Piece{From: from, Bytes: end - from, Sealed: c.next != nil || c.segment != l.active, Last: last, Idle: full, Tail: tail, Begun: w.submitted.position > from, Whole: !l.backs()}
 		bytes, tailBlock := piece.Next()
 		if bytes == 0 {
 			l.submittedAll()

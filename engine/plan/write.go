@@ -28,6 +28,8 @@ type Piece struct {
 	Begun bool
 	// Tail: the block that is not full goes too.
 	Tail bool
+	// Whole: the write is not paced, so it may be as large as a chunk.
+	Whole bool
 }
 
 // Next returns how many bytes to write at From; 0 is none. tail says that it is
@@ -49,6 +51,8 @@ func (p Piece) Next() (bytes int64, tail bool) {
 	switch {
 	case p.Begun && full > 0 && (full >= PieceBytes || p.Idle || p.Sealed):
 		return BlockBytes, false
+	case full >= PieceBytes && p.Whole:
+		return min(full, ChunkBytesMax), false
 	case full >= PieceBytes:
 		return PieceBytes, false
 	case full > 0 && (p.Idle || p.Sealed):
