@@ -96,6 +96,7 @@ func (l *Log) submitWrites() {
 	w := &l.writes
 	w.limited = false
 	idle := w.count == 0
+	run := int64(0) // bytes submitted by this call
 	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < plan.WritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock) {
 		full, tail, ok := l.mayWrite(idle)
 		if !ok {
@@ -129,9 +130,10 @@ func (l *Log) submitWrites() {
 			l.shard.keeper.wantCheckpoint(l.shard)
 			return
 		}
-		if l.backs() && !l.shard.journal.pace.allow(l, bytes) {
+		if l.backs() && !l.shard.journal.pace.allow(l, bytes, run) {
 			return
 		}
+		run += bytes
 		l.submitWrite(c, from, bytes, tailBlock)
 		if tailBlock || l.back.allowed == backAll && w.boundary.offset >= l.back.due {
 			l.submittedAll()

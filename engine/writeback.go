@@ -176,9 +176,10 @@ func (p *pacer) serve(s *shard, list *[]*Log, admit func(l *Log)) {
 }
 
 // allow says whether the log may submit a write of bytes for write-back now; else it
-// is called again when it may.
-func (p *pacer) allow(l *Log, bytes int64) bool {
-	if p.spent(l.shard) {
+// is called again when it may. run is what it has just submitted: a piece that spans several
+// chunks is finished at once, so that the block layer merges it into one request.
+func (p *pacer) allow(l *Log, bytes, run int64) bool {
+	if (run == 0 || run >= p.pieceBytes) && p.spent(l.shard) {
 		if !l.back.waiting {
 			l.back.waiting = true
 			p.waiting = append(p.waiting, l)
