@@ -260,6 +260,9 @@ func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
 
 // fill is readers.fill for a consumer, which is paced while appends arrive.
 func (w *coldWorker) fill(file disk.File, data []byte, offset int64) error {
+	if w.readers.cold.streams.count >= streamsMax { // untracked consumers would get no credit
+		return w.readers.fill(w.job, file, data, offset)
+	}
 	s, pace := w.readers.shard, &w.readers.cold.pace
 	for len(data) > 0 {
 		size := min(int64(len(data)), s.coldPlan().StepBytes())
