@@ -161,7 +161,7 @@ func (s *Server) openEngine(context.Context) error {
 		FilesOpenMax:      s.segmentFiles(),
 		FilesOpenLimit:    s.segmentFilesLimit(),
 		SyncEachFile:      !s.checkFileSystem(root).SyncfsDurable,
-		TrimFilesMax:      32, // more fsyncs would keep the I/O workers from commits for too long
+		TrimFilesMax:      32,                            // more fsyncs would keep the I/O workers from commits for too long
 		JournalBytes:      max(s.config.JournalBytes, 0), // JournalOff is none
 		FreeBytesMin:      freeBytesMin(s.config.DiskFreeBytesMin),
 		Directory:         root,
