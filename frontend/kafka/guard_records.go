@@ -26,7 +26,6 @@ func (c *produceCall) guard(body []byte) {
 	if s.Charge(security.ProduceRate, c.clientID, len(body)); !s.Enforcing() {
 		return
 	}
-	transactionalID := string(c.produce.TransactionalID)
 	for i := range c.topics {
 		parts := c.produce.Parts[c.topics[i].start:c.topics[i].end]
 		if len(parts) == 0 {
@@ -34,7 +33,10 @@ func (c *produceCall) guard(body []byte) {
 		}
 		denial := c.session.checkSpan(meta.OpWrite, &c.topics[i], parts[0].Topic)
 		for j := range parts {
-			if err := cmp.Or(s.CheckBatch(transactionalID, parts[j].Records), denial); err != nil {
+			if denial == nil && len(c.produce.TransactionalID) == 0 && !security.IsTransactional(parts[j].Records) {
+				continue
+			}
+			if err := cmp.Or(s.CheckBatch(string(c.produce.TransactionalID), parts[j].Records), denial); err != nil {
 				parts[j].Topic, parts[j].Err = nil, err
 			}
 		}

@@ -112,13 +112,18 @@ func (s *Session) CheckProducer(transactionalID string) error {
 	return s.CheckCluster(meta.OpIdempotentWrite)
 }
 
+// IsTransactional reads the flag of an unvalidated batch.
+func IsTransactional(batch []byte) bool {
+	const attributesAt, transactionalBit = 22, 0x10
+	return len(batch) > attributesAt && batch[attributesAt]&transactionalBit != 0
+}
+
 // CheckBatch requires Write on the transactional id if the request or its unvalidated batch is transactional.
 func (s *Session) CheckBatch(transactionalID string, batch []byte) error {
-	const attributesAt, transactionalBit = 22, 0x10
 	switch {
 	case transactionalID != "":
 		return s.Check(meta.OpWrite, meta.ACLTransactionalID, transactionalID)
-	case s.Enforcing() && len(batch) > attributesAt && batch[attributesAt]&transactionalBit != 0:
+	case s.Enforcing() && IsTransactional(batch):
 		s.auditDecision(eventDenied, meta.OpWrite, meta.ACLTransactionalID, "")
 		return ErrTransactionalDenied
 	}

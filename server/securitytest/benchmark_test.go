@@ -3,10 +3,8 @@ package securitytest
 import (
 	"bytes"
 	"context"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"runtime"
 	"slices"
@@ -19,8 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/clientauth"
-	"ringlog/internal/ringlogtest"
+	"ringlog/broker/brokertest"
+	"ringlog/buffer"
+	"ringlog/frontend/kafka"
+	"ringlog/internal/security"
 	"ringlog/internal/tlsconn"
 	"ringlog/meta"
 )
@@ -114,22 +114,6 @@ func BenchmarkTailBesideThrottledBackfill(b *testing.B) {
 	})
 }
 
-// pipelining returns a function that times a burst of one-record requests without fsync, where a check costs the most.
-func (f *fixture) pipelining() func() float64 {
-	const requests = 500
-	check(must(kadm.NewClient(f.admin).AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Name: "flush.messages", Value: new("1000000000")}}, name))[0].Err)
-	conn, request := must(f.dial(f.open, clientauth.Config{})), f.requestWith(kmsg.Produce, 7, fields{"TransactionID": nil, "Records": batchOf(nil)})
-	response := must(ringlogtest.Exchange[*kmsg.ProduceResponse](conn, request))
-	check(kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
-	out, in := bytes.Repeat(kafkaFrame(request), requests), make([]byte, requests*(8+len(response.AppendTo(nil))))
-	return func() float64 {
-		began := time.Now()
-		must(conn.Write(out))
-		must(io.ReadFull(conn, in))
-		return time.Since(began).Seconds()
-	}
-}
-
 // speedRatio times a and b in turns of about a millisecond, so that both meet the same noise. It returns the median of b/a.
 func speedRatio(a, b func() float64) float64 {
 	var ratios []float64
@@ -141,24 +125,36 @@ func speedRatio(a, b func() float64) float64 {
 	return ratios[len(ratios)/2]
 }
 
-// The control compares two brokers without an authorizer, which shows the resolution.
+// One-record requests without network or disk make the check's share large. Both sides use one broker, because
+// two alike differ by up to 10 %. The control has no authorizer on either side, which shows the resolution.
 func BenchmarkTenThousandACLs(b *testing.B) {
-	prefixes, users := []string{"pay"}, []string{"User:ANONYMOUS"}
-	for i := range 99 {
-		prefixes, users = append(prefixes, fmt.Sprint("team", i)), append(users, fmt.Sprint("User:", i))
+	node, _ := brokertest.Start(b, brokertest.NewEngine(), brokertest.Options{})
+	brokertest.CreateTopic(b, node, name, 1, nil)
+	acls := []meta.ACL{{ACLPattern: meta.ACLPattern{Resource: topic, Name: "pay", Prefixed: true}, Principal: "User:ANONYMOUS", Host: "*", Operation: meta.OpWrite}}
+	for i := range 9999 {
+		acl := acls[0]
+		acl.Name, acl.Principal = fmt.Sprint("team", i/100), fmt.Sprint("User:", i%100)
+		acls = append(acls, acl)
 	}
-	off := []string{"authorizer.class.name=", "super.users="}
-	againstUnchecked := func(f *fixture) float64 { // new brokers in each round, since two alike can differ for their lifetime
-		without := start(b, off...)
-		defer func() { check(errors.Join(f.server.Shutdown(f.ctx), without.server.Shutdown(f.ctx))) }()
-		return speedRatio(f.pipelining(), without.pipelining())
+	check(node.AlterAccess(b.Context(), meta.AlterAccess{AddACLs: acls}))
+	protocol, pool := kafka.New(kafka.Options{Broker: node}), buffer.NewPool("benchmark", 8<<20)
+	burst := bytes.Repeat(kafkaFrame(new(fixture).requestWith(kmsg.Produce, 7, fields{"TransactionID": nil, "Records": batchOf(nil)})), 500)
+	side := func(settings security.Settings) func() float64 {
+		authority := must(settings.NewAuthority())
+		authority.Image = node.Image
+		listener := protocol.ForListener(kafka.Listener{Name: "TEST", Security: must(settings.NewListener(authority, nil, "PLAINTEXT", "TEST"))})
+		return func() float64 {
+			began := time.Now()
+			replies := (&fuzzConn{replies: make(chan []byte, 1), closed: make(chan struct{})}).send(b, listener, pool, burst)
+			took, response := time.Since(began), kmsg.ProduceResponse{Version: 7}
+			check(response.ReadFrom(replies[8:]))
+			check(kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
+			return took.Seconds()
+		}
 	}
-	report(b, "checked/unchecked", func() float64 {
-		f := start(b)
-		must(kadm.NewClient(f.admin).CreateACLs(f.ctx, kadm.NewACLs().Topics(prefixes...).Allow(users...).Operations(kadm.OpWrite).ResourcePatternType(kadm.ACLPatternPrefixed)))
-		return againstUnchecked(f)
-	})
-	report(b, "control/unchecked", func() float64 { return againstUnchecked(start(b, off...)) })
+	on := security.Settings{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+	report(b, "checked/unchecked", func() float64 { return speedRatio(side(on), side(nil)) })
+	report(b, "control/unchecked", func() float64 { return speedRatio(side(nil), side(nil)) })
 }
 
 func BenchmarkIdleTLSConnection(b *testing.B) {

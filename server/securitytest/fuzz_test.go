@@ -2,6 +2,7 @@ package securitytest
 
 import (
 	"bytes"
+	"crypto/x509"
 	"encoding/binary"
 	"log/slog"
 	"net"
@@ -41,12 +42,13 @@ type fuzzConn struct {
 	open    bool // a turn awaits its reply
 }
 
-func (c *fuzzConn) Turn(onTurn func()) frontend.Turn { c.onTurn, c.open = onTurn, true; return c }
-func (c *fuzzConn) Pending() int                     { return 0 }
-func (c *fuzzConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (c *fuzzConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (c *fuzzConn) Push(frontend.Reply) bool         { panic("push before authentication") }
-func (c *fuzzConn) Close(error)                      { c.once.Do(func() { close(c.closed) }) }
+func (c *fuzzConn) Turn(onTurn func()) frontend.Turn   { c.onTurn, c.open = onTurn, true; return c }
+func (c *fuzzConn) PeerCertificate() *x509.Certificate { return nil }
+func (c *fuzzConn) Pending() int                       { return 0 }
+func (c *fuzzConn) RemoteAddr() net.Addr               { return &net.TCPAddr{} }
+func (c *fuzzConn) LocalAddr() net.Addr                { return &net.TCPAddr{} }
+func (c *fuzzConn) Push(frontend.Reply) bool           { panic("push before authentication") }
+func (c *fuzzConn) Close(error)                        { c.once.Do(func() { close(c.closed) }) }
 
 func (c *fuzzConn) Complete(r frontend.Reply) {
 	data := bytes.Join(r.Parts, nil)
@@ -57,7 +59,7 @@ func (c *fuzzConn) Complete(r frontend.Reply) {
 }
 
 // send returns the replies until the stream or the connection ends.
-func (c *fuzzConn) send(t *testing.T, p frontend.Protocol, pool *buffer.Pool, stream []byte) (replies []byte) {
+func (c *fuzzConn) send(t testing.TB, p frontend.Protocol, pool *buffer.Pool, stream []byte) (replies []byte) {
 	session := p.NewSession(c)
 	defer session.Closed(nil)
 	for prefix := p.PrefixBytes(); len(stream) >= prefix; {
