@@ -26,6 +26,8 @@ type commit struct {
 	logs  []*Log      // have completed batches that a front round is to flush
 	syncs []*syncWait // jobs that wait for the next front round
 
+	unflushed int64 // direct bytes submitted since the last front round began
+
 	idleWrites *write   // for reuse
 	blocks     [][]byte // of 4 KiB, for reuse
 }
@@ -106,6 +108,14 @@ func (l *Log) writingGroup() bool {
 	return l.way == direct && !l.config.relaxed() && l.writes.count > 0 && l.completed.total-l.flushed.total < overlapBytes
 }
 
+// relaxedFlushBytes is how much a shard writes between background fsyncs of its busy relaxed
+// logs. Otherwise one fsync drains a full device cache, and all writes wait for it.
+const relaxedFlushBytes = 4 << 20
+
+func (l *Log) fillsDeviceCache() bool {
+	return l.shard.commit.unflushed >= relaxedFlushBytes && l.completed.total-l.flushed.total >= plan.PieceBytes
+}
+
 // wantsFlush says whether a log's completed batches should be durable now.
 func (l *Log) wantsFlush() bool {
 	if l.failed != nil || l.closed != nil || !l.flushesItself() {
@@ -122,7 +132,7 @@ func (l *Log) wantsFlush() bool {
 		FlushMessages: l.config.FlushMessages,
 		AgeMillis:     l.shard.since(l.lazy.since).Milliseconds(),
 		FlushMillis:   l.config.FlushMillis,
-		Wanted:        l.lazy.wanted,
+		Wanted:        l.lazy.wanted || l.fillsDeviceCache(),
 	}.Due()
 }
 
@@ -154,6 +164,7 @@ func (s *shard) startFlush() {
 			r.capture(l)
 		}
 	}
+	c.unflushed = 0
 	s.submitRound(r)
 }
 

@@ -75,6 +75,14 @@ func TestDirectGroupTakesOneFsync(t *testing.T) {
 	}
 }
 
+func TestBusyRelaxedLogIsFsyncedInTheBackground(t *testing.T) {
+	r, w := policyRig(t, LogConfig{FlushMessages: 1 << 40})
+	r.fill(40, relaxedFlushBytes/16)
+	if got := w.asked[asked{disk.Flush, segment.LogSuffix}]; got != 2 {
+		t.Errorf("%d fsyncs, want 2", got)
+	}
+}
+
 func TestTrimOfFewFilesAvoidsSyncfs(t *testing.T) {
 	r, w := policyRig(t, LogConfig{})
 	r.pass(plan.TrimAge + time.Second)

@@ -187,6 +187,7 @@ func (l *Log) submitWrite(c *chunk, from, bytes int64, tail bool) {
 	l.writes.last = w
 	l.writes.count++
 	c.segment.pins++
+	s.commit.unflushed += bytes - w.back
 	s.counters.writes.Add(1)
 	s.counters.writeBytes.Add(int64(len(w.op.Buffer)))
 	s.counters.backBytes.Add(w.back)
