@@ -146,3 +146,14 @@ func TestColdPaceRates(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteBackKeepsUpWhileTheJournalIsNearlyEmpty(t *testing.T) {
+	r, _ := policyRig(t, LogConfig{})
+	for range 20 {
+		r.fill(1, 32<<10)
+		r.pass(time.Millisecond)
+		if backlog := r.log.next.total - r.log.writes.submitted.total; backlog > plan.PieceBytes {
+			t.Fatalf("%d bytes are not written back, with %d in the journal", backlog, r.log.shard.journal.used())
+		}
+	}
+}

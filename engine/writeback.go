@@ -97,6 +97,7 @@ func (s *shard) writeBack() {
 	p.idleTurns++
 	now := &p.now
 	*now = plan.Pace{Ring: q.ring(), JournalRate: p.measure(s), Trimming: len(p.due)+len(p.waiting) > 0, Hurry: p.hurry}
+	now.KeepUp = p.pieceBytes == plan.PieceBytes // waiting would not make the writes larger
 	p.refill(s)
 	p.serve(s, &p.waiting, func(l *Log) { l.back.waiting = false })
 	p.serve(s, &p.due, func(l *Log) { l.back.listed, l.back.allowed = false, backAll })

@@ -150,9 +150,12 @@ type Pace struct {
 	JournalRate int64 // bytes/s that entered the journal of late
 	Trimming    bool
 	Hurry       bool // nobody appends any more
+	// KeepUp starts write-back at once and keeps it ahead of the journal. A log that switches to direct writes must
+	// first write its whole backlog, and the resulting delay makes other logs switch too.
+	KeepUp bool
 }
 
-// Rate returns bytes/s: nothing while the ring is nearly empty, about what comes
+// Rate returns bytes/s. Without KeepUp it is nothing while the ring is nearly empty, about what comes
 // in at a third, twice that when a trim waits for it.
 func (p Pace) Rate() int64 {
 	percent := p.Ring.percent()
@@ -164,6 +167,8 @@ func (p Pace) Rate() int64 {
 		rate = p.JournalRate * 4
 	case p.Trimming || percent >= trimFrom:
 		rate = p.JournalRate * 2
+	case p.KeepUp:
+		rate = p.JournalRate * 3 / 2
 	case percent < paceFrom:
 		return 0
 	default:
