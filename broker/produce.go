@@ -196,6 +196,9 @@ func (p *Produce) check(inPlace bool) (done bool) {
 		}
 		if err != nil {
 			part.Err = err
+			if p.entered {
+				p.inPlace = 0 // a rejected batch may have used the whole budget
+			}
 			p.validator.Close()
 			p.leave()
 			continue

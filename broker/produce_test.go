@@ -273,3 +273,24 @@ func TestCompactedTopicsAskForKeys(t *testing.T) {
 		t.Errorf("%v", p.Parts[0].Err)
 	}
 }
+
+func TestRejectedBatchEndsInPlaceDecompression(t *testing.T) {
+	store := newGated()
+	b, _ := brokertest.Start(t, store, brokertest.Options{})
+	brokertest.CreateTopic(t, b, "orders", 2, nil)
+	l, p := &line{t: t, b: b}, b.NewProduce()
+	for partition := range int32(2) {
+		part := p.Add()
+		part.Topic, _ = b.Topic([]byte("orders"))
+		part.Partition, part.Records = partition, compressed(t, record.CodecZstd, 32<<10)
+	}
+	corrupt := record.Batch(p.Parts[0].Records)
+	corrupt[len(corrupt)-3] ^= 0x55
+	corrupt.UpdateCRC()
+	p.Acks, p.Sequence = broker.AcksAll, &l.sequence
+	l.start(p) // blocks at the gate unless a checker takes the second batch
+	close(store.gate)
+	if l.group.Wait(); p.Parts[0].Err == nil || p.Parts[1].Err != nil {
+		t.Errorf("got %v and %v, want only the first batch rejected", p.Parts[0].Err, p.Parts[1].Err)
+	}
+}
