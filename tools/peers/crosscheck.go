@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -25,9 +28,15 @@ func (o *options) crossCheck(ctx context.Context, run lab.Result, target lab.Tar
 	if err := o.installKafka(ctx); err != nil {
 		return result, err
 	}
+	// With --record-size the tool draws a random number for every byte, which limits its rate.
+	payload := filepath.Join(o.out, "payload.txt")
+	if err := os.WriteFile(payload, randomLines(w.RecordBytes), 0o644); err != nil {
+		return result, err
+	}
+	defer os.Remove(payload)
 	err := lab.WithTopic(ctx, run.Workload, target, func(job lab.Job) error {
 		text, err := output(exec.CommandContext(ctx, "java", o.java("org.apache.kafka.tools.ProducerPerformance",
-			"--topic", job.Topic, "--num-records", fmt.Sprint(run.Produce.Records), "--record-size", fmt.Sprint(w.RecordBytes),
+			"--topic", job.Topic, "--num-records", fmt.Sprint(run.Produce.Records), "--payload-file", payload,
 			"--throughput", fmt.Sprint(int64(cmp.Or(w.Rate, -1))), "--producer-props", "bootstrap.servers="+strings.Join(job.Brokers, ","),
 			fmt.Sprint("acks=", w.Acks.Code), fmt.Sprint("batch.size=", w.BatchBytes), fmt.Sprint("linger.ms=", w.Linger.Milliseconds()),
 			"compression.type="+w.Compression)...))
@@ -38,6 +47,17 @@ func (o *options) crossCheck(ctx context.Context, run lab.Result, target lab.Tar
 	})
 	result.Workload.Duration.Duration = time.Duration(result.Seconds*10) * time.Second / 10 // it stops by count
 	return result, err
+}
+
+// randomLines returns at least 1 MiB of lines of random letters.
+func randomLines(length int) (text []byte) {
+	for len(text) < 1<<20 {
+		for range length {
+			text = append(text, 'A'+rand.N[byte](26))
+		}
+		text = append(text, '\n')
+	}
+	return text
 }
 
 var producerSummary = regexp.MustCompile(`([1-9]\d*) records sent, ([\d.]+) records/sec.* ([\d.]+) ms max latency, (\d+) ms 50th.* (\d+) ms 99th, (\d+) ms 99.9th`)

@@ -150,6 +150,9 @@ func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, titl
 func (e *experiment) alone(ctx context.Context, run func() (lab.Result, error)) (lab.Result, error) {
 	if e.isolate {
 		syscall.Sync()
+		if !awaitIdleDevice(ctx, e.dataDir) {
+			e.note("The device was not idle before every run.")
+		}
 		defer awaitCleanup(ctx, e.dataDir, freeBytes(e.dataDir))
 	}
 	return run()
