@@ -6,7 +6,8 @@
 // One Session belongs to one connection. Its owner, a goroutine of net/stream
 // or a loop of net/loop, calls FrameBytes, Receive and Closed one at a time, in
 // order, and never concurrently. Replies come back from any goroutine or shard
-// thread through a Turn.
+// thread through a Turn. A loop may run on the shard's thread, so a Session
+// that waits there for the engine deadlocks it.
 package frontend
 
 import (

@@ -41,7 +41,7 @@ func (c *Config) checkNetwork() error {
 // listen begins to serve clients at addr.
 func (s *Server) listen(ctx context.Context, addr string, options stream.Options) (listener, error) {
 	if s.config.NetworkEngine == NetworkLoop && options.TLS == nil {
-		l, err := loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops})
+		l, err := loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, Host: s.engine})
 		if err != nil {
 			return nil, err // not l: a nil *loop.Listener would be a listener
 		}

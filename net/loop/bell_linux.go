@@ -1,16 +1,14 @@
 package loop
 
 import (
-	"fmt"
-	"net"
+	"encoding/binary"
 	"os"
 	"sync"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// bell wakes a loop: an eventfd that gnet watches. The loop's end of it is the ear.
+// bell wakes a loop. Its eventfd is watched edge-triggered, so nobody has to read it.
 type bell struct {
 	mu struct {
 		sync.RWMutex
@@ -18,64 +16,27 @@ type bell struct {
 	}
 }
 
-// newBell returns a bell and its ear, to be enrolled with gnet.
-//
-// gnet enrolls sockets only. It looks at the type of a connection, but what it then
-// uses is a duplicate of its descriptor: so that of a Unix socket is made to stand for the
-// eventfd before. A byte through the socket itself would do, at two and a half times the cost.
-func newBell() (*bell, net.Conn, error) {
+// bellEvent is the bell's epoll data; that of a socket is its descriptor.
+const bellEvent = -1
+
+func newBell(epoll int) (*bell, error) {
 	event, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
 	if err != nil {
-		return nil, nil, os.NewSyscallError("eventfd", err)
+		return nil, os.NewSyscallError("eventfd", err)
 	}
 	b := new(bell)
 	b.mu.descriptor = event
-	ear, err := unixSocket()
-	if err != nil {
+	if err := unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, event, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: bellEvent}); err != nil {
 		b.close()
-		return nil, nil, err
+		return nil, os.NewSyscallError("epoll_ctl", err)
 	}
-	var dupErr error
-	raw, err := ear.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(descriptor uintptr) { dupErr = unix.Dup3(event, int(descriptor), unix.O_CLOEXEC) })
-	}
-	if err == nil && dupErr != nil {
-		err = os.NewSyscallError("dup3", dupErr)
-	}
-	if err != nil {
-		_ = ear.Close()
-		b.close()
-		return nil, nil, err
-	}
-	return b, ear, nil
+	return b, nil
 }
 
-// unixSocket returns one end of a pair whose other end is closed.
-func unixSocket() (*net.UnixConn, error) {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, os.NewSyscallError("socketpair", err)
-	}
-	_ = unix.Close(pair[1])
-	file := os.NewFile(uintptr(pair[0]), "ear")
-	defer file.Close() // FileConn has a descriptor of its own
-	socket, err := net.FileConn(file)
-	if err != nil {
-		return nil, err
-	}
-	if socket, ok := socket.(*net.UnixConn); ok {
-		return socket, nil
-	}
-	_ = socket.Close()
-	return nil, fmt.Errorf("the end of a pair of Unix sockets is a %T: %w", socket, syscall.EPROTOTYPE)
-}
+// one is what a ring adds to the eventfd's counter, which therefore never overflows.
+var one = binary.NativeEndian.AppendUint64(nil, 1)
 
-// one is what a ring adds to the eventfd's counter; which number does not matter.
-var one = []byte{1, 0, 0, 0, 0, 0, 0, 0}
-
-// ring wakes the loop. Any goroutine calls it, also after close. EAGAIN means that the
-// loop has yet to hear of many rings before, and needs no other.
+// ring wakes the loop. Any goroutine calls it, also after close.
 func (b *bell) ring() {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -22,7 +22,7 @@ func openDescriptors(t *testing.T) int {
 }
 
 // Scenario 51: when descriptors run out those who are connected are served as before, and those who
-// come are when there are some again. gnet's own acceptor would end every loop.
+// come are when there are some again.
 func TestLoopsOutliveALackOfDescriptors(t *testing.T) {
 	l := listen(t, &frontendtest.Lines{}, stream.Options{})
 	descriptors := openDescriptors(t)

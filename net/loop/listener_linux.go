@@ -24,7 +24,7 @@ func Listen(ctx context.Context, addr string, options Options) (*Listener, error
 	if err := options.Validate(); err != nil {
 		return nil, fmt.Errorf("loop: options of listener %s: %w", addr, err)
 	}
-	loops, err := startLoops(options.LoopCount, options.Logger)
+	loops, err := startLoops(options.LoopCount, options.Host)
 	if err != nil {
 		return nil, fmt.Errorf("loop: event loops of listener %s: %w", addr, err)
 	}

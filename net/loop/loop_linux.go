@@ -1,19 +1,20 @@
 package loop
 
 import (
-	"fmt"
+	"os"
 	"sync/atomic"
 
-	"github.com/panjf2000/gnet/v2"
+	"golang.org/x/sys/unix"
 
 	"ringlog/buffer"
 	"ringlog/net/stream"
 )
 
 // loop is one event loop: what its connections share, and the list of those that have to
-// be looked at. Its goroutine is gnet's.
+// be looked at.
 type loop struct {
-	events gnet.EventLoop
+	epoll int
+	count atomic.Int64 // of members, including those that are not open yet
 
 	// signalled is the list of members that called Signal, last first. Anybody pushes;
 	// the loop takes all at once.
@@ -23,25 +24,35 @@ type loop struct {
 	answering atomic.Bool
 	bell      *bell
 
-	// scratch and vector belong to the loop's goroutine.
+	// The rest, and the members, belong to the holder of runner.mu.
+	members map[int]*member // by descriptor
 	scratch stream.Scratch
 	vector  buffer.Vector
 }
 
-// newLoop makes the loop's part of one of client's loops.
-func newLoop(client *gnet.Client) (*loop, error) {
-	l := new(loop)
-	bell, ear, err := newBell()
+func newLoop() (*loop, error) {
+	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("bell: %w", err)
+		return nil, os.NewSyscallError("epoll_create1", err)
 	}
-	c, err := client.EnrollContext(ear, l) // it closes ear, in favour of a descriptor of its own
+	bell, err := newBell(epoll)
 	if err != nil {
-		bell.close()
-		return nil, fmt.Errorf("bell: %w", err)
+		_ = unix.Close(epoll)
+		return nil, err
 	}
-	l.bell, l.events = bell, c.EventLoop()
-	return l, nil
+	return &loop{epoll: epoll, bell: bell, members: map[int]*member{}}, nil
+}
+
+// handle is one iteration. An event that another thread has handled meanwhile costs only an empty read.
+func (l *loop) handle(events []unix.EpollEvent) {
+	for _, event := range events {
+		if m := l.members[int(event.Fd)]; m != nil {
+			m.received()
+		}
+	}
+	if l.answering.Load() {
+		l.answer()
+	}
 }
 
 // push puts m on the list. Any goroutine calls it, for a member that is not on it.
@@ -62,7 +73,7 @@ func (l *loop) push(m *member) {
 const answersMax = 8
 
 // answer looks at all members on the list, and at those that are put there meanwhile. REQUIRES:
-// called by the loop's goroutine, after a ring.
+// called during an iteration, with answering set.
 func (l *loop) answer() {
 	for range answersMax {
 		if l.signalled.Load() == nil {

@@ -6,24 +6,21 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/panjf2000/gnet/v2"
 	"golang.org/x/sys/unix"
 
 	"ringlog/net/stream"
 )
 
 // member is a connection at its loop: stream.Descriptor. All but Signal and Fd belongs to
-// the loop's goroutine, once open was called.
+// the loop.
 type member struct {
 	light *stream.Light
-	loops *loops
 	loop  *loop
-	conn  gnet.Conn
-	// descriptor is gnet's, valid until gone.
+	// descriptor is valid until gone.
 	descriptor int
-	// opened says that gnet watches the socket; gone, that this is over.
+	// opened says that the loop watches the socket; gone, that this is over.
 	opened, gone bool
-	// more says that the socket may have more than what gnet has read.
+	// more says that the socket may have unread bytes.
 	more bool
 
 	// isSignalled says that the member is on the loop's list, or on its way there, by next.
@@ -31,68 +28,77 @@ type member struct {
 	next        *member
 }
 
-func (m *member) open(c gnet.Conn) gnet.Action {
-	m.loop = m.loops.byLoop[c.EventLoop()]
-	m.conn, m.descriptor, m.opened = c, c.Fd(), true
-	return m.act(m.light.Open(m))
+func (m *member) watch(operation int, events uint32) error {
+	event := unix.EpollEvent{Events: events, Fd: int32(m.descriptor)}
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(m.loop.epoll, operation, m.descriptor, &event))
 }
 
-func (m *member) received() gnet.Action {
-	m.more = m.conn.InboundBuffered() == readBytes
-	return m.act(m.light.Received(&m.loop.scratch))
+func (m *member) open() {
+	m.opened, m.loop.members[m.descriptor] = true, m
+	if err := m.watch(unix.EPOLL_CTL_MOD, unix.EPOLLIN); err != nil {
+		m.end(err)
+		return
+	}
+	m.act(m.light.Open(m))
+}
+
+// received handles any event of the socket: the read reports a hangup or an error.
+func (m *member) received() {
+	m.more = true
+	m.act(m.light.Received(&m.loop.scratch))
 }
 
 // signalledNow looks at a member that had called Signal.
 func (m *member) signalledNow() {
-	if m.act(m.light.Signalled(&m.loop.scratch)) == gnet.Close {
-		_ = m.loop.events.Close(m.conn) // what it says of the descriptor changes nothing
+	if m.opened {
+		m.act(m.light.Signalled(&m.loop.scratch))
+	} else {
+		m.open()
 	}
 }
 
-// act carries a verdict out as far as gnet does not: the action is its part.
-func (m *member) act(verdict stream.Verdict) gnet.Action {
+func (m *member) act(verdict stream.Verdict) {
 	switch verdict {
-	case stream.Stay:
-		return gnet.None
+	case stream.End:
+		m.end(nil)
 	case stream.Move:
 		socket, err := m.duplicate()
-		m.gone = true
 		if err != nil {
-			m.light.Gone(fmt.Errorf("loop: moving a connection to goroutines: %w", err))
-		} else {
-			m.light.Start(socket)
+			m.end(fmt.Errorf("loop: moving a connection to goroutines: %w", err))
+			return
 		}
+		m.light.Start(socket)
+		m.leave()
 	}
-	return gnet.Close
 }
 
-// duplicate returns the socket under another descriptor, for goroutines. gnet closes its own
-// afterwards, which ends nothing: it is a close without a shutdown.
+// duplicate returns the socket under another descriptor, for goroutines.
 func (m *member) duplicate() (*net.TCPConn, error) {
-	descriptor, err := m.conn.Dup()
+	descriptor, err := unix.FcntlInt(uintptr(m.descriptor), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("dup", err)
 	}
 	return connectionOf(descriptor)
 }
 
-// closed is gnet's last word about a connection.
-func (m *member) closed(err error) {
-	if m.gone {
-		return // to net/stream, or already ended
-	}
-	m.gone = true
+func (m *member) end(err error) {
 	m.light.Gone(err)
+	m.leave()
 }
 
-// Buffered implements stream.Descriptor.
-func (m *member) Buffered() int { return m.conn.InboundBuffered() }
+func (m *member) leave() {
+	m.gone = true
+	delete(m.loop.members, m.descriptor)
+	m.loop.count.Add(-1)
+	_ = m.watch(unix.EPOLL_CTL_DEL, 0) // closing does not remove it while a duplicate is open
+	_ = unix.Close(m.descriptor)
+}
+
+// Buffered implements stream.Descriptor. The loop reads nothing ahead.
+func (m *member) Buffered() int { return 0 }
 
 // Read implements stream.Descriptor.
 func (m *member) Read(p []byte) (int, error) {
-	if m.conn.InboundBuffered() > 0 {
-		return m.conn.Read(p)
-	}
 	for m.more {
 		n, err := unix.Read(m.descriptor, p)
 		if err == unix.EINTR {
@@ -126,7 +132,7 @@ func (m *member) Writev(parts [][]byte) (sent int, err error) {
 	return sent, nil
 }
 
-// Fd allows direct writes. gnet closes the descriptor only after Light.Gone or Light.Start has returned.
+// Fd allows direct writes. The descriptor is closed only after Light.Gone or Light.Start has returned.
 func (m *member) Fd() uintptr { return uintptr(m.descriptor) }
 
 // Signal implements stream.Descriptor.

@@ -19,6 +19,15 @@ type Options struct {
 
 	// LoopCount is the number of event loops. Default DefaultLoopCount.
 	LoopCount int
+	// Host, if set, runs the loops while the process uses less than one core. No session may wait for it.
+	Host Host
+}
+
+// Host is a thread that can run loops between its own work.
+type Host interface {
+	// Watch asks the host to call ready whenever descriptor is readable, until ready returns false. It does not block
+	// or call ready itself. The host may never start, or stop without notice.
+	Watch(descriptor int, ready func() (again bool))
 }
 
 // LoopCountMax is the largest number of loops: more than there are cores in a machine that runs this.

@@ -58,7 +58,7 @@ const (
 //   - bytes for which the pool has no memory,
 //   - its end, when there were replies, which the peer is to read before it: a broken protocol, a shutdown.
 //
-// The owner of a light connection is the loop's goroutine: it calls all methods.
+// The owner of a light connection is its loop: it calls all methods, one at a time.
 type Light struct {
 	connection *connection
 	// descriptor is set once, by Open, under connection.closing. Who completes a turn sees

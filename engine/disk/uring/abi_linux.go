@@ -55,6 +55,7 @@ const (
 const (
 	opNop       = 0
 	opFsync     = 3
+	opPollAdd   = 6
 	opFallocate = 17
 	opClose     = 19
 	opRead      = 22

@@ -39,6 +39,7 @@ type Disk struct {
 	backlog  []*disk.Operation // submitted, no slot yet; from head on
 	head     int               // of backlog
 	ended    []*disk.Operation // finished or refused: the next Wait returns them
+	watches  []watch
 	inFlight int
 	see      func(userData uint64, result int32) // onCompletion, bound once to spare an allocation
 }
@@ -80,7 +81,8 @@ func Over(maker Maker, root string, options Options) (disk.Disk, error) {
 		d.release()
 		return nil, fmt.Errorf("disk: wake: %w", err)
 	}
-	d.slots = make([]slot, d.ring.Entries()-1)
+	d.watches = make([]watch, d.ring.Entries()/entriesPerWatch)
+	d.slots = make([]slot, d.ring.Entries()-1-len(d.watches))
 	for i := range d.slots {
 		d.free = append(d.free, uint32(len(d.slots)-1-i))
 	}

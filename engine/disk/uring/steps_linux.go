@@ -204,6 +204,10 @@ func (d *Disk) onCompletion(userData uint64, result int32) {
 		d.armWaker()
 		return
 	}
+	if userData >= watchTag {
+		d.onWatch(int(userData-watchTag), result)
+		return
+	}
 	s := &d.slots[userData]
 	if result < 0 {
 		d.onFailure(s, syscall.Errno(-result))
