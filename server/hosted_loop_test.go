@@ -14,7 +14,8 @@ import (
 func TestEpochComparisonDoesNotBlockAHostedLoop(t *testing.T) {
 	config := testConfig(t, t.TempDir())
 	config.Shards = 1
-	c := client(t, start(t, config))
+	first := start(t, config)
+	c := client(t, first)
 	topic, err := kadm.NewClient(c).CreateTopic(t.Context(), 1, 1, nil, "orders")
 	if err != nil {
 		t.Fatal(err)
@@ -22,6 +23,8 @@ func TestEpochComparisonDoesNotBlockAHostedLoop(t *testing.T) {
 	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+	stop(t, first) // only an earlier leader epoch is looked up on the shard
+	c = client(t, start(t, config))
 	partition := kmsg.NewFetchRequestTopicPartition()
 	partition.LastFetchedEpoch, partition.PartitionMaxBytes = 0, 1<<20
 	request := kmsg.NewPtrFetchRequest()
