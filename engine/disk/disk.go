@@ -139,7 +139,7 @@ type DurableWriter interface {
 
 // Watcher is a Disk whose Wait can also serve other descriptors.
 type Watcher interface {
-	// Watch makes Wait call ready whenever descriptor is readable, until ready returns false. Of the Disk's methods,
+	// Watch makes Wait call ready while descriptor is readable, until it returns false. Of the Disk's methods,
 	// ready may call only Wake. A watch that exceeds the Disk's capacity or fails is dropped without notice.
 	// REQUIRES: called by the owner.
 	Watch(descriptor int, ready func() (again bool))

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/buffer"
+	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
@@ -30,10 +31,15 @@ func (h *pollingHost) Watch(descriptor int, ready func() bool) {
 }
 
 func TestConnectionsSurviveHostingAndLossOfTheHost(t *testing.T) {
+	protocol := &frontendtest.Lines{OnLine: func(conn frontend.Conn, frame *buffer.Buffer, _ []byte) error {
+		frame.Release()
+		go frontendtest.AnswerLine(conn.Turn(nil))
+		return nil
+	}}
 	host := new(pollingHost)
 	defer host.running.Wait()
 	l, err := loop.Listen(t.Context(), "127.0.0.1:0", loop.Options{
-		LoopCount: 1, Host: host, Options: stream.Options{Protocol: replier(t), Pool: buffer.NewPool(t.Name(), 16<<20)},
+		LoopCount: 1, Host: host, Options: stream.Options{Protocol: protocol, Pool: buffer.NewPool(t.Name(), 16<<20)},
 	})
 	if err != nil {
 		t.Fatal(err)

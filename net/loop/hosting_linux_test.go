@@ -39,3 +39,13 @@ func TestHostingDecisions(t *testing.T) {
 		}
 	}
 }
+
+func TestHostIsRefusedWithoutWaitingForAnIteration(t *testing.T) {
+	var r runner
+	r.watched.Store(true)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.iterateOnHost() || r.watched.Load() {
+		t.Error("the watch continues")
+	}
+}

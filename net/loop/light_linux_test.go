@@ -344,3 +344,16 @@ func TestOptionsReportEveryFault(t *testing.T) {
 		}
 	}
 }
+
+func TestHangupIsNoticedWhileThePoolIsExhausted(t *testing.T) {
+	pool := buffer.NewPool(t.Name(), 16<<20)
+	l := listen(t, &frontendtest.Lines{}, stream.Options{Pool: pool})
+	defer pool.TryGet(pool.MaxBytes()).Release()
+	client := dial(t, l)
+	frontendtest.Await(t, "the connection is open", func() bool { return l.Metrics().ConnectionsLight.Load() == 1 })
+	client.Close()
+	frontendtest.Await(t, "the connection is closed", func() bool { return l.Metrics().ConnectionsOpen.Load() == 0 })
+	if moved := l.Metrics().ConnectionsMoved.Load(); moved != 0 {
+		t.Errorf("%d connections moved", moved)
+	}
+}

@@ -26,7 +26,8 @@ type Options struct {
 // Host is a thread that can run loops between its own work.
 type Host interface {
 	// Watch asks the host to call ready whenever descriptor is readable, until ready returns false. It does not block
-	// or call ready itself. The host may never start, or stop without notice.
+	// or call ready itself. The host may never start, or stop without notice, and is then not asked again.
+	// Closing the listener closes descriptor without ending the watch, so the host should end soon after.
 	Watch(descriptor int, ready func() (again bool))
 }
 

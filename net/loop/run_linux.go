@@ -4,6 +4,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,10 +22,13 @@ type runner struct {
 	loop *loop
 	host Host // may be nil
 
+	watched atomic.Bool // Watch was called and the host has not been refused since
+	allowed atomic.Bool // hosting.allowed, so that a host is refused without waiting for mu
+	resume  *time.Timer // ends the parking of run
+
 	// mu is held during an iteration. Only run changes hosting.wanted and hosting.parked.
 	mu         sync.Mutex
 	hosting    hosting
-	watched    bool // the host has a pending Watch
 	hostEvents [eventsMax]unix.EpollEvent
 }
 
@@ -32,7 +36,7 @@ type runner struct {
 func (r *runner) run(stop <-chan struct{}) {
 	defer r.close()
 	var events [eventsMax]unix.EpollEvent
-	timer := time.NewTimer(0)
+	r.resume = time.NewTimer(0)
 	windowAt, yieldedAt, cpuBefore := time.Now(), time.Now(), processCPU()
 	for {
 		select {
@@ -40,10 +44,9 @@ func (r *runner) run(stop <-chan struct{}) {
 			return
 		default:
 		}
-		if r.hosting.parked {
-			timer.Reset(hostingWindow)
+		if r.hosting.parked && r.allowed.Load() {
 			select {
-			case <-timer.C:
+			case <-r.resume.C:
 			case <-stop:
 			}
 		} else {
@@ -75,14 +78,22 @@ func (r *runner) iterate(events []unix.EpollEvent) {
 }
 
 func (r *runner) iterateOnHost() (again bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.watched = r.hosting.allowed(); r.watched {
-		start := time.Now()
-		r.loop.handle(r.wait(r.hostEvents[:], 0))
-		r.hosting.noteHosted(time.Since(start))
+	start := time.Now()
+	if r.allowed.Load() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		again = r.allowed.Load()
 	}
-	return r.watched
+	if !again {
+		r.watched.Store(false)
+		return false
+	}
+	r.loop.handle(r.wait(r.hostEvents[:], 0))
+	if r.hosting.noteHosted(time.Since(start)); !r.hosting.allowed() {
+		r.allowed.Store(false)
+		r.resume.Reset(0)
+	}
+	return true
 }
 
 func (r *runner) wait(events []unix.EpollEvent, timeoutMillis int) []unix.EpollEvent {
@@ -97,8 +108,9 @@ func (r *runner) endWindow(elapsed, cpu time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hosting.endWindow(elapsed, cpu)
-	if r.hosting.wanted && !r.watched {
-		r.watched = true
+	r.allowed.Store(r.hosting.allowed())
+	r.resume.Reset(hostingWindow)
+	if r.hosting.wanted && !r.watched.Swap(true) {
 		r.host.Watch(r.loop.epoll, r.iterateOnHost)
 	}
 }
@@ -106,7 +118,7 @@ func (r *runner) endWindow(elapsed, cpu time.Duration) {
 func (r *runner) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hosting.wanted = false
+	r.allowed.Store(false)
 	r.loop.bell.close()
 	_ = unix.Close(r.loop.epoll)
 }

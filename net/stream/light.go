@@ -180,7 +180,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 		return nil, false
 	}
 	if !l.makeRoom() {
-		return nil, true
+		return l.readEarly()
 	}
 	if failure = l.fill(); r.end == r.start {
 		r.releaseBlock()
@@ -202,9 +202,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 }
 
 // makeRoom sees to it that the block has room for what the loop has read, and for the
-// frame that it begins or continues. When the pool has no memory it puts the
-// bytes aside, on the Go heap, and returns false: the connection moves, and stops to
-// be read. So one connection does this once, with as much as a loop reads at most.
+// frame that it begins or continues. It returns false when the pool has no memory.
 func (l *Light) makeRoom() bool {
 	r := &l.connection.reader
 	buffered := max(l.descriptor.Buffered(), 1)
@@ -216,9 +214,6 @@ func (l *Light) makeRoom() bool {
 	need := max(have+buffered, r.frameBytes)
 	block := r.tryBlock(need, max(need, r.readAhead))
 	if block == nil {
-		early := make([]byte, l.descriptor.Buffered())
-		n, _ := l.descriptor.Read(early) // they are there
-		r.early = early[:n]
 		return false
 	}
 	if have > 0 {
@@ -227,6 +222,22 @@ func (l *Light) makeRoom() bool {
 	r.releaseBlock()
 	r.block, r.end, r.limit = block, have, len(block.Bytes())
 	return true
+}
+
+// readEarly reads without pooled memory, to tell a hangup or a stale event from a request. A request's first bytes are
+// kept on the Go heap and the connection moves, so each connection keeps them at most once.
+func (l *Light) readEarly() (failure error, heavy bool) {
+	early := make([]byte, max(l.descriptor.Buffered(), 1))
+	switch n, err := l.descriptor.Read(early); {
+	case n > 0:
+		l.connection.reader.early = early[:n]
+		return nil, true
+	case err == nil:
+		return io.EOF, false
+	case err != syscall.EAGAIN:
+		return os.NewSyscallError("read", err), false
+	}
+	return nil, false
 }
 
 // fill reads until the socket has nothing more or the block is full: the rest is the

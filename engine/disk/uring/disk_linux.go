@@ -82,7 +82,7 @@ func Over(maker Maker, root string, options Options) (disk.Disk, error) {
 		return nil, fmt.Errorf("disk: wake: %w", err)
 	}
 	d.watches = make([]watch, d.ring.Entries()/entriesPerWatch)
-	d.slots = make([]slot, d.ring.Entries()-1-len(d.watches))
+	d.slots = make([]slot, d.ring.Entries()-1)
 	for i := range d.slots {
 		d.free = append(d.free, uint32(len(d.slots)-1-i))
 	}
@@ -235,6 +235,7 @@ func (d *Disk) reap() {
 
 // fill moves operations from the backlog to the ring as long as there are slots.
 func (d *Disk) fill() {
+	d.startWatches()
 	for d.head < len(d.backlog) && len(d.free) > 0 {
 		op := d.backlog[d.head]
 		d.backlog[d.head] = nil
@@ -326,6 +327,9 @@ func (d *Disk) Close() error {
 		d.refuse(op, disk.ErrClosed)
 	}
 	d.backlog, d.head = nil, 0
+	for i := range d.watches {
+		d.endWatch(i) // closing the ring cancels its poll
+	}
 	for d.started && d.broken == nil && len(d.free) < len(d.slots) {
 		d.reap()
 		if len(d.free) == len(d.slots) {

@@ -41,8 +41,8 @@ const entriesMax = 32768
 // Options shape a Disk; the zero value is the default.
 type Options struct {
 	// Entries is the number of submission entries, rounded up to a power of
-	// two between 4 and 32768; 0 means DefaultEntries. One is reserved for Wake
-	// and a 32nd for Watch; the others carry operations.
+	// two between 4 and 32768; 0 means DefaultEntries. One less operation can be
+	// with the kernel at a time. Each watch counts as one.
 	Entries int
 	// Buffered asks for the page cache even where the file system takes O_DIRECT.
 	Buffered bool

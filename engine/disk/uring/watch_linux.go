@@ -9,21 +9,31 @@ import (
 const (
 	// watchTag is the user data of the first watch.
 	watchTag = wakerTag + 1
-	// entriesPerWatch sets the share of the ring that is reserved for watches.
+	// entriesPerWatch limits the share of the ring that watches take.
 	entriesPerWatch = 32
 )
 
 type watch struct {
 	descriptor int
 	ready      func() bool // nil when unused
+	started    bool
+	slot       uint32 // held once started, which reserves a submission entry
 }
 
 // Watch implements disk.Watcher.
 func (d *Disk) Watch(descriptor int, ready func() (again bool)) {
 	i := slices.IndexFunc(d.watches, func(w watch) bool { return w.ready == nil })
-	if i >= 0 && !d.closed && d.broken == nil {
-		d.watches[i] = watch{descriptor, ready}
-		d.armWatch(i)
+	if i >= 0 {
+		d.watches[i] = watch{descriptor: descriptor, ready: ready}
+	}
+}
+
+func (d *Disk) startWatches() {
+	for i := range d.watches {
+		if w, last := &d.watches[i], len(d.free)-1; w.ready != nil && !w.started && last >= 0 {
+			w.started, w.slot, d.free = true, d.free[last], d.free[:last]
+			d.armWatch(i)
+		}
 	}
 }
 
@@ -33,9 +43,16 @@ func (d *Disk) armWatch(i int) {
 }
 
 func (d *Disk) onWatch(i int, result int32) {
-	if result >= 0 && d.watches[i].ready() {
+	if result >= 0 && d.watches[i].started && d.watches[i].ready() {
 		d.armWatch(i)
 	} else {
-		d.watches[i] = watch{}
+		d.endWatch(i)
 	}
+}
+
+func (d *Disk) endWatch(i int) {
+	if d.watches[i].started {
+		d.free = append(d.free, d.watches[i].slot)
+	}
+	d.watches[i] = watch{}
 }

@@ -34,4 +34,5 @@ func TestWatchRepeatsWhileReadableOnAFullRing(t *testing.T) {
 		}
 	}
 	d.Watch(readable, func() bool { return true }) // must not delay Close
+	must(t, d, &disk.Operation{Kind: disk.SyncDirectory, Path: "."})
 }
