@@ -21,15 +21,15 @@ TEST_TIMEOUT ?= 30m
 # Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
 JOBS ?= 5
 # The longest packages start first, so that none of them runs alone at the end.
-LONGEST = ./cmd/ringlog ./internal/killtest ./server ./tools/chaos
+LONGEST = ./cmd/ringlog ./internal/test/killtest ./server ./tools/chaos
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # The packages that `make check` also runs with the race detector.
-RACE_QUICK = ./server ./buffer ./broker/... ./coord ./internal/peer ./raftctl/...
+RACE_QUICK = ./server ./buffer ./broker/... ./coord ./internal/cluster/peer ./raftctl/...
 
 # Packages that do all of a trial on one goroutine, where no race can be and the detector costs
 # many times the time: they are in `test`.
-ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/lint internal/sim
+ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/test/lint internal/test/sim
 # Stories of the real binary that `race` leaves out: of many partitions, which `kill` tells, and of bad disks, which
 # `cut` tells. The other kills and the cuts are in `race`, with a binary that looks for races.
 NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk
@@ -61,25 +61,25 @@ race-quick:
 	$(GO) test -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_QUICK)
 
 race: ## everything in which goroutines meet
-	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/killtest)
-	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/killtest -skip='^($(NO_RACE_STORIES))$$'
+	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
+	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
 
 vet:
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 
 lint: vet
-	$(GO) test ./internal/lint
+	$(GO) test ./internal/test/lint
 
 docs: ## regenerate the generated pages under docs/
-	$(GO) test ./internal/lint -run LogMessages -rewrite
+	$(GO) test ./internal/test/lint -run LogMessages -rewrite
 	$(GO) test ./frontend/kafka -run TheDocumentationLists -rewrite-page
 	$(GO) test ./server -run Page -rewrite
 	$(GO) test ./cmd/ringlog -run TheManual -rewrite
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
 planted: ## checks that the simulation catches deliberate bugs
-	$(GO) test -tags planted ./internal/sim -run TestPlanted
+	$(GO) test -tags planted ./internal/test/sim -run TestPlanted
 
 giouring: ## the library's ring, which only a build with this tag and flag has, through the tests of every disk
 	$(GO) vet -tags giouring ./engine/disk/...
@@ -95,28 +95,28 @@ fuzz:
 	GO=$(GO) tools/fuzz.sh $(FUZZ_SECONDS)
 
 kill: ## the real binary, killed under load, with either disk, one partition and thousands
-	RINGLOG_SOAK=1 $(GO) test ./internal/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
+	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
 
 cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as root on Linux, elsewhere it says what is missing
-	$(GO) test ./internal/loopfs -count=1 -v
-	$(GO) test ./internal/cuttest -count=1 -v -run 'Cut|Lying' -args -cuts=$(CUTS)
-	$(GO) test ./internal/cuttest -count=1 -v -run 'Cut' -args -cuts=$(CUTS) -journal=1048576
-	$(GO) test ./internal/killtest -count=1 -v -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled' -args -cuts=$(BINARY_CUTS)
+	$(GO) test ./internal/testkit/loopfs -count=1 -v
+	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut|Lying' -args -cuts=$(CUTS)
+	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut' -args -cuts=$(CUTS) -journal=1048576
+	$(GO) test ./internal/test/killtest -count=1 -v -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled' -args -cuts=$(BINARY_CUTS)
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
 	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))
 
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
-	$(GO) test -count=1 ./cmd/ringlog ./internal/blackbox ./internal/killtest
+	$(GO) test -count=1 ./cmd/ringlog ./internal/test/blackbox ./internal/test/killtest
 
 clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
 	tools/install-clients.sh bin/clients
-	$(GO) test ./internal/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster)
+	$(GO) test ./internal/test/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster)
 
 tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs from conda-forge
 	test -x bin/seaweedfs/bin/weed || micromamba create -y -p "$(CURDIR)/bin/seaweedfs" -c conda-forge seaweedfs
 	test -f bin/clients/java/classes/ReadCommitted.class || tools/install-clients.sh bin/clients java
-	$(GO) test ./internal/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
+	$(GO) test ./internal/test/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
 
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
@@ -139,9 +139,9 @@ soak: export RAPID_SEED = 0
 soak: tools build examples race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
-	  RINGLOG_SOAK=1 $(GO) test ./internal/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
+	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
 	done
-	RINGLOG_SOAK=1 $(GO) test ./internal/hostiletest -count=1 -v -timeout=60m -run TestStorm -args -frames=$(STORM_FRAMES) -seed=$$(date +%s)
+	RINGLOG_SOAK=1 $(GO) test ./internal/test/hostiletest -count=1 -v -timeout=60m -run TestStorm -args -frames=$(STORM_FRAMES) -seed=$$(date +%s)
 	RINGLOG_SOAK=1 $(GO) test ./engine/crashtest -count=1 -v -timeout=0 -run '^(TestEveryPair|TestRandom|TestCrashes|TestFlipped|TestScripts|TestCompaction)' \
 	  -args -crash.first=$$(date +%s) -crash.seeds=$(SEEDS) -crash.exhaustive=16
 

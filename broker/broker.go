@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
 	"ringlog/internal/replication"
 	"ringlog/internal/tier"
 	"ringlog/meta"

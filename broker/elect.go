@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"ringlog/group"
@@ -96,24 +95,16 @@ func (b *Broker) survey(ctx context.Context, image *meta.Image, names []Partitio
 	}
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	responses := make([][]survivor, len(image.Brokers()))
-	var calls sync.WaitGroup
-	for i, peer := range image.Brokers() {
-		if !peer.Fenced {
-			calls.Go(func() {
-				if body, err := b.options.Cluster.Call(ctx, peer.ID, methodSurvey, request); err == nil {
-					_ = json.Unmarshal(body, &responses[i])
-				}
-			})
-		}
-	}
-	calls.Wait()
-	for i, peer := range image.Brokers() {
-		if !peer.Fenced && responses[i] == nil {
+	nodes := unfenced(image)
+	responses := callPeers[[]survivor](ctx, b, nodes, methodSurvey, request)
+	var all []survivor
+	for _, node := range nodes {
+		if responses[node] == nil {
 			return nil // it may have the best log: wait until it responds or is fenced
 		}
+		all = append(all, responses[node]...)
 	}
-	return bestSurvivors(slices.Concat(responses...))
+	return bestSurvivors(all)
 }
 
 func bestSurvivors(all []survivor) map[PartitionName]survivor {

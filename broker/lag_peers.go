@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"sync"
 	"time"
 
 	"ringlog/group"
@@ -95,14 +94,7 @@ func (w *lagWatch) serveObserve(ctx context.Context, body []byte) ([]byte, error
 func (l *lagLook) observeOn(ctx context.Context, leader int32, query lagQuery) (seen []lag.PartitionLook, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lagCallTimeout)
 	defer cancel()
-	body, err := json.Marshal(query)
-	if err == nil {
-		body, err = l.broker.options.Cluster.Call(ctx, leader, methodObserveLag, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &seen)
-	}
-	return seen, err
+	return callPeerJSON[[]lag.PartitionLook](ctx, l.broker, leader, methodObserveLag, query)
 }
 
 // ClusterLag is Lag for the groups of all brokers that respond.
@@ -113,21 +105,10 @@ func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lagSnapshotTimeout)
 	defer cancel()
-	brokers := b.Image().Brokers()
-	snapshots := make([]lag.Snapshot, len(brokers))
-	var calls sync.WaitGroup
-	for i, peer := range brokers {
-		if peer.ID == b.options.NodeID || peer.Fenced {
-			continue
-		}
-		calls.Go(func() {
-			if body, err := b.options.Cluster.Call(ctx, peer.ID, methodLagSnapshot, nil); err != nil || json.Unmarshal(body, &snapshots[i]) != nil {
-				snapshots[i] = lag.Snapshot{}
-			}
-		})
-	}
-	calls.Wait()
-	for _, s := range snapshots {
+	others := slices.DeleteFunc(unfenced(b.Image()), func(node int32) bool { return node == b.options.NodeID })
+	snapshots := callPeers[lag.Snapshot](ctx, b, others, methodLagSnapshot, nil)
+	for _, node := range others {
+		s := snapshots[node]
 		all.Groups, all.LeftOut = append(all.Groups, s.Groups...), all.LeftOut+s.LeftOut
 	}
 	slices.SortStableFunc(all.Groups, func(x, y lag.GroupStanding) int { return cmp.Compare(x.Group, y.Group) })

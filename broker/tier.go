@@ -10,8 +10,8 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
-	"ringlog/internal/objstore"
 	"ringlog/internal/tier"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 	"ringlog/replica"
 )

@@ -2,8 +2,8 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
-	"sync"
+	"maps"
+	"slices"
 
 	"ringlog/internal/tier"
 )
@@ -20,19 +20,13 @@ func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	var calls sync.WaitGroup
-	for leader, partitions := range byLeader {
-		calls.Go(func() {
-			var theirs []tier.Status
-			body, err := b.options.Cluster.Call(ctx, leader, methodTierStatus, []byte(name))
-			if err == nil && json.Unmarshal(body, &theirs) == nil && len(theirs) == len(rows) {
-				for _, i := range partitions {
-					rows[i] = theirs[i]
-				}
+	for leader, theirs := range callPeers[[]tier.Status](ctx, b, slices.Collect(maps.Keys(byLeader)), methodTierStatus, []byte(name)) {
+		if len(theirs) == len(rows) {
+			for _, i := range byLeader[leader] {
+				rows[i] = theirs[i]
 			}
-		})
+		}
 	}
-	calls.Wait()
 	return rows
 }
 

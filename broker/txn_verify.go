@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -18,41 +17,6 @@ const (
 	// txnCallTimeout bounds one attempt at a verification or at writing markers.
 	txnCallTimeout = 3 * time.Second
 )
-
-// callBroker runs serve on node, which may be this broker.
-func callBroker[Q, R any](ctx context.Context, b *Broker, node int32, method string, request Q, serve func(context.Context, Q) (R, error)) (response R, err error) {
-	ctx, cancel := context.WithTimeout(ctx, txnCallTimeout)
-	defer cancel()
-	if node == b.options.NodeID {
-		return serve(ctx, request)
-	}
-	if node == meta.NoLeader || b.options.Cluster == nil {
-		return response, ErrNotLeader
-	}
-	body, err := json.Marshal(request)
-	if err == nil {
-		body, err = b.options.Cluster.Call(ctx, node, method, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &response)
-	}
-	return response, err
-}
-
-// serveBroker is the other end of callBroker.
-func serveBroker[Q, R any](ctx context.Context, body []byte, serve func(context.Context, Q) (R, error)) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, txnCallTimeout)
-	defer cancel()
-	var request Q
-	if err := json.Unmarshal(body, &request); err != nil {
-		return nil, err
-	}
-	response, err := serve(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(response)
-}
 
 type verifyRequest struct {
 	txn.Add

@@ -18,8 +18,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"ringlog/internal/clientauth"
 	wire "ringlog/internal/nativewire"
+	"ringlog/internal/security/clientauth"
 	"ringlog/record"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 var (

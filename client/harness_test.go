@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 func TestMain(m *testing.M) { ringlogtest.MainWithExampleBroker(m) }

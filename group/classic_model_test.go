@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"ringlog/coord"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"ringlog/coord"
 	"ringlog/group/assign"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 

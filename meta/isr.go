@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 )
 
 // AlterPartitions is a leader's batch of ISR changes (KIP-497). Its result is an Applied with one error per change.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 )
 
 // Applied is the result of the commands that manage a cluster.

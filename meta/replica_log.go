@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 )
 
 // ReplicaLog identifies the log of one replica.

@@ -13,8 +13,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/pacer"
-	"ringlog/internal/tlsconn"
+	"ringlog/internal/bench/pacer"
+	"ringlog/internal/security/tlsconn"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
 

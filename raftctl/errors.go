@@ -3,7 +3,7 @@ package raftctl
 import (
 	"errors"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
 

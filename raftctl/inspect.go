@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
 

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 )
 
 const (

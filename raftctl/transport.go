@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"ringlog/internal/raftnode"
+	"ringlog/internal/cluster/raftnode"
 )
 
 // Transport carries raft's messages to the other voters; the network implements it and

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"ringlog/engine"
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 )
 
 // assume takes on a role. A produce that fails here may still be committed later, so its outcome is unknown.

@@ -8,7 +8,7 @@ import (
 	"sort"
 
 	"ringlog/engine"
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 	"ringlog/record"
 )
 

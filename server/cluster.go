@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 
 	"ringlog/internal/cluster"
-	"ringlog/internal/controller"
-	"ringlog/internal/peer"
+	"ringlog/internal/cluster/controller"
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )

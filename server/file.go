@@ -11,7 +11,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"ringlog/internal/textfile"
+	"ringlog/internal/base/textfile"
 )
 
 // configFileBytesMax bounds a configuration file.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/internal/fsinfo"
+	"ringlog/internal/base/fsinfo"
 )
 
 // diskSpace returns the size of the file system that holds path, and how much of it this process

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/frontend/admin"
-	"ringlog/internal/porttest"
+	"ringlog/internal/testkit/porttest"
 )
 
 // journal is a log that a test can read while it is written.

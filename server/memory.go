@@ -4,7 +4,7 @@ import (
 	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/engine/disk"
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
 	"ringlog/net/stream"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/VictoriaMetrics/metricsql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/porttest"
+	"ringlog/internal/testkit/porttest"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // topicIDText is a topic's id as Kafka's tools print it: 16 bytes in base64 for URLs.

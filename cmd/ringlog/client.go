@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/clusterstatus"
+	"ringlog/internal/admin/clusterstatus"
 	"ringlog/meta"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/clientauth"
+	"ringlog/internal/security/clientauth"
 	"ringlog/perf"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/rebalance"
-	"ringlog/internal/units"
+	"ringlog/internal/admin/rebalance"
+	"ringlog/internal/base/units"
 )
 
 const (

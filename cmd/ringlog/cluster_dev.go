@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
+	"ringlog/internal/drill/devcluster"
 	"ringlog/server"
 )
 

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // launchDev runs `cluster dev --json` and returns its nodes and a function that interrupts it.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/rebalance"
+	"ringlog/internal/admin/rebalance"
 )
 
 func newClusterElect(app *application) *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/clusterstatus"
+	"ringlog/internal/admin/clusterstatus"
 )
 
 func newClusterStatus(app *application) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/rebalance"
+	"ringlog/internal/admin/rebalance"
 )
 
 func newClusterVoters(app *application) *cobra.Command {

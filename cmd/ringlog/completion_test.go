@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // completions asks as a shell does.

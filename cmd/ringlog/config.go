@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
 )
 
 // positionKind says how a position in a topic was named.

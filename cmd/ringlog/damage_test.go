@@ -11,7 +11,7 @@ import (
 
 	"ringlog/doctor"
 	"ringlog/engine/segment"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/record"
 	"ringlog/server"
 )

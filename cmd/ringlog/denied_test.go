@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // TestAnotherUserIsToldAsWhomToLookInside: a broker runs as a user of its own, and who administers it is another one, to whom a bare

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"ringlog/doctor"
-	"ringlog/internal/porttest"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // examined runs doctor and returns its report, whatever this machine is like.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/engine/segment"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/clusterstatus"
+	"ringlog/internal/admin/clusterstatus"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // doorway passes connections on to a broker once it is open, and until then closes them, as a machine does whose

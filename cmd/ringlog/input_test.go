@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // endlessLine is input without a line ending. It counts the bytes that were read.

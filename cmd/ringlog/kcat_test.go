@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // These stories are told by kcat, and so by librdkafka: the C client under most

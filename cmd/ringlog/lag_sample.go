@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/retentiontag"
+	"ringlog/internal/base/retentiontag"
 	"ringlog/lag"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/lag"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ringlog/internal/textfile"
+	"ringlog/internal/base/textfile"
 )
 
 const offsetsFileBytesMax = 64 << 20

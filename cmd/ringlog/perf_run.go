@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/chart"
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/chart"
+	"ringlog/internal/bench/lab"
 )
 
 type perfRun struct {

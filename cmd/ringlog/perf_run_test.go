@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/lab"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 func TestPerfRunAndCompare(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/perf"
 	"ringlog/perf/commit"
 )

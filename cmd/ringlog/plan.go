@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/lab"
-	"ringlog/internal/sizing"
-	"ringlog/internal/traffic"
+	"ringlog/internal/admin/traffic"
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/sizing"
 )
 
 type planCommand struct {

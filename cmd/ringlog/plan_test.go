@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/ringlogtest"
-	"ringlog/internal/sizing"
+	"ringlog/internal/bench/sizing"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 func TestPlanPrecedenceAndOutputs(t *testing.T) {

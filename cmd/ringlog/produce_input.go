@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/textfile"
+	"ringlog/internal/base/textfile"
 )
 
 // produceBufferBytes bounds the records that wait to be sent, and again those in flight.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // Memory is bounded if produce stops reading while the broker acknowledges nothing.

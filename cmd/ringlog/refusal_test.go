@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // A client repeats in silence what a full disk refuses. Whoever waited for it is told why, and what to do; not

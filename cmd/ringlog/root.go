@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/clientauth"
+	"ringlog/internal/security/clientauth"
 )
 
 const defaultBrokers = "127.0.0.1:9092"

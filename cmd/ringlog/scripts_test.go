@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/porttest"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // noTableTools is why the tests of the scripts that make tables are skipped.

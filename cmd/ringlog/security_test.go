@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 func TestUserACLAndQuotaCommands(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/server"
 )
 

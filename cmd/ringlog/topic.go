@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"ringlog/internal/units"
+	"ringlog/internal/base/units"
 )
 
 func newTopic(app *application) *cobra.Command {

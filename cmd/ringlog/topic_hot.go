@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/traffic"
+	"ringlog/internal/admin/traffic"
 )
 
 func newTopicHot(app *application) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/txnadmin"
+	"ringlog/internal/admin/txnadmin"
 )
 
 func newTxn(app *application) *cobra.Command {

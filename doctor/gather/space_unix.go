@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/doctor"
-	"ringlog/internal/fsinfo"
+	"ringlog/internal/base/fsinfo"
 )
 
 // gatherSpace asks how much of a file system is free, and whether this user may write to

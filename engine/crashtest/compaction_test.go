@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ringlog/engine/internal/rule"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 )
 
 // live is one life of the log: recover, look, go on until the script or the power ends, and end.

@@ -15,7 +15,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/internal/rule"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/replica"
 )
 

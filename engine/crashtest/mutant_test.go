@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ringlog/engine/internal/rule"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 )
 
 // mutantSeedsMax is within how many seeds each broken rule must be noticed.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 )
 
 const statesDefault = 1_500_000

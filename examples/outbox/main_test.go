@@ -7,7 +7,7 @@ import (
 	"ringlog/client"
 	"ringlog/examples/internal/example"
 	"ringlog/examples/internal/exampletest"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }

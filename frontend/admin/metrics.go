@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
 )
 
 // scrapesMax is how many scrapes are answered at a time; they share one look at the broker.

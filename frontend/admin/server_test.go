@@ -18,7 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"ringlog/frontend/admin"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -14,7 +14,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/frontend"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 

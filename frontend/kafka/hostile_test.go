@@ -15,7 +15,7 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 

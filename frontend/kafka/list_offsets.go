@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/retentiontag"
+	"ringlog/internal/base/retentiontag"
 )
 
 // specialTimestampMin is the version from which on a special timestamp exists.

@@ -18,7 +18,7 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 

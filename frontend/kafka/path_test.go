@@ -21,7 +21,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
 	"ringlog/frontend"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 

@@ -10,7 +10,7 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
 )
 
 // frameBytesMaxDefault is socket.request.max.bytes of Kafka.

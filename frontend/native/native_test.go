@@ -17,7 +17,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/internal/admission"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/record"
 )
 

@@ -12,8 +12,8 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/ratelog"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/ratelog"
 	"ringlog/internal/security"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/controller"
+	"ringlog/internal/cluster/controller"
 	"ringlog/meta"
 )
 

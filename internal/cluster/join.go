@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"ringlog/internal/peer"
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/controller"
-	"ringlog/internal/peer"
+	"ringlog/internal/cluster/controller"
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )

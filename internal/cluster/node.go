@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ringlog/internal/controller"
-	"ringlog/internal/peer"
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
+	"ringlog/internal/cluster/controller"
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )

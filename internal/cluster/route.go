@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net"
 
-	"ringlog/internal/peer"
+	"ringlog/internal/cluster/peer"
 	"ringlog/raftctl"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/ringlogtest"
-	"ringlog/internal/testenv"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"ringlog/internal/devcluster"
+	"ringlog/internal/drill/devcluster"
 )
 
 // Fault is a reversible failure of one node.

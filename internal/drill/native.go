@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"ringlog/client"
-	"ringlog/internal/devcluster"
-	"ringlog/internal/history"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/history"
 )
 
 const nativeGroup = "drill-native"

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/history"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/history"
 )
 
 // probeEnds checks that latest offsets cover all earlier acknowledgements.

@@ -7,8 +7,8 @@ import (
 	"net"
 	"sync/atomic"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/peer"
+	"ringlog/internal/cluster/peer"
+	"ringlog/internal/drill/devcluster"
 )
 
 // network is the state of the proxies that carry peer traffic. They let an

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/history"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/history"
 )
 
 // The workload's topic and its replication factor.

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"ringlog/internal/devcluster"
+	"ringlog/internal/drill/devcluster"
 )
 
 // Step is one entry of a random schedule. It leaves every node running.

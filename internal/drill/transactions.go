@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/history"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/history"
 )
 
 const (

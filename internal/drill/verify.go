@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/history"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/history"
 )
 
 // Report is the result of a run.

@@ -12,7 +12,7 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -12,7 +12,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/sim/simengine"
+	"ringlog/internal/testkit/simengine"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
 	"ringlog/replica"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 

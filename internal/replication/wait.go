@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 	"ringlog/meta"
 	"ringlog/replica"
 )

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/tlsconn"
+	"ringlog/internal/security/tlsconn"
 	"ringlog/record"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/jaas"
+	"ringlog/internal/security/jaas"
 	"ringlog/meta"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/pemstore"
+	"ringlog/internal/security/pemstore"
 )
 
 // Settings that the server reads itself.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/pemstore"
+	"ringlog/internal/security/pemstore"
 )
 
 const reloadInterval = time.Second

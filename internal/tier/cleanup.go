@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 

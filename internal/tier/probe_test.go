@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 )
 
 func TestProbeDeletesItsOwnLeftovers(t *testing.T) {

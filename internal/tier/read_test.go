@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 	"ringlog/record"
 )
 

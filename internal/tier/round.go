@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"ringlog/engine"
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 	"ringlog/record"
 )

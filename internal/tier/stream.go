@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 )
 
 const (

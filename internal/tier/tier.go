@@ -20,8 +20,8 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
-	"ringlog/internal/objstore"
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -10,7 +10,7 @@ import (
 
 	"ringlog/engine"
 	local "ringlog/engine/segment"
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 	"ringlog/record"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/objstore"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 

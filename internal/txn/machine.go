@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"ringlog/coord"
-	"ringlog/internal/planted"
+	"ringlog/internal/base/planted"
 )
 
 const (
@@ -92,7 +92,7 @@ func (c call) reject(err error) { c.respond(Result{Err: err}) }
 
 // Loaded implements coord.Machine.
 func (m *Machine) Loaded(nowMillis int64, _ *coord.Effects) {
-	for _, e := range m.open {
+	for _, e := range m.open { // any order: entries are independent, and requeue sorts
 		e.StartMillis = min(e.StartMillis, nowMillis) // the last coordinator's clock may have been ahead
 		if planted.AbortPreparedCommit.On() && e.State == PrepareCommit {
 			e.State = PrepareAbort
@@ -159,10 +159,10 @@ func (m *Machine) NextMillis() int64 {
 func (m *Machine) ClockSet(_, jumpMillis int64) {
 	m.checkAt += jumpMillis
 	m.expireAt += jumpMillis
-	for _, e := range m.entries {
+	for _, e := range m.entries { // any order: entries are independent
 		e.updatedMillis += jumpMillis
 	}
-	for _, e := range m.open {
+	for _, e := range m.open { // any order
 		e.StartMillis += jumpMillis
 		for i := range e.waiters {
 			e.waiters[i].now += jumpMillis
@@ -200,7 +200,7 @@ func (m *Machine) remove(id string) {
 
 // selectEntries returns the matching entries in the order of their ids.
 func selectEntries(entries map[string]*entry, match func(*entry) bool) (selected []*entry) {
-	for _, e := range entries {
+	for _, e := range entries { // any order: sorted below
 		if match(e) {
 			selected = append(selected, e)
 		}

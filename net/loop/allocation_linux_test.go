@@ -8,7 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
 )
 

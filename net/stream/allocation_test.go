@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
 )
 

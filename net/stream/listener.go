@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/ratelog"
+	"ringlog/internal/base/ratelog"
 )
 
 // Pauses of the accept loop when the process or the system lacks something to

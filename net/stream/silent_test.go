@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testenv"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ringlog/frontend"
-	"ringlog/internal/tlsconn"
+	"ringlog/internal/security/tlsconn"
 )
 
 const handshakeTimeout = 10 * time.Second

@@ -22,9 +22,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ringlog/internal/clientauth"
-	"ringlog/internal/devcert"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/security/devcert"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/server"
 )
 

@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/client"
-	"ringlog/internal/clientauth"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/server"
 )

@@ -21,7 +21,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/security"
-	"ringlog/internal/tlsconn"
+	"ringlog/internal/security/tlsconn"
 	"ringlog/meta"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/client"
-	"ringlog/internal/clientauth"
-	"ringlog/internal/devcluster"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 )
 

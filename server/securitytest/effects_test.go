@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/devcluster"
+	"ringlog/internal/drill/devcluster"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/record"
 )

@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ringlog/internal/clientauth"
-	"ringlog/internal/devcert"
-	"ringlog/internal/porttest"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/security/devcert"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 	"ringlog/server"
 )

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/client"
-	"ringlog/internal/clientauth"
 	wire "ringlog/internal/nativewire"
-	"ringlog/internal/ringlogtest"
-	"ringlog/internal/testenv"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestQuotaRespondsThenMutes(t *testing.T) {

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/devcluster"
 	"ringlog/internal/drill"
-	"ringlog/internal/loopfs"
-	"ringlog/internal/netns"
-	"ringlog/internal/ringlogtest"
-	"ringlog/internal/testenv"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/loopfs"
+	"ringlog/internal/testkit/netns"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 var (

@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"ringlog/internal/devcluster"
 	"ringlog/internal/drill"
-	"ringlog/internal/netns"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/netns"
 )
 
 func (l *lab) steps() map[string][]drill.Step {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/internal/netns"
+	"ringlog/internal/testkit/netns"
 )
 
 const noNamespaces = "chaos needs root, network namespaces, and the programs that `make tools` installs: %v"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/netns"
+	"ringlog/internal/testkit/netns"
 )
 
 // shape limits both directions of every broker's link.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/netns"
+	"ringlog/internal/testkit/netns"
 )
 
 var (

@@ -8,10 +8,10 @@ import (
 	"runtime"
 	"slices"
 
-	"ringlog/internal/devcluster"
-	"ringlog/internal/lab"
-	"ringlog/internal/netns"
-	"ringlog/internal/sizing"
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/sizing"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/netns"
 )
 
 // calibrationGbps keeps the shaper's CPU cost in the calibration runs without limiting them.

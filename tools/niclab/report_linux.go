@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/chart"
-	"ringlog/internal/lab"
-	"ringlog/internal/sizing"
+	"ringlog/internal/bench/chart"
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/sizing"
 )
 
 // result is one configuration, measured and predicted.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 const portsPerCluster = 100

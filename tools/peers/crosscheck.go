@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 	"ringlog/perf"
 )
 

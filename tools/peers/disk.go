@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ringlog/internal/pacer"
+	"ringlog/internal/bench/pacer"
 )
 
 // awaitCleanup waits until a server has deleted a run's files, which Kafka does in the background, so that the next

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 type options struct {

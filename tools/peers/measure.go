@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 // failuresMax is how often a system may fail in a row of the table before its remaining rounds are skipped.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 func TestRowsSelectTheirSystems(t *testing.T) {

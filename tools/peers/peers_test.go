@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 func TestPublishStatesLosses(t *testing.T) {

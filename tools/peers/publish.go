@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/chart"
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/chart"
+	"ringlog/internal/bench/lab"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 func (o *options) buildRinglog(ctx context.Context) (err error) {

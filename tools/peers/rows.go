@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 const publishedRows = "bulk,partitions,latency,connections,ping,read,tail,scan,replicated"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 	"ringlog/perf"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"ringlog/internal/clientauth"
-	"ringlog/internal/devcert"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/security/devcert"
 )
 
 // kafkaTLS selects the cipher that Ringlog negotiates. Java would prefer the slower AES-256.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/lab"
+	"ringlog/internal/bench/lab"
 )
 
 // warm produces and consumes small batches until the throughput stops rising.

@@ -8,7 +8,7 @@ import (
 
 	"ringlog/client"
 	"ringlog/examples/internal/example"
-	"ringlog/internal/ringlogtest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // Start returns an empty database and a client of a new broker.

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
-	"ringlog/internal/fsinfo"
+	"ringlog/internal/base/fsinfo"
 )
 
 // zeroPiece is what the fallback of ZeroRange writes at a time. It is aligned

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ringlog/internal/fsinfo"
+	"ringlog/internal/base/fsinfo"
 )
 
 // DirectFlag opens a file past the page cache.

@@ -1,0 +1,128 @@
+package lab
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"ringlog/internal/bench/pacer"
+)
+
+const (
+	// catchUpMax is how long after its end an open loop still sends overdue records.
+	catchUpMax = 10 * time.Second
+	// gapMin bounds the wake-ups of the generator: at higher rates, records are scheduled in bursts.
+	gapMin = 200 * time.Microsecond
+)
+
+// Sender hands one record to a client library, and arranges for done to be called once
+// with the outcome. key and value are valid until then; key is nil without keys.
+type Sender func(key, value []byte, done func(error))
+
+// Window is the number of unacknowledged records per producer: Depth full batches.
+func (w Workload) Window() int {
+	return min(w.Depth*max(1, w.BatchBytes/(w.RecordBytes+10)), 1<<20)
+}
+
+// Generate calls Started, runs one producer per sender and waits for all acknowledgements.
+func (j *Job) Generate(ctx context.Context, senders []Sender) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var producers []*producer
+	for index, send := range senders {
+		producers = append(producers, newProducer(j, index, send, fail))
+	}
+	j.Started(0)
+	start := time.Now()
+	var running sync.WaitGroup
+	for _, p := range producers {
+		running.Go(func() {
+			if err := p.run(ctx, start); err != nil {
+				fail(err)
+			}
+		})
+	}
+	running.Wait()
+	return context.Cause(ctx)
+}
+
+type producer struct {
+	*Job
+	index    int
+	send     Sender
+	payloads *payloads
+	free     chan *slot
+	pacer    pacer.Pacer
+	burst    int64 // records that share a scheduled time
+}
+
+// slot is the reusable state of one record in flight.
+type slot struct {
+	key, value []byte
+	since      time.Time
+	done       func(error)
+}
+
+func newProducer(job *Job, index int, send Sender, fail func(error)) *producer {
+	p := &producer{Job: job, index: index, send: send, payloads: newPayloads(job.Workload, index), free: make(chan *slot, job.Window())}
+	if job.Rate > 0 {
+		p.burst = max(1, int64(job.Rate*gapMin.Seconds()))
+		p.pacer = pacer.New(time.Duration(float64(p.burst) / job.Rate * 1e9))
+	}
+	for range cap(p.free) {
+		s := new(slot)
+		s.done = func(err error) {
+			if err != nil {
+				fail(err)
+				return
+			}
+			if job.Acks.Code == 0 {
+				s.since = time.Time{}
+			}
+			job.flow.add(s.since, time.Now(), Totals{Records: 1, Bytes: int64(len(s.value))})
+			p.free <- s
+		}
+		p.free <- s
+	}
+	return p
+}
+
+func (p *producer) run(ctx context.Context, start time.Time) error {
+	defer p.pacer.Close()
+	for sequence, retired := int64(0), 0; retired < cap(p.free); sequence++ {
+		var s *slot
+		select {
+		case s = <-p.free:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		now := time.Now()
+		s.since = p.due(sequence, start, now)
+		switch {
+		case p.Length == 0 && sequence*int64(p.Producers)+int64(p.index) >= p.Count, p.Length > 0 && s.since.Sub(start) >= p.Length:
+			retired++
+			continue
+		case p.Length > 0 && now.Sub(start) > p.Length+catchUpMax:
+			return ErrOverloaded
+		}
+		s.key, s.value = p.payloads.key(s.key), p.payloads.value(s.value)
+		stamp(s.value, s.since)
+		if s.since.After(now) {
+			if err := p.pacer.Wait(ctx, s.since); err != nil {
+				return err
+			}
+			p.Late(time.Since(s.since))
+		}
+		p.send(s.key, s.value, s.done)
+	}
+	return nil
+}
+
+// due returns the time that a record's latency is measured from.
+func (p *producer) due(sequence int64, start, now time.Time) time.Time {
+	if p.Rate == 0 {
+		return now
+	}
+	before := (sequence/p.burst*int64(p.Producers) + int64(p.index)) * p.burst
+	return start.Add(time.Duration(min(float64(before)/p.Rate*1e9, float64(p.Length))))
+}

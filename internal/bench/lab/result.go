@@ -1,0 +1,115 @@
+package lab
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	"ringlog/internal/base/textfile"
+	"ringlog/perf"
+)
+
+// Report is the JSON document of a set of runs.
+type Report struct {
+	Kind        string           `json:"kind"`
+	Environment perf.Environment `json:"environment"`
+	Notes       []string         `json:"notes,omitempty"`
+	Runs        Runs             `json:"runs"`
+}
+
+const reportKind = "run"
+
+// NewReport returns an empty report for this machine.
+func NewReport() Report { return Report{Kind: reportKind, Environment: perf.CurrentEnvironment()} }
+
+// ReadReport reads the output of ringlog perf run or tools/peers.
+func ReadReport(path string) (report Report, err error) {
+	text, err := textfile.Read(path, 1<<30)
+	if err != nil {
+		return report, err
+	}
+	if err := json.Unmarshal(text, &report); err != nil {
+		return report, fmt.Errorf("%s is not a report of ringlog perf run: %w", path, err)
+	}
+	if report.Kind != reportKind || len(report.Runs) == 0 {
+		return report, fmt.Errorf("%s contains no results of ringlog perf run", path)
+	}
+	return report, nil
+}
+
+// WriteJSON writes what ReadReport reads.
+func (r Report) WriteJSON(w io.Writer) error { return json.NewEncoder(w).Encode(r) }
+
+// Result is one run of one workload against one system, without its warm-up.
+type Result struct {
+	Label    string    `json:"label"`
+	Workload Workload  `json:"workload"`
+	Started  time.Time `json:"started"`
+	Sample
+	// Lateness is how late the generator woke up for scheduled sends. Latencies include it.
+	Lateness *perf.Latency `json:"generator_lateness_us,omitempty"`
+	// DeletedRecords were removed by retention, during the warm-up too.
+	DeletedRecords int64 `json:"deleted_records,omitempty"`
+	// DirtyBytes is what the machine's page cache had yet to write when the measurement ended.
+	DirtyBytes int64 `json:"dirty_bytes,omitempty"`
+	// OtherCPUSeconds was used by the rest of the machine, kernel threads included.
+	OtherCPUSeconds float64  `json:"other_cpu_seconds"`
+	Series          []Sample `json:"series"`
+	Notes           []string `json:"notes,omitempty"`
+	// Error is set if the run failed. Summaries exclude such runs.
+	Error string `json:"error,omitempty"`
+}
+
+// Sample is the measurements of a period.
+type Sample struct {
+	Seconds float64 `json:"seconds"`
+	Produce Flow    `json:"produce,omitzero"`
+	// Consume is the sum over all groups. Its latency is end to end.
+	Consume   Flow    `json:"consume,omitzero"`
+	Scan      Flow    `json:"scan,omitzero"`
+	Generator Usage   `json:"generator"`
+	Brokers   []Usage `json:"brokers,omitempty"`
+}
+
+// Primary is the flow that a workload is judged by: the producers', or else the scanners'.
+func (s Sample) Primary(w Workload) Flow {
+	if w.Producers == 0 {
+		return s.Scan
+	}
+	return s.Produce
+}
+
+// brokerTotal sums the brokers' use, except for the network, which they may share.
+func (s Sample) brokerTotal() (sum Usage) {
+	for _, u := range s.Brokers {
+		sum.CPUSeconds += u.CPUSeconds
+		sum.RSSBytes += u.RSSBytes
+		sum.DiskReadBytes += u.DiskReadBytes
+		sum.DiskWriteBytes += u.DiskWriteBytes
+	}
+	return sum
+}
+
+// Flow is the traffic in one direction. MBPerSecond counts 10^6 bytes of record values.
+type Flow struct {
+	Totals
+	RecordsPerSecond float64       `json:"records_per_s"`
+	MBPerSecond      float64       `json:"mb_per_s"`
+	Latency          *perf.Latency `json:"latency_us,omitempty"`
+	// Histogram holds the latencies in HdrHistogram's compressed V2 encoding.
+	Histogram string `json:"histogram,omitempty"`
+}
+
+// Totals counts records, the bytes of their values, and the bytes of their encoded, compressed batches.
+type Totals struct {
+	Records    int64 `json:"records"`
+	Bytes      int64 `json:"bytes"`
+	BatchBytes int64 `json:"batch_bytes"`
+}
+
+func (t *Totals) add(more Totals) {
+	t.Records += more.Records
+	t.Bytes += more.Bytes
+	t.BatchBytes += more.BatchBytes
+}

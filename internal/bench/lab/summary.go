@@ -1,0 +1,148 @@
+package lab
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"ringlog/internal/bench/chart"
+)
+
+// Runs is a list of results.
+type Runs []Result
+
+// groupBy keeps the order of first appearance.
+func (runs Runs) groupBy(key func(Result) string) (groups []Runs) {
+	indexes := map[string]int{}
+	for _, r := range runs {
+		index, seen := indexes[key(r)]
+		if !seen {
+			index, groups = len(groups), append(groups, nil)
+			indexes[key(r)] = index
+		}
+		groups[index] = append(groups[index], r)
+	}
+	return groups
+}
+
+// Filter returns the runs that keep accepts.
+func (runs Runs) Filter(keep func(Result) bool) Runs {
+	return slices.DeleteFunc(slices.Clone(runs), func(r Result) bool { return !keep(r) })
+}
+
+// Labelled returns the runs of one system.
+func (runs Runs) Labelled(label string) Runs {
+	return runs.Filter(func(r Result) bool { return r.Label == label })
+}
+
+func (runs Runs) succeeded() Runs { return runs.Filter(func(r Result) bool { return r.Error == "" }) }
+
+// ByWorkload groups runs by workload name and offered rate.
+func (runs Runs) ByWorkload() []Runs {
+	return runs.groupBy(func(r Result) string { return r.Workload.Title() })
+}
+
+// ByLabel groups runs by system.
+func (runs Runs) ByLabel() []Runs { return runs.groupBy(func(r Result) string { return r.Label }) }
+
+// Title is the workload's name with its offered rate.
+func (w Workload) Title() string {
+	if w.Rate == 0 {
+		return w.Name
+	}
+	return fmt.Sprintf("%s at %s/s", w.Name, chart.Number(w.Rate))
+}
+
+// Caption states the parameters that a reader of the figures needs.
+func (w Workload) Caption() string {
+	size := fmt.Sprint(w.RecordBytes)
+	if w.RecordBytesMax > w.RecordBytes {
+		size += fmt.Sprint(" to ", w.RecordBytesMax)
+	}
+	retention := "off"
+	if w.RetentionBytes > 0 && w.Scanners == 0 {
+		retention = fmt.Sprint(w.RetentionBytes>>20, " MiB")
+	}
+	topic := strings.Join(append([]string{"retention " + retention}, w.TopicConfig...), ", ")
+	return fmt.Sprintf("records %s B, batches %d B, partitions %d, replicas %d, producers %d x %d, groups %d, acks %s, %s, %v after %v warm-up",
+		size, w.BatchBytes, w.Partitions, w.Replicas, w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], topic, w.Duration, w.WarmUp)
+}
+
+// values returns the sorted values of a metric over the successful runs.
+func (runs Runs) values(m metric) (values []float64) {
+	for _, r := range runs.succeeded() {
+		if v := m.value(r); !math.IsNaN(v) && !math.IsInf(v, 0) {
+			values = append(values, v)
+		}
+	}
+	slices.Sort(values)
+	return values
+}
+
+func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
+
+// spread formats "median [min..max]".
+func spread(sorted []float64) string {
+	switch len(sorted) {
+	case 0:
+		return "-"
+	case 1:
+		return chart.Number(sorted[0])
+	}
+	return fmt.Sprintf("%s [%s..%s]", chart.Number(median(sorted)), chart.Number(sorted[0]), chart.Number(sorted[len(sorted)-1]))
+}
+
+// Details tabulates every metric of one workload, with a column per system.
+func (runs Runs) Details() chart.Table {
+	table, systems := chart.Table{Header: []string{runs[0].Workload.Title()}}, runs.ByLabel()
+	for _, system := range systems {
+		table.Header = append(table.Header, system[0].Label)
+	}
+	for _, m := range runs.available(allMetrics) {
+		row := []string{m.name}
+		for _, system := range systems {
+			row = append(row, spread(system.values(m)))
+		}
+		table.Rows = append(table.Rows, row)
+	}
+	return table
+}
+
+// Overview tabulates the main metrics, with a row per workload and system.
+func (runs Runs) Overview() chart.Table {
+	table, metrics := chart.Table{Header: []string{"workload", "system", "runs"}}, runs.available(headlineMetrics)
+	for _, m := range metrics {
+		table.Header = append(table.Header, m.name)
+	}
+	for _, workload := range runs.ByWorkload() {
+		for _, system := range workload.ByLabel() {
+			row := []string{system[0].Workload.Title(), system[0].Label, fmt.Sprintf("%d x %v", len(system.succeeded()), system[0].Workload.Duration)}
+			for _, m := range metrics {
+				row = append(row, spread(system.values(m)))
+			}
+			table.Rows = append(table.Rows, row)
+		}
+	}
+	return table
+}
+
+func (runs Runs) available(metrics []metric) []metric {
+	return slices.DeleteFunc(slices.Clone(metrics), func(m metric) bool { return len(runs.values(m)) == 0 })
+}
+
+// Warnings returns the distinct notes and failures of the runs.
+func (runs Runs) Warnings() (lines []string) {
+	for _, r := range runs {
+		notes := r.Notes
+		if r.Error != "" {
+			notes = []string{"failed run excluded: " + r.Error}
+		}
+		for _, note := range notes {
+			if line := fmt.Sprintf("%s, %s: %s", r.Workload.Title(), r.Label, note); !slices.Contains(lines, line) {
+				lines = append(lines, line)
+			}
+		}
+	}
+	return lines
+}

@@ -1,0 +1,163 @@
+// Package peer connects the nodes of a cluster. A connection begins with a handshake in which both sides identify
+// themselves and the dialer names a channel. It then belongs to that channel's handler, so raft, replication and
+// calls never queue behind each other.
+package peer
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"ringlog/internal/base/ratelog"
+	"ringlog/internal/security/tlsconn"
+)
+
+const (
+	protocolVersion  = 1
+	handshakeTimeout = 3 * time.Second
+	connectionsMax   = 8192
+	acceptBackoff    = 50 * time.Millisecond
+)
+
+// Identity is what a node says about itself in a handshake.
+type Identity struct {
+	ClusterID   string // empty until the node has founded or joined a cluster
+	NodeID      int32
+	Incarnation uint32
+	DirectoryID [16]byte
+	Address     string // advertised
+}
+
+// hello is the first frame in each direction.
+type hello struct {
+	Version int
+	Identity
+	Channel   string    `json:",omitempty"`
+	Rejection Rejection `json:",omitempty"`
+}
+
+// Rejection is the reason for which a peer rejected a connection or a call.
+type Rejection string
+
+// Error implements error.
+func (r Rejection) Error() string { return string(r) }
+
+// Handler serves one accepted connection, which is closed when it returns or when ctx ends.
+type Handler func(ctx context.Context, from Identity, conn net.Conn) error
+
+// Options configures a Transport.
+type Options struct {
+	// Self returns this node's identity.
+	Self func() Identity
+	// Route returns the handler for a connection, or why it is rejected.
+	Route func(from Identity, channel string) (Handler, error)
+	// TLS, if set, secures connections in both directions.
+	TLS    *tls.Config
+	Logger *ratelog.Logger
+}
+
+// Transport accepts and makes peer connections.
+type Transport struct{ options Options }
+
+// New returns a transport that accepts nothing until Serve is called.
+func New(options Options) *Transport { return &Transport{options} }
+
+// Serve accepts connections until ctx ends. It then closes the listener and waits for the handlers.
+func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
+	var handlers sync.WaitGroup
+	defer handlers.Wait()
+	handlers.Go(func() { <-ctx.Done(); _ = listener.Close() })
+	slots := make(chan struct{}, connectionsMax)
+	for ctx.Err() == nil {
+		slots <- struct{}{}
+		conn, err := listener.Accept()
+		if err != nil {
+			if <-slots; ctx.Err() == nil {
+				t.options.Logger.Warn("cannot accept peer connections", "error", err)
+				time.Sleep(acceptBackoff)
+			}
+			continue
+		}
+		handlers.Go(func() {
+			if err := t.serve(ctx, conn); errors.Is(err, ErrMalformed) {
+				t.options.Logger.Warn("closed a peer connection", "address", conn.RemoteAddr().String(), "error", err)
+			}
+			<-slots
+		})
+	}
+}
+
+func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
+	if t.options.TLS != nil {
+		conn = tlsconn.Server(conn, t.options.TLS)
+	}
+	defer conn.Close()
+	defer CloseWith(ctx, conn)()
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
+	request, err := ReadJSON[hello](conn, GreetingBytesMax)
+	if err != nil {
+		return err
+	}
+	response := hello{Version: protocolVersion, Identity: t.options.Self()}
+	var handler Handler
+	if request.Version != protocolVersion {
+		response.Rejection = Rejection(fmt.Sprintf("peer protocol version %d is unsupported, want %d", request.Version, protocolVersion))
+	} else if handler, err = t.options.Route(request.Identity, request.Channel); err != nil {
+		response.Rejection = Rejection(err.Error())
+	}
+	if err := WriteJSON(conn, response); err != nil || handler == nil {
+		return err
+	}
+	_ = conn.SetDeadline(time.Time{})
+	return handler(ctx, request.Identity, conn)
+}
+
+// dial leaves a TLS handshake to the first write.
+func (t *Transport) dial(ctx context.Context, address string) (conn net.Conn, err error) {
+	config := t.options.TLS
+	if config != nil && config.GetConfigForClient != nil { // has the current certificates
+		if config, err = config.GetConfigForClient(nil); err != nil {
+			return nil, err
+		}
+	}
+	if conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err != nil || config == nil {
+		return conn, err
+	}
+	return tlsconn.Client(conn, config, address), nil
+}
+
+// Connect opens a channel to the node at address. The identity is also returned with a Rejection.
+func (t *Transport) Connect(ctx context.Context, address, channel string) (net.Conn, Identity, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn, err := t.dial(ctx, address)
+	if err != nil {
+		return nil, Identity{}, err
+	}
+	keep := CloseWith(ctx, conn)
+	var response hello
+	if err = WriteJSON(conn, hello{Version: protocolVersion, Identity: t.options.Self(), Channel: channel}); err == nil {
+		response, err = ReadJSON[hello](conn, GreetingBytesMax)
+	}
+	switch {
+	case !keep():
+		err = fmt.Errorf("no handshake from %s: %w", address, ctx.Err())
+	case err != nil:
+		err = fmt.Errorf("no handshake from %s (is it a peer port?): %w", address, err)
+	case response.Rejection != "":
+		err = fmt.Errorf("rejected by %s: %w", address, response.Rejection)
+	default:
+		return conn, response.Identity, nil
+	}
+	_ = conn.Close()
+	return nil, response.Identity, err
+}
+
+// CloseWith closes conn when ctx ends. keep undoes that and reports whether it came in time.
+func CloseWith(ctx context.Context, conn net.Conn) (keep func() bool) {
+	return context.AfterFunc(ctx, func() { _ = conn.Close() })
+}

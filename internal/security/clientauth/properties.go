@@ -1,0 +1,130 @@
+package clientauth
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/magiconair/properties"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"ringlog/internal/base/textfile"
+	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/pemstore"
+)
+
+const (
+	protocolKey  = "security.protocol"
+	mechanismKey = "sasl.mechanism"
+	userKey      = "sasl.username"
+	passwordKey  = "sasl.password"
+	tokenKey     = "sasl.oauthbearer.token"
+	jaasKey      = "sasl.jaas.config"
+	hostCheckKey = "ssl.endpoint.identification.algorithm"
+)
+
+var keys = []string{protocolKey, mechanismKey, userKey, passwordKey, tokenKey, jaasKey, hostCheckKey,
+	pemstore.Keystore, pemstore.KeyFile, pemstore.Key, pemstore.Chain, pemstore.Truststore, pemstore.Certificates}
+
+// aliases are the names that librdkafka and rpk use.
+var aliases = map[string]string{
+	"sasl.mechanisms": mechanismKey, "ssl.ca.location": pemstore.Truststore, "ssl.certificate.location": pemstore.Keystore,
+	"user": userKey, "pass": passwordKey, "tls.ca": pemstore.Truststore, "tls.cert": pemstore.Keystore, "tls.key": pemstore.KeyFile,
+}
+
+// Load reads an optional client.properties, whose other keys it ignores, and then name=value overrides.
+func Load(path string, overrides []string) (Config, error) {
+	values := map[string]string{}
+	if path != "" {
+		text, err := textfile.Read(path, 1<<20)
+		if err != nil {
+			return Config{}, err
+		}
+		file, err := (&properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}).LoadBytes(text)
+		if err != nil {
+			return Config{}, fmt.Errorf("%s: %w", path, err)
+		}
+		for _, name := range file.Keys() {
+			set(values, name, strings.TrimSpace(file.GetString(name, "")))
+		}
+	}
+	for _, override := range overrides {
+		if name, value, found := strings.Cut(override, "="); !found || !set(values, name, value) {
+			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(append(slices.Sorted(maps.Keys(aliases)), keys...), ", "))
+		}
+	}
+	return configOf(values)
+}
+
+func set(values map[string]string, name, value string) (known bool) {
+	name = cmp.Or(aliases[name], name)
+	if values[name] = value; name == jaasKey {
+		login := jaas.Options(value)
+		values[userKey], values[passwordKey] = login["username"], login["password"]
+	}
+	return slices.Contains(keys, name)
+}
+
+func configOf(values map[string]string) (c Config, err error) {
+	protocol := strings.ToUpper(values[protocolKey])
+	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
+		return c, fmt.Errorf("%s %q is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocolKey, protocol)
+	}
+	uses := func(layer string) bool {
+		return strings.Contains(protocol, layer) || protocol == "" &&
+			slices.ContainsFunc(keys, func(key string) bool { return values[key] != "" && strings.HasPrefix(strings.ToUpper(key), layer) })
+	}
+	if uses("SSL") {
+		if c.TLS, err = pemstore.Load(func(name string) string { return values[name] }); err != nil {
+			return c, err
+		}
+		if check, given := values[hostCheckKey]; given && (check == "" || check == "none") {
+			skipHostCheck(c.TLS)
+		}
+	}
+	if uses("SASL") {
+		err = c.setMechanism(values)
+	}
+	return c, err
+}
+
+// skipHostCheck still verifies the chain.
+func skipHostCheck(config *tls.Config) {
+	config.InsecureSkipVerify = true
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
+		for _, certificate := range state.PeerCertificates[1:] {
+			options.Intermediates.AddCert(certificate)
+		}
+		_, err := state.PeerCertificates[0].Verify(options)
+		return err
+	}
+}
+
+func (c *Config) setMechanism(values map[string]string) error {
+	c.user, c.password = values[userKey], values[passwordKey]
+	switch name := strings.ToUpper(values[mechanismKey]); {
+	case values[tokenKey] != "" && (name == "" || name == "OAUTHBEARER"):
+		c.SASL = oauth.Auth{Token: values[tokenKey]}.AsMechanism()
+	case name == "OAUTHBEARER":
+		return errors.New("OAUTHBEARER needs a token in " + tokenKey)
+	case c.user == "" || c.password == "":
+		return errors.New("SASL needs sasl.username and sasl.password, or sasl.jaas.config")
+	case name == "PLAIN":
+		c.SASL = plain.Auth{User: c.user, Pass: c.password}.AsMechanism()
+	case name == "" || name == "SCRAM-SHA-256":
+		c.SASL = scram.Auth{User: c.user, Pass: c.password}.AsSha256Mechanism()
+	case name == "SCRAM-SHA-512":
+		c.SASL = scram.Auth{User: c.user, Pass: c.password}.AsSha512Mechanism()
+	default:
+		return fmt.Errorf("%s %q is not PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", mechanismKey, name)
+	}
+	return nil
+}
