@@ -46,6 +46,10 @@ type Options struct {
 	DiskSpace func() (total, usable int64, err error)
 	// Quorum describes the metadata quorum; nil when there is none.
 	Quorum func() QuorumStatus
+	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.
+	Finalize func(ctx context.Context, level meta.FeatureLevel, validateOnly bool) error
+	// Version is the release that admin tools show.
+	Version string
 	// TopicReadyTimeout bounds how long a topic create waits for its logs after the
 	// quorum took it. The default is 30 s.
 	TopicReadyTimeout time.Duration

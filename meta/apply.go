@@ -46,6 +46,9 @@ func (c *change) apply(command Command) (Result, error) {
 	if c.next.ClusterID == "" {
 		return nil, ErrNotFormatted
 	}
+	if err := c.admit(command); err != nil {
+		return nil, err
+	}
 	switch command := command.(type) {
 	case selfApplying:
 		return command.apply(c)

@@ -13,6 +13,9 @@ func AppendImage(dst []byte, image *Image) []byte {
 	if len(presentSections(image)) > 0 {
 		version = frameVersionSections
 	}
+	if hasLevel(image) {
+		version = frameVersionLevels
+	}
 	e := encoder{beginFrame(dst, version, kindSnapshot)}
 	e.text(image.ClusterID)
 	e.unsigned(image.Index)

@@ -22,6 +22,7 @@ var sections = []section{
 	{2, (*Image).Clustered, encodeCluster, decodeCluster},
 	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
 	{8, hasAccess, encodeAccess, decodeAccess},
+	{10, hasLevel, encodeLevel, decodeLevel},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
@@ -29,7 +30,7 @@ type selfApplying interface {
 	apply(c *change) (Result, error)
 }
 
-// commandDecoders has the commands of frameVersionSections.
+// commandDecoders has the commands from frameVersionSections on.
 var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindJoinCluster:        decodeJoinCluster,
 	kindAlterAccess:        decodeAlterAccess,
@@ -42,6 +43,7 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindElectLeaders:       decodeElectLeaders,
 	kindReassignPartitions: decodeReassignPartitions,
 	kindChangeRemoteLog:    decodeChangeRemoteLog,
+	kindRaiseLevel:         decodeRaiseLevel,
 }
 
 func presentSections(image *Image) []section {

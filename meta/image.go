@@ -34,6 +34,8 @@ type Image struct {
 	members        []Member         // in id order; none on a standalone broker
 	access         *Access          // nil until an ACL, user or quota is stored
 	incarnations   uint32           // the last one given to a member
+	level          FeatureLevel     // 0 until the first RaiseLevel
+	generation     [16]byte
 }
 
 // Tombstone remembers the log of a deleted partition until every broker that

@@ -75,7 +75,7 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 	if options.Join != nil {
 		err = createJoined(dir, who, options.Join)
 	} else if options.Create {
-		err = create(dir, who, options.Voters)
+		err = create(dir, who, options.Voters, meta.RaiseLevel{Level: options.Level, Generation: options.Generation})
 	}
 	if err != nil {
 		return nil, err
@@ -94,8 +94,11 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 
 // create makes the file whose first snapshot is the formatted cluster. All
 // voters that found a cluster make the same one.
-func create(dir string, who identity, voters []int32) error {
+func create(dir string, who identity, voters []int32, level meta.RaiseLevel) error {
 	image, _, _, err := meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: who.clusterID})
+	if err == nil {
+		image, _, _, err = meta.Apply(image, 1, level)
+	}
 	if err != nil {
 		return fmt.Errorf("raftctl: %w", err)
 	}
@@ -187,6 +190,9 @@ func (c *Controller) Err() error {
 // returns what meta.Apply answered. A command is not proposed twice: after
 // ErrUnknownOutcome the caller looks at the image, or asks again if that is harmless.
 func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
+	if err := c.Image().Require(meta.RequiredLevel(command)); err != nil {
+		return nil, err // an older member would exit on the entry, even if Apply rejects it
+	}
 	encoded := raftnode.Encode(command)
 	if size := len(encoded.Data) - envelopeBytes; size > CommandBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, CommandBytesMax)

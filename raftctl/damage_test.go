@@ -221,7 +221,7 @@ type handmade struct {
 func writeByHand(t *testing.T, dir string, by handmade) {
 	t.Helper()
 	who := identity{1, testOptions().ClusterID}
-	if err := create(dir, who, []int32{1}); err != nil {
+	if err := create(dir, who, []int32{1}, meta.RaiseLevel{}); err != nil {
 		t.Fatal(err)
 	}
 	s, err := openStore(dir, who)
@@ -256,7 +256,7 @@ func crcOf(parts ...[]byte) uint32 {
 // must open with everything that had been answered.
 func TestTheFileOpensFromEveryCommitPoint(t *testing.T) {
 	dir := t.TempDir()
-	if err := create(dir, identity{1, testOptions().ClusterID}, []int32{1}); err != nil {
+	if err := create(dir, identity{1, testOptions().ClusterID}, []int32{1}, meta.RaiseLevel{}); err != nil {
 		t.Fatal(err)
 	}
 	options, err := testOptions().withDefaults()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/internal/cluster/raftnode"
+	"ringlog/meta"
 )
 
 const (
@@ -31,6 +32,9 @@ type Options struct {
 	// Create makes the file, which must not be there; without it the file must
 	// be there.
 	Create bool
+	// Level and Generation are those of the cluster that Create founds. The default is meta.LevelInitial.
+	Level      meta.FeatureLevel
+	Generation [16]byte
 	// Join, like Create, makes the file, for a node that an existing cluster has admitted.
 	Join *Snapshot
 	// DirectoryID, if set, must be the one that the cluster has for this node.

@@ -13,7 +13,7 @@ const replicationChannel = "replication"
 // withCluster connects a broker to its peers.
 func (s *Server) withCluster(options broker.Options) broker.Options {
 	if s.cluster != nil {
-		options.Controller = s.cluster
+		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {

@@ -37,6 +37,8 @@ type Config struct {
 	ControllerListenerNames string
 	// Cluster makes the broker part of a cluster.
 	Cluster ClusterConfig
+	// Version is the release that `ringlog cluster status` shows for this broker. It is not a setting.
+	Version string
 	// NativeAddr is the listener for the native protocol; "" or "off" disables it.
 	NativeAddr string
 	// NativeAdvertisedAddr is the address that native clients are given, if it differs from NativeAddr.

@@ -18,7 +18,7 @@ import (
 
 const (
 	propertiesName    = "ringlog.properties"
-	propertiesVersion = 1
+	propertiesVersion = int(meta.LevelMax)
 	propertiesMax     = 64 << 10
 	logsName          = "logs"
 	lockName          = "ringlog.lock"
@@ -54,6 +54,7 @@ type identity struct {
 	nodeID      int32
 	directoryID [16]byte // drawn once: another one under the same node.id is a broker that lost its disk
 	formatted   bool
+	level       meta.FeatureLevel // stored as format.version; 0 for version 1
 	// readsEnvironment is the optional key environment=true: see predatesEnvironment.
 	readsEnvironment bool
 }
@@ -136,7 +137,7 @@ func (id identity) text() string {
 		state += "\nenvironment=true"
 	}
 	return fmt.Sprintf("# Whose data this directory holds. Written by the broker; do not edit.\nformat.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\nstate=%s\n",
-		propertiesVersion, id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state)
+		max(id.level, meta.LevelInitial), id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state)
 }
 
 func parseIdentity(text string) (identity, error) {
@@ -160,6 +161,9 @@ func parseIdentity(text string) (identity, error) {
 		return identity{}, fmt.Errorf("%w: the directory has format %d, this version reads up to %d; upgrade this broker, or give it a data directory of its own version", meta.ErrNewerFormat, version, propertiesVersion)
 	}
 	id := identity{clusterID: values["cluster.id"], formatted: values["state"] == "formatted", readsEnvironment: values["environment"] == "true"}
+	if version > 1 {
+		id.level = meta.FeatureLevel(version)
+	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)
 	if err != nil || node < 0 {
 		return identity{}, fmt.Errorf("%w: node.id is %q", ErrBadProperties, values["node.id"])

@@ -18,6 +18,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/cluster"
+	"ringlog/meta"
 	"ringlog/raftctl"
 )
 
@@ -58,6 +59,9 @@ type Server struct {
 	listener   listener
 	unlimit    func() // ends what keeps the listener's limits up to date
 	admin      *admin.Server
+
+	// recordedLevel is the format version in ringlog.properties.
+	recordedLevel meta.FeatureLevel
 
 	// settleTimeout bounds how long Shutdown goes on after its context has ended.
 	settleTimeout time.Duration

@@ -248,6 +248,9 @@ func (s *Server) openController(ctx context.Context) error {
 	opened, err := raftctl.Open(ctx, dir, options)
 	if errors.Is(err, raftctl.ErrMissing) && !s.identity.formatted {
 		options.Create = true
+		if err := s.foundAtLevel(&options); err != nil {
+			return err
+		}
 		opened, err = raftctl.Open(ctx, dir, options)
 	}
 	if err != nil {
@@ -257,7 +260,8 @@ func (s *Server) openController(ctx context.Context) error {
 	if err := s.identity.finish(dir); err != nil {
 		return err
 	}
-	err = s.awaitQuorum(ctx)
+	s.recordedLevel = max(s.identity.level, meta.LevelInitial)
+	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
 	s.phases = append(s.phases, engine.StartPhase{Name: "quorum", Took: time.Since(began)})
 	return err
 }
@@ -284,6 +288,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		LogDir:            logDir,
 		DiskSpace:         func() (total, usable int64, err error) { return diskSpace(logDir) },
 		Quorum:            s.quorumStatus,
+		Version:           s.config.Version,
 		GroupsBytesMax:    s.config.GroupsBytes,
 		LagInterval:       s.config.LagInterval,
 		NowMillis:         s.config.nowMillis,
@@ -313,7 +318,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.phases = append(s.phases, engine.StartPhase{Name: "leaders", Took: time.Since(began)})
 	s.noteRecovery(image)
 	s.lock.mark(markServing) // nobody is served yet
-	s.follow = s.controller.Subscribe(image, s.broker.Apply)
+	s.follow = s.controller.Subscribe(image, s.applyMetadata)
 	s.servePeers()
 	return nil
 }

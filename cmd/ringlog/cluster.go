@@ -18,6 +18,7 @@ func newCluster(app *application) *cobra.Command {
 		newClusterDecommission(app),
 		newClusterVoters(app),
 		newClusterElect(app),
+		newClusterUpgrade(app),
 	)
 	return command
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,11 +46,18 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	if !s.Healthy {
 		health = "unhealthy"
 	}
-	fmt.Fprintf(app.output, "Cluster %s is %s\nController: %s\nPartitions: %d (%d under-replicated, %d offline)\n\n",
+	fmt.Fprintf(app.output, "Cluster %s is %s\nController: %s\nPartitions: %d (%d under-replicated, %d offline)\n",
 		printable(s.ClusterID), health, brokerOrNone(s.Controller), s.Partitions, len(s.UnderReplicated), len(s.Offline))
-	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS"}}
+	switch {
+	case s.FinalizationPending:
+		fmt.Fprintf(app.output, "Feature level: %d; finalization of level %d is pending: upgrade every node, then run ringlog cluster upgrade finalize\n", s.FeatureLevel, s.AvailableLevel)
+	case s.AvailableLevel > 1:
+		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
+	}
+	fmt.Fprintln(app.output)
+	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
 	for _, b := range s.Brokers {
-		rows = append(rows, []string{fmt.Sprint(b.ID), b.Address, b.Rack, string(b.State), b.Quorum, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas)})
+		rows = append(rows, []string{fmt.Sprint(b.ID), b.Address, b.Rack, string(b.State), b.Quorum, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas), brokerVersion(b)})
 	}
 	table(app.output, rows)
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
@@ -70,6 +78,13 @@ func (app *application) printUnhealthyPartitions(heading string, partitions []cl
 	if len(partitions) > shown {
 		fmt.Fprintf(app.output, "and %d more; --json lists all\n", len(partitions)-shown)
 	}
+}
+
+func brokerVersion(b *clusterstatus.Broker) string {
+	if b.SupportedLevel == 0 {
+		return "unknown"
+	}
+	return fmt.Sprintf("%s (level %d)", cmp.Or(printable(b.Version), "unknown"), b.SupportedLevel)
 }
 
 func brokerOrNone(id int32) string {

@@ -48,6 +48,7 @@ Settings come from these sources; later ones win: defaults, the --config file
 		defer finish()
 		config.Logger = slog.New(log)
 		signal.Ignore(syscall.SIGPIPE) // who reads the log may end before the broker, which its next line would end else
+		config.Version = buildVersion().Version
 		if err := server.Run(command.Context(), config); err != nil {
 			return explainServe(err, config)
 		}

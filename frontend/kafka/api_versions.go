@@ -52,6 +52,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 	if asked.Version >= 3 {
 		nameFeature(c, "group.version", groupVersionMax, answer)
 		nameFeature(c, "transaction.version", transactionVersionMax, answer)
+		nameLevel(c, answer)
 	}
 }
 

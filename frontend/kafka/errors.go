@@ -40,6 +40,10 @@ var codes = []struct {
 	// a coordinator is said to load; that is what Kafka's broker says, too.
 	{broker.ErrNoProducerIDs, kerr.CoordinatorLoadInProgress},
 
+	// Feature levels.
+	{meta.ErrCannotFinalize, kerr.InvalidUpdateVersion},
+	{meta.ErrNotFinalized, kerr.UnsupportedVersion},
+
 	// Groups. What a coordinator waits for may have failed for reasons that have codes of their own, which a
 	// client would not expect here.
 	{broker.ErrNotCoordinator, kerr.NotCoordinator},

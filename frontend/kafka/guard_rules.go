@@ -23,6 +23,7 @@ var rules = map[kmsg.Key]rule{
 	kmsg.DescribeUserSCRAMCredentials: onCluster(meta.OpDescribe),
 	kmsg.DescribeClientQuotas:         onCluster(meta.OpDescribeConfigs),
 	kmsg.AlterPartitionAssignments:    onCluster(meta.OpAlter),
+	kmsg.UpdateFeatures:               onCluster(meta.OpAlter),
 	kmsg.UnregisterBroker:             onCluster(meta.OpAlter),
 	kmsg.AddRaftVoter:                 onCluster(meta.OpAlter),
 	kmsg.RemoveRaftVoter:              onCluster(meta.OpAlter),

@@ -92,6 +92,7 @@ func init() {
 		control(kmsg.DescribeUserSCRAMCredentials, 0, 0, describeUserSCRAMCredentials),
 		control(kmsg.AlterUserSCRAMCredentials, 0, 0, alterUserSCRAMCredentials).withBytes(),
 		control(kmsg.DescribeQuorum, 0, 2, describeQuorum),
+		control(kmsg.UpdateFeatures, 0, 2, updateFeatures),
 		control(kmsg.DescribeCluster, 0, 2, describeCluster),
 		control(kmsg.DescribeProducers, 0, 0, describeProducers),
 		control(kmsg.DescribeTransactions, 0, 0, describeTransactions),

@@ -251,6 +251,7 @@ func TestEveryAdvertisedVersionIsAnsweredInItsOwnLayout(t *testing.T) {
 		kmsg.ListPartitionReassignments: func(int16) kmsg.Request { return kmsg.NewPtrListPartitionReassignmentsRequest() },
 		kmsg.UnregisterBroker:           func(int16) kmsg.Request { return kmsg.NewPtrUnregisterBrokerRequest() },
 		kmsg.AddRaftVoter:               func(int16) kmsg.Request { return kmsg.NewPtrAddRaftVoterRequest() },
+		kmsg.UpdateFeatures:             func(int16) kmsg.Request { return kmsg.NewPtrUpdateFeaturesRequest() },
 		kmsg.RemoveRaftVoter:            func(int16) kmsg.Request { return kmsg.NewPtrRemoveRaftVoterRequest() },
 		kmsg.AlterPartitionAssignments: func(int16) kmsg.Request {
 			partitions := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{}, {Partition: 1, Replicas: []int32{7}}}

@@ -134,6 +134,7 @@ func (n *Node) discover(ctx context.Context, clusterID string) (*raftctl.Snapsho
 	seeds, err := n.probeSeeds(ctx)
 	founder, listed := self.NodeID, len(n.options.Seeds) == 0
 	var members []seed
+	n.foundingLevel = meta.LevelMax
 	for _, s := range seeds {
 		switch {
 		case s.Identity == self:
@@ -145,7 +146,7 @@ func (n *Node) discover(ctx context.Context, clusterID string) (*raftctl.Snapsho
 		case s.ClusterID != "":
 			members, clusterID = append(members, s), s.ClusterID
 		}
-		founder = min(founder, s.NodeID)
+		founder, n.foundingLevel = min(founder, s.NodeID), min(n.foundingLevel, supportedLevel(s.Identity))
 	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot

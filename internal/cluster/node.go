@@ -77,6 +77,8 @@ type Node struct {
 	links     map[int32]*link
 	addresses map[int32]peer.Identity // from handshakes, which may be newer than the image
 
+	foundingLevel meta.FeatureLevel // set by Discover
+
 	leading   leading
 	admitting sync.Mutex // raft takes one membership change at a time
 
@@ -87,6 +89,7 @@ type Node struct {
 
 // New starts to answer on the peer listener, which it takes over.
 func New(options Options) *Node {
+	options.Self.Level = int16(meta.LevelMax)
 	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
 		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity)}
 	n.leading.wake = make(signal, 1)

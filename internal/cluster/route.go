@@ -37,6 +37,8 @@ func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
 		return nil, nil
 	case n.quorum.Load() == nil || !n.image().Clustered():
 		return nil, errStarting
+	case n.checkLevel(from) != nil:
+		return nil, n.checkLevel(from)
 	case channel == channelJoin:
 		return n.serveJoin, nil
 	case from.ClusterID != self.ClusterID:
@@ -73,6 +75,10 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 			_ = conn.Close()
 		}
 		return nil, fmt.Errorf("dial node %d at %s: %w", node, want.Address, errOtherServer)
+	}
+	if err == nil && n.checkLevel(found) != nil {
+		_ = conn.Close()
+		return nil, n.checkLevel(found)
 	}
 	if errors.Is(err, ErrRetired) {
 		n.fail(ErrRetired)

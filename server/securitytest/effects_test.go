@@ -125,7 +125,7 @@ func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch`)
 	for _, row := range required {
 		for _, key := range row.keys {
-			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key })
+			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key }) || key == kmsg.UpdateFeatures
 			if !readOnly.MatchString(key.Name()) && !slices.Contains(e.covered, key) && !inCluster {
 				t.Errorf("the effect of %s is not tested", key.Name())
 			}

@@ -25,6 +25,10 @@ type Status struct {
 	Partitions      int         `json:"partitions"`
 	UnderReplicated []Partition `json:"under_replicated_partitions"`
 	Offline         []Partition `json:"offline_partitions"`
+	// FeatureLevel is the finalized level, and AvailableLevel the highest that a broker supports. Both are 0 if unknown.
+	FeatureLevel        int16 `json:"feature_level"`
+	AvailableLevel      int16 `json:"available_feature_level"`
+	FinalizationPending bool  `json:"finalization_pending"`
 }
 
 // State is a broker's condition.
@@ -39,13 +43,17 @@ const (
 
 // Broker is a registered broker.
 type Broker struct {
-	ID       int32  `json:"id"`
-	Address  string `json:"address"`
-	Rack     string `json:"rack"`
-	State    State  `json:"state"`
-	Quorum   string `json:"quorum"` // voter or observer; empty if unknown
-	Leaders  int    `json:"leaders"`
-	Replicas int    `json:"replicas"`
+	ID             int32  `json:"id"`
+	Address        string `json:"address"`
+	Rack           string `json:"rack"`
+	State          State  `json:"state"`
+	Quorum         string `json:"quorum"` // voter or observer; empty if unknown
+	Leaders        int    `json:"leaders"`
+	Replicas       int    `json:"replicas"`
+	Version        string `json:"version"`                 // empty if unknown
+	SupportedLevel int16  `json:"supported_feature_level"` // 0 if unknown
+
+	finalizedLevel int16
 }
 
 // Partition is a partition that lacks a leader or an in-sync replica.
@@ -73,6 +81,7 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 	defer cancel()
 	s.addFenced(details, source)
 	s.addQuorum(details, source)
+	s.addLevels()
 	s.judge()
 	return s, ctx.Err()
 }
@@ -161,7 +170,7 @@ func (s *Status) probe(ctx context.Context, client *kgo.Client, timeout time.Dur
 	var probes sync.WaitGroup
 	for _, b := range s.Brokers {
 		probes.Go(func() {
-			if b.State == Up && !responds(ctx, client, b.Address) {
+			if b.State == Up && !b.responds(ctx, client) {
 				b.State = Unreachable
 			}
 		})
@@ -169,13 +178,22 @@ func (s *Status) probe(ctx context.Context, client *kgo.Client, timeout time.Dur
 	probes.Wait()
 }
 
-func responds(ctx context.Context, like *kgo.Client, address string) bool {
-	client, err := kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.WithContext(ctx))...)
+// connectTo returns a client with the options of another and one seed.
+func connectTo(ctx context.Context, like *kgo.Client, address string) (*kgo.Client, error) {
+	return kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.WithContext(ctx))...)
+}
+
+func (b *Broker) responds(ctx context.Context, like *kgo.Client) bool {
+	client, err := connectTo(ctx, like, b.Address)
 	if err != nil {
 		return false
 	}
 	defer client.Close()
-	return client.Ping(ctx) == nil
+	if client.Ping(ctx) != nil {
+		return false
+	}
+	b.readVersions(ctx, client.SeedBrokers()[0])
+	return true
 }
 
 // addFenced and addQuorum add detail that older or quorum-less clusters do not give.

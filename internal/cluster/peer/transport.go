@@ -30,6 +30,8 @@ type Identity struct {
 	Incarnation uint32
 	DirectoryID [16]byte
 	Address     string // advertised
+	// Level is the highest feature level that the node supports. Releases without feature levels omit it.
+	Level int16 `json:",omitempty"`
 }
 
 // hello is the first frame in each direction.

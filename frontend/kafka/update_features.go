@@ -1,0 +1,61 @@
+package kafka
+
+// UpdateFeatures (key 57): versions 0 to 2.
+//
+//	0    raises finalized feature levels (KIP-584)
+//	1    upgrade type; validate only (KIP-778)
+//	2    one error for the whole request (KIP-1022)
+//
+// Only ringlog.version can change, and only upwards. Any error fails the whole request.
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+var fixedFeatures = map[string]int16{"group.version": groupVersionMax, "transaction.version": transactionVersionMax}
+
+func updateFeatures(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRequest, response *kmsg.UpdateFeaturesResponse) {
+	ctx, cancel := within(ctx, request.TimeoutMillis)
+	defer cancel()
+	if response.ErrorCode, response.ErrorMessage = c.answerTo(c.updateFeatures(ctx, request)); response.ErrorCode != 0 {
+		return
+	}
+	for _, update := range request.FeatureUpdates {
+		response.Results = append(response.Results, kmsg.UpdateFeaturesResponseResult{Feature: update.Feature})
+	}
+}
+
+func (c *call) updateFeatures(ctx context.Context, request *kmsg.UpdateFeaturesRequest) error {
+	var level *meta.FeatureLevel
+	for _, update := range request.FeatureUpdates {
+		switch fixed, known := fixedFeatures[update.Feature]; {
+		case update.Feature == features.Level && level != nil:
+			return fmt.Errorf("%w: feature %s is named twice", errInvalidRequest, features.Level)
+		case update.Feature == features.Level:
+			level = new(meta.FeatureLevel(update.MaxVersionLevel))
+		case !known:
+			return fmt.Errorf("%w: unknown feature %q", meta.ErrCannotFinalize, clip(update.Feature))
+		case update.MaxVersionLevel != fixed:
+			return fmt.Errorf("%w: %s is always at level %d", meta.ErrCannotFinalize, update.Feature, fixed)
+		}
+	}
+	if level == nil {
+		return nil
+	}
+	return c.session.protocol.broker.FinalizeLevel(ctx, *level, request.ValidateOnly)
+}
+
+// nameLevel adds the cluster's feature level to an ApiVersions response.
+func nameLevel(c *call, response *kmsg.ApiVersionsResponse) {
+	level := int16(c.session.protocol.broker.Image().Level())
+	response.SupportedFeatures = append(response.SupportedFeatures,
+		kmsg.ApiVersionsResponseSupportedFeature{Name: features.Level, MinVersion: int16(meta.LevelInitial), MaxVersion: int16(meta.LevelMax)})
+	response.FinalizedFeatures = append(response.FinalizedFeatures,
+		kmsg.ApiVersionsResponseFinalizedFeature{Name: features.Level, MinVersionLevel: level, MaxVersionLevel: level})
+}

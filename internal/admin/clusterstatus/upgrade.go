@@ -1,0 +1,88 @@
+package clusterstatus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
+)
+
+// readVersions asks one broker for its release and feature levels. Ringlog releases without feature levels are at 1.
+func (b *Broker) readVersions(ctx context.Context, broker *kgo.Broker) {
+	request := kmsg.NewPtrApiVersionsRequest()
+	request.ClientSoftwareName, request.ClientSoftwareVersion = "ringlog", "1"
+	versions, err := request.RequestWith(ctx, broker)
+	if err != nil || versions.ErrorCode != 0 {
+		return
+	}
+	b.SupportedLevel, b.finalizedLevel = 1, 1
+	for _, feature := range versions.SupportedFeatures {
+		if feature.Name == features.Level {
+			b.SupportedLevel = feature.MaxVersion
+		}
+	}
+	for _, feature := range versions.FinalizedFeatures {
+		if feature.Name == features.Level {
+			b.finalizedLevel = feature.MaxVersionLevel
+		}
+	}
+	describe := kmsg.NewPtrDescribeClusterRequest()
+	describe.UnknownTags.Set(features.VersionTag, []byte{1})
+	if response, err := describe.RequestWith(ctx, broker); err == nil {
+		response.UnknownTags.Each(func(tag uint32, value []byte) {
+			if tag == features.VersionTag {
+				b.Version = string(value)
+			}
+		})
+	}
+}
+
+func (s *Status) addLevels() {
+	for _, b := range s.Brokers {
+		s.FeatureLevel, s.AvailableLevel = max(s.FeatureLevel, b.finalizedLevel), max(s.AvailableLevel, b.SupportedLevel)
+	}
+	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel && len(s.Brokers) > 1
+}
+
+// Finalize raises the feature level to the highest that any broker supports, and returns it. The cluster rejects
+// that while a member is older or unreachable. With validateOnly it changes nothing.
+func Finalize(ctx context.Context, client *kgo.Client, s Status, timeout time.Duration, validateOnly bool) (int16, error) {
+	at := slices.IndexFunc(s.Brokers, func(b *Broker) bool { return b.SupportedLevel > 1 && b.SupportedLevel == s.AvailableLevel })
+	if at < 0 {
+		var reasons []string
+		for _, b := range s.Brokers {
+			if b.SupportedLevel == 0 {
+				reasons = append(reasons, fmt.Sprintf("node %d is unreachable", b.ID))
+			} else {
+				reasons = append(reasons, fmt.Sprintf("node %d runs an older version", b.ID))
+			}
+		}
+		return 0, fmt.Errorf("cannot finalize the upgrade: %s", strings.Join(reasons, "; "))
+	}
+	direct, err := connectTo(ctx, client, s.Brokers[at].Address)
+	if err != nil {
+		return 0, err
+	}
+	defer direct.Close()
+	request := kmsg.NewPtrUpdateFeaturesRequest()
+	request.TimeoutMillis, request.ValidateOnly = int32(min(timeout, time.Hour).Milliseconds()), validateOnly
+	request.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: features.Level, MaxVersionLevel: s.AvailableLevel, UpgradeType: 1}}
+	response, err := request.RequestWith(ctx, direct.SeedBrokers()[0])
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("finalizing the upgrade: %w", err)
+	case response.ErrorCode == kerr.InvalidUpdateVersion.Code:
+		return 0, errors.New(text(response.ErrorMessage))
+	case response.ErrorCode != 0:
+		return 0, fmt.Errorf("finalizing the upgrade: %w %s", kerr.ErrorForCode(response.ErrorCode), text(response.ErrorMessage))
+	}
+	return s.AvailableLevel, nil
+}

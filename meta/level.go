@@ -1,0 +1,112 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+)
+
+// FeatureLevel gates everything that an older release cannot read or would apply differently: commands, snapshot
+// sections, disk formats, replication entries and changes to Apply. A cluster's level never decreases.
+type FeatureLevel int16
+
+// The feature levels. The numbers are stored. Once a level is released, new state needs the next one.
+const (
+	// LevelInitial is that of the releases that have no feature level.
+	LevelInitial FeatureLevel = 1
+	// LevelRecovery adds elections that compare logs, cluster generations and the id of the remote store.
+	LevelRecovery FeatureLevel = 2
+	// LevelMax is the highest level that this version supports.
+	LevelMax = LevelRecovery
+)
+
+// Errors of feature levels.
+var (
+	// ErrNotFinalized is returned for a command that needs a higher feature level than the cluster has.
+	ErrNotFinalized = errors.New("meta: the cluster upgrade is not finalized")
+	// ErrCannotFinalize is returned when the feature level cannot be set as requested.
+	ErrCannotFinalize = errors.New("meta: cannot change the feature level")
+)
+
+// Level returns the finalized feature level.
+func (i *Image) Level() FeatureLevel { return max(i.level, LevelInitial) }
+
+// Generation distinguishes clusters that share a cluster id but not their history. It is drawn when a cluster is
+// founded or recovered, and is zero for one that was founded at LevelInitial.
+func (i *Image) Generation() [16]byte { return i.generation }
+
+// Supports reports whether features of that level may be used. A standalone broker has no peer to wait for: its
+// first command of a higher level raises the level.
+func (i *Image) Supports(level FeatureLevel) bool { return level <= i.Level() || !i.Clustered() }
+
+// Require returns an ErrNotFinalized that names the remedy unless the image supports the level.
+func (i *Image) Require(level FeatureLevel) error {
+	if i.Supports(level) {
+		return nil
+	}
+	return fmt.Errorf("%w: this needs feature level %d and the cluster is at %d; upgrade every node, then run ringlog cluster upgrade finalize",
+		ErrNotFinalized, level, i.Level())
+}
+
+// RequiredLevel returns the level that a cluster needs before the command may be proposed.
+func RequiredLevel(command Command) FeatureLevel {
+	if command.kind() > kindRaiseLevel {
+		return LevelRecovery
+	}
+	return LevelInitial
+}
+
+// RaiseLevel finalizes an upgrade. Older releases cannot decode it, so the proposer must first have checked every
+// member. Its result is an Applied.
+type RaiseLevel struct {
+	Level FeatureLevel
+	// Generation is set only for a cluster that is being founded.
+	Generation [16]byte
+}
+
+// Commands with a higher number than kindRaiseLevel need LevelRecovery.
+const kindRaiseLevel commandKind = 40
+
+// frameVersionLevels is the first version with a feature level.
+const frameVersionLevels = 7
+
+func (RaiseLevel) kind() commandKind { return kindRaiseLevel }
+
+func (command RaiseLevel) apply(c *change) (Result, error) {
+	if command.Level > LevelInitial {
+		c.next.level = max(c.next.level, command.Level)
+		if !c.next.Clustered() && c.next.generation == ([16]byte{}) {
+			c.next.generation = command.Generation
+		}
+	}
+	return c.applied(), nil
+}
+
+// admit rejects a command that is above the cluster's level, and raises the level of a standalone broker.
+func (c *change) admit(command Command) error {
+	required := RequiredLevel(command)
+	err := c.next.Require(required)
+	if err == nil && required > c.next.Level() {
+		c.next.level = required
+	}
+	return err
+}
+
+func (command RaiseLevel) encode(e *encoder) {
+	e.unsigned(uint64(command.Level))
+	e.id(command.Generation)
+}
+
+func decodeRaiseLevel(d *decoder) Command {
+	return RaiseLevel{Level: FeatureLevel(d.enum("feature level", uint64(LevelMax))), Generation: d.id()}
+}
+
+func hasLevel(image *Image) bool { return image.Level() > LevelInitial }
+
+func encodeLevel(e *encoder, image *Image) { RaiseLevel{image.level, image.generation}.encode(e) }
+
+func decodeLevel(d *decoder, image *Image) {
+	stored := decodeRaiseLevel(d).(RaiseLevel)
+	if image.level, image.generation = stored.Level, stored.Generation; !hasLevel(image) || d.version < frameVersionLevels {
+		d.fail("the feature level does not match the format")
+	}
+}

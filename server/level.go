@@ -1,0 +1,47 @@
+package server
+
+import (
+	"fmt"
+	"io"
+
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// foundAtLevel makes a new cluster start at the highest level that all its founders support.
+func (s *Server) foundAtLevel(options *raftctl.Options) error {
+	options.Level = meta.LevelMax
+	if s.cluster != nil {
+		options.Level = s.cluster.FoundingLevel()
+	}
+	if _, err := io.ReadFull(randomness, options.Generation[:]); err != nil {
+		return fmt.Errorf("server: generating a cluster generation: %w", err)
+	}
+	return nil
+}
+
+// recordLevel raises the directory's format version to the feature level, so that an older release refuses the
+// directory before it changes anything. Calls must not overlap.
+func (s *Server) recordLevel(image *meta.Image) error {
+	if image.Level() <= s.recordedLevel {
+		return nil
+	}
+	raised := s.identity
+	raised.level = image.Level()
+	if err := raised.write(s.config.DataDir); err != nil {
+		return err
+	}
+	s.recordedLevel = raised.level
+	if !s.empty || s.started.Load() {
+		s.config.Logger.Info("feature level raised; older releases can no longer open this data directory", "level", raised.level)
+	}
+	return nil
+}
+
+// applyMetadata passes a metadata change to the broker.
+func (s *Server) applyMetadata(delta meta.Delta, image *meta.Image) {
+	if err := s.recordLevel(image); err != nil { // retried with the next change; older releases reject metadata.db too
+		s.config.Logger.Error("cannot record the feature level in the data directory", "error", err)
+	}
+	s.broker.Apply(delta, image)
+}
