@@ -2,6 +2,7 @@ package ringlogtest
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -31,6 +32,9 @@ func Main(m *testing.M) {
 // Binary returns the path of the built program.
 func Binary(t testing.TB) string {
 	t.Helper()
+	if *prebuilt != "" {
+		return *prebuilt
+	}
 	binary.once.Do(build)
 	if binary.err != nil {
 		t.Fatal(binary.err)
@@ -88,3 +92,5 @@ func noteSources() error {
 		return err
 	})
 }
+
+var prebuilt = flag.String("binary", "", "test this ringlog binary, such as an older release, instead of building one")
