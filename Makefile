@@ -37,10 +37,13 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: tier niclab examples build install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
+.PHONY: tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
+
+run: build ## builds and starts a broker; ARGS holds flags for `ringlog serve`
+	bin/ringlog serve $(ARGS)
 
 install: ## the binary and shell completions, under PREFIX
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ringlog ./cmd/ringlog
