@@ -1,0 +1,331 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/buffer"
+	"ringlog/engine"
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/meta"
+	"ringlog/record"
+	"ringlog/replica"
+)
+
+// clusterRig is three brokers with real engines on simulated disks. It runs in a synctest bubble, so time passes only
+// while every goroutine is blocked, and a test can tell that a request is waiting. Broker 1 leads the topic "orders".
+type clusterRig struct {
+	*testing.T
+	nodes [4]*rigNode // by broker id
+
+	mu    sync.Mutex
+	image *meta.Image
+}
+
+type rigNode struct {
+	*broker.Broker
+	rig       *clusterRig
+	updates   chan func()
+	leaseLost atomic.Bool
+	// These hold back its replication frames, the peer calls that it receives, and its metadata.
+	frames, calls, metadata valve
+}
+
+// valve blocks its callers while it is shut. The zero value is open.
+type valve struct{ opened atomic.Pointer[chan struct{}] }
+
+func (v *valve) shut() { v.opened.CompareAndSwap(nil, new(make(chan struct{}))) }
+
+func (v *valve) open() {
+	if opened := v.opened.Swap(nil); opened != nil {
+		close(*opened)
+	}
+}
+
+func (v *valve) wait(ctx context.Context) error {
+	if opened := v.opened.Load(); opened != nil {
+		select {
+		case <-*opened:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// valvedConn delivers nothing while the frames of either end are held back.
+type valvedConn struct {
+	net.Conn
+	a, b *rigNode
+}
+
+func (c valvedConn) Write(data []byte) (int, error) {
+	_, _ = c.a.frames.wait(context.Background()), c.b.frames.wait(context.Background())
+	return c.Conn.Write(data)
+}
+
+func withCluster(t *testing.T, test func(c *clusterRig)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &clusterRig{T: t, image: meta.NewImage()}
+		c.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
+		for id := int32(1); id <= 3; id++ {
+			c.commit(meta.JoinCluster{ID: id, PeerAddress: fmt.Sprint("peer:", id), Voters: 3})
+			c.commit(meta.StartBroker{ID: id, Host: "host", Port: id, MinISR: 2, Rack: new(fmt.Sprint("rack-", id))})
+		}
+		for id := int32(1); id <= 3; id++ {
+			c.start(id)
+		}
+		t.Cleanup(c.heal)
+		c.createTopic(c.nodes[1], "orders", 1, 2, 3)
+		test(c)
+	})
+}
+
+// simulatedEngine starts an engine whose memory is freed when the test ends.
+func simulatedEngine(t *testing.T) *engine.Engine {
+	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
+	store, err := engine.New(engine.Options{
+		OpenDisk: func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil },
+		Tail:     tail, Cold: cold, JournalBytes: engine.JournalBytesMin,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = tail.Close(), cold.Close() })
+	return store
+}
+
+func (c *clusterRig) start(id int32) {
+	defaults, err := meta.NewDefaults(map[string]string{
+		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "replica.lag.time.max.ms": "60000",
+	})
+	c.check(err)
+	store, n := simulatedEngine(c.T), &rigNode{rig: c, updates: make(chan func(), 1000)}
+	n.Broker = broker.New(broker.Options{
+		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1,
+		NewReplica: func(string) engine.Replica { return replica.New(replica.Options{}) },
+		Cluster:    &broker.Cluster{Dial: n.dial, Call: n.call, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+	})
+	c.check(n.Start(c.Context(), c.image))
+	c.nodes[id] = n
+	var following sync.WaitGroup
+	following.Go(func() {
+		for c.Context().Err() == nil {
+			select {
+			case apply := <-n.updates:
+				if n.metadata.wait(c.Context()) == nil {
+					apply()
+				}
+			case <-c.Context().Done():
+			}
+		}
+	})
+	c.Cleanup(func() {
+		following.Wait()
+		n.Close()
+		c.check(store.Close(context.Background()))
+	})
+}
+
+func (n *rigNode) dial(_ context.Context, id int32) (net.Conn, error) {
+	near, far := net.Pipe()
+	other := n.rig.nodes[id]
+	go other.ServeReplication(n.NodeID(), valvedConn{far, n, other})
+	return valvedConn{near, n, other}, nil
+}
+
+func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte) ([]byte, error) {
+	other := n.rig.nodes[id]
+	if err := other.calls.wait(ctx); err != nil {
+		return nil, err
+	}
+	return other.ServePeerCall(ctx, n.NodeID(), method, body)
+}
+
+// Propose implements broker.Controller.
+func (c *clusterRig) Propose(_ context.Context, command meta.Command) (meta.Result, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	image, delta, result, err := meta.Apply(c.image, c.image.Index+1, command)
+	c.image = image
+	for _, n := range c.nodes {
+		if n != nil {
+			n.updates <- func() { n.Apply(delta, image) }
+		}
+	}
+	return result, err
+}
+
+func (c *clusterRig) check(err error) {
+	c.Helper()
+	c.expectError(err, nil)
+}
+
+func (c *clusterRig) expectError(got, want error) {
+	c.Helper()
+	if !errors.Is(got, want) {
+		c.Fatalf("error %v, want %v", got, want)
+	}
+}
+
+// pass lets simulated time pass.
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+// settle waits until the brokers have done all that they can without a timeout.
+func settle() { pass(300 * time.Millisecond) }
+
+func (c *clusterRig) commit(command meta.Command) {
+	c.Helper()
+	_, err := c.Propose(c.Context(), command)
+	c.check(err)
+	settle()
+}
+
+func (c *clusterRig) createTopic(on *rigNode, name string, replicas ...int32) {
+	c.Helper()
+	spec := broker.TopicSpec{Name: name, Partitions: -1, ReplicationFactor: -1, Replicas: [][]int32{replicas}}
+	created, err := on.CreateTopics(c.Context(), []broker.TopicSpec{spec}, false)
+	c.check(err)
+	c.check(created[0].Err)
+	settle()
+}
+
+func (c *clusterRig) elect(topic string, leader int32) {
+	c.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: c.nodes[leader].topic(topic).ID, Leader: leader}}})
+}
+
+func (c *clusterRig) fence(id int32) {
+	b, _ := c.nodes[id].Image().Broker(id)
+	c.commit(meta.FenceBroker{ID: id, Epoch: b.Epoch})
+}
+
+// depose cuts a broker off and fences it. It does not learn of that.
+func (c *clusterRig) depose(n *rigNode) {
+	n.frames.shut()
+	n.metadata.shut()
+	c.fence(n.NodeID())
+}
+
+func (c *clusterRig) heal() {
+	for _, n := range c.nodes[1:] {
+		n.frames.open()
+		n.calls.open()
+		n.metadata.open()
+	}
+	settle()
+}
+
+func (n *rigNode) topic(name string) *broker.Topic {
+	topic, err := n.Topic([]byte(name))
+	n.rig.check(err)
+	return topic
+}
+
+// pending is a produce that was started.
+type pending struct {
+	*broker.Produce
+	done chan struct{}
+}
+
+// startProduce sends batches to partition 0 of "orders" with acks=all, unless an option changes that.
+func startProduce(b *broker.Broker, batch record.Batch, options ...func(*broker.Produce)) pending {
+	p := pending{b.NewProduce(), make(chan struct{})}
+	part := p.Add()
+	part.Topic, part.Err = b.Topic([]byte("orders"))
+	part.Records, p.Acks, p.Done = batch, broker.AcksAll, func(*broker.Produce) { close(p.done) }
+	for _, option := range options {
+		option(p.Produce)
+	}
+	p.Start()
+	return p
+}
+
+func (n *rigNode) send(batch record.Batch, options ...func(*broker.Produce)) pending {
+	return startProduce(n.Broker, batch, options...)
+}
+
+func acks(acks broker.Acks) func(*broker.Produce) { return func(p *broker.Produce) { p.Acks = acks } }
+
+// waiting reports whether the produce still has no response after the brokers have settled.
+func (p pending) waiting() bool {
+	settle()
+	select {
+	case <-p.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (p pending) result() error {
+	select {
+	case <-p.done:
+		return p.Parts[0].Err
+	case <-time.After(10 * time.Second):
+		return errors.New("the produce got no response")
+	}
+}
+
+func oneRecord(options record.BuilderOptions) record.Batch {
+	var b record.Builder
+	b.Reset(options)
+	b.Append(time.Now().UnixMilli(), nil, []byte("value"))
+	batch, _ := b.Build()
+	return batch
+}
+
+func plainRecord() record.Batch { return oneRecord(record.BuilderOptions{}) }
+
+func sequencedRecord(sequence int32) record.Batch {
+	return oneRecord(record.BuilderOptions{Idempotent: true, ProducerID: 1 << 40, BaseSequence: sequence})
+}
+
+// fetched is the response for one partition, with the base offset of each batch.
+type fetched struct {
+	broker.FetchPart
+	offsets []int64
+}
+
+// fetchFrom reads partition 0 of "orders" without waiting for records.
+func fetchFrom(b *broker.Broker, offset int64, options ...func(*broker.Fetch)) fetched {
+	f, done := b.NewFetch(), make(chan struct{})
+	defer f.Release()
+	part := f.Add()
+	part.Topic, part.Err = b.Topic([]byte("orders"))
+	part.Offset, part.BytesMax, f.BytesMax, f.Done = offset, 1<<20, 1<<20, func(*broker.Fetch) { close(done) }
+	for _, option := range options {
+		option(f)
+	}
+	f.Start(context.Background())
+	<-done
+	result := fetched{FetchPart: f.Parts[0]}
+	for data := slices.Concat(result.Batches...); len(data) > 0; data = data[record.Batch(data).SizeBytes():] {
+		result.offsets = append(result.offsets, record.Batch(data).BaseOffset())
+	}
+	return result
+}
+
+func (n *rigNode) fetch(offset int64, options ...func(*broker.Fetch)) fetched {
+	return fetchFrom(n.Broker, offset, options...)
+}
+
+func readCommitted(f *broker.Fetch) { f.ReadCommitted = true }
+
+func (c *clusterRig) expectBatches(got fetched, want ...int64) {
+	c.Helper()
+	if got.Err != nil || !slices.Equal(got.offsets, want) {
+		c.Fatalf("fetched batches at %v with error %v, want %v", got.offsets, got.Err, want)
+	}
+}
