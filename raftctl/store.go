@@ -89,7 +89,15 @@ func createStore(dir string, who identity, initial snapshot) (err error) {
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("raftctl: creating metadata: %w", err)
 	}
-	temporary := path + ".new"
+	if err := stageStore(dir, who, initial); err != nil {
+		return err
+	}
+	return commitStore(dir)
+}
+
+// stageStore writes a whole file under a temporary name.
+func stageStore(dir string, who identity, initial snapshot) error {
+	temporary := Path(dir) + ".new"
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("raftctl: creating metadata: %w", err)
 	}
@@ -99,7 +107,12 @@ func createStore(dir string, who identity, initial snapshot) (err error) {
 	if err := reserve(temporary, reservedBytes); err != nil {
 		return fmt.Errorf("raftctl: creating %s: %w", temporary, err)
 	}
-	if err := os.Rename(temporary, path); err != nil {
+	return nil
+}
+
+// commitStore gives the staged file its name.
+func commitStore(dir string) error {
+	if err := os.Rename(Path(dir)+".new", Path(dir)); err != nil {
 		return fmt.Errorf("raftctl: creating metadata: %w", err)
 	}
 	return syncDirectory(dir)

@@ -19,6 +19,7 @@ func newCluster(app *application) *cobra.Command {
 		newClusterVoters(app),
 		newClusterElect(app),
 		newClusterUpgrade(app),
+		newClusterRecover(app),
 	)
 	return command
 }

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/meta"
+	"ringlog/raftctl"
+	"ringlog/server"
+)
+
+func newClusterRecover(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "recover --data-dir DIRECTORY",
+		Short: "Rebuild a cluster from one node after most voters lost their disks",
+		Long: `Make a stopped node the only voter of its cluster. Then start all nodes as usual, the lost ones with empty data directories. The cluster has the records and group offsets that this node holds; anything acknowledged after it stopped is lost.
+
+The command names the partitions that need cluster elect --unclean. It deletes no record, asks no question, and refuses while a majority of the voters respond. It finalizes a pending upgrade.`,
+		Example: `  ringlog cluster recover --data-dir /var/lib/ringlog --dry-run
+  ringlog cluster recover --data-dir /var/lib/ringlog
+  ringlog cluster recover --data-dir ./backup --copy`,
+		Args: exactly(),
+	}
+	var options server.RecoverOptions
+	flags := command.Flags()
+	flags.SortFlags = false
+	dir := flags.String("data-dir", "", "data `directory` of the stopped survivor")
+	_ = command.RegisterFlagCompletionFunc("data-dir", completeDirectories) // fails only for an unknown flag
+	flags.BoolVar(&options.DryRun, "dry-run", false, "show the last metadata term and index and the partitions, but change nothing")
+	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")
+	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
+		if *dir == "" {
+			return usageErrorf("--data-dir is missing")
+		}
+		report, err := server.RecoverCluster(ctx, *dir, options)
+		if err != nil {
+			return explainRecover(err)
+		}
+		return app.print(report, func() { app.printRecovery(report, options) })
+	})
+	return command
+}
+
+func explainRecover(err error) error {
+	f := &failure{code: exitFailed, cause: err}
+	switch {
+	case errors.Is(err, server.ErrNoData):
+		f.code, f.hint = exitNotFound, "run this on a node that kept its data, and check that its disk is mounted; empty nodes need no command"
+	case errors.Is(err, server.ErrLocked):
+		f.hint = "stop that process first"
+	case errors.Is(err, server.ErrQuorumIntact):
+		f.hint = "start this node as usual; if the other nodes have lost their data, stop them and repeat; for a rehearsal on a copy, add --copy"
+	case errors.Is(err, meta.ErrNotClustered):
+		f.hint = "a standalone broker needs no recovery: start it with ringlog serve"
+	case errors.Is(err, meta.ErrRecoveredAlready):
+		f.hint = "start all nodes as usual; ringlog cluster status then shows the partitions that are offline"
+	case errors.Is(err, meta.ErrNotMember), errors.Is(err, raftctl.ErrCorrupt), errors.Is(err, raftctl.ErrMissing):
+		f.hint = "recover from another node or from a backup; ringlog dump can still export this directory's records"
+	default:
+		return err
+	}
+	return f
+}
+
+// survivorStates describes each meta.SurvivorState, in the order of the report.
+var survivorStates = []struct {
+	state meta.SurvivorState
+	text  string
+}{
+	{meta.SurvivorInSync, "in sync when this node stopped"},
+	{meta.SurvivorShutDown, "in sync until this node shut down; other replicas were still running"},
+	{meta.SurvivorOutOfSync, "out of sync, so acknowledged records may be missing"},
+	{meta.SurvivorLogMissing, "assigned to this node, but missing from its directory"},
+	{meta.SurvivorNoReplica, "stored on other nodes only"},
+}
+
+func (app *application) printRecovery(r server.RecoverReport, options server.RecoverOptions) {
+	out := app.output
+	fmt.Fprintf(out, "Node %d of cluster %s, voters %v. Last metadata entry: term %d, index %d.\n", r.NodeID, printable(r.ClusterID), r.Voters, r.LastTerm, r.LastIndex)
+	for _, s := range survivorStates {
+		app.printPartitions(r, s.text, s.state != meta.SurvivorInSync, func(p server.RecoveredPartition) bool { return p.State == s.state })
+	}
+	app.printPartitions(r, "being reassigned; the moves resume", true, func(p server.RecoveredPartition) bool { return p.Reassigning })
+	if !options.Copy {
+		fmt.Fprintln(out, "Anything that the cluster acknowledged after this node stopped is not in this directory.")
+	}
+	if len(r.Responding) > 0 && r.Refusal == "" {
+		fmt.Fprintf(out, "Nodes %v may still be running. Stop them before you start this one.\n", r.Responding)
+	}
+	switch {
+	case r.Refusal != "":
+		fmt.Fprintf(out, "\nNothing was changed. A recovery would be refused: %s\n", printable(r.Refusal))
+		return
+	case r.DryRun:
+		fmt.Fprintln(out, "\nNothing was changed.")
+	default:
+		fmt.Fprintf(out, "\nRecovered: node %d is the only voter. The previous metadata is in %s.\n", r.NodeID, r.OldMetadata)
+		fmt.Fprintln(out, "Start all nodes as usual, the others with empty data directories.")
+	}
+	var topics []string
+	for _, p := range r.Partitions {
+		if p.NeedsUncleanElection {
+			topics = append(topics, p.Topic)
+		}
+	}
+	if len(topics) > 0 {
+		fmt.Fprintf(out, "After the start, to bring %s online and accept the loss:\n  ringlog cluster elect --unclean %s\n",
+			count(len(topics), "offline partition"), strings.Join(slices.Compact(topics), " "))
+	}
+}
+
+// printPartitions counts the selected partitions and, if named is set, lists them by topic.
+func (app *application) printPartitions(r server.RecoverReport, text string, named bool, selected func(server.RecoveredPartition) bool) {
+	var names strings.Builder
+	total, topic := 0, ""
+	for _, p := range r.Partitions {
+		if !selected(p) {
+			continue
+		}
+		if total++; p.Topic != topic {
+			names.WriteString("\n ")
+		}
+		topic = p.Topic
+		fmt.Fprintf(&names, " %s-%d", p.Topic, p.Partition)
+	}
+	switch {
+	case total > 0 && named:
+		fmt.Fprintf(app.output, "%s %s:%s\n", count(total, "partition"), text, names.String())
+	case total > 0:
+		fmt.Fprintf(app.output, "%s %s.\n", count(total, "partition"), text)
+	}
+}

@@ -1,0 +1,98 @@
+package raftctl
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"go.etcd.io/bbolt"
+
+	"ringlog/internal/cluster/raftnode"
+	"ringlog/meta"
+)
+
+// Survivor is the metadata store of a stopped node that is to take over its cluster. To replace the store, call
+// KeepOld, Stage and Commit. Only Commit changes metadata.db, atomically, and each step may be repeated.
+type Survivor struct {
+	*meta.SurvivorHistory
+	// LastTerm is the term of the last entry, whose index is that of Image.
+	LastTerm uint64
+
+	dir  string
+	who  identity
+	term uint64 // the highest that the node has seen
+}
+
+// ReadSurvivor reads the whole log of the store in dir, which must be that node's. It changes nothing.
+func ReadSurvivor(dir string, nodeID int32, clusterID string) (*Survivor, error) {
+	v := &Survivor{dir: dir, who: identity{nodeID: nodeID, clusterID: clusterID}}
+	s := &store{path: Path(dir)}
+	err := s.read(func(tx *bbolt.Tx) error {
+		if err := s.load(tx, v.who); err != nil {
+			return err
+		}
+		v.term = s.hard.GetTerm()
+		return v.replay(s, tx)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
+	stored, err := get(tx.Bucket(bucketState), keySnapshot, decodeSnapshot)
+	if err != nil {
+		return s.corrupt(err.Error())
+	}
+	image, err := meta.DecodeImage(stored.image)
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.path, asCorrupt(err))
+	}
+	v.SurvivorHistory, v.LastTerm = meta.NewSurvivorHistory(v.who.nodeID, image), stored.at.term
+	for index := stored.at.index + 1; index <= s.last; index++ {
+		key := entryKey(index)
+		entry, err := openEntry(key, tx.Bucket(bucketLog).Get(key))
+		if err != nil {
+			return s.corrupt(err.Error())
+		}
+		content, err := raftnode.Decode(entry)
+		if err != nil {
+			return asCorrupt(err)
+		}
+		v.Append(index, content.Command)
+		v.LastTerm = entry.GetTerm()
+	}
+	return nil
+}
+
+// OldPath is where KeepOld puts its copy.
+func (v *Survivor) OldPath() string { return Path(v.dir) + ".before-recovery" }
+
+// KeepOld makes a durable copy of the store.
+func (v *Survivor) KeepOld() error {
+	from, err := os.Open(Path(v.dir))
+	if err != nil {
+		return fmt.Errorf("raftctl: copying metadata: %w", err)
+	}
+	defer from.Close()
+	to, err := os.OpenFile(v.OldPath(), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return fmt.Errorf("raftctl: copying metadata: %w", err)
+	}
+	_, err = io.Copy(to, from)
+	if err = errors.Join(err, to.Sync(), to.Close()); err != nil {
+		return fmt.Errorf("raftctl: copying metadata: %w", err)
+	}
+	return syncDirectory(v.dir)
+}
+
+// Stage writes a store that starts from the recovered image, under a temporary name.
+func (v *Survivor) Stage(recovery meta.Recovery, image *meta.Image) error {
+	at := position{index: image.Index, term: recovery.Advance(v.term, 1)}
+	return stageStore(v.dir, v.who, snapshot{at: at, voters: raftnode.ConfState(image).Voters, image: meta.AppendImage(nil, image)})
+}
+
+// Commit replaces the store by the staged one.
+func (v *Survivor) Commit() error { return commitStore(v.dir) }

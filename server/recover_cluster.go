@@ -1,0 +1,222 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ringlog/doctor/gather"
+	"ringlog/internal/cluster"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// Errors of RecoverCluster. It also returns those of meta.SurvivorHistory.Recover, and a *LockedError.
+var (
+	// ErrNoData is returned for a directory in which no broker has stored metadata.
+	ErrNoData = errors.New("server: the data directory is empty")
+	// ErrQuorumIntact is returned when the cluster can form a quorum without a recovery.
+	ErrQuorumIntact = errors.New("server: the metadata quorum is not lost")
+)
+
+// RecoverOptions configures RecoverCluster.
+type RecoverOptions struct {
+	// DryRun only reports.
+	DryRun bool
+	// Copy declares the directory a copy of a cluster that may still run. No address is contacted.
+	Copy bool
+}
+
+// RecoverReport describes a survivor as RecoverCluster found it.
+type RecoverReport struct {
+	ClusterID string `json:"cluster_id"`
+	NodeID    int32  `json:"node_id"`
+	// LastTerm and LastIndex name the last metadata entry. The survivor with the highest pair knows the most.
+	LastTerm  uint64  `json:"last_term"`
+	LastIndex uint64  `json:"last_index"`
+	Voters    []int32 `json:"voters"`
+	// Responding are the other members that still run, or whose peer ports accept connections.
+	Responding []int32              `json:"responding"`
+	Partitions []RecoveredPartition `json:"partitions"`
+	DryRun     bool                 `json:"dry_run"`
+	// Refusal is, in a dry run, why a real one would change nothing.
+	Refusal string `json:"refusal,omitempty"`
+	// OldMetadata is the path of the copy of the previous metadata.db.
+	OldMetadata string `json:"old_metadata,omitempty"`
+}
+
+// RecoveredPartition is what a survivor has of one partition.
+type RecoveredPartition struct {
+	Topic                string             `json:"topic"`
+	Partition            int32              `json:"partition"`
+	State                meta.SurvivorState `json:"state"`
+	NeedsUncleanElection bool               `json:"needs_unclean_election"`
+	Reassigning          bool               `json:"reassigning,omitempty"`
+}
+
+// RecoverCluster makes the stopped node in dir the only voter of its cluster, after a majority of the voters have
+// lost their data. It changes no log. If it is interrupted, the directory is either recovered or can be recovered again.
+func RecoverCluster(ctx context.Context, dir string, options RecoverOptions) (RecoverReport, error) {
+	release, err := lockSurvivor(dir, options.DryRun)
+	if err != nil {
+		return RecoverReport{}, err
+	}
+	defer release()
+	r, err := planRecovery(ctx, dir, options)
+	switch {
+	case err != nil:
+		return RecoverReport{}, err
+	case r.refusal != nil && !options.DryRun:
+		return RecoverReport{}, r.refusal
+	case r.refusal != nil:
+		r.report.Refusal = r.refusal.Error()
+	case !options.DryRun:
+		for _, step := range r.steps() {
+			if err := step(); err != nil {
+				return RecoverReport{}, err
+			}
+		}
+		r.report.OldMetadata = r.survivor.OldPath()
+	}
+	return r.report, nil
+}
+
+// lockSurvivor creates no file in a directory that is not a broker's.
+func lockSurvivor(dir string, readOnly bool) (release func() error, err error) {
+	owner, err := ReadOwner(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) || err == nil && !owner.Formatted:
+		return nil, fmt.Errorf("%w: no broker has stored metadata in %s", ErrNoData, dir)
+	case err != nil:
+		return nil, err
+	case readOnly:
+		return HoldDirectory(dir)
+	}
+	denied := &fs.PathError{Op: "replacing", Path: filepath.Join(dir, propertiesName), Err: fs.ErrPermission}
+	if gather.DeniedBy(denied) != "" { // root could write, but the broker could then not open its own files
+		return nil, fmt.Errorf("server: %w", denied)
+	}
+	lock, err := lockDirectory(dir)
+	if err != nil {
+		return nil, err
+	}
+	return lock.release, nil
+}
+
+// recoveryPlan is a recovery that has written nothing yet.
+type recoveryPlan struct {
+	dir      string
+	identity identity
+	survivor *raftctl.Survivor
+	recovery meta.Recovery
+	image    *meta.Image // the recovered one
+	report   RecoverReport
+	refusal  error
+}
+
+// planRecovery reads the directory and probes the other members. REQUIRES: the directory's lock is held.
+func planRecovery(ctx context.Context, dir string, options RecoverOptions) (*recoveryPlan, error) {
+	text, err := readProperties(filepath.Join(dir, propertiesName))
+	if err != nil {
+		return nil, err
+	}
+	r := &recoveryPlan{dir: dir}
+	if r.identity, err = parseIdentity(text); err != nil {
+		return nil, err
+	}
+	if r.survivor, err = raftctl.ReadSurvivor(dir, r.identity.nodeID, r.identity.clusterID); err != nil {
+		return nil, err
+	}
+	if err := r.findMissingLogs(); err != nil {
+		return nil, err
+	}
+	r.recovery = meta.Recovery{DirectoryID: r.identity.directoryID, UnixSeconds: time.Now().Unix(), Copy: options.Copy}
+	if _, err := io.ReadFull(randomness, r.recovery.Generation[:]); err != nil {
+		return nil, fmt.Errorf("server: generating a cluster generation: %w", err)
+	}
+	if r.image, err = r.survivor.Recover(r.recovery); err != nil {
+		return nil, err
+	}
+	r.describe(options)
+	if options.Copy {
+		return r, nil
+	}
+	responders, err := cluster.Census(ctx, r.survivor.Image)
+	r.judge(responders)
+	return r, err
+}
+
+func (r *recoveryPlan) findMissingLogs() error {
+	r.survivor.MissingLogs = make(map[meta.LogID]bool)
+	for _, p := range r.survivor.Image.Partitions() {
+		if log, hosted := p.Log(r.identity.nodeID); hosted {
+			_, err := os.Stat(filepath.Join(r.dir, logsName, log.ID.String()))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("server: %w", err)
+			}
+			r.survivor.MissingLogs[log.ID] = err != nil
+		}
+	}
+	return nil
+}
+
+func (r *recoveryPlan) describe(options RecoverOptions) {
+	found := r.survivor.Image
+	r.report = RecoverReport{ClusterID: found.ClusterID, NodeID: r.identity.nodeID, LastTerm: r.survivor.LastTerm, LastIndex: found.Index,
+		Responding: []int32{}, Partitions: []RecoveredPartition{}, DryRun: options.DryRun}
+	r.report.Voters, _ = found.Voters()
+	for topic, p := range found.Partitions() {
+		state := r.survivor.State(topic, p)
+		r.report.Partitions = append(r.report.Partitions, RecoveredPartition{
+			Topic: topic.Name, Partition: p.ID, State: state, NeedsUncleanElection: !state.Eligible(), Reassigning: p.Reassigning(),
+		})
+	}
+}
+
+// judge refuses a recovery if the voters that respond form a majority together with the survivor. A port that does
+// not identify itself counts as a voter.
+func (r *recoveryPlan) judge(responders []cluster.Responder) {
+	self, voters := r.identity.nodeID, r.report.Voters
+	var available []string
+	if slices.Contains(voters, self) {
+		available = append(available, fmt.Sprintf("node %d is this one", self))
+	}
+	for _, other := range responders {
+		if other.ID == self {
+			if other.Identified {
+				r.refusal = fmt.Errorf("%w: a node of this cluster runs at %s, the address of node %d", ErrQuorumIntact, other.PeerAddress, self)
+			}
+			continue
+		}
+		r.report.Responding = append(r.report.Responding, other.ID)
+		switch {
+		case other.Voter && other.Identified:
+			available = append(available, fmt.Sprintf("node %d responds at %s", other.ID, other.PeerAddress))
+		case other.Voter:
+			available = append(available, fmt.Sprintf("node %d may be running, because %s accepts connections (it uses TLS, is paused or is a proxy)", other.ID, other.PeerAddress))
+		}
+	}
+	if 2*len(available) > len(voters) {
+		r.refusal = fmt.Errorf("%w: a majority of the voters %v is available: %s", ErrQuorumIntact, voters, strings.Join(available, "; "))
+	}
+}
+
+// steps are the writes of a recovery, in order. Only the last one changes the metadata. The format version is
+// raised before it, so that an older release never opens recovered metadata.
+func (r *recoveryPlan) steps() []func() error {
+	raised := r.identity
+	raised.level = max(raised.level, r.image.Level())
+	return []func() error{
+		r.survivor.KeepOld,
+		func() error { return r.survivor.Stage(r.recovery, r.image) },
+		func() error { return raised.write(r.dir) },
+		r.survivor.Commit,
+	}
+}
