@@ -70,7 +70,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 		return err
 	}
 	b.groups.start()
-	b.startTransactions()
+	b.startTransactions(image)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.apply(ctx, delta, image)

@@ -28,9 +28,10 @@ type transactions struct {
 	running sync.WaitGroup
 }
 
-func (b *Broker) startTransactions() {
+func (b *Broker) startTransactions(image *meta.Image) {
 	d := b.options.Defaults
 	config := txn.Config{TimeoutMaxMillis: configInteger(d, "transaction.max.timeout.ms"), ExpirationMillis: configInteger(d, "transactional.id.expiration.ms")}
+	config.ProducerIDFloor = image.ProducerIDFloor() // changes only while the broker is stopped
 	b.txns.runtime = coord.New(coord.Options{
 		Log:          coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
 		NewMachine:   func(int32) coord.Machine { return txn.New(config) },

@@ -23,6 +23,7 @@ var sections = []section{
 	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
 	{8, hasAccess, encodeAccess, decodeAccess},
 	{10, hasLevel, encodeLevel, decodeLevel},
+	{14, hasRecovery, encodeRecovery, decodeRecovery},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.

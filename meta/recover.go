@@ -104,7 +104,9 @@ func (h *SurvivorHistory) Append(index uint64, command Command) {
 // State classifies the survivor's replica of a partition of Image. A node that shut down in sync holds as much as
 // one that was killed in sync, although only the first has left the ISR.
 func (h *SurvivorHistory) State(topic *Topic, p *Partition) SurvivorState {
-	inSync := func(p *Partition) bool { return slices.Contains(p.ISR, h.survivor) || slices.Contains(p.ELR, h.survivor) }
+	inSync := func(p *Partition) bool {
+		return slices.Contains(p.ISR, h.survivor) || slices.Contains(p.ELR, h.survivor)
+	}
 	switch log, hosted := p.Log(h.survivor); {
 	case !hosted:
 		return SurvivorNoReplica
@@ -130,6 +132,7 @@ func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 	next := *h.Image
 	next.Index = r.Advance(next.Index, entriesPerSecond)
 	next.nextProducerID = int64(r.Advance(uint64(next.nextProducerID), producerIDsPerSecond))
+	next.recoveredIDs = next.nextProducerID
 	next.incarnations = uint32(r.Advance(uint64(next.incarnations), 1))
 	next.level, next.generation = max(next.level, LevelRecovery), r.Generation
 	next.members = slices.Clone(next.members)
@@ -173,3 +176,11 @@ func (h *SurvivorHistory) check(r Recovery) error {
 	}
 	return nil
 }
+
+// ProducerIDFloor returns the first producer id of the last recovery, or 0. The epochs that lower ids have reached
+// are unknown, because the transaction log may have lost records.
+func (i *Image) ProducerIDFloor() int64 { return i.recoveredIDs }
+
+func hasRecovery(image *Image) bool           { return image.recoveredIDs > 0 }
+func encodeRecovery(e *encoder, image *Image) { e.signed(image.recoveredIDs) }
+func decodeRecovery(d *decoder, image *Image) { image.recoveredIDs = d.signed() }

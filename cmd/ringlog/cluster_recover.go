@@ -100,7 +100,7 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		fmt.Fprintln(out, "\nNothing was changed.")
 	default:
 		fmt.Fprintf(out, "\nRecovered: node %d is the only voter. The previous metadata is in %s.\n", r.NodeID, r.OldMetadata)
-		fmt.Fprintln(out, "Start all nodes as usual, the others with empty data directories.")
+		fmt.Fprintln(out, "Start all nodes as usual, the others with empty data directories and with this node in their --peers.")
 	}
 	var topics []string
 	for _, p := range r.Partitions {

@@ -24,6 +24,8 @@ const (
 type Config struct {
 	TimeoutMaxMillis int64 // transaction.max.timeout.ms
 	ExpirationMillis int64 // transactional.id.expiration.ms
+	// ProducerIDFloor is the lowest producer id that may get a new epoch. Lower ones are replaced instead.
+	ProducerIDFloor int64
 }
 
 // Status describes a transactional id.

@@ -54,7 +54,8 @@ func (r *Init) step(m *Machine, c call) {
 }
 
 func (r *Init) start(m *Machine, c call, e *entry) {
-	if !e.repeats(r.Producer) && !e.bump(r.Fresh) {
+	floor := m.config.ProducerIDFloor
+	if (!e.repeats(r.Producer) || e.Producer.ID < floor) && !e.bump(r.Fresh, floor) {
 		c.reject(ErrNeedProducerID)
 		return
 	}
@@ -68,10 +69,11 @@ func (e *entry) repeats(p Producer) bool {
 	return e != nil && p != NoProducer && p == e.previous && e.Producer.Epoch != epochFinal
 }
 
-// bump moves to the next epoch, or to a fresh producer id when the epochs are exhausted. It fails if it lacks one.
-func (e *entry) bump(fresh *int64) bool {
+// bump moves to the next epoch, or to a fresh producer id when the epochs are exhausted or the id is below floor.
+// It fails if it lacks one.
+func (e *entry) bump(fresh *int64, floor int64) bool {
 	switch {
-	case e.Producer != NoProducer && e.Producer.Epoch < epochFinal-1:
+	case e.Producer != NoProducer && e.Producer.ID >= floor && e.Producer.Epoch < epochFinal-1:
 		e.Producer.Epoch++
 	case fresh != nil:
 		e.Producer = Producer{ID: *fresh}
@@ -176,7 +178,7 @@ func (r *End) step(m *Machine, c call) {
 		c.reject(ErrInvalidState)
 	case e.State.prepared():
 		e.wait(c)
-	case r.Bump && !e.bump(r.Fresh):
+	case r.Bump && !e.bump(r.Fresh, m.config.ProducerIDFloor):
 		c.reject(ErrNeedProducerID)
 	default:
 		if e.forced = false; r.Bump {
