@@ -84,7 +84,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	session := c.millis("broker.session.timeout.ms")
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
-		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
+		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
@@ -94,6 +94,9 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	}
 	if !s.empty {
 		options.Self.ClusterID = s.identity.clusterID
+		if stored, err := raftctl.Inspect(raftctl.Path(c.DataDir)); err == nil { // openController reports errors
+			options.Stored = stored.Image
+		}
 	}
 	s.cluster = cluster.New(options)
 	return nil

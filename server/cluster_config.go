@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
 
@@ -36,8 +37,12 @@ var clusterSettings = []Setting{
 		Documentation: "Peer addresses of the cluster's founding nodes, the same on every node: a comma-separated list of host:port or ID@host:port.",
 		set:           func(c *Config, value string) error { c.Cluster.Peers = value; return nil }},
 	{Name: "controller.quorum.bootstrap.servers", Default: "none",
-		Documentation: "Used as peers if that is not set.",
-		set:           func(c *Config, value string) error { setDefault(&c.Cluster.Peers, value); return nil }},
+		Documentation: "Used as peers if that is not set. A new node that it names alone, other than as localhost, founds a cluster that others can join.",
+		set: func(c *Config, value string) error {
+			setDefault(&c.Cluster.Peers, value)
+			c.bootstrapServers = value
+			return nil
+		}},
 	{Name: "peer-addr", Default: "the controller listener, this node's entry in peers, or 127.0.0.1:9093",
 		Documentation: "Listen address for the other nodes of a cluster.",
 		set:           func(c *Config, value string) error { c.Cluster.PeerAddr = value; return nil }},
@@ -52,8 +57,9 @@ var clusterSettings = []Setting{
 // peering is the resolved ClusterConfig of a node in a cluster.
 type peering struct {
 	endpoint
-	seeds  []string
-	voters int32 // see meta.JoinCluster
+	seeds    []string
+	voters   int32 // see meta.JoinCluster
+	founding cluster.Founding
 }
 
 // peerEntry is one element of ClusterConfig.Peers.
@@ -102,7 +108,7 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 		return fmt.Errorf("cluster-id: %q must consist of letters, digits, '.', '_' and '-'", id)
 	}
 	entries, err := parsePeers(r.Cluster.Peers)
-	if err != nil || r.Cluster.PeerAddr == "" && r.namesOnlySelf(entries) {
+	if err != nil || r.Cluster.PeerAddr == "" && r.namesOnlySelf(entries) && !r.bootstrapping {
 		return cmp.Or(inSetting("peers", err), r.resolveLearner(nil))
 	}
 	r.peering = &peering{voters: clusterReplicas}
@@ -122,7 +128,14 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 	if r.defaults, err = meta.NewDefaults(configs); err != nil {
 		return err
 	}
-	return cmp.Or(r.resolvePeerAddresses(own), r.resolveLearner(entries))
+	if r.bootstrapping && r.isBootstrapServer(entries[0].address) {
+		own, r.peering.founding.Alone = entries[0].address, true
+	}
+	err = cmp.Or(r.resolvePeerAddresses(own), r.resolveLearner(entries))
+	r.peering.founding.Named = own != address{} || slices.ContainsFunc(entries, func(e peerEntry) bool {
+		return e.address == r.peering.listen || e.address == r.peering.advertise(r.peering.listen)
+	})
+	return err
 }
 
 func (r *resolved) resolveLearner(peers []peerEntry) error {

@@ -114,6 +114,9 @@ type Config struct {
 
 	// nowMillis is wall-clock time in Unix milliseconds for records and their retention; nil is the system's. A test may set it.
 	nowMillis func() int64
+
+	bootstrapServers string // controller.quorum.bootstrap.servers
+	bootstrapping    bool   // set by resolveBootstrap
 }
 
 // Values of Config fields with a meaning.

@@ -118,7 +118,7 @@ func (r *resolved) resolvePeerSecurity() (err error) {
 		r.peerTLS, err = r.security.PeerTLS(r.Logger, names...)
 	case protocol != "":
 		err = fmt.Errorf("brokers authenticate each other by certificate, not by %s: add PEER:SSL to %s", protocol, protocolMapSetting)
-	case r.isSecure() && !r.peering.listen.loopback():
+	case r.isSecure() && (r.bootstrapping || !r.peering.listen.loopback()):
 		err = fmt.Errorf("it would give full access without authentication: add PEER:SSL to %s, or PEER:PLAINTEXT on a trusted network", protocolMapSetting)
 	}
 	return err

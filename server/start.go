@@ -38,6 +38,9 @@ const quorumTimeout = 30 * time.Second
 func Start(ctx context.Context, config Config) (*Server, error) {
 	config.EnsureDefaults()
 	resolved, err := config.resolve()
+	if err == nil {
+		resolved, err = resolved.resolveBootstrap()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("server: configuration: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
@@ -33,94 +32,19 @@ func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory)
 }
 
-// seed is a node that answered at one of Options.Seeds.
-type seed struct {
-	peer.Identity
-	dialed string
-}
-
-func (n *Node) probe(ctx context.Context, address string) (peer.Identity, error) {
-	conn, found, err := n.transport.Connect(ctx, address, channelProbe)
-	if err == nil {
-		_ = conn.Close()
-	}
-	return found, err
-}
-
-// probeSeeds returns the seeds that answer, and why the others do not.
-func (n *Node) probeSeeds(ctx context.Context) ([]seed, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	seeds, errs := make([]seed, len(n.options.Seeds)), make([]error, len(n.options.Seeds))
-	var probes sync.WaitGroup
-	for i, address := range n.options.Seeds {
-		probes.Go(func() {
-			if found, err := n.probe(ctx, address); err != nil {
-				errs[i] = fmt.Errorf("peer %s is unreachable: %w", address, err)
-			} else {
-				seeds[i] = seed{found, address}
-			}
-		})
-	}
-	probes.Wait()
-	return slices.DeleteFunc(seeds, func(s seed) bool { return s.dialed == "" }), errors.Join(errs...)
-}
-
-// learnFromSeeds finds members whose addresses have changed.
-func (n *Node) learnFromSeeds(ctx context.Context) error {
-	seeds, err := n.probeSeeds(ctx)
-	for _, s := range seeds {
-		if s.ClusterID == n.identity().ClusterID && !n.image().Retired(s.NodeID, s.Incarnation) {
-			n.learn(s.Identity)
-		}
-	}
-	return err
-}
-
-// Verify checks an existing data directory against the seeds before anything in it changes.
-func (n *Node) Verify(ctx context.Context) error {
-	self := n.identity()
-	seeds, _ := n.probeSeeds(ctx)
-	var foreign error
-	var confirmed bool
-	for _, s := range seeds {
-		switch {
-		case s.Identity == self || s.ClusterID == "":
-		case s.ClusterID != self.ClusterID:
-			foreign = wrongCluster(s, self.ClusterID)
-		case s.NodeID == self.NodeID:
-			return duplicate(s.Identity)
-		default:
-			confirmed = true
-		}
-	}
-	if confirmed {
-		return nil
-	}
-	return foreign
-}
-
-func wrongCluster(s seed, want string) error {
-	return fmt.Errorf("%w: this node has cluster id %s, but peer %s has %s", raftctl.ErrWrongCluster, want, s.dialed, s.ClusterID)
-}
-
-func duplicate(other peer.Identity) error {
-	return fmt.Errorf("%w: node %d is already running at %s; give each node its own node.id", meta.ErrDuplicateNode, other.NodeID, other.Address)
-}
-
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
-// this node is to found the cluster: every seed has answered, none has data, and this one has the lowest id. A
-// node that lost its disk thus cannot found a second cluster. clusterID, if set, is the only one to be joined.
+// this node is to found the cluster: see mayFound. clusterID, if set, is the only one to be joined.
 func (n *Node) Discover(ctx context.Context, clusterID string) (*raftctl.Snapshot, error) {
+	var founding candidacy
 	for cause := error(nil); ; {
-		snapshot, err := n.discover(ctx, clusterID)
+		snapshot, err := n.discover(ctx, clusterID, &founding)
 		if final(err) {
 			return snapshot, err
 		}
 		if cause == nil || ctx.Err() == nil {
 			cause = err
 		}
-		if n.now() > attemptTimeout {
+		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
 			n.warn.Warn("waiting to join the cluster", "error", cause)
 		}
 		if !sleep(ctx, retryInterval) {
@@ -129,24 +53,12 @@ func (n *Node) Discover(ctx context.Context, clusterID string) (*raftctl.Snapsho
 	}
 }
 
-func (n *Node) discover(ctx context.Context, clusterID string) (*raftctl.Snapshot, error) {
-	self := n.identity()
-	seeds, err := n.probeSeeds(ctx)
-	founder, listed := self.NodeID, len(n.options.Seeds) == 0
-	var members []seed
-	n.foundingLevel = meta.LevelMax
-	for _, s := range seeds {
-		switch {
-		case s.Identity == self:
-			listed = true
-		case s.ClusterID != "" && clusterID != "" && s.ClusterID != clusterID:
-			return nil, wrongCluster(s, clusterID)
-		case s.NodeID == self.NodeID:
-			return nil, duplicate(s.Identity)
-		case s.ClusterID != "":
-			members, clusterID = append(members, s), s.ClusterID
-		}
-		founder, n.foundingLevel = min(founder, s.NodeID), min(n.foundingLevel, supportedLevel(s.Identity))
+func (n *Node) discover(ctx context.Context, clusterID string, founding *candidacy) (*raftctl.Snapshot, error) {
+	self, callers := n.identity(), n.callingMembers(clusterID)
+	seen, err := n.survey(ctx, callers...)
+	members, conflict := chooseMembers(self, clusterID, seen)
+	if conflict != nil {
+		return nil, conflict
 	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot
@@ -155,14 +67,37 @@ func (n *Node) discover(ctx context.Context, clusterID string) (*raftctl.Snapsho
 		}
 	}
 	switch {
-	case err != nil:
+	case len(members) > 0:
 		return nil, err
-	case !listed:
-		return nil, errors.New("no peer belongs to a cluster yet, and this node cannot found one because it is not in its own list of peers")
-	case founder != self.NodeID:
-		return nil, fmt.Errorf("node %d has not founded the cluster yet", founder)
+	case len(callers) > 0:
+		return nil, fmt.Errorf("members of an existing cluster connected from %v, but are unreachable there", callers)
+	case err != nil && !n.options.Founding.Alone:
+		return nil, err
 	}
-	return nil, nil
+	return nil, n.mayFound(ctx, seen, founding)
+}
+
+// chooseMembers returns the nodes to join through. A generation that has a quorum takes precedence over the others.
+func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (members []sighting, err error) {
+	serving := slices.IndexFunc(seen, func(s sighting) bool { return s.HasQuorum && !sameProcess(s.Identity, self) })
+	for _, s := range seen {
+		switch {
+		case sameProcess(s.Identity, self):
+		case s.ClusterID != "" && clusterID != "" && s.ClusterID != clusterID:
+			return nil, wrongCluster(s, clusterID)
+		case serving >= 0 && s.ClusterID == seen[serving].ClusterID && s.Generation != seen[serving].Generation:
+			if s.HasQuorum {
+				return nil, fmt.Errorf("peers %s and %s serve different generations of the cluster; stop the outdated nodes", seen[serving].dialed, s.dialed)
+			}
+		case s.DirectoryID == self.DirectoryID:
+			return nil, copied(s.Identity)
+		case s.NodeID == self.NodeID:
+			return nil, duplicate(s.Identity)
+		case s.ClusterID != "":
+			members, clusterID = append(members, s), s.ClusterID
+		}
+	}
+	return members, nil
 }
 
 func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, error) {
@@ -199,11 +134,12 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 		return err
 	}
 	var response joinResponse
-	if old, known := n.image().Member(from.NodeID); known && old.DirectoryID != from.DirectoryID {
-		if found, _ := n.probe(ctx, old.PeerAddress); found.DirectoryID == old.DirectoryID {
-			response.Duplicate, response.Rejection = true, peer.Rejection(fmt.Sprintf("node %d is already running at %s", old.ID, old.PeerAddress))
-			return peer.WriteJSON(conn, response)
+	if old, found := n.rival(ctx, from, attemptTimeout); found {
+		response.Duplicate, response.Rejection = true, peer.Rejection(fmt.Sprintf("node %d is already running at %s", old.NodeID, old.Address))
+		if old.DirectoryID == from.DirectoryID {
+			response.Rejection += "; " + rehearsalHint
 		}
+		return peer.WriteJSON(conn, response)
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
 		response.Rejection, response.LastCopy = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy)
@@ -214,7 +150,7 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 // admit adds a node to the cluster once it has been reached at the address that it advertises.
 func (n *Node) admit(ctx context.Context, node peer.Identity, request joinRequest) (raftctl.Snapshot, error) {
 	found, err := n.probe(ctx, node.Address)
-	if err == nil && found.DirectoryID != node.DirectoryID {
+	if err == nil && !sameProcess(found, node) {
 		err = errOtherServer
 	}
 	if err != nil {

@@ -23,10 +23,12 @@ const (
 func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	self := n.identity()
 	member, _ := quorum.Image().Member(self.NodeID)
-	self.ClusterID, self.Incarnation = quorum.Image().ClusterID, member.Incarnation
+	self.ClusterID, self.Generation, self.Incarnation = quorum.Image().ClusterID, quorum.Image().Generation(), member.Incarnation
 	n.self.Store(&self)
 	n.quorum.Store(quorum)
+	n.learnFromSeeds(view{self, n.options.Stored, n.verified})
 	n.running.Go(n.follow)
+	n.running.Go(n.remindFounder)
 	n.running.Go(n.sendHeartbeats)
 	n.running.Go(n.control)
 	if err := n.catchUp(ctx); err != nil {
@@ -59,7 +61,7 @@ func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, e
 		}
 		if n.now() > next {
 			voters, _ := n.image().Voters()
-			n.warn.Warn("waiting for a majority of the metadata quorum", "voters", fmt.Sprint(voters), "error", errors.Join(err, n.learnFromSeeds(ctx)))
+			n.warn.Warn("waiting for a majority of the metadata quorum", "voters", fmt.Sprint(voters), "error", errors.Join(err, n.resurvey(ctx)))
 			next = n.now() + attemptTimeout
 		}
 		if !sleep(ctx, retryInterval/4) || n.ctx.Err() != nil {
@@ -85,14 +87,14 @@ func (n *Node) Register(ctx context.Context, command meta.StartBroker) error {
 	return nil
 }
 
-// AwaitFormation waits, within limits, until all seeds have registered and the nominated voters vote, so that a
+// AwaitFormation waits, within limits, until all founding nodes have registered and the nominated voters vote, so that a
 // new cluster tolerates a failure as soon as its nodes report ready.
 func (n *Node) AwaitFormation(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, formationTimeout)
 	defer cancel()
 	for ok := true; ok && n.image().TopicCount() == 0; ok = sleep(ctx, retryInterval/4) {
 		image := n.image()
-		if voters, nominated := image.Voters(); len(image.Brokers()) >= len(n.options.Seeds) && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
+		if voters, nominated := image.Voters(); len(image.Brokers()) >= n.expectedNodes() && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,10 @@ type Options struct {
 	TLS      *tls.Config
 	// Seeds are the peer addresses through which a new node finds the cluster.
 	Seeds []string
+	// Stored is the metadata in the data directory at startup, or nil.
+	Stored *meta.Image
+	// Founding says how Seeds name this node.
+	Founding Founding
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
 	// Voters is meta.JoinCluster.Voters.
@@ -76,6 +81,10 @@ type Node struct {
 	mu        sync.Mutex
 	links     map[int32]*link
 	addresses map[int32]peer.Identity // from handshakes, which may be newer than the image
+	callers   map[int32]peer.Identity // nodes that connected before Attach
+
+	verified []sighting  // set by Verify
+	vouched  atomic.Bool // see view.vouched
 
 	foundingLevel meta.FeatureLevel // set by Discover
 
@@ -89,13 +98,18 @@ type Node struct {
 
 // New starts to answer on the peer listener, which it takes over.
 func New(options Options) *Node {
-	options.Self.Level = int16(meta.LevelMax)
+	if options.Stored == nil {
+		options.Stored = meta.NewImage()
+	}
+	member, _ := options.Stored.Member(options.Self.NodeID)
+	options.Self.Incarnation, options.Self.Generation = member.Incarnation, options.Stored.Generation()
+	options.Self.Level, options.Self.Run = int16(meta.LevelMax), rand.Uint64()|1
 	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
-		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity)}
+		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity), callers: make(map[int32]peer.Identity)}
 	n.leading.wake = make(signal, 1)
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
-	n.transport = peer.New(peer.Options{Self: n.identity, Route: n.route, TLS: options.TLS, Logger: n.warn})
+	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, TLS: options.TLS, Logger: n.warn})
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	return n
@@ -115,6 +129,14 @@ func (n *Node) id() int32               { return n.options.Self.NodeID }
 func (n *Node) identity() peer.Identity { return *n.self.Load() }
 func (n *Node) image() *meta.Image      { return n.quorum.Load().Image() }
 func (n *Node) now() time.Duration      { return time.Since(n.began) }
+
+// greeting is the identity to send in a handshake.
+func (n *Node) greeting() peer.Identity {
+	quorum := n.quorum.Load() // first: Attach completes the identity before it sets this
+	self := n.identity()
+	self.HasQuorum = quorum != nil && quorum.Status().LeaderID >= 0
+	return self
+}
 
 func (n *Node) fail(err error) {
 	if n.ctx.Err() == nil {
@@ -137,7 +159,7 @@ func (n *Node) follow() {
 		}
 		n.leading.wake.notify()
 		if b, ok := image.Broker(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
-			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory"))
+			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {
 			n.fail(ErrRetired)
 		}

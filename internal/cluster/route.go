@@ -8,6 +8,7 @@ import (
 	"net"
 
 	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
 	"ringlog/raftctl"
 )
 
@@ -27,11 +28,14 @@ const (
 const ErrRetired peer.Rejection = "this node was decommissioned or replaced; to join again, start it with an empty data directory"
 
 var (
-	errStarting    = errors.New("the node is still starting")
-	errOtherServer = errors.New("another node is at that address")
+	errStarting        = errors.New("the node is still starting")
+	errOtherServer     = errors.New("another node is at that address")
+	errOtherGeneration = errors.New("the nodes belong to different generations of the cluster; start the outdated one with an empty data directory, " +
+		"or run ringlog cluster recover --join on it")
 )
 
 func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
+	n.noteCaller(from)
 	switch self := n.identity(); {
 	case channel == channelProbe:
 		return nil, nil
@@ -44,12 +48,21 @@ func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
 	case from.ClusterID != self.ClusterID:
 		n.warn.Warn("rejected a peer with the wrong cluster id", "address", from.Address, "cluster", from.ClusterID)
 		return nil, fmt.Errorf("wrong cluster id: node %d belongs to cluster %s", self.NodeID, self.ClusterID)
+	case from.Generation != self.Generation:
+		n.warn.Warn("rejected a peer from another generation of the cluster", "node", from.NodeID, "address", from.Address)
+		return nil, errOtherGeneration
 	case n.image().Retired(from.NodeID, from.Incarnation):
 		return nil, ErrRetired
-	case channel == channelRaft:
+	}
+	if original, found := n.rival(n.ctx, from, rivalTimeout); found && original.DirectoryID == from.DirectoryID {
+		n.warn.Warn("rejected a copy of a running node", "node", from.NodeID, "address", from.Address, "original", original.Address)
+		return nil, errCopy
+	}
+	switch channel {
+	case channelRaft:
 		n.learn(from)
 		return n.serveRaft, nil
-	case channel == channelCall:
+	case channelCall:
 		return peer.CallHandler(n.serveCall).Serve, nil
 	}
 	services := n.services.Load()
@@ -69,8 +82,12 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 	if !known {
 		return nil, fmt.Errorf("node %d is not a member of the cluster", node)
 	}
+	image := n.image()
+	if m, _ := image.Member(node); want.ClusterID == "" && !n.mayDial(image, m) { // only a handshake sets ClusterID
+		return nil, fmt.Errorf("dial node %d at %s: %w", node, want.Address, errUnconfirmedAddress)
+	}
 	conn, found, err := n.transport.Connect(ctx, want.Address, channel)
-	if found != (peer.Identity{}) && found.DirectoryID != want.DirectoryID {
+	if found != (peer.Identity{}) && found.DirectoryID != want.DirectoryID || found.ClusterID != "" && !sameHistory(found, n.identity()) {
 		if err == nil {
 			_ = conn.Close()
 		}
@@ -82,6 +99,9 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 	}
 	if errors.Is(err, ErrRetired) {
 		n.fail(ErrRetired)
+	}
+	if errors.Is(err, errCopy) && n.epoch.Load() == 0 { // a registered broker stops only if metadata says so
+		n.fail(fmt.Errorf("%w: %w", meta.ErrDuplicateNode, err))
 	}
 	return conn, err
 }

@@ -32,6 +32,12 @@ type Identity struct {
 	Address     string // advertised
 	// Level is the highest feature level that the node supports. Releases without feature levels omit it.
 	Level int16 `json:",omitempty"`
+	// Generation is meta.Image.Generation.
+	Generation [16]byte `json:",omitzero"`
+	// Run is drawn by each process, so it differs between copies of a data directory. Older releases omit it.
+	Run uint64 `json:",omitempty"`
+	// HasQuorum is set while the node knows a leader of the metadata quorum. Older releases omit it.
+	HasQuorum bool `json:",omitempty"`
 }
 
 // hello is the first frame in each direction.

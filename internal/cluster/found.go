@@ -1,0 +1,198 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+)
+
+const (
+	// listenPeriod is how long a node waits before it founds a cluster that its seeds do not fully describe. It exceeds
+	// the longest pause between a member's attempts to connect.
+	listenPeriod = 3 * time.Second
+	// remindInterval is the pause between the probes of remindFounder.
+	remindInterval = time.Second
+)
+
+const foundingHint = "to found a cluster, peers (controller.quorum.voters or controller.quorum.bootstrap.servers) must list each founding node " +
+	"by an address of its own, such as 1@host1:9093,2@host2:9093,3@host3:9093, not by a load balancer or a shared name"
+
+var errListening = errors.New("waiting for members of an existing cluster before founding one")
+
+// Founding describes the place of a node in its own list of seeds.
+type Founding struct {
+	// Named is set if a seed has this node's id, advertised address or listen address.
+	Named bool
+	// Alone is set if the only seed is known to be this node, even if the node cannot reach itself there.
+	Alone bool
+}
+
+// candidacy is the state of a node's attempts to found a cluster.
+type candidacy struct {
+	reached map[string]int32 // the node id last seen at each seed
+	shared  string           // the last seed that led to another node than before
+	changed time.Duration    // when it did
+	since   time.Duration    // when this node first qualified, or 0
+}
+
+// observe returns an error unless each seed has led to one node for listenPeriod, and no two seeds to the same.
+func (c *candidacy) observe(now time.Duration, seen []sighting) error {
+	if c.reached == nil {
+		c.reached = make(map[string]int32)
+	}
+	for _, s := range seen {
+		if before, ok := c.reached[s.dialed]; ok && before != s.NodeID {
+			c.shared, c.changed = s.dialed, now
+		}
+		c.reached[s.dialed] = s.NodeID
+	}
+	if c.shared != "" && now < c.changed+listenPeriod {
+		return fmt.Errorf("peer %s leads to several nodes; %s", c.shared, foundingHint)
+	}
+	for i, s := range seen {
+		if first := slices.IndexFunc(seen, func(o sighting) bool { return o.NodeID == s.NodeID }); first < i {
+			return fmt.Errorf("peers %s and %s both lead to node %d; %s", seen[first].dialed, s.dialed, s.NodeID, foundingHint)
+		}
+	}
+	return nil
+}
+
+// mayFound returns nil if this node is to found the cluster, given that the seeds respond and none has data: they are
+// distinct nodes, and this is the one with the lowest id. A node that lost its disk thus cannot found a second cluster.
+func (n *Node) mayFound(ctx context.Context, seen []sighting, c *candidacy) error {
+	if err := c.observe(n.now(), seen); err != nil {
+		return err
+	}
+	self, seeds := n.identity(), n.options.Seeds
+	own := slices.IndexFunc(seen, func(s sighting) bool { return sameProcess(s.Identity, self) })
+	if own < 0 && len(seen) > 0 {
+		return fmt.Errorf("no peer belongs to a cluster yet, and this node is not in its own list of peers; %s", foundingHint)
+	}
+	indirect := false // some seed may be a load balancer
+	n.foundingLevel = meta.LevelMax
+	for _, s := range seen {
+		if s.NodeID < self.NodeID {
+			return fmt.Errorf("node %d has not founded the cluster yet", s.NodeID)
+		}
+		n.foundingLevel, indirect = min(n.foundingLevel, supportedLevel(s.Identity)), indirect || s.dialed != s.Address
+	}
+	var err error
+	switch named := n.options.Founding.Named; {
+	case len(seeds) == 1:
+		err = n.resolve(ctx, seeds[0]).checkOwn(named)
+	case len(seeds) > 1 && !named:
+		err = n.resolve(ctx, seen[own].dialed).checkOwn(true) // the other seeds were seen to be other nodes
+	}
+	if err != nil {
+		return err
+	}
+	if c.since == 0 {
+		c.since = n.now()
+	}
+	if (len(seeds) < 2 || indirect) && n.now() < c.since+listenPeriod {
+		return errListening
+	}
+	return nil
+}
+
+// resolution is where a seed leads according to DNS.
+type resolution struct {
+	seed      string
+	addresses []netip.Addr
+	local     []netip.Addr // of this machine
+	samePort  bool         // as the peer listener
+}
+
+func (n *Node) resolve(ctx context.Context, seed string) resolution {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	host, port, _ := net.SplitHostPort(seed)
+	_, listening, _ := net.SplitHostPort(n.options.Listener.Addr().String())
+	r := resolution{seed: seed, samePort: port == listening}
+	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	for _, address := range addresses {
+		r.addresses = append(r.addresses, address.Unmap().WithZone(""))
+	}
+	interfaces, _ := net.InterfaceAddrs()
+	for _, address := range interfaces {
+		if prefix, err := netip.ParsePrefix(address.String()); err == nil {
+			r.local = append(r.local, prefix.Addr())
+		}
+	}
+	return r
+}
+
+// checkOwn returns an error if other nodes may also take the seed for their own address. A seed that is known to mean
+// this node may pass through a proxy or NAT.
+func (r resolution) checkOwn(known bool) error {
+	direct := r.samePort && len(r.addresses) > 0
+	for _, address := range r.addresses {
+		if address.IsLoopback() || slices.Contains(r.local, address) {
+			continue
+		}
+		direct = false
+		if slices.ContainsFunc(r.addresses, func(other netip.Addr) bool { return other != address && other.Is4() == address.Is4() }) {
+			return fmt.Errorf("peer %s resolves to several hosts, %v; %s", r.seed, r.addresses, foundingHint)
+		}
+	}
+	if !known && !direct {
+		return fmt.Errorf("peer %s leads to this node but is not its address; %s", r.seed, foundingHint)
+	}
+	return nil
+}
+
+// noteCaller remembers who connects to a node that may be a sole founder.
+func (n *Node) noteCaller(from peer.Identity) {
+	if len(n.options.Seeds) > 1 || n.quorum.Load() != nil || from.NodeID == n.id() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.callers) < meta.MembersMax && (from.ClusterID != "" || n.callers[from.NodeID].ClusterID == "") {
+		n.callers[from.NodeID] = from
+	}
+}
+
+// callingMembers returns the addresses of the callers that belong to a cluster, which must be clusterID if that is set.
+func (n *Node) callingMembers(clusterID string) (addresses []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, caller := range n.callers {
+		if caller.ClusterID != "" && (clusterID == "" || caller.ClusterID == clusterID) {
+			addresses = append(addresses, caller.Address)
+		}
+	}
+	slices.Sort(addresses)
+	return addresses
+}
+
+// expectedNodes returns the size of a new cluster: its seeds, or a sole founder and the empty nodes that waited for it.
+func (n *Node) expectedNodes() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	count := 1
+	for _, caller := range n.callers {
+		if caller.ClusterID == "" {
+			count++
+		}
+	}
+	return max(count, len(n.options.Seeds))
+}
+
+// remindFounder probes the only seed while a member is down. If that is the founder with an empty disk, the links may
+// not reach it, because its address may have changed too.
+func (n *Node) remindFounder() {
+	for len(n.options.Seeds) == 1 && sleep(n.ctx, remindInterval) {
+		image := n.image()
+		if image.ControllerID < 0 || slices.ContainsFunc(image.Members(), func(m meta.Member) bool { return !image.Alive(m.ID) }) {
+			_, _ = n.survey(n.ctx)
+		}
+	}
+}

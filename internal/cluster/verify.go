@@ -1,0 +1,267 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// A copy of a data directory has the ids of the original. The checks in this file keep the two apart by finding out
+// which processes run.
+
+// rivalTimeout bounds the probe that a handshake waits for.
+const rivalTimeout = time.Second
+
+const rehearsalHint = "to rehearse a restore, first run ringlog cluster recover --copy on the copy"
+
+// errCopy rejects the second process of a member. Its text is part of the handshake.
+const errCopy peer.Rejection = "another process is running with this node's data directory or a copy of it; stop one of them, or, " + rehearsalHint
+
+var errUnconfirmedAddress = errors.New("its recorded address is not in peers; waiting for it to connect")
+
+// sighting is a node that responded to a probe.
+type sighting struct {
+	peer.Identity
+	dialed string
+	listed bool // dialed is one of Options.Seeds
+}
+
+// sameProcess also compares addresses, because older releases send no run id.
+func sameProcess(a, b peer.Identity) bool {
+	return a.Run == b.Run && a.DirectoryID == b.DirectoryID && a.Address == b.Address
+}
+
+func sameHistory(a, b peer.Identity) bool {
+	return a.ClusterID == b.ClusterID && a.Generation == b.Generation
+}
+
+func (n *Node) probe(ctx context.Context, address string) (peer.Identity, error) {
+	conn, found, err := n.transport.Connect(ctx, address, channelProbe)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return found, err
+}
+
+// survey probes the seeds and the other addresses. It returns the nodes that respond, and why seeds do not.
+func (n *Node) survey(ctx context.Context, others ...string) ([]sighting, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	addresses := slices.Clone(n.options.Seeds)
+	for _, address := range others {
+		if address != "" && !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
+		}
+	}
+	seen, errs := make([]sighting, len(addresses)), make([]error, len(addresses))
+	var probes sync.WaitGroup
+	for i, address := range addresses {
+		probes.Go(func() {
+			listed := i < len(n.options.Seeds)
+			if found, err := n.probe(ctx, address); err == nil {
+				seen[i] = sighting{found, address, listed}
+			} else if listed {
+				errs[i] = fmt.Errorf("peer %s is unreachable: %w", address, err)
+			}
+		})
+	}
+	probes.Wait()
+	return slices.DeleteFunc(seen, func(s sighting) bool { return s.dialed == "" }), errors.Join(errs...)
+}
+
+// recordedAddresses returns where the image has the voters and this node.
+func (n *Node) recordedAddresses(image *meta.Image) (addresses []string) {
+	for _, m := range image.Members() {
+		if m.Voter || m.ID == n.id() {
+			addresses = append(addresses, m.PeerAddress)
+		}
+	}
+	return addresses
+}
+
+// Verify checks an existing data directory against the running nodes before anything in it changes.
+func (n *Node) Verify(ctx context.Context) error {
+	self, stored := n.identity(), n.options.Stored
+	seen, _ := n.survey(ctx, n.recordedAddresses(stored)...)
+	var foreign error
+	for _, s := range seen {
+		if s.ClusterID == self.ClusterID && !sameProcess(s.Identity, self) {
+			foreign = nil
+			break
+		}
+		if s.listed && s.ClusterID != "" && s.ClusterID != self.ClusterID {
+			foreign = wrongCluster(s, self.ClusterID)
+		}
+	}
+	if foreign != nil {
+		return foreign
+	}
+	n.verified = seen
+	return view{self, stored, seen}.check()
+}
+
+// view is what a starting node knows: its own metadata, and the nodes that respond.
+type view struct {
+	self  peer.Identity
+	image *meta.Image
+	seen  []sighting
+}
+
+// members returns the other processes of this cluster and generation that have not been retired.
+func (v view) members() []sighting {
+	return slices.DeleteFunc(slices.Clone(v.seen), func(s sighting) bool {
+		return !sameHistory(s.Identity, v.self) || sameProcess(s.Identity, v.self) || v.image.Retired(s.NodeID, s.Incarnation)
+	})
+}
+
+// moved reports whether a member advertises another address than the image records.
+func moved(image *meta.Image, node peer.Identity) bool {
+	m, known := image.Member(node.NodeID)
+	return known && m.PeerAddress != node.Address
+}
+
+// vouched reports whether a seed is a member at its recorded address. The operator then means the cluster at the
+// recorded addresses.
+func (v view) vouched() bool {
+	return slices.ContainsFunc(v.members(), func(s sighting) bool {
+		m, _ := v.image.Member(s.NodeID)
+		return s.listed && m.PeerAddress == s.Address
+	})
+}
+
+// check returns why this node must not start.
+func (v view) check() error {
+	members := v.members()
+	for _, s := range members {
+		switch {
+		case s.NodeID != v.self.NodeID:
+		case s.DirectoryID == v.self.DirectoryID:
+			return copied(s.Identity)
+		default:
+			return duplicate(s.Identity)
+		}
+	}
+	if moved(v.image, v.self) {
+		if err := v.checkMove(members); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(members, func(s sighting) bool { return s.HasQuorum }) {
+		return nil
+	}
+	return v.checkGeneration()
+}
+
+// checkMove tells a node that has moved from a copy whose original is down at the moment.
+func (v view) checkMove(members []sighting) error {
+	var unlisted []string
+	for _, s := range members {
+		if slices.ContainsFunc(members, func(o sighting) bool { return o.DirectoryID == s.DirectoryID && !sameProcess(o.Identity, s.Identity) }) && !s.listed {
+			return copied(s.Identity)
+		}
+		if m, _ := v.image.Member(s.NodeID); m.Voter && !s.listed {
+			unlisted = append(unlisted, s.dialed)
+		}
+	}
+	voters, _ := v.image.Voters()
+	if 2*len(unlisted) <= len(voters) || v.vouched() || slices.ContainsFunc(members, func(s sighting) bool { return s.listed && s.HasQuorum }) {
+		return nil
+	}
+	return fmt.Errorf("%w: this node has a new address, and its cluster is running at %v, which peers does not list; to move the node, add one of them to peers; %s",
+		raftctl.ErrWrongCluster, unlisted, rehearsalHint)
+}
+
+// checkGeneration fails if one of this node's fellow voters now serves another generation. Generations have no order,
+// but one that was left behind has no quorum, or consists of nodes that no longer vote in its successor.
+func (v view) checkGeneration() error {
+	for _, s := range v.seen {
+		m, _ := v.image.Member(s.NodeID)
+		replaced := v.image.Retired(s.NodeID, s.Incarnation) && m.PeerAddress != s.Address
+		if s.ClusterID == v.self.ClusterID && s.Generation != v.self.Generation && s.HasQuorum && m.Voter && m.ID != v.self.NodeID && !replaced {
+			return fmt.Errorf("%w: node %d at %s serves another generation of cluster %s, which was recovered or founded again without this data directory; "+
+				"to join it, start with an empty data directory, or run ringlog cluster recover --join, which discards the metadata and keeps the logs; "+
+				"if the other nodes started without their disks, stop them all and mount the disks instead",
+				raftctl.ErrWrongCluster, s.NodeID, s.dialed, s.ClusterID)
+		}
+	}
+	return nil
+}
+
+func wrongCluster(s sighting, want string) error {
+	return fmt.Errorf("%w: this node has cluster id %s, but peer %s has %s", raftctl.ErrWrongCluster, want, s.dialed, s.ClusterID)
+}
+
+func duplicate(other peer.Identity) error {
+	return fmt.Errorf("%w: node %d is already running at %s; give each node its own node.id", meta.ErrDuplicateNode, other.NodeID, other.Address)
+}
+
+func copied(original peer.Identity) error {
+	return fmt.Errorf("%w: node %d is already running at %s, and this data directory is a copy from its cluster; to move a node, stop it first; %s",
+		meta.ErrDuplicateNode, original.NodeID, original.Address, rehearsalHint)
+}
+
+// resurvey repeats the checks of Verify while this node waits for a quorum, and finds members whose addresses have
+// changed. It stops the node if a check fails, and returns why seeds do not respond.
+func (n *Node) resurvey(ctx context.Context) error {
+	image := n.image()
+	seen, unreachable := n.survey(ctx, n.recordedAddresses(image)...)
+	v := view{n.identity(), image, seen}
+	if err := v.check(); err != nil {
+		n.fail(err)
+		return err
+	}
+	n.learnFromSeeds(v)
+	for _, s := range seen {
+		if s.ClusterID == v.self.ClusterID && s.Generation != v.self.Generation {
+			unreachable = errors.Join(unreachable, fmt.Errorf("peer %s belongs to another generation of the cluster", s.dialed))
+		}
+	}
+	return unreachable
+}
+
+func (n *Node) learnFromSeeds(v view) {
+	if v.vouched() {
+		n.vouched.Store(true)
+	}
+	members := v.members()
+	for _, s := range members {
+		original := func(o sighting) bool { return o.NodeID == s.NodeID && !moved(v.image, o.Identity) }
+		if s.listed && (original(s) || !slices.ContainsFunc(members, original)) {
+			n.learn(s.Identity)
+		}
+	}
+}
+
+// mayDial reports whether a member that this process has not heard from may be dialed at its recorded address. If this
+// node is a copy, the original is at that address, and an older release would take the copy for the real member.
+func (n *Node) mayDial(image *meta.Image, m meta.Member) bool {
+	if slices.Contains(n.options.Seeds, m.PeerAddress) {
+		return true
+	}
+	stored := n.options.Stored
+	if before, _ := stored.Member(m.ID); before.PeerAddress == m.PeerAddress && moved(stored, n.options.Self) && !n.vouched.Load() {
+		return false
+	}
+	// A member that stayed behind when the others moved is fenced. If it does belong here, it dials the listed nodes.
+	return image.Alive(m.ID) || !slices.Contains(n.options.Seeds, n.options.Self.Address)
+}
+
+// rival returns a process other than from that runs with the data directory of the member with the same node id.
+func (n *Node) rival(ctx context.Context, from peer.Identity, timeout time.Duration) (peer.Identity, bool) {
+	known, ok := n.lookup(from.NodeID)
+	if !ok || sameProcess(known, from) {
+		return peer.Identity{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	found, err := n.probe(ctx, known.Address)
+	return found, err == nil && found.DirectoryID == known.DirectoryID && !sameProcess(found, from) &&
+		(found.ClusterID == "" || sameHistory(found, n.identity()))
+}
