@@ -24,6 +24,7 @@ var sections = []section{
 	{8, hasAccess, encodeAccess, decodeAccess},
 	{10, hasLevel, encodeLevel, decodeLevel},
 	{14, hasRecovery, encodeRecovery, decodeRecovery},
+	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
@@ -44,6 +45,7 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindElectLeaders:       decodeElectLeaders,
 	kindReassignPartitions: decodeReassignPartitions,
 	kindChangeRemoteLog:    decodeChangeRemoteLog,
+	kindChangeRemoteStore:  decodeChangeRemoteStore,
 	kindRaiseLevel:         decodeRaiseLevel,
 }
 

@@ -27,6 +27,7 @@ type Image struct {
 	groupConfigs   []*GroupConfigs  // in the order of the groups' ids
 	growths        []*Growth        // in the order of topic ids
 	remoteLogs     []*RemoteLog     // by topic id and partition
+	remoteStore    *RemoteStore     // nil until a store is claimed
 	partitions     int              // of all topics
 	replicas       map[int32]int    // how many each broker holds; copied when changed
 	placements     uint64           // partitions ever placed; where the next one starts

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 const kindChangeRemoteLog commandKind = 25
@@ -71,7 +70,7 @@ func (i *Image) RemoteLog(topic TopicID, partition int32) RemoteLog {
 
 // RemoteEnd returns the end of a partition's readable records in tiered storage, or 0 if it has none.
 func (i *Image) RemoteEnd(topic *Topic, partition int32) int64 {
-	if log := i.RemoteLog(topic.ID, partition); !log.Empty() && strings.EqualFold(strings.TrimSpace(topic.Configs[remoteStorageEnable]), "true") {
+	if log := i.RemoteLog(topic.ID, partition); !log.Empty() && topic.Tiered() {
 		return log.End
 	}
 	return 0
