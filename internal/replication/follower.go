@@ -104,8 +104,15 @@ func (f *follower) adoptStart() {
 	if p.advancing || f.leader.start <= p.state.Start || f.leader.start > p.state.HighWatermark {
 		return
 	}
+	start := f.leader.start
+	if limit := p.node.options.DeleteLimit; limit != nil {
+		if start = limit(p.key.topic, p.key.id, p.state.Start, start); start <= p.state.Start {
+			p.later()
+			return
+		}
+	}
 	p.advancing = true
-	p.node.options.Engine.StartAdvance(p.log, f.leader.start, p.whenDone(&p.advancing))
+	p.node.options.Engine.StartAdvance(p.log, start, p.whenDone(&p.advancing))
 }
 
 // whenDone returns the completion of an engine job. It clears the flag running.

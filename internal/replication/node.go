@@ -33,6 +33,9 @@ type Options struct {
 	Disk func() DiskHealth
 	// ResetState, if set, finds the state with which a follower restarts at offset. done may be called from any goroutine.
 	ResetState func(topic meta.TopicID, partition int32, offset int64, done func(engine.Reset))
+	// DeleteLimit, if set, returns how far a follower may now delete the offsets [from, to) that its leader has deleted.
+	// It must not block. The follower asks again at every tick.
+	DeleteLimit func(topic meta.TopicID, partition int32, from, to int64) int64
 	// Wake asks for a call of Step. It is called from any goroutine.
 	Wake   func()
 	Logger *slog.Logger
