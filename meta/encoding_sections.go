@@ -23,8 +23,8 @@ var sections = []section{
 	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
 	{8, hasAccess, encodeAccess, decodeAccess},
 	{10, hasLevel, encodeLevel, decodeLevel},
-	{14, hasRecovery, encodeRecovery, decodeRecovery},
 	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
+	{14, hasRecovery, encodeRecovery, decodeRecovery},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
