@@ -24,11 +24,12 @@ func newDrill(app *application) *cobra.Command {
 		Short: "Apply a fault to a throwaway cluster and report what was lost",
 		Long: `Start three brokers in a temporary directory, apply a fault under load, and check every record. No other cluster is contacted. FAULT is one of:
 
-  kill-leader      kill -9 a partition leader
-  kill-controller  kill -9 the controller
-  pause            freeze a leader with SIGSTOP
-  partition        cut a leader off from its peers, but not from clients
-  rolling-restart  stop and restart each broker in turn
+  kill-leader         kill -9 a partition leader
+  kill-controller     kill -9 the controller
+  pause               freeze a leader with SIGSTOP
+  partition           cut a leader off from its peers, but not from clients
+  lose-majority       erase two disks and rebuild the cluster with cluster recover
+  rolling-restart     stop and restart each broker in turn
 
 The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs are then kept. With --acks leader or none, lost and duplicated records are reported but allowed.`,
 		Example: `  ringlog drill kill-leader

@@ -48,15 +48,18 @@ func (r *Run) Apply(fault Fault, node *devcluster.Node, during func() error) err
 type Scenario struct {
 	Fault Fault
 	Role  Role
+	// Script, if set, runs instead.
+	Script func(context.Context, *Run) error
 }
 
 // Scenarios are the drills by name.
 var Scenarios = map[string]Scenario{
-	"kill-leader":     {Kill, Leader},
-	"kill-controller": {Kill, Controller},
-	"pause":           {Pause, Leader},
-	"partition":       {Isolate, Leader},
+	"kill-leader":     {Fault: Kill, Role: Leader},
+	"kill-controller": {Fault: Kill, Role: Controller},
+	"pause":           {Fault: Pause, Role: Leader},
+	"partition":       {Fault: Isolate, Role: Leader},
 	"rolling-restart": {Fault: Terminate},
+	"lose-majority":   {Script: loseMajority},
 }
 
 // Execute runs the drill. Each fault lasts until the other nodes have taken over.
@@ -65,6 +68,9 @@ func (s Scenario) Execute(ctx context.Context, options Options) (Report, error) 
 	return Execute(ctx, options, func(ctx context.Context, r *Run) error {
 		if err := devcluster.Sleep(ctx, time.Second); err != nil { // have something to lose
 			return err
+		}
+		if s.Script != nil {
+			return s.Script(ctx, r)
 		}
 		victims, err := s.victims(r)
 		for i := 0; err == nil && i < len(victims); i++ {
