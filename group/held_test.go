@@ -22,6 +22,12 @@ func checkHeld(t interface {
 			}
 		}
 	}
+	for _, txn := range m.txns {
+		offsets += txnHeldBytes
+		for name, pending := range txn.pending {
+			offsets += txnHeldBytes + offsetHeldBytes + len(name.group) + len(pending.metadata)
+		}
+	}
 	if m.groupBytes != groups || m.offsetBytes != offsets {
 		t.Fatalf("groups take %d bytes and %d are counted; offsets %d, and %d are counted", groups, m.groupBytes, offsets, m.offsetBytes)
 	}
