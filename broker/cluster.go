@@ -49,6 +49,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		},
 	}, b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
+	b.reconciler.retry.Go(b.runElector)
 	return nil
 }
 
@@ -100,6 +101,8 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 		return serveBroker(ctx, body, b.serveVerify)
 	case methodMarkers:
 		return serveBroker(ctx, body, b.serveMarkers)
+	case methodLogSurvey:
+		return serveBroker(ctx, body, b.serveLogSurvey)
 	case methodSurvey:
 		return b.serveSurvey(ctx, body)
 	case methodObserveLag:

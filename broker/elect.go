@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -42,20 +43,26 @@ func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []er
 	return errs
 }
 
-// ElectUnclean gives each leaderless partition to the live replica with the most recent log. For each partition it
-// returns an error, or a sentence on what may have been lost.
+// ElectUnclean gives each leaderless partition to the live replica with the most recent log, and keeps the leader
+// of a disputed one. For each partition it returns an error, or a sentence on what may have been lost.
 func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losses []string, errs []error) {
 	image := b.Image()
 	losses, errs = make([]string, len(names)), make([]error, len(names))
 	survivors := b.survey(ctx, image, slices.DeleteFunc(slices.Clone(names), func(name PartitionName) bool {
 		_, p, err := findPartition(image, name)
-		return err != nil || p.Leader != meta.NoLeader
+		return err != nil || p.Leader != meta.NoLeader && !p.Disputed()
 	}))
+	if survivors == nil {
+		survivors = make(map[PartitionName]survivor)
+	}
 	var command meta.ElectLeaders
 	for i, name := range names {
 		switch topic, p, err := findPartition(image, name); {
 		case err != nil:
 			errs[i] = err
+		case p.Leader != meta.NoLeader && p.Disputed():
+			survivors[name] = disputedLoss(p, survivors[name].Groups)
+			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: p.Leader, Unclean: true})
 		case p.Leader != meta.NoLeader:
 			errs[i] = meta.ErrElectionNotNeeded
 		case !survivors[name].HasLog:
@@ -74,6 +81,15 @@ func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losse
 		}
 	}
 	return losses, errs
+}
+
+// disputedLoss describes what the disputing followers of a partition will truncate.
+func disputedLoss(p *meta.Partition, groups []string) survivor {
+	s := survivor{Broker: p.Leader, Committed: math.MaxInt64, Groups: groups}
+	for _, d := range p.Disputes {
+		s.Committed, s.End = min(s.Committed, d.From), max(s.End, d.To)
+	}
+	return s
 }
 
 // survivor is what a broker has of a leaderless partition.
@@ -169,7 +185,7 @@ func (b *Broker) electUncleanWhereEnabled() {
 		}
 		var names []PartitionName
 		for topic, p := range image.Partitions() {
-			if p.Leader == meta.NoLeader && slices.ContainsFunc(p.Replicas, image.Alive) && b.Defaults().Topic(topic).UncleanLeaderElection {
+			if p.Leader == meta.NoLeader && !image.AwaitsSurvey(p) && slices.ContainsFunc(p.Replicas, image.Alive) && b.Defaults().Topic(topic).UncleanLeaderElection {
 				names = append(names, PartitionName{topic.Name, p.ID})
 			}
 		}

@@ -10,7 +10,8 @@ type ElectLeaders struct {
 	Elections []Election
 }
 
-// Election makes an in-sync replica the leader or, if Unclean, any live replica of a leaderless partition.
+// Election makes an in-sync replica the leader or, if Unclean, any live replica of a leaderless partition. An unclean
+// election of the current leader overrules the partition's disputes.
 type Election struct {
 	Topic     TopicID
 	Partition int32
@@ -23,6 +24,8 @@ func (e Election) partition() (TopicID, int32) { return e.Topic, e.Partition }
 func (command ElectLeaders) apply(c *change) (Result, error) {
 	return updateEach(c, command.Elections, func(e Election, p *Partition) error {
 		switch {
+		case e.Unclean && p.Leader == e.Leader && p.Leader != NoLeader && p.Disputed():
+			p.overruleDisputes(p.Leader)
 		case p.Leader != NoLeader && (e.Unclean || p.Leader == e.Leader):
 			return ErrElectionNotNeeded
 		case slices.Contains(p.ISR, e.Leader):
@@ -42,17 +45,24 @@ func (p *Partition) lead(broker int32) {
 }
 
 func (p *Partition) electUnclean(broker int32) {
-	p.lead(broker)
-	p.ISR, p.ELR, p.UncleanEpoch = []int32{broker}, nil, p.LeaderEpoch
+	p.overruleDisputes(broker)
+	p.ISR, p.ELR = []int32{broker}, nil
 }
 
-// elect replaces a leader that is not in the ISR by the first replica that is, else by a live one from the ELR.
+// AwaitsSurvey reports whether a leaderless partition has a live eligible replica, so that a comparison of its logs
+// can elect a leader.
+func (i *Image) AwaitsSurvey(p *Partition) bool {
+	return p.Leader == NoLeader && slices.ContainsFunc(p.ELR, i.Alive)
+}
+
+// elect replaces a leader that is not in the ISR by the first replica that is, else by a live one from the ELR
+// that is not unverified.
 func (i *Image) elect(p *Partition) {
 	if slices.Contains(p.ISR, p.Leader) {
 		return
 	}
 	for _, broker := range p.ELR { // in the order of leaving, so a leader that has just restarted comes last
-		if len(p.ISR) == 0 && i.Alive(broker) {
+		if len(p.ISR) == 0 && i.Alive(broker) && !slices.Contains(p.Unverified, broker) {
 			p.setISR([]int32{broker})
 		}
 	}

@@ -23,6 +23,7 @@ var sections = []section{
 	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
 	{8, hasAccess, encodeAccess, decodeAccess},
 	{10, hasLevel, encodeLevel, decodeLevel},
+	{11, hasSurveyState, encodeSurveyState, decodeSurveyState},
 	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
 	{14, hasRecovery, encodeRecovery, decodeRecovery},
 }
@@ -45,6 +46,9 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindElectLeaders:       decodeElectLeaders,
 	kindReassignPartitions: decodeReassignPartitions,
 	kindChangeRemoteLog:    decodeChangeRemoteLog,
+	kindReportDisputes:     decodeReportDisputes,
+	kindApplySurvey:        decodeApplySurvey,
+	kindSkipProducerIDs:    decodeSkipProducerIDs,
 	kindChangeRemoteStore:  decodeChangeRemoteStore,
 	kindRaiseLevel:         decodeRaiseLevel,
 }

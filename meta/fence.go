@@ -48,7 +48,9 @@ func (c *change) registerBroker(command StartBroker) (Result, error) {
 		unsynced[id] = true
 	}
 	c.updateAll(func(t *Topic, p *Partition) {
-		p.leaveISR(broker.ID)
+		if p.leaveISR(broker.ID); c.next.Level() >= LevelRecovery {
+			p.distrust(broker.ID, command.LogsEpochMax)
+		}
 		switch {
 		case !unsynced[t.ID] || !slices.Contains(p.ELR, broker.ID):
 		case p.lastCopy(broker.ID):
@@ -58,6 +60,16 @@ func (c *change) registerBroker(command StartBroker) (Result, error) {
 		}
 	})
 	return StartBrokerResult{BrokerEpoch: broker.Epoch}, nil
+}
+
+// distrust accounts for a restarted broker whose disk may be older, or newer, than the metadata.
+func (p *Partition) distrust(broker, logsEpochMax int32) {
+	if len(p.ISR) == 0 && slices.Contains(p.Replicas, broker) {
+		p.raiseEpoch(logsEpochMax)
+	}
+	if len(p.Replicas) > 1 && slices.Contains(p.ELR, broker) {
+		p.Unverified = append(except(p.Unverified, broker), broker)
+	}
 }
 
 // FenceBroker removes a broker from every ISR and moves all its leaderships, in one step.

@@ -57,6 +57,15 @@ type Partition struct {
 	UncleanEpoch int32 `json:",omitempty"`
 	// Original and Target are the replicas before and after the reassignment in progress. Replicas includes both.
 	Original, Target []int32 `json:",omitempty"`
+
+	// The remaining fields are set from LevelRecovery on.
+
+	// Unverified are members of the ELR that lead only after a comparison of the logs, usually because they restarted.
+	Unverified []int32 `json:",omitempty"`
+	// Uncompared replicas were absent from the last comparison, and ask for one before they truncate.
+	Uncompared []int32 `json:",omitempty"`
+	// Disputes has at most one entry for each replica outside the ISR.
+	Disputes []Dispute `json:",omitempty"`
 }
 
 // MinInSync is how many replicas have to be in sync for acks=all, where min.insync.replicas is minimum.

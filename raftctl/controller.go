@@ -73,7 +73,7 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 	}
 	who := identity{nodeID: options.NodeID, clusterID: options.ClusterID}
 	if options.Join != nil {
-		err = createJoined(dir, who, options.Join)
+		err = createJoined(dir, who, options.Join, options.Replace)
 	} else if options.Create {
 		err = create(dir, who, options.Voters, meta.RaiseLevel{Level: options.Level, Generation: options.Generation})
 	}

@@ -81,7 +81,9 @@ func (c *Controller) runUntilClosed() error {
 			c.forgetAbandoned()
 			c.publishStatus()
 		case step := <-c.inputs:
-			step(c.loop.node)
+			if step(c.loop.node); c.loop.node.Err() != nil {
+				return c.loop.node.Err()
+			}
 		case p := <-c.proposals:
 			c.propose(p)
 			c.proposeWaiting()

@@ -2,6 +2,7 @@ package raftctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"ringlog/internal/cluster/raftnode"
@@ -30,12 +31,19 @@ func (c *Controller) Snapshot(ctx context.Context) (Snapshot, error) {
 }
 
 // createJoined makes the file of a new member.
-func createJoined(dir string, who identity, from *Snapshot) error {
+func createJoined(dir string, who identity, from *Snapshot, replace bool) error {
 	image, err := meta.DecodeImage(from.Image)
 	if err != nil {
 		return fmt.Errorf("raftctl: snapshot from the cluster: %w", err)
 	}
-	return createStore(dir, who, snapshot{at: position{image.Index, from.Term}, voters: raftnode.ConfState(image).Voters, image: from.Image})
+	first := snapshot{at: position{image.Index, from.Term}, voters: raftnode.ConfState(image).Voters, image: from.Image}
+	if !replace {
+		return createStore(dir, who, first)
+	}
+	if err := errors.Join(keepCopy(Path(dir), DiscardedPath(dir)), stageStore(dir, who, first)); err != nil {
+		return err
+	}
+	return commitStore(dir)
 }
 
 // PeerDied reports that a broker's process is gone. If it led the quorum, an election starts early.

@@ -37,6 +37,8 @@ type Options struct {
 	Generation [16]byte
 	// Join, like Create, makes the file, for a node that an existing cluster has admitted.
 	Join *Snapshot
+	// Replace makes Join replace an existing file, which is kept at DiscardedPath.
+	Replace bool
 	// DirectoryID, if set, must be the one that the cluster has for this node.
 	DirectoryID [16]byte
 	// Voters are the quorum that Create starts with, this broker among them; the default is

@@ -1,10 +1,7 @@
 package raftctl
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"go.etcd.io/bbolt"
 
@@ -71,22 +68,7 @@ func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
 func (v *Survivor) OldPath() string { return Path(v.dir) + ".before-recovery" }
 
 // KeepOld makes a durable copy of the store.
-func (v *Survivor) KeepOld() error {
-	from, err := os.Open(Path(v.dir))
-	if err != nil {
-		return fmt.Errorf("raftctl: copying metadata: %w", err)
-	}
-	defer from.Close()
-	to, err := os.OpenFile(v.OldPath(), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return fmt.Errorf("raftctl: copying metadata: %w", err)
-	}
-	_, err = io.Copy(to, from)
-	if err = errors.Join(err, to.Sync(), to.Close()); err != nil {
-		return fmt.Errorf("raftctl: copying metadata: %w", err)
-	}
-	return syncDirectory(v.dir)
-}
+func (v *Survivor) KeepOld() error { return keepCopy(Path(v.dir), v.OldPath()) }
 
 // Stage writes a store that starts from the recovered image, under a temporary name.
 func (v *Survivor) Stage(recovery meta.Recovery, image *meta.Image) error {

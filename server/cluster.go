@@ -53,6 +53,9 @@ func (s *Server) verifyCluster(ctx context.Context) error {
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
+	if s.mustRejoin() {
+		return s.rejoinCluster(ctx)
+	}
 	return s.cluster.Verify(ctx)
 }
 
@@ -148,6 +151,9 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 		if s.lock.interrupted && defaults.Topic(topic).FlushMessages > 1 {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
+	}
+	if err := s.skipProducerIDs(ctx); err != nil {
+		return err
 	}
 	err := s.cluster.Register(ctx, command)
 	if err == nil && s.empty {

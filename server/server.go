@@ -50,6 +50,7 @@ type Server struct {
 	cluster    *cluster.Node     // nil on a standalone broker
 	empty      bool              // the data directory had no metadata at startup
 	joined     *raftctl.Snapshot // what an empty directory received from the cluster
+	rejoining  bool              // the stored metadata is replaced by joined
 	controller *raftctl.Controller
 	engine     *engine.Engine
 	phases     []engine.StartPhase // of the start; not written any more once started is set

@@ -37,6 +37,15 @@ const quorumTimeout = 30 * time.Second
 // running. ctx bounds the start alone.
 func Start(ctx context.Context, config Config) (*Server, error) {
 	config.EnsureDefaults()
+	s, err := startOnce(ctx, config, false)
+	if !errors.Is(err, raftctl.ErrDiverged) || ctx.Err() != nil {
+		return s, err
+	}
+	config.Logger.Warn("this node's metadata does not match the quorum's; fetching the quorum's and keeping the logs", "error", err)
+	return startOnce(ctx, config, true)
+}
+
+func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error) {
 	resolved, err := config.resolve()
 	if err == nil {
 		resolved, err = resolved.resolveBootstrap()
@@ -46,7 +55,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 	}
 	s := &Server{
 		config: resolved, registry: prometheus.NewRegistry(), stopping: make(chan struct{}), failed: make(chan error, 1),
-		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin),
+		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin), rejoining: rejoin,
 	}
 	config.notes.log(config.Logger)
 	releasePorts := resolved.reservePorts()
@@ -244,7 +253,7 @@ func (s *Server) raiseProcs() {
 func (s *Server) openController(ctx context.Context) error {
 	began := time.Now()
 	dir := s.config.DataDir
-	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Logger: s.config.Logger}
+	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Replace: s.rejoining, Logger: s.config.Logger}
 	if s.cluster != nil {
 		options.Transport = s.cluster
 	}
@@ -260,7 +269,7 @@ func (s *Server) openController(ctx context.Context) error {
 		return err
 	}
 	s.controller = opened
-	if err := s.identity.finish(dir); err != nil {
+	if err := errors.Join(s.identity.finish(dir), s.finishRejoin()); err != nil {
 		return err
 	}
 	s.recordedLevel = max(s.identity.level, meta.LevelInitial)

@@ -62,6 +62,20 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	table(app.output, rows)
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
 	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
+	app.printDisputes(s.UnderReplicated)
+}
+
+func (app *application) printDisputes(partitions []clusterstatus.Partition) {
+	rows := [][]string{{"DISPUTED", "LEADER", "FOLLOWER", "COMMITTED OFFSETS THAT THE LEADER LACKS"}}
+	for _, p := range partitions {
+		for _, d := range p.Disputes {
+			rows = append(rows, []string{fmt.Sprintf("%s-%d", p.Topic, p.Partition), brokerOrNone(p.Leader), fmt.Sprint(d.Broker), fmt.Sprintf("%d to %d", d.From, d.To)})
+		}
+	}
+	if len(rows) > 1 {
+		fmt.Fprintln(app.output)
+		table(app.output, rows)
+	}
 }
 
 func (app *application) printUnhealthyPartitions(heading string, partitions []clusterstatus.Partition) {

@@ -21,11 +21,13 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -170,8 +172,26 @@ func (m *metadataAnswer) describe(topic *meta.Topic) kmsg.MetadataResponseTopic 
 		to.Partition, to.LeaderEpoch = from.ID, from.LeaderEpoch
 		to.Replicas, to.ISR = from.Replicas, from.ISR
 		to.Leader, to.OfflineReplicas, to.ErrorCode = reachable(m.image, from)
+		if from.Disputed() {
+			m.describeDisputes(from, to)
+		}
 	}
 	return t
+}
+
+// describeDisputes adds a partition's disputes for a client that asked for them.
+func (m *metadataAnswer) describeDisputes(from *meta.Partition, to *kmsg.MetadataResponseTopicPartition) {
+	var disputes []features.Dispute
+	for _, d := range from.Disputes {
+		if d.Committed() {
+			disputes = append(disputes, features.Dispute{Broker: d.Broker, From: d.From, To: d.To - 1})
+		}
+	}
+	m.asked.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if encoded, err := json.Marshal(disputes); tag == features.DisputeTag && err == nil {
+			to.UnknownTags.Set(tag, encoded)
+		}
+	})
 }
 
 // reachable returns what clients are told of where a partition is: its leader, the replicas on brokers that are not

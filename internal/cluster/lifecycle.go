@@ -25,6 +25,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	member, _ := quorum.Image().Member(self.NodeID)
 	self.ClusterID, self.Generation, self.Incarnation = quorum.Image().ClusterID, quorum.Image().Generation(), member.Incarnation
 	n.self.Store(&self)
+	if err := n.checkHistory(ctx, quorum); err != nil {
+		return err
+	}
 	n.quorum.Store(quorum)
 	n.learnFromSeeds(view{self, n.options.Stored, n.verified})
 	n.running.Go(n.follow)
@@ -68,6 +71,12 @@ func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, e
 			return nil, errors.Join(ctx.Err(), context.Cause(n.ctx))
 		}
 	}
+}
+
+// Insist commits a command that is safe to repeat, waiting for the quorum as long as it takes.
+func (n *Node) Insist(ctx context.Context, command meta.Command) error {
+	_, err := n.insist(ctx, command)
+	return err
 }
 
 // Register makes this process the broker of its node id.

@@ -31,7 +31,7 @@ func (n *Node) Propose(ctx context.Context, command meta.Command) (meta.Result, 
 		return nil, err
 	}
 	switch command.(type) {
-	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths, meta.ChangeRemoteLog:
+	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths, meta.ReportDisputes, meta.ApplySurvey, meta.ChangeRemoteLog:
 		return result, nil
 	}
 	switch result := result.(type) {

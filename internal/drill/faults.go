@@ -54,12 +54,13 @@ type Scenario struct {
 
 // Scenarios are the drills by name.
 var Scenarios = map[string]Scenario{
-	"kill-leader":     {Fault: Kill, Role: Leader},
-	"kill-controller": {Fault: Kill, Role: Controller},
-	"pause":           {Fault: Pause, Role: Leader},
-	"partition":       {Fault: Isolate, Role: Leader},
-	"rolling-restart": {Fault: Terminate},
-	"lose-majority":   {Script: loseMajority},
+	"kill-leader":        {Fault: Kill, Role: Leader},
+	"kill-controller":    {Fault: Kill, Role: Controller},
+	"pause":              {Fault: Pause, Role: Leader},
+	"partition":          {Fault: Isolate, Role: Leader},
+	"rolling-restart":    {Fault: Terminate},
+	"lose-majority":      {Script: loseMajority},
+	"restore-stale-node": {Script: restoreStaleNode},
 }
 
 // Execute runs the drill. Each fault lasts until the other nodes have taken over.

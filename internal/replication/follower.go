@@ -230,11 +230,7 @@ func (l *Link) finishAppend(frame *Frame) {
 // truncate removes the part of the log that diverges from the leader's.
 func (p *partition) truncate(offset int64) {
 	n, s := p.node, &p.state
-	if offset < s.HighWatermark && !p.relaxed && (p.meta.UncleanEpoch == 0 || p.meta.UncleanEpoch <= s.Epochs.Last()) {
-		n.options.Logger.Error("the leader lacks committed records that this replica holds; not truncating", "topic", p.topic,
-			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", s.HighWatermark-1)
-		p.retry()
-		p.retryAt = n.now + faultRetry
+	if p.disputeTruncation(offset) {
 		return
 	}
 	n.options.Logger.Info("truncating records that the leader does not have", "topic", p.topic, "partition", p.key.id, "from", offset, "to", s.Next-1)

@@ -90,6 +90,8 @@ type Node struct {
 	proposing      bool // an AlterPartitions command is in flight
 	reports        []*partition
 	reporting      bool // a ReportLogs command is in flight
+	disputes       []meta.DisputeReport
+	disputing      bool // a ReportDisputes command is in flight
 	metrics        Metrics
 
 	mu             sync.Mutex // guards events
@@ -163,6 +165,7 @@ func (n *Node) Step(now time.Duration) {
 	}
 	n.proposeISRs()
 	n.reportLogs()
+	n.reportDisputes()
 }
 
 func (n *Node) tick() {

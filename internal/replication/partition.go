@@ -33,10 +33,11 @@ type partition struct {
 	waits    []Wait
 	health   health
 
-	rewinding bool // a truncation or reset is running; the replica neither leads nor copies
-	advancing bool // the start offset is being raised
-	retryAt   time.Duration
-	backoff   time.Duration
+	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies
+	advancing  bool // the start offset is being raised
+	retryAt    time.Duration
+	backoff    time.Duration
+	complainAt time.Duration // when a dispute may be logged again
 
 	dirty, timed, confirming bool // membership in the Node's lists
 	ticked                   bool // this step follows a tick

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
 )
 
 // Status is a cluster's health as one of its brokers sees it.
@@ -63,11 +65,13 @@ type Partition struct {
 	Leader    int32   `json:"leader"`
 	Replicas  []int32 `json:"replicas"`
 	InSync    []int32 `json:"in_sync"`
+	// Disputes keep followers out of sync until an unclean election.
+	Disputes []features.Dispute `json:"disputes,omitempty"`
 }
 
 // Fetch asks the first seed broker that responds, then gives each broker timeout to respond itself.
 func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Status, error) {
-	source, metadata, err := firstMetadata(ctx, client.SeedBrokers(), kmsg.NewMetadataRequest())
+	source, metadata, err := firstMetadata(ctx, client.SeedBrokers(), metadataWithDisputes())
 	if err != nil {
 		return Status{}, fmt.Errorf("fetching metadata: %w", err)
 	}
@@ -146,7 +150,7 @@ func (s *Status) addPartitions(topics []kmsg.MetadataResponseTopic) {
 			for _, id := range p.Replicas {
 				s.broker(id).Replicas++
 			}
-			partition := Partition{text(topic.Topic), p.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...)}
+			partition := Partition{text(topic.Topic), p.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...), readDisputes(p)}
 			if s.offline(p) {
 				s.Offline = append(s.Offline, partition)
 				continue
@@ -244,5 +248,6 @@ func (s *Status) judge() {
 	if n := len(s.UnderReplicated); n > 0 {
 		s.Problems = append(s.Problems, fmt.Sprintf("%d of %d partitions under-replicated", n, s.Partitions))
 	}
+	s.judgeDisputes()
 	s.Healthy = len(s.Problems) == 0
 }

@@ -1,8 +1,19 @@
-// Package features names what brokers and admin tools exchange about versions over the Kafka protocol.
+// Package features names what brokers and admin tools exchange about versions and disputes over the Kafka protocol.
 package features
 
 // Level is the name of the cluster's feature level among Kafka's features (KIP-584).
 const Level = "ringlog.version"
+
+// DisputeTag is a tagged field of Metadata. If the request has it, each disputed partition of the response has it
+// too, with a JSON array of Dispute.
+const DisputeTag = 0x524d
+
+// Dispute names committed offsets that a follower holds and its leader lacks.
+type Dispute struct {
+	Broker int32 `json:"broker"`
+	From   int64 `json:"from"`
+	To     int64 `json:"to"` // inclusive
+}
 
 // VersionTag is a tagged field of DescribeCluster. If the request has it, the response's holds the release of the
 // responding broker. The number is far above those that Kafka assigns.

@@ -24,4 +24,5 @@ const (
 	AbortPreparedCommit
 	SkipVerification
 	ControlEarly
+	ElectWithoutComparing
 )

@@ -50,6 +50,9 @@ type Node struct {
 	pending           map[uint64]uint64
 	// campaignIn counts the ticks until an early election, if positive.
 	campaignIn int
+	// initialCommit is the commit index that was stored at startup.
+	initialCommit uint64
+	diverged      error
 }
 
 // Outcome is what became of a proposal.
@@ -62,9 +65,11 @@ type Outcome struct {
 // New starts a node from the image of its storage's snapshot. session must differ for every process.
 func New(id int32, storage Storage, image *meta.Image, session uint64, logger raft.Logger) (n *Node, err error) {
 	n = &Node{storage: storage, image: image, session: session, pending: make(map[uint64]uint64)}
-	if _, n.conf, err = storage.InitialState(); err != nil {
+	hard, conf, err := storage.InitialState()
+	if err != nil {
 		return nil, err
 	}
+	n.conf, n.initialCommit = conf, hard.GetCommit()
 	if n.appliedTerm, err = storage.Term(image.Index); err != nil {
 		return nil, err
 	}
@@ -124,6 +129,12 @@ func (n *Node) Resign() bool {
 // Step takes a message from another node. A forwarded proposal is valid only in the term in which it was made,
 // which lets its proposer tell for certain that it was lost.
 func (n *Node) Step(m *raftpb.Message) {
+	if n.diverged == nil {
+		n.diverged = n.checkMessage(m)
+	}
+	if n.diverged != nil {
+		return
+	}
 	if m.GetType() == raftpb.MessageType_MsgProp {
 		if len(m.Entries) != 1 || m.Entries[0].GetTerm() != n.Raft.BasicStatus().GetTerm() {
 			return

@@ -43,6 +43,7 @@ func (p *process) serve(epoch int64) {
 	p.node.Step(w.now)
 	p.applyImage()
 	p.every(replication.TickInterval, p.stepCoordinators)
+	p.runElector(replication.NewElector(p.id, sessionTimeout, w.random))
 }
 
 func (p *process) advanceBroker() {

@@ -184,7 +184,7 @@ func (h *history) checkElectable() {
 	m := h.in(w.image)
 	for _, id := range slices.Concat(m.ISR, m.ELR) {
 		log, _ := m.Log(id)
-		if !w.shadow(log.ID).holds(h.committed) {
+		if !w.shadow(log.ID).holds(h.committed) && !w.hosts[id].stale {
 			w.violate(electable, "%s has committed %d offsets that broker %d does not all hold; ISR %v, ELR %v", h.name, h.committed.end(), id, m.ISR, m.ELR)
 		}
 	}

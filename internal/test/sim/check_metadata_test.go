@@ -108,6 +108,10 @@ func (h *history) mayChange(command meta.Command) bool {
 		return c.Epoch == brokerEpoch(image, c.ID)
 	case meta.AlterPartitions:
 		return slices.ContainsFunc(c.Changes, func(a meta.ISRChange) bool { return a.Topic == h.topic && a.PartitionEpoch == m.PartitionEpoch })
+	case meta.ApplySurvey:
+		return slices.ContainsFunc(c.Verdicts, func(v meta.Verdict) bool { return v.Topic == h.topic && v.PartitionEpoch == m.PartitionEpoch })
+	case meta.ReportDisputes:
+		return slices.ContainsFunc(c.Reports, func(r meta.DisputeReport) bool { return r.Topic == h.topic && r.LeaderEpoch == m.LeaderEpoch })
 	case meta.ReportLogs:
 		log, _ := m.Log(c.Broker)
 		return c.BrokerEpoch == brokerEpoch(image, c.Broker) && slices.ContainsFunc(c.Logs, func(r meta.LogReport) bool { return r.LogID == log.ID })

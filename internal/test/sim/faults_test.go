@@ -15,7 +15,7 @@ func (w *world) injectFaults() {
 	faults := []func(*process){
 		(*process).crash, (*process).blackout, (*process).shutDown, (*process).replaceDisk, (*process).pause,
 		(*process).isolate, (*process).blockOneWay, (*process).resetConnections, (*process).stallDisk, (*process).stallView,
-		(*process).elect, (*process).reassign, (*process).nominate,
+		(*process).elect, (*process).reassign, (*process).nominate, (*process).finalize,
 	}
 	w.random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	faults = faults[:3+w.random.IntN(len(faults)-2)]
@@ -136,6 +136,8 @@ func (p *process) reassign() {
 func (p *process) nominate() {
 	p.propose(meta.NominateVoters{IDs: p.world.someBrokers(3)}, ignoreOutcome)
 }
+
+func (p *process) finalize() { p.propose(meta.RaiseLevel{Level: meta.LevelMax}, ignoreOutcome) }
 
 func (w *world) someBrokers(count int) (ids []int32) {
 	for _, id := range w.random.Perm(len(w.hosts))[:count] {

@@ -28,6 +28,7 @@ func TestPlantedBugsAreCaught(t *testing.T) {
 		{planted.LoadUncommitted, groupOffsets, runCluster},
 		{planted.ReuseRaftID, metadata, runCluster},
 		{planted.DropPreviousLog, deletion, runCluster},
+		{planted.ElectWithoutComparing, acknowledged, runStaleRestore},
 		{planted.ForgetAborted, abortedRead, runTransactions},
 		{planted.RepeatMarker, tornTransaction, runTransactions},
 		{planted.AbortPreparedCommit, lostWrite, runTransactions},

@@ -92,8 +92,10 @@ func (p *process) do(input func()) {
 		p.held = append(p.held, input)
 	default:
 		input()
-		p.advanceQuorum()
-		p.advanceBroker()
+		if p.running() {
+			p.advanceQuorum()
+			p.advanceBroker()
+		}
 	}
 }
 

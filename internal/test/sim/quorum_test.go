@@ -15,6 +15,8 @@ import (
 	"ringlog/meta"
 )
 
+const sessionTimeout = 9 * time.Second
+
 var silentRaft = &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}
 
 // raftStore stands in for raftctl's file. Every save is atomic and durable.
@@ -96,7 +98,7 @@ func (p *process) controls() bool {
 	}
 	if leader == p.id && status.GetTerm() != p.term {
 		p.checkTakeover(status.GetTerm())
-		config := controller.Config{SessionTimeout: 9 * time.Second, RebalanceInterval: 15 * time.Second}
+		config := controller.Config{SessionTimeout: sessionTimeout, RebalanceInterval: 15 * time.Second}
 		p.controller, p.term = controller.New(p.world.now, config, p.quorum.Image(), p.lastController), status.GetTerm()
 	}
 	if leader >= 0 {
@@ -187,7 +189,9 @@ func (p *process) sendRaft(m *raftpb.Message) {
 	p.send(raftnode.NodeID(m.GetTo()), func(peer *process) {
 		if !delivered && peer.quorum.Raft.BasicStatus().ID == m.GetTo() {
 			delivered = true
-			peer.quorum.Step(proto.CloneOf(m))
+			if peer.quorum.Step(proto.CloneOf(m)); peer.quorum.Err() != nil {
+				peer.rejoin()
+			}
 		}
 	})
 	if m.GetType() == raftpb.MessageType_MsgSnap {

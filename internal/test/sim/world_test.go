@@ -56,6 +56,7 @@ type host struct {
 	disk      *crash.Disk
 	store     *raftStore // nil after the disk was replaced
 	process   *process   // nil while it is down
+	stale     bool       // its disk was restored from a copy
 	refusing  bool       // it is down and refuses connections
 }
 
@@ -68,6 +69,7 @@ func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.Ne
 	}
 	w.lagMax = pick(w, time.Second, 3*time.Second, 10*time.Second)
 	w.bootstrap(meta.FormatCluster{ClusterID: "AAAAAAAAAAAAAAAAAAAAAg"})
+	w.bootstrap(meta.RaiseLevel{Level: pick(w, meta.LevelInitial, meta.LevelMax, meta.LevelMax, meta.LevelMax)})
 	for id := range brokers {
 		h := &host{id: id, directory: [16]byte{1, byte(id)}, disk: crash.New(crash.Options{Seed: w.random.Uint64()})}
 		w.hosts = append(w.hosts, h)

@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"time"
+
+	"ringlog/internal/replication"
+	"ringlog/meta"
+)
+
+const (
+	methodLogSurvey = "broker.logs"
+	// A survey without a result is repeated after a pause that doubles, or as soon as the metadata changes.
+	surveyPauseMin, surveyPauseMax = 10 * time.Millisecond, time.Second
+)
+
+// runElector drives a replication.Elector until the broker closes.
+func (b *Broker) runElector() {
+	session := time.Duration(configInteger(b.options.Defaults, "broker.session.timeout.ms")) * time.Millisecond
+	elector, began := replication.NewElector(b.options.NodeID, session, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))), time.Now()
+	for pause := surveyPauseMin; b.closing.Err() == nil; {
+		image := b.Image()
+		changed := func(now *meta.Image) bool { return now.Index != image.Index }
+		asked := time.Since(began)
+		items, brokers := elector.Plan(asked, image)
+		if len(items) == 0 {
+			_ = b.await(b.closing, changed)
+			continue
+		}
+		if command := elector.Decide(asked, image, items, b.surveyLogs(items, brokers)); len(command.Verdicts) > 0 {
+			b.applySurvey(image, command)
+		}
+		ctx, cancel := context.WithTimeout(b.closing, pause)
+		if pause = min(2*pause, surveyPauseMax); b.await(ctx, changed) == nil {
+			pause = surveyPauseMin
+		}
+		cancel()
+	}
+}
+
+func (b *Broker) surveyLogs(items []replication.SurveyItem, brokers []int32) (summaries []replication.LogSummary) {
+	request, err := json.Marshal(items)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(b.closing, surveyTimeout)
+	defer cancel()
+	for _, response := range callPeers[[]replication.LogSummary](ctx, b, brokers, methodLogSurvey, request) {
+		summaries = append(summaries, response...)
+	}
+	return summaries
+}
+
+func (b *Broker) serveLogSurvey(_ context.Context, items []replication.SurveyItem) (summaries []replication.LogSummary, err error) {
+	if service := b.replication.Load(); service != nil {
+		service.Do(func(n *replication.Node) { summaries = n.Survey(items) })
+	}
+	return summaries, nil
+}
+
+// applySurvey proposes the verdicts and logs what they reveal. One that fails is decided again.
+func (b *Broker) applySurvey(image *meta.Image, command meta.ApplySurvey) {
+	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	defer cancel()
+	applied, err := b.proposeChange(ctx, command)
+	if err != nil {
+		return
+	}
+	elected, incomplete := 0, 0
+	for i, v := range command.Verdicts {
+		switch topic, _ := image.TopicByID(v.Topic); {
+		case applied.Errors[i] != nil:
+		case v.Op == meta.VerdictWithdraw:
+			b.log.Warn("a follower has records that the leader lacks; electing again", "topic", topic.Name, "partition", v.Partition, "broker", v.Broker)
+		case v.Op == meta.VerdictElect:
+			if elected++; len(v.Uncompared) > 0 {
+				incomplete++
+			}
+			for _, broker := range v.Stale {
+				b.log.Warn("a replica lacks committed records and is not elected; its disk may have been restored", "topic", topic.Name, "partition", v.Partition, "broker", broker)
+			}
+		}
+	}
+	if elected > 0 {
+		b.log.Info("leaders elected after comparing logs", "partitions", elected, "with_absent_replicas", incomplete)
+	}
+}

@@ -1,0 +1,98 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// ErrDiverged stops a node whose log cannot be reconciled with the quorum's by raft, which assumes that no disk
+// returns to an earlier state. The node has to rejoin from a snapshot.
+var ErrDiverged = errors.New("raftctl: the metadata log does not match the quorum's; a data directory was probably restored from a copy")
+
+// Mark identifies an entry of the log. Sum is 0 if the entry is empty or compacted.
+type Mark struct {
+	Index, Term uint64
+	Sum         uint32
+}
+
+// History is how far a node's log reaches.
+type History struct {
+	Committed, Last Mark
+}
+
+// History describes the stored log.
+func (n *Node) History() History {
+	last, _ := n.storage.LastIndex()
+	return History{Committed: n.mark(n.committed()), Last: n.mark(last)}
+}
+
+// committed returns an index up to which the stored log is final.
+func (n *Node) committed() uint64 { return max(n.image.Index, n.initialCommit) }
+
+// mark returns a Term of 0 for an entry that is not stored.
+func (n *Node) mark(index uint64) Mark {
+	m := Mark{Index: index}
+	var err error
+	if m.Term, err = n.storage.Term(index); err != nil {
+		return Mark{Index: index}
+	}
+	if entries, err := n.storage.Entries(index, index+1, math.MaxUint64); err == nil && len(entries) == 1 {
+		m.Sum = crc32.ChecksumIEEE(entries[0].GetData())
+	}
+	return m
+}
+
+// Conflicts reports whether another node's log belongs to a different history. This node must have applied an entry
+// that was proposed after the other one last took part in the quorum. Entries are compared by content too, because
+// two histories can use the same term.
+func (n *Node) Conflicts(other History) bool {
+	applied, committed, last := n.image.Index, n.mark(other.Committed.Index), n.mark(other.Last.Index)
+	differs := func(a, b Mark) bool { return a.Sum != 0 && b.Sum != 0 && a.Sum != b.Sum }
+	return other.Last.Term > n.appliedTerm || other.Last.Term == n.appliedTerm && other.Last.Index >= applied ||
+		other.Committed.Index >= applied || committed.Term != 0 && committed.Term != other.Committed.Term ||
+		differs(committed, other.Committed) || last.Term == other.Last.Term && differs(last, other.Last)
+}
+
+// Err returns ErrDiverged once a leader's message has shown it. The node then ignores all messages.
+func (n *Node) Err() error { return n.diverged }
+
+// checkMessage finds the messages on which raft would panic, or acknowledge entries that it does not have.
+func (n *Node) checkMessage(m *raftpb.Message) error {
+	if m.GetTerm() < n.Raft.BasicStatus().GetTerm() {
+		return nil
+	}
+	switch m.GetType() {
+	case raftpb.MessageType_MsgHeartbeat:
+		if last, _ := n.storage.LastIndex(); m.GetCommit() > last {
+			return fmt.Errorf("%w: this node had acknowledged entry %d, but its log ends at %d", ErrDiverged, m.GetCommit(), last)
+		}
+	case raftpb.MessageType_MsgSnap:
+		return n.checkEntry(m.GetSnapshot().GetMetadata().GetIndex(), m.GetSnapshot().GetMetadata().GetTerm())
+	case raftpb.MessageType_MsgApp:
+		err := n.checkEntry(m.GetIndex(), m.GetLogTerm())
+		for i := 0; err == nil && i < len(m.Entries); i++ {
+			err = n.checkEntry(m.Entries[i].GetIndex(), m.Entries[i].GetTerm())
+		}
+		return err
+	}
+	return nil
+}
+
+// checkEntry compares an entry of the leader with the committed part of this log.
+func (n *Node) checkEntry(index, term uint64) error {
+	if index > n.committed() {
+		return nil
+	}
+	own, err := n.storage.Term(index)
+	if err != nil { // compacted, so its term is at most that of the image
+		own = min(term, n.appliedTerm)
+	}
+	if own != term {
+		return fmt.Errorf("%w: the leader's entry %d has term %d, which differs from the one committed here", ErrDiverged, index, term)
+	}
+	return nil
+}

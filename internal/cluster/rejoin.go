@@ -1,0 +1,92 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+const methodHistory = "cluster.history"
+
+// checkHistory compares the metadata log with that of a quorum that is running without this node, before this node
+// can vote. A log from a newer copy than the others' could otherwise win an election and undo what they committed.
+// Without such a quorum, raft's own comparison of the logs applies.
+func (n *Node) checkHistory(ctx context.Context, quorum *raftctl.Controller) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	history, err := quorum.History(ctx)
+	if err != nil || !quorum.Image().Clustered() {
+		return nil
+	}
+	request, err := json.Marshal(history)
+	if err != nil {
+		return err
+	}
+	verdicts := make(chan *bool, len(n.options.Seeds))
+	for _, address := range n.options.Seeds {
+		n.running.Go(func() { verdicts <- n.askHistory(ctx, address, request) })
+	}
+	for range n.options.Seeds {
+		if conflicts := <-verdicts; conflicts != nil && *conflicts {
+			return fmt.Errorf("%w: the running quorum has other entries at or before index %d", raftctl.ErrDiverged, history.Last.Index)
+		} else if conflicts != nil {
+			break
+		}
+	}
+	return nil
+}
+
+// askHistory returns nil if the node at address cannot tell.
+func (n *Node) askHistory(ctx context.Context, address string, request []byte) (conflicts *bool) {
+	caller := peer.NewCaller(func(ctx context.Context, _ int32) (net.Conn, error) {
+		conn, _, err := n.transport.Connect(ctx, address, channelCall)
+		return conn, err
+	})
+	defer caller.Close()
+	if body, err := caller.Call(ctx, -1, methodHistory, request); err != nil || json.Unmarshal(body, &conflicts) != nil {
+		return nil
+	}
+	return conflicts
+}
+
+func (n *Node) serveHistory(ctx context.Context, other raftctl.History) (conflicts bool, err error) {
+	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil {
+		return false, err
+	}
+	return n.quorum.Load().Conflicts(ctx, other)
+}
+
+// Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster.
+//
+// The node may keep its raft id. The other voters commit its join without it, so the snapshot holds every entry that
+// it ever acknowledged and that counts, and starts in a term in which no election is left to decide.
+func (n *Node) Rejoin(ctx context.Context) (*raftctl.Snapshot, error) {
+	for self := n.identity(); ; {
+		seeds, cause := n.probeSeeds(ctx)
+		for _, s := range seeds {
+			if s.NodeID == self.NodeID || s.ClusterID != self.ClusterID {
+				continue
+			}
+			snapshot, err := n.join(ctx, s.dialed)
+			if final(err) {
+				return snapshot, err
+			}
+			cause = err
+		}
+		if cause == nil {
+			cause = errors.New("no peer belongs to this cluster")
+		}
+		if n.now() > attemptTimeout {
+			n.warn.Warn("waiting for a majority of the other voters, to rejoin the cluster", "error", cause)
+		}
+		if !sleep(ctx, retryInterval) {
+			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
+		}
+	}
+}

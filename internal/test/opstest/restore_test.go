@@ -1,0 +1,150 @@
+package opstest
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/raftctl"
+)
+
+// restoreSite is a site with the topic orders, of three partitions, and the values acknowledged so far.
+type restoreSite struct {
+	*site
+	written []string
+}
+
+func startRestoreSite(t *testing.T) *restoreSite {
+	t.Parallel()
+	s := &restoreSite{site: startSite(t)}
+	s.run("topic create orders -p 3", "")
+	s.write()
+	s.eventually("cluster status", "is healthy")
+	return s
+}
+
+// write has one record acknowledged in each partition and returns the producer's id.
+func (s *restoreSite) write() int64 {
+	client := s.client(kgo.DefaultProduceTopic("orders"))
+	defer client.Close()
+	var records []*kgo.Record
+	for range 3 {
+		s.written = append(s.written, fmt.Sprintf("%04d", len(s.written)))
+		records = append(records, kgo.StringRecord(s.written[len(s.written)-1]))
+	}
+	must(s.t, client.ProduceSync(s.t.Context(), records...).FirstErr())
+	return records[0].ProducerID
+}
+
+// snapshot copies the directory of a node that is stopped, or frozen for the purpose, and returns how to put it back.
+func (s *restoreSite) snapshot(n *devcluster.Node) (restore func()) {
+	saved := n.DataDir + ".snapshot"
+	n.Pause()
+	must(s.t, exec.Command("cp", "-a", n.DataDir, saved).Run())
+	n.Resume()
+	return func() {
+		must(s.t, os.RemoveAll(n.DataDir))
+		must(s.t, os.Rename(saved, n.DataDir))
+	}
+}
+
+// startLed starts some nodes and waits until they lead every partition.
+func (s *restoreSite) startLed(nodes ...*devcluster.Node) {
+	must(s.t, (&devcluster.Cluster{Nodes: nodes}).Start(s.t.Context()))
+	for _, n := range s.Nodes {
+		if !n.Running() {
+			s.eventually("cluster status --json", `"state": "fenced"`)
+		}
+	}
+	s.eventually("cluster status", " 0 offline")
+}
+
+func (s *restoreSite) expect(want []string) {
+	s.t.Helper()
+	s.eventually("cluster status", "is healthy")
+	if got := slices.Sorted(strings.FieldsSeq(s.run("consume orders --until end", ""))); !slices.Equal(got, want) {
+		s.t.Fatalf("stored %q, want %q", got, want)
+	}
+}
+
+func TestStaleNodeAfterPowerLoss(t *testing.T) {
+	s := startRestoreSite(t)
+	first, intact, stale := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	for _, order := range [][]*devcluster.Node{{stale, first, intact}, {stale, intact, first}, {first, intact, stale}} {
+		restore := s.snapshot(stale)
+		s.write()
+		s.eventually("cluster status", "is healthy")
+		first.Kill() // the first node to be fenced is not eligible afterwards
+		s.eventually("cluster status", "fenced")
+		s.Kill()
+		restore()
+		s.startLed(order[:2]...)
+		must(t, order[2].Start(t.Context()))
+		s.expect(s.written)
+	}
+}
+
+func TestStaleNodeUnderARunningController(t *testing.T) {
+	s := startRestoreSite(t)
+	controller := runJSON[struct{ Controller int }](s.site, "cluster status").Controller
+	stale := s.Nodes[controller%3]
+	restore := s.snapshot(stale)
+	s.run("topic create later", "")
+	s.write()
+	stale.Kill()
+	restore()
+	must(t, stale.Start(t.Context()))
+	s.expect(s.written)
+	s.run("topic describe later", "later")
+}
+
+// restoreAll leaves the third node stopped on a snapshot with more records, topics and controller terms than the
+// snapshots from which the other two are running. It returns the producer that only the newest snapshot knows.
+func (s *restoreSite) restoreAll() (lostProducer int64) {
+	restores := []func(){s.snapshot(s.Nodes[0]), s.snapshot(s.Nodes[1])}
+	for _, n := range s.Nodes {
+		must(s.t, n.Stop())
+		must(s.t, n.Start(s.t.Context()))
+		s.eventually("cluster status", "is healthy")
+	}
+	s.run("topic create later", "")
+	lostProducer = s.write()
+	s.run("cluster elect", "") // a follower learns the high watermark with the next change
+	s.expect(s.written)
+	must(s.t, s.Nodes[2].Stop())
+	s.Kill()
+	for _, restore := range restores {
+		restore()
+	}
+	s.startLed(s.Nodes[:2]...)
+	return lostProducer
+}
+
+func TestNewestSnapshotStartsLast(t *testing.T) {
+	s := startRestoreSite(t)
+	s.restoreAll()
+	must(t, s.Nodes[2].Start(t.Context()))
+	s.expect(s.written)
+	if _, err := os.Stat(raftctl.DiscardedPath(s.Nodes[2].DataDir)); err != nil {
+		t.Errorf("the replaced metadata was not kept: %v", err)
+	}
+}
+
+func TestSnapshotsConflictWithNewRecords(t *testing.T) {
+	s := startRestoreSite(t)
+	lostProducer := s.restoreAll()
+	if producer := s.write(); producer < lostProducer+1000 && producer > lostProducer-1000 {
+		t.Errorf("producer %d is in the block of %d, which was in use before the restore", producer, lostProducer)
+	}
+	must(t, s.Nodes[2].Start(t.Context()))
+	s.eventually("cluster status", "3 partitions have a follower with committed records that the leader lacks")
+	s.eventually("cluster status", "1 to 1")
+	s.run("cluster elect orders --unclean", "records from offset 1 on may be lost")
+	s.expect(slices.Delete(s.written, 3, 6))
+}

@@ -1,0 +1,63 @@
+package raftctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"ringlog/internal/cluster/raftnode"
+)
+
+// ErrDiverged ends a Controller whose log has lost entries, or has committed others than the quorum. The node needs
+// Options.Replace.
+var ErrDiverged = raftnode.ErrDiverged
+
+// History is how far a node's log reaches.
+type History = raftnode.History
+
+// History describes this node's log, for another node's Conflicts.
+func (c *Controller) History(ctx context.Context) (History, error) {
+	return query(ctx, c, (*raftnode.Node).History)
+}
+
+// Conflicts reports whether the log of a node that is not running belongs to a different history. The caller must
+// have had a command applied since it received the History.
+func (c *Controller) Conflicts(ctx context.Context, other History) (bool, error) {
+	return query(ctx, c, func(node *raftnode.Node) bool { return node.Conflicts(other) })
+}
+
+// query runs read on the controller's goroutine.
+func query[T any](ctx context.Context, c *Controller, read func(*raftnode.Node) T) (result T, err error) {
+	done := make(chan T, 1)
+	if err := c.input(ctx, func(node *raftnode.Node) { defer close(done); done <- read(node) }); err != nil {
+		return result, err
+	}
+	return <-done, nil
+}
+
+// DiscardedPath is where Options.Replace keeps the previous store.
+func DiscardedPath(dir string) string { return Path(dir) + ".before-rejoin" }
+
+// keepCopy makes a durable copy of a file, if it exists.
+func keepCopy(path, copyPath string) error {
+	from, err := os.Open(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("raftctl: copying metadata: %w", err)
+	}
+	defer from.Close()
+	to, err := os.OpenFile(copyPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err == nil {
+		_, err = io.Copy(to, from)
+		err = errors.Join(err, to.Sync(), to.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("raftctl: copying metadata: %w", err)
+	}
+	return syncDirectory(filepath.Dir(copyPath))
+}
