@@ -53,7 +53,7 @@ func (s *Server) verifyCluster(ctx context.Context) error {
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
-	if s.mustRejoin() {
+	if s.rejoining = s.rejoining || s.markedForRejoin(); s.rejoining {
 		return s.rejoinCluster(ctx)
 	}
 	return s.cluster.Verify(ctx)

@@ -32,12 +32,9 @@ func MarkForRejoin(dir string) error {
 	return syncDirectory(dir)
 }
 
-// mustRejoin reports whether this startup replaces the metadata.
-func (s *Server) mustRejoin() bool {
-	if _, err := os.Stat(filepath.Join(s.config.DataDir, rejoinName)); err == nil {
-		s.rejoining = true
-	}
-	return s.rejoining
+func (s *Server) markedForRejoin() bool {
+	_, err := os.Stat(filepath.Join(s.config.DataDir, rejoinName))
+	return err == nil
 }
 
 // rejoinCluster fetches the metadata that openController installs.
@@ -47,7 +44,7 @@ func (s *Server) rejoinCluster(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
 		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, setting))
 	defer cancel()
-	s.joined, err = s.cluster.Rejoin(ctx)
+	s.joined, err = s.cluster.Rejoin(ctx, s.markedForRejoin())
 	return err
 }
 

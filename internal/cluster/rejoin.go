@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
@@ -28,11 +29,12 @@ func (n *Node) checkHistory(ctx context.Context, quorum *raftctl.Controller) err
 	if err != nil {
 		return err
 	}
-	verdicts := make(chan *bool, len(n.options.Seeds))
-	for _, address := range n.options.Seeds {
+	addresses := n.knownAddresses()
+	verdicts := make(chan *bool, len(addresses))
+	for _, address := range addresses {
 		n.running.Go(func() { verdicts <- n.askHistory(ctx, address, request) })
 	}
-	for range n.options.Seeds {
+	for range addresses {
 		if conflicts := <-verdicts; conflicts != nil && *conflicts {
 			return fmt.Errorf("%w: the running quorum has other entries at or before index %d", raftctl.ErrDiverged, history.Last.Index)
 		} else if conflicts != nil {
@@ -62,19 +64,24 @@ func (n *Node) serveHistory(ctx context.Context, other raftctl.History) (conflic
 	return n.quorum.Load().Conflicts(ctx, other)
 }
 
-// Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster.
+// Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster, and
+// changes its generation only if anyGeneration is set.
 //
 // The node may keep its raft id. The other voters commit its join without it, so the snapshot holds every entry that
 // it ever acknowledged and that counts, and starts in a term in which no election is left to decide.
-func (n *Node) Rejoin(ctx context.Context) (*raftctl.Snapshot, error) {
+func (n *Node) Rejoin(ctx context.Context, anyGeneration bool) (*raftctl.Snapshot, error) {
 	for self := n.identity(); ; {
-		seeds, cause := n.probeSeeds(ctx)
-		for _, s := range seeds {
-			if s.NodeID == self.NodeID || s.ClusterID != self.ClusterID {
-				continue
-			}
-			snapshot, err := n.join(ctx, s.dialed)
+		seen, cause := n.survey(ctx, n.knownAddresses()...)
+		members, err := chooseMembers(self, self.ClusterID, slices.DeleteFunc(seen, func(s sighting) bool {
+			return s.ClusterID != self.ClusterID || s.Generation != self.Generation && !(anyGeneration && s.listed)
+		}))
+		if err != nil {
+			return nil, err
+		}
+		for _, member := range members {
+			snapshot, err := n.join(ctx, member.dialed)
 			if final(err) {
+				n.verified = members
 				return snapshot, err
 			}
 			cause = err
@@ -89,4 +96,14 @@ func (n *Node) Rejoin(ctx context.Context) (*raftctl.Snapshot, error) {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
 		}
 	}
+}
+
+// knownAddresses returns the seeds and, unless this node may be a copy, the recorded addresses of the other voters.
+func (n *Node) knownAddresses() []string {
+	self, addresses := n.identity(), slices.Clone(n.options.Seeds)
+	if !moved(n.options.Stored, self) {
+		addresses = append(addresses, n.recordedAddresses(n.options.Stored)...)
+	}
+	slices.Sort(addresses)
+	return slices.DeleteFunc(slices.Compact(addresses), func(address string) bool { return address == self.Address || address == "" })
 }
