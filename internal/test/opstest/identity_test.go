@@ -107,10 +107,40 @@ func TestOneNodeMoves(t *testing.T) {
 	verify := s.load("orders")
 	n := s.Nodes[0]
 	must(t, n.Stop())
+	left := newSite(t).Nodes[0]
+	must(t, exec.Command("cp", "-a", n.DataDir, left.DataDir).Run())
 	n.Argv = append(n.Argv, "--native-addr", "off", "--peer-addr", n.Native) // peers still has the old address, and never had the spare's
 	must(t, n.Start(t.Context()))
 	s.eventually("cluster status", "is healthy")
+
+	// The old host comes back. It does not know the new address, so only the other nodes can tell.
+	s.refuses(left, "another process is running", append(peersOf(s.Nodes...), "--peer-addr", n.Peer)...)
+	s.eventually("cluster status", "is healthy")
 	verify()
+}
+
+// Two voters that were given up return together and form a quorum while the recovered node is down.
+func TestOldGenerationDoesNotStopARecoveredNode(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.run("topic create orders", "")
+	s.Kill()
+	survivor, old := s.Nodes[0], &devcluster.Cluster{Nodes: s.Nodes[1:]}
+	s.recover(survivor)
+	must(t, old.Start(t.Context()))
+	must(t, survivor.Start(t.Context()))
+	s.Nodes = s.Nodes[:1]
+	s.run("topic create recovered --replication-factor 1", "")
+	s.fill("recovered", 3, 1)
+
+	old.Kill()
+	for _, n := range old.Nodes {
+		must(t, n.Launch())
+	}
+	for _, n := range old.Nodes {
+		s.refuses(n, "ringlog cluster recover --join")
+	}
+	s.run("consume recovered --until end --json", `"offset":2`)
 }
 
 func TestClusterFoundedWithoutItsDisksDoesNotMixWithThem(t *testing.T) {
