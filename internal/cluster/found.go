@@ -186,13 +186,10 @@ func (n *Node) expectedNodes() int {
 	return max(count, len(n.options.Seeds))
 }
 
-// remindFounder probes the only seed while a member is down. If that is the founder with an empty disk, the links may
-// not reach it, because its address may have changed too.
+// remindFounder keeps probing the only seed. If that is the founder and it returns with an empty disk, the links may
+// not reach it, because its address may have changed too, and it may not have been fenced yet.
 func (n *Node) remindFounder() {
-	for len(n.options.Seeds) == 1 && sleep(n.ctx, remindInterval) {
-		image := n.image()
-		if image.ControllerID < 0 || slices.ContainsFunc(image.Members(), func(m meta.Member) bool { return !image.Alive(m.ID) }) {
-			_, _ = n.survey(n.ctx)
-		}
+	for seeds := n.options.Seeds; len(seeds) == 1 && seeds[0] != n.options.Self.Address && sleep(n.ctx, remindInterval); {
+		_, _ = n.survey(n.ctx)
 	}
 }

@@ -136,12 +136,19 @@ func TestBootstrapServersNameOnlyTheFirstNode(t *testing.T) {
 	s.run("config get topic orders min.insync.replicas", "2")
 	s.fill("orders", 3, 1)
 
-	// The founder loses its disk, and then also its advertised address. The topic has three replicas and survives.
-	for _, flags := range [][]string{nil, {"--peer-advertise", balance(t, func(int32) string { return first.Peer })}} {
+	// The founder loses its disk twice. The second time, the address that the others know for it leads nowhere.
+	var target atomic.Pointer[devcluster.Node]
+	proxy := balance(t, func(int32) string { return target.Load().Peer })
+	for _, step := range []struct {
+		advertise string
+		proxied   *devcluster.Node
+	}{{proxy, first}, {first.Peer, s.spare}} {
 		first.Kill()
 		must(t, os.RemoveAll(first.DataDir))
-		first.Argv = append(first.Argv, flags...)
+		target.Store(step.proxied)
+		first.Argv = append(first.Argv, "--peer-advertise", step.advertise)
 		must(t, first.Start(t.Context()))
+		s.only(first).run("topic list", "orders")
 		must(t, s.AwaitInSync(t.Context()))
 	}
 	must(t, s.Stop())

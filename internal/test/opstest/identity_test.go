@@ -40,7 +40,12 @@ func peersOf(nodes ...*devcluster.Node) []string {
 	return []string{"--peers", strings.Join(peers, ",")}
 }
 
-// refuses expects a node to exit at startup, with want in its last words.
+// only returns a site whose commands go to one node.
+func (s *site) only(n *devcluster.Node) *site {
+	return &site{Cluster: &devcluster.Cluster{Nodes: []*devcluster.Node{n}}, t: s.t}
+}
+
+// refuses expects a node to exit at startup, with want at the end of its log.
 func (s *site) refuses(n *devcluster.Node, want string, flags ...string) {
 	s.t.Helper()
 	usual := n.Argv
@@ -92,8 +97,7 @@ func TestCopyStartedDuringAnOutageStaysApart(t *testing.T) {
 	s.eventually("cluster status", "is healthy")
 	s.fill("orders", 3, 1)
 	for _, n := range s.Nodes {
-		one := &site{Cluster: &devcluster.Cluster{Nodes: []*devcluster.Node{n}}, t: t}
-		if topics := one.run("topic list", "orders"); strings.Contains(topics, "rehearsal") {
+		if topics := s.only(n).run("topic list", "orders"); strings.Contains(topics, "rehearsal") {
 			t.Errorf("node %d has the copy's topics:\n%s", n.ID, topics)
 		}
 	}
