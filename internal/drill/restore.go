@@ -4,20 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"time"
 
 	"ringlog/internal/drill/devcluster"
 )
 
-// CopyDirectory copies the data directory of a node that is not running, keeping holes.
+// CopyDirectory copies the data directory of a node that is not running, and fsyncs the copy.
 func CopyDirectory(from, to string) error {
 	if output, err := exec.Command("cp", "-Rp", from, to).CombinedOutput(); err != nil {
 		return fmt.Errorf("copying %s: %w: %s", from, err, output)
 	}
-	return nil
+	return filepath.WalkDir(to, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		return errors.Join(file.Sync(), file.Close())
+	})
 }
 
 // RestoreStale returns a step that copies a leader's disk, lets the cluster write on, stops nodes with cut, and puts

@@ -22,7 +22,7 @@ var (
 	durationFlag     = flag.Duration("duration", 0, "add faults until the run has lasted this long")
 	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
-	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,")+"flip,network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign")
+	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,restore,unmount,clone,store,")+"flip,network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign, restore, unmount, clone, store")
 	transactionsFlag = flag.Bool("transactions", true, "add a transactional producer")
 	settingsFlag     = flag.String("set", "", "more broker settings as name=value, separated by spaces")
 	compactFlag      = flag.Bool("compact", false, "use a compacted topic")
@@ -44,7 +44,9 @@ type lab struct {
 	binary    string
 	network   network
 	disks     map[int32]*loopfs.FileSystem
-	powerCuts int // of all nodes at once
+	powerCuts int    // of all nodes at once
+	store     string // the remote store
+	archived  int    // records in archiveTopic
 }
 
 func TestChaos(t *testing.T) {
@@ -67,6 +69,9 @@ func TestChaos(t *testing.T) {
 			"ringlog.scrub.interval.ms=5000", "ringlog.scrub.bytes.per.second=64MiB",
 		},
 	}}
+	l.store = filepath.Join(options.Cluster.Dir, "store")
+	options.Cluster.Settings = append(options.Cluster.Settings, "ringlog.remote.url=file://"+l.store,
+		"log.retention.check.interval.ms=1000", "remote.log.manager.task.interval.ms=1000")
 	options.Cluster.Settings = append(options.Cluster.Settings, strings.Fields(*settingsFlag)...)
 	faults := *faultsFlag
 	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
