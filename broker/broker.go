@@ -40,6 +40,8 @@ type Options struct {
 	NumPartitions int32
 	// ReplicationFactor is default.replication.factor. The default is 1.
 	ReplicationFactor int16
+	// MinISRChosen says that min.insync.replicas in Defaults comes from the operator and is not a cluster's default.
+	MinISRChosen bool
 	// LogDir is the data directory, for people: an absolute path.
 	LogDir string
 	// DiskSpace returns the bytes of its file system, all and usable; nil does not know.

@@ -100,6 +100,11 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 	if name == meta.TransactionsTopic {
 		topic.Configs["flush.messages"] = "1" // markers must never outlive their decision
 	}
+	if image := b.Image(); image.Clustered() {
+		for _, change := range minISRChanges(topic.Configs, b.internalMinISR(image, name, int(topic.ReplicationFactor))) {
+			topic.Configs[change.Name] = change.Value
+		}
+	}
 	if err := topic.Draw(rand.Reader, int(configInteger(d, prefix+"num.partitions"))); err != nil {
 		return nil, err
 	}

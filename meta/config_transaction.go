@@ -8,6 +8,8 @@ var transactionConfigs = []*ConfigKey{
 		Documentation: "Partitions of the transaction state topic. It applies when the topic is created."},
 	{Name: "transaction.state.log.replication.factor", Type: ConfigShort, Default: "3", check: between(1, ReplicationFactorMax),
 		Documentation: "Replication factor of the transaction state topic, capped at the number of brokers."},
+	{Name: "transaction.state.log.min.isr", Type: ConfigInt, NoDefault: true, check: atLeast(1),
+		Documentation: "The min.insync.replicas of the transaction state topic, also of an existing one. If unset, the topic follows the brokers' min.insync.replicas."},
 	{Name: "transaction.state.log.segment.bytes", Type: ConfigInt, Default: "104857600", check: atLeast(1),
 		Documentation: "Segment size of the transaction state topic. Smaller segments are compacted sooner and load faster."},
 	{Name: "transaction.max.timeout.ms", Type: ConfigInt, Default: "900000", check: atLeast(1),

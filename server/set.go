@@ -65,7 +65,10 @@ func (c *Config) setBroker(name, value string) error {
 		}
 	}
 	key, _ := meta.BrokerConfigKey(name)
-	if err := key.Check(value); err != nil {
+	if err := key.Check(value); err != nil && name == "transaction.state.log.min.isr" {
+		c.notes.invalid = append(c.notes.invalid, err) // earlier releases started with any value
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if key.Type == meta.ConfigBoolean {

@@ -50,6 +50,7 @@ func (s Sources) merge(config Config, variables []variable) (Config, error) {
 	config.Broker = maps.Clone(config.Broker)
 	config.notes.ignored = slices.Clone(config.notes.ignored)
 	config.notes.skipped = slices.Clone(config.notes.skipped)
+	config.notes.invalid = slices.Clone(config.notes.invalid)
 	var faults []error
 	for _, v := range variables {
 		faults = append(faults, config.setVariable(v))
@@ -79,6 +80,7 @@ func (s Sources) override(config *Config) error {
 
 // configNotes is what startup logs about the sources of a configuration.
 type configNotes struct {
+	invalid   []error  // values that are tolerated for compatibility
 	ignored   []string // Kafka settings without an effect
 	applied   []string // environment variables
 	unrelated []string // environment variables that name no setting
@@ -94,6 +96,9 @@ func (n *configNotes) log(log *slog.Logger) {
 	}
 	if len(n.unrelated) > 0 {
 		log.Info("ignoring environment variables that are not settings", "variables", n.unrelated)
+	}
+	for _, reason := range n.invalid {
+		log.Warn("ignoring a setting with an invalid value", "reason", reason)
 	}
 	for _, reason := range n.skipped {
 		log.Warn("environment variable not applied", "reason", reason)

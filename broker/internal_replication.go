@@ -1,0 +1,131 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"ringlog/meta"
+)
+
+const (
+	minISRSetting            = "min.insync.replicas"
+	transactionMinISRSetting = "transaction.state.log.min.isr"
+	// derivedMinISR is stored on an internal topic with the min.insync.replicas that a broker gave it. If the two
+	// differ, an operator has changed the topic, and brokers leave it alone.
+	derivedMinISR = "ringlog.derived.min.insync.replicas"
+	// clusterMinISR is the default min.insync.replicas of a cluster.
+	clusterMinISR = 2
+	// alignInterval is how often the controller compares the internal topics with its settings.
+	alignInterval = 500 * time.Millisecond
+)
+
+// internalMinISR returns the min.insync.replicas that an internal topic needs, or "" if it follows the brokers' default.
+func (b *Broker) internalMinISR(image *meta.Image, name string, replicas int) string {
+	switch {
+	case name == meta.TransactionsTopic && b.isSet(transactionMinISRSetting):
+		return configText(b.options.Defaults, transactionMinISRSetting)
+	case name == meta.OffsetsTopic && replicas == 2 && !b.minISRChosen(image):
+		return "1" // Kafka's default; with 2, groups would stop whenever one broker does
+	}
+	return ""
+}
+
+func (b *Broker) isSet(setting string) bool {
+	key, _ := meta.BrokerConfigKey(setting)
+	return b.options.Defaults.DescribeBroker(key).Source != meta.ConfigSourceDefault
+}
+
+// minISRChosen reports whether an operator has set min.insync.replicas for any broker.
+func (b *Broker) minISRChosen(image *meta.Image) bool {
+	dynamic := func(id int32) bool { return image.BrokerConfigs(id)[minISRSetting] != "" }
+	return b.options.MinISRChosen || dynamic(meta.EveryBroker) ||
+		slices.ContainsFunc(image.Brokers(), func(other *meta.Broker) bool { return other.MinISR > clusterMinISR || dynamic(other.ID) })
+}
+
+// minISRChanges returns what gives a topic the wanted minimum, unless it has it or an operator has chosen another.
+func minISRChanges(configs map[string]string, want string) []meta.ConfigChange {
+	if have := configs[minISRSetting]; have != configs[derivedMinISR] || have == want {
+		return nil
+	}
+	op := meta.ConfigSet
+	if want == "" {
+		op = meta.ConfigDelete
+	}
+	return []meta.ConfigChange{{Name: minISRSetting, Op: op, Value: want}, {Name: derivedMinISR, Op: op, Value: want}}
+}
+
+// establishedReplicas is the largest replica count among a topic's partitions, without unfinished reassignments.
+func establishedReplicas(topic *meta.Topic) (replicas int) {
+	for i := range topic.Partitions {
+		replicas = max(replicas, len(topic.Partitions[i].Established()))
+	}
+	return replicas
+}
+
+// internalTopicState is what the warnings about an internal topic depend on.
+type internalTopicState struct{ replicas, wantedReplicas, minISR int }
+
+// AlignInternalTopics runs on a member of a cluster until stop is closed. While this broker is the controller, it keeps
+// the min.insync.replicas of the internal topics in line with its settings and their replica counts. That covers
+// topics from older releases, changed settings and reassignments.
+func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
+	ticker := time.NewTicker(alignInterval)
+	defer ticker.Stop()
+	reported := map[string]internalTopicState{}
+	for {
+		select {
+		case <-stop:
+			return
+		case <-ticker.C:
+		}
+		for _, name := range slices.Sorted(maps.Keys(internalTopicSettings)) {
+			image := b.Image()
+			topic, ok := image.Topic(name)
+			if !ok || image.ControllerID != b.options.NodeID {
+				continue
+			}
+			state := internalTopicState{establishedReplicas(topic), int(b.internalReplicationFactor(internalTopicSettings[name] + "replication.factor")), int(image.MinISR(topic))}
+			if changes := minISRChanges(topic.Configs, b.internalMinISR(image, name, state.replicas)); changes != nil {
+				b.alterInternalTopic(b.closing, topic, changes)
+			} else if reported[name] != state {
+				reported[name] = state
+				b.warnAboutInternalTopic(topic, state)
+			}
+		}
+	}
+}
+
+func (b *Broker) alterInternalTopic(ctx context.Context, topic *meta.Topic, changes []meta.ConfigChange) {
+	result, err := b.options.Controller.Propose(ctx, meta.AlterConfigs{Resources: []meta.ConfigAlteration{{Scope: meta.ConfigOfTopic, Topic: topic.ID, Changes: changes}}})
+	if err == nil {
+		err = result.(meta.AlterConfigsResult).Resources[0].Err
+	}
+	if err != nil {
+		b.limitedLogger.Warn("cannot change min.insync.replicas of an internal topic; retrying", "topic", topic.Name, "error", err)
+		return
+	}
+	b.log.Info("changed min.insync.replicas of an internal topic", "topic", topic.Name, "value", changes[0].Value)
+}
+
+func (b *Broker) warnAboutInternalTopic(topic *meta.Topic, s internalTopicState) {
+	setting := internalTopicSettings[topic.Name] + "replication.factor"
+	if s.replicas < s.wantedReplicas || s.replicas > s.wantedReplicas && b.isSet(setting) {
+		b.log.Warn("the replication factor setting does not apply to an existing internal topic; change it with ringlog cluster balance --replication-factor",
+			"topic", topic.Name, "replicas", s.replicas, "setting", setting, "wanted", s.wantedReplicas)
+	}
+	if b.isSet(transactionMinISRSetting) && topic.Name == meta.TransactionsTopic && strconv.Itoa(s.minISR) != configText(b.options.Defaults, transactionMinISRSetting) {
+		b.log.Warn("transaction.state.log.min.isr does not apply, because min.insync.replicas was changed on the topic", "topic", topic.Name, "min_insync_replicas", s.minISR)
+	}
+	switch {
+	case s.replicas == 1:
+	case s.minISR >= s.replicas:
+		b.log.Warn("an internal topic needs all its replicas in sync: groups or transactions stop while one broker is down",
+			"topic", topic.Name, "replicas", s.replicas, "min_insync_replicas", s.minISR)
+	case s.minISR == 1:
+		b.log.Warn("an internal topic accepts writes with one replica in sync: a lost disk can then lose commits",
+			"topic", topic.Name, "replicas", s.replicas, "min_insync_replicas", s.minISR)
+	}
+}
