@@ -1,6 +1,8 @@
 # Three brokers. Clients on the host use localhost:19092; other containers use ringlog1:9092.
 x-broker: &broker
   build: .
+  restart: unless-stopped
+  init: true # as process 1, a crashed broker would exit with 2, the status of invalid configuration
   stop_grace_period: 60s
   healthcheck:
     test: [CMD, ringlog, topic, list]

@@ -13,7 +13,7 @@ func Examine(f *Facts) []Finding {
 		examinePlatform, examineRing, examineSysctl, examineMemlock, examineFiles,
 		examineConfig, examineDirectory, examineFileSystem, examineMount, examineDirect, examineDevice, examineSpace, examineInodes,
 		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examineClock, examineClockSource,
-		examineListener, examineAdvertised, examineBroker, examineMembers, examineHealth, examinePartitions,
+		examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineHealth, examinePartitions,
 	} {
 		rule(f, &l)
 	}

@@ -157,6 +157,9 @@ type Config struct {
 	// Listen and Advertised are host:port; Advertised is empty when it is Listen.
 	Listen     string `json:"listen,omitempty"`
 	Advertised string `json:"advertised,omitempty"`
+	// PeerCertificateFault is why other brokers reject this one's certificate, and PeerCertificateRisk why they might.
+	PeerCertificateFault string `json:"peer_certificate_fault,omitempty"`
+	PeerCertificateRisk  string `json:"peer_certificate_risk,omitempty"`
 }
 
 // Network is what became of the configured addresses when they were tried.

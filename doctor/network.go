@@ -142,3 +142,15 @@ func examinePartitions(f *Facts, l *list) {
 		l.ok(check, "%d, all with a leader and all replicas in sync", b.Partitions)
 	}
 }
+
+func examinePeerCertificate(f *Facts, l *list) {
+	const check = "peer-certificate"
+	if seen := f.Config.PeerCertificateFault; seen != "" {
+		l.fail(check, seen, "a broker that starts with it cannot join its cluster",
+			"issue a certificate with the usages serverAuth and clientAuth that names the host of the peer address")
+	}
+	if seen := f.Config.PeerCertificateRisk; seen != "" {
+		l.warn(check, seen, "brokers with the same trust store and clock reject it",
+			"add the CA to every trust store and intermediate certificates to the key store, and check the clock")
+	}
+}

@@ -238,6 +238,15 @@ groups:
           why: It has been open for longer than the default transaction.max.timeout.ms.
           action: "Find it with `ringlog txn list`; docs/transactions.md has the remedies."
 
+      - alert: RinglogTLSFilesRejected
+        expr: ringlog_security_tls_reload_failures > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} rejected its replaced TLS files"
+          why: It uses the previous ones until they expire. After a restart it may not start or rejoin.
+          action: The broker log has the reason. Replace the files; no restart is needed.
+
       - alert: RinglogGroupFallsBehind
         expr: ringlog_group_retention_consumed_ratio > 0.5
         for: 15m

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"ringlog/frontend/admin"
@@ -20,7 +21,7 @@ func (s *Server) health(context.Context) admin.Health {
 	case stateStopping, stateStopped:
 		return admin.Health{Alive: true, Sentence: "stopping"}
 	}
-	quorum, logs := s.controller.Status(), s.engine.Metrics()
+	quorum, logs, rejectedTLS := s.controller.Status(), s.engine.Metrics(), s.config.authority.RejectedTLS()
 	health := admin.Health{Alive: true, Ready: true, Healthy: true, Sentence: "serving", Details: map[string]any{
 		"node": s.config.nodeID, "cluster": s.identity.clusterID, "leader": quorum.LeaderID, "metadata_index": quorum.Applied,
 		"topics": s.controller.Image().TopicCount(), "logs": logs.Logs, "poisoned_logs": logs.PoisonedLogs, "offline_logs": s.broker.OfflineLogs(),
@@ -53,6 +54,8 @@ func (s *Server) health(context.Context) admin.Health {
 		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.OldestOperation.Round(time.Second))
 	case logs.DamagedRanges > 0:
 		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
+	case len(rejectedTLS) > 0:
+		health.Sentence = fmt.Sprintf("serving; the TLS files on disk were rejected for %s: fix them before a restart; see the broker log", strings.Join(rejectedTLS, ", "))
 	}
 	return health
 }

@@ -13,13 +13,20 @@ import (
 // must not exist; it has to be removed by hand after a crash.
 type directoryLock struct {
 	path        string
-	interrupted bool // never: after a crash a person has removed the file
+	interrupted bool // nothing proves that the last broker to use the directory shut down cleanly
 }
 
-// The marks of a lock that tells how the last broker ended.
-const markServing, markStopped = "", ""
+const markServing, markStopped = "serving", "stopped"
 
-func (l *directoryLock) mark(string) {}
+// mark keeps a second file while the broker is stopped, because the lock file does not outlive it.
+func (l *directoryLock) mark(how string) (err error) {
+	if path := l.path + "." + markStopped; how == markStopped {
+		err = writeFile(path, "")
+	} else if err = os.Remove(path); errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	return err
+}
 
 func lockDirectory(dir string) (*directoryLock, error) {
 	path := filepath.Join(dir, lockName)
@@ -30,7 +37,8 @@ func lockDirectory(dir string) (*directoryLock, error) {
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	return &directoryLock{path: path}, file.Close()
+	_, err = os.Lstat(path + "." + markStopped)
+	return &directoryLock{path: path, interrupted: err != nil}, file.Close()
 }
 
 // shareDirectory returns a *LockedError when a broker uses dir. It cannot keep one from starting.

@@ -17,7 +17,7 @@ import (
 // the process ends, however that happens. The file stays; only its lock counts.
 type directoryLock struct {
 	file        *os.File
-	interrupted bool // the last broker that served from the directory did not stop in order
+	interrupted bool // nothing proves that the last broker to use the directory shut down cleanly
 }
 
 // holderDigits are enough for every number of a process.
@@ -47,15 +47,16 @@ func lockDirectory(dir string) (*directoryLock, error) {
 		return nil, fmt.Errorf("server: %w", err)
 	}
 	mark := make([]byte, len(markServing))
-	_, _ = file.ReadAt(mark, holderDigits+1) // a new file has none
-	return &directoryLock{file: file, interrupted: string(mark) == markServing}, nil
+	_, _ = file.ReadAt(mark, holderDigits+1) // a new file has none, and may replace one that was deleted after a crash
+	return &directoryLock{file: file, interrupted: string(mark) != markStopped}, nil
 }
 
-// mark notes durably how far this broker has come. Only a sentence in the next one's log depends on it, so a failure is none.
-func (l *directoryLock) mark(how string) {
-	if _, err := l.file.WriteAt([]byte(how), holderDigits+1); err == nil {
-		_ = l.file.Sync()
+// mark records durably whether this broker is serving or has stopped.
+func (l *directoryLock) mark(how string) error {
+	if _, err := l.file.WriteAt([]byte(how), holderDigits+1); err != nil {
+		return err
 	}
+	return l.file.Sync()
 }
 
 // shareDirectory takes the lock of dir together with other readers, or returns a *LockedError;

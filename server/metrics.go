@@ -39,6 +39,8 @@ type sample struct {
 	image  *meta.Image
 	// security counts rejections and throttling.
 	security *security.Metrics
+	// rejectedTLS counts the ports whose TLS files on disk are invalid.
+	rejectedTLS int
 	// fetching describes the fetch sessions of consumers.
 	fetching fetchsession.Status
 	// requests is what large requests hold.
@@ -202,7 +204,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
 	look.transactions = sampleTransactions(ctx, s.broker)
-	look.security = &s.config.authority.Metrics
+	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {
 		look.tier = remote.Metrics()

@@ -23,6 +23,8 @@ type Needs struct {
 	Threads int
 	// Listen and Advertised are host:port; Advertised is "" when it is where the broker listens.
 	Listen, Advertised string
+	// PeerCertificateFault is why other brokers reject this one's certificate, and PeerCertificateRisk why they might.
+	PeerCertificateFault, PeerCertificateRisk string
 }
 
 // Needs returns what a configuration takes whose defaults are filled in. The error joins all
@@ -44,6 +46,13 @@ func (c *Config) Needs() (Needs, error) {
 	}
 	if r.advertised != (address{}) {
 		n.Advertised = r.advertise(r.listen).String()
+	}
+	certain, possible := r.peerDefects()
+	if certain != nil {
+		n.PeerCertificateFault = certain.Error()
+	}
+	if possible != nil {
+		n.PeerCertificateRisk = possible.Error()
 	}
 	return n, nil
 }

@@ -28,7 +28,8 @@ type secured struct {
 	authority     *security.Authority
 	adminSecurity *security.Listener
 	peerTLS       *tls.Config
-	protocols     map[string]string // by listener name
+	peerFiles     *security.TLSFiles // of peerTLS
+	protocols     map[string]string  // by listener name
 	auditFile     *os.File
 }
 
@@ -115,7 +116,9 @@ func (r *resolved) resolvePeerSecurity() (err error) {
 	case r.peering == nil, protocol == plaintext:
 	case protocol == "SSL":
 		r.protocols[peerListener] = protocol
-		r.peerTLS, err = r.security.PeerTLS(r.Logger, names...)
+		if r.peerFiles, err = r.security.PeerTLS(r.authority, r.Logger, r.peering.advertise(r.peering.listen).host, names...); err == nil {
+			r.peerTLS = r.peerFiles.Config()
+		}
 	case protocol != "":
 		err = fmt.Errorf("brokers authenticate each other by certificate, not by %s: add PEER:SSL to %s", protocol, protocolMapSetting)
 	case r.isSecure() && (r.bootstrapping || !r.peering.listen.loopback()):

@@ -256,7 +256,7 @@ func (s *Server) stop(ctx context.Context) error {
 	}
 	step("the tasks in the background", func() error { s.background.Wait(); return nil })
 	if engineRuns && s.follow != nil && len(errs) == 0 { // else the mark is still that of the run before
-		s.lock.mark(markStopped)
+		_ = s.lock.mark(markStopped) // without it, the next startup assumes a crash
 	}
 	if s.lock != nil {
 		step("the lock of the data directory", s.lock.release)

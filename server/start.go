@@ -67,7 +67,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		first, second = second, first // a port in use leaves no new directory behind
 	}
 	for _, step := range []func(context.Context) error{
-		blame("memory", s.probeMemory), first, second, s.openSecurity, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
+		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.findCluster, s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
@@ -80,6 +80,10 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	s.background.Go(func() { s.pools.tail.KeepWarm(s.stopping, tailWarmBytes) })
 	s.background.Go(s.watch)
 	go s.watchDirectory() // a directory that does not answer holds up no stop
+	go s.watchCertificates()
+	if s.cluster != nil {
+		s.background.Go(func() { s.broker.AlignInternalTopics(s.stopping) })
+	}
 	s.config.Logger.Info("startup phase timings", "took", time.Since(began), "phases", describePhases(s.phases))
 	s.started.Store(true)
 	s.state.Store(int32(stateReady))
@@ -122,6 +126,7 @@ func (s *Server) openDirectory(context.Context) error {
 	if s.identity, err = openIdentity(dir, s.config.nodeID, randomness); err != nil {
 		return err
 	}
+	s.lock.interrupted = s.lock.interrupted && s.identity.formatted // a new directory had no earlier run
 	return makeDirectory(filepath.Join(dir, logsName))
 }
 
@@ -143,6 +148,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 		Protect:     s.protectAdmin,
 		Gatherer:    s.registry,
 		Health:      s.health,
+		Probes:      s.restartProbes(),
 		Resources:   append(s.resources(), s.tierResources()...),
 		Profiling:   s.config.Profiling,
 		Logger:      s.config.Logger,
@@ -269,7 +275,7 @@ func (s *Server) openController(ctx context.Context) error {
 		return err
 	}
 	s.controller = opened
-	if err := errors.Join(s.identity.finish(dir), s.finishRejoin()); err != nil {
+	if err := errors.Join(s.identity.finish(dir), s.finishRejoin(), s.requirePeerCertificate()); err != nil {
 		return err
 	}
 	s.recordedLevel = max(s.identity.level, meta.LevelInitial)
@@ -297,6 +303,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		Defaults:          s.config.defaults,
 		NumPartitions:     int32(s.config.integer("num.partitions")),
 		ReplicationFactor: int16(s.config.integer("default.replication.factor")),
+		MinISRChosen:      s.config.Broker["min.insync.replicas"] != "",
 		LogDir:            logDir,
 		DiskSpace:         func() (total, usable int64, err error) { return diskSpace(logDir) },
 		Quorum:            s.quorumStatus,
@@ -329,7 +336,10 @@ func (s *Server) openBroker(ctx context.Context) error {
 	}
 	s.phases = append(s.phases, engine.StartPhase{Name: "leaders", Took: time.Since(began)})
 	s.noteRecovery(image)
-	s.lock.mark(markServing) // nobody is served yet
+	// Nobody is served yet. If the mark of a clean shutdown stayed, a cluster would trust unsynced replicas after a crash.
+	if err := s.lock.mark(markServing); err != nil && s.cluster != nil && !s.lock.interrupted {
+		return fmt.Errorf("server: updating %s: %w", lockName, err)
+	}
 	s.follow = s.controller.Subscribe(image, s.applyMetadata)
 	s.servePeers()
 	return nil

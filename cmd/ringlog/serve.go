@@ -17,6 +17,8 @@ import (
 
 	"ringlog/doctor/gather"
 	"ringlog/frontend/admin"
+	"ringlog/internal/base/crashexit"
+	"ringlog/internal/security"
 	"ringlog/server"
 )
 
@@ -40,6 +42,7 @@ Settings come from these sources; later ones win: defaults, the --config file
 	var flags serveFlags
 	flags.register(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
+		crashexit.Abort()
 		config, err := flags.config(app.environ)
 		if err != nil {
 			return &failure{exitUsage, err, cmp.Or(deniedHint(err), "see: ringlog serve --help, and all settings: ringlog settings")}
@@ -132,7 +135,10 @@ func explainServe(err error, config server.Config) error {
 		f.hint = fmt.Sprintf("another broker runs on %s: stop it, or choose another directory with --data-dir", config.DataDir)
 	case errors.Is(err, admin.ErrNotLoopback):
 		f.code = exitUsage
-		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote behind an authenticating proxy"
+		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote with a secured ADMIN listener or on a trusted network"
+	case errors.Is(err, security.ErrPeerCertificate):
+		f.code = exitUsage
+		f.hint = "issue a certificate with the usages serverAuth and clientAuth that names the host of the peer address"
 	case errors.Is(err, syscall.ENOSPC):
 		f.hint = fmt.Sprintf("the disk of %s is full: free some space, or lower --journal-bytes (now %d per shard)", config.DataDir, max(config.JournalBytes, 0))
 	case errors.Is(err, syscall.EROFS):

@@ -1,17 +1,17 @@
-// Package admin is the plain HTTP frontend for operators: metrics, health and,
-// when asked for, profiles. server starts one; it has no Session and does not
-// touch the data path.
+// Package admin is the read-only HTTP frontend for operators: metrics, health and, optionally, profiles.
+// It has no Session and does not touch the data path.
 //
-//	GET /metrics        Prometheus text (or OpenMetrics), from the registry handed in
-//	GET /livez          200 unless a new process would help: what restarts a broker asks this
-//	GET /readyz         200 when clients are served: what sends clients asks this
-//	GET /healthz        200 when nothing is wrong: for people and alerts
-//	GET /v1/...         what the command line and scripts ask, in JSON: Options.Resources
+//	GET /metrics        Prometheus text or OpenMetrics, from Options.Gatherer
+//	GET /livez          200 unless a restart would help
+//	GET /readyz         200 when clients are served
+//	GET /healthz        200 when nothing is wrong
+//	GET /v1/...         JSON for the command line and scripts: Options.Resources
 //	GET /debug/pprof/   Go profiles, only with Options.Profiling
 //
-// The last three say why in a sentence, or in JSON with ?format=json or an Accept header that prefers it.
+// Options.Probes adds further health checks. Each check gives its reason as text, or as JSON with ?format=json or an
+// Accept header that prefers it.
 //
-// Nothing here changes state, answers without a bound on time and size, or
-// listens beyond loopback unless explicitly told to: there is no authentication,
-// and metrics and profiles tell a stranger a lot.
+// Every response is bounded in time and size. Options.TLS and Options.Protect add encryption and authentication, which
+// the broker configures from its ADMIN listener settings. Both are off by default, so the server listens only on
+// loopback unless Options.AllowRemote is set.
 package admin

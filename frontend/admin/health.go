@@ -14,17 +14,7 @@ func healthHandler(options *Options, well func(*Health) bool) http.Handler {
 		ctx, cancel := context.WithTimeout(r.Context(), options.RequestTimeout/2)
 		defer cancel()
 		health := options.Health(ctx)
-		status := http.StatusOK
-		if !well(&health) {
-			status = http.StatusServiceUnavailable
-		}
-		if !wantsJSON(r) {
-			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-			w.WriteHeader(status)
-			fmt.Fprintln(w, health.Sentence) // an error here means that the asker left
-			return
-		}
-		writeJSON(w, status, struct {
+		writeProbe(w, r, well(&health), health.Sentence, struct {
 			Alive    bool           `json:"alive"`
 			Ready    bool           `json:"ready"`
 			Healthy  bool           `json:"healthy"`
@@ -32,6 +22,21 @@ func healthHandler(options *Options, well func(*Health) bool) http.Handler {
 			Details  map[string]any `json:"details,omitempty"`
 		}{health.Alive, health.Ready, health.Healthy, health.Sentence, health.Details})
 	})
+}
+
+// writeProbe responds with the sentence, or with details if the request prefers JSON.
+func writeProbe(w http.ResponseWriter, r *http.Request, ok bool, sentence string, details any) {
+	status := http.StatusOK
+	if !ok {
+		status = http.StatusServiceUnavailable
+	}
+	if wantsJSON(r) {
+		writeJSON(w, status, details)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	fmt.Fprintln(w, sentence) // an error here means that the client left
 }
 
 // wantsJSON follows ?format= first and then the Accept header: JSON when it is named

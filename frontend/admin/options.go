@@ -19,7 +19,7 @@ const DefaultAddress = "127.0.0.1:9644"
 var (
 	// ErrNotLoopback is returned by Listen when the address can be reached from
 	// other machines and AllowRemote is not set.
-	ErrNotLoopback = errors.New("admin: other machines could reach the address, and there is no authentication")
+	ErrNotLoopback = errors.New("admin: other machines could reach the address")
 	// ErrGathererMissing is returned by Listen when Options.Gatherer is nil.
 	ErrGathererMissing = errors.New("admin: Gatherer is missing")
 	// ErrHealthMissing is returned by Listen when Options.Health is nil.
@@ -52,6 +52,8 @@ type Options struct {
 	Gatherer prometheus.Gatherer
 	// Health gives the state; it returns soon, at the latest when ctx ends. Required.
 	Health func(ctx context.Context) Health
+	// Probes are further health checks.
+	Probes []Probe
 	// Resources are served under /v1/.
 	Resources []Resource
 	// Profiling serves /debug/pprof/.

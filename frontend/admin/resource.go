@@ -97,6 +97,9 @@ func indexHandler(options *Options) http.Handler {
 	index := struct {
 		Paths []string `json:"paths"`
 	}{[]string{"/metrics", "/livez", "/readyz", "/healthz"}}
+	for _, probe := range options.Probes {
+		index.Paths = append(index.Paths, probe.Path)
+	}
 	for i := range options.Resources {
 		index.Paths = append(index.Paths, "/v1/"+options.Resources[i].Name)
 	}

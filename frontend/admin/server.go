@@ -113,6 +113,9 @@ func handler(options *Options) http.Handler {
 	mux.Handle("GET /livez", healthHandler(options, func(h *Health) bool { return h.Alive }))
 	mux.Handle("GET /readyz", healthHandler(options, func(h *Health) bool { return h.Ready }))
 	mux.Handle("GET /healthz", healthHandler(options, func(h *Health) bool { return h.Healthy }))
+	for _, probe := range options.Probes {
+		mux.Handle("GET "+probe.Path, probeHandler(options, probe))
+	}
 	for i := range options.Resources {
 		mux.Handle("GET /v1/"+options.Resources[i].Name, resourceHandler(options, &options.Resources[i]))
 	}

@@ -48,7 +48,8 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 		if l.rules, err = parseRules(in.get(mappingRules)); err != nil {
 			return nil, err
 		}
-		l.TLS, err = reloading(log, func() (*tls.Config, error) { return in.loadTLS(clientAuthModes[mode]) })
+		files := &TLSFiles{port: l.name, log: log, inspect: inspectServer, load: func() (*tls.Config, error) { return in.loadTLS(clientAuthModes[mode]) }}
+		l.TLS, err = files.Config(), files.open(a)
 	}
 	return l, err
 }

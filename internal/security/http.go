@@ -24,7 +24,7 @@ func (l *Listener) Protect(next http.Handler, ready func() bool) http.Handler {
 		switch {
 		case status == http.StatusOK:
 			next.ServeHTTP(w, r)
-		case slices.Contains([]string{"/livez", "/readyz", "/healthz"}, r.URL.Path):
+		case slices.Contains([]string{"/livez", "/readyz", "/healthz", "/restartz", "/insyncz"}, r.URL.Path):
 			next.ServeHTTP(statusOnly{w}, r)
 		default:
 			s.audit(eventDenied, "HTTP "+r.URL.Path)

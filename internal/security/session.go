@@ -44,6 +44,7 @@ type Authority struct {
 	enforcing, allowByDefault bool
 	superUsers                []string
 	buckets                   buckets
+	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 
 // Metrics count rejections and throttling on all listeners.

@@ -7,38 +7,12 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"ringlog/internal/security/pemstore"
 )
 
-const reloadInterval = time.Second
-
 var clientAuthModes = map[string]tls.ClientAuthType{"requested": tls.VerifyClientCertIfGiven, "required": tls.RequireAndVerifyClientCert}
-
-// reloading returns a configuration whose GetConfigForClient reads the files again, at most every reloadInterval.
-func reloading(log *slog.Logger, load func() (*tls.Config, error)) (*tls.Config, error) {
-	current, err := load()
-	if err != nil {
-		return nil, err
-	}
-	var mu sync.Mutex
-	var loaded time.Time
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if time.Since(loaded) > reloadInterval {
-			loaded = time.Now()
-			if next, err := load(); err != nil {
-				log.Warn("cannot reload TLS files; the previous ones stay in use", "error", err)
-			} else {
-				current = next
-			}
-		}
-		return current, nil
-	}}, nil
-}
 
 func (s scope) loadTLS(clientAuth tls.ClientAuthType) (*tls.Config, error) {
 	config, err := pemstore.Load(s.get)
@@ -67,13 +41,15 @@ func (s scope) loadTLS(clientAuth tls.ClientAuthType) (*tls.Config, error) {
 	return config, nil
 }
 
-// PeerTLS returns mutual TLS that admits only the listed brokers. Dialers too must call its GetConfigForClient.
-func (s Settings) PeerTLS(log *slog.Logger, names ...string) (*tls.Config, error) {
+// PeerTLS returns mutual TLS that admits only the listed brokers. They reach this one at host.
+func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...string) (*TLSFiles, error) {
 	subjects := split(s[peerPrincipals], ";")
 	if len(subjects) == 0 {
 		return nil, fmt.Errorf("%s must list the brokers' certificate subjects, so that a client certificate cannot join the cluster", peerPrincipals)
 	}
-	return reloading(log, func() (*tls.Config, error) {
+	files := &TLSFiles{port: names[0], log: log}
+	files.inspect = func(config *tls.Config, now time.Time) defects { return inspectPeer(config, host, now) }
+	files.load = func() (*tls.Config, error) {
 		config, err := scope{s, names}.loadTLS(tls.RequireAndVerifyClientCert)
 		if err != nil {
 			return nil, err
@@ -86,5 +62,6 @@ func (s Settings) PeerTLS(log *slog.Logger, names ...string) (*tls.Config, error
 		}
 		config.VerifyConnection = func(state tls.ConnectionState) error { return check(subjectOf(state.PeerCertificates[0])) }
 		return config, check(subjectOf(config.Certificates[0].Leaf))
-	})
+	}
+	return files, files.open(a)
 }

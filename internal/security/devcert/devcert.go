@@ -15,7 +15,8 @@ import (
 )
 
 // Issue writes a certificate for CN=name and its key to path. Without an issuer it makes a CA, whose key is not stored.
-func Issue(path, name string, expires time.Time, issuer *tls.Certificate) (*tls.Certificate, error) {
+// edits change the certificate before it is signed.
+func Issue(path, name string, expires time.Time, issuer *tls.Certificate, edits ...func(*x509.Certificate)) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -24,6 +25,9 @@ func Issue(path, name string, expires time.Time, issuer *tls.Certificate) (*tls.
 		Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().AddDate(0, 0, -1), NotAfter: expires,
 		DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 		KeyUsage: x509.KeyUsageDigitalSignature, BasicConstraintsValid: true, IsCA: issuer == nil,
+	}
+	for _, edit := range edits {
+		edit(template)
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

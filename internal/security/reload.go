@@ -1,0 +1,116 @@
+package security
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	reloadInterval = time.Second
+	// rejectionLogInterval is how often an unchanged rejection is logged again.
+	rejectionLogInterval = time.Minute
+)
+
+// TLSFiles is the certificate, key and trust store of one port. It adopts replaced files unless they are invalid.
+type TLSFiles struct {
+	port    string
+	log     *slog.Logger
+	load    func() (*tls.Config, error)
+	inspect func(*tls.Config, time.Time) defects
+
+	current   atomic.Pointer[tls.Config]
+	rejection atomic.Pointer[error]
+
+	mu             sync.Mutex // held during a reload
+	loaded, logged time.Time
+}
+
+// open loads the files for the first time and registers them with the authority.
+func (f *TLSFiles) open(a *Authority) error {
+	config, err := f.load()
+	if err != nil {
+		return err
+	}
+	f.current.Store(config)
+	a.tlsFiles = append(a.tlsFiles, f)
+	return nil
+}
+
+// Config returns a configuration whose GetConfigForClient has the current files. Dialers must call that too.
+func (f *TLSFiles) Config() *tls.Config {
+	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		f.reload(time.Now())
+		return f.current.Load(), nil
+	}}
+}
+
+// PeerDefects returns why peers reject the certificate in use, and why they might, depending on their clocks and trust stores.
+func (f *TLSFiles) PeerDefects() (certain, possible error) {
+	d := f.inspect(f.current.Load(), time.Now())
+	if err := errors.Join(d.serverAuth, d.clientAuth, d.name); err != nil {
+		certain = fmt.Errorf("%w: %w", ErrPeerCertificate, err)
+	}
+	return certain, errors.Join(d.notYetValid, d.chain)
+}
+
+// reload reads the files again, at most every reloadInterval.
+func (f *TLSFiles) reload(now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now.Sub(f.loaded) < reloadInterval {
+		return
+	}
+	f.loaded = now
+	current := f.current.Load()
+	next, err := f.load()
+	changed := err == nil && !sameFiles(next, current)
+	if changed {
+		err = f.inspect(next, now).beyond(f.inspect(current, now))
+	}
+	if err != nil {
+		if last := f.rejection.Swap(&err); last == nil || (*last).Error() != err.Error() || now.Sub(f.logged) >= rejectionLogInterval {
+			f.logged = now
+			f.log.Error("cannot reload TLS files; the previous ones stay in use", "listener", f.port, "error", err)
+		}
+		return
+	}
+	f.current.Store(next)
+	if rejected := f.rejection.Swap(nil) != nil; changed || rejected {
+		f.log.Info("TLS files reloaded", "listener", f.port, "expires", next.Certificates[0].Leaf.NotAfter)
+	}
+	if changed && f.inspect(withTrustOf(next, current), now).beyond(f.inspect(next, now)) != nil {
+		f.log.Warn("the peer certificate and its CA were replaced together: brokers reject it until they trust that CA", "listener", f.port)
+	}
+}
+
+func sameFiles(a, b *tls.Config) bool {
+	return slices.EqualFunc(a.Certificates[0].Certificate, b.Certificates[0].Certificate, bytes.Equal) && a.RootCAs.Equal(b.RootCAs)
+}
+
+func withTrustOf(config, other *tls.Config) *tls.Config {
+	return &tls.Config{Certificates: config.Certificates, RootCAs: other.RootCAs}
+}
+
+// ReloadTLS checks the files of every port. Call it periodically: brokers keep their connections, so a handshake may be months away.
+func (a *Authority) ReloadTLS() {
+	for _, f := range a.tlsFiles {
+		f.reload(time.Now())
+	}
+}
+
+// RejectedTLS names the ports whose files on disk are invalid, and which use earlier ones.
+func (a *Authority) RejectedTLS() (ports []string) {
+	for _, f := range a.tlsFiles {
+		if f.rejection.Load() != nil {
+			ports = append(ports, f.port)
+		}
+	}
+	return ports
+}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"ringlog/frontend/admin"
+	"ringlog/internal/cluster/restart"
+	"ringlog/meta"
+)
+
+// restartProbes pace rolling restarts. /restartz covers the cluster. /insyncz covers this node only, so that one
+// failed node does not make the others unready; when it passes on every node, so does /restartz.
+func (s *Server) restartProbes() []admin.Probe {
+	return []admin.Probe{{Path: "/restartz", Check: s.probeRestart}, {Path: "/insyncz", Check: s.probeInSync}}
+}
+
+// confirmedImage returns current metadata if this node is healthy, and nil on a standalone broker.
+func (s *Server) confirmedImage(ctx context.Context) (*meta.Image, error) {
+	if health := s.health(ctx); !health.Healthy {
+		return nil, errors.New(health.Sentence)
+	}
+	if s.cluster == nil {
+		return nil, nil
+	}
+	return s.cluster.ConfirmedImage(ctx)
+}
+
+func (s *Server) probeInSync(ctx context.Context) (string, error) {
+	image, err := s.confirmedImage(ctx)
+	if image != nil {
+		err = restart.Lagging(image, s.config.nodeID)
+	}
+	if err != nil {
+		return "", fmt.Errorf("not in sync: %w", err)
+	}
+	return "in sync", nil
+}
+
+func (s *Server) probeRestart(ctx context.Context) (string, error) {
+	const unsafe = "not safe to stop a node: "
+	image, err := s.confirmedImage(ctx)
+	if err != nil {
+		return "", fmt.Errorf(unsafe+"%w", err)
+	}
+	if image == nil {
+		return "standalone: there is no other node to wait for", nil
+	}
+	var reasons []string
+	nodes := restart.Needed(image)
+	for _, node := range nodes {
+		if err := restart.Lagging(image, node); err != nil {
+			reasons = append(reasons, err.Error())
+		}
+	}
+	if len(reasons) > 0 {
+		return "", errors.New(unsafe + strings.Join(reasons, "; "))
+	}
+	// A lost host stays in the metadata until its session times out.
+	if silent := s.cluster.Unconfirmed(ctx, image.Index, nodes, len(nodes)); len(silent) > 0 {
+		return "", fmt.Errorf(unsafe+"nodes %v do not respond with current metadata", silent)
+	}
+	if limits := restart.Limits(image); limits != "" {
+		return "safe to stop one node, except that " + limits, nil
+	}
+	return "safe to stop one node", nil
+}
