@@ -54,6 +54,9 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	case s.AvailableLevel > 1:
 		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
 	}
+	for _, setting := range s.DifferingSettings {
+		fmt.Fprintf(app.output, "Warning: brokers differ: %s\n", printable(setting.String()))
+	}
 	fmt.Fprintln(app.output)
 	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
 	for _, b := range s.Brokers {

@@ -31,6 +31,8 @@ type Status struct {
 	FeatureLevel        int16 `json:"feature_level"`
 	AvailableLevel      int16 `json:"available_feature_level"`
 	FinalizationPending bool  `json:"finalization_pending"`
+	// DifferingSettings do not make a cluster unhealthy: a rolling change of a setting passes through that state.
+	DifferingSettings []DifferingSetting `json:"differing_settings"`
 }
 
 // State is a broker's condition.
@@ -56,6 +58,7 @@ type Broker struct {
 	SupportedLevel int16  `json:"supported_feature_level"` // 0 if unknown
 
 	finalizedLevel int16
+	settings       map[string]string
 }
 
 // Partition is a partition that lacks a leader or an in-sync replica.
@@ -86,6 +89,7 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 	s.addFenced(details, source)
 	s.addQuorum(details, source)
 	s.addLevels()
+	s.addDifferingSettings()
 	s.judge()
 	return s, ctx.Err()
 }
@@ -197,6 +201,7 @@ func (b *Broker) responds(ctx context.Context, like *kgo.Client) bool {
 		return false
 	}
 	b.readVersions(ctx, client.SeedBrokers()[0])
+	b.readSettings(ctx, client.SeedBrokers()[0])
 	return true
 }
 
