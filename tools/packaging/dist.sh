@@ -29,7 +29,7 @@ for platform in ${PLATFORMS:-linux/amd64 linux/arm64 darwin/arm64}; do
   echo "building $name"
   CGO_ENABLED=0 GOOS=$os GOARCH=$arch "$go" build -trimpath \
     -ldflags "-s -w -X main.releaseVersion=v$VERSION" -o "$stage/$name/ringlog" ./cmd/ringlog
-  cp -R ./*.md docs "$stage/completions" tools/packaging/ringlog.{toml,service} "$stage/$name/"
+  cp -R ./*.md docs "$stage/completions" tools/packaging/ringlog.{toml,service} tools/packaging/kubernetes.yaml "$stage/$name/"
   tar -C "$stage" -czf "dist/$name.tar.gz" "$name"
   if [ "$os" = linux ]; then
     ARCH=$arch STAGE=$stage/$name $nfpm package --config tools/packaging/nfpm.yaml --target "dist/ringlog_${VERSION}_$arch.deb"
