@@ -28,20 +28,20 @@ type fileKind struct {
 
 // fileKinds are in the order of the page.
 var fileKinds = []fileKind{
-	{"Segment", "`OFFSET.log`: the records.", []string{victim.String() + "/*" + segment.LogSuffix}},
-	{"Prepared space", "`coming-N.prepared`: what becomes the next segment.", []string{victim.String() + "/" + segment.PreparedPrefix + "*"}},
-	{"Manifest", "`log.meta`: which segments there are, and from which offset on.", []string{victim.String() + "/" + segment.ManifestName + "*"}},
-	{"Indexes", "`OFFSET.index`, `OFFSET.timeindex`: rebuilt when they are missing or lie.", []string{victim.String() + "/*" + segment.IndexSuffix + "*", victim.String() + "/*" + segment.TimeIndexSuffix + "*"}},
-	{"Producer snapshot", "`OFFSET.snapshot`: what is known of idempotent producers; rebuilt like an index.", []string{victim.String() + "/*" + segment.SnapshotSuffix + "*"}},
-	{"Directory of a log", "", []string{victim.String()}},
-	{"Commit journal", "`shard-N.journal`: what is not in the segments yet.", []string{segment.JournalName(0) + "*"}},
-	{"Checkpoint", "`shard-N.checkpoint`: from where a start reads.", []string{segment.CheckpointName(0) + "*"}},
-	{"Placement table", "`placement`: which log lives on which shard; rebuilt when it is missing.", []string{segment.PlacementName + "*"}},
-	{"Reserve", "`shard-N.reserve`: space for a disk that is full.", []string{segment.ReserveName(0) + "*"}},
+	{"Segment", "`OFFSET.log`: record batches.", []string{victim.String() + "/*" + segment.LogSuffix}},
+	{"Preallocated segment", "`coming-N.prepared`: the file that becomes the next segment.", []string{victim.String() + "/" + segment.PreparedPrefix + "*"}},
+	{"Manifest", "`log.meta`: the list of segments and the log start offset.", []string{victim.String() + "/" + segment.ManifestName + "*"}},
+	{"Indexes", "`OFFSET.index`, `OFFSET.timeindex`: rebuilt if missing or wrong.", []string{victim.String() + "/*" + segment.IndexSuffix + "*", victim.String() + "/*" + segment.TimeIndexSuffix + "*"}},
+	{"Producer snapshot", "`OFFSET.snapshot`: the state of idempotent producers; rebuilt like an index.", []string{victim.String() + "/*" + segment.SnapshotSuffix + "*"}},
+	{"Log directory", "", []string{victim.String()}},
+	{"Commit journal", "`shard-N.journal`: records not yet fsynced in segments.", []string{segment.JournalName(0) + "*"}},
+	{"Checkpoint", "`shard-N.checkpoint`: the positions at which recovery starts.", []string{segment.CheckpointName(0) + "*"}},
+	{"Placement table", "`placement`: the shard of each log; rebuilt if missing.", []string{segment.PlacementName + "*"}},
+	{"Reserve", "`shard-N.reserve`: space released when the disk is full.", []string{segment.ReserveName(0) + "*"}},
 	{"Data directory", "", []string{"."}},
-	{"A log that is made", "Any file of it, and its directory.", []string{newcomer.String(), newcomer.String() + "/*"}},
-	{"A log that is deleted", "Any file of it, and its directory.", []string{doomed.String(), doomed.String() + ".deleted", doomed.String() + "/*", doomed.String() + ".deleted/*"}},
-	{"File system", "Operations that name no file.", []string{""}},
+	{"Log creation", "Any file of the log, or its directory.", []string{newcomer.String(), newcomer.String() + "/*"}},
+	{"Log deletion", "Any file of the log, or its directory.", []string{doomed.String(), doomed.String() + ".deleted", doomed.String() + "/*", doomed.String() + ".deleted/*"}},
+	{"File system", "Operations on the whole file system.", []string{""}},
 }
 
 // operations are in the order of the page, as far as a kind of file has them.
@@ -73,9 +73,9 @@ var faults = []fault{
 		of: []disk.Kind{disk.Open, disk.Write, disk.Preallocate, disk.Rename, disk.Exchange, disk.MakeDirectory, disk.ZeroRange}},
 	{name: "EMFILE", rule: crash.Fault{Err: syscall.EMFILE}, of: []disk.Kind{disk.Open, disk.SyncDirectory, disk.ReadDirectory}},
 	{name: "short", rule: crash.Fault{Effect: crash.Short}, of: []disk.Kind{disk.Read, disk.Write}},
-	{name: "late", rule: crash.Fault{Effect: crash.Delay, Completions: 40}},
-	{name: "hangs", rule: crash.Fault{Effect: crash.Hang}, of: []disk.Kind{disk.Read, disk.Write, disk.Flush, disk.SyncFilesystem}, hangs: true},
-	{name: "lies", lies: true, of: []disk.Kind{disk.Read, disk.Write, disk.Flush, disk.SyncDirectory, disk.SyncFilesystem}},
+	{name: "delayed", rule: crash.Fault{Effect: crash.Delay, Completions: 40}},
+	{name: "hang", rule: crash.Fault{Effect: crash.Hang}, of: []disk.Kind{disk.Read, disk.Write, disk.Flush, disk.SyncFilesystem}, hangs: true},
+	{name: "silent fault", lies: true, of: []disk.Kind{disk.Read, disk.Write, disk.Flush, disk.SyncDirectory, disk.SyncFilesystem}},
 }
 
 // meets says whether the fault can happen to an operation.

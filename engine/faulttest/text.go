@@ -14,30 +14,30 @@ func (o *seen) text() string {
 			parts = append(parts, what)
 		}
 	}
-	say(o.start != nil, "**start refused**")
+	say(o.start != nil, "**startup fails**")
 	say(len(o.offline) > 0, "offline: "+labels(o.offline))
-	say(len(o.fenced) > 0, "fenced: "+labels(o.fenced))
+	say(len(o.fenced) > 0, "quarantined: "+labels(o.fenced))
 	switch {
 	case o.shard:
 		parts = append(parts, "**shard poisoned**")
 	case len(o.poisoned) > 0:
 		parts = append(parts, "**poisoned**: "+labels(o.poisoned))
 	}
-	say(o.refused, "produces refused")
+	say(o.refused, "appends rejected")
 	say(o.waits, "waits")
-	say(o.corrupt, "reads fenced")
+	say(o.corrupt, "reads quarantined")
 	if len(o.refusals) > 0 {
-		parts = append(parts, strings.Join(o.refusals, ", ")+" refused")
+		parts = append(parts, strings.Join(o.refusals, ", ")+" rejected")
 	}
 	if len(o.waitFor) > 0 {
 		parts = append(parts, strings.Join(o.waitFor, ", ")+" waits")
 	}
-	say(o.slow, "said")
+	say(o.slow, "stall reported")
 	if len(parts) == 0 {
 		if o.said >= slog.LevelWarn {
 			parts = append(parts, "logged")
 		} else {
-			parts = append(parts, "nothing")
+			parts = append(parts, "no effect")
 		}
 	}
 	if o.cut != "" {

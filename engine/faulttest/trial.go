@@ -19,8 +19,8 @@ import (
 type phase string
 
 const (
-	atWork  phase = "at work"
-	atStart phase = "at a start"
+	atWork  phase = "runtime"
+	atStart phase = "startup"
 )
 
 // trial is one cell of the page.
@@ -220,7 +220,7 @@ func (t *trial) atWork(w *world, o *seen) {
 	t.readAll(w, o)
 	ask("DeleteRecords", func() error { return w.stepper.AdvanceStart(ctx, v.id, v.log.Frontiers().HighWatermark/2) })
 	ask("truncation", func() error { return w.truncate(n) })
-	fresh := &subject{id: newcomer, label: "newcomer", acked: map[int64]record.Batch{}, made: map[uint32]bool{}}
+	fresh := &subject{id: newcomer, label: "created", acked: map[int64]record.Batch{}, made: map[uint32]bool{}}
 	if ask("topic creation", func() error { return w.open(fresh, true) }) == nil {
 		w.subjects = append(w.subjects, fresh)
 	}
@@ -388,7 +388,7 @@ func (t *trial) unplug(w *world, o *seen, seed uint64) error {
 			return err
 		}
 	}
-	o.cut = fmt.Sprintf("after a kill %s; after a power cut %s", kill, cut)
+	o.cut = fmt.Sprintf("after SIGKILL %s; after power loss %s", kill, cut)
 	return nil
 }
 
@@ -450,13 +450,13 @@ func (f *found) String() string {
 		parts = append(parts, "records may be missing")
 	}
 	if f.fenced {
-		parts = append(parts, "a loss is found and fenced")
+		parts = append(parts, "the loss is detected and quarantined")
 	}
 	if f.refused {
-		parts = append(parts, "the start may be refused")
+		parts = append(parts, "startup may fail")
 	}
 	if parts == nil {
-		return "everything is there"
+		return "nothing is lost"
 	}
 	return strings.Join(parts, ", ")
 }

@@ -93,7 +93,7 @@ func newWorld(p *pools, d *crash.Disk, subjects []*subject) *world {
 
 // newSubjects are the logs of a trial, which nobody has written to.
 func newSubjects() (subjects []*subject) {
-	for label, id := range map[string]engine.LogID{"victim": victim, "stranger": stranger, "neighbour": neighbour, "doomed": doomed} {
+	for label, id := range map[string]engine.LogID{"target": victim, "other-shard": stranger, "same-shard": neighbour, "deleted": doomed} {
 		subjects = append(subjects, &subject{id: id, label: label, acked: map[int64]record.Batch{}, made: map[uint32]bool{}})
 	}
 	// In the order of their ids, which is that in which they are dealt to shards.
