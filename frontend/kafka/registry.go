@@ -18,8 +18,6 @@ type api struct {
 	// receive handles APIs that decode their own frames: Produce and Fetch. It
 	// runs in Session.Receive and must not block.
 	receive func(s *session, request *request) error
-	// hasBytes says that requests have fields of bytes, which the handler keeps.
-	hasBytes bool
 	// handle answers all others, in a goroutine of its own.
 	handle func(ctx context.Context, c *call) kmsg.Response
 	// rule authorizes what handle serves.
@@ -52,14 +50,14 @@ func init() {
 		control(kmsg.OffsetCommit, 1, 10, offsetCommit),
 		control(kmsg.OffsetFetch, 1, 10, offsetFetch),
 		control(kmsg.FindCoordinator, 0, 6, findCoordinator),
-		control(kmsg.JoinGroup, 0, 9, joinGroup).withBytes(),
+		control(kmsg.JoinGroup, 0, 9, joinGroup),
 		control(kmsg.Heartbeat, 0, 4, heartbeat),
 		control(kmsg.LeaveGroup, 0, 5, leaveGroup),
-		control(kmsg.SyncGroup, 0, 5, syncGroup).withBytes(),
+		control(kmsg.SyncGroup, 0, 5, syncGroup),
 		control(kmsg.DescribeGroups, 0, 6, describeGroups),
 		control(kmsg.ListGroups, 0, 5, listGroups),
 		control(kmsg.SASLHandshake, 0, 1, saslHandshake),
-		control(kmsg.SASLAuthenticate, 0, 2, saslAuthenticate).withBytes(),
+		control(kmsg.SASLAuthenticate, 0, 2, saslAuthenticate),
 		control(kmsg.ApiVersions, 0, 5, apiVersions),
 		control(kmsg.CreateTopics, 2, 7, createTopics),
 		control(kmsg.DeleteTopics, 1, 6, deleteTopics),
@@ -90,7 +88,7 @@ func init() {
 		control(kmsg.DescribeClientQuotas, 0, 1, describeClientQuotas),
 		control(kmsg.AlterClientQuotas, 0, 1, alterClientQuotas),
 		control(kmsg.DescribeUserSCRAMCredentials, 0, 0, describeUserSCRAMCredentials),
-		control(kmsg.AlterUserSCRAMCredentials, 0, 0, alterUserSCRAMCredentials).withBytes(),
+		control(kmsg.AlterUserSCRAMCredentials, 0, 0, alterUserSCRAMCredentials),
 		control(kmsg.DescribeQuorum, 0, 2, describeQuorum),
 		control(kmsg.UpdateFeatures, 0, 2, updateFeatures),
 		control(kmsg.DescribeCluster, 0, 2, describeCluster),
@@ -129,12 +127,6 @@ func control[Q kmsg.Request, R kmsg.Response](key kmsg.Key, min, max int16, hand
 		c.guarded(response, func() { handle(ctx, c, c.body.(Q), response.(R)) })
 		return response
 	}}
-}
-
-// withBytes says that requests of the API have fields of bytes.
-func (a api) withBytes() api {
-	a.hasBytes = true
-	return a
 }
 
 // lookup returns the row of a key, or nil.

@@ -195,16 +195,12 @@ func (s *session) receiveControl(r *request) error {
 	return nil
 }
 
-// decodeBody reads a body by kmsg. The result holds no reference to the frame: strings are copied, and where there
-// are fields of bytes, which kmsg leaves where they lie, the body is.
+// decodeBody reads a body by kmsg. It decodes a copy, because kmsg's byte fields and unknown tags point into its
+// input and the frame is reused before the handler runs.
 func decodeBody(r *request) (kmsg.Request, error) {
 	body := kmsg.RequestForKey(r.key)
 	body.SetVersion(r.version)
-	from := r.body
-	if r.api.hasBytes {
-		from = bytes.Clone(from)
-	}
-	if err := body.ReadFrom(from); err != nil {
+	if err := body.ReadFrom(bytes.Clone(r.body)); err != nil {
 		return nil, fmt.Errorf("%w: %s version %d: %w", frontend.ErrMalformed, kmsg.NameForKey(r.key), r.version, err)
 	}
 	return body, nil
