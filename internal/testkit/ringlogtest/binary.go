@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -43,7 +44,11 @@ func Binary(t testing.TB) string {
 }
 
 func build() {
-	if binary.err = noteSources(); binary.err != nil {
+	var root string
+	if root, binary.err = moduleRoot(); binary.err != nil {
+		return
+	}
+	if binary.err = noteSources(root); binary.err != nil {
 		return
 	}
 	binary.directory, binary.err = os.MkdirTemp("", "ringlog-binary-")
@@ -54,34 +59,63 @@ func build() {
 		return
 	}
 	binary.path = filepath.Join(binary.directory, "ringlog")
-	arguments := []string{"build", "-o", binary.path}
+	binary.err = buildShared(filepath.Join(root, "bin", "test"), binary.path)
+}
+
+// buildShared links the program once for all test packages: go build leaves a current binary in dir alone. Each
+// package gets a copy, which a later build cannot replace under it.
+func buildShared(dir, target string) error {
+	if os.MkdirAll(dir, 0o755) != nil { // a read-only checkout
+		return compile(target)
+	}
+	shared := filepath.Join(dir, "ringlog")
 	if raceDetector {
-		arguments = append(arguments, "-race")
+		shared += "-race"
 	}
-	output, err := exec.Command("go", append(arguments, "ringlog/cmd/ringlog")...).CombinedOutput()
-	if err != nil {
-		binary.err = fmt.Errorf("building the program under test: %w\n%s", err, output)
+	lock, err := os.OpenFile(shared+".lock", os.O_CREATE|os.O_RDWR, 0o644)
+	if err != nil { // the directory of another user
+		return compile(target)
 	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return err
+	}
+	if err := compile(shared); err != nil {
+		return err
+	}
+	// A child process copies: a file that this process has open for writing while it forks cannot be executed.
+	return run("cp", shared, target)
+}
+
+func compile(target string) error {
+	return run("go", "build", "-ldflags=-w", fmt.Sprint("-race=", raceDetector), "-o", target, "ringlog/cmd/ringlog")
+}
+
+func run(name string, arguments ...string) error {
+	if output, err := exec.Command(name, arguments...).CombinedOutput(); err != nil {
+		return fmt.Errorf("building the program under test: %w\n%s", err, output)
+	}
+	return nil
+}
+
+func moduleRoot() (string, error) {
+	root, err := os.Getwd()
+	for err == nil {
+		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
+			return root, nil
+		}
+		if filepath.Dir(root) == root {
+			err = errors.New("ringlogtest: there is no go.mod above the package under test")
+		}
+		root = filepath.Dir(root)
+	}
+	return "", err
 }
 
 // noteSources lists every directory of the module. `go test` keeps note of what a test
 // opens; of a binary that a test has built it sees nothing, and would go on
 // to show the result of one that was built from other sources.
-func noteSources() error {
-	root, err := os.Getwd()
-	if err != nil {
-		return err
-	}
-	for {
-		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
-			break
-		}
-		above := filepath.Dir(root)
-		if above == root {
-			return errors.New("ringlogtest: there is no go.mod above the package under test")
-		}
-		root = above
-	}
+func noteSources(root string) error {
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) { // it went meanwhile
 			return nil
