@@ -56,3 +56,20 @@ func TestLevelIsStored(t *testing.T) {
 		t.Fatalf("format %d: %+v, %v", frame[2], image, err)
 	}
 }
+
+func TestUnknownLevelIsNotDecoded(t *testing.T) {
+	if command, err := DecodeCommand(AppendCommand(nil, RaiseLevel{Level: LevelMax + 1})); err == nil {
+		t.Errorf("decoded %+v", command)
+	}
+}
+
+func TestOnlyFoundingAtAHigherLevelSetsTheGeneration(t *testing.T) {
+	image := applyAll(t, NewImage(), FormatCluster{ClusterID: "c"}, RaiseLevel{Level: LevelInitial, Generation: [16]byte{1}})
+	if image.Generation() != ([16]byte{}) || hasLevel(image) {
+		t.Errorf("mixed founders store generation %x", image.Generation())
+	}
+	image = applyAll(t, image, RaiseLevel{Level: LevelRecovery, Generation: [16]byte{2}}, RaiseLevel{Level: LevelRecovery, Generation: [16]byte{3}})
+	if image.Generation() != ([16]byte{2}) {
+		t.Errorf("generation %x", image.Generation())
+	}
+}

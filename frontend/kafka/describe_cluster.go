@@ -11,8 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"ringlog/internal/base/features"
 )
 
 // Endpoint types of KIP-919.
@@ -38,11 +36,7 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 	if asked.IncludeClusterAuthorizedOperations {
 		answer.ClusterAuthorizedOperations = clusterOperations
 	}
-	asked.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == features.VersionTag {
-			answer.UnknownTags.Set(tag, []byte(c.session.protocol.broker.Version()))
-		}
-	})
+	describeVersion(c, &asked.UnknownTags, &answer.UnknownTags)
 	for _, b := range image.Brokers() {
 		if !c.listed(b) && !asked.IncludeFencedBrokers {
 			continue

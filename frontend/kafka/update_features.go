@@ -37,6 +37,8 @@ func (c *call) updateFeatures(ctx context.Context, request *kmsg.UpdateFeaturesR
 		switch fixed, known := fixedFeatures[update.Feature]; {
 		case update.Feature == features.Level && level != nil:
 			return fmt.Errorf("%w: feature %s is named twice", errInvalidRequest, features.Level)
+		case update.Feature == features.Level && !isUpgrade(request.Version, update) && meta.FeatureLevel(update.MaxVersionLevel) > c.session.protocol.broker.Image().Level():
+			return fmt.Errorf("%w to %d: only an upgrade raises it, and this request is not one", meta.ErrCannotFinalize, update.MaxVersionLevel)
 		case update.Feature == features.Level:
 			level = new(meta.FeatureLevel(update.MaxVersionLevel))
 		case !known:
@@ -49,6 +51,26 @@ func (c *call) updateFeatures(ctx context.Context, request *kmsg.UpdateFeaturesR
 		return nil
 	}
 	return c.session.protocol.broker.FinalizeLevel(ctx, *level, request.ValidateOnly)
+}
+
+func isUpgrade(version int16, update kmsg.UpdateFeaturesRequestFeatureUpdate) bool {
+	if version == 0 {
+		return !update.AllowDowngrade
+	}
+	return update.UpgradeType == features.Upgrade
+}
+
+// describeVersion responds to features.VersionTag in a DescribeCluster request.
+func describeVersion(c *call, request, response *kmsg.Tags) {
+	request.Each(func(tag uint32, _ []byte) {
+		if tag != features.VersionTag {
+			return
+		}
+		response.Set(tag, []byte(c.session.protocol.broker.Version()))
+		if !c.session.protocol.broker.Image().Clustered() {
+			response.Set(features.StandaloneTag, nil)
+		}
+	})
 }
 
 // nameLevel adds the cluster's feature level to an ApiVersions response.

@@ -59,6 +59,7 @@ type Broker struct {
 
 	finalizedLevel int16
 	settings       map[string]string
+	standalone     bool
 }
 
 // Partition is a partition that lacks a leader or an in-sync replica.

@@ -38,8 +38,11 @@ func (b *Broker) readVersions(ctx context.Context, broker *kgo.Broker) {
 	describe.UnknownTags.Set(features.VersionTag, []byte{1})
 	if response, err := describe.RequestWith(ctx, broker); err == nil {
 		response.UnknownTags.Each(func(tag uint32, value []byte) {
-			if tag == features.VersionTag {
+			switch tag {
+			case features.VersionTag:
 				b.Version = string(value)
+			case features.StandaloneTag:
+				b.standalone = true
 			}
 		})
 	}
@@ -49,7 +52,7 @@ func (s *Status) addLevels() {
 	for _, b := range s.Brokers {
 		s.FeatureLevel, s.AvailableLevel = max(s.FeatureLevel, b.finalizedLevel), max(s.AvailableLevel, b.SupportedLevel)
 	}
-	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel && len(s.Brokers) > 1
+	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel && !slices.ContainsFunc(s.Brokers, func(b *Broker) bool { return b.standalone })
 }
 
 // Finalize raises the feature level to the highest that any broker supports, and returns it. The cluster rejects
@@ -74,7 +77,7 @@ func Finalize(ctx context.Context, client *kgo.Client, s Status, timeout time.Du
 	defer direct.Close()
 	request := kmsg.NewPtrUpdateFeaturesRequest()
 	request.TimeoutMillis, request.ValidateOnly = int32(min(timeout, time.Hour).Milliseconds()), validateOnly
-	request.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: features.Level, MaxVersionLevel: s.AvailableLevel, UpgradeType: 1}}
+	request.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: features.Level, MaxVersionLevel: s.AvailableLevel, UpgradeType: features.Upgrade}}
 	response, err := request.RequestWith(ctx, direct.SeedBrokers()[0])
 	switch {
 	case err != nil:

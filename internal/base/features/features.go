@@ -18,3 +18,9 @@ type Dispute struct {
 // VersionTag is a tagged field of DescribeCluster. If the request has it, the response's holds the release of the
 // responding broker. The number is far above those that Kafka assigns.
 const VersionTag = 0x524c
+
+// StandaloneTag is empty and follows VersionTag in the response of a standalone broker, which needs no finalization.
+const StandaloneTag = VersionTag + 1
+
+// Upgrade is the upgrade type of an UpdateFeatures request that raises a level (KIP-778).
+const Upgrade = 1
