@@ -58,3 +58,14 @@ func (r *Run) transact(client *kgo.Client, n int) error {
 	r.transactions.Add(1)
 	return nil
 }
+
+// AwaitTransaction waits until one more transaction is committed. It needs Options.Transactions.
+func (r *Run) AwaitTransaction() error {
+	before := r.transactions.Load()
+	return devcluster.Await(r.ctx, "a transaction", func(context.Context) error {
+		if r.transactions.Load() == before {
+			return errors.New("no commit succeeded")
+		}
+		return nil
+	})
+}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-const apiBaseline = "testdata/api.gz"
+const apiBaseline = "api.gz"
 
 // allowedChanges are prefixes of apidiff messages that break no user, each with a comment that says why.
 var allowedChanges = []string{}
@@ -22,7 +22,7 @@ var allowedChanges = []string{}
 func TestGoAPIIsCompatible(t *testing.T) {
 	files := token.NewFileSet()
 	loaded, err := packages.Load(&packages.Config{
-		Mode: packages.NeedName | packages.NeedTypes, Dir: sourceDir(), Fset: files, Env: append(os.Environ(), "GOOS=linux"),
+		Mode: packages.NeedName | packages.NeedTypes, Dir: sourceDir(t), Fset: files, Env: append(os.Environ(), "GOOS=linux"),
 	}, "./...")
 	must(t, err)
 	var current []*types.Package
@@ -39,19 +39,20 @@ func TestGoAPIIsCompatible(t *testing.T) {
 		w := gzip.NewWriter(&packed)
 		must(t, gcexportdata.WriteBundle(w, files, current))
 		must(t, w.Close())
-		must(t, os.WriteFile(apiBaseline, packed.Bytes(), 0o644))
+		must(t, os.WriteFile(baseline(*record, apiBaseline), packed.Bytes(), 0o644))
 	}
-	released := releasedAPI(t)
-	for _, message := range incompatible(released, current) {
-		t.Error(message)
+	for _, release := range guarded() {
+		for _, message := range incompatible(releasedAPI(t, release), current) {
+			t.Errorf("since %s: %s", release, message)
+		}
 	}
-	if len(incompatible(released, releasedAPI(t)[1:])) == 0 {
+	if len(incompatible(releasedAPI(t, previous), releasedAPI(t, previous)[1:])) == 0 {
 		t.Error("the comparison misses a removed package")
 	}
 }
 
-func releasedAPI(t *testing.T) []*types.Package {
-	packed, err := os.ReadFile(apiBaseline)
+func releasedAPI(t *testing.T, release string) []*types.Package {
+	packed, err := os.ReadFile(baseline(release, apiBaseline))
 	must(t, err)
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	must(t, err)

@@ -1,82 +1,11 @@
 package releasetest
 
 import (
-	"bytes"
-	"cmp"
-	"flag"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
-
-	"ringlog/internal/testkit/ringlogtest"
 )
-
-var record = flag.String("record", "", "checkout of a release to record the baselines from")
-
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
-
-func sourceDir() string { return cmp.Or(*record, "../../..") }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func output(t *testing.T, input string, argv ...string) string {
-	t.Helper()
-	var stderr bytes.Buffer
-	command := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-	command.Stdin, command.Stderr = strings.NewReader(input), &stderr
-	text, err := command.Output()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", argv, err, text, &stderr)
-	}
-	return string(text)
-}
-
-// installation is a binary and its broker: of this tree, or of the release being recorded.
-type installation struct {
-	*ringlogtest.Broker
-	t      *testing.T
-	binary string
-}
-
-func install(t *testing.T) installation {
-	binary := ringlogtest.Binary(t)
-	if *record != "" {
-		binary = filepath.Join(t.TempDir(), "ringlog")
-		output(t, "", "go", "build", "-C", *record, "-o", binary, "./cmd/ringlog")
-	}
-	flags := "--set offsets.topic.num.partitions=2 --set log.cleaner.backoff.ms=100 --set log.retention.ms=-1 --profiling " +
-		"--set offsets.retention.minutes=50000000 --metrics-partitions-max 10 --lag-interval-ms 100 --journal-bytes 1MiB"
-	return installation{ringlogtest.New(t, ringlogtest.Options{Binary: binary, Flags: strings.Fields(flags)}), t, binary}
-}
-
-func (in installation) run(input, line string) string {
-	in.t.Helper()
-	return output(in.t, input, append([]string{in.binary}, strings.Fields(line)...)...)
-}
-
-func (in installation) client(input, line string) string {
-	in.t.Helper()
-	return in.run(input, line+" --timeout 3m --brokers "+in.Address)
-}
-
-// eventually polls until done returns true or a minute has passed.
-func eventually(done func() bool) bool {
-	for deadline := time.Now().Add(time.Minute); !done(); <-time.After(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
-}
 
 // populate writes a compacted topic, batches of every codec in two leader epochs, and group offsets.
 func (in installation) populate() {
@@ -111,7 +40,12 @@ func (in installation) contents() (lines []string) {
 		}
 		lines = append(lines, fmt.Sprintf("%s: %d records", line, n))
 	}
-	for _, line := range []string{"group describe billing", "topic describe orders", "topic describe table"} {
+	return append(lines, in.describe("group describe billing", "topic describe orders", "topic describe table")...)
+}
+
+// describe returns one line for each command, with the offsets, ids and settings that it prints.
+func (in operator) describe(commands ...string) (lines []string) {
+	for _, line := range commands {
 		var values []string
 		walkJSON(in.t, in.client("", line+" --json"), func(path, value string) {
 			switch filepath.Ext(path) {
@@ -125,9 +59,16 @@ func (in installation) contents() (lines []string) {
 }
 
 func TestReleasedDataOpens(t *testing.T) {
+	t.Parallel()
+	for _, release := range guarded() {
+		openReleasedData(t, release)
+	}
+}
+
+func openReleasedData(t *testing.T, release string) {
 	for name, end := range map[string]func(installation){"stopped": installation.Stop, "killed": installation.Kill} {
-		t.Run(name, func(t *testing.T) {
-			archive, listing := "testdata/"+name+".tar.gz", "testdata/"+name+".txt"
+		t.Run(release+"/"+name, func(t *testing.T) {
+			archive, listing := baseline(release, name+".tar.gz"), baseline(release, name+".txt")
 			if *record != "" {
 				in := install(t)
 				in.Restart()
@@ -137,8 +78,7 @@ func TestReleasedDataOpens(t *testing.T) {
 				output(t, "", "tar", "-czSf", archive, "-C", in.DataDirectory, ".")
 			}
 			in := install(t)
-			must(t, os.Mkdir(in.DataDirectory, 0o700))
-			output(t, "", "tar", "-xzof", archive, "-C", in.DataDirectory)
+			extract(t, archive, in.DataDirectory)
 			in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
 			for range 2 { // the second startup reads what the first one migrated
 				in.Kill()

@@ -15,37 +15,59 @@ import (
 	"time"
 )
 
-const surfaceBaseline = "testdata/surface.txt"
+const surfaceBaseline = "surface.txt"
 
 var (
 	subcommandPattern = regexp.MustCompile(`(?m)^([a-z][\w-]*)\t`)
 	flagPattern       = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)`)
 	metricPattern     = regexp.MustCompile(`(?m)^# TYPE (ringlog_.*)`)
 	samplePattern     = regexp.MustCompile(`(?m)^(ringlog_\w+)\{(.*)\}`)
+	metricRowPattern  = regexp.MustCompile(`(?m)^\| .(ringlog_\w+). \| (counter|gauge|histogram) \|([^|]*)`)
 	labelPattern      = regexp.MustCompile(`(\w+)="`)
 	tagPattern        = regexp.MustCompile(`(?m)^type (\w+)|^func |json:"(\w+)`)
 )
 
 func TestReleasedNamesRemain(t *testing.T) {
+	t.Parallel()
 	in := install(t)
 	in.Restart()
 	in.populate()
 	in.contents()
-	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t))
-	if *record != "" {
-		<-time.After(time.Second) // lag metrics appear after the next sample
-		writeBaseline(t, surfaceBaseline, slices.Concat(fixed, in.routes(), in.metrics()))
-	}
-	var gone []string
-	if !eventually(func() bool {
-		gone = missing(t, surfaceBaseline, slices.Concat(fixed, in.routes(), in.metrics()))
-		return len(gone) == 0
-	}) {
-		t.Errorf("removed since the release:\n%s", strings.Join(gone, "\n"))
+	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t))
+	for _, release := range guarded() {
+		expectNames(t, baseline(release, surfaceBaseline), func() []string { return slices.Concat(fixed, in.routes(), in.metrics()) })
 	}
 }
 
-func (in installation) commands(path string) []string {
+// expectNames waits until all names of a baseline are present. Some appear only after the next sample of consumer lag.
+func expectNames(t *testing.T, path string, present func() []string) {
+	if *record != "" {
+		<-time.After(time.Second)
+		writeBaseline(t, path, present())
+	}
+	var gone []string
+	if !eventually(func() bool {
+		gone = missing(t, path, present())
+		return len(gone) == 0
+	}) {
+		t.Errorf("removed since %s:\n%s", path, strings.Join(gone, "\n"))
+	}
+}
+
+// documentedMetrics covers metrics that only rare states export. A test of package server generates the page.
+func documentedMetrics(t *testing.T) (names []string) {
+	page, err := os.ReadFile(filepath.Join(sourceDir(t), "docs/metrics.md"))
+	must(t, err)
+	for _, row := range metricRowPattern.FindAllStringSubmatch(string(page), -1) {
+		names = append(names, "documented "+row[1]+" "+row[2])
+		for label := range strings.FieldsSeq(strings.ReplaceAll(row[3], ",", " ")) {
+			names = append(names, "documented "+row[1]+" label "+label)
+		}
+	}
+	return names
+}
+
+func (in operator) commands(path string) []string {
 	help := in.run("", path+" --help")
 	var names []string
 	for _, match := range flagPattern.FindAllStringSubmatch(help, -1) {
@@ -62,7 +84,7 @@ func (in installation) commands(path string) []string {
 	return names
 }
 
-func (in installation) settings(line string) (names []string) {
+func (in operator) settings(line string) (names []string) {
 	walkJSON(in.t, in.run("", line+" --json"), func(path, value string) {
 		if strings.HasSuffix(path, "name") {
 			names = append(names, line+" "+value)
@@ -71,8 +93,8 @@ func (in installation) settings(line string) (names []string) {
 	return names
 }
 
-func (in installation) get(path string) (status, body string) {
-	response, err := http.Get("http://" + in.AdminAddress + path)
+func (in operator) get(path string) (status, body string) {
+	response, err := http.Get("http://" + in.admin + path)
 	must(in.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
@@ -80,7 +102,9 @@ func (in installation) get(path string) (status, body string) {
 	return response.Status, string(text)
 }
 
-func (in installation) routes() (names []string) {
+var routeQueries = map[string]string{"/v1/partitions": "?topic=orders", "/v1/rebalances": "?group=billing", "/v1/tier-verify": "?topic=archive&partition=0&offset=0"}
+
+func (in operator) routes() (names []string) {
 	paths := []string{"/", "/v1/"}
 	_, index := in.get("/v1/")
 	walkJSON(in.t, index, func(_, value string) {
@@ -89,14 +113,15 @@ func (in installation) routes() (names []string) {
 		}
 	})
 	for _, path := range paths {
-		path += map[string]string{"/v1/partitions": "?topic=orders", "/v1/rebalances": "?group=billing"}[path]
-		status, _ := in.get(path)
-		names = append(names, "route "+path+" "+status)
+		path += routeQueries[path]
+		if status, _ := in.get(path); status == "200 OK" {
+			names = append(names, "route "+path+" "+status)
+		}
 	}
 	return names
 }
 
-func (in installation) metrics() (names []string) {
+func (in operator) metrics() (names []string) {
 	_, text := in.get("/metrics")
 	for _, match := range metricPattern.FindAllStringSubmatch(text, -1) {
 		names = append(names, "metric "+match[1])
@@ -111,7 +136,7 @@ func (in installation) metrics() (names []string) {
 
 // jsonTags lists JSON fields by Go type. Reading the sources covers fields that only rare states print.
 func jsonTags(t *testing.T) (names []string) {
-	must(t, filepath.WalkDir(sourceDir(), func(path string, entry fs.DirEntry, err error) error {
+	must(t, filepath.WalkDir(sourceDir(t), func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() && (entry.Name() == "bin" || entry.Name() == ".git") {
 			return fs.SkipDir
 		}

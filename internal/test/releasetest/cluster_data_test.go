@@ -1,0 +1,262 @@
+package releasetest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/meta"
+)
+
+// clusterFixture is the data of three nodes and their remote store.
+type clusterFixture struct {
+	name string
+	// basePort is fixed, because the metadata records the nodes' addresses and a node dials them. No other test
+	// draws ports from these ranges.
+	basePort int
+	// transactionTimeout is that of the open transaction. Its outcome must not depend on whether it has passed.
+	transactionTimeout time.Duration
+	end                func(*devcluster.Cluster) error
+}
+
+var clusterFixtures = []clusterFixture{
+	{"cluster-stopped", 9700, 24 * 24 * time.Hour, (*devcluster.Cluster).Stop},
+	{"cluster-killed", 9800, 2 * time.Minute, func(c *devcluster.Cluster) error { c.Kill(); return nil }},
+}
+
+// storedCluster runs on a fixture's ports. Its first listener is open to a super user, and its second needs SASL.
+type storedCluster struct {
+	*devcluster.Cluster
+	operator
+	dir, sasl string
+	admin     *kadm.Client
+}
+
+// reserve waits until concurrent runs of this test have left the port range.
+func (f clusterFixture) reserve(t *testing.T) {
+	for deadline := time.Now().Add(5 * devcluster.Timeout); ; <-time.After(100 * time.Millisecond) {
+		listener, err := net.Listen("tcp", f.address(devcluster.Ports-1))
+		if err == nil {
+			t.Cleanup(func() { listener.Close() })
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (f clusterFixture) address(offset int) string {
+	return fmt.Sprint("127.0.0.1:", f.basePort+offset)
+}
+
+// layOut fails if another program listens on one of the nodes' ports.
+func (f clusterFixture) layOut(t *testing.T) storedCluster {
+	dir, binary := ringlogtest.KeptOnFailure(t), binaryUnderTest(t)
+	cluster, err := devcluster.New(devcluster.Options{
+		Binary: binary, Dir: dir, Nodes: 3, BasePort: f.basePort, OnExit: func(_ *devcluster.Node, err error) { t.Error(err) },
+		Settings: slices.Concat(timeless, tiering(filepath.Join(dir, "remote")), []string{
+			"transaction.state.log.num.partitions=2", "transaction.max.timeout.ms=2147483647", "super.users=User:ANONYMOUS",
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
+			"listener.security.protocol.map=NATIVE:PLAINTEXT,PEER:PLAINTEXT,ADMIN:PLAINTEXT"}),
+	})
+	must(t, err)
+	t.Cleanup(cluster.Kill)
+	sasl := func(id int32) string { return f.address(4*devcluster.NodesMax + int(id)) }
+	for _, n := range cluster.Nodes {
+		n.Argv = append(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+sasl(n.ID))
+	}
+	c := storedCluster{Cluster: cluster, operator: operate(t, binary, cluster.Nodes[0]), dir: dir, sasl: sasl(1)}
+	c.admin = kadm.NewClient(c.connect())
+	return c
+}
+
+func tiering(dir string) []string {
+	return []string{"ringlog.remote.url=file://" + dir, "remote.log.manager.task.interval.ms=50", "log.retention.check.interval.ms=100"}
+}
+
+const createArchive = "topic create archive --replication-factor 3 -c remote.storage.enable=true -c segment.ms=100 -c local.retention.ms=100"
+
+// awaitRemoteOnly waits until the leader of the tiered topic has uploaded and deleted all records below the offset.
+func awaitRemoteOnly(t *testing.T, admin *kadm.Client, offset int64) {
+	t.Helper()
+	await(t, "the upload", func(ctx context.Context) error {
+		listed, err := admin.ListLocalLogStartOffsets(ctx, "archive")
+		if start, _ := listed.Lookup("archive", 0); err == nil && start.Offset < offset {
+			return fmt.Errorf("the local log starts at %d, want %d", start.Offset, offset)
+		}
+		return err
+	})
+}
+
+func (c storedCluster) connect(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond))...)
+	must(c.t, err)
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+func (c storedCluster) start() {
+	must(c.t, c.Start(c.t.Context()))
+	must(c.t, c.AwaitInSync(c.t.Context()))
+}
+
+// beginTransaction writes one record to the ledger, whose value is the transactional id.
+func (c storedCluster) beginTransaction(id string, timeout time.Duration) *kgo.Client {
+	client := c.connect(kgo.TransactionalID(id), kgo.TransactionTimeout(timeout))
+	must(c.t, client.BeginTransaction())
+	must(c.t, client.ProduceSync(c.t.Context(), &kgo.Record{Topic: "ledger", Value: []byte(id)}).FirstErr())
+	return client
+}
+
+func (c storedCluster) populate(transactionTimeout time.Duration) {
+	c.client("", "topic create orders -p 3 --replication-factor 3 -c min.insync.replicas=2")
+	c.client("", "topic create ledger --replication-factor 3")
+	c.client("", createArchive)
+	for partition := range 3 {
+		c.client("a:1\nb:2\nc:3\n", fmt.Sprint("produce orders -k : -H h=v -p ", partition))
+		c.client(fmt.Sprintln("segment", partition), "produce archive")
+		awaitRemoteOnly(c.t, c.admin, int64(partition)+1)
+	}
+	c.client("", "group reset billing --topic orders --to 2 --execute")
+	c.client("alice-secret", "user create alice --password-stdin")
+	c.client("bob-secret", "user create bob --password-stdin --mechanism SCRAM-SHA-512")
+	c.client("", "acl create --allow-principal alice --allow-principal bob --operation read --topic ord --resource-pattern-type prefixed")
+	c.client("", "acl create --deny-principal bob --operation all --topic orders")
+	c.client("", "quota set --user alice consumer_byte_rate=10MB")
+	c.client("", "quota set --default client-id producer_byte_rate=20MB")
+	must(c.t, c.beginTransaction("committed", time.Minute).EndTransaction(c.t.Context(), kgo.TryCommit))
+	must(c.t, c.beginTransaction("aborted", time.Minute).EndTransaction(c.t.Context(), kgo.TryAbort))
+	c.awaitOutput("consume ledger --isolation read_committed --until end", true, "committed")
+	c.beginTransaction("open", transactionTimeout)
+	c.client("plain\n", "produce ledger")
+	must(c.t, c.AwaitInSync(c.t.Context()))
+}
+
+// contents lists the records, offsets, topics, users, ACLs and quotas that populate wrote.
+func (c storedCluster) contents() (lines []string) {
+	for _, line := range []string{"consume orders -p 0", "consume orders -p 1", "consume orders -p 2", "consume archive", "consume ledger"} {
+		for n, value := range slices.Collect(strings.Lines(c.client("", line+" --until end --json"))) {
+			walkJSON(c.t, value, func(path, value string) { lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, n, path, value)) })
+		}
+	}
+	for _, line := range []string{"user list", "acl list", "quota list"} {
+		seen := map[string]int{}
+		walkJSON(c.t, c.client("", line+" --json"), func(path, value string) {
+			lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, seen[path], path, value))
+			seen[path]++
+		})
+	}
+	return append(lines, c.describe("group describe billing", "topic describe orders", "topic describe archive")...)
+}
+
+func (c storedCluster) check(listing string) {
+	for _, line := range missing(c.t, listing, c.contents()) {
+		c.t.Errorf("lost: %s", line)
+	}
+	secured := operator{c.t, c.binary, c.sasl, ""}
+	const read = "consume orders -p 0 --until end -X "
+	secured.awaitOutput(read+"user=alice -X pass=alice-secret -X sasl.mechanism=SCRAM-SHA-256", true, "1\n2\n3\n")
+	secured.awaitOutput(read+"user=alice -X pass=wrong -X sasl.mechanism=SCRAM-SHA-256", false, "uthentication")
+	secured.awaitOutput(read+"user=bob -X pass=bob-secret -X sasl.mechanism=SCRAM-SHA-512", false, "uthoriz")
+}
+
+// abortOpenTransaction fences its producer, unless the timeout came first. Only a coordinator that has recovered the
+// transaction's partitions lets consumers read past it.
+func (c storedCluster) abortOpenTransaction() {
+	request := kmsg.NewPtrInitProducerIDRequest()
+	request.TransactionalID, request.TransactionTimeoutMillis = new("open"), 60_000
+	client := c.connect()
+	await(c.t, "a new producer", func(ctx context.Context) error {
+		response, err := request.RequestWith(ctx, client)
+		if err == nil && response.ErrorCode != 0 {
+			return errors.New(fmt.Sprint("error code ", response.ErrorCode))
+		}
+		return err
+	})
+}
+
+func (c storedCluster) expectCommitted(want ...string) {
+	c.t.Helper()
+	const read = "consume ledger --isolation read_committed --until end"
+	c.awaitOutput(read, true, want[len(want)-1])
+	if got := strings.Fields(c.client("", read)); !slices.Equal(got, want) {
+		c.t.Errorf("committed records: %q, want %q", got, want)
+	}
+}
+
+// names lists the routes and metrics of all nodes.
+func (c storedCluster) names() (names []string) {
+	for _, node := range c.Nodes {
+		o := operate(c.t, c.binary, node)
+		names = slices.Concat(names, o.routes(), o.metrics())
+	}
+	return names
+}
+
+func TestReleasedClusterOpensAndFinalizes(t *testing.T) {
+	t.Parallel()
+	for _, release := range slices.DeleteFunc(slices.Clone(guarded()), func(release string) bool { return release == releases[0] }) {
+		for _, f := range clusterFixtures {
+			t.Run(release+"/"+f.name, func(t *testing.T) {
+				f.reserve(t)
+				if *record != "" {
+					f.record(t)
+				}
+				f.open(t, release)
+			})
+		}
+	}
+}
+
+func (f clusterFixture) record(t *testing.T) {
+	c := f.layOut(t)
+	c.start()
+	c.populate(f.transactionTimeout)
+	writeBaseline(t, baseline(*record, f.name+".txt"), c.contents())
+	c.expectCommitted("committed")
+	must(t, f.end(c.Cluster))
+	output(t, "", "tar", "-czSf", baseline(*record, f.name+".tar.gz"), "--owner=0", "--group=0", "-C", c.dir, "node-1", "node-2", "node-3", "remote")
+}
+
+func (f clusterFixture) open(t *testing.T, release string) {
+	c, listing := f.layOut(t), baseline(release, f.name+".txt")
+	extract(t, baseline(release, f.name+".tar.gz"), c.dir)
+	c.start()
+	c.check(listing)
+	c.abortOpenTransaction()
+	c.expectCommitted("committed", "plain")
+	expectNames(t, baseline(release, "cluster-"+surfaceBaseline), c.names)
+	if *record != "" {
+		return
+	}
+	c.expectLevel(1, true)
+	c.finalize()
+	must(t, f.end(c.Cluster))
+	c.start()
+	c.expectLevel(int16(meta.LevelMax), false)
+	c.check(listing)
+
+	must(t, c.beginTransaction("open", time.Minute).EndTransaction(t.Context(), kgo.TryCommit))
+	c.expectCommitted("committed", "plain", "open")
+	c.client("appended\n", "produce archive")
+	awaitRemoteOnly(t, c.admin, 4)
+	c.awaitOutput("consume archive --until end", true, "segment 0\nsegment 1\nsegment 2\nappended\n")
+	c.run("", "tier verify archive --admin "+c.Nodes[0].Admin)
+	must(t, c.Stop())
+	for _, node := range c.Nodes {
+		c.run("", "dump --verify --records --data-dir "+node.DataDir)
+	}
+}

@@ -1,0 +1,150 @@
+package releasetest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func output(t *testing.T, input string, argv ...string) string {
+	t.Helper()
+	text, err := attempt(t, input, argv...)
+	must(t, err)
+	return text
+}
+
+// attempt returns a command's standard output. An error includes all that it printed.
+func attempt(t *testing.T, input string, argv ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+	defer cancel()
+	var stderr bytes.Buffer
+	command := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	command.Stdin, command.Stderr = strings.NewReader(input), &stderr
+	text, err := command.Output()
+	if err != nil {
+		err = fmt.Errorf("%s: %w\n%s%s", argv, err, text, &stderr)
+	}
+	return string(text), err
+}
+
+func extract(t *testing.T, archive, dir string) {
+	must(t, os.MkdirAll(dir, 0o700))
+	output(t, "", "tar", "-xzof", archive, "-C", dir)
+}
+
+// eventually polls until done returns true or the wait times out.
+func eventually(done func() bool) bool {
+	for deadline := time.Now().Add(devcluster.Timeout); !done(); <-time.After(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			return false
+		}
+	}
+	return true
+}
+
+// await polls until check returns nil, and ends the test with its last error otherwise.
+func await(t *testing.T, what string, check func(context.Context) error) {
+	t.Helper()
+	must(t, devcluster.Await(t.Context(), what, check))
+}
+
+// operator reaches brokers through the command line of one binary and through the admin API.
+type operator struct {
+	t                      *testing.T
+	binary, brokers, admin string
+}
+
+func operate(t *testing.T, binary string, node *devcluster.Node) operator {
+	return operator{t, binary, node.Kafka, node.Admin}
+}
+
+func (in operator) run(input, line string) string {
+	in.t.Helper()
+	return output(in.t, input, append([]string{in.binary}, strings.Fields(line)...)...)
+}
+
+func (in operator) tryClient(input, line string) (string, error) {
+	return attempt(in.t, input, append(append([]string{in.binary}, strings.Fields(line)...), "--timeout", "3m", "--brokers", in.brokers)...)
+}
+
+func (in operator) client(input, line string) string {
+	in.t.Helper()
+	text, err := in.tryClient(input, line)
+	must(in.t, err)
+	return text
+}
+
+// awaitOutput repeats a command until it prints want, and succeeds or fails as given.
+func (in operator) awaitOutput(line string, succeeds bool, want string) {
+	in.t.Helper()
+	await(in.t, want, func(context.Context) error {
+		text, err := in.tryClient("", line)
+		if err != nil {
+			text = err.Error()
+		}
+		if (err == nil) != succeeds || !strings.Contains(text, want) {
+			return fmt.Errorf("%s: %s", line, text)
+		}
+		return nil
+	})
+}
+
+// finalize retries, because a member that a busy machine stalls counts as unreachable.
+func (in operator) finalize() {
+	in.t.Helper()
+	in.awaitOutput("cluster upgrade finalize", true, "feature level")
+}
+
+// expectLevel waits for a healthy cluster and checks what `cluster status` says about its feature level.
+func (in operator) expectLevel(level int16, pending bool) (status clusterstatus.Status) {
+	in.t.Helper()
+	await(in.t, "a healthy cluster", func(context.Context) error {
+		text, err := in.tryClient("", "cluster status --json")
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal([]byte(text), &status)
+	})
+	if status.FeatureLevel != level || status.FinalizationPending != pending {
+		in.t.Fatalf("feature level %d, pending %t; want %d, %t", status.FeatureLevel, status.FinalizationPending, level, pending)
+	}
+	return status
+}
+
+// timeless keeps fixtures from expiring with the date, and small.
+var timeless = []string{"log.retention.ms=-1", "offsets.retention.minutes=50000000", "offsets.topic.num.partitions=2", "log.cleaner.backoff.ms=100",
+	"journal-bytes=1MiB", "profiling=true", "metrics-partitions-max=10", "lag-interval-ms=100"}
+
+// installation is a binary and its standalone broker.
+type installation struct {
+	*ringlogtest.Broker
+	operator
+}
+
+func install(t *testing.T) installation { return installAt(t, binaryUnderTest(t), "") }
+
+// installAt uses a new data directory if dir is empty.
+func installAt(t *testing.T, binary, dir string, flags ...string) installation {
+	for _, setting := range timeless {
+		flags = append(flags, "--set", setting)
+	}
+	broker := ringlogtest.New(t, ringlogtest.Options{Binary: binary, DataDirectory: dir, Flags: append(flags, "--journal-bytes", "1MiB")})
+	return installation{broker, operator{t, binary, broker.Address, broker.AdminAddress}}
+}

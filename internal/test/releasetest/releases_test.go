@@ -1,0 +1,85 @@
+package releasetest
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"testing"
+
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+// previous is the release that clusters upgrade from, and the first that has clusters and the native protocol.
+const previous = "50a6603"
+
+var releases = []string{"616ddf1", previous}
+
+var record = flag.String("record", "", "commit of a release to record the baselines from")
+
+const (
+	moduleRoot = "../../.."
+	noHistory  = "UPGRADES ARE NOT TESTED: commit %s is not in the git history; use a full clone (git fetch --unshallow)"
+)
+
+func TestMain(m *testing.M) { ringlogtest.Main(m) }
+
+// guarded returns the releases whose baselines are checked or recorded.
+func guarded() []string {
+	if *record != "" {
+		return []string{*record}
+	}
+	return releases
+}
+
+func baseline(release, name string) string { return filepath.Join("testdata", release, name) }
+
+// sourceDir and binaryUnderTest are those of this tree, or of the release being recorded.
+func sourceDir(t *testing.T) string {
+	if *record != "" {
+		return checkout(t, *record)
+	}
+	return moduleRoot
+}
+
+func binaryUnderTest(t *testing.T) string {
+	if *record != "" {
+		return releasedBinary(t, *record)
+	}
+	return ringlogtest.Binary(t)
+}
+
+// checkout returns a temporary copy of a commit's files.
+func checkout(t *testing.T, commit string) string {
+	if exec.Command("git", "-C", moduleRoot, "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		t.Skipf(noHistory, commit)
+	}
+	dir := t.TempDir()
+	output(t, output(t, "", "git", "-C", moduleRoot, "archive", commit), "tar", "-xof", "-", "-C", dir)
+	return dir
+}
+
+var building sync.Mutex
+
+// releasedBinary builds a commit once for each user and platform.
+func releasedBinary(t *testing.T, commit string) string {
+	building.Lock()
+	defer building.Unlock()
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	dir := filepath.Join(cache, "ringlog", "releases")
+	binary := filepath.Join(dir, commit+"-"+runtime.GOOS+"-"+runtime.GOARCH)
+	if _, err := os.Stat(binary); err == nil {
+		return binary
+	}
+	source := checkout(t, commit)
+	must(t, os.MkdirAll(dir, 0o755))
+	stage, err := os.MkdirTemp(dir, "building-")
+	must(t, err)
+	defer os.RemoveAll(stage)
+	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-ldflags=-w", "-o", stage, "./cmd/ringlog")
+	must(t, os.Rename(filepath.Join(stage, "ringlog"), binary))
+	return binary
+}

@@ -1,0 +1,276 @@
+package releasetest
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/drill"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/meta"
+)
+
+const levelMax = int16(meta.LevelMax)
+
+var small = []string{"ringlog.journal.bytes=4MiB", "transaction.state.log.num.partitions=2"}
+
+// binaries returns the previous release and this tree.
+func binaries(t *testing.T) (old, current string) {
+	t.Parallel()
+	return releasedBinary(t, previous), ringlogtest.Binary(t)
+}
+
+// rollingUpgrade changes the binaries of a cluster under a checked load.
+type rollingUpgrade struct {
+	*drill.Run
+	operator
+	archived []string
+}
+
+func (u *rollingUpgrade) restart(node *devcluster.Node, binary string) {
+	u.Log(fmt.Sprintf("node %d: restarting with %s", node.ID, binary))
+	must(u.t, node.Stop())
+	node.Argv[0] = binary
+	must(u.t, node.Start(u.t.Context()))
+	must(u.t, u.Settle())
+}
+
+func (u *rollingUpgrade) controller() *devcluster.Node {
+	node, err := u.Find(drill.Controller, 0)
+	must(u.t, err)
+	return node
+}
+
+// roll restarts each node with the binary. The controller runs the other version after the first restart, and this
+// one after the second.
+func (u *rollingUpgrade) roll(from, to string) {
+	for step, controllerRuns := range []string{from, to, to} {
+		controller := u.controller()
+		remaining := slices.DeleteFunc(slices.Clone(u.Nodes), func(n *devcluster.Node) bool { return n.Argv[0] == to })
+		node := remaining[max(0, slices.IndexFunc(remaining, func(n *devcluster.Node) bool { return (n == controller) == (step == 1) }))]
+		u.restart(node, to)
+		for tries := 0; u.controller().Argv[0] != controllerRuns; tries++ { // the other two nodes run the wanted version
+			if tries == 10 {
+				u.t.Fatalf("no node with %s becomes the controller", controllerRuns)
+			}
+			u.restart(u.controller(), u.controller().Argv[0])
+		}
+		u.work(node)
+	}
+}
+
+// work commits a transaction, creates a topic through the node and uploads a segment.
+func (u *rollingUpgrade) work(node *devcluster.Node) {
+	must(u.t, u.AwaitTransaction())
+	name := fmt.Sprint("step-", len(u.archived))
+	o := operate(u.t, node.Argv[0], node)
+	o.client("", "topic create --replication-factor 3 "+name)
+	o.client(name+"\n", "produce archive")
+	u.archived = append(u.archived, name)
+	awaitRemoteOnly(u.t, u.Admin, int64(len(u.archived)))
+}
+
+func TestRollingUpgradeRollbackAndFinalization(t *testing.T) {
+	old, current := binaries(t)
+	dir := ringlogtest.KeptOnFailure(t)
+	installed := filepath.Join(dir, "ringlog") // starts the nodes, and reads their files at the end
+	must(t, os.Symlink(old, installed))
+	options := drill.Options{Partitions: 3, Transactions: true, Interval: 50 * time.Millisecond, Log: func(event string) { t.Log(event) },
+		Cluster: devcluster.Options{Binary: installed, Dir: dir, Nodes: 3, Settings: slices.Concat(small, tiering(filepath.Join(dir, "remote")))}}
+	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
+		for _, node := range r.Nodes {
+			node.Argv[0] = old
+		}
+		u := &rollingUpgrade{Run: r, operator: operate(t, current, r.Nodes[0])}
+		u.client("", createArchive)
+		u.expectLevel(1, false)
+		u.roll(old, current)
+		u.expectLevel(1, true)
+		u.roll(current, old)
+		u.roll(old, current)
+		u.finalize()
+		u.expectLevel(levelMax, false)
+		u.work(r.Nodes[0])
+		u.awaitOutput("consume archive --until end", true, strings.Join(u.archived, "\n"))
+		return errors.Join(r.AwaitWrites(), os.Remove(installed), os.Symlink(current, installed))
+	})
+	must(t, err)
+	if t.Logf("%+v", report); report.Violated() || report.Failed > 0 || report.Transactions == 0 {
+		t.Error("a produce failed or a guarantee was broken")
+	}
+}
+
+// layOut returns one node for each binary. The first three are founders, and the others join as learners.
+func layOut(t *testing.T, binaries ...string) *devcluster.Cluster {
+	cluster, err := devcluster.New(devcluster.Options{Dir: ringlogtest.KeptOnFailure(t), Nodes: len(binaries), BasePort: ringlogtest.ClusterPorts(t), Settings: small})
+	must(t, err)
+	t.Cleanup(cluster.Kill)
+	var founders []string
+	for _, node := range cluster.Nodes[:min(3, len(binaries))] {
+		founders = append(founders, node.Peer)
+	}
+	for i, node := range cluster.Nodes {
+		node.Argv = append(node.Argv, "--peers", strings.Join(founders, ","))
+		node.Argv[0] = binaries[i]
+	}
+	return cluster
+}
+
+func replace(t *testing.T, node *devcluster.Node, binary string) {
+	must(t, node.Stop())
+	node.Argv[0] = binary
+	must(t, node.Start(t.Context()))
+}
+
+func TestFinalizationWaitsForEveryMember(t *testing.T) {
+	old, current := binaries(t)
+	cluster := layOut(t, current, current, old, old)
+	voter, learner := cluster.Nodes[2], cluster.Nodes[3]
+	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
+	must(t, learner.Start(t.Context()))
+	o := operate(t, current, voter) // the command has to find a node that knows the request
+	if status := o.expectLevel(1, true); status.Brokers[0].SupportedLevel != levelMax || status.Brokers[0].Version == "" || status.Brokers[3].SupportedLevel != 1 || status.Brokers[3].Quorum != "observer" {
+		t.Errorf("node 1: %+v, node 4: %+v", status.Brokers[0], status.Brokers[3])
+	}
+	o.awaitOutput("cluster status", true, "is pending: upgrade every node, then run ringlog cluster upgrade finalize")
+
+	const finalize = "cluster upgrade finalize"
+	o.awaitOutput(finalize, false, ": node 3 runs an older version (feature level 1); node 4 runs an older version (feature level 1);")
+	must(t, learner.Stop())
+	o.awaitOutput(finalize+" --dry-run", false, ": node 3 runs an older version (feature level 1); node 4 is unreachable at "+learner.Peer)
+	replace(t, voter, current)
+	o.awaitOutput(finalize, false, ": node 4 is unreachable")
+	replace(t, learner, current)
+	o.awaitOutput(finalize+" --dry-run", true, "nothing was changed")
+	o.expectLevel(1, true)
+
+	o.finalize()
+	o.awaitOutput(finalize, true, "already at feature level")
+	for _, node := range []*devcluster.Node{voter, learner} {
+		await(t, "the new level on disk", func(context.Context) error {
+			if !strings.Contains(node.LogTail(1000), "feature level raised") {
+				return errors.New("it is not logged")
+			}
+			return nil
+		})
+	}
+	learner.Kill()
+	expectRefusedDirectory(t, old, learner.Argv[1:], learner.DataDir)
+	must(t, voter.Stop())
+	expectRefusedDirectory(t, old, voter.Argv[1:], voter.DataDir)
+	for _, id := range []string{"3", "5"} { // to replace a member, and to join
+		expectRefusedJoin(t, slices.Concat([]string{old}, voter.Argv[1:], []string{"--node-id", id, "--data-dir", t.TempDir()}))
+	}
+	must(t, cluster.Start(t.Context())) // a replaced node would exit
+	if status := o.expectLevel(levelMax, false); len(status.Brokers) != 4 {
+		t.Errorf("%d brokers", len(status.Brokers))
+	}
+}
+
+func expectRefusedDirectory(t *testing.T, old string, arguments []string, dir string) {
+	t.Helper()
+	before := fingerprint(t, dir)
+	if _, err := attempt(t, "", append([]string{old}, arguments...)...); err == nil || !strings.Contains(err.Error(), "this version reads up to 1; upgrade this broker") {
+		t.Errorf("the previous release on a finalized directory: %v", err)
+	}
+	if after := fingerprint(t, dir); !maps.Equal(before, after) {
+		t.Errorf("the directory changed from\n%v to\n%v", before, after)
+	}
+}
+
+// fingerprint hashes every file, apart from the process id in the lock file.
+func fingerprint(t *testing.T, dir string) map[string]string {
+	hashes := map[string]string{}
+	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if hashes[path] = ""; err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		if entry.Name() == "ringlog.lock" {
+			data = data[slices.Index(data, '\n'):]
+		}
+		hashes[path] = fmt.Sprintf("%.8x", sha256.Sum256(data))
+		return err
+	}))
+	return hashes
+}
+
+func expectRefusedJoin(t *testing.T, argv []string) {
+	t.Helper()
+	await(t, "the rejection of an old node", func(context.Context) error { // on a busy machine it can time out unanswered
+		_, err := attempt(t, "", append(argv, "--set", "initial.broker.registration.timeout.ms=500")...)
+		if err != nil && strings.Contains(err.Error(), "supports feature level 1, but the cluster was finalized at level") {
+			return nil
+		}
+		return fmt.Errorf("it ended with %v", err)
+	})
+}
+
+func TestOldFounderStartsAtTheInitialLevel(t *testing.T) {
+	old, current := binaries(t)
+	cluster := layOut(t, old, current)
+	must(t, cluster.Start(t.Context()))
+	operate(t, current, cluster.Nodes[0]).expectLevel(1, true)
+}
+
+func TestNewInstallationsNeedNoFinalization(t *testing.T) {
+	t.Parallel()
+	operate(t, ringlogtest.Binary(t), ringlogtest.StartCluster(t, 3, small...).Nodes[2]).expectLevel(levelMax, false)
+	standalone := installAt(t, ringlogtest.Binary(t), "")
+	standalone.Restart()
+	standalone.expectLevel(levelMax, false)
+}
+
+func TestStandaloneBrokerRollsBackUntilItIsFinalized(t *testing.T) {
+	old, current := binaries(t)
+	before := installAt(t, old, "", "--set", small[1])
+	after := installAt(t, current, before.DataDirectory, "--set", small[1])
+	var written string
+	for i, in := range []installation{before, after, before, after} {
+		in.Restart()
+		topic := fmt.Sprint("topic-", i)
+		in.client("", "topic create "+topic)
+		in.client("secret", "user create --password-stdin "+topic)
+		client, err := kgo.NewClient(kgo.SeedBrokers(in.Address), kgo.TransactionalID("writer"), kgo.MetadataMinAge(50*time.Millisecond))
+		must(t, err)
+		must(t, client.BeginTransaction())
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "topic-0", Value: []byte(topic)}).FirstErr())
+		must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+		client.Close()
+		written += topic + "\n"
+		in.awaitOutput("consume topic-0 --isolation read_committed --until end", true, written)
+		operator{t, current, in.Address, ""}.expectLevel(1, false)
+		if i == 0 {
+			operator{t, current, in.Address, ""}.awaitOutput("cluster upgrade finalize", false, "node 1 runs an older version")
+		}
+		in.Kill()
+	}
+	after.Restart()
+	after.finalize()
+	after.Stop()
+	expectRefusedDirectory(t, old, []string{"serve", "--data-dir", before.DataDirectory, "--kafka-addr", before.Address, "--admin-addr", "off"}, before.DataDirectory)
+}
+
+// A cluster of one does not raise its level by itself, unlike a standalone broker.
+func TestClusterOfOneShowsPendingFinalization(t *testing.T) {
+	t.Parallel()
+	cluster := layOut(t, ringlogtest.Binary(t))
+	extract(t, baseline(previous, "stopped.tar.gz"), cluster.Nodes[0].DataDir)
+	must(t, cluster.Start(t.Context()))
+	o := operate(t, ringlogtest.Binary(t), cluster.Nodes[0])
+	o.expectLevel(1, true)
+	o.finalize()
+	o.expectLevel(levelMax, false)
+}
