@@ -3,7 +3,9 @@ package securitytest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/drill/devcluster"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/testkit/ringlogtest"
@@ -122,15 +125,33 @@ func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 	e.changeGroups()
 	e.changeAccess()
 	e.changeTopics()
+	e.covered = append(e.covered, finalizeUpgrade(t))
 	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch`)
 	for _, row := range required {
 		for _, key := range row.keys {
-			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key }) || key == kmsg.UpdateFeatures
+			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key })
 			if !readOnly.MatchString(key.Name()) && !slices.Contains(e.covered, key) && !inCluster {
 				t.Errorf("the effect of %s is not tested", key.Name())
 			}
 		}
 	}
+}
+
+// finalizeUpgrade starts from the data of a release, because a new broker is already at the highest feature level.
+func finalizeUpgrade(t *testing.T) (covered kmsg.Key) {
+	dir := t.TempDir()
+	must(exec.Command("tar", "-xzof", "../../internal/test/releasetest/testdata/616ddf1/stopped.tar.gz", "-C", dir).Output())
+	f := start(t, "data-dir="+dir)
+	alice, finalized := must(f.dial(f.sasl, f.as("alice"))), fmt.Sprintf(`"Name":%q,"MaxVersionLevel":%d`, features.Level, meta.LevelMax)
+	request := f.requestWith(kmsg.UpdateFeatures, 1, fields{"Feature": features.Level, "MaxVersionLevel": meta.LevelMax, "UpgradeType": features.Upgrade, "TimeoutMillis": fiveMinutes})
+	f.eachGrant(rightsOf(kmsg.UpdateFeatures), func(granted rights, wantDenied bool) {
+		response := responseText(alice, request)
+		f.grant(granted) // a round trip to the quorum
+		if strings.Contains(responseText(alice, f.request(kmsg.ApiVersions, 3)), finalized) == wantDenied {
+			t.Fatalf("with %v: finalized is %t after %s", granted, wantDenied, response)
+		}
+	})
+	return kmsg.UpdateFeatures
 }
 
 func (e *effects) changeTransactions() {

@@ -22,7 +22,7 @@ func Exchange[R kmsg.Response](socket net.Conn, request kmsg.Request) (response 
 	if _, err := io.ReadFull(socket, body); err != nil {
 		return response, err
 	}
-	if request.IsFlexible() {
+	if request.IsFlexible() && request.Key() != kmsg.ApiVersions.Int16() {
 		body = body[1:] // the empty tags of the header
 	}
 	response = request.ResponseKind().(R)
