@@ -21,11 +21,27 @@ TEST_TIMEOUT ?= 30m
 # Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
 JOBS ?= 5
 # The longest packages start first, so that none of them runs alone at the end.
-LONGEST = ./cmd/ringlog ./internal/test/killtest ./server ./tools/chaos
+LONGEST = ./cmd/ringlog ./internal/test/releasetest ./internal/test/killtest ./internal/test/opstest ./server ./tools/chaos
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
-# The packages that `make check` also runs with the race detector.
-RACE_QUICK = ./server ./buffer ./broker/... ./coord ./internal/cluster/peer ./raftctl/...
+# `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
+RACE_WHOLE = ./buffer ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
+RACE_PART = ./server ./server/securitytest ./engine ./net/... ./frontend/kafka ./internal/replication
+RACE_TESTS = \
+  WhatAClientProduced BothNetworkEngines AShutdownUnderLoad ABrokerStopsWhile RunStopsInOrder AStartThatFails MetricsAndHealth \
+  TheLimitOfConnections ALossIsSeen ResourcesTell LightLoadIsServed EpochComparison ConsumersOfTheEnd \
+  EveryNativeRequest OnlyAllowedNative Reauthentication GrantSurvives \
+  ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
+  Conformance ConnectionsSurviveHosting RequestDuringDirectWrite \
+  ConsumerAtTheEnd CancelReaches ManyPartitionsInOne AConsumerRunsThrough \
+  AcksAllWaits ISRShrinks DeposedLeaderConfirms
+# `make check` sets this to collect the skipped tests.
+GOTEST = $(GO) test
+SKIPS = $(CURDIR)/bin/test/skipped
+# Analysis and compilation spend much of their time collecting garbage. Tests keep Go's defaults.
+ROOMY = GOGC=400 GOMEMLIMIT=3GiB
+# The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
+CROSS = darwin/arm64 freebsd/amd64 linux/arm64
 
 # Packages that do all of a trial on one goroutine, where no race can be and the detector costs
 # many times the time: they are in `test`.
@@ -37,7 +53,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
+.PHONY: cross giouring-quick examples-quick test-binary tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -57,19 +73,25 @@ install: INSTALLED = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))
 dist: ## archives, Debian packages and checksums in dist/
 	GO=$(GO) tools/packaging/dist.sh
 
-test: ## unit and end-to-end tests; those with kcat need `make tools` once
-	$(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
+test-binary: # the one that internal/testkit/ringlogtest shares between packages
+	$(ROOMY) $(GO) build -ldflags=-w -o bin/test/ringlog ./cmd/ringlog
 
-race-quick:
-	$(GO) test -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_QUICK)
+test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
+	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
+
+race-quick: test-binary # the client runs against the ordinary binary, which saves building a second one
+	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
+	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_WHOLE)
+	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
+	$(GOTEST) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test(SingleBroker|Failover)' ./client -args -binary="$(CURDIR)/bin/test/ringlog"
 
 race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
 
 vet:
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+	$(ROOMY) $(GO) vet ./...
+	$(ROOMY) $(GO) tool staticcheck ./...
 
 lint: vet
 	$(GO) test ./internal/test/lint
@@ -82,17 +104,24 @@ docs: ## regenerate the generated pages under docs/
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
 planted: ## checks that the simulation catches deliberate bugs
-	$(GO) test -tags planted ./internal/test/sim -run TestPlanted
+	$(GOTEST) -vet=off -tags planted ./internal/test/sim -run TestPlanted
 
-giouring: ## the library's ring, which only a build with this tag and flag has, through the tests of every disk
+giouring-quick:
+	$(GOTEST) -vet=off -tags giouring -ldflags=-checklinkname=0 ./engine/disk/giouring ./engine/disk/backend
+
+giouring: giouring-quick ## the library's ring, which only a build with this tag and flag has, through the tests of every disk
 	$(GO) vet -tags giouring ./engine/disk/...
 	$(GO) tool staticcheck -tags giouring ./engine/disk/...
-	$(GO) test -tags giouring -ldflags=-checklinkname=0 ./engine/disk/giouring ./engine/disk/backend
 	$(GO) build -tags giouring -ldflags=-checklinkname=0 -o bin/ringlog-giouring ./cmd/ringlog
 
-examples: ## a separate module, because SQLite is slow to compile
+examples-quick: # SQLite compiles faster without optimization
+	cd examples && $(GOTEST) -vet=off -gcflags='modernc.org/...=-N -l -dwarf=false' -timeout=$(TEST_TIMEOUT) ./...
+
+examples: examples-quick ## a separate module, because SQLite is slow to compile
 	$(GO) -C examples vet ./...
-	$(GO) -C examples test -timeout=$(TEST_TIMEOUT) ./...
+
+cross: ## compiles and links everything for the other platforms
+	for platform in $(CROSS); do CGO_ENABLED=0 GOOS=$${platform%/*} GOARCH=$${platform#*/} $(ROOMY) $(GO) build ./... || exit 1; done
 
 fuzz:
 	GO=$(GO) tools/fuzz.sh $(FUZZ_SECONDS)
@@ -124,7 +153,11 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
-check: tools vet test planted race-quick
+CHECKS = vet test planted giouring-quick examples-quick race-quick
+check: tools ## ends with the skipped tests and their reasons
+	$(GO) build -o bin/test/testreport ./tools/testreport
+	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory $(CHECKS) GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
+	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
 
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
@@ -139,7 +172,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build examples race giouring fuzz cut ## hours; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples race giouring fuzz clients tier cut ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

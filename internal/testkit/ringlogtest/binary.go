@@ -59,6 +59,10 @@ func build() {
 		return
 	}
 	binary.path = filepath.Join(binary.directory, "ringlog")
+	if *prebuilt != "" {
+		binary.err = run("cp", *prebuilt, binary.path)
+		return
+	}
 	binary.err = buildShared(filepath.Join(root, "bin", "test"), binary.path)
 }
 

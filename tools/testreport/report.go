@@ -1,0 +1,102 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// event is a line of `go test -json`.
+type event struct{ Action, Package, Test, Output string }
+
+// logPrefix begins each message of t.Log and t.Skip.
+var logPrefix = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+
+// packageRun holds a package's output until its result is known.
+type packageRun struct {
+	lines   []event
+	settled map[string]bool   // tests that passed or were skipped
+	message map[string]string // the last one that each test logged
+}
+
+// report prints one line for each package that passes and, for one that fails, the output of all but its passed tests.
+// It writes each skipped test to skips as a reason, a tab and a name.
+func report(events io.Reader, out, skips io.Writer) (failures error) {
+	write := func(to io.Writer, text string) {
+		if _, err := io.WriteString(to, text); failures == nil {
+			failures = err
+		}
+	}
+	runs := map[string]*packageRun{}
+	for lines := bufio.NewReader(events); ; {
+		line, err := lines.ReadBytes('\n')
+		var e event
+		if json.Unmarshal(line, &e) != nil {
+			e = event{Output: string(line)}
+		}
+		if e.Package == "" { // build output
+			write(out, e.Output)
+		} else {
+			if runs[e.Package] == nil {
+				runs[e.Package] = &packageRun{settled: map[string]bool{}, message: map[string]string{}}
+			}
+			text, skip := runs[e.Package].take(e)
+			write(out, text)
+			write(skips, skip)
+		}
+		if err == io.EOF {
+			return failures
+		} else if err != nil {
+			return errors.Join(failures, err)
+		}
+	}
+}
+
+func (r *packageRun) take(e event) (text, skip string) {
+	switch {
+	case e.Action == "output":
+		if prefix := logPrefix.FindString(e.Output); prefix != "" {
+			r.message[e.Test] = strings.Join(strings.Fields(e.Output[len(prefix):]), " ")
+		}
+		if !strings.HasPrefix(e.Output, "=== ") {
+			r.lines = append(r.lines, e)
+		}
+	case e.Test != "" && e.Action == "skip":
+		skip = fmt.Sprintf("%s\t%s %s\n", r.message[e.Test], e.Package, e.Test)
+		fallthrough
+	case e.Test != "" && e.Action == "pass":
+		r.settled[e.Test] = true
+	case e.Test == "" && e.Action == "fail":
+		var all strings.Builder
+		for _, line := range r.lines {
+			if !r.settled[line.Test] {
+				all.WriteString(line.Output)
+			}
+		}
+		text, r.lines = all.String(), nil
+	case e.Test == "" && (e.Action == "pass" || e.Action == "skip") && len(r.lines) > 0:
+		text, r.lines = r.lines[len(r.lines)-1].Output, nil
+	}
+	return text, skip
+}
+
+// summarize groups the lines that report wrote by reason.
+func summarize(skips string) string {
+	lines := slices.Compact(slices.Sorted(strings.Lines(skips)))
+	tests := map[string][]string{}
+	for _, line := range lines {
+		reason, name, _ := strings.Cut(line, "\t")
+		tests[reason] = append(tests[reason], name)
+	}
+	text := fmt.Sprintf("\nSkipped tests: %d\n", len(lines))
+	for _, reason := range slices.Sorted(maps.Keys(tests)) {
+		text += fmt.Sprintf("  %s (%d)\n      %s", reason, len(tests[reason]), strings.Join(tests[reason], "      "))
+	}
+	return text
+}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const events = `{"Action":"build-output","ImportPath":"d","Output":"d.go:1:1: syntax error\n"}
+{"Action":"output","Package":"a","Test":"TestMount","Output":"=== RUN   TestMount\n"}
+{"Action":"output","Package":"b","Test":"TestGood","Output":"    b_test.go:3: hidden\n"}
+{"Action":"pass","Package":"b","Test":"TestGood"}
+{"Action":"output","Package":"a","Test":"TestMount","Output":"    a_test.go:5: an earlier message\n"}
+{"Action":"output","Package":"a","Test":"TestMount","Output":"    a_test.go:7: needs root\n"}
+{"Action":"output","Package":"a","Test":"TestMount","Output":"--- SKIP: TestMount (0.00s)\n"}
+{"Action":"skip","Package":"a","Test":"TestMount"}
+{"Action":"output","Package":"a","Output":"PASS\n"}
+{"Action":"output","Package":"a","Output":"ok  \ta\t0.1s\n"}
+{"Action":"pass","Package":"a"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"=== RUN   TestBad\n"}
+{"Action":"output","Package":"b","Test":"TestBad","Output":"--- FAIL: TestBad (0.00s)\n"}
+{"Action":"fail","Package":"b","Test":"TestBad"}
+{"Action":"output","Package":"b","Test":"TestHangs","Output":"panic: test timed out\n"}
+{"Action":"output","Package":"b","Output":"FAIL\tb\t0.2s\n"}
+{"Action":"fail","Package":"b"}
+not JSON`
+
+func TestReportKeepsResultsAndCollectsSkips(t *testing.T) {
+	var out, skips strings.Builder
+	if err := report(strings.NewReader(events), &out, &skips); err != nil {
+		t.Fatal(err)
+	}
+	if want := "d.go:1:1: syntax error\nok  \ta\t0.1s\n--- FAIL: TestBad (0.00s)\npanic: test timed out\nFAIL\tb\t0.2s\nnot JSON"; out.String() != want {
+		t.Errorf("printed:\n%s", &out)
+	}
+	if got := summarize(skips.String() + skips.String()); got != "\nSkipped tests: 1\n  needs root (1)\n      a TestMount\n" {
+		t.Errorf("summary:%s", got)
+	}
+}
+
+func TestExitStatusIsThatOfTheTests(t *testing.T) {
+	err := runTests(filepath.Join(t.TempDir(), "skips"), []string{"sh", "-c", `[ "$1" = -json ] && exit 3`, "test"})
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 3 {
+		t.Errorf("got %v", err)
+	}
+	if err := printSummary(t.TempDir()); err == nil || errors.Is(err, os.ErrNotExist) {
+		t.Errorf("an unreadable list: %v", err)
+	}
+}
