@@ -28,7 +28,7 @@ func awaitCleanup(ctx context.Context, dir string, freeBefore uint64) {
 func freeBytes(dir string) uint64 {
 	var stat syscall.Statfs_t
 	_ = syscall.Statfs(dir, &stat) // zero skips the wait
-	return stat.Bavail * uint64(stat.Bsize)
+	return uint64(stat.Bavail) * uint64(stat.Bsize)
 }
 
 // awaitIdleDevice waits until the device under dir has been at least 95 % idle for a second. Free space
