@@ -24,6 +24,8 @@ type Recovery struct {
 	UnixSeconds int64
 	// Copy also forgets the brokers' client addresses, which belong to the original.
 	Copy bool
+	// TakeStore makes the cluster claim its remote store. Otherwise a pending takeover is canceled.
+	TakeStore bool
 }
 
 const (
@@ -157,6 +159,13 @@ func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 		p.Leader, p.ISR, p.ELR = NoLeader, nil, eligible
 		p.LeaderEpoch = int32(r.Advance(uint64(p.LeaderEpoch), 1))
 	})
+	if r.TakeStore {
+		return next.WithStoreTakeover(), nil
+	}
+	if store := next.RemoteStore(); store.Takeover != NoTakeover {
+		store.Takeover = NoTakeover
+		next.remoteStore = &store
+	}
 	return &next, nil
 }
 

@@ -175,3 +175,16 @@ func TestRecoverRejections(t *testing.T) {
 		}
 	}
 }
+
+func TestRecoverTakesTheStoreOnlyIfAsked(t *testing.T) {
+	for _, pending := range []StoreTakeover{NoTakeover, TakeoverAcceptingLoss} {
+		h := historyOfNode1(t, fixedCommand(RaiseLevel{Level: LevelRecovery}), fixedCommand(ChangeRemoteStore{RemoteStore{Version: 1, Takeover: pending}}))
+		for take, want := range map[bool]StoreTakeover{false: NoTakeover, true: TakeoverIfComplete} {
+			r := testRecovery
+			r.TakeStore = take
+			if got := recoverStored(t, h, r).RemoteStore().Takeover; got != want {
+				t.Errorf("pending %d, TakeStore %v: takeover %d", pending, take, got)
+			}
+		}
+	}
+}

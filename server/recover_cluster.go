@@ -24,6 +24,8 @@ var (
 	ErrNoData = errors.New("server: the data directory is empty")
 	// ErrQuorumIntact is returned when the cluster can form a quorum without a recovery.
 	ErrQuorumIntact = errors.New("server: the metadata quorum is not lost")
+	// ErrOtherGeneration is returned when a running node shows that the cluster was recovered without this one.
+	ErrOtherGeneration = errors.New("server: the cluster was already recovered from another node")
 )
 
 // RecoverOptions configures RecoverCluster.
@@ -32,6 +34,8 @@ type RecoverOptions struct {
 	DryRun bool
 	// Copy declares the directory a copy of a cluster that may still run. No address is contacted.
 	Copy bool
+	// TakeStore makes the recovered cluster the owner of the remote store, which is read-only otherwise.
+	TakeStore bool
 }
 
 // RecoverReport describes a survivor as RecoverCluster found it.
@@ -45,7 +49,9 @@ type RecoverReport struct {
 	// Responding are the other members that still run, or whose peer ports accept connections.
 	Responding []int32              `json:"responding"`
 	Partitions []RecoveredPartition `json:"partitions"`
-	DryRun     bool                 `json:"dry_run"`
+	// RemoteStore is "take" or "read_only", or empty without tiered storage.
+	RemoteStore string `json:"remote_store,omitempty"`
+	DryRun      bool   `json:"dry_run"`
 	// Refusal is, in a dry run, why a real one would change nothing.
 	Refusal string `json:"refusal,omitempty"`
 	// OldMetadata is the path of the copy of the previous metadata.db.
@@ -137,7 +143,7 @@ func planRecovery(ctx context.Context, dir string, options RecoverOptions) (*rec
 	if err := r.findMissingLogs(); err != nil {
 		return nil, err
 	}
-	r.recovery = meta.Recovery{DirectoryID: r.identity.directoryID, UnixSeconds: time.Now().Unix(), Copy: options.Copy}
+	r.recovery = meta.Recovery{DirectoryID: r.identity.directoryID, UnixSeconds: time.Now().Unix(), Copy: options.Copy, TakeStore: options.TakeStore}
 	if _, err := io.ReadFull(randomness, r.recovery.Generation[:]); err != nil {
 		return nil, fmt.Errorf("server: generating a cluster generation: %w", err)
 	}
@@ -172,6 +178,12 @@ func (r *recoveryPlan) describe(options RecoverOptions) {
 	r.report = RecoverReport{ClusterID: found.ClusterID, NodeID: r.identity.nodeID, LastTerm: r.survivor.LastTerm, LastIndex: found.Index,
 		Responding: []int32{}, Partitions: []RecoveredPartition{}, DryRun: options.DryRun}
 	r.report.Voters, _ = found.Voters()
+	if found.UsesRemoteStore() {
+		r.report.RemoteStore = "read_only"
+		if options.TakeStore {
+			r.report.RemoteStore = "take"
+		}
+	}
 	for topic, p := range found.Partitions() {
 		state := r.survivor.State(topic, p)
 		r.report.Partitions = append(r.report.Partitions, RecoveredPartition{
@@ -189,6 +201,10 @@ func (r *recoveryPlan) judge(responders []cluster.Responder) {
 		available = append(available, fmt.Sprintf("node %d is this one", self))
 	}
 	for _, other := range responders {
+		if other.OtherGeneration {
+			r.refusal = fmt.Errorf("%w: another generation of it runs at %s", ErrOtherGeneration, other.PeerAddress)
+			return
+		}
 		if other.ID == self {
 			if other.Identified {
 				r.refusal = fmt.Errorf("%w: a node of this cluster runs at %s, the address of node %d", ErrQuorumIntact, other.PeerAddress, self)

@@ -33,9 +33,13 @@ The command names the partitions that need cluster elect --unclean. It deletes n
 	_ = command.RegisterFlagCompletionFunc("data-dir", completeDirectories) // fails only for an unknown flag
 	flags.BoolVar(&options.DryRun, "dry-run", false, "show the last metadata term and index and the partitions, but change nothing")
 	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")
+	flags.BoolVar(&options.TakeStore, "take-store", false, "write to and delete from the remote store of tiered storage (default true, or false with --copy)")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		if *dir == "" {
 			return usageErrorf("--data-dir is missing")
+		}
+		if !flags.Changed("take-store") {
+			options.TakeStore = !options.Copy
 		}
 		report, err := server.RecoverCluster(ctx, *dir, options)
 		if err != nil {
@@ -55,6 +59,8 @@ func explainRecover(err error) error {
 		f.hint = "stop that process first"
 	case errors.Is(err, server.ErrQuorumIntact):
 		f.hint = "start this node as usual; if the other nodes have lost their data, stop them and repeat; for a rehearsal on a copy, add --copy"
+	case errors.Is(err, server.ErrOtherGeneration):
+		f.hint = "add --join to bring this node's logs into it; to recover from this node instead, stop all nodes first"
 	case errors.Is(err, meta.ErrNotClustered):
 		f.hint = "a standalone broker needs no recovery: start it with ringlog serve"
 	case errors.Is(err, meta.ErrRecoveredAlready):
@@ -88,6 +94,11 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 	app.printPartitions(r, "being reassigned; the moves resume", true, func(p server.RecoveredPartition) bool { return p.Reassigning })
 	if !options.Copy {
 		fmt.Fprintln(out, "Anything that the cluster acknowledged after this node stopped is not in this directory.")
+	}
+	if r.RemoteStore != "" && options.TakeStore {
+		fmt.Fprintln(out, "The cluster will take over its remote store at startup. Check the result with ringlog tier status.")
+	} else if r.RemoteStore != "" {
+		fmt.Fprintln(out, "The remote store will be read-only until you run ringlog tier take.")
 	}
 	if len(r.Responding) > 0 && r.Refusal == "" {
 		fmt.Fprintf(out, "Nodes %v may still be running. Stop them before you start this one.\n", r.Responding)

@@ -16,6 +16,8 @@ type Responder struct {
 	// Identified is false if the port accepts connections but completes no plaintext handshake, as a port with TLS
 	// or a paused process does.
 	Identified bool
+	// OtherGeneration is set if the node belongs to another generation than the image.
+	OtherGeneration bool
 }
 
 // Census probes the recorded addresses of all members, from outside the cluster. It leaves out nodes that are
@@ -37,7 +39,7 @@ func Census(ctx context.Context, image *meta.Image) ([]Responder, error) {
 			if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" || identified && found.ClusterID != image.ClusterID {
 				return
 			}
-			results[i] = &Responder{Member: m, Identified: identified}
+			results[i] = &Responder{Member: m, Identified: identified, OtherGeneration: identified && found.Generation != image.Generation()}
 		})
 	}
 	probes.Wait()
