@@ -94,6 +94,41 @@ func RecoverCluster(ctx context.Context, dir string, options RecoverOptions) (Re
 	return r.report, nil
 }
 
+// JoinRecoveredCluster makes another stopped survivor discard its metadata at the next startup, and bring its logs
+// into the recovered cluster. Its metadata may be corrupt.
+func JoinRecoveredCluster(dir string) (Owner, error) {
+	release, err := lockSurvivor(dir, false)
+	if err != nil {
+		return Owner{}, err
+	}
+	owner, err := ReadOwner(dir)
+	if err == nil {
+		err = checkMayRejoin(dir, owner)
+	}
+	if err = errors.Join(err, release()); err != nil {
+		return Owner{}, err
+	}
+	return owner, MarkForRejoin(dir)
+}
+
+// checkMayRejoin keeps a node from discarding the only metadata that there is.
+func checkMayRejoin(dir string, owner Owner) error {
+	survivor, err := raftctl.ReadSurvivor(dir, owner.NodeID, owner.ClusterID)
+	if errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	switch voters, _ := survivor.Image.Voters(); {
+	case !survivor.Image.Clustered():
+		return meta.ErrNotClustered
+	case slices.Equal(voters, []int32{owner.NodeID}):
+		return fmt.Errorf("%w: node %d is its only voter and cannot discard the metadata", ErrQuorumIntact, owner.NodeID)
+	}
+	return nil
+}
+
 // lockSurvivor creates no file in a directory that is not a broker's.
 func lockSurvivor(dir string, readOnly bool) (release func() error, err error) {
 	owner, err := ReadOwner(dir)
@@ -233,6 +268,15 @@ func (r *recoveryPlan) steps() []func() error {
 		r.survivor.KeepOld,
 		func() error { return r.survivor.Stage(r.recovery, r.image) },
 		func() error { return raised.write(r.dir) },
+		r.cancelRejoin,
 		r.survivor.Commit,
 	}
+}
+
+// cancelRejoin removes the mark of MarkForRejoin, with which the only voter would wait for a cluster to join.
+func (r *recoveryPlan) cancelRejoin() error {
+	if err := os.Remove(filepath.Join(r.dir, rejoinName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("server: %w", err)
+	}
+	return syncDirectory(r.dir)
 }

@@ -148,6 +148,9 @@ func TestRecoverRejectsOtherDirectories(t *testing.T) {
 	expect(standalone, ErrLocked)
 	mustSucceed(t, s.Shutdown(t.Context()))
 	expect(standalone, meta.ErrNotClustered)
+	if _, err := JoinRecoveredCluster(standalone); !errors.Is(err, meta.ErrNotClustered) {
+		t.Errorf("join of a standalone broker: %v", err)
+	}
 	if foreign := survivorDirectory(t); os.Chown(filepath.Join(foreign, propertiesName), os.Geteuid()+1, -1) == nil { // needs root
 		expect(foreign, fs.ErrPermission)
 	}
@@ -178,5 +181,19 @@ func TestRecoverRefusesWhileAQuorumIsPossible(t *testing.T) {
 		if plan.judge(c.responders); errors.Is(plan.refusal, ErrQuorumIntact) != c.refused {
 			t.Errorf("%s: %v", name, plan.refusal)
 		}
+	}
+}
+
+func TestRecoverAndJoinExcludeEachOther(t *testing.T) {
+	dir := survivorDirectory(t)
+	marked := func() bool { _, err := os.Stat(filepath.Join(dir, rejoinName)); return err == nil }
+	if _, err := JoinRecoveredCluster(dir); err != nil || !marked() {
+		t.Fatalf("join: %v", err)
+	}
+	if _, err := RecoverCluster(t.Context(), dir, copyOptions); err != nil || marked() {
+		t.Fatalf("recovery after a join: %v, marked %v", err, marked())
+	}
+	if _, err := JoinRecoveredCluster(dir); !errors.Is(err, ErrQuorumIntact) || marked() {
+		t.Fatalf("join of the only voter: %v", err)
 	}
 }

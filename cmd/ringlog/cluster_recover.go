@@ -20,9 +20,12 @@ func newClusterRecover(app *application) *cobra.Command {
 		Short: "Rebuild a cluster from one node after most voters lost their disks",
 		Long: `Make a stopped node the only voter of its cluster. Then start all nodes as usual, the lost ones with empty data directories. The cluster has the records and group offsets that this node holds; anything acknowledged after it stopped is lost.
 
-The command names the partitions that need cluster elect --unclean. It deletes no record, asks no question, and refuses while a majority of the voters respond. It finalizes a pending upgrade.`,
+The command names the partitions that need cluster elect --unclean. It deletes no record, asks no question, and refuses while a majority of the voters respond. It finalizes a pending upgrade.
+
+If several nodes kept their data, recover the one with the highest term and index in --dry-run, and use --join on the others.`,
 		Example: `  ringlog cluster recover --data-dir /var/lib/ringlog --dry-run
   ringlog cluster recover --data-dir /var/lib/ringlog
+  ringlog cluster recover --data-dir /var/lib/ringlog --join
   ringlog cluster recover --data-dir ./backup --copy`,
 		Args: exactly(),
 	}
@@ -34,11 +37,16 @@ The command names the partitions that need cluster elect --unclean. It deletes n
 	flags.BoolVar(&options.DryRun, "dry-run", false, "show the last metadata term and index and the partitions, but change nothing")
 	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")
 	flags.BoolVar(&options.TakeStore, "take-store", false, "write to and delete from the remote store of tiered storage (default true, or false with --copy)")
+	join := flags.Bool("join", false, "on another survivor: discard its metadata at the next startup, and keep its logs")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		if *dir == "" {
+		switch {
+		case *dir == "":
 			return usageErrorf("--data-dir is missing")
-		}
-		if !flags.Changed("take-store") {
+		case *join && options != server.RecoverOptions{}:
+			return usageErrorf("--join cannot be combined with --dry-run, --copy or --take-store")
+		case *join:
+			return app.joinRecovered(*dir)
+		case !flags.Changed("take-store"):
 			options.TakeStore = !options.Copy
 		}
 		report, err := server.RecoverCluster(ctx, *dir, options)
@@ -48,6 +56,23 @@ The command names the partitions that need cluster elect --unclean. It deletes n
 		return app.print(report, func() { app.printRecovery(report, options) })
 	})
 	return command
+}
+
+// joinReport is the result of `cluster recover --join`.
+type joinReport struct {
+	ClusterID string `json:"cluster_id"`
+	NodeID    int32  `json:"node_id"`
+	Join      bool   `json:"join"`
+}
+
+func (app *application) joinRecovered(dir string) error {
+	owner, err := server.JoinRecoveredCluster(dir)
+	if err != nil {
+		return explainRecover(err)
+	}
+	return app.print(joinReport{owner.ClusterID, owner.NodeID, true}, func() {
+		fmt.Fprintf(app.output, "At its next startup node %d fetches the recovered cluster's metadata. It keeps its logs.\n", owner.NodeID)
+	})
 }
 
 func explainRecover(err error) error {
@@ -101,7 +126,7 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		fmt.Fprintln(out, "The remote store will be read-only until you run ringlog tier take.")
 	}
 	if len(r.Responding) > 0 && r.Refusal == "" {
-		fmt.Fprintf(out, "Nodes %v may still be running. Stop them before you start this one.\n", r.Responding)
+		fmt.Fprintf(out, "Nodes %v may still be running. Stop them and run recover --join on them.\n", r.Responding)
 	}
 	switch {
 	case r.Refusal != "":
@@ -111,7 +136,7 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		fmt.Fprintln(out, "\nNothing was changed.")
 	default:
 		fmt.Fprintf(out, "\nRecovered: node %d is the only voter. The previous metadata is in %s.\n", r.NodeID, r.OldMetadata)
-		fmt.Fprintln(out, "Start all nodes as usual, the others with empty data directories and with this node in their --peers.")
+		fmt.Fprintln(out, "Start all nodes as usual, with this node in their --peers. The others need an empty data directory, or recover --join.")
 	}
 	var topics []string
 	for _, p := range r.Partitions {

@@ -191,3 +191,30 @@ func TestRecoverASecuredCluster(t *testing.T) {
 	must(t, s.AwaitInSync(t.Context()))
 	s.run("topic list"+admin, "orders")
 }
+
+// Node 1 is recovered although node 2 has more: a later record, and the only replica of a topic.
+func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	first, second := s.Nodes[0], s.Nodes[1]
+	s.run("topic create local --replication-factor 1", "")
+	s.assign("local", 2)
+	s.run("topic create late", "")
+	s.seedOrders()
+	s.fill("local", 4, 1)
+	must(t, first.Stop())
+	s.fill("late", 1, 1)
+	second.Kill()
+	s.loseDisks(s.Nodes[2])
+	s.recover(first)
+	must(t, first.Start(t.Context()))
+	s.fails(s.recoverArgv(second), "already recovered from another node")
+	s.fails(second.Argv, "recover --join")
+	s.recover(second, "--join")
+	must(t, second.Start(t.Context()))
+	must(t, s.Nodes[2].Start(t.Context()))
+	s.run("cluster elect --unclean local", "broker 2 leads")
+	s.expectOrders()
+	s.run("consume local --until end --json", `"offset":3`)
+	s.run("consume late --until end --json", `"offset":0`)
+}
