@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
@@ -65,9 +66,18 @@ func (s *site) expectOrders() {
 	s.eventually("cluster voters", "Voters: 1, 2, 3 ")
 }
 
+func (s *site) transactionalProducerID() (id int64) {
+	must(s.t, devcluster.Await(s.t.Context(), "a producer id", func(ctx context.Context) (err error) {
+		id, _, err = s.client(kgo.TransactionalID("payments")).ProducerID(ctx)
+		return err
+	}))
+	return id
+}
+
 func TestRecoverAfterTwoDisksAreLost(t *testing.T) {
 	t.Parallel()
-	s := startSite(t)
+	s := startSite(t, "transaction.state.log.num.partitions=1")
+	idBefore := s.transactionalProducerID()
 	s.seedOrders()
 	survivor := s.Nodes[2]
 	s.fails(s.recoverArgv(survivor), "is locked by process")
@@ -92,6 +102,9 @@ func TestRecoverAfterTwoDisksAreLost(t *testing.T) {
 	s.fails(s.recoverArgv(survivor), "already recovered")
 	must(t, s.Start(t.Context()))
 	s.expectOrders()
+	if id := s.transactionalProducerID(); id <= idBefore {
+		t.Errorf("the transactional id has producer id %d, and had %d before the recovery", id, idBefore)
+	}
 
 	survivor.Kill() // the replacements hold everything too
 	s.eventually("group describe billing", "orders")
