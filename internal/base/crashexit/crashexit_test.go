@@ -12,14 +12,19 @@ import (
 	"testing"
 )
 
-func recurse(depth int) int { return recurse(depth+1) + 1 }
+func recurse(depth int) int {
+	if depth == 0 {
+		return 0
+	}
+	return recurse(depth-1) + 1
+}
 
 // crashes are named by what the runtime prints.
 var crashes = map[string]func(){
 	"panic: deliberate":        func() { panic("deliberate") },
 	"nil pointer dereference":  func() { *(*int)(nil) = 0 },
 	"unlock of unlocked mutex": func() { new(sync.Mutex).Unlock() },
-	"stack overflow":           func() { debug.SetMaxStack(1 << 20); recurse(0) },
+	"stack overflow":           func() { debug.SetMaxStack(1 << 20); os.Exit(recurse(1 << 30)) },
 }
 
 func TestCrashOnAnyGoroutineAborts(t *testing.T) {
