@@ -174,10 +174,12 @@ func TestSecurityAcrossRestarts(t *testing.T) {
 	if info, err := os.Stat(audit); err != nil || info.Mode().Perm()&0o077 != 0 {
 		t.Errorf("the audit log is not private: %v", err)
 	}
-	request, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+s.AdminAddr().String()+"/metrics", nil)
-	request.Host, request.Close = "rebound.example", true
-	if response, err := http.DefaultClient.Do(request); err != nil || response.Body.Close() != nil || response.StatusCode != http.StatusMisdirectedRequest {
-		t.Errorf("a foreign Host header got %+v: %v", response, err)
+	for _, host := range []string{"rebound.example", "192.0.2.1"} {
+		request, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+s.AdminAddr().String()+"/metrics", nil)
+		request.Host, request.Close = host, true
+		if response, err := http.DefaultClient.Do(request); err != nil || response.Body.Close() != nil || response.StatusCode != http.StatusMisdirectedRequest {
+			t.Errorf("Host header %s got %+v: %v", host, response, err)
+		}
 	}
 	stop(t, s)
 

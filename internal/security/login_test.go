@@ -82,6 +82,8 @@ func TestFailedLoginsLookAlikeAndAreFinal(t *testing.T) {
 		for label, message := range map[string]string{
 			"wrong password":        "\x00alice\x00guess",
 			"unknown user":          "\x00nobody\x00" + secret,
+			"no user":               "\x00\x00" + secret,
+			"overlong user":         "\x00" + strings.Repeat("u", 2000) + "\x00" + secret,
 			"unknown, no password":  "\x00nobody\x00",
 			"empty stored password": "\x00blank\x00",
 			"other JAAS option":     "\x00username\x00x",

@@ -1,6 +1,8 @@
 package securitytest
 
 import (
+	"errors"
+	"log/slog"
 	"math"
 	"slices"
 	"strconv"
@@ -10,6 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/broker/brokertest"
+	"ringlog/buffer"
+	"ringlog/frontend/kafka"
+	"ringlog/internal/security"
 )
 
 func TestAccessAdministration(t *testing.T) {
@@ -19,6 +26,24 @@ func TestAccessAdministration(t *testing.T) {
 	t.Run("credentials", f.testCredentials)
 	t.Run("quotas", f.testQuotaChanges)
 	t.Run("mass deletion", f.testMassDeletion)
+}
+
+func TestOnlyStoredChangesAreAudited(t *testing.T) {
+	var audit strings.Builder
+	controller, log := brokertest.NewController(), slog.New(slog.DiscardHandler)
+	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{Controller: controller})
+	authority := &security.Authority{Image: b.Image, Audit: &security.Audit{Logger: slog.New(slog.NewTextHandler(&audit, nil))}}
+	protocol := kafka.New(kafka.Options{Broker: b, Logger: log}).ForListener(kafka.Listener{Security: must(security.Settings{}.NewListener(authority, log, "PLAINTEXT", "TEST"))})
+	request := kafkaFrame(&kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		{Name: "bob", Mechanism: 1, Iterations: 4096, Salt: []byte("s"), SaltedPassword: []byte("p")},
+	}})
+	for _, failure := range []error{errors.New("no quorum"), nil} {
+		controller.Fail(failure)
+		conn := &fuzzConn{replies: make(chan []byte, 1), closed: make(chan struct{})}
+		if conn.send(t, protocol, buffer.NewPool(t.Name(), 8<<20), request); strings.Contains(audit.String(), "event=changed") != (failure == nil) {
+			t.Errorf("after failure %v: %s", failure, &audit)
+		}
+	}
 }
 
 // bobReads returns an ACL that allows bob to read the topic, after a change.

@@ -29,6 +29,25 @@ import (
 	"ringlog/meta"
 )
 
+// backlogged makes connections report many unread responses after their first request.
+type backlogged struct{ frontend.Protocol }
+
+func (p backlogged) NewSession(conn frontend.Conn) frontend.Session {
+	return p.Protocol.NewSession(&backloggedConn{SecureConn: conn.(frontend.SecureConn)})
+}
+
+type backloggedConn struct {
+	frontend.SecureConn
+	turns int
+}
+
+func (c *backloggedConn) Turn(onTurn func()) frontend.Turn {
+	c.turns++
+	return c.SecureConn.Turn(onTurn)
+}
+
+func (c *backloggedConn) Pending() int { return 100 * c.turns }
+
 func TestSessionsBeforeAuthentication(t *testing.T) {
 	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
 	brokertest.CreateTopic(t, b, name, 1, nil)
@@ -94,6 +113,9 @@ func TestSessionsBeforeAuthentication(t *testing.T) {
 			if strings.Contains(string(replies), name) != row.served || closed != row.closed {
 				t.Errorf("%s: closed %t after %q", label, closed, replies)
 			}
+		}
+		if replies := connect().send(t, backlogged{overKafka}, pool, []byte(login+string(kafkaFrame(new(kmsg.MetadataRequest))))); strings.Contains(string(replies), name) {
+			t.Error("a token was accepted behind many unread responses")
 		}
 	})
 }

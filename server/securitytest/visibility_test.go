@@ -172,12 +172,19 @@ func TestDenialsIdentifyTheElementAndRevealNoState(t *testing.T) {
 
 	// A denied fetch does not wait for records, and an epoch comparison does not reveal the end of the log.
 	fetch := fields{"Topic": hiddenName, "ForgottenTopics": nil, "FetchOffset": 1, "MinBytes": 1, "MaxWaitMillis": fiveMinutes, "CurrentLeaderEpoch": -1, "LastFetchedEpoch": -1}
+	before := v.metric("denials")
 	v.expect(v.requestWith(kmsg.Fetch, 12, fetch), denied, `"HighWatermark":-1,"LastStableOffset":-1,"LogStartOffset":-1`)
+	if denials := v.metric("denials") - before; denials != 1 {
+		t.Errorf("one fetch counted as %v denials", denials)
+	}
 	fetch["FetchOffset"], fetch["LastFetchedEpoch"] = 100, 0
 	if text := responseText(v.asAdmin, v.requestWith(kmsg.Fetch, 12, fetch)); !strings.Contains(text, `"EndOffset":1,`) {
 		t.Errorf("the fetch does not diverge: %s", text)
 	}
 	v.expect(v.requestWith(kmsg.Fetch, 12, fetch), denied, `"HighWatermark":-1`, `"EndOffset":-1`)
+
+	v.expect(&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name, hiddenName}, TimeoutMillis: fiveMinutes}, denied, `"ErrorCode":0`)
+	v.prepare(v.requestWith(kmsg.ListOffsets, 2, fields{"Topic": hiddenName})) // it still exists
 
 	v.grant(rights{cluster: meta.OpCreate})
 	v.expect(v.requestWith(kmsg.CreateTopics, 5, fields{"Topic": "new", "NumPartitions": 1, "ReplicationFactor": 1, "ReplicaAssignment": nil, "Configs": nil}),
