@@ -50,6 +50,9 @@ type Options struct {
 	Quorum func() QuorumStatus
 	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.
 	Finalize func(ctx context.Context, level meta.FeatureLevel, validateOnly bool) error
+	// StoredMetadata, if set, is what the metadata log held at startup, including uncommitted entries. It helps
+	// elections to recognize a restored disk.
+	StoredMetadata *meta.Image
 	// Version is the release that admin tools show.
 	Version string
 	// TopicReadyTimeout bounds how long a topic create waits for its logs after the

@@ -41,7 +41,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		return errors.New("broker: a cluster member needs an *engine.Engine and an image with its registration")
 	}
 	b.replication.Store(replication.Start(replication.Options{
-		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Logger: b.log,
+		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Stored: b.options.StoredMetadata, Logger: b.log,
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState,
 		Disk: func() replication.DiskHealth {
 			m := store.Metrics()

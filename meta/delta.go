@@ -132,5 +132,6 @@ func (p *Partition) equal(other *Partition) bool {
 		p.PartitionEpoch == other.PartitionEpoch && slices.Equal(p.Replicas, other.Replicas) && slices.Equal(p.ISR, other.ISR) &&
 		slices.Equal(p.Logs, other.Logs) && slices.Equal(p.ELR, other.ELR) && p.MinISR == other.MinISR && p.UncleanEpoch == other.UncleanEpoch &&
 		slices.Equal(p.Original, other.Original) && slices.Equal(p.Target, other.Target) &&
-		slices.Equal(p.Unverified, other.Unverified) && slices.Equal(p.Uncompared, other.Uncompared) && slices.Equal(p.Disputes, other.Disputes)
+		slices.Equal(p.Unverified, other.Unverified) && slices.Equal(p.Uncompared, other.Uncompared) && slices.Equal(p.Disputes, other.Disputes) &&
+		p.Resynced == other.Resynced
 }

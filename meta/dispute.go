@@ -123,11 +123,17 @@ func (p *Partition) overruleDisputes(leader int32) {
 		p.raiseEpoch(d.LastEpoch)
 	}
 	p.lead(leader)
-	p.UncleanEpoch, p.Disputes, p.Uncompared = p.LeaderEpoch, nil, nil
+	p.UncleanEpoch, p.Resynced, p.Disputes, p.Uncompared = p.LeaderEpoch, false, nil, nil
+}
+
+// Overrules reports whether an unclean election has given up what a log with that last epoch has beyond the leader's.
+func (p *Partition) Overrules(lastEpoch int32) bool {
+	return p.UncleanEpoch > max(lastEpoch, 0) && !p.Resynced
 }
 
 // forgetSettled drops what no longer applies to replicas that are in sync or gone.
 func (p *Partition) forgetSettled() {
+	p.Resynced = p.Resynced || p.UncleanEpoch > 0 && len(p.ISR) == len(p.Replicas)
 	outside := func(broker int32) bool { return slices.Contains(p.Replicas, broker) && !slices.Contains(p.ISR, broker) }
 	p.Unverified = keep(p.Unverified, func(broker int32) bool { return slices.Contains(p.ELR, broker) })
 	p.Uncompared = keep(p.Uncompared, outside)

@@ -66,7 +66,7 @@ func decodeSkipProducerIDs(d *decoder) Command { return SkipProducerIDs{Count: u
 
 func hasSurveyState(image *Image) bool {
 	for _, p := range image.Partitions() {
-		if len(p.Unverified)+len(p.Uncompared)+len(p.Disputes) > 0 {
+		if len(p.Unverified)+len(p.Uncompared)+len(p.Disputes) > 0 || p.Resynced {
 			return true
 		}
 	}
@@ -78,11 +78,12 @@ func encodeSurveyState(e *encoder, image *Image) {
 		e.int32s(p.Unverified)
 		e.int32s(p.Uncompared)
 		encodeList(e, p.Disputes, e.dispute)
+		e.boolean(p.Resynced)
 	}
 }
 
 func decodeSurveyState(d *decoder, image *Image) {
 	for _, p := range image.Partitions() {
-		p.Unverified, p.Uncompared, p.Disputes = d.int32s(), d.int32s(), decodeList(d, d.dispute)
+		p.Unverified, p.Uncompared, p.Disputes, p.Resynced = d.int32s(), d.int32s(), decodeList(d, d.dispute), d.boolean()
 	}
 }

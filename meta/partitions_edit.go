@@ -94,7 +94,9 @@ func (i *Image) settle(p *Partition, minISR int32) {
 	if len(p.ISR) >= int(p.MinISR) {
 		p.ELR = nil
 	}
-	p.forgetSettled()
+	if i.Level() >= LevelRecovery {
+		p.forgetSettled()
+	}
 	for n, log := range p.Logs {
 		if log.Previous != (LogID{}) && slices.Contains(p.ISR, p.Replicas[n]) {
 			p.setLog(p.Replicas[n], ReplicaLog{ID: log.ID, Made: log.Made})

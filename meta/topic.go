@@ -64,6 +64,8 @@ type Partition struct {
 	Unverified []int32 `json:",omitempty"`
 	// Uncompared replicas were absent from the last comparison, and ask for one before they truncate.
 	Uncompared []int32 `json:",omitempty"`
+	// Resynced says that all replicas have been in sync since the last unclean election.
+	Resynced bool `json:",omitempty"`
 	// Disputes has at most one entry for each replica outside the ISR.
 	Disputes []Dispute `json:",omitempty"`
 }

@@ -38,8 +38,22 @@ func query[T any](ctx context.Context, c *Controller, read func(*raftnode.Node) 
 	return <-done, nil
 }
 
-// DiscardedPath is where Options.Replace keeps the previous store.
+// discardedMax bounds the stores that Options.Replace keeps. Beyond it the last one is overwritten.
+const discardedMax = 10
+
+// DiscardedPath is where Options.Replace keeps the previous store. Later ones get a number appended.
 func DiscardedPath(dir string) string { return Path(dir) + ".before-rejoin" }
+
+func nextDiscardedPath(dir string) string {
+	path := DiscardedPath(dir)
+	for number := 2; number <= discardedMax; number++ {
+		if _, err := os.Lstat(path); err != nil {
+			break
+		}
+		path = fmt.Sprintf("%s.%d", DiscardedPath(dir), number)
+	}
+	return path
+}
 
 // keepCopy makes a durable copy of a file, if it exists.
 func keepCopy(path, copyPath string) error {

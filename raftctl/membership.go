@@ -40,7 +40,7 @@ func createJoined(dir string, who identity, from *Snapshot, replace bool) error 
 	if !replace {
 		return createStore(dir, who, first)
 	}
-	if err := errors.Join(keepCopy(Path(dir), DiscardedPath(dir)), stageStore(dir, who, first)); err != nil {
+	if err := errors.Join(keepCopy(Path(dir), nextDiscardedPath(dir)), stageStore(dir, who, first)); err != nil {
 		return err
 	}
 	return commitStore(dir)

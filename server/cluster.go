@@ -97,8 +97,8 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	}
 	if !s.empty {
 		options.Self.ClusterID = s.identity.clusterID
-		if stored, err := raftctl.Inspect(raftctl.Path(c.DataDir)); err == nil { // openController reports errors
-			options.Stored = stored.Image
+		if stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID); err == nil { // openController reports errors
+			options.Stored, s.stored = stored.Image, stored.Image
 		}
 	}
 	s.cluster = cluster.New(options)

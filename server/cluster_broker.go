@@ -14,6 +14,7 @@ const replicationChannel = "replication"
 func (s *Server) withCluster(options broker.Options) broker.Options {
 	if s.cluster != nil {
 		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
+		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {

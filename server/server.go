@@ -50,6 +50,7 @@ type Server struct {
 	cluster    *cluster.Node     // nil on a standalone broker
 	empty      bool              // the data directory had no metadata at startup
 	joined     *raftctl.Snapshot // what an empty directory received from the cluster
+	stored     *meta.Image       // the metadata on disk at startup, until the broker has it
 	rejoining  bool              // the stored metadata is replaced by joined
 	controller *raftctl.Controller
 	engine     *engine.Engine

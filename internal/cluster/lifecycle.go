@@ -37,6 +37,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.catchUp(ctx); err != nil {
 		return err
 	}
+	if err := n.checkDigest(ctx); err != nil {
+		return err
+	}
 	if member, _ = n.image().Member(self.NodeID); member.PeerAddress != self.Address {
 		if _, err := n.insist(ctx, meta.JoinCluster{ID: self.NodeID, DirectoryID: self.DirectoryID, PeerAddress: self.Address}); err != nil {
 			return err

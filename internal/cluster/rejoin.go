@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +14,12 @@ import (
 	"ringlog/raftctl"
 )
 
-const methodHistory = "cluster.history"
+const (
+	methodHistory = "cluster.history"
+	methodDigest  = "cluster.digest"
+	// digestAttempts bounds the wait for a moment at which the metadata is not changing.
+	digestAttempts = 8
+)
 
 // checkHistory compares the metadata log with that of a quorum that is running without this node, before this node
 // can vote. A log from a newer copy than the others' could otherwise win an election and undo what they committed.
@@ -62,6 +68,39 @@ func (n *Node) serveHistory(ctx context.Context, other raftctl.History) (conflic
 		return false, err
 	}
 	return n.quorum.Load().Conflicts(ctx, other)
+}
+
+// digest identifies the content of the metadata at one index.
+type digest struct {
+	Index uint64
+	Sum   [sha256.Size]byte
+}
+
+func digestOf(image *meta.Image) digest {
+	return digest{image.Index, sha256.Sum256(meta.AppendImage(nil, image))}
+}
+
+// checkDigest compares the current metadata with the controller's. Raft takes two logs for equal if their terms are,
+// which copies from different times can satisfy by chance. Older releases cannot be asked.
+func (n *Node) checkDigest(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	for attempt := 0; attempt < digestAttempts && n.image().ControllerID != n.id(); attempt++ {
+		before := n.image()
+		theirs, err := call[digest](ctx, n, before.ControllerID, methodDigest, struct{}{})
+		if err != nil {
+			return nil
+		}
+		for _, image := range []*meta.Image{before, n.image()} {
+			if image.Index == theirs.Index && digestOf(image) != theirs {
+				return fmt.Errorf("%w: the metadata at index %d differs from that of node %d", raftctl.ErrDiverged, theirs.Index, before.ControllerID)
+			} else if image.Index == theirs.Index {
+				return nil
+			}
+		}
+		sleep(ctx, retryInterval/10)
+	}
+	return nil
 }
 
 // Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster, and

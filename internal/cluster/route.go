@@ -133,6 +133,8 @@ func (n *Node) serveCall(ctx context.Context, from int32, method string, request
 		return respond(request, n.receiveHeartbeat)
 	case method == methodProgress:
 		return json.Marshal(n.quorum.Load().Status())
+	case method == methodDigest:
+		return json.Marshal(digestOf(n.image()))
 	case method == methodHistory:
 		return respond(request, func(other raftctl.History) (bool, error) { return n.serveHistory(ctx, other) })
 	case services == nil:

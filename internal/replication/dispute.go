@@ -11,7 +11,7 @@ import (
 // trails the real one, so only the comparison protects the newest acknowledged records.
 func (p *partition) disputeTruncation(offset int64) bool {
 	n, s := p.node, &p.state
-	if p.relaxed || p.meta.UncleanEpoch > max(s.Epochs.Last(), 0) {
+	if p.relaxed || p.meta.Overrules(s.Epochs.Last()) {
 		return false
 	}
 	dispute := meta.Dispute{Broker: n.options.NodeID, From: offset, To: max(offset, s.HighWatermark), LastEpoch: s.Epochs.Last()}

@@ -13,10 +13,11 @@ const (
 	// witnessesMin is how many logs an election compares without waiting.
 	witnessesMin = 2
 	// An election skips epochSkipMin to epochSkipMax leader epochs at random. If the metadata was restored from an
-	// older copy, an absent replica may hold other records under the next ones.
-	epochSkipMin, epochSkipMax = 100, 2000
-	// verdictsMax bounds one command.
-	verdictsMax = 10_000
+	// older copy, an absent replica may hold other records under the next ones. One draw serves all partitions, because
+	// each draw is another chance to repeat the lost history.
+	epochSkipMin, epochSkipMax = 100, 20_000
+	// surveyItemsMax bounds one survey and its command.
+	surveyItemsMax = 4096
 )
 
 // Elector chooses leaders by comparing logs, where metadata alone cannot tell which replicas are complete: a
@@ -25,14 +26,15 @@ const (
 type Elector struct {
 	self int32
 	// patience is how long an election waits for absent replicas.
-	patience time.Duration
-	random   *rand.Rand
-	since    map[SurveyItem]time.Duration
+	patience  time.Duration
+	epochSkip int32
+	next      int // where the next survey begins, if it cannot cover all partitions
+	since     map[SurveyItem]time.Duration
 }
 
 // NewElector returns the Elector of a broker with the given broker.session.timeout.ms.
 func NewElector(self int32, sessionTimeout time.Duration, random *rand.Rand) *Elector {
-	return &Elector{self: self, patience: 2 * sessionTimeout, random: random}
+	return &Elector{self: self, patience: 2 * sessionTimeout, epochSkip: epochSkipMin + random.Int32N(epochSkipMax-epochSkipMin)}
 }
 
 // Plan returns the partitions to survey and the live brokers that host them.
@@ -59,6 +61,10 @@ func (e *Elector) Plan(now time.Duration, image *meta.Image) (items []SurveyItem
 			}
 		}
 	}
+	if len(items) > surveyItemsMax {
+		first := e.next % len(items)
+		items, e.next = slices.Concat(items[first:], items[:first])[:surveyItemsMax], first+surveyItemsMax
+	}
 	return items, brokers
 }
 
@@ -77,9 +83,9 @@ func (e *Elector) Decide(now time.Duration, image *meta.Image, items []SurveyIte
 		verdict, decided := c.judgeDisputes()
 		if c.p.Leader == meta.NoLeader {
 			verdict, decided = c.elect(now-e.since[item] >= e.patience)
-			verdict.LeaderEpoch += epochSkipMin + e.random.Int32N(epochSkipMax-epochSkipMin)
+			verdict.LeaderEpoch += e.epochSkip
 		}
-		if decided && len(command.Verdicts) < verdictsMax {
+		if decided {
 			verdict.Topic, verdict.Partition, verdict.PartitionEpoch = item.Topic, item.Partition, c.p.PartitionEpoch
 			command.Verdicts = append(command.Verdicts, verdict)
 		}
@@ -111,14 +117,13 @@ func (c comparison) log(broker int32) *LogSummary {
 	return nil
 }
 
-// overruled reports whether an unclean election has given up what this log has beyond the leader's.
-func (c comparison) overruled(s *LogSummary) bool {
-	return c.p.UncleanEpoch > max(s.Epochs.Last(), 0)
+// supersedes is LogSummary.supersedes, unless an unclean election has given up the additional records.
+func (c comparison) supersedes(s, other *LogSummary) bool {
+	return !c.p.Overrules(s.Epochs.Last()) && s.supersedes(other) && !planted.ElectWithoutComparing.On()
 }
 
 // elect picks the most recent log of the eligible replicas, each of which is complete unless it is stale. Another
-// replica wins only if that cannot lose a committed record. A higher last epoch is not enough: its records may have
-// been superseded by older ones that a later leader committed.
+// replica wins only if that cannot lose a committed record.
 func (c comparison) elect(overdue bool) (v meta.Verdict, decided bool) {
 	var best *LogSummary
 	for _, broker := range c.p.Replicas {
@@ -147,9 +152,10 @@ func (c comparison) elect(overdue bool) (v meta.Verdict, decided bool) {
 			heard++
 		}
 		switch {
-		case c.overruled(s) || planted.ElectWithoutComparing.On():
-		case s.extends(best) || compareLogs(s, best) > 0 && s.refutes(best):
-			best = s
+		case c.supersedes(s, best):
+			next := *s // it must also be defended on behalf of the log that it replaces
+			next.HighWatermark, next.KnownEpoch = max(s.HighWatermark, best.HighWatermark), max(s.KnownEpoch, best.KnownEpoch)
+			best = &next
 		case s.Epochs.Last() > best.Epochs.Last():
 			ambiguous = true
 		}
@@ -166,14 +172,14 @@ func (c comparison) elect(overdue bool) (v meta.Verdict, decided bool) {
 	return v, true
 }
 
-// judgeDisputes replaces a leader whose log is a prefix of a disputing follower's, which loses nothing. A dispute
+// judgeDisputes replaces a leader whose log a disputing follower's supersedes. A dispute
 // over committed records that conflict with newer ones stays, for the operator.
 func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
 	leader := c.log(c.p.Leader)
 	for _, d := range c.p.Disputes {
 		switch s := c.log(d.Broker); {
 		case s == nil || leader == nil:
-		case s.extends(leader) && !c.overruled(s):
+		case c.supersedes(s, leader):
 			return meta.Verdict{Op: meta.VerdictWithdraw, Broker: s.Broker, BrokerEpoch: s.BrokerEpoch}, true
 		case !d.Committed() || slices.Contains(c.p.Uncompared, d.Broker):
 			v, decided = meta.Verdict{Op: meta.VerdictDismiss, Broker: s.Broker, BrokerEpoch: s.BrokerEpoch}, true

@@ -12,12 +12,15 @@ import (
 
 // summaryOf describes a log by its high watermark, its end, and pairs of epoch and first offset.
 func summaryOf(broker int32, highWatermark, end int64, epochs ...int64) *LogSummary {
-	s := &LogSummary{Broker: broker, HighWatermark: highWatermark, End: end}
+	s := &LogSummary{Broker: broker, KnownEpoch: 9, HighWatermark: highWatermark, End: end}
 	for pair := range slices.Chunk(epochs, 2) {
 		s.Epochs = append(s.Epochs, engine.Epochs{{Epoch: int32(pair[0]), Start: pair[1]}}...)
 	}
 	return s
 }
+
+func (s *LogSummary) knowing(epoch int32) *LogSummary { s.KnownEpoch = epoch; return s }
+func (s *LogSummary) from(start int64) *LogSummary    { s.Start = start; return s }
 
 func TestElectionComparesLogs(t *testing.T) {
 	const wait = 0
@@ -40,6 +43,14 @@ func TestElectionComparesLogs(t *testing.T) {
 			logs: []*LogSummary{summaryOf(1, 4, 6, 0, 0), summaryOf(2, 5, 9, 0, 0, 1, 5)}, want: wait, overdue: 1},
 		"not over committed records of the eligible log": {elr: []int32{1, 3},
 			logs: []*LogSummary{summaryOf(1, 6, 6, 0, 0), summaryOf(2, 9, 9, 0, 0, 1, 5), summaryOf(3, 6, 6, 0, 0)}, want: 1, overdue: 1},
+		"a higher epoch that the eligible log never outlived": {elr: []int32{1, 3}, down: []int32{3},
+			logs: []*LogSummary{summaryOf(1, 4, 6, 0, 0).knowing(1), summaryOf(2, 5, 9, 0, 0, 1, 5)}, want: 2, overdue: 2},
+		"not by way of a log that only extends the eligible one": {elr: []int32{1},
+			logs: []*LogSummary{summaryOf(1, 4, 6, 0, 0), summaryOf(2, 4, 7, 0, 0).knowing(0), summaryOf(3, 5, 9, 0, 0, 1, 5)}, want: 2, overdue: 2},
+		"committed records over a newer uncommitted epoch": {elr: []int32{1, 2}, down: []int32{3},
+			logs: []*LogSummary{summaryOf(1, 5, 6, 0, 0, 7, 5), summaryOf(2, 9, 9, 0, 0)}, want: 2, overdue: 2, stale: []int32{1}},
+		"not a longer log with deleted records": {elr: []int32{1, 3}, down: []int32{3},
+			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0).from(3), summaryOf(2, 5, 9, 0, 0)}, want: 1, overdue: 1},
 		"not what an unclean election gave up": {elr: []int32{1}, down: []int32{3}, uncleanEpoch: 2,
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 9, 9, 0, 0)}, want: 1, overdue: 1},
 		"never without an eligible log": {elr: []int32{3}, down: []int32{3},
@@ -209,4 +220,88 @@ func TestSurveyOmitsLogsThatAreNotAtRest(t *testing.T) {
 	if got := r.hosts[2].node.Survey([]SurveyItem{item, newer}); len(got) != 1 || got[0].SurveyItem != item || got[0].End != 1 {
 		t.Errorf("%+v", got)
 	}
+}
+
+func twoInSync(p *meta.Partition) bool { return len(p.ISR) == 2 }
+
+func TestCommittedRecordsBeatWritesToALoneStaleLeader(t *testing.T) {
+	r := newRestoreRig(t)
+	r.loseAllAndRestore(true, 2)
+	r.start(2)
+	r.electUntil("a leader", hasLeader)
+	r.pass(100 * time.Millisecond)
+	r.check(r.result(r.hosts[2].submit(engine.Append{Batch: plain("acks", "1"), LeaderOnly: true})))
+	r.start(1)
+	r.start(3)
+	r.electUntil("all replicas", allInSync)
+	r.expect("a=1", "b=2")
+}
+
+// The snapshot has a tail that was truncated later, and no high watermark covers what replaced it.
+func TestStaleReplicaWithADivergentTailDoesNotLead(t *testing.T) {
+	r := newRestoreRig(t)
+	r.produce(plain("a", "1"))
+	r.converge()
+	r.hosts[1].isolated = true
+	r.hosts[1].submit(engine.Append{Batch: plain("never", "acknowledged")})
+	r.pass(100 * time.Millisecond)
+	disk, stored := r.hosts[1].disk.Crash(1), r.image
+	r.cut(1)
+	r.produce(plain("b", "2"))
+	r.start(1)
+	r.converge()
+	r.cut(2, 3, 1)
+	r.hosts[1].disk, r.hosts[1].stored = disk, stored
+	r.start(1)
+	r.start(2)
+	r.electUntil("two replicas", twoInSync)
+	r.start(3)
+	r.electUntil("all replicas", allInSync)
+	r.expect("a=1", "b=2")
+}
+
+// Broker 1 commits its old tail in a later epoch, without writing to that epoch. Broker 2 has other records there.
+func TestLaterCommitBeatsAHigherEpoch(t *testing.T) {
+	r := newRestoreRig(t)
+	r.produce(plain("a", "1"))
+	r.converge()
+	r.hosts[2].isolated, r.hosts[3].isolated = true, true
+	r.hosts[1].submit(engine.Append{Batch: plain("x", "1")})
+	r.pass(100 * time.Millisecond)
+	r.hosts[1].isolated, r.hosts[2].isolated = true, false
+	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 2}}})
+	r.pass(20 * time.Millisecond)
+	r.hosts[2].submit(engine.Append{Batch: plain("y", "1")})
+	r.pass(100 * time.Millisecond)
+	r.cut(2)
+	r.hosts[1].isolated, r.hosts[3].isolated = false, false
+	r.until("x to be committed", func() bool { return r.hosts[1].log.State().HighWatermark == 2 })
+	r.hosts[1].stored = r.image
+	r.cut(3, 1)
+	r.start(1)
+	r.start(2)
+	r.electUntil("two replicas", twoInSync)
+	r.start(3)
+	r.expect("a=1", "x=1")
+}
+
+func TestOldUncleanElectionDoesNotExcuseAStaleReplica(t *testing.T) {
+	r := newRestoreRig(t)
+	r.produce(plain("a", "1"))
+	r.converge()
+	snapshot := r.hosts[2].disk.Crash(1)
+	r.produce(plain("b", "2"))
+	r.cut(1, 2, 3)
+	r.start(1)
+	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 1, Unclean: true}}})
+	r.start(2)
+	r.start(3)
+	r.converge()
+	r.cut(1, 2, 3)
+	r.hosts[2].disk = snapshot
+	r.start(1)
+	r.start(2)
+	r.electUntil("two replicas", twoInSync)
+	r.start(3)
+	r.expect("a=1", "b=2")
 }

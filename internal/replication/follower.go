@@ -172,7 +172,7 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 // update takes the leader's positions and adds its batches to group.
 func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 	p := f.p
-	f.accepted, f.leader = true, e.positions
+	f.accepted, f.leader, p.knownEpoch = true, e.positions, p.meta.LeaderEpoch
 	p.touch()
 	for batch := range batches(data) {
 		switch base := batch.BaseOffset(); {

@@ -36,6 +36,8 @@ type Options struct {
 	// DeleteLimit, if set, returns how far a follower may now delete the offsets [from, to) that its leader has deleted.
 	// It must not block. The follower asks again at every tick.
 	DeleteLimit func(topic meta.TopicID, partition int32, from, to int64) int64
+	// Stored, if set, is the metadata that was on this broker's disk at startup, including uncommitted entries.
+	Stored *meta.Image
 	// Wake asks for a call of Step. It is called from any goroutine.
 	Wake   func()
 	Logger *slog.Logger
@@ -136,6 +138,7 @@ func (n *Node) Apply(u Update) {
 		}
 	}
 	n.partitions = slices.DeleteFunc(n.partitions, func(p *partition) bool { return p.removed })
+	n.options.Stored = nil // it says nothing about logs that are opened later
 }
 
 // Step handles everything that has happened, at the monotonic time now.

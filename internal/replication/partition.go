@@ -32,6 +32,8 @@ type partition struct {
 	follower *follower   // nil unless it copies from a leader
 	waits    []Wait
 	health   health
+	// knownEpoch is at least the last leader epoch in which this log led or followed.
+	knownEpoch int32
 
 	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies
 	advancing  bool // the start offset is being raised
@@ -56,7 +58,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	log, err := topic.Log(m.ID)
 	if p == nil || p.log != log || p.replica.ID != replica.ID {
 		p.remove()
-		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}}
+		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}, knownEpoch: n.storedEpoch(topic.ID, m)}
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {
 			log.Watch(func() { n.post(p) })
@@ -154,7 +156,9 @@ func (p *partition) skipToRemoteEnd() {
 
 // setRole sends a role to the shard, under the current leader epoch, unless it has it already.
 func (p *partition) setRole(role engine.Role) {
-	role.Epoch = p.meta.LeaderEpoch
+	if role.Epoch = p.meta.LeaderEpoch; role.Kind != engine.RoleFollower {
+		p.knownEpoch = role.Epoch
+	}
 	if role != p.role || p.state.Role.Epoch < 0 {
 		p.role = role
 		p.node.options.Engine.SetRole(p.log, role)

@@ -39,6 +39,7 @@ type host struct {
 	node      *Node // nil while the broker is down
 	log       *engine.Log
 	health    DiskHealth
+	stored    *meta.Image // on its disk at the last start, if a test sets it
 	leaseLost bool
 	isolated  bool // its frames wait, and it gets no images
 }
@@ -120,7 +121,7 @@ func (r *rig) start(id int32) {
 	r.Cleanup(free)
 	h.engine, h.isolated = stepper, false
 	h.node = NewNode(Options{
-		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Logger: logger, Wake: func() {},
+		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Stored: h.stored, Logger: logger, Wake: func() {},
 		LeaseValid: func() bool { return !h.leaseLost }, Disk: func() DiskHealth { return h.health },
 		Dial: func(link *Link) Conn {
 			out := &pipe{from: h, to: r.hosts[link.Broker]}

@@ -23,6 +23,8 @@ type LogSummary struct {
 	Failed                    bool
 	Epochs                    engine.Epochs
 	Start, HighWatermark, End int64
+	// KnownEpoch is at least the last leader epoch in which the log took part, even if it got no records then.
+	KnownEpoch int32
 }
 
 // Survey summarizes the local logs. It omits those that are not yet at the requested epoch or, in a leaderless
@@ -40,10 +42,22 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 				continue
 			}
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
+			summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
 		}
 		summaries = append(summaries, summary)
 	}
 	return summaries
+}
+
+// storedEpoch returns the leader epoch that this broker's disk knew at startup. A broker stores an epoch before it acts
+// on it, and a restored disk brings back both the log and that knowledge.
+func (n *Node) storedEpoch(id meta.TopicID, current *meta.Partition) int32 {
+	if n.options.Stored != nil {
+		if topic, ok := n.options.Stored.TopicByID(id); ok && int(current.ID) < len(topic.Partitions) {
+			return topic.Partitions[current.ID].LeaderEpoch
+		}
+	}
+	return current.LeaderEpoch
 }
 
 // compareLogs orders logs by last epoch, end offset and start offset.
@@ -64,13 +78,20 @@ func commonEnd(a, b *LogSummary) int64 {
 	return min(a.End, b.End) // one log has no batches
 }
 
-// extends reports whether s has all records of other, and more.
-func (s *LogSummary) extends(other *LogSummary) bool {
-	return s.End > other.End && commonEnd(s, other) == other.End
-}
-
-// refutes reports whether s has committed records where other has only uncommitted ones, or none.
-func (s *LogSummary) refutes(other *LogSummary) bool {
+// supersedes reports whether s can lead instead of other without losing a record that other knows to be committed or
+// may have helped to commit.
+func (s *LogSummary) supersedes(other *LogSummary) bool {
 	common := commonEnd(s, other)
-	return s.HighWatermark > common && other.HighWatermark <= common
+	switch {
+	case other.HighWatermark > common:
+		return false
+	case s.HighWatermark > common:
+		return true
+	case s.Start < other.Start:
+		return false // s is the older log, and has records that were deleted since
+	case common == other.End:
+		return s.End > other.End
+	}
+	// The logs diverge. A higher last epoch is not enough: a still later leader may have committed the records of other.
+	return s.Epochs.Last() > other.Epochs.Last() && s.Epochs.Last() >= other.KnownEpoch
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/meta"
 	"ringlog/raftctl"
 )
 
@@ -147,4 +148,25 @@ func TestSnapshotsConflictWithNewRecords(t *testing.T) {
 	s.eventually("cluster status", "1 to 1")
 	s.run("cluster elect orders --unclean", "records from offset 1 on may be lost")
 	s.expect(slices.Delete(s.written, 3, 6))
+}
+
+// Two histories can have the same indexes and terms, which is all that raft compares.
+func TestOtherMetadataUnderTheSameTermIsReplaced(t *testing.T) {
+	s := startRestoreSite(t)
+	node := s.Nodes[2]
+	must(t, node.Stop())
+	stored, err := raftctl.Inspect(raftctl.Path(node.DataDir))
+	must(t, err)
+	other, _, _, err := meta.Apply(stored.Image, stored.Image.Index, meta.SkipProducerIDs{Count: 1})
+	must(t, err)
+	at := slices.IndexFunc(stored.Entries, func(e raftctl.InspectedEntry) bool { return e.Index == other.Index })
+	store, err := raftctl.Open(t.Context(), node.DataDir, raftctl.Options{NodeID: node.ID, ClusterID: other.ClusterID, Replace: true,
+		Join: &raftctl.Snapshot{Term: stored.Entries[at].Term, Image: meta.AppendImage(nil, other)}})
+	must(t, err)
+	must(t, store.Close())
+	must(t, node.Start(t.Context()))
+	if _, err := os.Stat(raftctl.DiscardedPath(node.DataDir) + ".2"); err != nil {
+		t.Errorf("the node kept its metadata, or overwrote the earlier copy: %v", err)
+	}
+	s.expect(s.written)
 }

@@ -14,7 +14,8 @@ type process struct {
 	*host
 	world  *world
 	logger *slog.Logger
-	epoch  int64 // 0 until it has registered
+	epoch  int64       // 0 until it has registered
+	stored *meta.Image // its whole metadata log at startup
 	paused bool
 	held   []func() // what arrived during the pause
 	member
@@ -31,7 +32,9 @@ func (w *world) start(h *host) {
 	image, err := meta.DecodeImage(snapshot.GetData())
 	w.must(err)
 	w.trace("start %d", h.id)
-	w.launch(h, image).register()
+	p := w.launch(h, image)
+	p.stored = w.replay(h.store, image)
+	p.register()
 }
 
 // startAll runs the brokers that newWorld has registered.

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"ringlog/engine/disk/crash"
+	"ringlog/internal/cluster/raftnode"
 	"ringlog/internal/replication"
 	"ringlog/meta"
 )
@@ -31,6 +32,20 @@ func (p *process) runElector(elector *replication.Elector) {
 		}
 		p.runElector(elector)
 	})
+}
+
+// replay applies all stored entries after an image.
+func (w *world) replay(store *raftStore, image *meta.Image) *meta.Image {
+	if last, _ := store.LastIndex(); last > image.Index {
+		entries, err := store.Entries(image.Index+1, last+1, 1<<30)
+		w.must(err)
+		for _, entry := range entries {
+			if content, _ := raftnode.Decode(entry); content.Command != nil {
+				image, _, _, _ = meta.Apply(image, entry.GetIndex(), content.Command)
+			}
+		}
+	}
+	return image
 }
 
 // rejoin restarts a process whose metadata log has diverged, with a snapshot from the others.
