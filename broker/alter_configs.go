@@ -20,6 +20,10 @@ func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlte
 	var command meta.AlterConfigs
 	var at []int // of each resource in command, its place in answers
 	for i := range alterations {
+		if requestsTakeover(&alterations[i]) {
+			answers[i] = b.takeStore(ctx, &alterations[i], validateOnly)
+			continue
+		}
 		withBases(&alterations[i])
 		answers[i] = image.CheckAlteration(&alterations[i])
 		if answers[i] == nil {

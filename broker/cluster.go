@@ -42,7 +42,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 	}
 	b.replication.Store(replication.Start(replication.Options{
 		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Stored: b.options.StoredMetadata, Logger: b.log,
-		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState,
+		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState, DeleteLimit: b.deleteLimit,
 		Disk: func() replication.DiskHealth {
 			m := store.Metrics()
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
@@ -107,6 +107,8 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 		return b.serveSurvey(ctx, body)
 	case methodObserveLag:
 		return b.lag.serveObserve(ctx, body)
+	case methodTierConfirm:
+		return b.serveTierConfirm(ctx, body)
 	case methodTierStatus:
 		return json.Marshal(b.localTierStatus(body))
 	case methodLagSnapshot:

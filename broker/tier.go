@@ -54,6 +54,7 @@ func (b *Broker) openTier(image *meta.Image) error {
 	b.tier = tier.New(b.closing, tier.Options{
 		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes,
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, Logger: b.log,
+		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   func() engine.Replica { return replica.New(producers) },
 		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
 		DownloadRate: func() int64 { return configInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },

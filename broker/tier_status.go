@@ -2,28 +2,36 @@ package broker
 
 import (
 	"context"
-	"maps"
+	"fmt"
 	"slices"
 
 	"ringlog/internal/tier"
+	"ringlog/meta"
 )
 
 const methodTierStatus = "tier-status"
 
-// TierStatus describes the partitions of a tiered topic, asking their leaders. It returns none for other topics.
+// TierStatus describes the partitions of a tiered topic, asking their replicas. It returns none for other topics.
 func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
-	rows, byLeader := b.localTierStatus([]byte(name)), map[int32][]int{}
-	for i := range rows {
-		if leader := rows[i].Leader; leader != b.options.NodeID && leader >= 0 && b.options.Cluster != nil {
-			byLeader[leader] = append(byLeader[leader], i)
-		}
+	rows := b.localTierStatus([]byte(name))
+	topic, exists := b.Image().Topic(name)
+	if !exists || len(topic.Partitions) != len(rows) || b.options.Cluster == nil {
+		return rows
 	}
+	replicas := slices.DeleteFunc(unfenced(b.Image()), func(node int32) bool {
+		return node == b.options.NodeID || !slices.ContainsFunc(topic.Partitions, func(p meta.Partition) bool { return slices.Contains(p.Replicas, node) })
+	})
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	for leader, theirs := range callPeers[[]tier.Status](ctx, b, slices.Collect(maps.Keys(byLeader)), methodTierStatus, []byte(name)) {
-		if len(theirs) == len(rows) {
-			for _, i := range byLeader[leader] {
-				rows[i] = theirs[i]
+	responses := callPeers[[]tier.Status](ctx, b, replicas, methodTierStatus, []byte(name))
+	for _, node := range replicas {
+		if theirs := responses[node]; len(theirs) == len(rows) {
+			for i := range rows {
+				mismatch := append(rows[i].StoreMismatch, theirs[i].StoreMismatch...)
+				if topic.Partitions[i].Leader == node {
+					rows[i] = theirs[i]
+				}
+				rows[i].StoreMismatch = mismatch
 			}
 		}
 	}
@@ -49,6 +57,11 @@ func (b *Broker) localTierStatus(name []byte) (rows []tier.Status) {
 			}
 			if err != nil {
 				row.Error = err.Error()
+			}
+		}
+		if b.tier != nil && slices.Contains(p.Replicas, b.options.NodeID) {
+			if err := b.tier.Mismatch(); err != nil {
+				row.StoreMismatch = []string{fmt.Sprintf("broker %d: %v", b.options.NodeID, err)}
 			}
 		}
 		rows = append(rows, row)

@@ -137,6 +137,15 @@ groups:
           why: "Local disks fill while uploads fail, and remote records may be unreadable."
           action: "`ringlog tier status` and the broker's log show the error; `ringlog tier verify` finds corrupt objects."
 
+      - alert: RinglogTierStoreMismatch
+        expr: ringlog_tier_store_mismatch > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The tiered store of {{ $labels.instance }} does not match the cluster's metadata"
+          why: "The broker uploads nothing and keeps its local segments, so disks fill. Remote records may be unreadable."
+          action: "`ringlog tier status` gives the cause. Check the mount and ringlog.remote.url; after a restore, see `ringlog tier take --help`."
+
       - alert: RinglogCompactionFails
         expr: ringlog_engine_uncleanable_logs > 0 or ringlog_engine_compaction_overdue_seconds > 3600
         for: 1h

@@ -10,6 +10,8 @@ tests:
       - {series: 'ringlog_ready{instance="well"}', values: '1x600'}
       - {series: 'ringlog_tier_failing_partitions{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_tier_failing_partitions{instance="well"}', values: '0x600'}
+      - {series: 'ringlog_tier_store_mismatch{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_tier_store_mismatch{instance="well"}', values: '0x600'}
       - {series: 'ringlog_offline_logs{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_offline_logs{instance="well"}', values: '0x600'}
       - {series: 'ringlog_engine_poisoned_logs{instance="sick"}', values: '0x600'}
@@ -109,6 +111,7 @@ tests:
           - {labels: '{alertname="RinglogPartitionsOffline", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerFenced", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTierStoreMismatch", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTransactionStuck", instance="sick"}', value: 1}

@@ -8,6 +8,8 @@ var tierMetrics = []metric{
 		func(s *sample) float64 { return float64(s.tier.RemoteBytes) }},
 	{"tier_failing_partitions", "Partitions led by this broker whose last upload or remote deletion failed.", gauge,
 		func(s *sample) float64 { return float64(s.tier.FailingPartitions) }},
+	{"tier_store_mismatch", "1 while this broker's store is unmounted, another one, an older copy or owned by another copy of the cluster.", gauge,
+		func(s *sample) float64 { return float64(s.tier.Mismatch) }},
 	{"tier_put_requests_total", "Write requests to tiered storage, including parts and retries.", counter,
 		func(s *sample) float64 { return float64(s.tier.Puts) }},
 	{"tier_get_requests_total", "Read requests to tiered storage, including retries.", counter,

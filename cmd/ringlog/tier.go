@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/tier"
 )
@@ -33,8 +35,9 @@ func newTier(app *application) *cobra.Command {
 		Use:   "verify [TOPIC...]",
 		Short: "Check remote segments for gaps and corruption",
 		Long: `Have the broker download and check every remote segment of the given topics, or
-of all. The command fails on a gap and on a corrupt or missing object. It also
-counts orphans: unused objects that the leader has yet to delete.`,
+of all. The command fails on a gap, on a corrupt or missing object, and if a
+replica's store does not match the metadata. It also counts orphans: unused
+objects that the leader has yet to delete.`,
 		Example: "  ringlog tier verify orders",
 		RunE:    app.runs(app.tierVerify),
 	})
@@ -43,6 +46,45 @@ counts orphans: unused objects that the leader has yet to delete.`,
 		app.adminFlag(sub)
 		sub.Flag("admin").Usage = "`address` of any broker's admin API, or set RINGLOG_ADMIN"
 	}
+	command.AddCommand(newTierTake(app))
+	return command
+}
+
+func newTierTake(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "take",
+		Short: "Make the configured store this cluster's, after a restore, move or loss",
+		Long: `Claim the store at ringlog.remote.url although it does not match the metadata:
+the cluster was restored or recovered, or the store was restored, copied or
+replaced. Do not use it for a store that is only unmounted.
+
+Any other copy of the cluster stops tiering, and objects that this cluster's
+metadata does not know are deleted. The command changes nothing if the store
+lacks committed records, unless --accept-loss is given.`,
+		Example: "  ringlog tier take\n  ringlog tier take --accept-loss",
+		Args:    exactly(),
+	}
+	acceptLoss := command.Flags().Bool("accept-loss", false, "drop the remote records that the store lacks, and upload again those that are still local")
+	app.clientFlags(command)
+	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
+		mode := tier.TakeIfComplete
+		if *acceptLoss {
+			mode = tier.TakeAcceptingLoss
+		}
+		if !command.Flag("timeout").Changed {
+			app.timeout = time.Minute // the broker responds when the takeover has ended
+		}
+		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+			responses, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: tier.TakeoverConfig, Value: &mode}})
+			if err == nil {
+				_, err = responses.On("", func(r *kadm.AlterConfigsResponse) error { return brokerError(r.Err, r.ErrMessage) })
+			}
+			if err != nil {
+				return fmt.Errorf("cannot take the store: %w", err)
+			}
+			return app.print(map[string]bool{"taken": true}, func() { fmt.Fprintln(app.output, "This cluster now owns the store.") })
+		})
+	})
 	return command
 }
 
@@ -88,7 +130,7 @@ func (app *application) tierStatus(ctx context.Context, topics []string) error {
 			for _, n := range []int64{int64(p.Partition), p.RemoteStart, p.RemoteEnd, p.RemoteSegments, p.RemoteBytes, p.LocalStart, p.LocalBytes, p.BacklogBytes} {
 				row = append(row, fmt.Sprint(n))
 			}
-			rows = append(rows, append(row, escapeControls(cmp.Or(p.Error, "ok"))))
+			rows = append(rows, append(row, escapeControls(cmp.Or(strings.Join(p.StoreMismatch, "; "), p.Error, "ok"))))
 		}
 		table(app.output, rows)
 	})
@@ -120,7 +162,7 @@ func (app *application) tierVerify(ctx context.Context, topics []string) error {
 		}
 	})
 	if err == nil && slices.ContainsFunc(results, func(r verifiedPartition) bool { return len(r.Problems) > 0 }) {
-		return errors.New("tiered storage has corrupt or missing data")
+		return errors.New("tiered storage has corrupt or missing data, or does not match the metadata")
 	}
 	return err
 }
@@ -134,7 +176,7 @@ func (app *application) verifyPartitions(ctx context.Context, partitions []tier.
 	defer progress.done()
 	results = []verifiedPartition{}
 	for _, p := range partitions {
-		result := verifiedPartition{Topic: p.Topic, Partition: p.Partition, Problems: []string{}}
+		result := verifiedPartition{Topic: p.Topic, Partition: p.Partition, Problems: append([]string{}, p.StoreMismatch...)}
 		for page := (tier.Verification{}); !page.Done; {
 			query := url.Values{"topic": {p.Topic}, "partition": {fmt.Sprint(p.Partition)}, "offset": {fmt.Sprint(page.Next)}}
 			if page, err = askTier[tier.Verification](ctx, app, "tier-verify", query); err != nil {

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -54,6 +55,8 @@ func (r *round) sweep(ctx context.Context) error {
 	orphans, uncommitted, err := r.unreferenced(ctx, r.remote, r.segments)
 	if err == nil && len(uncommitted) > 0 { // their commit may still be in flight: take its version
 		err = r.commit(ctx, meta.RemoteCommit, r.next(), r.segments)
+	} else if err == nil && len(orphans) > 0 {
+		err = r.checkLog(ctx, r.remote, r.remote.Empty())
 	}
 	if err != nil {
 		return err
@@ -64,26 +67,54 @@ func (r *round) sweep(ctx context.Context) error {
 // purge deletes the objects of deleted topics, on the controller. since holds when each topic was first seen deleted.
 func (t *Tier) purge(ctx context.Context, since map[meta.TopicID]time.Time) map[meta.TopicID]time.Time {
 	image, deleted := t.options.Image(), map[meta.TopicID]time.Time{}
-	if image.Clustered() && image.ControllerID != t.options.NodeID {
+	if !controls(image, t.options.NodeID) {
 		return nil
 	}
+	if t.writable() != nil {
+		return since
+	}
+	var rejected []meta.TopicID
 	for _, log := range image.RemoteLogs() {
 		if _, exists := image.TopicByID(log.Topic); exists || !deleted[log.Topic].IsZero() {
 			continue
 		}
-		if deleted[log.Topic] = since[log.Topic]; since[log.Topic].IsZero() {
-			deleted[log.Topic] = time.Now()
+		deleted[log.Topic] = cmp.Or(since[log.Topic], time.Now())
+		var err error
+		if since[log.Topic].IsZero() { // only before the first deletion, which removes the catalogues
+			if err = t.checkTopic(ctx, image, log.Topic); err != nil {
+				rejected = append(rejected, log.Topic)
+			}
 		}
-		if err := t.purgeTopic(ctx, *log, time.Since(deleted[log.Topic]) > purgeGrace); err != nil && ctx.Err() == nil {
+		if err == nil {
+			err = t.purgeTopic(ctx, *log, time.Since(deleted[log.Topic]) > purgeGrace)
+		}
+		if err != nil && ctx.Err() == nil {
 			t.failures.Add(1)
 			t.log.Error("cannot delete the objects of a deleted topic", "id", log.Topic, "error", err)
 		}
 	}
+	for _, topic := range rejected {
+		delete(deleted, topic)
+	}
 	return deleted
+}
+
+func (t *Tier) checkTopic(ctx context.Context, image *meta.Image, topic meta.TopicID) error {
+	for _, log := range image.RemoteLogs() {
+		if log.Topic == topic {
+			if err := t.checkLog(ctx, *log, true); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (t *Tier) purgeTopic(ctx context.Context, log meta.RemoteLog, final bool) error {
 	objects, err := t.options.Store.List(ctx, t.topicPrefix(log.Topic))
+	if err == nil && (len(objects) > 0 || final) {
+		err = t.checkClaim(ctx)
+	}
 	if err != nil {
 		return err
 	}

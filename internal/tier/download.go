@@ -19,7 +19,7 @@ func (t *Tier) downloadFrame(ctx context.Context, key string, position, bytes in
 }
 
 func (t *Tier) downloadCatalogue(ctx context.Context, log meta.RemoteLog) (catalogue, error) {
-	r := t.downloadFrame(ctx, t.catalogueKey(log), 0, frameBytes+countBytes+log.Segments*segmentBytes)
+	r := t.downloadFrame(ctx, t.catalogueKey(log), 0, catalogueBytes(log.Segments))
 	segments := readList[segment](r)
 	return segments, r.err
 }

@@ -38,6 +38,8 @@ type segment struct {
 // catalogue lists the segments of a remote log in offset order.
 type catalogue []segment
 
+func catalogueBytes(segments int64) int64 { return frameBytes + countBytes + segments*segmentBytes }
+
 // from returns the segments that end above offset.
 func (c catalogue) from(offset int64) catalogue {
 	return c[sort.Search(len(c), func(i int) bool { return c[i].Next > offset }):]

@@ -3,6 +3,7 @@ package tier
 import (
 	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 
@@ -50,6 +51,8 @@ type round struct {
 	more bool
 	// dirty says that the store may hold orphans.
 	dirty bool
+	// kept says why local segments that are due were not deleted.
+	kept error
 }
 
 func (r *round) run(ctx context.Context) (err error) {
@@ -57,13 +60,18 @@ func (r *round) run(ctx context.Context) (err error) {
 	if ctx.Err() != nil { // r.remote may be the work of a successor with another configuration
 		return ctx.Err()
 	}
+	if err := r.writable(); err != nil {
+		return err
+	}
 	if r.status, err = r.Log.Status(ctx); err != nil {
 		return err
 	}
 	if !r.Config.Tier.Enabled {
 		return r.clear(ctx)
 	}
-	if r.segments, err = r.awaitCatalogue(ctx, r.remote); err != nil {
+	if r.segments, err = r.awaitCatalogue(ctx, r.remote); errors.Is(err, objstore.ErrMissing) {
+		return r.noteMissing(r.remote)
+	} else if err != nil {
 		return err
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
@@ -72,7 +80,7 @@ func (r *round) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return nil
+	return r.kept
 }
 
 // next returns the base for a commit.
@@ -82,13 +90,29 @@ func (r *round) next() meta.RemoteLog {
 	return next
 }
 
-// commit stores the catalogue, makes it current and deletes the previous one.
+// commit installs a catalogue in the store that has the previous one.
 func (r *round) commit(ctx context.Context, op meta.RemoteLogOp, next meta.RemoteLog, segments catalogue) error {
+	check := func() error { return r.checkLog(ctx, r.remote, len(segments) == 0) }
+	if err := check(); err != nil {
+		return err
+	}
+	return r.install(ctx, op, next, segments, check)
+}
+
+// install stores the catalogue, makes it current and deletes the previous one. It calls check after the upload.
+func (r *round) install(ctx context.Context, op meta.RemoteLogOp, next meta.RemoteLog, segments catalogue, check func() error) error {
 	next.Segments, next.Bytes, next.End = int64(len(segments)), segments.bytes(), 0
 	key, old := r.catalogueKey(next), r.remote
 	if len(segments) > 0 {
 		next.End = segments[len(segments)-1].Next
 		if err := r.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, appendList(newFrame(), segments)))); err != nil {
+			return err
+		}
+		// In this order, a store that was swapped or came back during the upload fails one of the checks.
+		if err := check(); err != nil {
+			return err
+		}
+		if err := r.checkCatalogue(ctx, next); err != nil {
 			return err
 		}
 		r.catalogues.put(cacheKey{object: key}, next.Segments*segmentBytes, segments)
@@ -151,6 +175,9 @@ func (r *round) copy(ctx context.Context) error {
 	if len(sealed) == 0 || r.Config.Tier.CopyDisabled {
 		return nil
 	}
+	if err := r.checkLog(ctx, r.remote, false); err != nil {
+		return err
+	}
 	if r.remote.Version == 0 { // from now on, deleting the topic deletes its objects
 		if err := r.commit(ctx, meta.RemoteCommit, r.next(), nil); err != nil {
 			return err
@@ -169,7 +196,7 @@ func (r *round) copy(ctx context.Context) error {
 		}
 	}
 	segments := slices.Concat(r.segments, sealed[:count])
-	next.Start, next.EndEpoch, r.more = max(next.Start, segments[0].Base), state.Epochs.Last(), count < len(sealed)
+	next.Start, next.EndEpoch, r.more = max(next.Start, segments[0].Base), state.Epochs.Last(), r.more || count < len(sealed)
 	return r.commit(ctx, meta.RemoteCommit, next, segments)
 }
 
@@ -185,11 +212,8 @@ func (r *round) expire(ctx context.Context) error {
 			return err
 		}
 	}
-	if at := &r.status.Frontiers; at.Start < localStart && localStart <= at.HighWatermark {
-		if err := r.Log.AdvanceStart(ctx, localStart); err != nil {
-			return err
-		}
-		at.Start = localStart
+	if err := r.deleteLocal(ctx, localStart); err != nil {
+		return err
 	}
 	objects := make([]objstore.Object, len(expired))
 	for i, s := range expired {

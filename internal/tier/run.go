@@ -42,9 +42,12 @@ type task struct {
 func (t *Tier) Run(ctx context.Context, interval time.Duration, led func() []Partition) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
+	workers.Go(func() { t.watchStore(ctx, interval) })
 	workers.Go(func() {
-		if err := t.Probe(ctx); err != nil && ctx.Err() == nil {
-			t.log.Error("tiered storage is unavailable", "error", err)
+		if !t.options.Image().UsesRemoteStore() { // otherwise watchStore checks it, without writing to a wrong one
+			if err := t.Probe(ctx); err != nil && ctx.Err() == nil {
+				t.log.Error("tiered storage is unavailable", "error", err)
+			}
 		}
 		var deleted map[meta.TopicID]time.Time
 		every(ctx, interval, func() { deleted = t.purge(ctx, deleted) })
@@ -122,7 +125,7 @@ func (t *Tier) work(task *task, slots chan struct{}, interval time.Duration) {
 			task.sweepPause = min(max(2*task.sweepPause, interval), sweepPauseMax)
 			task.sweepAt = time.Now().Add(task.sweepPause)
 		}
-		if err != nil && task.ctx.Err() == nil && !errors.Is(err, meta.ErrStaleRemoteLog) {
+		if err != nil && task.ctx.Err() == nil && !errors.Is(err, meta.ErrStaleRemoteLog) && !errors.Is(err, ErrWaiting) {
 			t.failures.Add(1)
 			t.log.Error("cannot update tiered storage; local segments are kept", "topic", r.Topic.Name, "partition", r.ID, "error", err)
 		}

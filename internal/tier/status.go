@@ -14,6 +14,8 @@ type Status struct {
 	LocalBytes   int64  `json:"local_bytes"`
 	BacklogBytes int64  `json:"backlog_bytes"`
 	Error        string `json:"error,omitempty"`
+	// StoreMismatch names the replicas whose store is not the cluster's, and why.
+	StoreMismatch []string `json:"store_mismatch,omitempty"`
 }
 
 // StatusPage is a page of /v1/tier.

@@ -5,10 +5,15 @@
 // The commit (meta.ChangeRemoteLog) is fenced by leader epoch and version. Each object is named after the version
 // that it was written for, so one that is absent from a catalogue of that version or a later one is garbage for ever.
 // Even a deposed leader can delete it safely.
+//
+// That holds only within one history of the metadata, and for one store. So a broker changes the store only while it
+// finds the cluster's claim there (claim.go), and deletes a local segment only after it has found the remote one
+// (confirm.go).
 package tier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -41,6 +46,12 @@ type Options struct {
 	Image func() *meta.Image
 	// Commit returns when Image includes the change.
 	Commit func(context.Context, meta.ChangeRemoteLog) error
+	// CommitStore returns when Image includes the change.
+	CommitStore func(context.Context, meta.ChangeRemoteStore) error
+	// Await reports whether done becomes true of Image within the timeout.
+	Await func(ctx context.Context, timeout time.Duration, done func(*meta.Image) bool) bool
+	// ConfirmOnFollowers calls Confirm on the other in-sync replicas.
+	ConfirmOnFollowers func(ctx context.Context, log meta.RemoteLog, from, to int64) error
 	// NewReplica makes the state machine that derives producer state from uploaded batches.
 	NewReplica func() engine.Replica
 	// UploadRate and DownloadRate return the current limits in bytes per second.
@@ -53,6 +64,7 @@ type Options struct {
 type Tier struct {
 	options Options
 	log     *ratelog.Logger
+	closing context.Context
 
 	loaded     signal
 	catalogues cache[catalogue]
@@ -65,13 +77,20 @@ type Tier struct {
 	uploads, downloads throttle
 	failures, corrupt  atomic.Int64
 
-	mu    sync.Mutex // guards tasks
-	tasks map[taskKey]*task
+	confirming chan struct{}                  // bounds the checks of followers
+	missing    atomic.Pointer[meta.RemoteLog] // one whose catalogue was not found
+
+	mu            sync.Mutex // guards the rest
+	tasks         map[taskKey]*task
+	confirmations map[partitionKey]*confirmation
+	storeErr      error // of the last comparison of claims
+	missingErr    error // of the last check of missing
 }
 
 // New returns a Tier whose downloads end with ctx.
 func New(ctx context.Context, o Options) *Tier {
-	t := &Tier{options: o, log: ratelog.New(o.Logger, ratelog.Interval), tasks: map[taskKey]*task{}}
+	t := &Tier{options: o, log: ratelog.New(o.Logger, ratelog.Interval), closing: ctx, tasks: map[taskKey]*task{}, storeErr: ErrWaiting}
+	t.confirming, t.confirmations = make(chan struct{}, roundsParallel), map[partitionKey]*confirmation{}
 	t.uploads.rate, t.downloads.rate = o.UploadRate, o.DownloadRate
 	t.catalogues.init(ctx, catalogueCacheBytes, t.loadEnded)
 	t.indexes.init(ctx, indexCacheBytes, t.loadEnded)
@@ -82,13 +101,16 @@ func New(ctx context.Context, o Options) *Tier {
 	return t
 }
 
-// Probe checks that the store accepts each kind of request. It also deletes the objects
+// Probe checks that the store is the cluster's and accepts each kind of request. It also deletes the objects
 // that interrupted probes of this broker left behind.
 func (t *Tier) Probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	t.probing.Lock()
 	defer t.probing.Unlock()
+	if _, _, err := t.inspect(ctx); err != nil {
+		return err
+	}
 	store, prefix := t.options.Store, fmt.Sprintf("%s/probe-%d/", t.options.ClusterID, t.options.NodeID)
 	leftovers, err := store.List(ctx, prefix)
 	if err != nil {
@@ -109,6 +131,8 @@ func (t *Tier) Probe(ctx context.Context) error {
 type Metrics struct {
 	// Of the partitions that the broker leads:
 	BacklogBytes, RemoteBytes, FailingPartitions int64
+	// Mismatch is 1 while Tier.Mismatch returns an error.
+	Mismatch int64
 	// Totals:
 	Puts, Gets, Lists, Deletes, UploadedBytes, DownloadedBytes, Errors, CorruptReads int64
 }
@@ -120,12 +144,15 @@ func (t *Tier) Metrics() Metrics {
 		Puts: r.Put.Load(), Gets: r.Get.Load(), Lists: r.List.Load(), Deletes: r.Delete.Load(),
 		UploadedBytes: t.uploads.total.Load(), DownloadedBytes: t.downloads.total.Load(), Errors: t.failures.Load(), CorruptReads: t.corrupt.Load(),
 	}
+	if t.Mismatch() != nil {
+		m.Mismatch = 1
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, task := range t.tasks {
 		m.BacklogBytes += task.backlog
 		m.RemoteBytes += image.RemoteLog(key.topic, key.partition).Bytes
-		if task.err != nil {
+		if task.err != nil && !errors.Is(task.err, ErrWaiting) {
 			m.FailingPartitions++
 		}
 	}

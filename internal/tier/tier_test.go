@@ -37,6 +37,10 @@ type rig struct {
 	config                    meta.TopicConfig
 	local                     []record.Batch
 	start, perSegment, stable int64
+	owner                     owner
+	now                       time.Time
+	store                     *swappableStore
+	followersErr              error
 }
 
 // countingReplica has one byte of state for each batch.
@@ -55,20 +59,49 @@ func (c *countingReplica) Step(int64, *engine.Event, []engine.Effect) []engine.E
 var topicID = meta.TopicID{1}
 
 func newRig(t *testing.T) *rig {
-	r := &rig{t: t, image: meta.NewImage(), perSegment: 4, stable: math.MaxInt64}
+	r := newUnstartedRig(t)
+	r.launch()
+	r.pass(time.Minute)
+	return r
+}
+
+func newUnstartedRig(t *testing.T) *rig {
+	r := &rig{t: t, image: meta.NewImage(), perSegment: 4, stable: math.MaxInt64, now: time.Unix(1, 0), store: &swappableStore{dir: t.TempDir()}}
+	r.store.mount(r.store.dir)
 	r.config = meta.TopicConfig{Delete: true, RetentionMillis: -1, RetentionBytes: -1, Tier: meta.TierConfig{Enabled: true, LocalMillis: -1, LocalBytes: -1}}
 	r.check(r.apply(meta.FormatCluster{ClusterID: "c"}))
-	r.elect()
-	r.check(r.apply(meta.CreateTopics{Topics: []meta.NewTopic{{Name: "t", ID: topicID, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 1}}}))
-	unlimited := func() int64 { return math.MaxInt64 }
-	r.Tier = New(t.Context(), Options{
-		Store: must(objstore.Open(objstore.Config{URL: "file://" + t.TempDir()})), ClusterID: "c", CacheBytes: 1 << 20,
-		Image:      func() *meta.Image { return r.image },
-		Commit:     func(_ context.Context, c meta.ChangeRemoteLog) error { return r.apply(c) },
-		NewReplica: func() engine.Replica { return new(countingReplica) },
-		UploadRate: unlimited, DownloadRate: unlimited, NowMillis: func() int64 { return 1000 }, Logger: slog.New(slog.DiscardHandler),
-	})
+	r.register(1)
+	r.createTopic("t", topicID)
 	return r
+}
+
+func (r *rig) createTopic(name string, id meta.TopicID) {
+	r.check(r.apply(meta.CreateTopics{Topics: []meta.NewTopic{{
+		Name: name, ID: id, LogIDs: []meta.LogID{meta.LogID(id)}, ReplicationFactor: 1, Configs: map[string]string{"remote.storage.enable": "true"},
+	}}}))
+}
+
+// launch replaces the Tier, as a new process does.
+func (r *rig) launch() {
+	unlimited := func() int64 { return math.MaxInt64 }
+	r.Tier = New(r.t.Context(), Options{
+		Store: r.store, ClusterID: "c", NodeID: 1, CacheBytes: 1 << 20,
+		Image:              func() *meta.Image { return r.image.WithController(1) },
+		Commit:             func(_ context.Context, c meta.ChangeRemoteLog) error { return r.apply(c) },
+		CommitStore:        func(_ context.Context, c meta.ChangeRemoteStore) error { return r.apply(c) },
+		Await:              func(_ context.Context, _ time.Duration, done func(*meta.Image) bool) bool { return done(r.image) },
+		ConfirmOnFollowers: func(context.Context, meta.RemoteLog, int64, int64) error { return r.followersErr },
+		NewReplica:         func() engine.Replica { return new(countingReplica) },
+		UploadRate:         unlimited, DownloadRate: unlimited, NowMillis: func() int64 { return 1000 }, Logger: slog.New(slog.DiscardHandler),
+	})
+	r.owner = owner{Tier: r.Tier, period: time.Second}
+}
+
+// pass checks the store before and after the duration.
+func (r *rig) pass(d time.Duration) {
+	r.owner.step(r.t.Context(), r.now)
+	r.now = r.now.Add(d)
+	r.owner.step(r.t.Context(), r.now)
 }
 
 func (r *rig) check(err error) {
@@ -85,7 +118,13 @@ func (r *rig) apply(command meta.Command) error {
 	return err
 }
 
-func (r *rig) elect()                 { r.check(r.apply(meta.StartBroker{ID: 1, Host: "h", Port: 1})) }
+func (r *rig) register(port int32) { r.check(r.apply(meta.StartBroker{ID: 1, Host: "h", Port: port})) }
+
+func (r *rig) elect() {
+	r.register(1)
+	r.pass(time.Minute)
+}
+
 func (r *rig) remote() meta.RemoteLog { return r.image.RemoteLog(topicID, 0) }
 
 func (r *rig) round() *round {
@@ -177,7 +216,7 @@ func TestDeposedLeaderCommitsAndDeletesNothing(t *testing.T) {
 	}
 	r.config.Tier.CopyDisabled = true
 	r.expect(0, 4)
-	if objects := must(r.options.Store.List(t.Context(), "c/")); len(objects) != 2 {
+	if objects := must(r.options.Store.List(t.Context(), r.topicPrefix(topicID))); len(objects) != 2 {
 		t.Errorf("objects after cleanup: %v", objects)
 	}
 	if err := r.apply(meta.ChangeRemoteLog{LeaderEpoch: r.round().leaderEpoch(), Log: r.remote()}); !errors.Is(err, meta.ErrStaleRemoteLog) {
@@ -185,17 +224,6 @@ func TestDeposedLeaderCommitsAndDeletesNothing(t *testing.T) {
 	}
 	r.config.RetentionMillis = 1
 	r.expect(8, 8)
-}
-
-func TestNothingIsCommittedToAnEmptiedStore(t *testing.T) {
-	r := newRig(t)
-	r.produce(4)
-	r.expect(0, 4)
-	r.produce(4)
-	r.options.Store = must(objstore.Open(objstore.Config{URL: "file://" + t.TempDir()}))
-	if err := r.round().run(t.Context()); !errors.Is(err, objstore.ErrMissing) || r.remote().End != 4 {
-		t.Errorf("%+v, %v", r.remote(), err)
-	}
 }
 
 func TestReusedOffsetsAreUploadedAgain(t *testing.T) {
@@ -219,7 +247,7 @@ func TestDeletedTopicIsForgottenAfterItsObjects(t *testing.T) {
 	r.check(r.apply(meta.DeleteTopics{IDs: []meta.TopicID{topicID}}))
 	for remembered, since := 1, time.Now(); remembered >= 0; remembered, since = remembered-1, since.Add(-time.Hour) {
 		r.purge(t.Context(), map[meta.TopicID]time.Time{topicID: since})
-		if objects := must(r.options.Store.List(t.Context(), "c/")); len(objects) > 0 || len(r.image.RemoteLogs()) != remembered {
+		if objects := must(r.options.Store.List(t.Context(), r.topicPrefix(topicID))); len(objects) > 0 || len(r.image.RemoteLogs()) != remembered {
 			t.Errorf("objects %v, remote logs %v", objects, r.image.RemoteLogs())
 		}
 	}

@@ -3,14 +3,12 @@ package tier
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 
 	"ringlog/engine"
 	local "ringlog/engine/segment"
-	"ringlog/internal/tier/objstore"
 	"ringlog/record"
 )
 
@@ -45,10 +43,9 @@ func (r *round) upload(ctx context.Context, s *segment, state *engine.Reset) err
 // previousState returns the state at offset. Damage to the previous object costs its producer state but must not stop uploads.
 func (r *round) previousState(ctx context.Context, offset int64) (engine.Reset, error) {
 	state, err := r.State(ctx, r.remote, offset)
-	if errors.Is(err, engine.ErrCorrupt) || errors.Is(err, objstore.ErrMissing) {
+	if isDamage(err) {
 		r.loadEnded(err)
-		_, err = r.downloadCatalogue(ctx, r.remote) // fails if the whole store is gone, as with an unmounted directory
-		return engine.Reset{}, err
+		return engine.Reset{}, nil
 	}
 	return state, err
 }

@@ -2,14 +2,11 @@ package tier
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"time"
 
-	"ringlog/engine"
-	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -27,7 +24,7 @@ type Verification struct {
 
 // note records damage and returns other errors.
 func (v *Verification) note(err error) error {
-	if errors.Is(err, engine.ErrCorrupt) || errors.Is(err, objstore.ErrMissing) {
+	if isDamage(err) {
 		v.Problems = append(v.Problems, err.Error())
 		return nil
 	}

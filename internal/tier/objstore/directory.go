@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 )
 
 // partialSuffix marks the file of an unfinished upload.
@@ -18,16 +19,22 @@ const partialSuffix = ".partial"
 type directory struct {
 	root     string
 	requests Requests
+	// used says that root has existed. If it disappears after that, it is unmounted and must not be created again.
+	used atomic.Bool
 }
 
 func (d *directory) Requests() *Requests { return &d.requests }
 
 func (d *directory) Put(_ context.Context, key string, body io.Reader) error {
 	d.requests.Put.Add(1)
+	if _, err := os.Stat(d.root); err != nil && d.used.Load() {
+		return err
+	}
 	path := filepath.Join(d.root, key)
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
 	}
+	d.used.Store(true)
 	file, err := os.Create(path + partialSuffix)
 	if err != nil {
 		return err
@@ -65,6 +72,7 @@ func (d *directory) ReadAt(_ context.Context, key string, dst []byte, position i
 	file, err := os.Open(filepath.Join(d.root, key))
 	if err == nil {
 		defer file.Close()
+		d.used.Store(true)
 		_, err = file.ReadAt(dst, position)
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {

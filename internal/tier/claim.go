@@ -1,0 +1,127 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"path"
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+// This file decides who may change a store. docs/format/remote.md describes the protocol, and owner.go runs it.
+
+const (
+	// A cluster that has just started renews its claim only if nobody else does within this many periods.
+	startPeriods = 3
+	// movedStartPeriods applies if its addresses have changed, so that an original wins against a copy that starts with it.
+	movedStartPeriods = 12
+	// pendingMax bounds the unconfirmed claims in the metadata.
+	pendingMax = 16
+)
+
+var (
+	// ErrMismatch means that the store is not the one that the metadata describes. The broker then only reads it.
+	ErrMismatch = errors.New("store mismatch")
+	// ErrWaiting means that the broker does not know yet whether it may change the store.
+	ErrWaiting = errors.New("waiting for the cluster to confirm that it owns the store")
+
+	errNoClaim     = fmt.Errorf("%w: the store lacks this cluster's claim; check the mount and ringlog.remote.url, or see ringlog tier take --help", ErrMismatch)
+	errOlderStore  = fmt.Errorf("%w: the store is an older copy; use the current one, or see ringlog tier take --help", ErrMismatch)
+	errOtherOwner  = fmt.Errorf("%w: a later state or another copy of this cluster has used the store; if that one is gone for good, run ringlog tier take", ErrMismatch)
+	errRecovered   = fmt.Errorf("%w: the store belongs to the cluster that this one was recovered from; if that one is gone for good, run ringlog tier take", ErrMismatch)
+	errNoCatalogue = fmt.Errorf("%w: a committed catalogue is missing; check the mount and ringlog.remote.url, or see ringlog tier take --help", ErrMismatch)
+)
+
+func (t *Tier) claimPrefix() string { return t.options.ClusterID + "/owner/" }
+
+const claimName = "%020d-%016x.claim"
+
+func (t *Tier) claimKey(c meta.StoreClaim) string {
+	return t.claimPrefix() + fmt.Sprintf(claimName, c.Sequence, c.Nonce)
+}
+
+func parseClaim(key string) (c meta.StoreClaim, ok bool) {
+	_, err := fmt.Sscanf(path.Base(key), claimName, &c.Sequence, &c.Nonce)
+	return c, err == nil
+}
+
+// compareClaims returns an ErrMismatch unless the claims found in a store are those of the image's cluster.
+func compareClaims(image *meta.Image, found []meta.StoreClaim) error {
+	s := image.RemoteStore()
+	unknown := func(c meta.StoreClaim) bool { return c.Sequence > s.Claim.Sequence && !slices.Contains(s.Pending, c) }
+	switch {
+	case s.Generation != image.Generation() && (s.Claimed() || len(image.RemoteLogs()) > 0):
+		return errRecovered
+	case slices.ContainsFunc(found, unknown):
+		return errOtherOwner
+	case !s.Claimed() || slices.Contains(found, s.Claim):
+		return nil
+	case len(found) == 0:
+		return errNoClaim
+	case slices.ContainsFunc(found, func(c meta.StoreClaim) bool { return c.Sequence >= s.Claim.Sequence }):
+		return errOtherOwner
+	}
+	return errOlderStore
+}
+
+// holdsClaim reports whether the claim was confirmed after the broker registered. An earlier one may have been copied
+// with the data directory.
+func holdsClaim(image *meta.Image, node int32) bool {
+	s := image.RemoteStore()
+	self, registered := image.Broker(node)
+	return registered && s.Claimed() && int64(s.Index) >= self.Epoch && s.Takeover == meta.NoTakeover
+}
+
+func controls(image *meta.Image, node int32) bool {
+	return !image.Clustered() || image.ControllerID == node
+}
+
+func hashAddresses(image *meta.Image) uint64 {
+	hash := fnv.New64a()
+	for _, b := range image.Brokers() {
+		fmt.Fprintln(hash, b.ID, b.Host, b.Port)
+	}
+	return hash.Sum64()
+}
+
+// renewalDue reports whether a broker should write a new claim. It has found the store to match for the duration
+// matching, and the record has not changed for the duration unchanged.
+func renewalDue(image *meta.Image, node int32, period, matching, unchanged time.Duration) bool {
+	if !controls(image, node) { // it steps in if the controller cannot reach the store
+		matching, unchanged = matching-period/2, unchanged-period/2
+	}
+	s := image.RemoteStore()
+	ownersPeriod := max(period, time.Duration(s.PeriodMillis)*time.Millisecond)
+	switch {
+	case !image.Supports(meta.LevelRecovery):
+		return false
+	case holdsClaim(image, node):
+		return unchanged >= period
+	case s.Claimed() && s.Addresses != hashAddresses(image):
+		return matching >= movedStartPeriods*ownersPeriod
+	case s.Claimed() || len(image.RemoteLogs()) > 0:
+		return matching >= startPeriods*ownersPeriod
+	}
+	return matching >= 0
+}
+
+// withPending adds a claim whose sequence is above floor and above all that the record has.
+func withPending(s meta.RemoteStore, floor, nonce uint64) (meta.RemoteStore, meta.StoreClaim) {
+	claim := meta.StoreClaim{Sequence: max(floor, s.Claim.Sequence) + 1, Nonce: nonce}
+	for _, c := range s.Pending {
+		claim.Sequence = max(claim.Sequence, c.Sequence+1)
+	}
+	s.Pending = append(slices.Clone(s.Pending[max(len(s.Pending)-pendingMax+1, 0):]), claim)
+	return s, claim
+}
+
+// withConfirmed returns the image's record with a pending claim as the current one.
+func withConfirmed(image *meta.Image, claim meta.StoreClaim, period time.Duration) meta.RemoteStore {
+	s := image.RemoteStore()
+	s.Pending = slices.DeleteFunc(slices.Clone(s.Pending), func(c meta.StoreClaim) bool { return c.Sequence <= claim.Sequence })
+	s.Claim, s.Index, s.Generation, s.Addresses, s.PeriodMillis = claim, image.Index, image.Generation(), hashAddresses(image), period.Milliseconds()
+	return s
+}

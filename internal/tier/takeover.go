@@ -1,0 +1,180 @@
+package tier
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"ringlog/meta"
+)
+
+const (
+	// TakeoverConfig is the broker configuration whose alteration requests a takeover. It is never stored.
+	TakeoverConfig = "ringlog.remote.take"
+	// Its values.
+	TakeIfComplete, TakeAcceptingLoss = "if-complete", "accept-loss"
+
+	// takeoverLead puts a takeover's claim above any that the previous owner writes in the meantime.
+	takeoverLead = 1000
+	// salvagedSegmentsMax bounds a catalogue whose length only its own header gives.
+	salvagedSegmentsMax = 1 << 20
+)
+
+// salvage is what a store has of a remote log.
+type salvage struct {
+	segments catalogue
+	// intact says that the committed catalogue and all its segments are there. complete says that no record is missing,
+	// although the catalogue may be another one.
+	intact, complete bool
+}
+
+// salvageLog reads the committed catalogue or, without it, the newest one that the store has.
+func (t *Tier) salvageLog(ctx context.Context, log meta.RemoteLog) (salvage, error) {
+	if log.Empty() {
+		return salvage{intact: true, complete: true}, nil
+	}
+	objects, err := t.options.Store.List(ctx, t.prefix(log))
+	if err != nil {
+		return salvage{}, err
+	}
+	stored, catalogues := map[string]bool{}, []string{}
+	for _, object := range objects {
+		if object.Upload == "" {
+			if stored[object.Key] = true; path.Ext(object.Key) == ".catalogue" {
+				catalogues = append(catalogues, object.Key)
+			}
+		}
+	}
+	segments, err := t.downloadCatalogue(ctx, log)
+	found := salvage{intact: err == nil, complete: true}
+	for slices.Sort(catalogues); isDamage(err) && len(catalogues) > 0; catalogues = catalogues[:len(catalogues)-1] {
+		segments, err = t.downloadCatalogueAt(ctx, catalogues[len(catalogues)-1])
+	}
+	if err != nil && !isDamage(err) {
+		return salvage{}, err
+	}
+	for _, s := range segments.from(log.Start) {
+		switch {
+		case s.Version > log.Version: // uploaded after this metadata; the offsets may have been reused since
+		case stored[t.segmentKey(log, s)]:
+			found.segments = append(found.segments, s)
+		default:
+			found.complete = false
+		}
+	}
+	expired := len(segments) > 0 && segments[0].Base >= log.End
+	found.complete = found.complete && (expired || len(found.segments.from(log.End-1)) > 0)
+	found.intact = found.intact && found.complete
+	return found, nil
+}
+
+func (t *Tier) downloadCatalogueAt(ctx context.Context, key string) (catalogue, error) {
+	var count [countBytes]byte
+	if err := t.options.Store.ReadAt(ctx, key, count[:], int64(len(newFrame()))); err != nil {
+		return nil, err
+	}
+	r := t.downloadFrame(ctx, key, 0, catalogueBytes(min(int64(binary.LittleEndian.Uint32(count[:])), salvagedSegmentsMax)))
+	segments := readList[segment](r)
+	return segments, r.err
+}
+
+// salvageAll calls visit for the remote log of each partition that still exists.
+func (t *Tier) salvageAll(ctx context.Context, image *meta.Image, visit func(*round, salvage) error) error {
+	for _, log := range image.RemoteLogs() {
+		if topic, exists := image.TopicByID(log.Topic); exists {
+			found, err := t.salvageLog(ctx, *log)
+			if err == nil {
+				err = visit(&round{Tier: t, Partition: &Partition{Topic: topic, ID: log.Partition}, remote: *log}, found)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkAdoption returns nil if a store without a claim is the one that the remote logs were written to.
+func (t *Tier) checkAdoption(ctx context.Context, image *meta.Image) error {
+	return t.salvageAll(ctx, image, func(r *round, found salvage) error {
+		switch {
+		case t.outdated(r.remote):
+			return meta.ErrStaleRemoteStore
+		case !found.intact && r.Topic.Tiered():
+			return fmt.Errorf("%w: the store lacks committed objects of %s-%d; check the mount and ringlog.remote.url, or see ringlog tier take --help",
+				ErrMismatch, r.Topic.Name, r.ID)
+		}
+		return t.checkLatest(ctx, r.remote, !found.intact)
+	})
+}
+
+var errIncomplete = errors.New("the store lacks committed records")
+
+// takeOver carries out the requested takeover, or records why it is rejected. Other errors leave it for the next step.
+func (o *owner) takeOver(ctx context.Context, image *meta.Image, found []meta.StoreClaim) error {
+	mode := image.RemoteStore().Takeover
+	check := func(r *round, found salvage) error {
+		if !found.complete && mode != meta.TakeoverAcceptingLoss && r.Topic.Tiered() {
+			return fmt.Errorf("%w of %s-%d", errIncomplete, r.Topic.Name, r.ID)
+		}
+		return nil
+	}
+	err := o.salvageAll(ctx, image, check)
+	if err == nil {
+		err = o.seize(ctx, image.RemoteStore(), found)
+	}
+	if err == nil { // again, because the previous owner has only now been stopped
+		err = o.salvageAll(ctx, o.options.Image(), func(r *round, found salvage) error {
+			if err := check(r, found); err != nil || found.intact {
+				return err
+			}
+			return r.repair(ctx, found)
+		})
+	}
+	s := o.options.Image().RemoteStore()
+	switch {
+	case s.Takeover != mode:
+		return meta.ErrStaleRemoteStore
+	case errors.Is(err, errIncomplete):
+		o.options.Logger.Error("takeover of tiered storage rejected", "error", err)
+		s.Rejection = err.Error()
+	case err != nil:
+		return err
+	default:
+		o.options.Logger.Info("took over tiered storage")
+	}
+	s.Takeover = meta.NoTakeover
+	if err := o.commitStore(ctx, s); err != nil {
+		return err
+	}
+	_, _, err = o.inspect(ctx)
+	return err
+}
+
+// seize replaces all claims with a new one.
+func (o *owner) seize(ctx context.Context, s meta.RemoteStore, found []meta.StoreClaim) error {
+	var highest uint64
+	for _, c := range found {
+		highest = max(highest, c.Sequence)
+	}
+	if err := o.putClaim(ctx, s, highest+takeoverLead); err != nil {
+		return err
+	}
+	return o.confirmClaim(ctx, o.options.Image(), append(found, o.claim))
+}
+
+// repair commits a catalogue of the segments that were found. The leader then uploads what follows them.
+func (r *round) repair(ctx context.Context, found salvage) error {
+	next := r.next()
+	if len(found.segments) > 0 {
+		next.Start = max(next.Start, found.segments[0].Base)
+	}
+	if !found.complete {
+		r.options.Logger.Warn("dropping records that tiered storage lacks; those that are still local are uploaded again", "topic", r.Topic.Name,
+			"partition", r.ID, "segments", r.remote.Segments, "kept", len(found.segments))
+	}
+	return r.install(ctx, meta.RemoteCommit, next, found.segments, func() error { return nil })
+}
