@@ -114,7 +114,7 @@ func TestOlderStoreIsTakenOnlyWithConsent(t *testing.T) {
 	at.mount(older)
 	check(t, s.alter(tiered...))
 	s.awaitMismatch("older copy", before.LocalStart)
-	s.contains(s.take(), "exit status 1")
+	s.contains(s.take(), "exit status 5")
 	check(t, s.take("--accept-loss"))
 	s.awaitRemote()
 	s.expectAll(0) // what the older store lacked was still local
@@ -148,6 +148,26 @@ func TestBrokersWithTheirOwnDirectoriesKeepTheirRecords(t *testing.T) {
 	s.expectAll(0)
 }
 
+// The leader cannot ask a follower that is down.
+func TestFollowerThatReturnsWithAnotherStoreKeepsItsRecords(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startDirectory(t), 3, "remote.storage.enable=true")
+	s.produce(3 * perSegment)
+	follower := s.cluster.Nodes[1] // the first node serves the admin API
+	if follower == s.leader() {
+		follower = s.cluster.Nodes[2]
+	}
+	check(t, s.cluster.AwaitInSync(s.ctx))
+	check(t, follower.Stop())
+	check(t, s.alter(tiered...))
+	s.awaitRemote()
+	follower.Argv = append(follower.Argv, "--set", "ringlog.remote.url=file://"+t.TempDir())
+	s.revive(follower)
+	s.moveTo(follower.ID)
+	s.awaitMismatch("lacks this cluster's claim", 0)
+	s.expectAll(0)
+}
+
 func TestCopyDoesNotHarmTheOriginal(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, startDirectory(t), 1, tiered...)
@@ -158,7 +178,12 @@ func TestCopyDoesNotHarmTheOriginal(t *testing.T) {
 	s.single.Restart()
 	c.expectAll(0)
 	check(t, c.alter("retention.ms=1"))
-	c.awaitMismatch("another copy of this cluster", s.produced)
+	c.awaitStatus("a reported mismatch", func(p tier.Status) bool {
+		if len(s.list()) == 0 {
+			t.Fatal("the copy deleted the original's objects")
+		}
+		return strings.Contains(fmt.Sprint(p.StoreMismatch), "another copy of this cluster")
+	})
 	_, err := c.admin.DeleteTopic(c.ctx, topic)
 	check(t, err)
 
