@@ -84,14 +84,10 @@ func (b *Broker) serveTierConfirm(ctx context.Context, body []byte) ([]byte, err
 // deleteLimit implements replication.Options.DeleteLimit.
 func (b *Broker) deleteLimit(id meta.TopicID, partition int32, from, to int64) int64 {
 	image := b.Image()
-	if topic, exists := image.TopicByID(id); exists && !topic.Tiered() {
-		return to
+	if required := image.RequiredStart(id, partition, to); required > from || b.tier == nil {
+		return required
 	}
-	log := image.RemoteLog(id, partition)
-	if b.tier == nil {
-		return min(log.Start, to)
-	}
-	return b.tier.DeleteLimit(log, from, to)
+	return b.tier.DeleteLimit(image.RemoteLog(id, partition), from, to)
 }
 
 func (b *Broker) commitStore(ctx context.Context, change meta.ChangeRemoteStore) error {

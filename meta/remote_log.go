@@ -76,6 +76,17 @@ func (i *Image) RemoteEnd(topic *Topic, partition int32) int64 {
 	return 0
 }
 
+// RequiredStart returns the offset below which an in-sync replica must have deleted its records, given the leader's
+// local start. A replica may keep records that the leader has only moved to tiered storage.
+func (i *Image) RequiredStart(id TopicID, partition int32, localStart int64) int64 {
+	if log := i.RemoteLog(id, partition); log.Version > 0 {
+		if topic, exists := i.TopicByID(id); exists && topic.Tiered() {
+			return min(log.Start, localStart)
+		}
+	}
+	return localStart
+}
+
 func compareRemoteLog(a *RemoteLog, b RemoteLog) int {
 	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
 }

@@ -39,3 +39,24 @@ func TestRemoteStoreChangesInVersionOrder(t *testing.T) {
 		t.Errorf("%+v, %v", taken, err)
 	}
 }
+
+func TestReplicasMayKeepOnlyTieredRecords(t *testing.T) {
+	id := TopicID{1}
+	for enabled, want := range map[string][3]int64{"true": {9, 4, 2}, "false": {9, 9, 2}} {
+		image := NewImage()
+		apply := func(command Command) {
+			var err error
+			if image, _, _, err = Apply(image, image.Index+1, command); err != nil {
+				t.Fatal(err)
+			}
+		}
+		apply(FormatCluster{ClusterID: "c"})
+		apply(StartBroker{ID: 1})
+		apply(CreateTopics{Topics: []NewTopic{{Name: "t", ID: id, LogIDs: []LogID{{1}}, ReplicationFactor: 1, Configs: map[string]string{remoteStorageEnable: enabled}}}})
+		beforeUpload := image.RequiredStart(id, 0, 9)
+		apply(ChangeRemoteLog{LeaderEpoch: image.topics[0].Partitions[0].LeaderEpoch, Log: RemoteLog{Topic: id, Version: 1, Start: 4, End: 9}})
+		if got := [3]int64{beforeUpload, image.RequiredStart(id, 0, 9), image.RequiredStart(id, 0, 2)}; got != want {
+			t.Errorf("enabled=%s: %v, want %v", enabled, got, want)
+		}
+	}
+}

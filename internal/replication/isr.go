@@ -55,7 +55,7 @@ func (l *leader) track(r *remote) {
 func (l *leader) eligible(r *remote) bool {
 	b, ok := l.p.node.image.Broker(r.broker)
 	return ok && !b.Fenced && r.feed != nil && r.feed.brokerEpoch == b.Epoch && !r.unwritable &&
-		r.end >= l.epochStart && r.start >= l.p.state.Start
+		r.end >= l.epochStart && r.start >= l.p.node.image.RequiredStart(l.p.key.topic, l.p.key.id, l.p.state.Start)
 }
 
 // inSync reports whether r belongs in the ISR.

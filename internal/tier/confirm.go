@@ -97,8 +97,8 @@ type confirmation struct{ from, to int64 }
 // DeleteLimit returns how far a follower may now delete the offsets [from, to), which its leader has deleted. It does
 // not block: it starts a check of the store, whose result a later call returns.
 func (t *Tier) DeleteLimit(log meta.RemoteLog, from, to int64) int64 {
-	if from < log.Start || from >= log.End {
-		return min(max(from, log.Start), to)
+	if from >= log.End {
+		return from
 	}
 	key := partitionKey{log.Topic, log.Partition}
 	t.mu.Lock()

@@ -153,9 +153,6 @@ func TestFollowerDeletesOnlyWhatItFinds(t *testing.T) {
 			r.store.mount(t.TempDir())
 			expect(0, 12, 0)
 			r.expectMismatch(ErrMismatch)
-			r.trim(2)
-			expect(0, 12, 2)
-			expect(0, 1, 1)
 		})
 	}
 }
