@@ -133,7 +133,7 @@ func TestFollowerDeletesOnlyWhatItFinds(t *testing.T) {
 			r := start(t).withRemoteSegment().withCopyInBothTiers()
 			expect := func(from, to, want int64) {
 				t.Helper()
-				time.Sleep(2 * confirmationLife)
+				<-time.After(2 * confirmationLife)
 				r.DeleteLimit(r.remote(), from, to)
 				synctest.Wait()
 				if got := r.DeleteLimit(r.remote(), from, to); got != want {
