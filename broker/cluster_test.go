@@ -1,12 +1,14 @@
 package broker_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 func TestExpiredLeaseMakesEveryProduceWaitForFollowers(t *testing.T) {
@@ -51,6 +53,8 @@ func TestBatchRejectedByAFollowerIsNotOvertakenAfterItsElection(t *testing.T) {
 		c.check(next.send(sequencedRecord(1)).result())
 		c.fence(3)
 		c.expectError(c.nodes[3].send(plainRecord()).result(), broker.ErrNotLeader)
+		c.fence(1) // it stays eligible to lead, so its shard has to see what it rejects
+		c.expectError(c.nodes[1].send(plainRecord()).result(), broker.ErrReplicaNotLeader)
 	})
 }
 
@@ -68,6 +72,7 @@ func TestUncommittedRecordsAreHiddenAndNotOutOfRange(t *testing.T) {
 		c.expectBatches(leader.fetch(2))
 		c.expectBatches(leader.fetch(3))
 		c.expectError(leader.fetch(4).Err, broker.ErrOffsetOutOfRange)
+		c.expectError(leader.fetch(4, readCommitted).Err, broker.ErrOffsetOutOfRange)
 		for timestamp, want := range map[int64]int64{broker.TimestampLatest: 1, broker.TimestampMax: 0, later: -1} {
 			if got, err := leader.ListOffset(c.Context(), leader.topic("orders"), 0, broker.LeaderEpochAny, timestamp); err != nil || got.Offset != want {
 				c.Errorf("timestamp %d: offset %d, %v; want %d", timestamp, got.Offset, err, want)
@@ -272,5 +277,71 @@ func TestCommittedOffsetsNeverGoBackAfterFailover(t *testing.T) {
 		_, err = broker.AwaitGroup[*group.OffsetCommitted](c.Context(), unreplicated)
 		c.expectError(err, broker.ErrNotCoordinator)
 		c.expectOffset(next, 6)
+	})
+}
+
+func TestCoordinatorLoadsOnlyWhenItsWholeLogIsCommitted(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		old, next := c.coordinateGroups(1), c.nodes[2]
+		c.nodes[3].frames.shut()
+		old.StartAskGroup("group", old.offsetCommit(5)) // on broker 2 it is above the high watermark
+		settle()
+		c.elect(meta.OffsetsTopic, 2)
+		pass(40 * time.Second) // longer than one attempt to load
+		c.heal()
+		pass(time.Second)
+		c.expectOffset(next, 5)
+	})
+}
+
+func TestCommitThatCannotBeReplicatedIsRetriable(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		n := c.coordinateGroups(1)
+		c.nodes[2].frames.shut()
+		appended := n.StartAskGroup("group", n.offsetCommit(1))
+		settle()
+		c.fence(3)
+		c.fence(2)
+		_, err := broker.AwaitGroup[*group.OffsetCommitted](c.Context(), appended)
+		c.expectError(err, broker.ErrCoordinatorUnavailable)
+		_, err = n.committedOffset()
+		c.expectError(err, broker.ErrCoordinatorLoading)
+	})
+}
+
+// The metadata may have been restored from an older copy than the logs.
+func TestProducerIDsInTheLogsAreNotIssuedAgain(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.nodes[1].RecoveredProducer(0)
+		c.nodes[1].RecoveredProducer(2)
+		issued := map[int64]bool{0: true, 2: true}
+		for range meta.ProducerIDBlockSize + 1 {
+			for _, n := range c.nodes[1:3] {
+				id, err := n.InitProducerID(c.Context())
+				if err != nil || issued[id] {
+					c.Fatalf("broker %d issued the producer id %d, %v", n.NodeID(), id, err)
+				}
+				issued[id] = true
+			}
+		}
+	})
+}
+
+func TestInvalidProducesAppendNothing(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		leader, corrupt := c.nodes[1], plainRecord()
+		corrupt[len(corrupt)-1]++
+		if leader.send(corrupt).result() == nil {
+			c.Error("a corrupt batch was accepted")
+		}
+		c.expectError(leader.send(compressed(c.T, record.CodecNone, 2<<20)).result(), broker.ErrBatchTooLarge)
+		c.expectError(leader.send(plainRecord(), func(p *broker.Produce) { p.Parts[0].Partition = 1 }).result(), broker.ErrUnknownPartition)
+		denied := errors.New("rejected by the frontend")
+		c.expectError(leader.send(plainRecord(), func(p *broker.Produce) { p.Parts[0].Err = denied }).result(), denied)
+		c.expectBatches(leader.fetch(0))
+		c.check(leader.send(plainRecord()).result())
+		if got := leader.fetch(0, func(f *broker.Fetch) { f.Parts[0].Err = denied }); got.Err != denied || got.offsets != nil {
+			c.Errorf("a rejected fetch got the batches at %v and %v", got.offsets, got.Err)
+		}
 	})
 }

@@ -326,3 +326,34 @@ func TestForcedMarkerEndsOneTransactionAndFencesNobody(t *testing.T) {
 		c.check(leader.send(transactionalRecord(p, 2), inTransaction).result())
 	})
 }
+
+func TestMarkerOfADeletedTopicDoesNotBlockTheOthers(t *testing.T) {
+	withProducer(t, func(c *clusterRig, leader, coordinator *rigNode, p txn.Producer) {
+		c.createTopic(leader, "other", 1, 2, 3)
+		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
+		c.check(coordinator.AddToTransaction(c.Context(), txn.Add{ID: transactionalID, Producer: p, Partitions: []txn.Partition{{Topic: "deleted"}, {Topic: "other", Number: 5}}}))
+		c.check(endTransaction(c.T, coordinator.Broker, p, true))
+		c.expectState(coordinator, txn.CompleteCommit)
+		c.expectBatches(leader.fetch(0, readCommitted), 0, 1)
+	})
+}
+
+func TestOrdinaryTopicWithTheReservedNameIsLeftAlone(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		topic := meta.NewTopic{Name: meta.TransactionsTopic, ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, Replicas: [][]int32{{1, 2, 3}}}
+		c.commit(meta.CreateTopics{Topics: []meta.NewTopic{topic}})
+		_, err := c.nodes[1].FindTransactionCoordinator(c.Context(), transactionalID)
+		c.expectError(err, meta.ErrInvalidRequest)
+		_, err = c.nodes[1].InitTransactions(c.Context(), txn.Init{ID: transactionalID, TimeoutMillis: 1000, Producer: txn.NoProducer})
+		c.expectError(err, broker.ErrNotCoordinator)
+	})
+}
+
+func TestLeaderThatDoesNotKnowTheCoordinatorYetAsksForARetry(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.nodes[1].metadata.shut()
+		_, err := c.nodes[2].FindTransactionCoordinator(c.Context(), transactionalID)
+		c.check(err)
+		c.expectError(c.nodes[1].send(transactionalRecord(txn.Producer{}, 0), inTransaction).result(), broker.ErrUnverified)
+	})
+}

@@ -157,3 +157,29 @@ func TestTruncatedTransactionRecordsStopTheLoad(t *testing.T) {
 		}
 	}
 }
+
+// KIP-447: a consumer that has lost its partitions cannot commit their offsets through a transaction.
+func TestTransactionalCommitOfAFormerMemberIsRejected(t *testing.T) {
+	r := newMembersRig(t, "t")
+	member, generation := r.joined("g", "consumer", "t")
+	for _, c := range []struct {
+		member     string
+		instance   *string
+		generation int32
+		want       error
+	}{
+		{member, nil, generation, nil},
+		{"", nil, -1, nil}, // an older producer names no member
+		{member, nil, generation - 1, ErrIllegalGeneration},
+		{member, nil, -1, ErrIllegalGeneration},
+		{"gone", nil, generation, ErrUnknownMember},
+		{"", nil, generation, ErrUnknownMember},
+		{"", new("gone"), -1, ErrUnknownMember},
+	} {
+		commit := r.commit("g", "t", 1)
+		commit.Transaction, commit.MemberID, commit.InstanceID, commit.Generation = &Transaction{7, 0, 1}, c.member, c.instance, c.generation
+		if err := r.committed(commit); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

@@ -206,3 +206,27 @@ func TestOpeningAReplicatedLogCommitsNothing(t *testing.T) {
 		t.Errorf("the log is at %+v and recovered the producers %v", l.frontiers, recovered)
 	}
 }
+
+func TestEarliestRejectedBatchComesFirst(t *testing.T) {
+	l := newReplicatedLog(t, Options{})
+	l.assume(engine.Role{Kind: engine.RoleFollower, Epoch: 1})
+	l.expect(ErrNotLeader, l.produce(acksAll(1)), l.produce(acksAll(0)))
+	l.assume(engine.Role{Kind: engine.RoleLeader, Epoch: 2})
+	l.expect(ErrOutOfOrderSequence, l.produce(acksAll(1)))
+}
+
+func TestHighWatermarkDoesNotGoBackAfterATruncationOrReset(t *testing.T) {
+	for _, after := range []engine.Frontiers{
+		{HighWatermark: 2, Durable: 2, Written: 2, Next: 2},
+		{Start: 5, HighWatermark: 5, Durable: 5, Written: 5, Next: 5},
+	} {
+		l := newReplicatedLog(t, Options{})
+		l.write(acksAll(0), acksAll(1))
+		l.assume(engine.Role{Kind: engine.RoleFollower, Epoch: 2})
+		l.frontiers = after
+		l.step(engine.Event{Kind: engine.EventTruncated})
+		if l.replicate(after.HighWatermark - 1); l.frontiers != after { // the new leader's high watermark lags
+			t.Errorf("the log went from %+v to %+v", after, l.frontiers)
+		}
+	}
+}

@@ -63,6 +63,7 @@ func TestReplicaDoesNotLeadDuringItsTruncation(t *testing.T) {
 	if role := h.log.State().Role; role.Kind != engine.RoleFollower {
 		t.Fatalf("the role during the truncation is %+v", role)
 	}
+	r.expectError(r.await(h, Wait{Ticket: h.node.Ticket(), Timeout: 100 * time.Millisecond}), ErrUnconfirmed)
 	h.disk.ClearFaults()
 	r.expect("a=0")
 }
@@ -72,6 +73,7 @@ func TestFormerLeaderAcknowledgesNothing(t *testing.T) {
 		"leadership moved": func(r *rig) { r.elect(2) },
 		"no leader":        func(r *rig) { r.fence(2); r.fence(3); r.fence(1) },
 		"replica removed":  func(r *rig) { r.reassignTo(2, 3) },
+		"sole and fenced":  func(r *rig) { r.reassignTo(1); r.fence(1) },
 		"sole successor":   func(r *rig) { r.reassignTo(2) },
 		"topic deleted":    func(r *rig) { r.deleteTopicOn(r.leader()) },
 	} {
@@ -210,6 +212,7 @@ func TestLogIsDiscardedOnlyIfBrokenAndCopiedElsewhere(t *testing.T) {
 			before, _ := r.partition().Log(1)
 			h.health = c.health
 			r.failToOpen(h, c.err)
+			r.expectError(r.result(h.submit(engine.Append{Batch: plain("a", "1"), LeaderOnly: true})), replica.ErrNotLeader)
 			for _, when := range []string{atOnce, later} {
 				if log, _ := r.partition().Log(1); log.ID != before.ID && got == never {
 					got = when
@@ -232,4 +235,88 @@ func TestStalledFollowerLeavesOnlyAnISRThatCanSpareIt(t *testing.T) {
 			t.Fatalf("after broker %d stalled: %+v", h.id, *r.partition())
 		}
 	}
+}
+
+func TestReplacementThatFailsTooIsNotDiscardedAtOnce(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, nil)
+	h := r.hosts[3]
+	r.failToOpen(h, engine.ErrCorrupt)
+	replacement, _ := r.partition().Log(3)
+	r.failToOpen(h, engine.ErrCorrupt)
+	if log, _ := r.partition().Log(3); log.ID != replacement.ID || log.Previous == (meta.LogID{}) {
+		t.Fatalf("the log is %+v, want %+v", log, replacement)
+	}
+	r.now += faultRetry
+	r.until("the second replacement", func() bool { log, _ := r.partition().Log(3); return log.ID != replacement.ID })
+}
+
+// A broker silently recreates a missing log unless the metadata says that it was made.
+func TestNothingIsCommittedOnALogThatIsNotRecordedAsMade(t *testing.T) {
+	for _, c := range []struct {
+		replicas []int32
+		unmade   int32
+	}{{[]int32{1}, 1}, {[]int32{1, 2, 3}, 1}, {[]int32{1, 2, 3}, 3}} {
+		r := newRig(t, engine.LogConfig{}, nil)
+		for _, h := range r.hosts[1:] {
+			r.deleteTopicOn(h)
+		}
+		r.commit(meta.DeleteTopics{IDs: []meta.TopicID{r.topic().ID}})
+		r.commit(meta.CreateTopics{Topics: []meta.NewTopic{{Name: "t", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, Replicas: [][]int32{c.replicas}}}})
+		r.noQuorum = true
+		r.turn()
+		for _, id := range c.replicas {
+			if id != c.unmade {
+				r.reportLog(id, meta.LogMade)
+			}
+		}
+		r.appendOnLeader("1")
+		r.expectHighWatermark(0)
+		r.noQuorum = false
+		r.expectHighWatermark(1)
+	}
+}
+
+func (r *rig) reportLog(id int32, state meta.LogState) {
+	log, _ := r.partition().Log(id)
+	r.commit(meta.ReportLogs{Broker: id, BrokerEpoch: r.epochOf(id), Logs: []meta.LogReport{{Topic: r.topic().ID, LogID: log.ID, State: state}}})
+}
+
+func TestNewLeaderConfirmsNothingBeforeItKnowsWhereItsEpochStarts(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, nil)
+	r.cut(3)
+	r.produce(plain("a", "1"))
+	r.cut(1) // before broker 2 learns the high watermark
+	h := r.hosts[2]
+	h.node.Apply(Update{Image: r.image, Settings: r.settings, Topics: []Topic{{Topic: r.topic(), Log: func(int32) (*engine.Log, error) { return h.log, nil }}}})
+	r.expectError(r.await(h, Wait{Ticket: h.node.Ticket()}), ErrUnconfirmed)
+}
+
+// The former leader's shard appends a last batch while the broker begins to follow.
+func TestFormerLeadersLastBatchDoesNotCountAsACopy(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, nil)
+	old := r.leader()
+	r.produce(plain("a", "0"))
+	r.isolateOnly(1)
+	r.elect(2)
+	r.appendOnLeader("kept")
+	old.submit(engine.Append{Batch: plain("a", "lost")})
+	r.isolateOnly()
+	r.turn()
+	r.isolateOnly(1) // the batch is stored before the leader responds
+	r.pass(100 * time.Millisecond)
+	r.isolateOnly()
+	r.until("the commit", func() bool { return r.leader().log.State().HighWatermark == 2 })
+	if epoch := old.log.State().Epochs.Last(); epoch != r.partition().LeaderEpoch {
+		t.Fatalf("committed while broker 1 has a record of epoch %d instead", epoch)
+	}
+	r.expect("a=0", "a=kept")
+}
+
+func TestFollowerBehindTieredStorageStillCopiesTheLeadersLog(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"})
+	r.cut(3)
+	r.produce(plain("a", "1"))
+	r.commit(meta.ChangeRemoteLog{LeaderEpoch: r.partition().LeaderEpoch, Log: meta.RemoteLog{Topic: r.topic().ID, Version: 1, End: 1}})
+	r.start(3)
+	r.expect("a=1")
 }

@@ -127,6 +127,16 @@ func TestProgressCountsOnlyUnderTheCurrentCursor(t *testing.T) {
 	}
 }
 
+func TestLateFrameOfAReplacedConnectionIsIgnored(t *testing.T) {
+	old := newRig(t, engine.LogConfig{}, nil).scriptFollower()
+	f := old.scriptFollower()
+	f.tell(f.opening(2))
+	f.appendOnLeader("1")
+	old.tell(old.opening(1))
+	f.tell(storedUpTo(2, 1))
+	f.expectHighWatermark(1)
+}
+
 func TestLeaderClosesCursorsThatAreOutOfDate(t *testing.T) {
 	for name, change := range map[string]func(*rig){
 		"leadership moved": func(r *rig) { r.elect(2) },
@@ -134,10 +144,7 @@ func TestLeaderClosesCursorsThatAreOutOfDate(t *testing.T) {
 		"follower removed": func(r *rig) { r.reassignTo(1, 2) },
 		"sole replica":     func(r *rig) { r.reassignTo(1) },
 		"topic deleted":    func(r *rig) { r.deleteTopicOn(r.leader()) },
-		"log replaced": func(r *rig) {
-			log, _ := r.partition().Log(3)
-			r.commit(meta.ReportLogs{Broker: 3, BrokerEpoch: r.epochOf(3), Logs: []meta.LogReport{{Topic: r.topic().ID, LogID: log.ID, State: meta.LogLost}}})
-		},
+		"log replaced":     func(r *rig) { r.reportLog(3, meta.LogLost) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newRig(t, engine.LogConfig{}, nil).scriptFollower()
