@@ -265,3 +265,21 @@ func TestReassignmentKeepsOldReplicasUntilEnoughAreInSync(t *testing.T) {
 		t.Errorf("partition %+v, want only the log %+v", *p, kept)
 	}
 }
+
+func TestLostLogIsKeptUntilItsReplacementIsInSync(t *testing.T) {
+	s := newPartitionScene(t)
+	current := func() ReplicaLog { log, _ := s.partition().Log(2); return log }
+	s.accepts(s.report(2, LogMade))
+	original := current()
+	s.accepts(s.report(2, LogLost))
+	partial := current()
+	s.accepts(s.report(2, LogLost))
+	if !original.Made || partial.Made || s.image.Tombstoned(original.ID) || !s.image.Tombstoned(partial.ID) {
+		t.Fatalf("of the logs %+v and %+v, only the second may be deleted", original, partial)
+	}
+	s.accepts(s.alter(0, 1, 2), s.report(2, LogUnwritable))
+	s.expect(0, []int32{0, 1}, nil)
+	if !s.image.Tombstoned(original.ID) || s.image.Tombstoned(current().ID) {
+		t.Errorf("the log %+v must replace %+v", current(), original)
+	}
+}
