@@ -77,6 +77,7 @@ func (command RaiseLevel) apply(c *change) (Result, error) {
 		if !c.next.Clustered() && c.next.generation == ([16]byte{}) {
 			c.next.generation = command.Generation
 		}
+		c.refreshMinISR() // derives what the new level keeps for each partition
 	}
 	return c.applied(), nil
 }

@@ -85,13 +85,19 @@ func digestOf(image *meta.Image) digest {
 func (n *Node) checkDigest(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	for attempt := 0; attempt < digestAttempts && n.image().ControllerID != n.id(); attempt++ {
+	for range digestAttempts {
 		before := n.image()
+		if before.ControllerID == n.id() {
+			return nil // the others compare theirs with this one
+		}
 		theirs, err := call[digest](ctx, n, before.ControllerID, methodDigest, struct{}{})
-		if err != nil {
+		if errors.As(err, new(peer.Rejection)) {
 			return nil
 		}
 		for _, image := range []*meta.Image{before, n.image()} {
+			if err != nil {
+				break
+			}
 			if image.Index == theirs.Index && digestOf(image) != theirs {
 				return fmt.Errorf("%w: the metadata at index %d differs from that of node %d", raftctl.ErrDiverged, theirs.Index, before.ControllerID)
 			} else if image.Index == theirs.Index {
@@ -100,6 +106,7 @@ func (n *Node) checkDigest(ctx context.Context) error {
 		}
 		sleep(ctx, retryInterval/10)
 	}
+	n.log.Warn("could not compare the metadata with the controller's; restart this node if its disk was restored")
 	return nil
 }
 

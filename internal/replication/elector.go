@@ -80,6 +80,11 @@ func (e *Elector) Decide(now time.Duration, image *meta.Image, items []SurveyIte
 	for _, item := range items {
 		topic, _ := image.TopicByID(item.Topic)
 		c := comparison{image: image, p: &topic.Partitions[item.Partition], responses: byItem[item]}
+		if image.RemoteEnd(topic, item.Partition) > 0 {
+			for _, s := range c.responses {
+				s.Start = 0 // the records below the local start are not deleted, but remote
+			}
+		}
 		verdict, decided := c.judgeDisputes()
 		if c.p.Leader == meta.NoLeader {
 			verdict, decided = c.elect(now-e.since[item] >= e.patience)
@@ -122,6 +127,12 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 	return !c.p.Overrules(s.Epochs.Last()) && s.supersedes(other) && !planted.ElectWithoutComparing.On()
 }
 
+// mayHoldRecords reports whether the nth replica has ever been complete, so that its log can expose a stale one.
+func (c comparison) mayHoldRecords(n int) bool {
+	log, broker := c.p.Logs[n], c.p.Replicas[n]
+	return log.Made && log.Previous == (meta.LogID{}) && (slices.Contains(c.p.Established(), broker) || slices.Contains(c.p.ELR, broker))
+}
+
 // elect picks the most recent log of the eligible replicas, each of which is complete unless it is stale. Another
 // replica wins only if that cannot lose a committed record.
 func (c comparison) elect(overdue bool) (v meta.Verdict, decided bool) {
@@ -139,7 +150,7 @@ func (c comparison) elect(overdue bool) (v meta.Verdict, decided bool) {
 	v.LeaderEpoch = c.p.LeaderEpoch
 	for n, broker := range c.p.Replicas {
 		s := c.log(broker)
-		witness := c.p.Logs[n].Made && c.p.Logs[n].Previous == (meta.LogID{}) && (s != nil || c.response(broker) == nil)
+		witness := c.mayHoldRecords(n) && (s != nil || c.response(broker) == nil)
 		if witness {
 			possible++
 		}

@@ -25,11 +25,11 @@ func (s *LogSummary) from(start int64) *LogSummary    { s.Start = start; return 
 func TestElectionComparesLogs(t *testing.T) {
 	const wait = 0
 	for name, c := range map[string]struct {
-		elr, down, replaced []int32
-		uncleanEpoch        int32
-		logs                []*LogSummary
-		want, overdue       int32
-		stale               []int32
+		elr, down, replaced, original []int32
+		uncleanEpoch                  int32
+		logs                          []*LogSummary
+		want, overdue                 int32
+		stale                         []int32
 	}{
 		"the longest eligible log": {elr: []int32{1, 2}, down: []int32{3},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 7, 9, 0, 0)}, want: 2, overdue: 2, stale: []int32{1}},
@@ -61,6 +61,8 @@ func TestElectionComparesLogs(t *testing.T) {
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 5, 5, 0, 0)}, want: wait, overdue: 1},
 		"a replaced disk is no witness": {elr: []int32{1, 3}, down: []int32{3}, replaced: []int32{2},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 0, 0)}, want: wait, overdue: 1},
+		"nor is a replica that is being added": {elr: []int32{1, 3}, down: []int32{3}, original: []int32{1, 3},
+			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), summaryOf(2, 0, 0)}, want: wait, overdue: 1},
 		"the only remaining copy does not wait": {elr: []int32{1}, down: []int32{3}, replaced: []int32{3},
 			logs: []*LogSummary{summaryOf(1, 5, 5, 0, 0), {Broker: 2, Failed: true}}, want: 1, overdue: 1},
 	} {
@@ -68,6 +70,9 @@ func TestElectionComparesLogs(t *testing.T) {
 			r := &rig{T: t, image: meta.NewImage()}
 			r.commit(meta.FormatCluster{ClusterID: "c"})
 			p := &meta.Partition{Leader: meta.NoLeader, Replicas: []int32{1, 2, 3}, ELR: c.elr, UncleanEpoch: c.uncleanEpoch}
+			if c.original != nil {
+				p.Original, p.Target = c.original, p.Replicas
+			}
 			for _, id := range p.Replicas {
 				log := meta.ReplicaLog{Made: true}
 				if slices.Contains(c.replaced, id) {
@@ -304,4 +309,36 @@ func TestOldUncleanElectionDoesNotExcuseAStaleReplica(t *testing.T) {
 	r.electUntil("two replicas", twoInSync)
 	r.start(3)
 	r.expect("a=1", "b=2")
+}
+
+func TestLocalStartOfATieredLogDoesNotDecide(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"})
+	r.commit(meta.RaiseLevel{Level: meta.LevelRecovery})
+	r.commit(meta.ChangeRemoteLog{LeaderEpoch: r.partition().LeaderEpoch, Log: meta.RemoteLog{Topic: r.topic().ID, Version: 1, End: 100}})
+	r.cut(1, 2, 3)
+	r.start(1)
+	r.start(2)
+	elector := NewElector(1, restoreSession, rand.New(rand.NewPCG(1, 1)))
+	items, _ := elector.Plan(r.now, r.image)
+	summaries := []LogSummary{*summaryOf(1, 100, 150, 0, 0), *summaryOf(2, 100, 100, 0, 0).from(100)}
+	for i := range summaries {
+		summaries[i].SurveyItem, summaries[i].BrokerEpoch = items[0], r.epochOf(summaries[i].Broker)
+	}
+	if verdicts := elector.Decide(r.now, r.image, items, summaries).Verdicts; len(verdicts) != 1 || verdicts[0].Broker != 1 {
+		t.Errorf("%+v", verdicts)
+	}
+}
+
+func TestFinalizationSettlesAnOldUncleanElection(t *testing.T) {
+	r := newRig(t, engine.LogConfig{}, nil)
+	r.cut(1, 2, 3)
+	r.start(1)
+	r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 1, Unclean: true}}})
+	r.start(2)
+	r.start(3)
+	r.converge()
+	before := r.partition().Overrules(0)
+	if r.commit(meta.RaiseLevel{Level: meta.LevelRecovery}); !before || r.partition().Overrules(0) {
+		t.Errorf("overrules before finalization: %t; %+v", before, *r.partition())
+	}
 }
