@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -73,7 +74,10 @@ func (c valvedConn) Write(data []byte) (int, error) {
 	return c.Conn.Write(data)
 }
 
-func withCluster(t *testing.T, test func(c *clusterRig)) {
+func withCluster(t *testing.T, test func(c *clusterRig)) { withConfiguredCluster(t, nil, test) }
+
+// withConfiguredCluster adds the configurations of each broker id.
+func withConfiguredCluster(t *testing.T, configs map[int32]map[string]string, test func(c *clusterRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &clusterRig{T: t, image: meta.NewImage()}
 		c.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
@@ -82,7 +86,7 @@ func withCluster(t *testing.T, test func(c *clusterRig)) {
 			c.commit(meta.StartBroker{ID: id, Host: "host", Port: id, MinISR: 2, Rack: new(fmt.Sprint("rack-", id))})
 		}
 		for id := int32(1); id <= 3; id++ {
-			c.start(id)
+			c.start(id, configs[id])
 		}
 		t.Cleanup(c.heal)
 		c.createTopic(c.nodes[1], "orders", 1, 2, 3)
@@ -104,10 +108,12 @@ func simulatedEngine(t *testing.T) *engine.Engine {
 	return store
 }
 
-func (c *clusterRig) start(id int32) {
-	defaults, err := meta.NewDefaults(map[string]string{
+func (c *clusterRig) start(id int32, extra map[string]string) {
+	configs := map[string]string{
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "replica.lag.time.max.ms": "60000",
-	})
+	}
+	maps.Copy(configs, extra)
+	defaults, err := meta.NewDefaults(configs)
 	c.check(err)
 	store, n := simulatedEngine(c.T), &rigNode{rig: c, updates: make(chan func(), 1000)}
 	n.Broker = broker.New(broker.Options{

@@ -144,6 +144,11 @@ func TestFollowerDeletesOnlyWhatItFinds(t *testing.T) {
 			expect(0, 8, 8)
 			expect(0, 16, 12)
 			expect(12, 16, 12)
+			<-time.After(2 * confirmationLife)
+			r.DeleteLimit(r.remote(), 0, 12)
+			if synctest.Wait(); r.DeleteLimit(r.remote(), 0, 4) != 4 {
+				t.Error("the follower may delete more than a new leader has")
+			}
 			r.DeleteLimit(r.remote(), 8, 12)
 			if synctest.Wait(); r.DeleteLimit(r.remote(), 0, 12) != 0 {
 				t.Error("a check of later offsets allowed the deletion of earlier ones")

@@ -1,0 +1,7 @@
+package broker
+
+// LocalStart returns the start offset of this broker's replica of partition 0.
+func (b *Broker) LocalStart(name string) int64 {
+	topic, _ := b.Topic([]byte(name))
+	return topic.localLog(0).Frontiers().Start
+}
