@@ -135,7 +135,7 @@ func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
 			c.Fatalf("%+v", got)
 		}
 		c.expectError(c.nodes[1].fetch(0).Err, broker.ErrOffsetOutOfRange)
-		c.expectError(c.nodes[2].fetch(1).Err, broker.ErrNotLeader)
+		c.expectError(c.nodes[2].fetch(1, inRack("rack-2")).Err, broker.ErrNotLeader)
 		c.expectOffset(broker.TimestampEarliest, 1)
 		c.expectOffset(0, 1)
 
@@ -147,6 +147,20 @@ func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
 		if c.trim(2); c.remote().Start != 2 {
 			c.Fatalf("deleted records would return with tiering: %+v", c.remote())
 		}
+	})
+}
+
+func TestRemoteReadsByTimestampSkipTrimmedRecordsOfABatch(t *testing.T) {
+	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+		c.check(c.nodes[1].send(batch(t, 1, 2)).result())
+		c.check(c.alter("segment.ms=1", "local.retention.bytes=0"))
+		pass(time.Second)
+		c.check(c.nodes[1].send(plainRecord()).result())
+		if pass(15 * time.Second); c.nodes[1].LocalStart("orders") < 6 {
+			c.Fatalf("%+v", c.nodes[1].TierStatus(c.Context(), "orders"))
+		}
+		c.trim(5)
+		c.expectOffset(0, 5)
 	})
 }
 
