@@ -82,6 +82,7 @@ func TestStartupCheck(t *testing.T) {
 		{"copy beside another copy", "moved", []sighting{see(2, "moved"), see(2, "unlisted"), see(3, "")}, "recover --copy"},
 		{"move of one node", "moved", []sighting{see(2, "unlisted"), see(3, "")}, ""},
 		{"move of all nodes", "moved", []sighting{see(2, "moved"), see(3, "moved")}, ""},
+		{"move of all nodes to each other's addresses", "moved", []sighting{see(2, "moved"), see(3, "moved"), see(2, "moved unlisted"), see(3, "moved unlisted")}, ""},
 		{"recovered copy", "moved", []sighting{see(1, "foreign serving"), see(2, "foreign unlisted")}, ""},
 		{"left behind", "", []sighting{see(2, ""), see(3, "foreign serving")}, "recover --join"},
 		{"other generation without a quorum", "", []sighting{see(2, "foreign"), see(3, "foreign")}, ""},

@@ -166,7 +166,9 @@ func (v view) checkMove(members []sighting) error {
 		if slices.ContainsFunc(members, func(o sighting) bool { return o.DirectoryID == s.DirectoryID && !sameProcess(o.Identity, s.Identity) }) && !s.listed {
 			return copied(s.Identity)
 		}
-		if m, _ := v.image.Member(s.NodeID); m.Voter && !s.listed {
+		// A listed node may also be found at a recorded address, for example when containers exchange addresses.
+		listed := slices.ContainsFunc(members, func(o sighting) bool { return o.listed && sameProcess(o.Identity, s.Identity) })
+		if m, _ := v.image.Member(s.NodeID); m.Voter && !listed {
 			unlisted = append(unlisted, s.dialed)
 		}
 	}
@@ -218,6 +220,12 @@ func (n *Node) resurvey(ctx context.Context) error {
 		return err
 	}
 	n.learnFromSeeds(v)
+	for _, s := range v.members() {
+		known, _ := n.lookup(s.NodeID)
+		if m, _ := image.Member(s.NodeID); known.ClusterID == "" && !n.mayDial(image, m) {
+			unreachable = errors.Join(unreachable, fmt.Errorf("node %d responds at %s, which peers does not list; add it unless this node is a copy", s.NodeID, s.dialed))
+		}
+	}
 	for _, s := range seen {
 		if s.ClusterID == v.self.ClusterID && s.Generation != v.self.Generation {
 			unreachable = errors.Join(unreachable, fmt.Errorf("peer %s belongs to another generation of the cluster", s.dialed))
