@@ -68,9 +68,7 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	}
 	const setting = "initial.broker.registration.timeout.ms"
 	timeout := s.config.millis(setting)
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting))
-	defer cancel()
-	s.joined, err = s.cluster.Discover(ctx, s.config.Cluster.ID)
+	s.joined, err = s.cluster.Discover(ctx, s.config.Cluster.ID, timeout, fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting))
 	return err
 }
 

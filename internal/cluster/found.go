@@ -17,14 +17,19 @@ const (
 	// listenPeriod is how long a node waits before it founds a cluster that its seeds do not fully describe. It exceeds
 	// the longest pause between a member's attempts to connect.
 	listenPeriod = 3 * time.Second
-	// remindInterval is the pause between the probes of remindFounder.
-	remindInterval = time.Second
+	// foundingTimeMin is how long a founding may take even if Discover has a shorter timeout.
+	foundingTimeMin = listenPeriod + 3*attemptTimeout
+	// watchInterval is the pause between the probes of watchSoleSeed.
+	watchInterval = time.Second
 )
 
 const foundingHint = "to found a cluster, peers (controller.quorum.voters or controller.quorum.bootstrap.servers) must list each founding node " +
 	"by an address of its own, such as 1@host1:9093,2@host2:9093,3@host3:9093, not by a load balancer or a shared name"
 
-var errListening = errors.New("waiting for members of an existing cluster before founding one")
+var (
+	errListening     = errors.New("waiting for members of an existing cluster before founding one")
+	errSharedAddress = errors.New("two nodes advertise the same peer address")
+)
 
 // Founding describes the place of a node in its own list of seeds.
 type Founding struct {
@@ -36,10 +41,11 @@ type Founding struct {
 
 // candidacy is the state of a node's attempts to found a cluster.
 type candidacy struct {
-	reached map[string]int32 // the node id last seen at each seed
-	shared  string           // the last seed that led to another node than before
-	changed time.Duration    // when it did
-	since   time.Duration    // when this node first qualified, or 0
+	reached  map[string]int32 // the node id last seen at each seed; nil until all seeds were found empty
+	shared   string           // the last seed that led to another node than before
+	changed  time.Duration    // when it did
+	since    time.Duration    // since when this node has qualified without interruption, or 0
+	metOther bool             // another node has responded, so a seed that falls silent is not this node's
 }
 
 // observe returns an error unless each seed has led to one node for listenPeriod, and no two seeds to the same.
@@ -72,7 +78,7 @@ func (n *Node) mayFound(ctx context.Context, seen []sighting, c *candidacy) erro
 	}
 	self, seeds := n.identity(), n.options.Seeds
 	own := slices.IndexFunc(seen, func(s sighting) bool { return sameProcess(s.Identity, self) })
-	if own < 0 && len(seen) > 0 {
+	if own < 0 && (len(seen) > 0 || c.metOther) {
 		return fmt.Errorf("no peer belongs to a cluster yet, and this node is not in its own list of peers; %s", foundingHint)
 	}
 	indirect := false // some seed may be a load balancer
@@ -86,9 +92,9 @@ func (n *Node) mayFound(ctx context.Context, seen []sighting, c *candidacy) erro
 	var err error
 	switch named := n.options.Founding.Named; {
 	case len(seeds) == 1:
-		err = n.resolve(ctx, seeds[0]).checkOwn(named)
+		err = n.checkSeed(ctx, n.resolve(ctx, seeds[0]), named)
 	case len(seeds) > 1 && !named:
-		err = n.resolve(ctx, seen[own].dialed).checkOwn(true) // the other seeds were seen to be other nodes
+		err = n.checkSeed(ctx, n.resolve(ctx, seen[own].dialed), true) // the other seeds were seen to be other nodes
 	}
 	if err != nil {
 		return err
@@ -96,7 +102,7 @@ func (n *Node) mayFound(ctx context.Context, seen []sighting, c *candidacy) erro
 	if c.since == 0 {
 		c.since = n.now()
 	}
-	if (len(seeds) < 2 || indirect) && n.now() < c.since+listenPeriod {
+	if (len(seeds) < 2 || indirect) && (n.now() < c.since+listenPeriod || ctx.Err() != nil) { // an attempt that was cut short saw nothing
 		return errListening
 	}
 	return nil
@@ -148,6 +154,34 @@ func (r resolution) checkOwn(known bool) error {
 	return nil
 }
 
+// checkSeed adds to checkOwn that no other node responds at any address of the seed. Several nodes may run on this
+// machine, and a dialer stops at the first address that accepts.
+func (n *Node) checkSeed(ctx context.Context, r resolution, known bool) error {
+	if err := r.checkOwn(known); err != nil || len(r.addresses) < 2 {
+		return err
+	}
+	_, port, _ := net.SplitHostPort(r.seed)
+	var addresses []string
+	for _, address := range r.addresses {
+		addresses = append(addresses, net.JoinHostPort(address.String(), port))
+	}
+	seen, _ := n.survey(ctx, addresses...)
+	for _, s := range seen {
+		if slices.Contains(addresses, s.dialed) && !sameProcess(s.Identity, n.identity()) {
+			return fmt.Errorf("peer %s also leads to node %d at %s; %s", r.seed, s.NodeID, s.dialed, foundingHint)
+		}
+	}
+	return nil
+}
+
+// checkAdvertised fails if this node's advertised address led to another node that advertises it too.
+func checkAdvertised(self peer.Identity, s sighting) error {
+	if s.dialed != self.Address || s.Address != self.Address || s.NodeID == self.NodeID {
+		return nil
+	}
+	return fmt.Errorf("%w: %s leads to both node %d and node %d; give each its own peer-advertise; %s", errSharedAddress, s.Address, self.NodeID, s.NodeID, foundingHint)
+}
+
 // noteCaller remembers who connects to a node that may be a sole founder.
 func (n *Node) noteCaller(from peer.Identity) {
 	if len(n.options.Seeds) > 1 || n.quorum.Load() != nil || from.NodeID == n.id() {
@@ -186,10 +220,23 @@ func (n *Node) expectedNodes() int {
 	return max(count, len(n.options.Seeds))
 }
 
-// remindFounder keeps probing the only seed. If that is the founder and it returns with an empty disk, the links may
+// watchSoleSeed keeps probing the only seed. If that is the founder and it returns with an empty disk, the links may
 // not reach it, because its address may have changed too, and it may not have been fenced yet.
-func (n *Node) remindFounder() {
-	for seeds := n.options.Seeds; len(seeds) == 1 && seeds[0] != n.options.Self.Address && sleep(n.ctx, remindInterval); {
-		_, _ = n.survey(n.ctx)
+//
+// If the seed is this node's own address, it may be a service that leads nowhere until its nodes are ready, by when each
+// has founded a cluster. All but the lowest id then stop.
+func (n *Node) watchSoleSeed() {
+	for seeds := n.options.Seeds; len(seeds) == 1 && sleep(n.ctx, watchInterval); {
+		if seeds[0] == n.options.Self.Address && len(n.image().Members()) > 1 {
+			return
+		}
+		seen, _ := n.survey(n.ctx)
+		for _, s := range seen {
+			if err := checkAdvertised(n.identity(), s); err != nil && s.ClusterID != "" && s.NodeID < n.id() {
+				n.fail(err)
+			} else if err != nil {
+				n.warn.Warn("another node uses this node's peer address", "error", err)
+			}
+		}
 	}
 }

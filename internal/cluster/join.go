@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"time"
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
@@ -29,20 +30,32 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
-	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory)
+	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
+		errors.Is(err, errSharedAddress)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
-// this node is to found the cluster: see mayFound. clusterID, if set, is the only one to be joined.
-func (n *Node) Discover(ctx context.Context, clusterID string) (*raftctl.Snapshot, error) {
+// this node is to found the cluster: see mayFound. clusterID, if set, is the only one to be joined. After timeout, but
+// not before a founder has had the time to listen, it fails with expired.
+func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Duration, expired error) (*raftctl.Snapshot, error) {
 	var founding candidacy
 	for cause := error(nil); ; {
-		snapshot, err := n.discover(ctx, clusterID, &founding)
-		if final(err) {
+		limited, cancel := context.WithTimeout(ctx, max(timeout-n.now(), 2*attemptTimeout))
+		snapshot, err := n.discover(limited, clusterID, &founding)
+		if cause == nil || limited.Err() == nil {
+			cause = err
+		}
+		if cancel(); final(err) {
 			return snapshot, err
 		}
-		if cause == nil || ctx.Err() == nil {
-			cause = err
+		if !errors.Is(err, errListening) {
+			founding.since = 0
+		}
+		if founding.reached != nil {
+			timeout = max(timeout, foundingTimeMin)
+		}
+		if n.now() >= timeout {
+			return nil, fmt.Errorf("%w: %w", expired, cause)
 		}
 		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
 			n.warn.Warn("waiting to join the cluster", "error", cause)
@@ -56,6 +69,12 @@ func (n *Node) Discover(ctx context.Context, clusterID string) (*raftctl.Snapsho
 func (n *Node) discover(ctx context.Context, clusterID string, founding *candidacy) (*raftctl.Snapshot, error) {
 	self, callers := n.identity(), n.callingMembers(clusterID)
 	seen, err := n.survey(ctx, callers...)
+	for _, s := range seen {
+		if err := checkAdvertised(self, s); err != nil {
+			return nil, err
+		}
+		founding.metOther = founding.metOther || !sameProcess(s.Identity, self)
+	}
 	members, conflict := chooseMembers(self, clusterID, seen)
 	if conflict != nil {
 		return nil, conflict

@@ -31,7 +31,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	n.quorum.Store(quorum)
 	n.learnFromSeeds(view{self, n.options.Stored, n.verified})
 	n.running.Go(n.follow)
-	n.running.Go(n.remindFounder)
+	n.running.Go(n.watchSoleSeed)
 	n.running.Go(n.sendHeartbeats)
 	n.running.Go(n.control)
 	if err := n.catchUp(ctx); err != nil {

@@ -80,6 +80,32 @@ func TestLoadBalancerFoundsNoCluster(t *testing.T) {
 	}
 }
 
+// A service may lead to other nodes only once they are ready, when each has founded a cluster.
+func TestFoundersBehindOneAdvertisedServiceStop(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.Nodes = s.Nodes[:2]
+	var ready atomic.Bool
+	service := balance(t, func(caller int32) string {
+		if ready.Load() {
+			return s.Nodes[2-caller].Peer
+		}
+		return s.Nodes[caller-1].Peer
+	})
+	for _, n := range s.Nodes {
+		n.Argv = append(n.Argv, "--peers", service, "--peer-advertise", service)
+	}
+	must(t, s.Start(t.Context()))
+	ready.Store(true)
+	must(t, devcluster.Await(t.Context(), "node 2 stops", func(context.Context) error {
+		if log := s.Nodes[1].LogTail(1000); s.Nodes[1].Running() || !strings.Contains(log, "controller.quorum.bootstrap.servers") {
+			return errors.New(log)
+		}
+		return nil
+	}))
+	s.only(s.Nodes[0]).run("topic create orders", "")
+}
+
 // awaitLog waits for a node to log want, which must come before it is ready.
 func (s *site) awaitLog(n *devcluster.Node, want string) {
 	s.t.Helper()

@@ -1,0 +1,74 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"ringlog/internal/cluster/peer"
+)
+
+var errExpired = errors.New("expired")
+
+// emptyNode starts a node without data that takes its only seed for its own address.
+func emptyNode(t *testing.T, id int32, listen, seed string) *Node {
+	listener, err := net.Listen("tcp", listen)
+	if err != nil {
+		t.Skip(err) // not every system has 127.0.0.2
+	}
+	if seed == "" {
+		seed = listener.Addr().String()
+	}
+	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{byte(id)}, Address: seed}, Listener: listener,
+		Seeds: []string{seed}, Founding: Founding{Named: true, Alone: true}, Logger: slog.New(slog.DiscardHandler)})
+	t.Cleanup(n.Close)
+	return n
+}
+
+func TestSoleFounderOutlastsAShortTimeout(t *testing.T) {
+	t.Parallel()
+	n := emptyNode(t, 1, "127.0.0.1:0", "")
+	if snapshot, err := n.Discover(t.Context(), "", time.Millisecond, errExpired); snapshot != nil || err != nil {
+		t.Errorf("got %v, %v; want a founding", snapshot, err)
+	}
+}
+
+func TestInterruptedAttemptDoesNotFound(t *testing.T) {
+	n := emptyNode(t, 1, "127.0.0.1:0", "")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := n.discover(ctx, "", &candidacy{since: -listenPeriod}); err == nil {
+		t.Error("the node would found a cluster without having probed its seed")
+	}
+}
+
+func TestSilentSeedThatLedElsewhereDoesNotFound(t *testing.T) {
+	other := emptyNode(t, 1, "127.0.0.1:0", "")
+	n := emptyNode(t, 2, "127.0.0.1:0", "")
+	n.options.Seeds = other.options.Seeds
+	var c candidacy
+	for range 2 {
+		_, err := n.discover(t.Context(), "", &c)
+		expect(t, "discover", err, "not in its own list")
+		other.Close()
+	}
+}
+
+func TestSharedAdvertisedAddressIsRejected(t *testing.T) {
+	first := emptyNode(t, 1, "127.0.0.1:0", "")
+	_, err := emptyNode(t, 2, "127.0.0.1:0", first.options.Seeds[0]).Discover(t.Context(), "", time.Second, errExpired)
+	expect(t, "discover", err, "leads to both node 2 and node 1")
+}
+
+func TestNameOfSeveralNodesOnOneMachineDoesNotFound(t *testing.T) {
+	n := emptyNode(t, 1, "127.0.0.1:0", "")
+	_, port, _ := net.SplitHostPort(n.options.Seeds[0])
+	r := resolution{seed: "name:" + port, addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")}, samePort: true}
+	expect(t, "alone", n.checkSeed(t.Context(), r, false), "")
+	emptyNode(t, 2, "127.0.0.2:"+port, "")
+	expect(t, "with a neighbor", n.checkSeed(t.Context(), r, false), "also leads to node 2")
+}
