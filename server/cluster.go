@@ -53,7 +53,7 @@ func (s *Server) verifyCluster(ctx context.Context) error {
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
-	if s.rejoining = s.rejoining || s.markedForRejoin(); s.rejoining {
+	if s.rejoining = s.rejoining || markedForRejoin(s.config.DataDir); s.rejoining {
 		return s.rejoinCluster(ctx)
 	}
 	return s.cluster.Verify(ctx)

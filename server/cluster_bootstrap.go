@@ -16,10 +16,10 @@ func (r *resolved) resolveBootstrap() (*resolved, error) {
 		return r, nil
 	}
 	stored, err := raftctl.Inspect(raftctl.Path(r.DataDir))
-	if err != nil && !errors.Is(err, raftctl.ErrMissing) {
+	clustered := markedForRejoin(r.DataDir) || err == nil && stored.Image.Clustered()
+	if err != nil && !errors.Is(err, raftctl.ErrMissing) && !clustered {
 		return r, nil // startup reports the error
 	}
-	clustered := err == nil && stored.Image.Clustered()
 	config := r.Config
 	config.bootstrapping = true
 	var reason error
@@ -28,6 +28,8 @@ func (r *resolved) resolveBootstrap() (*resolved, error) {
 		reason = errors.New("the data directory is that of a standalone broker; set peer-addr to turn it into a cluster")
 	case r.controllerListener == address{}:
 		reason = errors.New("there is no peer port; add a controller listener or set peer-addr")
+	case !clustered && !r.isBootstrapServer(entries[0].address) && !r.isLoopbackNeighbor(entries[0].address):
+		reason = errors.New("it is a loopback address on which the controller listener does not listen")
 	default:
 		var member *resolved
 		if member, reason = config.resolve(); reason == nil || clustered {
@@ -41,4 +43,10 @@ func (r *resolved) resolveBootstrap() (*resolved, error) {
 // isBootstrapServer tells this node from its neighbors on other loopback addresses, which namesOnlySelf does not.
 func (r *resolved) isBootstrapServer(server address) bool {
 	return !server.loopback() || server.clashes(r.controllerListener)
+}
+
+// isLoopbackNeighbor reports whether a loopback server and this node can be two nodes of a cluster on one machine.
+func (r *resolved) isLoopbackNeighbor(server address) bool {
+	isIPv6 := func(a address) bool { return strings.Contains(a.listens(), ":") }
+	return r.controllerListener.loopback() && isIPv6(server) == isIPv6(r.controllerListener)
 }

@@ -32,8 +32,8 @@ func MarkForRejoin(dir string) error {
 	return syncDirectory(dir)
 }
 
-func (s *Server) markedForRejoin() bool {
-	_, err := os.Stat(filepath.Join(s.config.DataDir, rejoinName))
+func markedForRejoin(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, rejoinName))
 	return err == nil
 }
 
@@ -44,7 +44,7 @@ func (s *Server) rejoinCluster(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
 		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, setting))
 	defer cancel()
-	s.joined, err = s.cluster.Rejoin(ctx, s.markedForRejoin())
+	s.joined, err = s.cluster.Rejoin(ctx, markedForRejoin(s.config.DataDir))
 	return err
 }
 
