@@ -6,19 +6,24 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"syscall"
 	"testing"
 	"time"
 
 	"ringlog/internal/cluster/peer"
 )
 
+const needsLoopbackRange = "this system has no address 127.0.0.2; the test runs on Linux"
+
 var errExpired = errors.New("expired")
 
 // emptyNode starts a node without data that takes its only seed for its own address.
 func emptyNode(t *testing.T, id int32, listen, seed string) *Node {
 	listener, err := net.Listen("tcp", listen)
-	if err != nil {
-		t.Skip(err) // not every system has 127.0.0.2
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		t.Skip(needsLoopbackRange)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 	if seed == "" {
 		seed = listener.Addr().String()
