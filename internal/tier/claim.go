@@ -53,7 +53,7 @@ func compareClaims(image *meta.Image, found []meta.StoreClaim) error {
 	s := image.RemoteStore()
 	unknown := func(c meta.StoreClaim) bool { return c.Sequence > s.Claim.Sequence && !slices.Contains(s.Pending, c) }
 	switch {
-	case s.Generation != image.Generation() && (s.Claimed() || len(image.RemoteLogs()) > 0):
+	case s.Generation != image.Generation() && hasUsedStore(image):
 		return errRecovered
 	case slices.ContainsFunc(found, unknown):
 		return errOtherOwner
@@ -65,6 +65,11 @@ func compareClaims(image *meta.Image, found []meta.StoreClaim) error {
 		return errOtherOwner
 	}
 	return errOlderStore
+}
+
+// hasUsedStore reports whether the cluster may have written to a store. DeleteRecords alone leaves a remote log at version 0.
+func hasUsedStore(image *meta.Image) bool {
+	return image.RemoteStore().Claimed() || slices.ContainsFunc(image.RemoteLogs(), func(log *meta.RemoteLog) bool { return log.Version > 0 })
 }
 
 // holdsClaim reports whether the claim was confirmed after the broker registered. An earlier one may have been copied
@@ -102,19 +107,24 @@ func renewalDue(image *meta.Image, node int32, period, matching, unchanged time.
 		return unchanged >= period
 	case s.Claimed() && s.Addresses != hashAddresses(image):
 		return matching >= movedStartPeriods*ownersPeriod
-	case s.Claimed() || len(image.RemoteLogs()) > 0:
+	case hasUsedStore(image):
 		return matching >= startPeriods*ownersPeriod
 	}
 	return matching >= 0
 }
 
-// withPending adds a claim whose sequence is above floor and above all that the record has.
-func withPending(s meta.RemoteStore, floor, nonce uint64) (meta.RemoteStore, meta.StoreClaim) {
+// withPending adds a claim whose sequence is above floor and above all that the record has. If the record is full,
+// it drops the oldest pending claim that is not among those found in the store, or else the oldest.
+func withPending(s meta.RemoteStore, found []meta.StoreClaim, floor, nonce uint64) (meta.RemoteStore, meta.StoreClaim) {
 	claim := meta.StoreClaim{Sequence: max(floor, s.Claim.Sequence) + 1, Nonce: nonce}
 	for _, c := range s.Pending {
 		claim.Sequence = max(claim.Sequence, c.Sequence+1)
 	}
-	s.Pending = append(slices.Clone(s.Pending[max(len(s.Pending)-pendingMax+1, 0):]), claim)
+	if s.Pending = slices.Clone(s.Pending); len(s.Pending) >= pendingMax {
+		at := max(slices.IndexFunc(s.Pending, func(c meta.StoreClaim) bool { return !slices.Contains(found, c) }), 0)
+		s.Pending = slices.Delete(s.Pending, at, at+1)
+	}
+	s.Pending = append(s.Pending, claim)
 	return s, claim
 }
 

@@ -66,9 +66,9 @@ func (r *round) deleteLocal(ctx context.Context, offset int64) error {
 	}
 	end, err := r.confirm(ctx, r.remote, at.Start, offset, confirmSegmentsMax)
 	if errors.Is(err, errNotStored) && !r.Config.Tier.CopyDisabled {
-		r.log.Warn("tiered storage lacks records that are still local; uploading again", "topic", r.Topic.Name, "partition", r.ID, "error", err)
-		r.dirty = true
-		return r.commit(ctx, meta.RemoteCommit, r.next(), r.segments.below(max(end, at.Start)))
+		if err = r.uploadAgain(ctx, end); err == nil {
+			return nil
+		}
 	}
 	if err == nil && end > r.remote.Start {
 		err = r.options.ConfirmOnFollowers(ctx, r.remote, at.Start, end)

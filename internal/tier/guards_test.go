@@ -366,12 +366,12 @@ func TestUnreachableStoreIsNotTakenForALoss(t *testing.T) {
 func TestOnlyAStoredPendingClaimIsConfirmed(t *testing.T) {
 	r := uploaded(t)
 	ctx, current := t.Context(), r.image.RemoteStore().Claim
-	r.check(r.owner.putClaim(ctx, r.image.RemoteStore(), 0))
+	r.check(r.owner.putClaim(ctx, r.image.RemoteStore(), nil, 0))
 	if err := r.owner.confirmClaim(ctx, r.image, []meta.StoreClaim{current}); err == nil {
 		t.Fatal("a claim that went to another store was confirmed")
 	}
 	later := owner{Tier: r.Tier}
-	r.check(later.putClaim(ctx, r.image.RemoteStore(), 0))
+	r.check(later.putClaim(ctx, r.image.RemoteStore(), nil, 0))
 	overtaken := owner{Tier: r.Tier, claim: r.owner.claim}
 	_, found, _ := r.inspect(ctx)
 	r.check(r.owner.confirmClaim(ctx, r.image, found))

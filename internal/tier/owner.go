@@ -29,6 +29,8 @@ type owner struct {
 	claim meta.StoreClaim
 	// renewErr is why the last renewal failed, for as long as this broker holds no claim.
 	renewErr error
+	// mayAcceptLoss says that a request to accept loss, if there is one, was made since the last step.
+	mayAcceptLoss bool
 }
 
 func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
@@ -37,10 +39,12 @@ func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
 }
 
 func (o *owner) step(ctx context.Context, now time.Time) {
-	if !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
+	fresh := o.mayAcceptLoss || o.options.Image().RemoteStore().Takeover != meta.TakeoverAcceptingLoss
+	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
 		return
 	}
 	image, found, err := o.inspect(ctx)
+	o.mayAcceptLoss = image.RemoteStore().Takeover != meta.TakeoverAcceptingLoss
 	if s := image.RemoteStore(); s.Version != o.version {
 		o.version, o.changedAt = s.Version, now
 	}
@@ -49,11 +53,17 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 	}
 	switch node := o.options.NodeID; {
 	case image.RemoteStore().Takeover != meta.NoTakeover:
-		if controls(image, node) && (err == nil || errors.Is(err, ErrMismatch)) {
-			err = o.takeOver(ctx, image, found)
+		switch mode := image.RemoteStore().Takeover; {
+		case !controls(image, node):
+		case mode == meta.TakeoverAcceptingLoss && !fresh:
+			err = o.endTakeover(ctx, mode, errInterrupted)
+		case err == nil || errors.Is(err, ErrMismatch):
+			err = o.endTakeover(ctx, mode, o.takeOver(ctx, image, found))
+		default:
+			err = o.endTakeover(ctx, mode, err)
 		}
 	case err == nil && renewalDue(image, node, o.period, now.Sub(o.matchingSince), now.Sub(o.changedAt)):
-		err = o.renew(ctx, image)
+		err = o.renew(ctx, image, found)
 		if err != nil && !errors.Is(err, ErrMismatch) && (isStale(err) || holdsClaim(image, node)) {
 			o.noteFailedRenewal(ctx, err)
 			err = nil // deletions must go on in a full store
@@ -108,13 +118,13 @@ func (t *Tier) inspect(ctx context.Context) (image *meta.Image, found []meta.Sto
 }
 
 // renew replaces the claim. Of two clusters that do so at once, at least one sees the other's claim and gives up.
-func (o *owner) renew(ctx context.Context, image *meta.Image) error {
+func (o *owner) renew(ctx context.Context, image *meta.Image, found []meta.StoreClaim) error {
 	if !image.RemoteStore().Claimed() {
 		if err := o.checkAdoption(ctx, image); err != nil {
 			return err
 		}
 	}
-	if err := o.putClaim(ctx, image.RemoteStore(), 0); err != nil {
+	if err := o.putClaim(ctx, image.RemoteStore(), found, 0); err != nil {
 		return err
 	}
 	image, found, err := o.inspect(ctx)
@@ -125,9 +135,16 @@ func (o *owner) renew(ctx context.Context, image *meta.Image) error {
 }
 
 // putClaim records a pending claim, unless this process has one above floor, and stores it.
-func (o *owner) putClaim(ctx context.Context, s meta.RemoteStore, floor uint64) error {
+func (o *owner) putClaim(ctx context.Context, s meta.RemoteStore, found []meta.StoreClaim, floor uint64) error {
 	if !slices.Contains(s.Pending, o.claim) || o.claim.Sequence <= floor {
-		next, claim := withPending(s, floor, rand.Uint64())
+		next, claim := withPending(s, found, floor, rand.Uint64())
+		for _, c := range s.Pending {
+			if slices.Contains(found, c) && !slices.Contains(next.Pending, c) { // it would pass for another cluster's
+				if err := o.options.Store.Delete(ctx, objstore.Object{Key: o.claimKey(c)}); err != nil {
+					return err
+				}
+			}
+		}
 		if err := o.commitStore(ctx, next); err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		return err
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
-	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.copy, r.expire, r.sweep} {
+	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.copy, r.refill, r.expire, r.sweep} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -196,13 +196,22 @@ func (r *round) copy(ctx context.Context) error {
 		}
 	}
 	segments := slices.Concat(r.segments, sealed[:count])
-	next.Start, next.EndEpoch, r.more = max(next.Start, segments[0].Base), state.Epochs.Last(), r.more || count < len(sealed)
+	next.Start, next.EndEpoch, r.more = max(next.Start, r.firstHeld(segments)), state.Epochs.Last(), r.more || count < len(sealed)
 	return r.commit(ctx, meta.RemoteCommit, next, segments)
+}
+
+// firstHeld returns the first offset in either tier. Only retention may raise Start above it, because replicas delete
+// what lies below Start without a check.
+func (r *round) firstHeld(segments catalogue) int64 {
+	return min(segments[0].Base, r.status.Frontiers.Start)
 }
 
 // expire applies retention and DeleteRecords to both tiers. Followers adopt the leader's local start offset.
 func (r *round) expire(ctx context.Context) error {
 	start, localStart := retain(&r.Config, &r.status, r.remote, r.segments, r.options.NowMillis())
+	if len(r.segments) > 0 {
+		start = max(start, r.firstHeld(r.segments))
+	}
 	kept := r.segments.from(start)
 	expired := r.segments[:len(r.segments)-len(kept)]
 	if start > r.remote.Start || int64(len(kept)) < r.remote.Segments {

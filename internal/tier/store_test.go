@@ -82,7 +82,7 @@ func TestSegmentThatWentToAnotherStoreIsUploadedAgain(t *testing.T) {
 		r.store.before(".segment", func() { r.store.mount(r.t.TempDir()) })
 		r.store.afterPut = once(".segment", func() { r.store.mount(right) })
 		r.produce(4)
-		if r.check(r.round().run(r.t.Context())); r.start != 4 || r.remote().End != 4 {
+		if r.check(r.round().run(r.t.Context())); r.start != 4 {
 			r.t.Fatalf("local start %d, %+v", r.start, r.remote())
 		}
 		r.expect(0, 8)
@@ -314,10 +314,9 @@ func TestOtherGenerationWaitsForATakeover(t *testing.T) {
 	}
 }
 
-func TestUpgradeAdoptsOnlyAStoreWithTheCommittedObjects(t *testing.T) {
+func TestUpgradeAdoptsOnlyAStoreWithTheCommittedCatalogues(t *testing.T) {
 	for name, damage := range map[string]func(*rig){
 		"empty":     func(r *rig) { r.store.mount(t.TempDir()) },
-		"segment":   func(r *rig) { r.check(os.Remove(r.object(".segment", 0))) },
 		"catalogue": func(r *rig) { r.check(os.Truncate(r.object(".catalogue", 0), 20)) },
 		"later": func(r *rig) {
 			r.check(os.WriteFile(filepath.Join(r.store.dir, r.catalogueKey(meta.RemoteLog{Topic: topicID, Version: 99})), nil, 0o600))
@@ -355,9 +354,10 @@ func TestRestoredBrokerTakesTheStoreAndStopsTheOther(t *testing.T) {
 	r.trim(4)
 	r.expect(4, 20)
 	c.restart(1)
-	if rejection := c.take(meta.TakeoverIfComplete); rejection != "" || c.remote().Start != 4 || c.remote().End != 12 {
+	if rejection := c.take(meta.TakeoverIfComplete); rejection != "" || c.remote().End != 12 {
 		t.Fatalf("%q, %+v", rejection, c.remote())
 	}
+	c.expect(4, 12)
 	r.produce(4)
 	r.expectNoChange(errOtherOwner)
 	c.produce(8)

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"path"
 	"slices"
 
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -26,15 +28,14 @@ const (
 // salvage is what a store has of a remote log.
 type salvage struct {
 	segments catalogue
-	// intact says that the committed catalogue and all its segments are there. complete says that no record is missing,
-	// although the catalogue may be another one.
-	intact, complete bool
+	// committed says that the catalogue is the committed one. complete says that no record is missing.
+	committed, complete bool
 }
 
 // salvageLog reads the committed catalogue or, without it, the newest one that the store has.
 func (t *Tier) salvageLog(ctx context.Context, log meta.RemoteLog) (salvage, error) {
 	if log.Empty() {
-		return salvage{intact: true, complete: true}, nil
+		return salvage{committed: true, complete: true}, nil
 	}
 	objects, err := t.options.Store.List(ctx, t.prefix(log))
 	if err != nil {
@@ -49,7 +50,7 @@ func (t *Tier) salvageLog(ctx context.Context, log meta.RemoteLog) (salvage, err
 		}
 	}
 	segments, err := t.downloadCatalogue(ctx, log)
-	found := salvage{intact: err == nil, complete: true}
+	found := salvage{committed: err == nil, complete: true}
 	for slices.Sort(catalogues); isDamage(err) && len(catalogues) > 0; catalogues = catalogues[:len(catalogues)-1] {
 		segments, err = t.downloadCatalogueAt(ctx, catalogues[len(catalogues)-1])
 	}
@@ -67,7 +68,6 @@ func (t *Tier) salvageLog(ctx context.Context, log meta.RemoteLog) (salvage, err
 	}
 	expired := len(segments) > 0 && segments[0].Base >= log.End
 	found.complete = found.complete && (expired || len(found.segments.from(log.End-1)) > 0)
-	found.intact = found.intact && found.complete
 	return found, nil
 }
 
@@ -103,17 +103,21 @@ func (t *Tier) checkAdoption(ctx context.Context, image *meta.Image) error {
 		switch {
 		case t.outdated(r.remote):
 			return meta.ErrStaleRemoteStore
-		case !found.intact && r.Topic.Tiered():
-			return fmt.Errorf("%w: the store lacks committed objects of %s-%d; check the mount and ringlog.remote.url, or see ringlog tier take --help",
+		case !found.committed && r.Topic.Tiered():
+			return fmt.Errorf("%w: the store lacks the committed catalogue of %s-%d; check the mount and ringlog.remote.url, or see ringlog tier take --help",
 				ErrMismatch, r.Topic.Name, r.ID)
 		}
-		return t.checkLatest(ctx, r.remote, !found.intact)
+		return t.checkLatest(ctx, r.remote, !found.committed)
 	})
 }
 
-var errIncomplete = errors.New("the store lacks committed records")
+var (
+	errIncomplete  = errors.New("the store lacks committed records")
+	errClaimLost   = errors.New("the new claim has disappeared from the store")
+	errInterrupted = errors.New("the takeover was interrupted and must be requested again")
+)
 
-// takeOver carries out the requested takeover, or records why it is rejected. Other errors leave it for the next step.
+// takeOver carries out the requested takeover.
 func (o *owner) takeOver(ctx context.Context, image *meta.Image, found []meta.StoreClaim) error {
 	mode := image.RemoteStore().Takeover
 	check := func(r *round, found salvage) error {
@@ -122,23 +126,37 @@ func (o *owner) takeOver(ctx context.Context, image *meta.Image, found []meta.St
 		}
 		return nil
 	}
-	err := o.salvageAll(ctx, image, check)
-	if err == nil {
-		err = o.seize(ctx, image.RemoteStore(), found)
+	if err := o.salvageAll(ctx, image, check); err != nil {
+		return err
 	}
-	if err == nil { // again, because the previous owner has only now been stopped
-		err = o.salvageAll(ctx, o.options.Image(), func(r *round, found salvage) error {
-			if err := check(r, found); err != nil || found.intact {
-				return err
-			}
-			return r.repair(ctx, found)
-		})
+	if err := o.seize(ctx, image.RemoteStore(), found); err != nil {
+		return err
 	}
+	image = o.options.Image()
+	sameStore := func() error {
+		err := o.checkObject(ctx, o.claimKey(image.RemoteStore().Claim), frameBytes)
+		if errors.Is(err, objstore.ErrMissing) {
+			return errClaimLost
+		}
+		return err
+	}
+	// Again, because the previous owner has only now been stopped.
+	return o.salvageAll(ctx, image, func(r *round, found salvage) error {
+		if err := cmp.Or(sameStore(), check(r, found)); err != nil || found.committed && found.complete {
+			return err
+		}
+		return r.repair(ctx, found, sameStore)
+	})
+}
+
+// endTakeover records the result of an attempt. An unexpected error leaves the request for the next step, unless it
+// accepts loss: by then, the store may not be the one that the operator meant.
+func (o *owner) endTakeover(ctx context.Context, mode meta.StoreTakeover, err error) error {
 	s := o.options.Image().RemoteStore()
 	switch {
 	case s.Takeover != mode:
 		return meta.ErrStaleRemoteStore
-	case errors.Is(err, errIncomplete):
+	case errors.Is(err, errIncomplete), errors.Is(err, errClaimLost), err != nil && mode == meta.TakeoverAcceptingLoss:
 		o.options.Logger.Error("takeover of tiered storage rejected", "error", err)
 		s.Rejection = err.Error()
 	case err != nil:
@@ -150,6 +168,7 @@ func (o *owner) takeOver(ctx context.Context, image *meta.Image, found []meta.St
 	if err := o.commitStore(ctx, s); err != nil {
 		return err
 	}
+	o.mayAcceptLoss = true
 	_, _, err = o.inspect(ctx)
 	return err
 }
@@ -160,21 +179,17 @@ func (o *owner) seize(ctx context.Context, s meta.RemoteStore, found []meta.Stor
 	for _, c := range found {
 		highest = max(highest, c.Sequence)
 	}
-	if err := o.putClaim(ctx, s, highest+takeoverLead); err != nil {
+	if err := o.putClaim(ctx, s, found, highest+takeoverLead); err != nil {
 		return err
 	}
 	return o.confirmClaim(ctx, o.options.Image(), append(found, o.claim))
 }
 
-// repair commits a catalogue of the segments that were found. The leader then uploads what follows them.
-func (r *round) repair(ctx context.Context, found salvage) error {
-	next := r.next()
-	if len(found.segments) > 0 {
-		next.Start = max(next.Start, found.segments[0].Base)
-	}
+// repair commits a catalogue of the segments that were found. It leaves Start to the leader, which may have the rest.
+func (r *round) repair(ctx context.Context, found salvage, check func() error) error {
 	if !found.complete {
 		r.options.Logger.Warn("dropping records that tiered storage lacks; those that are still local are uploaded again", "topic", r.Topic.Name,
 			"partition", r.ID, "segments", r.remote.Segments, "kept", len(found.segments))
 	}
-	return r.install(ctx, meta.RemoteCommit, next, found.segments, func() error { return nil })
+	return r.install(ctx, meta.RemoteCommit, r.next(), found.segments, check)
 }
