@@ -183,3 +183,20 @@ func TestTransactionalCommitOfAFormerMemberIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestTransactionalCommitNeedsTheCurrentMemberEpoch(t *testing.T) {
+	r := newMembersRig(t, "t")
+	r.config.Consumer = testConfig().Consumer
+	joined := r.ask(&ConsumerHeartbeat{GroupID: "g", MemberID: "a", RebalanceTimeoutMillis: 60_000, Names: []string{"t"}, OwnedGiven: true}).(*ConsumerHeartbeatAnswer)
+	for _, c := range []struct {
+		member string
+		epoch  int32
+		want   error
+	}{{"a", joined.Epoch, nil}, {"a", joined.Epoch - 1, ErrStaleMemberEpoch}, {"a", -1, ErrStaleMemberEpoch}, {"gone", joined.Epoch, ErrUnknownMember}} {
+		commit := r.commit("g", "t", 1)
+		commit.Transaction, commit.MemberID, commit.Generation, commit.MemberEpochs = &Transaction{7, 0, 1}, c.member, c.epoch, true
+		if err := r.committed(commit); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
