@@ -256,8 +256,8 @@ func TestARestartLeadsUnderAHigherEpoch(t *testing.T) {
 // A thousand clients that ask for a topic make one.
 func TestTopicsOnDemandAreMadeOnce(t *testing.T) {
 	store := brokertest.NewEngine()
-	var log bytes.Buffer
-	b, stop := brokertest.Start(t, store, brokertest.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	log := make(logLines, 100)
+	b, _ := brokertest.Start(t, store, brokertest.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	logs := make(chan string, 2000)
 	store.Creating(func(spec engine.LogSpec) error {
 		logs <- spec.Label
@@ -278,10 +278,20 @@ func TestTopicsOnDemandAreMadeOnce(t *testing.T) {
 	if err := b.AutoCreateTopic("no good!"); !errors.Is(err, meta.ErrInvalidTopicName) {
 		t.Errorf("a bad name: %v", err)
 	}
-	stop() // nobody writes to the log any more
-	if !strings.Contains(log.String(), `msg="a topic was created" topic=orders partitions=1 on_demand=true`) {
-		t.Errorf("who looks for a misspelt name does not find it:\n%s", log.String())
+	eventually(t, "the creation is logged", func() bool { // after the topic becomes visible
+		return len(log) > 0 && strings.Contains(<-log, `msg="a topic was created" topic=orders partitions=1 on_demand=true`)
+	})
+}
+
+// logLines receives log lines until it is full.
+type logLines chan string
+
+func (l logLines) Write(line []byte) (int, error) {
+	select {
+	case l <- string(line):
+	default:
 	}
+	return len(line), nil
 }
 
 // Who waits in the broker is let go when it closes.

@@ -43,6 +43,8 @@ type story struct {
 
 var stories = []story{
 	{"a laptop with macOS", func(f *Facts) { f.System.OS = "darwin"; f.Ring.Backend = "portable" }, "platform", Warning, []string{"ordinary system calls", "Linux 5.15"}},
+	{"a peer certificate without clientAuth", func(f *Facts) { f.Config.PeerCertificateFault = "it lacks clientAuth" }, "peer-certificate", Error, []string{"cannot join", "clientAuth"}},
+	{"an expired peer certificate", func(f *Facts) { f.Config.PeerCertificateRisk = "it has expired" }, "peer-certificate", Warning, []string{"expired", "check the clock"}},
 	{"a kernel of 2019", func(f *Facts) { f.System.Kernel = "5.4.0-100-generic" }, "platform", Warning, []string{"older than Linux 5.15"}},
 
 	{"a setting asks for a ring that the sandbox forbids", func(f *Facts) {

@@ -67,7 +67,7 @@ func TestUpgradeReleasedDirectory(t *testing.T) {
 	s := newSite(t, "log.retention.ms=-1", "offsets.retention.minutes=50000000")
 	first := s.Nodes[0]
 	must(t, os.Mkdir(first.DataDir, 0o700))
-	must(t, exec.Command("tar", "-xzof", "../releasetest/testdata/killed.tar.gz", "-C", first.DataDir).Run())
+	must(t, exec.Command("tar", "-xzof", "../releasetest/testdata/616ddf1/killed.tar.gz", "-C", first.DataDir).Run())
 	must(t, first.Start(t.Context()))
 	records := s.run("consume orders -p 0 --until end --json", "zstdzstd")
 	s.run("topic create live --replication-factor 1", "")
