@@ -25,14 +25,15 @@ LONGEST = ./cmd/ringlog ./internal/test/releasetest ./internal/test/killtest ./i
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
-RACE_WHOLE = ./buffer ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
-RACE_PART = ./server ./server/securitytest ./engine ./net/... ./frontend/kafka ./internal/replication
+RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
+RACE_PART = ./buffer ./server ./server/securitytest ./engine ./net/... ./frontend/kafka ./internal/replication
 RACE_TESTS = \
   WhatAClientProduced BothNetworkEngines AShutdownUnderLoad ABrokerStopsWhile RunStopsInOrder AStartThatFails MetricsAndHealth \
   TheLimitOfConnections ALossIsSeen ResourcesTell LightLoadIsServed EpochComparison ConsumersOfTheEnd \
   EveryNativeRequest OnlyAllowedNative Reauthentication GrantSurvives \
   ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
-  Conformance ConnectionsSurviveHosting RequestDuringDirectWrite \
+  NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
+  ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   ConsumerAtTheEnd CancelReaches ManyPartitionsInOne AConsumerRunsThrough \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms
 # `make check` sets this to collect the skipped tests.

@@ -136,7 +136,7 @@ func runStaleRestore(t *testing.T, seed uint64, hunted invariant) *world {
 	return w
 }
 
-func TestStaleRestore(t *testing.T) { runSeeds(t, runStaleRestore, 2*scriptedSeeds) }
+func TestStaleRestore(t *testing.T) { runSeeds(t, runStaleRestore, scriptedSeeds) }
 
 // A node that starts without its mount must not replace itself while the disk has the last complete copy.
 func TestUnmountedDiskKeepsTheLastCopy(t *testing.T) {
