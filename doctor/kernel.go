@@ -45,8 +45,8 @@ func examinePlatform(f *Facts, l *list) {
 	kernel, known := parseVersion(f.System.Kernel)
 	switch {
 	case f.System.OS != "linux":
-		l.warn(check, where+": io_uring and event loops are unavailable",
-			"the broker uses ordinary system calls and goroutines per connection: equally durable, but slower and less tested",
+		l.warn(check, where+": io_uring is unavailable",
+			"the broker uses ordinary system calls: equally durable, but slower and less tested",
 			"fine for development; use Linux 5.15 or later in production")
 	case known && kernel.before(kernelOfRing):
 		l.warn(check, where+": older than Linux 5.15",

@@ -2,6 +2,12 @@ package engine
 
 import "ringlog/engine/disk"
 
+// CanWatch reports whether Watch has an effect: the engine has one shard, and its disk is a disk.Watcher.
+func (e *Engine) CanWatch() bool {
+	_, ok := e.shards[0].disk.(disk.Watcher)
+	return ok && len(e.shards) == 1
+}
+
 // Watch calls ready on the shard's thread whenever descriptor is readable, until ready returns false. Requests that
 // ready submits reach the shard without a thread handoff. It must not block or wait for the engine.
 //

@@ -60,7 +60,7 @@ type Config struct {
 	Shards int
 	// NetworkEngine is who serves clients: "loop" is event loops, which hand over connections
 	// that move much to goroutines of their own; "stream" is goroutines for every
-	// connection. Default "loop" where the platform has event loops.
+	// connection. Default "loop" on Linux, macOS and FreeBSD.
 	NetworkEngine string
 	// NetworkLoops is the number of event loops. Default one for every two cores, 8 at most.
 	NetworkLoops int

@@ -38,19 +38,42 @@ func (c *Config) checkNetwork() error {
 	return nil
 }
 
+// The engines that the startup log names, besides NetworkStream.
+const (
+	networkGnet   = "gnet"
+	networkHosted = "hosted"
+)
+
+// chooseNetwork returns the engine for a listener and the reason for it.
+func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason string) {
+	switch {
+	case c.NetworkEngine == NetworkStream:
+		return NetworkStream, "selected by " + networkEngineSetting
+	case usesTLS:
+		return NetworkStream, "the listener uses TLS"
+	case shardCanHost:
+		return networkHosted, "a single shard on io_uring can run the event loops"
+	case c.Shards > 1:
+		return networkGnet, "there are several shards"
+	}
+	return networkGnet, "the disk backend cannot run event loops"
+}
+
 // listen begins to serve clients at addr.
-func (s *Server) listen(ctx context.Context, addr string, options stream.Options) (listener, error) {
-	if s.config.NetworkEngine == NetworkLoop && options.TLS == nil {
-		l, err := loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, Host: s.engine})
-		if err != nil {
-			return nil, err // not l: a nil *loop.Listener would be a listener
-		}
-		return l, nil
+func (s *Server) listen(ctx context.Context, addr string, options stream.Options) (l listener, err error) {
+	engine, reason := s.config.chooseNetwork(options.TLS != nil, s.engine.CanWatch())
+	switch engine {
+	case networkHosted:
+		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, Host: s.engine})
+	case networkGnet:
+		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops})
+	default:
+		l, err = stream.Listen(ctx, addr, options)
 	}
-	l, err := stream.Listen(ctx, addr, options)
 	if err != nil {
-		return nil, err
+		return nil, err // not l, which holds a nil pointer
 	}
+	s.config.Logger.Info("network", "engine", engine, "reason", reason, "address", l.Addr().String())
 	return l, nil
 }
 

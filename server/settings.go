@@ -102,7 +102,7 @@ var ownSettings = append([]Setting{
 			}
 			return nil
 		}},
-	{Name: networkEngineSetting, Default: "loop on Linux, else stream",
+	{Name: networkEngineSetting, Default: NetworkLoop,
 		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines) or stream (goroutines for every connection).",
 		set:           func(c *Config, value string) error { c.NetworkEngine = value; return nil }},
 	{Name: networkLoopsSetting, Default: "one for every two cores, 8 at most",

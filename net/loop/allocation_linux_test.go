@@ -39,9 +39,13 @@ func TestRoundTripDoesNotAllocate(t *testing.T) {
 	if testenv.RanAlone(t) {
 		return
 	}
+	onEachEngine(t, testRoundTripDoesNotAllocate)
+}
+
+func testRoundTripDoesNotAllocate(t *testing.T, e engine) {
 	for name, protocol := range map[string]*frontendtest.Lines{"at once": {}, "elsewhere": replier(t)} {
 		for _, depth := range []int{1, 64} {
-			l := listen(t, protocol, stream.Options{})
+			l := e.listen(t, protocol, stream.Options{})
 			turn := frontendtest.RoundTripper(t, dial(t, l), depth)
 			for range 200 {
 				turn() // until turns, blocks and lists have their size
@@ -57,6 +61,12 @@ func TestRoundTripDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkRoundTrip(b *testing.B) {
+	for name, e := range engines {
+		b.Run(name, func(b *testing.B) { benchmarkRoundTrip(b, e) })
+	}
+}
+
+func benchmarkRoundTrip(b *testing.B, e engine) {
 	for _, shape := range []struct {
 		name      string
 		elsewhere bool
@@ -67,7 +77,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 			if shape.elsewhere {
 				protocol = replier(b)
 			}
-			turn := frontendtest.RoundTripper(b, dial(b, listen(b, protocol, stream.Options{})), shape.depth)
+			turn := frontendtest.RoundTripper(b, dial(b, e.listen(b, protocol, stream.Options{})), shape.depth)
 			b.ReportAllocs()
 			for b.Loop() {
 				turn()

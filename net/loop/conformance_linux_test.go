@@ -10,9 +10,13 @@ import (
 	"ringlog/net/stream"
 )
 
-func TestConformance(t *testing.T) {
+func TestConformance(t *testing.T) { onEachEngine(t, testConformance) }
+
+func TestConformanceWithSocketBell(t *testing.T) { testConformance(t, loop.ListenWithSocketBell) }
+
+func testConformance(t *testing.T, e engine) {
 	frontendtest.Run(t, func(t testing.TB, config frontendtest.Config) frontendtest.Server {
-		l, err := loop.Listen(context.Background(), "127.0.0.1:0", loop.Options{
+		l, err := e(context.Background(), "127.0.0.1:0", loop.Options{
 			LoopCount: 2,
 			Options: stream.Options{
 				Protocol:                      config.Protocol,

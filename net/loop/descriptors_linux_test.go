@@ -24,7 +24,11 @@ func openDescriptors(t *testing.T) int {
 // Scenario 51: when descriptors run out those who are connected are served as before, and those who
 // come are when there are some again.
 func TestLoopsOutliveALackOfDescriptors(t *testing.T) {
-	l := listen(t, &frontendtest.Lines{}, stream.Options{})
+	onEachEngine(t, testLoopsOutliveALackOfDescriptors)
+}
+
+func testLoopsOutliveALackOfDescriptors(t *testing.T, e engine) {
+	l := e.listen(t, &frontendtest.Lines{}, stream.Options{})
 	descriptors := openDescriptors(t)
 	before := dial(t, l)
 	frontendtest.SendLines(t, before, frontendtest.Line(10))

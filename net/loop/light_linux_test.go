@@ -19,8 +19,10 @@ import (
 )
 
 // Small requests keep a connection at its loop, one by one or in a pipeline, cut anywhere.
-func TestSmallRequestsStayLight(t *testing.T) {
-	l := listen(t, &frontendtest.Lines{}, stream.Options{})
+func TestSmallRequestsStayLight(t *testing.T) { onEachEngine(t, testSmallRequestsStayLight) }
+
+func testSmallRequestsStayLight(t *testing.T, e engine) {
+	l := e.listen(t, &frontendtest.Lines{}, stream.Options{})
 	c := dial(t, l)
 	for range 10 {
 		frontendtest.SendLines(t, c, frontendtest.Line(100))
@@ -39,7 +41,9 @@ func TestSmallRequestsStayLight(t *testing.T) {
 
 // Whatever would have to wait moves its connection to goroutines, which go on where the
 // loop was.
-func TestWhatWaitsMoves(t *testing.T) {
+func TestWhatWaitsMoves(t *testing.T) { onEachEngine(t, testWhatWaitsMoves) }
+
+func testWhatWaitsMoves(t *testing.T, e engine) {
 	type stage struct {
 		*loop.Listener
 		client *net.TCPConn
@@ -144,7 +148,7 @@ func TestWhatWaitsMoves(t *testing.T) {
 			}}
 			options := story.options
 			options.Pool = s.pool
-			s.Listener = listen(t, protocol, options)
+			s.Listener = e.listen(t, protocol, options)
 			s.client = dial(t, s.Listener)
 			frontendtest.SendLines(t, s.client, frontendtest.Line(10))
 			frontendtest.ExpectLineReplies(t, s.client, 1)
@@ -163,8 +167,10 @@ func TestWhatWaitsMoves(t *testing.T) {
 
 // A connection that brings nonsense first of all ends where it is: it was sent nothing that a reset could overtake, and goroutines
 // for each would be what whoever sends nonsense wants. Its address has to wait after a while.
-func TestNonsenseEndsAtItsLoop(t *testing.T) {
-	l := listen(t, &frontendtest.Lines{OnLine: frontendtest.RefuseNonsense}, stream.Options{})
+func TestNonsenseEndsAtItsLoop(t *testing.T) { onEachEngine(t, testNonsenseEndsAtItsLoop) }
+
+func testNonsenseEndsAtItsLoop(t *testing.T, e engine) {
+	l := e.listen(t, &frontendtest.Lines{OnLine: frontendtest.RefuseNonsense}, stream.Options{})
 	frontendtest.RunNonsense(t, l.Addr(), l.Metrics().ConnectionsDelayed.Load)
 	if moved := l.Metrics().ConnectionsMoved.Load(); moved != 0 {
 		t.Errorf("%d connections moved to goroutines", moved)
@@ -201,7 +207,9 @@ func (l loan) Lend(first, _ int, _ func()) (int, error) {
 
 // Connections that wait for something cost neither goroutines nor memory of the pool, and all
 // of them are answered by one wake-up or a few.
-func TestWaitingConnectionsAreCheap(t *testing.T) {
+func TestWaitingConnectionsAreCheap(t *testing.T) { onEachEngine(t, testWaitingConnectionsAreCheap) }
+
+func testWaitingConnectionsAreCheap(t *testing.T, e engine) {
 	const clients = 1000
 	var mu sync.Mutex
 	var turns []frontend.Turn
@@ -213,7 +221,7 @@ func TestWaitingConnectionsAreCheap(t *testing.T) {
 		return nil
 	}}
 	pool := buffer.NewPool(t.Name(), 16<<20)
-	l := listen(t, protocol, stream.Options{Pool: pool})
+	l := e.listen(t, protocol, stream.Options{Pool: pool})
 	before := runtime.NumGoroutine()
 	var connections []net.Conn
 	for range clients {
@@ -240,7 +248,9 @@ func TestWaitingConnectionsAreCheap(t *testing.T) {
 
 // A request of a few bytes costs some hundred while it waits. So there is a bound for the pipelines of all connections together:
 // what is above it is read when there is room again.
-func TestPipelinesAreBoundedTogether(t *testing.T) {
+func TestPipelinesAreBoundedTogether(t *testing.T) { onEachEngine(t, testPipelinesAreBoundedTogether) }
+
+func testPipelinesAreBoundedTogether(t *testing.T, e engine) {
 	const clients, requests, bound = 100, 1000, 64 << 10
 	var mu sync.Mutex
 	var turns []frontend.Turn
@@ -259,7 +269,7 @@ func TestPipelinesAreBoundedTogether(t *testing.T) {
 		}
 		return nil
 	}}
-	l := listen(t, protocol, stream.Options{})
+	l := e.listen(t, protocol, stream.Options{})
 	var connections []net.Conn
 	for range clients {
 		c := dial(t, l)
@@ -287,7 +297,9 @@ func TestPipelinesAreBoundedTogether(t *testing.T) {
 }
 
 // What is ready together leaves together, also from a loop.
-func TestRepliesOfABurstShareAWrite(t *testing.T) {
+func TestRepliesOfABurstShareAWrite(t *testing.T) { onEachEngine(t, testRepliesOfABurstShareAWrite) }
+
+func testRepliesOfABurstShareAWrite(t *testing.T, e engine) {
 	const frames = 500
 	var turns []frontend.Turn
 	protocol := &frontendtest.Lines{OnLine: func(conn frontend.Conn, frame *buffer.Buffer, _ []byte) error {
@@ -301,7 +313,7 @@ func TestRepliesOfABurstShareAWrite(t *testing.T) {
 		}
 		return nil
 	}}
-	l := listen(t, protocol, stream.Options{InFlightRequestsMax: frames})
+	l := e.listen(t, protocol, stream.Options{InFlightRequestsMax: frames})
 	c := dial(t, l)
 	frontendtest.SendLines(t, c, bytes.Repeat(frontendtest.Line(40), frames))
 	frontendtest.ExpectLineReplies(t, c, frames)
@@ -314,14 +326,16 @@ func TestRepliesOfABurstShareAWrite(t *testing.T) {
 }
 
 // A peer that hangs up is noticed with its reason, and what it sent before is served.
-func TestPeerThatHangsUp(t *testing.T) {
+func TestPeerThatHangsUp(t *testing.T) { onEachEngine(t, testPeerThatHangsUp) }
+
+func testPeerThatHangsUp(t *testing.T, e engine) {
 	closed, received := make(chan error, 1), make(chan int, 2)
 	protocol := &frontendtest.Lines{OnLine: func(_ frontend.Conn, frame *buffer.Buffer, data []byte) error {
 		frame.Release()
 		received <- len(data)
 		return nil
 	}}
-	l := listen(t, protocol, stream.Options{Events: stream.Events{Closed: func(_ net.Addr, reason error) { closed <- reason }}})
+	l := e.listen(t, protocol, stream.Options{Events: stream.Events{Closed: func(_ net.Addr, reason error) { closed <- reason }}})
 	c := dial(t, l)
 	frontendtest.SendLines(t, c, append(frontendtest.Line(10), frontendtest.Line(5000)...))
 	_ = c.Close()
@@ -346,8 +360,12 @@ func TestOptionsReportEveryFault(t *testing.T) {
 }
 
 func TestHangupIsNoticedWhileThePoolIsExhausted(t *testing.T) {
+	onEachEngine(t, testHangupIsNoticedWhileThePoolIsExhausted)
+}
+
+func testHangupIsNoticedWhileThePoolIsExhausted(t *testing.T, e engine) {
 	pool := buffer.NewPool(t.Name(), 16<<20)
-	l := listen(t, &frontendtest.Lines{}, stream.Options{Pool: pool})
+	l := e.listen(t, &frontendtest.Lines{}, stream.Options{Pool: pool})
 	defer pool.TryGet(pool.MaxBytes()).Release()
 	client := dial(t, l)
 	frontendtest.Await(t, "the connection is open", func() bool { return l.Metrics().ConnectionsLight.Load() == 1 })

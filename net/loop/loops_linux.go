@@ -3,9 +3,7 @@ package loop
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
-	"os"
 	"slices"
 	"sync"
 
@@ -14,7 +12,7 @@ import (
 	"ringlog/net/stream"
 )
 
-// loops are the event loops of a listener. It implements stream.Loops.
+// loops are the event loops of a listener that has a Host.
 type loops struct {
 	all     []*loop // does not change after startup
 	cancel  context.CancelFunc
@@ -53,7 +51,8 @@ func (l *loops) Carry(light *stream.Light, socket *net.TCPConn) (left *net.TCPCo
 		return socket
 	}
 	emptiest := slices.MinFunc(l.all, func(a, b *loop) int { return cmp.Compare(a.count.Load(), b.count.Load()) })
-	m := &member{light: light, loop: emptiest, descriptor: descriptor}
+	m := &member{light: light, loop: emptiest, rawSocket: rawSocket{descriptor: descriptor, vector: &emptiest.vector}}
+	m.signal.list, m.signal.target = &emptiest.signalList, m
 	// Register it disarmed, while goroutines can still take over. The loop arms it.
 	if m.watch(unix.EPOLL_CTL_ADD, unix.EPOLLONESHOT) != nil {
 		_ = unix.Close(descriptor)
@@ -63,28 +62,4 @@ func (l *loops) Carry(light *stream.Light, socket *net.TCPConn) (left *net.TCPCo
 	_ = socket.Close()
 	m.Signal()
 	return nil
-}
-
-// duplicate returns another descriptor of a socket.
-func duplicate(socket *net.TCPConn) (descriptor int, err error) {
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return -1, err
-	}
-	var dupErr error
-	err = raw.Control(func(original uintptr) {
-		descriptor, dupErr = unix.FcntlInt(original, unix.F_DUPFD_CLOEXEC, 0)
-	})
-	return descriptor, errors.Join(err, os.NewSyscallError("dup", dupErr))
-}
-
-// connectionOf makes a connection of a socket's descriptor, which it takes over.
-func connectionOf(descriptor int) (*net.TCPConn, error) {
-	file := os.NewFile(uintptr(descriptor), "connection")
-	socket, err := net.FileConn(file)
-	_ = file.Close() // FileConn has a descriptor of its own
-	if err != nil {
-		return nil, err
-	}
-	return socket.(*net.TCPConn), nil
 }

@@ -20,6 +20,7 @@ type Options struct {
 	// LoopCount is the number of event loops. Default DefaultLoopCount.
 	LoopCount int
 	// Host, if set, runs the loops while the process uses less than one core. No session may wait for it.
+	// Without a host, and outside Linux, the loops are gnet's.
 	Host Host
 }
 

@@ -17,8 +17,30 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// engine starts a listener on one kind of loop.
+type engine func(context.Context, string, loop.Options) (*loop.Listener, error)
+
+// absentHost selects the hosted loops and leaves them on their own goroutines.
+type absentHost struct{}
+
+func (absentHost) Watch(int, func() bool) {}
+
+var engines = map[string]engine{
+	"gnet": loop.Listen,
+	"hosted": func(ctx context.Context, addr string, options loop.Options) (*loop.Listener, error) {
+		options.Host = absentHost{}
+		return loop.Listen(ctx, addr, options)
+	},
+}
+
+func onEachEngine(t *testing.T, test func(*testing.T, engine)) {
+	for name, e := range engines {
+		t.Run(name, func(t *testing.T) { test(t, e) })
+	}
+}
+
 // listen starts a listener with two loops that ends with the test.
-func listen(t testing.TB, protocol frontend.Protocol, options stream.Options) *loop.Listener {
+func (e engine) listen(t testing.TB, protocol frontend.Protocol, options stream.Options) *loop.Listener {
 	t.Helper()
 	options.Protocol = protocol
 	if options.Pool == nil {
@@ -27,7 +49,7 @@ func listen(t testing.TB, protocol frontend.Protocol, options stream.Options) *l
 	if options.Logger == nil {
 		options.Logger = slog.New(slog.DiscardHandler)
 	}
-	l, err := loop.Listen(context.Background(), "127.0.0.1:0", loop.Options{Options: options, LoopCount: 2})
+	l, err := e(context.Background(), "127.0.0.1:0", loop.Options{Options: options, LoopCount: 2})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,26 +16,28 @@ import (
 // others come, go, and leave their descriptors to the next. Each request carries a number
 // and each reply the number, its connection and a checksum: nothing is lost,
 // doubled, reordered, or delivered to somebody else.
-func TestMovingStorm(t *testing.T) {
+func TestMovingStorm(t *testing.T) { onEachEngine(t, testMovingStorm) }
+
+func testMovingStorm(t *testing.T, e engine) {
 	t.Run("wide budgets", func(t *testing.T) {
-		m := movingStorm(t, stream.Options{})
+		m := movingStorm(t, e, stream.Options{})
 		if moved, accepted := m.ConnectionsMoved.Load(), m.ConnectionsAccepted.Load(); moved < accepted/4 || moved == accepted {
 			t.Errorf("%d of %d connections moved: not a storm", moved, accepted)
 		}
 	})
 	t.Run("narrow budgets", func(t *testing.T) {
-		m := movingStorm(t, stream.Options{InFlightRequestsMax: 16})
+		m := movingStorm(t, e, stream.Options{InFlightRequestsMax: 16})
 		if moved, accepted := m.ConnectionsMoved.Load(), m.ConnectionsAccepted.Load(); moved < accepted/4 {
 			t.Errorf("%d of %d connections moved: not a storm", moved, accepted)
 		}
 	})
 }
 
-func movingStorm(t *testing.T, options stream.Options) *stream.Metrics {
+func movingStorm(t *testing.T, e engine, options stream.Options) *stream.Metrics {
 	const workers, connections = 4, 12
 	protocol := frontendtest.NewProtocol(t, 1<<20)
 	options.Pool = buffer.NewPool(t.Name(), 32<<20)
-	l := listen(t, protocol, options)
+	l := e.listen(t, protocol, options)
 	var storm sync.WaitGroup
 	for worker := range uint64(workers) {
 		random := rand.NewChaCha8([32]byte{byte(worker)})
@@ -143,11 +145,13 @@ func (p *pipeline) run() error {
 
 // The listener closes, or shuts down, in the middle of it all: everything ends, and all
 // accounts balance.
-func TestEndOfTheListenerInAStorm(t *testing.T) {
+func TestEndOfTheListenerInAStorm(t *testing.T) { onEachEngine(t, testEndOfTheListenerInAStorm) }
+
+func testEndOfTheListenerInAStorm(t *testing.T, e engine) {
 	for round := range uint64(6) {
 		protocol := frontendtest.NewProtocol(t, 1<<20)
 		pool := buffer.NewPool(t.Name(), 16<<20)
-		l := listen(t, protocol, stream.Options{Pool: pool})
+		l := e.listen(t, protocol, stream.Options{Pool: pool})
 		random := rand.NewChaCha8([32]byte{byte(round), 1})
 		var storm sync.WaitGroup
 		for i := range uint64(16) {

@@ -159,6 +159,7 @@ var homes = []struct {
 }{
 	{"go.etcd.io/raft/", []string{"raftctl/...", "internal/cluster/raftnode", "internal/test/sim"}, false, "consensus stands beside the data path, in raftctl"},
 	{"go.etcd.io/bbolt", []string{"raftctl/..."}, false, "bbolt keeps the metadata log; everything else is stored through engine/disk"},
+	{"github.com/panjf2000/gnet/", []string{"net/loop/..."}, false, "event loops live in net/loop"},
 	{"github.com/pawelgaczynski/giouring", []string{"engine/disk/giouring"}, false, "the library's rings live in engine/disk/giouring, behind its build tag"},
 	{"github.com/twmb/franz-go/pkg/kgo", []string{"internal/admin/...", "internal/bench/lab", "internal/drill/...", "cmd/...", "perf/...", "tools/..."}, true, "kgo is a client: the broker never calls itself"},
 	{"github.com/twmb/franz-go/pkg/kadm", []string{"internal/admin/...", "internal/bench/lab", "internal/drill/...", "cmd/...", "tools/..."}, true, "kadm is a client: the broker never calls itself"},

@@ -1,3 +1,5 @@
+//go:build linux || darwin || freebsd
+
 package loop
 
 import (
@@ -11,10 +13,17 @@ import (
 // Supported says whether Listen works on this platform.
 const Supported = true
 
+// engine is a listener's event loops: gnet's, or those that a Host can run.
+type engine interface {
+	stream.Loops
+	// stop ends the loops, after their last connection. It may be called again.
+	stop()
+}
+
 // Listener serves the connections of one protocol at one address by event loops.
 type Listener struct {
 	connections *stream.Listener
-	loops       *loops
+	loops       engine
 }
 
 // Listen starts to serve addr ("host:port"). ctx bounds only the listening
@@ -24,7 +33,7 @@ func Listen(ctx context.Context, addr string, options Options) (*Listener, error
 	if err := options.Validate(); err != nil {
 		return nil, fmt.Errorf("loop: options of listener %s: %w", addr, err)
 	}
-	loops, err := startLoops(options.LoopCount, options.Host)
+	loops, err := startEngine(options)
 	if err != nil {
 		return nil, fmt.Errorf("loop: event loops of listener %s: %w", addr, err)
 	}

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"bytes"
+	"log/slog"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"ringlog/buffer"
+	"ringlog/engine/disk/backend"
+	"ringlog/frontend"
+	"ringlog/frontend/frontendtest"
+	"ringlog/net/stream"
+)
+
+func TestTheLoggedNetworkEngineServes(t *testing.T) {
+	for _, row := range []struct {
+		settings, logged, onStack string
+	}{
+		{"shards=2", `engine=gnet reason="there are several shards"`, "panjf2000/gnet"},
+		{"shards=1 io=portable", `engine=gnet reason="the disk backend cannot run event loops"`, "panjf2000/gnet"},
+		{"shards=1 io=uring", "engine=hosted", "loop.(*member)"},
+		{"ringlog.network.engine=stream", `engine=stream reason="selected by ringlog.network.engine"`, "stream.(*connection)"},
+	} {
+		if strings.Contains(row.settings, "uring") && backend.Probe() != nil {
+			continue
+		}
+		t.Run(row.settings, func(t *testing.T) {
+			config := testConfig(t, t.TempDir())
+			for setting := range strings.FieldsSeq(row.settings) {
+				name, value, _ := strings.Cut(setting, "=")
+				if err := config.Set(name, value); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var log bytes.Buffer
+			config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			s := start(t, config)
+			stacks := make(chan []byte, 1)
+			protocol := &frontendtest.Lines{OnLine: func(_ frontend.Conn, frame *buffer.Buffer, _ []byte) error {
+				frame.Release()
+				stacks <- debug.Stack()
+				return nil
+			}}
+			l, err := s.listen(t.Context(), "127.0.0.1:0", stream.Options{Protocol: protocol, Pool: buffer.NewPool(t.Name(), 16<<20)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn := frontendtest.DialLines(t, l.Addr())
+			frontendtest.SendLines(t, conn, frontendtest.Line(10))
+			if stack := <-stacks; !bytes.Contains(stack, []byte(row.onStack)) {
+				t.Errorf("the request was not received by %s:\n%s", row.onStack, stack)
+			}
+			conn.Close()
+			_ = l.Shutdown(t.Context())
+			if stop(t, s); !strings.Contains(log.String(), "msg=network "+row.logged) {
+				t.Errorf("the log lacks %s:\n%s", row.logged, &log)
+			}
+		})
+	}
+}
+
+func TestTLSListenersUseGoroutines(t *testing.T) {
+	if engine, _ := (&Config{NetworkEngine: NetworkLoop, Shards: 1}).chooseNetwork(true, true); engine != NetworkStream {
+		t.Errorf("the engine is %s", engine)
+	}
+}
