@@ -255,16 +255,11 @@ listeners = 2026-11-29
 	}
 }
 
-func TestBytesAreReadWithTheirUnits(t *testing.T) {
-	for text, want := range map[string]int64{"0": 0, "1024": 1024, "512MiB": 512 << 20, "2 GiB": 2 << 30, "1GB": 1e9, "64m": 64 << 20} {
-		if got, err := parseBytes(text); err != nil || got != want {
-			t.Errorf("%s: %d, %v", text, got, err)
-		}
-	}
-	for _, text := range []string{"", "MiB", "-1", "1,5GiB", "1 PiB", "99999999999999999999", "9999999999GiB"} {
-		if got, err := parseBytes(text); err == nil {
-			t.Errorf("%q is read as %d", text, got)
-		}
+func TestTOMLTakesUnitsAndPastedSpaces(t *testing.T) {
+	var c Config
+	err := c.read("ringlog.toml", []byte("memory\u00a0= “2 GiB”\nscrub-bytes-per-second = '5 MB/s'\nlog.retention.ms = '86,400,000'"))
+	if err != nil || c.MemoryBytes != 2<<30 || c.ScrubBytesPerSecond != 5e6 || c.Broker["log.retention.ms"] != "86400000" {
+		t.Errorf("got %d, %d, %v, %v", c.MemoryBytes, c.ScrubBytesPerSecond, c.Broker, err)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/engine/disk"
-	"ringlog/internal/base/units"
 	"ringlog/net/stream"
 )
 
@@ -76,6 +75,3 @@ func defaultMemoryBytes() int64 {
 	}
 	return min(max(total/4, memoryDefaultMin), memoryDefaultMax)
 }
-
-// parseBytes reads "512MiB", "1.5 GB" and plain numbers of bytes.
-func parseBytes(text string) (int64, error) { return units.Bytes(text) }

@@ -116,19 +116,19 @@ var ownSettings = append([]Setting{
 	{Name: "memory", Default: "a quarter of RAM, 256MiB to 4GiB",
 		Documentation: "Memory budget for requests and cached records, such as 512MiB.",
 		set: func(c *Config, value string) (err error) {
-			c.MemoryBytes, err = parseBytes(value)
+			c.MemoryBytes, err = units.Bytes(value)
 			return err
 		}},
 	{Name: coldSetting, Default: "a quarter of memory",
 		Documentation: "Part of the memory budget for disk reads and read-ahead. When it is exhausted, fetches of lagging consumers queue.",
 		set: func(c *Config, value string) (err error) {
-			c.ColdBytes, err = parseBytes(value)
+			c.ColdBytes, err = units.Bytes(value)
 			return err
 		}},
 	{Name: journalSetting, Default: "a quarter of the tail cache, 32MiB to 512MiB per shard",
 		Documentation: "Size of each shard's commit journal (write-ahead log), preallocated on disk. Also limits the data in memory that is not yet in a segment. 0 disables the journal.",
 		set: func(c *Config, value string) (err error) {
-			if c.JournalBytes, err = parseBytes(value); err == nil && c.JournalBytes == 0 {
+			if c.JournalBytes, err = units.Bytes(value); err == nil && c.JournalBytes == 0 {
 				c.JournalBytes = JournalOff
 			}
 			return err
@@ -136,7 +136,7 @@ var ownSettings = append([]Setting{
 	{Name: diskFreeSetting, Default: "1GiB or 2 % of the disk, whichever is more, but at most 10 % of it",
 		Documentation: "Minimum free disk space. Below it, produce requests that need new space fail with KAFKA_STORAGE_ERROR until space is freed; other requests still work. 0 disables the check.",
 		set: func(c *Config, value string) (err error) {
-			if c.DiskFreeBytesMin, err = parseBytes(value); err == nil && c.DiskFreeBytesMin == 0 {
+			if c.DiskFreeBytesMin, err = units.Bytes(value); err == nil && c.DiskFreeBytesMin == 0 {
 				c.DiskFreeBytesMin = DiskFreeOff
 			}
 			return err
@@ -144,7 +144,7 @@ var ownSettings = append([]Setting{
 	{Name: scrubRateSetting, Default: "8MiB",
 		Documentation: "Read rate of the low-priority scrubber, which detects and quarantines corrupt data. 0 disables scrubbing.",
 		set: func(c *Config, value string) (err error) {
-			if c.ScrubBytesPerSecond, err = parseBytes(value); err == nil && c.ScrubBytesPerSecond == 0 {
+			if c.ScrubBytesPerSecond, err = units.Bytes(value); err == nil && c.ScrubBytesPerSecond == 0 {
 				c.ScrubBytesPerSecond = ScrubOff
 			}
 			return err
@@ -154,7 +154,7 @@ var ownSettings = append([]Setting{
 		set:           func(c *Config, value string) error { return setMillis(&c.ScrubInterval, value) }},
 	{Name: groupsSetting, Default: "a quarter of memory, 64MiB at least",
 		Documentation: "Approximate memory limit for consumer groups, in addition to the memory budget. Above it, new members and new offsets are rejected.",
-		set:           func(c *Config, value string) (err error) { c.GroupsBytes, err = parseBytes(value); return err }},
+		set:           func(c *Config, value string) (err error) { c.GroupsBytes, err = units.Bytes(value); return err }},
 	{Name: lagIntervalSetting, Default: "5000",
 		Documentation: "Interval between consumer lag checks, in milliseconds. The broker warns before retention deletes unread records. 0 disables the checks.",
 		set: func(c *Config, value string) error {
@@ -189,20 +189,18 @@ var ownSettings = append([]Setting{
 	{Name: "shutdown-timeout", Default: "10s",
 		Documentation: "How long shutdown waits for requests in flight.",
 		set: func(c *Config, value string) (err error) {
-			if c.ShutdownTimeout, err = units.Duration(value); err != nil {
-				return fmt.Errorf("%q is not a time, such as 10s", value)
-			}
-			return nil
+			c.ShutdownTimeout, err = units.Duration(value)
+			return err
 		}},
 }, clusterSettings...)
 
 // parseCount reads how many of something there may be.
 func parseCount(value string) (int, error) {
-	count, err := strconv.Atoi(value)
-	if err != nil || count < 0 {
-		return 0, fmt.Errorf("%q is not a non-negative integer", value)
+	count, err := units.Count(value)
+	if err == nil && count < 0 {
+		err = fmt.Errorf("%q is not a non-negative integer", value)
 	}
-	return count, nil
+	return int(count), err
 }
 
 func setMillis(field *time.Duration, value string) error {

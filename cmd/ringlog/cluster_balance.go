@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -128,9 +127,9 @@ func parseBrokerIDs(arguments []string) (ids []int32, err error) {
 }
 
 func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluster, goal rebalance.Goal, throttle string) (*rebalance.Plan, error) {
-	rate, err := units.Bytes(strings.TrimSuffix(throttle, "/s"))
-	if err != nil || rate < 0 {
-		return nil, usageErrorf("--throttle %q is not a number of bytes, such as 50MiB", throttle)
+	rate, err := units.BytesPerSecond(throttle)
+	if err != nil {
+		return nil, usageErrorf("--throttle %w", err)
 	}
 	plan, err := cluster.Plan(ctx, goal, rate)
 	if err != nil || app.json {

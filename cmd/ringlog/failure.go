@@ -117,10 +117,8 @@ func wantedNumber(err *strconv.NumError) string {
 		return "out of range"
 	case err.Func == "ParseBool":
 		return "neither true nor false"
-	case err.Func == "ParseFloat":
-		return "not a number"
 	}
-	return "not a whole number"
+	return "not an integer"
 }
 
 // reportFailure prints a failure to standard error, in the form asked for.

@@ -32,7 +32,7 @@ func newPerfRun(app *application) *cobra.Command {
 built-in name (see --list). Each run creates its own topic and deletes it afterwards.
 Flags override the workload's keys; --dry-run prints all keys as a workload file.`,
 		Example: `  ringlog perf run bulk --html report.html
-  ringlog perf run latency --rate 20000,50000,100000 --replicas 3
+  ringlog perf run latency --rate 20k,50k,100k --replicas 3
   ringlog perf run orders --dry-run > mine.toml
   ringlog perf run mine.toml --rounds 5 --out before.json`,
 	}
@@ -54,7 +54,7 @@ func (r *perfRun) addFlags(command *cobra.Command) {
 	flags.StringSliceVar(&r.target.NativeBrokers, "native-addr", nil, nativeAddrUsage)
 	override("duration", "duration=%s", "measured `duration` of each run")
 	override("warm-up", "warm_up=%s", "unmeasured `duration` before each run")
-	override("rate", "rates=[%s]", "offered `records` per second, or a comma-separated list; 0 is unlimited")
+	override("rate", "rates=%s", "offered `records` per second, or a comma-separated list; 0 is unlimited")
 	override("record-bytes", "record_bytes=%s", "size of a record's value, in `bytes`")
 	override("batch-bytes", "batch_bytes=%s", "largest batch before compression, in `bytes`")
 	override("partitions", "partitions=%s", "`number` of partitions")

@@ -33,10 +33,14 @@ func newQuota(app *application) *cobra.Command {
 func parseQuota(argument string) (op kmsg.AlterClientQuotasRequestEntryOp, err error) {
 	key, value, _ := strings.Cut(argument, "=")
 	op.Key = key
-	if op.Value, err = strconv.ParseFloat(value, 64); err != nil && strings.HasSuffix(key, "_byte_rate") {
+	if strings.HasSuffix(key, "_byte_rate") {
 		var bytes int64
-		bytes, err = units.Bytes(strings.TrimSuffix(value, "/s"))
+		bytes, err = units.BytesPerSecond(value)
 		op.Value = float64(bytes)
+	} else if key == "request_percentage" {
+		op.Value, err = units.Number(strings.TrimSuffix(value, "%"))
+	} else {
+		op.Value, err = units.Rate(value)
 	}
 	return op, err
 }
@@ -61,7 +65,7 @@ func (app *application) altersQuotas(parse func(string) (kmsg.AlterClientQuotasR
 		for _, argument := range arguments {
 			op, err := parse(argument)
 			if err != nil {
-				return usageErrorf("%q is not KEY=NUMBER, such as producer_byte_rate=1MB", argument)
+				return usageErrorf("%q is not KEY=NUMBER, such as producer_byte_rate=1MB: %w", argument, err)
 			}
 			entry.Ops = append(entry.Ops, op)
 		}

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,12 +23,14 @@ type inputRecord struct {
 	Value     *jsonText   `json:"value"`
 	Headers   jsonHeaders `json:"headers"`
 	Timestamp *jsonText   `json:"timestamp"`
+	Partition *jsonText   `json:"partition"`
+	Offset    *jsonText   `json:"offset"`
 
 	// kcat's fields.
 	Payload *jsonText `json:"payload"`
 	TS      *jsonText `json:"ts"`
 	TSType  string    `json:"tstype"`
-	Broker  int32     `json:"broker"`
+	Broker  *jsonText `json:"broker"`
 }
 
 // fromJSON parses one object into a record. Its topic and offset are ignored, and its partition is
@@ -47,12 +49,19 @@ func fromJSON(text []byte, keepPartition bool) (record *kgo.Record, err error) {
 		return nil, errors.New("invalid JSON record: expected an object, got null")
 	case line.Value != nil && line.Payload != nil:
 		return nil, errors.New(`both "value" and "payload" are given`)
-	case keepPartition && (line.Partition == nil || *line.Partition < 0):
+	case keepPartition && line.Partition == nil:
 		return nil, errors.New(`--keep-partitions needs a "partition" in every line`)
+	}
+	if err := checkRepeatedFields(text); err != nil {
+		return nil, fmt.Errorf("invalid JSON record: %w", err)
 	}
 	record = &kgo.Record{Partition: -1, Headers: line.Headers}
 	if keepPartition {
-		record.Partition = *line.Partition
+		partition, ok := wholeNumber(string(*line.Partition))
+		if !ok || partition < 0 || partition > math.MaxInt32 {
+			return nil, fmt.Errorf(`--keep-partitions needs a "partition" in every line, and %q is not a partition number`, *line.Partition)
+		}
+		record.Partition = int32(partition)
 	}
 	if record.Key, err = joinText("key", (*string)(line.Key), line.KeyBase64); err != nil {
 		return nil, err
@@ -87,11 +96,52 @@ func parseRecordTime(text string) (time.Time, error) {
 	if at, ok := parseDate(text); ok {
 		return at, nil
 	}
-	millis, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || millis < -1 || millis >= 1e13 || isEpochSeconds(millis) {
+	millis, ok := wholeNumber(text)
+	if !ok || millis < -1 || millis >= 1e13 || isEpochSeconds(millis) {
 		return time.Time{}, fmt.Errorf("timestamp %q is neither an RFC 3339 time nor epoch milliseconds (13 digits)", text)
 	}
 	return time.UnixMilli(millis), nil
+}
+
+// wholeNumber also reads 3.0 and 1.7e12: pandas writes a column with missing values as floats.
+func wholeNumber(text string) (int64, bool) {
+	number, err := strconv.ParseFloat(text, 64)
+	return int64(number), err == nil && number == math.Trunc(number) && math.Abs(number) < 1<<53
+}
+
+// jsonMember is a name and value in an object.
+type jsonMember struct {
+	name  string
+	value *jsonText
+}
+
+// jsonMembers returns the members of an object in order, including repeated names.
+func jsonMembers(object []byte) (members []jsonMember, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(object))
+	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {
+		return nil, err
+	}
+	for decoder.More() {
+		name, err := decoder.Token()
+		member := jsonMember{name: fmt.Sprint(name)}
+		if err = cmp.Or(err, decoder.Decode(&member.value)); err != nil {
+			return nil, err
+		}
+		members = append(members, member)
+	}
+	return members, nil
+}
+
+// checkRepeatedFields rejects an object of which package json would keep only the last value.
+// Like that package, it ignores case.
+func checkRepeatedFields(object []byte) error {
+	members, err := jsonMembers(object)
+	for i, member := range members {
+		if slices.ContainsFunc(members[:i], func(earlier jsonMember) bool { return strings.EqualFold(earlier.name, member.name) }) {
+			return fmt.Errorf("%q is given twice", member.name)
+		}
+	}
+	return err
 }
 
 // jsonText is the content of a JSON string, or the exact text of any other JSON value.
@@ -112,33 +162,46 @@ type jsonHeaders []kgo.RecordHeader
 // UnmarshalJSON implements json.Unmarshaler.
 func (h *jsonHeaders) UnmarshalJSON(data []byte) (err error) {
 	var (
-		object map[string]*jsonText
-		flat   []*string
-		list   []struct {
-			jsonHeader
-			Key string `json:"key"`
-		}
+		flat []*jsonText
+		list []json.RawMessage
 	)
 	add := func(name string, text *string, raw []byte) {
 		value, conflict := joinText("header "+name, text, raw)
 		*h, err = append(*h, kgo.RecordHeader{Key: name, Value: value}), cmp.Or(err, conflict)
 	}
 	switch {
-	case json.Unmarshal(data, &object) == nil:
-		for _, name := range slices.Sorted(maps.Keys(object)) {
-			add(name, (*string)(object[name]), nil)
+	case data[0] == '{':
+		var members []jsonMember
+		members, err = jsonMembers(data)
+		slices.SortStableFunc(members, func(a, b jsonMember) int { return strings.Compare(a.name, b.name) })
+		for _, member := range members {
+			add(member.name, (*string)(member.value), nil)
 		}
-	case json.Unmarshal(data, &flat) == nil:
+	case json.Unmarshal(data, &list) != nil:
+		return errors.New(`"headers" must be a list or an object`)
+	case len(list) > 0 && list[0][0] == '"':
+		err = json.Unmarshal(data, &flat)
 		for pair := range slices.Chunk(flat, 2) {
 			if len(pair) < 2 || pair[0] == nil {
 				return errors.New(`"headers" must alternate names and values`)
 			}
-			add(*pair[0], pair[1], nil)
+			add(string(*pair[0]), (*string)(pair[1]), nil)
 		}
 	default:
-		err = decodeStrictly(data, &list)
-		for _, header := range list {
-			add(cmp.Or(header.Name, header.Key), header.Value, header.ValueBase64)
+		for _, object := range list {
+			var header struct {
+				jsonHeader
+				Key   string    `json:"key"`
+				Value *jsonText `json:"value"`
+			}
+			if object[0] != '{' {
+				return errors.New(`"headers" must be objects, or alternate names and values`)
+			}
+			if err := decodeStrictly(object, &header); err != nil {
+				return err
+			}
+			err = cmp.Or(err, checkRepeatedFields(object))
+			add(cmp.Or(header.Name, header.Key), (*string)(header.Value), header.ValueBase64)
 		}
 	}
 	return err

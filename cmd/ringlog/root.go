@@ -111,6 +111,7 @@ errors, 130 interrupted.`,
 		}
 	}
 	app.complete(root)
+	acceptUnits(root)
 	fitHelp(root)
 	return root
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/textfile"
 )
 
 const (
@@ -43,16 +45,29 @@ func newUserCreate(app *application) *cobra.Command {
 		if !*fromInput {
 			return usageErrorf("pass the password on standard input, with --password-stdin")
 		}
-		text, err := io.ReadAll(io.LimitReader(app.input, passwordBytesMax+1))
-		password := strings.TrimRight(strings.TrimPrefix(string(text), "\ufeff"), "\r\n")
-		if err != nil || password == "" || len(text) > passwordBytesMax || strings.ContainsAny(password, "\n\x00") {
-			return cmp.Or[error](err, usageErrorf("the password must be one line of 1 to %d bytes", passwordBytesMax))
+		password, err := readPassword(app.input)
+		if err != nil {
+			return err
 		}
 		if err := setPassword(ctx, kadm.NewClient(client), users[0], password, mechanism); err != nil {
 			return err
 		}
 		return app.print(userReport{users[0], mechanism.String()}, func() { fmt.Fprintf(app.output, "Set the %s password of user %q\n", mechanism, users[0]) })
 	})
+}
+
+func readPassword(input io.Reader) (string, error) {
+	text, err := io.ReadAll(io.LimitReader(textfile.NewTextReader(input), passwordBytesMax+1))
+	password := strings.TrimRight(string(text), "\r\n")
+	switch {
+	case err != nil:
+		return "", err
+	case strings.Contains(password, "\x00"):
+		return "", usageErrorf("the password contains a zero byte; save it as UTF-8, or as UTF-16 with a byte order mark")
+	case password == "" || len(text) > passwordBytesMax || strings.Contains(password, "\n"):
+		return "", usageErrorf("the password must be one line of 1 to %d bytes", passwordBytesMax)
+	}
+	return password, nil
 }
 
 // setPassword also replaces the user's credentials for other mechanisms, or the old password would stay valid.

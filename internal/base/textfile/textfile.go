@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // NewReader drops a UTF-8 byte order mark and decodes UTF-16 that starts with a byte order mark
@@ -32,6 +33,11 @@ func NewReader(input io.Reader) io.Reader {
 		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Reader(buffered)
 	}
 	return buffered
+}
+
+// NewTextReader is NewReader for input that cannot be binary: a byte order mark alone selects UTF-16.
+func NewTextReader(input io.Reader) io.Reader {
+	return transform.NewReader(input, unicode.BOMOverride(transform.Nop))
 }
 
 // failedReader repeats an error, because a terminal reports the end of input only once.

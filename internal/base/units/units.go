@@ -1,79 +1,129 @@
-// Package units parses sizes and durations as users write them in flags and configuration files.
+// Package units parses quantities as users write them in settings, flags, plans and workloads:
+// counts, sizes, rates and durations. All share the number syntax in this file. A value with two
+// plausible readings is rejected with an error that names both.
 package units
 
 import (
 	"fmt"
+	"math"
 	"math/big"
 	"regexp"
+	"strconv"
 	"strings"
-	"time"
+	"unicode"
 )
 
-var byteUnits = map[string]int64{
-	"": 1, "b": 1,
-	"k": 1 << 10, "ki": 1 << 10, "kib": 1 << 10, "kb": 1e3,
-	"m": 1 << 20, "mi": 1 << 20, "mib": 1 << 20, "mb": 1e6,
-	"g": 1 << 30, "gi": 1 << 30, "gib": 1 << 30, "gb": 1e9,
-	"t": 1 << 40, "ti": 1 << 40, "tib": 1 << 40, "tb": 1e12,
+// textBytesMax bounds the arithmetic on a value.
+const textBytesMax = 256
+
+var (
+	// numeral is digits with any separators, and an optional exponent.
+	numeral = regexp.MustCompile(`^([-+]?)((?:\d|\.\d)(?:[._,']?\d| \d{3})*\.?)([eE][-+]?\d{1,3})? *`)
+	plain   = regexp.MustCompile(`^[\d_]*\.?\d*$`)
+	// grouped has one kind of thousands separator. A point must occur twice to count as one.
+	grouped = regexp.MustCompile(`^[1-9]\d{0,2}(?:(?:(?:,\d{3})+|(?:'\d{3})+|(?: \d{3})+)(?:\.\d*)?|(?:\.\d{3}){2,})$`)
+	// pointGroup is a decimal fraction in English, and thousands in much of Europe.
+	pointGroup   = regexp.MustCompile(`^[1-9]\d{0,2}\.\d{3}$`)
+	decimalComma = regexp.MustCompile(`^[\d.' ]+,\d+$`)
+)
+
+// quantity is a number and the text after it.
+type quantity struct {
+	number *big.Rat
+	digits string // as written, with the exponent
+	unit   string
 }
 
-const day = 24 * time.Hour
+// reader parses one text, and words its errors.
+type reader struct{ text, expected string }
 
-var timeUnits = map[string]time.Duration{
-	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond, "ms": time.Millisecond,
-	"s": time.Second, "sec": time.Second, "second": time.Second, "seconds": time.Second,
-	"m": time.Minute, "min": time.Minute, "minute": time.Minute, "minutes": time.Minute,
-	"h": time.Hour, "hour": time.Hour, "hours": time.Hour,
-	"d": day, "day": day, "days": day,
-	"w": 7 * day, "week": 7 * day, "weeks": 7 * day,
+func (r reader) invalid() error { return fmt.Errorf("%q is not %s", r.text, r.expected) }
+
+func (r reader) ambiguous(format string, arguments ...any) error {
+	return fmt.Errorf("%q is ambiguous: %s", r.text, fmt.Sprintf(format, arguments...))
 }
 
-// term matches a number and its unit at the start of a text.
-var term = regexp.MustCompile(`^\s*(\d*\.?\d+)\s*(\pL*)\s*`)
-
-// Bytes parses a size such as "4096", "512Mi", "1.5GiB" or "10 GB". KB to TB are decimal; K, Ki
-// and KiB to TiB are binary.
-func Bytes(text string) (int64, error) {
-	if match := term.FindStringSubmatch(text); match != nil && match[0] == text {
-		unit := byteUnits[strings.ToLower(match[2])]
-		// "1.000" without a unit is more likely a thousand than one byte.
-		if size, ok := scale(match[1], unit); ok && (unit > 1 || !strings.Contains(text, ".")) {
-			return size, nil
+// normalize replaces the spaces, minus signs and apostrophes of word processors.
+func normalize(text string) string {
+	return strings.Join(strings.Fields(strings.Map(func(r rune) rune {
+		switch {
+		case r == '−':
+			return '-'
+		case r == '’':
+			return '\''
+		case unicode.Is(unicode.Cf, r):
+			return -1
 		}
-	}
-	return 0, fmt.Errorf("%q is not a number of bytes, such as 512MiB or 2GiB", text)
+		return r
+	}, text)), " ")
 }
 
-// Duration parses a non-negative duration such as "500ms", "1h30m", "7d" or "2 weeks". Only zero
-// needs no unit. "M" is rejected because it may mean months.
-func Duration(text string) (time.Duration, error) {
-	if strings.TrimSpace(text) == "0" {
-		return 0, nil
+// scan splits text into its leading number and the rest.
+func (r reader) scan(text string) (quantity, error) {
+	text = normalize(text)
+	if whole, err := strconv.ParseInt(text, 0, 64); err == nil && strings.ContainsAny(text, "xXoObB") {
+		return quantity{number: big.NewRat(whole, 1)}, nil
 	}
-	var total int64
-	for rest := text; ; {
-		match := term.FindStringSubmatch(rest)
-		if match == nil || match[2] == "M" {
-			break
-		}
-		part, ok := scale(match[1], int64(timeUnits[strings.ToLower(match[2])]))
-		if total += part; !ok || total < 0 {
-			break
-		}
-		if rest = rest[len(match[0]):]; rest == "" {
-			return time.Duration(total), nil
-		}
+	match := numeral.FindStringSubmatch(text)
+	if match == nil || len(text) > textBytesMax {
+		return quantity{}, r.invalid()
 	}
-	return 0, fmt.Errorf("%q is not a duration, such as 10s, 12h or 7d", text)
+	sign, digits, exponent := match[1], match[2], match[3]
+	separators := "_,' "
+	switch {
+	case plain.MatchString(digits):
+	case grouped.MatchString(digits):
+		if strings.Count(digits, ".") > 1 {
+			separators = "."
+		}
+	case decimalComma.MatchString(digits):
+		return quantity{}, fmt.Errorf("%q has a decimal comma: write %s, since a comma only separates thousands",
+			r.text, strings.Replace(without(digits, ".' "), ",", ".", 1))
+	default:
+		return quantity{}, r.invalid()
+	}
+	number, ok := new(big.Rat).SetString(sign + without(digits, separators) + exponent)
+	if !ok {
+		return quantity{}, r.invalid()
+	}
+	return quantity{number, digits + exponent, text[len(match[0]):]}, nil
 }
 
-// scale multiplies a decimal number by a unit, rounding down. It fails on overflow and for unit 0.
-func scale(number string, unit int64) (int64, bool) {
-	value, ok := new(big.Rat).SetString(number)
-	if !ok || unit == 0 {
-		return 0, false
+func without(text, characters string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(characters, r) }), "")
+}
+
+// checkPoint rejects "200.000" for a quantity that is often in the thousands. Before a prefix,
+// three decimals are usual, as in 1.024k, unless all are zero.
+func (r reader) checkPoint(q quantity, hasPrefix bool) error {
+	if !pointGroup.MatchString(q.digits) || hasPrefix && !q.number.IsInt() {
+		return nil
 	}
-	value.Mul(value, big.NewRat(unit, 1))
-	whole := new(big.Int).Quo(value.Num(), value.Denom())
-	return whole.Int64(), whole.IsInt64()
+	decimal := q.digits + "0"
+	if q.number.IsInt() {
+		decimal, _, _ = strings.Cut(q.digits, ".")
+	}
+	return r.ambiguous("the point may separate thousands or decimals; write %s or %s", without(q.digits, "."), decimal)
+}
+
+// scaled returns the number times numerator over denominator.
+func (q quantity) scaled(numerator, denominator int64) *big.Rat {
+	return new(big.Rat).Mul(q.number, big.NewRat(numerator, denominator))
+}
+
+func (q quantity) isBareZero() bool { return q.unit == "" && q.number.Sign() == 0 }
+
+func (r reader) float(value *big.Rat) (float64, error) {
+	if nearest, _ := value.Float64(); !math.IsInf(nearest, 0) {
+		return nearest, nil
+	}
+	return 0, fmt.Errorf("%q is too large", r.text)
+}
+
+// integer rounds towards zero.
+func (r reader) integer(value *big.Rat) (int64, error) {
+	if whole := new(big.Int).Quo(value.Num(), value.Denom()); whole.IsInt64() {
+		return whole.Int64(), nil
+	}
+	return 0, fmt.Errorf("%q is too large", r.text)
 }

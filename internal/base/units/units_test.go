@@ -8,6 +8,7 @@ func TestSettingConvertsToTheUnitOfItsName(t *testing.T) {
 		{"retention.ms", "010s", "10000"}, {"log.retention.hours", "2 weeks", "336"}, {"log.retention.minutes", "1.5H", "90"},
 		{"retention.bytes", "1.5GiB", "1610612736"}, {"segment.bytes", "512Mi", "536870912"},
 		{"io.max.bytes.per.second", "10 MB", "10000000"}, {"io.max.bytes.per.second", "1.5E308", "1.5E308"},
+		{"retention.ms", "86,400,000", "86400000"}, {"flush.messages", "10k", "10000"}, {"leader.replication.throttled.rate", "10MB/s", "10000000"},
 		{"broker.rack", "1d", "1d"},
 	} {
 		if got, err := Setting(test[0], test[1]); err != nil || got != test[2] {

@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"reflect"
-	"strconv"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
-	"github.com/pelletier/go-toml/v2/unstable"
 
+	"ringlog/internal/base/flattoml"
 	"ringlog/internal/base/textfile"
 )
 
@@ -55,14 +53,11 @@ func parse(path string, text []byte, overrides []string) (Workload, error) {
 		if !found {
 			return w, fmt.Errorf("%q is not key=value", override)
 		}
-		if key = strings.TrimSpace(key); key == "rate" || key == "rates" {
+		if key = canonicalKey(key); key == "rate" || key == "rates" {
 			w.Rate, w.Rates = 0, nil
 		}
 		origins[key] = "command line"
-		if w.set(key, value) == nil {
-			continue
-		}
-		if err := w.set(key, strconv.Quote(value)); err != nil {
+		if err := w.set(key, overrideValue(value)); err != nil {
 			return w, fmt.Errorf("%s: %w", origins[key], err)
 		}
 	}
@@ -80,59 +75,37 @@ func parse(path string, text []byte, overrides []string) (Workload, error) {
 
 // decode applies a file one key at a time and returns the file and line of each key.
 func (w *Workload) decode(path string, text []byte) (origins map[string]string, err error) {
-	if syntax, ok := errors.AsType[*toml.DecodeError](toml.Unmarshal(text, new(struct{}))); ok {
-		line, _ := syntax.Position()
-		return nil, fmt.Errorf("%s:%d: %w", path, line, syntax)
+	entries, syntax := flattoml.Parse(text)
+	if syntax != nil {
+		return nil, fmt.Errorf("%s:%d: %w", path, syntax.Line, syntax)
 	}
 	origins = map[string]string{}
-	var parser unstable.Parser
-	for parser.Reset(text); parser.NextExpression(); {
-		node := parser.Expression()
-		parts := node.Key()
-		parts.Next()
-		key := string(parts.Node().Data)
-		origins[key] = fmt.Sprintf("%s:%d", path, parser.Shape(parts.Node().Raw).Start.Line)
-		if node.Kind != unstable.KeyValue || parts.Next() {
-			return nil, fmt.Errorf("%s: %q: a workload has top-level keys only, no tables", origins[key], key)
+	for _, entry := range entries {
+		key, origin := canonicalKey(entry.Name()), fmt.Sprintf("%s:%d", path, entry.Line)
+		switch {
+		case entry.IsTable || len(entry.Key) > 1:
+			return nil, fmt.Errorf("%s: %q: a workload has top-level keys only, no tables", origin, key)
+		case origins[key] != "":
+			return nil, fmt.Errorf("%s: %s is already set at %s", origin, key, origins[key])
 		}
-		_, value, _ := strings.Cut(string(parser.Raw(node.Raw)), "=")
-		if err := w.set(key, value); err != nil {
-			return nil, fmt.Errorf("%s: %w", origins[key], err)
+		if err := w.set(key, entry); err != nil {
+			return nil, fmt.Errorf("%s: %w", origin, err)
 		}
+		origins[key] = origin
 	}
 	if len(origins) == 0 {
 		return nil, fmt.Errorf("%s sets no keys", path)
 	}
-	return origins, parser.Error()
+	return origins, nil
 }
 
-// expected describes the field types for error messages.
-var expected = map[reflect.Kind]string{
-	reflect.Int: "an integer", reflect.Int64: "an integer", reflect.Float64: "a number", reflect.String: "a string",
-	reflect.Slice: `a list, such as rates = [100, 200] or topic_config = ["name=value"]`,
-}
-
-// set assigns a TOML value to a key.
-func (w *Workload) set(key, value string) error {
-	var keys []string
-	for field := range reflect.TypeFor[Workload]().Fields() {
-		if name := field.Tag.Get("toml"); name != key {
-			keys = append(keys, name)
-			continue
-		}
-		if value = strings.TrimSpace(value); strings.HasPrefix(value, "{") {
-			return fmt.Errorf("%s: cannot be a table", key)
-		}
-		err := toml.Unmarshal([]byte(key+" = "+value), w)
-		if err == nil {
-			return nil
-		}
-		if kind, ok := expected[field.Type.Kind()]; ok {
-			return fmt.Errorf("%s: %s is not %s", key, value, kind)
-		}
-		return fmt.Errorf("%s: %s", key, strings.TrimPrefix(err.Error(), "toml: "))
+// overrideValue reads a TOML string or list, and takes anything else as it is.
+func overrideValue(text string) flattoml.Entry {
+	text = strings.TrimSpace(text)
+	if entries, err := flattoml.Parse([]byte("key = " + text)); err == nil && len(entries) == 1 && strings.ContainsAny(text[:1], `"'[`) {
+		return entries[0]
 	}
-	return fmt.Errorf("unknown key %q (valid keys: %s)", key, strings.Join(keys, ", "))
+	return flattoml.Entry{Values: []string{text}}
 }
 
 // TOML returns the workload as a file that Load accepts.

@@ -22,7 +22,7 @@ func TestErrorsNameTheLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"partitons = 3": "unknown key", "partitions = 0": "not between", `partitions = "x"`: "not an integer",
 		"duration = 30": "not a duration", "duration = 30s": "", "duration = {}": "table", "acks = 2": "not all",
-		"rate = nan": "must be", "rates = [1, -1]": "must be", "[producer]": "no tables", "a.b = 1": "no tables",
+		"rate = nan": "not a rate", "rates = [1, -1]": "must be", "[producer]": "no tables", "a.b = 1": "no tables",
 		"keys = 2": "already", `protocol = "raw"`: "does not support keys", "scanners = 1": "prefill_bytes",
 	} {
 		_, err := parse("w.toml", []byte("# comment\r\nkeys = 1\r\n"+line), nil)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/internal/base/units"
 	"ringlog/perf"
 	"ringlog/record"
 )
@@ -67,10 +68,8 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (d *Duration) UnmarshalText(text []byte) (err error) {
-	if d.Duration, err = time.ParseDuration(string(text)); err != nil {
-		return fmt.Errorf(`%q is not a duration such as "30s"`, text)
-	}
-	return nil
+	d.Duration, err = units.Duration(string(text))
+	return err
 }
 
 // Acks is the producer setting; Code is its value in the Kafka protocol.

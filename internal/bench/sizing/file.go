@@ -2,12 +2,10 @@ package sizing
 
 import (
 	"embed"
-	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2/unstable"
-
+	"ringlog/internal/base/flattoml"
 	"ringlog/internal/base/textfile"
 )
 
@@ -36,45 +34,29 @@ func ReadFile(path string) ([]Assignment, error) {
 }
 
 func parseTOML(source string, text []byte) (found []Assignment, err error) {
-	var parser unstable.Parser
-	at := func(r unstable.Range) string { return fmt.Sprintf("%s:%d", source, parser.Shape(r).Start.Line) }
+	entries, syntax := flattoml.Parse(text)
+	if syntax != nil {
+		return nil, fmt.Errorf("%s:%d: %w", source, syntax.Line, syntax)
+	}
 	seen := map[string]bool{}
-	for parser.Reset(text); parser.NextExpression(); {
-		node := parser.Expression()
-		if node.Kind != unstable.KeyValue {
+	for _, entry := range entries {
+		if entry.IsTable {
 			continue
 		}
-		a := Assignment{Text: valueText(node.Value())}
-		for key := node.Key(); key.Next(); {
-			a.Name, a.Source = strings.ReplaceAll(string(key.Node().Data), "-", "_"), at(key.Node().Raw)
+		name := strings.ReplaceAll(strings.ToLower(entry.Key[len(entry.Key)-1]), "-", "_")
+		a := Assignment{name, strings.Join(entry.Values, ", "), fmt.Sprintf("%s:%d", source, entry.Line)}
+		switch {
+		case entry.Err != nil:
+			return nil, fmt.Errorf("%s: %s: %w", a.Source, name, entry.Err)
+		case seen[name]:
+			return nil, fmt.Errorf("%s: %q is set twice", a.Source, name)
+		case entry.IsList && name != "nic":
+			return nil, fmt.Errorf("%s: %q takes one value", a.Source, name)
 		}
-		if seen[a.Name] {
-			return nil, fmt.Errorf("%s: %q is set twice", a.Source, a.Name)
-		}
-		if node.Value().Kind == unstable.Array && a.Name != "nic" {
-			return nil, fmt.Errorf("%s: %q takes one value", a.Source, a.Name)
-		}
-		seen[a.Name], found = true, append(found, a)
-	}
-	if syntax, ok := errors.AsType[*unstable.ParserError](parser.Error()); ok {
-		if len(syntax.Highlight) > 0 {
-			source = at(parser.Range(syntax.Highlight))
-		}
-		return nil, fmt.Errorf(`%s: %w (values with units need quotes, as in "7d")`, source, syntax)
+		seen[name], found = true, append(found, a)
 	}
 	if len(found) == 0 {
 		return nil, fmt.Errorf("%s sets no input", source)
 	}
-	return found, parser.Error()
-}
-
-func valueText(node *unstable.Node) string {
-	if node.Kind != unstable.Array {
-		return string(node.Data)
-	}
-	var elements []string
-	for child := node.Children(); child.Next(); {
-		elements = append(elements, string(child.Node().Data))
-	}
-	return strings.Join(elements, ",")
+	return found, nil
 }

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
+	"ringlog/internal/base/units"
 	"ringlog/meta"
 )
 
@@ -20,6 +22,18 @@ type Field struct {
 
 // Flag returns the field's name on the command line.
 func (f Field) Flag() string { return strings.ReplaceAll(f.Name, "_", "-") }
+
+// parse also accepts the units that only one field has: "10ms" per record, and "500m" cores as in Kubernetes.
+func (f Field) parse(text string) (float64, error) {
+	if seconds, err := units.Seconds(text); err == nil && f.Name == "ms_per_record" {
+		return seconds * 1000, nil
+	}
+	if thousandths, ok := strings.CutSuffix(text, "m"); ok && f.Name == "cores" {
+		value, err := Count.Parse(thousandths)
+		return value / 1000, err
+	}
+	return f.Unit.Parse(text)
+}
 
 // Bounds that keep every figure finite.
 const (
@@ -130,7 +144,7 @@ func (in Inputs) set(name, text, source string) error {
 	if err != nil {
 		return err
 	}
-	value, err := field.Unit.Parse(text)
+	value, err := field.parse(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -153,7 +167,7 @@ func Assign(source string, values map[string]float64) (assignments []Assignment)
 	suffixes := map[Unit]string{ByteRate: "B/s", BitRate: "bps", Seconds: "s"}
 	for _, field := range Fields {
 		if value, ok := values[field.Name]; ok {
-			assignments = append(assignments, Assignment{field.Name, fmt.Sprint(value, suffixes[field.Unit]), source})
+			assignments = append(assignments, Assignment{field.Name, strconv.FormatFloat(value, 'e', -1, 64) + suffixes[field.Unit], source})
 		}
 	}
 	return assignments

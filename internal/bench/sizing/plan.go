@@ -5,8 +5,9 @@ package sizing
 import (
 	"fmt"
 	"math"
-	"strings"
 	"sync"
+
+	"ringlog/internal/base/units"
 )
 
 // Plan is the model's result for one set of inputs.
@@ -69,7 +70,10 @@ func Evaluate(assignments ...Assignment) (plans Plans, err error) {
 	for _, a := range assignments {
 		texts := []string{a.Text}
 		if a.Name == "nic" {
-			texts, nics = strings.Split(a.Text, ","), nil
+			if texts, err = units.List(a.Text); err != nil {
+				return nil, fmt.Errorf("nic: %w (%s)", err, a.Source)
+			}
+			nics = nil
 		}
 		for _, text := range texts {
 			if err := in.set(a.Name, text, a.Source); err != nil {
@@ -152,6 +156,8 @@ func warnings(v map[string]float64) []string {
 		applies bool
 		text    string
 	}{
+		{v["compression"] < 1, fmt.Sprintf("A compression of %g makes records larger. If it is Kafka's compression-rate, which is compressed size divided by uncompressed size, give --compression %.3g.",
+			v["compression"], 1/v["compression"])},
 		{v["brokers"] < v["minimum"], "--broker-count is below the minimum for this workload."},
 		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
 		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},

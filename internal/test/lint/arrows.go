@@ -168,7 +168,7 @@ var homes = []struct {
 	{"github.com/spf13/cobra", []string{"cmd/..."}, false, "flags belong to the command line"},
 	{"github.com/vbauerster/mpb/", []string{"cmd/..."}, false, "progress bars belong to the command line"},
 	{"github.com/prometheus/", []string{"server/...", "frontend/admin/...", "cmd/..."}, true, "export figures as plain structs; frontend/admin and server turn them into metrics"},
-	{"github.com/pelletier/go-toml/", []string{"internal/bench/sizing", "internal/bench/lab", "server/...", "cmd/..."}, true, "configuration is read at the edge and handed in as a struct"},
+	{"github.com/pelletier/go-toml/", []string{"internal/base/flattoml", "internal/bench/lab", "server/...", "cmd/..."}, true, "configuration is read at the edge and handed in as a struct"},
 }
 
 // checkLibraries keeps the libraries with a strong shape in their rooms.
