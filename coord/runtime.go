@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ringlog/internal/base/logqueue"
 )
 
 const (
@@ -128,6 +130,7 @@ func (r *Runtime) Close() {
 // loop is the runtime's goroutine: a turn takes all that came since the last one, so that under load
 // many requests share an append.
 func (r *Runtime) loop() {
+	defer logqueue.FlushOnPanic()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"runtime"
 	"time"
+
+	"ringlog/internal/base/logqueue"
 )
 
 // yieldInterval is how often a busy shard passes through the Go scheduler. After 10 ms without that, the runtime's
@@ -67,6 +69,7 @@ func New(options Options) (*Engine, error) {
 
 // loop does turns until the shard is over.
 func (e *Engine) loop(s *shard) {
+	defer logqueue.FlushOnPanic()
 	// A ring locks its thread once more at its first Wait, and a coroutine cannot be
 	// resumed under another count of locks than it was made under: that Wait
 	// comes before the first job.

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
@@ -34,6 +35,7 @@ type proposal struct {
 // run is the loop: it takes what came, lets raft think, and carries out what
 // raft says, until Close or the first failure.
 func (c *Controller) run() {
+	defer logqueue.FlushOnPanic()
 	err := c.runUntilStopped()
 	if err != nil {
 		c.err = fmt.Errorf("%w: %w", ErrFailed, err)

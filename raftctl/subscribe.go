@@ -3,6 +3,7 @@ package raftctl
 import (
 	"sync"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/meta"
 )
 
@@ -44,6 +45,7 @@ func (c *Controller) Subscribe(since *meta.Image, changed func(meta.Delta, *meta
 func (s *subscriber) cancel() { s.once.Do(func() { close(s.stop) }) }
 
 func (s *subscriber) run(c *Controller, last *meta.Image, changed func(meta.Delta, *meta.Image)) {
+	defer logqueue.FlushOnPanic()
 	defer close(s.done)
 	for {
 		select {

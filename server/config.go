@@ -103,7 +103,8 @@ type Config struct {
 	// Broker holds Kafka's broker configurations by their names, for example
 	// "num.partitions"; meta.BrokerConfigKeys lists them with their defaults.
 	Broker map[string]string
-	// Logger gets what operators should know; the default is slog.Default().
+	// Logger gets what operators should know; the default is slog.Default(). Shards and event loops
+	// call it, so its handler should not block.
 	Logger *slog.Logger
 	// LogLevel is the setting log-level, for the caller that creates Logger.
 	LogLevel slog.Level

@@ -15,6 +15,7 @@ import (
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -41,6 +42,8 @@ type sample struct {
 	security *security.Metrics
 	// rejectedTLS counts the ports whose TLS files on disk are invalid.
 	rejectedTLS int
+	// logDropped and auditDropped count lines that their output did not take.
+	logDropped, auditDropped int64
 	// fetching describes the fetch sessions of consumers.
 	fetching fetchsession.Status
 	// requests is what large requests hold.
@@ -142,7 +145,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics, securityMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics, securityMetrics, logMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -204,6 +207,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
 	look.transactions = sampleTransactions(ctx, s.broker)
+	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -13,6 +14,8 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/ratelog"
 	"ringlog/internal/security"
 	"ringlog/meta"
 )
@@ -31,6 +34,7 @@ type secured struct {
 	peerFiles     *security.TLSFiles // of peerTLS
 	protocols     map[string]string  // by listener name
 	auditFile     *os.File
+	auditQueue    *logqueue.Queue // in front of auditFile
 }
 
 func securitySettings() (settings []Setting) {
@@ -131,13 +135,15 @@ func (r *resolved) resolvePeerSecurity() (err error) {
 func (s *Server) openSecurity(ctx context.Context) (err error) {
 	c := s.config
 	c.authority.Image = func() *meta.Image { return s.broker.Image() }
+	brokerLogger := ratelog.New(c.Logger, ratelog.Interval)
 	if path := c.security[security.AuditFile]; path != "" {
 		if c.auditFile, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
 			return inSetting(security.AuditFile, err)
 		}
-		c.authority.Audit = &security.Audit{Logger: slog.New(slog.NewJSONHandler(c.auditFile, nil))}
+		c.auditQueue = logqueue.New(c.auditFile, func(output io.Writer) slog.Handler { return slog.NewJSONHandler(output, nil) })
+		c.authority.Audit = &security.Audit{Logger: c.auditQueue.Logger(), BrokerLogger: brokerLogger}
 	} else if c.isSecure() {
-		c.authority.Audit = &security.Audit{Logger: c.Logger}
+		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
 	}
 	for _, e := range append(slices.Clone(c.listeners), c.native, &endpoint{guard: c.adminSecurity}) {
 		if e != nil && e.guard != nil && err == nil {

@@ -147,7 +147,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.state.Store(int32(stateStopping))
 		close(s.stopping)
 		s.result = s.stopInTime(ctx)
-		_ = s.config.auditFile.Close() // unbuffered, and may be nil
+		s.config.auditQueue.Close()
+		_ = s.config.auditFile.Close() // may be nil
 		s.state.Store(int32(stateStopped))
 	})
 	return s.result

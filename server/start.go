@@ -23,6 +23,7 @@ import (
 	"ringlog/engine/disk/backend"
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
+	"ringlog/internal/base/logqueue"
 	"ringlog/meta"
 	"ringlog/net/stream"
 	"ringlog/raftctl"
@@ -85,6 +86,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		s.background.Go(func() { s.broker.AlignInternalTopics(s.stopping) })
 	}
 	s.config.Logger.Info("startup phase timings", "took", time.Since(began), "phases", describePhases(s.phases))
+	logqueue.Of(s.config.Logger).Flush(time.Second) // whoever finds the broker ready can read what recovery did
 	s.started.Store(true)
 	s.state.Store(int32(stateReady))
 	adminAddr := "off"

@@ -1,68 +1,136 @@
+//go:build unix
+
 package main
 
 import (
+	"bufio"
+	"bytes"
+	"context"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
-// heldTerminal takes a line when somebody looks, as one that was paused with Ctrl-S.
-type heldTerminal struct {
-	offered chan struct{}
-	lines   chan string
+// namedPipe is an output that nobody reads until the test does.
+type namedPipe struct {
+	path   string
+	reader *os.File
 }
 
-func (h heldTerminal) Write(line []byte) (int, error) {
-	h.offered <- struct{}{}
-	h.lines <- string(line)
-	return len(line), nil
+func newNamedPipe(t *testing.T) namedPipe {
+	p := namedPipe{path: filepath.Join(t.TempDir(), "pipe")}
+	err := syscall.Mkfifo(p.path, 0o600)
+	if err == nil {
+		p.reader, err = os.OpenFile(p.path, os.O_RDWR, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { p.reader.Close() })
+	return p
 }
 
-// Somebody pauses the terminal in which a broker runs and goes to lunch. The broker goes on; afterwards the log is there, as far as lines were
-// kept, with how many were not.
-func TestNobodyWaitsForThePersonWhoReadsTheLog(t *testing.T) {
-	terminal := heldTerminal{offered: make(chan struct{}, 2*logLinesMax), lines: make(chan string)}
-	log := newLogWriter(terminal, time.Millisecond, func(count int) []byte { return fmt.Appendf(nil, "%d left out", count) })
-	const lost = 7
-	fmt.Fprint(log, "line 0")
-	<-terminal.offered // this one no longer waits for its turn
-	for i := range logLinesMax + lost {
-		fmt.Fprintf(log, "line %d", 1+i)
+// fill writes empty lines until not one more byte fits.
+func (p namedPipe) fill(t *testing.T) {
+	descriptor, err := syscall.Open(p.path, syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for i := range 1 + logLinesMax {
-		if line := <-terminal.lines; line != fmt.Sprint("line ", i) {
-			t.Fatalf("%q instead of line %d", line, i)
+	defer syscall.Close(descriptor)
+	for size := 4096; size > 0; {
+		if _, err := syscall.Write(descriptor, bytes.Repeat([]byte("\n"), size)); err != nil {
+			size /= 2
 		}
-	}
-	read := make(chan string)
-	go func() {
-		var lines []string
-		for len(lines) < 2 {
-			lines = append(lines, <-terminal.lines)
-		}
-		read <- strings.Join(lines, ", ")
-	}()
-	fmt.Fprint(log, "after lunch")
-	if lines := <-read; lines != fmt.Sprint(lost, " left out, after lunch") {
-		t.Errorf("it goes on with %q", lines)
 	}
 }
 
-// A terminal was paused, and goes on when the broker has ended: the last lines say why it has.
-func TestTheLastLinesOfTheLogAreNotLost(t *testing.T) {
-	terminal := heldTerminal{offered: make(chan struct{}), lines: make(chan string, 2)}
-	log := newLogWriter(terminal, time.Millisecond, nil)
-	fmt.Fprint(log, "the disk is gone")
-	fmt.Fprint(log, "stopped")
-	log.patience = time.Hour
-	go func() {
-		for range cap(terminal.lines) {
-			<-terminal.offered
+// readUntil returns the lines up to the first that contains text.
+func (p namedPipe) readUntil(t *testing.T, text string) string {
+	t.Helper()
+	_ = p.reader.SetReadDeadline(time.Now().Add(time.Minute))
+	var read strings.Builder
+	for lines := bufio.NewScanner(p.reader); lines.Scan(); {
+		if fmt.Fprintln(&read, lines.Text()); strings.Contains(lines.Text(), text) {
+			return read.String()
 		}
-	}()
-	log.finish()
-	if n := len(terminal.lines); n != cap(terminal.lines) {
-		t.Errorf("%d lines are written when the process ends, want %d", n, cap(terminal.lines))
+	}
+	t.Fatalf("no %q in:\n%s", text, strings.TrimSpace(read.String()))
+	return ""
+}
+
+// serveInto starts a broker whose standard error is the pipe. It is killed if it hangs.
+func serveInto(t *testing.T, stderr namedPipe, flags ...string) *exec.Cmd {
+	binary := ringlogtest.Binary(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Cleanup(cancel)
+	output, err := os.OpenFile(stderr.path, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer output.Close()
+	command := exec.CommandContext(ctx, binary, append([]string{"serve", "--data-dir", t.TempDir(), "--admin-addr", "off", "--journal-bytes", "1MiB"}, flags...)...)
+	command.Stderr = output
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = command.Process.Kill(), command.Wait() })
+	return command
+}
+
+func TestBlockedOutputsDelayOnlyAdministration(t *testing.T) {
+	t.Parallel()
+	stderr, audit := newNamedPipe(t), newNamedPipe(t)
+	address := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0])
+	broker := serveInto(t, stderr, "--kafka-addr", address, "--audit-log-file", audit.path,
+		"--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true")
+	stderr.readUntil(t, "msg=ready")
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": address}}
+	fail := func(want, input string, arguments ...string) {
+		t.Helper()
+		if _, complaint, code := s.execute(t, strings.NewReader(input), arguments...); code == exitOK || !strings.Contains(complaint, want) {
+			t.Fatalf("%s: exit code %d, want %q in:\n%s", arguments, code, want, complaint)
+		}
+	}
+	stderr.fill(t)
+	succeed(t, s, "", "topic", "create", "orders")
+	succeed(t, s, "", "topic", "create", "private")
+	succeed(t, s, "", "acl", "create", "--allow-principal", "User:ANONYMOUS", "--topic", "private", "--operation", "describe")
+	audit.fill(t)
+
+	fail("AUTHORIZATION", "x\n", "produce", "private") // audited by the event loop
+	fail("REQUEST_TIMED_OUT", "", "topic", "create", "unrecorded")
+	succeed(t, s, "first\n", "produce", "orders")
+	if records := succeed(t, s, "", "consume", "orders", "--until", "end"); records != "first\n" {
+		t.Errorf("consumed %q", records)
+	}
+
+	if entries := audit.readUntil(t, "unrecorded"); !strings.Contains(entries, `"denied"`) {
+		t.Errorf("the denial is missing:\n%s", strings.TrimSpace(entries))
+	}
+	if topics := succeed(t, s, "", "topic", "list"); strings.Contains(topics, "unrecorded") {
+		t.Errorf("the rejected request created its topic:\n%s", topics)
+	}
+	stderr.readUntil(t, "rejected because the audit log is blocked")
+	stderr.fill(t)
+	audit.fill(t)
+	fail("AUTHORIZATION", "x\n", "produce", "private")
+	stopWith(t, broker, syscall.SIGTERM)
+}
+
+func TestAFailedBrokerExitsAlthoughStandardErrorIsBlocked(t *testing.T) {
+	t.Parallel()
+	stderr := newNamedPipe(t)
+	stderr.fill(t)
+	broker := serveInto(t, stderr, "--kafka-addr", "127.0.0.1:0", "--memory", "1000000GiB")
+	if err := broker.Wait(); broker.ProcessState.ExitCode() != int(exitFailed) {
+		t.Errorf("it ended with %v", err)
 	}
 }

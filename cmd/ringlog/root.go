@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security/clientauth"
 )
 
@@ -18,7 +19,8 @@ const defaultBrokers = "127.0.0.1:9092"
 // commands share.
 type application struct {
 	environment
-	written   *watchedOutput // output, seen by who has to know whether it took everything
+	written   *watchedOutput  // output, seen by who has to know whether it took everything
+	logQueue  *logqueue.Queue // nil unless a broker runs
 	json      bool
 	jsonLines bool // a command prints several JSON values, each on a line
 	brokers   string
@@ -33,6 +35,7 @@ func run(ctx context.Context, env environment, arguments []string) exitCode {
 	written := &watchedOutput{Writer: env.output, columns: env.columns}
 	env.output = written
 	app := &application{environment: env, written: written}
+	defer func() { app.logQueue.Close() }()
 	root := newRoot(app)
 	root.SetArgs(arguments)
 	command, err := root.ExecuteContextC(ctx)

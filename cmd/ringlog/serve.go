@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"maps"
 	"os/signal"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"ringlog/doctor/gather"
 	"ringlog/frontend/admin"
 	"ringlog/internal/base/crashexit"
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security"
 	"ringlog/server"
 )
@@ -47,9 +47,8 @@ Settings come from these sources; later ones win: defaults, the --config file
 		if err != nil {
 			return &failure{exitUsage, err, cmp.Or(deniedHint(err), "see: ringlog serve --help, and all settings: ringlog settings")}
 		}
-		log, finish := app.logHandler(config.LogLevel)
-		defer finish()
-		config.Logger = slog.New(log)
+		config.Logger = app.brokerLog(config.LogLevel)
+		defer logqueue.FlushOnPanic()
 		signal.Ignore(syscall.SIGPIPE) // who reads the log may end before the broker, which its next line would end else
 		config.Version = buildVersion().Version
 		if err := server.Run(command.Context(), config); err != nil {

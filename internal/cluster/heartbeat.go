@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/cluster/controller"
 	"ringlog/meta"
 )
@@ -88,6 +89,7 @@ func (n *Node) receiveHeartbeat(beat controller.Heartbeat) (lease time.Duration,
 
 // control proposes the controller's decisions, one at a time.
 func (n *Node) control() {
+	defer logqueue.FlushOnPanic()
 	for n.leading.wake.wait(n.ctx, stepInterval) {
 		var decision controller.Decision
 		var decided bool

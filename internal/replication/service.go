@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
 	"ringlog/replica"
 )
@@ -101,6 +102,7 @@ func (s *Service) signal() {
 }
 
 func (s *Service) run() {
+	defer logqueue.FlushOnPanic()
 	ticker := time.NewTicker(TickInterval)
 	defer ticker.Stop()
 	for s.ctx.Err() == nil {

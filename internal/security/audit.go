@@ -1,11 +1,14 @@
 package security
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
+	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/ratelog"
 	"ringlog/meta"
 )
 
@@ -19,9 +22,20 @@ const (
 	detailBytesMax      = 1024
 )
 
+// auditWait is how long an administrative request waits for its audit entry to be written.
+const auditWait = 5 * time.Second
+
+// errAuditStalled rejects an administrative operation that would go unrecorded.
+var errAuditStalled = fmt.Errorf("security: the audit log is blocked, so administrative operations are rejected: %w", context.DeadlineExceeded)
+
 // Audit writes the audit log. Failures and denials are rate-limited; the next entry counts those dropped.
+//
+// If Logger is that of a logqueue.Queue, failures and denials never wait, because shards and event loops record them.
+// The other events are never displaced, and their request waits for the write on its own goroutine.
 type Audit struct {
 	Logger *slog.Logger
+	// BrokerLogger, if set, is told when the audit log is blocked.
+	BrokerLogger *ratelog.Logger
 
 	mu              sync.Mutex
 	second          int64
@@ -58,10 +72,40 @@ func (s *Session) audit(event, detail string) {
 	if a == nil {
 		return
 	}
+	log := a.Logger
+	if queue := s.auditQueue(); queue != nil && (event == eventAuthorized || event == eventChanged) {
+		log = queue.KeptLogger()
+	}
 	if dropped, ok := a.admit(event); ok {
-		a.Logger.Info("audit", "event", event, "principal", s.principal(), "address", s.address.String(), "listener", s.listener.name,
+		log.Info("audit", "event", event, "principal", s.principal(), "address", s.address.String(), "listener", s.listener.name,
 			"detail", detail[:min(len(detail), detailBytesMax)], "dropped", dropped)
 	}
+}
+
+// auditQueue returns nil if entries are written synchronously or not at all.
+func (s *Session) auditQueue() *logqueue.Queue {
+	if s == nil {
+		return nil
+	}
+	a := s.listener.authority.Audit
+	if a == nil || !a.Logger.Enabled(context.Background(), slog.LevelInfo) {
+		return nil
+	}
+	return logqueue.Of(a.Logger)
+}
+
+// auditAuthorized returns nil once the entry of a permitted administrative operation is written.
+func (s *Session) auditAuthorized(op meta.Operation, resource meta.ACLResource, name string) error {
+	queue := s.auditQueue()
+	if !queue.Stalled() {
+		if s.auditDecision(eventAuthorized, op, resource, name); queue.Flush(auditWait) {
+			return nil
+		}
+	}
+	if log := s.listener.authority.Audit.BrokerLogger; log != nil {
+		log.Error("administrative operation rejected because the audit log is blocked", "principal", s.principal())
+	}
+	return errAuditStalled
 }
 
 func (s *Session) auditFailure(user string, reason error) {
@@ -72,7 +116,7 @@ func (s *Session) auditDecision(event string, op meta.Operation, resource meta.A
 	s.audit(event, op.String()+" "+resource.String()+":"+name)
 }
 
-// AuditChange records a committed change of ACLs, users or quotas.
+// AuditChange records a committed change of ACLs, users or quotas. It may block.
 func (s *Session) AuditChange(command meta.AlterAccess) {
 	for _, acl := range command.AddACLs {
 		s.audit(eventChanged, fmt.Sprintf("create ACL %+v", acl))
@@ -90,4 +134,5 @@ func (s *Session) AuditChange(command meta.AlterAccess) {
 	for _, quota := range command.Quotas {
 		s.audit(eventChanged, fmt.Sprintf("set quota %+v", quota))
 	}
+	s.auditQueue().Flush(auditWait) // the change is stored either way, and its entries stay queued
 }

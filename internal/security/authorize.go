@@ -75,14 +75,15 @@ func (s *Session) decidesAny(want bool, op meta.Operation, resource meta.ACLReso
 	})
 }
 
-// Check is Allows with an error. It audits denials and administrative operations.
+// Check is Allows with an error. It audits denials and administrative operations. For the latter it waits
+// for the audit log, so a shard or an event loop must not check them.
 func (s *Session) Check(op meta.Operation, resource meta.ACLResource, name string) error {
 	if !s.Allows(op, resource, name) {
 		s.auditDecision(eventDenied, op, resource, name)
 		return denials[resource]
 	}
 	if op == meta.OpCreate || op == meta.OpDelete || op == meta.OpAlter || op == meta.OpAlterConfigs {
-		s.auditDecision(eventAuthorized, op, resource, name)
+		return s.auditAuthorized(op, resource, name)
 	}
 	return nil
 }
@@ -95,8 +96,7 @@ func (s *Session) CheckCluster(op meta.Operation) error {
 // CheckCreate requires Create on the cluster or on the topic.
 func (s *Session) CheckCreate(topic string) error {
 	if s.Allows(meta.OpCreate, meta.ACLCluster, meta.ClusterResourceName) {
-		s.auditDecision(eventAuthorized, meta.OpCreate, meta.ACLTopic, topic)
-		return nil
+		return s.auditAuthorized(meta.OpCreate, meta.ACLTopic, topic)
 	}
 	return s.Check(meta.OpCreate, meta.ACLTopic, topic)
 }

@@ -12,8 +12,6 @@ import (
 
 func TestConformance(t *testing.T) { onEachEngine(t, testConformance) }
 
-func TestConformanceWithSocketBell(t *testing.T) { testConformance(t, loop.ListenWithSocketBell) }
-
 func testConformance(t *testing.T, e engine) {
 	frontendtest.Run(t, func(t testing.TB, config frontendtest.Config) frontendtest.Server {
 		l, err := e(context.Background(), "127.0.0.1:0", loop.Options{

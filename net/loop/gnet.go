@@ -18,6 +18,7 @@ import (
 	"github.com/panjf2000/gnet/v2/pkg/pool/goroutine"
 	"golang.org/x/sys/unix"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/net/stream"
 )
 
@@ -144,6 +145,7 @@ func (l *gnetLoop) OnOpen(conn gnet.Conn) ([]byte, gnet.Action) {
 
 // OnTraffic implements gnet.EventHandler.
 func (l *gnetLoop) OnTraffic(conn gnet.Conn) gnet.Action {
+	defer logqueue.FlushOnPanic()
 	if c, ok := conn.Context().(*gnetConnection); ok {
 		return c.received()
 	}
@@ -154,6 +156,7 @@ func (l *gnetLoop) OnTraffic(conn gnet.Conn) gnet.Action {
 
 // OnClose implements gnet.EventHandler.
 func (l *gnetLoop) OnClose(conn gnet.Conn, err error) gnet.Action {
+	defer logqueue.FlushOnPanic()
 	if c, ok := conn.Context().(*gnetConnection); ok {
 		c.closed(err)
 	} else if !l.stopping.Load() {

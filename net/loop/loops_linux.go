@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ringlog/internal/base/logqueue"
 	"ringlog/net/stream"
 )
 
@@ -30,7 +31,10 @@ func startLoops(count int, host Host) (*loops, error) {
 			return nil, err
 		}
 		l.all = append(l.all, one)
-		l.running.Go(func() { (&runner{loop: one, host: host}).run(ctx.Done()) })
+		l.running.Go(func() {
+			defer logqueue.FlushOnPanic()
+			(&runner{loop: one, host: host}).run(ctx.Done())
+		})
 	}
 	return l, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/frontend/frontendtest"
+	"ringlog/net/loop"
 	"ringlog/net/stream"
 )
 
@@ -17,6 +18,8 @@ import (
 // and each reply the number, its connection and a checksum: nothing is lost,
 // doubled, reordered, or delivered to somebody else.
 func TestMovingStorm(t *testing.T) { onEachEngine(t, testMovingStorm) }
+
+func TestMovingStormWithSocketBell(t *testing.T) { testMovingStorm(t, loop.ListenWithSocketBell) }
 
 func testMovingStorm(t *testing.T, e engine) {
 	t.Run("wide budgets", func(t *testing.T) {

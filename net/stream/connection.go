@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/internal/base/logqueue"
 )
 
 // Reasons for which this package ends a connection. They are what
@@ -155,6 +156,7 @@ func (c *connection) start(socket *net.TCPConn) {
 // serve is the reader goroutine: it receives frames until the connection ends
 // and then takes it down.
 func (c *connection) serve() {
+	defer logqueue.FlushOnPanic()
 	reason, polite := c.reader.run()
 	c.reader.releaseBlock()
 	if polite {

@@ -65,6 +65,7 @@ func TestMechanisms(t *testing.T) {
 	if failures := f.metric("authentication_failures"); failures != 10 {
 		t.Errorf("%v failures were counted, want 10", failures)
 	}
+	f.grant(nil) // an administrative request waits for earlier audit entries
 	audit := string(must(os.ReadFile(f.path("audit"))))
 	if strings.Count(audit, "authentication_failed") < 10 || !strings.Contains(audit, "credential of alice") || strings.Contains(audit, password) {
 		t.Errorf("audit log:\n%s", audit)
