@@ -7,6 +7,9 @@ import (
 	"syscall"
 )
 
+// arenaDiscards says whether discard works.
+const arenaDiscards = false
+
 // arena is the memory behind a pool: bytes that start on a huge page. This
 // one is a piece of the Go heap, because the race detector does not look at
 // memory mapped by hand.

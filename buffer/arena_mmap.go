@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// arenaDiscards says whether discard works.
+const arenaDiscards = true
+
 // arena is the memory behind a pool: bytes that start on a huge page.
 type arena struct {
 	bytes  []byte

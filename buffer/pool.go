@@ -38,6 +38,9 @@ type Pool struct {
 	inUseBytes atomic.Int64
 	oversized  oversized
 
+	hugePages     []hugePage
+	cannotReplace atomic.Bool // replacing an exposed page has failed
+
 	// trimming is held while Trim works on blocks that InUseBytes does not
 	// count, so that Close cannot unmap them. Taken before mu.
 	trimming sync.Mutex
@@ -84,6 +87,7 @@ func newPool(name string, limitBytes int64, checked bool) *Pool {
 		limitBytes: limit,
 		orderLimit: min(orderMax, bits.Len(uint(pages))-1),
 		arena:      newArena(limit),
+		hugePages:  make([]hugePage, limit/hugePageBytes),
 	}
 	if checked {
 		p.poison = &poison{pages: make([]bool, pages)}
@@ -239,6 +243,9 @@ func (p *Pool) takeLocked(order int) *Buffer {
 	size := pageBytes << order
 	b.page, b.order = page, order
 	b.memory = p.arena.bytes[page<<pageShift:][:size:size]
+	for i, pages := 0, p.hugePagesOf(b); i < len(pages); i++ {
+		pages[i].whole = true
+	}
 	b.begin()
 	p.inUseBytes.Add(int64(size))
 	return b
@@ -263,6 +270,9 @@ func (p *Pool) handOut(b *Buffer) *Buffer {
 func (p *Pool) giveBack(b *Buffer) {
 	if b.order == orderOversized {
 		p.giveBackOversized(b)
+		return
+	}
+	if !p.replaceExposed(b) {
 		return
 	}
 	if p.poison != nil {

@@ -91,7 +91,11 @@ func (t *logTail) room(l *Log, size int64) bool {
 	s := l.shard
 	start := plan.RoundDown(position)
 	need := position - start + size
-	b := s.tail.get(plan.ChunkBytes(t.size, s.since(t.madeAt), need), plan.PowerOfTwo(max(need, plan.ChunkBytesMin)))
+	want := plan.ChunkBytes(t.size, s.since(t.madeAt), need)
+	if plan.WantsHugeChunk(t.size, s.since(t.madeAt), s.tail.pool.LimitBytes()) {
+		want = max(want, plan.HugeChunkBytes)
+	}
+	b := s.tail.get(want, plan.PowerOfTwo(max(need, plan.ChunkBytesMin)))
 	if b == nil {
 		return false
 	}

@@ -64,6 +64,8 @@ type Config struct {
 	NetworkEngine string
 	// NetworkLoops is the number of event loops. Default one for every two cores, 8 at most.
 	NetworkLoops int
+	// DisableZeroCopy copies cached records into sockets instead of splicing them.
+	DisableZeroCopy bool
 	// MemoryBytes is the budget for data in memory; see Budget for its parts. The Go heap
 	// comes on top. The default is a quarter of what the machine, or
 	// the container, has, between 256 MiB and 4 GiB.

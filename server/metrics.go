@@ -38,6 +38,8 @@ type sample struct {
 	stream *stream.Metrics
 	quorum raftctl.Status
 	image  *meta.Image
+	// zeroCopy counts what was sent without a copy.
+	zeroCopy *zeroCopy
 	// security counts rejections and throttling.
 	security *security.Metrics
 	// rejectedTLS counts the ports whose TLS files on disk are invalid.
@@ -99,6 +101,12 @@ var metrics = append([]metric{
 	{"network_accept_errors_total", "Failures to accept a connection, such as a lack of file descriptors.", counter, func(s *sample) float64 { return float64(s.stream.AcceptErrors.Load()) }},
 	{"network_received_bytes_total", "Bytes read from clients (Kafka: incoming-byte-total).", counter, func(s *sample) float64 { return float64(s.stream.BytesIn.Load()) }},
 	{"network_sent_bytes_total", "Bytes written to clients (Kafka: outgoing-byte-total).", counter, func(s *sample) float64 { return float64(s.stream.BytesOut.Load()) }},
+	{"network_spliced_bytes_total", "Bytes sent to clients without a copy.", counter, func(s *sample) float64 { return float64(s.stream.BytesSpliced.Load()) }},
+	{"network_copied_bytes_total", "Bytes copied into client sockets.", counter, func(s *sample) float64 { return float64(s.stream.BytesCopied.Load()) }},
+	{"network_follower_spliced_bytes_total", "Bytes sent to followers without a copy.", counter, func(s *sample) float64 { return float64(s.zeroCopy.followerSpliced.Load()) }},
+	{"network_follower_copied_bytes_total", "Bytes copied into follower sockets.", counter, func(s *sample) float64 { return float64(s.zeroCopy.followerCopied.Load()) }},
+	{"network_pinned_bytes", "Size of the cache pages that sockets may still refer to after zero-copy sends.", gauge, func(s *sample) float64 { return float64(s.zeroCopy.pinnedBytes()) }},
+	{"network_splice_limited_bytes_total", "Bytes copied because sockets pinned the maximum of memory or no pipe was free.", counter, func(s *sample) float64 { return float64(s.zeroCopy.limitedBytes()) }},
 	{"network_requests_total", "Complete requests received.", counter, func(s *sample) float64 { return float64(s.stream.Requests.Load()) }},
 	{"network_replies_total", "Replies written.", counter, func(s *sample) float64 { return float64(s.stream.Replies.Load()) }},
 	{"network_writes_total", "Socket writes; each carries all responses that are ready.", counter, func(s *sample) float64 { return float64(s.stream.Writes.Load()) }},
@@ -209,6 +217,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
+	look.zeroCopy = &s.zeroCopy
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {
 		look.tier = remote.Metrics()

@@ -47,6 +47,7 @@ type Server struct {
 	// The parts, in the order in which they were started.
 	lock       *directoryLock
 	pools      pools
+	zeroCopy   zeroCopy
 	cluster    *cluster.Node     // nil on a standalone broker
 	empty      bool              // the data directory had no metadata at startup
 	joined     *raftctl.Snapshot // what an empty directory received from the cluster
@@ -257,6 +258,7 @@ func (s *Server) stop(ctx context.Context) error {
 		step("the admin server", func() error { return s.stopAdmin(ctx) })
 	}
 	step("the tasks in the background", func() error { s.background.Wait(); return nil })
+	s.zeroCopy.close()
 	if engineRuns && s.follow != nil && len(errs) == 0 { // else the mark is still that of the run before
 		_ = s.lock.mark(markStopped) // without it, the next startup assumes a crash
 	}

@@ -113,6 +113,14 @@ var ownSettings = append([]Setting{
 			}
 			return nil
 		}},
+	{Name: zeroCopySetting, Default: "true",
+		Documentation: "Send cached records of busy partitions to plaintext consumers and followers without copying them. Needs Linux and transparent huge pages.",
+		set: func(c *Config, value string) error {
+			var enabled bool
+			err := setBoolean(&enabled, value)
+			c.DisableZeroCopy = !enabled
+			return err
+		}},
 	{Name: "memory", Default: "a quarter of RAM, 256MiB to 4GiB",
 		Documentation: "Memory budget for requests and cached records, such as 512MiB.",
 		set: func(c *Config, value string) (err error) {

@@ -172,6 +172,7 @@ func (s *Server) openEngine(context.Context) error {
 	limit, _ := machine.LimitBytes()
 	s.noteMemory(limit)
 	s.noteJournal()
+	s.openZeroCopy()
 	root := filepath.Join(s.config.DataDir, logsName)
 	opened, err := engine.New(engine.Options{
 		OpenDisk:          func() (disk.Disk, error) { return backend.Open(root, s.config.IO, backend.Options{}) },
@@ -371,6 +372,7 @@ func (s *Server) openListener(ctx context.Context) error {
 	stall := s.config.millis("ringlog.connections.stall.timeout.ms")
 	s.listener, err = s.listenKafka(ctx, stream.Options{
 		Pool:                     s.pools.frames,
+		NewSender:                s.zeroCopy.senders(),
 		FrameBytesMax:            s.config.frameBytes + s.kafka.PrefixBytes(),
 		OversizedFrames:          true,
 		FirstFrameTimeout:        stall,

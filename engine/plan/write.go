@@ -90,6 +90,21 @@ func ChunkBytes(last int64, lasted time.Duration, need int64) int64 {
 	return max(min(max(last, ChunkBytesMin), ChunkBytesMax), PowerOfTwo(need))
 }
 
+// A busy log gets chunks of a whole huge page, which can be sent to sockets without a copy. The unused ends of
+// such chunks amount to at most hugeChunkFill of the shard's traffic.
+const (
+	HugeChunkBytes = 2 << 20
+	hugeChunkFill  = 500 * time.Millisecond
+	// hugeChunkSample is the smallest chunk whose lifetime says enough about the log's rate.
+	hugeChunkSample = 256 << 10
+	hugeChunkPool   = 32 * HugeChunkBytes
+)
+
+// WantsHugeChunk says whether a log fills a huge chunk soon enough, given its last chunk and the size of the pool.
+func WantsHugeChunk(last int64, lasted time.Duration, poolBytes int64) bool {
+	return poolBytes >= hugeChunkPool && last >= hugeChunkSample && lasted <= hugeChunkFill*time.Duration(last)/HugeChunkBytes
+}
+
 // PowerOfTwo returns the smallest power of two that is at least n.
 func PowerOfTwo(n int64) int64 {
 	if n <= 1 {

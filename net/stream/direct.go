@@ -79,5 +79,5 @@ func (w *writer) sendFirst(descriptor uintptr) {
 	}
 	n, _ := syscall.Write(int(descriptor), data)
 	w.sentBytes = max(n, 0)
-	c.listener.options.Metrics.BytesOut.Add(int64(w.sentBytes))
+	c.listener.options.Metrics.countSent(w.sentBytes, 0)
 }

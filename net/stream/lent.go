@@ -85,10 +85,10 @@ func (l *lentWrite) giveBack() {
 	l.end = l.part
 }
 
-// wrote takes note of n bytes.
-func (l *lentWrite) wrote(n int) {
+// wrote takes note of n bytes, of which spliced were not copied.
+func (l *lentWrite) wrote(n, spliced int) {
 	c := l.writer.connection
-	c.listener.options.Metrics.BytesOut.Add(int64(n))
+	c.listener.options.Metrics.countSent(n, spliced)
 	if l.since += n; l.since >= progressBytes {
 		l.since = 0
 		c.progress.writes.Add(2) // still odd

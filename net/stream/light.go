@@ -329,8 +329,9 @@ func (l *Light) write(parts [][]byte, count int) bool {
 	}
 	var err error
 	if bytes > 0 {
-		sent, err = l.descriptor.Writev(parts)
-		metrics.BytesOut.Add(int64(sent))
+		var spliced int
+		sent, spliced, err = l.writev(parts, bytes)
+		metrics.countSent(sent, spliced)
 		clear(parts) // hold no reply's memory
 		if cap(parts) > partsKept {
 			l.scratch.parts = nil

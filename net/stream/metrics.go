@@ -30,6 +30,8 @@ type Metrics struct {
 
 	// BytesIn and BytesOut count what was read from and written to sockets.
 	BytesIn, BytesOut atomic.Int64
+	// BytesSpliced and BytesCopied divide BytesOut by whether a Sender avoided the copy.
+	BytesSpliced, BytesCopied atomic.Int64
 	// Requests counts whole frames given to sessions.
 	Requests atomic.Int64
 	// Replies counts replies written; Writes counts the writev batches they left in.
@@ -49,6 +51,14 @@ type Metrics struct {
 	// IdleClosed, UnfinishedFramesClosed, SlowReadersClosed and
 	// MemoryTimeoutsClosed count connections closed by the timeout of that name.
 	IdleClosed, UnfinishedFramesClosed, SlowReadersClosed, MemoryTimeoutsClosed atomic.Int64
+}
+
+func (m *Metrics) countSent(bytes, spliced int) {
+	m.BytesOut.Add(int64(bytes))
+	m.BytesCopied.Add(int64(bytes - spliced))
+	if spliced > 0 {
+		m.BytesSpliced.Add(int64(spliced))
+	}
 }
 
 // countClosed counts the reason for which a connection ended, when it is one

@@ -71,6 +71,8 @@ type Options struct {
 	// Loops carry the connections that are light. Default none: every connection has
 	// goroutines of its own from the start. Package loop sets it.
 	Loops Loops
+	// NewSender, if set, creates the Sender of a plaintext connection at its first large reply.
+	NewSender func(local, remote net.Addr) Sender
 	// TLS, if set, encrypts every connection. It excludes Loops.
 	TLS *tls.Config
 

@@ -94,7 +94,7 @@ func (l *lentWrite) transmit(c *connection) error {
 	}
 	for l.lend() {
 		n, err := c.tls.WriteParts(l.reply.Parts[l.part:l.end], l.skip)
-		if l.wrote(int(n)); err != nil {
+		if l.wrote(int(n), 0); err != nil {
 			return err
 		}
 	}

@@ -15,14 +15,21 @@ type vector struct{ list buffer.Vector }
 // the socket is full it holds no memory.
 func (l *lentWrite) send(c *connection) error { return c.raw.Write(l.try) }
 
+func (l *lentWrite) writeOnce(descriptor uintptr, parts [][]byte) (sent, spliced int, err error) {
+	if sender := l.writer.sender(); sender != nil {
+		return sender.Write(descriptor, parts, l.skip)
+	}
+	sent, err = l.list.Write(descriptor, parts, l.skip)
+	return sent, 0, err
+}
+
 // attempt writes what the socket takes; false waits until it takes more.
 func (l *lentWrite) attempt(descriptor uintptr) bool {
 	for l.lend() {
-		n, err := l.list.Write(descriptor, l.reply.Parts[l.part:l.end], l.skip)
+		n, spliced, err := l.writeOnce(descriptor, l.reply.Parts[l.part:l.end])
+		l.wrote(n, spliced)
 		switch err {
-		case nil:
-			l.wrote(n)
-		case unix.EINTR:
+		case nil, unix.EINTR:
 		case unix.EAGAIN:
 			l.giveBack()
 			return false

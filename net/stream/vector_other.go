@@ -28,7 +28,7 @@ func (l *lentWrite) send(c *connection) error {
 		l.buffers = l.parts
 		n, err := l.buffers.WriteTo(c.socket)
 		clear(l.parts)
-		l.wrote(int(n))
+		l.wrote(int(n), 0)
 		if err != nil {
 			return err
 		}

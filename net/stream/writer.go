@@ -39,6 +39,8 @@ type writer struct {
 	buffers net.Buffers
 	// lent writes a reply that can do without its memory while the peer does not read.
 	lent lentWrite
+	// large is created by sender.
+	large Sender
 }
 
 // run writes replies in order until the connection closes.
@@ -140,7 +142,7 @@ func (w *writer) write(count int) error {
 	if len(w.parts) > 0 {
 		var n int64
 		n, err = w.writeParts()
-		metrics.BytesOut.Add(n)
+		metrics.countSent(int(n), 0)
 		clear(w.parts) // hold no reply's memory
 		if cap(w.parts) > partsKept {
 			w.parts = nil

@@ -1,4 +1,4 @@
-// Package planted switches on deliberate bugs, to show that internal/test/sim catches them. Without the build tag
+// Package planted switches on deliberate bugs, to show that the tests catch them. Without the build tag
 // "planted" the compiler removes them all.
 package planted
 
@@ -25,4 +25,5 @@ const (
 	SkipVerification
 	ControlEarly
 	ElectWithoutComparing
+	SkipPageRelease
 )

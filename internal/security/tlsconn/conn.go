@@ -76,8 +76,16 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
+// BuffersWriter is a connection with its own way to write a list of buffers, which it consumes.
+type BuffersWriter interface {
+	WriteBuffers(parts *net.Buffers) (int64, error)
+}
+
 // WriteBuffers is parts.WriteTo(w), which for a Conn would write each part as a record of its own.
 func WriteBuffers(w io.Writer, parts *net.Buffers) (int64, error) {
+	if own, ok := w.(BuffersWriter); ok {
+		return own.WriteBuffers(parts)
+	}
 	c, ok := w.(*Conn)
 	if !ok {
 		return parts.WriteTo(w)

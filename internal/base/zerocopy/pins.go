@@ -1,0 +1,125 @@
+package zerocopy
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// reclaimPause is how many times its own duration must pass between two scans of the socket queues.
+const reclaimPause = 20
+
+// holder is a connection that may pin pages. It outlives its socket until the kernel has dropped the queued bytes.
+type holder struct {
+	socket endpoints
+	sent   atomic.Int64 // bytes that its Sender has written; other writers only delay unpinning
+	pinned []pin        // under pins.mu
+}
+
+// pin says that a page is needed until the peer has taken the bytes below end, a value of holder.sent.
+type pin struct {
+	page uint64
+	end  int64
+}
+
+// pins bounds the distinct pages that sockets refer to.
+type pins struct {
+	pagesMax int
+	// queued returns how many written bytes the kernel still holds for a socket. It is called under scanning.
+	queued func(endpoints) (bytes int64, known bool)
+
+	scanning sync.Mutex
+	nextScan time.Time
+
+	mu      sync.Mutex
+	pages   map[uint64]int // holders of each
+	holders map[*holder]struct{}
+}
+
+func newPins(pagesMax int, queued func(endpoints) (int64, bool)) *pins {
+	return &pins{pagesMax: pagesMax, queued: queued, pages: map[uint64]int{}, holders: map[*holder]struct{}{}}
+}
+
+func (p *pins) count() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.pages)
+}
+
+// add pins a page for h, or returns false at the limit.
+func (p *pins) add(h *holder, page uint64, end int64) bool {
+	return p.tryAdd(h, page, end) || p.reclaim() && p.tryAdd(h, page, end)
+}
+
+func (p *pins) tryAdd(h *holder, page uint64, end int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := len(h.pinned) - 1; i >= 0; i-- {
+		if h.pinned[i].page == page {
+			h.pinned[i].end = end
+			return true
+		}
+	}
+	if p.pages[page] == 0 && len(p.pages) >= p.pagesMax {
+		return false
+	}
+	p.pages[page]++
+	p.holders[h] = struct{}{}
+	h.pinned = append(h.pinned, pin{page, end})
+	return true
+}
+
+// clamp corrects the pins of h after the socket took fewer bytes than were pinned.
+func (p *pins) clamp(h *holder) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range h.pinned {
+		h.pinned[i].end = min(h.pinned[i].end, h.sent.Load())
+	}
+}
+
+// reclaim unpins the pages whose bytes have left the kernel. It returns false if a scan is running or was too recent.
+func (p *pins) reclaim() bool {
+	if !p.scanning.TryLock() {
+		return false
+	}
+	defer p.scanning.Unlock()
+	start := time.Now()
+	if start.Before(p.nextScan) {
+		return false
+	}
+	p.scan()
+	p.nextScan = time.Now().Add(min(reclaimPause*time.Since(start), time.Second))
+	return true
+}
+
+func (p *pins) scan() {
+	p.mu.Lock()
+	holders := slices.Collect(maps.Keys(p.holders))
+	p.mu.Unlock()
+	for _, h := range holders {
+		sent := h.sent.Load() // before the query, so that a concurrent write cannot count as delivered
+		if queued, known := p.queued(h.socket); known {
+			p.unpin(h, sent-queued)
+		}
+	}
+}
+
+func (p *pins) unpin(h *holder, delivered int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h.pinned = slices.DeleteFunc(h.pinned, func(x pin) bool {
+		if x.end > delivered {
+			return false
+		}
+		if p.pages[x.page]--; p.pages[x.page] == 0 {
+			delete(p.pages, x.page)
+		}
+		return true
+	})
+	if len(h.pinned) == 0 {
+		delete(p.holders, h)
+	}
+}

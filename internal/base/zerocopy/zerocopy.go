@@ -1,0 +1,70 @@
+// Package zerocopy sends cached bytes to TCP sockets with vmsplice and splice instead of copying them.
+//
+// The kernel then refers to the cache's pages until the peer has taken the bytes. Two rules follow:
+//
+//   - A page that was sent is never reused. [Memory] replaces it with a new one.
+//   - One queued byte keeps a whole huge page alive, outside of the memory budget. Each page therefore counts as pinned
+//     until the socket queues show that its bytes have left. At the limit, data in other pages is copied.
+//
+// Short runs, other memory, and sockets whose queues cannot be inspected are copied too.
+package zerocopy
+
+import (
+	"net"
+	"net/netip"
+	"sync/atomic"
+)
+
+const (
+	// PageBytes is the size of a huge page.
+	PageBytes = 2 << 20
+	// RunBytesMin is the shortest run of cached bytes that is worth the additional system calls.
+	RunBytesMin = 32 << 10
+)
+
+// Memory is a cache whose pages can be handed to the kernel. buffer.Pool implements it.
+type Memory interface {
+	// HugePage identifies the page in which data starts and returns how much of data lies in it, or 0 if it must be copied.
+	HugePage(data []byte) (id uint64, bytes int)
+	// Expose announces that the kernel will refer to the page.
+	Expose(id uint64)
+}
+
+// Splicer holds what all connections share. It is safe for concurrent use.
+type Splicer struct {
+	memory Memory
+	pins   *pins
+	kernel *kernel
+
+	limited atomic.Int64
+}
+
+// New returns a Splicer that lets sockets pin up to pinnedBytesMax of memory, or the reason why the system cannot splice.
+func New(memory Memory, pinnedBytesMax int64) (*Splicer, error) {
+	k, err := openKernel()
+	if err != nil {
+		return nil, err
+	}
+	return &Splicer{memory: memory, kernel: k, pins: newPins(int(pinnedBytesMax/PageBytes), k.queued)}, nil
+}
+
+// Close releases the descriptors. No Sender may be in use.
+func (s *Splicer) Close() { s.kernel.close() }
+
+// PinnedBytes is the size of the pages that sockets may still refer to.
+func (s *Splicer) PinnedBytes() int64 {
+	s.pins.reclaim()
+	return int64(s.pins.count()) * PageBytes
+}
+
+// LimitedBytes counts the bytes that were copied because the limit of pinned memory was reached or no pipe was available.
+func (s *Splicer) LimitedBytes() int64 { return s.limited.Load() }
+
+// endpoints identify a TCP socket.
+type endpoints struct{ local, remote netip.AddrPort }
+
+func endpointOf(address net.Addr) netip.AddrPort {
+	tcp, _ := address.(*net.TCPAddr)
+	at := tcp.AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
+}
