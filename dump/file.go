@@ -32,7 +32,7 @@ const (
 // KindOf says what a file is, by its name and, where that tells nothing, by its first bytes.
 func KindOf(fsys fs.FS, name string) (Kind, error) {
 	base := path.Base(name)
-	if _, kind, ok := segment.ParseShardName(base); ok && kind == segment.JournalKind {
+	if _, kind, ok := segment.ParseShardName(base); ok && (kind == segment.JournalKind || kind == segment.StageKind) {
 		return JournalFile, nil
 	}
 	if id, isSpill := strings.CutSuffix(base, spillSuffix); isSpill {

@@ -77,7 +77,7 @@ func (s *Store) sort(name string, directory bool) {
 		s.Checkpoints = append(s.Checkpoints, shard)
 	case isShard && kind == segment.JournalKind:
 		s.Journals = append(s.Journals, shard)
-	case isShard: // a reserve: nothing but space
+	case isShard: // a reserve, or a staging file, which promises nothing after a power loss
 	case name == segment.PlacementName:
 		s.Placement = true
 	case strings.HasSuffix(name, segment.NewSuffix): // was being written, or is space for the next one

@@ -27,6 +27,7 @@ type boot struct {
 	merged      []segment.CheckpointLog
 	places      map[LogID]int // in merged
 	rings       []int         // shards whose journals were found, in order
+	stages      []int         // shards whose staging files were found
 	spills      []LogID       // logs with entries that were put aside
 	reserves    map[int]int64 // bytes of those that were found, by their shards
 	stored      []storedCheckpoint
@@ -168,6 +169,8 @@ func (b *boot) listFile(entry disk.Entry) {
 		b.checkpoints = append(b.checkpoints, bootCheckpoint{shard: shard})
 	case kind == segment.JournalKind:
 		b.rings = append(b.rings, shard)
+	case kind == segment.StageKind:
+		b.stages = append(b.stages, shard)
 	case kind == segment.ReserveKind:
 		b.reserves[shard] = entry.Bytes
 	}
@@ -355,7 +358,7 @@ func (b *boot) arriving() (arriving []segment.CheckpointLog) {
 	return arriving
 }
 
-// removeGone removes the files of shards that there are no more, and rings that
+// removeGone removes the files of shards that there are no more, staging files, and rings that
 // nobody asked for. REQUIRES: distribute.
 func (b *boot) removeGone(j *job) error {
 	var names []string
@@ -363,6 +366,9 @@ func (b *boot) removeGone(j *job) error {
 		if n >= len(b.shares) || b.engine.options.JournalBytes == 0 {
 			names = append(names, segment.JournalName(n))
 		}
+	}
+	for _, n := range b.stages {
+		names = append(names, segment.StageName(n))
 	}
 	// Durably before its checkpoint: without that, all that lies in a ring counts, and what was overwritten in it looks like damage.
 	if err := b.removeFiles(j, names); err != nil {

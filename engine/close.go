@@ -61,6 +61,9 @@ func (s *shard) close(j *job) error {
 		}
 		keep(err)
 	}
+	if err := s.stage.close(j); err != nil {
+		return err
+	}
 	for _, l := range logs {
 		l.shut(ErrClosed)
 	}

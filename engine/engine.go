@@ -32,6 +32,8 @@ type Engine struct {
 	// file system, so it concerns them all: no flush is believed any more (rule 13).
 	syncFailed atomic.Pointer[error]
 
+	staging atomic.Bool // see EnableStaging
+
 	spare spareReads // answers that wait for their consumers
 
 	done   chan struct{} // closed when the engine answers nothing any more

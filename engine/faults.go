@@ -45,6 +45,9 @@ type faults struct {
 	swapUnflushed         bool // rule 6: the manifest names a compacted segment that is not flushed
 	forgetProducers       bool // rule 12: compaction drops sequence numbers that a replay needs
 	forgetSkipped         bool // rule 8: tombstones may go although a segment before them was left as it is
+	ignoreStaged          bool // replay skips the staging files
+	freeStagedEarly       bool // staged batches are overwritten before the device has them
+	countStagedGap        bool // staged batches count although earlier ones are neither staged nor written
 }
 
 // Breaking returns options under which an engine does not keep a rule.
@@ -96,5 +99,8 @@ func (f *faults) of(r rule.Rule) *bool {
 		rule.SwapUnflushed:         &f.swapUnflushed,
 		rule.ForgetProducers:       &f.forgetProducers,
 		rule.ForgetSkipped:         &f.forgetSkipped,
+		rule.IgnoreStaged:          &f.ignoreStaged,
+		rule.FreeStagedEarly:       &f.freeStagedEarly,
+		rule.CountStagedGap:        &f.countStagedGap,
 	}[r]
 }

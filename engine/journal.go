@@ -312,7 +312,7 @@ func (q *commitJournal) addEntry(f *frame, l *Log) bool {
 		LogID: l.id, Gen: l.gen, PreviousEnd: l.journaled.offset, FirstOffset: l.journaled.offset, LastOffset: l.next.offset - 1,
 		Epoch: l.lastEpoch(), Durable: min(l.durable, l.journaled.offset), HighWatermark: min(l.highWatermark, l.journaled.offset),
 	})
-	l.copyPending(&q.builder)
+	l.copyFrom(l.journaled, &q.builder)
 	q.shard.counters.journalAppends.Add(l.next.batches - l.journaled.batches)
 	q.shard.counters.journalAppendBytes.Add(pending)
 	l.journaled = l.next
@@ -327,14 +327,14 @@ func (q *commitJournal) addEntry(f *frame, l *Log) bool {
 	return true
 }
 
-// copyPending appends the log's bytes from journaled on to the entry begun last.
-func (l *Log) copyPending(b *journal.Builder) {
+// copyFrom appends the log's bytes from start on to the entry begun last.
+func (l *Log) copyFrom(start mark, b *journal.Builder) {
 	held := l.tail.held()
-	for i := l.tail.find(l.journaled.offset); i < len(held); i++ {
+	for i := l.tail.find(start.offset); i < len(held); i++ {
 		c := held[i]
 		from := c.dataStart
-		if c.segment == l.journaled.segment {
-			from = max(from, l.journaled.position)
+		if c.segment == start.segment {
+			from = max(from, start.position)
 		}
 		if from < c.dataEnd {
 			b.Append(c.at(from, c.dataEnd))
@@ -488,7 +488,7 @@ func (l *Log) entryDurable(e *framed) {
 // outOfJournal says that no list, frame or entry of the shard's journal knows the log.
 func (l *Log) outOfJournal() bool {
 	return l.inFlight == 0 && !l.ready && l.way != direct && l.entries.count == 0 &&
-		!l.back.queued && !l.back.listed && !l.back.waiting
+		!l.back.queued && !l.back.listed && !l.back.waiting && !l.staged.delayed
 }
 
 // dropEntries forgets entries that the segments have made superfluous.

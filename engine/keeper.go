@@ -56,6 +56,8 @@ type removal struct {
 	after time.Duration // on the shard's clock
 	// sequence is the journal's next frame when the log was deleted.
 	sequence uint64
+	// checkpoints is how many the shard had written then.
+	checkpoints int64
 }
 
 type (
@@ -305,7 +307,7 @@ func (k *keeper) forget(id LogID) {
 
 // remove queues the directory of a deleted log for slow removal.
 func (k *keeper) remove(s *shard, id LogID, delay time.Duration) {
-	k.queue(s, removal{path: id.String() + deletedSuffix, id: id, whole: true, after: s.now + delay, sequence: s.journal.sequence})
+	k.queue(s, removal{path: id.String() + deletedSuffix, id: id, whole: true, after: s.now + delay, sequence: s.journal.sequence, checkpoints: s.counters.checkpoints.Load()})
 }
 
 // removeFile queues one file for slow removal. It goes at once where space is scarce: who may have to read it has
@@ -386,10 +388,33 @@ func (k *keeper) runRemoval(j *job, r removal) error {
 	if err := j.shard.journal.trimBelow(j, r.sequence); err != nil {
 		return err
 	}
+	if err := k.forgetStaged(j, r); err != nil {
+		return err
+	}
 	if err := j.simple(disk.RemoveDirectory, r.path); err != nil {
 		return err
 	}
 	return j.simple(disk.SyncDirectory, ".")
+}
+
+// forgetStaged waits until no checkpoint lists a deleted log, because only then are its staged entries ignored.
+// The first checkpoint after the deletion may have been begun before it.
+func (k *keeper) forgetStaged(j *job, r removal) error {
+	s := j.shard
+	for s.engine.staging.Load() && s.counters.checkpoints.Load() < r.checkpoints+2 {
+		if s.closing || s.err != nil {
+			return ErrClosed
+		}
+		k.wantCheckpoint(s)
+		err := j.until(func() bool { return !k.writing })
+		if err == nil && k.failing {
+			err = j.sleep(removeLook)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // unlinkSlowly removes a file and waits as long as its size asks for. A large file is first

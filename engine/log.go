@@ -81,6 +81,7 @@ type Log struct {
 	space  logSpace
 	lazy   logLazy
 	logJournal
+	staged      logStage
 	side        logSide
 	waiting     appendQueue // appends that wait for room
 	starving    bool        // in shard.starved
@@ -189,6 +190,7 @@ func (l *Log) change() {
 // advance derives the published frontiers from what is written and flushed.
 func (l *Log) advance() {
 	written, durable := l.durableRun()
+	written = l.withStaged(written)
 	if l.shard.faults.acknowledgeWritten {
 		durable = written
 	}
@@ -321,6 +323,7 @@ func (l *Log) shut(err error) {
 	l.closed = fmt.Errorf("%w: %s", err, l.label)
 	l.noteDirty()
 	l.noteDamages()
+	l.unstage(l.next.offset)
 	l.refuseWaiting(l.closed)
 	if l.replica != nil {
 		l.step(Event{Kind: EventClosing, Err: l.closed})

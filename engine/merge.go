@@ -69,6 +69,11 @@ func (m *merging) run(j *job) error {
 	}
 	m.condemnNew()
 	m.markDeleted()
+	for _, n := range m.boot.stages {
+		if err := m.takeStaged(j, n); err != nil {
+			return err
+		}
+	}
 	m.sort()
 	m.startRun()
 	m.boot.phases.end("journals")

@@ -36,9 +36,10 @@ type merge struct {
 // mergeEntry is an entry and its batches.
 type mergeEntry struct {
 	journal.Entry
-	at    place
-	data  []byte
-	whole bool
+	at     place
+	data   []byte
+	whole  bool
+	staged bool // it may be older than a compaction, so it is not compared with the segments
 }
 
 // scanned is a batch that the scan of the segments found.
@@ -279,7 +280,7 @@ func (r *recovery) extendBy(j *job, e *mergeEntry, upTo int64) (more bool, err e
 		}
 		data = rest
 		if batch.BaseOffset() < x.NextOffset {
-			if batch.BaseOffset() >= g.from && batch.LastOffset() < x.NextOffset {
+			if !e.staged && batch.BaseOffset() >= g.from && batch.LastOffset() < x.NextOffset {
 				if err := g.overlap(batch); err != nil {
 					g.problem = &segment.CorruptError{File: f.path(), Reason: err.Error()}
 					return false, nil

@@ -72,6 +72,7 @@ type shard struct {
 	tail     tailCache
 	commit   commit
 	journal  commitJournal
+	stage    stage
 	reads    readers
 	joins    joins
 	files    fileCache
@@ -114,6 +115,7 @@ func newShard(e *Engine, number int) *shard {
 	}
 	s.tail.init(s)
 	s.journal.shard, s.reserve.shard, s.space.shard, s.cleaner.shard = s, s, s, s
+	s.stage.shard = s
 	s.reads.init(s)
 	s.joins.init(s)
 	s.scrubber.init(s)

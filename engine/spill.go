@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/journal"
@@ -124,7 +125,7 @@ func (m *merging) putAside(j *job) error {
 		if g.problem == nil && g.failed == nil || g.gone || len(g.entries) == 0 {
 			continue
 		}
-		if g.spilled && (g.failed == nil || g.last.ring == nil) {
+		if g.spilled && (g.failed == nil || g.last.ring == nil && !slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return e.staged })) {
 			continue // what was put aside before stays as it is
 		}
 		var whole []mergeEntry

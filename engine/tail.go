@@ -181,7 +181,7 @@ func (t *logTail) settle(l *Log) {
 	}
 	l.writes.chunk = nil
 	for _, c := range t.held() {
-		if c.nextOffset > l.completed.offset && c.baseOffset < l.highWatermark {
+		if min(c.nextOffset, l.written) > l.completed.offset && c.baseOffset < l.highWatermark {
 			return // those behind it stay too: a tail has no holes
 		}
 		l.shard.tail.makeClean(c)

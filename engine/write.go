@@ -69,10 +69,13 @@ func (l *Log) wantWrites() {
 
 // writeLogs submits what the queued logs may write.
 func (s *shard) writeLogs() {
+	s.stage.take(s.writable)
 	for i, l := range s.writable {
 		s.writable[i] = nil
 		l.writes.queued = false
-		l.route()
+		if !l.delaysWrites() {
+			l.route()
+		}
 	}
 	s.writable = s.writable[:0]
 }

@@ -23,9 +23,18 @@ func (s *Server) foundAtLevel(options *raftctl.Options) error {
 // recordLevel raises the directory's format version to the feature level, so that an older release refuses the
 // directory before it changes anything. Calls must not overlap.
 func (s *Server) recordLevel(image *meta.Image) error {
-	if image.Level() <= s.recordedLevel {
-		return nil
+	if image.Level() > s.recordedLevel {
+		if err := s.raiseFormat(image); err != nil {
+			return err
+		}
 	}
+	if s.recordedLevel >= meta.LevelRecovery {
+		s.engine.EnableStaging()
+	}
+	return nil
+}
+
+func (s *Server) raiseFormat(image *meta.Image) error {
 	raised := s.identity
 	raised.level = image.Level()
 	if err := raised.write(s.config.DataDir); err != nil {

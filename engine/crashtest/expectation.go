@@ -32,9 +32,10 @@ const noCut = -1
 // expectation is what the user of one log knows of it. Copies share placed,
 // which is only ever appended to or replaced, so a copy is a moment in time.
 type expectation struct {
-	id      engine.LogID
-	label   string
-	relaxed bool
+	id          engine.LogID
+	label       string
+	relaxed     bool
+	flushMillis int64 // of a relaxed log
 
 	created progress
 	deleted progress

@@ -25,6 +25,8 @@ type Config struct {
 	// Journal says that engines have a commit journal: each life another, or none. The
 	// first one of a script with a Quiet part always has the smallest there is.
 	Journal bool
+	// Staging lets relaxed logs acknowledge from the staging file. Package model does not know it, so no life is observed.
+	Staging bool
 
 	// Broken is a rule that the engine does not keep, to test the test; 0 is none.
 	Broken rule.Rule

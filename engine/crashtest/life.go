@@ -127,7 +127,9 @@ func (l *life) start() error {
 	if err != nil {
 		return fmt.Errorf("the engine does not start: %w", err)
 	}
-	l.stepper = stepper
+	if l.stepper = stepper; l.x.config.Staging {
+		stepper.EnableStaging()
+	}
 	return nil
 }
 
@@ -310,7 +312,7 @@ func (g *logLife) config() engine.LogConfig {
 		RetentionMillis: -1, RetentionBytes: -1, FileDeleteMillis: 1000, Delete: true,
 	}
 	if g.relaxed {
-		c.FlushMessages, c.FlushMillis = 1000, 50
+		c.FlushMessages, c.FlushMillis = 1000, g.flushMillis
 	}
 	return c
 }

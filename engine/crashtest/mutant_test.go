@@ -21,6 +21,7 @@ var beyond = map[rule.Rule]string{
 	rule.SwapUnflushed:         withCompaction,
 	rule.ForgetProducers:       withCompaction,
 	rule.ForgetSkipped:         "engine.TestTombstonesStayWhileAnOlderSegmentDoes breaks it",
+	rule.FreeStagedEarly:       "engine.TestStagedBatchesSurviveAKillWhileTheDeviceHangs breaks it",
 	rule.IgnoreLimit:           "a limit is 64 MiB ahead in a reused segment, more than these scripts write",
 }
 
@@ -50,6 +51,8 @@ func plansFor(broken rule.Rule) []plan {
 		return []plan{ringQuietPlan}
 	case rule.OpenBeforeFlush, rule.TrimBeforeSync, rule.SealBeforeFlush: // without a journal a segment is flushed long before the next one has its name
 		return []plan{trimPlan}
+	case rule.IgnoreStaged, rule.CountStagedGap:
+		return []plan{stagingOf(slowPlan)}
 	case rule.OverlapTailBlock:
 		return []plan{framePlan}
 	}

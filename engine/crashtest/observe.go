@@ -8,7 +8,7 @@ import (
 // isObserved draws whether a life is held against package model. A bit that rots
 // on the disk is nothing that an observer of the engine could know of.
 func (l *life) isObserved() bool {
-	if l.x.config.Rot > 0 {
+	if l.x.config.Rot > 0 || l.x.config.Staging {
 		return false
 	}
 	return l.depth == 0 || l.x.config.Observed > 0 && l.x.dice.Float64() < l.x.config.Observed

@@ -210,7 +210,10 @@ func (l *life) create() error {
 		return nil
 	}
 	n := len(l.logs)
-	g := &logLife{expectation: expectation{label: fmt.Sprintf("log-%d", n), relaxed: n%2 == 1, cut: noCut, created: asked}}
+	g := &logLife{expectation: expectation{label: fmt.Sprintf("log-%d", n), relaxed: n%2 == 1, flushMillis: 50, cut: noCut, created: asked}}
+	if l.x.config.Staging { // most logs are relaxed, and without flush.ms their writes are delayed
+		g.relaxed, g.flushMillis = n%4 != 2, 50*int64(n%4/3)
+	}
 	binary.BigEndian.PutUint64(g.id[8:], uint64(n+1))
 	l.logs = append(l.logs, g)
 	log, err := l.stepper.Create(context.Background(), l.spec(g))

@@ -45,14 +45,14 @@ func (op *Operation) Check() error {
 			return syscall.EINVAL
 		}
 		return nil
-	case Flush, SyncFilesystem, Close, FreeSpace:
+	case Flush, SyncFilesystem, Close, FreeSpace, Prefault, Unmap:
 		return nil
 	case Open:
 		if op.Flags&Exclusive != 0 && op.Flags&Create == 0 || op.Flags&ReadOnly != 0 && op.Flags&(Create|Truncate) != 0 {
 			return syscall.EINVAL
 		}
 		return op.checkPaths(false)
-	case Rename, Exchange, Unlink, MakeDirectory, RemoveDirectory, Shrink:
+	case Rename, Exchange, Unlink, MakeDirectory, RemoveDirectory, Shrink, Map:
 		return op.checkPaths(false)
 	case SyncDirectory, ReadDirectory:
 		return op.checkPaths(true)

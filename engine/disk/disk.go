@@ -96,6 +96,13 @@ const (
 	// Shrink truncates the file at Path, which is about to be unlinked, to at most Length bytes.
 	// It fails for a file with other links. A Disk need not support it.
 	Shrink
+	// Map creates or empties the file at Path, allocates Length bytes and returns a shared mapping of it in Buffer.
+	// What is written there survives the process, but not a power loss. It fails with EOPNOTSUPP where that is unsupported.
+	Map
+	// Prefault makes all pages of Buffer, a mapping, writable without a fault. The caller may use Buffer meanwhile.
+	Prefault
+	// Unmap ends the mapping in Buffer.
+	Unmap
 )
 
 var kindNames = [...]string{
@@ -103,7 +110,7 @@ var kindNames = [...]string{
 	Preallocate: "preallocate", ZeroRange: "zero range", Open: "open", Close: "close",
 	Rename: "rename", Exchange: "exchange", Unlink: "unlink", SyncDirectory: "sync directory",
 	MakeDirectory: "make directory", RemoveDirectory: "remove directory", ReadDirectory: "read directory",
-	FreeSpace: "free space", Shrink: "shrink",
+	FreeSpace: "free space", Shrink: "shrink", Map: "map", Prefault: "prefault", Unmap: "unmap",
 }
 
 // String returns the operation's name as errors and metrics use it.

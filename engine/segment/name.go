@@ -91,6 +91,7 @@ const (
 	CheckpointKind = "checkpoint"
 	JournalKind    = "journal"
 	ReserveKind    = "reserve"
+	StageKind      = "stage"
 
 	shardPrefix = "shard-"
 )
@@ -105,12 +106,15 @@ func JournalName(shard int) string { return shardName(shard, JournalKind) }
 // directories: it is given up when the disk is full.
 func ReserveName(shard int) string { return shardName(shard, ReserveKind) }
 
+// StageName is the name of a shard's staging file, beside the log directories.
+func StageName(shard int) string { return shardName(shard, StageKind) }
+
 func shardName(shard int, kind string) string {
 	return fmt.Sprintf("%s%d.%s", shardPrefix, shard, kind)
 }
 
 // ParseShardName splits a name that one of the functions above made; kind is CheckpointKind,
-// JournalKind or ReserveKind. ok is false for any other.
+// JournalKind, ReserveKind or StageKind. ok is false for any other.
 func ParseShardName(name string) (shard int, kind string, ok bool) {
 	rest, ok := strings.CutPrefix(name, shardPrefix)
 	if !ok {
@@ -118,7 +122,7 @@ func ParseShardName(name string) (shard int, kind string, ok bool) {
 	}
 	digits, kind, _ := strings.Cut(rest, ".")
 	shard, err := strconv.Atoi(digits)
-	known := kind == CheckpointKind || kind == JournalKind || kind == ReserveKind
+	known := kind == CheckpointKind || kind == JournalKind || kind == ReserveKind || kind == StageKind
 	if err != nil || shard < 0 || !known || name != shardName(shard, kind) {
 		return 0, "", false
 	}

@@ -80,12 +80,13 @@ type Disk struct {
 // machine is what a Disk and its siblings share besides their files: the power, and
 // the fault script.
 type machine struct {
-	crashed atomic.Bool
-	disks   []*Disk
-	faults  []*Fault
-	steps   int
-	crashAt int
-	marker  uint64 // in disk.Operation.Slot while an operation is in flight on one of them
+	crashed  atomic.Bool
+	disks    []*Disk
+	faults   []*Fault
+	mappings []mapping
+	steps    int
+	crashAt  int
+	marker   uint64 // in disk.Operation.Slot while an operation is in flight on one of them
 }
 
 // openFile is one handle.
@@ -284,6 +285,7 @@ func (d *Disk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.
 	if d.machine.crashed.Load() {
 		return finished, ErrCrashed
 	}
+	d.storeMapped()
 	for _, f := range d.queued {
 		if f.delay > 0 {
 			d.heldBack++
@@ -430,6 +432,9 @@ func (d *Disk) complete(f *flight) {
 	r, err := d.world.perform(&f.request, d.chance)
 	if err == nil && f.kind == disk.Open {
 		err = d.register(op, r.opened)
+	}
+	if err == nil {
+		d.machine.completeMapping(op, r.opened)
 	}
 	op.Done = r.done
 	if f.kind == disk.FreeSpace && err == nil {

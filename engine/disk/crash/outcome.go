@@ -150,6 +150,7 @@ const (
 // withFlights returns a copy of the world in which the operations that were
 // handed to the device have happened, in some order.
 func (d *Disk) withFlights(c chooser, partly bool) *world {
+	d.storeMapped()
 	k := &copier{copies: map[*inode]*inode{}}
 	w := k.world(d.world)
 	flights := d.allFlying()
@@ -194,7 +195,7 @@ func (d *Disk) allFlying() []*flight {
 // survive anyway.
 func changes(kind disk.Kind) bool {
 	switch kind {
-	case disk.Read, disk.ReadDirectory, disk.Close, disk.Flush, disk.SyncFilesystem, disk.SyncDirectory:
+	case disk.Read, disk.ReadDirectory, disk.Close, disk.Flush, disk.SyncFilesystem, disk.SyncDirectory, disk.Prefault, disk.Unmap:
 		return false
 	}
 	return true

@@ -60,6 +60,11 @@ func (w *world) perform(r *request, c chooser) (result, error) {
 	case disk.Open:
 		opened, err := w.open(r)
 		return result{opened: opened}, err
+	case disk.Map:
+		opened, err := w.mapFile(r)
+		return result{opened: opened}, err
+	case disk.Prefault, disk.Unmap:
+		return result{}, nil
 	case disk.Close:
 		r.target.inode.opens--
 		w.unused(r.target.inode)

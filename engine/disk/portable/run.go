@@ -48,6 +48,8 @@ func (d *Disk) run(j *job) {
 		op.Length, op.TotalBytes, err = system.FreeSpace(d.root)
 	case disk.Shrink:
 		err = system.Shrink(d.root, op.Path, op.Length)
+	case disk.Map, disk.Prefault, disk.Unmap:
+		err = system.Mapping(d.root, op)
 	case disk.Unlink:
 		err = d.unlink(op.Path, 0)
 	case disk.RemoveDirectory:

@@ -20,7 +20,7 @@ type helper struct {
 	root  *os.Root
 	waker *waker
 	jobs  chan helperJob // as long as there are slots: handing over never blocks
-	lists chan helperJob // the same, of directories to be read and files to shrink
+	lists chan helperJob // the same, of directories to be read, files to shrink and mappings to prefault
 	ended sync.WaitGroup
 
 	finished struct {
@@ -66,7 +66,7 @@ func (h *helper) take() []helperJob {
 
 // give hands an operation over.
 func (h *helper) give(job helperJob) {
-	if job.op.Kind == disk.ReadDirectory || job.op.Kind == disk.Shrink {
+	if job.op.Kind == disk.ReadDirectory || job.op.Kind == disk.Shrink || job.op.Kind == disk.Prefault {
 		h.lists <- job
 	} else {
 		h.jobs <- job
@@ -102,6 +102,8 @@ func (h *helper) run(job helperJob) (err error) {
 		return err
 	case disk.Shrink:
 		return system.Shrink(h.root, op.Path, op.Length)
+	case disk.Map, disk.Prefault, disk.Unmap:
+		return system.Mapping(h.root, op)
 	case disk.MakeDirectory:
 		return system.MakeDirectory(h.root, op.Path)
 	case disk.ReadDirectory:

@@ -109,6 +109,12 @@ const (
 	// ForgetSkipped: tombstones get a time from which they may go although a segment before them was
 	// left as it is, for lack of space (rule 8).
 	ForgetSkipped
+	// IgnoreStaged: replay skips the staging files.
+	IgnoreStaged
+	// FreeStagedEarly: staged batches are overwritten before the device has them.
+	FreeStagedEarly
+	// CountStagedGap: staged batches count although earlier ones are neither staged nor written.
+	CountStagedGap
 
 	end
 )
@@ -141,6 +147,9 @@ var names = [end]string{
 	SwapUnflushed:         "swap unflushed",
 	ForgetProducers:       "forget producers",
 	ForgetSkipped:         "forget skipped",
+	IgnoreStaged:          "ignore staged",
+	FreeStagedEarly:       "free staged early",
+	CountStagedGap:        "count staged gap",
 }
 
 // String names the rule.

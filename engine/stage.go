@@ -1,0 +1,201 @@
+package engine
+
+import (
+	"runtime/debug"
+
+	"ringlog/engine/journal"
+	"ringlog/engine/plan"
+	"ringlog/engine/segment"
+)
+
+// stage lets relaxed logs acknowledge without waiting for the device. New batches are copied, as journal frames,
+// into a ring in a shared file mapping, where they survive the process. They then take the usual way to the journal or
+// the segments, in larger pieces, and a frame is free when all of its batches have been written there.
+//
+// Staging is only a shortcut: a batch that is not staged is acknowledged when the device has it.
+type stage struct {
+	shard *shard
+	file  stageFile
+	ring  plan.Stage
+
+	frames deque[stagedFrame] // between ring.Tail and ring.Head
+	freed  uint64             // frames before those
+
+	builder journal.Builder
+	added   []stagedRun // of the frame being built
+
+	delayed []*Log // their writes wait for more batches
+	timer   timer
+}
+
+type stagedFrame struct {
+	end     int64 // position in the ring
+	entries int   // that the device does not have yet
+}
+
+// stagedRun is the batches of a log from an offset to its end.
+type stagedRun struct {
+	log  *Log
+	from int64
+}
+
+// logStage is a log's state in the stage.
+type logStage struct {
+	seen     mark  // batches below have been staged or passed over
+	from, to int64 // the last contiguous run of staged batches
+	written  int64 // everything below is staged or on the device
+	entries  deque[entryMark]
+	due      int64 // batches below are not delayed any longer
+	delayed  bool  // in stage.delayed
+}
+
+// EnableStaging lets relaxed logs acknowledge from the page cache. After a crash, releases that do not know
+// the staging file would lose records, so the caller must first make sure that they refuse the directory.
+func (e *Engine) EnableStaging() { e.staging.Store(true) }
+
+// take stages the new batches of the relaxed logs among logs.
+func (g *stage) take(logs []*Log) {
+	wanted := false
+	for _, l := range logs {
+		if l.config.relaxed() && l.usable() == nil && l.staged.seen.total < l.next.total {
+			wanted = true
+		} else {
+			l.staged.seen = l.next
+		}
+	}
+	if !wanted {
+		return
+	}
+	if g.file.ready(g.shard) {
+		g.addFrame(logs)
+	}
+	for _, l := range logs {
+		l.staged.seen = l.next
+	}
+}
+
+func (g *stage) addFrame(logs []*Log) {
+	s := g.shard
+	g.ring.Bytes = int64(len(g.file.memory)) - segment.RingHeadBytes
+	position, room := g.ring.Next(s.unanswered)
+	if room == 0 {
+		return
+	}
+	began := s.options.Monotonic()
+	bytes := g.build(g.file.memory[segment.RingHeadBytes+position%g.ring.Bytes:][:room], logs)
+	g.file.noteCopy(s.options.Monotonic() - began)
+	if bytes > 0 {
+		g.commit(position + bytes)
+	}
+	clear(g.added)
+	g.added = g.added[:0]
+}
+
+// build copies what fits of logs into a frame and returns its size, or 0.
+func (g *stage) build(memory []byte, logs []*Log) (bytes int64) {
+	defer g.file.catchFault(g.shard, debug.SetPanicOnFault(true))
+	g.builder.Begin(memory)
+	for _, l := range logs {
+		from := l.staged.seen
+		if size := l.next.total - from.total; size == 0 || size > int64(g.builder.Room()) {
+			continue
+		}
+		g.builder.Entry(journal.Entry{
+			LogID: l.id, Gen: l.gen, PreviousEnd: from.offset, FirstOffset: from.offset, LastOffset: l.next.offset - 1, Epoch: l.lastEpoch(),
+		})
+		l.copyFrom(from, &g.builder)
+		g.added = append(g.added, stagedRun{l, from.offset})
+	}
+	if len(g.added) == 0 {
+		return 0
+	}
+	q := &g.shard.journal
+	return int64(len(g.builder.Finish(journal.Header{Store: q.store, Run: q.run, Sequence: g.nextSequence()})))
+}
+
+func (g *stage) nextSequence() uint64 { return g.freed + uint64(g.frames.count) + 1 }
+
+// commit counts the batches of a complete frame as written.
+func (g *stage) commit(end int64) {
+	sequence := g.nextSequence()
+	g.frames.push(stagedFrame{end: end, entries: len(g.added)})
+	g.ring.Head = end
+	for _, run := range g.added {
+		l := run.log
+		if l.staged.to != run.from {
+			l.staged.from = run.from
+		}
+		l.staged.to = l.next.offset
+		l.staged.entries.push(entryMark{end: l.next.offset, sequence: sequence})
+		g.shard.counters.stagedAppends.Add(l.next.batches - l.staged.seen.batches)
+		l.advance()
+	}
+	if g.ring.Crowded() {
+		g.expire(g.shard)
+	}
+}
+
+// withStaged frees the staged batches below written, which the device has, and returns where the staged ones end.
+// A run counts only if it starts where the log is complete.
+func (l *Log) withStaged(written int64) int64 {
+	x := &l.staged
+	if x.entries.count > 0 {
+		if x.from <= max(written, x.written) || l.shard.faults.countStagedGap {
+			x.written = x.to
+		}
+		l.unstage(written)
+	}
+	return max(written, x.written)
+}
+
+// unstage frees the log's entries that end at or below offset.
+func (l *Log) unstage(offset int64) {
+	g, entries := &l.shard.stage, &l.staged.entries
+	if l.shard.faults.freeStagedEarly {
+		offset = l.next.offset
+	}
+	for entries.count > 0 && entries.front().end <= offset {
+		g.frames.at(int(entries.pop().sequence-g.freed-1)).entries--
+	}
+	for g.frames.count > 0 && g.frames.front().entries == 0 {
+		g.ring.Tail = g.frames.pop().end
+		g.freed++
+	}
+}
+
+// delaysWrites says whether the log gathers more batches before it writes. Nobody waits for those writes, and each
+// one costs the shard more than a staged request does.
+func (l *Log) delaysWrites() bool {
+	x, s := &l.staged, l.shard
+	if x.entries.count == 0 || x.written < l.next.offset || !l.config.relaxed() {
+		return false
+	}
+	if l.config.FlushMillis > 0 || l.next.offset-l.durable >= l.config.FlushMessages ||
+		l.settleTo > l.flushed.offset || l.back.allowed != backNone || s.closing {
+		return false
+	}
+	if l.next.total-max(l.journaled.total, l.writes.submitted.total) >= plan.PieceBytes || s.stage.ring.Crowded() {
+		x.due = l.next.offset
+	}
+	if x.due > max(l.journaled.offset, l.writes.boundary.offset) {
+		return false
+	}
+	if !x.delayed {
+		if len(s.stage.delayed) == 0 {
+			s.timers.set(&s.stage.timer, s.now+plan.StageDelay, &s.stage)
+		}
+		x.delayed, s.stage.delayed = true, append(s.stage.delayed, l)
+	}
+	return true
+}
+
+// expire sends the delayed logs to the device.
+func (g *stage) expire(s *shard) {
+	s.timers.clear(&g.timer)
+	for _, l := range g.delayed {
+		l.staged.delayed, l.staged.due = false, l.next.offset
+		l.wantWrites()
+	}
+	clear(g.delayed)
+	g.delayed = g.delayed[:0]
+}

@@ -1,0 +1,167 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/plan"
+	"ringlog/engine/segment"
+)
+
+// A write to the mapping faults after the kernel has written the page back, and the fault can wait for write-back
+// throttling or the file system's journal. So a worker thread takes these faults every prefaultInterval, and the shard
+// stages only while that succeeds promptly.
+const (
+	prefaultInterval = time.Second
+	prefaultLate     = 50 * time.Millisecond
+	// stageStall is a copy so slow that it may have waited for a fault. Staging pauses until the next prefault.
+	stageStall = 20 * time.Millisecond
+	// stageIdle is how long the mapping is kept ready without relaxed appends, and how long a failure is remembered.
+	stageIdle = time.Minute
+)
+
+// stageFile is the mapping of shard-N.stage. It is created at the first relaxed append.
+type stageFile struct {
+	memory     []byte
+	headed     bool // the head block is written
+	readyUntil time.Duration
+	wantedAt   time.Duration
+	retryAt    time.Duration
+	disabled   bool // until restart
+	keeping    bool // the job runs
+	inFlight   bool // it waits for the disk
+}
+
+// ready says whether the shard may write to memory now, and keeps it ready for later.
+func (f *stageFile) ready(s *shard) bool {
+	if f.disabled || s.closing || !s.journal.enabled() || !s.engine.staging.Load() {
+		return false
+	}
+	f.wantedAt = s.now
+	if !f.keeping && s.now >= f.retryAt && (f.memory != nil || !s.scarce()) {
+		f.keeping = true
+		s.start("prefault the staging file", f.keep)
+	}
+	return s.now < f.readyUntil
+}
+
+func (f *stageFile) noteCopy(took time.Duration) {
+	if took >= stageStall {
+		f.readyUntil = 0
+	}
+}
+
+func (f *stageFile) keep(j *job) {
+	s := j.shard
+	var err error
+	for err == nil && !s.closing && !f.disabled && s.since(f.wantedAt) < stageIdle {
+		f.inFlight = true
+		err = f.prepare(j)
+		f.inFlight = false
+		if err == nil {
+			f.readyUntil = s.now + prefaultInterval + prefaultLate
+			err = j.sleep(prefaultInterval)
+		}
+	}
+	f.keeping = false
+	if err != nil && !isClosed(err) {
+		f.retryAt = s.now + stageIdle
+		f.fail(s, err, !isShortage(err))
+	}
+}
+
+func (f *stageFile) prepare(j *job) error {
+	s := j.shard
+	ring := segment.Ring{Store: s.journal.store, Bytes: plan.StageBytes(s.journal.size)}
+	if f.memory == nil {
+		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.number), Length: segment.RingHeadBytes + ring.Bytes}
+		if err := j.do(&op); err != nil {
+			return err
+		}
+		f.memory = op.Buffer
+	}
+	if err := j.do(&disk.Operation{Kind: disk.Prefault, Buffer: f.memory}); err != nil || f.headed {
+		return err
+	}
+	defer f.catchFault(s, debug.SetPanicOnFault(true))
+	f.headed = copy(f.memory, ring.Encode()) > 0
+	return nil
+}
+
+// catchFault is deferred around writes to the mapping, which raise SIGBUS after an I/O error or if the file is truncated.
+func (f *stageFile) catchFault(s *shard, panicOnFault bool) {
+	debug.SetPanicOnFault(panicOnFault)
+	switch failure := recover().(type) {
+	case nil:
+	case interface{ Addr() uintptr }:
+		f.fail(s, errStageFault, true)
+	default:
+		panic(failure)
+	}
+}
+
+var errStageFault = errors.New("the file was truncated or its device failed")
+
+func (f *stageFile) fail(s *shard, cause error, lasting bool) {
+	f.readyUntil, f.disabled = 0, lasting
+	s.logger.Warn("cannot use the staging file: topics with flush.messages above 1 wait for device writes",
+		"file", segment.StageName(s.number), "error", cause)
+}
+
+// close ends the mapping, and removes the file unless it has the only copy of a batch. REQUIRES: the shard is closing.
+func (g *stage) close(j *job) error {
+	f := &g.file
+	if err := j.until(func() bool { return !f.inFlight }); err != nil || f.memory == nil {
+		return err
+	}
+	err := j.do(&disk.Operation{Kind: disk.Unmap, Buffer: f.memory})
+	if f.memory = nil; err == nil && g.frames.count == 0 {
+		err = j.simple(disk.Unlink, segment.StageName(g.shard.number))
+	}
+	if isClosed(err) {
+		return err
+	}
+	return nil // the next startup removes the file
+}
+
+// takeStaged adds the batches in a shard's staging file to the replay. The file is never fsynced, so any frame may be
+// missing, torn or outdated: intact entries can only extend a log, and nothing else counts as damage.
+func (m *merging) takeStaged(j *job, shard int) error {
+	r := m.ringOf(shard)
+	r.checkpoint.From = 0
+	for _, other := range m.rings {
+		if r.mute() {
+			r.checkpoint.Store = other.checkpoint.Store
+		}
+	}
+	file, size, err := j.open(segment.StageName(shard), disk.ReadOnly)
+	if err == nil {
+		err = r.readFrames(j, file, size)
+		if closeErr := j.close(file); err == nil {
+			err = closeErr
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("engine: read the staging file %s: %w", segment.StageName(shard), err)
+	}
+	for i := range r.frames {
+		f := &r.frames[i]
+		for k := range f.Len() {
+			if e, data, whole := f.At(k); whole && m.mayExist(e.LogID) && !m.shard.faults.ignoreStaged {
+				g := m.of(e.LogID)
+				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
+			}
+		}
+	}
+	return nil
+}
+
+// mayExist is false for a log whose deletion is complete. Its entries can outlive it in a staging file.
+func (m *merging) mayExist(id LogID) bool {
+	_, known := m.shard.keeper.find(id)
+	return known || m.byID[id] != nil || slices.Contains(m.boot.logs, id)
+}

@@ -1,0 +1,210 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/engine/plan"
+	"ringlog/engine/segment"
+	"ringlog/record"
+)
+
+var relaxedConfig = LogConfig{FlushMessages: math.MaxInt64, FileDeleteMillis: 1}
+
+// stagingRig has a ready staging file, and one batch in its log.
+func stagingRig(t *testing.T, config LogConfig) (*rig, *crash.Disk) {
+	r, d := journalRig(t, storyRing, config)
+	r.step.EnableStaging()
+	r.fill(1, 100)
+	return r, d
+}
+
+// produceWithHungDevice submits batches until one is not acknowledged, and returns those that were.
+func (r *rig) produceWithHungDevice(d *crash.Disk, count int) (acknowledged []record.Batch) {
+	d.AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
+	for i := range count {
+		b := batchOf(uint64(i)+1000, 2, 200, r.millis)
+		p := r.submit(b)
+		for range 5 {
+			if err := r.step.Turn(); err != nil {
+				r.Fatal(err)
+			}
+		}
+		if p.answered == 0 {
+			break
+		}
+		acknowledged = append(acknowledged, b)
+	}
+	return acknowledged
+}
+
+func (r *rig) startAfter(d *crash.Disk) {
+	r.step.Abandon()
+	r.on(d)
+	r.start()
+}
+
+func hasStagingFile(d *crash.Disk) bool { return slices.Contains(d.List(), segment.StageName(0)) }
+
+func sameBatch(a, b record.Batch) bool { return bytes.Equal(a, b) }
+
+func TestStagedBatchesSurviveAKillWhileTheDeviceHangs(t *testing.T) {
+	frames := int(plan.StageBytes(storyRing) / plan.BlockBytes)
+	for _, broken := range []bool{false, true} {
+		r, d := stagingRig(t, relaxedConfig)
+		r.step.shards[0].faults.freeStagedEarly = broken
+		acknowledged := r.produceWithHungDevice(d, 2*frames)
+		if !broken && len(acknowledged) != frames {
+			t.Errorf("%d batches were acknowledged, want the %d that fit the ring", len(acknowledged), frames)
+		}
+		after := d.Kill(1)
+		r.startAfter(after)
+		r.open()
+		found := r.readAll(2)
+		if kept := len(found) >= len(acknowledged) && slices.EqualFunc(found[:len(acknowledged)], acknowledged, sameBatch); kept == broken {
+			t.Errorf("frames freed early: %v; found %d of %d acknowledged batches", broken, len(found), len(acknowledged))
+		}
+		if hasStagingFile(after) {
+			t.Error("startup left the staging file")
+		}
+	}
+}
+
+func TestOnlyRelaxedLogsAreStagedAndOnlyWhenEnabled(t *testing.T) {
+	r, d := stagingRig(t, LogConfig{})
+	if n := len(r.produceWithHungDevice(d, 1)); n > 0 || hasStagingFile(d) {
+		t.Errorf("durable log: %d acknowledgements without the device, files %v", n, d.List())
+	}
+	r, d = journalRig(t, storyRing, relaxedConfig)
+	r.fill(1, 100)
+	if n := len(r.produceWithHungDevice(d, 1)); n > 0 || hasStagingFile(d) {
+		t.Errorf("staging not enabled: %d acknowledgements without the device, files %v", n, d.List())
+	}
+}
+
+func TestStagedBatchesReachTheDeviceTogether(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	before := r.step.Metrics()
+	r.fill(20, 100)
+	if m := r.step.Metrics(); m.StagedAppends != 20 || m.Frames != before.Frames {
+		t.Errorf("%d batches staged and %d frames written before the delay", m.StagedAppends, m.Frames-before.Frames)
+	}
+	r.pass(plan.StageDelay)
+	if frames := r.step.Metrics().Frames - before.Frames; frames != 1 {
+		t.Errorf("%d frames written after the delay, want 1", frames)
+	}
+	r.fill(1, 100)
+	r.close()
+	if hasStagingFile(d) {
+		t.Error("a clean shutdown left the staging file")
+	}
+	r.again(d, 1)
+	if end := r.log.Frontiers().HighWatermark; end != 44 {
+		t.Errorf("the log ends at %d after a clean shutdown and a power loss, want 44", end)
+	}
+}
+
+func TestStagingDoesNotDelayRequestedFsyncs(t *testing.T) {
+	r, _ := stagingRig(t, LogConfig{FlushMessages: 10})
+	r.fill(4, 100)
+	if f := r.log.Frontiers(); f.Durable != 10 {
+		t.Errorf("after flush.messages records: %+v", f)
+	}
+	r, _ = stagingRig(t, LogConfig{FlushMessages: 1000, FlushMillis: 1})
+	r.fill(1, 100)
+	r.pass(time.Millisecond)
+	if f := r.log.Frontiers(); f.Durable != 4 {
+		t.Errorf("after flush.ms: %+v", f)
+	}
+}
+
+func TestAFailedLogKeepsItsStagedBatches(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	d.AddFault(crash.Fault{Kind: disk.Write, Path: "*/*.log", Err: syscall.EIO})
+	large := r.fill(1, 2*plan.DirectBytes)
+	r.pass(time.Second)
+	if r.log.failed == nil || !slices.EqualFunc(r.readAll(2), large, sameBatch) {
+		t.Fatalf("the log should be poisoned and readable: %v", r.log.failed)
+	}
+	_ = r.step.Close(context.Background())
+	r.startAfter(d.Kill(1))
+	r.open()
+	if !slices.EqualFunc(r.readAll(2), large, sameBatch) {
+		t.Error("the acknowledged batch is gone after a restart")
+	}
+}
+
+func TestAStagingFileOfAnEarlierRunIsIgnored(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second)
+	r.produceWithHungDevice(d, 3)
+	after := d.Kill(1)
+	stale, err := after.ReadFile(segment.StageName(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := after.WriteFile(segment.StageName(0), nil); err != nil {
+		t.Fatal(err)
+	}
+	r.startAfter(after)
+	r.open()
+	after = after.Kill(1)
+	if err := after.WriteFile(segment.StageName(0), stale); err != nil {
+		t.Fatal(err)
+	}
+	r.startAfter(after)
+	r.open()
+	if end := r.log.Frontiers().HighWatermark; end != 2 {
+		t.Errorf("the log ends at %d: batches that an earlier run lost came back", end)
+	}
+}
+
+func TestStagedBatchesOfADeletedLogAreDropped(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.fill(3, 100)
+	r.pass(plan.TrimAge + 2*time.Second) // the checkpoint lists the log, and the journal is empty
+	if err := r.step.Delete(context.Background(), r.id); err != nil {
+		t.Fatal(err)
+	}
+	r.pass(2 * time.Second)
+	after := d.Kill(1)
+	if slices.ContainsFunc(after.List(), func(name string) bool { return filepath.Ext(filepath.Clean(name)) == deletedSuffix }) {
+		t.Fatalf("the deletion is not complete: %v", after.List())
+	}
+	r.startAfter(after)
+	if err := r.step.registry.unmerged(r.id); err != nil {
+		t.Errorf("startup reports the deleted log as missing: %v", err)
+	}
+}
+
+const needsMapping = "staging needs Linux 5.14 and ext4, XFS, tmpfs or overlayfs"
+
+func TestATruncatedStagingFileOnlyDisablesStaging(t *testing.T) {
+	r := newRig(t)
+	r.config, r.tune = relaxedConfig, func(o *Options) { o.JournalBytes = storyRing }
+	r.start()
+	r.open()
+	r.step.EnableStaging()
+	r.fill(2, 100)
+	if runtime.GOOS != "linux" || r.step.shards[0].stage.file.disabled {
+		t.Skip(needsMapping)
+	}
+	if err := os.Truncate(filepath.Join(r.root, segment.StageName(0)), 0); err != nil {
+		t.Fatal(err)
+	}
+	r.fill(2, 100)
+	if staged := r.step.Metrics().StagedAppends; staged != 1 || len(r.readAll(0)) != 4 {
+		t.Errorf("%d batches were staged, want only the one before the truncation", staged)
+	}
+	r.close()
+}
