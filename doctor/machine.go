@@ -40,7 +40,7 @@ func examineHugePages(f *Facts, l *list) {
 	case "":
 	case "never":
 		l.warn("huge-pages", "transparent huge pages are off",
-			"the memory for records is then in pages of 4 KiB: copying into it was measured at half the speed",
+			"the memory for records is then in pages of 4 KiB: copying into it was measured at half the speed, and zero-copy sends are off",
 			"echo madvise > /sys/kernel/mm/transparent_hugepage/enabled, on the host when this is a container; only memory that asks for it gets any then")
 	default:
 		l.ok("huge-pages", "%s", f.Memory.HugePages)

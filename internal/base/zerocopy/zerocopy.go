@@ -2,7 +2,7 @@
 //
 // The kernel then refers to the cache's pages until the peer has taken the bytes. Two rules follow:
 //
-//   - A page that was sent is never reused. [Memory] replaces it with a new one.
+//   - A page that was sent is never reused. The pool replaces it with a new one.
 //   - One queued byte keeps a whole huge page alive, outside of the memory budget. Each page therefore counts as pinned
 //     until the socket queues show that its bytes have left. At the limit, data in other pages is copied.
 //
@@ -13,6 +13,8 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
+
+	"ringlog/buffer"
 )
 
 const (
@@ -22,17 +24,9 @@ const (
 	RunBytesMin = 32 << 10
 )
 
-// Memory is a cache whose pages can be handed to the kernel. buffer.Pool implements it.
-type Memory interface {
-	// HugePage identifies the page in which data starts and returns how much of data lies in it, or 0 if it must be copied.
-	HugePage(data []byte) (id uint64, bytes int)
-	// Expose announces that the kernel will refer to the page.
-	Expose(id uint64)
-}
-
 // Splicer holds what all connections share. It is safe for concurrent use.
 type Splicer struct {
-	memory Memory
+	memory *buffer.Pool
 	pins   *pins
 	kernel *kernel
 
@@ -40,7 +34,7 @@ type Splicer struct {
 }
 
 // New returns a Splicer that lets sockets pin up to pinnedBytesMax of memory, or the reason why the system cannot splice.
-func New(memory Memory, pinnedBytesMax int64) (*Splicer, error) {
+func New(memory *buffer.Pool, pinnedBytesMax int64) (*Splicer, error) {
 	k, err := openKernel()
 	if err != nil {
 		return nil, err

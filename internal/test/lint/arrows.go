@@ -48,6 +48,7 @@ var arrows = []arrow{
 	{"internal/admission", nil, "request memory is accounted without knowing a protocol"},
 	{"internal/layout", nil, "layout describes fields and knows no format"},
 	{"internal/nativewire", nil, "the wire format is shared by the broker and the client, and knows neither"},
+	{"internal/base/zerocopy", []string{"buffer"}, "it moves the pool's pages and knows no protocol"},
 	{"internal/base/...", nil, "base packages are leaves"},
 	{"internal/replication", append([]string{"engine", "replica"}, leaves...), "replication drives the engine from images and frames; the broker supplies both"},
 	{"internal/txn", []string{"coord", "record"}, "a coordinator reaches its log through coord"},
