@@ -32,6 +32,12 @@ type bareFile struct {
 		operation disk.Operation
 		inFlight  bool
 	}
+	// growth allocates step more bytes ahead of the writes. With a step of 0 the file wraps instead.
+	growth struct {
+		step      int64
+		operation disk.Operation
+		inFlight  bool
+	}
 	// tailBlock is the private copy that a partial last block is written from,
 	// alone in flight, so that no two writes of one block overlap.
 	tailBlock       []byte
@@ -72,12 +78,13 @@ func (f *bareFile) appendWaiting() {
 // before, when it was not full, goes alone, for the reason that plan.Piece gives.
 func (f *bareFile) submitWrites(d disk.Disk) {
 	idle := len(f.writes) == 0
+	f.submitGrowth(d)
 	for len(f.writes) < f.writesMax && !f.tailBlockFlying {
 		start := f.submitted / disk.BlockBytes * disk.BlockBytes
 		whole := (f.tail - start) / disk.BlockBytes * disk.BlockBytes
 		toChunkEnd := int64(f.chunk) - start%int64(f.chunk)
 		switch {
-		case f.tail == f.submitted, whole < toChunkEnd && !idle:
+		case f.tail == f.submitted, whole < toChunkEnd && !idle, f.growth.step > 0 && start >= f.fileBytes:
 			return
 		case whole == 0:
 			f.submitTailBlock(d, start)
@@ -86,6 +93,15 @@ func (f *bareFile) submitWrites(d disk.Disk) {
 		default:
 			f.submitWrite(d, start, min(whole, toChunkEnd))
 		}
+	}
+}
+
+// submitGrowth extends the file once less than half a step is left, so that writes do not wait for space.
+func (f *bareFile) submitGrowth(d disk.Disk) {
+	if g := &f.growth; g.step > 0 && !g.inFlight && f.fileBytes-f.submitted <= g.step/2 {
+		g.inFlight = true
+		g.operation = disk.Operation{Kind: disk.Preallocate, File: f.file, Offset: f.fileBytes, Length: g.step, Owner: f}
+		d.Submit(&g.operation)
 	}
 }
 
@@ -128,6 +144,11 @@ func (f *bareFile) submitFlush(d disk.Disk) {
 
 // completed moves the frontiers.
 func (f *bareFile) completed(op *disk.Operation) {
+	if op == &f.growth.operation {
+		f.growth.inFlight = false
+		f.fileBytes += f.growth.step
+		return
+	}
 	if op == &f.flush.operation {
 		f.flush.inFlight = false
 		f.durable = f.flushing

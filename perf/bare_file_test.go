@@ -18,10 +18,13 @@ import (
 // assigned, whatever the sizes of the batches: whole chunks, tail blocks that
 // are written again, and the way around the ring.
 func TestBareFileHoldsWhatWasAcknowledged(t *testing.T) {
-	for _, mode := range []string{backend.Auto, backend.Portable} {
-		t.Run(mode, func(t *testing.T) {
-			directory := t.TempDir()
-			const fileBytes, ringBytes, chunk = 8 << 20, 64 << 10, 16 << 10
+	const ringBytes, chunk = 64 << 10, 16 << 10
+	for name, test := range map[string]struct {
+		mode            string
+		fileBytes, step int64
+	}{"auto": {backend.Auto, 8 << 20, 0}, "portable": {backend.Portable, 8 << 20, 0}, "growing": {backend.Auto, chunk, chunk}} {
+		t.Run(name, func(t *testing.T) {
+			directory, mode, fileBytes := t.TempDir(), test.mode, test.fileBytes
 			ended := make(chan error, 1)
 			shard := &bareShard{durable: true}
 			ready := make(chan struct{})
@@ -39,6 +42,7 @@ func TestBareFileHoldsWhatWasAcknowledged(t *testing.T) {
 					shard.files = []*bareFile{{
 						file: files[0], ring: ring.Bytes(), tailBlock: block.Bytes(), chunk: chunk, writesMax: 3, fileBytes: fileBytes,
 					}}
+					shard.files[0].growth.step = test.step
 					close(ready)
 					if err == nil {
 						err = shard.run()
@@ -89,7 +93,7 @@ func TestBareFileHoldsWhatWasAcknowledged(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !bytes.Equal(got[:len(want)], want) {
+			if !bytes.HasPrefix(got, want) {
 				t.Errorf("the file does not hold the %d bytes that were acknowledged", len(want))
 			}
 			if len(want) < 4*ringBytes {

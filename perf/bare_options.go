@@ -15,6 +15,9 @@ const (
 	Recycled History = "recycled"
 	// Prepared files have their space (fallocate), but were never written.
 	Prepared History = "prepared"
+	// Fresh files start as Prepared and grow instead of wrapping, so every write goes to
+	// newly allocated blocks. Only the bare server supports it.
+	Fresh History = "new"
 )
 
 // BareServerOptions say what the bare server does. Zero means the default that
@@ -37,7 +40,7 @@ type BareServerOptions struct {
 	// FrameBytesMax is the largest frame. Default BatchBytes of a default Load plus 64 KiB.
 	FrameBytesMax int `json:"frame_bytes_max"`
 	// FileBytes is the space of all files together; each is written from its
-	// start again when it is full. Default 1 GiB.
+	// start again when it is full, unless History is Fresh. Default 1 GiB.
 	FileBytes int64 `json:"file_bytes"`
 	// History of the files. Default Recycled.
 	History History `json:"history"`
@@ -75,7 +78,7 @@ func (o *BareServerOptions) Validate() error {
 	require(o.Partitions > 0 && o.Connections > 0 && o.Depth > 0, "%d partitions, %d connections, depth %d", o.Partitions, o.Connections, o.Depth)
 	require(o.FrameBytesMax > 0, "frame bytes %d", o.FrameBytesMax)
 	require(o.Durability == Durable || o.Durability == Written, "durability %q", o.Durability)
-	require(o.History == Recycled || o.History == Prepared, "history %q is neither %q nor %q", o.History, Recycled, Prepared)
+	require(o.History == Recycled || o.History == Prepared || o.History == Fresh, "history %q is not %q, %q or %q", o.History, Recycled, Prepared, Fresh)
 	require(o.ChunkBytes > 0 && o.ChunkBytes&(o.ChunkBytes-1) == 0 && o.ChunkBytes >= 4096, "chunk bytes %d are no power of two from 4096 up", o.ChunkBytes)
 	require(o.WritesMax > 0, "%d writes in flight", o.WritesMax)
 	return errors.Join(faults...)

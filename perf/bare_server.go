@@ -136,12 +136,16 @@ func (s *bareServer) runShard(started chan<- *bareShard) (err error) {
 	for _, file := range files {
 		ring := take(ringBytes(o))
 		clear(ring) // touch the pages now, not during the measurement
-		shard.files = append(shard.files, &bareFile{
+		f := &bareFile{
 			file: file, ring: ring, tailBlock: take(disk.BlockBytes),
 			chunk: o.ChunkBytes, fileBytes: fileBytes,
 			// No two writes in flight may meet in a small file.
 			writesMax: int(min(int64(o.WritesMax), fileBytes/int64(o.ChunkBytes))),
-		})
+		}
+		if o.History == Fresh {
+			f.growth.step = fileBytes
+		}
+		shard.files = append(shard.files, f)
 	}
 	started <- shard
 	return shard.run()

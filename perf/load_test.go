@@ -302,6 +302,7 @@ func TestBareAcknowledgesEveryRecord(t *testing.T) {
 		"tiny batches":   func(o *perf.BareOptions) { o.RecordBytes, o.BatchBytes, o.Count = 50, 60, 2000 },
 		"large batches":  func(o *perf.BareOptions) { o.BatchBytes, o.Server.ChunkBytes = 1<<20, 16<<10 },
 		"prepared files": func(o *perf.BareOptions) { o.Server.History = perf.Prepared },
+		"new blocks":     func(o *perf.BareOptions) { o.Server.History = perf.Fresh },
 		"portable disk":  func(o *perf.BareOptions) { o.Server.Disk = "portable" },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -64,6 +64,8 @@ type Environment struct {
 	Cores  int    `json:"cores"`
 	Go     string `json:"go"`
 	Commit string `json:"commit,omitempty"`
+	// Congestion is the default TCP congestion control of the generator's network namespace, on Linux.
+	Congestion string `json:"tcp_congestion_control,omitempty"`
 }
 
 const (
@@ -116,6 +118,8 @@ func (r *Report) failure() error {
 // CurrentEnvironment reads what the system says of itself; what it does not say stays empty.
 func CurrentEnvironment() Environment {
 	e := Environment{Cores: runtime.NumCPU(), Go: runtime.Version()}
+	congestion, _ := os.ReadFile("/proc/sys/net/ipv4/tcp_congestion_control")
+	e.Congestion = strings.TrimSpace(string(congestion))
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		e.Kernel = unix.ByteSliceToString(name.Sysname[:]) + " " + unix.ByteSliceToString(name.Release[:])

@@ -31,7 +31,7 @@ in a separate process and uses temporary files in --data-dir.`,
 	flags.StringVar(&options.Server.DataDir, "data-dir", "./data", "`directory` on the disk to measure")
 	flags.StringVar(&options.Server.Disk, "io", "auto", "I/O `backend`: auto, uring, portable or, if built with that tag, giouring")
 	flags.Int64Var(&options.Server.FileBytes, "file-bytes", 1<<30, "total file size, in `bytes`; writes wrap around")
-	flags.StringVar(&history, "history", history, "initial `state` of the files: recycled (written once) or prepared (only allocated)")
+	flags.StringVar(&history, "history", history, "initial `state` of the files: recycled (written once), prepared (only allocated) or new (they grow by --file-bytes and never wrap)")
 	flags.BoolVar(&serving, "serve", false, "run the baseline server, controlled through standard input and output")
 	_ = flags.MarkHidden("serve") // fails only for a flag that is not there
 	command.RunE = app.runs(func(ctx context.Context, _ []string) (err error) {
