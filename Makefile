@@ -54,7 +54,7 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: cross giouring-quick examples-quick test-binary tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks share soak clean
+.PHONY: cross giouring-quick examples-quick test-binary tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -163,10 +163,7 @@ check: tools ## ends with the skipped tests and their reasons
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
 
-share: ## the broker beside the ceiling, both at 200 MB/s by the clock, durable; figures count only on a quiet machine
-	$(GO) run ./tools/peers -rows bulk -systems ringlog,bare -set rate=200000 -duration 5s
-
-benchmarks: ## compare with Kafka and JetStream and regenerate BENCHMARKS.md; PEERS holds flags, see docs/benchmarking.md
+benchmarks: ## measure what is missing for this commit and regenerate BENCHMARKS.md; needs root; PEERS holds flags, see docs/benchmarking.md
 	$(GO) run ./tools/peers -publish $(PEERS)
 
 niclab: build ## throughput on shaped links against `ringlog plan`; needs root; NICLAB holds flags

@@ -150,10 +150,11 @@ func BenchmarkCompare(b *testing.B) {
 
 func report(b *testing.B, native, franz map[string][]float64) {
 	for unit, n := range native {
-		f, median, last := franz[unit], len(n)/2, len(n)-1
+		f, median := franz[unit], len(n)/2
 		slices.Sort(n)
 		slices.Sort(f)
-		b.Logf("%-10s native %.4g (%.4g to %.4g), franz-go %.4g (%.4g to %.4g)", unit, n[median], n[0], n[last], f[median], f[0], f[last])
+		b.Logf("native-%s: %g", unit, n)
+		b.Logf("franz-go-%s: %g", unit, f)
 		b.ReportMetric(n[median]/f[median], unit+"-ratio")
 	}
 	b.ReportMetric(0, "ns/op")

@@ -9,7 +9,6 @@ need() { # command, package
   command -v "$1" >/dev/null || missing+=("$2")
 }
 need kcat kcat
-need jq jq
 need curl curl
 need gcc build-essential # the race detector needs cgo
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount

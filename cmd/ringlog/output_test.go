@@ -39,3 +39,13 @@ func TestTablesQuoteWhatSteersATerminal(t *testing.T) {
 		}
 	}
 }
+
+// requireAll notes what is not in a command's output.
+func requireAll(t *testing.T, output string, wanted ...string) {
+	t.Helper()
+	for _, want := range wanted {
+		if !strings.Contains(output, want) {
+			t.Errorf("no %q in\n%s", want, output)
+		}
+	}
+}

@@ -92,9 +92,8 @@ func BenchmarkFailover(b *testing.B) {
 			}
 			slices.Sort(outages)
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(outages[0], "min-s")
+			b.Logf("outage-s: %g", outages)
 			b.ReportMetric(outages[len(outages)/2], "median-s")
-			b.ReportMetric(outages[len(outages)-1], "max-s")
 			b.ReportMetric(float64(failed), "failed")
 		})
 	}

@@ -38,8 +38,7 @@ func report(b *testing.B, unit string, round func() float64) {
 	}
 	slices.Sort(values)
 	b.ReportMetric(values[len(values)/2], unit)
-	b.ReportMetric(values[0], unit+"-min")
-	b.ReportMetric(values[len(values)-1], unit+"-max")
+	b.Logf("%s: %g", unit, values)
 }
 
 // rate repeats step, after a warm-up, and returns the sum of its results per second.

@@ -26,7 +26,6 @@ var (
 	groups   = pflag.IntSlice("groups", []int{0, 1, 2, 3, 4}, "numbers of consumer groups")
 	codecs   = pflag.StringSlice("codecs", []string{"none", "lz4"}, "compression codecs")
 	duration = pflag.Duration("duration", 10*time.Second, "measured time of a run; the warm-up is half as long")
-	publish  = pflag.Bool("publish", false, "write the table and plot to BENCHMARKS.md")
 )
 
 func main() {
@@ -57,10 +56,7 @@ func run() error {
 		}
 	}
 	fmt.Print(all.table().Markdown())
-	if err := all.save(); err != nil || !*publish {
-		return err
-	}
-	return all.publish()
+	return all.save()
 }
 
 func prerequisites() (missing error) {

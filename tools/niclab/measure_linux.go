@@ -74,6 +74,7 @@ func (e experiment) sweep(ctx context.Context) (all results, err error) {
 				if r.Run, err = e.saturate(ctx, codec, readers); err != nil {
 					return all, err
 				}
+				r.Measured = sustained(r.Run)
 				if err := r.predict(inputs[codec]); err != nil {
 					return all, err
 				}

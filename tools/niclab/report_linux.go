@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -20,6 +19,7 @@ import (
 type result struct {
 	Gbps      float64    `json:"gbps"`
 	IperfBits float64    `json:"iperf_bits_per_s"`
+	Measured  float64    `json:"measured_records_per_s"`
 	Predicted float64    `json:"predicted_records_per_s"`
 	Binding   string     `json:"binding_resource"`
 	Run       lab.Result `json:"run"`
@@ -55,9 +55,8 @@ func (r result) row() []string {
 	if l := r.Run.Produce.Latency; l != nil {
 		latency = fmt.Sprintf("%.0f/%.0f", float64(l.P50)/1e3, float64(l.P99)/1e3)
 	}
-	measured := sustained(r.Run)
-	return []string{r.name(), chart.Number(r.IperfBits / 1e9), chart.Number(r.megabytes(measured)), chart.Number(r.megabytes(r.Predicted)),
-		fmt.Sprintf("%+.0f %%", 100*(r.Predicted/measured-1)), r.Binding, strings.Join(links, " "),
+	return []string{r.name(), chart.Number(r.IperfBits / 1e9), chart.Number(r.megabytes(r.Measured)), chart.Number(r.megabytes(r.Predicted)),
+		fmt.Sprintf("%+.0f %%", 100*(r.Predicted/r.Measured-1)), r.Binding, strings.Join(links, " "),
 		fmt.Sprintf("%.0f", 100*busyCores(r.Run)/float64(runtime.NumCPU())), latency}
 }
 
@@ -75,7 +74,7 @@ func (all results) plot() chart.Chart {
 	measured, predicted := chart.Series{Name: "measured"}, chart.Series{Name: "predicted"}
 	for i, r := range all {
 		plot.Categories = append(plot.Categories, r.name())
-		measured.Points = append(measured.Points, chart.Point{X: float64(i), Y: r.megabytes(sustained(r.Run))})
+		measured.Points = append(measured.Points, chart.Point{X: float64(i), Y: r.megabytes(r.Measured)})
 		predicted.Points = append(predicted.Points, chart.Point{X: float64(i), Y: r.megabytes(r.Predicted)})
 	}
 	plot.Series = []chart.Series{measured, predicted}
@@ -89,12 +88,4 @@ func (all results) save() error {
 	page := chart.Page{Title: "NIC lab", Sections: []chart.Section{{Tables: []chart.Table{all.table()}, Charts: []chart.Chart{all.plot()}}}}
 	return errors.Join(lab.Save(filepath.Join(*out, "report.html"), page.WriteHTML),
 		lab.Save(filepath.Join(*out, "results.json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(all) }))
-}
-
-func (all results) publish() error {
-	const image = "docs/plots/niclab.svg"
-	text := fmt.Sprintf("`make niclab NICLAB='%s'`\n\n%s\n![Measured and predicted throughput](%s)\n",
-		strings.Join(os.Args[1:], " "), all.table().Markdown(), image)
-	return errors.Join(os.MkdirAll(filepath.Dir(image), 0o755), os.WriteFile(image, all.plot().SVG(), 0o644),
-		chart.ReplaceSection("BENCHMARKS.md", "niclab", text))
 }

@@ -10,13 +10,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
-	"time"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/internal/drill/devcluster"
 )
 
-const portsPerCluster = 100
+const portsPerCluster = devcluster.Ports
 
 // cluster is the running processes of one server.
 type cluster struct {
@@ -28,6 +27,8 @@ type cluster struct {
 
 	target  lab.Target
 	version string
+	// command starts a single Ringlog broker.
+	command []string
 	// tlsSettings is nil without TLS.
 	tlsSettings []string
 
@@ -48,6 +49,7 @@ func startCluster(ctx context.Context, o *options, s system, nodes, port int) (c
 	c.alive, c.terminate = context.WithCancelCause(context.WithoutCancel(ctx))
 	if c.dir, err = os.MkdirTemp(o.dataDir, "peers-"+s.server+"-"); err == nil {
 		defer context.AfterFunc(ctx, func() { c.terminate(nil) })()
+		c.target.DataDir = c.dir
 		err = s.start(c.alive, c)
 	}
 	if err != nil {
@@ -73,11 +75,8 @@ func (c *cluster) address(offset int) string { return fmt.Sprint("127.0.0.1:", c
 
 // spawn starts a server in its own process group, so that it outlives Ctrl-C until the run has cleaned up.
 func (c *cluster) spawn(stdout io.Writer, program string, arguments ...string) error {
-	command := exec.CommandContext(c.alive, program, arguments...)
+	command := gently(c.alive, program, arguments...)
 	command.Stdout, command.Stderr = stdout, c.log
-	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGTERM) }
-	command.WaitDelay = 15 * time.Second
 	if err := command.Start(); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/pacer"
 )
 
@@ -31,12 +33,27 @@ func freeBytes(dir string) uint64 {
 	return uint64(stat.Bavail) * uint64(stat.Bsize)
 }
 
-// awaitIdleDevice waits until the device under dir has been at least 95 % idle for a second. Free space
+// checkSpace rejects a run without retention that could fill the disk.
+func checkSpace(dir string, w lab.Workload) error {
+	if w.PartitionRetention() > 0 {
+		return nil
+	}
+	const bytesPerSecondMax = 2e9
+	rate := cmp.Or(w.Rate*float64(w.RecordBytes), bytesPerSecondMax*float64(min(w.Producers, 1)))
+	needed := (rate*(w.WarmUp.Seconds()+w.Duration.Seconds()) + float64(w.PrefillBytes)) * float64(w.Replicas)
+	if free := float64(freeBytes(dir)); free > 0 && free < needed {
+		return fmt.Errorf("the run may write %.0f GB, and %s has %.0f GB free", needed/1e9, dir, free/1e9)
+	}
+	return nil
+}
+
+// awaitIdleDevice waits until the device under dir has been at least 95 % idle for half a second. Free space
 // alone does not show discards or delayed deletions. It reports false if the device stayed busy.
 func awaitIdleDevice(ctx context.Context, dir string) bool {
-	for range 30 {
+	const window = 500 * time.Millisecond
+	for range 60 {
 		before := busyTime(dir)
-		if pacer.Sleep(ctx, time.Second) != nil || busyTime(dir)-before < time.Second/20 {
+		if pacer.Sleep(ctx, window) != nil || busyTime(dir)-before < window/20 {
 			return true
 		}
 	}

@@ -1,10 +1,9 @@
 // Command peers benchmarks Ringlog against Apache Kafka, NATS JetStream, the bare
-// baseline or a second Ringlog binary, on loopback with interleaved runs.
+// baseline or a second Ringlog binary, on loopback with interleaved runs. It also generates BENCHMARKS.md.
 // Run it from the repository root; docs/benchmarking.md describes it.
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -22,17 +21,20 @@ import (
 )
 
 type options struct {
-	rows, systems, from string
-	overrides           []string
-	rounds, port        int
-	warmMax             time.Duration
-	ringlog, baseline   build
-	kafkaJars, nats     string
-	javaOptions         string
-	dataDir, out        string
-	section             string
-	javaCheck, publish  bool
-	dryRun              bool
+	rows, systems         string
+	sections, redo        string
+	profile               profile
+	congestion            string
+	touchMemory           bool
+	overrides             []string
+	rounds, port          int
+	warmMax               time.Duration
+	ringlog, baseline     build
+	kafkaJars, nats, weed string
+	javaOptions           string
+	dataDir, out          string
+	javaCheck, publish    bool
+	prepareOnly, dryRun   bool
 }
 
 // build is a Ringlog binary and its settings.
@@ -42,17 +44,22 @@ type build struct {
 }
 
 func parseFlags() *options {
-	o := new(options)
+	o := &options{profile: short}
 	collect := func(list *[]string, name, prefix, usage string) {
 		flag.Func(name, usage, func(value string) error { *list = append(*list, prefix+value); return nil })
 	}
-	flag.StringVar(&o.rows, "rows", publishedRows, "workload files or built-in names, each with optional systems as in bulk:ringlog+kafka.\nBuilt in: "+strings.Join(lab.Builtins(), ", "))
+	flag.StringVar(&o.rows, "rows", "", "published rows, workload files or built-in workloads, each with optional systems as in bulk:ringlog+kafka.\n-dry-run lists the published rows. Built in: "+strings.Join(lab.Builtins(), ", "))
+	flag.StringVar(&o.sections, "sections", "", "without -rows: the sections of BENCHMARKS.md in which to measure what is missing (default: all).\nAvailable: "+strings.Join(sectionNames(), ", "))
+	flag.StringVar(&o.redo, "redo", "", "without -rows: sections or rows to measure again, although they have results")
+	flag.Func("profile", "`length` of the published rows: short (default), full, or smoke to test the tools", o.profile.set)
+	flag.StringVar(&o.congestion, "congestion", "", "TCP congestion control `algorithm`, set in a private network namespace, which needs root (default: the row's).\n\"host\" uses this machine's network as it is")
+	flag.BoolVar(&o.touchMemory, "touch-memory", true, "touch the free memory first, because a virtual machine is slow to supply new pages")
 	flag.StringVar(&o.systems, "systems", "", "systems for rows that name none (default: those published for the row; with -baseline: ringlog,baseline).\nAvailable: "+strings.Join(systemNames(), ", "))
-	flag.IntVar(&o.rounds, "rounds", 3, "runs per row and system")
-	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the workload's)")
-	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the workload's)")
+	flag.IntVar(&o.rounds, "rounds", 0, "runs per row and system (default: the row's, usually 3)")
+	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the row's)")
+	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the row's)")
 	collect(&o.overrides, "set", "", "override a workload `key=value` (repeatable)")
-	flag.DurationVar(&o.warmMax, "warm-max", 2*time.Minute, "limit on warming each server until its throughput is flat; 0 skips it")
+	flag.DurationVar(&o.warmMax, "warm-max", -1, "limit on warming each server until its throughput is flat; 0 skips it, -1ns is the profile's")
 	flag.StringVar(&o.ringlog.binary, "ringlog", "", "Ringlog `binary` (default: build this checkout)")
 	flag.StringVar(&o.baseline.binary, "baseline", "", "second Ringlog `binary` to compare with")
 	collect(&o.ringlog.settings, "ringlog-set", "", "broker `setting=value` for Ringlog (repeatable)")
@@ -60,13 +67,13 @@ func parseFlags() *options {
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "`directory` of Kafka's jars (default: install under bin with Maven)")
 	flag.StringVar(&o.javaOptions, "java-options", kafkaJavaOptions, "JVM options for Kafka")
 	flag.StringVar(&o.nats, "nats-server", "", "nats-server `binary` (default: install under bin with go install)")
+	flag.StringVar(&o.weed, "weed", "", "SeaweedFS `binary` (default: install under bin with micromamba)")
 	flag.StringVar(&o.dataDir, "data-dir", "data", "`directory` on the disk to measure; a temporary subdirectory is used")
 	flag.IntVar(&o.port, "base-port", 19000, "first loopback port; each cluster takes 100")
 	flag.StringVar(&o.out, "out", "bin/peers", "`directory` for results.json, report.html and server logs")
 	flag.BoolVar(&o.javaCheck, "cross-check", false, "also send each produce-only row with Kafka's ProducerPerformance")
-	flag.StringVar(&o.from, "from", "", "report on these comma-separated result `files` instead of measuring")
-	flag.BoolVar(&o.publish, "publish", false, "regenerate a marked section of BENCHMARKS.md and its plots")
-	flag.StringVar(&o.section, "section", mainSection, "`name` of the section to regenerate")
+	flag.BoolVar(&o.publish, "publish", false, "without -rows: write BENCHMARKS.md and its plots from the saved results")
+	flag.BoolVar(&o.prepareOnly, "prepare", false, "build and install what the rows need, and measure nothing")
 	flag.BoolVar(&o.dryRun, "dry-run", false, "print the rows, their systems and the duration, and measure nothing")
 	flag.Parse()
 	return o
@@ -86,48 +93,58 @@ func run(ctx context.Context, o *options) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q: select workloads with -rows", flag.Arg(0))
 	}
-	if err := o.checkSection(); err != nil {
+	if err := o.validate(); err != nil {
 		return err
 	}
+	o.applyProfile()
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
-	obtain := measure
-	if o.from != "" {
-		obtain = merge
+	if o.rows == "" {
+		return o.regenerate(ctx)
 	}
-	report, err := obtain(ctx, o)
-	if len(report.Runs) == 0 || o.dryRun {
-		return err
-	}
-	page := filepath.Join(o.out, "report.html")
-	fmt.Printf("%s\n%s\nReport: %s\n", markdown(report), comparisonsMarkdown(report.Runs), page)
-	if err = errors.Join(err, lab.Save(page, report.Page(comparisonSection(report.Runs)).WriteHTML)); !o.publish {
-		return err
-	}
+	rows, err := o.selectedRows()
 	if err != nil {
-		return fmt.Errorf("%w\nnothing was published; to publish the completed runs, use -from %s -publish", err, cmp.Or(o.from, o.resultsPath()))
+		return err
 	}
-	return publish(".", o.section, report)
+	var all outcomes
+	err = o.measure(ctx, rows, func(result outcome) error {
+		if len(all) == 0 || all[len(all)-1].Row != result.Row {
+			all = append(all, result)
+		}
+		all[len(all)-1] = result
+		return saveAtomically(o.resultsPath(), all.report().WriteJSON)
+	})
+	return errors.Join(err, o.show(all))
 }
 
-// merge combines result files. Where several have a row, the last one replaces it,
-// because runs from different invocations were not interleaved.
-func merge(_ context.Context, o *options) (merged lab.Report, _ error) {
-	for path := range strings.SplitSeq(o.from, ",") {
-		report, err := lab.ReadReport(path)
-		if err != nil {
-			return lab.Report{}, err
-		}
-		if merged.Runs != nil && merged.Machine() != report.Machine() {
-			return lab.Report{}, fmt.Errorf("%s was measured on a different machine", path)
-		}
-		for _, row := range report.Runs.ByWorkload() {
-			merged.Runs = merged.Runs.Filter(func(r lab.Result) bool { return r.Workload.Title() != row[0].Workload.Title() })
-		}
-		merged.Environment, merged.Runs, merged.Notes = report.Environment, append(merged.Runs, report.Runs...), appendNew(merged.Notes, report.Notes...)
+func (o *options) validate() error {
+	switch {
+	case o.rounds < 0:
+		return errors.New("-rounds must be at least 1")
+	case o.rows != "" && (o.publish || o.sections != "" || o.redo != ""):
+		return errors.New("-rows cannot be combined with -sections, -redo or -publish")
+	case o.rows == "" && (o.systems != "" || o.overrides != nil || o.ringlog.binary != "" || o.ringlog.settings != nil || o.baseline.settings != nil):
+		return errors.New("published rows measure this checkout as defined: -systems, -set, -duration, -warm-up, -ringlog and settings need -rows")
+	case o.publish && o.profile == smoke:
+		return errors.New("the smoke profile is too short to publish")
 	}
-	return merged, nil
+	return nil
+}
+
+func (o *options) resultsPath() string { return filepath.Join(o.out, "results.json") }
+
+// show prints the results and saves them as HTML.
+func (o *options) show(all outcomes) error {
+	if len(all) == 0 {
+		return nil
+	}
+	report, page := all.report(), filepath.Join(o.out, "report.html")
+	if fmt.Println(all.markdown() + list("Measured on "+report.Machine(), report.Notes)); len(report.Runs) == 0 {
+		return nil
+	}
+	fmt.Printf("%sReport: %s\n", comparisonsMarkdown(report.Runs), page)
+	return lab.Save(page, report.Page(comparisonSection(report.Runs)).WriteHTML)
 }
 
 func appendNew(list []string, items ...string) []string {

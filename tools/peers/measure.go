@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -22,41 +23,49 @@ const failuresMax = 2
 // experiment is one invocation's runs.
 type experiment struct {
 	*options
-	report lab.Report
+	// current is the row being measured. save receives it after every run.
+	current outcome
+	save    func(outcome) error
 	// clusters are running, by server. They all have the same number of nodes.
 	clusters map[string]*cluster
-	ports    map[string]int // by server
 	failures error
 	start    func(ctx context.Context, o *options, s system, nodes, port int) (*cluster, error)
 	isolate  bool // wait for the disk between runs
+	network  *network
 }
 
-func newExperiment(o *options) *experiment {
-	return &experiment{options: o, report: lab.NewReport(), clusters: map[string]*cluster{}, ports: map[string]int{}, start: startCluster}
+func newExperiment(o *options, save func(outcome) error) *experiment {
+	return &experiment{options: o, save: save, clusters: map[string]*cluster{}, start: startCluster}
 }
 
-func measure(ctx context.Context, o *options) (lab.Report, error) {
-	if o.rounds < 1 {
-		return lab.Report{}, errors.New("-rounds must be at least 1")
+func (o *options) measure(ctx context.Context, rows []row, save func(outcome) error) (err error) {
+	// Rows with the same number of nodes are adjacent, so that each cluster is started and warmed once.
+	slices.SortStableFunc(rows, func(a, b row) int { return a.order() - b.order() })
+	e := newExperiment(o, save)
+	if e.network = currentNetwork(); e.network == nil {
+		fmt.Fprintln(os.Stderr, schedule(rows))
 	}
-	rows, err := o.selectedRows()
+	if o.dryRun || len(rows) == 0 {
+		return nil
+	}
+	if err := o.prepare(ctx, rows); err != nil || o.prepareOnly {
+		return err
+	}
+	if e.network == nil && slices.ContainsFunc(rows, func(r row) bool { return r.congestion != "" }) {
+		return restartInPrivateNetwork(ctx)
+	}
+	if o.rows != "" {
+		err = keepCopy(o.resultsPath())
+	}
+	if err = errors.Join(err, os.MkdirAll(o.dataDir, 0o755)); err == nil && o.touchMemory {
+		err = touchFreeMemory(ctx)
+	}
 	if err != nil {
-		return lab.Report{}, err
+		return err
 	}
-	if fmt.Fprintln(os.Stderr, schedule(rows, o.rounds)); o.dryRun {
-		return lab.Report{}, nil
-	}
-	if err := errors.Join(os.MkdirAll(o.dataDir, 0o755), o.buildRinglog(ctx), keepCopy(o.resultsPath())); err != nil {
-		return lab.Report{}, err
-	}
-	e := newExperiment(o)
-	e.isolate = true
-	e.describe(ctx)
-	err = e.measureRows(ctx, rows)
-	return e.report, err
+	e.isolate = o.profile != smoke
+	return e.measureRows(ctx, rows)
 }
-
-func (o *options) resultsPath() string { return filepath.Join(o.out, "results.json") }
 
 // keepCopy renames a file, if it exists, so that it is not overwritten.
 func keepCopy(path string) error {
@@ -68,61 +77,63 @@ func keepCopy(path string) error {
 	return os.Rename(path, strings.TrimSuffix(path, extension)+info.ModTime().Format("-20060102-150405")+extension)
 }
 
-// describe records how to repeat the experiment, without this machine's paths.
-func (e *experiment) describe(ctx context.Context) {
-	var rows []string
-	for row := range strings.SplitSeq(e.rows, ",") {
-		rows = append(rows, filepath.Base(row))
-	}
-	command := fmt.Sprintf("go run ./tools/peers -rows %s -rounds %d -warm-max %v", strings.Join(rows, ","), e.rounds, e.warmMax)
-	if e.systems != "" {
-		command += " -systems " + e.systems
-	}
-	if e.javaCheck {
-		command += " -cross-check"
-	}
+// begin starts the outcome of a row with the conditions that it is measured under.
+func (e *experiment) begin(ctx context.Context, r row) {
+	e.current = outcome{Row: r.name, Report: lab.NewReport()}
 	fileSystem, err := output(exec.CommandContext(ctx, "findmnt", "--first-only", "--noheadings", "--output", "FSTYPE", "--target", e.dataDir))
 	if err != nil {
 		fileSystem = "an unknown file system"
 	}
-	e.note("%s, on %s: `%s`", time.Now().Format(time.DateOnly), fileSystem, strings.Join(append([]string{command}, e.overrides...), " -set "))
+	e.note("%s, on %s, with %.0f GB of memory", time.Now().Format(time.DateOnly), fileSystem, float64(memoryFigure("MemTotal:"))/1e9)
+	if !e.touchMemory {
+		e.note("Free memory was not touched first.")
+	}
 }
 
 func (e *experiment) note(format string, arguments ...any) {
-	e.report.Notes = appendNew(e.report.Notes, fmt.Sprintf(format, arguments...))
+	e.current.Report.Notes = appendNew(e.current.Report.Notes, fmt.Sprintf(format, arguments...))
 }
 
-// measureRows ends at once if a server of the first row does not start. Later failures cost only their own runs.
-func (e *experiment) measureRows(ctx context.Context, rows []row) error {
-	defer e.stopClusters()
-	for _, s := range rows[0].systems {
-		if err := e.ensureCluster(ctx, s, rows[0].Replicas); err != nil {
-			return err
-		}
-	}
+// measureRows continues after a failure, which costs only its own row.
+func (e *experiment) measureRows(ctx context.Context, rows []row) (failures error) {
+	defer e.stopUnused(nil)
 	for i, r := range rows {
-		if i > 0 && r.Replicas != rows[i-1].Replicas {
-			e.stopClusters()
+		if ctx.Err() != nil {
+			break
 		}
-		e.measureRow(ctx, r)
+		e.stopUnused(rows[i:])
+		began := time.Now()
+		e.failures = e.network.setCongestion(r.congestion)
+		switch e.begin(ctx, r); {
+		case e.failures != nil:
+		case r.task != nil:
+			e.runTask(ctx, r)
+		default:
+			for _, step := range r.workload.Steps() {
+				e.measureStep(ctx, r, step)
+			}
+		}
+		e.current.Complete = e.failures == nil && ctx.Err() == nil
+		log.Printf("%s took %v", r.name, time.Since(began).Round(time.Second))
+		failures = errors.Join(failures, e.failures, e.save(e.current))
 	}
-	return errors.Join(e.failures, context.Cause(ctx))
+	return errors.Join(failures, context.Cause(ctx))
 }
 
-// measureRow rotates the order of the systems, so that each takes a different position in each round.
-func (e *experiment) measureRow(ctx context.Context, r row) {
+// measureStep rotates the order of the systems, so that each takes a different position in each round.
+func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 	failed := map[string]int{}
-	for round := range e.rounds {
+	for round := range r.rounds {
 		for i := range r.systems {
 			s := r.systems[(i+round)%len(r.systems)]
 			if ctx.Err() != nil || failed[s.name] == failuresMax {
 				continue
 			}
-			if !e.runOnce(ctx, s, r.Workload, fmt.Sprintf("%s, round %d/%d, %s", r.Title(), round+1, e.rounds, s.name)) {
+			if !e.runOnce(ctx, s, w, fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round+1, r.rounds, s.name)) {
 				failed[s.name]++
 				e.discardCluster(s.server)
 			}
-			e.failures = errors.Join(e.failures, e.save())
+			e.failures = errors.Join(e.failures, e.save(e.current))
 		}
 	}
 }
@@ -130,13 +141,21 @@ func (e *experiment) measureRow(ctx context.Context, r row) {
 // runOnce records one run and reports whether it succeeded.
 func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, title string) bool {
 	w.Durability = s.durability
+	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
+		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
+	}
 	if err := e.ensureCluster(ctx, s, w.Replicas); err != nil {
 		e.record(title, lab.Result{Label: s.name, Workload: w}, err)
 		return false
 	}
 	c := e.clusters[s.server]
 	c.target.Label = s.name
-	result, err := e.alone(ctx, func() (lab.Result, error) { return lab.Run(ctx, w, c.target, progress(title)) })
+	result, err := e.alone(ctx, func() (lab.Result, error) {
+		if err := checkSpace(e.dataDir, w); err != nil {
+			return lab.Result{Label: s.name, Workload: w}, err
+		}
+		return lab.Run(ctx, w, c.target, progress(title))
+	})
 	err = cmp.Or(context.Cause(c.alive), err)
 	e.record(title, result, err)
 	if err == nil && e.javaCheck && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) {
@@ -158,23 +177,14 @@ func (e *experiment) alone(ctx context.Context, run func() (lab.Result, error)) 
 	return run()
 }
 
-// save replaces the results atomically, so that a full disk does not destroy the earlier ones.
-func (e *experiment) save() error {
-	path := e.resultsPath()
-	if err := lab.Save(path+".tmp", e.report.WriteJSON); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
-}
-
 func (e *experiment) record(title string, result lab.Result, err error) {
 	if err != nil {
 		result.Error, e.failures = err.Error(), errors.Join(e.failures, fmt.Errorf("%s: %w", title, err))
 		log.Printf("%s failed: %v", title, err)
 	} else {
-		log.Printf("%s: %v", title, result.Primary(result.Workload))
+		log.Printf("%s: %v %s", title, result.Primary(result.Workload), result.Blocks)
 	}
-	e.report.Runs = append(e.report.Runs, result)
+	e.current.Report.Runs = append(e.current.Report.Runs, result)
 }
 
 // progress logs every tenth status.
@@ -188,19 +198,38 @@ func progress(title string) func(string) {
 }
 
 func (e *experiment) ensureCluster(ctx context.Context, s system, nodes int) error {
-	if e.clusters[s.server] != nil {
+	if c := e.clusters[s.server]; c != nil {
+		e.noteVersion(s, c)
 		return nil
 	}
 	log.Printf("starting %s (nodes: %d)", s.server, nodes)
-	e.ports[s.server] = cmp.Or(e.ports[s.server], e.port+portsPerCluster*len(e.ports))
-	c, err := e.start(ctx, e.options, s, nodes, e.ports[s.server])
+	c, err := e.start(ctx, e.options, s, nodes, e.freePorts())
 	if err != nil {
 		return err
 	}
 	e.clusters[s.server] = c
-	e.note("%s: %s", s.server, c.version)
+	e.noteVersion(s, c)
 	_, err = e.alone(ctx, func() (lab.Result, error) { return lab.Result{}, e.warm(ctx, s, c) })
 	return err
+}
+
+// freePorts returns the first range that no running cluster has.
+func (e *experiment) freePorts() int {
+	taken := map[int]bool{}
+	for _, c := range e.clusters {
+		taken[c.port] = true
+	}
+	port := e.port
+	for taken[port] {
+		port += portsPerCluster
+	}
+	return port
+}
+
+func (e *experiment) noteVersion(s system, c *cluster) {
+	if c.version != "" {
+		e.note("`%s`: %s", s.server, c.version)
+	}
 }
 
 // discardCluster stops a server after a failed run, which may have left it degraded, and keeps its log.
@@ -212,9 +241,15 @@ func (e *experiment) discardCluster(server string) {
 	}
 }
 
-func (e *experiment) stopClusters() {
-	for _, c := range e.clusters {
-		c.stop()
+// stopUnused stops the clusters that the next rows with the same number of nodes do not need.
+func (e *experiment) stopUnused(next []row) {
+	for server, c := range e.clusters {
+		uses := func(r row) bool {
+			return r.order() == c.nodes && slices.ContainsFunc(r.systems, func(s system) bool { return s.server == server })
+		}
+		if !slices.ContainsFunc(next, uses) {
+			c.stop()
+			delete(e.clusters, server)
+		}
 	}
-	clear(e.clusters)
 }

@@ -13,15 +13,17 @@ import (
 
 func TestRowsSelectTheirSystems(t *testing.T) {
 	for _, test := range []struct{ rows, systems, want string }{
-		{"replicated,ping:bare+kafka", "", "ping: bare kafka\nreplicated: ringlog kafka\n7m0s"},
+		{"replicated,ping:bare+kafka", "", "replicated: ringlog kafka\nping: bare kafka\n"},
+		{"bulk-new,engine-shards", "", "bulk-new: ringlog ringlog-written kafka bare-new\nengine-shards:\n"},
+		{"recovery:kafka", "", "has no systems"},
 		{"read,bulk:kafka", "ringlog,bare", "read: ringlog\nbulk: kafka\n"},
 		{"read:ringlog+bare", "", "bare does not support"},
 		{"read", "bare", "bare does not support"},
 		{"bulk:kafak", "", "unknown system"},
 		{"bulk,bulk:bare", "", "two rows"},
 	} {
-		rows, err := (&options{rows: test.rows, systems: test.systems}).selectedRows()
-		if got := fmt.Sprint(schedule(rows, 3), err); !strings.Contains(got, test.want) {
+		rows, err := (&options{rows: test.rows, systems: test.systems, profile: short}).selectedRows()
+		if got := fmt.Sprint(schedule(rows), err); !strings.Contains(got, test.want) {
 			t.Errorf("%+v: got %s", test, got)
 		}
 	}
@@ -35,7 +37,8 @@ func (idleDriver) DeletedRecords(context.Context, lab.Job) (int64, error) { retu
 
 func TestFailedServerCostsOnlyItsOwnRuns(t *testing.T) {
 	crashing, broken, starts := system{name: "crashing", server: "crashing"}, system{name: "broken", server: "broken"}, 0
-	e := newExperiment(&options{rounds: 3, out: t.TempDir()})
+	saved := map[string]outcome{}
+	e := newExperiment(&options{out: t.TempDir()}, func(o outcome) error { saved[o.Row] = o; return nil })
 	e.start = func(ctx context.Context, o *options, s system, nodes, _ int) (c *cluster, err error) {
 		if s.name == broken.name {
 			return nil, errors.New("not installed")
@@ -49,10 +52,47 @@ func TestFailedServerCostsOnlyItsOwnRuns(t *testing.T) {
 		return c, err
 	}
 	w, _ := lab.Load("ping", "warm_up=0s", "duration=10ms")
-	err := e.measureRows(t.Context(), []row{{w, []system{crashing}}, {w, []system{broken}}, {w, []system{crashing}}})
-	saved, _ := lab.ReadReport(e.resultsPath())
-	good := saved.Runs.Filter(func(r lab.Result) bool { return r.Error == "" && r.DeletedRecords == 7 })
-	if err == nil || starts != 2 || len(good) != 5 || len(saved.Runs.Labelled("broken")) != failuresMax {
-		t.Errorf("%d starts, %d of %d runs succeeded: %v", starts, len(good), len(saved.Runs), err)
+	of := func(name string, s system) row { return row{name: name, workload: w, systems: []system{s}, rounds: 3} }
+	err := e.measureRows(t.Context(), []row{of("a", crashing), of("b", broken), of("c", crashing)})
+	runs := outcomes{saved["a"], saved["b"], saved["c"]}.report().Runs
+	good := runs.Filter(func(r lab.Result) bool { return r.Error == "" && r.DeletedRecords == 7 })
+	if err == nil || starts != 2 || len(good) != 5 || len(runs.Labelled("broken")) != failuresMax {
+		t.Errorf("%d starts, %d of %d runs succeeded: %v", starts, len(good), len(runs), err)
+	}
+	if saved["a"].Complete || saved["b"].Complete || !saved["c"].Complete {
+		t.Error("only the row without a failure is complete")
+	}
+}
+
+func TestPublishedRowsAreValid(t *testing.T) {
+	for _, p := range []profile{smoke, short, full} {
+		rows, err := (&options{profile: p, baseline: build{binary: "old"}}).missingRows(nil)
+		if err != nil || len(rows) < len(sections) {
+			t.Errorf("%s: %d rows, %v", p, len(rows), err)
+		}
+	}
+}
+
+func TestRerunMeasuresWhatIsMissingOrNamed(t *testing.T) {
+	saved := outcomes{{Row: "transactions", Complete: true}, {Row: "commit", Complete: true}, {Row: "recovery"}}
+	for _, test := range []struct{ sections, redo, want string }{
+		{"transactions,engine", "", "recovery:\ncompaction:\n"},
+		{"transactions", "commit", "commit:\n"},
+		{"", "transactions", "transactions:\n"},
+		{"engin", "", `unknown`},
+	} {
+		rows, err := (&options{profile: short, sections: test.sections, redo: test.redo}).missingRows(saved)
+		got := schedule(rows)
+		if got = got[:strings.LastIndex(got, "\n")+1]; err != nil && !strings.Contains(err.Error(), test.want) || err == nil && got != test.want {
+			t.Errorf("%+v: got %q, %v", test, got, err)
+		}
+	}
+}
+
+func TestHostCongestionControlIsNeverChanged(t *testing.T) {
+	own, _ := os.Readlink(namespacePath)
+	t.Setenv(hostNetworkVariable, own)
+	if n := currentNetwork(); n != nil || n.setCongestion("no-such-algorithm") == nil {
+		t.Error("the host's namespace was taken for a private one")
 	}
 }

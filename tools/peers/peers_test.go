@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,27 +10,41 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
-func TestPublishStatesLosses(t *testing.T) {
+func TestPageStatesLossesAndGaps(t *testing.T) {
 	root, report := t.TempDir(), lab.NewReport()
-	for _, page := range []string{"BENCHMARKS.md", "README.md"} {
-		if err := os.WriteFile(filepath.Join(root, page), []byte("<!-- begin peers --><!-- end peers -->"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 	w, _ := lab.Load("bulk")
 	for i, rate := range []float64{99, 198, 100, 200, 101, 202} {
-		report.Runs = append(report.Runs, lab.Result{Label: []string{"ringlog", "kafka"}[i%2], Workload: w, Sample: lab.Sample{Produce: lab.Flow{MBPerSecond: rate}}})
+		report.Runs = append(report.Runs, lab.Result{Label: []string{"ringlog", "kafka"}[i%2], Workload: w, Congestion: "reno", Blocks: lab.NewBlocks,
+			Sample: lab.Sample{Produce: lab.Flow{MBPerSecond: rate}}})
 	}
-	if err := publish(root, "peers", report); err != nil {
+	all := outcomes{{Row: "bulk", Complete: true, Report: report}, {Row: "recovery", Figures: []figure{{"seconds", []float64{3, 1, 2}}}}}
+	if err := (&options{profile: short}).writePage(root, "abc1234", all); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range [][2]string{
-		{"BENCHMARKS.md", "| bulk | kafka | 3 x 30s | 200 [198..202] |"}, {"BENCHMARKS.md", "ringlog against kafka: MB/s x 0.5 (worse)"},
-		{"README.md", "(docs/plots/peers-throughput.svg)"}, {"docs/plots/peers-throughput.svg", ">kafka<"},
-	} {
-		if text, err := os.ReadFile(filepath.Join(root, want[0])); !strings.Contains(string(text), want[1]) {
-			t.Errorf("missing %q: %v\n%s", want, err, text)
+	page, _ := os.ReadFile(filepath.Join(root, "BENCHMARKS.md"))
+	for _, want := range []string{"abc1234", "| bulk | kafka | 3 x 30s | reno | new | 200 [198..202] |", "ringlog against kafka: MB/s x 0.5 (worse)",
+		"| seconds | 3 | 2 [1..3] |", "recovery did not complete", "Not measured: tiering.", "(docs/plots/peers-throughput.svg)"} {
+		if strings.Count(string(page), want) != 1 {
+			t.Errorf("%q is not stated once:\n%s", want, page)
 		}
+	}
+	if plot, err := os.ReadFile(filepath.Join(root, "docs/plots/peers-throughput.svg")); !strings.Contains(string(plot), ">kafka<") {
+		t.Errorf("the plot lacks a system: %v", err)
+	}
+}
+
+func TestParseBenchmarks(t *testing.T) {
+	got := fmt.Sprint(parseBenchmarks(`BenchmarkA
+BenchmarkA/kill-leader
+    a_test.go:9: outage-s: [0.1 2e+06]
+    a_test.go:9: started: [node 1]
+BenchmarkA/kill-leader-2   	 3	 0.1 median-s
+BenchmarkB
+BenchmarkB-2   	 100	 5 commits/s
+BenchmarkB-2   	 100	 7 commits/s
+`))
+	if want := "map[A/kill-leader median-s:[0.1] A/kill-leader outage-s:[0.1 2e+06] B commits/s:[5 7]]"; got != want {
+		t.Errorf("got %s", got)
 	}
 }
 

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,11 +14,8 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
-const (
-	plotDirectory = "docs/plots"
-	// mainSection is the one whose first plot the README shows.
-	mainSection = "peers"
-)
+// plotDirectory holds only the plots of BENCHMARKS.md.
+const plotDirectory = "docs/plots"
 
 func comparisonSection(runs lab.Runs) chart.Section {
 	section := chart.Section{Title: "Comparisons"}
@@ -40,7 +40,7 @@ func losses(runs lab.Runs) (lines []string) {
 		for _, pair := range pairings {
 			var metrics []string
 			for _, d := range lab.Compare(row.Labelled(pair[1]), row.Labelled(pair[0])).Differences {
-				if d.Behind && pair[1] != "bare" {
+				if d.Behind && !strings.HasPrefix(pair[1], "bare") && pair[1] != "ringlog" {
 					metrics = append(metrics, fmt.Sprintf("%s x %s (%s)", d.Metric, chart.Number(d.Ratio), d.Verdict))
 				}
 			}
@@ -59,66 +59,98 @@ func list(title string, items []string) string {
 	return "\n" + title + "\n\n- " + strings.Join(items, "\n- ") + "\n"
 }
 
-func markdown(report lab.Report) string {
-	var workloads []string
-	for _, row := range report.Runs.ByWorkload() {
-		workloads = appendNew(workloads, row[0].Workload.Name+": "+row[0].Workload.Caption())
-	}
-	return "Median [minimum..maximum] of interleaved runs.\n\n" + report.Runs.Overview().Markdown() +
-		list("Where Ringlog is behind:", losses(report.Runs)) + list("Warnings:", report.Runs.Warnings()) +
-		list("Workloads:", workloads) + list("Measured on "+report.Machine(), report.Notes)
-}
-
-type plot struct {
-	name string
-	chart.Chart
-}
-
-func plots(runs lab.Runs) []plot {
-	// Reads and single-record requests would not fit on the same scale.
-	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 }).ThroughputPlot()
-	batched.YLabel = "MB/s produced (ringlog, bare and *-fsync acknowledge after fsync)"
-	all := []plot{{"throughput", batched}, {"load", runs.LoadPlot()}}
-	if paced := runs.Filter(func(r lab.Result) bool { return r.Workload.Rate > 0 }).ByWorkload(); len(paced) > 0 {
-		percentiles := paced[0].PercentilePlot()
-		percentiles.Title += ": " + paced[0][0].Workload.Title()
-		all = append(all, plot{"latency", percentiles})
-	}
-	return slices.DeleteFunc(all, plot.Empty)
-}
-
-// checkSection rejects a misspelt -section before anything is measured.
-func (o *options) checkSection() error {
-	if !o.publish {
-		return nil
-	}
-	page, err := os.ReadFile("BENCHMARKS.md")
-	if marker := "<!-- begin " + o.section + " -->"; err == nil && !strings.Contains(string(page), marker) {
-		return fmt.Errorf("BENCHMARKS.md has no %s", marker)
-	}
-	return err
-}
-
-// publish regenerates a section of BENCHMARKS.md and its plots in the repository at root.
-func publish(root, section string, report lab.Report) error {
-	images, files := "", map[string][]byte{}
-	for _, p := range plots(report.Runs) {
-		path := fmt.Sprintf("%s/%s-%s.svg", plotDirectory, section, p.name)
-		images, files[path] = images+fmt.Sprintf("![%s](%s)\n\n", p.Title, path), p.SVG()
-	}
-	if err := chart.ReplaceSection(filepath.Join(root, "BENCHMARKS.md"), section, images+markdown(report)); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Join(root, plotDirectory), 0o755); err != nil {
-		return err
-	}
-	for path, image := range files {
-		if err := os.WriteFile(filepath.Join(root, path), image, 0o644); err != nil {
-			return err
+// markdown has the figures of the outcomes and how each was measured.
+func (all outcomes) markdown() (text string) {
+	runs, figures := all.report().Runs, chart.Table{Header: []string{"measure", "runs", "result"}}
+	var methods, rounds, warnings []string
+	for _, row := range runs.ByWorkload() {
+		w := slices.MaxFunc(row, func(a, b lab.Result) int { return cmp.Compare(a.Workload.WarmUp.Duration, b.Workload.WarmUp.Duration) }).Workload
+		methods = appendNew(methods, w.Name+": "+w.Caption())
+		for _, system := range row.ByLabel() {
+			if w.Replicas > 1 && w.Rate > 0 {
+				rounds = append(rounds, fmt.Sprintf("%s, %s: %s", w.Title(), system[0].Label, p99ByRound(system)))
+			}
 		}
 	}
-	if first, _, found := strings.Cut(images, "\n"); found && section == mainSection {
-		return chart.ReplaceSection(filepath.Join(root, "README.md"), section, first)
+	for _, o := range all {
+		for _, f := range o.Figures {
+			figures.Rows = append(figures.Rows, []string{f.Name, fmt.Sprint(len(f.Values)), lab.Spread(f.Values)})
+		}
+		if o.Method != "" {
+			methods = append(methods, o.Row+": "+o.Method)
+		}
+		if !o.Complete {
+			warnings = append(warnings, o.Row+" did not complete")
+		}
 	}
-	return nil
+	if len(runs) > 0 {
+		text += "\n" + runs.Overview().Markdown()
+	}
+	if len(figures.Rows) > 0 {
+		text += "\n" + figures.Markdown()
+	}
+	return text + list("p99 of each round, in ms:", rounds) + list("Where Ringlog is behind:", losses(runs)) +
+		list("Warnings:", append(warnings, runs.Warnings()...)) + list("Workloads:", methods)
+}
+
+func p99ByRound(runs lab.Runs) string {
+	var values []string
+	for _, r := range runs {
+		if r.Error == "" && r.Produce.Latency != nil {
+			values = append(values, chart.Number(float64(r.Produce.Latency.P99)/1000))
+		}
+	}
+	return strings.Join(values, ", ")
+}
+
+// plots returns the charts of a page by file name.
+func plots(runs lab.Runs) map[string]chart.Chart {
+	// Reads and single-record requests would not fit on the same scale.
+	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 }).ThroughputPlot()
+	batched.YLabel = "MB/s produced (ringlog, baseline, bare and *-fsync acknowledge after fsync)"
+	latency := runs.Filter(func(r lab.Result) bool { return r.Workload.Name == "latency" }).PercentilePlot()
+	latency.Title += " at 100 MB/s, without fsync"
+	return map[string]chart.Chart{"peers-throughput.svg": batched, "peers-latency.svg": latency}
+}
+
+const pageIntroduction = `# Benchmarks
+
+Every figure was measured at commit %s by ` + "`make benchmarks`" + ` with the %s profile, which also generates this page.
+[Benchmarking](docs/benchmarking.md#published-results) describes the systems, the method and its limits.
+Results are the median [minimum..maximum] of interleaved runs. Clients and brokers share the cores and the disk,
+so compare figures within a workload; absolute rates do not transfer.
+`
+
+// writePage writes BENCHMARKS.md and its plots under root.
+func (o *options) writePage(root, commit string, all outcomes) error {
+	report := all.report()
+	page := fmt.Sprintf(pageIntroduction, commit, o.profile) + list("Measured on "+report.Machine(), report.Notes)
+	dir := filepath.Join(root, plotDirectory)
+	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
+		return err
+	}
+	charts := plots(report.Runs)
+	for _, name := range slices.Sorted(maps.Keys(charts)) {
+		path := plotDirectory + "/" + name
+		if err := os.WriteFile(filepath.Join(root, path), charts[name].SVG(), 0o644); err != nil {
+			return err
+		}
+		page += fmt.Sprintf("\n![%s](%s)\n", charts[name].Title, path)
+	}
+	for _, s := range sections {
+		own := slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !s.has(o.Row) })
+		var missing []string
+		for _, d := range s.rows {
+			if o.inProfile(d) && !slices.ContainsFunc(own, func(o outcome) bool { return o.Row == d.name }) {
+				missing = append(missing, d.name)
+			}
+		}
+		if len(own) == 0 && missing == nil {
+			continue
+		}
+		if page += "\n## " + s.title + "\n\n" + s.text + "\n" + own.markdown(); missing != nil {
+			page += "\nNot measured: " + strings.Join(missing, ", ") + ".\n"
+		}
+	}
+	return os.WriteFile(filepath.Join(root, "BENCHMARKS.md"), []byte(page), 0o644)
 }

@@ -5,21 +5,21 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/perf"
 )
+
+// ringlogRetentionCheck frees one segment at a time. A log keeps one spare file and unlinks any others.
+const ringlogRetentionCheck = "log.retention.check.interval.ms=200"
 
 func (o *options) buildRinglog(ctx context.Context) (err error) {
 	if o.ringlog.binary == "" {
-		o.ringlog.binary = "bin/ringlog"
-		log.Print("building ", o.ringlog.binary)
-		_, err = output(exec.CommandContext(ctx, "go", "build", "-o", o.ringlog.binary, "./cmd/ringlog"))
+		o.ringlog.binary, err = filepath.Abs(filepath.Join(o.out, "ringlog"))
+		err = cmp.Or(err, compile(ctx, "build", o.ringlog.binary, "./cmd/ringlog"))
 	}
 	o.baseline.binary = cmp.Or(o.baseline.binary, o.ringlog.binary)
 	return err
@@ -33,18 +33,22 @@ func startCandidate(settings ...string) func(context.Context, *cluster) error {
 
 func startBaseline(ctx context.Context, c *cluster) error { return c.options.baseline.start(ctx, c) }
 
-func startBare(_ context.Context, c *cluster) error {
-	c.target.Driver, c.version = lab.Bare{Binary: c.options.ringlog.binary, DataDir: c.dir}, "ringlog perf bare"
-	return nil
+func startBare(history perf.History) func(context.Context, *cluster) error {
+	return func(_ context.Context, c *cluster) error {
+		server := perf.BareServerOptions{DataDir: c.dir, History: history, FileBytes: pick[int64](c.options.profile, 16<<20, 1<<30, 1<<30)}
+		if history == perf.Fresh { // allocated before the run, where it costs nothing
+			server.FileBytes *= 8
+		}
+		c.target.Driver = lab.Bare{Binary: c.options.ringlog.binary, Server: server}
+		return nil
+	}
 }
 
-func (b build) start(ctx context.Context, c *cluster) error {
-	version, err := output(exec.CommandContext(ctx, b.binary, "version"))
-	if err != nil {
-		return err
+func (b build) start(ctx context.Context, c *cluster) (err error) {
+	if b.binary != c.options.ringlog.binary {
+		c.version = "the binary " + filepath.Base(b.binary)
 	}
-	c.version = strings.Join(append(strings.Fields(version), b.settings...), " ")
-	flags := []string{"--data-dir", filepath.Join(c.dir, "data"), "--set", retentionCheck}
+	flags := []string{"--data-dir", filepath.Join(c.dir, "data"), "--set", ringlogRetentionCheck}
 	for _, setting := range slices.Concat(b.settings, c.tlsSettings) {
 		flags = append(flags, "--set", setting)
 	}
@@ -52,7 +56,8 @@ func (b build) start(ctx context.Context, c *cluster) error {
 		err = b.startDevCluster(c, flags)
 	} else {
 		c.target.Brokers = []string{c.address(0)}
-		err = c.spawn(c.log, b.binary, append([]string{"serve", "--kafka-addr", c.listener(0), "--admin-addr", c.address(1)}, flags...)...)
+		c.command = append([]string{b.binary, "serve", "--kafka-addr", c.listener(0), "--admin-addr", c.address(1)}, flags...)
+		err = c.spawn(c.log, c.command[0], c.command[1:]...)
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,9 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -10,55 +12,79 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
-const publishedRows = "bulk,partitions,latency,connections,ping,read,tail,scan,replicated"
-
-// publishedSystems are the systems that BENCHMARKS.md compares in each row.
-var publishedSystems = map[string]string{
-	"bulk":        defaultSystems + ",ringlog-512m",
-	"partitions":  "ringlog,kafka",
-	"latency":     "ringlog,kafka,bare",
-	"connections": "ringlog,kafka",
-	"ping":        "ringlog,ringlog-written,kafka,bare",
-	"read":        "ringlog,kafka",
-	"tail":        "ringlog",
-	"scan":        "ringlog",
-	"replicated":  "ringlog,kafka",
-}
-
-// row is a workload at one rate, and the systems that run it.
+// row is a workload and the systems that run it, or else a task.
 type row struct {
-	lab.Workload
-	systems []system
+	name       string
+	workload   lab.Workload
+	systems    []system
+	task       *task
+	rounds     int
+	congestion string // empty for the host's
 }
 
-// selectedRows parses -rows. It sorts by the number of nodes, so that each cluster is started and warmed once.
+// order is the number of nodes. Tasks start their own servers and come last.
+func (r row) order() int {
+	if r.task != nil {
+		return math.MaxInt16
+	}
+	return r.workload.Replicas
+}
+
+// selectedRows parses -rows.
 func (o *options) selectedRows() (rows []row, _ error) {
 	for entry := range strings.SplitSeq(o.rows, ",") {
 		name, own, _ := strings.Cut(strings.TrimSpace(entry), ":")
-		w, err := lab.Load(name, o.overrides...)
-		if err != nil {
-			return nil, err
+		d, published := definitionOf(name)
+		if !published {
+			d = definition{workload: name}
 		}
-		if slices.ContainsFunc(rows, func(r row) bool { return r.Name == w.Name }) {
-			return nil, fmt.Errorf("two rows are named %q", w.Name)
-		}
-		systems, err := o.systemsOf(w, own)
+		r, err := o.newRow(d, own)
 		if err != nil {
 			return nil, fmt.Errorf("row %s: %w", name, err)
 		}
-		for _, step := range w.Steps() {
-			rows = append(rows, row{step, systems})
+		if slices.ContainsFunc(rows, func(other row) bool { return other.name == r.name }) {
+			return nil, fmt.Errorf("two rows are named %q", r.name)
 		}
+		rows = append(rows, r)
 	}
-	slices.SortStableFunc(rows, func(a, b row) int { return a.Replicas - b.Replicas })
 	return rows, nil
 }
 
-// systemsOf prefers a row's own list to -systems, and that to the published systems.
-func (o options) systemsOf(w lab.Workload, own string) ([]system, error) {
-	if o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems); o.systems == "" && !o.hasBaseline() {
-		o.systems = publishedSystems[w.Name]
+// newRow applies the profile and the flags to a definition. own are the systems after the row's colon.
+func (o *options) newRow(d definition, own string) (r row, err error) {
+	r = row{name: d.name, task: d.task, rounds: cmp.Or(o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, 3), 5)), congestion: o.congestion}
+	if d.name != "" {
+		r.congestion = cmp.Or(o.congestion, d.congestion, "reno")
 	}
+	if r.congestion == "host" {
+		r.congestion = ""
+	}
+	if d.task != nil && own != "" {
+		return r, errors.New("it has no systems to choose from")
+	}
+	if d.task != nil {
+		return r, nil
+	}
+	if r.workload, err = lab.Load(cmp.Or(d.workload, d.name), append(d.overrides(o.profile), o.overrides...)...); err != nil {
+		return r, err
+	}
+	if w := &r.workload; o.profile == smoke {
+		w.Rate, w.PrefillBytes = w.Rate/20, w.PrefillBytes/100
+	}
+	r.name = r.workload.Name
+	r.systems, err = o.systemsOf(r.workload, own, d)
+	return r, err
+}
+
+// systemsOf prefers a row's own list to -systems, and that to the published systems.
+func (o options) systemsOf(w lab.Workload, own string, d definition) ([]system, error) {
+	published := strings.Fields(d.systems + pick(o.profile, " "+d.fullSystems, "", " "+d.fullSystems))
+	if !o.hasBaseline() {
+		published = slices.DeleteFunc(published, func(name string) bool { return name == "baseline" })
+	} else if o.rows != "" && published != nil {
+		published = append(published, "baseline")
+	}
+	o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems, strings.Join(published, ","))
 	selected, err := o.selectedSystems()
 	unable := func(s system) bool { return !s.supports(w) }
 	able := slices.DeleteFunc(slices.Clone(selected), unable)
@@ -69,15 +95,15 @@ func (o options) systemsOf(w lab.Workload, own string) ([]system, error) {
 }
 
 // schedule describes the runs and their length.
-func schedule(rows []row, rounds int) (text string) {
+func schedule(rows []row) (text string) {
 	var total time.Duration
 	for _, r := range rows {
-		text += r.Title() + ":"
+		text += r.name + ":"
 		for _, s := range r.systems {
 			text += " " + s.name
-			total += time.Duration(rounds) * (r.WarmUp.Duration + r.Duration.Duration)
+			total += time.Duration(r.rounds*len(r.workload.Steps())) * (r.workload.WarmUp.Duration + r.workload.Duration.Duration)
 		}
 		text += "\n"
 	}
-	return fmt.Sprintf("%s%v of load, plus startup, warming, prefill and cleanup", text, total)
+	return fmt.Sprintf("%s%v of load in the rows with systems, plus startup, warming, prefill and cleanup", text, total)
 }

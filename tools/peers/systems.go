@@ -32,7 +32,8 @@ var systems = []system{
 	{"kafka-tls", "kafka-tls", perf.Written, withTLS(startKafka)},
 	{"jetstream", "jetstream", perf.Written, startJetStream("")},
 	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
-	{"bare", "bare", perf.Durable, startBare},
+	{"bare", "bare", perf.Durable, startBare(perf.Recycled)},
+	{"bare-new", "bare-new", perf.Durable, startBare(perf.Fresh)},
 }
 
 // pairings are the comparisons reported, as candidate and baseline:
@@ -40,7 +41,8 @@ var systems = []system{
 var pairings = [][2]string{
 	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"},
 	{"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
-	{"ringlog", "bare"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
+	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"},
+	{"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 }
 
@@ -75,7 +77,7 @@ func (o *options) hasBaseline() bool { return o.baseline.binary != "" || o.basel
 
 func (s system) supports(w lab.Workload) bool {
 	switch s.server {
-	case "bare":
+	case "bare", "bare-new":
 		return produceOnly(w) && w.Replicas == 1 && w.Protocol == "raw"
 	case "jetstream", "jetstream-fsync":
 		return w.Compression == "none" && w.Acks.Code != 0

@@ -20,7 +20,7 @@ func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
 	}
 	w, err := lab.Load("bulk", "batch_bytes=4096", "partitions=6", "groups=1", "durability=written", "warm_up=0s",
 		fmt.Sprint("duration=", step), fmt.Sprint("replicas=", c.nodes))
-	if err != nil || !s.supports(w) {
+	if err != nil || !s.supports(w) || e.warmMax == 0 {
 		return err
 	}
 	var rates []float64

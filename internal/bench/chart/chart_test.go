@@ -3,8 +3,6 @@ package chart
 import (
 	"encoding/xml"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,16 +38,8 @@ func TestAxis(t *testing.T) {
 	}
 }
 
-func TestReplaceSection(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "page.md")
-	if err := os.WriteFile(path, []byte("a<!-- begin x -->old<!-- end x -->b"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if ReplaceSection(path, "y", "new") == nil {
-		t.Error("a missing section was accepted")
-	}
-	err := ReplaceSection(path, "x", Table{Header: []string{"p|q"}}.Markdown())
-	if got, _ := os.ReadFile(path); string(got) != "a<!-- begin x -->\n\n| p\\|q |\n|---|\n\n<!-- end x -->b" {
-		t.Errorf("got %q, %v", got, err)
+func TestMarkdownEscapesCells(t *testing.T) {
+	if got := (Table{Header: []string{"p|q"}}).Markdown(); got != "| p\\|q |\n|---|\n" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -52,6 +52,11 @@ func Compare(baseline, candidate Runs) (c Comparison) {
 			continue
 		}
 		c.Notes = append(c.Notes, changedKeys(before[0].Workload, after[0].Workload)...)
+		for _, condition := range allConditions {
+			if a, b := before.distinct(condition), after.distinct(condition); a != b && a != "-" && b != "-" {
+				c.Notes = append(c.Notes, fmt.Sprintf("%s: %s differs (%s, %s)", title, condition.name, a, b))
+			}
+		}
 		for _, m := range allMetrics {
 			d := Difference{Workload: title, Metric: m.name, Baseline: before.values(m), Candidate: after.values(m)}
 			if m.better != neutral && len(d.Baseline) > 0 && len(d.Candidate) > 0 {

@@ -50,6 +50,8 @@ type Target struct {
 	NativeBrokers []string
 	// PIDs are local broker processes whose resource use is sampled.
 	PIDs []int
+	// DataDir holds the files of local brokers. If it is set, runs report whether they wrote new or recycled blocks.
+	DataDir string
 	// Driver, if set, replaces the driver of the workload's protocol.
 	Driver Driver
 }

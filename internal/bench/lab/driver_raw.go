@@ -46,7 +46,10 @@ func (rawDriver) Consume(ctx context.Context, job Job) error {
 }
 
 // Bare is the driver for the baseline server of ringlog perf bare.
-type Bare struct{ Binary, DataDir string }
+type Bare struct {
+	Binary string
+	Server perf.BareServerOptions
+}
 
 // CreateTopic implements Driver. The server creates its own files.
 func (Bare) CreateTopic(context.Context, Job) error { return nil }
@@ -64,5 +67,9 @@ func (b Bare) Produce(ctx context.Context, job Job) error {
 		load.Partitions = 1
 	}
 	return rawOutcome(perf.Bare(ctx, perf.BareOptions{Load: load,
-		Server: perf.BareServerOptions{DataDir: b.DataDir}, Command: []string{b.Binary, "perf", "bare", "--serve"}}))
+		Server: b.Server, Command: []string{b.Binary, "perf", "bare", "--serve"}}))
+}
+
+func (b Bare) blocks() Blocks {
+	return map[perf.History]Blocks{"": RecycledBlocks, perf.Recycled: RecycledBlocks, perf.Fresh: NewBlocks}[b.Server.History]
 }

@@ -65,11 +65,14 @@ var (
 	efficiency = metric{"MB per broker CPU second", higher, func(r Result) float64 {
 		return float64(r.Primary(r.Workload).Bytes) / 1e6 / r.brokerTotal().CPUSeconds
 	}}
+	deliveryCost = metric{"broker CPU seconds per delivered GB", lower, func(r Result) float64 {
+		return r.ofBrokers(r.brokerTotal().CPUSeconds / (float64(r.Consume.Bytes) / 1e9))
+	}}
 	brokerCPU = metric{"broker CPU cores", neutral, func(r Result) float64 { return r.ofBrokers(r.brokerTotal().CPUSeconds / r.Seconds) }}
 	brokerRSS = metric{"broker RSS MB", neutral, func(r Result) float64 { return r.ofBrokers(float64(r.brokerTotal().RSSBytes) / 1e6) }}
 	lateness  = metric{"generator lateness p99 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p99 }}
 
-	headlineMetrics = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, brokerRSS}
+	headlineMetrics = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
 
 	allMetrics = []metric{
 		throughput,
@@ -80,7 +83,8 @@ var (
 		{"end-to-end p50 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p50 }},
 		endToEnd,
 		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
-		efficiency, brokerCPU, brokerRSS,
+		efficiency, deliveryCost, brokerCPU, brokerRSS,
+		{"writes to recycled blocks, %", neutral, func(r Result) float64 { return measured(100 * r.RecycledShare) }},
 		{"disk write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskWriteBytes)) }},
 		{"disk read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskReadBytes)) }},
 		{"dirty page cache at the end, MB", neutral, func(r Result) float64 { return r.ofBrokers(measured(float64(r.DirtyBytes) / 1e6)) }},

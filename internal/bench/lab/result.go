@@ -47,6 +47,11 @@ type Result struct {
 	Workload Workload  `json:"workload"`
 	Started  time.Time `json:"started"`
 	Sample
+	// Congestion is the TCP congestion control of the generator's connections.
+	Congestion string `json:"tcp_congestion_control,omitempty"`
+	// Blocks is empty if the broker's files are not known. RecycledShare is the fraction it was derived from.
+	Blocks        Blocks  `json:"blocks,omitempty"`
+	RecycledShare float64 `json:"recycled_share,omitempty"`
 	// Lateness is how late the generator woke up for scheduled sends. Latencies include it.
 	Lateness *perf.Latency `json:"generator_lateness_us,omitempty"`
 	// DeletedRecords were removed by retention, during the warm-up too.

@@ -60,7 +60,7 @@ func WithTopic(ctx context.Context, w Workload, target Target, use func(Job) err
 // line every second. With an error, the result holds what was measured until then.
 func Run(ctx context.Context, w Workload, target Target, progress func(string)) (Result, error) {
 	r := run{progress: progress, produce: newMeter(), consume: newMeter(), scan: newMeter(),
-		result: Result{Label: target.Label, Workload: w, Started: time.Now()}}
+		result: Result{Label: target.Label, Workload: w, Started: time.Now(), Congestion: perf.CurrentEnvironment().Congestion}}
 	err := checkProcesses(target.PIDs)
 	if err == nil {
 		err = WithTopic(ctx, w, target, func(job Job) error {
@@ -88,6 +88,7 @@ type run struct {
 	progress               func(string)
 	produce, consume, scan *meter
 	result                 Result
+	allocation             *allocation
 
 	workers sync.WaitGroup
 	fail    context.CancelCauseFunc
@@ -111,6 +112,7 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	r.summarise()
 	r.checkRetention(ctx)
+	r.classifyBlocks()
 	return context.Cause(ctx)
 }
 
@@ -211,6 +213,7 @@ func (r *run) startProducers(ctx context.Context) (finish func()) {
 
 // measure samples the run every second, replacing the samples of any earlier phase.
 func (r *run) measure(ctx context.Context, phase string, duration time.Duration) {
+	r.allocation = watchAllocation(r.job)
 	generator, machine := watch(os.Getpid()), perf.StartCPUMeter(0)
 	var brokers []*process
 	for _, pid := range r.job.PIDs {
@@ -228,6 +231,7 @@ func (r *run) measure(ctx context.Context, phase string, duration time.Duration)
 		}
 		elapsed = time.Since(start)
 		sample := r.sample(elapsed.Seconds()-result.Seconds, generator, brokers)
+		r.allocation.sample()
 		result.Seconds, result.Series = elapsed.Seconds(), append(result.Series, sample)
 		r.progress(fmt.Sprintf("%s %v/%v: %v", phase, next, duration, sample.Primary(result.Workload)))
 	}

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -82,6 +83,9 @@ func (runs Runs) values(m metric) (values []float64) {
 
 func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
 
+// Spread formats values as "median [min..max]".
+func Spread(values []float64) string { return spread(slices.Sorted(slices.Values(values))) }
+
 // spread formats "median [min..max]".
 func spread(sorted []float64) string {
 	switch len(sorted) {
@@ -93,11 +97,42 @@ func spread(sorted []float64) string {
 	return fmt.Sprintf("%s [%s..%s]", chart.Number(median(sorted)), chart.Number(sorted[0]), chart.Number(sorted[len(sorted)-1]))
 }
 
+// condition is a circumstance of a run that its figures depend on. Its value is empty if it is not known.
+type condition struct {
+	name  string
+	value func(Result) string
+}
+
+var allConditions = []condition{
+	{"TCP", func(r Result) string { return r.Congestion }},
+	{"blocks", func(r Result) string { return string(r.Blocks) }},
+}
+
+// distinct lists the values of a condition over the successful runs.
+func (runs Runs) distinct(c condition) string {
+	var values []string
+	for _, group := range runs.succeeded().groupBy(c.value) {
+		if value := c.value(group[0]); value != "" {
+			values = append(values, value)
+		}
+	}
+	return cmp.Or(strings.Join(values, ", "), "-")
+}
+
 // Details tabulates every metric of one workload, with a column per system.
 func (runs Runs) Details() chart.Table {
 	table, systems := chart.Table{Header: []string{runs[0].Workload.Title()}}, runs.ByLabel()
 	for _, system := range systems {
 		table.Header = append(table.Header, system[0].Label)
+	}
+	for _, c := range allConditions {
+		row := []string{c.name}
+		for _, system := range systems {
+			row = append(row, system.distinct(c))
+		}
+		if runs.distinct(c) != "-" {
+			table.Rows = append(table.Rows, row)
+		}
 	}
 	for _, m := range runs.available(allMetrics) {
 		row := []string{m.name}
@@ -112,12 +147,19 @@ func (runs Runs) Details() chart.Table {
 // Overview tabulates the main metrics, with a row per workload and system.
 func (runs Runs) Overview() chart.Table {
 	table, metrics := chart.Table{Header: []string{"workload", "system", "runs"}}, runs.available(headlineMetrics)
+	conditions := slices.DeleteFunc(slices.Clone(allConditions), func(c condition) bool { return runs.distinct(c) == "-" })
+	for _, c := range conditions {
+		table.Header = append(table.Header, c.name)
+	}
 	for _, m := range metrics {
 		table.Header = append(table.Header, m.name)
 	}
 	for _, workload := range runs.ByWorkload() {
 		for _, system := range workload.ByLabel() {
 			row := []string{system[0].Workload.Title(), system[0].Label, fmt.Sprintf("%d x %v", len(system.succeeded()), system[0].Workload.Duration)}
+			for _, c := range conditions {
+				row = append(row, system.distinct(c))
+			}
 			for _, m := range metrics {
 				row = append(row, spread(system.values(m)))
 			}

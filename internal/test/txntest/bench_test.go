@@ -91,7 +91,7 @@ func compare(b *testing.B, loads ...load) {
 	for i, r := range rates {
 		slices.Sort(r)
 		b.ReportMetric(r[len(r)/2], loads[i].name+"-records/s")
-		b.Logf("%s: %.0f to %.0f records/s", loads[i].name, r[0], r[len(r)-1])
+		b.Logf("%s-records/s: %.0f", loads[i].name, r)
 	}
 }
 

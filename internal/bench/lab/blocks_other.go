@@ -1,0 +1,5 @@
+//go:build !linux
+
+package lab
+
+func allocatedBytes(string) map[fileID]int64 { return nil }

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ringlog/internal/bench/lab"
+)
+
+// outcome is the raw result of a row: runs of a workload, or the figures of a task.
+type outcome struct {
+	Row string `json:"row"`
+	// Complete is false after a failure or an interruption.
+	Complete bool       `json:"complete"`
+	Report   lab.Report `json:"report"`
+	Method   string     `json:"method,omitempty"`
+	Figures  []figure   `json:"figures,omitempty"`
+}
+
+// figure has one value for each run.
+type figure struct {
+	Name   string    `json:"name"`
+	Values []float64 `json:"values"`
+}
+
+type outcomes []outcome
+
+func (all outcomes) report() (merged lab.Report) {
+	for _, o := range all {
+		merged.Kind, merged.Environment = o.Report.Kind, o.Report.Environment
+		merged.Runs, merged.Notes = append(merged.Runs, o.Report.Runs...), appendNew(merged.Notes, o.Report.Notes...)
+	}
+	return merged
+}
+
+// regenerate measures the published rows that have no complete result for this commit and profile, and writes the page.
+func (o *options) regenerate(ctx context.Context) error {
+	commit, err := measuredCommit(ctx)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(o.out, commit+"-"+string(o.profile))
+	saved, err := readOutcomes(dir)
+	if err != nil {
+		return err
+	}
+	rows, err := o.missingRows(saved)
+	if err != nil {
+		return err
+	}
+	failures := o.measure(ctx, rows, func(result outcome) error {
+		return saveAtomically(filepath.Join(dir, result.Row+".json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(result) })
+	})
+	if saved, err = readOutcomes(dir); err != nil || len(saved) == 0 || o.dryRun || o.prepareOnly {
+		return errors.Join(failures, err)
+	}
+	root := dir
+	if o.publish && ctx.Err() == nil {
+		root = "."
+	}
+	defer log.Printf("raw results are in %s, the page is %s", dir, filepath.Join(root, "BENCHMARKS.md"))
+	return errors.Join(failures, o.show(saved), o.writePage(root, commit, saved))
+}
+
+// measuredCommit is the last commit that changed more than documentation, tests and tools, so that
+// results stay valid while those are edited. Uncommitted changes add their checksum.
+func measuredCommit(ctx context.Context) (string, error) {
+	git := func(arguments ...string) (string, error) {
+		return output(exec.CommandContext(ctx, "git", append(arguments, "--", ".", ":!*.md", ":!docs", ":!tools", ":!*_test.go")...))
+	}
+	commit, err := git("log", "-1", "--format=%h", "--abbrev=7")
+	if err != nil {
+		return "", err
+	}
+	changes, err := git("diff", "HEAD")
+	if changes != "" {
+		commit += fmt.Sprintf("+modified-%.3x", sha256.Sum256([]byte(changes)))
+	}
+	return commit, err
+}
+
+// readOutcomes returns the saved results in the order of the page.
+func readOutcomes(dir string) (all outcomes, _ error) {
+	for _, s := range sections {
+		for _, d := range s.rows {
+			var o outcome
+			path := filepath.Join(dir, d.name+".json")
+			text, err := os.ReadFile(path)
+			if errors.Is(err, fs.ErrNotExist) {
+				continue
+			}
+			if err == nil {
+				err = json.Unmarshal(text, &o)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("read %s (delete it to measure the row again): %w", path, err)
+			}
+			all = append(all, o)
+		}
+	}
+	return all, nil
+}
+
+// missingRows returns the rows of -redo, and the incomplete ones of -sections. With neither, all sections count.
+func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
+	split := func(list string) []string { return strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) }
+	wanted, redo := split(o.sections), split(o.redo)
+	for _, name := range slices.Concat(wanted, redo) {
+		if _, isRow := definitionOf(name); !isRow && !slices.Contains(sectionNames(), name) {
+			return nil, fmt.Errorf("unknown section or row %q (sections: %s)", name, strings.Join(sectionNames(), ", "))
+		}
+	}
+	for _, s := range sections {
+		for _, d := range s.rows {
+			named := func(list []string) bool { return slices.Contains(list, s.name) || slices.Contains(list, d.name) }
+			selected := named(wanted) || len(wanted)+len(redo) == 0 && o.inProfile(d)
+			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Row == d.name && o.Complete })
+			if named(redo) || selected && !done {
+				r, err := o.newRow(d, "")
+				if err != nil {
+					return nil, fmt.Errorf("row %s: %w", d.name, err)
+				}
+				rows = append(rows, r)
+			}
+		}
+	}
+	return rows, nil
+}
+
+// saveAtomically keeps the earlier content if the disk is full.
+func saveAtomically(path string, render func(io.Writer) error) error {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), lab.Save(path+".tmp", render)); err != nil {
+		return err
+	}
+	return os.Rename(path+".tmp", path)
+}

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"slices"
+	"strings"
+)
+
+// section is a part of BENCHMARKS.md.
+type section struct {
+	name, title, text string
+	rows              []definition
+}
+
+// definition is a published row: a built-in workload with overrides, or a task. Lists are separated by spaces.
+type definition struct {
+	name     string
+	workload string // default: name
+	// set applies in every profile, short and full only in theirs.
+	set, short, full string
+	// systems omits baseline if there is none. The short profile omits fullSystems.
+	systems, fullSystems string
+	congestion           string // default: reno
+	rounds               int    // in the short profile; default: 3
+	task                 *task
+	fullOnly             bool
+}
+
+const (
+	// Without retention nothing is recycled, as in the first week of a topic with default settings.
+	newBlocks = "retention_bytes=0 topic_config=[]"
+	// Recycling is steady after about 2.5 GB, which the warm-up must write.
+	recycledBlocks = `retention_bytes=1073741824 topic_config=["segment.bytes=134217728"]`
+	brief          = "warm_up=500ms duration=3s"
+	// At 1,300 MB/s a longer run would need too much disk space.
+	newBlocksFull = "warm_up=2s duration=15s"
+)
+
+var sections = []section{
+	{"data-path", "Data path", "Of the brokers, only `ringlog` and `baseline` fsync before acknowledging. Kafka has its default settings. With 1,000-byte records,\nMB/s is also thousands of records per second.", []definition{
+		{name: "bulk-new", workload: "bulk", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog ringlog-written baseline kafka bare-new"},
+		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=3s", systems: "ringlog bare", fullSystems: "baseline kafka"},
+		{name: "million", set: recycledBlocks, short: "warm_up=8s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare"},
+		{name: "read", short: "warm_up=500ms duration=2s", systems: "ringlog kafka", fullSystems: "baseline"},
+		{name: "read-bbr", workload: "read", short: "warm_up=500ms duration=2s", systems: "ringlog baseline", fullSystems: "kafka", congestion: "bbr"},
+		{name: "fanout", workload: "tail", set: "partitions=1 producers=1 depth=16 batch_bytes=65536 groups=4 rate=200000", short: brief, systems: "ringlog baseline", fullSystems: "kafka"},
+		{name: "connections", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog kafka"},
+		{name: "ping", set: newBlocks, short: "warm_up=1s duration=2s", full: newBlocksFull, systems: "ringlog ringlog-written kafka", fullSystems: "bare"},
+		{name: "latency", set: newBlocks, short: "warm_up=1s duration=3s", systems: "ringlog-written kafka"},
+		{name: "latency-durable", workload: "latency", set: newBlocks, short: "warm_up=500ms duration=10s", systems: "ringlog bare", congestion: "bbr"},
+		{name: "replicated-latency", set: "retention_bytes=0", short: "warm_up=500ms duration=4s", systems: "ringlog", rounds: 5},
+		{name: "engine-shards", task: &task{run: engineShards}},
+	}},
+	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging.", []definition{
+		{name: "bulk-others", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "kafka-fsync jetstream ringlog-512m ringlog-tls", fullSystems: "jetstream-fsync kafka-tls"},
+		{name: "partitions", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog kafka"},
+	}},
+	{"cluster", "Cluster", "Three brokers on one machine and disk. Kafka does not fsync.", []definition{
+		{name: "replicated", short: "warm_up=1s duration=3s retention_bytes=0", systems: "ringlog kafka"},
+		{name: "failover", task: goBenchmarks(failover)},
+	}},
+	{"readers", "Producers with concurrent readers", "Durable producer latency, alone and with readers.", []definition{
+		{name: "readers", task: &task{run: readers}},
+	}},
+	{"engine", "Storage engine", "Group commit, crash recovery and compaction.", []definition{
+		{name: "commit", task: &task{run: groupCommit}},
+		{name: "recovery", task: &task{run: recovery}},
+		{name: "compaction", task: &task{run: compaction}},
+	}},
+	{"soak", "Sustained load", "The spreads are over the seconds of one run.", []definition{
+		{name: "soak", task: &task{run: soak}, fullOnly: true},
+	}},
+	{"transactions", "Transactions", "One broker, franz-go, 1 KiB records.", []definition{
+		{name: "transactions", task: goBenchmarks(transactions)},
+	}},
+	{"groups", "Consumer groups", "One durable offset per request, on 256 connections.", []definition{
+		{name: "groups", task: goBenchmarks(groups)},
+	}},
+	{"security", "Security", "The ACL rows send one-record requests to a broker without network or disk. TLS throughput is `ringlog-tls` above.", []definition{
+		{name: "security", task: goBenchmarks(security)},
+	}},
+	{"tiering", "Tiered storage", "SeaweedFS shares the cores with the broker and the client, and keeps its data in memory. Records are 10 KB of repeated text.\nIn the control, the benchmark process uploads at the same rate while the broker serves a local topic.", []definition{
+		{name: "tiering", task: tiering()},
+	}},
+	{"client", "Native client", "One broker, 100-byte records. Latency is from produce to consume, one record at a time, without linger.", []definition{
+		{name: "native-client", task: goBenchmarks(nativeClient)},
+	}},
+	{"niclab", "1 against 10 Gbps", "Durable 1,000-byte records on [shaped links](docs/sizing.md#the-nic-lab), against the prediction of `ringlog plan`.", []definition{
+		{name: "niclab", task: &task{prepare: buildNICLab, run: nicLab}},
+	}},
+}
+
+func sectionNames() (names []string) {
+	for _, s := range sections {
+		names = append(names, s.name)
+	}
+	return names
+}
+
+func (s section) has(row string) bool {
+	return slices.ContainsFunc(s.rows, func(d definition) bool { return d.name == row })
+}
+
+func definitionOf(name string) (definition, bool) {
+	for _, s := range sections {
+		for _, d := range s.rows {
+			if d.name == name {
+				return d, true
+			}
+		}
+	}
+	return definition{}, false
+}
+
+func (o *options) inProfile(d definition) bool { return !d.fullOnly || o.profile != short }
+
+func (d definition) overrides(p profile) []string {
+	if d.name == "" {
+		return nil
+	}
+	return strings.Fields("name=" + d.name + " " + d.set + " " + pick(p, d.short+" warm_up=50ms duration=200ms", d.short, d.full))
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"math"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"ringlog/internal/bench/lab"
+)
+
+// task is a measurement that is not a workload on a set of systems.
+type task struct {
+	// prepare builds or installs programs. It may be nil.
+	prepare func(context.Context, *options) error
+	run     func(context.Context, *taskRun) error
+}
+
+// taskRun is a running task. dir is a temporary directory on the disk under test.
+type taskRun struct {
+	*experiment
+	rounds int
+	dir    string
+}
+
+// prepare builds and installs everything first, because the private network cannot download.
+// Only a failure to build Ringlog is fatal; other rows fail when they miss their program.
+func (o *options) prepare(ctx context.Context, rows []row) error {
+	if err := o.buildRinglog(ctx); err != nil {
+		return err
+	}
+	var failures error
+	for _, r := range rows {
+		if r.task != nil && r.task.prepare != nil {
+			failures = errors.Join(failures, r.task.prepare(ctx, o))
+		}
+		for _, s := range r.systems {
+			if o.javaCheck || strings.HasPrefix(s.server, "kafka") {
+				failures = errors.Join(failures, o.installKafka(ctx))
+			}
+			if strings.HasPrefix(s.server, "jetstream") {
+				failures = errors.Join(failures, o.installNATS(ctx))
+			}
+		}
+	}
+	if failures != nil && !o.prepareOnly {
+		log.Print(failures)
+		return nil
+	}
+	return failures
+}
+
+// compile runs go build or go test. After the restart in a private network, that is already done.
+func compile(ctx context.Context, verb, program string, arguments ...string) error {
+	if currentNetwork() != nil {
+		return nil
+	}
+	log.Print("building ", program)
+	_, err := output(exec.CommandContext(ctx, "go", append([]string{verb, "-o", program}, arguments...)...))
+	if err != nil {
+		os.Remove(program) // of another commit
+	}
+	return err
+}
+
+func (e *experiment) runTask(ctx context.Context, r row) {
+	log.Print("measuring ", r.name)
+	_, err := e.alone(ctx, func() (lab.Result, error) {
+		dir, err := os.MkdirTemp(e.dataDir, "peers-"+r.name+"-")
+		if err != nil {
+			return lab.Result{}, err
+		}
+		defer os.RemoveAll(dir)
+		ctx, cancel := context.WithTimeout(ctx, pick(e.profile, 10*time.Minute, 10*time.Minute, 2*time.Hour))
+		defer cancel()
+		return lab.Result{}, r.task.run(ctx, &taskRun{e, r.rounds, dir})
+	})
+	if err != nil {
+		e.failures = fmt.Errorf("%s: %w", r.name, err)
+		log.Print(e.failures)
+	}
+}
+
+// describe states how the task measures.
+func (t *taskRun) describe(format string, arguments ...any) {
+	t.current.Method = fmt.Sprintf(format, arguments...)
+}
+
+// add records values of a figure. It ignores those that are not finite.
+func (t *taskRun) add(name string, values ...float64) {
+	figures := &t.current.Figures
+	index := slices.IndexFunc(*figures, func(f figure) bool { return f.Name == name })
+	if index < 0 {
+		index, *figures = len(*figures), append(*figures, figure{Name: name})
+	}
+	for _, v := range values {
+		if !math.IsNaN(v) && !math.IsInf(v, 0) {
+			(*figures)[index].Values = append((*figures)[index].Values, v)
+		}
+	}
+}
+
+// gently returns a command that gets SIGTERM, with its children, when ctx ends.
+func gently(ctx context.Context, program string, arguments ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, program, arguments...)
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGTERM) }
+	command.WaitDelay = 15 * time.Second
+	return command
+}
+
+// runPerf runs a subcommand of ringlog perf and decodes its report.
+func runPerf[Report any](ctx context.Context, t *taskRun, arguments string, more ...string) (report Report, _ error) {
+	command := gently(ctx, t.ringlog.binary, slices.Concat([]string{"perf"}, strings.Fields(arguments), more, []string{"--json"})...)
+	var complaint strings.Builder
+	command.Stderr = &complaint
+	text, err := command.Output()
+	if err != nil {
+		return report, fmt.Errorf("perf %s: %w\n%s", arguments, err, &complaint)
+	}
+	return report, json.Unmarshal(text, &report)
+}
+
+// withBroker calls use with a new single Ringlog broker.
+func (t *taskRun) withBroker(ctx context.Context, settings string, use func(*cluster) error) error {
+	c, err := t.start(ctx, t.options, system{server: t.current.Row, start: startCandidate(strings.Fields(settings)...)}, 1, t.freePorts())
+	if err != nil {
+		return err
+	}
+	defer c.stop()
+	return errors.Join(use(c), context.Cause(c.alive))
+}

@@ -1,0 +1,211 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"ringlog/internal/bench/lab"
+)
+
+// suite is the Go benchmarks of one package.
+type suite struct {
+	dir string
+	// flags are for the test binary, with {rounds} and {length} replaced.
+	flags string
+	// figures are keys of parseBenchmarks and their published names.
+	figures [][2]string
+}
+
+var (
+	failover = suite{"internal/drill", "-test.bench Failover/(kill|rolling) -test.benchtime {rounds}x", [][2]string{
+		{"Failover/kill-leader outage-s", "Seconds without acknowledgements after SIGKILL of a leader"},
+		{"Failover/kill-controller outage-s", "Seconds without acknowledgements after SIGKILL of the controller"},
+		{"Failover/rolling-restart outage-s", "Seconds without acknowledgements in a rolling restart"},
+	}}
+	transactions = suite{"internal/test/txntest", "-test.bench 100ms|Small -test.benchtime {rounds}x -duration {length}", [][2]string{
+		{"CommitEvery100ms transactional-records/s", "Records/s with a commit every 100 ms"},
+		{"CommitEvery100ms idempotent-records/s", "Records/s of an idempotent producer"},
+		{"SmallTransactions ringlog-1-records/s", "One-record transactions/s, one producer"},
+		{"SmallTransactions ringlog-16-records/s", "One-record transactions/s, 16 producers"},
+	}}
+	groups = suite{"server", "-test.bench CommitsOverTheWire -test.benchtime 40000x -test.count {rounds}", [][2]string{
+		{"CommitsOverTheWire commits/s", "Offset commits/s"},
+		{"CommitsOverTheWire p99-ms", "Offset commit p99 ms"},
+	}}
+	security = suite{"server/securitytest", "-test.bench Quota|ACLs|IdleTLS -test.benchtime 1x -rounds {rounds} -length 2s", [][2]string{
+		{"Quota produced/quota", "Produce rate over a 1 MB/s quota"},
+		{"Quota fetched/quota", "Fetch rate over a 1 MB/s quota"},
+		{"TenThousandACLs checked/unchecked", "Produce rate with 10,000 ACLs, over no authorizer"},
+		{"TenThousandACLs control/unchecked", "Control: no authorizer on either side"},
+		{"IdleTLSConnection B/connection", "Heap and stack bytes of an idle TLS connection, after a 200 KB request"},
+	}}
+	nativeClient = suite{"client", "-test.bench Compare -test.benchtime 1x -rounds {rounds} -length {length}", [][2]string{
+		{"Compare/latency-relaxed native-p50-µs", "Written, p50 µs, native"},
+		{"Compare/latency-relaxed franz-go-p50-µs", "Written, p50 µs, franz-go"},
+		{"Compare/latency-durable native-p50-µs", "Durable, p50 µs, native"},
+		{"Compare/latency-durable franz-go-p50-µs", "Durable, p50 µs, franz-go"},
+		{"Compare/latency-durable native-p99-µs", "Durable, p99 µs, native"},
+		{"Compare/latency-durable franz-go-p99-µs", "Durable, p99 µs, franz-go"},
+		{"Compare/throughput-durable native-Mrec/s", "Durable with a consumer, million records/s, native"},
+		{"Compare/throughput-durable franz-go-Mrec/s", "Durable with a consumer, million records/s, franz-go"},
+		{"Compare/throughput-durable native-Mrec/CPU-s", "Million records per CPU second of client and broker, native"},
+		{"Compare/throughput-durable franz-go-Mrec/CPU-s", "Million records per CPU second of client and broker, franz-go"},
+	}}
+	remote = suite{"internal/test/tiertest", "-test.bench RemoteScan|DuringUpload -test.benchtime 1x -rounds {rounds} -length 2s -mib 256", [][2]string{
+		{"RemoteScan native-MB/s", "Remote scan of one partition, native client, MB/s"},
+		{"RemoteScan franz-go-8MiB-MB/s", "Remote scan, franz-go with 8 MiB fetches, MB/s"},
+		{"RemoteScan franz-go-MB/s", "Remote scan, franz-go with default 1 MiB fetches, MB/s"},
+		{"RemoteScan native/download", "Remote scan, native client, over a plain download"},
+		{"ProduceDuringUpload local-p99-ms", "Producing 20 MB/s to a local topic, p99 ms"},
+		{"ProduceDuringUpload tiered/local", "p99 of a tiered topic, over the local one"},
+		{"ProduceDuringUpload control/local", "p99 of the control, over the local topic"},
+	}}
+)
+
+// program is the absolute path of a binary that prepare builds.
+func (o *options) program(name string) string {
+	path, _ := filepath.Abs(filepath.Join(o.out, name)) // running it reports the failure
+	return path
+}
+
+func (s suite) binary(o *options) string { return o.program(filepath.Base(s.dir) + ".test") }
+
+func (s suite) build(ctx context.Context, o *options) error {
+	return compile(ctx, "test", s.binary(o), "-c", "-vet=off", "./"+s.dir)
+}
+
+func (s suite) run(ctx context.Context, t *taskRun, more ...string) error {
+	length := pick(t.profile, 200*time.Millisecond, time.Second, 3*time.Second)
+	flags := strings.NewReplacer("{rounds}", fmt.Sprint(t.rounds), "{length}", length.String()).Replace(s.flags)
+	t.describe("the Go benchmarks of `%s` with `%s`", s.dir, flags)
+	broker, errBroker := filepath.Abs(t.ringlog.binary)
+	scratch, errScratch := filepath.Abs(t.dir)
+	command := gently(ctx, s.binary(t.options), append(strings.Fields("-test.run ^$ -test.v "+flags), append(more, "-binary", broker)...)...)
+	command.Dir, command.Env = s.dir, append(os.Environ(), "TMPDIR="+scratch)
+	text, err := output(command)
+	if err := errors.Join(errBroker, errScratch, err); err != nil {
+		return err
+	}
+	values := parseBenchmarks(text)
+	for _, f := range s.figures {
+		if t.add(f[1], values[f[0]]...); values[f[0]] == nil {
+			return fmt.Errorf("the benchmarks did not report %q:\n%s", f[0], text)
+		}
+	}
+	return nil
+}
+
+func goBenchmarks(s suite) *task {
+	return &task{s.build, func(ctx context.Context, t *taskRun) error { return s.run(ctx, t) }}
+}
+
+var (
+	benchmarkLine = regexp.MustCompile(`^Benchmark(\S+?)(?:-\d+)?(?:\s+\d+\s+(.*))?$`)
+	loggedValues  = regexp.MustCompile(`^\s+\S+\.go:\d+: (\S+): \[([-+.e\d ]+)\]$`)
+)
+
+// parseBenchmarks returns the values in verbose test output by "benchmark unit". A benchmark that
+// logs "unit: [values]" has those; otherwise each of its result lines gives one value.
+func parseBenchmarks(text string) map[string][]float64 {
+	values, logged, name := map[string][]float64{}, map[string]bool{}, ""
+	add := func(key, number string) {
+		if v, err := strconv.ParseFloat(number, 64); err == nil {
+			values[key] = append(values[key], v)
+		}
+	}
+	for line := range strings.SplitSeq(text, "\n") {
+		if match := benchmarkLine.FindStringSubmatch(line); match != nil {
+			name = match[1]
+			for fields := strings.Fields(match[2]); len(fields) >= 2; fields = fields[2:] {
+				if key := name + " " + fields[1]; !logged[key] {
+					add(key, fields[0])
+				}
+			}
+		} else if match := loggedValues.FindStringSubmatch(line); match != nil {
+			key := name + " " + match[1]
+			logged[key] = true
+			for number := range strings.FieldsSeq(match[2]) {
+				add(key, number)
+			}
+		}
+	}
+	return values
+}
+
+func tiering() *task {
+	return &task{
+		func(ctx context.Context, o *options) error {
+			return errors.Join(o.installSeaweedFS(ctx), remote.build(ctx, o))
+		},
+		func(ctx context.Context, t *taskRun) error {
+			weed, err := filepath.Abs(t.weed)
+			if err != nil {
+				return err
+			}
+			// On the broker's file system, its syncfs calls would also write the store.
+			dir, err := os.MkdirTemp(memoryDirectory, "peers-")
+			if err != nil {
+				return err
+			}
+			defer os.RemoveAll(dir)
+			return remote.run(ctx, t, append(pick(t.profile, []string{"-mib", "64", "-length", "200ms"}, nil, nil), "-weed", weed, "-weed-dir", dir)...)
+		},
+	}
+}
+
+func (o *options) installSeaweedFS(ctx context.Context) error {
+	if o.weed != "" {
+		return nil
+	}
+	prefix, err := filepath.Abs("bin/seaweedfs")
+	o.weed = filepath.Join(prefix, "bin", "weed")
+	if _, missing := os.Stat(o.weed); err != nil || missing == nil {
+		return err
+	}
+	log.Print("installing SeaweedFS with micromamba")
+	_, err = output(exec.CommandContext(ctx, "micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", "seaweedfs"))
+	return err
+}
+
+func buildNICLab(ctx context.Context, o *options) error {
+	_, missing := exec.LookPath("iperf3")
+	return errors.Join(missing, compile(ctx, "build", o.program("niclab"), "./tools/niclab"))
+}
+
+func nicLab(ctx context.Context, t *taskRun) error {
+	flags := pick(t.profile, "--gbps 1 --groups 4 --replicas 1 --codecs none --duration 400ms",
+		"--gbps 1,10 --groups 0,4 --replicas 1 --codecs none --duration 1s", "--gbps 1,10 --groups 0,4 --codecs none --duration 3s")
+	t.describe("`make niclab NICLAB='%s'`; each run is a calibration and a search for the saturation rate", flags)
+	for range t.rounds {
+		if _, err := output(gently(ctx, t.program("niclab"), append(strings.Fields(flags), "--ringlog", t.ringlog.binary, "--out", t.dir)...)); err != nil {
+			return err
+		}
+		var results []struct {
+			Gbps      float64
+			Measured  float64 `json:"measured_records_per_s"`
+			Predicted float64 `json:"predicted_records_per_s"`
+			Run       lab.Result
+		}
+		text, err := os.ReadFile(filepath.Join(t.dir, "results.json"))
+		if err := errors.Join(err, json.Unmarshal(text, &results)); err != nil {
+			return err
+		}
+		for _, r := range results {
+			w := r.Run.Workload
+			name := fmt.Sprintf("%g Gbps, RF %d, %d groups, %s: ", r.Gbps, w.Replicas, w.Groups, r.Run.Congestion)
+			t.add(name+"MB/s", r.Measured*float64(w.RecordBytes)/1e6)
+			t.add(name+"predicted over measured", r.Predicted/r.Measured)
+		}
+	}
+	return nil
+}
