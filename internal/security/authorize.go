@@ -31,7 +31,7 @@ func (s *Session) Supervised() bool {
 }
 
 func (s *Session) unrestricted() bool {
-	return !s.Enforcing() || slices.Contains(s.listener.authority.superUsers, s.principal())
+	return !s.Enforcing() || slices.ContainsFunc(s.listener.authority.superUsers, s.who().is)
 }
 
 // Allows decides as Kafka's StandardAuthorizer does. It audits nothing, which suits listings.
@@ -39,10 +39,16 @@ func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name stri
 	if s.unrestricted() {
 		return true
 	}
+	id := s.who()
 	var found, allowed, denied bool
+	principals := append(make([]string, 0, 5), id.principal, everyUser)
+	if id.alias != "" {
+		principals = append(principals, id.alias)
+	}
+	principals = append(principals, id.deniedAs...)
 	s.access().VisitACLs(resource, name, func(acls []meta.ACL) {
 		found = found || len(acls) > 0
-		for _, principal := range [...]string{s.principal(), everyUser} {
+		for _, principal := range principals {
 			i, _ := slices.BinarySearchFunc(acls, principal, func(a meta.ACL, p string) int { return strings.Compare(a.Principal, p) })
 			for ; i < len(acls) && acls[i].Principal == principal; i++ {
 				if s.applies(&acls[i], op) {
@@ -57,8 +63,10 @@ func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name stri
 func (s *Session) applies(a *meta.ACL, op meta.Operation) bool {
 	implied := op == meta.OpDescribeConfigs && a.Operation == meta.OpAlterConfigs ||
 		op == meta.OpDescribe && slices.Contains([]meta.Operation{meta.OpRead, meta.OpWrite, meta.OpDelete, meta.OpAlter}, a.Operation)
+	id := s.who()
+	named := a.Principal == everyUser || id.is(a.Principal) || a.Deny && slices.Contains(id.deniedAs, a.Principal)
 	return (a.Operation == op || a.Operation == meta.OpAll || implied && !a.Deny) &&
-		(a.Principal == everyUser || a.Principal == s.principal()) && (a.Host == "*" || a.Network().Contains(s.address))
+		named && (a.Host == "*" || a.Network().Contains(s.address))
 }
 
 // decidesAny reports whether Allows returns want for any resource of a type.

@@ -1,9 +1,6 @@
 package security
 
 import (
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"fmt"
 	"regexp"
 	"slices"
@@ -39,44 +36,69 @@ func parseRules(text string) (rules []mappingRule, err error) {
 	return rules, nil
 }
 
-// mapSubject returns "" if no rule matches.
-func mapSubject(rules []mappingRule, subject string) string {
-	for _, rule := range rules {
-		if rule.pattern == nil {
-			return subject
-		}
-		if !rule.pattern.MatchString(subject) {
-			continue
-		}
-		name := rule.pattern.ReplaceAllString(subject, rule.replacement)
-		switch rule.casing {
-		case "L":
-			return strings.ToLower(name)
-		case "U":
-			return strings.ToUpper(name)
-		}
+func (r *mappingRule) isDefault() bool { return r != nil && r.pattern == nil }
+
+func (r *mappingRule) matches(name string) bool { return r.isDefault() || r.pattern.MatchString(name) }
+
+// apply returns "" for a nil rule. REQUIRES: the rule matches.
+func (r *mappingRule) apply(name string) string {
+	switch {
+	case r == nil:
+		return ""
+	case r.isDefault():
 		return name
 	}
-	return ""
+	name = r.pattern.ReplaceAllString(name, r.replacement)
+	switch r.casing {
+	case "L":
+		return strings.ToLower(name)
+	case "U":
+		return strings.ToUpper(name)
+	}
+	return name
 }
 
-// subjectOf returns the RFC 2253 name. Unlike pkix.Name it keeps the certificate's attribute order, as Java does.
-func subjectOf(certificate *x509.Certificate) string {
-	var name pkix.RDNSequence
-	if _, err := asn1.Unmarshal(certificate.RawSubject, &name); err != nil {
-		return ""
-	}
-	var parts []string
-	for _, set := range slices.Backward(name) {
-		part := pkix.RDNSequence{set}.String()
-		if len(set) == 1 && javaAttributes[set[0].Type.String()] != "" {
-			escapedValue := strings.TrimPrefix(pkix.Name{CommonName: fmt.Sprint(set[0].Value)}.String(), "CN=")
-			part = javaAttributes[set[0].Type.String()] + "=" + escapedValue
+// misreads reports whether the rule takes an unescaped "=" in a value for the start of an attribute, as
+// .*CN=(.*) does in CN=xCN=admin. java is a subject that it matches.
+func (r *mappingRule) misreads(java string) bool {
+	plain := func(name string) string { return strings.ReplaceAll(r.apply(name), `\`, "") }
+	unescaped := plain(strings.ReplaceAll(java, `\=`, "="))
+	return unescaped != plain(java) && !strings.Contains(unescaped, "=")
+}
+
+// firstRule returns nil if no rule matches.
+func firstRule(rules []mappingRule, name string) *mappingRule {
+	for i := range rules {
+		if rules[i].matches(name) {
+			return &rules[i]
 		}
-		parts = append(parts, part)
 	}
-	return strings.Join(parts, ",")
+	return nil
 }
 
-// javaAttributes are printed by name in Java and by number in Go.
-var javaAttributes = map[string]string{"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID"}
+// identityOf maps each spelling of a subject, and returns nil if the rules give it no name.
+//
+// A rule that matches only one spelling was written for this certificate. The other spelling may then reach a
+// rule for other certificates and get one of their names, so that name counts for Deny ACLs only. DEFAULT gives
+// a certificate its own subject, which is always safe.
+func identityOf(rules []mappingRule, s subject) *identity {
+	javaRule, legacyRule := firstRule(rules, s.java), firstRule(rules, s.legacy)
+	name, other := javaRule.apply(s.java), legacyRule.apply(s.legacy)
+	otherGrants := legacyRule.isDefault() || legacyRule != nil && legacyRule == javaRule && !legacyRule.misreads(s.java)
+	if legacyRule != nil && !legacyRule.matches(s.java) {
+		name, other, otherGrants = other, name, javaRule.isDefault()
+	}
+	if name == "" {
+		return nil
+	}
+	id := &identity{principal: userPrefix + name}
+	if otherGrants && other != name && other != "" {
+		id.alias = userPrefix + other
+	}
+	for _, denied := range []string{other, firstRule(rules, s.java17).apply(s.java17)} {
+		if principal := userPrefix + denied; denied != "" && !id.is(principal) && !slices.Contains(id.deniedAs, principal) {
+			id.deniedAs = append(id.deniedAs, principal)
+		}
+	}
+	return id
+}

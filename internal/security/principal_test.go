@@ -10,7 +10,7 @@ import (
 
 // certificateOf takes NAME=VALUE attributes in the order in which a certificate stores them.
 func certificateOf(attributes ...string) *x509.Certificate {
-	types := map[string]asn1.ObjectIdentifier{"CN": {2, 5, 4, 3}, "OU": {2, 5, 4, 11}, "DC": {0, 9, 2342, 19200300, 100, 1, 25}}
+	types := map[string]asn1.ObjectIdentifier{"CN": {2, 5, 4, 3}, "OU": {2, 5, 4, 11}, "SERIAL": {2, 5, 4, 5}, "DC": {0, 9, 2342, 19200300, 100, 1, 25}}
 	var subject pkix.RDNSequence
 	for _, attribute := range attributes {
 		name, value, _ := strings.Cut(attribute, "=")
@@ -29,8 +29,8 @@ func TestPrincipalOfACertificate(t *testing.T) {
 		{"DEFAULT", nil, "User:ANONYMOUS"},
 		{"DEFAULT", certificateOf("DC=org", "OU=ops", "CN=Al"), "User:CN=Al,OU=ops,DC=org"},
 		{"DEFAULT", certificateOf("CN=Al", "OU=ops"), "User:OU=ops,CN=Al"},
-		{"DEFAULT", certificateOf("CN=Al,OU=ops"), `User:CN=Al\,OU=ops`},
-		{"DEFAULT", certificateOf("DC=org,CN=admin"), `User:DC=org\,CN=admin`},
+		{"DEFAULT", certificateOf("CN=Al,OU=ops"), `User:CN=Al\,OU\=ops`},
+		{"DEFAULT", certificateOf("DC=org,CN=admin"), `User:DC=org\,CN\=admin`},
 		{"DEFAULT", &x509.Certificate{RawSubject: []byte("invalid")}, ""},
 		{"RULE:CN=(.*),OU=(.*)/$1@$2/", certificateOf("OU=ops", "CN=Al"), "User:Al@ops"},
 		{"RULE:CN=(.*)/$1/L", certificateOf("CN=Al"), "User:al"},

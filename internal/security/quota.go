@@ -78,17 +78,21 @@ func (s *Session) quota(key, clientID string) meta.Quota {
 		}
 		return q
 	}
-	name := strings.TrimPrefix(s.principal(), userPrefix)
+	name, alias := strings.TrimPrefix(s.principal(), userPrefix), strings.TrimPrefix(s.who().alias, userPrefix)
 	if clientID == "" || len(clientID) > clientIDBytesMax {
 		clientID = meta.QuotaDefault
 	}
 	for _, user := range [...]string{name, meta.QuotaDefault, ""} {
 		for _, client := range [...]string{clientID, meta.QuotaDefault, ""} {
-			if q.Value = access.Quota(meta.QuotaEntity{User: user, ClientID: client}, key); q.Value == 0 {
+			owner := name
+			if q.Value = access.Quota(meta.QuotaEntity{User: user, ClientID: client}, key); q.Value == 0 && user == name && alias != "" {
+				owner, q.Value = alias, access.Quota(meta.QuotaEntity{User: alias, ClientID: client}, key)
+			}
+			if q.Value == 0 {
 				continue
 			}
 			if user != "" {
-				q.User = name
+				q.User = owner
 			}
 			if client != "" {
 				q.ClientID = clientID

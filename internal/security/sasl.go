@@ -95,7 +95,7 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 }
 
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
-	id := &identity{userPrefix + result.user, result.expires}
+	id := &identity{principal: userPrefix + result.user, expires: result.expires}
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate
 	}

@@ -55,7 +55,7 @@ func TestACLSemantics(t *testing.T) {
 
 func TestExpiredSessionMayOnlyReauthenticate(t *testing.T) {
 	s := aliceWith(t, meta.AlterAccess{})
-	s.identity.Store(&identity{"User:alice", time.Unix(1, 0)})
+	s.identity.Store(&identity{principal: "User:alice", expires: time.Unix(1, 0)})
 	if request, handshake := s.Admit(false), s.Admit(true); request == nil || handshake != nil {
 		t.Errorf("request: %v, handshake: %v", request, handshake)
 	}

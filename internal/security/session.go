@@ -3,6 +3,7 @@
 package security
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -72,9 +73,20 @@ type Listener struct {
 type identity struct {
 	principal string
 	expires   time.Time // zero: never
+
+	// A certificate's subject has several spellings; see identityOf.
+	alias    string   // counts like principal, unless it is empty
+	deniedAs []string // count for Deny ACLs only
 }
 
-var anonymous = &identity{principal: userPrefix + "ANONYMOUS"}
+func (id *identity) is(principal string) bool {
+	return principal != "" && (principal == id.principal || principal == id.alias)
+}
+
+var (
+	anonymous = &identity{principal: userPrefix + "ANONYMOUS"}
+	nobody    = new(identity)
+)
 
 // Session is safe for concurrent use. A nil Session allows everything.
 type Session struct {
@@ -163,21 +175,20 @@ func (s *Session) identify(certificate *x509.Certificate) error {
 		s.identity.Store(anonymous)
 		return nil
 	}
-	name := mapSubject(s.listener.rules, subjectOf(certificate))
-	if name == "" {
-		s.auditFailure(subjectOf(certificate), errors.New("no principal mapping rule matches"))
+	subject := subjectOf(certificate)
+	id := identityOf(s.listener.rules, subject)
+	if id == nil {
+		s.auditFailure(subject.java, errors.New("no principal mapping rule matches"))
 		return ErrAuthentication
 	}
-	s.identity.Store(&identity{principal: userPrefix + name})
+	s.identity.Store(id)
 	return nil
 }
 
+// who returns nobody before authentication.
+func (s *Session) who() *identity { return cmp.Or(s.identity.Load(), nobody) }
+
 // principal is empty before authentication.
-func (s *Session) principal() string {
-	if id := s.identity.Load(); id != nil {
-		return id.principal
-	}
-	return ""
-}
+func (s *Session) principal() string { return s.who().principal }
 
 func (s *Session) access() *meta.Access { return s.listener.authority.Image().Access() }

@@ -47,6 +47,9 @@ func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...
 	if len(subjects) == 0 {
 		return nil, fmt.Errorf("%s must list the brokers' certificate subjects, so that a client certificate cannot join the cluster", peerPrincipals)
 	}
+	for i := range subjects {
+		subjects[i] = strings.TrimPrefix(subjects[i], userPrefix)
+	}
 	files := &TLSFiles{port: names[0], log: log}
 	files.inspect = func(config *tls.Config, now time.Time) defects { return inspectPeer(config, host, now) }
 	files.load = func() (*tls.Config, error) {
@@ -54,9 +57,9 @@ func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...
 		if err != nil {
 			return nil, err
 		}
-		check := func(subject string) error {
-			if !slices.ContainsFunc(subjects, func(listed string) bool { return strings.TrimPrefix(listed, userPrefix) == subject }) {
-				return fmt.Errorf("certificate subject %q is not in %s", subject, peerPrincipals)
+		check := func(s subject) error {
+			if !slices.Contains(subjects, s.java) && !slices.Contains(subjects, s.legacy) {
+				return fmt.Errorf("certificate subject %q is not in %s", s.java, peerPrincipals)
 			}
 			return nil
 		}
