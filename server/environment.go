@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -62,7 +63,7 @@ func (c *Config) setVariable(v variable) error {
 		notes.unrelated = append(notes.unrelated, v.name)
 		return nil
 	}
-	if v.value == "" {
+	if v.value == "" && !security.MayBeEmpty(v.setting) {
 		notes.skipped = append(notes.skipped, fmt.Errorf("%s is empty", v.name))
 		return nil
 	}

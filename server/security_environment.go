@@ -29,6 +29,9 @@ func (v variable) asksForSecurity() bool {
 			return name != mapped && (strings.Contains(item, "SSL") || strings.Contains(item, "SASL"))
 		})
 	}
+	if security.IsAuxiliary(v.setting) {
+		return new(Config).Set(v.setting, v.value) != nil
+	}
 	_, known := security.Find(v.setting)
 	return known || errors.Is(new(Config).Set(v.setting, v.value), errUnmetSecurity)
 }

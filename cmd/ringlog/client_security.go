@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/security/clientauth"
+	"ringlog/internal/security/tlsconn"
 	"ringlog/perf"
 )
 
@@ -32,7 +33,7 @@ func (app *application) securityFlags(command *cobra.Command) {
 // newKafkaClient is kgo.NewClient with the command's TLS and SASL settings.
 func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	if app.auth.TLS != nil {
-		dial := dialerFor(app.auth.TLS, min(app.timeout, dialTimeoutMax))
+		dial := dialerFor(app.auth.DialTLS(), min(app.timeout, dialTimeoutMax))
 		options = append([]kgo.Opt{kgo.Dialer(dial)}, options...) // produce brings its own
 	}
 	if app.auth.SASL != nil {
@@ -47,7 +48,9 @@ func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
 	if config == nil {
 		return plain.DialContext
 	}
-	return (&tls.Dialer{NetDialer: plain, Config: config}).DialContext
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		return (&tls.Dialer{NetDialer: plain, Config: tlsconn.ForAddress(config, address)}).DialContext(ctx, network, address)
+	}
 }
 
 func (app *application) perfDialer(kafka bool) perf.Dialer {

@@ -38,7 +38,7 @@ func (app *application) dialNative(ctx context.Context, f protocolFlags) (*clien
 	case app.timeout <= 0 || app.wait < 0:
 		return nil, usageErrorf("--timeout must be positive and --wait must not be negative")
 	}
-	config := client.Config{ClientID: "ringlog-cli", ReadCommitted: f.isolation == readCommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.TLS, SASL: app.auth.SASL}
+	config := client.Config{ClientID: "ringlog-cli", ReadCommitted: f.isolation == readCommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.DialTLS(), SASL: app.auth.SASL}
 	for _, address := range f.nativeAddrs {
 		config.Brokers = append(config.Brokers, strings.TrimSpace(address))
 	}

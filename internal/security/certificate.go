@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/internal/security/pemstore"
+	"ringlog/internal/security/tlsconn"
 )
 
 // ErrPeerCertificate is wrapped by the defects for which every peer rejects a broker's certificate.
@@ -44,10 +45,11 @@ func inspectServer(config *tls.Config, now time.Time) (d defects) {
 }
 
 // inspectPeer checks a certificate as a broker with the same trust store would, in both directions.
+// host is empty if brokers do not check names.
 func inspectPeer(config *tls.Config, host string, now time.Time) defects {
 	d, leaf := inspectServer(config, now), config.Certificates[0].Leaf
 	d.clientAuth = checkUsage(leaf, x509.ExtKeyUsageClientAuth, "clientAuth")
-	if err := leaf.VerifyHostname(host); err != nil {
+	if err := tlsconn.VerifyHost(leaf, host); err != nil && host != "" {
 		d.name = fmt.Errorf("%s: the certificate does not cover the advertised peer address: %w", pemstore.Keystore, err)
 	}
 	if errors.Join(d.notYetValid, d.serverAuth, d.clientAuth) != nil {

@@ -1,7 +1,6 @@
 package security
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -48,7 +47,8 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 		if l.rules, err = parseRules(in.get(mappingRules)); err != nil {
 			return nil, err
 		}
-		files := &TLSFiles{port: l.name, log: log, inspect: inspectServer, load: func() (*tls.Config, error) { return in.loadTLS(clientAuthModes[mode]) }}
+		loader := &tlsLoader{scope: in, clientAuth: clientAuthModes[mode], log: log}
+		files := &TLSFiles{port: l.name, log: log, inspect: inspectServer, load: loader.load}
 		l.TLS, err = files.Config(), files.open(a)
 	}
 	return l, err
@@ -87,7 +87,7 @@ func (s Settings) Unused(protocols map[string]string) (unused []string) {
 		d, _ := Find(key)
 		layer, _, _ := strings.Cut(strings.ToUpper(d.Name), ".")
 		isDefault := s[key] == "" || s[key] == d.Default && d.Name != saslMechanisms || s[key] == "GSSAPI"
-		used := isDefault || layer != "SSL" && layer != "SASL" || d.Name == tlsVersions && key == d.Name
+		used := isDefault || IsAuxiliary(key) || layer != "SSL" && layer != "SASL" || d.Name == tlsVersions && key == d.Name
 		for name, protocol := range protocols {
 			in := scope{Settings{key: "set"}, []string{name}}
 			reads := in.get(d.Name) == "set" || layer == "SASL" && d.Name != saslMechanisms &&

@@ -2,6 +2,7 @@ package security
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,9 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/tlsconn"
 )
 
 const (
@@ -39,8 +43,10 @@ type tokenVerifier struct {
 	log *slog.Logger
 
 	keys      atomic.Pointer[keySet]
-	reloading sync.Mutex // guards tried
+	reloading sync.Mutex // guards the rest
 	tried     time.Time
+	trust     endpointTrust
+	skipped   []string // the unusable keys of the last set
 }
 
 type keySet struct {
@@ -59,9 +65,15 @@ func newTokenVerifier(s scope, log *slog.Logger) (*tokenVerifier, error) {
 		return v, nil
 	}
 	v.source, _ = url.Parse(s.get(oauthKeys))
-	if v.source == nil || v.source.Scheme == "" || v.expected.Issuer == "" || len(v.expected.AnyAudience) == 0 {
-		return nil, fmt.Errorf("OAUTHBEARER needs %s, %s and %s", oauthKeys, oauthIssuer, oauthAudience)
+	switch {
+	case v.source == nil || v.source.Scheme == "":
+		return nil, errors.New("OAUTHBEARER needs a URL in " + oauthKeys)
+	case v.expected.Issuer == "" && !strings.EqualFold(s.get(oauthAnyIssuer), "true"):
+		return nil, fmt.Errorf("OAUTHBEARER needs %s, or %s=true", oauthIssuer, oauthAnyIssuer)
+	case len(v.expected.AnyAudience) == 0 && !strings.EqualFold(s.get(oauthAnyAudience), "true"):
+		return nil, fmt.Errorf("OAUTHBEARER needs %s, or %s=true", oauthAudience, oauthAnyAudience)
 	}
+	v.trust.options = jaas.Options(s.get(jaasConfig))
 	for _, name := range split(s.get(oauthAlgorithms), ",") {
 		if !slices.Contains(split(signatureAlgorithms, ","), name) {
 			return nil, fmt.Errorf("%s: %q is not one of %s", oauthAlgorithms, name, signatureAlgorithms)
@@ -76,7 +88,22 @@ func (l *Listener) LoadKeys(ctx context.Context) error {
 	if l.tokens == nil || l.tokens.unsigned {
 		return nil
 	}
-	return l.tokens.load(ctx)
+	v := l.tokens
+	if v.expected.Issuer == "" {
+		v.log.Warn("OAUTHBEARER accepts tokens of any issuer", "listener", l.name, "setting", oauthAnyIssuer)
+	}
+	if len(v.expected.AnyAudience) == 0 {
+		v.log.Warn("OAUTHBEARER accepts tokens that were issued for other services", "listener", l.name, "setting", oauthAnyAudience)
+	}
+	err := v.load(ctx)
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		// Earlier releases used the system's CAs. A broker that started with those still starts.
+		if _, withSystem := v.fetch(ctx, nil); withSystem == nil {
+			v.log.Error("the trust store in sasl.jaas.config does not cover the OAUTHBEARER key set; tokens are rejected until it does", "listener", l.name, "error", err)
+			return nil
+		}
+	}
+	return err
 }
 
 func (v *tokenVerifier) load(ctx context.Context) error {
@@ -91,12 +118,7 @@ func (v *tokenVerifier) load(ctx context.Context) error {
 	if set.Keys == nil { // an empty list, in contrast, revokes every key
 		return errors.New(oauthKeys + ": the response is not a key set")
 	}
-	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys {
-		if key := (jose.JSONWebKey{}); key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
-			keys = append(keys, key)
-		}
-	}
+	keys := v.signingKeys(set.Keys)
 	v.keys.Store(&keySet{keys, time.Now()})
 	if len(keys) == 0 {
 		return errors.New(oauthKeys + ": the key set has no public signing key")
@@ -105,15 +127,23 @@ func (v *tokenVerifier) load(ctx context.Context) error {
 }
 
 func (v *tokenVerifier) read(ctx context.Context) ([]byte, error) {
-	if v.source.Scheme == "file" {
+	switch v.source.Scheme {
+	case "file":
 		return os.ReadFile(v.source.Path)
+	case "https":
+		return v.fetch(ctx, v.trust.config(v.log))
 	}
+	return v.fetch(ctx, nil)
+}
+
+func (v *tokenVerifier) fetch(ctx context.Context, config *tls.Config) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, v.source.String(), nil)
 	if err != nil {
 		return nil, err
 	}
 	request.Close = true
 	client := http.Client{Timeout: keySetTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client.Transport = tlsconn.Transport(config, request.URL)
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, err

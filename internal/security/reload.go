@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/security/tlsconn"
 )
 
 const (
@@ -24,6 +26,7 @@ type TLSFiles struct {
 	log     *slog.Logger
 	load    func() (*tls.Config, error)
 	inspect func(*tls.Config, time.Time) defects
+	anyHost bool // dialers do not check host names
 
 	current   atomic.Pointer[tls.Config]
 	rejection atomic.Pointer[error]
@@ -43,11 +46,14 @@ func (f *TLSFiles) open(a *Authority) error {
 	return nil
 }
 
-// Config returns a configuration whose GetConfigForClient has the current files. Dialers must call that too.
+// Config returns a configuration whose GetConfigForClient has the current files. Dialers must call that with nil.
 func (f *TLSFiles) Config() *tls.Config {
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		f.reload(time.Now())
-		return f.current.Load(), nil
+		if hello == nil {
+			return tlsconn.VerifyLikeKafka(f.current.Load(), !f.anyHost), nil
+		}
+		return enforceCiphers(f.current.Load(), hello), nil
 	}}
 }
 

@@ -19,27 +19,33 @@ const (
 )
 
 const (
-	authorizer      = "authorizer.class.name"
-	superUsers      = "super.users"
-	allowEveryone   = "allow.everyone.if.no.acl.found"
-	bootstrapUser   = "ringlog.bootstrap.user"
-	peerPrincipals  = "ringlog.peer.principals"
-	clientAuth      = "ssl.client.auth"
-	tlsVersions     = "ssl.enabled.protocols"
-	mappingRules    = "ssl.principal.mapping.rules"
-	saslMechanisms  = "sasl.enabled.mechanisms"
-	jaasConfig      = "sasl.jaas.config"
-	reauthMillis    = "connections.max.reauth.ms"
-	oauthKeys       = "sasl.oauthbearer.jwks.endpoint.url"
-	oauthRefresh    = "sasl.oauthbearer.jwks.endpoint.refresh.ms"
-	oauthIssuer     = "sasl.oauthbearer.expected.issuer"
-	oauthAudience   = "sasl.oauthbearer.expected.audience"
-	oauthSubject    = "sasl.oauthbearer.sub.claim.name"
-	oauthSkew       = "sasl.oauthbearer.clock.skew.seconds"
-	oauthAlgorithms = "sasl.oauthbearer.allowed.algorithms"
+	authorizer       = "authorizer.class.name"
+	superUsers       = "super.users"
+	allowEveryone    = "allow.everyone.if.no.acl.found"
+	bootstrapUser    = "ringlog.bootstrap.user"
+	peerPrincipals   = "ringlog.peer.principals"
+	clientAuth       = "ssl.client.auth"
+	tlsVersions      = "ssl.enabled.protocols"
+	cipherSuites     = "ssl.cipher.suites"
+	hostCheck        = "ssl.endpoint.identification.algorithm"
+	mappingRules     = "ssl.principal.mapping.rules"
+	saslMechanisms   = "sasl.enabled.mechanisms"
+	jaasConfig       = "sasl.jaas.config"
+	reauthMillis     = "connections.max.reauth.ms"
+	oauthKeys        = "sasl.oauthbearer.jwks.endpoint.url"
+	oauthRefresh     = "sasl.oauthbearer.jwks.endpoint.refresh.ms"
+	oauthIssuer      = "sasl.oauthbearer.expected.issuer"
+	oauthAudience    = "sasl.oauthbearer.expected.audience"
+	oauthSubject     = "sasl.oauthbearer.sub.claim.name"
+	oauthSkew        = "sasl.oauthbearer.clock.skew.seconds"
+	oauthAlgorithms  = "sasl.oauthbearer.allowed.algorithms"
+	oauthAnyIssuer   = "sasl.oauthbearer.allow.unverified.issuer"
+	oauthAnyAudience = "sasl.oauthbearer.allow.unverified.audience"
+	oauthValidator   = "sasl.oauthbearer.jwt.validator.class"
 
 	listenerPrefix     = "listener.name."
 	standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	oauthPackage       = "org.apache.kafka.common.security.oauthbearer."
 )
 
 // Definition describes one setting.
@@ -49,7 +55,9 @@ type Definition struct {
 }
 
 // Definitions lists the security settings.
-var Definitions = []Definition{
+var Definitions = slices.Concat(primary, auxiliary)
+
+var primary = []Definition{
 	{authorizer, "", "Kafka's StandardAuthorizer, by its full class name, turns ACLs on.", standardAuthorizer + ",kafka.security.authorizer.AclAuthorizer"},
 	{superUsers, "", "Principals that bypass ACLs, separated by semicolons.", ""},
 	{allowEveryone, "false", "Allow access to resources that have no ACL.", "true,false"},
@@ -58,14 +66,15 @@ var Definitions = []Definition{
 	{InterBrokerProtocol, "", "SSL secures the peer port with mutual TLS.", "PLAINTEXT,SSL,SASL_PLAINTEXT,SASL_SSL"},
 	{InterBrokerListener, "", "Listener whose protocol and TLS settings the peer port uses.", ""},
 	{peerPrincipals, "", "Certificate subjects admitted to the peer port, separated by semicolons.", ""},
-	{pemstore.Keystore, "", "PEM file with the certificate chain and private key.", ""},
+	{pemstore.Keystore, "", "PKCS12, JKS or PEM file with the certificate chain and private key.", ""},
 	{pemstore.KeyFile, "", "PEM file with the private key, if it is separate.", ""},
 	{pemstore.Chain, "", "The certificate chain as PEM text.", ""},
 	{pemstore.Key, "", "The private key as PEM text.", ""},
-	{pemstore.Truststore, "", "PEM file with the CAs of client and peer certificates.", ""},
+	{pemstore.Truststore, "", "PKCS12, JKS or PEM file with the CAs of client and peer certificates.", ""},
 	{pemstore.Certificates, "", "Those CAs as PEM text.", ""},
 	{clientAuth, "none", "Client certificates: none, requested or required.", "none,requested,required"},
 	{tlsVersions, "TLSv1.2,TLSv1.3", "TLS versions. Older ones are never enabled.", ""},
+	{cipherSuites, "", "Allowed cipher suites, by their standard names; empty for Go's defaults.", ""},
 	{mappingRules, "DEFAULT", "Rules that map a certificate subject to a user name.", ""},
 	{saslMechanisms, "SCRAM-SHA-256,SCRAM-SHA-512", "Any of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.", ""},
 	{jaasConfig, "", "Kafka's PlainLoginModule entry, whose user_NAME options add PLAIN users.", ""},
@@ -77,6 +86,43 @@ var Definitions = []Definition{
 	{oauthSubject, "sub", "Claim that holds the user name.", ""},
 	{oauthSkew, "30", "Tolerance for the times in a token.", ""},
 	{oauthAlgorithms, signatureAlgorithms, "Allowed signature algorithms.", ""},
+}
+
+// auxiliary settings turn no protection on, so they may be set without a listener that reads them.
+var auxiliary = []Definition{
+	{pemstore.KeystorePassword, "", "Password of a PKCS12 or JKS key store.", ""},
+	{pemstore.KeyPassword, "", "Password of the private key, if it differs from that of the key store.", ""},
+	{pemstore.TruststorePassword, "", "Password of a PKCS12 or JKS trust store.", ""},
+	{"ssl.keystore.type", "", "Not needed: the format is detected from the content.", ""},
+	{"ssl.truststore.type", "", "Not needed: the format is detected from the content.", ""},
+	{keystoreFilename, "", "Key store in " + secretsDirectory + ", as in Kafka's container images.", ""},
+	{keystoreCredentials, "", "File there with the password of the key store.", ""},
+	{keyCredentials, "", "File there with the password of the private key.", ""},
+	{truststoreFilename, "", "Trust store there.", ""},
+	{truststoreCredentials, "", "File there with the password of the trust store.", ""},
+	{hostCheck, "https", "If empty, brokers do not check the host name in each other's certificates.", ""},
+	{oauthAnyIssuer, "false", "Accept tokens of any issuer if none is expected.", ""},
+	{oauthAnyAudience, "false", "Accept tokens for any audience if none is expected.", ""},
+	{oauthValidator, "", "Kafka's DefaultJwtValidator or BrokerJwtValidator, by its full class name. Both mean the built-in checks.",
+		oauthPackage + "DefaultJwtValidator," + oauthPackage + "BrokerJwtValidator"},
+}
+
+// IsAuxiliary reports whether a setting only supplements others.
+func IsAuxiliary(name string) bool {
+	d, _ := Find(name)
+	return slices.Contains(auxiliary, d)
+}
+
+// IsPassword reports whether a setting is the password of a store or key, in which quotes are ordinary characters.
+func IsPassword(name string) bool {
+	d, _ := Find(name)
+	return passwordFiles[d.Name] != ""
+}
+
+// MayBeEmpty reports whether an empty value differs from the default.
+func MayBeEmpty(name string) bool {
+	d, _ := Find(name)
+	return d.Name == hostCheck
 }
 
 // Settings holds values by normalized name. Some are secrets.
@@ -134,6 +180,19 @@ func (s scope) override(setting string) string {
 func (s scope) get(setting string) string {
 	d, _ := Find(setting)
 	return cmp.Or(s.override(setting), s.settings[setting], d.Default)
+}
+
+// clearable is get for a setting whose empty value overrides others.
+func (s scope) clearable(setting string) string {
+	for _, name := range s.names {
+		if value, given := s.settings[normalize(listenerPrefix+name+"."+setting)]; given {
+			return value
+		}
+	}
+	if value, given := s.settings[setting]; given {
+		return value
+	}
+	return s.get(setting)
 }
 
 func (s scope) forMechanism(mechanism string) scope {

@@ -14,19 +14,29 @@ import (
 
 var clientAuthModes = map[string]tls.ClientAuthType{"requested": tls.VerifyClientCertIfGiven, "required": tls.RequireAndVerifyClientCert}
 
-func (s scope) loadTLS(clientAuth tls.ClientAuthType) (*tls.Config, error) {
-	config, err := pemstore.Load(s.get)
+// tlsLoader builds the configuration of one port, again for each reload.
+type tlsLoader struct {
+	scope
+	clientAuth tls.ClientAuthType
+	log        *slog.Logger
+	stores     pemstore.Loader
+	warned     bool
+}
+
+func (s *tlsLoader) load() (*tls.Config, error) {
+	verifiesClients := s.clientAuth != tls.NoClientCert
+	config, err := s.loadStores(&s.stores, verifiesClients)
 	switch {
 	case err != nil:
 		return nil, err
 	case config.Certificates == nil:
-		return nil, fmt.Errorf("TLS needs a PEM certificate and key in %s; for no encryption use PLAINTEXT", pemstore.Keystore)
+		return nil, fmt.Errorf("TLS needs a key store or a PEM certificate and key in %s; for no encryption use PLAINTEXT", pemstore.Keystore)
 	case time.Now().After(config.Certificates[0].Leaf.NotAfter):
 		return nil, fmt.Errorf("%s: the certificate expired at %v", pemstore.Keystore, config.Certificates[0].Leaf.NotAfter)
-	case clientAuth != tls.NoClientCert && config.RootCAs == nil:
+	case verifiesClients && config.RootCAs == nil:
 		return nil, fmt.Errorf("verifying client certificates needs %s", pemstore.Truststore)
 	}
-	config.ClientAuth, config.ClientCAs = clientAuth, config.RootCAs
+	config.ClientAuth, config.ClientCAs = s.clientAuth, config.RootCAs
 	config.SessionTicketsDisabled, config.DynamicRecordSizingDisabled = true, true
 	versions := split(s.get(tlsVersions), ",")
 	if config.MaxVersion = tls.VersionTLS12; slices.Contains(versions, "TLSv1.3") {
@@ -38,7 +48,12 @@ func (s scope) loadTLS(clientAuth tls.ClientAuthType) (*tls.Config, error) {
 	if config.MinVersion > config.MaxVersion {
 		return nil, errors.New(tlsVersions + " must include TLSv1.2 or TLSv1.3")
 	}
-	return config, nil
+	unsupported, err := restrictCiphers(config, split(s.clearable(cipherSuites), ","))
+	if len(unsupported) > 0 && !s.warned {
+		s.warned = true
+		s.log.Warn("ssl.cipher.suites lists suites that are not supported; clients must offer one of the others", "listener", s.names[0], "suites", unsupported)
+	}
+	return config, err
 }
 
 // PeerTLS returns mutual TLS that admits only the listed brokers. They reach this one at host.
@@ -50,10 +65,14 @@ func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...
 	for i := range subjects {
 		subjects[i] = strings.TrimPrefix(subjects[i], userPrefix)
 	}
-	files := &TLSFiles{port: names[0], log: log}
+	loader := &tlsLoader{scope: scope{s, names}, clientAuth: tls.RequireAndVerifyClientCert, log: log}
+	files := &TLSFiles{port: names[0], log: log, anyHost: loader.clearable(hostCheck) == ""}
+	if files.anyHost {
+		host = ""
+	}
 	files.inspect = func(config *tls.Config, now time.Time) defects { return inspectPeer(config, host, now) }
 	files.load = func() (*tls.Config, error) {
-		config, err := scope{s, names}.loadTLS(tls.RequireAndVerifyClientCert)
+		config, err := loader.load()
 		if err != nil {
 			return nil, err
 		}

@@ -30,6 +30,9 @@ type Config struct {
 	user, password string // for HTTP
 }
 
+// DialTLS is TLS with the host name rules of Kafka's clients. It is for dialers that use tlsconn.
+func (c Config) DialTLS() *tls.Config { return tlsconn.VerifyLikeKafka(c.TLS, true) }
+
 // Dialer opens a connection.
 type Dialer = func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -47,8 +50,7 @@ func (c Config) Do(request *http.Request) (*http.Response, error) {
 	if c.user != "" && (request.URL.Scheme == "https" || net.ParseIP(request.URL.Hostname()).IsLoopback()) {
 		request.SetBasicAuth(c.user, c.password)
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, DisableKeepAlives: true}
-	return (&http.Client{Transport: transport}).Do(request)
+	return (&http.Client{Transport: tlsconn.Transport(c.DialTLS(), request.URL)}).Do(request)
 }
 
 func (c Config) wrap(dial Dialer, send roundTrip) Dialer {
@@ -60,7 +62,7 @@ func (c Config) wrap(dial Dialer, send roundTrip) Dialer {
 		defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 		conn := socket
 		if c.TLS != nil {
-			secured := tlsconn.Client(socket, c.TLS, address)
+			secured := tlsconn.Client(socket, c.DialTLS(), address)
 			conn, err = secured, secured.Handshake()
 		}
 		if err == nil && c.SASL != nil {

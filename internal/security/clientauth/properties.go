@@ -2,8 +2,6 @@ package clientauth
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,6 +16,7 @@ import (
 	"ringlog/internal/base/textfile"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/pemstore"
+	"ringlog/internal/security/tlsconn"
 )
 
 const (
@@ -32,6 +31,9 @@ const (
 
 var keys = []string{protocolKey, mechanismKey, userKey, passwordKey, tokenKey, jaasKey, hostCheckKey,
 	pemstore.Keystore, pemstore.KeyFile, pemstore.Key, pemstore.Chain, pemstore.Truststore, pemstore.Certificates}
+
+// storeKeys do not turn TLS on. The types are accepted and not needed.
+var storeKeys = []string{pemstore.KeystorePassword, pemstore.KeyPassword, pemstore.TruststorePassword, "ssl.keystore.type", "ssl.truststore.type"}
 
 // aliases are the names that librdkafka and rpk use.
 var aliases = map[string]string{
@@ -57,7 +59,7 @@ func Load(path string, overrides []string) (Config, error) {
 	}
 	for _, override := range overrides {
 		if name, value, found := strings.Cut(override, "="); !found || !set(values, name, value) {
-			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(append(slices.Sorted(maps.Keys(aliases)), keys...), ", "))
+			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(slices.Sorted(maps.Keys(aliases)), keys, storeKeys), ", "))
 		}
 	}
 	return configOf(values)
@@ -69,7 +71,7 @@ func set(values map[string]string, name, value string) (known bool) {
 		login := jaas.Options(value)
 		values[userKey], values[passwordKey] = login["username"], login["password"]
 	}
-	return slices.Contains(keys, name)
+	return slices.Contains(keys, name) || slices.Contains(storeKeys, name)
 }
 
 func configOf(values map[string]string) (c Config, err error) {
@@ -86,26 +88,13 @@ func configOf(values map[string]string) (c Config, err error) {
 			return c, err
 		}
 		if check, given := values[hostCheckKey]; given && (check == "" || check == "none") {
-			skipHostCheck(c.TLS)
+			c.TLS = tlsconn.VerifyLikeKafka(c.TLS, false)
 		}
 	}
 	if uses("SASL") {
 		err = c.setMechanism(values)
 	}
 	return c, err
-}
-
-// skipHostCheck still verifies the chain.
-func skipHostCheck(config *tls.Config) {
-	config.InsecureSkipVerify = true
-	config.VerifyConnection = func(state tls.ConnectionState) error {
-		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
-		for _, certificate := range state.PeerCertificates[1:] {
-			options.Intermediates.AddCert(certificate)
-		}
-		_, err := state.PeerCertificates[0].Verify(options)
-		return err
-	}
 }
 
 func (c *Config) setMechanism(values map[string]string) error {

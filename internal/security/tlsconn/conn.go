@@ -27,10 +27,7 @@ func wrap(side func(net.Conn, *tls.Config) *tls.Conn, conn net.Conn, config *tls
 
 // Client secures a connection to address, whose host is the default server name.
 func Client(conn net.Conn, config *tls.Config, address string) *Conn {
-	if config = config.Clone(); config.ServerName == "" {
-		config.ServerName, _, _ = net.SplitHostPort(address)
-	}
-	return wrap(tls.Client, conn, config)
+	return wrap(tls.Client, conn, ForAddress(config, address))
 }
 
 // Server secures an accepted connection.
