@@ -33,13 +33,11 @@ var securitySwitches = map[string]string{
 	"delegation.token.secret.key":    "",
 	"principal.builder.class":        "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
 	"super.users":                    "",
-	"ssl.cipher.suites":              "",
 	"ssl.engine.factory.class":       "",
 	"client.quota.callback.class":    "",
 	"max.connection.creation.rate":   "2147483647",
 
-	"sasl.server.callback.handler.class":   "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
-	"sasl.oauthbearer.jwt.validator.class": "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
+	"sasl.server.callback.handler.class": "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
 }
 
 var (

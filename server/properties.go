@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/magiconair/properties"
+
+	"ringlog/internal/security"
 )
 
 // readKafkaProperties applies a file in the syntax of Kafka's server.properties. As in Kafka, the
@@ -48,10 +50,10 @@ func keyLines(text string) map[string]string {
 // write quotes, which must not become part of a path or a host name.
 func (c *Config) setUnquoted(name, value string) error {
 	value = strings.TrimSpace(value)
-	if value != "" && (value[0] == '"' || value[0] == '\'') {
+	if value != "" && (value[0] == '"' || value[0] == '\'') && !security.IsPassword(name) {
 		if unquoted, closed := strings.CutSuffix(value[1:], value[:1]); closed {
 			value = unquoted
-		} else if _, err := findSetting(name); err == nil {
+		} else if _, err := findSetting(name); err == nil && !security.IsAuxiliary(name) {
 			return fmt.Errorf("%s: the value starts with a quote but does not end with one", name)
 		}
 	}

@@ -85,6 +85,9 @@ func TestUnsafeSecuritySettingsAreRejected(t *testing.T) {
 		{unsigned + "admin-allow-remote=true listener.security.protocol.map=ADMIN:SASL_PLAINTEXT", "loopback"},
 
 		{ssl, "PEM certificate"},
+		{ssl + keystore + "ssl.cipher.suites=TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", "no supported suite"},
+		{"ssl.cipher.suites=TLS_AES_256_GCM_SHA384", "no effect"},
+		{"sasl.oauthbearer.jwt.validator.class=com.example.Validator", "not supported"},
 		{ssl + expired, "expired"},
 		{ssl + keystore + "ssl.client.auth=requested", "ssl.truststore.location"},
 		{ssl + keystore + truststore + "ssl.client.auth=yes", "not supported"},
