@@ -220,7 +220,7 @@ func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (mill
 			millis, ok = markerTimestamp, true
 			return false, nil
 		}
-		reader.Reset(batch)
+		reader.Skim(batch)
 		for reader.Next() {
 			if r := reader.Record(); r.Offset >= offset {
 				millis, ok = r.Timestamp, true

@@ -131,7 +131,7 @@ func findTimestamp(batch record.Batch, timestamp, start int64) (int64, int64, bo
 		return record.FindTimestamp(batch, timestamp)
 	}
 	var r record.Reader
-	r.Reset(batch)
+	r.Skim(batch)
 	defer r.Close()
 	for r.Next() {
 		if record := r.Record(); record.Offset >= start && record.Timestamp >= timestamp {
@@ -148,7 +148,7 @@ func maxTimestamp(batch record.Batch, start int64) (offset, timestamp int64, ok 
 	}
 	timestamp = record.NoTimestamp
 	var r record.Reader
-	r.Reset(batch)
+	r.Skim(batch)
 	defer r.Close()
 	for r.Next() {
 		if record := r.Record(); record.Offset >= start && record.Timestamp > timestamp {

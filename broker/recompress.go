@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -19,10 +20,10 @@ const recompressionKeptBytes = 4 << 20
 const recompressedBytesMax = 128 << 20
 
 // recompressors compress batches anew for topics whose compression.type is not producer. Each
-// takes as much memory as a batch decompressed, so there are a few, and who needs one waits
+// takes as much memory as a batch and a compressor, so there are a few, and who needs one waits
 // for it: a checker, never a connection.
 type recompressors struct {
-	free chan *recompressor
+	free chan *record.Rewriter
 	mu   struct {
 		sync.Mutex
 		held int64 // bytes on the heap that the engine does not have yet
@@ -55,19 +56,11 @@ func (r *recompressors) give(bytes int64) {
 	r.room.Broadcast()
 }
 
-// recompressor is the tools for one batch at a time.
-type recompressor struct {
-	reader  record.Reader
-	builder record.Builder
-	headers []record.Header
-	level   int // of the next rebuild
-}
-
 func (r *recompressors) init() {
-	r.free = make(chan *recompressor, max(runtime.GOMAXPROCS(0), checkersMin))
+	r.free = make(chan *record.Rewriter, max(runtime.GOMAXPROCS(0), checkersMin))
 	r.room.L = &r.mu
 	for range cap(r.free) {
-		r.free <- new(recompressor)
+		r.free <- new(record.Rewriter)
 	}
 }
 
@@ -99,15 +92,20 @@ func (p *Produce) recompress(part *ProducePart) error {
 		p.broker.recompressors.awaitRoom()
 	}
 	tools := <-p.broker.recompressors.free
-	defer func() { p.broker.recompressors.free <- tools }()
-	tools.level = part.Topic.Config.CompressionLevel
-	batch, err := tools.rebuild(record.Batch(part.Records), part.Topic.codec)
-	if err != nil {
+	defer func() {
+		if tools.HeldBytes() > recompressionKeptBytes {
+			*tools = record.Rewriter{}
+		}
+		p.broker.recompressors.free <- tools
+	}()
+	limit := int(part.Topic.Config.MessageBytesMax)
+	batch, err := tools.Rewrite(part.Records, recompressionOptions(part.Records, part.Topic), nil, min(limit, recompressedBytesMax))
+	switch {
+	case errors.Is(err, record.ErrRewriteTooLarge):
+		return fmt.Errorf("%w: the batch for %s-%d has more than %d bytes after recompression (compression.type=%s), max.message.bytes of the topic is %d",
+			ErrBatchTooLarge, part.Topic.Name, part.Partition, min(limit, recompressedBytesMax), part.Topic.Config.Compression, limit)
+	case err != nil:
 		return fmt.Errorf("broker: recompressing a batch for %s-%d: %w", part.Topic.Name, part.Partition, err)
-	}
-	if limit := int(part.Topic.Config.MessageBytesMax); len(batch) > limit {
-		return fmt.Errorf("%w: the batch for %s-%d has %d bytes after recompression (compression.type=%s), max.message.bytes of the topic is %d",
-			ErrBatchTooLarge, part.Topic.Name, part.Partition, len(batch), part.Topic.Config.Compression, limit)
 	}
 	if p.recompressed+int64(len(batch)) > recompressedBytesMax {
 		return fmt.Errorf("%w: the batches of one request exceed %d bytes after recompression (compression.type=%s)",
@@ -116,40 +114,18 @@ func (p *Produce) recompress(part *ProducePart) error {
 	p.broker.recompressors.hold(int64(len(batch)))
 	p.recompressed += int64(len(batch))
 	part.Records = slices.Clone(batch)
-	if tools.builder.PlainBytes() > recompressionKeptBytes {
-		tools.builder = record.Builder{}
-	}
 	return nil
 }
 
-// rebuild returns a batch of the same records in another compression, valid until the next
-// rebuild.
-func (r *recompressor) rebuild(batch record.Batch, codec record.Codec) (record.Batch, error) {
-	r.builder.Reset(record.BuilderOptions{
-		Codec:         codec,
-		Level:         r.level,
+// recompressionOptions returns the header of a batch in the topic's compression.
+func recompressionOptions(batch record.Batch, topic *Topic) record.BuilderOptions {
+	return record.BuilderOptions{
+		Codec:         topic.codec,
+		Level:         topic.Config.CompressionLevel,
 		Idempotent:    batch.ProducerID() != record.NoProducerID,
 		ProducerID:    batch.ProducerID(),
 		ProducerEpoch: batch.ProducerEpoch(),
 		BaseSequence:  batch.BaseSequence(),
 		Transactional: batch.Transactional(),
-	})
-	r.reader.Reset(batch)
-	defer r.reader.Close()
-	for r.reader.Next() {
-		one := r.reader.Record()
-		r.headers = r.headers[:0]
-		for headers := one.Headers(); ; {
-			header, ok := headers.Next()
-			if !ok {
-				break
-			}
-			r.headers = append(r.headers, header)
-		}
-		r.builder.AppendAt(one.OffsetDelta, one.Timestamp, one.Key, one.Value, r.headers...)
 	}
-	if err := r.reader.Err(); err != nil {
-		return nil, err
-	}
-	return r.builder.Build()
 }

@@ -105,6 +105,7 @@ func (s *Consumer) nextBatch() {
 		d.pass(batch)
 	default:
 		d.batch = batch
+		d.reader.DecompressedBytesMax = record.DecompressedBytesLimit
 		d.reader.Reset(batch)
 	}
 }

@@ -281,7 +281,7 @@ func (c *logCheck) records(name string, position int64, batch record.Batch) {
 	if !c.options.Records {
 		return
 	}
-	c.reader.Reset(batch)
+	c.reader.Skim(batch)
 	for c.reader.Next() {
 	}
 	if err := c.reader.Err(); err != nil {

@@ -63,7 +63,7 @@ func (w *coldWorker) firstEndsBefore(p *ReadPart) bool {
 	offset, found := p.Offset, false
 	err = w.job.offload(func() error {
 		var r record.Reader
-		r.Reset(batch)
+		r.Skim(batch)
 		defer r.Close()
 		for !found && r.Next() {
 			found = r.Record().Offset >= offset

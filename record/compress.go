@@ -27,7 +27,7 @@ func compressLevel(dst []byte, codec Codec, level int, src []byte) ([]byte, erro
 	case CodecNone:
 		return append(dst, src...), nil
 	case CodecGzip:
-		level = min(max(level, 0), gzip.BestCompression)
+		level = gzipLevelOf(level)
 		return compressStream(dst, &gzipWriters[level], newGzipWriter, level, src)
 	case CodecSnappy:
 		size := s2.MaxEncodedLen(len(src))
@@ -38,13 +38,10 @@ func compressLevel(dst []byte, codec Codec, level int, src []byte) ([]byte, erro
 		dst = append(dst, make([]byte, size)...)
 		return dst[:at+len(s2.EncodeSnappy(dst[at:], src))], nil
 	case CodecLZ4:
-		if level == lz4LevelFast {
-			level = 0
-		}
-		level = min(max(level+1, 0)/2, len(lz4Levels)-1)
+		level = lz4LevelOf(level)
 		return compressStream(dst, &lz4Writers[level], newLZ4Writer, level, src)
 	case CodecZstd:
-		return zstdEncoders[zstd.EncoderLevelFromZstd(cmp.Or(level, zstdLevelDefault))]().EncodeAll(src, dst), nil
+		return zstdEncoders[zstdLevelOf(level)]().EncodeAll(src, dst), nil
 	}
 	return dst, fmt.Errorf("%w: %v", ErrUnsupportedCompression, codec)
 }
@@ -69,6 +66,20 @@ var (
 		zstd.SpeedBestCompression:   lazyZstdEncoder(zstd.SpeedBestCompression, 1),
 	}
 )
+
+func gzipLevelOf(level int) int { return min(max(level, 0), gzip.BestCompression) }
+
+// lz4LevelOf returns an index of lz4Levels.
+func lz4LevelOf(level int) int {
+	if level == lz4LevelFast {
+		return 0
+	}
+	return min(max(level+1, 0)/2, len(lz4Levels)-1)
+}
+
+func zstdLevelOf(level int) zstd.EncoderLevel {
+	return zstd.EncoderLevelFromZstd(cmp.Or(level, zstdLevelDefault))
+}
 
 func newGzipWriter(level int) (*streamWriter, error) {
 	w, err := gzip.NewWriterLevel(nil, cmp.Or(level, gzip.DefaultCompression))

@@ -11,8 +11,8 @@ const (
 	CostNothing Cost = iota
 	// CostDecompressor: a decompressor while the batch is validated.
 	CostDecompressor
-	// CostBlock: a decompressor and a block that is made at once, of up to all that the
-	// records may grow to: Snappy has blocks of any size.
+	// CostBlock: a decompressor and a block that is made at once, of up to
+	// 256 MiB: Snappy has blocks of any size.
 	CostBlock
 )
 

@@ -13,7 +13,7 @@ import (
 )
 
 // DecompressedBytesMax is the default limit for what the records of one batch
-// may grow to. Kafka has none and takes what comes.
+// may grow to. The broker raises it to DecompressedBytesLimit.
 const DecompressedBytesMax = 64 << 20
 
 // Decompress appends what src holds, compressed by codec, to dst, and returns

@@ -6,6 +6,7 @@ type passage struct {
 	stream *stream
 	left   int // bytes of the record that are not read yet
 	err    error
+	key    []byte // if not nil, memory for the key; see keyField
 }
 
 // present stands for a field that is not null.
@@ -20,7 +21,7 @@ func (p *passage) record(r *Record) {
 	*r = Record{Attributes: int8(p.byte())}
 	r.TimestampDelta = p.varlong()
 	r.OffsetDelta = int32(p.varint())
-	r.Key = p.bytes()
+	r.Key = p.keyField()
 	r.Value = p.bytes()
 	count := int(p.varint())
 	if p.err != nil {
@@ -95,20 +96,33 @@ func (p *passage) varlong() int64 {
 
 // bytes passes over a field of varint length; nil when it is null.
 func (p *passage) bytes() []byte {
-	length := int(p.varint())
-	switch {
-	case p.err != nil || length < 0:
-		return nil
-	case length > p.left:
-		p.fail(errRecordField)
+	length, ok := p.fieldLength()
+	if !ok {
 		return nil
 	}
-	for length > 0 && p.err == nil {
-		piece := len(p.ahead(min(length, windowBytes)))
-		p.advance(piece)
-		length -= piece
-	}
+	p.pieces(length, nil)
 	return present
+}
+
+// fieldLength reads the length of a field. ok is false for a null field and after an error.
+func (p *passage) fieldLength() (length int, ok bool) {
+	if length = int(p.varint()); length > p.left {
+		p.fail(errRecordField)
+	}
+	return length, p.err == nil && length >= 0
+}
+
+// pieces passes over length bytes and shows them to visit, unless that is nil.
+func (p *passage) pieces(length int, visit func([]byte) error) {
+	for length > 0 && p.err == nil {
+		piece := p.ahead(min(length, windowBytes))
+		p.advance(len(piece))
+		if length -= len(piece); visit != nil && p.err == nil {
+			if err := visit(piece); err != nil {
+				p.fail(err)
+			}
+		}
+	}
 }
 
 func (p *passage) fail(err error) {

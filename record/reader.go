@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -25,17 +26,20 @@ type Reader struct {
 	index  int // of the record that Next reads next
 	left   int // records that Next has not read; 0 when closed
 	err    error
+
+	skimming bool
+	key      []byte // memory for the key of a large record that is skimmed
 }
 
 // Reset starts on another batch, one that Next returned or Check accepted,
 // which must not change until Close. An error shows in Err.
 func (r *Reader) Reset(batch Batch) {
+	r.open(batch, cmp.Or(r.DecompressedBytesMax, DecompressedBytesMax))
+}
+
+func (r *Reader) open(batch Batch, limit int64) {
 	r.Close()
 	r.batch, r.left = batch, int(max(0, batch.RecordCount()))
-	limit := r.DecompressedBytesMax
-	if limit == 0 {
-		limit = DecompressedBytesMax
-	}
 	// Nothing is decompressed for a batch that compaction has emptied: its
 	// payload is empty, which no codec reads.
 	if r.left > 0 {
@@ -49,9 +53,11 @@ func (r *Reader) Next() bool {
 	if r.err != nil || r.left == 0 {
 		return false
 	}
-	body, err := r.stream.next()
-	if err == nil {
-		err = parseRecord(body, &r.record)
+	var err error
+	if r.skimming {
+		err = r.skim()
+	} else {
+		err = r.parse()
 	}
 	if err != nil {
 		r.err = recordFailure(r.index, err)
@@ -62,6 +68,14 @@ func (r *Reader) Next() bool {
 	r.record.Offset = r.batch.BaseOffset() + int64(r.record.OffsetDelta)
 	r.record.Timestamp = r.batch.recordTimestamp(r.record.TimestampDelta)
 	return true
+}
+
+func (r *Reader) parse() error {
+	body, err := r.stream.next()
+	if err != nil {
+		return err
+	}
+	return parseRecord(body, &r.record)
 }
 
 // Record returns the record that Next moved to. It is overwritten by the next
@@ -77,7 +91,7 @@ func (r *Reader) Err() error { return r.err }
 func (r *Reader) Close() {
 	r.stream.close()
 	r.batch, r.record, r.err = nil, Record{}, nil
-	r.index, r.left = 0, 0
+	r.index, r.left, r.skimming = 0, 0, false
 }
 
 // recordFailure names the record that a fault was met in. Faults of compression

@@ -34,12 +34,13 @@ type snappySource struct {
 	rest    []byte // blocks to come
 	framed  bool
 	limit   int64
-	buffer  []byte // memory for one decoded block
-	decoded []byte // what of it is still to be read
+	buffer  []byte     // memory for one decoded block
+	decoded []byte     // what of it is still to be read
+	large   snappyRing // of a block that is not decoded in one piece
 }
 
 func (s *snappySource) reset(src []byte, limit int64) error {
-	s.rest, s.limit, s.decoded = src, limit, nil
+	s.rest, s.limit, s.decoded, s.large = src, limit, nil, snappyRing{}
 	s.framed = bytes.HasPrefix(src, xerialMagic)
 	if len(src) == 0 {
 		return io.ErrUnexpectedEOF
@@ -50,6 +51,9 @@ func (s *snappySource) reset(src []byte, limit int64) error {
 
 func (s *snappySource) read(p []byte) (int, error) {
 	for len(s.decoded) == 0 {
+		if !s.large.done() {
+			return copy(p, s.large.next(len(p))), nil
+		}
 		block, rest, err := s.nextBlock()
 		if err != nil {
 			return 0, err
@@ -65,8 +69,18 @@ func (s *snappySource) read(p []byte) (int, error) {
 		if int64(size) > s.limit {
 			return 0, tooLarge(s.limit)
 		}
-		if cap(s.buffer) < size {
-			s.buffer = make([]byte, size)
+		held := size
+		if size > snappyWholeBytesMax {
+			if held, err = snappyRingBytes(block); err != nil {
+				return 0, err
+			}
+		}
+		if cap(s.buffer) < held {
+			s.buffer = make([]byte, held)
+		}
+		if size > snappyWholeBytesMax {
+			s.large.reset(block, s.buffer[:held])
+			continue
 		}
 		if s.decoded, err = s2.Decode(s.buffer[:size], block); err != nil {
 			return 0, errSnappyBlock
@@ -126,7 +140,7 @@ func largestSnappyBlock(src []byte) (largest uint64) {
 }
 
 func (s *snappySource) pieceBytes() int {
-	if len(s.decoded) != 0 {
+	if len(s.decoded) != 0 || !s.large.done() {
 		return 0
 	}
 	block, _, err := s.nextBlock()
@@ -141,7 +155,7 @@ func (s *snappySource) pieceBytes() int {
 }
 
 func (s *snappySource) release() {
-	s.rest, s.decoded = nil, nil
+	s.rest, s.decoded, s.large = nil, nil, snappyRing{}
 	if cap(s.buffer) > snappyKeepBytes {
 		s.buffer = nil
 	}

@@ -115,11 +115,16 @@ func (s *stream) take() ([]byte, error) {
 // record. Key and Value are not nil when they are not null, and have no bytes;
 // the headers cannot be walked.
 func (s *stream) pass(r *Record) error {
-	s.position += s.lengthBytes
-	s.lengthBytes = 0
-	p := passage{stream: s, left: s.length}
+	p := s.enter()
 	p.record(r)
 	return p.err
+}
+
+// enter returns a passage over the record whose length was read.
+func (s *stream) enter() passage {
+	s.position += s.lengthBytes
+	s.lengthBytes = 0
+	return passage{stream: s, left: s.length}
 }
 
 // next is nextLength and take.

@@ -14,7 +14,7 @@ func FindTimestamp(batch Batch, millis int64) (offset, timestamp int64, ok bool,
 		return 0, 0, false, nil // spares the decompression
 	}
 	var r Reader
-	r.Reset(batch)
+	r.Skim(batch)
 	defer r.Close()
 	for r.Next() {
 		if record := r.Record(); record.Timestamp >= millis {
@@ -33,7 +33,7 @@ func MaxTimestamp(batch Batch) (offset, timestamp int64, ok bool, err error) {
 		return batch.BaseOffset(), batch.MaxTimestamp(), true, nil
 	}
 	var r Reader
-	r.Reset(batch)
+	r.Skim(batch)
 	defer r.Close()
 	timestamp = NoTimestamp
 	for r.Next() {

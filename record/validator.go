@@ -160,8 +160,8 @@ func (v *Validator) resume() (done bool, err error) {
 		if err != nil {
 			return false, v.fail(err)
 		}
-		if limited && int64(size) > v.rules.DecompressedRecordMax {
-			return false, invalid(ErrInvalidRecord, "record %d has %d bytes when decompressed, max.decompressed.message.bytes is %d", v.index, size, v.rules.DecompressedRecordMax)
+		if limited && int64(s.length) > v.rules.DecompressedRecordMax {
+			return false, invalid(ErrInvalidRecord, "record %d has %d bytes when decompressed, max.decompressed.message.bytes is %d", v.index, s.length, v.rules.DecompressedRecordMax)
 		}
 		if int64(size) > v.allowance-v.stream.readBytes() {
 			return false, nil

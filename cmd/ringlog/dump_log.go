@@ -180,7 +180,7 @@ func timeText(millis int64) string {
 
 // showRecords unpacks a batch.
 func (d *dumper) showRecords(output *bufio.Writer, encoder *json.Encoder, label string, at dump.Located) error {
-	var reader record.Reader
+	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
 	reader.Reset(at.Batch)
 	defer reader.Close()
 	for reader.Next() && !d.enough() {

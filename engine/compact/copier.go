@@ -1,6 +1,7 @@
 package compact
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -57,11 +58,12 @@ func (s *Stats) Dropped() int64 { return s.Superseded + s.Tombstones + s.Keyless
 // drops. What it puts out covers the same offsets, without a hole, under the same leader epochs.
 type Copier struct {
 	Stats
-	rules   Rules
-	reader  record.Reader
-	builder record.Builder
-	headers []record.Header
-	keep    []bool // of the records of one batch
+	rules     Rules
+	reader    record.Reader
+	builder   record.Builder
+	rewriter  record.Rewriter
+	growthMax int64
+	keep      []bool // of the records of one batch
 
 	out     []byte // whole batches
 	lastAt  int    // where the last one begins in out; it may be extended yet
@@ -72,11 +74,10 @@ type Copier struct {
 	changed bool
 }
 
-// NewCopier returns a copier for batches from offset next on. limit bounds what a batch may be decompressed to.
+// NewCopier returns a copier for batches from offset next on. limit bounds by how many bytes a rewritten batch may
+// exceed twice its old size; 0 is record.DecompressedBytesMax.
 func NewCopier(rules Rules, next, limit int64) *Copier {
-	c := &Copier{rules: rules, next: next, lastEnd: next, horizon: NoHorizon}
-	c.reader.DecompressedBytesMax = limit
-	return c
+	return &Copier{rules: rules, next: next, lastEnd: next, horizon: NoHorizon, growthMax: cmp.Or(limit, record.DecompressedBytesMax)}
 }
 
 // Next is the offset behind the last batch that was added.
@@ -136,7 +137,7 @@ func (c *Copier) Add(batch record.Batch) error {
 func (c *Copier) choose(batch record.Batch) (kept, tombstones int, err error) {
 	expired := c.rules.expired(batch)
 	c.keep = c.keep[:0]
-	c.reader.Reset(batch)
+	c.reader.Skim(batch)
 	defer c.reader.Close()
 	for c.reader.Next() {
 		r := c.reader.Record()
@@ -219,29 +220,7 @@ func (c *Copier) rebuild(batch record.Batch, horizon int64) (record.Batch, error
 	if batch.LogAppendTime() {
 		options.LogAppendTimeMillis = batch.MaxTimestamp()
 	}
-	c.builder.Reset(options)
-	c.reader.Reset(batch)
-	defer c.reader.Close()
-	for i := 0; c.reader.Next(); i++ {
-		if !c.keep[i] {
-			continue
-		}
-		r := c.reader.Record()
-		c.headers = c.headers[:0]
-		for h := r.Headers(); ; {
-			header, more := h.Next()
-			if !more {
-				break
-			}
-			c.headers = append(c.headers, header)
-		}
-		c.builder.AppendAt(r.OffsetDelta, r.Timestamp, r.Key, r.Value, c.headers...)
-	}
-	if err := c.reader.Err(); err != nil {
-		return nil, err
-	}
-	c.builder.SetLastOffsetDelta(batch.LastOffsetDelta())
-	return c.builder.Build()
+	return c.rewriter.Rewrite(batch, options, c.keep, int(min(2*int64(len(batch))+c.growthMax, math.MaxInt32)))
 }
 
 // headerOf is what a batch keeps whatever happens to its records.

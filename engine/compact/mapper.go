@@ -9,7 +9,7 @@ import (
 // Mapper reads the dirty part of a log, batch after batch, and notes the newest record of each key.
 type Mapper struct {
 	Keys   *Keys
-	Reader record.Reader // with the limit of what may be decompressed
+	Reader record.Reader
 	// Transactions keeps aborted records from superseding others.
 	Transactions *Transactions
 
@@ -43,7 +43,7 @@ func (m *Mapper) Add(batch record.Batch) error {
 }
 
 func (m *Mapper) addRecords(batch record.Batch) error {
-	m.Reader.Reset(batch)
+	m.Reader.Skim(batch)
 	defer m.Reader.Close()
 	for m.Reader.Next() {
 		r := m.Reader.Record()

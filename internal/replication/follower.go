@@ -201,7 +201,7 @@ func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 func emptyRemainder(batch record.Batch, offset int64) record.Batch {
 	var reader record.Reader
 	defer reader.Close()
-	for reader.Reset(batch); reader.Next(); {
+	for reader.Skim(batch); reader.Next(); {
 		if reader.Record().Offset >= offset {
 			return nil
 		}
