@@ -2,9 +2,11 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 // Version returns the release of this broker, or "" if it is unknown.
@@ -28,5 +30,22 @@ func (b *Broker) FinalizeLevel(ctx context.Context, level meta.FeatureLevel, val
 		return nil
 	}
 	_, err := b.proposeChange(ctx, meta.RaiseLevel{Level: level})
+	return err
+}
+
+// decompressedBytesMax bounds the records of a compressed batch. Nodes of the first feature level cannot compact or
+// search one above record.DecompressedBytesMax.
+func (b *Broker) decompressedBytesMax() int64 {
+	if b.Image().Supports(meta.LevelRecovery) {
+		return record.DecompressedBytesLimit
+	}
+	return record.DecompressedBytesMax
+}
+
+// explainDecompression adds the remedy to an error that an unfinished upgrade causes.
+func (b *Broker) explainDecompression(err error) error {
+	if remedy := b.Image().Require(meta.LevelRecovery); remedy != nil && errors.Is(err, record.ErrDecompressedTooLarge) {
+		return fmt.Errorf("%w (%v)", err, remedy)
+	}
 	return err
 }

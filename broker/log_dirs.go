@@ -125,3 +125,6 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*LogSize, err
 func (b *Broker) logPath(partition *meta.Partition) string {
 	return filepath.Join(b.options.LogDir, b.logID(partition).String())
 }
+
+// LogDirPath returns the path that LogDir reports.
+func (b *Broker) LogDirPath() string { return b.options.LogDir }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/record"
 	"ringlog/replica"
@@ -195,7 +196,7 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			err = p.recompress(part)
 		}
 		if err != nil {
-			part.Err = err
+			part.Err = p.broker.explainDecompression(err)
 			if p.entered {
 				p.inPlace = 0 // a rejected batch may have used the whole budget
 			}
@@ -263,6 +264,7 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 			TimestampAfterMaxMillis:  config.TimestampAfterMaxMillis,
 			KeysRequired:             config.Compact,
 			ZstdRefused:              p.ZstdRefused,
+			DecompressedBytesMax:     p.broker.decompressedBytesMax(),
 			DecompressedRecordMax:    config.DecompressedRecordMax,
 			IgnoreTimestampType:      !config.LogAppendTime,
 		}
@@ -334,6 +336,7 @@ func (p *Produce) abandon(err error) {
 
 // launch hands what passed to the engine, or answers at once.
 func (p *Produce) launch() {
+	p.guardOrder()
 	if len(p.group.Appends) == 0 {
 		p.consumed()
 		p.countErrors()
@@ -366,6 +369,9 @@ func (o produceOwner) Answered(group *engine.AppendGroup) {
 		answer, part := &group.Appends[i], &p.Parts[p.partOf[i]]
 		if answer.Err != nil {
 			part.Err, part.AppendMillis = answer.Err, -1
+			if errors.Is(part.Err, buffer.ErrTooLarge) {
+				part.Err = fmt.Errorf("%w: max.message.bytes allows it, but a batch must be below 128 MiB and a quarter of the setting memory, rounded down to a power of two", part.Err)
+			}
 			if errors.Is(part.Err, replica.ErrNotEnoughReplicas) {
 				partition := &part.Topic.Partitions[part.Partition]
 				part.Err = notEnoughReplicas(part.Topic, len(partition.ISR), partition.MinISR)

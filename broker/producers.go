@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"ringlog/replica"
 )
@@ -19,5 +20,10 @@ func (b *Broker) Producers(ctx context.Context, topic *Topic, partition int32) (
 	if err != nil {
 		return nil, err
 	}
-	return replica.ReadProducers(snapshot)
+	producers, err := replica.ReadProducers(snapshot)
+	// A partition remembers markers for longer than their producers.
+	expired := b.Now() - configInteger(b.options.Defaults, "producer.id.expiration.ms")
+	return slices.DeleteFunc(producers, func(p ActiveProducer) bool {
+		return p.LastSequence < 0 && !p.InTransaction && max(p.LastAppend, p.LastTimestamp) < expired
+	}), err
 }

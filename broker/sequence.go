@@ -21,6 +21,8 @@ type Sequence struct {
 		lent bool
 	}
 	next *Sequence // in the queue of checkers
+	// overtakers belongs to whoever launches the sequence's next produce.
+	overtakers overtakers
 }
 
 // wait puts p behind what waits; false when nothing does, and the caller goes on with p

@@ -96,6 +96,9 @@ func (t *transactions) ask(ctx context.Context, partition int32, request txn.Req
 
 // askTransaction sends a request to the coordinator of id, which has to be this broker.
 func (b *Broker) askTransaction(ctx context.Context, id string, request txn.Request) txn.Result {
+	if id == "" {
+		return txn.Result{Err: txn.ErrInvalidID}
+	}
 	p, err := b.coordinatorPartition(meta.TransactionsTopic, id)
 	if err != nil {
 		return txn.Result{Err: err}
@@ -143,6 +146,17 @@ func (b *Broker) AddToTransaction(ctx context.Context, r txn.Add) error {
 	return b.askTransaction(ctx, r.ID, &r).Err
 }
 
+// VerifyTransaction is AddToTransaction with VerifyOnly. With txn.ErrInvalidState it returns the partitions that do
+// belong to the transaction.
+func (b *Broker) VerifyTransaction(ctx context.Context, r txn.Add) ([]txn.Partition, error) {
+	r.VerifyOnly = true
+	result := b.askTransaction(ctx, r.ID, &r)
+	if result.Err != txn.ErrInvalidState {
+		return nil, result.Err
+	}
+	return result.Verified, result.Err
+}
+
 // OffsetsPartition returns the partition that a transaction needs in order to commit offsets of a group.
 func (b *Broker) OffsetsPartition(ctx context.Context, groupID string) ([]txn.Partition, error) {
 	topic, err := b.ensureInternalTopic(ctx, meta.OffsetsTopic)
@@ -154,23 +168,26 @@ func (b *Broker) OffsetsPartition(ctx context.Context, groupID string) ([]txn.Pa
 
 // CommitInTransaction stores offsets that take effect when the transaction commits. It sets add.Partitions.
 func (b *Broker) CommitInTransaction(ctx context.Context, add txn.Add, commit *group.OffsetCommit) (_ *group.OffsetCommitted, err error) {
+	if commit.GroupID == "" {
+		return nil, group.ErrInvalidGroupID
+	}
 	if add.Partitions, err = b.OffsetsPartition(ctx, commit.GroupID); err != nil {
 		return nil, err
 	}
-	serial, err := b.verify(ctx, add)
+	verified, err := b.verify(ctx, add)
 	if errors.Is(err, ErrUnverified) {
 		err = fmt.Errorf("%w: %v", ErrCoordinatorLoading, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	commit.Transaction = &group.Transaction{ProducerID: add.Producer.ID, Epoch: add.Producer.Epoch, Serial: serial}
+	commit.Transaction = &group.Transaction{ProducerID: add.Producer.ID, Epoch: add.Producer.Epoch, Serial: verified.Serial}
 	return AskGroup[*group.OffsetCommitted](ctx, b, commit.GroupID, commit)
 }
 
 // DescribeTransaction returns the status of a transactional id that this broker coordinates.
 func (b *Broker) DescribeTransaction(ctx context.Context, id string) (txn.Status, error) {
-	if _, ok := b.Image().Topic(meta.TransactionsTopic); !ok {
+	if _, ok := b.Image().Topic(meta.TransactionsTopic); !ok && id != "" {
 		return txn.Status{}, txn.ErrUnknownID
 	}
 	result := b.askTransaction(ctx, id, &txn.Describe{ID: id})

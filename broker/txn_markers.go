@@ -151,7 +151,7 @@ func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Ma
 		return err
 	case marker.Producer.Epoch < producers[at].Epoch:
 		return ErrInvalidProducerEpoch
-	case marker.Serial < producers[at].MarkerSerial:
+	case max(marker.Serial, 0) < producers[at].MarkerSerial: // -1 is what DescribeProducers shows before the first marker
 		return txn.ErrCoordinatorFenced
 	}
 	marker.Producer.Epoch, marker.Serial = producers[at].Epoch, producers[at].MarkerSerial // higher ones would fence the coordinator

@@ -28,13 +28,18 @@ type verifyRequest struct {
 type verifyResponse struct {
 	Serial   int32
 	Rejected txn.Error
+	// Verified are the partitions that belong to the transaction although others were rejected.
+	Verified []txn.Partition `json:",omitempty"`
 }
 
-// verify sends add to its coordinator and returns the transaction's serial number. ErrUnverified is temporary.
-func (b *Broker) verify(ctx context.Context, add txn.Add) (int32, error) {
+// verify sends add to its coordinator and returns the response. ErrUnverified is temporary.
+func (b *Broker) verify(ctx context.Context, add txn.Add) (verifyResponse, error) {
+	if add.ID == "" {
+		return verifyResponse{}, txn.ErrInvalidID
+	}
 	p, err := b.coordinatorPartition(meta.TransactionsTopic, add.ID)
 	if err != nil && b.options.Cluster == nil {
-		return 0, txn.ErrInvalidState // no transaction was ever begun
+		return verifyResponse{}, txn.ErrInvalidState // no transaction was ever begun
 	}
 	var response verifyResponse
 	if err == nil {
@@ -42,13 +47,13 @@ func (b *Broker) verify(ctx context.Context, add txn.Add) (int32, error) {
 	}
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("%w: %v", ErrUnverified, err)
+		return verifyResponse{}, fmt.Errorf("%w: %v", ErrUnverified, err)
 	case response.Rejected == txn.ErrFenced: // only coordinators report PRODUCER_FENCED
-		return 0, ErrInvalidProducerEpoch
+		return verifyResponse{}, ErrInvalidProducerEpoch
 	case response.Rejected != "":
-		return 0, response.Rejected
+		return response, response.Rejected
 	}
-	return response.Serial, nil
+	return response, nil
 }
 
 func (b *Broker) serveVerify(ctx context.Context, r verifyRequest) (verifyResponse, error) {
@@ -58,7 +63,7 @@ func (b *Broker) serveVerify(ctx context.Context, r verifyRequest) (verifyRespon
 	r.Add.ID = string(r.ID)
 	result := b.askTransaction(ctx, r.Add.ID, &r.Add)
 	if rejected, ok := result.Err.(txn.Error); ok && rejected != txn.ErrConcurrent {
-		return verifyResponse{Rejected: rejected}, nil
+		return verifyResponse{Rejected: rejected, Serial: result.Serial, Verified: result.Verified}, nil
 	}
 	return verifyResponse{Serial: result.Serial}, result.Err
 }
@@ -105,22 +110,29 @@ func (p *Produce) verify(producer txn.Producer) {
 	add := txn.Add{ID: string(p.TransactionalID), Producer: producer, VerifyOnly: !p.AddPartitions}
 	for i, at := range p.partOf {
 		if belongs(p.group.Appends[i].Batch) {
-			add.Partitions = append(add.Partitions, txn.Partition{Topic: p.Parts[at].Topic.Name, Number: p.Parts[at].Partition})
+			add.Partitions = append(add.Partitions, p.txnPartition(at))
 		}
 	}
-	serial, err := p.broker.verify(p.broker.closing, add)
+	response, err := p.broker.verify(p.broker.closing, add)
 	if errors.Is(err, ErrUnverified) {
 		return // the shard rejects the batches, and keeps later ones from overtaking their retries
 	}
+	verified := txn.SetOf(response.Verified)
 	appends, partOf := p.group.Appends[:0], p.partOf[:0]
 	for i, at := range p.partOf {
 		a := p.group.Appends[i]
-		if a.Verified, a.Serial = belongs(a.Batch), serial; a.Verified && err != nil {
+		if a.Verified, a.Serial = belongs(a.Batch), response.Serial; a.Verified && err != nil && !verified[p.txnPartition(at)] {
 			p.Parts[at].Err, p.Parts[at].AppendMillis = err, -1
 			continue
 		}
+		// Where every transaction has its own epoch, its first batch has sequence 0 (KIP-890).
+		a.StrictSequence = a.Verified && p.AddPartitions && !a.Log.InTransaction(producer.ID, producer.Epoch)
 		appends, partOf = append(appends, a), append(partOf, at)
 	}
 	clear(p.group.Appends[len(appends):])
 	p.group.Appends, p.partOf = appends, partOf
+}
+
+func (p *Produce) txnPartition(at int) txn.Partition {
+	return txn.Partition{Topic: p.Parts[at].Topic.Name, Number: p.Parts[at].Partition}
 }

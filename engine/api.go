@@ -176,7 +176,9 @@ type Append struct {
 	// Verified lets a batch open a transaction in the log: the coordinator has confirmed that the partition belongs to
 	// the producer's transaction number Serial (KIP-890). On a marker it means that an operator ends the open transaction.
 	Verified bool
-	Serial   int32
+	// StrictSequence rejects the batch if its producer is unknown and its sequence is not 0.
+	StrictSequence bool
+	Serial         int32
 
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64

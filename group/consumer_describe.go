@@ -40,6 +40,10 @@ type NamedPartitions struct {
 }
 
 func (r *DescribeConsumerGroup) step(m *Machine, c call) {
+	if r.GroupID == "" {
+		c.answer(&ConsumerGroupDescription{Err: ErrInvalidGroupID})
+		return
+	}
 	g := m.group(r.GroupID)
 	if g == nil || g.consumer == nil {
 		c.answer(&ConsumerGroupDescription{GroupID: r.GroupID, Err: ErrGroupNotFound})

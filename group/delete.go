@@ -14,8 +14,8 @@ func (r *Delete) step(m *Machine, c call) {
 	case !g.isEmpty():
 		c.answer(&Deleted{Err: ErrNonEmptyGroup})
 	default:
-		m.deleteGroup(c, g)
 		m.supersedeGroup(c, r.GroupID)
+		m.deleteGroup(c, g)
 		c.answer(&Deleted{})
 	}
 }

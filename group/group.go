@@ -9,6 +9,8 @@ type group struct {
 	classic  *classicGroup
 	consumer *consumerGroup
 	activity activity
+	// pending counts its offsets in open transactions.
+	pending int
 	// heldBytes is what the machine has counted for it, without its offsets.
 	heldBytes int
 }

@@ -142,9 +142,9 @@ func (m *Machine) makeGroup(id string) *group {
 	return g
 }
 
-// maybeRemove removes a group that has neither offsets nor a membership.
+// maybeRemove removes a group that has no offsets, committed or pending, and no membership.
 func (m *Machine) maybeRemove(g *group) {
-	if len(g.offsets.topics) > 0 || g.membership() != nil || m.groups[g.id] != g {
+	if len(g.offsets.topics) > 0 || g.pending > 0 || g.membership() != nil || m.groups[g.id] != g {
 		return
 	}
 	at, _ := slices.BinarySearchFunc(m.order, g.id, compareGroupID)

@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"unicode/utf16"
 
 	"ringlog/meta"
 )
@@ -107,7 +108,7 @@ func (m *Machine) groupOfCommit(c call, r *OffsetCommit) (*group, error) {
 			return nil, ErrIllegalGeneration
 		}
 	}
-	if r.Transaction != nil && r.Generation < 0 && r.MemberID == "" && instanceOf(r.InstanceID) == "" {
+	if r.Transaction != nil && (r.Generation == -1 || r.Generation < 0 && g.consumer == nil) && r.MemberID == "" && instanceOf(r.InstanceID) == "" {
 		return g, nil // a producer that does not know the member (before KIP-447)
 	}
 	if members := g.membership(); members != nil {
@@ -160,7 +161,7 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 		if p.Err == nil {
 			p.Err = lost
 		}
-		if p.Err == nil && len(p.Metadata) > min(m.config.OffsetMetadataBytesMax, storedTextBytesMax) {
+		if p.Err == nil && m.metadataTooLarge(p.Metadata) {
 			p.Err = ErrOffsetMetadataTooLarge
 		}
 		if p.Err == nil && c.full && !g.offsets.hasRoomFor(topic.Topic, p) {
@@ -188,4 +189,13 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 		m.supersede(c, offsetName{g.id, topic.Topic, p.Partition}, nil)
 	}
 	return advanced
+}
+
+// metadataTooLarge applies offset.metadata.max.bytes. Like Kafka, it counts UTF-16 code units.
+func (m *Machine) metadataTooLarge(metadata string) bool {
+	units := 0
+	for _, r := range metadata {
+		units += utf16.RuneLen(r)
+	}
+	return units > m.config.OffsetMetadataBytesMax || len(metadata) > storedTextBytesMax
 }

@@ -26,6 +26,10 @@ type OffsetsDeleted struct {
 }
 
 func (r *OffsetDelete) step(m *Machine, c call) {
+	if r.GroupID == "" {
+		c.answer(&OffsetsDeleted{Topics: r.Topics, Err: ErrInvalidGroupID})
+		return
+	}
 	g := m.group(r.GroupID)
 	if g == nil {
 		c.answer(&OffsetsDeleted{Topics: r.Topics, Err: ErrGroupNotFound})

@@ -99,6 +99,7 @@ func (m *Machine) setPending(t *txnOffsets, name offsetName, offset *pendingOffs
 	if old, ok := t.pending[name]; ok {
 		m.offsetBytes -= size + len(old.metadata)
 		delete(t.pending, name)
+		m.groups[name.group].pending--
 		m.unstable[name] = slices.DeleteFunc(m.unstable[name], func(other *txnOffsets) bool { return other == t })
 		if len(m.unstable[name]) == 0 {
 			delete(m.unstable, name)
@@ -107,6 +108,7 @@ func (m *Machine) setPending(t *txnOffsets, name offsetName, offset *pendingOffs
 	if offset != nil {
 		m.offsetBytes += size + len(offset.metadata)
 		t.pending[name] = *offset
+		m.makeGroup(name.group).pending++
 		m.unstable[name] = append(m.unstable[name], t)
 	}
 }
@@ -229,6 +231,9 @@ func (m *Machine) replayTransaction(kind int16, r coord.Record) error {
 			offset = &pendingOffset{committed: *at, topicID: topicID}
 		}
 		m.setPending(t, offsetName{key.Group, key.Topic, key.Partition}, offset)
+		if g := m.group(key.Group); g != nil {
+			m.maybeRemove(g)
+		}
 		return err
 	case r.Value == nil:
 		m.removeTxn(id)

@@ -77,4 +77,7 @@
 //   - From a producer that is not known nothing is accepted that was sent behind a
 //     batch for which there was no space: that one comes again. (In Kafka a lack of space
 //     ends the whole log directory.)
+//
+// An unknown producer must start at sequence 0 if the log never had records, or if the
+// append says so (engine.Append.StrictSequence).
 package replica

@@ -38,6 +38,8 @@ func (m *model) judge(b madeBatch) string {
 		run = append(run, logged)
 	}
 	switch {
+	case len(m.log) == 0 && b.baseSequence != 0:
+		return ErrOutOfOrderSequence.Error()
 	case len(run) == 0:
 		return "append"
 	case b.epoch < run[0].epoch:

@@ -176,7 +176,12 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 			}
 			return append(effects, refusal(request, err))
 		}
-		switch verdict, original := p.producers.judge(sequencedOf(request.Batch)); {
+		b := sequencedOf(request.Batch)
+		// A log that never had records cannot have forgotten a producer.
+		if (request.StrictSequence || p.frontiers.Next == 0) && p.producers.startsLate(b) {
+			return append(effects, refusal(request, ErrOutOfOrderSequence))
+		}
+		switch verdict, original := p.producers.judge(b); {
 		case verdict == verdictRetry:
 			return p.retry(parked{append: request, baseOffset: original.baseOffset, maxTimestamp: original.maxTimestamp, end: original.end()}, effects)
 		case verdict == verdictOlderRetry && p.replicated():

@@ -259,6 +259,12 @@ func (t *producerTable) judge(b sequenced) (verdict, sequencedAt) {
 	return verdictOutOfOrder, sequencedAt{}
 }
 
+// startsLate reports whether b is the first batch that the table sees of its producer, but not the first that was sent.
+func (t *producerTable) startsLate(b sequenced) bool {
+	_, known := t.slots[b.producerID]
+	return !known && b.epoch >= 0 && b.baseSequence != 0
+}
+
 // isBefore reports whether b was sent behind a.
 func (a awaitedBatch) isBefore(b sequenced) bool {
 	distance := sequencesBack(b.baseSequence, a.baseSequence)

@@ -134,14 +134,14 @@ func TestEpochBumpStartsOver(t *testing.T) {
 
 // Sequences go from 2^31-1 to 0, inside a batch or between two.
 func TestSequencesWrapAround(t *testing.T) {
-	l := newTestLog(t, Options{})
-	l.expect(l.produce(from(1, 0, math.MaxInt32-4, 5)), "append 0 at 0 epoch 7")
-	l.expect(l.produce(from(1, 0, 0, 5)), "append 1 at 5 epoch 7")
-	l.expect(l.produce(from(2, 0, math.MaxInt32-1, 5)), "append 2 at 10 epoch 7") // up to sequence 2
-	l.expect(l.produce(from(2, 0, 3, 5)), "append 3 at 15 epoch 7")
+	l := newEmptiedLog(t)
+	l.expect(l.produce(from(1, 0, math.MaxInt32-4, 5)), "append 0 at 100 epoch 7")
+	l.expect(l.produce(from(1, 0, 0, 5)), "append 1 at 105 epoch 7")
+	l.expect(l.produce(from(2, 0, math.MaxInt32-1, 5)), "append 2 at 110 epoch 7") // up to sequence 2
+	l.expect(l.produce(from(2, 0, 3, 5)), "append 3 at 115 epoch 7")
 	l.commit()
-	l.expect(l.produce(from(1, 0, math.MaxInt32-4, 5)), "answer 4: 0")
-	l.expect(l.produce(from(2, 0, math.MaxInt32-1, 5)), "answer 5: 10")
+	l.expect(l.produce(from(1, 0, math.MaxInt32-4, 5)), "answer 4: 100")
+	l.expect(l.produce(from(2, 0, math.MaxInt32-1, 5)), "answer 5: 110")
 	for i := range int32(5) {
 		l.produce(from(1, 0, 5+5*i, 5))
 	}
@@ -154,9 +154,9 @@ func TestSequencesWrapAround(t *testing.T) {
 // that were never appended. They must not be taken for old retries: that answer
 // means "it is in the log".
 func TestWhatWasNeverSeenIsNoDuplicate(t *testing.T) {
-	l := newTestLog(t, Options{})
+	l := newEmptiedLog(t)
 	for i := range int32(7) {
-		l.expect(l.produce(from(1, 0, 100+10*i, 10)), fmt.Sprintf("append %d at %d epoch 7", i, 10*i))
+		l.expect(l.produce(from(1, 0, 100+10*i, 10)), fmt.Sprintf("append %d at %d epoch 7", i, 100+10*i))
 	}
 	l.expect(l.produce(from(1, 0, 90, 10)), "answer 7: "+ErrOutOfOrderSequence.Error())
 	l.expect(l.produce(from(1, 0, 95, 10)), "answer 8: "+ErrOutOfOrderSequence.Error())
@@ -341,14 +341,14 @@ func TestABatchThatFoundNoSpaceIsAwaited(t *testing.T) {
 		want  string
 	}{
 		{"the batch behind it", 0, from(5, 3, 0, 1), "answer 0: " + ErrOutOfOrderSequence.Error()},
-		{"itself", 0, from(5, 3, wraps, 2), "append 0 at 0 epoch 7"},
-		{"one that was split", 0, from(5, 3, wraps, 1), "append 0 at 0 epoch 7"},
-		{"a higher epoch", 0, from(5, 4, 0, 1), "append 0 at 0 epoch 7"},
-		{"another producer", 0, from(6, 3, 9, 1), "append 0 at 0 epoch 7"},
-		{"a day later", DefaultProducerExpiration, from(5, 3, 0, 1), "append 0 at 0 epoch 7"},
+		{"itself", 0, from(5, 3, wraps, 2), "append 0 at 100 epoch 7"},
+		{"one that was split", 0, from(5, 3, wraps, 1), "append 0 at 100 epoch 7"},
+		{"a higher epoch", 0, from(5, 4, 0, 1), "append 0 at 100 epoch 7"},
+		{"another producer", 0, from(6, 3, 9, 1), "append 0 at 100 epoch 7"},
+		{"a day later", DefaultProducerExpiration, from(5, 3, 0, 1), "append 0 at 100 epoch 7"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := newTestLog(t, Options{})
+			l := newEmptiedLog(t)
 			for _, refused := range []madeBatch{from(5, 3, wraps, 2), from(5, 3, 1, 1)} {
 				l.expect(l.step(engine.Event{Kind: engine.EventShortOfSpace, Append: &engine.Append{Batch: refused.at(0)}}))
 			}
@@ -367,4 +367,26 @@ func TestAwaitedBatchesAreBounded(t *testing.T) {
 			t.Fatalf("the first batches of %d producers are awaited", n)
 		}
 	}
+}
+
+// newEmptiedLog returns a log whose first 100 records, and their producers, are gone.
+func newEmptiedLog(t *testing.T) *testLog {
+	l := newTestLog(t, Options{})
+	l.frontiers = engine.Frontiers{Start: 100, Next: 100, Written: 100, Durable: 100}
+	l.step(engine.Event{Kind: engine.EventStartAdvanced})
+	return l
+}
+
+func TestUnknownProducerStartsAtZero(t *testing.T) {
+	outOfOrder := "answer 0: " + ErrOutOfOrderSequence.Error()
+	l := newTestLog(t, Options{})
+	l.expect(l.produce(from(1, 0, 1, 1)), outOfOrder)
+	l.expect(l.produce(from(1, 0, 0, 1)), "append 1 at 0 epoch 7")
+	l.expect(l.produce(from(2, 0, 1, 1)), "append 2 at 1 epoch 7") // it may have been forgotten
+
+	l = newEmptiedLog(t)
+	strict := &engine.Append{Batch: from(1, 0, 1, 1).at(0), StrictSequence: true}
+	l.requests[strict] = 0
+	l.expect(l.step(engine.Event{Kind: engine.EventProduce, Append: strict}), outOfOrder)
+	l.expect(l.produce(from(1, 0, 1, 1)), "append 1 at 100 epoch 7")
 }

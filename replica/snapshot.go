@@ -189,7 +189,7 @@ type ProducerState struct {
 	ID           int64
 	Epoch        int16
 	LastSequence int32
-	// LastTimestamp is the largest timestamp of its last batch, in Unix milliseconds.
+	// LastTimestamp is the largest timestamp of its last batch or marker, in Unix milliseconds.
 	LastTimestamp int64
 	// LastAppend is when that was appended, in Unix milliseconds by the broker's clock.
 	LastAppend int64

@@ -37,6 +37,7 @@ type abortedTxn struct {
 // marker is the last marker of a producer.
 type marker struct {
 	offset int64
+	millis int64 // its timestamp; 0 if an older release wrote the snapshot
 	serial int32
 	epoch  int16
 }
@@ -143,7 +144,7 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 		t.open[id] = openTxn{first: offset, epoch: batch.ProducerEpoch()}
 		return
 	}
-	if t.markers[id] = (marker{offset, serial, batch.ProducerEpoch()}); len(t.markers) > markersMax {
+	if t.markers[id] = (marker{offset, min(max(batch.MaxTimestamp(), 0), markerMillisMax), serial, batch.ProducerEpoch()}); len(t.markers) > markersMax {
 		t.forgetOlderMarkers()
 	}
 	if !isOpen {

@@ -16,6 +16,9 @@ import (
 const (
 	txnSnapshotPrefix = snapshotMagic + "\x02\x00\x00\x00"
 	txnRowBytes       = 5 * 8
+	// A marker's timestamp is stored above its epoch, where older releases do not look.
+	markerEpochBits = 16
+	markerMillisMax = 1<<(63-markerEpochBits) - 1
 )
 
 // Kinds of rows.
@@ -44,7 +47,7 @@ func (t *txnState) appendSnapshot(dst []byte) []byte {
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.markers)) {
 		m := t.markers[id]
-		row(rowMarker, id, m.offset, int64(m.epoch), int64(m.serial))
+		row(rowMarker, id, m.offset, m.millis<<markerEpochBits|int64(uint16(m.epoch)), int64(m.serial))
 	}
 	for _, e := range t.ended {
 		row(rowEnded, 0, e.first, e.marker, 0)
@@ -72,7 +75,7 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 		case rowOpen:
 			t.open[id] = openTxn{first: offset, epoch: int16(field(3))}
 		case rowMarker:
-			t.markers[id] = marker{offset: offset, epoch: int16(field(3)), serial: int32(field(4))}
+			t.markers[id] = marker{offset: offset, millis: max(field(3)>>markerEpochBits, 0), epoch: int16(field(3)), serial: int32(field(4))}
 		case rowEnded:
 			t.ended = append(t.ended, endedTxn{first: offset, marker: field(3)})
 		case rowAborted:
@@ -84,20 +87,37 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 	return t, producers.restore(snapshot[end:])
 }
 
-// describe adds transactions to the producers of a table, including open ones whose producer the table has forgotten.
+// describe adds transactions to the producers of a table, including those of producers that the table does not have.
 func (t *txnState) describe(states []ProducerState, table *producerTable) []ProducerState {
-	for _, id := range slices.Sorted(maps.Keys(t.open)) {
-		if _, known := table.slots[id]; !known {
-			states = append(states, ProducerState{ID: id, Epoch: t.open[id].epoch, LastSequence: -1, LastTimestamp: -1})
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(t.open)), maps.Keys(t.markers))
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		_, known := table.slots[id]
+		if open, isOpen := t.open[id]; !known && (isOpen || t.markers[id].millis != 0) {
+			states = append(states, ProducerState{ID: id, Epoch: open.epoch, LastSequence: -1, LastTimestamp: -1, LastAppend: t.markers[id].millis})
 		}
 	}
 	for i := range states {
 		s := &states[i]
 		open, isOpen := t.open[s.ID]
-		s.InTransaction, s.TransactionStart, s.MarkerSerial = isOpen, open.first, t.markers[s.ID].serial
-		if epoch := t.markers[s.ID].epoch; epoch > s.Epoch {
-			s.Epoch, s.LastSequence = epoch, -1
+		last := t.markers[s.ID]
+		s.InTransaction, s.TransactionStart, s.MarkerSerial = isOpen, open.first, last.serial
+		if last.epoch > s.Epoch {
+			s.Epoch, s.LastSequence = last.epoch, -1
+		}
+		if last.millis != 0 && !isOpen && last.offset >= table.endOf(s.ID) {
+			s.LastTimestamp = last.millis
 		}
 	}
 	return states
+}
+
+// endOf returns the offset after a producer's last batch, or 0 if the producer is unknown.
+func (t *producerTable) endOf(producerID int64) int64 {
+	slot, known := t.slots[producerID]
+	if !known {
+		return 0
+	}
+	e := &t.table[slot]
+	return e.batches[e.kept-1].end()
 }

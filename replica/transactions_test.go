@@ -76,7 +76,7 @@ func TestTransactionsIgnoreLateMessagesAndAreRebuilt(t *testing.T) {
 	l.write(7, -1, 1, nil) // a delayed duplicate
 	l.expect(4, aborted)
 
-	fixture, err := os.ReadFile("testdata/snapshot-2")
+	fixture, err := os.ReadFile("testdata/snapshot-2-marker-times")
 	if err != nil || !bytes.Equal(fixture, l.p.AppendSnapshot(nil)) {
 		t.Fatalf("the snapshot differs from the fixture (%v)", err)
 	}
@@ -86,12 +86,15 @@ func TestTransactionsIgnoreLateMessagesAndAreRebuilt(t *testing.T) {
 			t.Errorf("accepted a flipped bit in byte %d", i)
 		}
 	}
-	l.p, l.unstable = New(Options{}), -1
-	if err := l.p.Restore(fixture); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"snapshot-2", "snapshot-2-marker-times"} {
+		l.p, l.unstable = New(Options{}), -1
+		fixture, err := os.ReadFile("testdata/" + name)
+		if err != nil || l.p.Restore(fixture) != nil || !bytes.Equal(fixture, l.p.AppendSnapshot(nil)) {
+			t.Fatalf("%s is not restored unchanged (%v)", name, err)
+		}
+		l.step(engine.EventOpened, nil)
+		l.expect(4, aborted)
 	}
-	l.step(engine.EventOpened, nil)
-	l.expect(4, aborted)
 
 	l.p.Restore(nil)
 	l.expect(4, aborted) // for readers during the truncation

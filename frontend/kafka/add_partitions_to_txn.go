@@ -6,7 +6,7 @@ package kafka
 //	3    flexible
 //	4    several transactions, and verification only (KIP-890); meant for brokers
 //
-// The partitions of a transaction are added, or verified, all or none.
+// The partitions of a transaction are added all or none, and verified one by one.
 
 import (
 	"cmp"
@@ -20,7 +20,10 @@ import (
 	"ringlog/meta"
 )
 
-var errNotAttempted = errors.New("kafka: not attempted because another partition was rejected")
+var (
+	errNotAttempted     = errors.New("kafka: not attempted because another partition was rejected")
+	errNotInTransaction = errors.New("kafka: the partition was not added to the transaction")
+)
 
 func addPartitionsToTxn(ctx context.Context, c *call, request *kmsg.AddPartitionsToTxnRequest, response *kmsg.AddPartitionsToTxnResponse) {
 	if request.Version < 4 {
@@ -57,13 +60,23 @@ func (c *call) addPartitions(ctx context.Context, add txn.Add, topics []kmsg.Add
 			err = errNotAttempted
 		}
 	}
-	if err == nil {
+	var verified []txn.Partition
+	if err == nil && add.VerifyOnly {
+		verified, err = b.VerifyTransaction(ctx, add)
+		err = abortable(err)
+	} else if err == nil {
 		err = c.fencedFrom(2, b.AddToTransaction(ctx, add))
 	}
+	accepted := txn.SetOf(verified)
 	for _, t := range topics {
+		if add.VerifyOnly {
+			t.Partitions = once(t.Partitions)
+		}
 		result := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic, Partitions: make([]kmsg.AddPartitionsToTxnResponseTopicPartition, len(t.Partitions))}
 		for i, number := range t.Partitions {
-			result.Partitions[i].Partition, result.Partitions[i].ErrorCode = number, c.failed(cmp.Or(checkTxnPartition(image, t.Topic, number), err))
+			if result.Partitions[i].Partition = number; !accepted[txn.Partition{Topic: t.Topic, Number: number}] {
+				result.Partitions[i].ErrorCode = c.failed(cmp.Or(checkTxnPartition(image, t.Topic, number), err))
+			}
 		}
 		results = append(results, result)
 	}
@@ -84,6 +97,14 @@ func checkTxnPartition(image *meta.Image, name string, number int32) error {
 func (c *call) fencedFrom(version int16, err error) error {
 	if c.version < version && errors.Is(err, txn.ErrFenced) {
 		return broker.ErrInvalidProducerEpoch
+	}
+	return err
+}
+
+// abortable replaces the error of a failed verification, for request versions that know TRANSACTION_ABORTABLE (KIP-890).
+func abortable(err error) error {
+	if errors.Is(err, txn.ErrInvalidState) {
+		return errNotInTransaction
 	}
 	return err
 }

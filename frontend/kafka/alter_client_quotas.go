@@ -14,7 +14,14 @@ import (
 	"ringlog/meta"
 )
 
-const quotaNameBytesMax = 1024
+const (
+	quotaNameBytesMax = 1024
+	// quotaRoundingMax is how far above a whole number Kafka still takes a value for one.
+	quotaRoundingMax = 1e-6
+)
+
+// wholeQuotas has the largest value of each quota that is an integer in Kafka.
+var wholeQuotas = map[string]float64{security.ProduceRate: math.MaxInt64, security.FetchRate: math.MaxInt64, security.ConnectionRate: math.MaxInt32}
 
 func guardAlterClientQuotas(g guard, q *kmsg.AlterClientQuotasRequest, r *kmsg.AlterClientQuotasResponse) {
 	denial := g.CheckCluster(meta.OpAlterConfigs)
@@ -29,17 +36,36 @@ func guardAlterClientQuotas(g guard, q *kmsg.AlterClientQuotasRequest, r *kmsg.A
 
 func alterClientQuotas(ctx context.Context, c *call, request *kmsg.AlterClientQuotasRequest, response *kmsg.AlterClientQuotasResponse) {
 	var command meta.AlterAccess
-	errs := make([]error, len(request.Entries))
-	for i, entry := range request.Entries {
-		var quotas []meta.Quota
-		if quotas, errs[i] = quotasOf(entry); !request.ValidateOnly {
+	errs := map[*quotaEntry]error{}
+	entries := merged(request.Entries, quotaKeyOf, func(first, _ *quotaEntry) {
+		errs[first] = fmt.Errorf("%w: the quota entity is given twice", errInvalidRequest)
+	})
+	for _, entry := range entries {
+		quotas, err := quotasOf(*entry)
+		if errs[entry] = cmp.Or(err, errs[entry]); errs[entry] == nil && !request.ValidateOnly {
 			command.Quotas = append(command.Quotas, quotas...)
 		}
 	}
 	err := c.alterAccess(ctx, command)
-	for i, entry := range request.Entries {
-		response.Entries = append(response.Entries, c.quotaResult(entry, cmp.Or(errs[i], err)))
+	for _, entry := range entries {
+		response.Entries = append(response.Entries, c.quotaResult(*entry, cmp.Or(errs[entry], err)))
 	}
+}
+
+type quotaEntry = kmsg.AlterClientQuotasRequestEntry
+
+// quotaKey is equal for the entries of one entity. An invalid entry equals no other.
+type quotaKey struct {
+	entity  meta.QuotaEntity
+	invalid *quotaEntry
+}
+
+func quotaKeyOf(entry *quotaEntry) quotaKey {
+	entity, err := entityOf(entry.Entity)
+	if err != nil {
+		return quotaKey{invalid: entry}
+	}
+	return quotaKey{entity: entity}
 }
 
 func (c *call) quotaResult(entry kmsg.AlterClientQuotasRequestEntry, err error) (result kmsg.AlterClientQuotasResponseEntry) {
@@ -85,6 +111,7 @@ func quotasOf(entry kmsg.AlterClientQuotasRequestEntry) (quotas []meta.Quota, er
 		keys = []string{security.ConnectionRate}
 	}
 	for _, op := range entry.Ops {
+		limit, whole := wholeQuotas[op.Key]
 		switch {
 		case !slices.Contains(keys, op.Key):
 			return nil, fmt.Errorf("%w: quota %q is not one of %v", errInvalidRequest, clip(op.Key), keys)
@@ -94,6 +121,8 @@ func quotasOf(entry kmsg.AlterClientQuotasRequestEntry) (quotas []meta.Quota, er
 			op.Value = 0
 		case !(op.Value > 0) || math.IsInf(op.Value, 0):
 			return nil, fmt.Errorf("%w: %s must be positive", errInvalidRequest, op.Key)
+		case whole && (op.Value > limit || op.Value-math.Floor(op.Value) > quotaRoundingMax):
+			return nil, fmt.Errorf("%w: %s must be a whole number up to %.0f", errInvalidRequest, op.Key, limit)
 		}
 		quotas = append(quotas, meta.Quota{QuotaEntity: entity, Key: op.Key, Value: op.Value})
 	}

@@ -12,6 +12,7 @@ package kafka
 // files go in the background.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -32,9 +33,9 @@ func deleteTopics(ctx context.Context, c *call, asked *kmsg.DeleteTopicsRequest,
 	}
 	d := deletion{call: c, version: asked.Version, answer: answer}
 	image := c.session.protocol.broker.Image()
-	repeated := make(map[*kmsg.DeleteTopicsRequestTopic]bool)
+	repeated := make(map[*kmsg.DeleteTopicsRequestTopic]*kmsg.DeleteTopicsRequestTopic)
 	keyOf := func(t *kmsg.DeleteTopicsRequestTopic) deletionKey { return deletionKeyOf(image, t) }
-	for _, topic := range merged(topics, keyOf, func(first, _ *kmsg.DeleteTopicsRequestTopic) { repeated[first] = true }) {
+	for _, topic := range merged(topics, keyOf, func(first, again *kmsg.DeleteTopicsRequestTopic) { repeated[first] = again }) {
 		d.find(image, topic, repeated[topic])
 	}
 	if len(d.ids) == 0 {
@@ -62,13 +63,17 @@ type deletion struct {
 
 // deletionKey is equal for entries that mean the same topic, by name or by id.
 type deletionKey struct {
-	name string
-	id   meta.TopicID
+	name  string
+	id    meta.TopicID
+	blank *kmsg.DeleteTopicsRequestTopic // an entry with neither equals no other
 }
 
 func deletionKeyOf(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic) deletionKey {
 	if asked.Topic != nil {
-		return deletionKey{*asked.Topic, asked.TopicID}
+		return deletionKey{name: *asked.Topic, id: asked.TopicID}
+	}
+	if meta.TopicID(asked.TopicID).IsZero() {
+		return deletionKey{blank: asked}
 	}
 	if topic, ok := image.TopicByID(asked.TopicID); ok {
 		return deletionKey{name: topic.Name}
@@ -76,8 +81,8 @@ func deletionKeyOf(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic) dele
 	return deletionKey{id: asked.TopicID}
 }
 
-// find looks a topic up and answers it at once if there is a fault.
-func (d *deletion) find(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic, repeated bool) {
+// find looks a topic up and answers it at once if there is a fault. again is a later entry for the topic, or nil.
+func (d *deletion) find(image *meta.Image, asked, again *kmsg.DeleteTopicsRequestTopic) {
 	id := meta.TopicID(asked.TopicID)
 	var topic *meta.Topic
 	var err error
@@ -97,8 +102,9 @@ func (d *deletion) find(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic,
 			err = broker.ErrUnknownTopicID
 		}
 	}
-	if repeated {
-		err = fmt.Errorf("%w: duplicate topic name", errInvalidRequest)
+	if again != nil {
+		d.respond(cmp.Or(asked.Topic, again.Topic), cmp.Or(id, again.TopicID), fmt.Errorf("%w: duplicate topic name", errInvalidRequest))
+		return
 	}
 	if err == nil && !d.call.session.protocol.deleteTopics {
 		err = errTopicDeletionOff

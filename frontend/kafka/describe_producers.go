@@ -3,15 +3,17 @@ package kafka
 // DescribeProducers (key 61): version 0 (KIP-664).
 //
 // What a partition remembers of idempotent producers. The coordinator epoch is the serial number of
-// the last marker. A producer that is remembered past its
+// the last marker, or -1. A producer that is remembered past its
 // time (producer.id.expiration.ms) is shown until the partition is written to again.
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/meta"
 )
 
 func describeProducers(ctx context.Context, c *call, asked *kmsg.DescribeProducersRequest, answer *kmsg.DescribeProducersResponse) {
@@ -36,6 +38,9 @@ func (c *call) describeProducersOf(ctx context.Context, name broker.PartitionNam
 	described.Partition = name.Partition
 	b := c.session.protocol.broker
 	topic, err := b.Topic([]byte(name.Topic))
+	if err != nil {
+		err = cmp.Or(meta.CheckTopicName(name.Topic), err)
+	}
 	var producers []broker.ActiveProducer
 	if err == nil {
 		producers, err = b.Producers(ctx, topic, name.Partition)
@@ -46,7 +51,7 @@ func (c *call) describeProducersOf(ctx context.Context, name broker.PartitionNam
 		producer.ProducerID, producer.ProducerEpoch = producers[i].ID, int32(producers[i].Epoch)
 		producer.LastSequence, producer.LastTimestamp = producers[i].LastSequence, producers[i].LastTimestamp
 		producer.CoordinatorEpoch = -1
-		if producers[i].InTransaction || producers[i].MarkerSerial != 0 {
+		if producers[i].MarkerSerial != 0 {
 			producer.CoordinatorEpoch = producers[i].MarkerSerial
 		}
 		if producers[i].InTransaction {

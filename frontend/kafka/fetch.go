@@ -136,9 +136,7 @@ func (c *fetchCall) decode(body []byte) error {
 		return err
 	}
 	if c.replicaID >= 0 {
-		for i := range c.fetch.Parts {
-			c.fetch.Parts[i].Err = errReplicaFetch
-		}
+		c.rejectReplica()
 	}
 	return nil
 }

@@ -101,8 +101,8 @@ func TestFetchRefusesWithKafkasCodes(t *testing.T) {
 		{"newer leader epoch (KIP-320)", fetchRequest(12, "orders", [16]byte{}, 0), func(r *kmsg.FetchRequest) {
 			r.Topics[0].Partitions[0].CurrentLeaderEpoch = topic.Partitions[0].LeaderEpoch + 1
 		}, 75},
-		{"replica (CVE-2018-1288)", fetchRequest(12, "orders", [16]byte{}, 0), func(r *kmsg.FetchRequest) { r.ReplicaID = 2 }, 29},
-		{"replica of KIP-903", fetchRequest(15, "", topic.ID, 0), func(r *kmsg.FetchRequest) { r.ReplicaState.ID = 2 }, 29},
+		{"replica (CVE-2018-1288)", fetchRequest(12, "orders", [16]byte{}, 0), func(r *kmsg.FetchRequest) { r.ReplicaID = 2 }, 6},
+		{"replica of KIP-903", fetchRequest(15, "", topic.ID, 0), func(r *kmsg.FetchRequest) { r.ReplicaState.ID = 2 }, 6},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.change != nil {

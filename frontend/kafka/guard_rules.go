@@ -39,6 +39,7 @@ var rules = map[kmsg.Key]rule{
 	kmsg.ConsumerGroupDescribe:     typed(guardConsumerGroupDescribe),
 	kmsg.AddPartitionsToTxn:        typed(guardAddPartitionsToTxn),
 	kmsg.DescribeTransactions:      typed(guardDescribeTransactions),
+	kmsg.AlterReplicaLogDirs:       typed(guardAlterReplicaLogDirs),
 	kmsg.AlterClientQuotas:         typed(guardAlterClientQuotas),
 	kmsg.AlterUserSCRAMCredentials: typed(guardAlterUserSCRAMCredentials),
 

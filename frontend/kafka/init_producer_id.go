@@ -22,12 +22,12 @@ import (
 
 func initProducerID(ctx context.Context, c *call, asked *kmsg.InitProducerIDRequest, answer *kmsg.InitProducerIDResponse) {
 	answer.ProducerID, answer.ProducerEpoch = -1, -1
+	current := txn.Producer{ID: asked.ProducerID, Epoch: asked.ProducerEpoch}
+	if (current.ID == -1) != (current.Epoch == -1) {
+		answer.ErrorCode = c.failed(fmt.Errorf("%w: producer id and epoch must be given together", errInvalidRequest))
+		return
+	}
 	if asked.TransactionalID != nil {
-		current := txn.Producer{ID: asked.ProducerID, Epoch: asked.ProducerEpoch}
-		if (current.ID == -1) != (current.Epoch == -1) {
-			answer.ErrorCode = c.failed(fmt.Errorf("%w: producer id and epoch must be given together", errInvalidRequest))
-			return
-		}
 		next, err := c.session.protocol.broker.InitTransactions(ctx, txn.Init{AbortOnly: abortOnly(&asked.UnknownTags), ID: *asked.TransactionalID, TimeoutMillis: asked.TransactionTimeoutMillis, Producer: current})
 		answer.ProducerID, answer.ProducerEpoch, answer.ErrorCode = next.ID, next.Epoch, c.failed(c.fencedFrom(4, err))
 		return

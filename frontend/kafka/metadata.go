@@ -72,7 +72,7 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 	for i := range asked.Topics {
 		// Once each: a few bytes that name the same large topic again and again
 		// must not make an answer of gigabytes.
-		if key := keyOf(&asked.Topics[i]); !seen[key] {
+		if key := keyOf(image, &asked.Topics[i]); !seen[key] {
 			seen[key] = true
 			answer.Topics = append(answer.Topics, m.find(&asked.Topics[i]))
 		}
@@ -93,13 +93,16 @@ func (c *call) controllerID(image *meta.Image) int32 {
 	return image.ControllerID
 }
 
-// topicKey is how a request names a topic.
+// topicKey is equal for entries that mean the same topic, by name or by id.
 type topicKey struct {
 	name string
 	id   meta.TopicID
 }
 
-func keyOf(asked *kmsg.MetadataRequestTopic) topicKey {
+func keyOf(image *meta.Image, asked *kmsg.MetadataRequestTopic) topicKey {
+	if topic, ok := image.TopicByID(asked.TopicID); ok {
+		return topicKey{name: topic.Name}
+	}
 	key := topicKey{id: asked.TopicID}
 	if asked.Topic != nil {
 		key.name = *asked.Topic

@@ -14,6 +14,7 @@ package kafka
 //	8    record errors and an error message (KIP-467)
 //	9    flexible (KIP-482)
 //	10   current leader in the answer (KIP-951)
+//	11   TRANSACTION_ABORTABLE (KIP-890)
 //	12   adds its partitions to the transaction (KIP-890)
 //	13   topics by id (KIP-516), UNKNOWN_TOPIC_ID
 //
@@ -35,6 +36,7 @@ import (
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -54,6 +56,7 @@ type produceCall struct {
 	version       int16
 	correlationID int32
 	flexible      bool
+	emptyID       bool // the transactional id is empty, not null
 	frame         *buffer.Buffer
 	turn          frontend.Turn
 	clientID      string
@@ -123,7 +126,7 @@ func (c *produceCall) decode(body []byte) error {
 	if c.version < produceVersionMin {
 		refused = fmt.Errorf("%w: Produce version %d, use %d or above", errUnsupportedVersion, c.version, produceVersionMin)
 	} else if size := b.stringLen(); size >= 0 {
-		c.produce.TransactionalID, c.produce.AddPartitions = b.Span(size), c.version >= 12
+		c.produce.TransactionalID, c.produce.AddPartitions, c.emptyID = b.Span(size), c.version >= 12, size == 0
 	}
 	c.produce.Acks = broker.Acks(b.Int16())
 	c.produce.Timeout = time.Duration(b.Int32()) * time.Millisecond
@@ -231,12 +234,24 @@ func (c *produceCall) answer(p *broker.Produce) {
 // countErrors counts failed partitions and returns one of their errors.
 func (c *produceCall) countErrors(p *broker.Produce) (failed error) {
 	for i := range p.Parts {
-		if err := p.Parts[i].Err; err != nil {
-			failed = err
-			c.session.protocol.countError(int16(kmsg.Produce), code(err), err)
+		if part := &p.Parts[i]; part.Err != nil {
+			part.Err = c.transactionError(part.Err)
+			failed = part.Err
+			c.session.protocol.countError(int16(kmsg.Produce), code(failed), failed)
 		}
 	}
 	return failed
+}
+
+// transactionError replaces the errors of transactional batches whose code depends on the request.
+func (c *produceCall) transactionError(err error) error {
+	switch missingID := errors.Is(err, broker.ErrTransactional); {
+	case missingID && c.emptyID:
+		return txn.ErrInvalidID
+	case c.version >= 11:
+		return abortable(err)
+	}
+	return err
 }
 
 // noticeSkew reports a client whose records are stamped far from the broker's clock.

@@ -75,6 +75,7 @@ func init() {
 		control(kmsg.DescribeConfigs, 1, 4, describeConfigs),
 		control(kmsg.AlterConfigs, 0, 2, alterConfigs),
 		control(kmsg.IncrementalAlterConfigs, 0, 1, incrementalAlterConfigs),
+		control(kmsg.AlterReplicaLogDirs, 1, 2, alterReplicaLogDirs),
 		control(kmsg.DescribeLogDirs, 1, 5, describeLogDirs),
 		control(kmsg.CreatePartitions, 0, 3, createPartitions),
 		control(kmsg.DeleteGroups, 0, 3, deleteGroups),

@@ -15,7 +15,7 @@ import (
 
 var (
 	errNoCredential  = errors.New("kafka: the user has no such credential")
-	errDuplicateUser = errors.New("kafka: the request names the same credential twice")
+	errDuplicateUser = errors.New("kafka: the request names the same user twice")
 )
 
 func describeUserSCRAMCredentials(_ context.Context, c *call, request *kmsg.DescribeUserSCRAMCredentialsRequest, response *kmsg.DescribeUserSCRAMCredentialsResponse) {
@@ -37,6 +37,7 @@ func describeUserSCRAMCredentials(_ context.Context, c *call, request *kmsg.Desc
 			}
 		}
 		if mentions[user] > 1 {
+			result.CredentialInfos = nil
 			result.ErrorCode, result.ErrorMessage = c.answerTo(errDuplicateUser)
 		} else if result.CredentialInfos == nil {
 			result.ErrorCode, result.ErrorMessage = c.answerTo(errNoCredential)
@@ -45,24 +46,23 @@ func describeUserSCRAMCredentials(_ context.Context, c *call, request *kmsg.Desc
 	}
 }
 
-// userChange is what a request does to one user: all of it, or nothing if err is set.
+// userChange is what a request does to one user, unless err is set. As in Kafka, a request changes each user once.
 type userChange struct {
-	credentials []meta.Credential
-	err         error
+	credential meta.Credential
+	err        error
 }
 
 func (c *call) userChanges(request *kmsg.AlterUserSCRAMCredentialsRequest) map[string]userChange {
 	changes := map[string]userChange{}
 	add := func(user string, credential meta.Credential, err error) {
-		change := changes[user]
-		if slices.ContainsFunc(change.credentials, func(other meta.Credential) bool { return other.Mechanism == credential.Mechanism }) {
-			change.err = errDuplicateUser
+		if _, again := changes[user]; again {
+			err = errDuplicateUser
 		}
-		changes[user] = userChange{append(change.credentials, credential), cmp.Or(change.err, err)}
+		changes[user] = userChange{credential, err}
 	}
 	for _, d := range request.Deletions {
-		var err error
-		if _, ok := c.session.protocol.broker.Image().Access().Credential(d.Name, d.Mechanism); !ok {
+		err := security.CheckCredentialName(d.Name, d.Mechanism)
+		if _, ok := c.session.protocol.broker.Image().Access().Credential(d.Name, d.Mechanism); !ok && err == nil {
 			err = errNoCredential
 		}
 		add(d.Name, meta.Credential{User: d.Name, Mechanism: d.Mechanism}, err)
@@ -96,7 +96,7 @@ func alterUserSCRAMCredentials(ctx context.Context, c *call, request *kmsg.Alter
 	changes := c.userChanges(request)
 	for _, change := range changes {
 		if change.err == nil {
-			command.Credentials = append(command.Credentials, change.credentials...)
+			command.Credentials = append(command.Credentials, change.credential)
 		}
 	}
 	response.Results = c.userResults(changes, c.alterAccess(ctx, command))

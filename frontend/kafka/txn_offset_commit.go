@@ -4,6 +4,7 @@ package kafka
 //
 //	2    leader epochs
 //	3    flexible; the group fences by member and generation (KIP-447)
+//	4    TRANSACTION_ABORTABLE (KIP-890)
 //	5    adds the group to the transaction (KIP-890)
 //	6    topics by id; GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319)
 
@@ -22,6 +23,9 @@ func txnOffsetCommit(ctx context.Context, c *call, request *kmsg.TxnOffsetCommit
 	b := c.session.protocol.broker
 	add := txn.Add{ID: request.TransactionalID, Producer: txn.Producer{ID: request.ProducerID, Epoch: request.ProducerEpoch}, VerifyOnly: request.Version < 5}
 	committed, err := b.CommitInTransaction(ctx, add, txnCommitOf(b.Image(), request))
+	if request.Version >= 4 {
+		err = abortable(err)
+	}
 	for i, t := range request.Topics {
 		topic := kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for j, p := range t.Partitions {

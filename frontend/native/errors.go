@@ -31,7 +31,7 @@ var codes = []struct {
 	{wire.CodeTooLarge, []error{broker.ErrBatchTooLarge, record.ErrDecompressedTooLarge, group.ErrCommitTooLarge}},
 	{wire.CodeOutOfOrderSequence, []error{broker.ErrOutOfOrderSequence}},
 	{wire.CodeDuplicateSequence, []error{broker.ErrDuplicateSequence}},
-	{wire.CodeProducerFenced, []error{broker.ErrInvalidProducerEpoch, txn.ErrFenced, txn.ErrProducerMapping}},
+	{wire.CodeProducerFenced, []error{broker.ErrInvalidProducerEpoch, txn.ErrFenced, txn.ErrAborted, txn.ErrProducerMapping}},
 	{wire.CodeInvalidTxnState, []error{txn.ErrInvalidState, broker.ErrInvalidTxnState, group.ErrTransactionEnded}},
 	{wire.CodeInvalidRecord, []error{record.ErrInvalidRecord, record.ErrInvalidTimestamp, record.ErrUnsupportedCompression, record.ErrUnsupportedMagic, broker.ErrTransactional}},
 	{wire.CodeCorrupt, []error{record.ErrCorrupt}},

@@ -56,6 +56,17 @@ func NewCredential(user string, mechanism int8, iterations int32, salt, salted [
 		Salt: meta.Secret(salt), StoredKey: meta.Secret(stored.Sum(nil)), ServerKey: meta.Secret(key("Server Key"))}, nil
 }
 
+// CheckCredentialName returns an error if no credential can have this user and mechanism.
+func CheckCredentialName(user string, mechanism int8) error {
+	if user == "" {
+		return fmt.Errorf("%w: the user name is empty", ErrCredential)
+	}
+	if _, known := scramMechanisms[mechanism]; !known {
+		return ErrMechanism
+	}
+	return nil
+}
+
 // hashing keeps password checks from occupying every CPU.
 var hashing = make(chan struct{}, max(runtime.NumCPU()/2, 1))
 

@@ -83,10 +83,11 @@ type call struct {
 // Result is the response to every Request.
 type Result struct {
 	Err       error
-	Producer  Producer   // Init, End: what the client continues with
-	Serial    int32      // Add: of the open transaction
-	Decisions []Decision // Take
-	Statuses  []Status   // Describe, List
+	Producer  Producer    // Init, End: what the client continues with
+	Serial    int32       // Add: of the open transaction
+	Verified  []Partition // Add with VerifyOnly and ErrInvalidState: the partitions that do belong to the transaction
+	Decisions []Decision  // Take
+	Statuses  []Status    // Describe, List
 }
 
 func (c call) respond(r Result) { c.effects.Answer(c.Token, &r) }

@@ -126,7 +126,7 @@ func TestTimeoutFencesButAllowsRecovery(t *testing.T) {
 		r.advance(5000)
 		r.reload()
 		r.complete(Marker{Producer{7, epoch + 1}, 1, false})
-		r.expect(&End{"a", p, true, true, nil}, Result{Err: ErrFenced})
+		r.expect(&End{"a", p, true, true, nil}, Result{Err: ErrAborted})
 		r.expect(&Init{"a", 5000, p, new(int64(8)), false}, Result{Producer: next})
 		r.expect(&Init{"a", 5000, p, nil, false}, Result{Producer: next})
 	}

@@ -123,8 +123,10 @@ func (r *Add) step(m *Machine, c call) {
 		c.reject(err)
 	case !slices.ContainsFunc(r.Partitions, missing):
 		c.respond(Result{Serial: e.serial})
-	case r.VerifyOnly:
+	case r.VerifyOnly && !slices.ContainsFunc(r.Partitions, func(p Partition) bool { return !missing(p) }):
 		c.reject(ErrInvalidState)
+	case r.VerifyOnly:
+		c.respond(Result{Err: ErrInvalidState, Serial: e.serial, Verified: slices.DeleteFunc(slices.Clone(r.Partitions), missing)})
 	case e.State.prepared():
 		e.wait(c)
 	default:
@@ -172,6 +174,8 @@ func (r *End) step(m *Machine, c call) {
 		c.respond(Result{Producer: e.Producer})
 	case repeated && e.State.decided(!r.Commit) && !e.forced:
 		c.reject(ErrInvalidState)
+	case err == ErrFenced && r.Bump && r.Commit && e.forced && r.Producer == e.previous && e.State.decided(false):
+		c.reject(ErrAborted)
 	case err != nil:
 		c.reject(err)
 	case e.State != Ongoing && (r.Commit || !r.Bump): // with Bump, a client may abort without knowing whether it began

@@ -39,6 +39,15 @@ func comparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
 }
 
+// SetOf returns partitions as a set.
+func SetOf(partitions []Partition) map[Partition]bool {
+	set := make(map[Partition]bool, len(partitions))
+	for _, p := range partitions {
+		set[p] = true
+	}
+	return set
+}
+
 // State is the state of a transactional id, numbered as in Kafka's log.
 type State int8
 
@@ -107,6 +116,7 @@ const (
 	ErrFenced            Error = "the producer was fenced by a newer instance, a timeout or an operator"
 	ErrCoordinatorFenced Error = "the partition has a newer marker of this producer"
 	ErrInvalidState      Error = "the request does not match the state of the transaction"
+	ErrAborted           Error = "the coordinator has aborted the transaction, after its timeout or for an operator"
 	ErrConcurrent        Error = "the previous transaction is still completing"
 	ErrFull              Error = "the coordinator has reached ringlog.transactions.max.bytes"
 	ErrTooLarge          Error = "the transaction has too many partitions"

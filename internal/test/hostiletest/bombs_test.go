@@ -63,11 +63,11 @@ type bomb struct {
 	want int16
 }
 
-// newBombs makes bombs of all codecs: a value of zeros that is more than may come out of a batch, one that
-// may just, ten thousand small records, and each of them compressed once more as a value of another batch.
+// newBombs makes bombs of all codecs: two large values of zeros,
+// ten thousand small records, and each of them compressed once more as a value of another batch.
 func newBombs(t *testing.T) (bombs []bomb) {
 	t.Helper()
-	const tooManyBytes, tiny = 65 << 20, 10_000
+	const largestBytes, tiny = 65 << 20, 10_000
 	// Snappy makes a twentieth of its zeros, and a batch may have a mebibyte.
 	allowedBytes, snappyBytes := 60<<20, 16<<20
 	if raceDetector { // where codecs take ten times as long
@@ -82,17 +82,20 @@ func newBombs(t *testing.T) (bombs []bomb) {
 		if codec == codecSnappy {
 			allowed = snappyBytes
 		} else if !raceDetector || codec == codecZstd {
-			batch := newBatch(codec, 1, compress(t, codec, newRecord(0, make([]byte, tooManyBytes))))
-			bombs = append(bombs, bomb{name + ", too much", batch, kerr.MessageTooLarge.Code})
+			batch := newBatch(codec, 1, compress(t, codec, newRecord(0, make([]byte, largestBytes))))
+			bombs = append(bombs, bomb{name + ", above 64 MiB", batch, 0})
 		}
 		large := compress(t, codec, newRecord(0, make([]byte, allowed)))
 		bombs = append(bombs,
-			bomb{name + ", just allowed", newBatch(codec, 1, large), 0},
+			bomb{name + ", large", newBatch(codec, 1, large), 0},
 			bomb{name + ", many records", newBatch(codec, tiny, compress(t, codec, many)), 0},
 			bomb{name + ", within another", newBatch(codec, 1, compress(t, codec, newRecord(0, newBatch(codec, 1, large)))), 0},
 			bomb{name + ", a count that lies", newBatch(codec, 1<<30, large), kerr.InvalidRecord.Code},
 		)
 	}
+	// A zstd frame that declares more than may come out of a batch.
+	declared := binary.LittleEndian.AppendUint64([]byte{0x28, 0xb5, 0x2f, 0xfd, 0xc0, 0}, 1<<31)
+	bombs = append(bombs, bomb{"zstd, too much", newBatch(codecZstd, 1, append(declared, 1, 0, 0)), kerr.MessageTooLarge.Code})
 	// A snappy block that says it becomes gigabytes.
 	claim := append(binary.AppendUvarint(nil, 1<<31), make([]byte, 100)...)
 	return append(bombs, bomb{"snappy, a claim", newBatch(codecSnappy, 1, claim), kerr.InvalidRecord.Code})

@@ -1,0 +1,86 @@
+package broker
+
+import (
+	"math"
+
+	"ringlog/record"
+)
+
+const (
+	// overtakersMax bounds the batches that one connection watches for.
+	overtakersMax = 4096
+	// overtakeMillis is how long after the last rejection they are watched for: longer than a request stays in flight.
+	overtakeMillis = 30_000
+)
+
+// overtakers recognizes the batches that a connection sent after one that was rejected before it reached its log, for
+// example because the partition did not exist yet. A log that does not know the producer would accept such a batch,
+// and could then never accept the retry of the rejected one.
+type overtakers struct {
+	next        map[batchStart]struct{}
+	untilMillis int64
+}
+
+// batchStart identifies a producer's batch. It has no topic, because that may be unknown to the broker.
+type batchStart struct {
+	producerID          int64
+	partition, sequence int32
+	epoch               int16
+}
+
+// boundsOf returns the start of a part's batch and of the batch that follows it. The batch may be unchecked.
+func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
+	batch, _, err := record.Next(part.Records)
+	if err != nil || !batch.HasProducerID() {
+		return start, next, false
+	}
+	start = batchStart{batch.ProducerID(), part.Partition, batch.BaseSequence(), batch.ProducerEpoch()}
+	next = start
+	next.sequence = (start.sequence + batch.LastOffsetDelta() + 1) & math.MaxInt32
+	return start, next, true
+}
+
+// rejected notes a part that does not go to its log.
+func (o *overtakers) rejected(part *ProducePart, nowMillis int64) {
+	_, next, ok := boundsOf(part)
+	if !ok {
+		return
+	}
+	if o.next == nil || len(o.next) >= overtakersMax {
+		o.next = map[batchStart]struct{}{}
+	}
+	o.next[next], o.untilMillis = struct{}{}, nowMillis+overtakeMillis
+}
+
+// follows reports whether part continues a rejected batch, directly or through others.
+func (o *overtakers) follows(part *ProducePart, nowMillis int64) bool {
+	if o.next == nil || nowMillis >= o.untilMillis {
+		o.next = nil
+		return false
+	}
+	start, next, ok := boundsOf(part)
+	if _, found := o.next[start]; !ok || !found {
+		return false
+	}
+	delete(o.next, start)
+	o.next[next] = struct{}{}
+	return true
+}
+
+// guardOrder keeps the checked batches from overtaking rejected ones. REQUIRES: the caller has p.Sequence to itself.
+func (p *Produce) guardOrder() {
+	if p.Sequence == nil {
+		return
+	}
+	o := &p.Sequence.overtakers
+	for i := range p.Parts {
+		if p.Parts[i].Err != nil {
+			o.rejected(&p.Parts[i], p.now)
+		}
+	}
+	for i, at := range p.partOf {
+		if o.follows(&p.Parts[at], p.now) {
+			p.group.Appends[i].StrictSequence = true
+		}
+	}
+}
