@@ -89,7 +89,7 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 
 // describe adds transactions to the producers of a table, including those of producers that the table does not have.
 func (t *txnState) describe(states []ProducerState, table *producerTable) []ProducerState {
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(t.open)), maps.Keys(t.markers))
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(t.open)), maps.Keys(t.markers)) // in any order: sorted below
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		_, known := table.slots[id]

@@ -126,7 +126,7 @@ func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 	e.changeAccess()
 	e.changeTopics()
 	e.covered = append(e.covered, finalizeUpgrade(t))
-	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch`)
+	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch|AlterReplicaLogDirs`) // with one directory nothing moves
 	for _, row := range required {
 		for _, key := range row.keys {
 			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key })
