@@ -6,30 +6,46 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
 
-// logAndPanic queues more than a pipe holds.
-func logAndPanic() {
+// lateOutput passes lines to standard error only while its queue is being flushed.
+type lateOutput struct{ queue *Queue }
+
+func (o *lateOutput) Write(line []byte) (int, error) {
+	for flushing := false; !flushing; runtime.Gosched() {
+		o.queue.mu.Lock()
+		flushing = o.queue.progress != nil
+		o.queue.mu.Unlock()
+	}
+	return os.Stderr.Write(line)
+}
+
+func logAndPanic(late bool) {
 	defer FlushOnPanic()
-	log := New(os.Stderr, text).Logger()
-	log.Info(strings.Repeat("x", 2<<20))
-	log.Error("last")
+	if output := new(lateOutput); late {
+		output.queue = New(output, text)
+		output.queue.Logger().Error("last")
+	} else {
+		New(os.Stderr, text).Logger().Error("last")
+	}
 	panic("deliberate")
 }
 
 func TestAPanicFlushesTheLogAndEndsTheProcess(t *testing.T) {
-	if os.Getenv("CRASH") != "" {
-		go logAndPanic()
+	if output := os.Getenv("CRASH"); output != "" {
+		go logAndPanic(output == "late")
 		select {}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	run := func(stderr *os.File) {
+	run := func(output string, stderr *os.File) {
 		child := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env, child.Stderr = append(os.Environ(), "CRASH=1", "GOTRACEBACK=single"), stderr
+		child.Env, child.Stderr = append(os.Environ(), "CRASH="+output, "GOTRACEBACK=single"), stderr
 		if err := child.Run(); child.ProcessState.ExitCode() != 2 {
 			t.Fatalf("the process ended with %v, not by its panic", err)
 		}
@@ -39,10 +55,10 @@ func TestAPanicFlushesTheLogAndEndsTheProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	run(file)
+	run("late", file)
 	log, _ := os.ReadFile(file.Name())
 	if _, trace, found := strings.Cut(string(log), "msg=last\npanic: deliberate"); !found || !strings.Contains(trace, "logAndPanic") {
-		t.Errorf("the log ends with:\n%s", log[max(len(log)-1000, 0):])
+		t.Errorf("the log is:\n%s", log)
 	}
 	unread, pipe, err := os.Pipe()
 	if err != nil {
@@ -50,5 +66,12 @@ func TestAPanicFlushesTheLogAndEndsTheProcess(t *testing.T) {
 	}
 	defer unread.Close()
 	defer pipe.Close()
-	run(pipe)
+	descriptor := int(pipe.Fd())
+	for err = syscall.SetNonblock(descriptor, true); err == nil; {
+		_, err = syscall.Write(descriptor, make([]byte, 4096))
+	}
+	if err := syscall.SetNonblock(descriptor, false); err != nil {
+		t.Fatal(err)
+	}
+	run("full", pipe)
 }
