@@ -10,7 +10,7 @@ var brokerTierConfigs = []*ConfigKey{
 	{Name: "ringlog.remote.endpoint", Type: ConfigString,
 		Documentation: "URL of an S3-compatible server. Empty means Amazon S3."},
 	{Name: "ringlog.remote.region", Type: ConfigString,
-		Documentation: "Region of the bucket. Empty asks the server."},
+		Documentation: "Region of the bucket. Empty starts with AWS_REGION or AWS_DEFAULT_REGION, and follows the server if it names another."},
 	{Name: "ringlog.remote.credentials", Type: ConfigString, Default: "env", check: oneOf("env", "file", "iam"),
 		Documentation: "Source of S3 credentials: env (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), file (the AWS credentials file) or iam (the role of the instance or pod)."},
 	{Name: "ringlog.remote.cache.bytes", Type: ConfigLong, Default: "67108864", check: atLeast(16 << 20),

@@ -10,6 +10,8 @@ var tierMetrics = []metric{
 		func(s *sample) float64 { return float64(s.tier.FailingPartitions) }},
 	{"tier_store_mismatch", "1 while this broker's store is unmounted, another one, an older copy or owned by another copy of the cluster.", gauge,
 		func(s *sample) float64 { return float64(s.tier.Mismatch) }},
+	{"tier_stalled_calls", "Calls that have been waiting for tiered storage for ten seconds or more. They fail after a minute.", gauge,
+		func(s *sample) float64 { return float64(s.tier.StalledCalls) }},
 	{"tier_put_requests_total", "Write requests to tiered storage, including parts and retries.", counter,
 		func(s *sample) float64 { return float64(s.tier.Puts) }},
 	{"tier_get_requests_total", "Read requests to tiered storage, including retries.", counter,

@@ -44,5 +44,9 @@ func (s *Server) tierVerifyResource(ctx context.Context, question admin.Question
 	if err != nil || !topic.Config.Tier.Enabled || int(partition) >= len(topic.Partitions) || s.broker.Tier() == nil {
 		return nil, fmt.Errorf("tiered partition %d of %q: %w", partition, question.Value("topic"), admin.ErrNotFound)
 	}
-	return s.broker.Tier().Verify(ctx, topic.ID, int32(partition), int64(offset), time.Now().Add(tierPageTime))
+	page, err := s.broker.Tier().Verify(ctx, topic.ID, int32(partition), int64(offset), time.Now().Add(tierPageTime))
+	if err == nil && page.Done && question.Value("warnings") == "true" {
+		page.Warnings = s.broker.Tier().StoreWarnings(ctx)
+	}
+	return page, err
 }

@@ -37,7 +37,8 @@ func newTier(app *application) *cobra.Command {
 		Long: `Have the broker download and check every remote segment of the given topics, or
 of all. The command fails on a gap, on a corrupt or missing object, and if a
 replica's store does not match the metadata. It also counts orphans: unused
-objects that the leader has yet to delete.`,
+objects that the leader has yet to delete. It warns if the bucket's lifecycle
+rules never erase deleted objects, or expire or archive current ones.`,
 		Example: "  ringlog tier verify orders",
 		RunE:    app.runs(app.tierVerify),
 	})
@@ -142,6 +143,8 @@ type verifiedPartition struct {
 	Bytes     int64    `json:"bytes"`
 	Orphans   int      `json:"orphans"`
 	Problems  []string `json:"problems"`
+	// Warnings concern the whole store, and only the last partition has them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 func (app *application) tierVerify(ctx context.Context, topics []string) error {
@@ -159,6 +162,9 @@ func (app *application) tierVerify(ctx context.Context, topics []string) error {
 			for _, problem := range r.Problems {
 				fmt.Fprintf(app.output, "  %s\n", escapeControls(problem))
 			}
+			for _, warning := range r.Warnings {
+				fmt.Fprintf(app.output, "warning: %s\n", escapeControls(warning))
+			}
 		}
 	})
 	if err == nil && slices.ContainsFunc(results, func(r verifiedPartition) bool { return len(r.Problems) > 0 }) {
@@ -175,14 +181,16 @@ func (app *application) verifyPartitions(ctx context.Context, partitions []tier.
 	progress := app.bytesProgress("verifying")
 	defer progress.done()
 	results = []verifiedPartition{}
-	for _, p := range partitions {
+	for i, p := range partitions {
 		result := verifiedPartition{Topic: p.Topic, Partition: p.Partition, Problems: append([]string{}, p.StoreMismatch...)}
 		for page := (tier.Verification{}); !page.Done; {
 			query := url.Values{"topic": {p.Topic}, "partition": {fmt.Sprint(p.Partition)}, "offset": {fmt.Sprint(page.Next)}}
+			query.Set("warnings", fmt.Sprint(i == len(partitions)-1))
 			if page, err = askTier[tier.Verification](ctx, app, "tier-verify", query); err != nil {
 				return nil, err
 			}
 			result.Bytes, result.Orphans, result.Problems = result.Bytes+page.Bytes, page.Orphans, append(result.Problems, page.Problems...)
+			result.Warnings = page.Warnings
 			done += page.Bytes
 			progress.set(done, max(done, total))
 		}

@@ -6,8 +6,10 @@ import (
 	"hash/crc32"
 	"path"
 	"sort"
+	"strings"
 
 	"ringlog/engine"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -86,6 +88,7 @@ func (t *Tier) segmentKey(log meta.RemoteLog, s segment) string {
 
 // versionOf returns the version of the remote log that an object was written for.
 func versionOf(key string) (version uint64, ok bool) {
+	key = strings.TrimSuffix(key, objstore.MarkerSuffix)
 	_, err := fmt.Sscanf(path.Base(key), "%d-", &version)
 	return version, err == nil && (path.Ext(key) == ".segment" || path.Ext(key) == ".catalogue")
 }

@@ -2,7 +2,9 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"io"
+	"os"
 	"sync"
 	"time"
 
@@ -63,7 +65,10 @@ func (r *blockRead) fill(ctx context.Context, dst []byte) (err error) {
 	if r.close(); r.out == nil {
 		return r.store.ReadAt(ctx, r.at.object, dst, r.at.position)
 	}
-	if r.body, err = r.store.(objstore.Streamer).Stream(ctx, r.at.object, r.at.position, r.end); err != nil || r.read(dst) == nil {
+	if r.body, err = r.store.(objstore.Streamer).Stream(ctx, r.at.object, r.at.position, r.end); err != nil {
+		return err
+	}
+	if err := r.read(dst); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
 	return r.store.ReadAt(ctx, r.at.object, dst, r.at.position) // tells a truncated object from a broken connection

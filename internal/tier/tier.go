@@ -133,6 +133,8 @@ type Metrics struct {
 	BacklogBytes, RemoteBytes, FailingPartitions int64
 	// Mismatch is 1 while Tier.Mismatch returns an error.
 	Mismatch int64
+	// StalledCalls have been waiting for the store for objstore.StallTime.
+	StalledCalls int64
 	// Totals:
 	Puts, Gets, Lists, Deletes, UploadedBytes, DownloadedBytes, Errors, CorruptReads int64
 }
@@ -141,7 +143,7 @@ type Metrics struct {
 func (t *Tier) Metrics() Metrics {
 	r, image := t.options.Store.Requests(), t.options.Image()
 	m := Metrics{
-		Puts: r.Put.Load(), Gets: r.Get.Load(), Lists: r.List.Load(), Deletes: r.Delete.Load(),
+		Puts: r.Put.Load(), Gets: r.Get.Load(), Lists: r.List.Load(), Deletes: r.Delete.Load(), StalledCalls: r.Stalled.Load(),
 		UploadedBytes: t.uploads.total.Load(), DownloadedBytes: t.downloads.total.Load(), Errors: t.failures.Load(), CorruptReads: t.corrupt.Load(),
 	}
 	if t.Mismatch() != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -20,6 +21,8 @@ type Verification struct {
 	Problems []string `json:"problems"`
 	// Orphans counts the unused objects that await cleanup. It is set when Done.
 	Orphans int `json:"orphans"`
+	// Warnings is the result of StoreWarnings, if the request asks for it. It is set when Done.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // note records damage and returns other errors.
@@ -41,6 +44,17 @@ func (t *Tier) Verify(ctx context.Context, topic meta.TopicID, partition int32, 
 		return Verification{Next: offset, Problems: []string{}}, nil
 	}
 	return v, err
+}
+
+// StoreWarnings describes the store's own rules that defeat retention or lose records.
+func (t *Tier) StoreWarnings(ctx context.Context) []string {
+	auditor, ok := t.options.Store.(objstore.Auditor)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return auditor.Warnings(ctx, t.options.ClusterID+"/")
 }
 
 func (t *Tier) verify(ctx context.Context, log meta.RemoteLog, v *Verification, until time.Time) (err error) {

@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"sync"
-	"time"
 )
 
 // callsMax bounds the threads that a hung file system can block.
@@ -19,25 +17,23 @@ var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // An abandoned call may still take effect later, like a request to S3 that timed out.
 type deadlineStore struct {
 	Store
-	timeout time.Duration
-	calls   chan struct{}
+	calls chan struct{}
 }
 
-func withDeadline(store Store, timeout time.Duration) Store {
-	return &deadlineStore{store, timeout, make(chan struct{}, callsMax)}
+func withDeadline(store Store) Store {
+	return &deadlineStore{store, make(chan struct{}, callsMax)}
 }
 
-// call runs do in a goroutine and abandons it when ctx ends or the timer fires.
-func (s *deadlineStore) call(ctx context.Context, operation, key string, do func(context.Context, *time.Timer) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	timer := time.AfterFunc(s.timeout, func() { cancel(os.ErrDeadlineExceeded) })
-	defer timer.Stop()
+// call runs do in a goroutine and abandons it when ctx ends or the watchdog fires.
+func (s *deadlineStore) call(ctx context.Context, operation, key string, do func(context.Context, *watchdog) error) error {
+	w := watch(ctx, s.Requests())
+	defer w.stop()
+	ctx = w.ctx
 	result := make(chan error, 1)
 	select {
 	case s.calls <- struct{}{}:
 		go func() {
-			result <- do(ctx, timer)
+			result <- do(ctx, w)
 			<-s.calls
 		}()
 	case <-ctx.Done():
@@ -56,13 +52,13 @@ func (f readerFunc) Read(dst []byte) (int, error) { return f(dst) }
 
 // Put limits the time between reads of body, because a large or throttled upload may take any time.
 func (s *deadlineStore) Put(ctx context.Context, key string, body io.Reader) error {
-	return s.call(ctx, "put", key, func(ctx context.Context, timer *time.Timer) error {
+	return s.call(ctx, "put", key, func(ctx context.Context, w *watchdog) error {
 		return s.Store.Put(ctx, key, readerFunc(func(dst []byte) (int, error) {
 			if err := context.Cause(ctx); err != nil {
 				return 0, err
 			}
-			timer.Stop()
-			defer timer.Reset(s.timeout)
+			w.pause()
+			defer w.restart()
 			return body.Read(dst)
 		}))
 	})
@@ -72,7 +68,7 @@ func (s *deadlineStore) Put(ctx context.Context, key string, body io.Reader) err
 func (s *deadlineStore) ReadAt(ctx context.Context, key string, dst []byte, position int64) error {
 	own := readBuffers.Get().(*[]byte)
 	*own = slices.Grow((*own)[:0], len(dst))[:len(dst)]
-	err := s.call(ctx, "get", key, func(ctx context.Context, _ *time.Timer) error { return s.Store.ReadAt(ctx, key, *own, position) })
+	err := s.call(ctx, "get", key, func(ctx context.Context, _ *watchdog) error { return s.Store.ReadAt(ctx, key, *own, position) })
 	if err == nil {
 		copy(dst, *own)
 		readBuffers.Put(own)
@@ -82,7 +78,7 @@ func (s *deadlineStore) ReadAt(ctx context.Context, key string, dst []byte, posi
 
 func (s *deadlineStore) List(ctx context.Context, prefix string) ([]Object, error) {
 	var objects []Object
-	if err := s.call(ctx, "list", prefix, func(ctx context.Context, _ *time.Timer) (err error) {
+	if err := s.call(ctx, "list", prefix, func(ctx context.Context, _ *watchdog) (err error) {
 		objects, err = s.Store.List(ctx, prefix)
 		return err
 	}); err != nil {
@@ -92,5 +88,5 @@ func (s *deadlineStore) List(ctx context.Context, prefix string) ([]Object, erro
 }
 
 func (s *deadlineStore) Delete(ctx context.Context, object Object) error {
-	return s.call(ctx, "delete", object.Key, func(ctx context.Context, _ *time.Timer) error { return s.Store.Delete(ctx, object) })
+	return s.call(ctx, "delete", object.Key, func(ctx context.Context, _ *watchdog) error { return s.Store.Delete(ctx, object) })
 }

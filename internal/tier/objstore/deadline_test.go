@@ -34,8 +34,8 @@ func (h hungStore) Delete(context.Context, Object) error           { <-h.resumed
 
 func TestHungCallsTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, hung, dst := t.Context(), hungStore{resumed: make(chan struct{})}, []byte{0}
-		s := withDeadline(hung, RequestTimeout)
+		ctx, hung, dst := t.Context(), hungStore{Store: &directory{}, resumed: make(chan struct{})}, []byte{0}
+		s := withDeadline(hung)
 		for range callsMax {
 			_, listErr := s.List(ctx, "a/")
 			for i, err := range []error{listErr, s.Put(ctx, "a", strings.NewReader("x")), s.ReadAt(ctx, "a", dst, 0), s.Delete(ctx, Object{})} {

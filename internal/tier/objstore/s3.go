@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -23,7 +24,7 @@ import (
 const (
 	// partBytes is above S3's minimum of 5 MiB. Its limit of 10,000 parts allows 78 GiB, far more than a segment.
 	partBytes = 8 << 20
-	// RequestTimeout bounds one attempt of a request, including its body.
+	// RequestTimeout bounds a request, including its retries and its body.
 	RequestTimeout = time.Minute
 	// attemptsMax bounds the SDK's retries, which back off after throttling and transient errors.
 	attemptsMax  = 5
@@ -33,10 +34,15 @@ const (
 var partBuffers = sync.Pool{New: func() any { return new([partBytes]byte) }}
 
 type s3 struct {
-	core           *minio.Core
+	host           string
+	options        minio.Options
+	client         atomic.Pointer[regionalClient]
+	fixedRegion    bool
 	transport      http.RoundTripper
 	bucket, prefix string
 	requests       Requests
+	listing        atomic.Int32 // how the server lists uploads
+	sawVersions    atomic.Bool  // a response had a version id
 }
 
 func openS3(location *url.URL, config Config) (Store, error) {
@@ -47,17 +53,21 @@ func openS3(location *url.URL, config Config) (Store, error) {
 	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.User != nil || len(endpoint.Path) > 1 {
 		return nil, errors.New("ringlog.remote.endpoint: expected http://host:port or https://host:port")
 	}
-	s := &s3{bucket: location.Host, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}
-	options := &minio.Options{Secure: endpoint.Scheme == "https", Region: config.Region, Transport: s, MaxRetries: attemptsMax}
-	if options.Creds, err = findCredentials(config.Credentials); err != nil {
+	s := &s3{host: endpoint.Host, bucket: location.Host, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}
+	s.options = minio.Options{Secure: endpoint.Scheme == "https", Transport: s, MaxRetries: attemptsMax}
+	if s.options.Creds, err = findCredentials(config.Credentials); err != nil {
 		return nil, err
 	}
-	if s.transport, err = minio.DefaultTransport(options.Secure); err != nil {
+	if s.transport, err = minio.DefaultTransport(s.options.Secure); err != nil {
 		return nil, err
 	}
-	if s.core, err = minio.NewCore(endpoint.Host, options); err != nil {
+	region, fixed := firstRegion(config, endpoint)
+	client, err := s.newClient(region)
+	if err != nil {
 		return nil, fmt.Errorf("ringlog.remote.endpoint: %w", err)
 	}
+	s.fixedRegion = fixed
+	s.client.Store(client)
 	return s, nil
 }
 
@@ -78,23 +88,27 @@ func findCredentials(source string) (*credentials.Credentials, error) {
 
 func (s *s3) Requests() *Requests { return &s.requests }
 
-// RoundTrip counts each request of the SDK and gives it a deadline.
+// RoundTrip counts each request of the SDK.
 func (s *s3) RoundTrip(request *http.Request) (*http.Response, error) {
 	switch {
 	case request.Method == http.MethodDelete:
 		s.requests.Delete.Add(1)
-	case request.Method != http.MethodGet:
+	case request.Method == http.MethodPut, request.Method == http.MethodPost:
 		s.requests.Put.Add(1)
-	case request.URL.RawQuery != "":
+	case request.URL.RawQuery != "", request.Method == http.MethodHead:
 		s.requests.List.Add(1)
 	default:
 		s.requests.Get.Add(1)
 	}
-	ctx, cancel := context.WithTimeout(request.Context(), RequestTimeout)
+	// The SDK detaches its requests for credentials from the deadline of the call.
+	ctx, cancel := context.WithTimeout(request.Context(), RequestTimeout+time.Second)
 	response, err := s.transport.RoundTrip(request.WithContext(ctx))
 	if err != nil {
 		cancel()
 		return nil, err
+	}
+	if version := response.Header.Get("X-Amz-Version-Id"); version != "" && version != "null" {
+		s.sawVersions.Store(true)
 	}
 	response.Body = cancelOnClose{response.Body, cancel}
 	return response, nil
@@ -108,6 +122,13 @@ type cancelOnClose struct {
 func (c cancelOnClose) Close() error {
 	defer c.cancel()
 	return c.ReadCloser.Close()
+}
+
+// call runs one request and its retries in the bucket's region, within RequestTimeout.
+func (s *s3) call(ctx context.Context, do func(context.Context, *minio.Core) error) error {
+	w := watch(ctx, &s.requests)
+	defer w.stop()
+	return w.explain(s.inRegion(w.ctx, func(core *minio.Core) error { return do(w.ctx, core) }))
 }
 
 // explain adds the operation and, for configuration errors, the remedy.
@@ -148,99 +169,123 @@ func (s *s3) Put(ctx context.Context, key string, body io.Reader) error {
 	if err != nil {
 		return err
 	}
-	options := minio.PutObjectOptions{DisableContentSha256: true}
 	if len(part) < partBytes {
-		_, err = s.core.PutObject(ctx, s.bucket, s.prefix+key, bytes.NewReader(part), int64(len(part)), contentMD5(part), "", options)
-		return s.explain("put", key, err)
+		return s.explain("put", key, s.putWhole(ctx, key, part))
 	}
-	upload, err := s.core.NewMultipartUpload(ctx, s.bucket, s.prefix+key, options)
-	if err != nil {
-		return s.explain("put", key, err)
-	}
-	if err = s.putParts(ctx, s.prefix+key, upload, part, body); err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
-		defer cancel()
-		_ = s.Delete(ctx, Object{key, upload}) // List reports the upload if this fails
-	}
-	return s.explain("put", key, err)
+	return s.explain("put", key, s.putMultipart(ctx, key, part, body))
 }
 
-// putParts uploads part and then the rest of body through the same buffer.
-func (s *s3) putParts(ctx context.Context, name, upload string, part []byte, body io.Reader) error {
-	var parts []minio.CompletePart
-	for number := 1; len(part) > 0; number++ {
-		options := minio.PutObjectPartOptions{Md5Base64: contentMD5(part), DisableContentSha256: true}
-		stored, err := s.core.PutObjectPart(ctx, s.bucket, name, upload, number, bytes.NewReader(part), int64(len(part)), options)
-		if err != nil {
-			return err
-		}
-		parts = append(parts, minio.CompletePart{PartNumber: number, ETag: stored.ETag})
-		if part, err = readPart(body, part[:partBytes]); err != nil {
-			return err
-		}
-	}
-	_, err := s.core.CompleteMultipartUpload(ctx, s.bucket, name, upload, parts, minio.PutObjectOptions{})
-	return err
+func (s *s3) putWhole(ctx context.Context, key string, data []byte) error {
+	return s.call(ctx, func(ctx context.Context, core *minio.Core) error {
+		options := minio.PutObjectOptions{DisableContentSha256: true}
+		_, err := core.PutObject(ctx, s.bucket, s.prefix+key, bytes.NewReader(data), int64(len(data)), contentMD5(data), "", options)
+		return err
+	})
 }
 
 // get also returns the length of the body, or -1 if it is unknown.
-func (s *s3) get(ctx context.Context, key string, from, to int64) (io.ReadCloser, int64, error) {
+func (s *s3) get(ctx context.Context, core *minio.Core, key string, from, to int64) (io.ReadCloser, int64, error) {
 	var options minio.GetObjectOptions
 	if err := options.SetRange(from, to-1); err != nil {
 		return nil, 0, err
 	}
-	body, info, _, err := s.core.GetObject(ctx, s.bucket, s.prefix+key, options)
-	return body, info.Size, s.explain("get", key, err)
+	body, info, _, err := core.GetObject(ctx, s.bucket, s.prefix+key, options)
+	return body, info.Size, err
+}
+
+// stream is a response body that counts as stalled only while it is being read.
+type stream struct {
+	io.ReadCloser
+	watchdog *watchdog
+}
+
+func (s stream) Read(dst []byte) (int, error) {
+	s.watchdog.restart()
+	defer s.watchdog.pause()
+	n, err := s.ReadCloser.Read(dst)
+	return n, s.watchdog.explain(err)
 }
 
 func (s *s3) Stream(ctx context.Context, key string, from, to int64) (io.ReadCloser, error) {
-	body, _, err := s.get(ctx, key, from, to)
-	return body, err
+	ctx, cancel := context.WithTimeoutCause(ctx, RequestTimeout, errTimeout)
+	body := stream{watchdog: watch(ctx, &s.requests)}
+	defer body.watchdog.pause()
+	err := s.inRegion(body.watchdog.ctx, func(core *minio.Core) (err error) {
+		body.ReadCloser, _, err = s.get(body.watchdog.ctx, core, key, from, to)
+		return err
+	})
+	if err != nil {
+		defer cancel()
+		return nil, s.explain("get", key, body.watchdog.explain(err))
+	}
+	return cancelOnClose{body, cancel}, nil
 }
 
 func (s *s3) ReadAt(ctx context.Context, key string, dst []byte, position int64) error {
-	body, length, err := s.get(ctx, key, position, position+int64(len(dst)))
-	if err != nil {
+	return s.explain("get", key, s.call(ctx, func(ctx context.Context, core *minio.Core) error {
+		body, length, err := s.get(ctx, core, key, position, position+int64(len(dst)))
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		if 0 <= length && length < int64(len(dst)) {
+			return ErrMissing
+		}
+		_, err = io.ReadFull(body, dst)
 		return err
-	}
-	defer body.Close()
-	if 0 <= length && length < int64(len(dst)) {
-		return s.explain("get", key, ErrMissing)
-	}
-	_, err = io.ReadFull(body, dst)
-	return s.explain("get", key, err)
+	}))
 }
 
-func (s *s3) List(ctx context.Context, prefix string) (objects []Object, err error) {
-	for object := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
-		if object.Err != nil {
-			return nil, s.explain("list", prefix, object.Err)
-		}
-		objects = append(objects, Object{Key: strings.TrimPrefix(object.Key, s.prefix)})
+func (s *s3) List(ctx context.Context, prefix string) ([]Object, error) {
+	objects, err := s.listObjects(ctx, prefix)
+	if err != nil {
+		return nil, s.explain("list", prefix, err)
 	}
-	for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
-		page, err = s.core.ListMultipartUploads(ctx, s.bucket, s.prefix+prefix, page.NextKeyMarker, page.NextUploadIDMarker, "", 1000)
-		if unlessNoUpload(err) != nil {
-			return nil, s.explain("list uploads", prefix, err)
-		}
-		for _, upload := range page.Uploads {
-			if strings.HasPrefix(upload.Key, s.prefix+prefix) {
-				objects = append(objects, Object{upload.Key[len(s.prefix):], upload.UploadID})
+	uploads, err := s.listUploads(ctx, prefix)
+	if err == nil {
+		objects, err = s.resolveMarkers(ctx, append(objects, uploads...))
+	}
+	if err != nil {
+		return nil, s.explain("list uploads", prefix, err)
+	}
+	return objects, nil
+}
+
+// listObjects limits the time between pages, because a long listing may take any time.
+func (s *s3) listObjects(ctx context.Context, prefix string) (objects []Object, err error) {
+	w := watch(ctx, &s.requests)
+	defer w.stop()
+	err = s.inRegion(w.ctx, func(core *minio.Core) error {
+		objects = nil
+		for object := range core.ListObjectsIter(w.ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
+			if object.Err != nil {
+				return object.Err
 			}
+			objects = append(objects, Object{Key: strings.TrimPrefix(object.Key, s.prefix)})
+			w.restart()
 		}
-	}
-	return objects, ctx.Err()
+		return w.ctx.Err() // a cancelled listing ends without an error
+	})
+	return objects, w.explain(err)
 }
 
 func (s *s3) Delete(ctx context.Context, object Object) error {
 	if object.Upload != "" {
-		return s.explain("abort upload", object.Key, unlessNoUpload(s.core.AbortMultipartUpload(ctx, s.bucket, s.prefix+object.Key, object.Upload)))
+		return s.explain("abort upload", object.Key, s.abort(ctx, object))
 	}
-	return s.explain("delete", object.Key, s.core.RemoveObject(ctx, s.bucket, s.prefix+object.Key, minio.RemoveObjectOptions{}))
+	return s.explain("delete", object.Key, s.remove(ctx, object.Key))
 }
 
-func unlessNoUpload(err error) error {
-	if minio.ToErrorResponse(err).Code == "NoSuchUpload" {
+// remove accepts the 404 with which Google Cloud Storage reports an object that is already gone.
+func (s *s3) remove(ctx context.Context, key string) error {
+	return s.call(ctx, func(ctx context.Context, core *minio.Core) error {
+		return unless("NoSuchKey", core.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+	})
+}
+
+// unless drops the S3 error with the given code.
+func unless(code string, err error) error {
+	if minio.ToErrorResponse(err).Code == code {
 		return nil
 	}
 	return err

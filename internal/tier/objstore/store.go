@@ -36,8 +36,18 @@ type Streamer interface {
 	Stream(ctx context.Context, key string, from, to int64) (io.ReadCloser, error)
 }
 
+// Auditor is implemented by a Store that has rules of its own for keeping and deleting objects.
+type Auditor interface {
+	// Warnings describes the rules that keep deleted objects below prefix for ever, or lose others.
+	Warnings(ctx context.Context, prefix string) []string
+}
+
 // Requests counts the requests sent to a store, including retries.
-type Requests struct{ Put, Get, List, Delete atomic.Int64 }
+type Requests struct {
+	Put, Get, List, Delete atomic.Int64
+	// Stalled is the number of calls that are waiting for the store, and have been for StallTime.
+	Stalled atomic.Int64
+}
 
 // Config holds the values of the ringlog.remote settings.
 type Config struct{ URL, Endpoint, Region, Credentials string }
@@ -49,7 +59,7 @@ func Open(config Config) (Store, error) {
 	case u.Scheme == "s3" && u.Host != "":
 		return openS3(u, config)
 	case u.Scheme == "file" && u.Host == "" && filepath.IsAbs(u.Path):
-		return withDeadline(&directory{root: filepath.Clean(u.Path)}, RequestTimeout), nil
+		return withDeadline(&directory{root: filepath.Clean(u.Path)}), nil
 	}
 	return nil, errors.New("ringlog.remote.url: expected s3://bucket/prefix or file:///directory, without credentials or a query")
 }
