@@ -44,7 +44,7 @@ func fromJSON(text []byte, keepPartition bool) (record *kgo.Record, err error) {
 	case bytes.HasPrefix(text, []byte("[")):
 		return nil, errors.New("expected one object per line, got an array; convert it with jq -c '.[]'")
 	case err != nil:
-		return nil, fmt.Errorf("invalid JSON record: %v", err) // not wrapped: io.EOF would be blamed on the broker
+		return nil, fmt.Errorf("invalid JSON record: %v%s", err, syntaxHint(text, err)) // not wrapped: io.EOF would be blamed on the broker
 	case line == nil:
 		return nil, errors.New("invalid JSON record: expected an object, got null")
 	case line.Value != nil && line.Payload != nil:
@@ -73,6 +73,27 @@ func fromJSON(text []byte, keepPartition bool) (record *kgo.Record, err error) {
 		record.Timestamp, err = parseRecordTime(string(*timestamp))
 	}
 	return record, err
+}
+
+// syntaxHint names the common ways in which a line is almost JSON.
+func syntaxHint(text []byte, err error) string {
+	if bytes.Contains(text, []byte("}\r{")) {
+		return "; lines must end in LF or CRLF, not CR alone"
+	}
+	syntax, ok := errors.AsType[*json.SyntaxError](err)
+	if !ok {
+		return ""
+	}
+	at := max(min(int(syntax.Offset), len(text))-1, 0)
+	switch before, rest := strings.TrimSpace(string(text[:at])), string(text[at:]); {
+	case strings.HasPrefix(rest, "NaN"), strings.HasPrefix(rest, "Infinity"):
+		return "; JSON has no NaN or Infinity, write null or leave the field out"
+	case strings.HasSuffix(before, ",") && strings.IndexAny(rest, "}]") == 0:
+		return "; remove the trailing comma"
+	case strings.IndexAny(rest, "/#`") == 0:
+		return "; remove comments and Markdown fences"
+	}
+	return ""
 }
 
 // decodeStrictly rejects unknown fields: a misspelt "value" would otherwise become a tombstone.

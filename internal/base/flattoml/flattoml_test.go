@@ -11,6 +11,7 @@ func TestPastedPunctuationIsReplacedOutsideStrings(t *testing.T) {
 		"\u200ba = [“7d”,\u202f‘x’, 0x10]":       "7d|x|16",
 		`a = ["\"“q”", '“r”\', 1_0.5]`:           `"“q”|“r”\|10.5`,
 		"a = \"\"\"\"\n\u00a0\\\"\"\"\"\"\u00a0": "\"\n\u00a0\"\"",
+		"```toml\na = '''x\n```\n'''\n```\n":     "x\n```\n",
 		"a = '''it's\n\u00a0'''":                 "it's\n\u00a0",
 	} {
 		entries, err := Parse([]byte(text))
