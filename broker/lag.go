@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// lagOffsetsMax bounds the committed offsets that are watched, and so what is remembered of them: about 500 bytes each.
+	// lagOffsetsMax bounds the committed offsets that are watched, and so what is remembered of them: about 1 KB each.
 	lagOffsetsMax = 32_768
 	// lagUncommittedMax bounds the partitions without a commit that are watched beside them.
 	lagUncommittedMax = 16_384

@@ -166,7 +166,7 @@ func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64)
 		return timestamp
 	}
 	for i := range status.Segments {
-		if s := &status.Segments[i]; offset < s.NextOffset {
+		if s := &status.Segments[i]; offset < s.NextOffset && s.AppendedMillis > 0 {
 			return min(max(timestamp, s.CreatedMillis), s.AppendedMillis)
 		}
 	}

@@ -54,8 +54,10 @@ func (l *lagLook) ledPartitions(ctx context.Context, topic *Topic, positions []g
 	seen := make([]lag.PartitionLook, 0, len(positions))
 	for _, at := range positions {
 		if log, err := l.broker.leaderLog(topic, at.Partition, LeaderEpochAny); err == nil {
+			observation := l.observe(ctx, topic, at.Partition, log, at.Offset)
+			observation.CommittedAt = time.UnixMilli(at.CommitMillis)
 			seen = append(seen, lag.PartitionLook{
-				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: l.observe(ctx, topic, at.Partition, log, at.Offset),
+				Partition: at.Partition, LossToldUntil: at.LossToldUntil, Observation: observation,
 				Falls: l.broker.lag.falls.of(log.ID()),
 			})
 		}

@@ -18,6 +18,10 @@ type activity struct {
 	paces   []clientPace
 	// departed are ids that left a consumer group of late, the last ones first.
 	departed []string
+	// departures are the same for the classic protocol.
+	departures []departure
+	// overrunNanos is how long a record took in the last overrun that could be measured; 0 is none.
+	overrunNanos int64
 }
 
 // LostMember is a member that the coordinator has given up.
@@ -59,6 +63,9 @@ func (g *group) describeActivity(nowMillis int64) Activity {
 	described := Activity{
 		Commits: a.commits, Rebalances: a.rebalanceCount, RebalancesLastHour: a.rebalances.counts(nowMillis), LostLastHour: a.losses.counts(nowMillis),
 		Overrun: a.overrun, RecordNanos: a.recordNanos(a.overrun.ClientID), PollIntervalMillis: a.overrun.PollIntervalMillis,
+	}
+	if slices.ContainsFunc(described.LostLastHour, func(c CauseCount) bool { return c.Cause == CausePollOverrun }) {
+		described.RecordNanos = max(described.RecordNanos, a.overrunNanos)
 	}
 	switch {
 	case g.classic != nil:
@@ -150,6 +157,14 @@ func (h *hourly) add(why Cause, nowMillis int64) *hourly {
 	h.pass(nowMillis)
 	h.buckets[h.newest%hourlyBuckets][why]++
 	return h
+}
+
+// remove takes back an event that add has counted at that time.
+func (h *hourly) remove(why Cause, atMillis int64) {
+	if bucket := atMillis / hourlyBucketMillis; h != nil && bucket <= h.newest && bucket > h.newest-hourlyBuckets {
+		count := &h.buckets[bucket%hourlyBuckets][why]
+		*count = max(*count-1, 0)
+	}
 }
 
 // pass forgets what is older than an hour.

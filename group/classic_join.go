@@ -22,6 +22,8 @@ type Join struct {
 	NewMemberID string
 	ClientID    string
 	ClientHost  string
+	// Connection identifies the client's connection; "" is unknown.
+	Connection string
 	// SessionTimeoutMillis and RebalanceTimeoutMillis: see classicGroup. A negative rebalance timeout is that of a
 	// client that knows none, and means the session timeout.
 	SessionTimeoutMillis   int32
@@ -88,6 +90,9 @@ func (m *Machine) join(c call, r *Join) error {
 	g := m.group(r.GroupID)
 	if c.full && !g.hasMember(r.MemberID, instanceOf(r.InstanceID)) {
 		return c.refuseFull(r.GroupID, ErrMembersFull)
+	}
+	if g != nil {
+		g.noteReturn(c, r)
 	}
 	if g != nil && g.consumer != nil && !g.consumer.isEmpty() {
 		return g.consumer.joinClassic(c, r)
@@ -192,7 +197,7 @@ func (g *classicGroup) joinNew(c call, r *Join) {
 // add takes a member in and begins a rebalance for it.
 func (g *classicGroup) add(c call, r *Join, id string) {
 	member := g.newMember(id, instanceOf(r.InstanceID))
-	member.isNew = true
+	member.isNew, member.joinedMillis = true, c.nowMillis
 	member.take(r)
 	if len(g.members) == 0 {
 		g.protocolType = r.ProtocolType
@@ -206,7 +211,7 @@ func (g *classicGroup) add(c call, r *Join, id string) {
 
 // take copies what a member says of itself.
 func (m *classicMember) take(r *Join) {
-	m.clientID, m.clientHost = r.ClientID, r.ClientHost
+	m.clientID, m.clientHost, m.connection = r.ClientID, r.ClientHost, r.Connection
 	m.sessionTimeoutMillis, m.rebalanceTimeoutMillis = r.SessionTimeoutMillis, r.RebalanceTimeoutMillis
 	if m.rebalanceTimeoutMillis < 0 {
 		m.rebalanceTimeoutMillis = m.sessionTimeoutMillis
@@ -230,7 +235,7 @@ func (g *classicGroup) replace(c call, r *Join, member *classicMember, newID str
 	g.answerJoin(c, member, &JoinAnswer{Err: ErrFencedInstance, MemberID: member.id, Generation: noGeneration})
 	g.answerSync(c, member, &SyncAnswer{Err: ErrFencedInstance})
 	delete(g.byID, member.id)
-	member.id, member.isNew = newID, false
+	member.id, member.isNew, member.joinedMillis = newID, false, c.nowMillis
 	g.byID[newID] = member
 	g.renamed = true
 	g.update(c, member, r)

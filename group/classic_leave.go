@@ -7,6 +7,8 @@ import "strings"
 type Leave struct {
 	GroupID string
 	Members []Leaving
+	// Connection is as in Join.
+	Connection string
 }
 
 // Leaving is a member that goes, and is answered in place.
@@ -36,8 +38,10 @@ func (r *Leave) step(m *Machine, c call) {
 		err = nil
 	case err != nil:
 	case consumer != nil:
+		consumer.group.noteLeave(c, r)
 		consumer.leaveClassic(c, r.Members)
 	default:
+		g.group.noteLeave(c, r)
 		g.leave(c, r.Members)
 	}
 	c.answer(&LeaveAnswer{Members: r.Members, Err: err})
@@ -64,12 +68,8 @@ func (g *classicGroup) leave(c call, members []Leaving) {
 			continue
 		}
 		g.remove(c, member)
-		left := leaveCause(byInstance, one.Reason)
-		if left == CausePollOverrun {
-			g.noteLost(c, left, member)
-		}
 		if why.member == nil {
-			why = cause{Cause: left, member: member, reason: one.Reason}
+			why = cause{Cause: leaveCause(byInstance, one.Reason), member: member, reason: one.Reason}
 		}
 	}
 	switch {

@@ -51,6 +51,9 @@ type classicMember struct {
 	// session is when the member is given up.
 	session timer
 	pace    pace
+	// joinedMillis is when it got its id, and connection where it last joined from; both are zero after a load.
+	joinedMillis int64
+	connection   string
 }
 
 // metadata returns what the member said for a protocol.

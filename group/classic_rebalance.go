@@ -126,6 +126,9 @@ func (g *classicGroup) sessionExpired(c call, member *classicMember) {
 	}
 	g.remove(c, member)
 	g.noteLost(c, CauseSessionTimeout, member)
+	if member.instanceID != "" {
+		g.group.activity.depart(member.departure(c.nowMillis), member.connection, CauseSessionTimeout)
+	}
 	g.rebalance(c, cause{Cause: CauseSessionTimeout, member: member})
 }
 

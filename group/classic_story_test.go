@@ -19,7 +19,7 @@ import (
 //
 //	new [delay=3000] [min=6000] [max=1800000] [size=1000000]     a machine with an empty log
 //	do                                                          the lines below it, one step each:
-//	  join a [as=id] [instance=x] [v=9] [protocols=(range:metadata, ...)] [type=consumer] [session=10000] [rebalance=60000] [reason=...]
+//	  join a [as=id] [instance=x] [v=9] [protocols=(range:metadata, ...)] [type=consumer] [session=10000] [rebalance=60000] [reason=...] [from=connection]
 //	  sync a [assign=(a:p0, b:p1)] [generation=1] [as=id] [instance=x] [protocol=range]
 //	  beat a [generation=1] [as=id] [instance=x]
 //	  commit a [generation=1] [as=id] [instance=x]
@@ -127,7 +127,7 @@ func (s *story) do(line string) {
 		s.ask(client.name+" commits", &OffsetCommit{GroupID: "g", MemberID: at.text("as", client.id), InstanceID: at.pointer("instance"),
 			Generation: int32(at.number(s.t, "generation", int64(client.generation)))})
 	case "leave":
-		request := &Leave{GroupID: "g"}
+		request := &Leave{GroupID: "g", Connection: at.text("from", "")}
 		for _, name := range at.names() {
 			request.Members = append(request.Members, Leaving{MemberID: at.text("as", s.client(name).id), InstanceID: at.pointer("instance"), Reason: at.text("reason", "")})
 		}
@@ -157,6 +157,7 @@ func (s *story) join(at storyList) {
 	s.ids++
 	request := &Join{
 		GroupID: "g", MemberID: at.text("as", client.id), InstanceID: at.pointer("instance"), NewMemberID: strconv.Itoa(s.ids), ClientID: client.name, ClientHost: "/127.0.0.1",
+		Connection:             at.text("from", ""),
 		SessionTimeoutMillis:   int32(at.number(s.t, "session", 10_000)),
 		RebalanceTimeoutMillis: int32(at.number(s.t, "rebalance", 60_000)),
 		ProtocolType:           at.text("type", "consumer"), Reason: at.text("reason", ""),

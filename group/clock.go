@@ -12,8 +12,12 @@ func (m *Machine) ClockSet(nowMillis, jumpMillis int64) {
 	}
 	for _, g := range m.order {
 		g.activity.rebalances, g.activity.losses = nil, nil // of the last hour, which is no hour any more
+		g.activity.departures = nil
 		if g.classic != nil {
 			move(&g.classic.sinceMillis)
+			for _, member := range g.classic.members {
+				member.joinedMillis += jumpMillis
+			}
 		}
 		if g.consumer != nil {
 			move(&g.consumer.epochMillis)

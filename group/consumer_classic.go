@@ -77,6 +77,7 @@ func (g *consumerGroup) joinClassic(c call, r *Join) error {
 		member = g.members[id]
 	default:
 		member = g.add(id)
+		member.joinedMillis = c.nowMillis
 	}
 	wasConsumer := member.stored && member.classic == nil
 	subscriptionChanged := g.subscribe(c, member, metadata.subscribed(&member.subscription, r))

@@ -20,11 +20,16 @@ type pace struct {
 	records     int64
 	windows     [paceWindows]int64 // nanoseconds for a record; 0 is none
 	next        int
+	// lastRecords is how far its last advancing commit went, at lastMillis.
+	lastRecords, lastMillis int64
 }
 
 // committed takes a commit that was so many records further than the one before, and returns how many nanoseconds
 // the member takes for a record when a window has ended; 0 otherwise.
 func (p *pace) committed(records, nowMillis int64) int64 {
+	if records > 0 {
+		p.lastRecords, p.lastMillis = records, nowMillis
+	}
 	if p.sinceMillis == 0 || nowMillis < p.sinceMillis { // or the clock was put back
 		p.sinceMillis = nowMillis
 		return 0

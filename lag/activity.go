@@ -36,12 +36,16 @@ const stormOverruns = 3
 // isStorm says that the group rebalances because its members take more records at a time than they can work off.
 func (a *Activity) isStorm() bool { return a.Overruns >= stormOverruns }
 
-// RecordsPerPollMax is the largest max.poll.records that is safe for a client that takes PerRecord, 0 where that is not known.
+// pollMargin is how many times slower than measured a client may become before the advised max.poll.records is too large.
+const pollMargin = 2
+
+// RecordsPerPollMax is the max.poll.records that is safe for a client that takes PerRecord: it uses half of the poll
+// interval. It is 0 where that is not known, or where one record takes the whole interval.
 func (a *Activity) RecordsPerPollMax() int64 {
-	if a.PerRecord <= 0 || a.PollInterval <= 0 {
+	if a.PerRecord <= 0 || a.PerRecord >= a.PollInterval {
 		return 0
 	}
-	return RecordsPerPollMax(a.PollInterval, a.PerRecord)
+	return max(RecordsPerPollMax(a.PollInterval/pollMargin, a.PerRecord), 1)
 }
 
 // watchedActivity is what is remembered of it: the last, and one to take speeds from, as for partitions.

@@ -109,13 +109,12 @@ type watchedTopic struct {
 	stuckTold  bool
 }
 
-// watchedPartition is what is remembered of a partition. Speeds come from base, which is between one and two
-// windows old once there was time for that; next takes its place.
+// watchedPartition is what is remembered of a partition.
 type watchedPartition struct {
-	partition        int32
-	last, base, next Observation
-	lossToldUntil    int64
-	lossToldAt       time.Time
+	History
+	partition     int32
+	lossToldUntil int64
+	lossToldAt    time.Time
 	// stillSince is since when members have had the same record before them; zero is not at all.
 	stillSince time.Time
 	stuckTold  bool
@@ -199,6 +198,7 @@ func (t *watchedTopic) align(seen []PartitionLook) {
 
 func (p *watchedPartition) take(seen *PartitionLook, hasMembers bool) {
 	now := seen.Observation
+	now.NoMembers = !hasMembers
 	for i := range seen.Falls {
 		if missed := seen.Falls[i].missedBy(p.last.Committed, now.Committed, p.lossToldUntil); missed.until > 0 && !p.last.At.IsZero() {
 			p.missed = missed
@@ -210,30 +210,16 @@ func (p *watchedPartition) take(seen *PartitionLook, hasMembers bool) {
 	case p.stillSince.IsZero() || now.Committed != p.last.Committed:
 		p.stillSince = now.At
 	}
-	switch {
-	case p.next.At.IsZero(), !p.next.precedes(&now): // the first one, or the group or the topic began anew
-		p.base, p.next = now, now
-	case now.At.Sub(p.next.At) >= rateWindow:
-		p.base, p.next = p.next, now
-	}
 	if now.Committed >= p.lossToldUntil {
 		p.lossToldUntil, p.lossToldAt = 0, time.Time{} // it reads again
 	}
-	p.last = now
+	p.Add(&now)
 	p.lossToldUntil = max(p.lossToldUntil, seen.LossToldUntil)
 }
 
 // isStuck says that members have had the same record before them for longer than they may be busy.
 func (p *watchedPartition) isStuck(now time.Time, pollInterval time.Duration) bool {
 	return !p.stillSince.IsZero() && pollInterval > 0 && now.Sub(p.stillSince) > pollInterval
-}
-
-// analyse says what is known of the partition.
-func (p *watchedPartition) analyse() Report {
-	if p.base.At.Equal(p.last.At) {
-		return Analyse(&p.last, nil)
-	}
-	return Analyse(&p.last, &p.base)
 }
 
 // lost is the range that retention has deleted before the group had committed it, and that nobody was told of. A group that
@@ -256,7 +242,7 @@ func (m *Monitor) judge(events []Event, now time.Time, g *watchedGroup, t *watch
 	for i := range t.partitions {
 		p := &t.partitions[i]
 		place := Place{Group: g.id, Topic: t.topic, Partition: p.partition}
-		r := p.analyse()
+		r := p.report()
 		if share := r.Share(); share != nil {
 			if *share > worstShare {
 				worstShare = *share
@@ -343,7 +329,7 @@ func (m *Monitor) judgeStuck(events []Event, now time.Time, g *watchedGroup, t *
 			p.stuckTold = p.isStuck(now, g.activity.last.PollInterval)
 		}
 		t.stuckTold = true
-		event.Partition, event.Committed, event.Report = worst.partition, worst.last.Committed, worst.analyse()
+		event.Partition, event.Committed, event.Report = worst.partition, worst.last.Committed, worst.report()
 		return append(events, event)
 	case t.stuckTold && !isStuck && m.lines.take(now):
 		t.stuckTold = false

@@ -289,7 +289,7 @@ func TestAStormIsNamedWithItsCure(t *testing.T) {
 		step(time.Duration(n) * 5 * time.Minute)
 		if n == 4 {
 			g := m.Snapshot().Groups[0]
-			if !g.Storm || *g.RecordsPerPollMax != 30_000 || *g.SecondsPerRecord != 0.01 {
+			if !g.Storm || *g.RecordsPerPollMax != 15_000 || *g.SecondsPerRecord != 0.01 {
 				t.Errorf("%+v", g)
 			}
 			// Each death repeats 5 s of 100 records a second; 4 an hour are 96 a day.
@@ -301,7 +301,7 @@ func TestAStormIsNamedWithItsCure(t *testing.T) {
 			}
 		}
 	}
-	if got := strings.Join(told, "; "); got != "storm, safe are 30000; calm" {
+	if got := strings.Join(told, "; "); got != "storm, safe are 15000; calm" {
 		t.Errorf("told %q", got)
 	}
 }

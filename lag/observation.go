@@ -15,13 +15,15 @@ type Observation struct {
 	// Committed is the offset that the group reads next, None before its first commit. Some commit a negative one, which brokers
 	// take and consumers do not: they begin as if there were none, and so it counts as None.
 	Committed int64
+	// CommittedAt is when the coordinator took that commit; zero is unknown.
+	CommittedAt time.Time
 	// Start is the first offset that the log holds, End the one that the next record gets.
 	Start, End int64
 	// Markers is how many transaction markers come before the next record, up to MarkersMax. They are not backlog.
 	Markers int64
 	// NextTimestamp is that of the first record from max(Committed, Start) on; zero is unknown, or that there is none.
 	NextTimestamp time.Time
-	// NextAppended is when that record was appended, by the clock of the broker; zero is unknown. A producer that repeats
+	// NextAppended is when that record was appended, by the clock of the broker; up to the Unix epoch is unknown. A producer that repeats
 	// history, or whose clock is wrong, stamps other times, and a broker may count retention from here.
 	NextAppended time.Time
 	// Retention is how long records are kept (retention.ms); not above zero is for ever, or unknown.
@@ -65,7 +67,7 @@ func (o *Observation) stamped() bool { return o.NextTimestamp.UnixMilli() >= 0 }
 
 // kept is for how long the next record has used up retention; ok is false where that is not known.
 func (o *Observation) kept() (age time.Duration, ok bool) {
-	if o.records() > 0 && !o.NextAppended.IsZero() {
+	if o.records() > 0 && o.NextAppended.UnixMilli() > 0 {
 		return max(o.At.Sub(o.NextAppended), 0), true
 	}
 	return o.age()

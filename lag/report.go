@@ -79,12 +79,27 @@ func (r *Report) Share() *float64 {
 	return r.TimeShare
 }
 
-// Analyse says what an observation means. The one before gives it speed; it may be nil.
+// trend is how a group moves.
+type trend struct {
+	Rates
+	// ageGrowth is by how many seconds per second the next record ages.
+	ageGrowth float64
+	// keepsUp: the lag is only what has arrived since about the last commit.
+	keepsUp bool
+}
+
+// Analyse says what an observation means. The one before gives it speed; it may be nil. The two must be several commits
+// apart; [History] has no such requirement.
 func Analyse(now, before *Observation) Report {
-	r := Report{Records: now.records(), Ahead: now.Committed > now.End}
-	if before != nil && !before.precedes(now) {
-		before = nil
+	if before == nil || !before.precedes(now) {
+		return analyse(now, nil, nil)
 	}
+	return analyse(now, before, trendBetween(now, before))
+}
+
+// analyse takes nil for an unknown trend.
+func analyse(now, before *Observation, t *trend) Report {
+	r := Report{Records: now.records(), Ahead: now.Committed > now.End}
 	if r.Records < 0 {
 		return r
 	}
@@ -92,11 +107,13 @@ func Analyse(now, before *Observation) Report {
 	if aged {
 		r.Behind = &age
 	}
-	if before != nil {
-		r.Rates = ratesOf(now, before)
-		drain := DrainTime(r.Records, r.Rates.Consumed-r.Rates.Produced)
-		r.Drain = &drain
-		r.Stuck = !now.NoMembers && r.Records > 0 && now.Committed == before.Committed && now.End > before.End
+	if t != nil {
+		drain := DrainTime(r.Records, t.Consumed-t.Produced)
+		if t.keepsUp {
+			drain = 0
+		}
+		r.Rates, r.Drain = &t.Rates, &drain
+		r.Stuck = !now.NoMembers && r.Records > 0 && t.Consumed == 0 && t.Produced > 0
 	}
 	if kept, ok := now.kept(); ok && now.Retention > 0 {
 		share := kept.Seconds() / now.Retention.Seconds()
@@ -106,7 +123,7 @@ func Analyse(now, before *Observation) Report {
 		share := bytes / float64(now.RetentionBytes)
 		r.BytesShare = &share
 	}
-	r.LossAt = earlier(lossByTime(now, before), lossByBytes(now, before))
+	r.LossAt = earlier(lossByTime(now, t), lossByBytes(now, t))
 	r.findLoss(now, before)
 	r.Level = r.level()
 	return r
@@ -124,15 +141,20 @@ func DrainTime(records int64, surplus float64) time.Duration {
 	return duration(float64(records) / surplus)
 }
 
-// ratesOf takes the lag's change from what can be read, and not from the other two: records that retention deletes leave
-// the lag too, and nobody consumed them.
-func ratesOf(now, before *Observation) *Rates {
+// trendBetween takes the lag's change from what can be read, and not from the other two rates: records that retention deletes
+// leave the lag too, and nobody consumed them.
+func trendBetween(now, before *Observation) *trend {
 	seconds := now.At.Sub(before.At).Seconds()
-	return &Rates{
+	t := &trend{ageGrowth: 1, Rates: Rates{
 		Produced: float64(now.End-before.End) / seconds,
 		Consumed: float64(now.Committed-before.Committed) / seconds,
 		Change:   float64(now.records()-before.records()) / seconds,
+	}}
+	age, _ := now.kept()
+	if earlier, ok := before.kept(); ok && t.Consumed != 0 { // else it stands still, although it may have had nothing to read before
+		t.ageGrowth = (age - earlier).Seconds() / seconds
 	}
+	return t
 }
 
 func (r *Report) findLoss(now, before *Observation) {
@@ -167,28 +189,25 @@ func levelOf(share *float64) Level {
 
 // lossByTime is when the age of the next record reaches retention. The age grows by a second each second, less what
 // the group advances through the log's time meanwhile.
-func lossByTime(now, before *Observation) time.Time {
+func lossByTime(now *Observation, t *trend) time.Time {
 	age, ok := now.kept()
 	if !ok || now.Retention <= 0 || now.records() == 0 {
 		return time.Time{}
 	}
 	growth := 1.0
-	if before != nil && before.Committed != now.Committed { // else it stands still, although it may have had nothing to read before
-		earlier, ok := before.kept()
-		if ok {
-			growth = (age - earlier).Seconds() / now.At.Sub(before.At).Seconds()
-		}
+	if t != nil {
+		growth = t.ageGrowth
 	}
 	return reached(now.At, age.Seconds(), now.Retention.Seconds(), growth)
 }
 
 // lossByBytes is when the bytes from the position on are as many as the log may hold.
-func lossByBytes(now, before *Observation) time.Time {
+func lossByBytes(now *Observation, t *trend) time.Time {
 	bytes, ok := now.bytesBehind()
-	if !ok || now.RetentionBytes <= 0 || before == nil || now.records() == 0 {
+	if !ok || now.RetentionBytes <= 0 || t == nil || now.records() == 0 {
 		return time.Time{}
 	}
-	growth := bytes / float64(now.records()) * float64(now.records()-before.records()) / now.At.Sub(before.At).Seconds()
+	growth := bytes / float64(now.records()) * t.Change
 	return reached(now.At, bytes, float64(now.RetentionBytes), growth)
 }
 

@@ -21,7 +21,7 @@ type GroupStanding struct {
 	Storm              bool         `json:"storm" about:"poll timeouts are causing repeated rebalances"`
 	PollInterval       float64      `json:"poll_interval_seconds" about:"largest max.poll.interval.ms among the members"`
 	SecondsPerRecord   *float64     `json:"seconds_per_record" about:"processing time per record of the client that timed out, or else the slowest, measured between commits"`
-	RecordsPerPollMax  *int64       `json:"safe_max_poll_records" about:"largest safe max.poll.records at that speed"`
+	RecordsPerPollMax  *int64       `json:"safe_max_poll_records" about:"max.poll.records that takes half of the poll interval at that speed"`
 	Duplicates         *Duplicates  `json:"duplicates" about:"reprocessing caused by members that fail between commits"`
 
 	Topics []TopicStanding `json:"topics" about:"by name"`
@@ -37,8 +37,9 @@ type TopicStanding struct {
 	Change      *float64   `json:"change_per_second" about:"growth rate of the lag"`
 	Share       *float64   `json:"retention_consumed" about:"share of retention that is used up in the worst partition"`
 	LossAt      *time.Time `json:"loss_at" about:"projected time at which retention deletes unread records; null means never"`
-	Drain       *float64   `json:"drain_seconds" about:"time to catch up at the current rate; null means never"`
+	Drain       *float64   `json:"drain_seconds" about:"time to catch up at the current rate; null means never or not known"`
 	NeverDrains bool       `json:"never_drains,omitempty" about:"at least one partition never catches up"`
+	Measuring   bool       `json:"measuring,omitempty" about:"the rates of at least one partition are not known yet"`
 	Lost        int64      `json:"lost_last_hour" about:"records deleted before the group committed them, detected in the last hour"`
 	FromDisk    int        `json:"from_disk" about:"partitions whose next record is no longer in the broker's memory"`
 
@@ -60,9 +61,11 @@ func (g *watchedGroup) standing() GroupStanding {
 		Group: g.id, SeenAt: g.activity.at.UTC(), Members: a.Members, Generation: a.Generation, Rebalances: a.Rebalances, RebalancesLastHour: append([]CauseCount{}, a.RebalancesLastHour...),
 		Overruns: a.Overruns, Storm: a.isStorm(), PollInterval: a.PollInterval.Seconds(), Topics: make([]TopicStanding, len(g.topics)),
 	}
+	if a.PerRecord > 0 {
+		s.SecondsPerRecord = inSeconds(&a.PerRecord)
+	}
 	if safe := a.RecordsPerPollMax(); safe > 0 {
-		seconds := a.PerRecord.Seconds()
-		s.SecondsPerRecord, s.RecordsPerPollMax = &seconds, &safe
+		s.RecordsPerPollMax = &safe
 	}
 	consumed := 0.0
 	for i, t := range g.topics {
@@ -81,13 +84,8 @@ func (t *watchedTopic) standing(group string, a *Activity) TopicStanding {
 	total := TopicStanding{Topic: t.topic, Lost: t.lost, Partitions: make([]Standing, len(t.partitions))}
 	for i := range t.partitions {
 		p := &t.partitions[i]
-		now, before := p.last, &p.base
-		now.NoMembers = a.Members == 0
-		if before.At.Equal(now.At) {
-			before = nil
-		}
-		one := NewStanding(Place{Group: group, Topic: t.topic, Partition: p.partition}, &now, before)
-		one.Stuck = one.Stuck || p.isStuck(now.At, a.PollInterval)
+		one := p.Standing(Place{Group: group, Topic: t.topic, Partition: p.partition})
+		one.Stuck = one.Stuck || p.isStuck(p.last.At, a.PollInterval)
 		total.Partitions[i] = one
 		total.add(&one)
 	}
@@ -105,7 +103,8 @@ func (t *TopicStanding) add(one *Standing) {
 	t.Uncommitted += one.Uncommitted()
 	t.Seconds = larger(t.Seconds, one.Seconds)
 	t.Drain = larger(t.Drain, one.Drain)
-	if t.NeverDrains = t.NeverDrains || one.NeverDrains; t.NeverDrains {
+	t.NeverDrains, t.Measuring = t.NeverDrains || one.NeverDrains, t.Measuring || one.Measuring
+	if t.NeverDrains || t.Measuring {
 		t.Drain = nil
 	}
 	if share := one.Share(); share >= 0 {

@@ -46,7 +46,7 @@ func TestAGroupWithoutMembersIsNotStuck(t *testing.T) {
 	for members, want := range map[int]string{0: "no members", 1: "stuck"} {
 		m := lag.NewMonitor()
 		for n := range 2 {
-			now := noon.Add(time.Duration(n) * time.Second)
+			now := noon.Add(time.Duration(n) * time.Minute)
 			seen := lag.PartitionLook{Observation: lag.Observation{At: now, Committed: 10, End: int64(100 + n)}}
 			m.Step(now, &lag.GroupLook{Group: "billing", Activity: lag.Activity{Members: members},
 				Topics: []lag.TopicLook{{Topic: "orders", Partitions: []lag.PartitionLook{seen}}}})

@@ -22,8 +22,9 @@ type Standing struct {
 	Produced    *float64 `json:"produced_per_second" about:"produce rate"`
 	Consumed    *float64 `json:"consumed_per_second" about:"commit rate"`
 	Change      *float64 `json:"change_per_second" about:"growth rate of the lag"`
-	Drain       *float64 `json:"drain_seconds" about:"time to catch up at the current rate; null means never"`
+	Drain       *float64 `json:"drain_seconds" about:"time to catch up at the current rate; 0 if each commit catches up; null means never or not known"`
 	NeverDrains bool     `json:"never_drains,omitempty" about:"the group never catches up at the current rate"`
+	Measuring   bool     `json:"measuring,omitempty" about:"rates and drain time are not known yet: they take two commits, or 35 s without one"`
 
 	TimeShare  *float64   `json:"retention_time_consumed" about:"share of retention.ms that is used up"`
 	BytesShare *float64   `json:"retention_bytes_consumed" about:"share of retention.bytes that is used up"`
@@ -41,7 +42,12 @@ type Standing struct {
 
 // NewStanding says what an observation means, as [Analyse] does.
 func NewStanding(place Place, now, before *Observation) Standing {
-	r, start, end := Analyse(now, before), now.Start, now.End
+	r := Analyse(now, before)
+	return standingOf(place, now, &r)
+}
+
+func standingOf(place Place, now *Observation, r *Report) Standing {
+	start, end := now.Start, now.End
 	s := Standing{
 		Place: place, Start: &start, End: &end, Seconds: inSeconds(r.Behind),
 		TimeShare: r.TimeShare, BytesShare: r.BytesShare, FromDisk: now.FromDisk, Level: r.Level.String(), Stuck: r.Stuck, NoMembers: now.NoMembers, Ahead: r.Ahead,

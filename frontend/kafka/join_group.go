@@ -31,7 +31,7 @@ import (
 func joinGroup(ctx context.Context, c *call, asked *kmsg.JoinGroupRequest, answer *kmsg.JoinGroupResponse) {
 	request := &group.Join{
 		GroupID: asked.Group, MemberID: asked.MemberID, InstanceID: asked.InstanceID, NewMemberID: newMemberID(),
-		ClientID: c.clientID, ClientHost: clientHost(c.session.conn.RemoteAddr()),
+		ClientID: c.clientID, ClientHost: clientHost(c.session.conn.RemoteAddr()), Connection: fmt.Sprint(c.session.conn.RemoteAddr()),
 		SessionTimeoutMillis: asked.SessionTimeoutMillis, RebalanceTimeoutMillis: asked.RebalanceTimeoutMillis,
 		ProtocolType: asked.ProtocolType, Protocols: make([]group.Protocol, len(asked.Protocols)),
 		RequireMemberID: asked.Version >= 4, SkipAssignment: asked.Version >= 9,

@@ -10,6 +10,7 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -23,7 +24,7 @@ func leaveGroup(ctx context.Context, c *call, asked *kmsg.LeaveGroupRequest, ans
 		member.MemberID = asked.MemberID
 		members = []kmsg.LeaveGroupRequestMember{member}
 	}
-	request := &group.Leave{GroupID: asked.Group, Members: make([]group.Leaving, len(members))}
+	request := &group.Leave{GroupID: asked.Group, Members: make([]group.Leaving, len(members)), Connection: fmt.Sprint(c.session.conn.RemoteAddr())}
 	for i := range members {
 		request.Members[i] = group.Leaving{MemberID: members[i].MemberID, InstanceID: members[i].InstanceID}
 		if members[i].Reason != nil {
