@@ -44,7 +44,7 @@ type commit struct {
 
 // Add takes the next observation.
 func (h *History) Add(now *Observation) {
-	if h.last.At.IsZero() || !h.last.precedes(now) { // the first one, or the group or the topic began anew
+	if h.last.At.IsZero() || !h.last.continuesIn(now) { // the first one, or the group or the topic began anew
 		*h = History{last: *now, base: *now, next: *now, waitingSince: now.At}
 		return
 	}
@@ -124,7 +124,13 @@ func (h *History) trend() *trend {
 }
 
 // report analyses the last observation.
-func (h *History) report() Report { return analyse(&h.last, &h.base, h.trend()) }
+func (h *History) report() Report {
+	r := analyse(&h.last, &h.base, h.trend())
+	if r.Drain != nil && *r.Drain != Never && r.LossAt.Sub(h.last.At) > *r.Drain {
+		r.LossAt = time.Time{} // the backlog is gone by then, although a burst ages while it is read
+	}
+	return r
+}
 
 // Standing describes the last observation.
 func (h *History) Standing(place Place) Standing {

@@ -109,6 +109,19 @@ func TestABurstIsNotJudgedByTheTrafficBeforeIt(t *testing.T) {
 	}
 }
 
+func TestABacklogThatDrainsFirstIsNotLost(t *testing.T) {
+	for retention, lost := range map[time.Duration]bool{time.Hour: false, 2 * time.Minute: true} {
+		var h lag.History
+		for n := range int64(3) { // 100 records a second of 30,000 that came at once
+			at := noon.Add(time.Duration(n) * 5 * time.Second)
+			h.Add(&lag.Observation{At: at, CommittedAt: at, Committed: 500 * n, End: 30_000, NextTimestamp: noon, Retention: retention})
+		}
+		if s := h.Standing(lag.Place{}); *s.Drain != 290 || (s.LossAt != nil) != lost {
+			t.Errorf("with a retention of %s: %s", retention, describe(&s))
+		}
+	}
+}
+
 // Released brokers can report an append time of zero.
 func TestAnAppendTimeOfZeroIsUnknown(t *testing.T) {
 	for _, millis := range []int64{-1, 0} {

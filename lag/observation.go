@@ -92,5 +92,10 @@ func (o *Observation) bytesBehind() (bytes float64, ok bool) {
 // precedes says whether rates between o and a later observation mean something: not across a reset of the group, or
 // of a topic that was created anew.
 func (o *Observation) precedes(later *Observation) bool {
-	return later.At.After(o.At) && o.Committed >= 0 && later.Committed >= o.Committed && later.End >= o.End && later.Start >= o.Start
+	return later.At.After(o.At) && o.continuesIn(later)
+}
+
+// continuesIn is precedes that allows the same instant.
+func (o *Observation) continuesIn(later *Observation) bool {
+	return !later.At.Before(o.At) && o.Committed >= 0 && later.Committed >= o.Committed && later.End >= o.End && later.Start >= o.Start
 }

@@ -228,21 +228,22 @@ func TestDrainTimeIsSetByHeadroom(t *testing.T) {
 		consumed int64 // records in these seconds
 		drain    float64
 	}{{"fifth", 1.2 * perSecond * seconds, 150}, {"twentieth", 1.05 * perSecond * seconds, 600}, {"nothing", perSecond * seconds, 0}}
-	const end = 2*perSecond*seconds + backlog
-	d.produce(end - perSecond*seconds)
-	for _, g := range groups {
-		commitOffset(t, d.admin, g.name, "orders", 0, end-backlog-g.consumed)
-		awaitLag(t, d.server, g.name, func(*lag.TopicStanding) bool { return true })
-	}
-	d.pass(seconds)
-	d.produce(perSecond * seconds)
-	for _, g := range groups {
-		commitOffset(t, d.admin, g.name, "orders", 0, end-backlog)
-		got := awaitLag(t, d.server, g.name, func(seen *lag.TopicStanding) bool {
-			return seen.Lag != nil && *seen.Lag == backlog && seen.Partitions[0].Consumed != nil
-		})
-		if got.NeverDrains != (g.drain == 0) || !got.NeverDrains && *got.Drain != g.drain {
-			t.Errorf("%s to spare: %+v", g.name, got.Partitions[0])
+	const steps, end = 2, 4*perSecond*seconds + backlog
+	d.produce(end - steps*perSecond*seconds)
+	for left := int64(steps); left >= 0; left-- { // a rate takes two advances
+		for _, g := range groups {
+			offset := end - backlog - left*g.consumed
+			commitOffset(t, d.admin, g.name, "orders", 0, offset)
+			got := awaitLag(t, d.server, g.name, func(seen *lag.TopicStanding) bool {
+				return seen.Lag != nil && *seen.Partitions[0].Committed == offset && *seen.Partitions[0].End == end-left*perSecond*seconds
+			})
+			if left > 0 && !got.Measuring || left == 0 && (got.NeverDrains != (g.drain == 0) || !got.NeverDrains && *got.Drain != g.drain) {
+				t.Errorf("%s to spare, %d commits to go: %+v", g.name, left, got.Partitions[0])
+			}
+		}
+		if left > 0 {
+			d.pass(seconds)
+			d.produce(perSecond * seconds)
 		}
 	}
 }

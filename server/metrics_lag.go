@@ -29,7 +29,7 @@ var lagMetrics = []lagMetric{
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Seconds }),
 	lagDescription("lag_change_per_second", "Lag growth in records per second; negative while catching up.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Change }),
-	lagDescription("drain_seconds", "Time to catch up at the current rate; +Inf means never.",
+	lagDescription("drain_seconds", "Time to catch up at the current rate; 0 if each commit catches up, +Inf means never, absent until the rate is known.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 {
 			if t.NeverDrains {
 				return figure(math.Inf(1))
@@ -69,7 +69,7 @@ var lagGroupMetrics = []struct {
 			}
 			return 0
 		}},
-	{lagGroupDescription("safe_max_poll_records", "Largest safe max.poll.records at the measured processing rate; 0 if unknown."), gauge,
+	{lagGroupDescription("safe_max_poll_records", "max.poll.records that takes half of max.poll.interval.ms at the measured processing rate; 0 if unknown."), gauge,
 		func(g *lag.GroupStanding) float64 {
 			if g.RecordsPerPollMax == nil {
 				return 0

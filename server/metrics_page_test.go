@@ -59,7 +59,8 @@ func fallBehind(t *testing.T, s *Server) {
 	for partition := range int32(2) { // the record is in one of them
 		commitOffset(t, admin, "idle", "orders", partition, 0)
 	}
-	awaitLag(t, s, "idle", func(topic *lag.TopicStanding) bool { return topic.Change != nil && topic.LossAt != nil })
+	awaitLag(t, s, "idle", func(topic *lag.TopicStanding) bool { return topic.LossAt != nil })
+	awaitLag(t, s, "billing", func(topic *lag.TopicStanding) bool { return topic.Change != nil && topic.Drain != nil })
 }
 
 // described matches what prometheus.Desc says of itself: it has no other way.

@@ -108,7 +108,7 @@ func TestTheLagOfAGroupThatIsJoiningIsUnknown(t *testing.T) {
 	}
 	for _, groups := range [][]string{{"shipping"}, {}, {"billing", "shipping"}} {
 		output, complaint, code := ask.execute(t, strings.NewReader(""), append([]string{"lag", "--interval", "10ms"}, groups...)...)
-		if code != exitOK || !strings.HasPrefix(complaint, "group shipping has committed nothing, and its members are still joining: ") || strings.Count(complaint, "\n") != 1 ||
+		if code != exitOK || !strings.HasPrefix(complaint, "group shipping has committed nothing, and its members are still joining: ") || strings.Count(complaint, "group ") != 1 ||
 			strings.Contains(output, "billing") != (len(groups) != 1) {
 			t.Errorf("ringlog lag %s: exit code %d\n%s%s", strings.Join(groups, " "), code, output, complaint)
 		}

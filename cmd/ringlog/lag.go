@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,7 +37,8 @@ func newLag(app *application) *cobra.Command {
 		Use:   "lag [GROUP...]",
 		Short: "Show consumer lag and the risk of losing records to retention",
 		Long: `Show the lag of the given consumer groups, or of all, worst first. Rates come
-from two samples taken --interval apart.
+from the broker's history if --admin reaches it, else from sampling for
+--interval, or for as long as --watch runs.
 
   LAG        records after the committed offset
   SECONDS    age of the first such record
@@ -46,9 +48,11 @@ from two samples taken --interval apart.
   LOSS-AT    when retention may start to delete unread records
   STATE      ok, warning (50% of retention), critical (80%) or lost
 
-"stuck" means that the log grew and the members committed nothing between the
-samples, so choose an --interval above their commit interval. A group with "no
-members" may still have consumers that assign partitions manually.
+A rate takes at least two commits; until then STATE is "cannot tell yet".
+"stuck" means that the log grew and the members committed nothing for 35 seconds
+or twice their commit interval. DRAIN is 0s for a group that catches up at each
+commit. A group with "no members" may still have consumers that assign
+partitions manually.
 
 Every partition that the group has committed to or subscribes to is listed.
 Without a committed offset, LAG is "-" unless the partition is empty, because
@@ -62,14 +66,14 @@ after member failures.
 group_state. A group that is still joining, or was named and has no lag, has one
 entry with no topic and partition -1. --watch survives broker restarts.`,
 		Example: `  ringlog lag
-  ringlog lag billing --interval 10s
+  ringlog lag billing --interval 40s
   ringlog lag --watch --json | jq -c '.[] | select(.level != "none")'`,
 		Args: cobra.ArbitraryArgs,
 	}
 	app.clientFlags(command)
 	app.adminFlag(command)
 	flags := command.Flags()
-	flags.DurationVarP(&interval, "interval", "i", 2*time.Second, "time between samples")
+	flags.DurationVarP(&interval, "interval", "i", 2*time.Second, "how long to sample before each report")
 	flags.BoolVarP(&watch, "watch", "w", false, "repeat until interrupted")
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
 		if interval <= 0 {
@@ -89,13 +93,17 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
 	sampler := lagSampler{client: client, admin: admin, groups: groups}
-	before, err := sampler.sample(ctx)
+	first, err := sampler.sample(ctx)
 	if err != nil {
 		return err
 	}
+	histories := lagHistories{}
+	histories.add(first)
 	app.jsonLines = watch
 	away := outage{app: app}
-	again := time.NewTicker(interval)
+	step := min(interval, max(lagStepMin, interval/lagStepsMax))
+	due := time.Now().Add(interval)
+	again := time.NewTicker(step)
 	defer again.Stop()
 	for {
 		select {
@@ -115,12 +123,15 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 		case err != nil:
 			return err
 		}
-		reports := lagReports(now, before)
+		histories.add(now)
+		if time.Until(due) > step/2 {
+			continue
+		}
+		due = time.Now().Add(interval)
+		reports := histories.reports(now)
 		watched := app.watchedGroups(ctx, admin)
 		for i := range reports {
 			reports[i].add(&watched)
-		}
-		for i := range reports {
 			reports[i].GroupState = stateOf(sampler.listed, reports[i].Group)
 		}
 		complete := append(slices.Clip(reports), placeless(sampler.listed, reports, len(groups) > 0)...)
@@ -129,15 +140,39 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 			for _, sentence := range withoutLag(sampler.listed, reports, len(groups) > 0) {
 				fmt.Fprintln(app.errorOutput, sentence)
 			}
+			if !watch && slices.ContainsFunc(reports, func(r lagReport) bool { return r.Measuring }) {
+				fmt.Fprintln(app.errorOutput, "too few commits were seen for a rate: use --interval 40s or --watch, or the history of a Ringlog broker (--admin)")
+			}
 		}); err != nil || !watch {
 			return err
 		}
-		before = now
 	}
 }
 
-// lagReports says what a sample means, the worst first.
-func lagReports(now, before lagSample) []lagReport {
+// A long --interval is sampled in steps, to see when commits happen.
+const (
+	lagStepMin  = time.Second
+	lagStepsMax = 60
+)
+
+// lagHistories are the earlier samples.
+type lagHistories map[lag.Place]*lag.History
+
+// add takes a sample, and forgets the places that it lacks.
+func (h lagHistories) add(sample lagSample) {
+	maps.DeleteFunc(h, func(place lag.Place, _ *lag.History) bool { return sample[place] == nil })
+	for place, seen := range sample {
+		if h[place] == nil {
+			h[place] = new(lag.History)
+		}
+		if seen.err == nil {
+			h[place].Add(&seen.observation)
+		}
+	}
+}
+
+// reports says what the sample that was added last means, the worst first.
+func (h lagHistories) reports(now lagSample) []lagReport {
 	reports := []lagReport{}
 	for place, seen := range now {
 		report := lagReport{observedAt: seen.observation.At}
@@ -147,11 +182,7 @@ func lagReports(now, before lagSample) []lagReport {
 				report.Committed = &seen.observation.Committed
 			}
 		} else {
-			var earlier *lag.Observation
-			if previous, ok := before[place]; ok && previous.err == nil {
-				earlier = &previous.observation
-			}
-			report.Standing = lag.NewStanding(place, &seen.observation, earlier)
+			report.Standing = h[place].Standing(place)
 			report.urgency = lag.ParseLevel(report.Level)
 		}
 		reports = append(reports, report)
@@ -182,8 +213,13 @@ func (r *lagReport) state() string {
 	case r.urgency > lag.LevelNone:
 		words = append(words, r.Level)
 	}
-	if r.Stuck {
+	switch {
+	case r.Stuck:
 		words = append(words, "stuck")
+	case r.Measuring:
+		words = append(words, "cannot tell yet")
+	case r.NeverDrains && !r.NoMembers:
+		words = append(words, "not catching up")
 	}
 	if r.Ahead {
 		words = append(words, "ahead of the log")
@@ -289,7 +325,7 @@ func (r *lagReport) row() []string {
 	if share := r.Share(); share >= 0 {
 		row[7] = fmt.Sprintf("%.1f%%", 100*share)
 	}
-	if r.LossAt != nil {
+	if r.LossAt != nil && (!r.Measuring || r.urgency > lag.LevelNone) { // without a rate it assumes a standstill
 		row[8] = r.LossAt.Local().Format("2006-01-02T15:04:05Z07:00")
 	}
 	return row

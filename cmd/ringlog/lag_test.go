@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,6 +20,15 @@ import (
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/lag"
 )
+
+// lagReports says what the last of the samples means.
+func lagReports(samples ...lagSample) []lagReport {
+	histories := lagHistories{}
+	for _, sample := range samples {
+		histories.add(sample)
+	}
+	return histories.reports(samples[len(samples)-1])
+}
 
 // A group without members stands still in one partition while records come, keeps up in another, and has lost the first of a third.
 // Two looks around that tell each apart, and seconds come from the records' own timestamps, compressed or not.
@@ -91,7 +101,10 @@ func TestLagIsSeenFromOutside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reports := lagReports(now, before)
+	for _, seen := range before {
+		seen.observation.At = seen.observation.At.Add(-time.Minute) // longer than any commit interval
+	}
+	reports := lagReports(before, now)
 	if len(reports) != 3 || reports[0].Partition != 2 || reports[1].Partition != 0 || reports[2].Partition != 1 {
 		t.Fatalf("the worst is not first: %+v", reports)
 	}
@@ -123,7 +136,7 @@ func TestLagIsSeenFromOutside(t *testing.T) {
 		t.Errorf("%+v: %v", printed, err)
 	}
 	table := command("lag", "billing", "--interval", "10ms")
-	for _, part := range []string{"RETENTION", "lost 20: offsets 10 to 29", "warning", "never"} {
+	for _, part := range []string{"RETENTION", "lost 20: offsets 10 to 29", "warning, cannot tell yet"} {
 		if !strings.Contains(table, part) {
 			t.Errorf("%q is not in\n%s", part, table)
 		}
@@ -206,24 +219,32 @@ func TestLagRowsSayWhatIsKnown(t *testing.T) {
 	place := func(group string) lag.Place { return lag.Place{Group: group, Topic: "orders"} }
 	fromDisk := true
 	before := lagSample{
-		place("drains"): at(0, lag.Observation{Committed: 700, End: 1000, NextTimestamp: noon.Add(-300 * time.Second)}),
-		place("stuck"):  at(0, lag.Observation{Committed: 0, End: 1000, NextTimestamp: noon.Add(-48 * time.Minute), Retention: time.Hour}),
+		place("drains"): at(-30*time.Second, lag.Observation{Committed: 100, End: 700}),
+		place("slow"):   at(-30*time.Second, lag.Observation{Committed: 100, End: 700}),
+		place("stuck"):  at(-30*time.Second, lag.Observation{Committed: 0, End: 700}),
+	}
+	between := lagSample{
+		place("drains"): at(0, lag.Observation{Committed: 700, CommittedAt: noon, End: 1000}),
+		place("slow"):   at(0, lag.Observation{Committed: 250, CommittedAt: noon, End: 1000}),
+		place("stuck"):  at(-time.Second, lag.Observation{Committed: 0, End: 990}),
 	}
 	now := lagSample{
-		place("drains"): at(10*time.Second, lag.Observation{Committed: 900, End: 1100, NextTimestamp: noon.Add(-200 * time.Second)}),
+		place("drains"): at(10*time.Second, lag.Observation{Committed: 900, CommittedAt: noon.Add(10 * time.Second), End: 1100, NextTimestamp: noon.Add(-200 * time.Second)}),
 		place("stuck"):  at(10*time.Second, lag.Observation{Committed: 0, End: 1100, NextTimestamp: noon.Add(-48 * time.Minute), Retention: time.Hour}),
+		place("slow"):   at(10*time.Second, lag.Observation{Committed: 300, CommittedAt: noon.Add(10 * time.Second), End: 1100}),
 		place("new"):    at(10*time.Second, lag.Observation{Committed: 5, End: 7, NextTimestamp: noon.Add(9 * time.Second)}),
 		place("ahead"):  at(10*time.Second, lag.Observation{Committed: 50, End: 7}),
 		place("left"):   at(10*time.Second, lag.Observation{Committed: 5, End: 7, NextTimestamp: noon.Add(9 * time.Second), FromDisk: &fromDisk, NoMembers: true}),
 		place("gone"):   {lag.Observation{Committed: 3}, errors.New("the partition is not there")},
 	}
 	var screen strings.Builder
-	(&application{environment: environment{output: &screen}}).printLag(lagReports(now, before), &watchedGroups{}, false)
+	(&application{environment: environment{output: &screen}}).printLag(lagReports(before, between, now), &watchedGroups{}, false)
 	want := `GROUP   TOPIC   PARTITION  LAG   SECONDS  CHANGE/S  DRAIN  RETENTION  LOSS-AT              STATE
 stuck   orders  0          1100  2890.0   +10.0     never  80.3%      2026-05-01T12:12:00  critical, stuck
+slow    orders  0          800   -        +5.0      never  -          -                    not catching up
 drains  orders  0          200   210.0    -10.0     20s    -          -                    ok
-left    orders  0          2     1.0      -         -      -          -                    no members
-new     orders  0          2     1.0      -         -      -          -                    ok
+left    orders  0          2     1.0      -         -      -          -                    cannot tell yet, no members
+new     orders  0          2     1.0      -         -      -          -                    cannot tell yet
 ahead   orders  0          0     0.0      -         -      -          -                    ahead of the log
 gone    orders  0          -     -        -         -      -          -                    the partition is not there
 `
@@ -231,6 +252,54 @@ gone    orders  0          -     -        -         -      -          -         
 	if strings.Join(strings.Fields(got), " ") != strings.Join(strings.Fields(want), " ") {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
+}
+
+// Two samples between commits have no rate. The broker's history has, as long as it fits what the samples show.
+func TestLagTakesRatesFromTheBroker(t *testing.T) {
+	place := lag.Place{Group: "billing", Topic: "orders"}
+	for _, c := range []struct {
+		committed int64
+		consumed  float64 // in the broker's history, where 1000 is committed
+		want      string
+	}{{1000, 160, "3m15s ok"}, {1500, 100, "never not catching up"}, {1000, 0, "never stuck"}, {1500, 0, "- cannot tell yet"}, {5, 160, "- cannot tell yet"}} {
+		seen := lag.Standing{Place: place, Committed: new(int64(1000)), Lag: new(int64(7800)), Produced: new(120.0), Consumed: &c.consumed, NeverDrains: c.consumed < 120, Stuck: c.consumed == 0}
+		if !seen.NeverDrains {
+			seen.Drain = new(195.0)
+		}
+		watched := watchedGroups{byID: map[string]*lag.GroupStanding{"billing": {}}, byPlace: map[lag.Place]*lag.Standing{place: &seen}}
+		now := time.Now()
+		report := lagReports(lagSample{place: {observation: lag.Observation{At: now, Committed: c.committed, End: 8800}}},
+			lagSample{place: {observation: lag.Observation{At: now.Add(2 * time.Second), Committed: c.committed, End: 9040}}})[0]
+		report.add(&watched)
+		if row := report.row(); row[6]+" "+row[9] != c.want {
+			t.Errorf("%+v: %q", c, row)
+		}
+	}
+}
+
+// The broker once read the record's offset and timestamp from a request buffer that the next request had taken over.
+func TestAppendTimesOfConcurrentRequestsAreTheirOwn(t *testing.T) {
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
+	succeed(t, ask, "", "topic", "create", "orders", "--config", "ringlog.retention.timestamp=record")
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	var asking sync.WaitGroup
+	for n := range int64(lagFetchesMax) {
+		asking.Go(func() {
+			want := time.UnixMilli(1_700_000_000_000 + n)
+			for range 100 {
+				if got := retainedSince(t.Context(), client.SeedBrokers()[0], "orders", lagRecord{}, want); !got.Equal(want) {
+					t.Errorf("retention counts from %s, want %s", got, want)
+					return
+				}
+			}
+		})
+	}
+	asking.Wait()
 }
 
 // The broker itself tells what nobody sees from outside, if it is of the cluster that the command asks.
@@ -283,7 +352,7 @@ func TestTheBrokerAddsWhatOnlyItKnows(t *testing.T) {
 
 // Operators read what ends a storm, and what duplicates cost.
 func TestNotesOnAGroup(t *testing.T) {
-	seconds, safe := 0.01, int64(30_000)
+	seconds, safe := 0.01, int64(15_000)
 	g := &lag.GroupStanding{
 		Group: "billing", Members: 10, Generation: 12, Overruns: 3, Storm: true, PollInterval: 300, SecondsPerRecord: &seconds, RecordsPerPollMax: &safe,
 		RebalancesLastHour: []lag.CauseCount{{Cause: "member joined", Count: 3}, {Cause: "poll overrun", Count: 3}},
@@ -291,8 +360,8 @@ func TestNotesOnAGroup(t *testing.T) {
 			Shorter: lag.CommitPrice{CommitInterval: 1, CommitsPerSecond: 10, PerSecond: 0.08}},
 	}
 	want := `generation 12, 6 rebalances in the last hour: member joined 3, poll overrun 3
-rebalance storm: in the last hour members were removed 3 times because they polled more records than they could process in 5m0s; lower max.poll.records
-max.poll.records is safe up to 30000: a record takes 10ms, and a member has 5m0s
+rebalance storm: in the last hour members were removed 3 times because they polled more records than they could process in 5m0s; lower max.poll.records (librdkafka: the records processed between two polls)
+max.poll.records is safe up to 15000: a record takes 10ms, and a poll should use at most half of a member's 5m0s
 commits every 5s: when a member dies, up to 500 records are read twice; member failures in the last hour caused 0.42 records/s. With a commit every 1s it would be 0.08, at 10.0 commits/s instead of 2.0`
 	if got := strings.Join(groupNotes(g, time.Now()), "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

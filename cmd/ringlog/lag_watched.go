@@ -21,8 +21,8 @@ import (
 // watchedGroups is what a broker knows of its groups. Any Kafka has groups; only a Ringlog broker watches them. The zero value
 // knows nothing.
 type watchedGroups struct {
-	byID     map[string]*lag.GroupStanding
-	fromDisk map[lag.Place]*bool // as lag.Standing has it
+	byID    map[string]*lag.GroupStanding
+	byPlace map[lag.Place]*lag.Standing
 }
 
 const (
@@ -45,7 +45,7 @@ func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) 
 	if metadata, err := client.BrokerMetadata(ctx); err != nil || metadata.Cluster == "" || metadata.Cluster != broker.Cluster {
 		return watched
 	}
-	known := watchedGroups{byID: map[string]*lag.GroupStanding{}, fromDisk: map[lag.Place]*bool{}}
+	known := watchedGroups{byID: map[string]*lag.GroupStanding{}, byPlace: map[lag.Place]*lag.Standing{}}
 	for after := ""; ; {
 		var page struct {
 			Groups []lag.GroupStanding `json:"groups"`
@@ -66,8 +66,9 @@ func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) 
 func (w *watchedGroups) take(g *lag.GroupStanding) {
 	w.byID[g.Group] = g
 	for i := range g.Topics {
-		for _, p := range g.Topics[i].Partitions {
-			w.fromDisk[p.Place] = p.FromDisk
+		for j := range g.Topics[i].Partitions {
+			p := &g.Topics[i].Partitions[j]
+			w.byPlace[p.Place] = p
 		}
 	}
 }
@@ -101,7 +102,10 @@ func (r *lagReport) add(watched *watchedGroups) {
 	if g.Duplicates != nil {
 		r.Duplicates = &g.Duplicates.PerSecond
 	}
-	r.FromDisk = watched.fromDisk[r.Place]
+	if seen := watched.byPlace[r.Place]; seen != nil {
+		r.FromDisk = seen.FromDisk
+		r.AdoptTrend(seen)
+	}
 }
 
 // groupNotes says in sentences what is worth knowing of a group as a whole, and how old that is: a table beside it may be newer.
@@ -122,11 +126,15 @@ func groupNotes(g *lag.GroupStanding, now time.Time) (notes []string) {
 		notes = append(notes, note)
 	}
 	if g.Storm {
-		notes = append(notes, fmt.Sprintf("rebalance storm: in the last hour members were removed %s because they polled more records than they could process in %s; lower max.poll.records",
+		notes = append(notes, fmt.Sprintf("rebalance storm: in the last hour members were removed %s because they polled more records than they could process in %s; lower max.poll.records (librdkafka: the records processed between two polls)",
 			count(g.Overruns, "time"), roundDuration(g.PollInterval)))
 	}
-	if g.RecordsPerPollMax != nil {
-		notes = append(notes, fmt.Sprintf("max.poll.records is safe up to %d: a record takes %s, and a member has %s", *g.RecordsPerPollMax, roundDuration(*g.SecondsPerRecord), roundDuration(g.PollInterval)))
+	switch {
+	case g.RecordsPerPollMax != nil:
+		notes = append(notes, fmt.Sprintf("max.poll.records is safe up to %d: a record takes %s, and a poll should use at most half of a member's %s",
+			*g.RecordsPerPollMax, roundDuration(*g.SecondsPerRecord), roundDuration(g.PollInterval)))
+	case g.Storm && g.SecondsPerRecord != nil:
+		notes = append(notes, fmt.Sprintf("one record takes %s: raise max.poll.interval.ms", roundDuration(*g.SecondsPerRecord)))
 	}
 	if d := g.Duplicates; d != nil && d.PerRestart >= recordsPerRestartShownMin {
 		notes = append(notes, duplicatesNote(d))
