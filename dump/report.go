@@ -1,7 +1,12 @@
 package dump
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"syscall"
+
+	"ringlog/raftctl"
 )
 
 // Severity says what damage costs.
@@ -110,8 +115,21 @@ const (
 	doNewerTool = "use the version of ringlog that wrote it, or a later one"
 )
 
+// IsMetadataDamage tells an error about a metadata store or its disk from one that only kept this process from reading it.
+func IsMetadataDamage(err error) bool {
+	return errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) || errors.Is(err, raftctl.ErrNewerFormat) || errors.Is(err, syscall.EIO)
+}
+
+// IsUnreadable reports whether an error comes from this process's rights or resources and says nothing about the file.
+func IsUnreadable(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}
+
 // MetadataDamage is what is wrong with a metadata store.
 func MetadataDamage(name string, err error) Damage {
+	if errors.Is(err, raftctl.ErrNewerFormat) {
+		return Damage{Severity: Lost, File: name, What: err.Error(), Do: doNewerTool}
+	}
 	return Damage{Severity: Lost, File: name, What: err.Error(), Do: doMetadata}
 }
 

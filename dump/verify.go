@@ -28,6 +28,9 @@ type Options struct {
 
 // verifier is the state of one Verify.
 type verifier struct {
+	// unreadable is why a file could not be checked; it fails the verification without a verdict.
+	unreadable error
+
 	store    *Store
 	options  Options
 	report   *Report
@@ -57,6 +60,9 @@ func Verify(ctx context.Context, s *Store, options Options) (*Report, error) {
 		v.report.Logs++
 	}
 	v.placement()
+	if v.unreadable != nil {
+		return nil, v.unreadable
+	}
 	v.image()
 	v.strangers()
 	v.progress(0)
@@ -96,6 +102,8 @@ func (v *verifier) stored(err error, name, log string, severity Severity, do str
 		return false, false
 	case errors.Is(err, fs.ErrNotExist):
 		return true, true
+	case IsUnreadable(err):
+		v.unreadable = fmt.Errorf("dump: cannot verify %s, which may be intact: %w", name, err)
 	case errors.Is(err, segment.ErrNewerFormat):
 		v.report.damage(Damage{Severity: severity, File: name, Log: log, What: err.Error(), Do: doNewerTool})
 	case errors.As(err, &corrupt):

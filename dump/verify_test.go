@@ -2,6 +2,8 @@ package dump
 
 import (
 	"encoding/binary"
+	"errors"
+	"io/fs"
 	"path"
 	"strings"
 	"testing"
@@ -21,6 +23,32 @@ func TestAWholeDirectoryIsWhole(t *testing.T) {
 	}
 	if done != total || total == 0 {
 		t.Errorf("progress ended at %d of %d", done, total)
+	}
+}
+
+// denied refuses to open one file.
+type denied struct {
+	fs.FS
+	name string
+}
+
+func (d denied) Open(name string) (fs.File, error) {
+	if name == d.name {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
+	}
+	return d.FS.Open(name)
+}
+
+func TestAnUnreadableFileIsNotDamaged(t *testing.T) {
+	w := newWorld(t)
+	for name := range w.files {
+		s, err := Open(denied{w.files, name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if report, err := Verify(t.Context(), s, Options{}); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("%s: %v, %+v", name, err, report)
+		}
 	}
 }
 

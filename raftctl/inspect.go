@@ -2,6 +2,9 @@ package raftctl
 
 import (
 	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 
 	"go.etcd.io/bbolt"
@@ -48,8 +51,39 @@ func Path(dir string) string { return filepath.Join(dir, fileName) }
 
 // Inspect reads the store at path and checks everything in it. The error is ErrMissing,
 // ErrLocked when a controller has it open, ErrNewerFormat, ErrCorrupt, or the system's.
-func Inspect(path string) (*Inspection, error) {
-	s, i := &store{path: path}, &Inspection{}
+func Inspect(path string) (*Inspection, error) { return (&store{path: path}).inspection() }
+
+// InspectCopy is Inspect for a store that a controller has open. It reads a copy, which on Linux is in memory.
+// A concurrent write can tear the copy, so retry ErrCorrupt.
+func InspectCopy(path string) (*Inspection, error) {
+	source, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("raftctl: %w", err)
+	}
+	defer source.Close()
+	copied, err := scratchFile()
+	if err == nil {
+		defer copied.Close()
+		_, err = io.Copy(copied, source)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("raftctl: copying %s: %w", path, err)
+	}
+	return (&store{path: path, copied: copied}).inspection()
+}
+
+// unlinkedFile returns an empty file without a name in the temporary directory.
+func unlinkedFile() (*os.File, error) {
+	f, err := os.CreateTemp("", "ringlog-metadata-")
+	if err != nil {
+		return nil, fmt.Errorf("set TMPDIR to a writable directory: %w", err)
+	}
+	_ = os.Remove(f.Name()) // a leftover does no harm
+	return f, nil
+}
+
+func (s *store) inspection() (*Inspection, error) {
+	i := &Inspection{}
 	err := s.read(func(tx *bbolt.Tx) error {
 		who, err := s.loadIdentity(tx)
 		if err != nil {

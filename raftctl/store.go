@@ -63,6 +63,8 @@ type position struct{ index, term uint64 }
 type store struct {
 	db   *bbolt.DB
 	path string
+	// copied, if set, is read instead of the file at path.
+	copied *os.File
 
 	boundary      position          // the entry before the first one kept
 	last          uint64            // index of the last entry; boundary.index when there is none
@@ -168,6 +170,9 @@ func openStore(dir string, who identity) (s *store, err error) {
 // fileBytes is the size of the file, which has to be one that can be opened.
 func (s *store) fileBytes() (int64, error) {
 	info, err := os.Lstat(s.path)
+	if s.copied != nil {
+		info, err = s.copied.Stat()
+	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return 0, fmt.Errorf("%w: there is no %s", ErrMissing, s.path)
@@ -190,8 +195,12 @@ func (s *store) read(load func(tx *bbolt.Tx) error) error {
 	if err != nil {
 		return err
 	}
+	options := &bbolt.Options{Timeout: lockTimeout, ReadOnly: true}
+	if s.copied != nil {
+		options.OpenFile = func(string, int, os.FileMode) (*os.File, error) { return s.copied, nil }
+	}
 	return guard(func() error {
-		db, err := bbolt.Open(s.path, 0o600, &bbolt.Options{Timeout: lockTimeout, ReadOnly: true})
+		db, err := bbolt.Open(s.path, 0o600, options)
 		if err != nil {
 			return s.openError(err)
 		}

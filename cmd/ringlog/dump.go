@@ -163,29 +163,16 @@ func (d *dumper) metadata(ctx context.Context, path string) (*raftctl.Inspection
 	if !errors.Is(err, raftctl.ErrLocked) || !d.live {
 		return found, err
 	}
-	copied, err := os.MkdirTemp("", "ringlog-dump-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(copied)
 	// A copy may be torn by the write of one transaction; they are rare.
 	for range 5 {
 		if err = ctx.Err(); err != nil {
 			return nil, err
 		}
-		data, readErr := os.ReadFile(path)
-		if readErr != nil {
-			return nil, readErr
-		}
-		at := filepath.Join(copied, filepath.Base(path))
-		if err = os.WriteFile(at, data, 0o600); err != nil {
-			return nil, err
-		}
-		if found, err = raftctl.Inspect(at); err == nil {
-			return found, nil
+		if found, err = raftctl.InspectCopy(path); !errors.Is(err, raftctl.ErrCorrupt) {
+			break
 		}
 	}
-	return nil, err
+	return found, err
 }
 
 // enough says whether the limit is reached.

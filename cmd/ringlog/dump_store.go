@@ -168,6 +168,8 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 		options.Image, options.NodeID = found.Image, found.NodeID
 	case errors.Is(metadataErr, context.Canceled):
 		return metadataErr
+	case !dump.IsMetadataDamage(metadataErr):
+		return fmt.Errorf("cannot verify %s, which may be intact: %w", path, metadataErr)
 	default:
 		result.Metadata = metadataErr.Error()
 	}
@@ -181,7 +183,9 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 	if metadataErr != nil {
 		result.Damages = append(result.Damages, dump.MetadataDamage(path, metadataErr))
 	}
-	d.verifyOwner(&result, found)
+	if err := d.verifyOwner(&result, found); err != nil {
+		return err
+	}
 	result.Whole, result.Seconds = len(result.Damages) == 0, time.Since(began).Seconds()
 	if err := d.print(result, func() { d.printVerified(&result) }); err != nil {
 		return err
@@ -194,9 +198,11 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 }
 
 // verifyOwner holds ringlog.properties against the metadata.
-func (d *dumper) verifyOwner(result *verifyReport, found *raftctl.Inspection) {
+func (d *dumper) verifyOwner(result *verifyReport, found *raftctl.Inspection) error {
 	owner, err := server.ReadOwner(d.dataDir)
 	switch {
+	case dump.IsUnreadable(err):
+		return err
 	case errors.Is(err, os.ErrNotExist):
 		err = errors.New("it is missing")
 	case err == nil && found != nil && (owner.ClusterID != found.ClusterID || owner.NodeID != found.NodeID):
@@ -205,6 +211,7 @@ func (d *dumper) verifyOwner(result *verifyReport, found *raftctl.Inspection) {
 	if err != nil {
 		result.Damages = append(result.Damages, dump.OwnerDamage(err))
 	}
+	return nil
 }
 
 func (d *dumper) printVerified(result *verifyReport) {

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package raftctl
+
+import "os"
+
+func scratchFile() (*os.File, error) { return unlinkedFile() }
