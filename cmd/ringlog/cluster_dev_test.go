@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -110,9 +112,10 @@ func TestLocalClusterUsageErrors(t *testing.T) {
 
 func TestDrillCommand(t *testing.T) {
 	t.Parallel()
-	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "kill-controller", "--json")
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "kill-controller", "--json", "--base-port", fmt.Sprint(ringlogtest.ClusterPorts(t)))
 	temporary := ringlogtest.KeptOnFailure(t)
-	command.Env, command.Stderr = append(os.Environ(), "TMPDIR="+temporary, "KAFKA_NUM_PARTITIONS=ignored"), t.Output()
+	command.Dir = temporary // used without a temporary directory, as in the container image
+	command.Env, command.Stderr = append(os.Environ(), "TMPDIR="+filepath.Join(temporary, "absent"), "KAFKA_NUM_PARTITIONS=ignored"), t.Output()
 	output, err := command.Output()
 	var report drillReport
 	if err != nil || json.Unmarshal(output, &report) != nil || report.Acknowledged == 0 || report.Lost+report.Duplicated > 0 || report.UnavailableSeconds <= 0 {
@@ -120,5 +123,19 @@ func TestDrillCommand(t *testing.T) {
 	}
 	if entries, _ := os.ReadDir(temporary); len(entries) > 0 {
 		t.Errorf("the drill left %v behind", entries)
+	}
+}
+
+func TestDrillUsesTheGivenPorts(t *testing.T) {
+	base, dir := ringlogtest.ClusterPorts(t), t.TempDir()
+	for _, port := range []int{base, base + 80} { // of a broker, and of the proxy in front of it
+		taken, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+		if err != nil {
+			t.Fatal(err)
+		}
+		output, err := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "partition", "--base-port", fmt.Sprint(base), "--data-dir", dir).CombinedOutput()
+		if taken.Close(); err == nil || !strings.Contains(string(output), fmt.Sprint(port, ": bind")) {
+			t.Errorf("with port %d taken: %v\n%s", port, err, output)
+		}
 	}
 }

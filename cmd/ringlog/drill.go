@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ringlog/internal/drill"
+	"ringlog/internal/drill/devcluster"
 )
 
 var drillAcks = map[string]drill.Acks{
@@ -34,7 +35,7 @@ func newDrill(app *application) *cobra.Command {
 
 The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs are then kept. With --acks leader or none, lost and duplicated records are reported but allowed.`,
 		Example: `  ringlog drill kill-leader
-  ringlog drill partition --acks leader
+  ringlog drill partition --acks leader --base-port 19092
   ringlog drill pause --set broker.session.timeout.ms=3000 --json`,
 		Args:      exactly("FAULT"),
 		ValidArgs: slices.Sorted(maps.Keys(drill.Scenarios)),
@@ -42,6 +43,8 @@ The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs
 	var options drill.Options
 	acks := command.Flags().StringP("acks", "a", "all", "acknowledgement `level`: all, leader (1) or none (0)")
 	command.Flags().Int32VarP(&options.Partitions, "partitions", "p", 6, "`number` of partitions, each with three replicas")
+	command.Flags().IntVar(&options.Cluster.BasePort, "base-port", 0, "first `port` of the 100 that the cluster may use (default: a free range from 7100)")
+	command.Flags().StringVar(&options.Cluster.Dir, "data-dir", "", "`directory` in which to create the cluster's own (default: the temporary directory, else the current one)")
 	nodeSettingsFlag(command.Flags(), &options.Cluster)
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		options.Acks = drillAcks[*acks]
@@ -54,6 +57,8 @@ The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs
 			return usageErrorf("--acks must be all, leader or none, not %q", *acks)
 		case options.Partitions < 1 || options.Partitions > 10_000:
 			return usageErrorf("--partitions must be between 1 and 10000, not %d", options.Partitions)
+		case options.Cluster.BasePort < 0 || options.Cluster.BasePort > 1<<16-devcluster.Ports:
+			return usageErrorf("--base-port must be between 1 and %d, not %d", 1<<16-devcluster.Ports, options.Cluster.BasePort)
 		}
 		return app.runDrill(ctx, arguments[0], options)
 	})
@@ -69,8 +74,8 @@ func (app *application) runDrill(ctx context.Context, name string, options drill
 	if options.Cluster.Binary, err = os.Executable(); err != nil {
 		return err
 	}
-	if options.Cluster.Dir, err = os.MkdirTemp("", "ringlog-drill-"); err != nil {
-		return err
+	if options.Cluster.Dir, err = makeDrillDirectory(options.Cluster.Dir); err != nil {
+		return fmt.Errorf("creating the cluster's directory; choose another with --data-dir: %w", err)
 	}
 	options.Cluster.Nodes = drill.Replicas
 	options.Log = func(event string) {
@@ -86,9 +91,22 @@ func (app *application) runDrill(ctx context.Context, name string, options drill
 		err = errors.New("the cluster broke a guarantee:\n" + strings.Join(report.Examples, "\n"))
 	}
 	if err != nil && ctx.Err() == nil {
+		if os.Remove(options.Cluster.Dir) == nil { // it is empty: no node has started
+			return ownFailure(ctx, err, "choose free ports with --base-port")
+		}
 		return ownFailure(ctx, err, "data and logs are kept in "+options.Cluster.Dir)
 	}
 	return errors.Join(ctx.Err(), os.RemoveAll(options.Cluster.Dir))
+}
+
+// makeDrillDirectory creates a new directory in parent. The container image has no temporary directory.
+func makeDrillDirectory(parent string) (string, error) {
+	const pattern = "ringlog-drill-"
+	dir, err := os.MkdirTemp(parent, pattern)
+	if err != nil && parent == "" {
+		return os.MkdirTemp(".", pattern)
+	}
+	return dir, err
 }
 
 func (app *application) printDrill(r drill.Report) {

@@ -13,7 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/base/units"
 )
 
@@ -32,6 +35,11 @@ func newTopic(app *application) *cobra.Command {
 
 // withAdmin connects, runs a function with an admin client, and disconnects.
 func (app *application) withAdmin(ctx context.Context, function func(admin *kadm.Client) error) error {
+	return app.withClientAndAdmin(ctx, func(_ *kgo.Client, admin *kadm.Client) error { return function(admin) })
+}
+
+// withClientAndAdmin is withAdmin for a function that needs the client too.
+func (app *application) withClientAndAdmin(ctx context.Context, function func(*kgo.Client, *kadm.Client) error) error {
 	client, err := app.connect(ctx)
 	if err != nil {
 		return err
@@ -39,7 +47,7 @@ func (app *application) withAdmin(ctx context.Context, function func(admin *kadm
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
-	return function(admin)
+	return function(client, admin)
 }
 
 // topicOutcome is what happened to one topic.
@@ -59,6 +67,11 @@ func withoutEnoughReplicas(minimum string, replicas int) string {
 		return ""
 	}
 	return fmt.Sprintf("min.insync.replicas is %s, and each partition has %s: acks=all waits for no more than that", minimum, count(replicas, "replica"))
+}
+
+// isClusterDefault reports whether a topic has inherited the min.insync.replicas that clusters have by default.
+func isClusterDefault(minimum *kadm.Config) bool {
+	return minimum.MaybeValue() == "2" && minimum.Source == kmsg.ConfigSourceStaticBrokerConfig
 }
 
 func newTopicCreate(app *application) *cobra.Command {
@@ -96,7 +109,7 @@ func newTopicCreate(app *application) *cobra.Command {
 			}
 			values[name] = &value
 		}
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 			created, err := admin.CreateTopics(ctx, partitions, replication, values, topics...)
 			if err != nil {
 				return fmt.Errorf("creating topics: %w", err)
@@ -106,8 +119,11 @@ func newTopicCreate(app *application) *cobra.Command {
 				switch {
 				case response.Err == nil:
 					minimum := response.Configs["min.insync.replicas"]
-					return topicOutcome{Topic: topic, ID: topicID(response.ID), Outcome: "created",
-						Warning: withoutEnoughReplicas(minimum.MaybeValue(), int(response.ReplicationFactor))}, nil
+					warning := withoutEnoughReplicas(minimum.MaybeValue(), int(response.ReplicationFactor))
+					if warning != "" && isClusterDefault(&minimum) && clusterstatus.IsClusterOfOne(ctx, client) {
+						warning = "" // it takes effect when the topic can have more replicas
+					}
+					return topicOutcome{Topic: topic, ID: topicID(response.ID), Outcome: "created", Warning: warning}, nil
 				case ifNotExists && errors.Is(response.Err, kerr.TopicAlreadyExists):
 					return topicOutcome{Topic: topic, Outcome: "exists"}, nil
 				}

@@ -19,7 +19,7 @@ type network struct {
 
 // proxy makes the node advertise a proxy as its peer address.
 func (r *Run) proxy(node *devcluster.Node) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", r.options.Cluster.ProxyAddress(node))
 	if err != nil {
 		r.abort(err)
 		return

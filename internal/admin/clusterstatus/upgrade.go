@@ -34,6 +34,10 @@ func (b *Broker) readVersions(ctx context.Context, broker *kgo.Broker) {
 			b.finalizedLevel = feature.MaxVersionLevel
 		}
 	}
+	b.describe(ctx, broker)
+}
+
+func (b *Broker) describe(ctx context.Context, broker kmsg.Requestor) {
 	describe := kmsg.NewPtrDescribeClusterRequest()
 	describe.UnknownTags.Set(features.VersionTag, []byte{1})
 	if response, err := describe.RequestWith(ctx, broker); err == nil {
@@ -46,6 +50,16 @@ func (b *Broker) readVersions(ctx context.Context, broker *kgo.Broker) {
 			}
 		})
 	}
+}
+
+// IsClusterOfOne reports whether a client talks to a Ringlog cluster that has one broker so far. A standalone broker is none.
+func IsClusterOfOne(ctx context.Context, client *kgo.Client) bool {
+	var b Broker
+	b.describe(ctx, client)
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{}
+	metadata, err := request.RequestWith(ctx, client)
+	return err == nil && len(metadata.Brokers) == 1 && b.Version != "" && !b.standalone
 }
 
 func (s *Status) addLevels() {

@@ -60,6 +60,11 @@ func (o Options) Validate() error {
 	return nil
 }
 
+// ProxyAddress returns an unused address in the cluster's range for a proxy in front of a node.
+func (o Options) ProxyAddress(n *Node) string {
+	return loopback(o.BasePort + 4*NodesMax + int(n.ID) - 1)
+}
+
 // Cluster is a set of nodes. Nodes[i] has id i+1.
 type Cluster struct {
 	Nodes []*Node `json:"nodes"`
