@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"iter"
 	"sync/atomic"
 
@@ -63,11 +64,16 @@ func (t *Topic) countersOf(partition int32) *partitionCounters {
 	return t.logs[partition].counters
 }
 
+// isRedirect reports whether an error only sends the client to another leader. As in Kafka, that is no failure.
+func isRedirect(err error) bool {
+	return err != nil && (errors.Is(err, ErrNotLeader) || errors.Is(err, ErrReplicaNotLeader))
+}
+
 // countFetch counts the answer of a part.
 func (p *FetchPart) countFetch() {
 	counters := p.Topic.countersOf(p.Partition)
 	switch {
-	case counters == nil:
+	case counters == nil, isRedirect(p.Err):
 	case p.Err != nil:
 		counters.fetchErrors.Add(1)
 	case p.Bytes > 0: // a consumer that waits for thousands of partitions costs none of them anything
@@ -79,7 +85,7 @@ func (p *FetchPart) countFetch() {
 // countErrors counts the parts that were refused.
 func (p *Produce) countErrors() {
 	for i := range p.Parts {
-		if part := &p.Parts[i]; part.Err != nil {
+		if part := &p.Parts[i]; part.Err != nil && !isRedirect(part.Err) {
 			if counters := part.Topic.countersOf(part.Partition); counters != nil {
 				counters.produceErrors.Add(1)
 			}
@@ -92,6 +98,7 @@ func (u *Usage) Add(o *Usage) {
 	u.Batches += o.Batches
 	u.Records += o.Records
 	u.Bytes += o.Bytes
+	u.CopiedBytes += o.CopiedBytes
 	u.StoredBytes += o.StoredBytes
 	u.ProduceErrors += o.ProduceErrors
 	u.FetchErrors += o.FetchErrors
@@ -106,6 +113,7 @@ func (u *Usage) Subtract(o *Usage) {
 	u.Batches -= o.Batches
 	u.Records -= o.Records
 	u.Bytes -= o.Bytes
+	u.CopiedBytes -= o.CopiedBytes
 	u.StoredBytes -= o.StoredBytes
 	u.ProduceErrors -= o.ProduceErrors
 	u.FetchErrors -= o.FetchErrors

@@ -235,7 +235,8 @@ func (l *Log) place(batch record.Batch) {
 	l.wantWrites()
 	l.published.next.Store(nextOffset)
 	if l.replication.role.Kind == RoleFollower {
-		l.usage.stored.Add(size) // the leader has counted it as produced
+		l.usage.stored.Add(size)
+		l.usage.copied.Add(size) // the leader has counted it as produced
 	} else {
 		l.usage.took(batch)
 	}

@@ -10,15 +10,16 @@ import (
 // logs at a time and must not ask their shards.
 type Usage struct {
 	Batches, Records, Bytes int64 // total that got an offset; a truncation takes nothing back
+	CopiedBytes             int64 // total appended as a follower, which Bytes leaves out
 	StoredBytes             int64 // of all segments, without prepared space, as in LogStatus
 }
 
 // usage is Usage while the shard counts.
-type usage struct{ batches, records, bytes, stored atomic.Int64 }
+type usage struct{ batches, records, bytes, copied, stored atomic.Int64 }
 
 // Usage returns what the log was given and holds. Safe for use by any goroutine.
 func (l *Log) Usage() Usage {
-	return Usage{Batches: l.usage.batches.Load(), Records: l.usage.records.Load(), Bytes: l.usage.bytes.Load(), StoredBytes: l.usage.stored.Load()}
+	return Usage{Batches: l.usage.batches.Load(), Records: l.usage.records.Load(), Bytes: l.usage.bytes.Load(), CopiedBytes: l.usage.copied.Load(), StoredBytes: l.usage.stored.Load()}
 }
 
 // took counts a batch that got its place.

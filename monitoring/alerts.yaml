@@ -193,22 +193,22 @@ groups:
           action: "The broker log names the topic and client. Check that client's clock and timestamp unit (milliseconds)."
 
       - alert: RinglogSmallBatches
-        expr: rate(ringlog_topic_received_batches_total[15m]) > 100 and rate(ringlog_topic_received_records_total[15m]) / rate(ringlog_topic_received_batches_total[15m]) < 10
+        expr: rate(ringlog_topic_received_records_total{topic!~"__.*"}[15m]) / rate(ringlog_topic_received_batches_total[15m]) < 10 and rate(ringlog_topic_received_batches_total[15m]) > 100
         for: 1h
         labels: {severity: hint}
         annotations:
-          summary: "Batches for {{ $labels.topic }} have {{ $value | humanize }} records"
+          summary: "Batches for {{ $labels.topic }} average {{ $value | humanize }} records"
           why: A batch costs the same whether it has one record or a thousand, for producers, broker and consumers.
           action: Raise linger.ms and batch.size of its producers, or use fewer partitions.
 
       - alert: RinglogUnevenTopic
-        expr: ringlog_topic_busiest_partition_ratio > 3 and rate(ringlog_topic_received_batches_total[15m]) > 100
+        expr: max by (job, topic) (ringlog_topic_busiest_partition_ratio{topic!~"__.*"}) > 3 and sum by (job, topic) (rate(ringlog_topic_received_batches_total[15m])) > 100
         for: 1h
         labels: {severity: hint}
         annotations:
           summary: "One partition of {{ $labels.topic }} receives {{ $value | humanize }} times the average"
           why: The consumer of that partition falls behind while the others idle, and averages do not show it.
-          action: "Look for a key that is far more common than others. /v1/partitions?topic= names the partition."
+          action: "Look for a key that is far more common than others. `ringlog topic hot` names the partition and its keys."
 
   - name: ringlog-groups
     rules:
@@ -236,7 +236,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is rebalancing repeatedly"
           why: "Members exceed max.poll.interval.ms and are removed, which pauses the group and increases its lag."
-          action: "Lower max.poll.records to the value in ringlog_group_safe_max_poll_records or `ringlog group describe`."
+          action: "Process fewer records between two polls (max.poll.records), or raise max.poll.interval.ms. `ringlog lag` gives a safe number once it has measured one."
 
       - alert: RinglogTransactionStuck
         expr: ringlog_transactions_blocked_seconds > 900

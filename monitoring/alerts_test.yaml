@@ -73,6 +73,11 @@ tests:
       - {series: 'ringlog_topic_received_records_total{instance="well", topic="orders"}', values: '0+2400000x600'}
       - {series: 'ringlog_topic_busiest_partition_ratio{instance="sick", topic="orders"}', values: '5x600'}
       - {series: 'ringlog_topic_busiest_partition_ratio{instance="well", topic="orders"}', values: '1.2x600'}
+      - {series: 'ringlog_topic_received_batches_total{instance="well", topic="__consumer_offsets"}', values: '0+12000x600'}
+      - {series: 'ringlog_topic_received_records_total{instance="well", topic="__consumer_offsets"}', values: '0+12000x600'}
+      - {series: 'ringlog_topic_busiest_partition_ratio{instance="well", topic="__consumer_offsets"}', values: '50x600'}
+      - {series: 'ringlog_security_tls_reload_failures{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_security_tls_reload_failures{instance="well"}', values: '0x600'}
       - {series: 'ringlog_group_retention_consumed_ratio{instance="sick", group="billing", topic="orders"}', values: '0.9x600'}
       - {series: 'ringlog_group_retention_consumed_ratio{instance="well", group="billing", topic="orders"}', values: '0.1x600'}
       - {series: 'ringlog_group_drain_seconds{instance="sick", group="billing", topic="orders"}', values: '_x430 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf'}
@@ -115,4 +120,22 @@ tests:
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTransactionStuck", instance="sick"}', value: 1}
-          - {labels: '{alertname="RinglogUnevenTopic", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTLSFilesRejected", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogUnevenTopic"}', value: 1}
+    alert_rule_test:
+      - eval_time: 8h
+        alertname: RinglogSmallBatches
+        exp_alerts:
+          - exp_labels: {severity: hint, instance: sick, topic: orders}
+            exp_annotations:
+              summary: Batches for orders average 2 records
+              why: A batch costs the same whether it has one record or a thousand, for producers, broker and consumers.
+              action: Raise linger.ms and batch.size of its producers, or use fewer partitions.
+      - eval_time: 8h
+        alertname: RinglogUnevenTopic
+        exp_alerts:
+          - exp_labels: {severity: hint, topic: orders}
+            exp_annotations:
+              summary: One partition of orders receives 5 times the average
+              why: The consumer of that partition falls behind while the others idle, and averages do not show it.
+              action: Look for a key that is far more common than others. `ringlog topic hot` names the partition and its keys.

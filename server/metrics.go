@@ -87,7 +87,7 @@ const (
 var metrics = append([]metric{
 	{"healthy", "Whether the broker and all its logs are healthy, as reported by /healthz.", gauge, func(s *sample) float64 { return truth(s.healthy) }},
 	{"ready", "Whether the broker is serving clients, as reported by /readyz.", gauge, func(s *sample) float64 { return truth(s.ready) }},
-	{"offline_logs", "Logs that could not be opened or created; their partitions are offline (Kafka: OfflinePartitionsCount).", gauge, func(s *sample) float64 { return float64(s.offline) }},
+	{"offline_logs", "Replicas on this broker whose logs could not be opened or created (Kafka: OfflineReplicaCount).", gauge, func(s *sample) float64 { return float64(s.offline) }},
 
 	{"network_connections", "Open connections of Kafka clients (Kafka: connection-count).", gauge, func(s *sample) float64 { return float64(s.stream.ConnectionsOpen.Load()) }},
 	{"network_connections_light", "Open connections served by event loops rather than dedicated goroutines.", gauge, func(s *sample) float64 { return float64(s.stream.ConnectionsLight.Load()) }},

@@ -12,7 +12,7 @@ import (
 // engineMetrics is what is exported of the storage engine without labels.
 var engineMetrics = []metric{
 	{"engine_appends_total", "Batches appended.", counter, func(s *sample) float64 { return float64(s.engine.Appends) }},
-	{"engine_append_bytes_total", "Bytes appended (Kafka: BytesInPerSec of all topics).", counter, func(s *sample) float64 { return float64(s.engine.AppendBytes) }},
+	{"engine_append_bytes_total", "Bytes appended, as leader or follower (Kafka: BytesInPerSec plus ReplicationBytesInPerSec).", counter, func(s *sample) float64 { return float64(s.engine.AppendBytes) }},
 	{"engine_writes_total", "Writes to segments.", counter, func(s *sample) float64 { return float64(s.engine.Writes) }},
 	{"engine_write_bytes_total", "Bytes written to segments, in whole blocks.", counter, func(s *sample) float64 { return float64(s.engine.WriteBytes) }},
 	{"engine_short_writes_total", "Short writes that were resubmitted.", counter, func(s *sample) float64 { return float64(s.engine.ShortWrites) }},

@@ -20,13 +20,13 @@ var topicMetrics = []struct {
 	value      func(u *broker.Usage) int64
 	ofEach     bool // partition
 }{
-	{"received_bytes_total", "Bytes of batches that were appended (Kafka: BytesInPerSec).", counter, func(u *broker.Usage) int64 { return u.Bytes }, true},
-	{"received_records_total", "Records that were appended (Kafka: MessagesInPerSec).", counter, func(u *broker.Usage) int64 { return u.Records }, true},
-	{"received_batches_total", "Batches appended to the topic.", counter, func(u *broker.Usage) int64 { return u.Batches }, false},
-	{"produce_errors_total", "Batches rejected (Kafka: FailedProduceRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.ProduceErrors }, true},
+	{"received_bytes_total", "Bytes of batches appended as leader (Kafka: BytesInPerSec).", counter, func(u *broker.Usage) int64 { return u.Bytes }, true},
+	{"received_records_total", "Records appended as leader (Kafka: MessagesInPerSec).", counter, func(u *broker.Usage) int64 { return u.Records }, true},
+	{"received_batches_total", "Batches appended as leader.", counter, func(u *broker.Usage) int64 { return u.Batches }, false},
+	{"produce_errors_total", "Batches rejected, except for being sent to a former leader (Kafka: FailedProduceRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.ProduceErrors }, true},
 	{"sent_bytes_total", "Batch bytes in fetch responses (Kafka: BytesOutPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchBytes }, true},
 	{"fetches_total", "Partition fetches that returned records (Kafka: TotalFetchRequestsPerSec, which counts empty ones too).", counter, func(u *broker.Usage) int64 { return u.Fetches }, false},
-	{"fetch_errors_total", "Partition fetches that returned an error (Kafka: FailedFetchRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchErrors }, false},
+	{"fetch_errors_total", "Partition fetches that returned an error, except for being sent to a former leader (Kafka: FailedFetchRequestsPerSec).", counter, func(u *broker.Usage) int64 { return u.FetchErrors }, false},
 	{"log_bytes", "Bytes that are stored (Kafka: Log Size).", gauge, func(u *broker.Usage) int64 { return u.StoredBytes }, true},
 	{"start_offset", "First offset that is stored, summed over partitions (Kafka: LogStartOffset).", gauge, func(u *broker.Usage) int64 { return u.Start }, true},
 	{"end_offset", "High watermark, summed over partitions (Kafka: LogEndOffset).", gauge, func(u *broker.Usage) int64 { return u.HighWatermark }, true},
@@ -40,7 +40,7 @@ var (
 	topicRecordsPerBatch = prometheus.NewDesc(metricNamePrefix+"topic_records_per_batch",
 		"Average records per batch over the last one to two minutes; absent when idle. Below ten, raise linger.ms and batch.size.", []string{"topic"}, nil)
 	topicBusiestRatio = prometheus.NewDesc(metricNamePrefix+"topic_busiest_partition_ratio",
-		"Traffic of the busiest partition relative to the average over the last one to two minutes; absent when idle or with one partition. Values far above 1 indicate hot keys.", []string{"topic"}, nil)
+		"Bytes appended to the busiest partition relative to the average, over the in-sync replicas on this broker and the last one to two minutes; absent when idle or with one partition. Values far above 1 indicate hot keys.", []string{"topic"}, nil)
 )
 
 func describeTopics() (topics, partitions []*prometheus.Desc) {

@@ -67,7 +67,7 @@ func panels(t *testing.T) (queries []query) {
 			Targets                  []struct{ Expr string }
 		}
 		Templating struct {
-			List []struct{ Type, Definition string }
+			List []struct{ Name, Type, Definition, AllValue string }
 		}
 	}
 	if err := json.Unmarshal(text, &board); err != nil {
@@ -84,6 +84,9 @@ func panels(t *testing.T) (queries []query) {
 	}
 	values := regexp.MustCompile(`^label_values\((.*), (.*)\)$`)
 	for _, variable := range board.Templating.List {
+		if variable.Name == "instance" && variable.AllValue != "" {
+			t.Errorf("All brokers is %q: process metrics would come from every target of Prometheus", variable.AllValue)
+		}
 		if found := values.FindStringSubmatch(variable.Definition); found != nil {
 			queries = append(queries, query{"variable", "count by (" + found[2] + ") (" + found[1] + ")"})
 		} else if variable.Type == "query" {
@@ -105,6 +108,29 @@ func documentedQueries(t *testing.T) (queries []query) {
 		queries = append(queries, query{"docs/metrics.md", found[1]})
 	}
 	return queries
+}
+
+// A Kafka metric is translated to the metric whose help names it.
+func TestMonitoringTranslatesKafkaNames(t *testing.T) {
+	page, err := os.ReadFile("../docs/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)^\\| `kafka_(?:server|controller)_\\w+_(\\w+)` \\| .*?(ringlog_\\w+)").FindAllStringSubmatch(string(page), -1)
+	for _, row := range rows {
+		var named []string
+		for _, m := range metrics {
+			if strings.Contains(strings.ToLower(m.help), "(kafka: "+row[1]+")") {
+				named = append(named, metricNamePrefix+m.name)
+			}
+		}
+		if !slices.Equal(named, row[2:]) {
+			t.Errorf("%s is translated to %s, and named by %v", row[1], row[2], named)
+		}
+	}
+	if len(rows) < 4 {
+		t.Errorf("found %d translations", len(rows))
+	}
 }
 
 // Labels that Prometheus adds, and the metric that it makes.

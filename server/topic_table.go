@@ -38,25 +38,57 @@ type topicTable struct {
 // topicRow is one topic as of the last look.
 type topicRow struct {
 	name       string
+	internal   bool
 	partitions int
-	usage      broker.Usage // of all its partitions here
-	told       broker.Usage // the totals that are told already, in its own row or that of the others
+	usage      broker.Usage   // of all its partitions here; the totals include replicas that have left
+	replicas   []replicaUsage // by partition; only for use under the table's lock
+	told       broker.Usage   // the totals that are told already, in its own row or that of the others
 	shown      bool
 	seenAt     time.Time // when usage was read
 	usedAt     time.Time
 	look       uint64
 	marks      [2]topicMark // since the first of them is "of late"; the second takes its place
-	// busiest is the partition that received most of late, and busiestRatio how many times the average; 0 when
-	// nothing came, or there is only one.
+	// busiest is the in-sync replica here that received most of late, and busiestRatio how many times their average;
+	// 0 when nothing came, or there is only one.
 	busiest      int32
 	busiestRatio float64
 }
+
+// replicaUsage follows the counters of a local replica. They restart from zero when its log is replaced or it moves away.
+type replicaUsage struct {
+	last broker.Usage
+	// traffic is the bytes that it has taken from producers or leaders. It never falls.
+	traffic int64
+}
+
+// advance returns the gauges of now, and by how much its totals have grown.
+func (r *replicaUsage) advance(now broker.Usage) broker.Usage {
+	last := totalsOf(&r.last)
+	for i, total := range totalsOf(&now) {
+		switch value := *total; {
+		case value == 0: // possibly an offline log, which returns with its counters
+		case value < *last[i]:
+			*last[i] = value
+		default:
+			*total, *last[i] = value-*last[i], value
+		}
+	}
+	r.traffic += now.Bytes + now.CopiedBytes
+	return now
+}
+
+func totalsOf(u *broker.Usage) [8]*int64 {
+	return [...]*int64{&u.Batches, &u.Records, &u.Bytes, &u.CopiedBytes, &u.ProduceErrors, &u.FetchErrors, &u.Fetches, &u.FetchBytes}
+}
+
+// notInSync marks a partition whose traffic here is not that of its producers.
+const notInSync = -1
 
 // topicMark is what a topic had received at a time.
 type topicMark struct {
 	at               time.Time
 	batches, records int64
-	bytes            []int64 // by partition; never changed once the look is over
+	bytes            []int64 // traffic by partition, or notInSync; never changed once the look is over
 }
 
 // bytesOf returns what a partition had received.
@@ -88,7 +120,7 @@ func (t *topicTable) look(b *broker.Broker, now time.Time) (found topicLook) {
 	t.mu.looks++
 	for topic := range b.Topics() {
 		found.count(topic, b.NodeID())
-		t.update(topic, now)
+		t.update(topic, b.NodeID(), now)
 	}
 	t.forget()
 	t.givePlaces(now)
@@ -138,10 +170,10 @@ func (l *topicLook) count(topic *broker.Topic, node int32) {
 }
 
 // update reads the counters of a topic.
-func (t *topicTable) update(topic *broker.Topic, now time.Time) {
+func (t *topicTable) update(topic *broker.Topic, node int32, now time.Time) {
 	row := t.mu.rows[topic.ID]
 	if row == nil {
-		row = &topicRow{name: topic.Name, usedAt: now}
+		row = &topicRow{name: topic.Name, internal: topic.Internal, usedAt: now}
 		row.marks = [2]topicMark{{at: now}, {at: now}}
 		t.mu.rows[topic.ID] = row
 	}
@@ -150,28 +182,36 @@ func (t *topicTable) update(topic *broker.Topic, now time.Time) {
 		row.marks = [2]topicMark{row.marks[1], {at: now, bytes: make([]int64, len(topic.Partitions))}}
 	}
 	before := row.usage
-	row.seenAt, row.look, row.partitions, row.usage = now, t.mu.looks, 0, broker.Usage{}
-	late, most := int64(0), int64(0)
+	row.seenAt, row.look, row.partitions, row.usage = now, t.mu.looks, 0, totals(before)
+	row.replicas = append(row.replicas, make([]replicaUsage, max(len(topic.Partitions)-len(row.replicas), 0))...)
+	late, most, compared := int64(0), int64(0), int64(0)
 	for i := range topic.Partitions {
-		usage, here := topic.Usage(int32(i))
-		if !here {
-			continue
-		}
-		row.partitions++
-		row.usage.Add(&usage)
-		received := usage.Bytes - row.marks[0].bytesOf(i)
-		if late += received; received > most {
-			most, row.busiest = received, int32(i)
+		replica, traffic := &row.replicas[i], int64(notInSync)
+		if usage, here := topic.Usage(int32(i)); here {
+			grown := replica.advance(usage)
+			row.partitions++
+			row.usage.Add(&grown)
+			if slices.Contains(topic.Partitions[i].ISR, node) {
+				traffic = replica.traffic
+			}
+		} else {
+			replica.last = broker.Usage{}
 		}
 		if mark {
-			row.marks[1].bytes[i] = usage.Bytes
+			row.marks[1].bytes[i] = traffic
+		}
+		if from := row.marks[0].bytesOf(i); traffic != notInSync && from != notInSync {
+			compared++
+			if late += traffic - from; traffic-from > most {
+				most, row.busiest = traffic-from, int32(i)
+			}
 		}
 	}
 	if mark {
 		row.marks[1].batches, row.marks[1].records = row.usage.Batches, row.usage.Records
 	}
-	if row.busiestRatio = 0; row.partitions > 1 {
-		row.busiestRatio = ratio(most*int64(row.partitions), late)
+	if row.busiestRatio = 0; compared > 1 {
+		row.busiestRatio = ratio(most*compared, late)
 	}
 	if row.usage.Batches != before.Batches || row.usage.Fetches != before.Fetches {
 		row.usedAt = now
@@ -256,7 +296,7 @@ const (
 
 // advice says what would serve a busy topic better, or "".
 func (r *topicRow) advice() string {
-	if r.batchesPerSecond() < batchesPerSecondBusy {
+	if r.internal || r.batchesPerSecond() < batchesPerSecondBusy {
 		return ""
 	}
 	var words []string

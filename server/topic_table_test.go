@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/broker"
 )
 
 // However many topics there are, only so many have figures of their own. Those who move records have them, and the
@@ -68,6 +70,20 @@ func TestTopicsBeyondTheLimitAreSummedUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("a place is free, and what the deleted had stays counted", []string{"t0", "t4"}, 16)
+}
+
+// The totals of a replica survive the replacement of its log, and do not count twice after it was offline.
+func TestReplicaTotalsOnlyGrow(t *testing.T) {
+	var replica replicaUsage
+	total := int64(0)
+	for _, c := range []struct{ counter, want int64 }{{10, 10}, {0, 10}, {12, 12}, {3, 15}, {4, 16}} {
+		var usage broker.Usage
+		usage.Bytes, usage.StoredBytes = c.counter, 7
+		grown := replica.advance(usage)
+		if total += grown.Bytes; total != c.want || replica.traffic != c.want || grown.StoredBytes != 7 {
+			t.Errorf("at %d: total %d, %+v, want %d", c.counter, total, grown, c.want)
+		}
+	}
 }
 
 // "Of late" is the last one to two minutes, whatever was before.

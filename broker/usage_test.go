@@ -1,0 +1,18 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+)
+
+// Leaders change in every rolling restart. That must not look like rejected records.
+func TestRequestsForAFormerLeaderAreNoErrors(t *testing.T) {
+	topic := &Topic{logs: []partitionLog{{counters: new(partitionCounters)}}}
+	for _, err := range []error{nil, ErrNotLeader, fmt.Errorf("append: %w", ErrReplicaNotLeader), ErrNotEnoughReplicas} {
+		(&Produce{Parts: []ProducePart{{Topic: topic, Err: err}}}).countErrors()
+		(&FetchPart{Topic: topic, Err: err}).countFetch()
+	}
+	if usage, _ := topic.Usage(0); usage.ProduceErrors != 1 || usage.FetchErrors != 1 {
+		t.Errorf("%+v", usage)
+	}
+}
