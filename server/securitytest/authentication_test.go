@@ -115,9 +115,9 @@ func TestUnmetSettingsStopStartup(t *testing.T) {
 	check(os.WriteFile(keystore, []byte("\xfe\xed\xfe\xed"), 0o600))
 	const withSASL = "listeners=SASL_PLAINTEXT://127.0.0.1:0 "
 	for settings, want := range map[string]string{
-		"listeners=SSL://127.0.0.1:0 ssl.keystore.location=" + keystore: "keytool",
+		"listeners=SSL://127.0.0.1:0 ssl.keystore.location=" + keystore: "invalid JKS store",
 		"ssl.client.auth=required":                                      "no effect",
-		"ssl.cipher.suites=TLS_AES_256_GCM_SHA384":                      "not supported",
+		"ssl.cipher.suites=TLS_AES_256_GCM_SHA384":                      "no effect",
 		"super.users=User:admin":                                        "authorizer.class.name",
 		withSASL + "listener.name.typo.sasl.enabled.mechanisms=PLAIN":   "no effect",
 		withSASL + "sasl.enabled.mechanisms=GSSAPI":                     "not supported",
