@@ -28,7 +28,8 @@ const storedBytesMax = 1 << 30
 
 // Store is the storage engine's directory as it is found.
 type Store struct {
-	fsys fs.FS
+	staging []string // files
+	fsys    fs.FS
 
 	// LogIDs are the logs whose directories are there, in order.
 	LogIDs []meta.LogID
@@ -77,7 +78,9 @@ func (s *Store) sort(name string, directory bool) {
 		s.Checkpoints = append(s.Checkpoints, shard)
 	case isShard && kind == segment.JournalKind:
 		s.Journals = append(s.Journals, shard)
-	case isShard: // a reserve, or a staging file, which promises nothing after a power loss
+	case isShard && kind == segment.StageKind:
+		s.staging = append(s.staging, name)
+	case isShard: // a reserve: nothing but space
 	case name == segment.PlacementName:
 		s.Placement = true
 	case strings.HasSuffix(name, segment.NewSuffix): // was being written, or is space for the next one

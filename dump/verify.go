@@ -130,6 +130,9 @@ func (v *verifier) readJournals() error {
 	if v.journals, err = v.store.ReadJournals(); err != nil {
 		return err
 	}
+	for _, name := range v.store.staging {
+		v.report.note(name, "", "not checked: it may hold the last records of topics with flush.messages above 1, which the next startup recovers")
+	}
 	for _, r := range v.journals.Rings {
 		v.ring(r)
 		v.progress(r.Bytes)

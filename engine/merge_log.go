@@ -14,23 +14,24 @@ import (
 
 // merge is the merge of one log.
 type merge struct {
-	id      LogID
-	entries []mergeEntry // in order of sequence
-	at      int          // the first that is not done
-	spilled bool         // some come from a spill
-	highest int64        // highest D that an entry of the log's generation recorded
-	last    place        // where its last entry was found
-	problem error        // why the log cannot be proven complete, or nil
-	doubt   error        // why it cannot be, unless all of its entries follow; or nil
-	deleted bool         // its directory was found renamed by a deletion
-	gone    bool         // the log was deleted
-	failed  error        // why it was not merged: its entries are put aside until it is opened; or nil
-	scanned []scanned    // what the scan found, as far as entries overlap it
-	from    int64        // the scan began at this offset
-	out     mergeWriter
-	result  segment.CheckpointLog
-	records int64   // that were written to the segments, which lacked them
-	survey  *survey // what opening the log need not look for again, or nil
+	id         LogID
+	entries    []mergeEntry // in order of sequence
+	at         int          // the first that is not done
+	spilled    bool         // some come from a spill
+	unreadable bool         // a part of the spill cannot be parsed
+	highest    int64        // highest D that an entry of the log's generation recorded
+	last       place        // where its last entry was found
+	problem    error        // why the log cannot be proven complete, or nil
+	doubt      error        // why it cannot be, unless all of its entries follow; or nil
+	deleted    bool         // its directory was found renamed by a deletion
+	gone       bool         // the log was deleted
+	failed     error        // why it was not merged: its entries are put aside until it is opened; or nil
+	scanned    []scanned    // what the scan found, as far as entries overlap it
+	from       int64        // the scan began at this offset
+	out        mergeWriter
+	result     segment.CheckpointLog
+	records    int64   // that were written to the segments, which lacked them
+	survey     *survey // what opening the log need not look for again, or nil
 }
 
 // mergeEntry is an entry and its batches.
@@ -115,6 +116,9 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 			g.result = segment.CheckpointLog{LogID: l.id, Gen: l.gen, Limit: noLimit}
 		}
 		g.result.Unproven = g.result.Unproven || g.problem != nil && r.missing == nil
+		if g.problem == nil && r.missing != nil {
+			g.problem = r.missing // spills the entries until the segment is back
+		}
 		return nil
 	}
 	if err := r.scan(j); err != nil {

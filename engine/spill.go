@@ -96,7 +96,7 @@ func (m *merging) readSpills(j *job) error {
 		for len(content) > 0 {
 			f, err := journal.Parse(content, store)
 			if err != nil {
-				g.problem = &segment.CorruptError{File: spillName(id), Reason: err.Error()}
+				g.problem, g.unreadable = &segment.CorruptError{File: spillName(id), Reason: err.Error()}, true
 				break
 			}
 			for k := range f.Len() {
@@ -125,7 +125,8 @@ func (m *merging) putAside(j *job) error {
 		if g.problem == nil && g.failed == nil || g.gone || len(g.entries) == 0 {
 			continue
 		}
-		if g.spilled && (g.failed == nil || g.last.ring == nil && !slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return e.staged })) {
+		grown := g.last.ring != nil || slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return e.staged })
+		if g.spilled && (!grown || g.unreadable && g.failed == nil) {
 			continue // what was put aside before stays as it is
 		}
 		var whole []mergeEntry

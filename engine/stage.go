@@ -57,7 +57,8 @@ func (e *Engine) EnableStaging() { e.staging.Store(true) }
 func (g *stage) take(logs []*Log) {
 	wanted := false
 	for _, l := range logs {
-		if l.config.relaxed() && l.usable() == nil && l.staged.seen.total < l.next.total {
+		known := !l.writes.unrecorded || l.entries.count > 0 // otherwise replay would take a missing directory for a deleted log
+		if l.config.relaxed() && known && l.usable() == nil && l.staged.seen.total < l.next.total {
 			wanted = true
 		} else {
 			l.staged.seen = l.next

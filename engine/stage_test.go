@@ -26,6 +26,8 @@ func stagingRig(t *testing.T, config LogConfig) (*rig, *crash.Disk) {
 	r, d := journalRig(t, storyRing, config)
 	r.step.EnableStaging()
 	r.fill(1, 100)
+	r.step.shards[0].stage.file.ready(r.step.shards[0])
+	r.settle()
 	return r, d
 }
 
@@ -81,7 +83,9 @@ func TestStagedBatchesSurviveAKillWhileTheDeviceHangs(t *testing.T) {
 }
 
 func TestOnlyRelaxedLogsAreStagedAndOnlyWhenEnabled(t *testing.T) {
-	r, d := stagingRig(t, LogConfig{})
+	r, d := journalRig(t, storyRing, LogConfig{})
+	r.step.EnableStaging()
+	r.fill(2, 100)
 	if n := len(r.produceWithHungDevice(d, 1)); n > 0 || hasStagingFile(d) {
 		t.Errorf("durable log: %d acknowledgements without the device, files %v", n, d.List())
 	}
@@ -187,6 +191,63 @@ func TestStagedBatchesOfADeletedLogAreDropped(t *testing.T) {
 	}
 }
 
+func TestANewLogIsNotStagedBeforeItIsRecorded(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.id = LogID{0xab, 2}
+	r.open()
+	if n := len(r.produceWithHungDevice(d, 1)); n > 0 || r.step.Metrics().StagedAppends > 0 {
+		t.Errorf("%d batches were acknowledged, although a restart would not know the log", n)
+	}
+}
+
+func TestUnmergedBatchesOutliveAMissingSegment(t *testing.T) {
+	config := relaxedConfig
+	config.SegmentBytes = 16 << 10
+	for _, spilled := range []bool{false, true} {
+		r, d := stagingRig(t, config)
+		r.fill(5, 4000)
+		r.pass(plan.TrimAge + 2*time.Second)
+		r.fill(1, 100)
+		r.pass(time.Second) // in the journal only
+		if spilled {
+			r.spillJournalEntries()
+		}
+		if len(r.produceWithHungDevice(d, 2)) != 2 {
+			t.Fatal("nothing was staged")
+		}
+		want, first := r.log.next.offset, r.path(segment.FileName(0, segment.LogSuffix))
+		after := d.Kill(1)
+		content, err := after.ReadFile(first)
+		if err == nil {
+			err = after.WriteFile(first, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.startAfter(after)
+		after = after.Kill(1)
+		if err := after.WriteFile(first, content); err != nil {
+			t.Fatal(err)
+		}
+		r.startAfter(after)
+		r.open()
+		if end := r.log.Frontiers().HighWatermark; end != want || r.log.failed != nil {
+			t.Errorf("spilled before: %v; the log ends at %d, want %d: %v", spilled, end, want, r.log.failed)
+		}
+	}
+}
+
+// spillJournalEntries does what a trim does for a poisoned log.
+func (r *rig) spillJournalEntries() {
+	err := r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.journal.spill(j, l) })
+	if err == nil {
+		err = r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.keeper.checkpointNow(j) })
+	}
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
 const needsMapping = "staging needs Linux 5.14 and ext4, XFS, tmpfs or overlayfs"
 
 func TestATruncatedStagingFileOnlyDisablesStaging(t *testing.T) {
@@ -195,7 +256,7 @@ func TestATruncatedStagingFileOnlyDisablesStaging(t *testing.T) {
 	r.start()
 	r.open()
 	r.step.EnableStaging()
-	r.fill(2, 100)
+	r.fill(3, 100)
 	if runtime.GOOS != "linux" || r.step.shards[0].stage.file.disabled {
 		t.Skip(needsMapping)
 	}
@@ -203,7 +264,7 @@ func TestATruncatedStagingFileOnlyDisablesStaging(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.fill(2, 100)
-	if staged := r.step.Metrics().StagedAppends; staged != 1 || len(r.readAll(0)) != 4 {
+	if staged := r.step.Metrics().StagedAppends; staged != 1 || len(r.readAll(0)) != 5 {
 		t.Errorf("%d batches were staged, want only the one before the truncation", staged)
 	}
 	r.close()
