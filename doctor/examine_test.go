@@ -73,6 +73,12 @@ var stories = []story{
 	{"a shell's limit of 1024 files", func(f *Facts) { f.Limits.Files = 1024 }, "files", Warning, []string{"1024", "10320", "LimitNOFILE=14352"}},
 	{"a limit that is enough for clients and few segments", func(f *Facts) { f.Limits.Files = 12_000 }, "files", Warning, []string{"12000", "fewer segments"}},
 
+	{"a Kafka setting that cannot be honoured", func(f *Facts) {
+		f.Settings = []SettingProblem{{"metadata.log.dir", "ignored", "metadata is in the data directory", "remove it", true}}
+	}, "setting", Error, []string{"metadata.log.dir: ignored", "in the data directory", "remove it"}},
+	{"a comment after a value", func(f *Facts) {
+		f.Settings = []SettingProblem{{"broker.rack", "it ends in a comment", "that is part of the value", "move it", false}}
+	}, "setting", Warning, []string{"broker.rack"}},
 	{"a setting with a slip", func(f *Facts) { f.Config = Config{Fault: `shards: "many" is not a number`} }, "config", Error, []string{"ringlog settings"}},
 	{"a file where the directory should be", func(f *Facts) { f.Directory.Error = "it is not a directory" }, "data-dir", Error, []string{"/var/lib/ringlog"}},
 	{"another user's directory", func(f *Facts) { f.Directory.Writable = No }, "data-dir", Error, []string{"as the user that owns it"}},

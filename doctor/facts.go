@@ -13,6 +13,8 @@ type Facts struct {
 	Config    Config    `json:"config"`
 	Network   Network   `json:"network"`
 	Broker    Broker    `json:"broker"`
+
+	Settings []SettingProblem `json:"settings,omitempty"`
 }
 
 // Answer is yes, no, or not known.

@@ -137,6 +137,8 @@ type Options struct {
 	// CleanInterval is log.cleaner.backoff.ms: how often logs are looked at that may have something to
 	// compact; 0 is 15 s.
 	CleanInterval time.Duration
+	// CleanOff is log.cleaner.enable=false: no log is compacted.
+	CleanOff bool
 	// CleanKeyBytes is log.cleaner.dedupe.buffer.size: the memory, all shards together, for the keys of the
 	// part that is compacted in one pass, about 22 bytes each; 0 is 128 MiB. It is taken while there is
 	// a pass, and as much of it as the pass may need.

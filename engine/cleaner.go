@@ -106,7 +106,7 @@ func (c *cleaner) next() {
 	}
 	gauges.publish(&s.counters)
 	c.pace.take(s.now, seen)
-	if c.running || chosen == nil || s.closing || s.err != nil {
+	if c.running || chosen == nil || s.options.CleanOff || s.closing || s.err != nil {
 		return
 	}
 	c.start(chosen, decided)

@@ -5,7 +5,7 @@ import "slices"
 // brokerConfigs has the broker configurations of Kafka that exist here. Those that
 // are defaults of topic configurations are made from these, so
 // that one check serves both.
-var brokerConfigs = newConfigTable(slices.Concat(identityConfigs, networkConfigs, topicDefaultConfigs, offsetsTopicConfigs, transactionConfigs, offsetConfigs, classicGroupConfigs,
+var brokerConfigs = newConfigTable(slices.Concat(identityConfigs, networkConfigs, accessConfigs, topicDefaultConfigs, offsetsTopicConfigs, transactionConfigs, offsetConfigs, classicGroupConfigs,
 	consumerGroupConfigs, clusterConfigs, brokerReplicationConfigs, brokerTierConfigs, synonymConfigs()))
 
 var identityConfigs = []*ConfigKey{

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security"
+	"ringlog/internal/security/jaas"
 	"ringlog/meta"
 	"ringlog/net/loop"
 )
@@ -114,6 +116,13 @@ type Config struct {
 	notes configNotes
 	// security holds the TLS, SASL and ACL settings given to Set.
 	security security.Settings
+	// loginFile is the JAAS file that the environment names.
+	loginFile jaas.File
+	// providers resolve placeholders in Set. Sources.Load makes them from providerSettings.
+	providers        *kafkaconf.Providers
+	providerSettings []kafkaconf.Property
+	// listenerLimits holds listener.name.NAME.max.connections by listenerLimitName.
+	listenerLimits map[string]int
 
 	// nowMillis is wall-clock time in Unix milliseconds for records and their retention; nil is the system's. A test may set it.
 	nowMillis func() int64

@@ -58,6 +58,10 @@ func settingOfVariable(prefix, rest string) string {
 // setVariable applies one variable. Only an unusable value for a broker setting is an error.
 func (c *Config) setVariable(v variable) error {
 	notes := &c.notes
+	if v.name == "KAFKA_OPTS" && c.loginFile != nil {
+		notes.applied = append(notes.applied, v.name)
+		return nil
+	}
 	// Kubernetes and Docker set NAME_PORT=tcp://... for every service.
 	if v.setting == "" || strings.HasPrefix(v.value, "tcp://") {
 		notes.unrelated = append(notes.unrelated, v.name)
@@ -70,8 +74,8 @@ func (c *Config) setVariable(v variable) error {
 	if v.setting == "data-dir" && strings.Contains(v.name, "_LOG_") {
 		v.setting = "log.dirs" // a list, unlike data-dir
 	}
-	ignored := len(notes.ignored)
 	err := inSetting(v.name, c.setUnquoted(v.setting, v.value))
+	_, ignored := notes.ignored[v.setting]
 	switch unknown := errors.Is(err, errUnknownSetting); {
 	case unknown && v.isMisspeltSecurity():
 		return err
@@ -81,7 +85,7 @@ func (c *Config) setVariable(v variable) error {
 		notes.skipped = append(notes.skipped, err)
 	case err != nil:
 		return err
-	case len(notes.ignored) == ignored:
+	case !ignored:
 		notes.applied = append(notes.applied, v.name)
 	}
 	return nil
@@ -103,7 +107,8 @@ func (c *Config) deriveListeners(variables []variable) {
 		if c.KafkaAddr != "" || v.name != "KAFKA_ADVERTISED_LISTENERS" {
 			continue
 		}
-		entries, _ := parseListeners(strings.Trim(v.value, `"'`)) // Validate reports the error
+		advertised, _ := c.providers.Expand(strings.Trim(v.value, `"'`))
+		entries, _ := parseListeners(advertised) // Validate reports both errors
 		var listeners []string
 		for _, entry := range entries {
 			listeners = append(listeners, fmt.Sprintf("%s://:%d", entry.name, entry.port))

@@ -77,7 +77,7 @@ func (c *Config) skipForUpgrade(v variable, dir string) {
 
 // extendsRetention reports whether v is a retention limit that is no lower than that of plain.
 func extendsRetention(plain Config, v variable) bool {
-	changed := Config{Broker: maps.Clone(plain.Broker)}
+	changed := Config{Broker: maps.Clone(plain.Broker), providers: plain.providers}
 	if !strings.HasPrefix(v.setting, "log.retention.") || changed.setUnquoted(v.setting, v.value) != nil {
 		return false
 	}

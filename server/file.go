@@ -23,12 +23,21 @@ const configFileBytesMax = 1 << 20
 //
 // A dot is part of the name here, as in Kafka's own files, and makes no table: TOML as such
 // would refuse max.connections beside max.connections.per.ip. The error
-// joins all faults, each with its line.
+// joins all faults, each with its line. Only Sources.Load resolves the placeholders of config providers.
 func (c *Config) ReadFile(path string) error {
-	text, err := textfile.Read(path, configFileBytesMax)
+	text, err := readConfigFile(path)
 	if err != nil {
-		return fmt.Errorf("configuration file: %w", err)
+		return err
 	}
+	return c.applyFile(path, text)
+}
+
+func readConfigFile(path string) ([]byte, error) {
+	text, err := textfile.Read(path, configFileBytesMax)
+	return text, inSetting("configuration file", err)
+}
+
+func (c *Config) applyFile(path string, text []byte) error {
 	if isProperties(path, text) {
 		return c.readKafkaProperties(path, text)
 	}

@@ -10,18 +10,35 @@ import (
 	"ringlog/internal/security"
 )
 
-// kafkaSettingsText lists broker settings of Kafka 0.8 to 4.4, to tell them from misspelt names.
-// It is consulted only for names that are not in Settings.
+// kafkaSettingsText lists the broker settings of Kafka 0.8 to 4.4 that are not in Settings, to tell
+// them from misspelt names. Each group starts with the reason, which the documentation shows.
 //
 //go:embed kafka_settings.txt
 var kafkaSettingsText string
 
-var kafkaSettings = strings.Fields(kafkaSettingsText)
+var kafkaSettings = func() (names []string) {
+	for line := range strings.Lines(kafkaSettingsText) {
+		if !strings.HasPrefix(line, "#") {
+			names = append(names, strings.Fields(line)...)
+		}
+	}
+	return names
+}()
+
+// toleratedSettings were ignored by earlier releases, so an invalid value must not stop the broker.
+var toleratedSettings = []string{
+	"transaction.state.log.min.isr", addressLimitsSetting, "connection.failed.authentication.delay.ms",
+	"group.coordinator.rebalance.protocols", "log.cleaner.enable",
+}
+
+func (c *Config) noteInvalid(name, reason string) {
+	c.noteValue(name, &SettingWarning{name, "invalid value: " + reason, "the value is ignored", "correct the value", true})
+}
 
 // pluginPrefixes begin the settings of ZooKeeper and of Kafka's plugins and distributions.
 var pluginPrefixes = []string{
 	"zookeeper.", "confluent.", "cruise.control.", "kafka.metrics.", "kafka.csv.metrics.", "kafka.ganglia.", "kafka.timeline.",
-	"external.kafka.", "config.providers", "password.encoder.", "rsm.config.", "rlmm.config.",
+	"external.kafka.", "password.encoder.", "rsm.config.", "rlmm.config.",
 }
 
 // securitySwitches maps the settings that turn on a security feature to the value that does not.
@@ -51,7 +68,10 @@ func (c *Config) ignoreKafkaSetting(name, value string, unknown error) error {
 	if _, ok := security.Find(name); ok { // with a listener prefix
 		return inSetting(name, c.setSecurity(name, value))
 	}
-	perListener := strings.HasPrefix(name, "listener.name.")
+	if c.setListenerLimit(name, value) {
+		return nil
+	}
+	perListener := strings.HasPrefix(name, listenerPrefix)
 	for setting, off := range securitySwitches {
 		if (name == setting || perListener && strings.HasSuffix(name, "."+setting)) && value != "" && !strings.EqualFold(value, off) {
 			return fmt.Errorf("%s: %w", name, errUnmetSecurity) // the value may be a secret
@@ -61,13 +81,27 @@ func (c *Config) ignoreKafkaSetting(name, value string, unknown error) error {
 	if !(perListener && endsInSetting(name)) && !isPlugin && !slices.Contains(kafkaSettings, name) {
 		return unknown
 	}
-	c.notes.ignored = append(c.notes.ignored, name)
+	c.notes.ignored = with(c.notes.ignored, name, value)
 	return nil
 }
 
 // endsInSetting reports whether a known setting follows the listener prefix of name. A misspelt
 // one could leave the listener unprotected.
 func endsInSetting(name string) bool {
-	follows := func(setting string) bool { return strings.HasSuffix(name, "."+setting) }
-	return slices.ContainsFunc(kafkaSettings, follows) || slices.ContainsFunc(Settings(), func(s Setting) bool { return follows(s.Name) })
+	return settingAfterListener(name) != "" || slices.ContainsFunc(kafkaSettings, func(setting string) bool { return strings.HasSuffix(name, "."+setting) })
+}
+
+// settingAfterListener returns the name in Settings that follows the listener prefix of name, or "".
+func settingAfterListener(name string) (longest string) {
+	if !strings.HasPrefix(name, listenerPrefix) {
+		return ""
+	}
+	for _, setting := range Settings() {
+		for _, known := range []string{setting.Name, setting.Kafka} {
+			if strings.HasSuffix(name, "."+known) && len(known) > len(longest) {
+				longest = known
+			}
+		}
+	}
+	return longest
 }

@@ -37,12 +37,13 @@ func (g listenerGroup) Shutdown(ctx context.Context) error {
 // listenKafka starts to serve the Kafka protocol on every client listener, and the native protocol if it is enabled.
 func (s *Server) listenKafka(ctx context.Context, options stream.Options) (listener, error) {
 	options.Metrics = new(stream.Metrics)
+	s.applyAddressLimits(ctx, s.config.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
 	var group listenerGroup
 	for _, e := range s.config.listeners {
 		advertised := e.advertise(e.listen)
 		options.Protocol = s.kafka.ForListener(kafka.Listener{Name: e.name, Host: advertised.host, Port: int32(advertised.port), Security: e.guard})
 		options.TLS = e.guard.TLS
-		l, err := s.listen(ctx, e.listen.String(), options)
+		l, err := s.listenLimited(ctx, e, options)
 		if err != nil {
 			return nil, errors.Join(err, group.Shutdown(ctx))
 		}

@@ -75,7 +75,7 @@ func (s *Server) listenNative(ctx context.Context, options stream.Options) (list
 		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"),
 		Logger:           s.config.Logger,
 	})
-	l, err := s.listen(ctx, s.config.native.listen.String(), options)
+	l, err := s.listenLimited(ctx, s.config.native, options)
 	if err != nil {
 		return nil, inSetting(nativeAddrSetting, err)
 	}

@@ -3,34 +3,28 @@ package server
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
-	"github.com/magiconair/properties"
-
+	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security"
 )
 
 // readKafkaProperties applies a file in the syntax of Kafka's server.properties. As in Kafka, the
 // last of several lines for one key wins.
 func (c *Config) readKafkaProperties(path string, text []byte) error {
-	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	if !utf8.Valid(text) {
-		loader.Encoding = properties.ISO_8859_1
-	}
-	file, err := loader.LoadBytes(text)
+	file, err := kafkaconf.ParseProperties(kafkaconf.Decode(text))
 	if err != nil {
 		return inSetting(path, err)
 	}
-	if _, preferred := file.Get("log.dirs"); preferred {
-		file.Delete("log.dir")
-	}
+	hasDirs := slices.ContainsFunc(file, func(p kafkaconf.Property) bool { return p.Name == "log.dirs" })
 	lines := keyLines(string(text))
 	var faults []error
-	for _, name := range file.Keys() {
-		value, _ := file.Get(name)
-		faults = append(faults, inSetting(path+lines[name], c.setUnquoted(name, value)))
+	for _, p := range file {
+		if p.Name != "log.dir" || !hasDirs {
+			faults = append(faults, inSetting(path+lines[p.Name], c.setUnquoted(p.Name, p.Value)))
+		}
 	}
 	return errors.Join(faults...)
 }
@@ -60,5 +54,5 @@ func (c *Config) setUnquoted(name, value string) error {
 	if value == "-1" && (name == "broker.id" || name == "node.id") { // Kafka's "not set"
 		return nil
 	}
-	return c.Set(name, value)
+	return c.noteTrailingComment(name, value, c.Set(name, value))
 }

@@ -77,7 +77,10 @@ func (r *resolved) resolveSecurity() (err error) {
 	r.protocols = map[string]string{}
 	configure := func(loopback bool, protocol string, names ...string) *security.Listener {
 		r.protocols[names[0]] = protocol
-		l, err := r.security.NewListener(r.authority, r.Logger, protocol, names...)
+		l, err := r.security.WithLoginFile(r.loginFile, names...).NewListener(r.authority, r.Logger, protocol, names...)
+		if l != nil {
+			l.FailureDelay = r.millis("connection.failed.authentication.delay.ms")
+		}
 		if l.AcceptsUnsigned() && !loopback {
 			err = errors.New("unsigned tokens are accepted only on a loopback address")
 		}

@@ -63,6 +63,8 @@ type Server struct {
 	unlimit    func() // ends what keeps the listener's limits up to date
 	admin      *admin.Server
 
+	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
+
 	// recordedLevel is the format version in ringlog.properties.
 	recordedLevel meta.FeatureLevel
 

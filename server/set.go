@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"ringlog/internal/base/units"
@@ -41,7 +42,10 @@ func findSetting(name string) (Setting, error) {
 // and sizes and durations may have units. Kafka settings without an effect here are accepted and
 // logged at startup. Set checks the value alone; Validate checks the whole configuration.
 func (c *Config) Set(name, value string) error {
-	name = strings.TrimSpace(name)
+	return c.setExpanded(strings.TrimSpace(name), value)
+}
+
+func (c *Config) set(name, value string) error {
 	setting, err := findSetting(name)
 	if err != nil {
 		return c.ignoreKafkaSetting(name, strings.TrimSpace(value), err)
@@ -49,7 +53,10 @@ func (c *Config) Set(name, value string) error {
 	if setting.Name == "data-dir" {
 		return inSetting(name, c.setDataDirs(value, strings.HasPrefix(variableName(name), "LOG_")))
 	}
-	if value, err = units.Setting(setting.Name, strings.TrimSpace(value)); err != nil {
+	if value, err = units.Setting(setting.Name, strings.TrimSpace(value)); err != nil && slices.Contains(toleratedSettings, setting.Name) {
+		c.noteInvalid(setting.Name, "its unit is not understood")
+		return nil
+	} else if err != nil {
 		return inSetting(name, err)
 	}
 	if setting.set != nil {
@@ -65,8 +72,9 @@ func (c *Config) setBroker(name, value string) error {
 		}
 	}
 	key, _ := meta.BrokerConfigKey(name)
-	if err := key.Check(value); err != nil && name == "transaction.state.log.min.isr" {
-		c.notes.invalid = append(c.notes.invalid, err) // earlier releases started with any value
+	err := key.Check(value)
+	if invalid, ok := errors.AsType[*meta.ConfigError](err); ok && slices.Contains(toleratedSettings, name) {
+		c.noteInvalid(name, invalid.Reason)
 		return nil
 	} else if err != nil {
 		return err

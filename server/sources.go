@@ -7,13 +7,17 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"ringlog/internal/base/kafkaconf"
+	"ringlog/internal/security/jaas"
 )
 
 // Sources are the inputs of a configuration, in increasing order of precedence.
 type Sources struct {
 	// File is a TOML or Java properties file; empty for none.
 	File string
-	// Environment is in the form of os.Environ. KAFKA_* and RINGLOG_* variables are read.
+	// Environment is in the form of os.Environ. KAFKA_* and RINGLOG_* variables are read, and
+	// the JAAS file that KAFKA_OPTS names.
 	Environment []string
 	// Overrides are "name=value"; later ones win.
 	Overrides []string
@@ -21,12 +25,34 @@ type Sources struct {
 
 // Load returns the validated configuration, with defaults filled in. The error joins all faults.
 func (s Sources) Load() (Config, error) {
-	var file Config
+	var text []byte
 	var fileErr error
 	if s.File != "" {
-		fileErr = file.ReadFile(s.File)
+		text, fileErr = readConfigFile(s.File) // once, because it may be a pipe
 	}
 	variables := readVariables(s.Environment)
+	file := Config{providers: s.findProviders(text, variables)}
+	file.loginFile, file.notes.loginFileErr = jaas.ReadFile(s.Environment)
+	if fileErr == nil {
+		fileErr = file.applyFile(s.File, text)
+	}
+	config, err := s.load(file, fileErr, variables)
+	for i, reason := range config.notes.skipped {
+		config.notes.skipped[i] = file.providers.Redact(reason)
+	}
+	return config, file.providers.Redact(err)
+}
+
+// findProviders reads all sources for config.providers, which may follow the settings that use them.
+func (s Sources) findProviders(text []byte, variables []variable) *kafkaconf.Providers {
+	var scratch Config
+	_ = scratch.applyFile(s.File, text) // load reports all faults
+	_ = s.apply(&scratch, variables)
+	return kafkaconf.NewProviders(scratch.providerSettings, s.Environment)
+}
+
+// load adds the variables and overrides to what the file has set.
+func (s Sources) load(file Config, fileErr error, variables []variable) (Config, error) {
 	plain, plainErr := s.merge(file, nil)
 	if fileErr != nil {
 		return plain, errors.Join(fileErr, s.override(&file))
@@ -48,14 +74,8 @@ func (s Sources) Load() (Config, error) {
 // merge applies variables and overrides to a copy of config, and validates the result.
 func (s Sources) merge(config Config, variables []variable) (Config, error) {
 	config.Broker = maps.Clone(config.Broker)
-	config.notes.ignored = slices.Clone(config.notes.ignored)
 	config.notes.skipped = slices.Clone(config.notes.skipped)
-	config.notes.invalid = slices.Clone(config.notes.invalid)
-	var faults []error
-	for _, v := range variables {
-		faults = append(faults, config.setVariable(v))
-	}
-	if err := errors.Join(append(faults, s.override(&config))...); err != nil {
+	if err := s.apply(&config, variables); err != nil {
 		return config, err
 	}
 	config.EnsureDefaults()
@@ -64,6 +84,14 @@ func (s Sources) merge(config Config, variables []variable) (Config, error) {
 		err = fmt.Errorf("%w\nset by the environment: %s", err, strings.Join(config.notes.applied, " "))
 	}
 	return config, err
+}
+
+func (s Sources) apply(config *Config, variables []variable) error {
+	var faults []error
+	for _, v := range variables {
+		faults = append(faults, config.setVariable(v))
+	}
+	return errors.Join(append(faults, s.override(config))...)
 }
 
 func (s Sources) override(config *Config) error {
@@ -80,8 +108,10 @@ func (s Sources) override(config *Config) error {
 
 // configNotes is what startup logs about the sources of a configuration.
 type configNotes struct {
-	invalid   []error  // values that are tolerated for compatibility
-	ignored   []string // Kafka settings without an effect
+	values       map[string]SettingWarning // by canonicalName
+	ignored      map[string]string         // Kafka settings without an effect; the values may be secrets
+	loginFileErr error
+
 	applied   []string // environment variables
 	unrelated []string // environment variables that name no setting
 	skipped   []error  // why other variables were not applied
@@ -92,13 +122,10 @@ func (n *configNotes) log(log *slog.Logger) {
 		log.Info("environment variables applied", "variables", n.applied)
 	}
 	if len(n.ignored) > 0 {
-		log.Info("ignoring Kafka settings that have no effect in Ringlog", "settings", slices.Compact(slices.Sorted(slices.Values(n.ignored))))
+		log.Info("ignoring Kafka settings that have no effect in Ringlog", "settings", slices.Sorted(maps.Keys(n.ignored)))
 	}
 	if len(n.unrelated) > 0 {
 		log.Info("ignoring environment variables that are not settings", "variables", n.unrelated)
-	}
-	for _, reason := range n.invalid {
-		log.Warn("ignoring a setting with an invalid value", "reason", reason)
 	}
 	for _, reason := range n.skipped {
 		log.Warn("environment variable not applied", "reason", reason)

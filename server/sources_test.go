@@ -26,6 +26,9 @@ func loadSources(t *testing.T, file, text, environment string, overrides ...stri
 		return "error: " + err.Error()
 	}
 	var log strings.Builder
+	for _, w := range c.Warnings(t.Context()) {
+		fmt.Fprintf(&log, "warning %s severe=%t: %s; %s; %s\n", w.Setting, w.Severe, w.Problem, w.Consequence, w.Remedy)
+	}
 	c.notes.log(slog.New(slog.NewTextHandler(&log, nil)))
 	return fmt.Sprintf("dir=%q listeners=%s memory=%d journal=%d %v\n%s", c.DataDir, c.KafkaAddr, c.MemoryBytes, c.JournalBytes, c.Broker, &log)
 }
@@ -62,7 +65,7 @@ func TestConfigurationFileSyntax(t *testing.T) {
 		{"a.properties", "authorizer.class.name=org.example.Authorizer", "error: a.properties:1: authorizer.class.name"},
 		{"a.properties", "listeners=A://localhost:1\nlistener.security.protocol.map=A:SSL", "error: "},
 		{"a.properties", "listener.name.a.ssl.client.auht=required", "error: a.properties:1: there is no setting"},
-		{"a.properties", "listener.name.a.max.connections=5\nlistener.name.a.ssl.keystore.type=PEM", "have no effect in Ringlog"},
+		{"a.properties", "listener.name.a.num.network.threads=5\nlistener.name.a.ssl.keystore.type=PEM", "have no effect in Ringlog"},
 		{"a.properties", "security.inter.broker.protocol=SSL", "error: peer port: security.inter.broker.protocol would have no effect"},
 		{"a.properties", "listeners=A://localhost:1", "listener A has no security protocol"},
 		{"a.properties", "advertised.listeners=B://localhost:1", "listener B is not in kafka-addr"},

@@ -59,6 +59,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin), rejoining: rejoin,
 	}
 	config.notes.log(config.Logger)
+	s.logWarnings(ctx)
 	releasePorts := resolved.reservePorts()
 	defer releasePorts()
 	began := time.Now()
@@ -195,6 +196,7 @@ func (s *Server) openEngine(context.Context) error {
 		NowMillis: s.config.nowMillis,
 
 		CleanInterval:       s.config.millis("log.cleaner.backoff.ms"),
+		CleanOff:            !s.config.boolean("log.cleaner.enable"),
 		CleanKeyBytes:       s.config.integer("log.cleaner.dedupe.buffer.size"),
 		CleanBytesPerSecond: s.config.bytesPerSecond("log.cleaner.io.max.bytes.per.second"),
 	})
@@ -367,6 +369,8 @@ func (s *Server) openListener(ctx context.Context) error {
 		FetchSessionsMax:      s.fetchSessionsMax(),
 		RequestMemoryBytes:    s.config.budget.requestBytes(),
 		Logger:                s.config.Logger,
+
+		ConsumerProtocolDisabled: !strings.Contains(strings.ToLower(s.config.value("group.coordinator.rebalance.protocols")), "consumer"),
 	})
 	var err error
 	stall := s.config.millis("ringlog.connections.stall.timeout.ms")

@@ -11,6 +11,7 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,6 +21,10 @@ import (
 )
 
 func consumerGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ConsumerGroupHeartbeatRequest, answer *kmsg.ConsumerGroupHeartbeatResponse) {
+	if !c.session.protocol.consumerProtocol {
+		answer.ErrorCode, answer.ErrorMessage = c.answerTo(fmt.Errorf("%w: group.coordinator.rebalance.protocols does not contain consumer", errUnsupportedVersion))
+		return
+	}
 	request := &group.ConsumerHeartbeat{
 		GroupID: asked.Group, MemberID: asked.MemberID, Epoch: asked.MemberEpoch,
 		InstanceID: asked.InstanceID, RackID: asked.RackID, RebalanceTimeoutMillis: asked.RebalanceTimeoutMillis,

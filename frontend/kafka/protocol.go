@@ -33,6 +33,8 @@ type Options struct {
 	AutoCreateTopics bool
 	// TopicDeletionDisabled is delete.topic.enable=false.
 	TopicDeletionDisabled bool
+	// ConsumerProtocolDisabled is group.coordinator.rebalance.protocols without consumer.
+	ConsumerProtocolDisabled bool
 	// FetchSessionsMax is max.incremental.fetch.session.cache.slots; FetchSessionsOff makes
 	// none. The default is 1,000.
 	FetchSessionsMax int
@@ -55,6 +57,7 @@ type Protocol struct {
 	controlBytesMax  int
 	autoCreateTopics bool
 	deleteTopics     bool
+	consumerProtocol bool
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
@@ -86,6 +89,7 @@ func New(o Options) *Protocol {
 		controlBytesMax:  cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
 		autoCreateTopics: o.AutoCreateTopics,
 		deleteTopics:     !o.TopicDeletionDisabled,
+		consumerProtocol: !o.ConsumerProtocolDisabled,
 		log:              ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:      ratelog.New(o.Logger, clockLogInterval),
 		sessions:         newFetchSessions(max(o.FetchSessionsMax, 0)),

@@ -69,8 +69,8 @@ func (l *Listener) configureSASL(s scope, log *slog.Logger) (err error) {
 	}
 	for option, password := range jaas.Options(s.forMechanism(mechanismPlain).get(jaasConfig)) {
 		if user, ok := strings.CutPrefix(option, "user_"); ok {
-			if strings.HasPrefix(password, "${") {
-				return errors.New(jaasConfig + ": config providers (${...}) are not supported")
+			if isPlaceholder(password) {
+				return errors.New(jaasConfig + ": a password is a placeholder that no config providers resolve")
 			}
 			l.passwords[user] = password
 		}

@@ -78,7 +78,7 @@ func (s *Session) Step(ctx context.Context, message []byte) (response []byte, li
 	if err != nil {
 		s.exchange = nil
 		s.failed.Store(true)
-		s.deadline.Reset(time.Second) // leaves time for the response
+		s.deadline.Reset(s.listener.FailureDelay + time.Second) // leaves time for the response
 		if err = s.reject(began, result.user, err); result.bearer {
 			err = fmt.Errorf("%w (invalid_token)", err) // the status of RFC 7628
 		}

@@ -277,19 +277,19 @@ func (l *Listener) register(c *connection, now time.Time) (evicted *connection, 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	open, ofAddress := len(l.mu.connections), l.mu.byAddress[c.address]
-	most := l.mu.connectionsMax
+	most, perAddressMax := l.mu.connectionsMax, l.addressLimit(c.address)
 	switch {
 	case l.mu.stopping:
 		return nil, 0, ErrShutdown
 	case open >= most, open >= most-most/reservedShare && ofAddress >= fewConnections:
-		if ofAddress < l.mu.perAddressMax && open < most+evictedMax {
+		if ofAddress < perAddressMax && open < most+evictedMax {
 			evicted = l.mu.silent.evict(now)
 		}
 		if evicted == nil {
 			metrics.ConnectionsRefused.Add(1)
 			return nil, 0, ErrConnectionsMax
 		}
-	case ofAddress >= l.mu.perAddressMax:
+	case ofAddress >= perAddressMax:
 		metrics.ConnectionsRefusedByAddress.Add(1)
 		return nil, 0, ErrConnectionsPerAddressMax
 	}
@@ -300,6 +300,16 @@ func (l *Listener) register(c *connection, now time.Time) (evicted *connection, 
 	metrics.ConnectionsAccepted.Add(1)
 	metrics.ConnectionsOpen.Add(1)
 	return evicted, l.mu.penalties.delay(c.address, now), nil
+}
+
+// addressLimit is how many connections an address may have. REQUIRES: l.mu is held.
+func (l *Listener) addressLimit(address netip.Addr) int {
+	if l.options.AddressLimit != nil {
+		if limit, found := l.options.AddressLimit(address); found {
+			return limit
+		}
+	}
+	return l.mu.perAddressMax
 }
 
 // forget ends the accounting of a connection that is gone.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/bits"
 	"net"
+	"net/netip"
 	"time"
 
 	"ringlog/buffer"
@@ -44,6 +45,9 @@ type Options struct {
 	// ConnectionsPerAddressMax bounds those of one remote IP address. Default
 	// ConnectionsMax.
 	ConnectionsPerAddressMax int
+	// AddressLimit, if set, returns a limit that replaces ConnectionsPerAddressMax for one address.
+	// It may be 0. The function must not block.
+	AddressLimit func(netip.Addr) (limit int, found bool)
 
 	// IdleTimeout closes a connection on which nothing came and nothing is
 	// pending. Default 10 minutes.

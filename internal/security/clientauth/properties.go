@@ -8,12 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/magiconair/properties"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"ringlog/internal/base/textfile"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/pemstore"
 	"ringlog/internal/security/tlsconn"
@@ -42,25 +40,25 @@ var aliases = map[string]string{
 }
 
 // Load reads an optional client.properties, whose other keys it ignores, and then name=value overrides.
-func Load(path string, overrides []string) (Config, error) {
+// environment is in the form of os.Environ, for config providers and the JAAS file.
+func Load(path string, overrides []string, environment ...string) (Config, error) {
 	values := map[string]string{}
 	if path != "" {
-		text, err := textfile.Read(path, 1<<20)
+		file, err := readFile(path, environment)
 		if err != nil {
 			return Config{}, err
 		}
-		file, err := (&properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}).LoadBytes(text)
-		if err != nil {
-			return Config{}, fmt.Errorf("%s: %w", path, err)
-		}
-		for _, name := range file.Keys() {
-			set(values, name, strings.TrimSpace(file.GetString(name, "")))
+		for _, property := range file {
+			set(values, property.Name, strings.TrimSpace(property.Value))
 		}
 	}
 	for _, override := range overrides {
 		if name, value, found := strings.Cut(override, "="); !found || !set(values, name, value) {
 			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(slices.Sorted(maps.Keys(aliases)), keys, storeKeys), ", "))
 		}
+	}
+	if err := addLoginFile(values, environment); err != nil {
+		return Config{}, err
 	}
 	return configOf(values)
 }

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ringlog/internal/security/jaas"
+)
+
+// SettingWarning is about a setting with which the broker starts, but which does not do what it seems to.
+// It never contains a secret.
+type SettingWarning struct {
+	// Setting is the name of the setting or of the environment variable.
+	Setting string
+	// Problem says what is wrong, Consequence what the broker does, and Remedy what the operator can do.
+	Problem, Consequence, Remedy string
+	// Severe says that access, durability, placement or availability are not as configured.
+	Severe bool
+}
+
+// Warnings returns what startup would warn about. Defaults must be filled in; for an invalid
+// configuration it returns nil. ctx bounds the lookup of host names.
+func (c *Config) Warnings(ctx context.Context) []SettingWarning {
+	r, err := c.resolve()
+	if err != nil {
+		return nil
+	}
+	return r.warnings(ctx)
+}
+
+func (r *resolved) warnings(ctx context.Context) []SettingWarning {
+	_, unknownHosts := lookUpAddressLimits(ctx, r.value(addressLimitsSetting))
+	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), unknownHosts)
+	if !r.boolean("log.cleaner.enable") {
+		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
+			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})
+	}
+	slices.SortStableFunc(all, func(a, b SettingWarning) int { return strings.Compare(a.Setting, b.Setting) })
+	return all
+}
+
+func (s *Server) logWarnings(ctx context.Context) {
+	for _, w := range s.config.warnings(ctx) {
+		s.config.Logger.Warn("a setting needs attention", "setting", w.Setting, "problem", w.Problem, "consequence", w.Consequence, "remedy", w.Remedy)
+	}
+}
+
+// ignoredWarnings covers the settings that are accepted without the effect that they ask for.
+func (r *resolved) ignoredWarnings() (all []SettingWarning) {
+	given := map[string]string{"cordoned.log.dirs": r.Broker["cordoned.log.dirs"]}
+	maps.Copy(given, r.notes.ignored)
+	for name, value := range given {
+		for _, u := range unmetSettings {
+			if u.isViolatedBy(r, name, value) {
+				all = append(all, SettingWarning{name, "Ringlog cannot honour this setting", u.consequence, u.remedy, true})
+			}
+		}
+		if setting := settingAfterListener(name); setting != "" {
+			all = append(all, SettingWarning{name, "this setting cannot be limited to a listener", "it has no effect, as in Kafka", "set " + setting + " instead", true})
+		}
+	}
+	for name := range r.listenerLimits {
+		if !slices.ContainsFunc(append(slices.Clone(r.listeners), r.native), func(e *endpoint) bool { return e != nil && listenerLimitName(e.name) == name }) {
+			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, or NATIVE", true})
+		}
+	}
+	return all
+}
+
+// loginWarnings covers sasl.jaas.config and the JAAS file, if a listener uses SASL.
+func (r *resolved) loginWarnings() (all []SettingWarning) {
+	var listeners []string
+	for _, name := range slices.Sorted(maps.Keys(r.protocols)) {
+		if strings.HasPrefix(r.protocols[name], "SASL") && name != peerListener && !r.isControllerListener(name) {
+			listeners = append(listeners, name)
+		}
+	}
+	if len(listeners) == 0 {
+		return nil
+	}
+	if err := r.notes.loginFileErr; err != nil {
+		all = append(all, SettingWarning{jaas.FileProperty, fmt.Sprintf("the JAAS file in KAFKA_OPTS cannot be used: %v", err),
+			"its users cannot log in", "correct the file or its path", true})
+	}
+	for name, err := range r.security.MalformedLogins() {
+		all = append(all, SettingWarning{name, fmt.Sprintf("Kafka rejects this entry: %v", err),
+			"the name=value pairs outside comments apply; // and # hide the rest of a continued line", `write it as MODULE required name="value" ...;`, false})
+	}
+	for _, listener := range listeners {
+		if problem := r.security.LoginFileProblem(r.loginFile, listener); problem != "" {
+			all = append(all, SettingWarning{jaas.FileProperty, "listener " + listener + ": " + problem, "some PLAIN users may be unable to log in",
+				"list the listener's users in one place", false})
+		}
+	}
+	return all
+}
