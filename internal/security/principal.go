@@ -80,13 +80,19 @@ func firstRule(rules []mappingRule, name string) *mappingRule {
 //
 // A rule that matches only one spelling was written for this certificate. The other spelling may then reach a
 // rule for other certificates and get one of their names, so that name counts for Deny ACLs only. DEFAULT gives
-// a certificate its own subject, which is always safe.
+// a certificate its own subject, which is always safe. The name that a RULE gives an ambiguous legacy spelling
+// counts for Deny ACLs only, too.
 func identityOf(rules []mappingRule, s subject) *identity {
 	javaRule, legacyRule := firstRule(rules, s.java), firstRule(rules, s.legacy)
 	name, other := javaRule.apply(s.java), legacyRule.apply(s.legacy)
-	otherGrants := legacyRule.isDefault() || legacyRule != nil && legacyRule == javaRule && !legacyRule.misreads(s.java)
+	otherGrants := legacyRule.isDefault() || legacyRule != nil && legacyRule == javaRule && !s.ambiguous && !legacyRule.misreads(s.java)
 	if legacyRule != nil && !legacyRule.matches(s.java) {
-		name, other, otherGrants = other, name, javaRule.isDefault()
+		switch {
+		case !s.ambiguous:
+			name, other, otherGrants = other, name, javaRule.isDefault()
+		case !javaRule.isDefault() || other == "": // the value must not be a way around the legacy rule either
+			return nil
+		}
 	}
 	if name == "" {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,14 +24,20 @@ type subject struct {
 	java17 string
 	// legacy is the spelling of release 50a6603.
 	legacy string
+	// ambiguous says that a value looks like an attribute in the legacy spelling, which does not escape "=".
+	ambiguous bool
 }
+
+// attributeStart ignores case, as mapping rules often do.
+var attributeStart = regexp.MustCompile(`(?i)(CN|C|L|ST|STREET|O|OU|DC|UID|SERIALNUMBER|POSTALCODE|EMAILADDRESS|\d\.\d+)=`)
 
 func subjectOf(certificate *x509.Certificate) subject {
 	var name []attributeSET
 	if _, err := asn1.Unmarshal(certificate.RawSubject, &name); err != nil {
 		return subject{}
 	}
-	return subject{javaName(name, charsets), javaName(name, java17Charsets), legacyName(certificate.RawSubject)}
+	legacy, ambiguous := legacyName(certificate.RawSubject)
+	return subject{javaName(name, charsets), javaName(name, java17Charsets), legacy, ambiguous}
 }
 
 // attributeSET is a relative distinguished name. encoding/asn1 takes the tag from the name of the type.
@@ -101,13 +108,16 @@ func escapeValue(value string) string {
 }
 
 // legacyName is Go's spelling, with the certificate's attribute order and with names for a lone DC or UID.
-func legacyName(raw []byte) string {
+func legacyName(raw []byte) (text string, ambiguous bool) {
 	var name pkix.RDNSequence
 	if _, err := asn1.Unmarshal(raw, &name); err != nil {
-		return ""
+		return "", false
 	}
 	var parts []string
 	for _, set := range slices.Backward(name) {
+		for _, attribute := range set {
+			ambiguous = ambiguous || attributeStart.MatchString(fmt.Sprint(attribute.Value))
+		}
 		part := pkix.RDNSequence{set}.String()
 		if len(set) == 1 && (set[0].Type.String() == domainComponent || set[0].Type.String() == userID) {
 			escapedValue := strings.TrimPrefix(pkix.Name{CommonName: fmt.Sprint(set[0].Value)}.String(), "CN=")
@@ -115,5 +125,5 @@ func legacyName(raw []byte) string {
 		}
 		parts = append(parts, part)
 	}
-	return strings.Join(parts, ",")
+	return strings.Join(parts, ","), ambiguous
 }
