@@ -49,6 +49,11 @@ func TestEntriesThatKafkaRejectsKeepTheOptionsOutsideComments(t *testing.T) {
 		`M required a=/* b="y" */"x"`:          {"a": "x"},
 		`M required a="x" b="open;`:            {"a": "x"},
 		`"M required a="x" /* b="y" */ c=z;"`:  {"a": "x", "c": "z"},
+		`M required s/a="x" b#c="y" d="z";`:    {"s/a": "x", "b#c": "y", "d": "z"},
+		`M required/* b="y" */ a/* c="z" */=1`: {"a": "1"},
+		`M required a=1 s/a//b="y" c="z";`:     {"a": "1"},
+		`M required# b="y";`:                   {},
+		`M required/ b="y";`:                   {},
 		`M mandatory a="x"; N required b="y";`: {"a": "x", "b": "y"},
 	} {
 		if _, err := Parse(text); err == nil || !maps.Equal(Options(text), want) {

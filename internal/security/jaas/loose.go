@@ -19,12 +19,20 @@ func looseOptions(text string) map[string]string {
 			t.skipLine()
 			continue
 		}
-		name, found := t.looseText(`=/#`)
+		start, quoted := t.at, t.peek(0) == '"' || t.peek(0) == '\''
+		name, found := t.looseText("=")
 		if !found {
 			t.read()
 			continue
 		}
+		if !quoted {
+			name = string(t.text[start:t.at]) // without a comment that follows it
+		}
 		if t.skipSpaceAndComments(); t.peek(0) != '=' {
+			if !quoted && strings.ContainsAny(name, "/#") { // not a name, so a comment starts there
+				t.at = start
+				t.skipLine()
+			}
 			continue
 		}
 		t.read()
