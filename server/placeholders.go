@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"ringlog/internal/base/kafkaconf"
+	"ringlog/internal/security"
 )
 
 var (
@@ -30,6 +31,11 @@ func (c *Config) setExpanded(name, value string) error {
 	if _, err := os.Stat(value); err == nil && canonicalName(name) == "data-dir" { // an earlier release stored data under that name
 		expanded, unresolved = value, nil
 	}
+	if tolerated, err := security.CheckExpandedLogin(name, value, expanded); tolerated {
+		expanded, unresolved = value, err
+	} else if err != nil {
+		return inSetting(name, err)
+	}
 	severe := true
 	switch {
 	case unresolved != nil, strings.HasSuffix(name, ".mapping.rules"): // ${name} is a group of the rule's pattern
@@ -46,7 +52,7 @@ func (c *Config) setExpanded(name, value string) error {
 		return fmt.Errorf("%w (unresolved placeholder: %w)", err, unresolved)
 	default:
 		_, ignored := c.notes.ignored[name]
-		c.noteValue(name, &SettingWarning{name, fmt.Sprintf("unresolved placeholder: %v", unresolved), "the placeholder is taken literally",
+		c.noteValue(name, &SettingWarning{name, fmt.Sprintf("unresolved placeholder: %v", unresolved), "the placeholder stays in the value",
 			"write the value, or define the provider with config.providers and config.providers.ALIAS.class", severe && !ignored})
 	}
 	return err

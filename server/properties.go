@@ -47,7 +47,7 @@ func (c *Config) setUnquoted(name, value string) error {
 	if value != "" && (value[0] == '"' || value[0] == '\'') && !security.IsPassword(name) {
 		if unquoted, closed := strings.CutSuffix(value[1:], value[:1]); closed {
 			value = unquoted
-		} else if _, err := findSetting(name); err == nil && !security.IsAuxiliary(name) {
+		} else if _, err := findSetting(name); err == nil && !security.IsAuxiliary(name) && !slices.Contains(toleratedSettings, name) {
 			return fmt.Errorf("%s: the value starts with a quote but does not end with one", name)
 		}
 	}

@@ -34,6 +34,9 @@ func (c *Config) Warnings(ctx context.Context) []SettingWarning {
 func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	_, unknownHosts := lookUpAddressLimits(ctx, r.value(addressLimitsSetting))
 	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), unknownHosts)
+	for name, consequence := range r.security.PlaceholderPasswords() {
+		all = append(all, SettingWarning{name, "a password contains a placeholder", consequence, "resolve it, or choose a password without ${...}", true})
+	}
 	if !r.boolean("log.cleaner.enable") {
 		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
 			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})
@@ -90,9 +93,9 @@ func (r *resolved) loginWarnings() (all []SettingWarning) {
 			"the name=value pairs outside comments apply; // and # hide the rest of a continued line", `write it as MODULE required name="value" ...;`, false})
 	}
 	for _, listener := range listeners {
-		if problem := r.security.LoginFileProblem(r.loginFile, listener); problem != "" {
+		if problem, severe := r.security.LoginFileProblem(r.loginFile, listener); problem != "" {
 			all = append(all, SettingWarning{jaas.FileProperty, "listener " + listener + ": " + problem, "some PLAIN users may be unable to log in",
-				"list the listener's users in one place", false})
+				"list the listener's users in one place", severe})
 		}
 	}
 	return all

@@ -41,7 +41,7 @@ func TestPlaceholders(t *testing.T) {
 		"broker.rack={{ zone }}":                                     {"broker.rack severe=false"},
 		"num.io.threads=${N}":                                        {"num.io.threads severe=false"},
 		"node.id=${env:UNSET}" + withProviders:                       {"error: ", "is not set"},
-		"ringlog.bootstrap.user=a:x${hunter:22}":                     {"severe=true", "!hunter"},
+		"ringlog.bootstrap.user=a:x${hunter:22}":                     {"severe=true", "no user is created", "!hunter"},
 		"num.partitions=${file:secrets:password}" + withProviders:    {"error: ", "${file:secrets:password}", "!hunter22"},
 		"listeners=${file:secrets:password}" + withProviders:         {"error: ", "!hunter22"},
 	})
@@ -60,11 +60,12 @@ func TestPlaceholders(t *testing.T) {
 func TestCommentAfterAValue(t *testing.T) {
 	t.Chdir(t.TempDir())
 	checkSources(t, "", map[string][]string{
-		"broker.rack=zone-a # hall 2":              {"rack:zone-a # hall 2]", "broker.rack severe=false", "comment"},
-		"broker.rack=zone-a\t// hall 2":            {"comment"},
-		"broker.rack=zone#a":                       {"!warning"},
-		"log.retention.hours=72 # three days":      {"hours:72]", "!warning"}, // valid TOML
-		"broker.rack=a\nnum.partitions=3 # or six": {"error: a.properties:2", "lines of their own"},
+		"broker.rack=zone-a # hall 2":                          {"rack:zone-a # hall 2]", "broker.rack severe=false", "comment"},
+		"broker.rack=zone-a\t// hall 2":                        {"comment"},
+		"broker.rack=a\nlog.cleaner.enable=\"true\" # default": {"log.cleaner.enable severe=true", "!error"},
+		"broker.rack=zone#a":                                   {"!warning"},
+		"log.retention.hours=72 # three days":                  {"hours:72]", "!warning"}, // valid TOML
+		"broker.rack=a\nnum.partitions=3 # or six":             {"error: a.properties:2", "lines of their own"},
 	})
 }
 
@@ -101,8 +102,11 @@ func TestLoginWarnings(t *testing.T) {
 		sasl   = "listeners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=PLAIN\n"
 		option = "KAFKA_OPTS=-Djava.security.auth.login.config="
 	)
-	for name, section := range map[string]string{"server": "KafkaServer", "client": "KafkaClient"} {
-		if err := os.WriteFile(name, []byte(section+` { org.apache.kafka.common.security.plain.PlainLoginModule required user_a="${{x}}"; };`), 0o600); err != nil {
+	for name, entry := range map[string][2]string{
+		"server": {"KafkaServer", `user_a="x"`}, "client": {"KafkaClient", `user_a="x"`},
+		"nobody": {"KafkaServer", `username="a"`}, "template": {"KafkaServer", `user_a="${{x}}"`},
+	} {
+		if err := os.WriteFile(name, []byte(entry[0]+" { org.apache.kafka.common.security.plain.PlainLoginModule required "+entry[1]+"; };"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -114,6 +118,16 @@ func TestLoginWarnings(t *testing.T) {
 	checkSources(t, option+"client", map[string][]string{sasl: {"no KafkaServer section"}})
 	checkSources(t, option+"server", map[string][]string{
 		sasl: {"!warning", "!error", `applied" variables=[KAFKA_OPTS]`},
-		sasl + `sasl.jaas.config=M required user_b="y";`: {"the JAAS file takes precedence"},
+		sasl + `sasl.jaas.config=M required user_b="y";`: {"the JAAS file takes precedence", "severe=true"},
+		sasl + `sasl.jaas.config=M required user_a="x";`: {"!warning"},
+	})
+	checkSources(t, option+"nobody", map[string][]string{sasl + `sasl.jaas.config=M required user_b="y";`: {"!warning"}})
+	checkSources(t, option+"template", map[string][]string{sasl: {"severe=true", "placeholder", "!error"}})
+	checkSources(t, `PW=ab"hunter22 GOOD=x`, map[string][]string{
+		sasl + `sasl.jaas.config=M required user_a="${env:GOOD}";` + withProviders: {"!warning", "!error"},
+		sasl + `sasl.jaas.config=M required user_a="${env:PW}";` + withProviders:   {"error: ", "with the values of its providers", "!hunter22"},
+		// These started on release 50a6603.
+		sasl + `sasl.jaas.config=M required user_a="x${env:PW}";` + withProviders:    {"with the values of its providers", "cannot log in", "!error", "!hunter22"},
+		sasl + `sasl.jaas.config=M required user_a="x${env:UNSET}";` + withProviders: {"severe=true", "cannot log in", "!error"},
 	})
 }

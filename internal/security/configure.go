@@ -72,7 +72,9 @@ func (l *Listener) configureSASL(s scope, log *slog.Logger) (err error) {
 			if isPlaceholder(password) {
 				return errors.New(jaasConfig + ": a password is a placeholder that no config providers resolve")
 			}
-			l.passwords[user] = password
+			if !placeholder.MatchString(password) { // see PlaceholderPasswords
+				l.passwords[user] = password
+			}
 		}
 	}
 	if slices.Contains(l.mechanisms, mechanismOAuth) {

@@ -20,39 +20,49 @@ func (s Settings) hasOwnLogin(mechanism string, listeners ...string) bool {
 	return slices.ContainsFunc(listeners, func(listener string) bool { return s[loginSetting(listener, mechanism)] != "" })
 }
 
-// WithLoginFile returns the settings of a listener together with its entries of a JAAS file.
-// As in Kafka, only sasl.jaas.config with a listener and mechanism prefix takes precedence over the
-// file. names are those of NewListener.
+// readsLoginFile reports whether a JAAS file applies to a mechanism of a listener. As in Kafka, only
+// sasl.jaas.config with a listener and mechanism prefix takes precedence over the file.
+func (s scope) readsLoginFile(mechanism string) bool {
+	return slices.Contains(split(strings.ToUpper(s.get(saslMechanisms)), ","), mechanism) && !s.settings.hasOwnLogin(mechanism, s.names...)
+}
+
+func anyPassword(string) bool { return true }
+
+// WithLoginFile returns the settings of a listener together with its entries of a JAAS file. A PLAIN
+// entry without users is skipped. names are those of NewListener.
 func (s Settings) WithLoginFile(file jaas.File, names ...string) Settings {
-	merged := Settings{}
+	merged, in := Settings{}, scope{s, names}
 	maps.Copy(merged, s)
 	for mechanism, module := range loginModules {
-		if entry, found := jaas.Merge(file.ServerSection(names...), module); found && !s.hasOwnLogin(mechanism, names...) {
-			maps.DeleteFunc(entry.Options, func(_, value string) bool { return isPlaceholder(value) })
+		entry, found := jaas.Merge(file.ServerSection(names...), module)
+		maps.DeleteFunc(entry.Options, func(_, value string) bool { return isPlaceholder(value) })
+		if found && in.readsLoginFile(mechanism) && (mechanism != mechanismPlain || hasUser(entry.Options, anyPassword)) {
 			merged[loginSetting(names[0], mechanism)] = entry.Text()
 		}
 	}
 	return merged
 }
 
-// isPlaceholder reports whether a password is one that anybody could guess from a template.
-func isPlaceholder(password string) bool { return strings.HasPrefix(password, "${") }
-
 // LoginFileProblem says why a listener with PLAIN lacks users that the operator may expect, or "".
-func (s Settings) LoginFileProblem(file jaas.File, listener string) string {
+// severe says that a configured user cannot log in.
+func (s Settings) LoginFileProblem(file jaas.File, listener string) (problem string, severe bool) {
 	in := scope{s, []string{listener}}
-	if file == nil || s.hasOwnLogin(mechanismPlain, listener) || !slices.Contains(split(strings.ToUpper(in.get(saslMechanisms)), ","), mechanismPlain) {
-		return ""
+	if file == nil || !in.readsLoginFile(mechanismPlain) {
+		return "", false
 	}
-	options := slices.Collect(maps.Keys(jaas.Options(in.get(jaasConfig))))
-	settingHasUsers := slices.ContainsFunc(options, func(option string) bool { return strings.HasPrefix(option, "user_") })
-	switch _, found := jaas.Merge(file.ServerSection(listener), jaas.PlainModule); {
-	case found && settingHasUsers:
-		return "the JAAS file takes precedence over " + jaasConfig + " without a mechanism prefix, as in Kafka"
-	case !found && !settingHasUsers:
-		return "the JAAS file has no KafkaServer section with Kafka's PlainLoginModule for it"
+	entry, found := jaas.Merge(file.ServerSection(listener), jaas.PlainModule)
+	options := jaas.Options(in.get(jaasConfig))
+	displaced := maps.Clone(options)
+	maps.DeleteFunc(displaced, func(option, value string) bool { return entry.Options[option] == value })
+	switch {
+	case hasUser(entry.Options, isPlaceholder), hasUser(entry.Options, placeholder.MatchString):
+		return "a password in the JAAS file contains a placeholder", true
+	case hasUser(entry.Options, anyPassword) && hasUser(displaced, anyPassword):
+		return "the JAAS file takes precedence over " + jaasConfig + " without a mechanism prefix, as in Kafka", true
+	case !found && !hasUser(options, anyPassword):
+		return "the JAAS file has no KafkaServer section with Kafka's PlainLoginModule for it", false
 	}
-	return ""
+	return "", false
 }
 
 // MalformedLogins returns, by name, why Kafka would reject values of sasl.jaas.config.

@@ -82,10 +82,11 @@ func withPassword(c meta.Credential, password string) (meta.Credential, error) {
 	return NewCredential(c.User, c.Mechanism, c.Iterations, []byte(c.Salt), salted)
 }
 
-// BootstrapUser returns the command that creates the first user. It has no credentials if none is configured.
+// BootstrapUser returns the command that creates the first user. It has no credentials if none is configured,
+// or if the value contains a placeholder.
 func (s Settings) BootstrapUser() (meta.AlterAccess, error) {
 	command := meta.AlterAccess{Bootstrap: true}
-	if s[bootstrapUser] == "" {
+	if s[bootstrapUser] == "" || placeholder.MatchString(s[bootstrapUser]) {
 		return command, nil
 	}
 	user, password, _ := strings.Cut(s[bootstrapUser], ":")
