@@ -34,9 +34,10 @@ func (b *Broker) FinalizeLevel(ctx context.Context, level meta.FeatureLevel, val
 }
 
 // decompressedBytesMax bounds the records of a compressed batch. Nodes of the first feature level cannot compact or
-// search one above record.DecompressedBytesMax.
+// search one above record.DecompressedBytesMax. A batch does not raise the level of a standalone broker, so
+// Image.Supports would allow one that can still be rolled back.
 func (b *Broker) decompressedBytesMax() int64 {
-	if b.Image().Supports(meta.LevelRecovery) {
+	if b.Image().Level() >= meta.LevelRecovery {
 		return record.DecompressedBytesLimit
 	}
 	return record.DecompressedBytesMax
@@ -44,8 +45,9 @@ func (b *Broker) decompressedBytesMax() int64 {
 
 // explainDecompression adds the remedy to an error that an unfinished upgrade causes.
 func (b *Broker) explainDecompression(err error) error {
-	if remedy := b.Image().Require(meta.LevelRecovery); remedy != nil && errors.Is(err, record.ErrDecompressedTooLarge) {
-		return fmt.Errorf("%w (%v)", err, remedy)
+	if b.Image().Level() < meta.LevelRecovery && errors.Is(err, record.ErrDecompressedTooLarge) {
+		return fmt.Errorf("%w (larger batches need feature level %d; upgrade every node, then run ringlog cluster upgrade finalize)",
+			err, meta.LevelRecovery)
 	}
 	return err
 }

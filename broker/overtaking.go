@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"hash/maphash"
 	"math"
 
 	"ringlog/record"
@@ -19,14 +20,22 @@ const (
 type overtakers struct {
 	next        map[batchStart]struct{}
 	untilMillis int64
+	// allUntilMillis is how long every batch is suspect, because next overflowed.
+	allUntilMillis int64
 }
 
-// batchStart identifies a producer's batch. It has no topic, because that may be unknown to the broker.
+// batchStart identifies a producer's batch.
 type batchStart struct {
+	topic               uint64 // a hash of the name, which a client can make long, or anyTopic
 	producerID          int64
 	partition, sequence int32
 	epoch               int16
 }
+
+// anyTopic stands for a topic id that could not be resolved. The next batch may carry another id for the same name.
+const anyTopic = 0
+
+var topicSeed = maphash.MakeSeed()
 
 // boundsOf returns the start of a part's batch and of the batch that follows it. The batch may be unchecked.
 func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
@@ -34,7 +43,12 @@ func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
 	if err != nil || !batch.HasProducerID() {
 		return start, next, false
 	}
-	start = batchStart{batch.ProducerID(), part.Partition, batch.BaseSequence(), batch.ProducerEpoch()}
+	start = batchStart{anyTopic, batch.ProducerID(), part.Partition, batch.BaseSequence(), batch.ProducerEpoch()}
+	if part.Topic != nil {
+		start.topic = maphash.String(topicSeed, part.Topic.Name)
+	} else if part.TopicName != "" {
+		start.topic = maphash.String(topicSeed, part.TopicName)
+	}
 	next = start
 	next.sequence = (start.sequence + batch.LastOffsetDelta() + 1) & math.MaxInt32
 	return start, next, true
@@ -42,29 +56,43 @@ func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
 
 // rejected notes a part that does not go to its log.
 func (o *overtakers) rejected(part *ProducePart, nowMillis int64) {
-	_, next, ok := boundsOf(part)
-	if !ok {
-		return
+	if _, next, ok := boundsOf(part); ok {
+		o.untilMillis = nowMillis + overtakeMillis
+		o.watch(next)
 	}
-	if o.next == nil || len(o.next) >= overtakersMax {
-		o.next = map[batchStart]struct{}{}
-	}
-	o.next[next], o.untilMillis = struct{}{}, nowMillis+overtakeMillis
 }
 
-// follows reports whether part continues a rejected batch, directly or through others.
+func (o *overtakers) watch(next batchStart) {
+	if len(o.next) >= overtakersMax {
+		o.next, o.allUntilMillis = nil, o.untilMillis
+	}
+	if o.next == nil {
+		o.next = map[batchStart]struct{}{}
+	}
+	o.next[next] = struct{}{}
+}
+
+// follows reports whether part may continue a rejected batch, directly or through others.
 func (o *overtakers) follows(part *ProducePart, nowMillis int64) bool {
 	if o.next == nil || nowMillis >= o.untilMillis {
 		o.next = nil
 		return false
 	}
 	start, next, ok := boundsOf(part)
-	if _, found := o.next[start]; !ok || !found {
+	if !ok {
 		return false
 	}
-	delete(o.next, start)
-	o.next[next] = struct{}{}
-	return true
+	_, found := o.next[start]
+	if found {
+		delete(o.next, start)
+	} else {
+		start.topic = anyTopic // such an entry stays, since it may stand for several topics
+		_, found = o.next[start]
+	}
+	if found {
+		o.watch(next)
+	}
+	return found || nowMillis < o.allUntilMillis
 }
 
 // guardOrder keeps the checked batches from overtaking rejected ones. REQUIRES: the caller has p.Sequence to itself.

@@ -26,7 +26,9 @@ const (
 // ProducePart is one batch for one partition, and is answered in place.
 type ProducePart struct {
 	// Topic is nil when there is none; Err says why.
-	Topic     *Topic
+	Topic *Topic
+	// TopicName is the name that the request gave, if any. It identifies the topic when Topic is nil.
+	TopicName string
 	Partition int32
 	// Records are the bytes that the client sent: exactly one batch. They are
 	// patched in place and must stay until Produce.Consumed.

@@ -68,7 +68,7 @@ func (l *Log) tryAppend(a *Append) bool {
 		room, err = l.room(a.Batch)
 	}
 	if err != nil {
-		if errors.Is(err, ErrNoSpace) && a.Cursor == 0 {
+		if (errors.Is(err, ErrNoSpace) || errors.Is(err, buffer.ErrTooLarge)) && a.Cursor == 0 { // a client may split a large batch
 			l.step(Event{Kind: EventShortOfSpace, Append: a})
 		}
 		l.refuse(a, err)

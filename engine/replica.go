@@ -54,7 +54,7 @@ const (
 	// (refused, or a duplicate that is already below the high watermark), or
 	// with neither when it parks a duplicate until its original is durable.
 	EventProduce
-	// EventShortOfSpace: Append found no space and is refused. Its producer sends it again, and a smaller batch
+	// EventShortOfSpace: Append found no space, or is too large for memory, and is refused. It comes again, and a smaller batch
 	// that was sent behind it may fit before. Append is valid during the call only, and has its answer.
 	EventShortOfSpace
 	// EventAdvanced: Frontiers.Written or Frontiers.Durable rose.

@@ -20,6 +20,15 @@ func (b modelBatch) end() int64 { return b.baseOffset + int64(b.records) }
 // time. It is slow, and short enough to be right.
 type model struct {
 	log []modelBatch // what the replica saw, oldest first
+	// early has each producer's lowest batch that the empty log rejected, until a crash.
+	early map[int64]madeBatch
+}
+
+// followsEarly reports whether b was sent after a batch that the empty log rejected.
+func (m *model) followsEarly(b madeBatch) bool {
+	first, ok := m.early[b.producerID]
+	distance := (b.baseSequence - first.baseSequence) & math.MaxInt32
+	return ok && first.epoch == b.epoch && distance > 0 && distance < sequencesKnownMax
 }
 
 // judge returns "append", the base offset of the original, or an error's text.
@@ -38,7 +47,10 @@ func (m *model) judge(b madeBatch) string {
 		run = append(run, logged)
 	}
 	switch {
+	case len(run) == 0 && m.followsEarly(b):
+		return ErrOutOfOrderSequence.Error()
 	case len(m.log) == 0 && b.baseSequence != 0:
+		m.early[b.producerID] = b
 		return ErrOutOfOrderSequence.Error()
 	case len(run) == 0:
 		return "append"
@@ -179,6 +191,7 @@ func (m *modelTest) crash() {
 		m.snapshot = nil
 	}
 	clear(m.due)
+	clear(m.early)
 	epoch := m.partition.epoch
 	m.partition = m.recovered()
 	m.frontiers.Durable, m.frontiers.Written, m.frontiers.Next = end, end, end
@@ -194,6 +207,7 @@ func (m *modelTest) crash() {
 func TestReplicaAgreesWithTheWholeLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &modelTest{testLog: newTestLog(t, Options{}), t: t, due: make(map[int]string)}
+		m.early = map[int64]madeBatch{}
 		t.Repeat(map[string]func(*rapid.T){
 			"produce": func(t *rapid.T) { m.t = t; m.produce(m.randomBatch()) },
 			"produce more": func(t *rapid.T) {

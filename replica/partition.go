@@ -179,6 +179,7 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		b := sequencedOf(request.Batch)
 		// A log that never had records cannot have forgotten a producer.
 		if (request.StrictSequence || p.frontiers.Next == 0) && p.producers.startsLate(b) {
+			p.expectRetry(nowMillis, request) // the next batch may find that the log has records
 			return append(effects, refusal(request, ErrOutOfOrderSequence))
 		}
 		switch verdict, original := p.producers.judge(b); {

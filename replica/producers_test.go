@@ -384,6 +384,12 @@ func TestUnknownProducerStartsAtZero(t *testing.T) {
 	l.expect(l.produce(from(1, 0, 0, 1)), "append 1 at 0 epoch 7")
 	l.expect(l.produce(from(2, 0, 1, 1)), "append 2 at 1 epoch 7") // it may have been forgotten
 
+	l = newTestLog(t, Options{})
+	l.expect(l.produce(from(1, 0, 1, 1)), outOfOrder)
+	l.expect(l.produce(from(2, 0, 0, 1)), "append 1 at 0 epoch 7")
+	l.expect(l.produce(from(1, 0, 2, 1)), "answer 2: "+ErrOutOfOrderSequence.Error())
+	l.expect(l.produce(from(1, 0, 0, 1)), "append 3 at 1 epoch 7")
+
 	l = newEmptiedLog(t)
 	strict := &engine.Append{Batch: from(1, 0, 1, 1).at(0), StrictSequence: true}
 	l.requests[strict] = 0

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ringlog/internal/admin/rebalance"
-	"ringlog/internal/base/units"
 )
 
 const (
@@ -127,7 +126,7 @@ func parseBrokerIDs(arguments []string) (ids []int32, err error) {
 }
 
 func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluster, goal rebalance.Goal, throttle string) (*rebalance.Plan, error) {
-	rate, err := units.BytesPerSecond(throttle)
+	rate, err := app.bytesPerSecond(throttle)
 	if err != nil {
 		return nil, usageErrorf("--throttle %w", err)
 	}

@@ -39,6 +39,16 @@ func acceptUnits(root *cobra.Command) {
 	})
 }
 
+// bytesPerSecond reads a throttle or a quota. Earlier releases read "80Mb/s" as bytes, so it only gets a warning.
+func (app *application) bytesPerSecond(text string) (int64, error) {
+	rate, err := units.BytesPerSecond(text)
+	if size, sizeErr := units.Bytes(strings.TrimSuffix(text, "/s")); err != nil && sizeErr == nil {
+		fmt.Fprintf(app.errorOutput, "warning: %v; using %d bytes per second\n", err, size)
+		return size, nil
+	}
+	return rate, err
+}
+
 // quantityFlag converts a value to the plain form that pflag's own types read.
 type quantityFlag[T time.Duration | int64 | float64] struct {
 	pflag.Value

@@ -27,3 +27,23 @@ func TestFlagsTakeUnits(t *testing.T) {
 	requireAll(t, succeed(t, script{}, "", "perf", "run", "bulk", "--rate", "30k,60k", "--batch-bytes", "32KiB", "--dry-run"),
 		"rates = [30000.0, 60000.0]", "batch_bytes = 32768")
 }
+
+func TestAmbiguousLimitsKeepTheirReleasedMeaning(t *testing.T) {
+	for argument, want := range map[string]struct {
+		value   float64
+		warning string
+	}{
+		"producer_byte_rate=10Mb/s": {1e7, "bits or bytes"}, "producer_byte_rate=1Kib/s": {1024, "bits or bytes"},
+		"producer_byte_rate=10MB/s": {1e7, ""}, "controller_mutation_rate=1.500": {1.5, "thousands"},
+	} {
+		var warnings strings.Builder
+		app := &application{environment: environment{errorOutput: &warnings}}
+		op, err := app.parseQuota(argument)
+		if got := warnings.String(); err != nil || op.Value != want.value || !strings.Contains(got, want.warning) || (got == "") != (want.warning == "") {
+			t.Errorf("%s: got %g, %v and the warning %q; want %v", argument, op.Value, err, got, want)
+		}
+	}
+	if rate, err := new(application).bytesPerSecond("80MBPS"); err == nil {
+		t.Errorf("80MBPS was read as %d", rate)
+	}
+}

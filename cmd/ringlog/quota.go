@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -21,7 +22,7 @@ type quotaReport struct {
 
 func newQuota(app *application) *cobra.Command {
 	return commandGroup("quota", "Manage client quotas",
-		app.altersQuotas(parseQuota, &cobra.Command{Use: "set KEY=VALUE...", Short: "Set quotas", Args: atLeastOne("KEY=VALUE"),
+		app.altersQuotas(app.parseQuota, &cobra.Command{Use: "set KEY=VALUE...", Short: "Set quotas", Args: atLeastOne("KEY=VALUE"),
 			Long:    "Set per-broker quotas. For users and client ids: producer_byte_rate, consumer_byte_rate, request_percentage and controller_mutation_rate. For addresses: connection_creation_rate.",
 			Example: "  ringlog quota set --user backfill consumer_byte_rate=10MB"}),
 		app.withClient(&cobra.Command{Use: "list", Short: "List quotas", Example: "  ringlog quota list", Args: exactly()}, app.listQuotas),
@@ -30,17 +31,21 @@ func newQuota(app *application) *cobra.Command {
 		}, &cobra.Command{Use: "delete KEY...", Short: "Delete quotas", Args: atLeastOne("KEY"), Example: "  ringlog quota delete --user backfill consumer_byte_rate"}))
 }
 
-func parseQuota(argument string) (op kmsg.AlterClientQuotasRequestEntryOp, err error) {
+func (app *application) parseQuota(argument string) (op kmsg.AlterClientQuotasRequestEntryOp, err error) {
 	key, value, _ := strings.Cut(argument, "=")
 	op.Key = key
 	if strings.HasSuffix(key, "_byte_rate") {
 		var bytes int64
-		bytes, err = units.BytesPerSecond(value)
+		bytes, err = app.bytesPerSecond(value)
 		op.Value = float64(bytes)
 	} else if key == "request_percentage" {
 		op.Value, err = units.Number(strings.TrimSuffix(value, "%"))
 	} else {
 		op.Value, err = units.Rate(value)
+	}
+	if plain, plainErr := strconv.ParseFloat(value, 64); err != nil && plainErr == nil { // as earlier releases read it
+		fmt.Fprintf(app.errorOutput, "warning: %v; using %g\n", err, plain)
+		op.Value, err = plain, nil
 	}
 	return op, err
 }

@@ -80,13 +80,12 @@ func setPassword(ctx context.Context, admin *kadm.Client, user, password string,
 	for _, info := range existing[user].CredInfos {
 		iterations[info.Mechanism] = info.Iterations
 	}
-	for m, count := range iterations { // a request may name a user only once
-		results, err := admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: m, Iterations: count, Password: password}})
-		if err = cmp.Or(err, results.Error()); err != nil {
-			return fmt.Errorf("setting the %s password: %w", m, err)
-		}
+	var upserts []kadm.UpsertSCRAM
+	for m, count := range iterations {
+		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: count, Password: password})
 	}
-	return nil
+	results, err := admin.AlterUserSCRAMs(ctx, nil, upserts)
+	return cmp.Or(err, results.Error())
 }
 
 func (app *application) listUsers(ctx context.Context, client *kgo.Client, _ []string) error {

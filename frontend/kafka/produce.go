@@ -165,7 +165,7 @@ func (c *produceCall) decodeTopic(b *wire, refused error, elements int) {
 			return
 		}
 		part := c.produce.Add()
-		part.Topic, part.Err = topic, err
+		part.Topic, part.TopicName, part.Err = topic, span.name, err
 		part.Partition = b.Int32()
 		part.Records = b.nullableBytes()
 		b.tags()

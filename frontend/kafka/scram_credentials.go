@@ -46,19 +46,28 @@ func describeUserSCRAMCredentials(_ context.Context, c *call, request *kmsg.Desc
 	}
 }
 
-// userChange is what a request does to one user, unless err is set. As in Kafka, a request changes each user once.
+// cliClientID is the client id of the ringlog command, which changes all of a user's mechanisms in one request.
+const cliClientID = "ringlog-cli"
+
+// userChange is what a request does to one user: all of it, or nothing if err is set.
 type userChange struct {
-	credential meta.Credential
-	err        error
+	credentials []meta.Credential
+	err         error
 }
 
 func (c *call) userChanges(request *kmsg.AlterUserSCRAMCredentialsRequest) map[string]userChange {
 	changes := map[string]userChange{}
 	add := func(user string, credential meta.Credential, err error) {
-		if _, again := changes[user]; again {
-			err = errDuplicateUser
+		change, again := changes[user]
+		if c.clientID == cliClientID { // other clients may name a user only once, as in Kafka
+			again = slices.ContainsFunc(change.credentials, func(other meta.Credential) bool { return other.Mechanism == credential.Mechanism })
 		}
-		changes[user] = userChange{credential, err}
+		if again {
+			change.err = errDuplicateUser
+		} else {
+			change.credentials, change.err = append(change.credentials, credential), cmp.Or(change.err, err)
+		}
+		changes[user] = change
 	}
 	for _, d := range request.Deletions {
 		err := security.CheckCredentialName(d.Name, d.Mechanism)
@@ -96,7 +105,7 @@ func alterUserSCRAMCredentials(ctx context.Context, c *call, request *kmsg.Alter
 	changes := c.userChanges(request)
 	for _, change := range changes {
 		if change.err == nil {
-			command.Credentials = append(command.Credentials, change.credential)
+			command.Credentials = append(command.Credentials, change.credentials...)
 		}
 	}
 	response.Results = c.userResults(changes, c.alterAccess(ctx, command))
