@@ -24,6 +24,8 @@ type coldRead struct {
 	empty bool
 	held  int64 // bytes of the cold memory that its batches lie in
 	next  *Read // in the queue
+
+	trimmed int // bytes that trimLast has copied
 }
 
 // coldQueue is the reads that wait for the disk, and who serves them. What is

@@ -17,7 +17,7 @@ func (p *ReadPart) mayHaveFillers() bool {
 	}
 	for _, rest := range p.Batches {
 		for ; len(rest) > 0; rest = rest[record.Batch(rest).SizeBytes():] {
-			if batch := record.Batch(rest); batch.RecordCount() == 0 || mayEndBefore(batch, p.Offset) {
+			if batch := record.Batch(rest); batch.RecordCount() == 0 || mayEndBefore(batch, p.Offset) || p.mayHideEnd(batch) {
 				return true
 			}
 		}
@@ -41,8 +41,12 @@ func (w *coldWorker) fillSurviving(p *ReadPart) (fromDisk bool) {
 			return fromDisk
 		}
 		next, epoch := p.dropFillers(w.firstEndsBefore(p))
+		found := p.Bytes > 0
+		if found && !w.job.abandoned {
+			w.trimLast(p)
+		}
 		c.left, c.empty = before.left, before.empty
-		if p.took(&c.left, &c.empty); p.Bytes > 0 || w.job.abandoned || !w.job.shard.owns(p.Log) {
+		if p.took(&c.left, &c.empty); found || w.job.abandoned || !w.job.shard.owns(p.Log) {
 			return fromDisk
 		}
 		p.Offset, c.held = next, before.held
@@ -60,17 +64,68 @@ func (w *coldWorker) firstEndsBefore(p *ReadPart) bool {
 	if err != nil || batch.RecordCount() == 0 || !mayEndBefore(batch, p.Offset) {
 		return false
 	}
-	offset, found := p.Offset, false
-	err = w.job.offload(func() error {
+	last, err := w.lastRecord(batch)
+	return err == nil && last < p.Offset
+}
+
+// lastRecord returns the offset of the last record of a batch that has some.
+func (w *coldWorker) lastRecord(batch record.Batch) (int64, error) {
+	var last int64
+	err := w.job.offload(func() error {
 		var r record.Reader
 		r.Skim(batch)
 		defer r.Close()
-		for !found && r.Next() {
-			found = r.Record().Offset >= offset
+		for r.Next() {
+			last = r.Record().Offset
 		}
 		return r.Err()
 	})
-	return err == nil && !found
+	if err != nil {
+		return 0, err
+	}
+	return last, nil
+}
+
+// trimBytesMax bounds the copies that trimLast makes for one read. They cannot be given back while a response waits.
+const trimBytesMax = 1 << 20
+
+// mayHideEnd reports whether the batch covers the last readable offset and may have no record there.
+func (p *ReadPart) mayHideEnd(batch record.Batch) bool {
+	return mayEndBefore(batch, batch.LastOffset()) && !batch.Transactional() && batch.SizeBytes() <= trimBytesMax &&
+		batch.LastOffset()+1 >= p.Log.Frontiers().Stable
+}
+
+// trimLast replaces a last batch that is stretched to the log end with a copy that ends at its last record. Otherwise
+// librdkafka would skip to the end without fetching the end marker, and never commit that position.
+func (w *coldWorker) trimLast(p *ReadPart) {
+	at := len(p.pieces) - 1
+	batch := record.Batch(p.Batches[at])
+	for batch.SizeBytes() < len(batch) {
+		batch = batch[batch.SizeBytes():]
+	}
+	if !p.mayHideEnd(batch) {
+		return
+	}
+	last, err := w.lastRecord(batch)
+	if err != nil || last == batch.LastOffset() {
+		return
+	}
+	var trimmed record.Batch
+	if c := &w.read.state.cold; c.trimmed+len(batch) <= trimBytesMax { // else the next read gets it
+		c.trimmed += len(batch)
+		trimmed = slices.Clone(batch)
+		trimmed.Extend(int32(last - batch.BaseOffset()))
+	}
+	x := &p.pieces[at]
+	x.to -= int32(len(batch))
+	p.Batches[at], p.Bytes = x.bytes(), p.Bytes-len(batch)+len(trimmed)
+	if x.from == x.to {
+		x.end()
+		p.pieces, p.Batches[at], p.Batches = p.pieces[:at], nil, p.Batches[:at]
+	}
+	if trimmed != nil {
+		p.Batches = append(p.Batches, trimmed)
+	}
 }
 
 // dropFillers removes the empty batches of p, and the first one if dropFirst is set, by splitting

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"math"
 	"slices"
 
 	"ringlog/engine/compact"
@@ -48,16 +47,17 @@ func (l *Log) InTransaction(producerID int64, epoch int16) bool {
 }
 
 // transactionRules returns what compaction needs to resolve transactions, or nil if the replica tracks none.
+// A marker that ends the log stays, as it does in Kafka's active segment: kafka-go has no other way to reach the end.
 func (l *Log) transactionRules() *compact.Transactions {
 	if _, ok := l.replica.(TransactionIndex); !ok {
 		return nil
 	}
-	rules := &compact.Transactions{KeepMarkersFrom: math.MaxInt64, Aborted: func(batch record.Batch) bool {
+	rules := &compact.Transactions{KeepMarkersFrom: l.next.offset - 1, Aborted: func(batch record.Batch) bool {
 		overlapping := l.Aborted(nil, batch.BaseOffset(), batch.BaseOffset()+1)
 		return slices.ContainsFunc(overlapping, func(a AbortedTxn) bool { return a.ProducerID == batch.ProducerID() })
 	}}
 	if len(l.side.snapshots) > 0 {
-		rules.KeepMarkersFrom = l.side.snapshots[0]
+		rules.KeepMarkersFrom = min(rules.KeepMarkersFrom, l.side.snapshots[0])
 	}
 	return rules
 }

@@ -7,7 +7,7 @@ import "ringlog/record"
 type Transactions struct {
 	// Aborted reports whether a transactional batch was aborted.
 	Aborted func(record.Batch) bool
-	// KeepMarkersFrom is the offset from which recovery may still replay markers.
+	// KeepMarkersFrom is the offset from which markers stay: recovery may still replay them, or they end the log.
 	KeepMarkersFrom int64
 	// ExpiredEnd is set to the offset after the last marker that was dropped.
 	ExpiredEnd int64

@@ -468,10 +468,13 @@ func (c *fetchCall) encodePart(out *reply, at int, moved *leadersNamed) {
 		}
 		dst = kbin.AppendInt32(dst, preferred)
 	}
-	dst = appendBytesLen(dst, part.Bytes, c.flexible)
-	out.buf = dst
-	for i, slice := range part.Batches {
-		out.cut(slice, at, i)
+	if part.Bytes == record.HeaderBytes {
+		out.buf = c.appendEndMarker(dst, part.Batches[0])
+	} else {
+		out.buf = appendBytesLen(dst, part.Bytes, c.flexible)
+		for i, slice := range part.Batches {
+			out.cut(slice, at, i)
+		}
 	}
 	if !c.flexible {
 		return

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// endMarkerVersionMin is the first Fetch version that is sent an empty batch. Of the clients
-	// below it, kafka-go rewinds to offset 1 on one and kafka-python 2.0 raises an exception.
+	// endMarkerVersionMin is the first Fetch version that is sent an end marker. Of the clients
+	// below it, kafka-go and kafka-python 2.0 pass control records to the application.
 	endMarkerVersionMin = 11
 	// endMarkerPause keeps a client that does not advance past the marker from polling in a loop.
 	endMarkerPause = 100 * time.Millisecond
@@ -25,4 +25,17 @@ func (c *fetchCall) checkEndMarker(part *broker.FetchPart) {
 	if c.version < endMarkerVersionMin {
 		part.Batches, part.Bytes = nil, 0
 	}
+}
+
+// appendEndMarker appends the records field for the broker's empty batch: a commit marker of no producer at that
+// batch's last offset. kafkajs and librdkafka ignore an empty batch, but commit the offset of a control record.
+func (c *fetchCall) appendEndMarker(dst []byte, empty record.Batch) []byte {
+	var b record.Builder
+	b.Reset(record.BuilderOptions{BaseOffset: empty.LastOffset(), LeaderEpoch: empty.LeaderEpoch(), Control: true, Transactional: true})
+	b.AppendEndTransaction(c.session.protocol.broker.Now(), record.ControlCommit, 0)
+	marker, err := b.Build()
+	if err != nil {
+		panic("kafka: building an end marker: " + err.Error()) // only a compressor fails
+	}
+	return append(appendBytesLen(dst, len(marker), c.flexible), marker...)
 }
