@@ -18,7 +18,6 @@ import (
 //	                                               └──▶ coordinatorLog ──▶ engine
 type groups struct {
 	broker  *Broker
-	config  *group.Config
 	runtime *coord.Runtime // nil before Broker.Start
 	// nowMillis is coord.Options.NowMillis.
 	nowMillis func() int64
@@ -35,7 +34,6 @@ type groups struct {
 
 func (g *groups) init(b *Broker, nowMillis func() int64) {
 	g.broker, g.nowMillis = b, nowMillis
-	g.config = groupConfig(b.options.Defaults)
 	g.creating, g.growing = make(chan struct{}, 1), make(chan struct{}, 1)
 	g.growths.came = make(chan struct{}, 1)
 }
@@ -83,7 +81,7 @@ func (g *groups) start() {
 	g.runtime = coord.New(coord.Options{
 		Log: coordinatorLog{g.broker, meta.OffsetsTopic, &g.series},
 		NewMachine: func(int32) coord.Machine {
-			return group.New(g.config, g.newestImage())
+			return group.New(groupConfig(g.broker.Defaults()), g.newestImage())
 		},
 		NowMillis:    g.nowMillis,
 		HeldBytesMax: g.broker.options.GroupsBytesMax,
@@ -103,8 +101,8 @@ func (b *Broker) StopGroups() {
 
 // apply tells the coordinators of a change that requests see by now.
 func (g *groups) apply(delta *meta.Delta, image *meta.Image) {
-	if len(delta.TopicsCreated)+len(delta.TopicsChanged)+len(delta.TopicsDeleted)+len(delta.GroupConfigsChanged) > 0 {
-		changed := &group.ImageChanged{Image: image}
+	if len(delta.TopicsCreated)+len(delta.TopicsChanged)+len(delta.TopicsDeleted)+len(delta.GroupConfigsChanged)+len(delta.BrokerConfigsChanged) > 0 {
+		changed := &group.ImageChanged{Image: image, Config: groupConfig(g.broker.Defaults())}
 		for _, topic := range delta.TopicsDeleted {
 			changed.Deleted = append(changed.Deleted, group.DeletedTopic{Name: topic.Name, ID: topic.ID})
 		}

@@ -50,12 +50,14 @@ func (b *Broker) openTier(image *meta.Image) error {
 	if err := buffer.ProbeAddressSpace(cacheBytes); err != nil {
 		return fmt.Errorf("ringlog.remote.cache.bytes: %w", err)
 	}
-	producers := replica.Options{ProducerExpiration: time.Duration(configInteger(d, "producer.id.expiration.ms")) * time.Millisecond}
+	newReplica := func() engine.Replica {
+		return replica.New(replica.Options{ProducerExpiration: time.Duration(configInteger(b.Defaults(), "producer.id.expiration.ms")) * time.Millisecond})
+	}
 	b.tier = tier.New(b.closing, tier.Options{
 		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes,
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
-		NewReplica:   func() engine.Replica { return replica.New(producers) },
+		NewReplica:   newReplica,
 		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
 		DownloadRate: func() int64 { return configInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
 	})

@@ -76,8 +76,10 @@ func (p *cleanPass) keepRate(bytes int64) error {
 	if s.options.CleanBytesPerSecond > 0 {
 		c.readyAt = max(c.readyAt, s.now) + time.Duration(float64(bytes)/float64(max(rate, 1))*float64(time.Second))
 	}
-	if wait := c.readyAt - s.now; wait > 0 {
-		return p.sleep(wait)
+	for c.readyAt > s.now {
+		if err := p.sleep(min(c.readyAt-s.now, time.Second)); err != nil { // the rate may be raised meanwhile
+			return err
+		}
 	}
 	return p.stopped()
 }

@@ -37,6 +37,8 @@ func (r *ConfigChanged) step(m *Machine, c call) {
 // ImageChanged is the notice that the cluster's image is another.
 type ImageChanged struct {
 	Image *meta.Image
+	// Config, if not nil, replaces the machine's configuration.
+	Config *Config
 	// Deleted are the topics that the change deleted, by name and id.
 	Deleted []DeletedTopic
 }
@@ -50,6 +52,9 @@ type DeletedTopic struct {
 func (r *ImageChanged) step(m *Machine, c call) {
 	m.seeTopics(r)
 	m.image = r.Image
+	if r.Config != nil {
+		m.config = r.Config
+	}
 	for _, topic := range r.Deleted {
 		m.deleteOffsetsOfTopic(c, topic)
 	}

@@ -143,10 +143,7 @@ func (i *Image) CheckAlteration(a *ConfigAlteration) error {
 		return err
 	}
 	table, of := topicConfigs, "topic"
-	switch a.Scope {
-	case ConfigOfBroker:
-		table, of = brokerConfigs, "broker"
-	case ConfigOfGroup:
+	if a.Scope == ConfigOfGroup {
 		table, of = groupConfigs, "group"
 	}
 	next := a.changed(configs)
@@ -155,7 +152,12 @@ func (i *Image) CheckAlteration(a *ConfigAlteration) error {
 		if change.Op == ConfigDelete {
 			continue
 		}
-		if err := table.checkChange(of, change, next[change.Name]); err != nil {
+		if a.Scope == ConfigOfBroker {
+			err = i.checkBrokerChange(a.Broker, change, next[change.Name])
+		} else {
+			err = table.checkChange(of, change, next[change.Name])
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -183,8 +185,7 @@ func (t configTable) checkChange(of string, change *ConfigChange, value string) 
 		return &ConfigError{Name: change.Name, Value: change.Value, Reason: unknownConfig(of, change.Name, t)}
 	}
 	if !key.Dynamic {
-		return &ConfigError{Name: change.Name, Value: change.Value,
-			Reason: "it cannot be updated dynamically: set it in the broker's file or flags, and restart the broker"}
+		return &ConfigError{Name: change.Name, Value: change.Value, Reason: staticReason}
 	}
 	if change.Op != ConfigSet && key.Type != ConfigList {
 		return &ConfigError{Name: change.Name, Value: change.Value,

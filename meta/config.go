@@ -49,9 +49,12 @@ type ConfigKey struct {
 	// Sensitive values are secrets and are never shown.
 	Sensitive bool
 	// Dynamic configurations can be changed while the broker runs: all of topics, and of
-	// brokers those that are defaults of topics and the limits of connections.
+	// brokers those that are dynamic in Kafka and a few more.
 	Dynamic bool
 
+	// level is the feature level that a dynamic change needs. Older releases would store and show the value without
+	// applying it.
+	level FeatureLevel
 	// check returns why value is wrong, as a sentence, or "".
 	check func(value string) string
 	// unsupported, unless it is "", is why Ringlog cannot do what another value

@@ -43,14 +43,22 @@ func (d *Defaults) CheckAlteredPairs(image *Image, a *ConfigAlteration) error {
 // takes such a pair there, and refuses every change of a topic from then on.
 func (d *Defaults) CheckBrokerPairs(image *Image, a *ConfigAlteration) error {
 	names := []string{"log.cleaner." + compactionLagMin, "log.cleaner." + compactionLagMax}
-	if !slices.ContainsFunc(a.Changes, func(c ConfigChange) bool { return slices.Contains(names, c.Name) && c.Op != ConfigDelete }) {
-		return nil
+	sets := func(names ...string) bool {
+		return slices.ContainsFunc(a.Changes, func(c ConfigChange) bool { return slices.Contains(names, c.Name) && c.Op != ConfigDelete })
 	}
 	after := &Defaults{layers: []configLayer{{ConfigSourceBrokerDynamic, a.changed(image.BrokerConfigs(a.Broker))}}}
 	if a.Broker != EveryBroker {
 		after.layers = append(after.layers, configLayer{ConfigSourceEveryBroker, image.BrokerConfigs(EveryBroker)})
 	}
 	after.layers = append(after.layers, d.layers[len(d.layers)-1])
+	if sets(GroupAssignmentInterval.Synonyms[0].Name) {
+		if err := after.checkGroupDefaults(); err != nil {
+			return err
+		}
+	}
+	if !sets(names...) {
+		return nil
+	}
 	return after.checkCompactionLag(nil, names[0], names[1])
 }
 

@@ -125,6 +125,9 @@ func DescribeEveryBroker(image *Image) []ConfigValue {
 	for _, name := range sortedKeys(configs) {
 		key, known := BrokerConfigKey(name)
 		if !known {
+			key, known = inertConfigs.lookup(name)
+		}
+		if !known {
 			continue // of a newer version: it does nothing here
 		}
 		value := ConfigValue{Key: key}

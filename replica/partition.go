@@ -16,6 +16,9 @@ type Options struct {
 	// ProducerExpiration is producer.id.expiration.ms: how long after its last
 	// append a producer is remembered; 0 is DefaultProducerExpiration.
 	ProducerExpiration time.Duration
+	// ExpirationMillis, if not nil, replaces ProducerExpiration with a value that can change. It is called on
+	// the log's shard and must not block.
+	ExpirationMillis func() int64
 	// Recovered, if not nil, is told of each producer that is remembered when the log is opened. It is called on the log's
 	// shard and must not block.
 	Recovered func(producerID int64)
@@ -69,8 +72,11 @@ func New(options Options) *Partition {
 	if options.ProducerExpiration == 0 {
 		options.ProducerExpiration = DefaultProducerExpiration
 	}
+	if options.ExpirationMillis == nil {
+		options.ExpirationMillis = options.ProducerExpiration.Milliseconds
+	}
 	return &Partition{
-		producers: newProducerTable(options.ProducersMax, options.ProducerExpiration.Milliseconds()),
+		producers: newProducerTable(options.ProducersMax, options.ExpirationMillis),
 		recovered: options.Recovered,
 	}
 }

@@ -185,7 +185,7 @@ func (e *producer) isBehind(b sequenced) bool {
 // append, which makes both expiry and eviction a look at its end.
 type producerTable struct {
 	producersMax     int
-	expirationMillis int64
+	expirationMillis func() int64
 
 	slots  map[int64]int32 // by producer id
 	table  []producer      // by slot
@@ -208,7 +208,7 @@ type awaitedBatch struct {
 // awaitedMax bounds the producers whose first batches are awaited; one more, and all are forgotten.
 const awaitedMax = 1024
 
-func newProducerTable(producersMax int, expirationMillis int64) producerTable {
+func newProducerTable(producersMax int, expirationMillis func() int64) producerTable {
 	return producerTable{
 		producersMax:     producersMax,
 		expirationMillis: expirationMillis,
@@ -340,10 +340,10 @@ func (t *producerTable) touchReplayed(nowMillis int64) {
 
 // expire forgets the producers that have not appended for too long.
 func (t *producerTable) expire(nowMillis int64) {
-	for t.oldest != slotNone && nowMillis-t.table[t.oldest].touched >= t.expirationMillis {
+	for t.oldest != slotNone && nowMillis-t.table[t.oldest].touched >= t.expirationMillis() {
 		t.forget(t.oldest)
 	}
-	if t.awaited != nil && nowMillis-t.awaitedMillis >= t.expirationMillis {
+	if t.awaited != nil && nowMillis-t.awaitedMillis >= t.expirationMillis() {
 		t.awaited = nil
 	}
 }
@@ -359,7 +359,7 @@ func (t *producerTable) each(visit func(producerID int64)) {
 func (t *producerTable) remembered(nowMillis int64, offsets []int64) []int64 {
 	for slot := t.newest; slot != slotNone; slot = t.table[slot].older {
 		e := &t.table[slot]
-		if nowMillis-e.touched >= t.expirationMillis {
+		if nowMillis-e.touched >= t.expirationMillis() {
 			break // those behind it are older
 		}
 		for _, b := range e.batches[:e.kept] {

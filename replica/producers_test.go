@@ -288,7 +288,7 @@ func TestReplayPassesControlBatchesOver(t *testing.T) {
 
 // What compaction must keep: the batches that a retry is answered from, of producers that are not expired.
 func TestRememberedBatches(t *testing.T) {
-	table := newProducerTable(10, 1000)
+	table := newProducerTable(10, func() int64 { return 1000 })
 	for n := range int32(7) {
 		table.append(sequenced{producerID: 1, baseSequence: 2 * n, lastOffsetDelta: 1}, int64(100+2*n), 50)
 	}

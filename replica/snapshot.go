@@ -203,7 +203,7 @@ type ProducerState struct {
 // ReadProducers returns the producers of a snapshot that AppendSnapshot made, the one that
 // appended longest ago first. It fails with ErrSnapshot for anything else.
 func ReadProducers(snapshot []byte) ([]ProducerState, error) {
-	table := newProducerTable(math.MaxInt32, math.MaxInt64)
+	table := newProducerTable(math.MaxInt32, func() int64 { return math.MaxInt64 })
 	txns, err := restoreSnapshot(snapshot, &table)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)

@@ -52,5 +52,8 @@ func (s *Server) applyMetadata(delta meta.Delta, image *meta.Image) {
 	if err := s.recordLevel(image); err != nil { // retried with the next change; older releases reject metadata.db too
 		s.config.Logger.Error("cannot record the feature level in the data directory", "error", err)
 	}
+	if len(delta.BrokerConfigsChanged) > 0 {
+		s.applyStorageSettings(image)
+	}
 	s.broker.Apply(delta, image)
 }

@@ -64,6 +64,7 @@ type Server struct {
 	admin      *admin.Server
 
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
+	storage       storageSettings
 
 	// recordedLevel is the format version in ringlog.properties.
 	recordedLevel meta.FeatureLevel

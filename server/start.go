@@ -195,10 +195,7 @@ func (s *Server) openEngine(context.Context) error {
 
 		NowMillis: s.config.nowMillis,
 
-		CleanInterval:       s.config.millis("log.cleaner.backoff.ms"),
-		CleanOff:            !s.config.boolean("log.cleaner.enable"),
-		CleanKeyBytes:       s.config.integer("log.cleaner.dedupe.buffer.size"),
-		CleanBytesPerSecond: s.config.bytesPerSecond("log.cleaner.io.max.bytes.per.second"),
+		CleanOff: !s.config.boolean("log.cleaner.enable"),
 	})
 	if errors.Is(err, engine.ErrNoJournalSpace) {
 		return fmt.Errorf("%w (make room in %s, or set %s to less)", err, root, journalSetting)
@@ -292,9 +289,10 @@ func (s *Server) openController(ctx context.Context) error {
 // openBroker opens the logs, has this start granted a leader epoch above all that is in
 // them (architecture rule 11), and carries the metadata out.
 func (s *Server) openBroker(ctx context.Context) error {
+	s.applyStorageSettings(s.controller.Image())
 	producers := replica.Options{
-		ProducerExpiration: s.config.millis("producer.id.expiration.ms"),
-		Recovered:          func(id int64) { s.broker.RecoveredProducer(id) },
+		ExpirationMillis: s.storage.producerExpirationMillis.Load,
+		Recovered:        func(id int64) { s.broker.RecoveredProducer(id) },
 	}
 	logDir, err := filepath.Abs(filepath.Join(s.config.DataDir, logsName))
 	if err != nil {
@@ -336,6 +334,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
 	image := s.controller.Image()
+	s.applyStorageSettings(image)
 	if err := s.broker.Start(ctx, image); err != nil {
 		return err
 	}

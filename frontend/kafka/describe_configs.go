@@ -89,6 +89,7 @@ func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]m
 				values = append(values, b.Defaults().DescribeBroker(key))
 			}
 		}
+		values = append(values, slices.DeleteFunc(b.Defaults().DescribeInert(), func(v meta.ConfigValue) bool { return !wanted(v.Key.Name) })...)
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if asked.ResourceName == "" {
 			return nil, fmt.Errorf("%w: group name must not be empty", errInvalidRequest)

@@ -1,0 +1,97 @@
+package meta
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+// kafkaDynamic is DynamicBrokerConfig.ALL_DYNAMIC_CONFIGS of Kafka 4.4 without the listener settings: listeners,
+// listener.security.protocol.map, principal.builder.class, sasl.* and ssl.*. Names without a value take 1000000000.
+const kafkaDynamic = `background.threads compression.gzip.level=5 compression.lz4.level=5 compression.type=zstd compression.zstd.level=5
+config.providers=env cordoned.log.dirs=* errors.deadletterqueue.auto.create.topics.enable=true errors.deadletterqueue.topic.name.prefix
+follower.fetch.last.tiered.offset.enable=true follower.replication.throttled.rate group.consumer.assignment.interval.ms=0
+group.consumer.assignor.offload.enable=true group.coordinator.cached.buffer.max.bytes group.share.assignment.interval.ms
+group.share.assignor.offload.enable=true group.streams.assignment.interval.ms group.streams.assignor.offload.enable=true
+leader.replication.throttled.rate log.cleaner.backoff.ms=0 log.cleaner.dedupe.buffer.size log.cleaner.delete.retention.ms
+log.cleaner.io.buffer.load.factor=0.8 log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.max.compaction.lag.ms
+log.cleaner.min.cleanable.ratio=0.1 log.cleaner.min.compaction.lag.ms log.cleaner.threads log.cleanup.policy=compact
+log.flush.interval.messages log.flush.interval.ms log.index.interval.bytes log.index.size.max.bytes log.local.retention.bytes
+log.local.retention.ms log.message.timestamp.after.max.ms log.message.timestamp.before.max.ms log.message.timestamp.type=LogAppendTime
+log.preallocate=true log.remote.copy.lag.bytes log.remote.copy.lag.ms log.retention.bytes log.retention.ms log.roll.jitter.ms log.roll.ms
+log.segment.bytes log.segment.delete.delay.ms max.connection.creation.rate max.connections max.connections.per.ip
+max.connections.per.ip.overrides=10.0.0.1:5 max.decompressed.message.bytes message.max.bytes metric.reporters min.insync.replicas=2
+num.io.threads num.network.threads num.recovery.threads.per.data.dir num.replica.fetchers producer.id.expiration.ms
+remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
+remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per.second remote.log.manager.expiration.thread.pool.size
+remote.log.manager.fetch.max.bytes.per.second remote.log.manager.follower.thread.pool.size remote.log.reader.threads
+replica.alter.log.dirs.io.max.bytes.per.second share.coordinator.cached.buffer.max.bytes transaction.partition.verification.enable=true
+unclean.leader.election.enable=true`
+
+func setOnBroker(broker int32, setting string) *ConfigAlteration {
+	name, value, ok := strings.Cut(setting, "=")
+	if !ok {
+		value = "1000000000"
+	}
+	return &ConfigAlteration{Scope: ConfigOfBroker, Broker: broker, Changes: []ConfigChange{{Name: name, Value: value}}}
+}
+
+func TestKafkasDynamicSettingsAreDynamic(t *testing.T) {
+	image := &Image{brokers: []*Broker{{ID: 1}}}
+	for setting := range strings.FieldsSeq(kafkaDynamic) {
+		name, _, _ := strings.Cut(setting, "=")
+		_, effective := BrokerConfigKey(name)
+		_, inert := inertConfigs.lookup(name)
+		if effective && inert {
+			t.Errorf("%s has an effect and is listed as inert", name)
+		}
+		for _, broker := range []int32{1, EveryBroker} {
+			want := ""
+			if !effective && !inert {
+				want = staticReason
+			} else if name == "cordoned.log.dirs" && broker == EveryBroker {
+				want = "name a broker"
+			}
+			err := image.CheckAlteration(setOnBroker(broker, setting))
+			if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+				t.Errorf("%s on broker %d: got %v, want %q", setting, broker, err, want)
+			}
+		}
+	}
+}
+
+func TestRejectedDynamicSettings(t *testing.T) {
+	image := NewImage()
+	defaults, _ := NewDefaults(nil)
+	for setting, want := range map[string]string{
+		"listener.name.a.plain.sasl.jaas.config=secret":   staticReason,
+		"transaction.partition.verification.enable=false": "always verified",
+		"num.io.threads=0":                            "at least 1",
+		"log.cleaner.backoff.ms=-1":                   "at least 0",
+		"group.consumer.assignment.interval.ms=20000": "group.consumer.max.assignment.interval.ms",
+	} {
+		a := setOnBroker(EveryBroker, setting)
+		err := image.CheckAlteration(a)
+		if err == nil {
+			err = defaults.CheckBrokerPairs(image, a)
+		}
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%s: got %v, want %q", setting, err, want)
+		}
+	}
+}
+
+// A node of the previous release would show such a value and not apply it.
+func TestNewDynamicSettingsNeedAFinalizedUpgrade(t *testing.T) {
+	for _, setting := range []string{"log.cleaner.backoff.ms", "log.cleaner.dedupe.buffer.size", "log.cleaner.io.max.bytes.per.second",
+		"producer.id.expiration.ms", "group.consumer.assignment.interval.ms=0"} {
+		image := &Image{members: []Member{{ID: 1, PeerAddress: "a:1"}}}
+		if err := image.CheckAlteration(setOnBroker(EveryBroker, setting)); !errors.Is(err, ErrNotFinalized) {
+			t.Errorf("%s at level 1: %v", setting, err)
+		}
+		image.level = LevelRecovery
+		if err := image.CheckAlteration(setOnBroker(EveryBroker, setting)); err != nil {
+			t.Errorf("%s at level 2: %v", setting, err)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// intervalMax keeps deadlines from overflowing.
+const intervalMax = 100 * 365 * 24 * time.Hour
+
+// storageSettings are the dynamic settings that the engine and the replicas currently use.
+type storageSettings struct {
+	cleaning                 engine.CleanSettings
+	producerExpirationMillis atomic.Int64
+}
+
+// applyStorageSettings passes the settings in image to the engine and the replicas. Calls must not overlap.
+func (s *Server) applyStorageSettings(image *meta.Image) {
+	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
+	s.storage.producerExpirationMillis.Store(int64(s.limit(defaults, "producer.id.expiration.ms")))
+	cleaning := cleanSettings(defaults)
+	if cleaning == s.storage.cleaning {
+		return
+	}
+	if err := s.engine.SetCleanSettings(context.Background(), cleaning); err == nil { // fails only on a stopped engine
+		s.storage.cleaning = cleaning
+	}
+}
+
+func cleanSettings(defaults *meta.Defaults) engine.CleanSettings {
+	number := func(name string) float64 {
+		key, _ := meta.BrokerConfigKey(name)
+		value, _ := strconv.ParseFloat(strings.TrimSpace(defaults.DescribeBroker(key).Value), 64) // checked when it was set
+		return value
+	}
+	// The cleaner shares its thread, so a backoff of 0 must not make it spin.
+	backoff := min(max(number("log.cleaner.backoff.ms"), 1), float64(intervalMax.Milliseconds()))
+	settings := engine.CleanSettings{
+		Interval: time.Duration(backoff) * time.Millisecond,
+		KeyBytes: int64(min(number("log.cleaner.dedupe.buffer.size"), 1<<62)),
+	}
+	if rate := number("log.cleaner.io.max.bytes.per.second"); rate < math.MaxInt64 {
+		settings.BytesPerSecond = max(int64(rate), 1)
+	}
+	return settings
+}
