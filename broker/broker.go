@@ -98,6 +98,7 @@ type Broker struct {
 	groups        groups
 	lag           lagWatch
 	txns          transactions
+	drains        drains
 
 	closing context.Context
 	close   context.CancelCauseFunc
@@ -174,3 +175,7 @@ func (b *Broker) withClosing(ctx context.Context) (context.Context, context.Canc
 	stop := context.AfterFunc(b.closing, func() { cancel(ErrClosed) })
 	return joined, func() { stop(); cancel(nil) }
 }
+
+// abandoned reports whether a request ended because its client disconnected or the broker is closing. Unlike a
+// timeout, that is not worth a log line: librdkafka drops its bootstrap connection with requests in flight.
+func abandoned(ctx context.Context) bool { return ctx.Err() == context.Canceled }

@@ -111,6 +111,8 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 		return b.serveTierConfirm(ctx, body)
 	case methodTierStatus:
 		return json.Marshal(b.localTierStatus(body))
+	case methodDrain:
+		return b.serveDrain(ctx, from, body)
 	case methodLagSnapshot:
 		return json.Marshal(b.Lag())
 	}

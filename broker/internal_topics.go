@@ -77,7 +77,9 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string) (*meta.To
 	}
 	created, err := b.createInternalTopic(ctx, name)
 	if err != nil {
-		b.limitedLogger.Error("cannot create an internal topic", "topic", name, "error", err)
+		if !abandoned(ctx) {
+			b.limitedLogger.Error("cannot create an internal topic", "topic", name, "error", err)
+		}
 		return nil, fmt.Errorf("%w: %w", ErrCoordinatorUnavailable, err)
 	}
 	b.reconciler.settle() // until the coordinators know of it, too

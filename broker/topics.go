@@ -173,7 +173,9 @@ func (b *Broker) awaitCreated(ctx context.Context, index uint64, answers []Creat
 	ctx, cancel := context.WithTimeout(ctx, b.options.TopicReadyTimeout)
 	defer cancel()
 	if err := b.awaitIndex(ctx, index); err != nil {
-		b.limitedLogger.Warn("topics were created, but their logs are not ready in time", "image", index, "error", err)
+		if !abandoned(ctx) {
+			b.limitedLogger.Warn("topics were created, but their logs are not ready in time", "image", index, "error", err)
+		}
 		return
 	}
 	for i := range answers {

@@ -220,7 +220,7 @@ func (s *Server) stop(ctx context.Context) error {
 		}
 	}
 	if s.cluster != nil {
-		step("the handover of leadership", func() error { s.cluster.HandOver(ctx); return nil })
+		step("the handover of leadership", func() error { s.handOver(ctx); return nil })
 	}
 	engineRuns := s.engine != nil && !ended(s.engine.Ended())
 	if engineRuns {

@@ -80,9 +80,10 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 }
 
 // listed reports whether clients are told about a broker. A fenced broker lists itself until it shuts down, because
-// clients reject an empty list.
+// clients reject an empty list. A broker that shuts down stays listed while it drains.
 func (c *call) listed(b *meta.Broker) bool {
-	return !b.Fenced || !b.Stopped && b.ID == c.session.protocol.broker.NodeID()
+	self := c.session.protocol.broker
+	return !b.Fenced || !b.Stopped && b.ID == self.NodeID() || self.Draining(b)
 }
 
 // controllerID is where clients send admin requests. Any broker can serve them, so during an election it is this one.

@@ -1,0 +1,94 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/meta"
+)
+
+const (
+	methodDrain = "drain"
+	// drainCallTimeout bounds how long an unreachable peer delays a shutdown.
+	drainCallTimeout = 500 * time.Millisecond
+	// drainMax bounds how long a broker that dies while it drains stays listed.
+	drainMax = 10 * time.Second
+)
+
+// drainNotice says that the sender's process begins or ends draining.
+type drainNotice struct {
+	Epoch    int64
+	Draining bool
+}
+
+// drains are the brokers that still answer clients after handing over their partitions. They are not in the
+// metadata, so that releases without draining can share the cluster.
+type drains struct {
+	mu     sync.Mutex
+	byNode map[int32]drain
+}
+
+type drain struct {
+	epoch int64
+	until time.Time
+}
+
+// Draining reports whether a fenced broker still answers clients, and so must stay in their list of brokers.
+func (b *Broker) Draining(other *meta.Broker) bool {
+	b.drains.mu.Lock()
+	defer b.drains.mu.Unlock()
+	d := b.drains.byNode[other.ID]
+	return d.epoch == other.Epoch && time.Now().Before(d.until)
+}
+
+// AnnounceDrain tells the live brokers, this one included, that this broker begins or ends draining.
+// It is best effort: a broker that misses the beginning stops listing this one at the handover.
+func (b *Broker) AnnounceDrain(ctx context.Context, draining bool) {
+	image := b.Image()
+	self, registered := image.Broker(b.options.NodeID)
+	if !registered || b.options.Cluster == nil {
+		return
+	}
+	notice := drainNotice{Epoch: self.Epoch, Draining: draining}
+	b.noteDrain(self.ID, notice)
+	body, _ := json.Marshal(notice) // cannot fail
+	ctx, cancel := context.WithTimeout(ctx, drainCallTimeout)
+	defer cancel()
+	others := slices.DeleteFunc(unfenced(image), func(id int32) bool { return id == self.ID })
+	callPeers[struct{}](ctx, b, others, methodDrain, body)
+}
+
+func (b *Broker) serveDrain(ctx context.Context, from int32, body []byte) ([]byte, error) {
+	return serveBroker(ctx, body, func(_ context.Context, notice drainNotice) (struct{}, error) {
+		b.noteDrain(from, notice)
+		return struct{}{}, nil
+	})
+}
+
+func (b *Broker) noteDrain(node int32, notice drainNotice) {
+	d := &b.drains
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !notice.Draining {
+		delete(d.byNode, node)
+		return
+	}
+	if d.byNode == nil {
+		d.byNode = make(map[int32]drain)
+	}
+	d.byNode[node] = drain{notice.Epoch, time.Now().Add(drainMax)}
+}
+
+// Coordinates reports whether this broker leads a partition of the group or transaction coordinators.
+func (b *Broker) Coordinates() bool {
+	for name := range internalTopicSettings {
+		topic, ok := b.Image().Topic(name)
+		if ok && slices.ContainsFunc(topic.Partitions, func(p meta.Partition) bool { return p.Leader == b.options.NodeID }) {
+			return true
+		}
+	}
+	return false
+}
