@@ -144,7 +144,7 @@ accept: tools ## what clients and operators see: kcat, the command line, what br
 
 clients: ## real clients in Java, Python, JavaScript and Go against the real binary; installs them first, see docs/clients.md
 	tools/install-clients.sh bin/clients
-	$(GO) test ./internal/test/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster)
+	$(GO) test ./internal/test/clienttest -count=1 -v -parallel=3 -timeout=$(TEST_TIMEOUT) -args -clients="$(CURDIR)/bin/clients" $(if $(CLUSTER),-cluster) $(if $(ROLLING),-rolling)
 
 tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs from conda-forge
 	test -x bin/seaweedfs/bin/weed || micromamba create -y -p "$(CURDIR)/bin/seaweedfs" -c conda-forge seaweedfs

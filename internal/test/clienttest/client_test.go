@@ -54,7 +54,7 @@ func java(version, class string) []string {
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *onCluster {
+	if *onCluster || *rolling {
 		os.Setenv("BROKER_COUNT", "3")
 	}
 	ringlogtest.Main(m)
@@ -64,6 +64,9 @@ func TestMain(m *testing.M) {
 func start(t *testing.T) *ringlogtest.Broker {
 	if *installed == "" {
 		t.Skip(noClients)
+	}
+	if *rolling {
+		return startRollingCluster(t)
 	}
 	if *onCluster {
 		return startFailingCluster(t)
@@ -78,12 +81,21 @@ type outcome struct {
 	code   int
 }
 
-// run runs a client's program to its end. It skips the test when the client is not installed.
-func run(t *testing.T, program []string, arguments ...string) outcome {
+// requireClient skips the test when the client is not installed.
+func requireClient(t *testing.T, program []string) {
 	t.Helper()
+	if *installed == "" {
+		t.Skip(noClients)
+	}
 	if _, err := os.Stat(filepath.Join(*installed, program[0])); errors.Is(err, os.ErrNotExist) {
 		t.Skipf(noClient, program[0])
 	}
+}
+
+// run runs a client's program to its end. It skips the test when the client is not installed.
+func run(t *testing.T, program []string, arguments ...string) outcome {
+	t.Helper()
+	requireClient(t, program)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	command := exec.CommandContext(ctx, "./"+program[0], append(program[1:len(program):len(program)], arguments...)...)

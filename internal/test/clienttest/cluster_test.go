@@ -37,7 +37,7 @@ func startFailingCluster(t *testing.T) *ringlogtest.Broker {
 
 // stableAddress is for programs that count brokers or use unreplicated topics, so that none may be killed.
 func stableAddress(t *testing.T, broker *ringlogtest.Broker) string {
-	if *onCluster {
+	if *onCluster || *rolling {
 		return ringlogtest.StartCluster(t, 3).Nodes[0].Kafka
 	}
 	return broker.Address

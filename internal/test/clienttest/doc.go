@@ -8,7 +8,10 @@
 //	share ADDRESS TOPIC GROUP         two members share four partitions, then one leaves
 //	admin ADDRESS TOPIC               create, grow, describe, configure and delete a topic
 //	transact ADDRESS TOPIC            abort a record "aborted", then commit a record "committed" with the same key
+//	follow ADDRESS TOPIC GROUP        consume with automatic commits until killed
+//	count ADDRESS TOPIC GROUP         until killed, commit transactions that write N and set the group's offset to N
 //
+// ADDRESS is a comma-separated list of brokers.
 // For write and read, CLIENT_SETTINGS may hold TLS and SASL settings: properties for Java, else JSON.
 //
 // So every client has to read what every other client wrote. What only one family of

@@ -38,7 +38,7 @@ func TestEveryClientAbortsAndCommits(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			records := committedReader(t, c.name, broker.Address).PollFetches(ctx).Records()
+			records := committedReader(t, c.name, strings.Split(broker.Address, ",")...).PollFetches(ctx).Records()
 			if len(records) != 1 || string(records[0].Value) != "committed" || records[0].Offset != 2 {
 				t.Errorf("read %+v, want only the committed record at offset 2", records)
 			}

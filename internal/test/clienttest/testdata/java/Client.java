@@ -30,6 +30,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  */
 public class Client {
     static final long PATIENCE_MILLISECONDS = 60_000;
+    static final long COUNT_PAUSE_MILLISECONDS = 200;
     static final int RECORDS = 10; // of each codec
     static final String NAME = System.getProperty("client", "java");
 
@@ -141,6 +142,28 @@ public class Client {
         }
     }
 
+    static void follow(String address, String topic, String group) {
+        Map<String, Object> settings = settings(address, "group.id", group, "auto.offset.reset", "earliest");
+        try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of(topic));
+            while (true) consumer.poll(Duration.ofSeconds(1));
+        }
+    }
+
+    static void count(String address, String topic, String group) throws Exception {
+        try (KafkaConsumer<String, String> consumer = member(address, topic, group);
+                KafkaProducer<String, String> producer = new KafkaProducer<>(settings(address, "transactional.id", group), new StringSerializer(), new StringSerializer())) {
+            producer.initTransactions();
+            for (long number = 1; ; number++) {
+                producer.beginTransaction();
+                producer.send(new ProducerRecord<>(topic, Long.toString(number)));
+                producer.sendOffsetsToTransaction(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(number)), consumer.groupMetadata());
+                producer.commitTransaction();
+                Thread.sleep(COUNT_PAUSE_MILLISECONDS);
+            }
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         String address = arguments[1], topic = arguments[2];
         switch (arguments[0]) {
@@ -153,6 +176,8 @@ public class Client {
             case "share-consumer": share(address, topic, arguments[3], "group.protocol", "consumer"); break;
             case "admin": admin(address, topic); break;
             case "transact": transact(address, topic); break;
+            case "follow": follow(address, topic, arguments[3]); break;
+            case "count": count(address, topic, arguments[3]); break;
             default: throw new IllegalArgumentException(arguments[0]);
         }
     }

@@ -17,6 +17,7 @@ CompressionCodecs[CompressionTypes.ZSTD] = () => ({
 
 const codecs = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP, snappy: CompressionTypes.Snappy, lz4: CompressionTypes.LZ4 };
 const recordsOfACodec = 10;
+const countPauseMilliseconds = 200;
 const patienceMilliseconds = 60_000;
 
 function records(codec) {
@@ -45,7 +46,7 @@ async function until(what, happened) {
   }
 }
 
-const connect = (address) => new Kafka({ brokers: [address], logLevel: logLevel.NOTHING, ...JSON.parse(process.env.CLIENT_SETTINGS ?? "{}") });
+const connect = (address) => new Kafka({ brokers: address.split(","), logLevel: logLevel.NOTHING, ...JSON.parse(process.env.CLIENT_SETTINGS ?? "{}") });
 
 // member joins a group and notes how many partitions it has.
 async function member(kafka, topic, group) {
@@ -127,6 +128,22 @@ const commands = {
       await transaction[end]();
     }
     await producer.disconnect();
+  },
+
+  async follow(kafka, topic, group) {
+    await member(kafka, topic, group);
+  },
+
+  async count(kafka, topic, group) {
+    const producer = kafka.producer({ transactionalId: group, maxInFlightRequests: 1, idempotent: true });
+    await producer.connect();
+    for (let number = 1; ; number++) {
+      const transaction = await producer.transaction();
+      await transaction.send({ topic, messages: [{ value: String(number) }] });
+      await transaction.sendOffsets({ consumerGroupId: group, topics: [{ topic, partitions: [{ partition: 0, offset: String(number) }] }] });
+      await transaction.commit();
+      await new Promise((resolve) => setTimeout(resolve, countPauseMilliseconds));
+    }
   },
 };
 

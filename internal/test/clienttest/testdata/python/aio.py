@@ -1,6 +1,7 @@
 """aiokafka; see story.py."""
 
 import asyncio
+import itertools
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
@@ -80,6 +81,19 @@ class AIOKafka:
                 await producer.begin_transaction()
                 await producer.send_and_wait(topic, value, key=b"key")
                 await end()
+
+    async def follow(self, address, topic, group):
+        async with AIOKafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest") as consumer:
+            async for _ in consumer:
+                pass
+
+    async def count(self, address, topic, group):
+        async with AIOKafkaProducer(bootstrap_servers=address, transactional_id=group) as producer:
+            for number in itertools.count(1):
+                async with producer.transaction():
+                    await producer.send(topic, str(number).encode())
+                    await producer.send_offsets_to_transaction({TopicPartition(topic, 0): number}, group)
+                await asyncio.sleep(story.COUNT_PAUSE_SECONDS)
 
 
 class Awaited:

@@ -86,5 +86,21 @@ class Confluent:
         consumer.assign([TopicPartition(topic, 0, 0)])
         assert consumer.poll(story.PATIENCE_SECONDS).value() == b"committed"
 
+    def follow(self, address, topic, group):
+        self.protocol = {"enable.auto.commit": True}
+        consumer = self.member(address, topic, group)
+        while True:
+            consumer.poll(1)
+
+    def count(self, address, topic, group):
+        producer = Producer({"bootstrap.servers": address, "transactional.id": group})
+        metadata = Consumer({"bootstrap.servers": address, "group.id": group}).consumer_group_metadata()
+        producer.init_transactions()
+        for number in story.numbers():
+            producer.begin_transaction()
+            producer.produce(topic, str(number))
+            producer.send_offsets_to_transaction([TopicPartition(topic, 0, number)], metadata)
+            producer.commit_transaction()
+
 
 story.tell(Confluent())

@@ -69,5 +69,18 @@ class KafkaPython:
             producer.send(topic, key=b"key", value=value).get()
             end()
 
+    def follow(self, address, topic, group):
+        for _ in KafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest"):
+            pass
+
+    def count(self, address, topic, group):
+        producer = KafkaProducer(bootstrap_servers=address, transactional_id=group)
+        producer.init_transactions()
+        for number in story.numbers():
+            producer.begin_transaction()
+            producer.send(topic, str(number).encode())
+            producer.send_offsets_to_transaction({TopicPartition(topic, 0): OffsetAndMetadata(number, "", -1)}, group)
+            producer.commit_transaction()
+
 
 story.tell(KafkaPython())

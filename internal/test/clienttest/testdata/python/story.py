@@ -5,6 +5,7 @@ same records and print what they read in the same way, so that one can be held a
 the other.
 """
 
+import itertools
 import json
 import os
 import sys
@@ -15,6 +16,7 @@ RECORDS = 10  # of each codec
 BROKER_COUNT: int = int(os.environ.get("BROKER_COUNT", "1"))
 SETTINGS: dict[str, str] = json.loads(os.environ.get("CLIENT_SETTINGS", "{}"))
 PATIENCE_SECONDS = 60
+COUNT_PAUSE_SECONDS = 0.2  # between the transactions of count
 
 
 def records(client, codec):
@@ -37,6 +39,13 @@ def until(what, happened):
     while not happened():
         if time.monotonic() > deadline:
             sys.exit(f"never happened: {what}")
+
+
+def numbers():
+    """Yields 1, 2, 3, ... with a pause after each."""
+    for number in itertools.count(1):
+        yield number
+        time.sleep(COUNT_PAUSE_SECONDS)
 
 
 def expect(what, got, wanted):

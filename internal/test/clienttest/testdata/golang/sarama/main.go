@@ -37,7 +37,7 @@ func (client) Write(address, topic string) error {
 	for _, codec := range story.Codecs {
 		config := config()
 		config.Producer.Compression = codecs[codec]
-		producer, err := sarama.NewSyncProducer([]string{address}, config)
+		producer, err := sarama.NewSyncProducer(story.Brokers(address), config)
 		if err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ type member struct {
 }
 
 func join(address, topic, group string, take func(sarama.ConsumerGroupSession, *sarama.ConsumerMessage)) (*member, error) {
-	joined, err := sarama.NewConsumerGroup([]string{address}, group, config())
+	joined, err := sarama.NewConsumerGroup(story.Brokers(address), group, config())
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +173,7 @@ func (client) Share(address, topic, group string) error {
 }
 
 func (client) Admin(address, topic string) error {
-	admin, err := sarama.NewClusterAdmin([]string{address}, config())
+	admin, err := sarama.NewClusterAdmin(story.Brokers(address), config())
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (client) Admin(address, topic string) error {
 func (client) Transact(address, topic string) error {
 	config := config()
 	config.Producer.Transaction.ID = "sarama"
-	producer, err := sarama.NewSyncProducer([]string{address}, config)
+	producer, err := sarama.NewSyncProducer(story.Brokers(address), config)
 	if err != nil {
 		return err
 	}
@@ -223,6 +223,36 @@ func (client) Transact(address, topic string) error {
 	offsets := map[string][]*sarama.PartitionOffsetMetadata{topic: {{Offset: 1}}}
 	return errors.Join(producer.BeginTxn(), send("aborted"), producer.AbortTxn(),
 		producer.BeginTxn(), send("committed"), producer.AddOffsetsToTxn(offsets, topic), producer.CommitTxn())
+}
+
+func (client) Follow(address, topic, group string) error {
+	reader, err := join(address, topic, group, func(session sarama.ConsumerGroupSession, message *sarama.ConsumerMessage) {
+		session.MarkMessage(message, "")
+		session.Commit()
+	})
+	if err != nil {
+		return err
+	}
+	return <-reader.ended
+}
+
+func (client) Count(address, topic, group string) error {
+	config := config()
+	config.Producer.Transaction.ID = group
+	producer, err := sarama.NewSyncProducer(story.Brokers(address), config)
+	if err != nil {
+		return err
+	}
+	defer producer.Close()
+	return story.Count(func(number int64) error {
+		if err := producer.BeginTxn(); err != nil {
+			return err
+		}
+		if _, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(fmt.Sprint(number))}); err != nil {
+			return err
+		}
+		return errors.Join(producer.AddOffsetsToTxn(map[string][]*sarama.PartitionOffsetMetadata{topic: {{Offset: number}}}, group), producer.CommitTxn())
+	})
 }
 
 func main() { story.Tell(client{}) }

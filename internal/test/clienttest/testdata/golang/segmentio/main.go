@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +19,7 @@ type client struct{}
 func (client) Write(address, topic string) error {
 	codecs := map[string]kafka.Compression{"gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd}
 	for _, codec := range story.Codecs {
-		writer := &kafka.Writer{Addr: kafka.TCP(address), Topic: topic, Balancer: kafka.Murmur2Balancer{}, RequiredAcks: kafka.RequireAll,
+		writer := &kafka.Writer{Addr: kafka.TCP(story.Brokers(address)...), Topic: topic, Balancer: kafka.Murmur2Balancer{}, RequiredAcks: kafka.RequireAll,
 			Compression: codecs[codec], BatchTimeout: 10 * time.Millisecond}
 		var messages []kafka.Message
 		for _, record := range story.Records("kafka-go", codec) {
@@ -33,7 +34,7 @@ func (client) Write(address, topic string) error {
 }
 
 func (client) Read(address, topic, group string, count int) error {
-	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{address}, GroupID: group, Topic: topic, StartOffset: kafka.FirstOffset})
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: story.Brokers(address), GroupID: group, Topic: topic, StartOffset: kafka.FirstOffset})
 	for range count {
 		message, err := reader.FetchMessage(context.Background())
 		if err != nil {
@@ -58,7 +59,7 @@ type member struct {
 }
 
 func join(address, topic, group string) (*member, error) {
-	joined, err := kafka.NewConsumerGroup(kafka.ConsumerGroupConfig{ID: group, Brokers: []string{address}, Topics: []string{topic}})
+	joined, err := kafka.NewConsumerGroup(kafka.ConsumerGroupConfig{ID: group, Brokers: story.Brokers(address), Topics: []string{topic}})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func (client) Share(address, topic, group string) error {
 }
 
 func (client) Admin(address, topic string) error {
-	ctx, admin := context.Background(), &kafka.Client{Addr: kafka.TCP(address), Timeout: story.Patience}
+	ctx, admin := context.Background(), &kafka.Client{Addr: kafka.TCP(story.Brokers(address)...), Timeout: story.Patience}
 	created, err := admin.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{{Topic: topic, NumPartitions: 2, ReplicationFactor: 1,
 		ConfigEntries: []kafka.ConfigEntry{{ConfigName: "retention.ms", ConfigValue: "3600000"}}}}})
 	if err = errors.Join(err, created.Errors[topic]); err != nil {
@@ -137,13 +138,30 @@ func (client) Admin(address, topic string) error {
 // Transact asks as a program must that uses kafka-go's requests: it has no
 // transactional producer.
 func (client) Transact(address, _ string) error {
-	ctx, admin := context.Background(), &kafka.Client{Addr: kafka.TCP(address), Timeout: story.Patience}
+	ctx, admin := context.Background(), &kafka.Client{Addr: kafka.TCP(story.Brokers(address)...), Timeout: story.Patience}
 	found, err := admin.FindCoordinator(ctx, &kafka.FindCoordinatorRequest{Key: "kafka-go", KeyType: kafka.CoordinatorKeyTypeTransaction})
 	if err = errors.Join(err, found.Error); err != nil {
 		return err
 	}
 	begun, err := admin.InitProducerID(ctx, &kafka.InitProducerIDRequest{TransactionalID: "kafka-go", TransactionTimeoutMs: 10000})
 	return errors.Join(err, begun.Error)
+}
+
+func (client) Follow(address, topic, group string) error {
+	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: story.Brokers(address), GroupID: group, Topic: topic, CommitInterval: time.Second})
+	for {
+		if _, err := reader.ReadMessage(context.Background()); err != nil {
+			log.Print(err) // the reader reconnects by itself
+		}
+	}
+}
+
+// Count writes without transactions or idempotence, which kafka-go lacks.
+func (client) Count(address, topic, _ string) error {
+	writer := &kafka.Writer{Addr: kafka.TCP(story.Brokers(address)...), Topic: topic, RequiredAcks: kafka.RequireAll, BatchSize: 1, MaxAttempts: 60}
+	return story.Count(func(number int64) error {
+		return writer.WriteMessages(context.Background(), kafka.Message{Value: fmt.Append(nil, number)})
+	})
 }
 
 func main() { story.Tell(client{}) }

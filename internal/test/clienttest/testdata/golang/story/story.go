@@ -58,6 +58,19 @@ func Until(what string, happened func() bool) error {
 	return nil
 }
 
+// Count calls step with 1, 2, 3, ... and a pause after each, until it fails.
+func Count(step func(number int64) error) error {
+	for number := int64(1); ; number++ {
+		if err := step(number); err != nil {
+			return err
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
+// Brokers splits the address argument.
+func Brokers(address string) []string { return strings.Split(address, ",") }
+
 // Client has a method for each command.
 type Client interface {
 	Write(address, topic string) error
@@ -65,6 +78,8 @@ type Client interface {
 	Share(address, topic, group string) error
 	Admin(address, topic string) error
 	Transact(address, topic string) error
+	Follow(address, topic, group string) error
+	Count(address, topic, group string) error
 }
 
 // Tell runs the command of the program's arguments.
@@ -85,6 +100,10 @@ func Tell(client Client) {
 		err = client.Admin(address, topic)
 	case "transact":
 		err = client.Transact(address, topic)
+	case "follow":
+		err = client.Follow(address, topic, os.Args[4])
+	case "count":
+		err = client.Count(address, topic, os.Args[4])
 	default:
 		err = errors.New("no such command: " + os.Args[1])
 	}
