@@ -261,6 +261,7 @@ type Read struct {
 	// SkipRemoved hides what compaction leaves of removed records: the result starts with a batch
 	// that has a record at or after Offset and holds no empty batch, so offsets may have gaps. If
 	// no record follows Offset, it is one empty batch that ends at the last readable offset.
+	// That batch, in a slice of its own, may also follow the last surviving record.
 	// Without it batches are returned as stored, which replicas need.
 	SkipRemoved bool
 

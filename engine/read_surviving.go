@@ -43,7 +43,9 @@ func (w *coldWorker) fillSurviving(p *ReadPart) (fromDisk bool) {
 		next, epoch := p.dropFillers(w.firstEndsBefore(p))
 		found := p.Bytes > 0
 		if found && !w.job.abandoned {
-			w.trimLast(p)
+			if end, complete := w.trimLast(p); complete && end < next && next >= p.Log.Frontiers().Stable {
+				p.addEndMarker(next-1, epoch)
+			}
 		}
 		c.left, c.empty = before.left, before.empty
 		if p.took(&c.left, &c.empty); found || w.job.abandoned || !w.job.shard.owns(p.Log) {
@@ -96,19 +98,19 @@ func (p *ReadPart) mayHideEnd(batch record.Batch) bool {
 }
 
 // trimLast replaces a last batch that is stretched to the log end with a copy that ends at its last record. Otherwise
-// librdkafka would skip to the end without fetching the end marker, and never commit that position.
-func (w *coldWorker) trimLast(p *ReadPart) {
+// the end marker would overlap it. It returns the offset after p's batches, or false if it had to leave that one out.
+func (w *coldWorker) trimLast(p *ReadPart) (end int64, complete bool) {
 	at := len(p.pieces) - 1
 	batch := record.Batch(p.Batches[at])
 	for batch.SizeBytes() < len(batch) {
 		batch = batch[batch.SizeBytes():]
 	}
 	if !p.mayHideEnd(batch) {
-		return
+		return batch.LastOffset() + 1, true
 	}
 	last, err := w.lastRecord(batch)
 	if err != nil || last == batch.LastOffset() {
-		return
+		return batch.LastOffset() + 1, true
 	}
 	var trimmed record.Batch
 	if c := &w.read.state.cold; c.trimmed+len(batch) <= trimBytesMax { // else the next read gets it
@@ -126,6 +128,7 @@ func (w *coldWorker) trimLast(p *ReadPart) {
 	if trimmed != nil {
 		p.Batches = append(p.Batches, trimmed)
 	}
+	return last + 1, trimmed != nil
 }
 
 // dropFillers removes the empty batches of p, and the first one if dropFirst is set, by splitting
@@ -153,13 +156,13 @@ func (p *ReadPart) dropFillers(dropFirst bool) (next int64, epoch int32) {
 	return next, epoch
 }
 
-// addEndMarker makes the result one empty batch at offset, which moves the reader past it.
+// addEndMarker ends the result with an empty batch at offset, which moves the reader past it.
 func (p *ReadPart) addEndMarker(offset int64, epoch int32) {
 	var b record.Builder
 	b.Reset(record.BuilderOptions{BaseOffset: offset, LeaderEpoch: epoch})
 	b.SetLastOffsetDelta(0)
 	var marker record.Batch
 	if marker, p.Err = b.Build(); p.Err == nil {
-		p.Batches, p.Bytes = append(p.Batches, marker), len(marker)
+		p.Batches, p.Bytes = append(p.Batches, marker), p.Bytes+len(marker)
 	}
 }

@@ -468,14 +468,12 @@ func (c *fetchCall) encodePart(out *reply, at int, moved *leadersNamed) {
 		}
 		dst = kbin.AppendInt32(dst, preferred)
 	}
-	if part.Bytes == record.HeaderBytes {
-		out.buf = c.appendEndMarker(dst, part.Batches[0])
-	} else {
-		out.buf = appendBytesLen(dst, part.Bytes, c.flexible)
-		for i, slice := range part.Batches {
-			out.cut(slice, at, i)
-		}
+	batches, marker, size := c.replaceEndMarker(part)
+	out.buf = appendBytesLen(dst, size, c.flexible)
+	for i, slice := range batches {
+		out.cut(slice, at, i)
 	}
+	out.buf = append(out.buf, marker...)
 	if !c.flexible {
 		return
 	}

@@ -15,21 +15,33 @@ const (
 	endMarkerPause = 100 * time.Millisecond
 )
 
-// checkEndMarker handles a partition whose remaining records were all compacted away, for which the
-// broker returns one empty batch that moves the consumer to the log end.
+// hasEndMarker reports whether the broker has ended a part with an empty batch, which stands for the records that
+// compaction has removed from the end of the log.
+func hasEndMarker(part *broker.FetchPart) bool {
+	return len(part.Batches) > 0 && len(part.Batches[len(part.Batches)-1]) == record.HeaderBytes
+}
+
+// checkEndMarker delays a response that has only the end marker, and removes the marker for old clients.
 func (c *fetchCall) checkEndMarker(part *broker.FetchPart) {
-	if part.Bytes != record.HeaderBytes {
+	if !hasEndMarker(part) {
 		return
 	}
-	c.pause = max(c.pause, min(c.fetch.Wait, endMarkerPause))
+	if part.Bytes == record.HeaderBytes {
+		c.pause = max(c.pause, min(c.fetch.Wait, endMarkerPause))
+	}
 	if c.version < endMarkerVersionMin {
-		part.Batches, part.Bytes = nil, 0
+		part.Batches, part.Bytes = part.Batches[:len(part.Batches)-1], part.Bytes-record.HeaderBytes
 	}
 }
 
-// appendEndMarker appends the records field for the broker's empty batch: a commit marker of no producer at that
-// batch's last offset. kafkajs and librdkafka ignore an empty batch, but commit the offset of a control record.
-func (c *fetchCall) appendEndMarker(dst []byte, empty record.Batch) []byte {
+// replaceEndMarker returns a part's batches, what follows them and the size of both. The empty batch becomes a commit
+// marker of no producer: kafkajs and librdkafka ignore an empty batch, but commit the offset of a control record.
+func (c *fetchCall) replaceEndMarker(part *broker.FetchPart) (batches [][]byte, marker []byte, size int) {
+	if !hasEndMarker(part) {
+		return part.Batches, nil, part.Bytes
+	}
+	last := len(part.Batches) - 1
+	empty := record.Batch(part.Batches[last])
 	var b record.Builder
 	b.Reset(record.BuilderOptions{BaseOffset: empty.LastOffset(), LeaderEpoch: empty.LeaderEpoch(), Control: true, Transactional: true})
 	b.AppendEndTransaction(c.session.protocol.broker.Now(), record.ControlCommit, 0)
@@ -37,5 +49,5 @@ func (c *fetchCall) appendEndMarker(dst []byte, empty record.Batch) []byte {
 	if err != nil {
 		panic("kafka: building an end marker: " + err.Error()) // only a compressor fails
 	}
-	return append(appendBytesLen(dst, len(marker), c.flexible), marker...)
+	return part.Batches[:last], marker, part.Bytes - len(empty) + len(marker)
 }

@@ -131,7 +131,10 @@ const commands = {
   },
 
   async follow(kafka, topic, group) {
-    await member(kafka, topic, group);
+    const consumer = kafka.consumer({ groupId: group });
+    await consumer.subscribe({ topic, fromBeginning: true });
+    // Without a threshold, kafkajs commits a marker's offset only with a later record, also on Kafka.
+    await consumer.run({ autoCommitThreshold: 1, eachMessage: async () => {} });
   },
 
   async count(kafka, topic, group) {
