@@ -122,6 +122,19 @@ func TestALargeGroupIsAssignedOnceInAnInterval(t *testing.T) {
 	}
 }
 
+func TestAssignmentIntervalChangesAtRunTime(t *testing.T) {
+	g := newPlannedGroup(1_000)
+	config := *g.machine.config
+	config.Consumer.AssignmentIntervalMillis.Value = 0
+	(&ImageChanged{Image: g.machine.image, Config: &config}).step(g.machine, call{nowMillis: g.now, effects: new(coord.Effects)})
+	for n := range 2 * assignAtOnceMembersMax {
+		g.beat(fmt.Sprint(n))
+	}
+	if group := g.machine.group("g").consumer; group.assignmentEpoch != group.epoch {
+		t.Errorf("the target is of epoch %d, want %d", group.assignmentEpoch, group.epoch)
+	}
+}
+
 // The clock was a day ahead when the target was computed, and has been put right before the coordinator was loaded again: the interval is no day.
 func TestALargeGroupIsAssignedAlthoughTheClockWasAhead(t *testing.T) {
 	g := newPlannedGroup(1_000)

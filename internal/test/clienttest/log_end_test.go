@@ -127,7 +127,6 @@ func TestEveryClientReachesTheEndOfIdleCompactedLogs(t *testing.T) {
 		t.Skip(noClients)
 	}
 	broker, logs := startIdleLogs(t)
-	admin := kadm.NewClient(committedReader(t, "none", broker.Address))
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			requireClient(t, c.run)
@@ -139,7 +138,7 @@ func TestEveryClientReachesTheEndOfIdleCompactedLogs(t *testing.T) {
 				if c.name == "sarama" || c.name == "kafka-go" && !log.marker {
 					want = 1 // they commit only what they deliver, which for kafka-go includes markers
 				}
-				awaitOffset(t, admin, c.name+log.topic, log.topic, want)
+				awaitOffset(t, broker.Address, c.name+log.topic, log.topic, want)
 			}
 		})
 	}

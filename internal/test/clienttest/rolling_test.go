@@ -53,18 +53,24 @@ func startRollingCluster(t *testing.T) *ringlogtest.Broker {
 	return &ringlogtest.Broker{Address: strings.Join(cluster.Brokers(), ",")}
 }
 
-// committedOffset returns a group's offset in partition 0 of a topic, or 0.
-func committedOffset(ctx context.Context, admin *kadm.Client, group, topic string) (int64, error) {
-	offsets, err := admin.FetchOffsets(ctx, group)
+// committedOffset returns a group's offset in partition 0 of a topic, or 0. It uses a new client, because
+// franz-go's OffsetFetch keeps dialing a stopped coordinator until the next metadata refresh.
+func committedOffset(ctx context.Context, address, group, topic string) (int64, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(address, ",")...))
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	offsets, err := kadm.NewClient(client).FetchOffsets(ctx, group)
 	offset, _ := offsets.Lookup(topic, 0)
 	return offset.At, errors.Join(err, offset.Err)
 }
 
 // awaitOffset waits until a group's offset in partition 0 is at least want.
-func awaitOffset(t *testing.T, admin *kadm.Client, group, topic string, want int64) {
+func awaitOffset(t *testing.T, address, group, topic string, want int64) {
 	t.Helper()
 	check(t, devcluster.Await(t.Context(), "group "+group, func(ctx context.Context) error {
-		got, err := committedOffset(ctx, admin, group, topic)
+		got, err := committedOffset(ctx, address, group, topic)
 		if err == nil && got < want {
 			err = fmt.Errorf("it is at offset %d of %s, want %d", got, topic, want)
 		}
@@ -88,9 +94,9 @@ func TestEveryClientSurvivesARollingRestart(t *testing.T) {
 			advance := func() {
 				numbers.advance(t)
 				if numbers.exact {
-					awaitOffset(t, admin, "counter", "numbers", numbers.last)
+					awaitOffset(t, address, "counter", "numbers", numbers.last)
 				}
-				awaitOffset(t, admin, "follower", "numbers", numbers.offset)
+				awaitOffset(t, address, "follower", "numbers", numbers.offset)
 			}
 			advance()
 			for _, node := range cluster.Nodes {
