@@ -82,10 +82,10 @@ func (b *Broker) noteDrain(node int32, notice drainNotice) {
 	d.byNode[node] = drain{notice.Epoch, time.Now().Add(drainMax)}
 }
 
-// Coordinates reports whether this broker leads a partition of the group or transaction coordinators.
-func (b *Broker) Coordinates() bool {
+// Coordinates reports whether this broker leads a partition of the group or transaction coordinators in image.
+func (b *Broker) Coordinates(image *meta.Image) bool {
 	for name := range internalTopicSettings {
-		topic, ok := b.Image().Topic(name)
+		topic, ok := image.Topic(name)
 		if ok && slices.ContainsFunc(topic.Partitions, func(p meta.Partition) bool { return p.Leader == b.options.NodeID }) {
 			return true
 		}

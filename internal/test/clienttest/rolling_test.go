@@ -161,6 +161,11 @@ func TestStoppingCoordinatorAnswersWhileListed(t *testing.T) {
 		check(t, err)
 		defer socket.Close()
 		sockets = append(sockets, socket)
+		for known := false; !known; { // the broker serves this connection and has the offsets topic
+			metadata, err := ringlogtest.Exchange[*kmsg.MetadataResponse](socket, &kmsg.MetadataRequest{Version: 8})
+			check(t, err)
+			known = len(metadata.Topics) > 0
+		}
 	}
 	// view returns whether a broker has seen the handover, and whether it lists the coordinator.
 	view := func(socket net.Conn) (moved, listed bool) {
