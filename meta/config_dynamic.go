@@ -34,7 +34,7 @@ func inert(of ConfigType, check func(string) string, names ...string) (keys []*C
 
 // staticPrefixes begin the settings that Kafka accepts dynamically, and Ringlog at most from its file or flags.
 var staticPrefixes = []string{"sasl.", "listener.", "principal.builder.class", "config.providers", "metric.reporters",
-	"max.connection.creation.rate", "max.connections.per.ip.overrides"}
+	"max.connection.creation.rate"}
 
 const staticReason = "it cannot be updated dynamically: set it in the broker's file or flags, and restart the broker"
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"strconv"
 	"strings"
 
@@ -11,11 +12,17 @@ import (
 // cancel.
 func (s *Server) followLimits() (cancel func()) {
 	inForce := [2]int{int(s.config.integer("max.connections")), int(s.config.integer("max.connections.per.ip"))}
+	overridesKey, _ := meta.BrokerConfigKey(addressLimitsSetting)
+	overridesInForce := s.config.defaults.DescribeBroker(overridesKey).Value
 	return s.controller.Subscribe(meta.NewImage(), func(delta meta.Delta, image *meta.Image) {
 		if len(delta.BrokerConfigsChanged) == 0 {
 			return
 		}
 		defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
+		if overrides := defaults.DescribeBroker(overridesKey).Value; overrides != overridesInForce {
+			overridesInForce = overrides
+			s.logSettingWarnings(s.applyAddressLimits(context.Background(), overrides))
+		}
 		total, perAddress := s.limit(defaults, "max.connections"), s.limit(defaults, "max.connections.per.ip")
 		now := [2]int{total, perAddress}
 		if now == inForce {

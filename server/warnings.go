@@ -45,8 +45,10 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	return all
 }
 
-func (s *Server) logWarnings(ctx context.Context) {
-	for _, w := range s.config.warnings(ctx) {
+func (s *Server) logWarnings(ctx context.Context) { s.logSettingWarnings(s.config.warnings(ctx)) }
+
+func (s *Server) logSettingWarnings(warnings []SettingWarning) {
+	for _, w := range warnings {
 		s.config.Logger.Warn("a setting needs attention", "setting", w.Setting, "problem", w.Problem, "consequence", w.Consequence, "remedy", w.Remedy)
 	}
 }

@@ -70,6 +70,19 @@ func TestStorageSettingsChangeAtRunTime(t *testing.T) {
 			t.Errorf("brokers %v do not describe num.io.threads", brokers)
 		}
 	}
+
+	set("max.connections.per.ip.overrides", "127.0.0.1:0")
+	check(t, devcluster.Await(ctx, "the address limit", func(context.Context) error {
+		socket, err := net.Dial("tcp", broker.Address)
+		if err != nil {
+			return nil
+		}
+		defer socket.Close()
+		if _, err := ringlogtest.Exchange[*kmsg.MetadataResponse](socket, &kmsg.MetadataRequest{Version: 8}); err == nil {
+			return errors.New("a new connection is served")
+		}
+		return nil
+	}))
 }
 
 // librdkafka closes its bootstrap connection while its first FindCoordinator creates the topic.
