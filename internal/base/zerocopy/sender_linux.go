@@ -43,8 +43,9 @@ func (c *cursor) advance(n int) {
 }
 
 func (c cursor) pieces(yield func([]byte) bool) {
+	skip := c.skip
 	for _, part := range c.parts {
-		if part, c.skip = part[c.skip:], 0; len(part) > 0 && !yield(part) {
+		if part, skip = part[skip:], 0; len(part) > 0 && !yield(part) {
 			return
 		}
 	}

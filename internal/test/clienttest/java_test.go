@@ -37,6 +37,10 @@ var tools = []tool{
 }
 
 func TestKafkasCommandLineTools(t *testing.T) {
+	if *rolling { // VerifiableProducer never retries
+		runTools(t, tools, "--bootstrap-server", stableAddress(t, nil))
+		return
+	}
 	runTools(t, tools, "--bootstrap-server", start(t).Address)
 }
 

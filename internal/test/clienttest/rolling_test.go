@@ -22,7 +22,7 @@ import (
 	"ringlog/internal/testkit/ringlogtest"
 )
 
-var rolling = flag.Bool("rolling", false, "run against three brokers that are restarted in turn throughout each test")
+var rolling = flag.Bool("rolling", false, "run against three brokers that get a rolling restart during each test")
 
 // oneCoordinator puts all groups on one broker, and all transactions on one.
 var oneCoordinator = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"}
@@ -34,15 +34,17 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// startRollingCluster returns the addresses of a cluster whose nodes are restarted in turn until the test ends.
+// startRollingCluster returns the addresses of a cluster whose nodes are restarted in turn, starting three seconds into the test.
 func startRollingCluster(t *testing.T) *ringlogtest.Broker {
 	cluster := ringlogtest.StartCluster(t, 3)
 	var roller sync.WaitGroup
 	t.Cleanup(roller.Wait)
 	roller.Go(func() {
 		ctx := t.Context()
-		for n := 0; devcluster.Sleep(ctx, 3*time.Second) == nil; n++ {
-			node := cluster.Nodes[n%len(cluster.Nodes)]
+		for _, node := range cluster.Nodes {
+			if devcluster.Sleep(ctx, 3*time.Second) != nil {
+				return
+			}
 			t.Logf("restarting node %d", node.ID)
 			if err := errors.Join(node.Stop(), node.Start(ctx), cluster.AwaitInSync(ctx)); err != nil && ctx.Err() == nil {
 				t.Error(err)

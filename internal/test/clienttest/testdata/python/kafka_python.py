@@ -1,7 +1,10 @@
 """kafka-python; see story.py."""
 
+import contextlib
+
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
+from kafka.errors import UnknownBrokerIdError
 from kafka.structs import OffsetAndMetadata
 
 import story
@@ -36,7 +39,9 @@ class KafkaPython:
 
         def poll(*members):
             for member in members:
-                member.poll(timeout_ms=100)
+                # Raised when a broker leaves the metadata between planning a fetch and sending it.
+                with contextlib.suppress(UnknownBrokerIdError):
+                    member.poll(timeout_ms=100)
             return [len(member.assignment()) for member in members]
 
         story.until("the first has all", lambda: poll(first) == [4])

@@ -35,21 +35,37 @@ func (client) Write(address, topic string) error {
 
 func (client) Read(address, topic, group string, count int) error {
 	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: story.Brokers(address), GroupID: group, Topic: topic, StartOffset: kafka.FirstOffset})
-	for range count {
+	next := map[int]int64{} // by partition: after a rejoin, the record whose commit failed comes again
+	for count > 0 {
 		message, err := reader.FetchMessage(context.Background())
 		if err != nil {
 			return err
 		}
+		if message.Offset < next[message.Partition] {
+			continue
+		}
+		next[message.Partition], count = message.Offset+1, count-1
 		var headers []string
 		for _, header := range message.Headers {
 			headers = append(headers, fmt.Sprintf("%s:%s", header.Key, header.Value))
 		}
 		story.Show(message.Key, message.Value, headers...)
-		if err := reader.CommitMessages(context.Background(), message); err != nil {
+		if err := commit(reader, message); err != nil {
 			return err
 		}
 	}
 	return reader.Close()
+}
+
+// commit retries while the coordinator moves, which kafka-go leaves to the application.
+func commit(reader *kafka.Reader, message kafka.Message) (err error) {
+	for range 30 {
+		if err = reader.CommitMessages(context.Background(), message); err == nil {
+			break
+		}
+		time.Sleep(time.Second)
+	}
+	return err
 }
 
 // member is one of a consumer group.
