@@ -100,7 +100,10 @@ func (p *Produce) guardOrder() {
 	if p.Sequence == nil {
 		return
 	}
-	o := &p.Sequence.overtakers
+	if p.Sequence.overtakers == nil {
+		p.Sequence.overtakers = new(overtakers)
+	}
+	o := p.Sequence.overtakers
 	for i := range p.Parts {
 		if p.Parts[i].Err != nil {
 			o.rejected(&p.Parts[i], p.now)

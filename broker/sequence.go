@@ -22,7 +22,7 @@ type Sequence struct {
 	}
 	next *Sequence // in the queue of checkers
 	// overtakers belongs to whoever launches the sequence's next produce.
-	overtakers overtakers
+	overtakers *overtakers
 }
 
 // wait puts p behind what waits; false when nothing does, and the caller goes on with p

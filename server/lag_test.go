@@ -344,5 +344,5 @@ func TestAStormIsNamedWithWhatEndsIt(t *testing.T) {
 			t.Fatalf("time %d: %+v, %v", n, response, err)
 		}
 	}
-	d.lines.await("ERROR", "rebalance storm", "group=billing", "client_id=slow", "overrun=3", "record_took=10ms", "max.poll.records=30000")
+	d.lines.await("ERROR", "rebalance storm", "group=billing", "client_id=slow", "overrun=3", "record_took=10ms", "max.poll.records=15000")
 }

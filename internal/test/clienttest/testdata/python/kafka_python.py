@@ -2,9 +2,8 @@
 
 import contextlib
 
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition, errors
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
-from kafka.errors import UnknownBrokerIdError
 from kafka.structs import OffsetAndMetadata
 
 import story
@@ -40,7 +39,7 @@ class KafkaPython:
         def poll(*members):
             for member in members:
                 # Raised when a broker leaves the metadata between planning a fetch and sending it.
-                with contextlib.suppress(UnknownBrokerIdError):
+                with contextlib.suppress(errors.UnknownBrokerIdError):
                     member.poll(timeout_ms=100)
             return [len(member.assignment()) for member in members]
 
