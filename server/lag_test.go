@@ -302,7 +302,7 @@ func TestWhatAResetToTheEndSkipsIsTold(t *testing.T) {
 }
 
 // A member takes 10 ms for a record and has five minutes between two polls. It takes too much at a time, leaves its group for that
-// reason, as the Java client does, and comes back: the third time it is called a storm, and 30,000 records are said to be safe.
+// reason, as the Java client does, and comes back: the third time it is called a storm, and 15,000 records are said to be safe.
 func TestAStormIsNamedWithWhatEndsIt(t *testing.T) {
 	t.Parallel()
 	d := newLagDrill(t, 24*time.Hour)
