@@ -20,6 +20,27 @@ const recordsOfACodec = 10;
 const countPauseMilliseconds = 200;
 const patienceMilliseconds = 60_000;
 
+/**
+ * Continues after the last committed number with a new producer.
+ * @param {import("kafkajs").Kafka} kafka
+ * @param {string} topic
+ * @param {string} group
+ * @returns {Promise<never>}
+ */
+async function countFromCommitted(kafka, topic, group) {
+  const producer = kafka.producer({ transactionalId: group, maxInFlightRequests: 1, idempotent: true });
+  await producer.connect();
+  await (await producer.transaction()).abort(); // ends the previous producer's transaction
+  const [{ partitions }] = await kafka.admin().fetchOffsets({ groupId: group, topics: [topic] });
+  for (let number = Math.max(Number(partitions[0].offset), 0) + 1; ; number++) {
+    const transaction = await producer.transaction();
+    await transaction.send({ topic, messages: [{ value: String(number) }] });
+    await transaction.sendOffsets({ consumerGroupId: group, topics: [{ topic, partitions: [{ partition: 0, offset: String(number) }] }] });
+    await transaction.commit();
+    await new Promise((resolve) => setTimeout(resolve, countPauseMilliseconds));
+  }
+}
+
 function records(codec) {
   return Array.from({ length: recordsOfACodec }, (_, number) => {
     const key = `kafkajs-${codec}-${number}`;
@@ -138,14 +159,14 @@ const commands = {
   },
 
   async count(kafka, topic, group) {
-    const producer = kafka.producer({ transactionalId: group, maxInFlightRequests: 1, idempotent: true });
-    await producer.connect();
-    for (let number = 1; ; number++) {
-      const transaction = await producer.transaction();
-      await transaction.send({ topic, messages: [{ value: String(number) }] });
-      await transaction.sendOffsets({ consumerGroupId: group, topics: [{ topic, partitions: [{ partition: 0, offset: String(number) }] }] });
-      await transaction.commit();
-      await new Promise((resolve) => setTimeout(resolve, countPauseMilliseconds));
+    for (;;) {
+      try {
+        await countFromCommitted(kafka, topic, group);
+      } catch (error) {
+        // kafkajs does not retry EndTxn when the coordinator moves, and its producer is unusable afterwards.
+        if (!error.retriable) throw error;
+        console.error(error.message);
+      }
     }
   },
 };
