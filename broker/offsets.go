@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -45,7 +46,20 @@ func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leader
 	return b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
 }
 
+// listLocalOffset searches again when retention or DeleteRecords removes the records that it is reading.
 func (b *Broker) listLocalOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
+	for {
+		listed, err := b.searchLocalLog(ctx, topic, partition, leaderEpoch, timestamp)
+		if !errors.Is(err, ErrOffsetOutOfRange) {
+			return listed, err
+		}
+		if ctx.Err() != nil {
+			return noOffset, ctx.Err()
+		}
+	}
+}
+
+func (b *Broker) searchLocalLog(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
 	log, err := b.leaderLog(topic, partition, leaderEpoch)
 	if err != nil {
 		return noOffset, err

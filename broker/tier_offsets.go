@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -16,9 +15,6 @@ const remoteLookupTimeout = 30 * time.Second
 // listTieredOffset is ListOffset across both tiers. It searches the local log first, so that a concurrent local deletion hides nothing.
 func (b *Broker) listTieredOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
 	local, err := b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
-	for errors.Is(err, ErrOffsetOutOfRange) && ctx.Err() == nil {
-		local, err = b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
-	}
 	if err != nil {
 		return noOffset, err
 	}
