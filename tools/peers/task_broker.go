@@ -217,6 +217,29 @@ func (t *taskRun) compact(ctx context.Context, c *cluster, topic string, paced l
 var loggedError = regexp.MustCompile(`.*level=ERROR.*`)
 
 // soak compares the first and last sixth of a long run, and fails if the broker reports any fault.
+// millionInMemory shows what the broker sustains when the disk is not the limit.
+func millionInMemory(ctx context.Context, t *taskRun) error {
+	w, err := lab.Load("million", append([]string{fmt.Sprint("rate=", pick(t.profile, 2000, 1_000_000, 1_000_000)), "retention_bytes=1073741824",
+		`topic_config=["segment.bytes=134217728"]`, "warm_up=" + pick(t.profile, "0s", "8s", "15s"), "duration=" + pick(t.profile, "200ms", "10s", "1m")}, t.overrides...)...)
+	if err != nil {
+		return err
+	}
+	t.describe("%s on tmpfs; %s", w.Title(), w.Caption())
+	defer func(dir string) { t.dataDir = dir }(t.dataDir)
+	t.dataDir = memoryDirectory
+	return t.withBroker(ctx, "", func(c *cluster) error {
+		for range t.rounds {
+			result, err := lab.Run(ctx, w, c.target, progress("million on tmpfs"))
+			if err != nil {
+				return err
+			}
+			t.add("A million records/s on tmpfs, MB/s", float64(result.Produce.Bytes)/result.Seconds/1e6)
+			t.addLatency("A million records/s on tmpfs", result.Produce.Latency)
+		}
+		return nil
+	})
+}
+
 func soak(ctx context.Context, t *taskRun) error {
 	w, err := lab.Load("bulk", append([]string{"producers=4", "depth=32", fmt.Sprint("rate=", pick(t.profile, 2000, 200_000, 200_000)),
 		"warm_up=" + pick(t.profile, "0s", "30s", "30s"), "duration=" + pick(t.profile, "2s", "1m", "30m")}, t.overrides...)...)

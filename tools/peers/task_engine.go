@@ -20,11 +20,11 @@ func (t *taskRun) commit(ctx context.Context, dir, flags string) (commit.Report,
 	if strings.Contains(flags, "--system") {
 		sizes = ""
 	}
-	return runPerf[commit.Report](ctx, t, fmt.Sprintf("commit --duration %v --warm-up %v %s %s", t.length(), t.length()/3, sizes, flags), "--data-dir", dir)
+	return runPerf[commit.Report](ctx, t, fmt.Sprintf("commit --duration %v --warm-up %v %s %s", t.length(), t.length(), sizes, flags), "--data-dir", dir)
 }
 
 func engineShards(ctx context.Context, t *taskRun) error {
-	t.describe("`ringlog perf commit` on tmpfs, without the network, 4 appends in flight per partition, %v after %v warm-up", t.length(), t.length()/3)
+	t.describe("`ringlog perf commit` on tmpfs, without the network, 4 appends in flight per partition, %v after %[1]v warm-up. CPU includes the kernel's io_uring workers, which copy into tmpfs", t.length())
 	dir, err := os.MkdirTemp(memoryDirectory, "peers-")
 	if err != nil {
 		return err
@@ -35,7 +35,9 @@ func engineShards(ctx context.Context, t *taskRun) error {
 		for round := range t.rounds {
 			var rates [2]float64
 			for _, i := range []int{round % 2, 1 - round%2} {
-				report, err := t.commit(ctx, dir, fmt.Sprintf("--shards %d --partitions %d --record-bytes %d --in-flight 4 --space-bytes %d", i+1, shape.partitions, shape.kib<<10, 2<<30))
+				// With these sizes the warm-up touches all memory that the run uses.
+				report, err := t.commit(ctx, dir, fmt.Sprintf("--shards %d --partitions %d --record-bytes %d --in-flight 4 --space-bytes %d --tail-bytes %d --journal-bytes %d",
+					i+1, shape.partitions, shape.kib<<10, 1<<30, 128<<20, 32<<20))
 				if err != nil {
 					return err
 				}
@@ -52,7 +54,7 @@ func engineShards(ctx context.Context, t *taskRun) error {
 func groupCommit(ctx context.Context, t *taskRun) error {
 	partitions := pick(t.profile, 4, 384, 384)
 	t.describe("`ringlog perf commit`, one durable 1 KiB batch to each of %d partitions, without the network, %v after %v warm-up. "+
-		"The raw journal only copies, checksums, writes once and fsyncs", partitions, t.length(), t.length()/3)
+		"The raw journal only copies, checksums, writes once and fsyncs", partitions, t.length(), t.length())
 	for range t.rounds {
 		for _, way := range [][2]string{{"engine", "--way auto"}, {"engine without its journal", "--way sync"}, {"raw journal", "--system journal"}} {
 			report, err := t.commit(ctx, t.dir, fmt.Sprint(way[1], " --partitions ", partitions))
