@@ -44,7 +44,7 @@ func (p *Pool) hugePagesOf(b *Buffer) []hugePage {
 
 // replaceExposed detaches the exposed pages of a released buffer. If the system refuses, as it does for locked memory,
 // the buffer must never be reused.
-func (p *Pool) replaceExposed(b *Buffer) (reusable bool) {
+func (p *Pool) replaceExposed(b *Buffer) (replaced, reusable bool) {
 	pages := p.hugePagesOf(b)
 	for i := range pages {
 		page := &pages[i]
@@ -54,9 +54,41 @@ func (p *Pool) replaceExposed(b *Buffer) (reusable bool) {
 		}
 		if !p.arena.discard(b.memory[i*hugePageBytes:][:hugePageBytes]) {
 			p.cannotReplace.Store(true)
-			return false
+			return replaced, false
 		}
 		page.generation++
+		replaced = true
 	}
-	return true
+	return replaced, true
+}
+
+// noteEmptiedLocked records that a released buffer lost its pages. A full cache reuses one such buffer at once. More
+// of them, as after the deletion of a topic, go to KeepWarm, so that their next user does not wait for page faults.
+func (p *Pool) noteEmptiedLocked(b *Buffer) {
+	if p.mu.emptied.first() >= 0 {
+		select {
+		case p.mu.warmth.wanted <- struct{}{}:
+		default:
+		}
+	}
+	for i := range p.hugePagesOf(b) {
+		p.mu.emptied.add(b.page>>orderHuge + i)
+	}
+}
+
+// takeEmptiedLocked takes the lowest emptied chunk out of the free block that contains it.
+func (p *Pool) takeEmptiedLocked() (page int, found bool) {
+	chunk := p.mu.emptied.first()
+	for order := orderHuge; chunk >= 0 && order <= p.orderLimit; order++ {
+		if block := chunk << orderHuge >> order; p.mu.buddy.free[order].next(block) == block {
+			return chunk << orderHuge, p.mu.buddy.split(block<<order, order, chunk<<orderHuge, orderHuge)
+		}
+	}
+	return 0, false
+}
+
+func (p *Pool) hasEmptied() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.emptied.first() >= 0
 }

@@ -52,7 +52,9 @@ type Pool struct {
 		warmth  warmth
 		// touchedCount is the number of chunks in touched.
 		touchedCount int
-		closed       bool
+		// emptied are free chunks in touched whose page was replaced, and so is missing until refill.
+		emptied bitset
+		closed  bool
 
 		// refused says that TryGet sent somebody away since the last call
 		// of the notify functions.
@@ -96,6 +98,7 @@ func newPool(name string, limitBytes int64, checked bool) *Pool {
 	p.oversized.slot = make(chan struct{}, 1)
 	p.mu.buddy = newBuddy(pages)
 	p.mu.touched = newBitset((limit + hugePageBytes - 1) / hugePageBytes)
+	p.mu.emptied = newBitset((limit + hugePageBytes - 1) / hugePageBytes)
 	p.mu.headers.grow(p, p.quarantine+headerSlabCount)
 	return p
 }
@@ -252,6 +255,7 @@ func (p *Pool) takeLocked(order int) *Buffer {
 }
 
 func (p *Pool) touchLocked(chunk int) {
+	p.mu.emptied.remove(chunk)
 	if !p.mu.touched.has(chunk) {
 		p.mu.touched.add(chunk)
 		p.mu.touchedCount++
@@ -272,7 +276,8 @@ func (p *Pool) giveBack(b *Buffer) {
 		p.giveBackOversized(b)
 		return
 	}
-	if !p.replaceExposed(b) {
+	replaced, reusable := p.replaceExposed(b)
+	if !reusable {
 		return
 	}
 	if p.poison != nil {
@@ -280,6 +285,9 @@ func (p *Pool) giveBack(b *Buffer) {
 	}
 	p.mu.Lock()
 	p.mu.buddy.give(b.page, b.order)
+	if replaced && p.poison == nil { // poisoning has filled the new pages
+		p.noteEmptiedLocked(b)
+	}
 	p.inUseBytes.Add(-int64(len(b.memory)))
 	b.memory = nil
 	p.mu.headers.push(b)

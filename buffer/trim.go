@@ -59,6 +59,7 @@ func (p *Pool) discard(page, order int) (discardedBytes int64) {
 		}
 		p.mu.Lock()
 		p.mu.touched.remove(chunk)
+		p.mu.emptied.remove(chunk)
 		p.mu.touchedCount--
 		p.mu.Unlock()
 	}

@@ -47,7 +47,7 @@ func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 			return
 		case <-wanted:
 		}
-		for p.warmFreeBytes() < aheadBytes {
+		for p.warmFreeBytes() < aheadBytes || p.hasEmptied() {
 			began := time.Now()
 			if !p.warm() {
 				break
@@ -143,6 +143,9 @@ func (p *Pool) takeToWarm() (page int, found bool) {
 	defer p.mu.Unlock()
 	if p.mu.closed || p.orderLimit < orderHuge {
 		return 0, false
+	}
+	if page, found := p.takeEmptiedLocked(); found {
+		return page, true
 	}
 	for order := orderHuge; order <= orderMax; order++ {
 		for block := p.mu.buddy.free[order].first(); block >= 0; block = p.mu.buddy.free[order].next(block + 1) {

@@ -20,8 +20,9 @@ import (
 const (
 	// PageBytes is the size of a huge page.
 	PageBytes = 2 << 20
-	// RunBytesMin is the shortest run of cached bytes that is worth the additional system calls.
-	RunBytesMin = 32 << 10
+	// RunBytesMin is the shortest run of cached bytes that is worth the additional system calls and a new page.
+	// Four consumers that fetch 64 KiB at a time cost about 6 % more CPU with splicing than with copying.
+	RunBytesMin = 128 << 10
 )
 
 // Splicer holds what all connections share. It is safe for concurrent use.
