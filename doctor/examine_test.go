@@ -131,6 +131,7 @@ var stories = []story{
 
 	{"GOMAXPROCS=2 in the unit", func(f *Facts) { f.Processor.GOMAXPROCS = 2 }, "cpu", Warning, []string{"GOMAXPROCS=2", "7 or more"}},
 	{"half a CPU in a container", func(f *Facts) { f.Processor.Quota = 0.5 }, "cpu", Warning, []string{"0.5 of them granted"}},
+	{"a shard per CPU", func(f *Facts) { f.Config.Shards = f.Processor.CPUs }, "cpu", Warning, []string{"shards", "too little for networking"}},
 	{"many shards on few CPUs", func(f *Facts) { f.Config.Threads = 20 }, "cpu", Warning, []string{"20 busy threads"}},
 
 	{"a battery that died", func(f *Facts) { f.Clock.BehindMillis = 3_600_000 }, "clock", Error, []string{"1h0m0s behind", "timedatectl"}},

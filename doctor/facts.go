@@ -156,6 +156,8 @@ type Config struct {
 	FilesMin int64 `json:"files_min,omitempty"`
 	// Threads are busy ones: shards and event loops.
 	Threads int `json:"threads,omitempty"`
+	// Shards is the number of storage engine threads.
+	Shards int `json:"shards,omitempty"`
 	// Listen and Advertised are host:port; Advertised is empty when it is Listen.
 	Listen     string `json:"listen,omitempty"`
 	Advertised string `json:"advertised,omitempty"`

@@ -80,6 +80,9 @@ func examineProcessor(f *Facts, l *list) {
 	case f.Config.Threads > 2*p.CPUs:
 		l.warn(check, fmt.Sprintf("%s for %d busy threads", seen, f.Config.Threads), "shards and event loops compete for CPUs",
 			"lower shards and ringlog.network.loops")
+	case f.Config.Shards > 1 && float64(2*f.Config.Shards) > usable:
+		l.warn(check, fmt.Sprintf("%s for %d shards", seen, f.Config.Shards), "a busy shard uses more than one CPU, which leaves too little for networking",
+			fmt.Sprintf("set shards to %d or less", int(usable/2)))
 	default:
 		l.ok(check, "%s", seen)
 	}

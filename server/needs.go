@@ -21,6 +21,8 @@ type Needs struct {
 	Files, FilesMin int64
 	// Threads are busy ones: shards and event loops.
 	Threads int
+	// Shards is the number of storage engine threads.
+	Shards int
 	// Listen and Advertised are host:port; Advertised is "" when it is where the broker listens.
 	Listen, Advertised string
 	// PeerCertificateFault is why other brokers reject this one's certificate, and PeerCertificateRisk why they might.
@@ -42,6 +44,7 @@ func (c *Config) Needs() (Needs, error) {
 		Files:        descriptorsReserved + segmentFilesMax + connections,
 		FilesMin:     descriptorsReserved + segmentFilesMin + connections,
 		Threads:      r.busyThreads(),
+		Shards:       r.Shards,
 		Listen:       r.listen.String(),
 	}
 	if r.advertised != (address{}) {

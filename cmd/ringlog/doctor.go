@@ -82,7 +82,7 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 		if needs, err = config.Needs(); err == nil {
 			options.LogsDir = needs.LogsDir
 			options.Config = doctor.Config{IO: config.IO, MemoryBytes: needs.MemoryBytes, JournalBytes: needs.JournalBytes,
-				Files: needs.Files, FilesMin: needs.FilesMin, Threads: needs.Threads, Listen: needs.Listen, Advertised: needs.Advertised,
+				Files: needs.Files, FilesMin: needs.FilesMin, Threads: needs.Threads, Shards: needs.Shards, Listen: needs.Listen, Advertised: needs.Advertised,
 				PeerCertificateFault: needs.PeerCertificateFault, PeerCertificateRisk: needs.PeerCertificateRisk}
 		}
 	}

@@ -77,6 +77,8 @@ var model = []definition{
 	{storage, "broker_capacity", "Disk capacity needed per broker", Bytes, "broker_stored / disk_fill"},
 	{network, "broker_in", "In per broker", ByteRate, "ingress / brokers"},
 	{network, "broker_out", "Out per broker", ByteRate, "egress / brokers"},
+	// The default is one shard per four cores. A shard stores up to about 1.7 GB/s, of which the plan uses 1.
+	{fleet, "shards", "Shards per broker", Count, "ceil(max(cores / 4, broker_in / 1e9))"},
 
 	{zones, "zone_produce", "Producers", ByteRate, "produce_in * (1 - 1 / zones)"},
 	{zones, "zone_replication", "Replication", ByteRate, "produce_in * (replicas - max(1, replicas / zones))"},

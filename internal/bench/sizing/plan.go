@@ -164,6 +164,7 @@ func warnings(v map[string]float64) []string {
 		{v["partition_count"] < v["partitions_min"], "There are fewer partitions than the consumers or brokers need."},
 		{v["broker_stored"] > 50e12, "Over 50 TB per broker is slow to refill; see the tiered variant."},
 		{v["broker_rate"] > 1e6, "Over 1,000,000 records/s per broker: confirm with a measurement."},
+		{v["shards"] > ceil(v["cores"]/4), fmt.Sprintf("The default of one shard per four cores is too few for this rate: set shards=%g.", v["shards"])},
 		{v["broker_replicas"] > 4000, "Over 4,000 replicas per broker slow down failover and startup."},
 		{v["peak_rate"] > 800e3 || v["partition_count"] > 200e3, "Over 800,000 records/s or 200,000 partitions: consider several clusters."},
 		{v["peak_rate"] < 50e3, "Below 50,000 records/s you may not need this: a database table may do."},
