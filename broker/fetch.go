@@ -24,6 +24,8 @@ type FetchPart struct {
 	// (KIP-595).
 	LastFetchedEpoch int32
 	BytesMax         int
+	// NoRedirect makes the leader serve the part even if a follower is in the consumer's rack.
+	NoRedirect bool
 
 	// Batches are whole batches in order, the first of which may begin below
 	// Offset. Their memory stays until Fetch.Release.

@@ -40,7 +40,7 @@ func (f *Fetch) source(part *FetchPart) (*engine.Log, error) {
 		if log := part.Topic.localLog(part.Partition); log != nil && b.options.Cluster.LeaseValid() {
 			return log, nil
 		}
-	case err == nil && !local:
+	case err == nil && !local && !part.NoRedirect:
 		at := slices.IndexFunc(p.ISR, func(broker int32) bool { return f.inRack(image, broker) })
 		if ends := log.Frontiers(); at >= 0 && ends.Start <= part.Offset && part.Offset <= ends.HighWatermark && b.options.Cluster.LeaseValid() {
 			part.Redirected, part.PreferredReplica = true, p.ISR[at]

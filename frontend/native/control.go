@@ -32,6 +32,11 @@ var handlers = map[wire.Kind]handler{
 	wire.KindCommitted:       handle((*call).committed),
 	wire.KindTxnCommit:       handle((*call).txnCommit),
 	wire.KindEndTxn:          handle((*call).endTxn),
+	wire.KindListTopics:      handle((*call).listTopics),
+	wire.KindEpochEnd:        handle((*call).epochEnds),
+	wire.KindHeartbeatV2:     handle((*call).heartbeatV2),
+	wire.KindCommitV2:        handle((*call).commitV2),
+	wire.KindCommittedV2:     handle((*call).committedV2),
 }
 
 // handle adds decoding to a method that takes a typed request.

@@ -26,24 +26,44 @@ func (c *call) findCoordinator(ctx context.Context, request *wire.FindCoordinato
 	return &wire.Broker{ID: b.ID, Address: b.Native}, nil
 }
 
-// heartbeat always passes the member's full state, so the coordinator always returns the full assignment.
 func (c *call) heartbeat(ctx context.Context, request *wire.Heartbeat) (wire.Message, error) {
+	return c.heartbeatV2(ctx, &wire.HeartbeatV2{Heartbeat: *request})
+}
+
+// heartbeatV2 always passes the member's full state, so the coordinator always returns the full assignment.
+func (c *call) heartbeatV2(ctx context.Context, request *wire.HeartbeatV2) (wire.Message, error) {
 	host, _, _ := net.SplitHostPort(c.conn.RemoteAddr().String())
 	m := request.Member
-	result, err := broker.AskGroup[*group.ConsumerHeartbeatAnswer](ctx, c.broker, m.Group, &group.ConsumerHeartbeat{
+	heartbeat := &group.ConsumerHeartbeat{
 		GroupID: m.Group, MemberID: m.ID, Epoch: m.Epoch, RebalanceTimeoutMillis: request.RebalanceTimeoutMillis,
 		Names: request.Topics, Owned: byTopic(request.Owned), OwnedGiven: true, ClientID: c.clientID, ClientHost: "/" + host,
-	})
+	}
+	if c.header.Kind == wire.KindHeartbeatV2 {
+		heartbeat.Regex = &request.Pattern
+	}
+	if request.InstanceID != "" {
+		heartbeat.InstanceID = &request.InstanceID
+	}
+	result, err := broker.AskGroup[*group.ConsumerHeartbeatAnswer](ctx, c.broker, m.Group, heartbeat)
 	if err != nil {
 		return nil, err
 	}
 	response := &wire.Assignment{Epoch: result.Epoch, IntervalMillis: result.HeartbeatIntervalMillis}
 	for _, topic := range result.Assignment {
+		if request.Pattern != "" && c.hidden(topic.Topic) {
+			continue
+		}
 		for _, number := range topic.Partitions {
 			response.Partitions = append(response.Partitions, wire.Partition{Topic: topic.Topic, Number: number})
 		}
 	}
 	return response, result.Err
+}
+
+// hidden reports whether the principal must not learn of a topic.
+func (c *call) hidden(id meta.TopicID) bool {
+	topic, ok := c.broker.Image().TopicByID(id)
+	return ok && !c.security.Allows(meta.OpDescribe, meta.ACLTopic, topic.Name)
 }
 
 func byTopic(partitions []wire.Partition) (topics []assign.TopicPartitions) {
@@ -73,6 +93,17 @@ func (c *call) commit(ctx context.Context, request *wire.GroupOffsets) (wire.Mes
 	})
 }
 
+func (c *call) commitV2(ctx context.Context, request *wire.GroupOffsetsV2) (wire.Message, error) {
+	_, err := c.commitWith(&request.GroupOffsets, func(commit *group.OffsetCommit) (*group.OffsetCommitted, error) {
+		for i, epoch := range request.Epochs {
+			commit.Topics[i].Partitions[0].LeaderEpoch = epoch
+		}
+		return broker.AskGroup[*group.OffsetCommitted](ctx, c.broker, commit.GroupID, commit)
+	})
+	return &wire.PositionsV2{Offsets: wire.Positions{Positions: request.Positions}, Epochs: request.Epochs}, err
+}
+
+// commitWith sets the codes of request.Positions and responds with them.
 func (c *call) commitWith(request *wire.GroupOffsets, store func(*group.OffsetCommit) (*group.OffsetCommitted, error)) (wire.Message, error) {
 	image, m := c.broker.Image(), request.Member
 	commit := &group.OffsetCommit{GroupID: m.Group, MemberID: m.ID, Generation: m.Epoch, MemberEpochs: true, ImageIndex: image.Index, RetentionMillis: -1}
@@ -92,6 +123,12 @@ func (c *call) commitWith(request *wire.GroupOffsets, store func(*group.OffsetCo
 }
 
 func (c *call) committed(ctx context.Context, request *wire.GroupOffsets) (wire.Message, error) {
+	_, err := c.committedV2(ctx, &wire.GroupOffsetsV2{GroupOffsets: *request, Epochs: make([]int32, len(request.Positions))})
+	return &wire.Positions{Positions: request.Positions}, err
+}
+
+// committedV2 fills in request.Positions and request.Epochs and responds with them.
+func (c *call) committedV2(ctx context.Context, request *wire.GroupOffsetsV2) (wire.Message, error) {
 	image := c.broker.Image()
 	fetch := &group.OffsetFetchGroup{GroupID: request.Member.Group, MemberEpoch: -1, RequireStable: true}
 	for _, p := range request.Positions {
@@ -105,6 +142,7 @@ func (c *call) committed(ctx context.Context, request *wire.GroupOffsets) (wire.
 	}
 	for i, topic := range result.Topics {
 		request.Positions[i].Offset, request.Positions[i].Code = topic.Partitions[0].Offset, codeOf(topic.Partitions[0].Err)
+		request.Epochs[i] = topic.Partitions[0].LeaderEpoch
 	}
-	return &wire.Positions{Positions: request.Positions}, result.Err
+	return &wire.PositionsV2{Offsets: wire.Positions{Positions: request.Positions}, Epochs: request.Epochs}, result.Err
 }

@@ -28,7 +28,7 @@ func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 func (c *call) authorize(request wire.Message) error {
 	s := c.security
 	switch q := request.(type) {
-	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets: // the handlers check each topic
+	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest: // the handlers check each topic
 		return nil
 	case *wire.CreateTopic:
 		if err := s.CheckCreate(q.Name); err != nil {
@@ -45,6 +45,10 @@ func (c *call) authorize(request wire.Message) error {
 		return s.Check(meta.OpDescribe, meta.ACLGroup, q.Key)
 	case *wire.Heartbeat:
 		return s.CheckSubscription(q.Member.Group, q.Topics)
+	case *wire.HeartbeatV2:
+		return c.authorize(&q.Heartbeat)
+	case *wire.GroupOffsetsV2:
+		return c.authorize(&q.GroupOffsets)
 	case *wire.EndTxn:
 		return s.Check(meta.OpWrite, meta.ACLTransactionalID, q.TransactionalID)
 	case *wire.TxnCommit:
@@ -53,7 +57,7 @@ func (c *call) authorize(request wire.Message) error {
 		}
 		return c.checkOffsets(meta.OpRead, &q.Offsets)
 	case *wire.GroupOffsets:
-		if c.header.Kind == wire.KindCommitted {
+		if c.header.Kind == wire.KindCommitted || c.header.Kind == wire.KindCommittedV2 {
 			return c.checkOffsets(meta.OpDescribe, q)
 		}
 		return c.checkOffsets(meta.OpRead, q)

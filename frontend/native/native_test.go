@@ -67,11 +67,15 @@ func (c *fakeConn) send(data []byte) {
 	_ = c.session.Receive(frame, frame.Bytes()[:copy(frame.Bytes(), data)])
 }
 
+// next returns the zero header for a turn that ends without a response.
 func (c *fakeConn) next() wire.Header {
 	reply := <-c.replies
 	data := bytes.Join(reply.Parts, nil)
 	if reply.Release != nil {
 		reply.Release()
+	}
+	if len(data) == 0 {
+		return wire.Header{}
 	}
 	h, err := wire.ParseHeader(data)
 	if err != nil || h.Length != len(data) {
@@ -143,11 +147,16 @@ func FuzzRequests(f *testing.F) {
 	p := wire.Partition{Topic: [16]byte([]byte("the id of topic."))}
 	at := []wire.Position{{Partition: p}, {Partition: p, Offset: -7}, {}}
 	offsets := &wire.GroupOffsets{Member: wire.Member{Group: "g", Epoch: -1}, Positions: at}
+	withEpochs := &wire.GroupOffsetsV2{GroupOffsets: *offsets, Epochs: []int32{0, -7, 9}}
 	for kind, m := range []wire.Message{
 		wire.KindProduce: produceOf(p, nil), wire.KindMetadata: &wire.MetadataRequest{Topics: []string{"t", ""}},
 		wire.KindListOffsets: &wire.ListOffsets{Positions: at}, wire.KindSubscribe: &wire.Subscribe{Credit: 99, Positions: at},
 		wire.KindHeartbeat: &wire.Heartbeat{Member: wire.Member{Group: "h", ID: "m"}, Topics: []string{"t"}},
 		wire.KindCommit:    offsets, wire.KindCommitted: offsets,
+		wire.KindListTopics: &wire.ListTopics{Since: 1}, wire.KindEpochEnd: &wire.EpochEndRequest{Partitions: []wire.PartitionEpoch{{Partition: p}, {Epoch: -7}}},
+		wire.KindSubscribeV2: &wire.SubscribeV2{Subscribe: wire.Subscribe{Credit: 99, Positions: at}, Rack: "r", Sources: []wire.Source{{}, {LeaderEpoch: -7}, {}}},
+		wire.KindHeartbeatV2: &wire.HeartbeatV2{Heartbeat: wire.Heartbeat{Member: wire.Member{Group: "i", ID: "m"}}, InstanceID: "i", Pattern: "t.*"},
+		wire.KindCommitV2:    withEpochs, wire.KindCommittedV2: withEpochs,
 	} {
 		if m != nil {
 			f.Add(uint8(kind), new(wire.Codec).Append(nil, m))
@@ -157,7 +166,10 @@ func FuzzRequests(f *testing.F) {
 		data := append(make([]byte, wire.HeaderBytes), bytes.ReplaceAll(body, p.Topic[:], id[:])...)
 		wire.Header{Length: len(data), Kind: wire.Kind(kind), ID: 5}.Put(data)
 		c := newFakeConn(t, b, pool)
-		if c.send(data); c.turns > 1 && c.next().ID != 5 {
+		if c.send(data); c.turns == 1 {
+			return
+		}
+		if h := c.next(); h.ID != 5 && h != (wire.Header{}) && h.Kind != wire.KindChanged {
 			t.Error("response has the wrong ID")
 		}
 	})
@@ -226,7 +238,7 @@ func TestBadFramesStoreNothing(t *testing.T) {
 		"HTTP":              {[]byte("GET / HTTP/1.1\r\n\r\n")},
 		"no handshake":      {},
 		"wrong magic":       {encode(wire.KindHello, 0, &wire.Hello{VersionMax: 1})},
-		"future version":    {encode(wire.KindHello, 0, &wire.Hello{Magic: wire.Magic, VersionMin: 2, VersionMax: 2})},
+		"future version":    {encode(wire.KindHello, 0, &wire.Hello{Magic: wire.Magic, VersionMin: 99, VersionMax: 99})},
 		"oversized hello":   {claim(wire.KindHello, 1<<20)},
 		"short length":      {greeting, claim(wire.KindPing, 3)},
 		"oversized produce": {greeting, claim(wire.KindProduce, 128<<20)},

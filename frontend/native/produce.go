@@ -56,8 +56,8 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 	part := p.Add()
 	part.Partition, part.Records = c.request.Partition.Number, c.request.Batch
 	switch {
-	case p.Acks != broker.AcksAll && p.Acks != broker.AcksLeader:
-		part.Err = fmt.Errorf("%w: acks must be -1 or 1", wire.CodeInvalidRequest)
+	case p.Acks < broker.AcksAll || p.Acks > broker.AcksLeader || p.Acks == broker.AcksNone && s.version < wire.Version2:
+		part.Err = fmt.Errorf("%w: acks must be -1 or 1, or from version 2 on 0", wire.CodeInvalidRequest)
 	default:
 		part.Topic, part.Err = s.writableTopic(&c.request)
 	}
@@ -70,8 +70,12 @@ func (c *produceCall) respond(p *broker.Produce) {
 	part := &p.Parts[0]
 	c.response = wire.Produced{BaseOffset: part.BaseOffset, AppendMillis: part.AppendMillis}
 	c.parts[0] = appendResponse(&c.codec, c.parts[0][:0], c.header, &c.response, part.Err)
+	reply := frontend.Reply{Parts: c.parts[:], Release: c.release}
+	if p.Acks == broker.AcksNone && part.Err == nil {
+		reply.Parts = nil
+	}
 	p.Release()
-	c.session.slots.complete(frontend.Reply{Parts: c.parts[:], Release: c.release})
+	c.session.slots.complete(reply)
 }
 
 func (c *call) initProducer(ctx context.Context, request *wire.InitProducer) (wire.Message, error) {

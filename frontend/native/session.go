@@ -31,6 +31,7 @@ type session struct {
 	// Written by Receive only.
 	codec    wire.Codec
 	greeted  bool
+	version  int16
 	clientID string
 
 	slots    slots
@@ -112,7 +113,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		err = s.produce(h, frame, body)
 	case h.Kind == wire.KindCredit:
 		err = s.credit(h, body)
-	case h.Kind == wire.KindSubscribe:
+	case h.Kind == wire.KindSubscribe || h.Kind == wire.KindSubscribeV2:
 		err = s.subscribe(h, body)
 	default:
 		s.control(h, frame, body)
@@ -129,10 +130,10 @@ func (s *session) hello(h wire.Header, body []byte) error {
 	if err != nil || hello.Magic != wire.Magic {
 		return errors.New("invalid handshake")
 	}
-	if hello.VersionMin > wire.Version || hello.VersionMax < wire.Version {
-		err = fmt.Errorf("%w: the broker supports version %d", wire.CodeUnsupported, wire.Version)
+	if s.version = min(hello.VersionMax, wire.Version2); s.version < max(hello.VersionMin, wire.Version) {
+		err = fmt.Errorf("%w: the broker supports versions %d to %d", wire.CodeUnsupported, wire.Version, wire.Version2)
 	}
-	s.respond(h, &wire.Welcome{Version: wire.Version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax), Mechanisms: s.security.Mechanisms()}, err)
+	s.respond(h, &wire.Welcome{Version: s.version, FrameBytesMax: int32(s.protocol.options.FrameBytesMax), Mechanisms: s.security.Mechanisms()}, err)
 	s.greeted, s.clientID = err == nil, hello.ClientID
 	return err
 }

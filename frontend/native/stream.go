@@ -31,10 +31,12 @@ type subscription struct {
 	rotate  int   // the cursor that is read first, so that a busy partition cannot starve the others
 
 	readCommitted bool
+	rack          []byte
 }
 
 type cursor struct {
 	wire.Position
+	wire.Source
 	index int32 // in the request
 }
 
@@ -62,8 +64,12 @@ type stream struct {
 func (t *stream) init(s *session) { t.session, t.done, t.written = s, t.onFetched, t.onWritten }
 
 func (s *session) subscribe(h wire.Header, body []byte) error {
-	var request wire.Subscribe
-	if err := s.codec.Decode(body, &request); err != nil {
+	var request wire.SubscribeV2
+	message := wire.Message(&request)
+	if h.Kind == wire.KindSubscribe {
+		message = &request.Subscribe
+	}
+	if err := s.codec.Decode(body, message); err != nil {
 		return err
 	}
 	s.stream.replace(nil)
@@ -73,7 +79,7 @@ func (s *session) subscribe(h wire.Header, body []byte) error {
 	return nil
 }
 
-func (p *Protocol) newSubscription(id uint32, request *wire.Subscribe) (*subscription, error) {
+func (p *Protocol) newSubscription(id uint32, request *wire.SubscribeV2) (*subscription, error) {
 	if request.Isolation > wire.ReadCommitted {
 		return nil, errUnknownVariant
 	}
@@ -83,9 +89,12 @@ func (p *Protocol) newSubscription(id uint32, request *wire.Subscribe) (*subscri
 		return nil, fmt.Errorf("%w: more than %d subscribed partitions", wire.CodeUnavailable, subscribedMax)
 	}
 	sub := &subscription{id: id, credit: int64(request.Credit), counted: counted, cursors: make([]cursor, len(request.Positions))}
-	sub.readCommitted = request.Isolation == wire.ReadCommitted
+	sub.readCommitted, sub.rack = request.Isolation == wire.ReadCommitted, []byte(request.Rack)
 	for i, position := range request.Positions {
-		sub.cursors[i] = cursor{position, int32(i)}
+		sub.cursors[i] = cursor{position, wire.Source{LeaderEpoch: wire.NoEpoch}, int32(i)}
+	}
+	for i, source := range request.Sources {
+		sub.cursors[i].Source = source
 	}
 	return sub, nil
 }
@@ -154,9 +163,11 @@ func (t *stream) newFetch(sub *subscription) *broker.Fetch {
 	f.SkipRemoved, f.ReadCommitted = true, sub.readCommitted
 	f.BytesMin, f.BytesMax, f.Wait, f.Done = 1, int(min(sub.credit, pushBytesMax)), fetchWait, t.done
 	f.BytesMax = t.session.security.FetchBytesMax(t.session.clientID, f.BytesMax)
+	f.SetRack(sub.rack)
 	for i := range sub.cursors {
 		c, part := sub.cursorOfPart(i), f.Add()
 		part.Partition, part.Offset, part.BytesMax = c.Partition.Number, c.Offset, f.BytesMax
+		part.LeaderEpoch, part.NoRedirect = c.LeaderEpoch, c.NoRedirect != 0
 		part.Topic, part.Err = t.session.topicFor(meta.OpRead, c.Partition.Topic)
 	}
 	return f
@@ -176,6 +187,7 @@ func (t *stream) onFetched(*broker.Fetch) {
 func (t *stream) send() {
 	sub := t.serving
 	t.session.dropRevoked(t.push.fetch)
+	t.session.checkSources(t.push.fetch)
 	bytes := t.push.encode(sub)
 	sub.moveCursors(t.push.fetch)
 	t.mu.Lock()

@@ -2,7 +2,6 @@ package native
 
 import (
 	"hash/crc32"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -19,6 +18,8 @@ type watch struct {
 	topics atomic.Uint64
 }
 
+const everyTopic = ^uint64(0)
+
 func topicBit(name string) uint64 { return 1 << (crc32.ChecksumIEEE([]byte(name)) % 64) }
 
 func (w *watch) add(names []string) {
@@ -32,6 +33,7 @@ type watchers struct {
 	mu       sync.Mutex
 	sessions map[*session]struct{}
 	stop     chan struct{}
+	changes  atomic.Pointer[changeLog] // replaced when the goroutine starts
 }
 
 func (w *watchers) add(s *session) {
@@ -39,7 +41,8 @@ func (w *watchers) add(s *session) {
 	defer w.mu.Unlock()
 	if len(w.sessions) == 0 {
 		w.sessions, w.stop = map[*session]struct{}{}, make(chan struct{})
-		go w.run(s.broker, s.broker.Image(), w.stop)
+		w.changes.Store(newChangeLog(s.broker.Image()))
+		go w.run(s.broker, w.changes.Load(), w.stop)
 	}
 	w.sessions[s] = struct{}{}
 }
@@ -52,13 +55,10 @@ func (w *watchers) remove(s *session) {
 	}
 }
 
-func (w *watchers) run(b *broker.Broker, previous *meta.Image, stop <-chan struct{}) {
+func (w *watchers) run(b *broker.Broker, changes *changeLog, stop <-chan struct{}) {
 	for {
 		image, replaced := b.WatchImage()
-		if changed := changedTopics(previous, image) | changedTopics(image, previous); changed != 0 {
-			w.notify(changed, image.Index)
-		}
-		previous = image
+		w.catchUp(changes, image)
 		select {
 		case <-replaced:
 		case <-stop:
@@ -67,17 +67,10 @@ func (w *watchers) run(b *broker.Broker, previous *meta.Image, stop <-chan struc
 	}
 }
 
-// changedTopics returns the filter bits of the topics of a that differ in b. Images share unchanged entries.
-func changedTopics(a, b *meta.Image) (bits uint64) {
-	if !slices.Equal(a.Brokers(), b.Brokers()) {
-		return ^uint64(0)
+func (w *watchers) catchUp(changes *changeLog, image *meta.Image) {
+	if changed := changes.advance(image); changed != 0 {
+		w.notify(changed, image.Index)
 	}
-	for topic := range a.Topics() {
-		if other, _ := b.Topic(topic.Name); other != topic {
-			bits |= topicBit(topic.Name)
-		}
-	}
-	return bits
 }
 
 func (w *watchers) notify(changed, index uint64) {

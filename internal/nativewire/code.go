@@ -2,7 +2,7 @@ package nativewire
 
 import "strconv"
 
-// Code is an error code; zero means success. The numbers are a subset of Kafka's.
+// Code is an error code; zero means success. The numbers up to 113 are a subset of Kafka's.
 type Code int16
 
 // Error codes.
@@ -31,7 +31,9 @@ const (
 	CodeInvalidRecord      Code = 87
 	CodeUnknownTopicID     Code = 100
 	CodeMemberFenced       Code = 110
+	CodeInstanceInUse      Code = 111
 	CodeStaleMemberEpoch   Code = 113
+	CodeRedirected         Code = 114 // only in a Section, whose HighWatermark is then the replica's node ID
 )
 
 var codes = map[Code]struct {
@@ -62,7 +64,9 @@ var codes = map[Code]struct {
 	CodeInvalidRecord:      {"invalid record", false},
 	CodeUnknownTopicID:     {"topic or partition not known to this broker", true},
 	CodeMemberFenced:       {"member was removed from the group", false},
+	CodeInstanceInUse:      {"instance ID belongs to another member", false},
 	CodeStaleMemberEpoch:   {"stale member epoch", true},
+	CodeRedirected:         {"read from the replica in the consumer's rack", true},
 }
 
 // Error describes the code.

@@ -11,7 +11,9 @@ import (
 // Protocol constants and limits.
 const (
 	Magic   = 0x524c4f47 // "RLOG"
-	Version = 1
+	Version = 1          // the oldest, which every broker and client supports
+	// Version2 adds Produce with acks 0 and the kinds from KindListTopics to KindCommittedV2.
+	Version2 = 2
 
 	HeaderBytes     = 12
 	HelloBytesMax   = 4 << 10   // any frame before the handshake has completed
@@ -50,6 +52,12 @@ const (
 	KindTxnCommit
 	KindEndTxn
 	KindThrottled
+	KindListTopics
+	KindEpochEnd
+	KindSubscribeV2
+	KindHeartbeatV2
+	KindCommitV2
+	KindCommittedV2
 )
 
 // Header starts every frame.

@@ -169,7 +169,7 @@ func (f *fixture) nativeCall(auth clientauth.Config, kind wire.Kind, request wir
 	conn := must(auth.Native(new(net.Dialer).DialContext)(f.ctx, "tcp", f.server.NativeAddr()))
 	defer conn.Close()
 	must(conn.Write(append(nativeHello(""), nativeFrame(kind, request)...)))
-	for h.Code == 0 && h.Kind != wire.KindRecords && (h.Kind != kind || kind == wire.KindSubscribe) {
+	for h.Code == 0 && h.Kind != wire.KindRecords && (h.Kind != kind || kind == wire.KindSubscribe || kind == wire.KindSubscribeV2) {
 		h, body = readNative(conn)
 	}
 	return h, body
@@ -206,6 +206,11 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindEndTxn, &wire.EndTxn{}, rights{txn: meta.OpWrite}, 0},
 		{wire.KindTxnCommit, &wire.TxnCommit{}, rights{txn: meta.OpWrite, group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindCommitted, &wire.GroupOffsets{}, rights{group: meta.OpDescribe, topic: meta.OpDescribe}, 0},
+		{wire.KindEpochEnd, &wire.EpochEndRequest{}, rights{topic: meta.OpDescribe}, 18},
+		{wire.KindSubscribeV2, &wire.SubscribeV2{Subscribe: wire.Subscribe{Credit: 1}}, rights{topic: meta.OpRead}, 18},
+		{wire.KindHeartbeatV2, &wire.HeartbeatV2{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
+		{wire.KindCommitV2, &wire.GroupOffsetsV2{}, rights{group: meta.OpRead, topic: meta.OpRead}, 0},
+		{wire.KindCommittedV2, &wire.GroupOffsetsV2{}, rights{group: meta.OpDescribe, topic: meta.OpDescribe}, 0},
 	} {
 		f.fill(reflect.ValueOf(row.request).Elem(), "", nil)
 		if h, _ := f.nativeCall(clientauth.Config{TLS: f.tls()}, row.kind, row.request); h.Code != wire.CodeAuthentication {
