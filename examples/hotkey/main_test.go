@@ -1,0 +1,22 @@
+package main
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"ringlog/examples/internal/demotest"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestMain(m *testing.M) { ringlogtest.Main(m) }
+
+func TestHotKeyIsSpreadAndCountedOnce(t *testing.T) {
+	views, load, err := count(t.Context(), demotest.Start(t), 1000)
+	if err != nil || !maps.Equal(views, map[string]int{"/home": 900, "/about": 100}) {
+		t.Fatalf("counted %v: %v", views, err)
+	}
+	if slices.Max(slices.Collect(maps.Values(load))) > 400 {
+		t.Errorf("records per partition: %v", load)
+	}
+}
