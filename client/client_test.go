@@ -30,6 +30,9 @@ func TestSingleBroker(t *testing.T) {
 		{"classic franz-go member", 4, func(f *fixture) { sharedGroup(f, kgo.HeartbeatInterval(100*time.Millisecond)) }},
 		{"KIP-848 franz-go member", 4, func(f *fixture) { sharedGroup(f, kgo.ServerSideBalancer()) }},
 		{"short polls", 1, shortPolls}, {"large records", 2, largeRecords},
+		{"pause", 2, pauseAndResume}, {"paused member", 1, pausedMember}, {"static member", 2, staticMember}, {"invalid settings", 1, invalidSettings},
+		{"pattern", 1, func(f *fixture) { pattern(f, "") }}, {"pattern in a group", 1, func(f *fixture) { pattern(f, f.topic) }},
+		{"acks leader", 3, acksLeader}, {"acks none", 3, acksNone},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

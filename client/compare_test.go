@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	rounds = flag.Int("rounds", 5, "interleaved rounds of BenchmarkCompare")
+	rounds = flag.Int("rounds", 5, "interleaved rounds of a benchmark")
 	length = flag.Duration("length", 2*time.Second, "duration of one client's run in a round")
 )
 

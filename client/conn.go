@@ -36,6 +36,7 @@ type conn struct {
 	ctx        context.Context
 	cancel     context.CancelCauseFunc
 	socket     net.Conn
+	version    int16 // of the protocol; set by the handshake
 	writable   signal
 	heard      atomic.Bool
 	mutedUntil atomic.Pointer[time.Time] // by a quota
@@ -47,6 +48,8 @@ type conn struct {
 	lastID       uint32
 	pending      map[uint32]pendingRequest
 	pendingBytes int
+	// unanswered are the requests in out that get no response.
+	unanswered, spareUnanswered []unansweredRequest
 }
 
 func newConn(p *pool, address string) *conn {
@@ -92,7 +95,7 @@ func (c *conn) grant(id uint32, bytes int) {
 func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pendingBytes <= inlineBytesMax {
+	if c.pendingBytes <= inlineBytesMax && len(c.unanswered) == 0 {
 		c.writeLocked()
 	} else {
 		c.writable.notify()
@@ -104,14 +107,16 @@ func (c *conn) writeLocked() {
 	if !c.idle || len(c.out) == 0 {
 		return
 	}
-	out := c.out
-	c.out, c.idle = c.spare[:0], false
+	out, unanswered := c.out, c.unanswered
+	c.out, c.unanswered, c.idle = c.spare[:0], c.spareUnanswered[:0], false
 	c.mu.Unlock()
-	if _, err := c.socket.Write(out); err != nil {
+	written, err := c.socket.Write(out)
+	if err != nil {
 		c.fail(err)
 	}
+	c.complete(unanswered, written)
 	c.mu.Lock()
-	if c.spare, c.idle = out, true; len(c.out) > 0 {
+	if c.spare, c.spareUnanswered, c.idle = out, unanswered, true; len(c.out) > 0 {
 		c.writable.notify()
 	}
 }
@@ -120,9 +125,10 @@ func (c *conn) run() {
 	c.pool.running.Go(c.monitor)
 	c.fail(c.serve())
 	c.mu.Lock()
-	pending := c.pending
-	c.pending = nil
+	pending, unanswered := c.pending, c.unanswered
+	c.pending, c.unanswered, c.out = nil, nil, nil
 	c.mu.Unlock()
+	c.complete(unanswered, 0)
 	for _, request := range pending {
 		request.respond(nil, context.Cause(c.ctx))
 	}
@@ -156,7 +162,7 @@ func (c *conn) Read(p []byte) (int, error) {
 
 func (c *conn) handshake() error {
 	var codec wire.Codec
-	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version, ClientID: c.pool.config.ClientID}
+	hello := &wire.Hello{Magic: wire.Magic, VersionMin: wire.Version, VersionMax: wire.Version2, ClientID: c.pool.config.ClientID}
 	if _, err := c.socket.Write(codec.AppendFrame(nil, wire.Header{Kind: wire.KindHello}, hello)); err != nil {
 		return err
 	}
@@ -167,7 +173,10 @@ func (c *conn) handshake() error {
 	if err := f.err(); err != nil {
 		return err
 	}
-	return codec.Decode(f.body, &wire.Welcome{})
+	var welcome wire.Welcome
+	err := codec.Decode(f.body, &welcome)
+	c.version = welcome.Version
+	return err
 }
 
 func (c *conn) dispatch(f *frame) error {
@@ -188,6 +197,12 @@ func (c *conn) dispatch(f *frame) error {
 	delete(c.pending, f.ID)
 	c.pendingBytes -= request.bytes
 	c.mu.Unlock()
+	if !ok && f.Kind == wire.KindProduce && f.Code != 0 && c.pool.onRejected != nil {
+		if c.version >= wire.Version2 { // otherwise the records have failed with ErrUnsupported
+			c.pool.onRejected(f.err())
+		}
+		return nil
+	}
 	if !ok {
 		return fmt.Errorf("%w: response to unknown request %d", wire.ErrMalformed, f.ID)
 	}

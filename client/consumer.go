@@ -13,14 +13,22 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-// ConsumerConfig configures a Consumer. It needs Topics, Partitions or both.
+// ConsumerConfig configures a Consumer. It needs at least one of Topics, TopicPattern and Partitions.
 type ConsumerConfig struct {
 	// Topics are read in full, or shared with the other members of Group. New partitions are picked up.
 	Topics []string
+	// TopicPattern adds to Topics each topic whose whole name matches this regular expression, including those that
+	// are created later. Names that start with "__", and topics that the ACLs hide, are left out.
+	TopicPattern string
 	// Partitions overrides Start for single partitions. Without a group, they are read in addition to Topics.
 	Partitions map[TopicPartition]Position
 	// Group is the consumer group to join.
 	Group string
+	// InstanceID makes the member static: after Close, its partitions wait until the session timeout for the next
+	// consumer with that ID, which takes them over without a rebalance.
+	InstanceID string
+	// Rack reads each partition from an in-sync replica with that broker.rack, if there is one.
+	Rack string
 	// Start is where to begin in Topics if the group has no committed offset. Default Earliest().
 	Start Position
 	// ManualCommit leaves commits to the application. By default the records of earlier Poll calls are
@@ -36,16 +44,18 @@ type ConsumerConfig struct {
 
 // Consumer reads records. Only one goroutine may use it at a time; cancel the context to interrupt Poll.
 type Consumer struct {
-	client *Client
-	config ConsumerConfig
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	conns  *pool
-	member *member // nil without a group
-	inbox  inbox
-	timer  *time.Timer // schedules the next reconcile
+	client  *Client
+	config  ConsumerConfig
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	conns   *pool
+	member  *member       // nil without a group
+	pattern *topicPattern // nil without TopicPattern
+	inbox   inbox
+	timer   *time.Timer // schedules the next reconcile
 
 	view        *snapshot // that the last reconcile saw
+	topics      []string  // that a consumer without a group reads in full, sorted
 	cursors     []*cursor
 	feeds       map[string]*feed // by broker address
 	decoder     decoder
@@ -53,6 +63,7 @@ type Consumer struct {
 	lastCommit  time.Time
 	interrupted bool // the last reconcile ran into the deadline of Poll
 	lostPolled  bool // a partition was revoked whose cursor was polled
+	rackIgnored bool // Poll has reported that a broker does not support Rack
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. Without a group, the start
@@ -61,11 +72,15 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	if err := config.normalize(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	}
-	cursors, err := c.initialCursors(ctx, &config)
+	s := &Consumer{client: c, config: config, topics: config.Topics, feeds: map[string]*feed{}, lastCommit: time.Now()}
+	err := s.watchPattern(ctx)
+	if err == nil {
+		err = s.initCursors(ctx)
+	}
 	if err != nil {
+		c.metadata.removePattern(s.pattern)
 		return nil, err
 	}
-	s := &Consumer{client: c, config: config, cursors: cursors, feeds: map[string]*feed{}, lastCommit: time.Now()}
 	s.inbox.wake = newSignal()
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	context.AfterFunc(s.ctx, s.inbox.wake.notify)
@@ -79,12 +94,14 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 
 func (c *ConsumerConfig) normalize() error {
 	switch {
-	case len(c.Topics)+len(c.Partitions) == 0:
-		return errors.New("set Topics or Partitions")
-	case c.Group != "" && len(c.Topics) == 0:
-		return errors.New("a group needs Topics")
-	case len(c.Group) > math.MaxInt16:
-		return errors.New("group name is too long")
+	case len(c.Topics)+len(c.TopicPattern)+len(c.Partitions) == 0:
+		return errors.New("set Topics, TopicPattern or Partitions")
+	case c.Group != "" && len(c.Topics)+len(c.TopicPattern) == 0:
+		return errors.New("a group needs Topics or TopicPattern")
+	case c.Group == "" && c.InstanceID != "":
+		return errors.New("an InstanceID needs a Group")
+	case max(len(c.Group), len(c.InstanceID), len(c.TopicPattern), len(c.Rack)) > math.MaxInt16:
+		return errors.New("group name, InstanceID, TopicPattern or Rack is too long")
 	case c.MaxPollInterval < 0 || c.MaxPollRecords < 0 || c.PrefetchBytes < 0:
 		return errors.New("negative MaxPollInterval, MaxPollRecords or PrefetchBytes")
 	}
@@ -104,15 +121,17 @@ func (c *ConsumerConfig) startOf(p TopicPartition) Position {
 }
 
 // readsDirectly reports whether an entry of Partitions adds a partition to those of Topics.
-func (c *ConsumerConfig) readsDirectly(p TopicPartition) bool {
-	return c.Group == "" && !slices.Contains(c.Topics, p.Topic)
+func (s *Consumer) readsDirectly(p TopicPartition) bool {
+	_, inFull := slices.BinarySearch(s.topics, p.Topic)
+	return s.config.Group == "" && !inFull
 }
 
 // Poll waits for records and returns them, in order within each partition. The slice and the keys, values and
 // headers are valid until the next Poll; copy what must live longer.
 //
 // Poll returns either records or an error, and may be called again after any error except ErrClosed. After
-// ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if Start is Latest().
+// ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if Start is Latest(). After
+// ErrDiverged it continues at the first record that differs.
 //
 // If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
 // to finish it.
@@ -176,7 +195,7 @@ func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Positi
 		return &PartitionError{partition, ErrNotAssigned}
 	}
 	moved := *s.cursors[i]
-	moved.next, moved.feed, moved.retryAt = to, nil, time.Time{}
+	moved.next, moved.history, moved.feed, moved.retryAt = to, epochHistory{}, nil, time.Time{}
 	if err := s.client.retry(ctx, func(ctx context.Context) error { return s.client.resolve(ctx, []*cursor{&moved}) }); err != nil {
 		return err
 	}
@@ -204,8 +223,8 @@ func (s *Consumer) commitOnce(ctx context.Context, offsets map[TopicPartition]in
 	}
 	view, changed := s.client.metadata.current.Load(), map[*cursor]*cursor{}
 	for _, c := range named {
-		if offset := offsets[c.TopicPartition]; offset != c.committed && view.byID[c.id.Topic] != nil {
-			changed[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: AtOffset(offset)}] = c
+		if offset := offsets[c.TopicPartition]; offset != c.committed && view.topicByID(c.id.Topic) != nil {
+			changed[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: AtOffset(offset), history: c.historyBefore(offset)}] = c
 			c.committed = -1 // unknown if the request fails
 		}
 	}
@@ -217,7 +236,8 @@ func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
 	return slices.DeleteFunc(slices.Clone(s.cursors), func(c *cursor) bool { return !keep(c) })
 }
 
-// Close commits (unless ManualCommit is set), leaves the group and releases the consumer.
+// Close commits (unless ManualCommit is set), leaves the group and releases the consumer. A static member keeps its
+// partitions until its session expires.
 func (s *Consumer) Close(ctx context.Context) (err error) {
 	if s.member != nil && s.ctx.Err() == nil {
 		if !s.config.ManualCommit {
@@ -227,6 +247,7 @@ func (s *Consumer) Close(ctx context.Context) (err error) {
 	}
 	s.cancel(ErrClosed)
 	s.timer.Stop()
+	s.client.metadata.removePattern(s.pattern)
 	s.conns.wait()
 	s.decoder.reader.Close()
 	return err

@@ -11,30 +11,37 @@ import (
 
 const autoCommitInterval = 5 * time.Second
 
-// initialCursors checks that the topics exist and resolves the start positions of a direct consumer.
-func (c *Client) initialCursors(ctx context.Context, config *ConsumerConfig) (cursors []*cursor, err error) {
+// initCursors checks that the named topics exist and resolves the start positions of a direct consumer.
+func (s *Consumer) initCursors(ctx context.Context) error {
+	c, config := s.client, &s.config
 	for _, name := range config.Topics {
-		t, err := c.topic(ctx, name)
-		if err != nil {
-			return nil, err
+		if _, err := c.topic(ctx, name); err != nil {
+			return err
 		}
-		for i := 0; config.Group == "" && i < len(t.Leaders); i++ {
-			cursors = append(cursors, newCursor(t, int32(i), config.startOf(TopicPartition{name, int32(i)})))
+	}
+	s.setView(c.metadata.current.Load())
+	for _, name := range s.topics {
+		for t, i := s.view.topic(name), int32(0); config.Group == "" && t != nil && int(i) < len(t.Leaders); i++ {
+			s.cursors = append(s.cursors, newCursor(t, i, config.startOf(TopicPartition{name, i})))
 		}
 	}
 	for p, start := range config.Partitions {
 		t, err := c.topic(ctx, p.Topic)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if uint(p.Partition) >= uint(len(t.Leaders)) {
-			return nil, &PartitionError{p, ErrUnknownTopic}
+			return &PartitionError{p, ErrUnknownTopic}
 		}
-		if config.readsDirectly(p) {
-			cursors = append(cursors, newCursor(t, p.Partition, start))
+		if s.readsDirectly(p) {
+			s.cursors = append(s.cursors, newCursor(t, p.Partition, start))
 		}
 	}
-	return cursors, c.retry(ctx, func(ctx context.Context) error { return c.resolve(ctx, cursors) })
+	return c.retry(ctx, func(ctx context.Context) error {
+		view := c.metadata.current.Load()
+		s.cursors = s.cursorsWhere(func(c *cursor) bool { return s.named(c) || view.topicByID(c.id.Topic) != nil })
+		return c.resolve(ctx, s.cursors)
+	})
 }
 
 // reconcile brings the assignment, positions and subscriptions up to date. It tries each step once and
@@ -45,7 +52,7 @@ func (s *Consumer) reconcile(ctx context.Context) error {
 		ctx, cancel = context.WithTimeoutCause(context.WithoutCancel(ctx), time.Second, ErrTimeout)
 		defer cancel()
 	}
-	s.view = s.client.metadata.current.Load()
+	s.setView(s.client.metadata.current.Load())
 	var assignErr error
 	if s.member != nil {
 		assignErr = cmp.Or(s.followGroup(ctx), s.loadCommitted(ctx))
@@ -66,21 +73,24 @@ func (s *Consumer) reconcile(ctx context.Context) error {
 	return err
 }
 
-// followTopics reads partitions that appear later from their beginning, and reports deleted ones.
+// followTopics reads partitions that appear later from their beginning, and reports deleted ones
+// unless only the pattern selected them.
 func (s *Consumer) followTopics() {
 	var wanted []wire.Partition
-	for _, name := range s.config.Topics {
-		for t, i := s.view.topics[name], 0; t != nil && i < len(t.Leaders); i++ {
+	for _, name := range s.topics {
+		for t, i := s.view.topic(name), 0; t != nil && i < len(t.Leaders); i++ {
 			wanted = append(wanted, wire.Partition{Topic: t.ID, Number: int32(i)})
 		}
 	}
 	for p := range s.config.Partitions {
-		if t := s.view.topics[p.Topic]; t != nil && s.config.readsDirectly(p) {
+		if t := s.view.topic(p.Topic); t != nil && s.readsDirectly(p) {
 			wanted = append(wanted, wire.Partition{Topic: t.ID, Number: p.Partition})
 		}
 	}
 	for _, c := range s.assign(wanted, Earliest()) {
-		s.errs = append(s.errs, &PartitionError{c.TopicPartition, ErrUnknownTopic})
+		if s.named(c) {
+			s.errs = append(s.errs, &PartitionError{c.TopicPartition, ErrUnknownTopic})
+		}
 	}
 }
 
@@ -95,7 +105,7 @@ func (s *Consumer) assign(wanted []wire.Partition, start Position) map[wire.Part
 		if c := old[id]; c != nil {
 			s.cursors = append(s.cursors, c)
 			delete(old, id)
-		} else if t := s.view.byID[id.Topic]; t != nil {
+		} else if t := s.view.topicByID(id.Topic); t != nil && !s.ignores(t.Name) {
 			s.cursors = append(s.cursors, newCursor(t, id.Number, start))
 		}
 	}

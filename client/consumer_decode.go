@@ -87,7 +87,11 @@ func (s *Consumer) nextSection() {
 		}
 		return
 	}
-	if d.cursor = d.feed.cursors[d.section.Index]; d.section.Code != 0 && d.cursor.feed == d.feed {
+	switch d.cursor = d.feed.cursors[d.section.Index]; {
+	case d.section.Code == 0 || d.cursor.feed != d.feed:
+	case d.section.Code == wire.CodeRedirected:
+		s.redirect(d.cursor, int32(d.section.HighWatermark))
+	default:
 		s.suspend(d.cursor, d.section.Code)
 	}
 }
@@ -97,6 +101,9 @@ func (s *Consumer) nextBatch() {
 	batch, rest, err := record.Next(d.batches)
 	if d.batches = rest; err == nil {
 		err = batch.Check()
+	}
+	if err == nil && batch.LastOffset() >= d.cursor.next.value {
+		d.cursor.history.note(batch.LeaderEpoch(), d.cursor.next.value)
 	}
 	switch {
 	case err != nil:

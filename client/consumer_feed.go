@@ -73,15 +73,28 @@ func (s *Consumer) subscribe() (err error) {
 		}
 		delete(s.feeds, address)
 		for _, c := range f.cursors {
-			c.feed, c.retryAt = nil, now.Add(retryBackoff)
+			if c.feed == f {
+				c.retryLater(now)
+			}
 		}
 	}
+	unchecked := map[string][]*cursor{} // by leader
 	for _, c := range s.cursors {
-		if now.Before(c.retryAt) {
-			err = ErrUnavailable
-		} else if leader := s.view.leader(c.id); c.resolved() {
-			wanted[leader] = append(wanted[leader], c)
+		if c.paused {
+			continue
 		}
+		switch address := s.updateRoute(c, now); {
+		case now.Before(c.retryAt):
+			err = ErrUnavailable
+		case !c.resolved() || c.route.state == routeChecking:
+		case c.route.state == routeUnchecked:
+			unchecked[address] = append(unchecked[address], c)
+		default:
+			wanted[address] = append(wanted[address], c)
+		}
+	}
+	for leader, cursors := range unchecked {
+		err = cmp.Or(s.startCheck(leader, cursors), err)
 	}
 	for address, cursors := range wanted {
 		if !s.feeds[address].delivers(cursors) {
@@ -105,12 +118,23 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 		return err
 	}
 	f := &feed{conn: conn, cursors: cursors}
-	request := &wire.Subscribe{Isolation: s.client.config.isolation(), Credit: int32(s.config.PrefetchBytes), Positions: positionsOf(cursors)}
-	f.id, err = conn.enqueue(wire.KindSubscribe, request, func(_ []byte, err error) {
+	request := &wire.SubscribeV2{Rack: s.config.Rack, Sources: make([]wire.Source, len(cursors))}
+	request.Subscribe = wire.Subscribe{Isolation: s.client.config.isolation(), Credit: int32(s.config.PrefetchBytes), Positions: positionsOf(cursors)}
+	for i, c := range cursors {
+		request.Sources[i] = c.route.Source
+	}
+	respond := func(_ []byte, err error) {
 		if err != nil {
 			conn.fail(err)
 		}
-	})
+	}
+	hasEpochs := slices.ContainsFunc(request.Sources, func(s wire.Source) bool { return s.LeaderEpoch != wire.NoEpoch })
+	if hasEpochs {
+		f.id, err = conn.enqueue(wire.KindSubscribeV2, request, respond)
+	}
+	if !hasEpochs || errors.Is(err, ErrTooLarge) { // version 1 takes fewer bytes per partition
+		f.id, err = conn.enqueue(wire.KindSubscribe, &request.Subscribe, respond)
+	}
 	if err != nil {
 		return err
 	}
@@ -124,9 +148,10 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 
 // suspend stops reading a partition after an error; reconcile subscribes it again later.
 func (s *Consumer) suspend(c *cursor, err error) {
-	c.feed, c.retryAt = nil, time.Now().Add(retryBackoff)
+	fromFollower := c.route.state == routeFollower // only the leader's errors are final
+	c.retryLater(time.Now())
 	s.inbox.invalidate()
-	if retriable(err) && !errors.Is(err, ErrStorage) {
+	if fromFollower || retriable(err) && !errors.Is(err, ErrStorage) {
 		return
 	}
 	s.errs = append(s.errs, &PartitionError{c.TopicPartition, fmt.Errorf("offset %d: %w", c.next.value, err)})

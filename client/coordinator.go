@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	wire "ringlog/internal/nativewire"
@@ -34,10 +35,28 @@ func (c *coordinator) call(ctx context.Context, kind wire.Kind, request, respons
 	return err
 }
 
+// withEpochs maps Commit and Committed to the kinds that also carry leader epochs.
+var withEpochs = map[wire.Kind]wire.Kind{wire.KindCommit: wire.KindCommitV2, wire.KindCommitted: wire.KindCommittedV2}
+
+// exchangeOffsets commits or fetches offsets, together with their leader epochs if the broker supports that.
 func (c *coordinator) exchangeOffsets(ctx context.Context, kind wire.Kind, identity wire.Member, cursors []*cursor, apply func(*cursor, int64)) error {
-	var response wire.Positions
-	if err := c.call(ctx, kind, &wire.GroupOffsets{Member: identity, Positions: positionsOf(cursors)}, &response); err != nil {
+	request := &wire.GroupOffsetsV2{GroupOffsets: wire.GroupOffsets{Member: identity, Positions: positionsOf(cursors)}, Epochs: make([]int32, len(cursors))}
+	for i, cur := range cursors {
+		request.Epochs[i] = cur.history.latest()
+	}
+	var response wire.PositionsV2
+	err := c.call(ctx, withEpochs[kind], request, &response)
+	if errors.Is(err, ErrUnsupported) || errors.Is(err, ErrTooLarge) {
+		err = c.call(ctx, kind, &request.GroupOffsets, &response.Offsets)
+	}
+	if err != nil {
 		return err
 	}
-	return applyPositions(cursors, &response, apply)
+	err = applyPositions(cursors, &response.Offsets, apply)
+	for i := range min(len(cursors), len(response.Epochs)) {
+		if p := response.Offsets.Positions[i]; p.Code == 0 && p.Offset >= 0 && response.Epochs[i] >= 0 {
+			cursors[i].history.note(response.Epochs[i], p.Offset)
+		}
+	}
+	return err
 }

@@ -17,6 +17,11 @@ type cursor struct {
 	committed int64    // the offset last committed, or -1
 	feed      *feed    // the subscription that delivers it, or nil
 	retryAt   time.Time
+	paused    bool
+	history   epochHistory // of the records before next
+	route     route
+	// leaderUntil is how long the partition is read from its leader, after a follower has failed.
+	leaderUntil time.Time
 	// polled says that Poll has returned records, from firstPolled on, since the last transaction ended.
 	polled      bool
 	firstPolled int64
@@ -28,7 +33,7 @@ func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
 
 func (c *cursor) resolved() bool { return c.next.kind == atOffset }
 
-func (c *cursor) moveTo(offset int64) { c.next = AtOffset(offset) }
+func (c *cursor) moveTo(offset int64) { c.next, c.history = AtOffset(offset), epochHistory{} }
 
 func positionsOf(cursors []*cursor) []wire.Position {
 	positions := make([]wire.Position, len(cursors))

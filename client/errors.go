@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"fmt"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -34,6 +35,10 @@ var (
 	ErrStorage error = wire.CodeStorage
 	// ErrOffsetOutOfRange: the consumer's position is not in the log.
 	ErrOffsetOutOfRange error = wire.CodeOffsetOutOfRange
+	// ErrDiverged: the log has lost records before the consumer's position; see DivergenceError.
+	ErrDiverged = errors.New("log has diverged")
+	// ErrInstanceInUse: another member of the group has the InstanceID. Poll keeps trying to join.
+	ErrInstanceInUse error = wire.CodeInstanceInUse
 	// ErrFenced: the consumer lost its partitions. The next Poll rejoins the group.
 	ErrFenced error = wire.CodeMemberFenced
 	// ErrInvalidRequest: an argument or setting is invalid.
@@ -69,6 +74,28 @@ func (e *PartitionError) Error() string { return e.String() + ": " + e.Err.Error
 
 // Unwrap returns the cause.
 func (e *PartitionError) Unwrap() error { return e.Err }
+
+// DivergenceError reports that the records from Offset up to Position were read or committed, but are no longer in
+// the log, as after an unclean leader election. It matches ErrDiverged and ErrOffsetOutOfRange.
+type DivergenceError struct {
+	// Offset is the first lost record. The consumer continues there.
+	Offset int64
+	// Position is where the consumer was.
+	Position int64
+}
+
+// Error names the lost offsets.
+func (e *DivergenceError) Error() string {
+	return fmt.Sprintf("%v: the records read at offsets %d to %d were lost; continuing at offset %[2]d", ErrDiverged, e.Offset, e.Position-1)
+}
+
+// Unwrap returns ErrDiverged and ErrOffsetOutOfRange.
+func (e *DivergenceError) Unwrap() []error { return []error{ErrDiverged, ErrOffsetOutOfRange} }
+
+// needsNewerBroker is the error for a setting that a broker of protocol version 1 cannot honor.
+func needsNewerBroker(setting string) error {
+	return fmt.Errorf("%w: %s needs a broker with native protocol version 2; upgrade the brokers", ErrUnsupported, setting)
+}
 
 func retriable(err error) bool {
 	code, _ := errors.AsType[wire.Code](err)

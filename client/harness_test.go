@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -25,9 +26,11 @@ type fixture struct {
 	ctx          context.Context
 	kafka, topic string
 	// While deaf is set, what the broker sends is lost. lose makes that many reads break their connection.
-	deaf atomic.Bool
-	lose atomic.Int64
-	slow atomic.Bool // adds network latency
+	deaf     atomic.Bool
+	lose     atomic.Int64
+	slow     atomic.Bool  // adds network latency
+	held     sync.RWMutex // while it is locked, the client receives nothing
+	received sync.Map     // broker address → *atomic.Int64
 }
 
 var topicCount atomic.Int64
@@ -39,7 +42,7 @@ func newFixture(t testing.TB, kafka string, config client.Config, topic client.T
 	config.RetryTimeout = 2 * time.Minute
 	config.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, network, address)
-		return &lossyConn{Conn: c, fixture: f}, err
+		return &lossyConn{Conn: c, fixture: f, received: f.bytesFrom(address)}, err
 	}
 	var err error
 	f.Client, err = client.Dial(ctx, config)
@@ -51,11 +54,21 @@ func newFixture(t testing.TB, kafka string, config client.Config, topic client.T
 
 type lossyConn struct {
 	net.Conn
-	fixture *fixture
+	fixture  *fixture
+	received *atomic.Int64
+}
+
+// bytesFrom counts what the client has received from a broker.
+func (f *fixture) bytesFrom(address string) *atomic.Int64 {
+	count, _ := f.received.LoadOrStore(address, new(atomic.Int64))
+	return count.(*atomic.Int64)
 }
 
 func (c *lossyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	c.received.Add(int64(n))
+	c.fixture.held.RLock()
+	defer c.fixture.held.RUnlock()
 	if c.fixture.slow.Load() {
 		<-time.After(10 * time.Millisecond)
 	}
@@ -87,7 +100,9 @@ func (f *fixture) producer(config client.ProducerConfig) *client.Producer {
 }
 
 func (f *fixture) consumer(config client.ConsumerConfig) *client.Consumer {
-	config.Topics = []string{f.topic}
+	if config.TopicPattern == "" {
+		config.Topics = []string{f.topic}
+	}
 	c, err := f.NewConsumer(f.ctx, config)
 	f.check(err)
 	f.Cleanup(func() { _ = c.Close(f.ctx) })

@@ -17,6 +17,8 @@ import (
 const (
 	joinEpoch  = 0
 	leaveEpoch = -1
+	// staticLeaveEpoch keeps the partitions for the next member with the same instance ID.
+	staticLeaveEpoch = -2
 	// heartbeatIntervalMax shortens the coordinator's interval, because assignments travel only in heartbeats.
 	heartbeatIntervalMax = time.Second
 )
@@ -92,7 +94,7 @@ func (m *member) run(ctx context.Context) {
 		case lost:
 		case time.Since(polled) > m.consumer.config.MaxPollInterval:
 			m.apply(nil, ErrFenced)
-			m.leave(ctx)
+			m.leave(ctx, leaveEpoch)
 		default:
 			interval = m.apply(m.heartbeat(ctx, identity))
 		}
@@ -117,13 +119,24 @@ func (m *member) heartbeat(ctx context.Context, identity wire.Member) (*wire.Ass
 	request.Owned = union(m.owned, m.target) // Poll may claim the target while the request is in flight
 	m.mu.Unlock()
 	var response wire.Assignment
-	return &response, m.coordinator.call(ctx, wire.KindHeartbeat, request, &response)
+	if config.InstanceID == "" && config.TopicPattern == "" {
+		return &response, m.coordinator.call(ctx, wire.KindHeartbeat, request, &response)
+	}
+	err := m.coordinator.call(ctx, wire.KindHeartbeatV2, &wire.HeartbeatV2{Heartbeat: *request, InstanceID: config.InstanceID, Pattern: config.TopicPattern}, &response)
+	if errors.Is(err, ErrUnsupported) {
+		m.coordinator.broker.Store(nil) // the group may move to an upgraded broker
+		err = needsNewerBroker("a group member with InstanceID or TopicPattern")
+	}
+	return &response, err
 }
 
 // apply takes the outcome of a heartbeat and returns the time until the next one.
 func (m *member) apply(response *wire.Assignment, err error) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err == nil && errors.Is(m.err, ErrInstanceInUse) {
+		m.err = nil
+	}
 	switch {
 	case err == nil && response.Epoch == m.epoch && slices.Equal(response.Partitions, m.target):
 		return min(max(time.Duration(response.IntervalMillis)*time.Millisecond, retryBackoff), heartbeatIntervalMax)
@@ -153,9 +166,9 @@ func (m *member) exchangeOffsets(ctx context.Context, kind wire.Kind, cursors []
 }
 
 // leave is best effort: the session timeout removes the member otherwise.
-func (m *member) leave(ctx context.Context) {
+func (m *member) leave(ctx context.Context, epoch int32) {
 	identity, _ := m.identity()
-	identity.Epoch = leaveEpoch
+	identity.Epoch = epoch
 	if _, err := m.heartbeat(ctx, identity); retriable(err) {
 		_, _ = m.heartbeat(ctx, identity) // at the new coordinator
 	}
@@ -164,5 +177,9 @@ func (m *member) leave(ctx context.Context) {
 func (m *member) close(ctx context.Context) {
 	m.stop()
 	m.running.Wait()
-	m.leave(ctx)
+	if m.consumer.config.InstanceID != "" {
+		m.leave(ctx, staticLeaveEpoch)
+	} else {
+		m.leave(ctx, leaveEpoch)
+	}
 }

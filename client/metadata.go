@@ -2,7 +2,7 @@ package client
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -18,41 +18,38 @@ const (
 	metadataTimeout = 3 * time.Second
 )
 
-// snapshot is an immutable view of the cluster.
+// snapshot is a view of the cluster. Its topics are shared with later snapshots, so they can be more recent.
 type snapshot struct {
-	denied   []string // topics
-	cluster  string
-	index    uint64
+	*topicTable
+	cluster string
+	index   uint64
+	// revision rises when the brokers or a known topic change, but not when a topic is added.
+	revision uint64
 	source   string // the address it came from
 	brokers  map[int32]string
-	topics   map[string]*wire.Topic
-	byID     map[[16]byte]*wire.Topic
 	replaced chan struct{} // closed when there is a newer one
 }
 
-func newSnapshot(m *wire.Metadata, source string) *snapshot {
-	s := &snapshot{
-		cluster: m.ClusterID, index: m.Index, source: source, replaced: make(chan struct{}),
-		brokers: map[int32]string{}, topics: map[string]*wire.Topic{}, byID: map[[16]byte]*wire.Topic{},
+// next applies a response and returns the snapshot that follows s.
+func (s *snapshot) next(m *wire.Metadata, source string) *snapshot {
+	next := &snapshot{
+		topicTable: s.topicTable, cluster: m.ClusterID, index: m.Index, revision: s.revision, source: source,
+		brokers: map[int32]string{}, replaced: make(chan struct{}),
 	}
 	for _, b := range m.Brokers {
 		if b.Address != "" {
-			s.brokers[b.ID] = b.Address
+			next.brokers[b.ID] = b.Address
 		}
 	}
-	for i := range m.Topics {
-		if t := &m.Topics[i]; t.Code == 0 && len(t.Leaders) > 0 {
-			s.topics[t.Name], s.byID[t.ID] = t, t
-		} else if t.Code == wire.CodeDenied {
-			s.denied = append(s.denied, t.Name)
-		}
+	if s.update(m.Topics) || !maps.Equal(s.brokers, next.brokers) {
+		next.revision++
 	}
-	return s
+	return next
 }
 
 // leader returns the address of a partition's leader, or "".
 func (s *snapshot) leader(p wire.Partition) string {
-	if t := s.byID[p.Topic]; t != nil && uint(p.Number) < uint(len(t.Leaders)) {
+	if t := s.topicByID(p.Topic); t != nil && uint(p.Number) < uint(len(t.Leaders)) {
 		return s.brokers[t.Leaders[p.Number]]
 	}
 	return ""
@@ -65,16 +62,21 @@ type metadataCache struct {
 	current atomic.Pointer[snapshot]
 	stale   signal
 	pushed  chan string   // address of a broker that announced a change
-	turn    chan struct{} // held during a refresh, so that snapshots never lose a tracked topic
+	turn    chan struct{} // held while loading, so that responses are applied in order
 
-	mu      sync.Mutex
-	tracked map[string]bool
+	// Guarded by turn.
+	since    uint64    // every tracked topic is at least as recent as this index; 0 if that is not known
+	reloaded time.Time // when all of them were last loaded
+
+	mu       sync.Mutex
+	tracked  map[string]bool // false if only a pattern selected it
+	patterns []*topicPattern
 }
 
 func (m *metadataCache) init(conns *pool, seeds []string) {
 	m.conns, m.seeds, m.tracked = conns, seeds, map[string]bool{}
 	m.stale, m.pushed, m.turn = newSignal(), make(chan string, 1), make(chan struct{}, 1)
-	m.current.Store(newSnapshot(&wire.Metadata{}, ""))
+	m.current.Store(&snapshot{topicTable: newTopicTable(), replaced: make(chan struct{})})
 }
 
 func (m *metadataCache) source() string { return m.current.Load().source }
@@ -113,34 +115,10 @@ func (m *metadataCache) run(ctx context.Context) {
 			return
 		}
 		attempt, cancel := context.WithTimeout(ctx, metadataTimeout)
-		if m.refreshFrom(attempt, address) != nil {
+		if err := m.refreshFrom(attempt, address); err != nil && !errors.Is(err, ErrUnsupported) {
 			m.invalidate()
 		}
 		cancel()
 		pause(ctx, retryBackoff)
 	}
-}
-
-func (m *metadataCache) refreshFrom(ctx context.Context, address string) error {
-	select {
-	case m.turn <- struct{}{}:
-		defer func() { <-m.turn }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	m.mu.Lock()
-	request := &wire.MetadataRequest{Topics: slices.Collect(maps.Keys(m.tracked))}
-	m.mu.Unlock()
-	var response wire.Metadata
-	if err := m.conns.call(ctx, address, wire.KindMetadata, request, &response); err != nil {
-		return err
-	}
-	old := m.current.Load()
-	if response.ClusterID == old.cluster && response.Index < old.index ||
-		slices.ContainsFunc(response.Topics, func(t wire.Topic) bool { return t.Code.Retriable() }) {
-		return fmt.Errorf("%w: %s has outdated metadata", ErrUnavailable, address)
-	}
-	m.current.Store(newSnapshot(&response, address))
-	close(old.replaced)
-	return nil
 }

@@ -16,6 +16,7 @@ type topicState struct {
 	partitions  []*partition
 	sticky      int
 	stickyBytes int
+	deleted     bool
 }
 
 // stickyPartition changes partitions only between batches, and skips those that are failing.

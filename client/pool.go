@@ -15,8 +15,10 @@ type pool struct {
 	ctx    context.Context
 	config *Config
 	// onPush takes ownership of a pushed frame. It is called with nil when a connection fails.
-	onPush  func(*frame)
-	running sync.WaitGroup
+	onPush func(*frame)
+	// onRejected, if set, receives the errors of Produce requests with acks 0.
+	onRejected func(error)
+	running    sync.WaitGroup
 
 	mu    sync.Mutex
 	conns map[string]*conn

@@ -21,6 +21,8 @@ const (
 
 // ProducerConfig configures a Producer. The zero value is ready to use.
 type ProducerConfig struct {
+	// Acks is what a record waits for. Default AcksAll, which transactions require.
+	Acks Acks
 	// Compression is "none" (the default), "gzip", "snappy", "lz4" or "zstd".
 	Compression string
 	// BatchBytes bounds a batch before compression; a larger record is sent alone. Default 256 KiB.
@@ -41,15 +43,15 @@ type ProducerConfig struct {
 	TransactionTimeout time.Duration
 }
 
-// Result says where a record was stored. Offset is -1 after an error, and in the rare case that the broker
-// recognizes a retry as a duplicate but no longer knows its offset.
+// Result says where a record was stored. Offset is -1 after an error, with AcksNone, and in the rare case that the
+// broker recognizes a retry as a duplicate but no longer knows its offset.
 type Result struct {
 	Partition int32
 	Offset    int64
 }
 
-// Producer writes records. It is idempotent, waits for all in-sync replicas, and keeps the order of
-// records within a partition. It is safe for concurrent use.
+// Producer writes records. Unless it has AcksNone, it is idempotent and keeps the order of records within a
+// partition. It is safe for concurrent use.
 type Producer struct {
 	client  *Client
 	config  ProducerConfig
@@ -65,7 +67,8 @@ type Producer struct {
 	closed   bool
 	view     *snapshot
 	topics   map[[16]byte]*topicState
-	last     *topicState // spares most records the lookup
+	byName   map[string]*topicState // caches the view's table, which has a lock
+	last     *topicState            // spares most records the lookup
 	inFlight int
 	decoder  wire.Codec
 	outbox
@@ -80,17 +83,24 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	if config.BatchBytes < 0 || config.BufferBytes < 0 || config.DeliveryTimeout < 0 {
 		return nil, fmt.Errorf("%w: negative BatchBytes, BufferBytes or DeliveryTimeout", ErrInvalidRequest)
 	}
+	if config.Acks > AcksNone || config.Acks != AcksAll && config.TransactionalID != "" {
+		return nil, fmt.Errorf("%w: Acks must be AcksAll, or without a TransactionalID AcksLeader or AcksNone", ErrInvalidRequest)
+	}
 	config.BatchBytes = cmp.Or(config.BatchBytes, 256<<10)
 	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
 	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
 	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, 2*time.Minute)
-	p := &Producer{client: c, config: config, codec: codec, topics: map[[16]byte]*topicState{}}
+	p := &Producer{client: c, config: config, codec: codec, topics: map[[16]byte]*topicState{}, byName: map[string]*topicState{}}
+	p.view = c.metadata.current.Load()
 	if err := p.initID(ctx); err != nil {
 		return nil, err
 	}
 	p.deliverable = newSignal()
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
 	p.conns = newPool(p.ctx, &c.config, c.metadata.onPush)
+	if config.Acks == AcksNone {
+		p.conns.onRejected = p.onRejected
+	}
 	p.running.Go(p.maintain)
 	p.running.Go(p.deliver)
 	return p, nil
@@ -218,21 +228,26 @@ func (p *Producer) topicState(name string) *topicState {
 	if p.last != nil && p.last.Name == name {
 		return p.last
 	}
-	topic := p.view.topics[name]
+	if p.last = p.byName[name]; p.last != nil {
+		return p.last
+	}
+	topic := p.view.topic(name)
 	if topic == nil {
 		return nil
 	}
 	if p.last = p.topics[topic.ID]; p.last == nil {
 		p.last = &topicState{Topic: topic, sticky: rand.N(len(topic.Leaders))}
 		p.topics[topic.ID] = p.last
-		p.syncTopic(p.last)
 	}
+	p.byName[topic.Name] = p.last
+	p.syncTopic(p.last)
 	return p.last
 }
 
 func (p *Producer) syncMetadata() {
-	if view := p.client.metadata.current.Load(); view != p.view {
+	if view := p.client.metadata.current.Load(); view.revision != p.view.revision {
 		p.view, p.last = view, nil
+		clear(p.byName)
 		for _, t := range p.topics {
 			p.syncTopic(t)
 		}
@@ -240,7 +255,8 @@ func (p *Producer) syncMetadata() {
 }
 
 func (p *Producer) syncTopic(t *topicState) {
-	t.Topic = cmp.Or(p.view.byID[t.ID], t.Topic)
+	current := p.view.topicByID(t.ID)
+	t.Topic, t.deleted = cmp.Or(current, t.Topic), current == nil
 	for n := len(t.partitions); n < len(t.Leaders); n++ {
 		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id, epoch: p.txn.epoch})
 	}
@@ -256,6 +272,9 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.closed = true
 	p.mu.Unlock()
 	err := p.Flush(ctx)
+	if p.config.Acks == AcksNone && p.ctx.Err() == nil {
+		err = cmp.Or(err, p.conns.awaitRead(ctx), p.Flush(ctx))
+	}
 	if p.txn.coordinator != nil && p.ctx.Err() == nil {
 		err = cmp.Or(err, p.AbortTransaction(ctx))
 	}

@@ -106,7 +106,8 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 }
 
 // Flush waits until all records buffered before the call have completed and their callbacks have returned.
-// It returns the first failure since the last Flush among records that had no callback.
+// It returns the first failure since the last Flush among records that had no callback. With AcksNone, it also
+// returns a rejection that a broker has reported meanwhile.
 func (p *Producer) Flush(ctx context.Context) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -84,9 +84,12 @@ func (p *partition) transmit(b *batch) (err error) {
 			return err
 		}
 	}
+	acks := p.producer.config.Acks
 	if !b.sequenced {
-		b.builder.SetProducer(p.producerID, p.epoch, p.sequence)
-		b.request = wire.Produce{Partition: p.id, Acks: -1, TransactionalID: p.producer.config.TransactionalID}
+		if acks != AcksNone { // one lost batch would make the broker reject all later ones
+			b.builder.SetProducer(p.producerID, p.epoch, p.sequence)
+		}
+		b.request = wire.Produce{Partition: p.id, Acks: acksCodes[acks], TransactionalID: p.producer.config.TransactionalID}
 		if b.request.Batch, err = b.builder.Build(); err != nil {
 			return err
 		}
@@ -94,6 +97,9 @@ func (p *partition) transmit(b *batch) (err error) {
 			return fmt.Errorf("%w: %d bytes, the topic's limit (max.message.bytes) is %d", ErrTooLarge, size, p.topic.BatchBytesMax)
 		}
 		b.sequenced, p.sequence = true, (p.sequence+int32(len(b.callbacks)))&math.MaxInt32
+	}
+	if acks == AcksNone {
+		return p.conn.enqueueUnanswered(&b.request, b.respond)
 	}
 	_, err = p.conn.enqueue(wire.KindProduce, &b.request, b.respond)
 	return err
@@ -105,7 +111,9 @@ func (b *batch) onResponse(body []byte, err error) {
 	defer p.producer.mu.Unlock()
 	p.inFlight--
 	p.producer.inFlight--
-	if err == nil {
+	if p.producer.config.Acks == AcksNone {
+		b.response.BaseOffset = -1
+	} else if err == nil {
 		err = p.producer.decoder.Decode(body, &b.response)
 	} else if errors.Is(err, wire.CodeDuplicateSequence) {
 		b.response.BaseOffset, err = -1, nil

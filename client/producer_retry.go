@@ -30,15 +30,17 @@ func (p *Producer) tick(now time.Time) (exhausted *partition) {
 	defer p.mu.Unlock()
 	p.syncMetadata()
 	for id, t := range p.topics {
-		deleted, queued := p.view.byID[id] == nil, 0
+		queued := 0
 		for _, part := range t.partitions {
-			part.tick(now, deleted)
+			part.tick(now, t.deleted)
 			if queued += len(part.queue); part.epoch < 0 {
 				exhausted = part
 			}
 		}
-		if deleted && queued == 0 {
+		if t.deleted && queued == 0 {
 			delete(p.topics, id)
+			delete(p.byName, t.Name)
+			p.last = nil
 		}
 	}
 	return exhausted

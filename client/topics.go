@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -41,12 +40,13 @@ func (c *Client) createTopic(ctx context.Context, request *wire.CreateTopic) err
 	if err := c.callAny(ctx, wire.KindCreateTopic, request, &created); err != nil {
 		return fmt.Errorf("topic %q: %w", request.Name, err)
 	}
-	return c.refreshUntil(ctx, func(s *snapshot) bool { return s.index >= created.Index })
+	return c.loadUntil(ctx, request.Name, func(s *snapshot) bool { return s.index >= created.Index })
 }
 
-func (c *Client) refreshUntil(ctx context.Context, done func(*snapshot) bool) error {
+// loadUntil loads the metadata of one topic until done.
+func (c *Client) loadUntil(ctx context.Context, topic string, done func(*snapshot) bool) error {
 	return c.retry(ctx, func(ctx context.Context) error {
-		err := c.metadata.refreshFrom(ctx, c.metadata.source())
+		err := c.metadata.loadTopic(ctx, topic)
 		if err == nil && !done(c.metadata.current.Load()) {
 			return wire.CodeUnknownTopicID
 		}
@@ -56,7 +56,8 @@ func (c *Client) refreshUntil(ctx context.Context, done func(*snapshot) bool) er
 
 // topic returns a topic's metadata and keeps it up to date from then on.
 func (c *Client) topic(ctx context.Context, name string) (*wire.Topic, error) {
-	if t := c.metadata.current.Load().topics[name]; t != nil {
+	if t := c.metadata.current.Load().topic(name); t != nil {
+		c.metadata.track(name)
 		return t, nil
 	}
 	if len(name) > topicNameBytesMax || !topicNamePattern.MatchString(name) {
@@ -64,8 +65,8 @@ func (c *Client) topic(ctx context.Context, name string) (*wire.Topic, error) {
 	}
 	c.metadata.track(name)
 	var t *wire.Topic
-	err := c.refreshUntil(ctx, func(s *snapshot) bool { t = s.topics[name]; return true })
-	if t == nil && slices.Contains(c.metadata.current.Load().denied, name) {
+	err := c.loadUntil(ctx, name, func(s *snapshot) bool { t = s.topic(name); return true })
+	if t == nil && c.metadata.current.Load().isDenied(name) {
 		err = fmt.Errorf("%w: topic %s", ErrDenied, name)
 	}
 	if err == nil && t == nil {
@@ -81,7 +82,7 @@ func (c *Client) ensureTopic(ctx context.Context, name string, create bool) erro
 	}
 	err := c.createTopic(ctx, &wire.CreateTopic{Name: name, OnDemand: 1, Partitions: -1, ReplicationFactor: -1})
 	if errors.Is(err, ErrTopicExists) {
-		return c.refreshUntil(ctx, func(s *snapshot) bool { return s.topics[name] != nil })
+		return c.loadUntil(ctx, name, func(s *snapshot) bool { return s.topic(name) != nil })
 	}
 	return err
 }

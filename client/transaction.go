@@ -172,7 +172,8 @@ func (s *Consumer) endTransaction(rewind bool) {
 	s.lostPolled = false
 	for _, c := range s.cursors {
 		if c.polled && rewind {
-			c.next, c.feed = AtOffset(c.firstPolled), nil
+			c.moveTo(c.firstPolled)
+			c.feed = nil
 			s.inbox.invalidate()
 		}
 		c.polled = false

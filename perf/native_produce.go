@@ -16,6 +16,17 @@ import (
 
 const nativeNote = "native client: requests count client calls, bytes count record values, and latency is per record"
 
+// NativeAcks converts Kafka's value of acks (-1, 0 or 1) to the native client's.
+func NativeAcks(acks int16) client.Acks {
+	switch acks {
+	case 0:
+		return client.AcksNone
+	case 1:
+		return client.AcksLeader
+	}
+	return client.AcksAll
+}
+
 // ProduceNative is Produce through package client. options.Brokers are native addresses. Each connection is a
 // producer that buffers up to Depth times BatchBytes.
 func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) {
@@ -23,9 +34,6 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	report := Report{Kind: "produce", Parameters: options, Environment: CurrentEnvironment(), Notes: []string{nativeNote}}
 	if err := options.Validate(); err != nil {
 		return report, err
-	}
-	if options.Acks != -1 {
-		return report, errors.New("perf: the native client supports only acks=all")
 	}
 	c, err := client.Dial(ctx, client.Config{Brokers: options.Brokers, DialContext: options.Dial.DialContext})
 	if err != nil {
@@ -102,7 +110,7 @@ func (p *nativeProducer) open(ctx context.Context, c *client.Client, o *ProduceO
 		p.values = append(p.values, bytes.Clone(reader.Record().Value))
 	}
 	p.options, p.records, p.latency, p.lateness, p.errors = o, 1, NewHistogram(), NewHistogram(), map[string]int64{}
-	p.client, err = c.NewProducer(ctx, client.ProducerConfig{Compression: o.Codec, BatchBytes: o.BatchBytes,
+	p.client, err = c.NewProducer(ctx, client.ProducerConfig{Acks: NativeAcks(o.Acks), Compression: o.Codec, BatchBytes: o.BatchBytes,
 		BufferBytes: o.Depth * max(o.BatchBytes, o.RecordBytes+record.HeaderBytes), MaxBlock: math.MaxInt64, DeliveryTimeout: drainTimeout})
 	return errors.Join(err, reader.Err())
 }

@@ -31,6 +31,13 @@ func TestNativeProtocol(t *testing.T) {
 	expect(t, "group resumes", run(exitOK, "", "consume TOPIC -g g -u end NATIVE"), "3\n4\n")
 	expect(t, "offsets are shared", run(exitOK, "", "consume TOPIC -g g -u end -b KAFKA"), "")
 	run(exitOK, "", "perf run latency --rate 200 --duration 200ms --warm-up 0s -b KAFKA NATIVE")
+	for _, acks := range []string{"leader", "none"} {
+		run(exitOK, "", "perf run latency --rate 200 --duration 200ms --warm-up 0s --set acks="+acks+" -b KAFKA NATIVE")
+		run(exitOK, "", "perf produce unsafe --count 10 --acks "+acks+" NATIVE")
+		if output := run(exitOK, "x\n", "produce unsafe --acks "+acks+" NATIVE"); strings.Contains(output, "offsets unknown") != (acks == "none") {
+			t.Errorf("--acks %s: %s", acks, output)
+		}
+	}
 	for _, line := range []string{"perf produce load --partitions 3 --count 777 --stamp NATIVE", "perf consume load NATIVE"} {
 		if output := run(exitOK, "", line); !strings.Contains(output, " 777 records,") {
 			t.Errorf("%s: %s", line, output)

@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/perf"
 )
 
 func (app *application) produceNative(ctx context.Context, records *recordReader) error {
-	if acks, _ := acksNamed(records.acks); acks != -1 && records.protocol == "native" {
-		return usageErrorf("--protocol native supports only --acks all")
+	acks, err := acksNamed(records.acks)
+	if err != nil {
+		return err
 	}
 	c, err := app.dialNative(ctx, records.protocolFlags)
 	if err != nil {
@@ -27,13 +29,13 @@ func (app *application) produceNative(ctx context.Context, records *recordReader
 		records.batchBytes = int32(min(int(records.batchBytes), topic.MaxBatchBytes+batchPrefixBytes))
 	}
 	producer, err := c.NewProducer(ctx, client.ProducerConfig{
-		Compression: records.codec, BatchBytes: int(records.batchBytes), BufferBytes: max(produceBufferBytes, 2*int(records.batchBytes)),
+		Acks: perf.NativeAcks(acks), Compression: records.codec, BatchBytes: int(records.batchBytes), BufferBytes: max(produceBufferBytes, 2*int(records.batchBytes)),
 		ManualPartition: records.partition >= 0 || records.keepPartitions, DeliveryTimeout: app.timeout, MaxBlock: math.MaxInt64,
 	})
 	if err != nil {
 		return err
 	}
-	receipt := receipt{topic: records.topic}
+	receipt := receipt{topic: records.topic, unknownOffsets: acks == 0}
 	err = app.sendNative(ctx, producer, records, &receipt)
 	return cmp.Or(err, app.print(receipt.report(), func() { receipt.print(app) }))
 }

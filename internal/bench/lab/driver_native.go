@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
+	"ringlog/perf"
 )
 
 // nativeDriver uses Ringlog's own client. Topics are managed over the Kafka protocol.
@@ -32,7 +33,8 @@ func (nativeDriver) Produce(ctx context.Context, job Job) error {
 	}
 	var senders []Sender
 	for range job.Producers {
-		producer, err := c.NewProducer(ctx, client.ProducerConfig{Compression: job.Compression, BatchBytes: job.BatchBytes, BufferBytes: 1 << 30}) // Generate bounds the window
+		producer, err := c.NewProducer(ctx, client.ProducerConfig{Acks: perf.NativeAcks(job.Acks.Code), Compression: job.Compression, BatchBytes: job.BatchBytes,
+			BufferBytes: 1 << 30}) // Generate bounds the window
 		if err != nil {
 			return err
 		}

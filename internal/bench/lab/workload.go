@@ -134,7 +134,7 @@ func (w Workload) rules() []rule {
 	return []rule{
 		{"name", w.Name != "", "must not be empty"},
 		{"protocol", drivers[w.Protocol] != nil, "must be one of " + strings.Join(Protocols(), ", ")},
-		{"protocol", w.Protocol != "native" || w.Acks.Code == -1 && w.Linger.Duration == 0, "native needs acks = all and linger = 0"},
+		{"protocol", w.Protocol != "native" || w.Linger.Duration == 0, "native needs linger = 0"},
 		{"protocol", w.Protocol != "raw" || !w.needsLibrary(), "raw does not support keys, record_bytes_max or linger; use kafka"},
 		between("warm_up", w.WarmUp.Duration, 0, week),
 		between("duration", w.Duration.Duration, 10*time.Millisecond, week),

@@ -174,7 +174,6 @@ func TestReleasedNativeSessionIsServed(t *testing.T) {
 	(&session{t: t, address: address, values: map[string][]byte{"address": text(address)}}).play(baseline(previous, "native.txt"))
 }
 
-// The rolling upgrade runs this tree's client against the release's brokers.
 func TestReleasedNativeClientIsServed(t *testing.T) {
 	t.Parallel()
 	old := releasedBinary(t, previous)

@@ -1,0 +1,149 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+const (
+	// reloadTopicsMax is how many topics a refresh loads without first asking which of them have changed.
+	reloadTopicsMax = 64
+	// requestTopicsMax keeps a Metadata request with the longest names below wire.ControlBytesMax.
+	requestTopicsMax = 4000
+)
+
+// inTurn runs load while no other one does.
+func (m *metadataCache) inTurn(ctx context.Context, load func() error) error {
+	select {
+	case m.turn <- struct{}{}:
+		defer func() { <-m.turn }()
+		return load()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// loadTopic updates the brokers, and one topic if it is tracked.
+func (m *metadataCache) loadTopic(ctx context.Context, name string) error {
+	return m.inTurn(ctx, func() error {
+		_, err := m.load(ctx, m.source(), m.selectTopics(&wire.TopicList{Names: []string{name}}))
+		return err
+	})
+}
+
+// refreshFrom updates the brokers and all tracked topics, and finds those that match a pattern. With a pattern and
+// a broker that cannot list topics, it does the rest and returns ErrUnsupported.
+func (m *metadataCache) refreshFrom(ctx context.Context, address string) error {
+	return m.inTurn(ctx, func() error { return m.refresh(ctx, address) })
+}
+
+// refresh REQUIRES the turn.
+func (m *metadataCache) refresh(ctx context.Context, address string) (unsupported error) {
+	if time.Since(m.reloaded) >= metadataMaxAge { // changes of ACLs and of broker defaults are not listed
+		m.since = 0
+	}
+	m.mu.Lock()
+	hasPatterns, many := len(m.patterns) > 0, len(m.tracked) > reloadTopicsMax
+	m.mu.Unlock()
+	list := wire.TopicList{Complete: 1}
+	if hasPatterns || many && m.since > 0 {
+		err := m.conns.call(ctx, address, wire.KindListTopics, &wire.ListTopics{Since: m.since}, &list)
+		if err != nil && !errors.Is(err, ErrUnsupported) {
+			return err
+		} else if err != nil && hasPatterns {
+			unsupported = needsNewerBroker("TopicPattern")
+		}
+	}
+	index, err := m.load(ctx, address, m.selectTopics(&list))
+	switch {
+	case err != nil:
+		return err
+	case list.Complete != 0 && hasPatterns:
+		m.since, m.reloaded = list.Index, time.Now()
+	case list.Complete != 0:
+		m.since, m.reloaded = index, time.Now()
+	case m.since > 0: // load resets it for another cluster
+		m.since = max(m.since, list.Index)
+	}
+	return unsupported
+}
+
+// selectTopics tracks the listed topics that match a pattern, and returns the tracked ones that have to be loaded.
+func (m *metadataCache) selectTopics(list *wire.TopicList) (names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range list.Names {
+		byName, tracked := m.tracked[name]
+		if tracked || slices.ContainsFunc(m.patterns, func(p *topicPattern) bool { return p.matches(name) }) {
+			m.tracked[name], names = byName, append(names, name)
+		}
+	}
+	if list.Complete != 0 {
+		return slices.Collect(maps.Keys(m.tracked))
+	}
+	return names
+}
+
+// load publishes a snapshot in which the named topics are at least as recent as index. REQUIRES: the turn.
+func (m *metadataCache) load(ctx context.Context, address string, names []string) (index uint64, err error) {
+	for first := true; first || len(names) > 0; first = false {
+		request := &wire.MetadataRequest{Topics: names[:min(len(names), requestTopicsMax)]}
+		names = names[len(request.Topics):]
+		var response wire.Metadata
+		if err := m.conns.call(ctx, address, wire.KindMetadata, request, &response); err != nil {
+			return 0, err
+		}
+		old := m.current.Load()
+		if response.ClusterID == old.cluster && response.Index < old.index ||
+			slices.ContainsFunc(response.Topics, func(t wire.Topic) bool { return t.Code.Retriable() }) {
+			return 0, fmt.Errorf("%w: %s has outdated metadata", ErrUnavailable, address)
+		}
+		if old.cluster != "" && response.ClusterID != old.cluster {
+			m.since = 0
+			m.invalidate()
+		}
+		if first {
+			index = response.Index
+		}
+		m.current.Store(old.next(&response, address))
+		close(old.replaced)
+		m.forgetDeleted(response.Topics)
+	}
+	return index, nil
+}
+
+// forgetDeleted stops tracking the deleted topics that only a pattern selected.
+func (m *metadataCache) forgetDeleted(topics []wire.Topic) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, t := range topics {
+		if t.Code == wire.CodeUnknownTopic && !m.tracked[t.Name] {
+			delete(m.tracked, t.Name)
+		}
+	}
+}
+
+// addPattern loads the topics that match, and tracks later ones until removePattern. It may be repeated.
+func (m *metadataCache) addPattern(ctx context.Context, pattern *topicPattern) error {
+	return m.inTurn(ctx, func() error {
+		m.mu.Lock()
+		if !slices.Contains(m.patterns, pattern) {
+			m.patterns = append(m.patterns, pattern)
+		}
+		m.mu.Unlock()
+		m.since = 0
+		return m.refresh(ctx, m.source())
+	})
+}
+
+func (m *metadataCache) removePattern(pattern *topicPattern) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.patterns = slices.DeleteFunc(m.patterns, func(p *topicPattern) bool { return p == pattern })
+}

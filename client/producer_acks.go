@@ -1,0 +1,85 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// Acks is what a record waits for before it counts as produced.
+type Acks uint8
+
+const (
+	// AcksAll waits until all in-sync replicas have stored the record.
+	AcksAll Acks = iota
+	// AcksLeader waits until the leader has stored it. A leader change can lose it.
+	AcksLeader
+	// AcksNone waits until it is written to the socket, and never sends it twice. A broken connection or a leader
+	// change can lose or reorder records. Flush and Close return the rejections that have arrived.
+	AcksNone
+)
+
+var acksCodes = [...]int16{AcksAll: -1, AcksLeader: 1, AcksNone: 0}
+
+// onRejected receives the error of a batch that has already been reported as sent.
+func (p *Producer) onRejected(err error) {
+	if retriable(err) {
+		p.client.metadata.invalidate()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.unreported == nil {
+		p.unreported = fmt.Errorf("records sent with AcksNone were rejected: %w", err)
+	}
+}
+
+// unansweredRequest is a Produce with acks 0.
+type unansweredRequest struct {
+	respond responder
+	end     int // of its frame in the output buffer
+}
+
+// enqueueUnanswered is enqueue for a request that completes when it is written.
+func (c *conn) enqueueUnanswered(request *wire.Produce, respond responder) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failed() {
+		return context.Cause(c.ctx)
+	}
+	c.lastID++
+	c.out = c.codec.AppendFrame(c.out, wire.Header{Kind: wire.KindProduce, ID: c.lastID}, request)
+	c.unanswered = append(c.unanswered, unansweredRequest{respond, len(c.out)})
+	return nil
+}
+
+// complete ends the requests of an output buffer. One that was not written in full may be sent again.
+func (c *conn) complete(requests []unansweredRequest, written int) {
+	for _, request := range requests {
+		switch {
+		case request.end > written:
+			request.respond(nil, context.Cause(c.ctx))
+		case c.version < wire.Version2:
+			request.respond(nil, needsNewerBroker("AcksNone"))
+		default:
+			request.respond(nil, nil)
+		}
+	}
+	clear(requests)
+}
+
+// awaitRead waits until the brokers have read all that was sent, because closing a socket can discard it.
+func (p *pool) awaitRead(ctx context.Context) (err error) {
+	p.mu.Lock()
+	conns := slices.Collect(maps.Values(p.conns))
+	p.mu.Unlock()
+	for _, c := range conns {
+		if !c.failed() {
+			err = cmp.Or(err, p.call(ctx, c.address, wire.KindPing, &wire.Empty{}, &wire.Empty{}))
+		}
+	}
+	return err
+}
