@@ -62,17 +62,17 @@ func (p *Pool) replaceExposed(b *Buffer) (replaced, reusable bool) {
 	return replaced, true
 }
 
-// noteEmptiedLocked records that a released buffer lost its pages. A full cache reuses one such buffer at once. More
+// noteEmptiedLocked records that a released buffer lost its pages. A full cache reuses one such page at once. More
 // of them, as after the deletion of a topic, go to KeepWarm, so that their next user does not wait for page faults.
 func (p *Pool) noteEmptiedLocked(b *Buffer) {
-	if p.mu.emptied.first() >= 0 {
+	for i := range p.hugePagesOf(b) {
+		p.mu.emptied.add(b.page>>orderHuge + i)
+	}
+	if p.mu.emptied.next(p.mu.emptied.first()+1) >= 0 {
 		select {
 		case p.mu.warmth.wanted <- struct{}{}:
 		default:
 		}
-	}
-	for i := range p.hugePagesOf(b) {
-		p.mu.emptied.add(b.page>>orderHuge + i)
 	}
 }
 

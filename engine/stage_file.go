@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/journal"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 )
@@ -147,6 +148,12 @@ func (m *merging) takeStaged(j *job, shard int) error {
 	}
 	if err != nil {
 		return fmt.Errorf("engine: read the staging file %s: %w", segment.StageName(shard), err)
+	}
+	// Only a restored backup has a checkpoint that is older than its staging file.
+	count := len(r.frames)
+	r.frames = slices.DeleteFunc(r.frames, func(f journal.Frame) bool { return r.known && f.Run > r.checkpoint.Run })
+	if len(r.frames) < count {
+		m.shard.logger.Warn("ignoring a staging file that is newer than the checkpoint", "file", segment.StageName(shard))
 	}
 	for i := range r.frames {
 		f := &r.frames[i]

@@ -173,6 +173,35 @@ func TestAStagingFileOfAnEarlierRunIsIgnored(t *testing.T) {
 	}
 }
 
+func TestAStagingFileNewerThanARestoredBackupIsIgnored(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second)
+	killed := d.Kill(1)
+	backup := filepath.Join(t.TempDir(), "backup.zip")
+	saveDisk(t, killed, backup)
+	r.startAfter(killed)
+	r.open()
+	r.step.EnableStaging()
+	r.step.shards[0].stage.file.ready(r.step.shards[0])
+	r.settle()
+	if len(r.produceWithHungDevice(killed, 3)) != 3 {
+		t.Fatal("nothing was staged")
+	}
+	newer, err := killed.Kill(1).ReadFile(segment.StageName(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored := loadDisk(t, backup, segment.StageName(0))
+	if err := restored.WriteFile(segment.StageName(0), newer); err != nil {
+		t.Fatal(err)
+	}
+	r.startAfter(restored)
+	r.open()
+	if end := r.log.Frontiers().HighWatermark; end != 2 {
+		t.Errorf("the log ends at %d: it has batches from after the backup", end)
+	}
+}
+
 func TestStagedBatchesOfADeletedLogAreDropped(t *testing.T) {
 	r, d := stagingRig(t, relaxedConfig)
 	r.fill(3, 100)
