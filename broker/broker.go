@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/replication"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -99,6 +100,7 @@ type Broker struct {
 	lag           lagWatch
 	txns          transactions
 	drains        drains
+	produceStages stages.Recorder
 
 	closing context.Context
 	close   context.CancelCauseFunc

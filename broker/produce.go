@@ -9,6 +9,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/internal/base/stages"
 	"ringlog/record"
 	"ringlog/replica"
 )
@@ -74,6 +75,7 @@ type Produce struct {
 	broker *Broker
 	group  engine.AppendGroup
 	partOf []int // of each append of group, its place in Parts
+	timing stages.Sample
 
 	// The checks, which are done for all parts before at. They belong to the goroutine of
 	// Start and then, if it gives p away, to the checker that takes it.
@@ -135,7 +137,7 @@ func (p *Produce) Start() {
 		part := &p.Parts[i]
 		part.BaseOffset, part.AppendMillis, part.Start = -1, -1, -1
 	}
-	p.now = p.broker.Now()
+	p.now, p.timing = p.broker.Now(), p.broker.produceStages.Begin()
 	p.at, p.inPlace, p.entered, p.moved = 0, inPlaceBytesMax, false, false
 	s := p.Sequence
 	switch {
@@ -340,15 +342,19 @@ func (p *Produce) abandon(err error) {
 func (p *Produce) launch() {
 	p.guardOrder()
 	if len(p.group.Appends) == 0 {
+		p.timing = stages.Sample{}
 		p.consumed()
 		p.countErrors()
 		p.Done(p)
 		return
 	}
+	p.timing.End(stages.Validation)
+	p.group.Timed = p.timing.Timed()
 	p.broker.engine.Append(&p.group)
 }
 
 func (p *Produce) consumed() {
+	p.timing.End(stages.Queue)
 	if p.recompressed > 0 {
 		p.broker.recompressors.give(p.recompressed)
 		p.recompressed = 0
@@ -367,6 +373,7 @@ func (o produceOwner) Consumed(*engine.AppendGroup) { o.produce.consumed() }
 // Answered implements engine.AppendOwner.
 func (o produceOwner) Answered(group *engine.AppendGroup) {
 	p := o.produce
+	p.endStorageStages()
 	for i := range group.Appends {
 		answer, part := &group.Appends[i], &p.Parts[p.partOf[i]]
 		if answer.Err != nil {

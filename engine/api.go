@@ -187,6 +187,12 @@ type Append struct {
 	MaxTimestamp int64 // of the batch that is stored: of the original if this one repeats it
 	StartOffset  int64
 	Err          error
+	// StoredAt, in a Timed group, is when the batch was stored locally or else answered, as a reading of stages.Now.
+	// The caller resets it.
+	StoredAt time.Duration
+
+	timedEnd  int64 // end offset while it is in Log.timed, else 0
+	nextTimed *Append
 
 	shard int32 // that it goes to; set by Engine.Append
 	size  int32 // bytes of it in shard.unanswered
@@ -201,6 +207,8 @@ type AppendGroup struct {
 	Owner   AppendOwner
 	// Series is what all of its appends belong to, or nil.
 	Series *Series
+	// Timed asks for Append.StoredAt.
+	Timed bool
 
 	unconsumed, unanswered atomic.Int32 // see group.go
 }

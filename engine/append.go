@@ -137,6 +137,9 @@ func (l *Log) answer(a *Append) {
 	if a.Err != nil && group.Series != nil && group.Series.broken == nil {
 		group.Series.broken = a.Err
 	}
+	if group.Timed {
+		l.timed.stop(a)
+	}
 	l.shard.unanswered -= int64(a.size)
 	group.answered()
 }
@@ -197,6 +200,9 @@ func (l *Log) append(a *Append, epoch int32) {
 	l.place(batch)
 	if r := &l.replication; r.enabled {
 		r.unstored.push(unstoredBatch{l.next.offset, int64(len(batch))})
+		if a.group.Timed {
+			l.timed.add(a, l.next.offset)
+		}
 		l.restate()
 	} else {
 		a.size = int32(len(batch))

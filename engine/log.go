@@ -43,6 +43,7 @@ type Log struct {
 	retaining      bool  // a retention job runs
 	recycling      int   // jobs that recycle files which have left the log
 	cleaning       logCleaning
+	timed          timedAppends
 	fence          error    // why recovery fenced the log, or nil
 	damages        []damage // ranges that were found corrupt; readers of others go on
 	damagesCounted int64    // of them in counters.damages
@@ -237,6 +238,7 @@ func (l *Log) firstUnnamed() *segmentFile {
 
 // reportFrontiers tells the replica and then the readers.
 func (l *Log) reportFrontiers() {
+	l.noteStoredAppends()
 	if l.closed == nil && l.failed == nil {
 		l.step(Event{Kind: EventAdvanced})
 	}

@@ -14,6 +14,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
@@ -113,6 +114,9 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		if conn.bytes == 0 {
 			t.Errorf("%s: nothing was answered", name)
 		}
+	}
+	if timed := b.ProduceStages().Peek()[stages.Total].Requests(); timed != 2*1001 {
+		t.Errorf("%d produces were timed, want all", timed)
 	}
 }
 

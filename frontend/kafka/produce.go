@@ -226,7 +226,7 @@ func (c *produceCall) answer(p *broker.Produce) {
 		return
 	}
 	out := c.session.protocol.newReply(int16(kmsg.Produce), c.correlationID, c.flexible, c.receivedAt)
-	out.buf = c.appendResponse(out.buf)
+	out.buf, out.timing = c.appendResponse(out.buf), p.Timing()
 	out.send(c.turn, nil)
 	c.release()
 }

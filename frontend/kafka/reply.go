@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 )
 
 // replyBytesPooledMax is the largest encode buffer that is kept for reuse: a
@@ -37,6 +38,7 @@ type reply struct {
 
 	latencies  *latencies    // of its API
 	receivedAt time.Duration // when its request had come, as instant tells it
+	timing     stages.Sample // of a produce
 }
 
 // cut says that slice stands at position at of the encode buffer.
@@ -119,6 +121,7 @@ func (r *reply) addPart(part []byte, cut int) {
 // done is called when the connection needs the reply no more: it is written, or never will be.
 func (r *reply) done() {
 	r.latencies.count(instant() - r.receivedAt)
+	r.timing.Finish()
 	if r.loan.abandon() {
 		return // what is being restored gives it back
 	}

@@ -8,6 +8,7 @@ import (
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -20,6 +21,7 @@ type produceCall struct {
 	request  wire.Produce
 	response wire.Produced
 	parts    [1][]byte
+	timing   stages.Sample
 
 	// Bound once, so that a request does not allocate.
 	consumed, release func()
@@ -36,6 +38,7 @@ func newProduceCall() *produceCall {
 	c.done = c.respond
 	c.consumed = func() { c.frame.Release() }
 	c.release = func() {
+		c.timing.Finish()
 		c.session, c.frame, c.request.Batch = nil, nil, nil
 		produceCalls.Put(c)
 	}
@@ -73,6 +76,8 @@ func (c *produceCall) respond(p *broker.Produce) {
 	reply := frontend.Reply{Parts: c.parts[:], Release: c.release}
 	if p.Acks == broker.AcksNone && part.Err == nil {
 		reply.Parts = nil
+	} else {
+		c.timing = p.Timing()
 	}
 	p.Release()
 	c.session.slots.complete(reply)

@@ -1,0 +1,135 @@
+// Package stages measures where produce requests spend their time. It times a random sample of them, without
+// allocating, and weights the sample so that counts of different brokers and times can be added.
+package stages
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+)
+
+// Stage is a part of a request's time. Each begins where the previous one ends.
+type Stage int
+
+const (
+	// Validation ends when the batches are checked and handed to the shards.
+	Validation Stage = iota
+	// Queue ends when the shards have copied them into their logs.
+	Queue
+	// Fsync ends when this broker has stored them as durably as the topic promises.
+	Fsync
+	// Replication ends when the in-sync followers have stored them too.
+	Replication
+	// Response ends when the response is written to the socket.
+	Response
+	// Total is the sum of the other stages.
+	Total
+	// Count is the number of stages, including Total.
+	Count
+)
+
+var names = [Count]string{"validation", "queue", "fsync", "replication", "response", "total"}
+
+func (s Stage) String() string { return names[s] }
+
+var epoch = time.Now()
+
+// Now reads the monotonic clock that samples use.
+func Now() time.Duration { return time.Since(epoch) }
+
+// Between two calls of Drain, the sampling period doubles after each samplesMax samples. Drain shortens it again if
+// there were fewer than a quarter as many.
+const (
+	samplesMax = 4096
+	periodMax  = 1 << 20
+)
+
+// Recorder collects samples. The zero value is ready, and safe for concurrent use.
+type Recorder struct {
+	skip atomic.Int64 // one request in skip+1 is timed
+	_    [56]byte     // every request reads skip, so it does not share a cache line with the counters
+
+	samples atomic.Int64
+	stages  [Count]struct {
+		counts [classes]atomic.Int64
+		sum    atomic.Int64
+	}
+}
+
+// Sample is the timing of one request. The zero value is a request that is not timed, and ignores every call.
+type Sample struct {
+	recorder *Recorder
+	weight   int64
+	began    time.Duration
+	ended    [Response]time.Duration // since began
+}
+
+// Begin decides whether a request is timed, and starts its first stage.
+func (r *Recorder) Begin() Sample {
+	period := r.skip.Load() + 1
+	if period > 1 && rand.Int64N(period) != 0 {
+		return Sample{}
+	}
+	return Sample{recorder: r, weight: period, began: Now()}
+}
+
+// Timed reports whether the request is in the sample.
+func (s *Sample) Timed() bool { return s.recorder != nil }
+
+// End ends a stage before Response now.
+func (s *Sample) End(stage Stage) {
+	if s.Timed() {
+		s.EndAt(stage, Now())
+	}
+}
+
+// EndAt ends a stage before Response at a reading of Now. Of several readings the latest counts.
+func (s *Sample) EndAt(stage Stage, at time.Duration) {
+	s.ended[stage] = max(s.ended[stage], at-s.began)
+}
+
+// Finish ends the Response stage, records the sample and resets it.
+func (s *Sample) Finish() {
+	if !s.Timed() {
+		return
+	}
+	r, from, total := s.recorder, time.Duration(0), Now()-s.began
+	for stage, at := range s.ended {
+		at = min(max(at, from), total) // one partition may be stored before another is copied
+		r.add(Stage(stage), at-from, s.weight)
+		from = at
+	}
+	r.add(Response, total-from, s.weight)
+	r.add(Total, total, s.weight)
+	if r.samples.Add(1)%samplesMax == 0 {
+		r.skip.Store(min(2*(r.skip.Load()+1), periodMax) - 1)
+	}
+	*s = Sample{}
+}
+
+func (r *Recorder) add(stage Stage, took time.Duration, weight int64) {
+	r.stages[stage].counts[classOf(took)].Add(weight)
+	r.stages[stage].sum.Add(int64(took) * weight)
+}
+
+// Peek returns what was recorded since the last Drain.
+func (r *Recorder) Peek() *Histograms { return r.read((*atomic.Int64).Load) }
+
+// Drain is Peek, but starts over. Its owner calls it every few seconds.
+func (r *Recorder) Drain() *Histograms {
+	if samples := r.samples.Swap(0); samples < samplesMax/4 {
+		r.skip.Store(max((r.skip.Load()+1)*samples/(samplesMax/2), 1) - 1)
+	}
+	return r.read(func(counter *atomic.Int64) int64 { return counter.Swap(0) })
+}
+
+func (r *Recorder) read(take func(*atomic.Int64) int64) *Histograms {
+	all := new(Histograms)
+	for stage := range all {
+		for class := range classes {
+			all[stage].Counts[class] = take(&r.stages[stage].counts[class])
+		}
+		all[stage].Seconds = time.Duration(take(&r.stages[stage].sum)).Seconds()
+	}
+	return all
+}
