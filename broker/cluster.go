@@ -107,6 +107,8 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 		return b.serveSurvey(ctx, body)
 	case methodObserveLag:
 		return b.lag.serveObserve(ctx, body)
+	case methodObserveMany:
+		return serveBroker(ctx, body, b.lag.serveObserveMany)
 	case methodTierConfirm:
 		return b.serveTierConfirm(ctx, body)
 	case methodTierStatus:

@@ -169,6 +169,7 @@ func (w *lagWatch) round(ctx context.Context) {
 				break
 			}
 			from, more = page.Next, page.More
+			w.look.prefetch(ctx, page.Groups, lagOffsetsMax-watched, lagUncommittedMax-uncommitted)
 			for j := range page.Groups {
 				g := &page.Groups[j]
 				if watched+g.Count() > lagOffsetsMax {
@@ -191,6 +192,7 @@ func (w *lagWatch) round(ctx context.Context) {
 			}
 		}
 	}
+	w.look.prefetched = nil
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.leftOut = leftOut; isWhole {

@@ -23,6 +23,8 @@ type lagLook struct {
 	timestamps, earlier map[lagRecord]int64
 	// unreachable are the leaders that failed to respond in this round.
 	unreachable map[int32]bool
+	// prefetched are observations on other leaders for the current page of groups.
+	prefetched map[lagPosition]*lag.PartitionLook
 }
 
 // markerTimestamp stands for the timestamp of a transaction marker.

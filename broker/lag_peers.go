@@ -9,7 +9,6 @@ import (
 
 	"ringlog/group"
 	"ringlog/lag"
-	"ringlog/meta"
 )
 
 const (
@@ -33,8 +32,11 @@ func (l *lagLook) partitions(ctx context.Context, topic *Topic, positions []grou
 	}
 	byLeader := make(map[int32][]group.Position)
 	for _, at := range positions {
-		if p, ok := topic.Partition(at.Partition); ok && p.Leader != b.options.NodeID && p.Leader != meta.NoLeader && !l.unreachable[p.Leader] {
-			byLeader[p.Leader] = append(byLeader[p.Leader], at)
+		leader, remote := l.remoteLeader(topic, at.Partition)
+		if look := l.prefetched[lagPosition{topic.ID, at}]; remote && look != nil {
+			seen = append(seen, *look)
+		} else if remote {
+			byLeader[leader] = append(byLeader[leader], at)
 		}
 	}
 	for leader, positions := range byLeader {
@@ -75,21 +77,32 @@ func (w *lagWatch) serveObserve(ctx context.Context, body []byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	look := w.lockPeerLook()
+	defer w.forPeers.Unlock()
+	return json.Marshal(look.forPeer(ctx, topic, query.Positions))
+}
+
+// lockPeerLook returns the look that serves other coordinators. The caller unlocks forPeers.
+func (w *lagWatch) lockPeerLook() *lagLook {
 	peers := &w.forPeers
 	peers.Lock()
-	defer peers.Unlock()
 	if time.Since(peers.began) >= w.broker.options.LagInterval {
 		peers.look.begin()
 		peers.began = time.Now()
 	}
 	peers.look.since = time.Now()
-	seen := peers.look.ledPartitions(ctx, topic, query.Positions)
+	return &peers.look
+}
+
+// forPeer is ledPartitions for a response.
+func (l *lagLook) forPeer(ctx context.Context, topic *Topic, positions []group.Position) []lag.PartitionLook {
+	seen := l.ledPartitions(ctx, topic, positions)
 	for i := range seen {
 		if o := &seen[i].Observation; o.NextTimestamp.Year() < 0 || o.NextTimestamp.Year() > 9999 {
 			o.NextTimestamp = time.Time{} // producers choose it, and JSON cannot represent it
 		}
 	}
-	return json.Marshal(seen)
+	return seen
 }
 
 // observeOn sends a query to a leader.
@@ -99,7 +112,7 @@ func (l *lagLook) observeOn(ctx context.Context, leader int32, query lagQuery) (
 	return callPeerJSON[[]lag.PartitionLook](ctx, l.broker, leader, methodObserveLag, query)
 }
 
-// ClusterLag is Lag for the groups of all brokers that respond.
+// ClusterLag is Lag for the groups of all brokers that respond. It does not say which those are; /v1/lag does.
 func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot {
 	all := b.Lag()
 	if b.options.Cluster == nil {
