@@ -33,7 +33,7 @@ func (s *Server) servePeers() {
 	stalledAfter := s.config.millis("broker.session.timeout.ms")
 	s.cluster.Serve(cluster.Services{
 		Channels:   map[string]func(int32, net.Conn){replicationChannel: s.serveFollower},
-		Call:       s.broker.ServePeerCall,
+		Call:       s.servePeerCall,
 		AwaitIndex: s.broker.AwaitIndex,
 		Stalled:    func() bool { return s.engine.Metrics().OldestOperation >= stalledAfter },
 	})

@@ -47,9 +47,16 @@ type Config struct {
 	// AdminAddr is where metrics and health are served by HTTP. "off" serves
 	// none. Default "127.0.0.1:9644".
 	AdminAddr string
-	// AdminAllowRemote lets AdminAddr be reachable from other machines. There is no
-	// authentication: only behind something that has it.
+	// AdminAllowRemote lets AdminAddr be reachable from other machines.
 	AdminAllowRemote bool
+	// AdminHosts lists further host names of the admin port, separated by commas.
+	AdminHosts string
+	// AdminStrict applies the console's rules for host names, login and encryption to every client of the admin port.
+	AdminStrict bool
+	// AdminTLSProxy declares that a proxy in front of the admin port terminates TLS.
+	AdminTLSProxy bool
+	// AdminAllowAnyone enables records and changes on a non-loopback admin port that has no login.
+	AdminAllowAnyone bool
 	// Profiling serves Go profiles beside metrics and health.
 	Profiling bool
 	// IO is how disks are reached: "uring", "portable", or "auto" for io_uring
@@ -240,6 +247,7 @@ func (c *Config) resolve() (*resolved, error) {
 	}
 	fault(r.resolveListeners())
 	fault(r.resolveNative())
+	fault(c.checkAdminHosts())
 	if c.AdminAddr != AdminOff {
 		switch at, err := parseAddress(c.AdminAddr); {
 		case err != nil:

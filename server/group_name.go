@@ -32,15 +32,12 @@ func groupName(id string) string {
 // watchedGroups is how far groups are behind, by their names.
 func (s *Server) watchedGroups() lag.Snapshot { return printableGroups(s.broker.Lag()) }
 
+// printableGroups returns a copy with the groups' names in place of their ids.
 func printableGroups(snapshot lag.Snapshot) lag.Snapshot {
+	snapshot.Groups = slices.Clone(snapshot.Groups)
 	for i := range snapshot.Groups {
 		g := &snapshot.Groups[i]
-		g.Group = groupName(g.Group)
-		for j := range g.Topics {
-			for k := range g.Topics[j].Partitions {
-				g.Topics[j].Partitions[k].Group = g.Group
-			}
-		}
+		*g = g.Renamed(groupName(g.Group))
 	}
 	slices.SortFunc(snapshot.Groups, func(a, b lag.GroupStanding) int { return cmp.Compare(a.Group, b.Group) })
 	return snapshot

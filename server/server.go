@@ -17,7 +17,9 @@ import (
 	"ringlog/engine"
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
+	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/cluster"
+	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -62,6 +64,8 @@ type Server struct {
 	listener   listener
 	unlimit    func() // ends what keeps the listener's limits up to date
 	admin      *admin.Server
+	web        *security.Web // nil without an admin port
+	view       *clusterview.View
 
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
 	storage       storageSettings

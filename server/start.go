@@ -23,6 +23,7 @@ import (
 	"ringlog/engine/disk/backend"
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
+	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/logqueue"
 	"ringlog/meta"
 	"ringlog/net/stream"
@@ -81,6 +82,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	s.background.Go(s.trim)
 	s.background.Go(func() { s.pools.tail.KeepWarm(s.stopping, tailWarmBytes) })
 	s.background.Go(s.watch)
+	s.startView()
 	go s.watchDirectory() // a directory that does not answer holds up no stop
 	go s.watchCertificates()
 	if s.cluster != nil {
@@ -137,6 +139,8 @@ func (s *Server) openDirectory(context.Context) error {
 func (s *Server) openAdmin(ctx context.Context) error {
 	s.registry.MustRegister(&collector{server: s}, &lagCollector{server: s})
 	registerProcess(s.registry)
+	s.view = clusterview.New()
+	s.registerConsoleQueries()
 	if s.config.AdminAddr == AdminOff {
 		return nil
 	}
@@ -144,17 +148,22 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.web = s.config.newWeb(s.identity.clusterID, s.started.Load)
 	s.admin, err = admin.Listen(ctx, admin.Options{
-		Address:     at.String(),
-		AllowRemote: s.config.AdminAllowRemote,
-		TLS:         s.config.adminSecurity.TLS,
-		Protect:     s.protectAdmin,
-		Gatherer:    s.registry,
-		Health:      s.health,
-		Probes:      s.restartProbes(),
-		Resources:   append(s.resources(), s.tierResources()...),
-		Profiling:   s.config.Profiling,
-		Logger:      s.config.Logger,
+		Address:       at.String(),
+		AllowRemote:   s.config.AdminAllowRemote,
+		Hosts:         s.config.adminHosts(),
+		Strict:        s.config.AdminStrict,
+		TLS:           s.config.adminSecurity.TLS,
+		Protect:       s.protectAdmin,
+		ProtectStrict: s.web.Protect,
+		Gatherer:      s.registry,
+		Health:        s.health,
+		Probes:        s.restartProbes(),
+		Resources:     append(s.resources(), s.tierResources()...),
+		Routes:        s.consoleRoutes(),
+		Profiling:     s.config.Profiling,
+		Logger:        s.config.Logger,
 	})
 	return err
 }

@@ -15,7 +15,7 @@ import (
 const tierPageTime = time.Second
 
 func (s *Server) tierResources() []admin.Resource {
-	return s.whenReady([]admin.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource}})
+	return s.whenReady([]admin.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource, Costly: true}})
 }
 
 // tierResource lists the partitions of tiered topics. A page holds whole topics.

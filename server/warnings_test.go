@@ -99,7 +99,7 @@ func TestIgnoredSettingsThatMatterAreReported(t *testing.T) {
 func TestLoginWarnings(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const (
-		sasl   = "listeners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=PLAIN\n"
+		sasl   = "admin-strict=true\nlisteners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=PLAIN\n"
 		option = "KAFKA_OPTS=-Djava.security.auth.login.config="
 	)
 	for name, entry := range map[string][2]string{

@@ -1,4 +1,4 @@
-// Package admin is the read-only HTTP frontend for operators: metrics, health and, optionally, profiles.
+// Package admin is the HTTP frontend for operators: metrics, health, a JSON API and, optionally, profiles.
 // It has no Session and does not touch the data path.
 //
 //	GET /metrics        Prometheus text or OpenMetrics, from Options.Gatherer
@@ -14,4 +14,7 @@
 // Every response is bounded in time and size. Options.TLS and Options.Protect add encryption and authentication, which
 // the broker configures from its ADMIN listener settings. Both are off by default, so the server listens only on
 // loopback unless Options.AllowRemote is set.
+//
+// The strict rules apply to browsers, to Options.Routes and, with Options.Strict, to everything: the Host header must be
+// known even with AllowRemote, other sites can only link to pages, and Options.ProtectStrict decides on access.
 package admin

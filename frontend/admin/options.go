@@ -45,8 +45,15 @@ type Options struct {
 	AllowRemote bool
 	// TLS, if set, makes the server use HTTPS.
 	TLS *tls.Config
-	// Protect, if set, wraps the handler of all requests.
+	// Hosts are the names that a Host header may have, besides localhost, the host of Address and IP addresses.
+	// "*.example.com" stands for every name below example.com.
+	Hosts []string
+	// Strict applies the strict rules to every request, not only to browsers and Routes.
+	Strict bool
+	// Protect, if set, wraps the handler of everything but Routes.
 	Protect func(http.Handler) http.Handler
+	// ProtectStrict, if set, replaces Protect for requests under the strict rules.
+	ProtectStrict func(http.Handler) http.Handler
 
 	// Gatherer gives the metrics. Required.
 	Gatherer prometheus.Gatherer
@@ -56,6 +63,8 @@ type Options struct {
 	Probes []Probe
 	// Resources are served under /v1/.
 	Resources []Resource
+	// Routes are further handlers, such as the console.
+	Routes []Route
 	// Profiling serves /debug/pprof/.
 	Profiling bool
 
@@ -68,15 +77,18 @@ type Options struct {
 	IdleTimeout time.Duration
 	// HeaderBytesMax bounds a request's header. Default 16 KiB.
 	HeaderBytesMax int
-	// ConnectionsMax bounds the open connections. Default 64.
+	// ConnectionsMax bounds the open connections; at the limit, new ones evict idle ones. Default 64.
 	ConnectionsMax int
 
 	// Logger gets errors of the HTTP server. Default slog.Default().
 	Logger *slog.Logger
 }
 
-// bodyBytesMax bounds the body of a request: no request here needs one.
-const bodyBytesMax = 4 << 10
+// Bounds of a request's body. Only Routes need one.
+const (
+	bodyBytesMax      = 4 << 10
+	routeBodyBytesMax = 4 << 20
+)
 
 // EnsureDefaults fills in what is zero.
 func (o *Options) EnsureDefaults() {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // Errors by which a Resource says what was wrong. Any other is 503: the broker cannot tell now.
@@ -32,6 +34,8 @@ type Resource struct {
 	// Get answers a question. What it returns is encoded as JSON. It returns soon, at the latest when ctx ends, and its
 	// size is bounded.
 	Get func(ctx context.Context, question Question) (any, error)
+	// Costly says that Get does enough work to be abused. A browser must then show that no other site sent the request.
+	Costly bool
 }
 
 // Question is what somebody wants to know of a Resource.
@@ -103,8 +107,13 @@ func indexHandler(options *Options) http.Handler {
 	for i := range options.Resources {
 		index.Paths = append(index.Paths, "/v1/"+options.Resources[i].Name)
 	}
+	for _, route := range options.Routes {
+		if path := route.path(); (path == ConsolePath || strings.HasPrefix(path, "/v1/")) && !slices.Contains(index.Paths, path) {
+			index.Paths = append(index.Paths, path)
+		}
+	}
 	if options.Profiling {
-		index.Paths = append(index.Paths, "/debug/pprof/")
+		index.Paths = append(index.Paths, profilesPath)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, index) })
 }

@@ -10,8 +10,11 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"strconv"
-	"strings"
+
+	"ringlog/internal/base/httpguard"
 )
+
+const profilesPath = "/debug/pprof/"
 
 // Server is a running admin server. Its methods may be called from any goroutine.
 type Server struct {
@@ -44,7 +47,7 @@ func Listen(ctx context.Context, options Options) (*Server, error) {
 	}
 	s := &Server{
 		http: &http.Server{
-			Handler:           handler(&options),
+			Handler:           newGuard(&options, builtInHandler(&options)),
 			ReadHeaderTimeout: options.RequestTimeout,
 			ReadTimeout:       options.RequestTimeout,
 			WriteTimeout:      options.RequestTimeout,
@@ -55,10 +58,7 @@ func Listen(ctx context.Context, options Options) (*Server, error) {
 		socket: socket,
 		ended:  make(chan error, 1),
 	}
-	if options.Protect != nil {
-		s.http.Handler = options.Protect(s.http.Handler)
-	}
-	socket = newLimitedListener(socket.(*net.TCPListener), options.ConnectionsMax)
+	socket = httpguard.Limit(s.http, socket.(*net.TCPListener), options.ConnectionsMax)
 	if options.TLS != nil {
 		socket = tls.NewListener(socket, options.TLS)
 	}
@@ -105,8 +105,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// handler routes requests.
-func handler(options *Options) http.Handler {
+// builtInHandler serves everything but Options.Routes.
+func builtInHandler(options *Options) http.Handler {
 	mux := http.NewServeMux()
 	// Sooner than the server's own write timeout, or nobody would read why.
 	mux.Handle("GET /metrics", http.TimeoutHandler(metricsHandler(options), options.RequestTimeout*3/4, "admin: the metrics take too long\n"))
@@ -131,37 +131,7 @@ func handler(options *Options) http.Handler {
 		mux.Handle("GET /debug/pprof/profile", bounded(options, pprof.Profile))
 		mux.Handle("GET /debug/pprof/trace", bounded(options, pprof.Trace))
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		header := w.Header()
-		header.Set("Cache-Control", "no-store")
-		header.Set("X-Content-Type-Options", "nosniff")
-		header.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
-		if !localHost(options, r.Host) {
-			// A web page that rebinds its name to 127.0.0.1 may send requests
-			// here from the operator's browser, but with its own name in them.
-			http.Error(w, "admin: unexpected Host", http.StatusMisdirectedRequest)
-			return
-		}
-		r.Body = http.MaxBytesReader(w, r.Body, bodyBytesMax)
-		mux.ServeHTTP(w, r)
-	})
-}
-
-// localHost reports whether a Host header may name a loopback server.
-func localHost(options *Options, host string) bool {
-	if options.AllowRemote {
-		return true // whatever name it has there
-	}
-	name := host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		name = h
-	}
-	name = strings.Trim(name, "[]")
-	if ip := net.ParseIP(name); ip != nil {
-		return ip.IsLoopback()
-	}
-	configured, _, _ := net.SplitHostPort(options.Address) // Validate saw that it splits
-	return strings.EqualFold(name, "localhost") || strings.EqualFold(name, configured)
+	return mux
 }
 
 // bounded serves a profile that takes no longer than ProfileTimeout. (pprof

@@ -252,7 +252,7 @@ func TestLimits(t *testing.T) {
 		t.Errorf("a header of 16 KiB: %d", status)
 	}
 	http.DefaultClient.CloseIdleConnections()
-	// Two connections that never finish their header hold both places, until time is up.
+	// Two connections that never finish their header hold both places.
 	var silent []net.Conn
 	for range 2 {
 		c, err := net.Dial("tcp", server.Addr().String())

@@ -47,7 +47,8 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 		if l.rules, err = parseRules(in.get(mappingRules)); err != nil {
 			return nil, err
 		}
-		loader := &tlsLoader{scope: in, clientAuth: clientAuthModes[mode], log: log}
+		l.clientAuth = clientAuthModes[mode]
+		loader := &tlsLoader{scope: in, clientAuth: l.clientAuth, log: log}
 		files := &TLSFiles{port: l.name, log: log, inspect: inspectServer, load: loader.load}
 		l.TLS, err = files.Config(), files.open(a)
 	}

@@ -24,7 +24,7 @@ func (l *Listener) Protect(next http.Handler, ready func() bool) http.Handler {
 		switch {
 		case status == http.StatusOK:
 			next.ServeHTTP(w, r)
-		case slices.Contains([]string{"/livez", "/readyz", "/healthz", "/restartz", "/insyncz"}, r.URL.Path):
+		case isProbe(r):
 			next.ServeHTTP(statusOnly{w}, r)
 		default:
 			s.audit(eventDenied, "HTTP "+r.URL.Path)
@@ -32,6 +32,10 @@ func (l *Listener) Protect(next http.Handler, ready func() bool) http.Handler {
 			http.Error(w, http.StatusText(status), status)
 		}
 	})
+}
+
+func isProbe(r *http.Request) bool {
+	return slices.Contains([]string{"/livez", "/readyz", "/healthz", "/restartz", "/insyncz"}, r.URL.Path)
 }
 
 type statusOnly struct{ http.ResponseWriter }
@@ -42,13 +46,17 @@ func (s *Session) admitHTTP(r *http.Request) int {
 	switch {
 	case s.authenticateHTTP(r) != nil:
 		return http.StatusUnauthorized
-	case s.unrestricted(), !strings.HasPrefix(r.URL.Path, "/debug") && s.Allows(meta.OpDescribe, meta.ACLCluster, meta.ClusterResourceName) &&
-		!s.decidesAny(false, meta.OpDescribe, meta.ACLTopic) && !s.decidesAny(false, meta.OpDescribe, meta.ACLGroup):
+	case s.mayUseAdminAPI(r):
 		return http.StatusOK
 	case s.identity.Load() == anonymous:
 		return http.StatusUnauthorized
 	}
 	return http.StatusForbidden
+}
+
+func (s *Session) mayUseAdminAPI(r *http.Request) bool {
+	return s.unrestricted() || !strings.HasPrefix(r.URL.Path, "/debug") && s.Allows(meta.OpDescribe, meta.ACLCluster, meta.ClusterResourceName) &&
+		!s.decidesAny(false, meta.OpDescribe, meta.ACLTopic) && !s.decidesAny(false, meta.OpDescribe, meta.ACLGroup)
 }
 
 func (s *Session) authenticateHTTP(r *http.Request) (err error) {

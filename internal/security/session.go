@@ -64,6 +64,7 @@ type Listener struct {
 	authority  *Authority
 	name       string
 	mechanisms []string // none without SASL
+	clientAuth tls.ClientAuthType
 	rules      []mappingRule
 	passwords  map[string]string // from sasl.jaas.config
 	tokens     *tokenVerifier

@@ -59,6 +59,7 @@ var arrows = []arrow{
 	{"internal/tier/objstore", nil, "an object store knows keys and bytes"},
 	{"internal/tier/...", append([]string{"engine", "engine/plan", "engine/segment"}, leaves...), "tiered storage sits on the engine"},
 	{"internal/security/...", []string{"meta", "frontend"}, "access is decided from settings and the metadata image"},
+	{"internal/admin/clusterview", []string{"broker", "group", "lag", "meta", "internal/cluster/peer"}, "the view gathers figures from brokers and knows no frontend"},
 	{"internal/admin/...", []string{"meta"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/bench/...", []string{"perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},

@@ -1,0 +1,151 @@
+// Package clusterview gathers figures from all brokers of a cluster over the peer port, and keeps each broker's history
+// of the last hour.
+//
+// Results are not filtered by ACLs. They are cached briefly and shared between callers, who must not modify them.
+// Every result names the brokers that it lacks. The types of queries are exchanged as JSON between releases: add fields,
+// and change none.
+package clusterview
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"ringlog/broker"
+)
+
+// methodPrefix begins the peer methods of all queries.
+const methodPrefix = "view."
+
+// Source connects a View to a running broker.
+type Source struct {
+	Broker *broker.Broker
+	// Call reaches the Serve method of another broker's View. It is nil on a standalone broker.
+	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
+	// Describe returns this broker's figures, except Rates.
+	Describe func() Broker
+	// Disk returns the size of the data directory's file system and the available part.
+	Disk func() (bytes, free int64)
+}
+
+// View is one broker's view of its cluster. After Start it is safe for concurrent use.
+type View struct {
+	source   atomic.Pointer[Source]
+	handlers map[string]func(context.Context, []byte) ([]byte, error)
+	cache    cache
+	meters   meters
+	history  history
+
+	brokers      *Query[struct{}, Broker]
+	topics       *Query[struct{}, map[string]Topic]
+	replicas     *Query[string, []replicaReport]
+	intervals    *Query[time.Duration, []interval]
+	stages       *Query[time.Duration, *stageHistograms]
+	topicHistory *Query[seriesRequest, []TopicPoint]
+	groupHistory *Query[seriesRequest, []GroupPoint]
+	lag          *Query[lagSelection, lagReport]
+	rebalances   *Query[[]byte, rebalancesReport]
+}
+
+// New returns a View that responds to no peer before Start.
+func New() *View {
+	v := &View{handlers: map[string]func(context.Context, []byte) ([]byte, error){}}
+	v.brokers = Register(v, "view/broker", v.serveBroker)
+	v.topics = Register(v, "view/topics", v.serveTopics)
+	v.replicas = Register(v, "view/replicas", v.serveReplicas)
+	v.intervals = Register(v, "view/history", v.serveIntervals)
+	v.stages = Register(v, "view/stages", v.serveStages)
+	v.topicHistory = Register(v, "view/topic-history", v.serveTopicHistory)
+	v.groupHistory = Register(v, "view/group-history", v.serveGroupHistory)
+	v.lag = Register(v, "view/lag", v.serveLag)
+	v.rebalances = Register(v, "view/rebalances", v.serveRebalances)
+	return v
+}
+
+// Start takes the first sample of the history and begins to respond to peers. All queries must be registered by then.
+func (v *View) Start(source Source) {
+	v.sample(&source, time.Now())
+	v.source.Store(&source)
+}
+
+// Run samples the history until stop is closed. REQUIRES: Start was called.
+func (v *View) Run(stop <-chan struct{}) {
+	for {
+		// Multiples of the interval, so that the samples of all brokers cover the same time.
+		now := time.Now()
+		select {
+		case <-stop:
+			return
+		case <-time.After(now.Add(sampleInterval / 2).Truncate(sampleInterval).Add(sampleInterval).Sub(now)):
+			v.sample(v.source.Load(), time.Now())
+		}
+	}
+}
+
+func (v *View) broker() *broker.Broker { return v.source.Load().Broker }
+
+// Serves reports whether a peer method belongs to a View.
+func Serves(method string) bool { return strings.HasPrefix(method, methodPrefix) }
+
+// Serve responds to a query of another broker.
+func (v *View) Serve(ctx context.Context, method string, body []byte) ([]byte, error) {
+	if v.source.Load() == nil {
+		return nil, errStarting
+	}
+	handle, known := v.handlers[method]
+	if !known {
+		return nil, fmt.Errorf("clusterview: %s %q", unknownMethod, method)
+	}
+	return handle(ctx, body)
+}
+
+// Coordinator returns the broker that coordinates a group, or false if there is none.
+func (v *View) Coordinator(group string) (node int32, ok bool) {
+	node, ok = v.broker().CoordinatorNode(group)
+	return node, ok && node >= 0
+}
+
+// Broker has the figures of one broker.
+type Broker struct {
+	Node               int32     `json:"node"`
+	Version            string    `json:"version"`
+	StartedAt          time.Time `json:"started_at"`
+	Ready              bool      `json:"ready"`
+	Healthy            bool      `json:"healthy"`
+	Health             string    `json:"health"`
+	Controller         int32     `json:"controller"`
+	PartitionsLed      int       `json:"partitions_led"`
+	Replicas           int       `json:"replicas"`
+	UnderReplicated    int       `json:"under_replicated"`
+	UnderMinISR        int       `json:"under_min_isr"`
+	OfflineLogs        int       `json:"offline_logs"`
+	PoisonedLogs       int64     `json:"poisoned_logs"`
+	Connections        int64     `json:"connections"`
+	DiskBytes          int64     `json:"disk_bytes"`
+	DiskFreeBytes      int64     `json:"disk_free_bytes"`
+	DiskKeptFreeBytes  int64     `json:"disk_kept_free_bytes"`
+	MemoryBytes        int64     `json:"memory_bytes"`
+	CPUs               int       `json:"cpus"`
+	CacheWindowSeconds float64   `json:"cache_window_seconds"`
+	// Rates leave out internal topics.
+	Rates Rates `json:"rates"`
+}
+
+// Brokers returns the brokers that responded, by id.
+func (v *View) Brokers(ctx context.Context) (brokers []Broker, missing []Missing) {
+	reports, missing := v.brokers.All(ctx, struct{}{})
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		brokers = append(brokers, reports[node])
+	}
+	return brokers, missing
+}
+
+func (v *View) serveBroker(context.Context, struct{}) (Broker, error) {
+	figures := v.source.Load().Describe()
+	figures.Rates = v.meters.totalRates()
+	return figures, nil
+}

@@ -1,0 +1,105 @@
+package server
+
+import (
+	"fmt"
+	"hash/crc32"
+	"os"
+	"regexp"
+	"slices"
+
+	"ringlog/internal/security"
+)
+
+const (
+	adminHostsSetting  = "admin-hosts"
+	adminStrictSetting = "admin-strict"
+	adminProxySetting  = "admin-tls-proxy"
+	adminAnyoneSetting = "admin-allow-anyone"
+)
+
+var hostPattern = regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*\.?$`)
+
+func (c *Config) checkAdminHosts() error {
+	for _, host := range splitList(c.AdminHosts) {
+		if !hostPattern.MatchString(host) {
+			return fmt.Errorf("%s: %q is not a host name: write it like broker.example.com or *.example.com, without scheme or port", adminHostsSetting, host)
+		}
+	}
+	return nil
+}
+
+// clientEndpoints returns the listeners for clients, the most secure Kafka listener first.
+func (r *resolved) clientEndpoints() []*endpoint {
+	return slices.DeleteFunc(slices.Concat([]*endpoint{r.firstSecure()}, r.listeners, []*endpoint{r.native}), func(e *endpoint) bool { return e == nil })
+}
+
+// adminHosts returns the names under which the admin port may be addressed.
+func (r *resolved) adminHosts() []string {
+	hosts := splitList(r.AdminHosts)
+	if !r.AdminAllowRemote {
+		return hosts
+	}
+	if name, err := os.Hostname(); err == nil {
+		hosts = append(hosts, name)
+	}
+	for _, e := range r.clientEndpoints() {
+		hosts = append(hosts, e.advertise(e.listen).host)
+	}
+	if r.peering != nil {
+		hosts = append(hosts, r.peering.advertise(r.peering.listen).host)
+	}
+	return hosts
+}
+
+// adminIsRemote reports whether the admin port listens beyond loopback.
+func (r *resolved) adminIsRemote() bool {
+	at, _ := parseAddress(r.AdminAddr) // resolve has checked it
+	return r.AdminAllowRemote && !at.loopback()
+}
+
+// newWeb configures the login of the admin port. REQUIRES: the port is on.
+func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
+	options := security.WebOptions{
+		Port: r.adminSecurity, Ready: ready, Exposed: r.adminIsRemote() || r.AdminTLSProxy, TLSProxy: r.AdminTLSProxy, AllowAnyone: r.AdminAllowAnyone,
+		CookieName: fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
+	}
+	for _, e := range r.clientEndpoints() {
+		options.Clients = append(options.Clients, e.guard)
+	}
+	return security.NewWeb(options)
+}
+
+// adminWarnings covers what the admin port allows unless admin-strict is set, and settings that keep the console from working.
+func (r *resolved) adminWarnings() (all []SettingWarning) {
+	if r.AdminAddr == AdminOff {
+		return nil
+	}
+	warn := func(setting, problem, consequence, remedy string) {
+		all = append(all, SettingWarning{Setting: setting, Problem: problem, Consequence: consequence, Remedy: remedy})
+	}
+	const encrypt = "add ADMIN:SSL to " + protocolMapSetting + ", or set " + adminProxySetting + " behind a proxy that terminates TLS"
+	needsLogin := r.newWeb("", nil).Methods() != security.LoginMethods{}
+	guarded := r.authority.Enforcing() || r.adminSecurity.Authenticates()
+	if r.adminIsRemote() && !r.AdminStrict {
+		warn(adminStrictSetting, "the admin port checks the Host header of browsers only", "protection from DNS rebinding depends on recognizing the browser",
+			"list the port's names in "+adminHostsSetting+" and set "+adminStrictSetting)
+	}
+	if needsLogin && !guarded && !r.AdminStrict {
+		warn(adminStrictSetting, "clients must authenticate, but /metrics and /v1 need no login", "anyone who reaches the admin port can list topics and groups",
+			"give scrapers a user and set "+adminStrictSetting)
+	}
+	if needsLogin && r.adminIsRemote() && r.adminSecurity.TLS == nil && !r.AdminTLSProxy {
+		consequence := "other machines cannot log in to the console"
+		if guarded && !r.AdminStrict {
+			consequence = "scrapers and scripts send their passwords unencrypted, and " + consequence
+		}
+		warn("admin-addr", "the admin port needs a login but has no TLS", consequence, encrypt)
+	}
+	switch {
+	case r.AdminAllowAnyone && needsLogin:
+		warn(adminAnyoneSetting, "the console needs a login on this broker", "the setting has no effect", "remove the setting")
+	case r.AdminAllowAnyone && (r.adminIsRemote() || r.AdminTLSProxy):
+		warn(adminAnyoneSetting, "the console has no login", "anyone who reaches the admin port can read records and delete topics", "restrict the port, or enable SASL")
+	}
+	return all
+}

@@ -1,0 +1,48 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"ringlog/internal/admin/clusterview"
+)
+
+// startView begins the history and lets peers query it. REQUIRES: every part has started.
+func (s *Server) startView() {
+	startedAt := time.Now().UTC()
+	source := clusterview.Source{
+		Broker:   s.broker,
+		Describe: func() clusterview.Broker { return s.describeBroker(startedAt) },
+		Disk: func() (bytes, free int64) {
+			stored := s.engine.Metrics()
+			return stored.DiskBytes, stored.DiskFreeBytes
+		},
+	}
+	if s.cluster != nil {
+		source.Call = s.cluster.Call
+	}
+	s.view.Start(source)
+	s.background.Go(func() { s.view.Run(s.stopping) })
+}
+
+func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
+	var counted topicLook
+	for topic := range s.broker.Topics() {
+		counted.count(topic, s.config.nodeID)
+	}
+	health, stored, partitions := s.health(context.Background()), s.engine.Metrics(), counted.partitions
+	return clusterview.Broker{
+		Node: s.config.nodeID, Version: s.config.Version, StartedAt: startedAt, Ready: health.Ready, Healthy: health.Healthy, Health: health.Sentence,
+		Controller: s.controller.Status().LeaderID, PartitionsLed: partitions.led, Replicas: int(stored.Logs),
+		UnderReplicated: partitions.underReplicated, UnderMinISR: partitions.underMinISR, OfflineLogs: s.broker.OfflineLogs(), PoisonedLogs: stored.PoisonedLogs,
+		Connections: s.listener.Metrics().ConnectionsOpen.Load(), DiskBytes: stored.DiskBytes, DiskFreeBytes: stored.DiskFreeBytes, DiskKeptFreeBytes: stored.DiskFreeMin,
+		MemoryBytes: s.config.MemoryBytes, CPUs: availableCores, CacheWindowSeconds: stored.CacheWindow.Seconds(),
+	}
+}
+
+func (s *Server) servePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
+	if clusterview.Serves(method) {
+		return s.view.Serve(ctx, method, body)
+	}
+	return s.broker.ServePeerCall(ctx, from, method, body)
+}
