@@ -60,7 +60,8 @@ auto.offset.reset decides where members start.
 
 If --admin reaches a Ringlog broker, the output adds which groups read from
 disk, rebalance storms with a safe max.poll.records, and the records redelivered
-after member failures.
+after member failures. With 2000 rows or more, and without GROUP, --interval or
+--watch, the report then shows the brokers' latest samples at once.
 
 --json prints one list, or one per line with --watch. Entries include
 group_state. A group that is still joining, or was named and has no lag, has one
@@ -79,12 +80,12 @@ entry with no topic and partition -1. --watch survives broker restarts.`,
 		if interval <= 0 {
 			return usageErrorf("--interval %s must be positive", interval)
 		}
-		return app.lag(ctx, groups, interval, watch)
+		return app.lag(ctx, groups, interval, watch, len(groups) == 0 && !watch && !flags.Changed("interval"))
 	})
 	return command
 }
 
-func (app *application) lag(ctx context.Context, groups []string, interval time.Duration, watch bool) error {
+func (app *application) lag(ctx context.Context, groups []string, interval time.Duration, watch, mayReuseSamples bool) error {
 	client, err := app.connect(ctx)
 	if err != nil {
 		return err
@@ -93,6 +94,11 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
 	sampler := lagSampler{client: client, admin: admin, groups: groups}
+	if mayReuseSamples {
+		if reports, watched, ok := app.lagFromBrokers(ctx, &sampler); ok {
+			return app.reportLag(&sampler, reports, &watched, false)
+		}
+	}
 	first, err := sampler.sample(ctx)
 	if err != nil {
 		return err
@@ -130,23 +136,32 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 		due = time.Now().Add(interval)
 		reports := histories.reports(now)
 		watched := app.watchedGroups(ctx, admin)
-		for i := range reports {
-			reports[i].add(&watched)
-			reports[i].GroupState = stateOf(sampler.listed, reports[i].Group)
-		}
-		complete := append(slices.Clip(reports), placeless(sampler.listed, reports, len(groups) > 0)...)
-		if err := app.print(complete, func() {
-			app.printLag(reports, &watched, watch)
-			for _, sentence := range withoutLag(sampler.listed, reports, len(groups) > 0) {
-				fmt.Fprintln(app.errorOutput, sentence)
-			}
-			if !watch && slices.ContainsFunc(reports, func(r lagReport) bool { return r.Measuring }) {
-				fmt.Fprintln(app.errorOutput, "too few commits were seen for a rate: use --interval 40s or --watch, or the history of a Ringlog broker (--admin)")
-			}
-		}); err != nil || !watch {
+		if err := app.reportLag(&sampler, reports, &watched, watch); err != nil || !watch {
 			return err
 		}
 	}
+}
+
+// reportLag completes the reports with what is known of their groups, and prints them.
+func (app *application) reportLag(sampler *lagSampler, reports []lagReport, watched *watchedGroups, watch bool) error {
+	states, byName := map[string]string{}, len(sampler.groups) > 0
+	for _, g := range sampler.listed {
+		states[g.Group] = g.State
+	}
+	for i := range reports {
+		reports[i].add(watched)
+		reports[i].GroupState = states[reports[i].Group]
+	}
+	complete := append(slices.Clip(reports), placeless(sampler.listed, reports, byName)...)
+	return app.print(complete, func() {
+		app.printLag(reports, watched, watch)
+		for _, sentence := range withoutLag(sampler.listed, reports, byName) {
+			fmt.Fprintln(app.errorOutput, sentence)
+		}
+		if !watch && slices.ContainsFunc(reports, func(r lagReport) bool { return r.Measuring }) {
+			fmt.Fprintln(app.errorOutput, "too few commits were seen for a rate: use --interval 40s or --watch, or the history of a Ringlog broker (--admin)")
+		}
+	})
 }
 
 // A long --interval is sampled in steps, to see when commits happen.
@@ -187,12 +202,17 @@ func (h lagHistories) reports(now lagSample) []lagReport {
 		}
 		reports = append(reports, report)
 	}
+	sortLagReports(reports)
+	return reports
+}
+
+// sortLagReports puts the worst first.
+func sortLagReports(reports []lagReport) {
 	slices.SortFunc(reports, func(a, b lagReport) int {
 		return cmp.Or(-cmp.Compare(a.urgency, b.urgency), -cmp.Compare(a.Share(), b.Share()), -cmp.Compare(a.Records(), b.Records()),
 			-cmp.Compare(a.Uncommitted(), b.Uncommitted()),
 			cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return reports
 }
 
 // state says in words what is the matter.
@@ -261,21 +281,19 @@ func (app *application) printLag(reports []lagReport, watched *watchedGroups, wa
 	}
 }
 
-// stateOf returns the state of a listed group.
-func stateOf(listed []kadm.ListedGroup, group string) string {
-	for i := range listed {
-		if listed[i].Group == group {
-			return listed[i].State
-		}
+// unreported returns the listed groups that have no report.
+func unreported(listed []kadm.ListedGroup, reports []lagReport) []kadm.ListedGroup {
+	reported := map[string]bool{}
+	for i := range reports {
+		reported[reports[i].Group] = true
 	}
-	return ""
+	return slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return reported[g.Group] })
 }
 
 // placeless are the groups for which withoutLag has a sentence, as programs read it: their state, and no topic.
 func placeless(listed []kadm.ListedGroup, reports []lagReport, byName bool) (others []lagReport) {
-	for _, g := range listed {
-		known := slices.ContainsFunc(reports, func(r lagReport) bool { return r.Group == g.Group })
-		if known || !byName && !isJoining(g.State) {
+	for _, g := range unreported(listed, reports) {
+		if !byName && !isJoining(g.State) {
 			continue
 		}
 		others = append(others, lagReport{GroupState: g.State, Standing: lag.Standing{
@@ -288,10 +306,7 @@ func placeless(listed []kadm.ListedGroup, reports []lagReport, byName bool) (oth
 // withoutLag says in sentences why listed groups have no row: of each that was asked for by name, else of those alone that
 // will have one in a moment.
 func withoutLag(listed []kadm.ListedGroup, reports []lagReport, byName bool) (sentences []string) {
-	for _, g := range listed {
-		if slices.ContainsFunc(reports, func(r lagReport) bool { return r.Group == g.Group }) {
-			continue
-		}
+	for _, g := range unreported(listed, reports) {
 		switch name := printable(g.Group); {
 		case isJoining(g.State):
 			sentences = append(sentences, fmt.Sprintf("group %s has committed nothing, and its members are still joining: what they read, and so its lag, is known once they have", name))

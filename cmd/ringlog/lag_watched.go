@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"ringlog/internal/admin/clusterview"
 	"ringlog/lag"
 )
 
@@ -23,18 +24,34 @@ import (
 type watchedGroups struct {
 	byID    map[string]*lag.GroupStanding
 	byPlace map[lag.Place]*lag.Standing
+	// missing are the brokers that did not report, and leftOut the positions that are not watched.
+	missing []clusterview.Missing
+	leftOut int
 }
 
 const (
 	// watchedTimeout bounds how long the broker is asked: the rest is known without it.
 	watchedTimeout = 2 * time.Second
+	// watchedPagesTimeout bounds all pages of the lag together, once the broker has responded.
+	watchedPagesTimeout = 10 * time.Second
 	// watchedBytesMax bounds what is read of an answer.
 	watchedBytesMax = 64 << 20
 )
 
-// watchedGroups asks the broker at --admin, if there is one and it is of the cluster that the client talks to; else nothing is known.
-func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) (watched watchedGroups) {
-	ctx, cancel := context.WithTimeout(ctx, watchedTimeout)
+// watchedGroups is fetchWatchedGroups with a warning for each broker that did not report.
+func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) watchedGroups {
+	watched := app.fetchWatchedGroups(ctx, client)
+	for _, missing := range watched.missing {
+		fmt.Fprintf(app.errorOutput, "some rates and details may be missing: %s\n", printable(missing.String()))
+	}
+	return watched
+}
+
+// fetchWatchedGroups asks the broker at --admin, if there is one and it is of the cluster that the client talks to; else nothing is known.
+func (app *application) fetchWatchedGroups(ctx context.Context, client *kadm.Client) (watched watchedGroups) {
+	pages, cancel := context.WithTimeout(ctx, watchedPagesTimeout)
+	defer cancel()
+	ctx, cancel = context.WithTimeout(ctx, watchedTimeout)
 	defer cancel()
 	var broker struct {
 		Cluster string `json:"cluster"`
@@ -48,14 +65,19 @@ func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) 
 	known := watchedGroups{byID: map[string]*lag.GroupStanding{}, byPlace: map[lag.Place]*lag.Standing{}}
 	for after := ""; ; {
 		var page struct {
-			Groups []lag.GroupStanding `json:"groups"`
-			Next   string              `json:"next"`
+			Groups  []lag.GroupStanding   `json:"groups"`
+			Missing []clusterview.Missing `json:"missing_brokers"`
+			LeftOut int                   `json:"left_out"`
+			Next    string                `json:"next"`
 		}
-		if err := app.askAdmin(ctx, "lag", url.Values{"after": {after}, "limit": {"1000"}, "partitions": {"true"}, "cluster": {"true"}}, &page); err != nil {
+		if err := app.askAdmin(pages, "lag", url.Values{"after": {after}, "limit": {"1000"}, "partitions": {"true"}, "cluster": {"true"}}, &page); err != nil {
 			return watched
 		}
 		for i := range page.Groups {
 			known.take(&page.Groups[i])
+		}
+		if known.leftOut = max(known.leftOut, page.LeftOut); len(page.Missing) > 0 {
+			known.missing = page.Missing
 		}
 		if after = page.Next; after == "" {
 			return known

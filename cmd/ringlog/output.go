@@ -72,6 +72,9 @@ var controls = regexp.MustCompile(`[\x00-\x08\x0b-\x1f\x7f-\x9f\x{202a}-\x{202e}
 // escapeControls escapes terminal and text direction controls other than tab and newline. It
 // does not change the meaning of JSON.
 func escapeControls(text string) string {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r > '~' || r < ' ' && r != '\n' }) {
+		return text // the expression is slow on large reports
+	}
 	return controls.ReplaceAllStringFunc(text, func(control string) string { return fmt.Sprintf(`\u%04x`, []rune(control)[0]) })
 }
 
