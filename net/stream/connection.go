@@ -46,6 +46,7 @@ type connection struct {
 	remote, local net.Addr
 	address       netip.Addr // remote IP, the key of the per-address limit
 	session       frontend.Session
+	splitter      frontend.Splitter // session, if it is one
 
 	// reader is the part that only the owner touches.
 	reader reader

@@ -197,7 +197,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 	}
 	r.notePartial()
 	// A large frame has begun, or has come.
-	heavy = heavy || r.frameBytes > smallFrameBytesMax || r.trusted > 0
+	heavy = heavy || r.frameBytes > smallFrameBytesMax || r.frameBytes == 0 && r.end-r.start > smallFrameBytesMax || r.trusted > 0
 	return failure, heavy
 }
 

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"ringlog/frontend"
 	"ringlog/internal/base/ratelog"
 )
 
@@ -239,6 +240,7 @@ func (l *Listener) admit(socket *net.TCPConn) {
 		l.options.Events.Opened(remote)
 	}
 	c.session = l.options.Protocol.NewSession(c)
+	c.splitter, _ = c.session.(frontend.Splitter)
 	if l.options.Loops == nil && delay == 0 {
 		c.start(socket)
 		return

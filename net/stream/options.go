@@ -72,6 +72,10 @@ type Options struct {
 	// the reply. Default 1 s.
 	LingerTimeout time.Duration
 
+	// HalfClose writes the replies that are owed, for at most WriteTimeout, to a peer that has
+	// finished sending. It applies to connections with goroutines of their own.
+	HalfClose bool
+
 	// Loops carry the connections that are light. Default none: every connection has
 	// goroutines of its own from the start. Package loop sets it.
 	Loops Loops

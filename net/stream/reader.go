@@ -116,7 +116,7 @@ func (r *reader) run() (reason error, polite bool) {
 		}
 		if err := r.fill(); err != nil {
 			reason = r.connection.ended(err)
-			return reason, errors.Is(reason, ErrShutdown)
+			return reason, errors.Is(reason, ErrShutdown) || reason == io.EOF && r.connection.listener.options.HalfClose
 		}
 	}
 }
@@ -174,6 +174,9 @@ func (r *reader) deliver() error {
 func (r *reader) measure() (whole bool, err error) {
 	have := r.end - r.start
 	options := &r.connection.listener.options
+	if r.frameBytes == 0 && r.connection.splitter != nil {
+		return r.split()
+	}
 	if r.frameBytes == 0 {
 		prefix := r.connection.listener.prefixBytes
 		if have < prefix {
@@ -348,6 +351,8 @@ func (r *reader) makeRoom() error {
 	case r.frameBytes == 0 && block-r.end >= spaceBytesMin:
 		r.limit = block
 		return nil
+	case r.frameBytes == 0 && have > prefixBytesMax:
+		return r.growForSplit(have, block)
 	case r.frameBytes == 0:
 		return r.replace(readAheadBytesMin, r.readAhead)
 	case r.frameBytes > smallFrameBytesMax:
