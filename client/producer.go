@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/keyhash"
 	wire "ringlog/internal/nativewire"
 	"ringlog/record"
 )
@@ -187,7 +188,7 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error))
 	case p.config.ManualPartition:
 		part = t.partitions[r.Partition]
 	case r.Key != nil:
-		part = t.partitions[partitionOfKey(r.Key, len(t.partitions))]
+		part = t.partitions[keyhash.Partition(r.Key, len(t.partitions))]
 	default:
 		part = t.stickyPartition(bytes, batchBytes)
 	}
