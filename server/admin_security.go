@@ -28,11 +28,6 @@ func (c *Config) checkAdminHosts() error {
 	return nil
 }
 
-// clientEndpoints returns the listeners for clients, the most secure Kafka listener first.
-func (r *resolved) clientEndpoints() []*endpoint {
-	return slices.DeleteFunc(slices.Concat([]*endpoint{r.firstSecure()}, r.listeners, []*endpoint{r.native}), func(e *endpoint) bool { return e == nil })
-}
-
 // adminHosts returns the names under which the admin port may be addressed.
 func (r *resolved) adminHosts() []string {
 	hosts := splitList(r.AdminHosts)
@@ -63,7 +58,7 @@ func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 		Port: r.adminSecurity, Ready: ready, Exposed: r.adminIsRemote() || r.AdminTLSProxy, TLSProxy: r.AdminTLSProxy, AllowAnyone: r.AdminAllowAnyone,
 		CookieName: fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
 	}
-	for _, e := range r.clientEndpoints() {
+	for _, e := range slices.Insert(r.clientEndpoints(), 0, r.firstSecure()) {
 		options.Clients = append(options.Clients, e.guard)
 	}
 	return security.NewWeb(options)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/server/internal/gateway"
 )
 
 // startView begins the history and lets peers query it. REQUIRES: every part has started.
@@ -43,6 +44,9 @@ func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
 func (s *Server) servePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
 	if clusterview.Serves(method) {
 		return s.view.Serve(ctx, method, body)
+	}
+	if gateway.Serves(method) {
+		return s.serveForwarded(ctx, method, body)
 	}
 	return s.broker.ServePeerCall(ctx, from, method, body)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/extension"
 	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security"
 	"ringlog/internal/security/jaas"
@@ -44,6 +45,10 @@ type Config struct {
 	NativeAddr string
 	// NativeAdvertisedAddr is the address that native clients are given, if it differs from NativeAddr.
 	NativeAdvertisedAddr string
+	// HTTP configures the HTTP frontend.
+	HTTP HTTPConfig
+	// Frontends are further protocols to serve. They are not a setting.
+	Frontends []extension.Frontend
 	// AdminAddr is where metrics and health are served by HTTP. "off" serves
 	// none. Default "127.0.0.1:9644".
 	AdminAddr string
@@ -229,6 +234,7 @@ type resolved struct {
 	listeners          []*endpoint // for clients
 	*endpoint                      // the first of them
 	native             *endpoint   // nil if the native protocol is off
+	added              []added     // the HTTP frontend and Config.Frontends
 	controllerListener address     // zero unless KafkaAddr has one
 	peering            *peering    // nil on a standalone broker
 }
@@ -248,6 +254,7 @@ func (c *Config) resolve() (*resolved, error) {
 	fault(r.resolveListeners())
 	fault(r.resolveNative())
 	fault(c.checkAdminHosts())
+	fault(r.resolveAdded())
 	if c.AdminAddr != AdminOff {
 		switch at, err := parseAddress(c.AdminAddr); {
 		case err != nil:

@@ -68,7 +68,7 @@ func (c *Config) setListenerLimit(name, value string) bool {
 }
 
 // listenLimited is listen with the connection limits of a listener and of single addresses.
-func (s *Server) listenLimited(ctx context.Context, e *endpoint, options stream.Options) (listener, error) {
+func (s *Server) listenLimited(ctx context.Context, e *endpoint, options stream.Options, listen listenFunc) (listener, error) {
 	limit, limited := s.config.listenerLimits[listenerLimitName(e.name)]
 	options.AddressLimit = func(address netip.Addr) (int, bool) {
 		if limited && limit == 0 { // ConnectionsMax cannot be 0
@@ -78,10 +78,10 @@ func (s *Server) listenLimited(ctx context.Context, e *endpoint, options stream.
 		return ofAddress, found
 	}
 	if limit == 0 {
-		return s.listen(ctx, e.listen.String(), options)
+		return listen(ctx, e.listen.String(), options)
 	}
 	options.ConnectionsMax = min(options.ConnectionsMax, limit)
-	l, err := s.listen(ctx, e.listen.String(), options)
+	l, err := listen(ctx, e.listen.String(), options)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"net"
 	"sync"
 
-	"ringlog/frontend/kafka"
 	"ringlog/net/stream"
 )
 
@@ -32,35 +31,6 @@ func (g listenerGroup) Shutdown(ctx context.Context) error {
 	}
 	stopping.Wait()
 	return errors.Join(errs...)
-}
-
-// listenKafka starts to serve the Kafka protocol on every client listener, and the native protocol if it is enabled.
-func (s *Server) listenKafka(ctx context.Context, options stream.Options) (listener, error) {
-	options.Metrics = new(stream.Metrics)
-	s.applyAddressLimits(ctx, s.config.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
-	var group listenerGroup
-	for _, e := range s.config.listeners {
-		advertised := e.advertise(e.listen)
-		options.Protocol = s.kafka.ForListener(kafka.Listener{Name: e.name, Host: advertised.host, Port: int32(advertised.port), Security: e.guard})
-		options.TLS = e.guard.TLS
-		l, err := s.listenLimited(ctx, e, options)
-		if err != nil {
-			return nil, errors.Join(err, group.Shutdown(ctx))
-		}
-		group = append(group, l)
-		if len(s.config.listeners) > 1 {
-			s.config.Logger.Info("listener started", "name", e.name, "address", l.Addr().String(), "advertised", advertised.String())
-		}
-		s.warnIfExposed(e, l)
-	}
-	if s.config.native != nil {
-		l, err := s.listenNative(ctx, options)
-		if err != nil {
-			return nil, errors.Join(err, group.Shutdown(ctx))
-		}
-		group = append(group, l)
-	}
-	return group, nil
 }
 
 func (s *Server) warnIfExposed(e *endpoint, l listener) {

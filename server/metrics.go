@@ -166,11 +166,11 @@ type collector struct{ server *Server }
 
 var (
 	descriptions     = describe()
-	apiLatency       = prometheus.NewDesc("ringlog_kafka_request_seconds", "Time from receiving a request to writing its response, by API. Includes Fetch long polling; a Produce with acks=0 has no response (Kafka: TotalTimeMs).", []string{"api"}, nil)
-	apiRequests      = prometheus.NewDesc("ringlog_kafka_requests_total", "Kafka requests, by API (Kafka: RequestsPerSec).", []string{"api"}, nil)
+	apiLatency       = prometheus.NewDesc("ringlog_kafka_request_seconds", "Time from receiving a request to responding, for all frontends, by the equivalent Kafka API. Includes Fetch long polling; a Produce with acks=0 has no response (Kafka: TotalTimeMs).", []string{"api"}, nil)
+	apiRequests      = prometheus.NewDesc("ringlog_kafka_requests_total", "Requests of all frontends, by the equivalent Kafka API (Kafka: RequestsPerSec).", []string{"api"}, nil)
 	apiErrors        = prometheus.NewDesc("ringlog_kafka_errors_total", "Partition, topic and request errors returned, by API (Kafka: ErrorsPerSec).", []string{"api"}, nil)
 	sessionsClosed   = prometheus.NewDesc("ringlog_kafka_sessions_closed_total", "Connections closed because of a request, by cause.", []string{"cause"}, nil)
-	handlerPanics    = prometheus.NewDesc("ringlog_kafka_panics_total", "Request handler panics; each is a bug.", nil, nil)
+	handlerPanics    = prometheus.NewDesc("ringlog_kafka_panics_total", "Request handler panics in any frontend; each is a bug.", nil, nil)
 	skewedBatches    = prometheus.NewDesc("ringlog_kafka_skewed_batches_total", "Stored batches with timestamps older than retention.ms or more than an hour ahead of the broker's clock.", nil, nil)
 	poolLimitBytes   = prometheus.NewDesc("ringlog_memory_limit_bytes", "Memory budget, by pool.", []string{"pool"}, nil)
 	poolInUseBytes   = prometheus.NewDesc("ringlog_memory_in_use_bytes", "Memory in use, by pool.", []string{"pool"}, nil)

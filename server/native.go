@@ -64,22 +64,15 @@ func (s *Server) probeNativePort(ctx context.Context) error {
 	return socket.Close()
 }
 
-// listenNative starts the native listener with the Kafka listeners' limits, memory and network metrics.
-func (s *Server) listenNative(ctx context.Context, options stream.Options) (listener, error) {
-	options.TLS = s.config.native.guard.TLS
-	options.Protocol = native.New(native.Options{
+// nativeProtocol has the Kafka listeners' limits, memory and metrics.
+func (s *Server) nativeProtocol(options stream.Options) *native.Protocol {
+	return native.New(native.Options{
 		Security:         s.config.native.guard,
 		Broker:           s.broker,
 		Memory:           s.kafka.Admission(),
 		FrameBytesMax:    min(options.FrameBytesMax, stream.FrameBytesMaxOf(options.Pool.LimitBytes())),
 		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"),
 		Logger:           s.config.Logger,
+		Stats:            s.stats,
 	})
-	l, err := s.listenLimited(ctx, s.config.native, options)
-	if err != nil {
-		return nil, inSetting(nativeAddrSetting, err)
-	}
-	s.config.Logger.Info("listener started", "name", s.config.native.name, "address", l.Addr().String(), "advertised", s.NativeAddr())
-	s.warnIfExposed(s.config.native, l)
-	return l, nil
 }

@@ -90,7 +90,8 @@ func (r *resolved) resolveSecurity() (err error) {
 	for _, e := range r.listeners {
 		e.guard = configure(e.listen.loopback(), e.protocol, e.name)
 	}
-	if e, model := r.native, r.firstSecure(); e != nil {
+	for _, e := range r.clientEndpoints()[len(r.listeners):] {
+		model := r.firstSecure()
 		e.protocol = cmp.Or(r.mappedProtocol(e.name), model.protocol)
 		e.guard = configure(e.listen.loopback(), e.protocol, e.name, model.name)
 	}
@@ -148,8 +149,8 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 	} else if c.isSecure() {
 		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
 	}
-	for _, e := range append(slices.Clone(c.listeners), c.native, &endpoint{guard: c.adminSecurity}) {
-		if e != nil && e.guard != nil && err == nil {
+	for _, e := range append(c.clientEndpoints(), &endpoint{guard: c.adminSecurity}) {
+		if e.guard != nil && err == nil {
 			err = e.guard.LoadKeys(ctx)
 		}
 	}

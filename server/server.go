@@ -18,10 +18,12 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/apistats"
 	"ringlog/internal/cluster"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/gateway"
 )
 
 // ErrStillStopping is returned by Shutdown, and by Run, when the broker did not come
@@ -61,6 +63,8 @@ type Server struct {
 	broker     *broker.Broker
 	follow     func() // ends the broker's subscription to metadata
 	kafka      *kafka.Protocol
+	gateway    atomic.Pointer[gateway.Gateway] // peers may call before it is set
+	stats      *apistats.Recorder
 	listener   listener
 	unlimit    func() // ends what keeps the listener's limits up to date
 	admin      *admin.Server
@@ -226,6 +230,9 @@ func (s *Server) stop(ctx context.Context) error {
 	if s.cluster != nil {
 		step("the handover of leadership", func() error { s.handOver(ctx); return nil })
 	}
+	if g := s.gateway.Load(); g != nil {
+		g.Drain()
+	}
 	engineRuns := s.engine != nil && !ended(s.engine.Ended())
 	if engineRuns {
 		// Fetches that wait for records are answered now and do not hold up the others.
@@ -243,6 +250,9 @@ func (s *Server) stop(ctx context.Context) error {
 		if err := s.listener.Shutdown(ctx); err != nil {
 			s.config.Logger.Warn("in-flight requests were aborted", "reason", err)
 		}
+	}
+	if g := s.gateway.Load(); g != nil {
+		step("operations of added frontends", func() error { g.Close(); return nil })
 	}
 	if s.cluster != nil {
 		step("the peer connections", func() error { s.cluster.Close(); return nil })

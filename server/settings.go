@@ -253,7 +253,7 @@ var fieldOfKafka = func() map[string]string {
 // Settings returns all settings: our own, then Kafka's broker configurations in
 // the order of their names.
 func Settings() []Setting {
-	settings := slices.Concat(ownSettings, securitySettings())
+	settings := slices.Concat(ownSettings, httpSettings, securitySettings())
 	for _, key := range meta.BrokerConfigKeys() {
 		if _, ours := fieldOfKafka[key.Name]; ours {
 			continue

@@ -71,6 +71,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	}
 	for _, step := range []func(context.Context) error{
 		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
+		s.probeAddedPorts,
 		s.findCluster, s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
@@ -380,9 +381,10 @@ func (s *Server) openListener(ctx context.Context) error {
 
 		ConsumerProtocolDisabled: !strings.Contains(strings.ToLower(s.config.value("group.coordinator.rebalance.protocols")), "consumer"),
 	})
+	s.openGateway()
 	var err error
 	stall := s.config.millis("ringlog.connections.stall.timeout.ms")
-	s.listener, err = s.listenKafka(ctx, stream.Options{
+	s.listener, err = s.listenFrontends(ctx, stream.Options{
 		Pool:                     s.pools.frames,
 		NewSender:                s.zeroCopy.senders(),
 		FrameBytesMax:            s.config.frameBytes + s.kafka.PrefixBytes(),

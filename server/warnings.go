@@ -68,8 +68,8 @@ func (r *resolved) ignoredWarnings() (all []SettingWarning) {
 		}
 	}
 	for name := range r.listenerLimits {
-		if !slices.ContainsFunc(append(slices.Clone(r.listeners), r.native), func(e *endpoint) bool { return e != nil && listenerLimitName(e.name) == name }) {
-			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, or NATIVE", true})
+		if !slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return listenerLimitName(e.name) == name }) {
+			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, NATIVE or HTTP", true})
 		}
 	}
 	return all

@@ -154,7 +154,7 @@ func settingHint(err error, config server.Config) string {
 	if blamed, is := errors.AsType[*server.SettingError](err); is {
 		setting = blamed.Setting
 	}
-	address := setting == "kafka-addr" || setting == "admin-addr" || setting == "native-addr" || setting == "peer-addr"
+	address := setting == "kafka-addr" || setting == "admin-addr" || setting == "native-addr" || setting == "http-addr" || setting == "peer-addr"
 	_, path := errors.AsType[*fs.PathError](err)
 	switch {
 	case address && errors.Is(err, syscall.EADDRINUSE):

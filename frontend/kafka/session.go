@@ -114,7 +114,7 @@ func (s *session) FrameBytes(prefix []byte) (int, error) {
 func otherProtocol(prefix []byte) string {
 	switch start := string(prefix[:lengthBytes]); {
 	case start == "GET " || start == "HEAD" || start == "POST" || start == "PUT ":
-		return "; it is an HTTP request, which belongs to admin-addr"
+		return "; it is an HTTP request, which belongs to admin-addr or http-addr"
 	case start[:2] == "\x16\x03": // a handshake record, RFC 8446 section 5.1
 		return "; it is how TLS begins, which is not served here: the client needs security.protocol=PLAINTEXT"
 	}

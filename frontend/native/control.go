@@ -88,7 +88,9 @@ func (c *call) run(serve handler) {
 	defer c.contain()
 	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
+	began := time.Now()
 	response, err := serve(c, ctx)
+	c.count(began, response, err)
 	out := appendResponse(new(wire.Codec), nil, c.header, response, err)
 	if c.holding.Bytes() > 0 || len(out) > c.freeBytes {
 		c.protocol.options.Memory.Answered(&c.holding, c.conn, int64(cap(out)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"ringlog/broker"
 	"ringlog/buffer"
@@ -22,6 +23,7 @@ type produceCall struct {
 	response wire.Produced
 	parts    [1][]byte
 	timing   stages.Sample
+	began    time.Time
 
 	// Bound once, so that a request does not allocate.
 	consumed, release func()
@@ -51,6 +53,7 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 		return err
 	}
 	frame.Retain()
+	c.began = time.Now()
 	c.session, c.header, c.frame = s, h, frame
 	p := s.broker.NewProduce()
 	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
@@ -79,6 +82,7 @@ func (c *produceCall) respond(p *broker.Produce) {
 	} else {
 		c.timing = p.Timing()
 	}
+	c.count(part)
 	p.Release()
 	c.session.slots.complete(reply)
 }

@@ -12,6 +12,7 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/ratelog"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
@@ -29,6 +30,8 @@ type Options struct {
 	Logger           *slog.Logger
 	// Security is nil for a listener without authentication, ACLs and quotas.
 	Security *security.Listener
+	// Stats is nil if nothing is counted.
+	Stats *apistats.Recorder
 }
 
 // Protocol implements frontend.Protocol. Its connections must implement frontend.Pusher.

@@ -150,6 +150,7 @@ func (s *session) reject(err error) error { return fmt.Errorf("%w: %w", frontend
 // contain is deferred so that a panic closes only this connection.
 func (s *session) contain() {
 	if cause := recover(); cause != nil {
+		s.protocol.options.Stats.Panic()
 		s.protocol.log.Error("native request handler panicked", "cause", cause, "stack", string(debug.Stack()))
 		s.conn.Close(errPanicked)
 	}

@@ -56,6 +56,7 @@ type stream struct {
 	fetched   bool          // the fetch has completed
 	throttled bool          // over the fetch quota
 
+	began   time.Time // of the active cycle
 	push    recordsPush
 	done    func(*broker.Fetch)
 	written func()
@@ -143,6 +144,7 @@ func (t *stream) advance() {
 	t.serving, t.push.fetch, t.starting, t.fetched = sub, f, true, false
 	t.mu.Unlock()
 
+	t.began = time.Now()
 	f.Start(t.session.ctx)
 
 	t.mu.Lock()
@@ -188,6 +190,7 @@ func (t *stream) send() {
 	sub := t.serving
 	t.session.dropRevoked(t.push.fetch)
 	t.session.checkSources(t.push.fetch)
+	t.count()
 	bytes := t.push.encode(sub)
 	sub.moveCursors(t.push.fetch)
 	t.mu.Lock()

@@ -103,7 +103,9 @@ func (s *Session) establish(result step) (lifetime time.Duration, err error) {
 		id.expires = limit
 	}
 	s.exchange = nil
-	s.deadline.Stop()
+	if s.deadline != nil {
+		s.deadline.Stop()
+	}
 	s.identity.Store(id)
 	if id.expires.IsZero() {
 		return 0, nil

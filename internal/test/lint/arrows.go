@@ -16,7 +16,7 @@ var leaves = []string{"record", "buffer", "meta"}
 
 // everyone is a composition root's reach.
 var everyone = []string{"net/...", "frontend/...", "broker/...", "coord/...", "group/...", "replica/...",
-	"engine/...", "record/...", "buffer/...", "meta/...", "raftctl/...", "client/...", "perf/...", "server/...", "doctor/...", "dump/...", "lag/...", "internal/..."}
+	"engine/...", "record/...", "buffer/...", "meta/...", "raftctl/...", "client/...", "extension", "perf/...", "server/...", "doctor/...", "dump/...", "lag/...", "internal/..."}
 
 // arrows is the whole house; the first row whose pattern matches a package is
 // its row, so narrow patterns come first. docs/architecture.md draws the same.
@@ -29,6 +29,7 @@ var arrows = []arrow{
 	{"engine/faulttest/...", []string{"engine/...", "replica", "record", "buffer"}, "disks fail under the engine with the replica that it will run, and nothing above"},
 	{"engine/...", []string{"engine/...", "record", "buffer"}, "the engine knows no broker, replica or cluster: declare an interface in engine and let server wire it"},
 	{"frontend", []string{"buffer"}, "the seam between network and protocols knows neither"},
+	{"extension", []string{"frontend", "buffer", "record"}, "the public extension API exposes no broker and no internal type"},
 	{"net/...", []string{"frontend", "buffer"}, "the network moves frames and knows no protocol: what it needs of one belongs in package frontend"},
 	{"frontend/kafka/fetchsession/...", nil, "fetch sessions are numbers and names: who reads and encodes is frontend/kafka"},
 	{"frontend/...", append([]string{"frontend", "broker", "group/..."}, leaves...), "a protocol reaches the log through package broker only; of coordinators it sees requests and answers"},
@@ -38,7 +39,7 @@ var arrows = []arrow{
 	{"replica/...", append([]string{"engine"}, leaves...), "one partition decides from events; who sends them is not its business"},
 	{"raftctl/...", []string{"meta", "buffer", "internal/cluster/raftnode"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
 	{"client/...", []string{"record", "buffer"}, "the client is a library of its own: it shares the batch format and nothing else"},
-	{"examples/...", []string{"client", "internal/testkit/ringlogtest"}, "examples use the public client"},
+	{"examples/...", []string{"client", "extension", "server", "internal/testkit/ringlogtest"}, "examples use the public API"},
 	{"perf/commit/...", []string{"perf", "engine/...", "replica", "record", "buffer"}, "the storage engine is measured with the replica that a broker gives it, and nothing above"},
 	{"perf/...", []string{"internal/bench/pacer", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},
 	{"doctor/gather/...", []string{"doctor", "engine/disk/...", "engine/segment"}, "facts are gathered from the system and the disk seam; what a configuration or a broker says is handed in"},
@@ -68,6 +69,7 @@ var arrows = []arrow{
 	{"internal/test/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/cluster/controller", "internal/cluster/raftnode", "internal/replication"}, leaves...), "the simulation runs only code without goroutines"},
 	{"internal/test/cuttest", []string{"engine", "replica", "record"}, "power is cut under the engine with the replica that it will run, and nothing above"},
 	{"internal/test/...", []string{"client", "record", "raftctl", "internal/admin/...", "internal/drill/...", "internal/tier/..."}, "end-to-end suites reach the binary through clients; only stored metadata and remote objects are read directly"},
+	{"server/internal/httpapi", []string{"extension", "record"}, "the HTTP frontend uses only what an added frontend can use"},
 	{"server/...", everyone, ""},
 	{"cmd/...", everyone, ""},
 	{"tools/...", everyone, ""},

@@ -1,0 +1,16 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestNotesSurviveARestart(t *testing.T) {
+	dir := t.TempDir()
+	for _, step := range []struct{ note, want string }{{"first", "0 first\n"}, {"second", "0 first\n1 second\n"}} {
+		var out strings.Builder
+		if err := run(t.Context(), dir, step.note, &out); err != nil || out.String() != step.want {
+			t.Fatalf("got %q, %v; want %q", out.String(), err, step.want)
+		}
+	}
+}

@@ -1,0 +1,111 @@
+// Command lineprotocol is a broker with one more frontend: a line protocol for nc. Its arguments are broker
+// settings, as name=value. docs/extending.md explains the code.
+//
+//	AUTH user password            OK
+//	PUT topic text                OK partition offset
+//	GET topic partition offset    a line `offset "text"` for each of the next records, then OK next-offset
+//	TAIL topic partition offset   the same lines, until the connection ends
+//
+// A failed command gets ERR code: message.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"ringlog/extension"
+	"ringlog/server"
+)
+
+func main() {
+	addr := flag.String("addr", "127.0.0.1:9292", "address of the line protocol")
+	flag.Parse()
+	config, err := server.Sources{Overrides: flag.Args()}.Load()
+	if err != nil {
+		log.Fatal(err)
+	}
+	config.Frontends = append(config.Frontends, lines(*addr))
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := server.Run(ctx, config); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func lines(addr string) extension.Frontend {
+	return extension.Frontend{Name: "LINES", Addr: addr, Protocol: extension.Framed(extension.Framing{Delimiter: "\n"}, open)}
+}
+
+// open is called for each connection. An error from its handler would close the connection.
+func open(session extension.Session) extension.Handler {
+	return func(ctx context.Context, line []byte, out *bufio.Writer) error {
+		if err := execute(ctx, session, strings.TrimSuffix(string(line), "\r"), out); err != nil {
+			fmt.Fprintln(out, "ERR", err)
+		}
+		return nil
+	}
+}
+
+var errUsage = errors.New("usage: AUTH user password | PUT topic text | GET topic partition offset | TAIL topic partition offset")
+
+func execute(ctx context.Context, session extension.Session, line string, out *bufio.Writer) error {
+	words := strings.SplitN(line, " ", 3)
+	if len(words) < 3 {
+		return errUsage
+	}
+	switch command, subject, rest := strings.ToUpper(words[0]), words[1], words[2]; command {
+	case "AUTH":
+		err := session.Login(ctx, extension.Credentials{User: subject, Password: rest})
+		if err == nil {
+			fmt.Fprintln(out, "OK")
+		}
+		return err
+	case "PUT":
+		stored, err := session.Append(ctx, subject, extension.AnyPartition, extension.Record{Value: []byte(rest)})
+		if err == nil {
+			fmt.Fprintln(out, "OK", stored[0].Partition, stored[0].Offset)
+		}
+		return err
+	case "GET", "TAIL":
+		from := extension.ReadRequest{Topic: subject}
+		if _, err := fmt.Sscanln(rest, &from.Partition, &from.Offset); err != nil {
+			return errUsage
+		}
+		if command == "GET" {
+			return get(ctx, session, from, out)
+		}
+		return tail(ctx, session, from, out)
+	}
+	return errUsage
+}
+
+func get(ctx context.Context, session extension.Session, from extension.ReadRequest, out *bufio.Writer) error {
+	return session.Read(ctx, from, func(page extension.Page) error {
+		for _, r := range page.Records {
+			fmt.Fprintf(out, "%d %q\n", r.Offset, r.Value)
+		}
+		fmt.Fprintln(out, "OK", page.Next)
+		return nil
+	})
+}
+
+func tail(ctx context.Context, session extension.Session, from extension.ReadRequest, out *bufio.Writer) error {
+	for r, err := range session.Subscribe(ctx, from.Topic, from.Partition, from.Offset) {
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "%d %q\n", r.Offset, r.Value)
+		if err := out.Flush(); err != nil { // waits while the client is slow
+			return err
+		}
+	}
+	return nil
+}

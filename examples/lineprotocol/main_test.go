@@ -1,0 +1,55 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/extension"
+	"ringlog/server"
+)
+
+func TestSession(t *testing.T) {
+	broker, err := server.Start(t.Context(), server.Config{
+		DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0", AdminAddr: server.AdminOff, MemoryBytes: 64 << 20,
+		Frontends: []extension.Frontend{lines("127.0.0.1:0")}, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Shutdown(context.Background())
+	send := func(commands string) *net.TCPConn {
+		conn, err := net.DialTCP("tcp", nil, broker.FrontendAddr("LINES").(*net.TCPAddr))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		conn.SetDeadline(time.Now().Add(2 * time.Minute))
+		io.WriteString(conn, commands)
+		return conn
+	}
+
+	piped := send("PUT notes hello world\r\nput notes again\nGET notes 0 0\nGET missing 0 0\nGET notes 0 0 0\n")
+	piped.CloseWrite() // as nc -N does at the end of its input
+	want := "OK 0 0\nOK 0 1\n0 \"hello world\"\n1 \"again\"\nOK 2\nERR not_found: topic missing does not exist\nERR " + errUsage.Error() + "\n"
+	if got, err := io.ReadAll(piped); string(got) != want {
+		t.Errorf("got %q, %v\nwant %q", got, err, want)
+	}
+
+	tail := bufio.NewReader(send("TAIL notes 0 1\n"))
+	expect := func(prefix string) {
+		if line, err := tail.ReadString('\n'); !strings.HasPrefix(line, prefix) {
+			t.Fatalf("got %q, %v; want %q", line, err, prefix)
+		}
+	}
+	expect(`1 "again"`)
+	send("PUT notes live\n")
+	expect(`2 "live"`)
+	go broker.Shutdown(context.Background())
+	expect("ERR unavailable")
+}

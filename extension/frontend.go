@@ -1,0 +1,58 @@
+// Package extension is the API for programs that embed a broker. Such a program uses the [Log] of a
+// server.Server in process, or adds a [Frontend] to server.Config. docs/extending.md walks through both.
+//
+// The broker implements the interfaces of this package.
+package extension
+
+import (
+	"context"
+	"net/http"
+
+	"ringlog/frontend"
+)
+
+// Frontend is a protocol on a listener of its own. Exactly one of Protocol and HTTP must be set.
+//
+// The listener has the broker's connection limits and timeouts. Its TLS and login settings are those of the most
+// secure Kafka listener, unless listener.security.protocol.map has an entry for Name. A panic in a call from the
+// broker closes one connection.
+type Frontend struct {
+	// Name is the listener's name in settings and logs, such as LINES. In lower case it is the client id for quotas.
+	Name string
+	// Addr is the host:port to listen on.
+	Addr string
+	// Protocol serves a framed protocol, and is usually made by [Framed]. Its NewSession receives a [Conn].
+	Protocol frontend.Protocol
+	// HTTP serves one HTTP request. The session is valid until it returns.
+	HTTP func(http.ResponseWriter, *http.Request, Session)
+}
+
+// Session is the Log as one client may use it. Every operation checks the client's login, ACLs and quotas.
+//
+// On a listener with SASL, operations fail with ErrUnauthenticated until Login succeeds. On other listeners the
+// client is the subject of its TLS certificate, or User:ANONYMOUS.
+type Session interface {
+	Log
+	// Login authenticates the client. A framed connection is closed if it has not logged in after 10 seconds,
+	// and shortly after a failure.
+	Login(ctx context.Context, credentials Credentials) error
+	// Reserve waits for request memory. Call it before allocating a large buffer for the client, and release each
+	// reservation before the next Reserve or Read. While others wait, holding one for seconds closes the connection.
+	Reserve(ctx context.Context, bytes int) (release func(), err error)
+}
+
+// Credentials are a user and a password (PLAIN or SCRAM), or else an OAuth token.
+type Credentials struct {
+	User, Password string
+	Token          string
+}
+
+// Conn is a connection of an added frontend.
+type Conn interface {
+	frontend.Conn
+	frontend.Pusher
+	// Session can be used from the first frame on. Its methods block, so call them from Go.
+	Session() Session
+	// Go runs f on a new goroutine. ctx ends with the connection, and a panic closes only the connection.
+	Go(f func(ctx context.Context))
+}

@@ -1,0 +1,105 @@
+package extension
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"ringlog/record"
+)
+
+// Log gives access to all topics of a cluster from any of its nodes. It forwards operations to the leader or
+// coordinator, and retries them for up to 30 seconds while there is none. It is safe for concurrent use.
+//
+// Errors are an [*Error], the context's error, or that of a callback.
+type Log interface {
+	// Append returns when the records are durable on all in-sync replicas, with the position of each. It does not
+	// keep or change them. With AnyPartition, keys are hashed as in Kafka's Java client, and the records
+	// without a key share a partition. It creates the topic if auto.create.topics.enable is set.
+	//
+	// If a record is too large or invalid, none is stored. After other errors there may still be positions: a
+	// record with offset -1 was not acknowledged, and may or may not be stored.
+	Append(ctx context.Context, topic string, partition int32, records ...Record) ([]Position, error)
+	// Read calls use once with the next records of a partition, unless it fails. The page counts as request
+	// memory until use returns. The records belong to the caller.
+	Read(ctx context.Context, request ReadRequest, use func(Page) error) error
+	// Subscribe yields the committed records of a partition from offset on, and waits for new ones. It waits
+	// out quotas, and ends after yielding any other error.
+	Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[Record, error]
+
+	// CreateTopic fails with ErrExists if the name is taken.
+	CreateTopic(ctx context.Context, name string, config TopicConfig) error
+	// Topics returns the sorted names of the topics that the caller may describe, without internal ones.
+	Topics(ctx context.Context) ([]string, error)
+	// Partitions describes the partitions of a topic, by number.
+	Partitions(ctx context.Context, topic string) ([]Partition, error)
+
+	// Commit stores the offsets at which a group continues. It fails with ErrConflict while the group has members.
+	Commit(ctx context.Context, group, topic string, positions ...Position) error
+	// Committed returns a group's offsets for those partitions of a topic that have one.
+	Committed(ctx context.Context, group, topic string) ([]Position, error)
+}
+
+// AnyPartition lets Append choose the partition of each record.
+const AnyPartition int32 = -1
+
+// Offsets that stand for the ends of a partition.
+const (
+	Latest   int64 = -1
+	Earliest int64 = -2
+)
+
+// Record is a record to append, or one that was read.
+type Record struct {
+	// Key and Value may be nil, which differs from empty.
+	Key, Value []byte
+	Headers    []record.Header
+	// Timestamp has millisecond precision. For Append, zero means now.
+	Timestamp time.Time
+	// Offset is ignored by Append.
+	Offset int64
+}
+
+// Position is an offset in a partition.
+type Position struct {
+	Partition int32
+	Offset    int64
+}
+
+// ReadRequest selects records of one partition.
+type ReadRequest struct {
+	Topic     string
+	Partition int32
+	// Offset is the first one to read, or Earliest or Latest.
+	Offset int64
+	// Wait is how long to wait if there are no records yet.
+	Wait time.Duration
+	// BytesMax bounds the page, which can always hold one record. The default and maximum is 1 MiB.
+	BytesMax int
+	// Uncommitted includes the records of open and aborted transactions.
+	Uncommitted bool
+}
+
+// Page is the result of a read. Records may be empty.
+type Page struct {
+	Records []Record
+	// Next is the offset for the next read. Transactions and compaction leave gaps, which it skips.
+	Next int64
+	// Start and HighWatermark are the ends of the partition.
+	Start, HighWatermark int64
+}
+
+// TopicConfig describes a new topic. Zero values mean the broker's defaults.
+type TopicConfig struct {
+	Partitions        int32
+	ReplicationFactor int16
+	// Configs are topic settings such as retention.ms.
+	Configs map[string]string
+}
+
+// Partition says which brokers hold a partition.
+type Partition struct {
+	// Leader is -1 if there is none.
+	Leader           int32
+	Replicas, InSync []int32
+}

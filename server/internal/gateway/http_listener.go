@@ -1,0 +1,188 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/extension"
+	"ringlog/frontend"
+	"ringlog/net/stream"
+)
+
+const headerBytesMax = 32 << 10
+
+// httpListener runs net/http with the connection limits, timeouts and metrics of stream.Options.
+type httpListener struct {
+	port
+	net.Listener
+	options stream.Options
+	handle  func(http.ResponseWriter, *http.Request, extension.Session)
+	server  http.Server
+	served  chan struct{}
+
+	mu                            sync.Mutex
+	connectionsMax, perAddressMax int
+	open                          int
+	byAddress                     map[netip.Addr]int
+}
+
+type connKey struct{}
+
+func (p port) listenHTTP(ctx context.Context, addr string, handle func(http.ResponseWriter, *http.Request, extension.Session), options stream.Options) (Listener, error) {
+	options.EnsureDefaults()
+	socket, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("gateway: %w", err)
+	}
+	l := &httpListener{port: p, Listener: socket, options: options, handle: handle, served: make(chan struct{}), byAddress: map[netip.Addr]int{}}
+	l.SetLimits(options.ConnectionsMax, options.ConnectionsPerAddressMax)
+	l.server = http.Server{
+		Handler: l, ReadTimeout: options.FrameTimeout, IdleTimeout: options.IdleTimeout, MaxHeaderBytes: headerBytesMax,
+		ErrorLog: slog.NewLogLogger(options.Logger.Handler(), slog.LevelDebug), // clients can provoke every line
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(ctx, connKey{}, plainConn(c))
+		},
+		ConnState: l.auditHandshake,
+	}
+	go func() {
+		defer close(l.served)
+		_ = l.server.Serve(l) // ends with Shutdown
+	}()
+	return l, nil
+}
+
+func plainConn(c net.Conn) *httpConn {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	return c.(*httpConn)
+}
+
+func (l *httpListener) auditHandshake(c net.Conn, state http.ConnState) {
+	if secure, ok := c.(*tls.Conn); ok && state == http.StateClosed && plainConn(c).received.Load() && !secure.ConnectionState().HandshakeComplete {
+		l.guard.AuditHTTPHandshake(c.RemoteAddr().String(), frontend.ErrHandshake)
+	}
+}
+
+func (l *httpListener) Metrics() *stream.Metrics { return l.options.Metrics }
+
+func (l *httpListener) SetLimits(connectionsMax, perAddressMax int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.connectionsMax, l.perAddressMax = connectionsMax, perAddressMax
+}
+
+func (l *httpListener) Shutdown(ctx context.Context) error {
+	err := l.server.Shutdown(ctx)
+	if err != nil {
+		err = errors.Join(err, l.server.Close())
+	}
+	<-l.served
+	return err
+}
+
+// Accept closes the connections that exceed a limit.
+func (l *httpListener) Accept() (net.Conn, error) {
+	for {
+		socket, err := l.Listener.Accept()
+		if err != nil {
+			if !errors.Is(err, net.ErrClosed) {
+				l.options.Metrics.AcceptErrors.Add(1)
+			}
+			return nil, err
+		}
+		c := &httpConn{Conn: socket, listener: l, address: socket.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()}
+		if err := l.register(c); err != nil {
+			l.g.log.Warn("connection refused", "remote", socket.RemoteAddr(), "reason", err)
+			_ = socket.Close()
+			continue
+		}
+		c.throttle = l.guard.ChargeHTTPConnection(socket.RemoteAddr().String())
+		if l.options.TLS != nil {
+			return tls.Server(c, l.options.TLS), nil
+		}
+		return c, nil
+	}
+}
+
+func (l *httpListener) register(c *httpConn) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	metrics := l.options.Metrics
+	limit, found := l.options.AddressLimit(c.address)
+	if !found {
+		limit = l.perAddressMax
+	}
+	switch {
+	case l.open >= l.connectionsMax:
+		metrics.ConnectionsRefused.Add(1)
+		return stream.ErrConnectionsMax
+	case l.byAddress[c.address] >= limit:
+		metrics.ConnectionsRefusedByAddress.Add(1)
+		return stream.ErrConnectionsPerAddressMax
+	}
+	l.open++
+	l.byAddress[c.address]++
+	metrics.ConnectionsAccepted.Add(1)
+	metrics.ConnectionsOpen.Add(1)
+	return nil
+}
+
+func (l *httpListener) forget(c *httpConn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.open--
+	if l.byAddress[c.address]--; l.byAddress[c.address] == 0 {
+		delete(l.byAddress, c.address)
+	}
+	l.options.Metrics.ConnectionsOpen.Add(-1)
+}
+
+// httpConn is an accepted socket. It serves one request at a time.
+type httpConn struct {
+	net.Conn
+	listener *httpListener
+	address  netip.Addr
+	throttle time.Duration // positive if the connection exceeded the connection rate
+	received atomic.Bool
+	closed   sync.Once
+	login    cachedLogin
+}
+
+func (c *httpConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.received.Store(true)
+		c.listener.options.Metrics.BytesIn.Add(int64(n))
+	}
+	return n, err
+}
+
+// Write has a deadline of its own, so that a response may stream for as long as the client reads it.
+func (c *httpConn) Write(p []byte) (int, error) {
+	options := &c.listener.options
+	deadlineErr := c.SetWriteDeadline(time.Now().Add(options.WriteTimeout))
+	n, err := c.Conn.Write(p)
+	options.Metrics.Writes.Add(1)
+	options.Metrics.BytesOut.Add(int64(n))
+	options.Metrics.BytesCopied.Add(int64(n))
+	return n, cmp.Or(err, deadlineErr)
+}
+
+// CloseWrite lets net/http deliver the response to a request that it has not read to the end.
+func (c *httpConn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
+
+func (c *httpConn) Close() error {
+	c.closed.Do(func() { c.listener.forget(c) })
+	return c.Conn.Close()
+}

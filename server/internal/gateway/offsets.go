@@ -1,0 +1,134 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"unicode/utf8"
+
+	"ringlog/broker"
+	"ringlog/extension"
+	"ringlog/group"
+	"ringlog/internal/base/apistats"
+	"ringlog/meta"
+)
+
+// groupOffsets is the request and the response of both offset calls.
+type groupOffsets struct {
+	Group     string
+	Topic     topicID
+	Positions []extension.Position
+}
+
+// Commit implements extension.Log.
+func (s *session) Commit(ctx context.Context, groupID, name string, positions ...extension.Position) error {
+	return s.do(ctx, apistats.OffsetCommit, operationTimeout, func(ctx context.Context) error {
+		topic, err := s.groupTopic(meta.OpRead, groupID, name)
+		if err != nil || len(positions) == 0 {
+			return err
+		}
+		seen := map[int32]bool{}
+		for _, p := range positions {
+			if err := checkPartition(topic, p.Partition); err != nil {
+				return err
+			}
+			if p.Offset < 0 || seen[p.Partition] {
+				return fail(extension.ErrInvalid, "partition %d needs exactly one offset, which must not be negative", p.Partition)
+			}
+			seen[p.Partition] = true
+		}
+		_, err = s.g.atCoordinator(ctx, topic, methodCommit, groupOffsets{groupID, topic.ID, positions}, s.g.serveCommit)
+		if err != nil && errors.Is(translate(err), extension.ErrConflict) {
+			return fail(extension.ErrConflict, "cannot commit for group %.256q, which has active members or is of another type: %s", groupID, translate(err).Message)
+		}
+		return err
+	})
+}
+
+// Committed implements extension.Log.
+func (s *session) Committed(ctx context.Context, groupID, name string) (positions []extension.Position, err error) {
+	err = s.do(ctx, apistats.OffsetFetch, operationTimeout, func(ctx context.Context) error {
+		topic, err := s.groupTopic(meta.OpDescribe, groupID, name)
+		if err == nil {
+			positions, err = s.g.atCoordinator(ctx, topic, methodCommitted, groupOffsets{Group: groupID, Topic: topic.ID}, s.g.serveCommitted)
+		}
+		return err
+	})
+	return positions, err
+}
+
+// groupTopic requires op on both the group and the topic.
+func (s *session) groupTopic(op meta.Operation, groupID, name string) (*broker.Topic, error) {
+	if s.security.Check(op, meta.ACLGroup, groupID) != nil {
+		return nil, fail(extension.ErrDenied, "%v on group %.256q is not allowed", op, groupID)
+	}
+	if groupID == "" || len(groupID) > math.MaxInt16 || !utf8.ValidString(groupID) {
+		return nil, fail(extension.ErrInvalid, "a group id must be 1 to %d bytes of UTF-8", math.MaxInt16)
+	}
+	return s.topic(op, name)
+}
+
+func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, method string, request groupOffsets, serve handler[groupOffsets, groupOffsets]) ([]extension.Position, error) {
+	var response message[groupOffsets]
+	err := g.retry(ctx, func() error {
+		if _, err := g.current(topic); err != nil {
+			return err
+		}
+		coordinator, err := g.Broker.FindGroupCoordinator(ctx, request.Group)
+		if err == nil {
+			response, err = call(ctx, g, coordinator.ID, method, message[groupOffsets]{Body: request}, serve)
+		}
+		return err
+	})
+	return response.Body.Positions, err
+}
+
+func (g *Gateway) serveCommit(ctx context.Context, request message[groupOffsets]) (response message[groupOffsets], err error) {
+	image := g.Broker.Image()
+	topic, ok := image.TopicByID(request.Body.Topic)
+	if !ok {
+		return response, broker.ErrUnknownTopicID
+	}
+	offsets := group.OffsetCommitTopic{Topic: topic.Name, ID: topic.ID}
+	for _, p := range request.Body.Positions {
+		offsets.Partitions = append(offsets.Partitions, group.OffsetCommitPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1})
+	}
+	result, err := broker.AskGroup[*group.OffsetCommitted](ctx, g.Broker, request.Body.Group, &group.OffsetCommit{
+		GroupID: request.Body.Group, Generation: -1, MemberEpochs: true, ImageIndex: image.Index, RetentionMillis: -1, Topics: []group.OffsetCommitTopic{offsets},
+	})
+	if err != nil {
+		return response, err
+	}
+	for _, p := range result.Topics[0].Partitions {
+		if err = cmp.Or(err, p.Err); p.Err == nil {
+			g.Stats.Committed()
+		}
+	}
+	return response, cmp.Or(result.Err, err)
+}
+
+func (g *Gateway) serveCommitted(ctx context.Context, request message[groupOffsets]) (response message[groupOffsets], err error) {
+	topic, ok := g.Broker.Image().TopicByID(request.Body.Topic)
+	if !ok {
+		return response, broker.ErrUnknownTopicID
+	}
+	wanted := group.OffsetFetchTopic{Topic: topic.Name, ID: topic.ID, Partitions: make([]group.OffsetFetchPartition, len(topic.Partitions))}
+	for i := range wanted.Partitions {
+		wanted.Partitions[i].Partition = int32(i)
+	}
+	result, err := broker.AwaitGroup[*group.OffsetsFetched](ctx, g.Broker.StartFetchOffsets(ctx,
+		&group.OffsetFetchGroup{GroupID: request.Body.Group, MemberEpoch: -1, Topics: []group.OffsetFetchTopic{wanted}}))
+	if err != nil {
+		return response, err
+	}
+	if result.Err != nil {
+		return response, result.Err
+	}
+	for _, p := range result.Topics[0].Partitions {
+		if err = cmp.Or(err, p.Err); p.Err == nil && p.Offset >= 0 {
+			response.Body.Positions = append(response.Body.Positions, extension.Position{Partition: p.Partition, Offset: p.Offset})
+		}
+	}
+	return response, err
+}

@@ -1,0 +1,245 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/extension"
+	"ringlog/internal/admission"
+	"ringlog/internal/base/apistats"
+	"ringlog/internal/security"
+	"ringlog/meta"
+)
+
+const (
+	pageBytesMax = 1 << 20
+	// pageFactor is the request memory for each byte of a page: its batches, its records and a response.
+	pageFactor = 4
+	// probeBytes is how much a fetch returns without request memory.
+	probeBytes = admission.SmallBytes / pageFactor
+	// fetchWaitMax is how often a waiting read checks its leader, login and ACLs.
+	fetchWaitMax = 5 * time.Second
+	readWaitMax  = 24 * time.Hour
+	// skipsMax bounds the fetches without a visible record that a read makes once its wait is over.
+	skipsMax = 64
+)
+
+type fetchRequest struct {
+	Topic       topicID
+	Partition   int32
+	Offset      int64
+	Wait        time.Duration
+	BytesMax    int
+	Uncommitted bool
+	// Probe withholds the batches if more than probeBytes are ready. The reader thus holds no memory while it waits.
+	Probe bool
+}
+
+type fetchResult struct {
+	Offset               int64 // of the request, with Earliest and Latest resolved
+	Start, HighWatermark int64
+	Aborted              []abortedTransaction
+	Withheld             bool
+}
+
+// Read implements extension.Log.
+func (s *session) Read(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
+	var page extension.Page
+	var holding admission.Holding
+	defer s.g.Memory.Give(&holding)
+	request.Wait = min(max(request.Wait, 0), readWaitMax)
+	err := s.do(ctx, apistats.Fetch, request.Wait+operationTimeout, func(ctx context.Context) (err error) {
+		ctx, cancel := s.g.untilDrained(ctx)
+		defer cancel()
+		page, err = s.read(ctx, request, &holding)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return use(page)
+}
+
+func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *admission.Holding) (page extension.Page, err error) {
+	topic, err := s.topic(meta.OpRead, r.Topic)
+	if err != nil {
+		return page, err
+	}
+	if r.Offset < extension.Earliest || r.BytesMax < 0 {
+		return page, fail(extension.ErrInvalid, "offset %d or size limit %d is negative", r.Offset, r.BytesMax)
+	}
+	if err := cmp.Or(checkPartition(topic, r.Partition), s.spend(security.FetchRate, 0)); err != nil {
+		return page, err
+	}
+	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
+	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
+	for deadline, skips := time.Now().Add(r.Wait), 0; ; {
+		began := time.Now()
+		request.Wait = min(max(deadline.Sub(began), 0), fetchWaitMax)
+		response, err := s.fetchAdmitted(ctx, topic, request, holding)
+		if err == nil {
+			err = s.admit()
+		}
+		if err == nil { // access may have been revoked during the wait
+			_, err = s.topic(meta.OpRead, r.Topic)
+		}
+		if err != nil {
+			return page, err
+		}
+		page, size, err := decodePage(response, request.BytesMax)
+		s.g.Memory.Give(holding)
+		if len(page.Records) > 0 { // an error behind them is found by the next read
+			if s.conn != nil && size.heap > admission.SmallBytes {
+				s.account(holding, size.heap)
+			}
+			s.security.Owe(security.FetchRate, s.clientID, float64(size.payload))
+			return page, nil
+		}
+		if err != nil {
+			return page, fail(extension.ErrStorage, "cannot read offset %d of %s-%d: %v", page.Next, topic.Name, r.Partition, err)
+		}
+		switch request.Offset = page.Next; {
+		case page.Next > response.Body.Offset && skips < skipsMax:
+			skips++
+		case !time.Now().Before(deadline):
+			return page, nil
+		case page.Next == response.Body.Offset && time.Since(began) < request.Wait:
+			time.Sleep(retryPauseMin) // the leader did not wait
+		}
+	}
+}
+
+// fetchAdmitted repeats a fetch with request memory if its result is large.
+func (s *session) fetchAdmitted(ctx context.Context, topic *broker.Topic, request fetchRequest, holding *admission.Holding) (message[fetchResult], error) {
+	response, err := s.g.fetch(ctx, topic, request)
+	if err != nil || !response.Body.Withheld {
+		return response, err
+	}
+	if err := s.hold(ctx, holding, pageFactor*request.BytesMax); err != nil {
+		return response, err
+	}
+	request.Offset, request.Wait, request.Probe = response.Body.Offset, 0, false
+	return s.g.fetch(ctx, topic, request)
+}
+
+func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchRequest) (response message[fetchResult], err error) {
+	until := time.Now().Add(request.Wait)
+	ctx, cancel := context.WithDeadline(ctx, until.Add(operationTimeout))
+	defer cancel()
+	err = g.retry(ctx, func() error {
+		now, err := g.current(topic)
+		if err == nil {
+			request.Wait = max(time.Until(until), 0)
+			response, err = call(ctx, g, now.Partitions[request.Partition].Leader, methodFetch, message[fetchRequest]{Body: request}, g.serveFetch)
+		}
+		return err
+	})
+	return response, err
+}
+
+func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest]) (response message[fetchResult], err error) {
+	q, result := &request.Body, &response.Body
+	topic, err := g.Broker.TopicByID(q.Topic)
+	if err = cmp.Or(context.Cause(ctx), err); err != nil {
+		return response, err
+	}
+	if result.Offset, err = g.resolveOffset(ctx, topic, q); err != nil {
+		return response, err
+	}
+	f, done := g.Broker.NewFetch(), make(chan struct{})
+	defer f.Release()
+	f.BytesMin, f.BytesMax, f.Wait, f.ReadCommitted, f.Done = 1, q.BytesMax, q.Wait, !q.Uncommitted, func(*broker.Fetch) { close(done) }
+	if q.Probe {
+		f.BytesMax = min(f.BytesMax, probeBytes)
+	}
+	part := f.Add()
+	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, q.Partition, result.Offset, f.BytesMax
+	f.Start(ctx)
+	select {
+	case <-done:
+	case <-ctx.Done():
+		f.Cancel()
+		<-done
+		return response, context.Cause(ctx)
+	}
+	if errors.Is(part.Err, broker.ErrOffsetOutOfRange) {
+		return response, fail(extension.ErrOutOfRange, "offset %d of %s-%d has been deleted or does not exist yet", result.Offset, topic.Name, q.Partition)
+	}
+	if part.Err != nil {
+		return response, part.Err
+	}
+	result.Start, result.HighWatermark = part.Start, part.HighWatermark
+	if q.Probe && part.Bytes > 0 && (part.Bytes > probeBytes || q.BytesMax > probeBytes && hasMore(part, q.Uncommitted)) {
+		result.Withheld = true
+		return response, nil
+	}
+	for _, a := range part.Aborted {
+		result.Aborted = append(result.Aborted, abortedTransaction{a.ProducerID, a.First})
+	}
+	response.batches = [][]byte{bytes.Join(part.Batches, nil)}
+	return response, nil
+}
+
+func (g *Gateway) resolveOffset(ctx context.Context, topic *broker.Topic, q *fetchRequest) (int64, error) {
+	if q.Offset >= 0 {
+		return q.Offset, nil
+	}
+	list, timestamp := g.Broker.ListStableOffset, broker.TimestampEarliest
+	if q.Uncommitted {
+		list = g.Broker.ListOffset
+	}
+	if q.Offset == extension.Latest {
+		timestamp = broker.TimestampLatest
+	}
+	listed, err := list(ctx, topic, q.Partition, broker.LeaderEpochAny, timestamp)
+	return listed.Offset, err
+}
+
+// hasMore reports whether readable records follow the fetched ones.
+func hasMore(part *broker.FetchPart, uncommitted bool) bool {
+	end := part.LastStable
+	if uncommitted {
+		end = part.HighWatermark
+	}
+	batches, _ := splitBatches(part.Batches)
+	return len(batches) == 0 || batches[len(batches)-1].LastOffset()+1 < end
+}
+
+// Subscribe implements extension.Log.
+func (s *session) Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[extension.Record, error] {
+	return func(yield func(extension.Record, error) bool) {
+		request := extension.ReadRequest{Topic: topic, Partition: partition, Offset: offset, Wait: readWaitMax}
+		for wanted := true; wanted; {
+			err := s.Read(ctx, request, func(page extension.Page) error {
+				for i := 0; wanted && i < len(page.Records); i++ {
+					wanted = yield(page.Records[i], nil)
+				}
+				request.Offset = page.Next
+				return nil
+			})
+			if failure, ok := errors.AsType[*extension.Error](err); ok && failure.RetryAfter > 0 {
+				err = s.g.sleep(ctx, failure.RetryAfter)
+			}
+			if err != nil {
+				yield(extension.Record{}, err)
+				return
+			}
+		}
+	}
+}
+
+func (g *Gateway) sleep(ctx context.Context, pause time.Duration) error {
+	select {
+	case <-time.After(pause):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-g.draining.Done():
+		return public(ctx, errStopping)
+	}
+}

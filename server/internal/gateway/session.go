@@ -1,0 +1,95 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"ringlog/extension"
+	"ringlog/internal/admission"
+	"ringlog/internal/base/apistats"
+	"ringlog/internal/security"
+)
+
+// chargedTimeMax is the most that an operation counts against request_percentage. Longer ones mostly wait.
+const chargedTimeMax = 100 * time.Microsecond
+
+// session implements extension.Session.
+type session struct {
+	g        *Gateway
+	security *security.Session // nil in process, which allows everything
+	conn     admission.Conn    // nil in process
+	clientID string
+	// silent is set until the first frame. Before that, the client's certificate is not known.
+	silent atomic.Bool
+}
+
+// do is the entry of every operation. op must check the ACLs before it looks up anything.
+func (s *session) do(ctx context.Context, api apistats.API, timeout time.Duration, op func(context.Context) error) error {
+	began := time.Now()
+	err := s.admit()
+	if err == nil {
+		err = s.spend(security.RequestPercent, 0)
+	}
+	if err == nil {
+		err = s.g.run(ctx, timeout, op)
+		s.security.Owe(security.RequestPercent, s.clientID, 100*min(time.Since(began), chargedTimeMax).Seconds())
+	}
+	s.g.Stats.Request(api, began, err != nil && ctx.Err() == nil)
+	return public(ctx, err)
+}
+
+// admit checks that the client is logged in.
+func (s *session) admit() error {
+	if s.silent.Load() {
+		return fail(extension.ErrUnauthenticated, "the client has not sent a request yet")
+	}
+	if s.security.NeedsSASL() {
+		return fail(extension.ErrUnauthenticated, "the listener requires a login")
+	}
+	return s.security.Admit(false)
+}
+
+func (s *session) spend(quota string, amount int) error {
+	if pause := s.security.Spend(quota, s.clientID, amount); pause > 0 {
+		return throttled(quota, pause)
+	}
+	return nil
+}
+
+// Login implements extension.Session.
+func (s *session) Login(ctx context.Context, c extension.Credentials) error {
+	began := time.Now()
+	err := s.g.run(ctx, operationTimeout, func(ctx context.Context) error { return s.security.Login(ctx, c.User, c.Password, c.Token) })
+	if errors.Is(err, security.ErrMechanism) {
+		err = fail(extension.ErrUnauthenticated, "the listener does not use SASL and takes no credentials")
+	}
+	s.g.Stats.Request(apistats.SASLAuthenticate, began, err != nil)
+	return public(ctx, err)
+}
+
+// Reserve implements extension.Session.
+func (s *session) Reserve(ctx context.Context, bytes int) (release func(), err error) {
+	holding := new(admission.Holding)
+	if err = s.admit(); err == nil && bytes > admission.SmallBytes {
+		err = s.g.run(ctx, operationTimeout, func(ctx context.Context) error { return s.hold(ctx, holding, bytes) })
+	}
+	return func() { s.g.Memory.Give(holding) }, public(ctx, err)
+}
+
+// hold waits for request memory. REQUIRES: h holds nothing.
+func (s *session) hold(ctx context.Context, h *admission.Holding, bytes int) error {
+	if err := s.g.Memory.Take(ctx, h, int64(bytes)); err != nil {
+		return fail(extension.ErrUnavailable, "waiting for request memory: %v", err)
+	}
+	s.account(h, int(h.Bytes()))
+	return nil
+}
+
+// account makes h hold that many bytes without waiting. The client decides how long they are held, so its connection
+// can be evicted. REQUIRES: account was not called since h last held nothing.
+func (s *session) account(h *admission.Holding, bytes int) {
+	s.g.Memory.Answered(h, s.conn, int64(bytes))
+	s.g.Memory.Progress(h)
+}

@@ -1,0 +1,74 @@
+package httpapi
+
+import (
+	"bytes"
+	"compress/gzip"
+	"io"
+	"strings"
+
+	"ringlog/extension"
+)
+
+const (
+	// bodyFactor is the request memory for each byte of a body: itself, its records and their batches.
+	bodyFactor = 4
+	// firstStepBytes is the first buffer for a body of unknown length.
+	firstStepBytes = 16 << 10
+)
+
+// withBody calls use with the whole decompressed body, under request memory. use may change the bytes.
+func (x *exchange) withBody(use func(body []byte) error) error {
+	limit, size := x.options.BodyBytesMax, firstStepBytes
+	tooLarge := func() error {
+		return fail(extension.ErrTooLarge, "the body is larger than %d bytes (%s)", limit, BodySetting)
+	}
+	encoding := strings.ToLower(x.r.Header.Get("Content-Encoding"))
+	switch {
+	case encoding != "" && encoding != "identity" && encoding != "gzip":
+		return fail(codeMediaType, "Content-Encoding %.64q is not supported; use gzip or none", encoding)
+	case x.r.ContentLength > int64(limit):
+		return tooLarge()
+	case x.r.ContentLength >= 0 && encoding != "gzip":
+		size = int(x.r.ContentLength)
+	}
+	release, err := x.session.Reserve(x.ctx, bodyFactor*size) // also checks the login before the body is read
+	if err != nil {
+		return err
+	}
+	defer func() { release() }()
+	var source io.Reader = x.r.Body
+	if encoding == "gzip" {
+		if source, err = gzip.NewReader(io.LimitReader(source, int64(limit))); err != nil {
+			return invalid("the body is not gzip data: %v", err)
+		}
+	}
+	body := make([]byte, 0, size+1) // the spare byte lets a read find the end
+	for {
+		n, err := source.Read(body[len(body):cap(body)])
+		switch body = body[:len(body)+n]; {
+		case len(body) > limit:
+			return tooLarge()
+		case err == io.EOF:
+			return use(body)
+		case err != nil:
+			return invalid("cannot read the body: %v", err)
+		case len(body) == cap(body):
+			size = min(4*len(body), limit)
+			release()
+			release = func() {}
+			larger, err := x.session.Reserve(x.ctx, bodyFactor*size)
+			if err != nil {
+				return err
+			}
+			release, body = larger, append(make([]byte, 0, size+1), body...)
+		}
+	}
+}
+
+// withoutBOM drops the byte order mark that Windows tools write, and rejects UTF-16.
+func withoutBOM(body []byte) ([]byte, error) {
+	if bytes.HasPrefix(body, []byte{0xff, 0xfe}) || bytes.HasPrefix(body, []byte{0xfe, 0xff}) || len(body) > 1 && (body[0] == 0 || body[1] == 0) {
+		return nil, invalid("the body is UTF-16 or binary; JSON must be UTF-8")
+	}
+	return bytes.TrimPrefix(body, []byte{0xef, 0xbb, 0xbf}), nil
+}

@@ -1,0 +1,192 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+	"time"
+
+	"ringlog/extension"
+)
+
+const (
+	nextOffsetHeader    = "Ringlog-Next-Offset"
+	highWatermarkHeader = "Ringlog-High-Watermark"
+
+	waitMillisMax = 300_000
+	// keepAlive is how often an idle tail writes, so that proxies keep it open.
+	keepAlive = 15 * time.Second
+	// chunkBytes is how much of a response is encoded before it is written.
+	chunkBytes = 32 << 10
+)
+
+// reading is a parsed read request.
+type reading struct {
+	extension.ReadRequest
+	binary     bool
+	recordsMax int
+}
+
+func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
+	optional := func(name string, least, most, otherwise int64) int64 {
+		if !x.query.Has(name) {
+			return otherwise
+		}
+		n, failure := number(name, x.query.Get(name), least, most)
+		err = cmp.Or(err, failure)
+		return n
+	}
+	chosen := func(name, usual, other string) bool {
+		value := x.query.Get(name)
+		if x.query.Has(name) && value != usual && value != other {
+			err = cmp.Or(err, error(invalid("%s: %.64q is neither %s nor %s", name, value, usual, other)))
+		}
+		return value == other
+	}
+	r.Topic = x.r.PathValue("topic")
+	r.Partition, err = x.partition()
+	offset := x.query.Get("offset")
+	if !x.query.Has("offset") {
+		offset = defaultOffset
+	}
+	switch offset {
+	case "earliest":
+		r.Offset = extension.Earliest
+	case "latest":
+		r.Offset = extension.Latest
+	default:
+		n, failure := strconv.ParseUint(offset, 10, 63)
+		if r.Offset = int64(n); failure != nil {
+			return r, invalid("offset: %.64q is not a non-negative integer, earliest or latest", offset)
+		}
+	}
+	r.Wait = time.Duration(optional("max_wait_ms", 0, waitMillisMax, 0)) * time.Millisecond
+	r.BytesMax, r.recordsMax = int(optional("max_bytes", 1, math.MaxInt32, 0)), int(optional("max_records", 1, math.MaxInt32, math.MaxInt32))
+	r.Uncommitted, r.binary = chosen("isolation", "read_committed", "read_uncommitted"), chosen("encoding", "text", "base64")
+	return r, err
+}
+
+// writeRecords writes out, each record as encode appends it, and then end.
+func (x *exchange) writeRecords(out []byte, records []extension.Record, encode func(out []byte, i int) []byte, end string) error {
+	for i := range records {
+		if out = encode(out, i); len(out) >= chunkBytes {
+			if err := x.write(out); err != nil {
+				return err
+			}
+			out = out[:0]
+		}
+	}
+	return x.write(append(out, end...))
+}
+
+func (x *exchange) consume() error {
+	r, err := x.parseReading("earliest")
+	if err != nil {
+		return err
+	}
+	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
+		if len(page.Records) > r.recordsMax {
+			page.Records, page.Next = page.Records[:r.recordsMax], page.Records[r.recordsMax].Offset
+		}
+		header := x.w.Header()
+		header.Set(nextOffsetHeader, strconv.FormatInt(page.Next, 10))
+		header.Set(highWatermarkHeader, strconv.FormatInt(page.HighWatermark, 10))
+		if formatOf(x.r.Header.Get("Accept")) == formatNDJSON {
+			header.Set("Content-Type", ndjsonType)
+			return x.writeRecords(nil, page.Records, func(out []byte, i int) []byte {
+				return append(appendRecord(out, &page.Records[i], r.binary), '\n')
+			}, "")
+		}
+		header.Set("Content-Type", jsonType)
+		return x.writeRecords([]byte(`{"records":[`), page.Records, func(out []byte, i int) []byte {
+			if i > 0 {
+				out = append(out, ',')
+			}
+			return appendRecord(out, &page.Records[i], r.binary)
+		}, fmt.Sprintf(`],"next_offset":%d,"start_offset":%d,"high_watermark":%d}`+"\n", page.Next, page.Start, page.HighWatermark))
+	})
+}
+
+func (x *exchange) rawValue() error {
+	r, err := x.parseReading("0")
+	if err != nil {
+		return err
+	}
+	if r.Offset, err = number("offset", x.r.PathValue("offset"), 0, math.MaxInt64); err != nil {
+		return err
+	}
+	r.BytesMax = 1
+	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
+		if len(page.Records) == 0 || page.Records[0].Offset != r.Offset {
+			return fail(extension.ErrNotFound, "there is no record at offset %d", r.Offset)
+		}
+		value := page.Records[0].Value
+		if value == nil {
+			x.w.WriteHeader(http.StatusNoContent)
+			return nil
+		}
+		x.w.Header().Set("Content-Type", rawType)
+		x.w.Header().Set("Content-Length", strconv.Itoa(len(value)))
+		return x.write(value)
+	})
+}
+
+// tail streams server-sent events whose ids are offsets.
+func (x *exchange) tail() error {
+	r, err := x.parseReading("latest")
+	if err != nil {
+		return err
+	}
+	if id := x.r.Header.Get("Last-Event-ID"); id != "" {
+		last, err := number("Last-Event-ID", id, -1, math.MaxInt64-1)
+		if err != nil {
+			return err
+		}
+		r.Offset = last + 1
+	}
+	for begun := false; ; {
+		err := x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
+			if !begun {
+				x.w.Header().Set("Content-Type", "text/event-stream")
+				x.w.Header().Set("X-Accel-Buffering", "no")
+			}
+			begun, r.Offset, r.Wait = true, page.Next, keepAlive
+			return x.writeEvents(page, r.binary)
+		})
+		switch failure, _ := errors.AsType[*extension.Error](err); {
+		case err == nil:
+		case !begun:
+			return err
+		case failure == nil:
+			return errDisconnected
+		case failure.RetryAfter > 0:
+			time.Sleep(min(failure.RetryAfter, time.Second)) // short enough not to hold up a shutdown
+			if x.ctx.Err() != nil {
+				return errDisconnected
+			}
+		default:
+			body, _ := describeError(err)
+			text, _ := json.Marshal(body) // has only strings and integers
+			return x.write(fmt.Appendf(nil, "event: failure\ndata: %s\n\n", text))
+		}
+	}
+}
+
+func (x *exchange) writeEvents(page extension.Page, binary bool) error {
+	end := ""
+	if len(page.Records) == 0 { // sets the id without an event, so that a client that has seen none resumes here
+		end = fmt.Sprintf("id: %d\n\n", page.Next-1)
+	}
+	err := x.writeRecords(nil, page.Records, func(out []byte, i int) []byte {
+		out = strconv.AppendInt(append(out, "id: "...), page.Records[i].Offset, 10)
+		return append(appendRecord(append(out, "\ndata: "...), &page.Records[i], binary), "\n\n"...)
+	}, end)
+	if err == nil && http.NewResponseController(x.w).Flush() != nil {
+		return errDisconnected
+	}
+	return err
+}

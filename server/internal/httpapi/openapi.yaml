@@ -1,0 +1,246 @@
+openapi: 3.1.0
+info:
+  title: Ringlog HTTP frontend
+  version: "1"
+  description: Produce and consume over HTTP. Any node of a cluster accepts any request. Responses may gain fields.
+security: [{}, {basic: []}, {bearer: []}]
+paths:
+  /v1/openapi.yaml:
+    get:
+      operationId: getSpecification
+      summary: This document
+      responses:
+        "200": {description: The document, content: {application/yaml: {}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/topics:
+    get:
+      operationId: listTopics
+      summary: List the topics that the caller may describe
+      responses:
+        "200": {description: The sorted names, content: {application/json: {schema: {$ref: "#/components/schemas/Topics"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: createTopic
+      summary: Create a topic
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/NewTopic"}}}}
+      responses:
+        "201":
+          description: The topic was created
+          content: {application/json: {schema: {type: object, required: [name], properties: {name: {type: string}}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/topics/{topic}:
+    get:
+      operationId: describeTopic
+      summary: Describe a topic's partitions
+      parameters: [{$ref: "#/components/parameters/topic"}]
+      responses:
+        "200": {description: The topic, content: {application/json: {schema: {$ref: "#/components/schemas/Topic"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/topics/{topic}/records:
+    post:
+      operationId: produce
+      summary: Append records, partitioned by key as in Kafka
+      parameters: [{$ref: "#/components/parameters/topic"}, {$ref: "#/components/parameters/key"}]
+      requestBody: {$ref: "#/components/requestBodies/Records"}
+      responses:
+        "200": {$ref: "#/components/responses/Stored"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/topics/{topic}/partitions/{partition}/records:
+    post:
+      operationId: produceToPartition
+      summary: Append records to one partition
+      parameters: [{$ref: "#/components/parameters/topic"}, {$ref: "#/components/parameters/partition"}, {$ref: "#/components/parameters/key"}]
+      requestBody: {$ref: "#/components/requestBodies/Records"}
+      responses:
+        "200": {$ref: "#/components/responses/Stored"}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: consume
+      summary: Read the next records of a partition
+      parameters:
+        - $ref: "#/components/parameters/topic"
+        - $ref: "#/components/parameters/partition"
+        - $ref: "#/components/parameters/isolation"
+        - $ref: "#/components/parameters/encoding"
+        - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: earliest}}
+        - {name: max_wait_ms, in: query, description: How long to wait if there are no records, schema: {type: integer, minimum: 0, maximum: 300000, default: 0}}
+        - {name: max_bytes, in: query, description: "Size of the records, at most 1 MiB. One record may exceed it.", schema: {type: integer, minimum: 1}}
+        - {name: max_records, in: query, schema: {type: integer, minimum: 1}}
+      responses:
+        "200":
+          description: The records, which may be none
+          headers:
+            Ringlog-Next-Offset: {schema: {type: integer, format: int64}}
+            Ringlog-High-Watermark: {schema: {type: integer, format: int64}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Page"}}
+            application/x-ndjson: {schema: {$ref: "#/components/schemas/Record"}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/topics/{topic}/partitions/{partition}/records/{offset}:
+    get:
+      operationId: getValue
+      summary: Read the value of one record
+      parameters:
+        - $ref: "#/components/parameters/topic"
+        - $ref: "#/components/parameters/partition"
+        - $ref: "#/components/parameters/isolation"
+        - {name: offset, in: path, required: true, schema: {type: integer, format: int64, minimum: 0}}
+      responses:
+        "200": {description: The bytes of the value, content: {application/octet-stream: {}}}
+        "204": {description: The record is a tombstone}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/topics/{topic}/partitions/{partition}/tail:
+    get:
+      operationId: tail
+      summary: Stream a partition as server-sent events
+      parameters:
+        - $ref: "#/components/parameters/topic"
+        - $ref: "#/components/parameters/partition"
+        - $ref: "#/components/parameters/isolation"
+        - $ref: "#/components/parameters/encoding"
+        - {name: offset, in: query, schema: {type: string, pattern: "^([0-9]+|earliest|latest)$", default: latest}}
+        - {name: Last-Event-ID, in: header, description: Resume after this offset. Overrides offset., schema: {type: integer, format: int64, minimum: -1}}
+      responses:
+        "200":
+          description: Each event has an offset as its id and a Record as its data. An event named failure has an Error and ends the stream.
+          content: {text/event-stream: {}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/groups/{group}/topics/{topic}/offsets:
+    get:
+      operationId: getOffsets
+      summary: Fetch a group's committed offsets
+      parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
+      responses:
+        "200": {description: The partitions that have an offset, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: commitOffsets
+      summary: Commit the offsets at which a group without active members continues
+      parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
+      responses:
+        "200": {description: The offsets are durable, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
+        default: {$ref: "#/components/responses/Error"}
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic}
+    bearer: {type: http, scheme: bearer, bearerFormat: JWT}
+  parameters:
+    topic: {name: topic, in: path, required: true, schema: {type: string}}
+    partition: {name: partition, in: path, required: true, schema: {type: integer, minimum: 0}}
+    group: {name: group, in: path, required: true, schema: {type: string}}
+    key: {name: key, in: query, description: The key for an application/octet-stream body, schema: {type: string}}
+    isolation: {name: isolation, in: query, schema: {type: string, enum: [read_committed, read_uncommitted], default: read_committed}}
+    encoding:
+      name: encoding
+      in: query
+      description: With text, only keys and values that are not UTF-8 come in _base64 fields. With base64, all do.
+      schema: {type: string, enum: [text, base64], default: text}
+  requestBodies:
+    Records:
+      required: true
+      description: Up to 10,000 records, optionally compressed with Content-Encoding gzip. A raw body is the value of one record.
+      content:
+        application/json:
+          schema: {type: object, required: [records], properties: {records: {type: array, items: {$ref: "#/components/schemas/NewRecord"}}}}
+        application/x-ndjson: {schema: {$ref: "#/components/schemas/NewRecord"}}
+        application/octet-stream: {}
+  responses:
+    Stored:
+      description: The records are durable on all in-sync replicas. Their positions are in the order of the request.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}
+    Error:
+      description: A failure. Statuses 429 and 503 have Retry-After.
+      headers:
+        Retry-After: {description: Seconds, schema: {type: integer}}
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+  schemas:
+    NewRecord:
+      type: object
+      description: Needs value or value_base64.
+      properties:
+        key: {description: As value}
+        value: {description: "A string is stored as UTF-8, null as a tombstone, and any other JSON as it was sent"}
+        key_base64: {type: [string, "null"], contentEncoding: base64}
+        value_base64: {type: [string, "null"], contentEncoding: base64}
+        headers: {type: [array, object], items: {$ref: "#/components/schemas/Header"}, additionalProperties: {type: string}}
+        timestamp: {type: [integer, string], description: "Milliseconds since 1970, or RFC 3339. The default is now."}
+    Record:
+      type: object
+      required: [offset, timestamp]
+      properties:
+        offset: {type: integer, format: int64}
+        key: {type: [string, "null"]}
+        value: {type: [string, "null"]}
+        key_base64: {type: [string, "null"], contentEncoding: base64}
+        value_base64: {type: [string, "null"], contentEncoding: base64}
+        headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
+        timestamp: {type: integer, format: int64, description: Milliseconds since 1970}
+    Header:
+      type: object
+      properties:
+        key: {type: string}
+        value: {type: [string, "null"]}
+        key_base64: {type: string, contentEncoding: base64}
+        value_base64: {type: [string, "null"], contentEncoding: base64}
+    Page:
+      type: object
+      required: [records, next_offset, start_offset, high_watermark]
+      properties:
+        records: {type: array, items: {$ref: "#/components/schemas/Record"}}
+        next_offset: {type: integer, format: int64, description: The offset for the next request}
+        start_offset: {type: integer, format: int64}
+        high_watermark: {type: integer, format: int64}
+    Position:
+      type: object
+      required: [partition, offset]
+      properties: {partition: {type: integer}, offset: {type: integer, format: int64}}
+    Offsets:
+      type: object
+      required: [offsets]
+      properties: {offsets: {type: array, items: {$ref: "#/components/schemas/Position"}}}
+    Topics:
+      type: object
+      required: [topics]
+      properties: {topics: {type: array, items: {type: string}}}
+    NewTopic:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        partitions: {type: integer, description: Default num.partitions}
+        replication_factor: {type: integer, description: Default default.replication.factor}
+        configs: {type: object, additionalProperties: {type: [string, integer, number, boolean]}}
+    Topic:
+      type: object
+      required: [name, partitions]
+      properties:
+        name: {type: string}
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, leader, replicas, in_sync]
+            properties:
+              partition: {type: integer}
+              leader: {type: integer, description: "A broker id, or -1"}
+              replicas: {type: array, items: {type: integer}}
+              in_sync: {type: array, items: {type: integer}}
+    Error:
+      type: object
+      required: [error]
+      properties:
+        error:
+          type: object
+          required: [code, message]
+          properties:
+            code:
+              type: string
+              enum: [invalid, unauthenticated, denied, not_found, method_not_allowed, exists, conflict, too_large,
+                unsupported_media_type, out_of_range, unknown_host, throttled, storage, internal, unavailable]
+            message: {type: string}
+            record: {type: integer, description: "Index of the record at fault, from 0"}
+        offsets:
+          type: array
+          description: After a produce that failed midway, the position of each record. With offset -1 it may or may not be stored.
+          items: {$ref: "#/components/schemas/Position"}
