@@ -105,7 +105,7 @@ docs: ## regenerate the generated pages under docs/
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
 planted: ## checks that the simulation catches deliberate bugs
-	$(GOTEST) -vet=off -tags planted ./internal/test/sim ./internal/base/zerocopy -run TestPlanted
+	$(GOTEST) -vet=off -tags planted ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
 
 giouring-quick:
 	$(GOTEST) -vet=off -tags giouring -ldflags=-checklinkname=0 ./engine/disk/giouring ./engine/disk/backend

@@ -97,6 +97,7 @@ type Broker struct {
 	checkers      checkers
 	creating      autoCreations
 	groups        groups
+	shares        shares
 	lag           lagWatch
 	txns          transactions
 	drains        drains
@@ -144,6 +145,7 @@ func New(o Options) *Broker {
 	b.reconciler.init(b)
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)
+	b.shares.broker, b.shares.groups = b, map[string]*shareGroup{}
 	b.lag.init(b, givenNow)
 	return b
 }

@@ -101,6 +101,18 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 		return serveBroker(ctx, body, b.serveVerify)
 	case methodMarkers:
 		return serveBroker(ctx, body, b.serveMarkers)
+	case methodShareLoad:
+		return serveBroker(ctx, body, b.serveShareLoad)
+	case methodShareStore:
+		return serveBroker(ctx, body, b.serveShareStore)
+	case methodShareStates:
+		return serveBroker(ctx, body, b.serveShareStates)
+	case methodShareStatus:
+		return serveBroker(ctx, body, b.serveShareStatus)
+	case methodShareRedrive:
+		return serveBroker(ctx, body, b.serveRedrive)
+	case methodShareLetters:
+		return serveBroker(ctx, body, b.serveLetters)
 	case methodLogSurvey:
 		return serveBroker(ctx, body, b.serveLogSurvey)
 	case methodSurvey:

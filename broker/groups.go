@@ -52,16 +52,21 @@ func groupConfig(d *meta.Defaults) *group.Config {
 		MembersMax:                  int(configInteger(d, "group.max.size")),
 
 		Consumer: consumerGroupConfig(d),
+		Share: group.ShareConfig{
+			SessionTimeoutMillis:    boundedSetting(d, "group.share.", "session.timeout.ms"),
+			HeartbeatIntervalMillis: boundedSetting(d, "group.share.", "heartbeat.interval.ms"),
+			MembersMax:              int(configInteger(d, "group.share.max.size")),
+		},
 	}
+}
+
+func boundedSetting(d *meta.Defaults, prefix, name string) group.SettingMillis {
+	return group.SettingMillis{Value: configInteger(d, prefix+name), Min: configInteger(d, prefix+"min."+name), Max: configInteger(d, prefix+"max."+name)}
 }
 
 // consumerGroupConfig reads what operators have set for consumer groups.
 func consumerGroupConfig(d *meta.Defaults) group.ConsumerConfig {
-	setting := func(name string) group.SettingMillis {
-		return group.SettingMillis{
-			Value: configInteger(d, "group.consumer."+name), Min: configInteger(d, "group.consumer.min."+name), Max: configInteger(d, "group.consumer.max."+name),
-		}
-	}
+	setting := func(name string) group.SettingMillis { return boundedSetting(d, "group.consumer.", name) }
 	migration, known := group.ParseMigrationPolicy(configText(d, "group.consumer.migration.policy"))
 	if !known {
 		panic("broker: group.consumer.migration.policy was not checked")
@@ -94,6 +99,7 @@ func (g *groups) start() {
 // not the coordinator: a join may wait for minutes, and would hold up a stop for as long.
 func (b *Broker) StopGroups() {
 	b.lag.end()
+	b.shares.stop()
 	if b.groups.runtime != nil {
 		b.groups.runtime.Close()
 	}

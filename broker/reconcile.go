@@ -81,6 +81,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Add(1)
 	go r.retryOffline()
 	r.retry.Go(b.runTier)
+	r.retry.Go(b.resumeLetters)
 	b.lag.start()
 	return nil
 }
@@ -155,6 +156,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	r.broker.groups.announce(image)
 	r.publish(image)
 	r.broker.groups.apply(&delta, image)
+	r.broker.shares.apply(&delta)
 	r.broker.applyTransactions(&delta, image)
 	for _, old := range replaced {
 		r.topics.remove(old)

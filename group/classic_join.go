@@ -91,6 +91,9 @@ func (m *Machine) join(c call, r *Join) error {
 	if c.full && !g.hasMember(r.MemberID, instanceOf(r.InstanceID)) {
 		return c.refuseFull(r.GroupID, ErrMembersFull)
 	}
+	if g != nil && g.share != nil {
+		return fmt.Errorf("%w: %q is a share group", ErrInconsistentProtocol, r.GroupID)
+	}
 	if g != nil {
 		g.noteReturn(c, r)
 	}

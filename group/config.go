@@ -24,6 +24,8 @@ type Config struct {
 
 	// Consumer is what concerns consumer groups alone.
 	Consumer ConsumerConfig
+	// Share is what concerns share groups alone.
+	Share ShareConfig
 }
 
 // ConfigChanged is the notice that machines go on with another configuration.
@@ -57,5 +59,10 @@ func (r *ImageChanged) step(m *Machine, c call) {
 	}
 	for _, topic := range r.Deleted {
 		m.deleteOffsetsOfTopic(c, topic)
+	}
+	for i := 0; len(r.Deleted) > 0 && i < len(m.order); i++ {
+		if g := m.order[i].share; g != nil {
+			g.dropDeletedTopics(c)
+		}
 	}
 }

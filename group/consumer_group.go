@@ -86,7 +86,7 @@ func (m *Machine) consumerGroupOf(c call, id string, join bool) (*consumerGroup,
 		return g.consumer, nil
 	case !join && g == nil:
 		return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
-	case !join:
+	case !join || g != nil && g.share != nil:
 		return nil, fmt.Errorf("%w: %q is not a consumer group", ErrGroupNotFound, id)
 	case g != nil && g.classic != nil && !g.classic.isEmpty():
 		return m.upgrade(c, g)
@@ -268,7 +268,11 @@ func (g *consumerGroup) assignmentIntervalMillis() int64 {
 }
 
 func (g *consumerGroup) setting(key *meta.ConfigKey, otherwise SettingMillis) int64 {
-	value, set := g.machine.image.GroupSetting(g.group.id, key)
+	return g.machine.groupSetting(g.group.id, key, otherwise)
+}
+
+func (m *Machine) groupSetting(id string, key *meta.ConfigKey, otherwise SettingMillis) int64 {
+	value, set := m.image.GroupSetting(id, key)
 	if !set {
 		return otherwise.Value
 	}

@@ -54,6 +54,8 @@ var (
 	ErrCommitTooLarge = errors.New("group: the offsets of one commit are too many, or their names too long")
 	// ErrUnknownTopic is returned when there is no such topic.
 	ErrUnknownTopic = errors.New("group: there is no such topic or partition")
+	// ErrShareOwner is returned when a later leader of the partition has loaded the share-partition.
+	ErrShareOwner = errors.New("group: a later leader owns the share-partition")
 	// ErrUnsupportedVersion is returned when a member uses a request of a version that cannot say what its group needs (KIP-848).
 	ErrUnsupportedVersion = errors.New("group: the request is too old for the group's protocol")
 )

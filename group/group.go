@@ -8,6 +8,7 @@ type group struct {
 	// to themselves and commit ("simple" consumers).
 	classic  *classicGroup
 	consumer *consumerGroup
+	share    *shareGroup
 	activity activity
 	// pending counts its offsets in open transactions.
 	pending int
@@ -48,6 +49,8 @@ func (g *group) membership() membership {
 		return g.classic
 	case g.consumer != nil:
 		return g.consumer
+	case g.share != nil:
+		return g.share
 	}
 	return nil
 }
@@ -75,7 +78,7 @@ func (m *Machine) deleteGroup(c call, g *group) {
 	m.deleteAllOffsets(c, g)
 	if members := g.membership(); members != nil {
 		members.appendTombstones(m, c)
-		g.classic, g.consumer = nil, nil
+		g.classic, g.consumer, g.share = nil, nil, nil
 	}
 	m.maybeRemove(g)
 }

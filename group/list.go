@@ -52,6 +52,8 @@ func (g *group) listed() ListedGroup {
 		one.ProtocolType, one.State = g.classic.protocolType, g.classic.state
 	case g.consumer != nil:
 		one.ProtocolType, one.State, one.Type = protocolTypeConsumer, g.consumer.state(), TypeConsumer
+	case g.share != nil:
+		one.ProtocolType, one.State, one.Type = TypeShare, g.share.state(), TypeShare
 	}
 	return one
 }

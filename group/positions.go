@@ -64,6 +64,9 @@ func (r *Positions) step(m *Machine, c call) {
 	at, _ := slices.BinarySearchFunc(m.order, r.From, compareGroupID)
 	for offsets := 0; at < len(m.order); at++ {
 		g := m.order[at]
+		if g.share != nil {
+			continue
+		}
 		if len(page.Groups) > 0 && offsets+g.offsets.count() > r.OffsetsMax {
 			page.More, page.Next = true, g.id
 			break

@@ -157,6 +157,9 @@ func (i *Image) CheckAlteration(a *ConfigAlteration) error {
 		} else {
 			err = table.checkChange(of, change, next[change.Name])
 		}
+		if key, known := groupConfigs.lookup(change.Name); err == nil && known && a.Scope == ConfigOfGroup {
+			err = i.Require(key.level)
+		}
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ var accessConfigs = []*ConfigKey{
 	{Name: "connection.failed.authentication.delay.ms", Type: ConfigInt, Default: "100", check: between(0, 5000),
 		Documentation: "How long a failed SASL login takes, in milliseconds."},
 	{Name: "group.coordinator.rebalance.protocols", Type: ConfigList, Default: "classic,consumer", check: rebalanceProtocols,
-		Documentation: "Without consumer in this list, KIP-848 consumers are rejected. Share and streams groups are not supported."},
+		Documentation: "Without consumer in this list, KIP-848 consumers are rejected. Share groups do not depend on it, and streams groups are not supported."},
 	{Name: "log.cleaner.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether compacted topics are compacted."},
 }

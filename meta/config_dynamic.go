@@ -19,8 +19,7 @@ var inertConfigs = newConfigTable(slices.Concat(
 	inert(ConfigLong, atLeast(-1), "log.remote.copy.lag.ms", "log.remote.copy.lag.bytes"),
 	inert(ConfigDouble, ratio, "log.cleaner.io.buffer.load.factor"),
 	inert(ConfigBoolean, nil, "group.consumer.assignor.offload.enable", "group.share.assignor.offload.enable",
-		"group.streams.assignor.offload.enable", "follower.fetch.last.tiered.offset.enable", "errors.deadletterqueue.auto.create.topics.enable"),
-	inert(ConfigString, nil, "errors.deadletterqueue.topic.name.prefix"),
+		"group.streams.assignor.offload.enable", "follower.fetch.last.tiered.offset.enable"),
 	[]*ConfigKey{{Name: "transaction.partition.verification.enable", Type: ConfigBoolean, Default: "true", Dynamic: true,
 		unsupported: "transactional batches are always verified", Documentation: "Always true."}},
 ))

@@ -33,14 +33,18 @@ var (
 )
 
 // groupConfigs has every configuration of groups.
-var groupConfigs = newConfigTable(dynamic([]*ConfigKey{GroupSessionTimeout, GroupHeartbeatInterval, GroupAssignmentInterval}))
+var groupConfigs = newConfigTable(dynamic(slices.Concat(consumerConfigsOfGroup, shareGroupConfigs)))
+
+var consumerConfigsOfGroup = []*ConfigKey{GroupSessionTimeout, GroupHeartbeatInterval, GroupAssignmentInterval}
+
+type groupLimit struct{ min, max string }
 
 // groupLimits names the broker configurations that bound those of groups, by these.
-var groupLimits = map[string]struct{ min, max string }{
+var groupLimits = withShareLimits(map[string]groupLimit{
 	GroupSessionTimeout.Name:     {"group.consumer.min.session.timeout.ms", "group.consumer.max.session.timeout.ms"},
 	GroupHeartbeatInterval.Name:  {"group.consumer.min.heartbeat.interval.ms", "group.consumer.max.heartbeat.interval.ms"},
 	GroupAssignmentInterval.Name: {"group.consumer.min.assignment.interval.ms", "group.consumer.max.assignment.interval.ms"},
-}
+})
 
 // GroupConfigKeys returns every configuration of groups, in name order. The slice must not be changed.
 func GroupConfigKeys() []*ConfigKey { return groupConfigs }
@@ -117,29 +121,33 @@ func (d *Defaults) CheckGroupLimits(image *Image, a *ConfigAlteration) error {
 			return &ConfigError{Name: change.Name, Value: change.Value, Reason: reason + " (" + limits.min + ", " + limits.max + ")"}
 		}
 	}
-	return d.checkSession(a.changed(image.GroupConfigs(a.Group)))
+	if err := d.checkShareGroup(image, a); err != nil {
+		return err
+	}
+	return d.checkSession(a.changed(image.GroupConfigs(a.Group)), GroupSessionTimeout, GroupHeartbeatInterval)
 }
 
 // checkSession says whether members that keep to the heartbeat interval keep their sessions.
-func (d *Defaults) checkSession(configs map[string]string) error {
-	session, heartbeat := d.groupNumber(configs, GroupSessionTimeout), d.groupNumber(configs, GroupHeartbeatInterval)
+func (d *Defaults) checkSession(configs map[string]string, timeout, interval *ConfigKey) error {
+	session, heartbeat := d.groupNumber(configs, timeout), d.groupNumber(configs, interval)
 	if session <= heartbeat {
-		return &ConfigError{Name: GroupSessionTimeout.Name, Value: strconv.FormatInt(session, 10),
-			Reason: fmt.Sprintf("it must be more than %s, which is %d", GroupHeartbeatInterval.Name, heartbeat)}
+		return &ConfigError{Name: timeout.Name, Value: strconv.FormatInt(session, 10),
+			Reason: fmt.Sprintf("it must be more than %s, which is %d", interval.Name, heartbeat)}
 	}
 	return nil
 }
 
-// checkGroupDefaults holds what the broker has for groups without configurations against its own limits.
+// checkGroupDefaults holds what the broker has for groups without configurations against its own limits. Earlier
+// releases ignored the defaults of share groups, so those cannot stop a broker and apply as they are.
 func (d *Defaults) checkGroupDefaults() error {
-	for _, key := range groupConfigs {
+	for _, key := range consumerConfigsOfGroup {
 		limits, name := groupLimits[key.Name], key.Synonyms[0].Name
 		value := d.brokerNumber(name)
 		if least, most := d.brokerNumber(limits.min), d.brokerNumber(limits.max); value < least || value > most {
 			return &ConfigError{Name: name, Value: strconv.FormatInt(value, 10), Reason: fmt.Sprintf("it must be from %d (%s) to %d (%s)", least, limits.min, most, limits.max)}
 		}
 	}
-	return d.checkSession(nil)
+	return d.checkSession(nil, GroupSessionTimeout, GroupHeartbeatInterval)
 }
 
 func (d *Defaults) brokerNumber(name string) int64 {

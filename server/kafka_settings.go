@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ringlog/internal/security"
+	"ringlog/meta"
 )
 
 // kafkaSettingsText lists the broker settings of Kafka 0.8 to 4.4 that are not in Settings, to tell
@@ -26,9 +27,18 @@ var kafkaSettings = func() (names []string) {
 }()
 
 // toleratedSettings were ignored by earlier releases, so an invalid value must not stop the broker.
-var toleratedSettings = []string{
+var toleratedSettings = append(shareSettings(),
 	"transaction.state.log.min.isr", addressLimitsSetting, "connection.failed.authentication.delay.ms",
 	"group.coordinator.rebalance.protocols", "log.cleaner.enable",
+)
+
+func shareSettings() (names []string) {
+	for _, key := range meta.BrokerConfigKeys() {
+		if strings.HasPrefix(key.Name, "group.share.") || strings.HasPrefix(key.Name, "errors.deadletterqueue.") {
+			names = append(names, key.Name)
+		}
+	}
+	return names
 }
 
 func (c *Config) noteInvalid(name, reason string) {

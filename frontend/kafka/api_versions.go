@@ -9,14 +9,16 @@ package kafka
 //
 // The response header is v0 in every version. A version above 5 is answered in
 // the layout of version 0 with UNSUPPORTED_VERSION and the list of keys, from
-// which the client takes the version to ask again with. Clients choose their protocol by two features:
-// group.version 1 (KIP-848) and transaction.version 2 (KIP-890).
+// which the client takes the version to ask again with. Clients choose their protocol by features:
+// group.version 1 (KIP-848), transaction.version 2 (KIP-890) and share.version 2 (KIP-932, KIP-1191).
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/meta"
 )
 
 // softwareBytesMax bounds the name and version of a client's software.
@@ -52,6 +54,9 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 	if asked.Version >= 3 {
 		nameFeature(c, "group.version", groupVersionMax, answer)
 		nameFeature(c, "transaction.version", transactionVersionMax, answer)
+		if c.session.protocol.broker.Image().Supports(meta.LevelRecovery) {
+			nameFeature(c, "share.version", shareVersionMax, answer)
+		}
 		nameLevel(c, answer)
 	}
 }
@@ -60,6 +65,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 const (
 	groupVersionMax       = 1
 	transactionVersionMax = 2
+	shareVersionMax       = 2
 )
 
 // nameFeature says what the cluster works by. It is not chosen by operators, so that it is always the latest. A client of

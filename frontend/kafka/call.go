@@ -48,6 +48,8 @@ type call struct {
 	// refused is why the request is answered with an error whatever it asks; only
 	// ApiVersions knows it.
 	refused error
+	// fetched is set by a ShareFetch that sends its own response.
+	fetched *shareFetched
 
 	turn frontend.Turn
 	gate gate
@@ -118,6 +120,11 @@ func (c *call) run() {
 	}
 	response := c.handle()
 	out := c.session.protocol.newReply(key, c.correlationID, response.IsFlexible(), c.receivedAt)
+	if c.fetched != nil {
+		c.fetched.send(c, response.(*kmsg.ShareFetchResponse), out)
+		returned = true
+		return
+	}
 	out.buf = response.AppendTo(out.buf)
 	returned = true
 	if out.bytes() <= smallRequestBytes {

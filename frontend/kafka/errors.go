@@ -11,6 +11,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
+	"ringlog/internal/base/share"
 	"ringlog/internal/security"
 	"ringlog/internal/txn"
 	"ringlog/meta"
@@ -74,6 +75,17 @@ var codes = []struct {
 	{group.ErrCommitTooLarge, kerr.InvalidCommitOffsetSize},
 	{group.ErrOffsetsFull, kerr.InvalidCommitOffsetSize},
 	{group.ErrUnknownTopic, kerr.UnknownTopicOrPartition},
+
+	// Share groups.
+	{share.ErrInvalidAck, kerr.InvalidRequest},
+	{share.ErrNotHeld, kerr.InvalidRecordState},
+	{share.ErrRenewDisabled, kerr.InvalidRecordState},
+	{share.ErrSnapshot, kerr.KafkaStorageError},
+	{group.ErrShareOwner, kerr.NotLeaderForPartition},
+	{broker.ErrShareSessionLimit, kerr.ShareSessionLimitReached},
+	{broker.ErrShareUnconfirmed, kerr.RequestTimedOut},
+	{errShareSessionNotFound, kerr.ShareSessionNotFound},
+	{errShareSessionEpoch, kerr.InvalidShareSessionEpoch},
 
 	// Transactions.
 	{txn.ErrInvalidID, kerr.InvalidRequest},

@@ -13,7 +13,7 @@ package kafka
 // COORDINATOR_NOT_AVAILABLE until it is there; here the answer waits for it, which spares
 // clients their back-off.
 //
-// The same holds for transactions. Share groups are unsupported: INVALID_REQUEST, which clients treat as final.
+// The same holds for transactions. Only Kafka's brokers ask for a share coordinator: INVALID_REQUEST.
 
 import (
 	"context"
@@ -54,7 +54,7 @@ func (c *call) findCoordinator(ctx context.Context, asked *kmsg.FindCoordinatorR
 	case asked.CoordinatorType == coordinatorOfTransaction:
 		coordinator, err = c.session.protocol.broker.FindTransactionCoordinator(ctx, key)
 	case asked.CoordinatorType == coordinatorOfShareGroup && asked.Version >= 6:
-		err = fmt.Errorf("%w: share groups are not served", errInvalidRequest)
+		err = fmt.Errorf("%w: there is no share coordinator; the group coordinator keeps the state of share groups", errInvalidRequest)
 	default:
 		err = fmt.Errorf("%w: there are no coordinators of type %d", errInvalidRequest, asked.CoordinatorType)
 	}

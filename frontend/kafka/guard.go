@@ -98,7 +98,7 @@ func withhold[U, T any](g guard, elements *[]T, check func(T) error) (denied []U
 
 // identifyingFields name an element in both a kmsg request and its response. A bare string or number
 // in a request goes into the first of them that fits.
-var identifyingFields = []string{"Topic", "TopicID", "Group", "TransactionalID", "Key", "Partition", "ResourceType", "ResourceName"}
+var identifyingFields = []string{"Topic", "TopicID", "Group", "GroupID", "TransactionalID", "Key", "Partition", "ResourceType", "ResourceName"}
 
 // mirror makes to the result that reports an error code for the request element from and its partitions.
 func mirror(from, to reflect.Value, code int16) {
@@ -106,8 +106,10 @@ func mirror(from, to reflect.Value, code int16) {
 	if field := to.FieldByName("ErrorCode"); field.IsValid() {
 		field.SetInt(int64(code))
 	}
-	if field := to.FieldByName("Offset"); field.IsValid() {
-		field.SetInt(-1)
+	for _, name := range [...]string{"Offset", "StartOffset"} {
+		if field := to.FieldByName(name); field.IsValid() {
+			field.SetInt(-1)
+		}
 	}
 	if from.Kind() != reflect.Struct {
 		_ = slices.ContainsFunc(identifyingFields, func(name string) bool { return copyField(from, to.FieldByName(name)) })

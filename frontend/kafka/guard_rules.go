@@ -43,6 +43,29 @@ var rules = map[kmsg.Key]rule{
 	kmsg.AlterClientQuotas:         typed(guardAlterClientQuotas),
 	kmsg.AlterUserSCRAMCredentials: typed(guardAlterUserSCRAMCredentials),
 
+	kmsg.ShareGroupDescribe:        typed(guardShareGroupDescribe),
+	kmsg.DescribeShareGroupOffsets: typed(guardDescribeShareGroupOffsets),
+	kmsg.ShareGroupHeartbeat: typed(func(g guard, q *kmsg.ShareGroupHeartbeatRequest, r *kmsg.ShareGroupHeartbeatResponse) {
+		g.whole(&r.ErrorCode, g.CheckSubscription(q.GroupID, q.SubscribedTopicNames))
+	}),
+	// The handlers of these two check topics, because a session has more of them than a request names.
+	kmsg.ShareFetch: typed(func(g guard, q *kmsg.ShareFetchRequest, r *kmsg.ShareFetchResponse) {
+		g.whole(&r.ErrorCode, g.group(meta.OpRead, orEmpty(q.GroupID)))
+	}),
+	kmsg.ShareAcknowledge: typed(func(g guard, q *kmsg.ShareAcknowledgeRequest, r *kmsg.ShareAcknowledgeResponse) {
+		g.whole(&r.ErrorCode, g.group(meta.OpRead, orEmpty(q.GroupID)))
+	}),
+	kmsg.AlterShareGroupOffsets: typed(func(g guard, q *kmsg.AlterShareGroupOffsetsRequest, r *kmsg.AlterShareGroupOffsetsResponse) {
+		if r.ErrorCode = g.failed(g.group(meta.OpRead, q.GroupID)); r.ErrorCode == 0 {
+			each(g, &q.Topics, &r.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error { return g.topic(meta.OpRead, t.Topic) })
+		}
+	}),
+	kmsg.DeleteShareGroupOffsets: typed(func(g guard, q *kmsg.DeleteShareGroupOffsetsRequest, r *kmsg.DeleteShareGroupOffsetsResponse) {
+		if r.ErrorCode = g.failed(g.group(meta.OpDelete, q.GroupID)); r.ErrorCode == 0 {
+			each(g, &q.Topics, &r.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error { return g.topic(meta.OpRead, t.Topic) })
+		}
+	}),
+
 	kmsg.ListOffsets: typed(func(g guard, q *kmsg.ListOffsetsRequest, r *kmsg.ListOffsetsResponse) {
 		each(g, &q.Topics, &r.Topics, func(t kmsg.ListOffsetsRequestTopic) error { return g.topic(meta.OpDescribe, t.Topic) })
 	}),
@@ -133,12 +156,20 @@ var rules = map[kmsg.Key]rule{
 	}),
 	kmsg.AlterConfigs: typed(func(g guard, q *kmsg.AlterConfigsRequest, r *kmsg.AlterConfigsResponse) {
 		each(g, &q.Resources, &r.Resources, func(c kmsg.AlterConfigsRequestResource) error {
-			return g.config(meta.OpAlterConfigs, c.ResourceType, c.ResourceName)
+			err := g.config(meta.OpAlterConfigs, c.ResourceType, c.ResourceName)
+			for i := 0; err == nil && i < len(c.Configs); i++ {
+				err = g.deadLetterTarget(c.ResourceType, c.Configs[i].Name, c.Configs[i].Value)
+			}
+			return err
 		})
 	}),
 	kmsg.IncrementalAlterConfigs: typed(func(g guard, q *kmsg.IncrementalAlterConfigsRequest, r *kmsg.IncrementalAlterConfigsResponse) {
 		each(g, &q.Resources, &r.Resources, func(c kmsg.IncrementalAlterConfigsRequestResource) error {
-			return g.config(meta.OpAlterConfigs, c.ResourceType, c.ResourceName)
+			err := g.config(meta.OpAlterConfigs, c.ResourceType, c.ResourceName)
+			for i := 0; err == nil && i < len(c.Configs); i++ {
+				err = g.deadLetterTarget(c.ResourceType, c.Configs[i].Name, c.Configs[i].Value)
+			}
+			return err
 		})
 	}),
 	kmsg.ListConfigResources: typed(func(g guard, _ *kmsg.ListConfigResourcesRequest, r *kmsg.ListConfigResourcesResponse) {

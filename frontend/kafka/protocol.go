@@ -62,6 +62,7 @@ type Protocol struct {
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
 	sessions         fetchSessions
+	shares           shareSessions
 	memory           *admission.Memory
 	copies           atomic.Int64 // bytes of requests that wait as copies
 }

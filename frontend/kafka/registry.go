@@ -100,6 +100,13 @@ func init() {
 		control(kmsg.ConsumerGroupHeartbeat, 0, 1, consumerGroupHeartbeat),
 		control(kmsg.ConsumerGroupDescribe, 0, 1, consumerGroupDescribe),
 		control(kmsg.DescribeTopicPartitions, 0, 0, describeTopicPartitions),
+		control(kmsg.ShareGroupHeartbeat, 1, 1, shareGroupHeartbeat),
+		control(kmsg.ShareGroupDescribe, 1, 1, shareGroupDescribe),
+		control(kmsg.ShareFetch, 1, 2, shareFetch),
+		control(kmsg.ShareAcknowledge, 1, 2, shareAcknowledge),
+		control(kmsg.DescribeShareGroupOffsets, 0, 1, describeShareGroupOffsets),
+		control(kmsg.AlterShareGroupOffsets, 0, 0, alterShareGroupOffsets),
+		control(kmsg.DeleteShareGroupOffsets, 0, 0, deleteShareGroupOffsets),
 	} {
 		if registry[row.key] != nil {
 			panic(fmt.Sprintf("kafka: API %s is registered twice", row.key.Name()))
@@ -109,8 +116,9 @@ func init() {
 		}
 		row.flexibleMin = flexibleMin(row.key)
 		row.answerBytes = answerBytes[row.key]
-		row.waitsForOthers = row.key == kmsg.JoinGroup || row.key == kmsg.SyncGroup
-		row.farewell = row.key == kmsg.OffsetCommit || row.key == kmsg.LeaveGroup || row.key == kmsg.ConsumerGroupHeartbeat
+		row.waitsForOthers = row.key == kmsg.JoinGroup || row.key == kmsg.SyncGroup || row.key == kmsg.ShareFetch
+		row.farewell = row.key == kmsg.OffsetCommit || row.key == kmsg.LeaveGroup || row.key == kmsg.ConsumerGroupHeartbeat ||
+			row.key == kmsg.ShareGroupHeartbeat || row.key == kmsg.ShareAcknowledge
 		registry[row.key] = &row
 	}
 }

@@ -209,8 +209,11 @@ func decodeBody(r *request) (kmsg.Request, error) {
 // Closed implements frontend.Session.
 func (s *session) Closed(reason error) {
 	s.cancel(fmt.Errorf("%w: %w", context.Canceled, reason)) // what it ends is no fault
-	if farewells := s.waiting.close(); len(farewells) > 0 {
-		go s.carryOut(farewells)
+	if farewells := s.waiting.close(); len(farewells) > 0 || s.protocol.shares.anyOwnedBy(s) {
+		go func() {
+			s.carryOut(farewells) // may acknowledge records, so their locks are released afterwards
+			s.protocol.shares.closeOwnedBy(s)
+		}()
 	}
 	s.fetching.close()
 	s.security.Closed(reason)

@@ -198,7 +198,16 @@ func (l *leadersNamed) appendTags(dst []byte, s *session) []byte {
 	if len(l.brokers) == 0 {
 		return append(dst, 0)
 	}
-	field := kbin.AppendCompactArrayLen(nil, len(l.brokers))
+	field := l.appendEndpoints(nil, s)
+	dst = kbin.AppendUvarint(dst, 1)
+	dst = kbin.AppendUvarint(dst, 0)
+	dst = kbin.AppendUvarint(dst, uint32(len(field)))
+	return append(dst, field...)
+}
+
+// appendEndpoints appends the array of the brokers.
+func (l *leadersNamed) appendEndpoints(field []byte, s *session) []byte {
+	field = kbin.AppendCompactArrayLen(field, len(l.brokers))
 	for _, b := range l.brokers {
 		host, port := s.address(b)
 		field = kbin.AppendInt32(field, b.ID)
@@ -207,8 +216,5 @@ func (l *leadersNamed) appendTags(dst []byte, s *session) []byte {
 		field = kbin.AppendCompactNullableString(field, b.Rack)
 		field = append(field, 0)
 	}
-	dst = kbin.AppendUvarint(dst, 1)
-	dst = kbin.AppendUvarint(dst, 0)
-	dst = kbin.AppendUvarint(dst, uint32(len(field)))
-	return append(dst, field...)
+	return field
 }

@@ -190,6 +190,14 @@ func (s *Session) identify(certificate *x509.Certificate) error {
 func (s *Session) who() *identity { return cmp.Or(s.identity.Load(), nobody) }
 
 // principal is empty before authentication.
+// Principal returns who is connected, or "" on a nil session.
+func (s *Session) Principal() string {
+	if s == nil {
+		return ""
+	}
+	return s.principal()
+}
+
 func (s *Session) principal() string { return s.who().principal }
 
 func (s *Session) access() *meta.Access { return s.listener.authority.Image().Access() }

@@ -26,4 +26,16 @@ const (
 	ControlEarly
 	ElectWithoutComparing
 	SkipPageRelease
+	ConfirmUnstored
+	ForgetLocked
+	KeepDivergedState
+	IgnoreHolder
+	DeliverExhausted
+	IgnoreOwnerToken
+	IgnoreStoreSequence
+	DeliverAborted
+	ForgetDeadLetters
+	ForgetDueTime
+	IgnoreLockLimit
+	IgnoreKeyOrder
 )

@@ -1,0 +1,189 @@
+package broker
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"ringlog/engine"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+const (
+	// shareReadBytes is how much is read at a time for new records. Several fetches take their records from one read,
+	// which keeps reads sequential for the engine's read-ahead.
+	shareReadBytes = 1 << 20
+	// shareSmallReadBytes is the size of reads for redeliveries, and of all reads while the caches are full.
+	shareSmallReadBytes = 64 << 10
+	// shareCachedBytesMax bounds the caches of all share-partitions.
+	shareCachedBytesMax = 32 << 20
+	// shareListedRecordsMax bounds the records that a chunk lists individually.
+	shareListedRecordsMax = 50_000
+)
+
+// shareChunk is an immutable copy of consecutive batches, shared by a cache and the responses that use it.
+type shareChunk struct {
+	// from is the offset that was read. The log has no records between it and the end that batches lack.
+	from    int64
+	batches []share.Batch
+	// data[bounds[i]:bounds[i+1]] is batch i.
+	data   []byte
+	bounds []int32
+	// listed is the number of share.Records in batches.
+	listed int
+	refs   atomic.Int32
+}
+
+var largeShareChunks = sync.Pool{New: func() any { return &shareChunk{data: make([]byte, 0, shareReadBytes)} }}
+
+func newShareChunk(from int64, bytes int) (c *shareChunk) {
+	if bytes > shareReadBytes/4 && bytes <= shareReadBytes {
+		c = largeShareChunks.Get().(*shareChunk)
+	} else {
+		c = &shareChunk{data: make([]byte, 0, bytes)}
+	}
+	c.from, c.bounds = from, append(c.bounds, 0)
+	c.refs.Store(1)
+	return c
+}
+
+func (c *shareChunk) release() {
+	if c.refs.Add(-1) == 0 && cap(c.data) == shareReadBytes {
+		clear(c.batches)
+		c.batches, c.data, c.bounds, c.listed = c.batches[:0], c.data[:0], c.bounds[:0], 0
+		largeShareChunks.Put(c)
+	}
+}
+
+func (c *shareChunk) heldBytes() int64 { return int64(cap(c.data) + 60*cap(c.batches) + 16*c.listed) }
+
+func (c *shareChunk) last() int64 { return c.batches[len(c.batches)-1].Last }
+
+var shareKeySeed = maphash.MakeSeed()
+
+// add copies and describes a batch, and reports whether the chunk has room for another.
+func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys bool) (more bool, err error) {
+	b := share.Batch{First: batch.BaseOffset(), Last: batch.LastOffset(), MaxTimestamp: batch.MaxTimestamp(), Epoch: batch.LeaderEpoch()}
+	if b.Last < c.from {
+		return true, nil
+	}
+	if batch.RecordCount() == 0 {
+		b.Epoch = -1 // it may stand in for records of several epochs
+	}
+	b.Skip = batch.Control() || batch.RecordCount() == 0 || batch.Transactional() && slices.ContainsFunc(aborted, func(a engine.AbortedTxn) bool {
+		return a.ProducerID == batch.ProducerID() && a.First <= b.First && b.First <= a.Last
+	})
+	if !b.Skip && (keys || int64(batch.RecordCount()) != b.Last-b.First+1) {
+		if err := c.list(batch, &b, keys); err != nil {
+			return false, err
+		}
+	}
+	if !b.Skip {
+		c.data = append(c.data, batch...)
+	}
+	c.batches, c.bounds = append(c.batches, b), append(c.bounds, int32(len(c.data)))
+	return c.listed < shareListedRecordsMax, nil
+}
+
+// list fills b.Records. If there are too many, b ends early and a later read describes the rest.
+func (c *shareChunk) list(batch record.Batch, b *share.Batch, keys bool) error {
+	var reader record.Reader
+	defer reader.Close()
+	for reader.Skim(batch); c.listed < shareListedRecordsMax && reader.Next(); {
+		r := reader.Record()
+		if r.Offset < c.from {
+			continue
+		}
+		listed := share.Record{Offset: r.Offset}
+		if keys && r.Key != nil {
+			listed.Key = maphash.Bytes(shareKeySeed, r.Key) | 1
+		}
+		b.Records = append(b.Records, listed)
+		if c.listed++; c.listed == shareListedRecordsMax {
+			b.Last = r.Offset
+		}
+	}
+	b.Skip = len(b.Records) == 0
+	return reader.Err()
+}
+
+// fetchNow reads from either tier without waiting for new records. The caller releases the fetch.
+func (b *Broker) fetchNow(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, readCommitted bool) *Fetch {
+	f, done := b.NewFetch(), make(chan struct{})
+	f.BytesMax, f.SkipRemoved, f.ReadCommitted, f.Done = bytesMax, true, readCommitted, func(*Fetch) { close(done) }
+	part := f.Add()
+	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, partition, offset, bytesMax
+	f.Start(ctx)
+	select {
+	case <-done:
+	case <-ctx.Done():
+		f.Cancel()
+		<-done
+	}
+	return f
+}
+
+// readChunk returns the batches from offset on, or nil if there are none to be had at the moment.
+func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, config *meta.ShareGroupConfig) (*shareChunk, error) {
+	f := b.fetchNow(ctx, topic, partition, offset, bytesMax, config.ReadCommitted)
+	defer f.Release()
+	part := &f.Parts[0]
+	if part.Err != nil || len(part.Batches) == 0 {
+		return nil, part.Err
+	}
+	c := newShareChunk(offset, part.Bytes)
+	_, _, err := visitAll(part.Batches, offset, func(batch record.Batch) (bool, error) { return c.add(batch, part.Aborted, config.Ordered) })
+	if len(c.batches) == 0 {
+		c.release()
+		return nil, err
+	}
+	return c, nil // the next read begins at the batch that failed
+}
+
+// shareCache has the last read for new records and the last one for redeliveries.
+type shareCache [2]*shareChunk
+
+const (
+	cacheAhead = iota
+	cacheRetry
+)
+
+// find returns the first batch that ends at or after offset, if a chunk covers that offset.
+func (cache *shareCache) find(offset int64) (c *shareChunk, batch int) {
+	for _, c := range cache {
+		if c != nil && c.from <= offset && offset <= c.last() {
+			return c, sort.Search(len(c.batches), func(i int) bool { return c.batches[i].Last >= offset })
+		}
+	}
+	return nil, 0
+}
+
+// put replaces a chunk and takes over the reference to c, which may be nil.
+func (cache *shareCache) put(s *shares, slot int, c *shareChunk) {
+	if old := cache[slot]; old != nil {
+		s.cachedBytes.Add(-old.heldBytes())
+		old.release()
+	}
+	if cache[slot] = c; c != nil {
+		s.cachedBytes.Add(c.heldBytes())
+	}
+}
+
+func (cache *shareCache) drop(s *shares) {
+	cache.put(s, cacheAhead, nil)
+	cache.put(s, cacheRetry, nil)
+}
+
+// shrink keeps only what later fetches can use, within the budget. next is the first new offset.
+func (cache *shareCache) shrink(s *shares, next int64) {
+	if s.cachedBytes.Load() > shareCachedBytesMax {
+		cache.drop(s)
+	} else if ahead := cache[cacheAhead]; ahead != nil && ahead.last() < next {
+		cache.put(s, cacheAhead, nil)
+	}
+}

@@ -1,0 +1,359 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/base/share"
+)
+
+const (
+	// shareHeldBytesMax is the memory at which a response is complete.
+	shareHeldBytesMax = 8 << 20
+	// shareReadsMax bounds the reads of one visit to a partition.
+	shareReadsMax = 16
+	// shareStartupWait is how long a fetch waits for a load or a read even if it asked for less.
+	shareStartupWait = time.Second
+)
+
+// ShareFetch asks for records to work on.
+type ShareFetch struct {
+	// Partitions has no duplicates.
+	Partitions []SharePartition
+	// RecordsMax may be exceeded to finish a batch, unless Exact is set. BytesMax does not apply to the first batch.
+	RecordsMax, BytesMax int
+	// BatchSize is the preferred number of records in a share.Acquired; 0 is no limit.
+	BatchSize int
+	Exact     bool
+	// Wait is how long the fetch waits for its first record.
+	Wait time.Duration
+}
+
+// ShareRecords is the result of a ShareFetch.
+type ShareRecords struct {
+	// Parts are the partitions that have records or an error.
+	Parts []SharePart
+	Bytes int
+
+	chunks    []*shareChunk
+	heldBytes int64
+}
+
+// SharePart is what a ShareFetch has acquired in one partition.
+type SharePart struct {
+	SharePartition
+	// Batches are whole batches in order, valid until ShareRecords.Release. Only the offsets in Acquired are locked.
+	Batches  [][]byte
+	Bytes    int
+	Acquired []share.Acquired
+	Err      error
+}
+
+// HeldBytes returns the memory that the batches occupy until Release.
+func (r *ShareRecords) HeldBytes() int64 { return r.heldBytes }
+
+// Release gives back the memory of the batches.
+func (r *ShareRecords) Release() {
+	for _, c := range r.chunks {
+		c.release()
+	}
+	r.chunks = nil
+}
+
+// shareFetch is a ShareFetch in progress.
+type shareFetch struct {
+	session  *ShareSession
+	broker   *Broker
+	request  share.Request
+	bytesMax int
+	result   *ShareRecords
+	full     bool
+	woken    chan struct{}
+
+	// The last pass found these logs read to their ends, a load or barrier in progress, and a read to repeat.
+	watched         []engine.ReadPart
+	starting, again bool
+}
+
+// shareVisit is the state of a fetch in one partition.
+type shareVisit struct {
+	id   SharePartition
+	seat *shareSeat
+	// queued says that the fetch is in seat.partition.fetches.
+	queued bool
+}
+
+func (f *shareFetch) signal() {
+	select {
+	case f.woken <- struct{}{}:
+	default:
+	}
+}
+
+func (f *shareFetch) leave(v *shareVisit) {
+	if v.queued {
+		v.queued = false
+		v.seat.partition.leave(f)
+	}
+}
+
+// Fetch acquires records. It returns as soon as a partition has records or an error, or when q.Wait or ctx ends.
+func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
+	b := s.group.shares.broker
+	f := &shareFetch{session: s, broker: b, bytesMax: min(q.BytesMax, b.fetchBytesMax), result: new(ShareRecords), woken: make(chan struct{}, 1),
+		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)}}
+	if q.RecordsMax <= 0 {
+		return f.result
+	}
+	s.mu.Lock()
+	s.turn++
+	turn := s.turn
+	s.mu.Unlock()
+	visits := make([]shareVisit, len(q.Partitions))
+	for i := range visits {
+		visits[i].id = q.Partitions[(turn+i)%len(visits)]
+	}
+	defer func() {
+		for i := range visits {
+			f.leave(&visits[i])
+		}
+	}()
+	for began := time.Now(); ctx.Err() == nil && !s.isClosed(); {
+		f.watched, f.starting, f.again = nil, false, false
+		for i := 0; i < len(visits) && !f.full && f.request.Records > 0; i++ {
+			f.visit(ctx, &visits[i])
+		}
+		wait := q.Wait
+		if f.starting || f.again {
+			wait = max(wait, shareStartupWait)
+		}
+		if wait -= time.Since(began); len(f.result.Parts) > 0 || wait <= 0 {
+			break
+		}
+		f.wait(ctx, wait)
+	}
+	return f.result
+}
+
+// wait returns when another pass may find records.
+func (f *shareFetch) wait(ctx context.Context, wait time.Duration) {
+	var appended chan struct{}
+	if f.again {
+		wait = min(wait, emptyAnswerPause)
+	} else if len(f.watched) > 0 {
+		done := make(chan struct{})
+		read := &engine.Read{Parts: f.watched, BytesMax: 1, BytesMin: 1, Wait: wait, Aside: true, Done: func(*engine.Read) { close(done) }}
+		f.broker.engine.Read(read)
+		defer f.endWatch(read, done)
+		appended = done
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-appended:
+	case <-f.woken:
+	case <-timer.C:
+	case <-f.session.closed:
+	case <-ctx.Done():
+	}
+}
+
+func (f *shareFetch) endWatch(read *engine.Read, done <-chan struct{}) {
+	select {
+	case <-done:
+	default:
+		f.broker.engine.Cancel(read)
+		<-done
+	}
+	failed := false
+	for i := range read.Parts {
+		failed = failed || read.Parts[i].Err != nil
+	}
+	if read.Release(); failed {
+		time.Sleep(emptyAnswerPause) // the next watch would fail at once, too
+	}
+}
+
+func (f *shareFetch) visit(ctx context.Context, v *shareVisit) {
+	part := SharePart{SharePartition: v.id}
+	if v.seat == nil {
+		v.seat, part.Err = f.session.seat(v.id)
+	}
+	if part.Err == nil {
+		part.Err = f.acquire(ctx, v, &part)
+	}
+	switch {
+	case len(part.Acquired) > 0:
+		part.Err = nil // the next fetch meets it again
+		f.leave(v)
+	case part.Err == errShareReload:
+		f.leave(v)
+		v.seat, f.again = nil, true
+		return
+	case part.Err == nil:
+		return
+	}
+	f.result.Parts = append(f.result.Parts, part)
+}
+
+// acquire fills part if the fetch is first in the partition's queue.
+func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *SharePart) error {
+	p := v.seat.partition
+	ready := p.lock()
+	defer p.unlock()
+	if p.ctx.Err() != nil {
+		return context.Cause(p.ctx)
+	}
+	if p.idleChecks = 0; !v.queued {
+		p.fetches, v.queued = append(p.fetches, f), true
+	}
+	if ready && v.seat.barrier == 0 {
+		v.seat.barrier = p.state.Touch()
+	}
+	if !ready || !p.state.Committed(v.seat.barrier) {
+		f.starting = true
+		return nil
+	}
+	if p.fetches[0] != f {
+		return nil
+	}
+	topic, log, err := f.broker.ledPartition(p.id, p.leaderEpoch)
+	if errors.Is(err, ErrFencedLeaderEpoch) {
+		return errShareReload
+	}
+	if err == nil {
+		err = f.scan(ctx, p, topic, log, part)
+		next, _ := p.state.Position()
+		p.cache.shrink(p.group.shares, next)
+	}
+	return err
+}
+
+// scan goes through the batches that the state asks for, in offset order. REQUIRES: p is locked and ready. It is
+// unlocked during reads.
+func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, log *engine.Log, part *SharePart) error {
+	out := shareAppender{fetch: f, part: part, lastBase: -1}
+	var ends engine.Frontiers
+	var end int64
+	refresh := func() {
+		if ends = log.Frontiers(); p.config.ReadCommitted {
+			end = ends.Stable
+		} else {
+			end = ends.HighWatermark
+		}
+		p.state.Trim(f.broker.LogStart(topic, p.id.Partition, ends.Start))
+	}
+	refresh()
+	for from, reads := int64(0), 0; !f.session.isClosed() && ctx.Err() == nil; {
+		offset, ok := p.state.Want(from, end)
+		if !ok {
+			f.watch(p, log, end)
+			return nil
+		}
+		c, i := p.cache.find(offset)
+		if c == nil {
+			if reads++; reads > shareReadsMax || offset < ends.Start && f.request.Taken() > 0 { // locks must not wait for a download
+				f.again = true
+				return nil
+			}
+			if ok, err := p.fill(ctx, topic, offset); !ok {
+				f.again = true
+				return err
+			}
+			refresh()
+			continue
+		}
+		if !out.fits(c, i) {
+			f.full = true
+			return nil
+		}
+		taken := f.request.Taken()
+		if part.Acquired, ok = p.state.Acquire(offset, &c.batches[i], &f.request, part.Acquired); f.request.Taken() > taken {
+			out.add(c, i)
+		}
+		if from = c.batches[i].Last + 1; !ok {
+			return nil
+		}
+	}
+	return nil
+}
+
+// watch notes a log whose growth would give the fetch something to do. REQUIRES: p is locked and ready.
+func (f *shareFetch) watch(p *sharePartition, log *engine.Log, end int64) {
+	if f.request.Taken() > 0 {
+		return
+	}
+	offset, ok := p.state.Want(0, math.MaxInt64)
+	if ok && offset < end {
+		f.again = true // it became available behind the scan
+	} else if ok {
+		part := engine.ReadPart{Log: log, Offset: end, BytesMax: 1, Bound: engine.BoundCommitted}
+		if p.config.ReadCommitted {
+			part.Bound = engine.BoundStable
+		}
+		f.watched = append(f.watched, part)
+	}
+}
+
+// fill reads a chunk into the cache. If it returns true, p is still ready. REQUIRES: p is locked and ready.
+func (p *sharePartition) fill(ctx context.Context, topic *Topic, offset int64) (bool, error) {
+	s, slot, bytes := p.group.shares, cacheAhead, shareReadBytes
+	if next, _ := p.state.Position(); offset < next {
+		slot = cacheRetry
+	} else {
+		p.cache.put(s, cacheAhead, nil)
+	}
+	if slot == cacheRetry || s.cachedBytes.Load()+shareReadBytes > shareCachedBytesMax {
+		bytes = shareSmallReadBytes
+	}
+	config := p.config
+	p.unlock()
+	c, err := p.broker.readChunk(ctx, topic, p.id.Partition, offset, bytes, config)
+	if ready := p.lock(); c != nil && (!ready || p.config != config) {
+		c.release()
+		return false, nil
+	}
+	if c != nil {
+		p.cache.put(s, slot, c)
+	}
+	if errors.Is(err, ErrOffsetOutOfRange) { // retention has overtaken the read
+		err = nil
+	}
+	return c != nil, err
+}
+
+// shareAppender adds batches to a part.
+type shareAppender struct {
+	fetch *shareFetch
+	part  *SharePart
+	// The last slice of the part is chunk.data[begin:end], and its last batch begins at offset lastBase.
+	chunk      *shareChunk
+	begin, end int32
+	lastBase   int64
+}
+
+func (a *shareAppender) fits(c *shareChunk, i int) bool {
+	r := a.fetch.result
+	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.heldBytes < shareHeldBytesMax)
+}
+
+func (a *shareAppender) add(c *shareChunk, i int) {
+	if c.batches[i].First == a.lastBase {
+		return // two chunks describe parts of this batch
+	}
+	r, part, begin, end := a.fetch.result, a.part, c.bounds[i], c.bounds[i+1]
+	if c != a.chunk {
+		c.refs.Add(1)
+		r.chunks, r.heldBytes = append(r.chunks, c), r.heldBytes+c.heldBytes()
+	}
+	if c != a.chunk || begin != a.end {
+		part.Batches, a.begin = append(part.Batches, nil), begin
+	}
+	a.chunk, a.end, a.lastBase = c, end, c.batches[i].First
+	part.Batches[len(part.Batches)-1] = c.data[a.begin:end:end]
+	part.Bytes += int(end - begin)
+	r.Bytes += int(end - begin)
+}

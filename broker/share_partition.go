@@ -1,0 +1,230 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+const (
+	// shareCheckInterval is the period of a share-partition's housekeeping.
+	shareCheckInterval = 10 * time.Second
+	// shareIdleChecks is after how many periods without a request a share-partition leaves memory.
+	shareIdleChecks = 6
+	// shareQuietChecks is after how many periods without a store the owner checks that it has not been replaced.
+	shareQuietChecks = 3
+	// shareConfirmTimeout bounds the wait for a store. It covers a coordinator failover and is below the request
+	// timeout of clients.
+	shareConfirmTimeout = 15 * time.Second
+)
+
+// sharePartition drives the share.Partition of one group and partition during one leader epoch.
+type sharePartition struct {
+	broker      *Broker
+	group       *shareGroup
+	id          SharePartition
+	leaderEpoch int32
+	// ctx ends with the share-partition. Its cause is what requests are told.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	mu sync.Mutex
+	// state is nil until it is loaded.
+	state  *share.Partition
+	token  uint64
+	config *meta.ShareGroupConfig // that state has
+	// fetches wait in order of arrival, and only the first one reads and acquires. A worker that frees locks therefore
+	// cannot take them again ahead of those that have no work.
+	fetches []*shareFetch
+	cache   shareCache
+	// progress is closed when the state is loaded or a store has committed. It is nil while nobody waits.
+	progress chan struct{}
+	// queued says that the group's store queue has the partition, or is storing it.
+	queued bool
+	// writingLetters says that a goroutine writes dead letters; lettersErr is its last failure.
+	writingLetters bool
+	lettersErr     error
+
+	timer       *time.Timer
+	timerMillis int64 // when it fires
+	checked     time.Time
+	// idleChecks and quietChecks count the periods since the last request and the last store.
+	idleChecks, quietChecks int
+}
+
+func startSharePartition(g *shareGroup, id SharePartition, leaderEpoch int32) *sharePartition {
+	p := &sharePartition{broker: g.shares.broker, group: g, id: id, leaderEpoch: leaderEpoch, checked: time.Now()}
+	p.ctx, p.cancel = context.WithCancelCause(context.Background())
+	go p.load()
+	return p
+}
+
+// ledPartition returns the topic and log of a partition that this broker leads.
+func (b *Broker) ledPartition(id SharePartition, leaderEpoch int32) (*Topic, *engine.Log, error) {
+	topic, err := b.TopicByID(id.Topic)
+	if err != nil {
+		return nil, nil, err
+	}
+	log, err := b.leaderLog(topic, id.Partition, leaderEpoch)
+	return topic, log, err
+}
+
+// lock locks p and reports whether its state can be used, in which case its settings and time are current.
+func (p *sharePartition) lock() (ready bool) {
+	if p.mu.Lock(); p.state == nil || p.ctx.Err() != nil {
+		return false
+	}
+	now := p.broker.Now()
+	if c := p.group.config.Load(); c != p.config {
+		p.config = c
+		p.cache.drop(p.group.shares)
+		p.state.Configure(now, share.Settings{
+			LockMillis: c.LockMillis, DeliveryLimit: int16(c.DeliveryLimit), RecordLocks: c.RecordLocks,
+			BackoffMillis: c.BackoffMillis, BackoffMaxMillis: c.BackoffMaxMillis, DelayMillis: c.DelayMillis,
+			Ordered: c.Ordered, DeadLetters: c.DeadLetterTopic != "", Renew: c.Renew,
+		})
+	}
+	p.state.Tick(now)
+	return true
+}
+
+// unlock starts the store and the timer that the changes since lock call for.
+func (p *sharePartition) unlock() {
+	defer p.mu.Unlock()
+	if p.config == nil || p.ctx.Err() != nil {
+		return
+	}
+	if p.state.Dirty() && !p.queued {
+		p.queued = true
+		p.group.enqueue(p)
+	}
+	if at := p.state.NextMillis(); p.timerMillis == 0 || at < p.timerMillis {
+		now := p.broker.Now()
+		p.timerMillis = min(at, now+shareCheckInterval.Milliseconds())
+		wait := time.Duration(max(p.timerMillis-now, 1)) * time.Millisecond
+		if p.timer == nil {
+			p.timer = time.AfterFunc(wait, p.onTimer)
+		} else {
+			p.timer.Reset(wait)
+		}
+	}
+}
+
+// poke applies new settings.
+func (p *sharePartition) poke() {
+	p.lock()
+	p.wake()
+	p.unlock()
+}
+
+// wake tells the first waiting fetch that records may be available. REQUIRES: mu is held.
+func (p *sharePartition) wake() {
+	if len(p.fetches) > 0 {
+		p.fetches[0].signal()
+	}
+}
+
+// leave removes a fetch from the queue.
+func (p *sharePartition) leave(f *shareFetch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at := slices.Index(p.fetches, f); at >= 0 {
+		if p.fetches = slices.Delete(p.fetches, at, at+1); at == 0 {
+			p.wake()
+		}
+	}
+}
+
+// advanced continues everything that waits for a load or a store. REQUIRES: lock has returned true.
+func (p *sharePartition) advanced() {
+	if p.progress != nil {
+		close(p.progress)
+		p.progress = nil
+	}
+	p.wake()
+	if !p.writingLetters && p.config.DeadLetterTopic != "" && len(p.state.Letters(1)) > 0 {
+		p.writingLetters = true
+		go p.writeLetters()
+	}
+}
+
+// await waits until the state is loaded and the change with that sequence number is durable.
+func (p *sharePartition) await(ctx context.Context, sequence uint64, timeout <-chan time.Time) error {
+	for {
+		if p.mu.Lock(); p.state != nil && p.state.Committed(sequence) {
+			p.mu.Unlock()
+			return nil
+		}
+		if p.progress == nil {
+			p.progress = make(chan struct{})
+		}
+		progress := p.progress
+		p.mu.Unlock()
+		select {
+		case <-progress:
+		case <-p.ctx.Done():
+			return context.Cause(p.ctx)
+		case <-ctx.Done():
+			return ErrShareUnconfirmed
+		case <-timeout:
+			return ErrShareUnconfirmed
+		}
+	}
+}
+
+func (p *sharePartition) onTimer() {
+	defer p.unlock()
+	if !p.lock() {
+		return
+	}
+	p.timerMillis = 0
+	p.wake()
+	if time.Since(p.checked) < shareCheckInterval {
+		return
+	}
+	p.checked = time.Now()
+	if len(p.fetches) > 0 {
+		p.idleChecks = 0
+	} else if p.idleChecks++; p.idleChecks > 1 {
+		p.cache.drop(p.group.shares)
+	}
+	if s := p.state.Status(0, 0); p.idleChecks > shareIdleChecks && s.InFlight+s.DeadPending == 0 && !p.state.Dirty() {
+		p.endLocked(errShareReload)
+	} else if p.quietChecks++; p.quietChecks > shareQuietChecks {
+		p.state.Touch()
+	}
+}
+
+// end discards the share-partition with its locks and everything that is not stored.
+func (p *sharePartition) end(cause error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.endLocked(cause)
+}
+
+func (p *sharePartition) endLocked(cause error) {
+	if p.ctx.Err() != nil {
+		return
+	}
+	s := p.group.shares
+	s.mu.Lock()
+	if p.state != nil {
+		s.retired.Add(p.state.Counts)
+	}
+	delete(p.group.partitions, p.id)
+	p.group.maybeRemove()
+	s.mu.Unlock()
+	p.cancel(cause)
+	p.cache.drop(s)
+	if p.timer != nil {
+		p.timer.Stop()
+	}
+	for _, f := range p.fetches {
+		f.signal()
+	}
+}

@@ -1,0 +1,283 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"ringlog/group"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+const (
+	methodShareLoad  = "share.load"
+	methodShareStore = "share.store"
+	// shareStoreBytesMax is the size at which a store request is complete.
+	shareStoreBytesMax = 256 << 10
+)
+
+// callCoordinator runs serve on the coordinator of a group.
+func callCoordinator[Q, R any](ctx context.Context, b *Broker, groupID, method string, request Q, serve func(context.Context, Q) (R, error)) (response R, err error) {
+	p, err := b.coordinatorPartition(meta.OffsetsTopic, groupID)
+	if err == nil {
+		response, err = callBroker(ctx, b, p.Leader, method, request, serve)
+	}
+	if err != nil {
+		err = fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
+	}
+	return response, err
+}
+
+// Requests between brokers carry group ids as bytes, because JSON would alter invalid UTF-8.
+type shareLoadRequest struct {
+	Group, Topic           []byte
+	Partition, LeaderEpoch int32
+	ImageIndex             uint64
+}
+
+type shareLoadResponse struct {
+	Token    uint64
+	Snapshot []byte
+	Added    bool
+	// NoGroup and Deposed are the final refusals.
+	NoGroup, Deposed bool
+}
+
+// serveShareLoad draws the token here: a delayed copy of the request must not restore the token of an earlier load.
+func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareLoadResponse, error) {
+	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+		return shareLoadResponse{}, err
+	}
+	var random [8]byte
+	rand.Read(random[:])
+	request := &group.LoadShare{GroupID: string(r.Group), Partition: r.Partition, LeaderEpoch: r.LeaderEpoch, Token: binary.BigEndian.Uint64(random[:]) | 1}
+	copy(request.Topic[:], r.Topic)
+	loaded, err := AskGroup[*group.ShareLoaded](ctx, b, request.GroupID, request)
+	switch {
+	case err != nil:
+		return shareLoadResponse{}, err
+	case errors.Is(loaded.Err, group.ErrGroupNotFound):
+		return shareLoadResponse{NoGroup: true}, nil
+	case errors.Is(loaded.Err, group.ErrShareOwner):
+		return shareLoadResponse{Deposed: true}, nil
+	}
+	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Added: loaded.Added}, loaded.Err
+}
+
+var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", ErrNotLeader)
+
+// load takes over the stored state. After a minute of failures it leaves further attempts to the next fetch.
+func (p *sharePartition) load() {
+	var pause retryPause
+	for began := time.Now(); time.Since(began) < shareIdleChecks*shareCheckInterval; {
+		state, token, err := p.restore()
+		if err == nil {
+			p.mu.Lock()
+			p.state, p.token = state, token
+			p.mu.Unlock()
+			if p.lock() {
+				p.advanced()
+			}
+			p.unlock()
+			return
+		}
+		unreadable := errors.Is(err, share.ErrSnapshot)
+		if unreadable || time.Since(began) > txnCallTimeout && p.ctx.Err() == nil {
+			p.broker.limitedLogger.Warn("cannot load the state of a share group", "group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "error", err)
+		}
+		if unreadable || errors.Is(err, group.ErrGroupNotFound) || errors.Is(err, errShareDeposed) {
+			p.end(err)
+		}
+		if !pause.wait(p.ctx) {
+			return
+		}
+	}
+	p.end(errShareReload)
+}
+
+func (p *sharePartition) restore() (state *share.Partition, token uint64, err error) {
+	b, groupID := p.broker, p.group.id
+	topic, log, err := b.ledPartition(p.id, p.leaderEpoch)
+	if err == nil {
+		err = b.confirmLeader(p.ctx, topic.Topic, p.id.Partition)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	loaded := shareLoadResponse{NoGroup: true}
+	if _, exists := b.Image().Topic(meta.OffsetsTopic); exists {
+		request := shareLoadRequest{[]byte(groupID), p.id.Topic[:], p.id.Partition, p.leaderEpoch, b.Image().Index}
+		loaded, err = callCoordinator(p.ctx, b, groupID, methodShareLoad, request, b.serveShareLoad)
+	}
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case loaded.NoGroup:
+		return nil, 0, fmt.Errorf("%w: %q is not a share group that is subscribed to %s", group.ErrGroupNotFound, groupID, topic.Name)
+	case loaded.Deposed:
+		return nil, 0, errShareDeposed
+	case len(loaded.Snapshot) == 0:
+		state, err = p.initialState(topic, loaded.Added)
+		return state, loaded.Token, err
+	}
+	if state, err = share.Restore(loaded.Snapshot); err != nil {
+		return nil, 0, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
+	}
+	end := log.Frontiers().Next
+	if _, epoch := state.Position(); epoch >= 0 { // an unclean election or a relaxed topic may have lost records
+		_, epochEnd, err := b.EpochEnd(p.ctx, topic, p.id.Partition, p.leaderEpoch, epoch)
+		if err != nil {
+			return nil, 0, err
+		}
+		if epochEnd >= 0 {
+			end = min(end, epochEnd)
+		}
+	}
+	state.Truncate(end)
+	return state, loaded.Token, nil
+}
+
+// initialState applies share.auto.offset.reset. The result is stored before the first delivery.
+func (p *sharePartition) initialState(topic *Topic, added bool) (*share.Partition, error) {
+	b, config := p.broker, p.group.config.Load()
+	list := b.ListOffset
+	if config.ReadCommitted {
+		list = b.ListStableOffset
+	}
+	found, err := list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampLatest)
+	earlier := noOffset
+	switch {
+	case err != nil:
+	case added:
+		earlier.Offset = 0
+	case config.Earliest:
+		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampEarliest)
+	case config.ResetMillis >= 0:
+		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, max(b.Now()-config.ResetMillis, 0))
+	}
+	state := share.New(found.Offset, found.LeaderEpoch)
+	if earlier.Offset >= 0 {
+		state = share.New(earlier.Offset, -1)
+	}
+	state.Touch()
+	return state, err
+}
+
+// storeQueue has a group's share-partitions with changes to store. One request is in flight at a time, and the changes
+// that arrive meanwhile share the next one.
+type storeQueue struct {
+	sync.Mutex
+	dirty   []*sharePartition
+	running bool
+	// plugs counts the requests that are still adding partitions.
+	plugs int
+}
+
+func (g *shareGroup) enqueue(p *sharePartition) {
+	g.stores.Lock()
+	defer g.stores.Unlock()
+	if g.stores.dirty = append(g.stores.dirty, p); g.stores.plugs == 0 {
+		g.startStores()
+	}
+}
+
+// plug defers the start of a store until unplug, so that the partitions of one request need one commit.
+func (g *shareGroup) plug() {
+	g.stores.Lock()
+	defer g.stores.Unlock()
+	g.stores.plugs++
+}
+
+func (g *shareGroup) unplug() {
+	g.stores.Lock()
+	defer g.stores.Unlock()
+	g.stores.plugs--
+	g.startStores()
+}
+
+// startStores REQUIRES: stores is locked.
+func (g *shareGroup) startStores() {
+	if !g.stores.running && len(g.stores.dirty) > 0 {
+		g.stores.running = true
+		go g.runStores()
+	}
+}
+
+// runStores repeats a failed store for as long as its partitions are led here, so locks outlast a coordinator failover.
+func (g *shareGroup) runStores() {
+	var pause retryPause
+	var batch []*sharePartition
+	for {
+		g.stores.Lock()
+		batch, g.stores.dirty = append(batch, g.stores.dirty...), g.stores.dirty[:0]
+		if len(batch) == 0 {
+			g.stores.running = false
+			g.stores.Unlock()
+			return
+		}
+		g.stores.Unlock()
+		var err error
+		if batch, err = g.store(batch); err == nil {
+			pause = 0
+			continue
+		}
+		b := g.shares.broker
+		g.shares.storeFailures.Add(1)
+		if pause.wait(b.closing) && pause >= retryPause(time.Second) {
+			b.limitedLogger.Warn("cannot store the state of a share group", "group", g.id, "error", err)
+		}
+	}
+}
+
+type shareStoreRequest struct {
+	Group  []byte
+	States []group.ShareState
+}
+
+func (b *Broker) serveShareStore(ctx context.Context, r shareStoreRequest) (*group.ShareStored, error) {
+	return AskGroup[*group.ShareStored](ctx, b, string(r.Group), &group.StoreShare{GroupID: string(r.Group), States: r.States})
+}
+
+// store sends one request and returns the partitions that did not fit into it.
+func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err error) {
+	const stateBytes = 64
+	b, request, bytes := g.shares.broker, shareStoreRequest{Group: []byte(g.id)}, 0
+	var sent []*sharePartition
+	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
+		p := batch[0]
+		if p.mu.Lock(); p.ctx.Err() == nil {
+			s := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token}
+			s.Snapshot, s.Sequence = p.state.Snapshot()
+			request.States, sent, bytes = append(request.States, s), append(sent, p), bytes+stateBytes+len(g.id)+len(s.Snapshot)
+		}
+		p.mu.Unlock()
+	}
+	if len(sent) == 0 {
+		return batch, nil
+	}
+	g.shares.stores.Add(1)
+	g.shares.storedBytes.Add(int64(bytes))
+	stored, err := callCoordinator(b.closing, b, g.id, methodShareStore, request, b.serveShareStore)
+	if err == nil && (stored == nil || len(stored.Fenced) != len(sent)) {
+		err = errors.New("broker: malformed response from the coordinator")
+	}
+	for i, p := range sent {
+		switch {
+		case !p.lock() || err != nil:
+		case stored.Fenced[i]:
+			p.endLocked(errShareReload)
+		default:
+			p.state.Commit(request.States[i].Sequence)
+			p.quietChecks = 0
+			p.advanced()
+		}
+		p.queued = false
+		p.unlock()
+	}
+	return batch, err
+}

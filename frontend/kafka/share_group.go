@@ -1,0 +1,94 @@
+package kafka
+
+// ShareGroupHeartbeat (key 76) and ShareGroupDescribe (key 77): version 1 (KIP-932).
+//
+// A member gets its assignment in the response to its first heartbeat. A group of another type is GROUP_ID_NOT_FOUND.
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/broker"
+	"ringlog/group"
+	"ringlog/internal/security"
+	"ringlog/meta"
+)
+
+func shareGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ShareGroupHeartbeatRequest, answer *kmsg.ShareGroupHeartbeatResponse) {
+	beat, err := c.session.protocol.broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
+		GroupID: asked.GroupID, MemberID: asked.MemberID, Epoch: asked.MemberEpoch, RackID: asked.RackID, Names: asked.SubscribedTopicNames,
+		ClientID: c.clientID, ClientHost: clientHost(c.session.conn.RemoteAddr()),
+	})
+	if err != nil {
+		answer.ErrorCode, answer.ErrorMessage = c.answerTo(err)
+		return
+	}
+	answer.MemberID, answer.MemberEpoch, answer.HeartbeatIntervalMillis = &beat.MemberID, beat.Epoch, beat.HeartbeatIntervalMillis
+	if beat.HasAssignment {
+		answer.Assignment = new(kmsg.ShareGroupHeartbeatResponseAssignment)
+	}
+	for _, of := range beat.Assignment {
+		answer.Assignment.TopicPartitions = append(answer.Assignment.TopicPartitions,
+			kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: of.Topic, Partitions: of.Partitions})
+	}
+}
+
+func shareGroupDescribe(ctx context.Context, c *call, asked *kmsg.ShareGroupDescribeRequest, answer *kmsg.ShareGroupDescribeResponse) {
+	seen := map[string]bool{}
+	for _, id := range asked.GroupIDs {
+		if seen[id] {
+			continue
+		}
+		seen[id] = true
+		described, err := broker.AskGroup[*group.ConsumerGroupDescription](ctx, c.session.protocol.broker, id, &group.DescribeShareGroup{GroupID: id})
+		if err == nil {
+			err = described.Err
+		}
+		one := kmsg.NewShareGroupDescribeResponseGroup()
+		one.GroupID = id
+		if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err == nil {
+			describeShareGroup(&one, described)
+			if asked.IncludeAuthorizedOperations {
+				one.AuthorizedOperations = groupOperations
+			}
+		}
+		answer.Groups = append(answer.Groups, one)
+	}
+}
+
+func describeShareGroup(one *kmsg.ShareGroupDescribeResponseGroup, described *group.ConsumerGroupDescription) {
+	one.GroupState, one.GroupEpoch, one.AssignmentEpoch, one.Assignor = described.State, described.Epoch, described.AssignmentEpoch, described.Assignor
+	for _, m := range described.Members {
+		member := kmsg.ShareGroupDescribeResponseGroupMember{MemberID: m.MemberID, RackID: orNull(m.RackID), MemberEpoch: m.Epoch,
+			ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopicNames: m.Names}
+		for _, of := range m.Assigned {
+			member.Assignment.TopicPartitions = append(member.Assignment.TopicPartitions,
+				kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{TopicID: of.ID, Topic: of.Topic, Partitions: of.Partitions})
+		}
+		one.Members = append(one.Members, member)
+	}
+}
+
+func guardShareGroupDescribe(g guard, q *kmsg.ShareGroupDescribeRequest, r *kmsg.ShareGroupDescribeResponse) {
+	each(g, &q.GroupIDs, &r.Groups, func(id string) error { return g.group(meta.OpDescribe, id) })
+	for i := range r.Groups {
+		one := &r.Groups[i]
+		g.restrict(&one.AuthorizedOperations, meta.ACLGroup, one.GroupID)
+		if slices.ContainsFunc(one.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool {
+			return slices.ContainsFunc(m.SubscribedTopicNames, func(name string) bool { return g.hidden(meta.ACLTopic, name) })
+		}) {
+			one.Members, one.ErrorCode = nil, g.failed(security.ErrTopicDenied)
+		}
+	}
+}
+
+// deadLetterTarget requires Write on the topic that a setting of a group names for dead letters.
+func (g guard) deadLetterTarget(kind kmsg.ConfigResourceType, name string, value *string) error {
+	if topic := strings.TrimSpace(orEmpty(value)); kind == kmsg.ConfigResourceTypeGroupConfig && name == meta.ShareDeadLetterTopic.Name && topic != "" {
+		return g.topic(meta.OpWrite, topic)
+	}
+	return nil
+}

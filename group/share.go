@@ -1,0 +1,229 @@
+package group
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+
+	"ringlog/group/assign"
+	"ringlog/meta"
+)
+
+// TypeShare is the type of share groups (KIP-932).
+const TypeShare = "share"
+
+// ShareConfig is what operators set for the membership of share groups (group.share.*).
+type ShareConfig struct {
+	SessionTimeoutMillis, HeartbeatIntervalMillis SettingMillis
+	// MembersMax is group.share.max.size.
+	MembersMax int
+}
+
+// shareGroup is a group whose members share partitions. Nothing is revoked, so the assignment is a function of the
+// members and their topics, and is not stored. The group also keeps the state of its share-partitions.
+type shareGroup struct {
+	machine *Machine
+	group   *group
+
+	// epoch rises with every change of the members or of their topics; topicsHash is of the latter.
+	epoch      int32
+	topicsHash int64
+	// imageIndex is that of the image from which topicsHash was computed, or 0.
+	imageIndex uint64
+	members    map[string]*shareMember
+	// subscribers lists the members of each topic, oldest first. It is nil after a change, until it is needed.
+	subscribers map[string][]*shareMember
+
+	// states are sorted by topic id and partition.
+	states []*shareState
+	// heldBytes is about what members and states take.
+	heldBytes int
+}
+
+type shareMember struct {
+	id                         string
+	rack, clientID, clientHost string
+	names                      []string // sorted
+	// joinedEpoch is the group's epoch when the member joined.
+	joinedEpoch int32
+	// epoch is the one that the member was told last, and previous the last one that it sent. They are not stored:
+	// after a load they are 0 and every epoch since joinedEpoch is accepted.
+	epoch, previous int32
+	session         timer
+}
+
+func (member *shareMember) bytes() int {
+	bytes := memberHeldBytes + len(member.id) + len(member.rack) + len(member.clientID)
+	for _, name := range member.names {
+		bytes += len(name) + 16
+	}
+	return bytes
+}
+
+// shareGroupOf returns the share group of that id.
+func (m *Machine) shareGroupOf(id string) (*shareGroup, error) {
+	switch g := m.group(id); {
+	case id == "" || len(id) > storedTextBytesMax:
+		return nil, ErrInvalidGroupID
+	case g == nil:
+		return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
+	case g.share == nil:
+		return nil, fmt.Errorf("%w: %q is not a share group", ErrGroupNotFound, id)
+	default:
+		return g.share, nil
+	}
+}
+
+func errShareGroup(id string) error {
+	return fmt.Errorf("%w: %q is a share group", ErrGroupNotFound, id)
+}
+
+func (m *Machine) makeShareGroup(id string) *shareGroup {
+	g := m.makeGroup(id)
+	if g.share == nil {
+		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}}
+	}
+	return g.share
+}
+
+// put adds a member, or replaces the one of that id.
+func (g *shareGroup) put(member *shareMember) {
+	g.forget(member.id)
+	member.session.fire = func(c call) {
+		c.effects.Event("share group member timed out", "group", g.group.id, "member", member.id, "client_id", member.clientID)
+		g.remove(c, member)
+	}
+	g.members[member.id] = member
+	g.heldBytes += member.bytes()
+}
+
+func (g *shareGroup) forget(id string) {
+	if member := g.members[id]; member != nil {
+		g.machine.timers.disarm(&member.session)
+		g.heldBytes -= member.bytes()
+		delete(g.members, id)
+	}
+	g.machine.touch(g.group)
+	g.subscribers, g.imageIndex = nil, 0
+}
+
+func (g *shareGroup) remove(c call, member *shareMember) {
+	g.forget(member.id)
+	c.store(shareMemberKey(g.group.id, member.id), nil)
+	g.refresh(c, true)
+}
+
+// refresh raises the epoch if the members have changed, or their topics.
+func (g *shareGroup) refresh(c call, membersChanged bool) {
+	image, hash := g.machine.image, g.topicsHash
+	if g.imageIndex != image.Index || membersChanged {
+		h := fnv.New64a()
+		for _, name := range g.topics() {
+			if topic, ok := image.Topic(name); ok {
+				h.Write(binary.BigEndian.AppendUint32(slices.Clone(topic.ID[:]), uint32(len(topic.Partitions))))
+			}
+		}
+		g.imageIndex, hash = image.Index, int64(h.Sum64())
+	}
+	if membersChanged || hash != g.topicsHash {
+		g.epoch, g.topicsHash = g.epoch+1, hash
+		c.store(shareGroupKey(g.group.id), g.encode())
+	}
+}
+
+// ordered returns the members, oldest first.
+func (g *shareGroup) ordered() []*shareMember {
+	return slices.SortedFunc(maps.Values(g.members), compareShareMembers)
+}
+
+func compareShareMembers(a, b *shareMember) int {
+	return cmp.Or(cmp.Compare(a.joinedEpoch, b.joinedEpoch), cmp.Compare(a.id, b.id))
+}
+
+func (g *shareGroup) subscriptions() map[string][]*shareMember {
+	if g.subscribers == nil {
+		g.subscribers = map[string][]*shareMember{}
+		for _, member := range g.ordered() {
+			for _, name := range member.names {
+				g.subscribers[name] = append(g.subscribers[name], member)
+			}
+		}
+	}
+	return g.subscribers
+}
+
+func (g *shareGroup) topics() []string { return slices.Sorted(maps.Keys(g.subscriptions())) }
+
+// assignment divides each topic into equal intervals, one per subscriber, and returns the partitions that overlap
+// the member's. Every partition then has the same share of the workers, and a change moves few of them.
+func (g *shareGroup) assignment(member *shareMember) (named []NamedPartitions) {
+	for _, name := range member.names {
+		topic, ok := g.machine.image.Topic(name)
+		if !ok {
+			continue
+		}
+		subscribers, count := g.subscriptions()[name], len(topic.Partitions)
+		rank, _ := slices.BinarySearchFunc(subscribers, member, compareShareMembers)
+		own := NamedPartitions{Topic: name, ID: topic.ID}
+		for p := rank * count / len(subscribers); p*len(subscribers) < (rank+1)*count; p++ {
+			own.Partitions = append(own.Partitions, int32(p))
+		}
+		named = append(named, own)
+	}
+	return named
+}
+
+func unnamed(named []NamedPartitions) assign.Partitions {
+	set := make([]assign.TopicPartitions, len(named))
+	for i, of := range named {
+		set[i] = assign.TopicPartitions{Topic: of.ID, Partitions: of.Partitions}
+	}
+	return assign.NewPartitions(set)
+}
+
+func (g *shareGroup) sessionTimeoutMillis() int64 {
+	return g.machine.groupSetting(g.group.id, meta.ShareSessionTimeout, g.machine.config.Share.SessionTimeoutMillis)
+}
+
+func (g *shareGroup) heartbeatIntervalMillis() int64 {
+	interval := g.machine.groupSetting(g.group.id, meta.ShareHeartbeatInterval, g.machine.config.Share.HeartbeatIntervalMillis)
+	if session := g.sessionTimeoutMillis(); interval >= session { // the broker's defaults are not checked against each other
+		return max(session/3, 1)
+	}
+	return interval
+}
+
+func (g *shareGroup) state() string {
+	if g.isEmpty() {
+		return StateEmpty
+	}
+	return StateStable
+}
+
+// The methods of membership. A share group has no committed offsets.
+
+func (g *shareGroup) checkCommit(*Machine, call, *OffsetCommit) error {
+	return errShareGroup(g.group.id)
+}
+func (g *shareGroup) checkFetch(*OffsetFetchGroup) error { return errShareGroup(g.group.id) }
+func (g *shareGroup) checkOffsetDelete() error           { return errShareGroup(g.group.id) }
+func (g *shareGroup) paceOf(string) (*pace, string)      { return nil, "" }
+func (g *shareGroup) isEmpty() bool                      { return len(g.members) == 0 }
+func (g *shareGroup) subscribes(topic string) bool       { return len(g.subscriptions()[topic]) > 0 }
+func (g *shareGroup) emptySinceMillis() int64            { return 0 }
+
+func (g *shareGroup) loaded(m *Machine, c call) {
+	for _, member := range g.ordered() {
+		m.timers.arm(&member.session, c.nowMillis+g.sessionTimeoutMillis())
+		g.epoch = max(g.epoch, member.joinedEpoch) // a crash may have cut off the group's record
+	}
+	g.dropDeletedTopics(c)
+}
+
+func (g *shareGroup) appendTombstones(_ *Machine, c call) {
+	g.dropStates(c, func(*shareState) bool { return true })
+	c.store(shareGroupKey(g.group.id), nil)
+}

@@ -1,0 +1,164 @@
+package group
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ringlog/group/assign"
+	"ringlog/meta"
+)
+
+// ShareHeartbeat is how a member joins a share group, stays in it and leaves it.
+type ShareHeartbeat struct {
+	GroupID string
+	// MemberID is drawn by the client.
+	MemberID string
+	// Epoch is that of the last answer, JoinEpoch or LeaveEpoch.
+	Epoch int32
+	// RackID and Names, the subscribed topics, are nil if they have not changed.
+	RackID *string
+	Names  []string
+
+	ClientID, ClientHost string
+}
+
+// ShareHeartbeatAnswer answers a ShareHeartbeat.
+type ShareHeartbeatAnswer struct {
+	Err                     error
+	MemberID                string
+	Epoch                   int32
+	HeartbeatIntervalMillis int32
+	// Assignment replaces the member's if HasAssignment is set.
+	Assignment    assign.Partitions
+	HasAssignment bool
+}
+
+func (r *ShareHeartbeat) step(m *Machine, c call) {
+	answer, err := m.shareHeartbeat(c, r)
+	if err != nil {
+		answer = &ShareHeartbeatAnswer{Err: err, MemberID: r.MemberID}
+	}
+	c.answer(answer)
+}
+
+func (r *ShareHeartbeat) check(image *meta.Image) error {
+	invalid := func(format string, values ...any) error {
+		return fmt.Errorf("%w: %s", ErrInvalidRequest, fmt.Sprintf(format, values...))
+	}
+	deadLetters := strings.TrimSpace(image.GroupConfigs(r.GroupID)[meta.ShareDeadLetterTopic.Name])
+	switch {
+	case strings.TrimSpace(r.GroupID) == "" || strings.TrimSpace(r.MemberID) == "":
+		return invalid("the group id and the member id must not be empty")
+	case max(len(r.GroupID), len(r.MemberID)) > storedTextBytesMax:
+		return invalid("the group id or the member id is longer than %d bytes", storedTextBytesMax)
+	case r.RackID != nil && strings.TrimSpace(*r.RackID) == "":
+		return invalid("the rack must not be empty")
+	case r.Epoch < LeaveEpoch:
+		return invalid("the member epoch is %d", r.Epoch)
+	case r.Epoch == JoinEpoch && len(r.Names) == 0:
+		return invalid("a member must subscribe to a topic when it joins")
+	case r.applyTo(&shareMember{}).bytes() > subscriptionBytesMax:
+		return invalid("the subscription is larger than %d bytes", subscriptionBytesMax)
+	case r.Epoch != LeaveEpoch && deadLetters != "" && slices.Contains(r.Names, deadLetters):
+		return invalid("group %q cannot subscribe to its own dead-letter topic %s; use another group", r.GroupID, deadLetters)
+	}
+	return nil
+}
+
+// applyTo returns a new member that is before with the changes of the request.
+func (r *ShareHeartbeat) applyTo(before *shareMember) *shareMember {
+	after := &shareMember{id: r.MemberID, rack: before.rack, names: before.names, clientID: r.ClientID, clientHost: r.ClientHost, joinedEpoch: before.joinedEpoch}
+	if r.RackID != nil {
+		after.rack = *r.RackID
+	}
+	if r.Names != nil {
+		after.names = sortedNames(r.Names)
+	}
+	return after
+}
+
+// shareHeartbeat changes nothing if it returns an error.
+func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnswer, error) {
+	if err := r.check(m.image); err != nil {
+		return nil, err
+	}
+	g, member, err := m.findShareMember(c, r)
+	if err != nil {
+		return nil, err
+	}
+	if r.Epoch == LeaveEpoch {
+		g.remove(c, member)
+		return &ShareHeartbeatAnswer{MemberID: r.MemberID, Epoch: LeaveEpoch}, nil
+	}
+	after := r.applyTo(member)
+	subscriptionChanged := !slices.Equal(after.names, member.names)
+	mustTell := subscriptionChanged || member.epoch == 0 || r.Names != nil
+	if subscriptionChanged || after.rack != member.rack || after.clientID != member.clientID || after.clientHost != member.clientHost {
+		member = after
+		g.put(member)
+		c.store(shareMemberKey(r.GroupID, member.id), member.encode())
+	}
+	g.refresh(c, subscriptionChanged)
+	member.epoch, member.previous = g.epoch, r.Epoch
+	m.timers.arm(&member.session, c.nowMillis+g.sessionTimeoutMillis())
+	answer := &ShareHeartbeatAnswer{MemberID: member.id, Epoch: g.epoch, HeartbeatIntervalMillis: int32(g.heartbeatIntervalMillis())}
+	if answer.HasAssignment = mustTell || r.Epoch != g.epoch; answer.HasAssignment {
+		answer.Assignment = unnamed(g.assignment(member))
+	}
+	return answer, nil
+}
+
+// findShareMember returns the sender of a heartbeat. One that joins is not in the group yet and has no topics.
+func (m *Machine) findShareMember(c call, r *ShareHeartbeat) (*shareGroup, *shareMember, error) {
+	if r.Epoch == JoinEpoch && m.group(r.GroupID) == nil {
+		if c.full {
+			return nil, nil, c.refuseFull(r.GroupID, ErrMembersFull)
+		}
+		m.makeShareGroup(r.GroupID)
+	}
+	g, err := m.shareGroupOf(r.GroupID)
+	if err != nil {
+		return nil, nil, err
+	}
+	member := g.members[r.MemberID]
+	switch {
+	case member == nil && r.Epoch != JoinEpoch:
+		return nil, nil, fmt.Errorf("%w: %s", ErrUnknownMember, r.MemberID)
+	case member == nil && c.full:
+		return nil, nil, c.refuseFull(r.GroupID, ErrMembersFull)
+	case member == nil && len(g.members) >= max(m.config.Share.MembersMax, 1):
+		return nil, nil, fmt.Errorf("%w: group.share.max.size is %d", ErrGroupFull, m.config.Share.MembersMax)
+	case member == nil:
+		member = &shareMember{joinedEpoch: g.epoch + 1}
+	case r.Epoch > JoinEpoch && !g.acceptsEpoch(member, r.Epoch):
+		return nil, nil, fmt.Errorf("%w: it sent epoch %d", ErrFencedMemberEpoch, r.Epoch)
+	}
+	return g, member, nil
+}
+
+func (g *shareGroup) acceptsEpoch(member *shareMember, epoch int32) bool {
+	if member.epoch == 0 {
+		return member.joinedEpoch <= epoch && epoch <= g.epoch
+	}
+	return max(member.previous, member.joinedEpoch) <= epoch && epoch <= member.epoch // answers may have been lost
+}
+
+// DescribeShareGroup asks for the members of a share group. Its answer is a *ConsumerGroupDescription.
+type DescribeShareGroup struct{ GroupID string }
+
+func (r *DescribeShareGroup) step(m *Machine, c call) {
+	g, err := m.shareGroupOf(r.GroupID)
+	if err != nil {
+		c.answer(&ConsumerGroupDescription{GroupID: r.GroupID, Err: err})
+		return
+	}
+	described := &ConsumerGroupDescription{GroupID: r.GroupID, State: g.state(), Epoch: g.epoch, AssignmentEpoch: g.epoch, Assignor: "simple"}
+	for _, member := range g.ordered() {
+		described.Members = append(described.Members, ConsumerMemberDescription{
+			MemberID: member.id, RackID: member.rack, Epoch: max(member.epoch, member.joinedEpoch),
+			ClientID: member.clientID, ClientHost: member.clientHost, Names: member.names, Assigned: g.assignment(member),
+		})
+	}
+	c.answer(described)
+}

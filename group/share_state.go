@@ -1,0 +1,300 @@
+package group
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/base/planted"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+// ShareState is the stored state of a share-partition.
+type ShareState struct {
+	// Topic is a meta.TopicID, as a type that JSON can decode.
+	Topic     [16]byte
+	Partition int32
+	// Token identifies the leader that loaded the state last. After a reset it is 0.
+	Token uint64
+	// Sequence orders the stores of that leader.
+	Sequence uint64
+	// Snapshot is that of package share, and is never modified. It is empty until the initial offset is stored.
+	Snapshot []byte
+}
+
+type shareState struct {
+	ShareState
+	// leaderEpoch is that of the last load, or -1.
+	leaderEpoch int32
+	// imageIndex is of metadata that has the topic. An older image that lacks it does not prove its deletion.
+	imageIndex uint64
+	// firstPartitions is how many partitions the topic had when the group began to use it.
+	firstPartitions int32
+}
+
+const shareStateHeldBytes = 128
+
+func (g *shareGroup) findState(topic [16]byte, partition int32) (at int, found bool) {
+	return slices.BinarySearchFunc(g.states, partition, func(s *shareState, partition int32) int {
+		return cmp.Or(bytes.Compare(s.Topic[:], topic[:]), cmp.Compare(s.Partition, partition))
+	})
+}
+
+// putState adds or replaces a state.
+func (g *shareGroup) putState(s shareState) {
+	at, found := g.findState(s.Topic, s.Partition)
+	if !found {
+		g.states = slices.Insert(g.states, at, new(shareState))
+		g.heldBytes += shareStateHeldBytes
+	}
+	g.heldBytes += len(s.Snapshot) - len(g.states[at].Snapshot)
+	*g.states[at] = s
+}
+
+func (g *shareGroup) storeState(c call, s shareState) {
+	g.putState(s)
+	c.store(shareStateKey(g.group.id, s.Topic, s.Partition), s.encode())
+}
+
+// stateOf returns a copy of a partition's state, or a new one.
+func (g *shareGroup) stateOf(topic *meta.Topic, partition int32) (s shareState, found bool) {
+	at, found := g.findState(topic.ID, partition)
+	if found {
+		return *g.states[at], true
+	}
+	s = shareState{ShareState{Topic: topic.ID, Partition: partition}, -1, g.machine.image.Index, int32(len(topic.Partitions))}
+	for _, neighbour := range g.states[max(at-1, 0):min(at+1, len(g.states))] {
+		if neighbour.Topic == s.Topic {
+			s.firstPartitions = neighbour.firstPartitions
+		}
+	}
+	return s, false
+}
+
+func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
+	g.machine.touch(g.group)
+	g.states = slices.DeleteFunc(g.states, func(s *shareState) bool {
+		if !drop(s) {
+			return false
+		}
+		g.heldBytes -= shareStateHeldBytes + len(s.Snapshot)
+		c.store(shareStateKey(g.group.id, s.Topic, s.Partition), nil)
+		return true
+	})
+}
+
+func (g *shareGroup) dropDeletedTopics(c call) {
+	image := g.machine.image
+	g.dropStates(c, func(s *shareState) bool {
+		_, exists := image.TopicByID(s.Topic)
+		return !exists && image.Index >= s.imageIndex
+	})
+}
+
+// LoadShare makes a partition leader the owner of a share-partition. Its answer is a *ShareLoaded.
+type LoadShare struct {
+	GroupID     string
+	Topic       [16]byte
+	Partition   int32
+	LeaderEpoch int32
+	// Token is random and not 0. It must be new for each request.
+	Token uint64
+}
+
+// ShareLoaded answers LoadShare.
+type ShareLoaded struct {
+	// Err is ErrGroupNotFound, ErrShareOwner, or temporary.
+	Err      error
+	Snapshot []byte
+	// Added says that the partition was created after the group began to use its topic.
+	Added bool
+}
+
+func (r *LoadShare) step(m *Machine, c call) {
+	s, err := m.loadShare(c, r)
+	c.answer(&ShareLoaded{Err: err, Snapshot: s.Snapshot, Added: err == nil && s.Partition >= s.firstPartitions})
+}
+
+func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {
+	g, err := m.shareGroupOf(r.GroupID)
+	if err != nil {
+		return shareState{}, err
+	}
+	topic, ok := m.image.TopicByID(r.Topic)
+	if !ok || r.Partition < 0 || int(r.Partition) >= len(topic.Partitions) {
+		return shareState{}, ErrUnknownTopic
+	}
+	s, found := g.stateOf(topic, r.Partition)
+	switch {
+	case !found && !g.subscribes(topic.Name): // or an idle leader could bring deleted state back
+		return shareState{}, fmt.Errorf("%w: no member of %q is subscribed to %s", ErrGroupNotFound, r.GroupID, topic.Name)
+	case !found && c.full:
+		return shareState{}, c.refuseFull(r.GroupID, ErrOffsetsFull)
+	case r.LeaderEpoch < s.leaderEpoch:
+		return shareState{}, ErrShareOwner
+	}
+	s.Token, s.Sequence, s.leaderEpoch = r.Token, 0, r.LeaderEpoch
+	g.storeState(c, s)
+	return s, nil
+}
+
+// StoreShare replaces the snapshots of share-partitions. Its answer is a *ShareStored.
+type StoreShare struct {
+	GroupID string
+	States  []ShareState
+}
+
+// ShareStored answers StoreShare.
+type ShareStored struct {
+	// Fenced says for each state that its token is no longer the owner's, and that nothing was stored.
+	Fenced []bool
+}
+
+func (r *StoreShare) step(m *Machine, c call) {
+	answer := &ShareStored{Fenced: make([]bool, len(r.States))}
+	g, err := m.shareGroupOf(r.GroupID)
+	for i, s := range r.States {
+		answer.Fenced[i] = err != nil || !g.storeShare(c, s)
+	}
+	c.answer(answer)
+}
+
+func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
+	at, found := g.findState(s.Topic, s.Partition)
+	if !found || (s.Token == 0 || s.Token != g.states[at].Token) && !planted.IgnoreOwnerToken.On() {
+		return false
+	}
+	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
+		stored.ShareState = s
+		g.storeState(c, stored)
+	}
+	return true
+}
+
+// ListShareStates asks for the stored state of a share group. Its answer is a *ShareStates.
+type ListShareStates struct{ GroupID string }
+
+// ShareStates answers ListShareStates.
+type ShareStates struct {
+	Err     error `json:"-"`
+	State   string
+	Members int
+	// Topics are those that members are subscribed to.
+	Topics []string
+	States []ShareState
+}
+
+func (r *ListShareStates) step(m *Machine, c call) {
+	g, err := m.shareGroupOf(r.GroupID)
+	if err != nil {
+		c.answer(&ShareStates{Err: err})
+		return
+	}
+	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics()}
+	for _, s := range g.states {
+		answer.States = append(answer.States, s.ShareState)
+	}
+	c.answer(answer)
+}
+
+// ShareOffset is where a share-partition is to start.
+type ShareOffset struct {
+	Topic     meta.TopicID
+	Partition int32
+	Offset    int64
+}
+
+// AlterShareOffsets resets share-partitions of a group without members, which is created if necessary. It discards
+// delivery counts and pending dead letters. Its answer is a *ShareOffsetsChanged.
+type AlterShareOffsets struct {
+	GroupID string
+	Offsets []ShareOffset
+}
+
+// DeleteShareOffsets deletes what a group without members has stored for topics. Its answer is a *ShareOffsetsChanged.
+type DeleteShareOffsets struct {
+	GroupID string
+	Topics  []meta.TopicID
+}
+
+// ShareOffsetsChanged answers AlterShareOffsets and DeleteShareOffsets.
+type ShareOffsetsChanged struct {
+	Err error
+	// Deleted says for each topic of a DeleteShareOffsets that the group had state for it.
+	Deleted []bool
+}
+
+func (m *Machine) emptyShareGroup(id string) (*shareGroup, error) {
+	g, err := m.shareGroupOf(id)
+	if err == nil && !g.isEmpty() {
+		return nil, fmt.Errorf("%w: stop the workers of %q first", ErrNonEmptyGroup, id)
+	}
+	return g, err
+}
+
+func (r *AlterShareOffsets) step(m *Machine, c call) {
+	c.answer(&ShareOffsetsChanged{Err: m.alterShareOffsets(c, r)})
+}
+
+func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
+	g, err := m.emptyShareGroup(r.GroupID)
+	if err == ErrInvalidGroupID || err != nil && m.group(r.GroupID) != nil {
+		return err
+	}
+	for _, o := range r.Offsets {
+		topic, ok := m.image.TopicByID(o.Topic)
+		if !ok || o.Partition < 0 || int(o.Partition) >= len(topic.Partitions) {
+			return ErrUnknownTopic
+		}
+		if o.Offset < 0 {
+			return fmt.Errorf("%w: the start offset of %s-%d is negative", ErrInvalidRequest, topic.Name, o.Partition)
+		}
+		if c.full && !g.hasState(o.Topic, o.Partition) {
+			return c.refuseFull(r.GroupID, ErrOffsetsFull)
+		}
+	}
+	if g == nil && len(r.Offsets) > 0 {
+		g = m.makeShareGroup(r.GroupID)
+		g.refresh(c, true)
+	}
+	for _, o := range r.Offsets {
+		topic, _ := m.image.TopicByID(o.Topic)
+		s, _ := g.stateOf(topic, o.Partition)
+		s.Snapshot, s.Sequence = share.New(o.Offset, -1).Snapshot()
+		s.Token, s.leaderEpoch = 0, -1
+		g.storeState(c, s)
+	}
+	return nil
+}
+
+// hasState may be called on nil.
+func (g *shareGroup) hasState(topic meta.TopicID, partition int32) (found bool) {
+	if g != nil {
+		_, found = g.findState(topic, partition)
+	}
+	return found
+}
+
+func (r *DeleteShareOffsets) step(m *Machine, c call) {
+	g, err := m.emptyShareGroup(r.GroupID)
+	answer := &ShareOffsetsChanged{Err: err, Deleted: make([]bool, len(r.Topics))}
+	if err == nil {
+		deleted := map[meta.TopicID]bool{}
+		for _, topic := range r.Topics {
+			deleted[topic] = false
+		}
+		g.dropStates(c, func(s *shareState) bool {
+			_, named := deleted[s.Topic]
+			if named {
+				deleted[s.Topic] = true
+			}
+			return named
+		})
+		for i, topic := range r.Topics {
+			answer.Deleted[i] = deleted[topic]
+		}
+	}
+	c.answer(answer)
+}

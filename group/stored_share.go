@@ -1,0 +1,130 @@
+package group
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"ringlog/coord"
+)
+
+// The records of a share group are Ringlog's own; docs/format/share.md has their layout.
+const (
+	keyShareGroup  = 10_002
+	keyShareMember = 10_003
+	keyShareState  = 10_004
+
+	valueShare = 0
+)
+
+// store appends a record; a nil value is a tombstone.
+func (c call) store(key, value []byte) {
+	c.effects.Append(coord.Record{Key: key, Value: value, TimestampMillis: c.nowMillis})
+}
+
+func shareKey(version uint16, group string) []byte {
+	return appendString(binary.BigEndian.AppendUint16(make([]byte, 0, 2+2+len(group)+16+4), version), group)
+}
+
+func shareGroupKey(group string) []byte { return shareKey(keyShareGroup, group) }
+
+func shareMemberKey(group, member string) []byte {
+	return appendString(shareKey(keyShareMember, group), member)
+}
+
+func shareStateKey(group string, topic [16]byte, partition int32) []byte {
+	return binary.BigEndian.AppendUint32(append(shareKey(keyShareState, group), topic[:]...), uint32(partition))
+}
+
+func (g *shareGroup) encode() []byte {
+	var v flexible
+	v.int16(valueShare)
+	v.int32(g.epoch)
+	v.int64(g.topicsHash)
+	v.tags()
+	return v.bytes
+}
+
+func (member *shareMember) encode() []byte {
+	var v flexible
+	v.int16(valueShare)
+	v.int32(member.joinedEpoch)
+	v.nullable(member.rack)
+	v.text(member.clientID)
+	v.text(member.clientHost)
+	v.texts(member.names)
+	v.tags()
+	return v.bytes
+}
+
+func (s *shareState) encode() []byte {
+	v := flexible{make([]byte, 0, 40+len(s.Snapshot))}
+	v.int16(valueShare)
+	v.int64(int64(s.Token))
+	v.int64(int64(s.Sequence))
+	v.int32(s.leaderEpoch)
+	v.int64(int64(s.imageIndex))
+	v.int32(s.firstPartitions)
+	v.count(len(s.Snapshot))
+	v.bytes = append(v.bytes, s.Snapshot...)
+	v.tags()
+	return v.bytes
+}
+
+// replayShare takes one record. After compaction the group's own record may follow its other ones.
+func (m *Machine) replayShare(version int16, record coord.Record) error {
+	key, value := reader{rest: record.Key[2:]}, reader{rest: record.Value}
+	id := key.shortText()
+	var memberID string
+	var s shareState
+	switch version {
+	case keyShareMember:
+		memberID = key.shortText()
+	case keyShareState:
+		s.Topic, s.Partition = [16]byte(key.take(16)), key.int32()
+	}
+	if key.failed {
+		return fmt.Errorf("%w: a key of a share group", ErrRecord)
+	}
+	if record.Value == nil {
+		m.replayShareTombstone(version, id, memberID, &s)
+		return nil
+	}
+	if layout := value.int16(); layout != valueShare {
+		return fmt.Errorf("%w: a record of share group %q has version %d, and only %d is known", ErrRecord, id, layout, valueShare)
+	}
+	g := m.makeShareGroup(id)
+	switch version {
+	case keyShareGroup:
+		g.epoch, g.topicsHash = value.int32(), value.int64()
+	case keyShareMember:
+		g.put(&shareMember{id: memberID, joinedEpoch: value.int32(), rack: value.text(), clientID: value.text(), clientHost: value.text(), names: sortedNames(value.texts())})
+	case keyShareState:
+		s.Token, s.Sequence, s.leaderEpoch = uint64(value.int64()), uint64(value.int64()), value.int32()
+		s.imageIndex, s.firstPartitions, s.Snapshot = uint64(value.int64()), value.int32(), slices.Clone(value.take(value.count(1)))
+		g.putState(s)
+	}
+	if value.tags(nil); value.failed {
+		return fmt.Errorf("%w: a record of share group %q with key version %d", ErrRecord, id, version)
+	}
+	return nil
+}
+
+func (m *Machine) replayShareTombstone(version int16, id, memberID string, s *shareState) {
+	g, err := m.shareGroupOf(id)
+	if err != nil {
+		return
+	}
+	switch version {
+	case keyShareGroup:
+		g.group.share = nil
+		m.maybeRemove(g.group)
+	case keyShareMember:
+		g.forget(memberID)
+	case keyShareState:
+		if at, found := g.findState(s.Topic, s.Partition); found {
+			g.heldBytes -= shareStateHeldBytes + len(g.states[at].Snapshot)
+			g.states = slices.Delete(g.states, at, at+1)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package share
+
+import (
+	"slices"
+
+	"ringlog/internal/base/planted"
+)
+
+// overshootMax is how far an acquisition may exceed Settings.RecordLocks to finish a batch.
+const overshootMax = 10_000
+
+// Acquired is a range of records that a fetch has locked.
+type Acquired struct {
+	First, Last int64
+	// Count is the delivery count, 1 at the first delivery.
+	Count int16
+}
+
+// Request is the budget of one fetch, across its partitions.
+type Request struct {
+	Holder Holder
+	// Records is how many more records the fetch takes. Unless Exact is set, it takes more to finish a batch.
+	Records int64
+	Exact   bool
+	// BatchSize is the size from which an Acquired range is not extended by another batch; 0 is no limit.
+	BatchSize int64
+
+	taken int64
+	// suspect is the earlier delivery count of the repeatedly failing records to which the fetch is confined, or 0.
+	suspect int16
+}
+
+// Taken returns how many records the fetch has acquired.
+func (r *Request) Taken() int64 { return r.taken }
+
+// Want returns the first offset at or after from for which Acquire needs the batch. The readable log ends at end.
+func (p *Partition) Want(from, end int64) (offset int64, ok bool) {
+	p.reorder()
+	for i := p.search(from); i < len(p.runs) && p.runs[i].first < end; i++ {
+		if r := &p.runs[i]; p.eligible(r) || p.settings.Ordered && !r.keyed {
+			offset = max(r.first, from)
+			return offset, offset < end
+		}
+	}
+	return p.next, from <= p.next && p.next < end && p.admits()
+}
+
+func (p *Partition) admits() bool { return p.room() > 0 && !p.tooRecent(p.nextTimestamp) }
+
+func (p *Partition) room() int64 {
+	if planted.IgnoreLockLimit.On() {
+		return p.settings.RecordLocks
+	}
+	return p.settings.RecordLocks - p.unfinished
+}
+
+func (p *Partition) tooRecent(timestamp int64) bool {
+	return p.settings.DelayMillis > 0 && timestamp > 0 && timestamp > p.nowMillis-p.settings.DelayMillis
+}
+
+func (p *Partition) eligible(r *run) bool {
+	return r.state == available && r.untilMillis == 0 && p.Committed(r.sequence) && !r.blocked
+}
+
+// Acquire locks records of b, the first batch that ends at or after from, which Want has returned. It appends them
+// to out. If more is set, the fetch may continue with Want(b.Last+1).
+func (p *Partition) Acquire(from int64, b *Batch, r *Request, out []Acquired) (_ []Acquired, more bool) {
+	p.reconcile(from, b)
+	p.reorder()
+	if out, more = p.take(from, b, r, out); more && from <= p.next && p.next <= b.Last {
+		from = p.next
+		p.admit(b, r)
+		out, more = p.take(from, b, r, out)
+	}
+	return out, more
+}
+
+// reconcile finishes the available offsets up to the end of b that hold no record, and learns the keys of the others.
+func (p *Partition) reconcile(from int64, b *Batch) {
+	if from >= p.next || b.Records == nil && !b.Skip && from >= b.First {
+		return
+	}
+	i, j := p.isolate(from, b.Last)
+	var kept []run
+	vanished := false
+	for _, r := range p.runs[i:j] {
+		for at := r.first; at <= r.last; {
+			piece := r
+			first, last, key, ok := b.span(at)
+			switch {
+			case !ok:
+				piece.first = at
+			case first > at:
+				piece.first, piece.last, ok = at, min(first-1, r.last), false
+			default:
+				piece.first, piece.last = at, min(last, r.last)
+			}
+			if p.settings.Ordered && !r.keyed {
+				piece.keyed, p.order.stale = true, true
+				if ok {
+					piece.key = key
+				}
+			}
+			if at = piece.last + 1; ok || r.state != available {
+				kept = appendRun(kept, piece)
+			} else {
+				vanished = true
+			}
+		}
+	}
+	if p.runs = slices.Replace(p.runs, i, j, kept...); vanished {
+		p.compact()
+		p.Touch()
+	}
+}
+
+// admit turns new records of b into available runs.
+func (p *Partition) admit(b *Batch, r *Request) {
+	room, before := p.room(), p.unfinished
+	switch {
+	case room <= 0:
+		return
+	case !b.Skip && p.tooRecent(b.MaxTimestamp):
+		p.nextTimestamp = b.MaxTimestamp
+		return
+	case p.settings.Ordered:
+	case r.Exact:
+		room = min(room, r.Records)
+	default:
+		room += overshootMax
+	}
+	p.epoch, p.nextTimestamp = b.Epoch, 0
+	for {
+		first, last, key, ok := b.span(p.next)
+		if !ok {
+			break
+		}
+		if room == 0 {
+			return
+		}
+		added := run{first: first, last: min(last, first+room-1)}
+		if p.settings.Ordered {
+			added.key, added.keyed, added.blocked = key, true, p.order.add(key)
+		}
+		p.runs, p.next = appendRun(p.runs, added), added.last+1
+		p.unfinished += added.size()
+		room -= added.size()
+	}
+	if p.next = b.Last + 1; p.unfinished == before {
+		p.Touch() // no acknowledgement will store this progress
+	}
+}
+
+// take locks the eligible offsets of b from from on.
+func (p *Partition) take(from int64, b *Batch, r *Request, out []Acquired) (_ []Acquired, more bool) {
+	for i := p.search(from); i < len(p.runs) && p.runs[i].first <= b.Last && r.Records > 0; i++ {
+		if !p.eligible(&p.runs[i]) {
+			continue
+		}
+		if !r.accepts(p.runs[i].count, p.settings.DeliveryLimit) {
+			return out, false
+		}
+		first, last := max(p.runs[i].first, from), min(p.runs[i].last, b.Last)
+		if r.Exact {
+			last = min(last, first+r.Records-1)
+		}
+		i, _ = p.isolate(first, last)
+		locked := &p.runs[i]
+		locked.state, locked.holder, locked.sequence = acquired, r.Holder, 0
+		locked.count++
+		p.wait(locked, p.nowMillis+p.settings.LockMillis)
+		p.Counts.Acquired += locked.size()
+		out = r.add(out, locked, first > b.First)
+		if i > 0 && p.runs[i-1].joins(locked) {
+			p.runs[i-1].last = last
+			p.runs = slices.Delete(p.runs, i, i+1)
+			i--
+		}
+	}
+	return out, r.Records > 0
+}
+
+// accepts reports whether records with that many earlier deliveries may join the fetch. From half the limit on they
+// are delivered apart from others and in ever smaller sets, so that a record that kills its worker does not exhaust
+// its neighbours.
+func (r *Request) accepts(count, limit int16) bool {
+	threshold := max(2, (limit+1)/2)
+	switch {
+	case r.suspect != 0:
+		return count == r.suspect
+	case count < threshold:
+		return true
+	case r.taken > 0:
+		return false
+	}
+	r.suspect, r.Exact, r.Records = count, true, max(1, r.Records>>(count-threshold+1))
+	if count == limit-1 {
+		r.Records = 1
+	}
+	return true
+}
+
+func (r *Request) add(out []Acquired, locked *run, withinBatch bool) []Acquired {
+	r.Records -= locked.size()
+	r.taken += locked.size()
+	if n := len(out); n > 0 && out[n-1].Last+1 == locked.first && out[n-1].Count == locked.count &&
+		(withinBatch || r.BatchSize <= 0 || locked.first-out[n-1].First < r.BatchSize) {
+		out[n-1].Last = locked.last
+		return out
+	}
+	return append(out, Acquired{First: locked.first, Last: locked.last, Count: locked.count})
+}

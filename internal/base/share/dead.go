@@ -1,0 +1,132 @@
+package share
+
+import "slices"
+
+// The headers of a dead letter. All values are text. The first six are Kafka's (KIP-1191).
+const (
+	HeaderTopic     = "__dlq.errors.topic"
+	HeaderPartition = "__dlq.errors.partition"
+	HeaderOffset    = "__dlq.errors.offset"
+	HeaderGroup     = "__dlq.errors.group"
+	HeaderCount     = "__dlq.errors.delivery.count"
+	HeaderMessage   = "__dlq.errors.message"
+	// HeaderCause is a Cause.
+	HeaderCause = "ringlog.dlq.cause"
+	// HeaderTopicID is the id of the source topic.
+	HeaderTopicID = "ringlog.dlq.topic.id"
+	// HeaderCopied is "true" if the letter has the key, value and headers of the source record.
+	HeaderCopied = "ringlog.dlq.copied"
+	// HeaderPath lists the dead-letter topics that the record has passed through before, separated by commas.
+	HeaderPath = "ringlog.dlq.path"
+)
+
+// Cause is why a record is dead. The numbers are stored.
+type Cause uint8
+
+// The causes.
+const (
+	Rejected  Cause = 1
+	Exhausted Cause = 2
+)
+
+// String returns the value of HeaderCause.
+func (c Cause) String() string {
+	if c == Rejected {
+		return "rejected"
+	}
+	return "exhausted"
+}
+
+// Letter is a record that is to be written to the dead-letter topic.
+type Letter struct {
+	Offset int64
+	Count  int16
+	Cause  Cause
+	Reason string
+}
+
+// Message returns the value of HeaderMessage: the worker's reason, or Kafka's text for the cause.
+func (l Letter) Message() string {
+	switch {
+	case l.Reason != "":
+		return l.Reason
+	case l.Cause == Rejected:
+		return "Offset rejected by client."
+	}
+	return "Offset delivery count exceeded the threshold."
+}
+
+func (p *Partition) archive(r *run, cause Cause, reason string) {
+	if p.dead += r.size(); cause == Rejected {
+		p.Counts.Rejected += r.size()
+	} else {
+		p.Counts.Exhausted += r.size()
+	}
+	r.state, r.holder, r.untilMillis, r.sequence, r.cause, r.reason = archiving, 0, 0, p.Touch(), cause, reason
+	if !p.settings.DeadLetters {
+		r.state = finished
+	}
+}
+
+// Letters returns up to limit dead letters that can be written now, in offset order.
+func (p *Partition) Letters(limit int) (letters []Letter) {
+	for i := 0; i < len(p.runs) && len(letters) < limit; i++ {
+		r := &p.runs[i]
+		if r.state != archiving || !p.Committed(r.sequence) {
+			continue
+		}
+		for offset := r.first; offset <= r.last && len(letters) < limit; offset++ {
+			letters = append(letters, Letter{Offset: offset, Count: r.count, Cause: r.cause, Reason: r.reason})
+		}
+	}
+	return letters
+}
+
+// Archived finishes the records whose dead letters are committed.
+func (p *Partition) Archived(letters []Letter) {
+	for _, l := range letters {
+		if i, j := p.isolate(l.Offset, l.Offset); i < j && p.runs[i].state == archiving {
+			p.runs[i].state = finished
+			p.Touch()
+		}
+	}
+	p.compact()
+}
+
+// Redriven is the result of Redrive.
+type Redriven struct {
+	// Handled is how many offsets, from the first on, were dealt with. The others can be sent again later.
+	Handled int
+	// Revived is how many of them were finished and are now available.
+	Revived int
+	// Expired are those below the log start.
+	Expired []int64
+}
+
+// Redrive makes finished offsets available with a delivery count of 0. The log starts at start. It stops at an offset
+// whose dead letter is pending, and when Settings.RecordLocks records are waiting. Locked records have as much room
+// again, so that busy workers cannot keep a re-drive out.
+func (p *Partition) Redrive(offsets []int64, start int64) (result Redriven, sequence uint64) {
+	locked := p.Status(p.nowMillis, 0).InFlight
+	room := p.room() + min(locked, p.settings.RecordLocks)
+	for _, offset := range offsets {
+		i := p.search(offset)
+		unfinished := i < len(p.runs) && p.runs[i].first <= offset
+		if offset < start {
+			result.Expired = append(result.Expired, offset)
+		} else if unfinished && p.runs[i].state == archiving {
+			break
+		} else if !unfinished && offset < p.next {
+			if int64(result.Revived) >= room {
+				break
+			}
+			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})
+			result.Revived++
+		}
+		result.Handled++
+	}
+	p.dead = max(p.dead-int64(result.Revived), 0)
+	p.Counts.Redriven += int64(result.Revived)
+	p.compact()
+	return result, p.Touch()
+}

@@ -1,0 +1,180 @@
+package share
+
+import (
+	"math"
+
+	"ringlog/internal/base/planted"
+)
+
+// Partition is a share-partition. It is not safe for concurrent use.
+type Partition struct {
+	// Counts are for metrics.
+	Counts Counts
+
+	settings Settings
+	// next is the first offset that was never admitted, and epoch the leader epoch of the record before it, or -1.
+	next  int64
+	epoch int32
+	// runs are the unfinished offsets below next, ascending; unfinished is their number.
+	runs       []run
+	unfinished int64
+	dead, lost int64
+
+	sequence, committed uint64
+	// nowMillis is the time of the last Tick. No lock expires and no run becomes due before wakeMillis.
+	nowMillis, wakeMillis int64
+	// nextTimestamp is the largest timestamp of the batch at next if Settings.DelayMillis has held it back, else 0.
+	nextTimestamp int64
+	order         keyOrder
+}
+
+// New returns a share-partition that starts at offset. epoch is the leader epoch of the record before it, or -1.
+func New(offset int64, epoch int32) *Partition { return &Partition{next: offset, epoch: epoch} }
+
+// Configure applies the group's settings. It must be called before the first delivery.
+func (p *Partition) Configure(nowMillis int64, s Settings) {
+	p.settings = s
+	for i := range p.runs {
+		r := &p.runs[i]
+		if !s.Ordered {
+			r.key, r.keyed, r.blocked = 0, false, false
+		}
+		switch {
+		case r.state == available && r.count >= s.DeliveryLimit:
+			p.archive(r, Exhausted, "")
+		case r.state == archiving && !s.DeadLetters:
+			r.state = finished
+			p.Touch()
+		}
+	}
+	p.compact()
+	p.wakeMillis = 0
+	p.Tick(nowMillis)
+}
+
+// Touch raises and returns the sequence number, which asks for a store.
+func (p *Partition) Touch() uint64 {
+	p.sequence++
+	return p.sequence
+}
+
+// Dirty reports whether there are changes that no committed snapshot has.
+func (p *Partition) Dirty() bool { return p.committed < p.sequence }
+
+// Commit notes that the snapshot with that sequence number is durable.
+func (p *Partition) Commit(sequence uint64) { p.committed = max(p.committed, sequence) }
+
+// Committed reports whether the change with that sequence number is durable.
+func (p *Partition) Committed(sequence uint64) bool {
+	return sequence <= p.committed || planted.ConfirmUnstored.On()
+}
+
+// Position returns the first offset that was never admitted and the leader epoch of the record before it, or -1.
+func (p *Partition) Position() (next int64, epoch int32) { return p.next, p.epoch }
+
+// Start returns the first unfinished offset.
+func (p *Partition) Start() int64 {
+	if len(p.runs) > 0 {
+		return p.runs[0].first
+	}
+	return p.next
+}
+
+// Tick expires locks and ends back-offs. Call it before other operations; it is cheap when nothing is due.
+func (p *Partition) Tick(nowMillis int64) {
+	setBack := nowMillis < p.nowMillis
+	if p.nowMillis = nowMillis; nowMillis < p.wakeMillis && !setBack {
+		return
+	}
+	p.wakeMillis = math.MaxInt64
+	for i := range p.runs {
+		r := &p.runs[i]
+		switch {
+		case r.untilMillis == 0:
+		case r.untilMillis > nowMillis && r.state == acquired:
+			p.wait(r, min(r.untilMillis, nowMillis+p.settings.LockMillis))
+		case r.untilMillis > nowMillis:
+			p.wait(r, min(r.untilMillis, nowMillis+DelayMillisMax))
+		case r.state == acquired:
+			p.Counts.Expired += r.size()
+			p.fail(r, p.backoffMillis(r.count), "")
+		default:
+			r.untilMillis = 0
+		}
+	}
+	p.compact()
+}
+
+// NextMillis is when time alone can next make a record available; math.MaxInt64 is never.
+func (p *Partition) NextMillis() int64 {
+	if p.tooRecent(p.nextTimestamp) {
+		return min(p.wakeMillis, min(p.nextTimestamp, math.MaxInt64-DelayMillisMax)+p.settings.DelayMillis)
+	}
+	return p.wakeMillis
+}
+
+func (p *Partition) wait(r *run, untilMillis int64) {
+	r.untilMillis, p.wakeMillis = untilMillis, min(p.wakeMillis, untilMillis)
+}
+
+// Trim counts the offsets below the log start as lost. Locked records stay, since their holders may still finish them.
+func (p *Partition) Trim(start int64) {
+	if p.Start() >= start {
+		return
+	}
+	lost := max(start-p.next, 0)
+	if lost > 0 {
+		p.next, p.epoch, p.nextTimestamp = start, -1, 0
+	}
+	for i := range p.split(start) {
+		r := &p.runs[i]
+		if r.keyed = p.settings.Ordered; r.state == available { // a key that is unknown can no longer be read
+			r.state = finished
+			lost += r.size()
+		}
+	}
+	if p.compact(); lost > 0 {
+		p.lost += lost
+		p.Counts.Lost += lost
+		p.Touch()
+	}
+}
+
+// Truncate forgets the offsets from end on, because the log lost them and will use them for other records.
+func (p *Partition) Truncate(end int64) {
+	if end >= p.next || planted.KeepDivergedState.On() {
+		return
+	}
+	at := p.split(end)
+	p.runs, p.next, p.epoch = p.runs[:at], end, -1
+	p.compact()
+	p.Touch()
+}
+
+// Status describes a share-partition.
+type Status struct {
+	Start                                     int64
+	Waiting, InFlight, BackedOff, DeadPending int64
+	Dead, Lost                                int64
+}
+
+// Lag is the number of unfinished offsets.
+func (s Status) Lag() int64 { return s.Waiting + s.InFlight + s.BackedOff + s.DeadPending }
+
+// Status counts the unfinished offsets of a log that ends at end.
+func (p *Partition) Status(nowMillis, end int64) Status {
+	s := Status{Start: p.Start(), Waiting: max(end-p.next, 0), Dead: p.dead, Lost: p.lost}
+	for i := range p.runs {
+		switch r := &p.runs[i]; {
+		case r.state == acquired:
+			s.InFlight += r.size()
+		case r.state == archiving:
+			s.DeadPending += r.size()
+		case r.untilMillis > nowMillis:
+			s.BackedOff += r.size()
+		default:
+			s.Waiting += r.size()
+		}
+	}
+	return s
+}
