@@ -146,7 +146,7 @@ func (p *Partition) Truncate(end int64) {
 		return
 	}
 	at := p.split(end)
-	p.runs, p.next, p.epoch = p.runs[:at], end, -1
+	p.runs, p.next = p.runs[:at], end // epoch stays: it still ends here, and reveals a further loss
 	p.compact()
 	p.Touch()
 }
