@@ -64,6 +64,11 @@ func (t *shareSessions) open(owner *session, key shareKey) (*shareSession, error
 		return nil, context.Cause(owner.ctx)
 	}
 	s := t.byKey[key]
+	if s != nil && s.owner.ctx.Err() != nil { // its connection has ended, and closeOwnedBy is late
+		t.removeLocked(s)
+		s.Close()
+		s = nil
+	}
 	if s == nil {
 		opened, err := owner.protocol.broker.OpenShareSession(key.group)
 		if err != nil {
