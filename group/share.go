@@ -208,7 +208,7 @@ func (g *shareGroup) state() string {
 func (g *shareGroup) checkCommit(*Machine, call, *OffsetCommit) error {
 	return errShareGroup(g.group.id)
 }
-func (g *shareGroup) checkFetch(*OffsetFetchGroup) error { return errShareGroup(g.group.id) }
+func (g *shareGroup) checkFetch(*OffsetFetchGroup) error { return nil }
 func (g *shareGroup) checkOffsetDelete() error           { return errShareGroup(g.group.id) }
 func (g *shareGroup) paceOf(string) (*pace, string)      { return nil, "" }
 func (g *shareGroup) isEmpty() bool                      { return len(g.members) == 0 }

@@ -96,7 +96,7 @@ func TestShareGroupsDoNotMixWithOtherTypes(t *testing.T) {
 	wantError(t, "consumer", r.ask(&join).(*ConsumerHeartbeatAnswer).Err, ErrGroupNotFound)
 	wantError(t, "classic", r.ask(&Join{GroupID: "workers", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: []Protocol{{Name: "range"}}}).(*JoinAnswer).Err, ErrInconsistentProtocol)
 	wantError(t, "classic heartbeat", r.ask(&Heartbeat{GroupID: "workers", MemberID: "a"}).(*HeartbeatAnswer).Err, ErrUnknownMember)
-	wantError(t, "offsets", r.ask(&OffsetFetchGroup{GroupID: "workers", All: true}).(*OffsetsFetched).Err, ErrGroupNotFound)
+	wantError(t, "offsets", r.ask(&OffsetFetchGroup{GroupID: "workers", All: true}).(*OffsetsFetched).Err, nil) // tools ask for those of every group
 	if listed := r.ask(&List{Types: []string{"Share"}}).(*Listed).Groups; len(listed) != 1 || listed[0] != (ListedGroup{"workers", "share", StateEmpty, TypeShare}) {
 		t.Fatalf("listed %+v", listed)
 	}

@@ -23,7 +23,9 @@ type shareScene struct {
 }
 
 func newShareScene(t *testing.T) shareScene {
-	s := shareScene{scene: newScene(t, Options{}), t: t}
+	h := startHouse(t) // share groups need the positions of a real log
+	s := shareScene{scene: &scene{client: newClient(t, h.protocol), broker: h.broker, protocol: h.protocol}, t: t}
+	t.Cleanup(func() { s.session.Closed(net.ErrClosed) })
 	s.topic = brokertest.CreateTopic(t, s.broker, "jobs", 1, nil).ID
 	ask[*kmsg.ProduceResponse](s.client, produceRequest(9, "jobs", s.topic, batch(record.CodecNone, "a", "b", "c", "d")))
 	ask[*kmsg.FindCoordinatorResponse](s.client, &kmsg.FindCoordinatorRequest{CoordinatorKey: "workers"})
