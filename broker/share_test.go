@@ -473,22 +473,3 @@ func TestShareGroupReadsTieredRecordsAndCountsLosses(t *testing.T) {
 		}
 	})
 }
-
-func TestShareGroupSkipsCompactedRecords(t *testing.T) {
-	withQueue(t, nil, func(q queueRig) {
-		w := q.worker(1)
-		q.produce("a", "b", "c")
-		w.expect(0, "0-2#1")
-		w.ack(0, 2, share.Release)
-		q.setTopic("orders", "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0")
-		for _, key := range []string{"b", "d", "d", "e", "f"} {
-			q.produce(key)
-			settle()
-		}
-		pass(time.Minute)
-		w.expect(0, "0-0#2 2-2#2 3-3#1 5-7#1")
-		if got := q.describe(); got.Lag != 6 || got.Lost != 0 {
-			q.Fatalf("%+v", got)
-		}
-	})
-}

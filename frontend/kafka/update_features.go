@@ -18,7 +18,7 @@ import (
 	"ringlog/meta"
 )
 
-var fixedFeatures = map[string]int16{"group.version": groupVersionMax, "transaction.version": transactionVersionMax}
+var fixedFeatures = map[string]int16{"group.version": groupVersionMax, "transaction.version": transactionVersionMax, "share.version": shareVersionMax}
 
 func updateFeatures(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRequest, response *kmsg.UpdateFeaturesResponse) {
 	ctx, cancel := within(ctx, request.TimeoutMillis)
