@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -123,22 +124,21 @@ func testFrontendsAgree(t *testing.T, c *cluster) {
 		}
 	}
 
-	// All write while the leader dies. Each must succeed, and be stored once and in order.
-	const each = 30
-	var begun, writers sync.WaitGroup
+	// The leader dies with writes that a follower has and a stopped one holds up, so their retries are duplicates.
+	// Each write must succeed, and be stored once and in order.
+	const each = 5
+	var writers sync.WaitGroup
+	check(c.nodes[1].process.Process.Signal(syscall.SIGSTOP))
 	for _, d := range drivers {
-		begun.Add(1)
 		writers.Go(func() {
 			for i := range each {
-				if i == 3 {
-					begun.Done()
-				}
 				expect("a write during a leader change", d, users[d.name].write(c.ctx, "t", fmt.Sprint(d.name, " ", i)), accepted)
 			}
 		})
 	}
-	begun.Wait()
+	<-time.After(300 * time.Millisecond) // on a slow machine the writes come later, and the test is only weaker
 	c.nodes[0].kill()
+	check(c.nodes[1].process.Process.Signal(syscall.SIGCONT))
 	writers.Wait()
 	for _, d := range drivers {
 		expect("a write after a leader change", d, users[d.name].write(c.ctx, "t", fmt.Sprint(d.name, " ", each)), accepted)

@@ -180,7 +180,7 @@ func TestTailResumesAndEndsAtShutdown(t *testing.T) {
 
 func TestBrowsersAreKeptOut(t *testing.T) {
 	t.Parallel()
-	f := start(t, "http-allowed-hosts=log.example|http-allowed-origins=https://app.example")
+	f := start(t, "http-allowed-hosts=log.example,*.lb.example|http-allowed-origins=https://app.example")
 	const body = `[{"value":1}]`
 	f.expect(failure(421, "unknown_host"), produce, body, "Host: rebound.example:80", "Origin: http://rebound.example:80")
 	f.expect(failure(403, "denied"), produce, body, "Origin: https://other.example")
@@ -188,6 +188,7 @@ func TestBrowsersAreKeptOut(t *testing.T) {
 	f.expect(failure(403, "denied"), "OPTIONS /v1/topics/t/records", "", "Origin: http://app.example")
 	f.expect(`200 {"topics":[]}`, "GET /v1/topics", "", "Host: LOG.example:8080", "Origin: http://log.example:8080")
 	f.expect("200", "GET /v1/topics", "", "Host: [::1]:1")
+	f.expect("200", "GET /v1/topics", "", "Host: a.lb.example")
 	for request, want := range map[string]string{"OPTIONS /v1/topics/t/records": "204", produce: "200"} {
 		if header := f.expect(want, request, body, "Origin: https://app.example"); header.Get("Access-Control-Allow-Origin") != "https://app.example" {
 			t.Errorf("%s: headers %v", request, header)

@@ -12,8 +12,9 @@ import (
 const (
 	// bodyFactor is the request memory for each byte of a body: itself, its records and their batches.
 	bodyFactor = 4
-	// firstStepBytes is the first buffer for a body of unknown length.
-	firstStepBytes = 16 << 10
+	// Memory for a body of unknown length is reserved for these sizes, and then for the limit. There are no further
+	// steps, because what has been read is not accounted for while the next step waits.
+	firstStepBytes, secondStepBytes = 16 << 10, 256 << 10
 )
 
 // withBody calls use with the whole decompressed body, under request memory. use may change the bytes.
@@ -52,15 +53,20 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			return use(body)
 		case err != nil:
 			return invalid("cannot read the body: %v", err)
-		case len(body) == cap(body):
-			size = min(4*len(body), limit)
+		case len(body) > size:
+			if size = limit; len(body) < secondStepBytes {
+				size = min(secondStepBytes, limit)
+			}
 			release()
 			release = func() {}
 			larger, err := x.session.Reserve(x.ctx, bodyFactor*size)
 			if err != nil {
 				return err
 			}
-			release, body = larger, append(make([]byte, 0, size+1), body...)
+			release = larger
+		}
+		if len(body) == cap(body) {
+			body = append(make([]byte, 0, min(4*len(body), size+1)), body...)
 		}
 	}
 }

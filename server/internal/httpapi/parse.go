@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"ringlog/extension"
@@ -204,8 +205,10 @@ func (p *parser) timestamp() (time.Time, error) {
 	if millis, err := strconv.ParseUint(string(text), 10, 63); err == nil && !quoted {
 		return time.UnixMilli(int64(millis)), nil
 	}
-	if parsed, err := time.Parse(time.RFC3339, string(text)); err == nil && parsed.Year() >= 1970 {
-		return parsed, nil
+	for _, layout := range [...]string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {
+		if parsed, err := time.Parse(layout, strings.Replace(string(text), " ", "T", 1)); err == nil && parsed.Year() >= 1970 {
+			return parsed, nil
+		}
 	}
 	return time.Time{}, fmt.Errorf("timestamp %.64q is neither an integer of milliseconds since 1970 nor an RFC 3339 time such as 2024-01-31T12:00:00Z", text)
 }
