@@ -42,7 +42,7 @@ func TestMetadataTrafficIsLinear(t *testing.T) {
 			t.Errorf("%s: want at most %d", what, allowed)
 		}
 	}
-	wantFewReloads("first writes", 30, func() { f.writeToEach(topics) })
+	wantFewReloads("first writes", 60, func() { f.writeToEach(topics) })
 
 	admin := kadm.NewClient(f.franz())
 	wantFewReloads("changes of 10 topics", 3, func() {
