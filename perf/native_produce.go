@@ -153,6 +153,10 @@ func (p *nativeProducer) sendOne(ctx context.Context, value []byte, since time.T
 		}
 		p.lastReply = since.Add(latency)
 		p.received.Add(1)
+		if err == nil && p.options.Acks == 0 { // there is no acknowledgement to time
+			p.tally.sent(1, p.options.RecordBytes)
+			return
+		}
 		RecordLatency(p.latency, latency, 1)
 		p.tally.lock()
 		defer p.tally.unlock()

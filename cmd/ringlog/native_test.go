@@ -33,7 +33,9 @@ func TestNativeProtocol(t *testing.T) {
 	run(exitOK, "", "perf run latency --rate 200 --duration 200ms --warm-up 0s -b KAFKA NATIVE")
 	for _, acks := range []string{"leader", "none"} {
 		run(exitOK, "", "perf run latency --rate 200 --duration 200ms --warm-up 0s --set acks="+acks+" -b KAFKA NATIVE")
-		run(exitOK, "", "perf produce unsafe --count 10 --acks "+acks+" NATIVE")
+		if output := run(exitOK, "", "perf produce unsafe --count 10 --json --metrics off --acks "+acks+" NATIVE"); strings.Contains(output, "ack_latency") == (acks == "none") {
+			t.Errorf("--acks %s: %s", acks, output)
+		}
 		if output := run(exitOK, "x\n", "produce unsafe --acks "+acks+" NATIVE"); strings.Contains(output, "offsets unknown") != (acks == "none") {
 			t.Errorf("--acks %s: %s", acks, output)
 		}
