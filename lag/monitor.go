@@ -248,7 +248,7 @@ func (m *Monitor) judge(events []Event, now time.Time, g *watchedGroup, t *watch
 				worstShare = *share
 				worst.Place, worst.Committed, worst.Report = place, p.last.Committed, r
 			}
-			switch at := levelOf(share); {
+			switch at := LevelOf(share); {
 			case at > level:
 				level, worst.Partitions = at, 1
 			case at == level:

@@ -173,11 +173,11 @@ func (r *Report) level() Level {
 	if r.Lost() > 0 {
 		return LevelLost
 	}
-	return levelOf(r.Share())
+	return LevelOf(r.Share())
 }
 
-// levelOf is what a share of retention means; nil is not known.
-func levelOf(share *float64) Level {
+// LevelOf is what a share of retention means; nil is not known.
+func LevelOf(share *float64) Level {
 	switch {
 	case share == nil || *share < warningShare:
 		return LevelNone

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/extension"
+	"ringlog/internal/admin/schemas"
 	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security"
 	"ringlog/internal/security/jaas"
@@ -62,6 +63,8 @@ type Config struct {
 	AdminTLSProxy bool
 	// AdminAllowAnyone enables records and changes on a non-loopback admin port that has no login.
 	AdminAllowAnyone bool
+	// SchemaRegistry is the URL of the registry with which the console decodes records, or "".
+	SchemaRegistry string
 	// Profiling serves Go profiles beside metrics and health.
 	Profiling bool
 	// IO is how disks are reached: "uring", "portable", or "auto" for io_uring
@@ -223,6 +226,7 @@ func (c *Config) Validate() error {
 
 // resolved is a Config in the form in which the parts want it.
 type resolved struct {
+	schemas *schemas.Registry // nil without one
 	Config
 	secured
 	nodeID     int32
@@ -253,6 +257,7 @@ func (c *Config) resolve() (*resolved, error) {
 	}
 	fault(r.resolveListeners())
 	fault(r.resolveNative())
+	fault(r.resolveSchemaRegistry())
 	fault(c.checkAdminHosts())
 	fault(r.resolveAdded())
 	if c.AdminAddr != AdminOff {

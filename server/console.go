@@ -1,9 +1,48 @@
 package server
 
-import "ringlog/frontend/admin"
+import (
+	"net"
+	"net/url"
 
-// consoleRoutes returns the routes of the web console. The broker does not exist yet.
-func (s *Server) consoleRoutes() []admin.Route { return nil }
+	"ringlog/broker"
+	"ringlog/frontend/admin"
+	"ringlog/internal/admin/console"
+	"ringlog/internal/admin/schemas"
+)
+
+const schemaRegistrySetting = "schema-registry"
+
+// resolveSchemaRegistry contacts nothing: the registry may start later, or store its schemas in this cluster.
+func (r *resolved) resolveSchemaRegistry() (err error) {
+	if r.SchemaRegistry != "" {
+		r.schemas, err = schemas.New(r.SchemaRegistry)
+	}
+	return inSetting(schemaRegistrySetting, err)
+}
 
 // registerConsoleQueries registers the console's peer calls with s.view, also on a broker without an admin port.
-func (s *Server) registerConsoleQueries() {}
+func (s *Server) registerConsoleQueries() {
+	s.console = console.New(console.Options{
+		Broker: func() *broker.Broker { return s.broker }, View: s.view, Registry: s.config.schemas,
+		TopicDeletion: s.config.boolean("delete.topic.enable"), Advice: trafficAdvice,
+	})
+}
+
+// consoleRoutes returns the routes of the web console. The broker does not exist yet.
+func (s *Server) consoleRoutes() []admin.Route { return s.console.Routes(s.web) }
+
+// consoleAddress is where a browser finds the console, or "off".
+func (s *Server) consoleAddress() string {
+	listening, ok := s.AdminAddr().(*net.TCPAddr)
+	if !ok {
+		return AdminOff
+	}
+	at := url.URL{Scheme: "http", Host: listening.String(), Path: "/ui/"}
+	if listening.IP.IsUnspecified() {
+		at.Host = address{host: s.advertised().host, port: uint16(listening.Port)}.String()
+	}
+	if s.config.adminSecurity.TLS != nil {
+		at.Scheme = "https"
+	}
+	return at.String()
+}

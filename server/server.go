@@ -18,6 +18,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/console"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/cluster"
 	"ringlog/internal/security"
@@ -68,6 +69,7 @@ type Server struct {
 	listener   listener
 	unlimit    func() // ends what keeps the listener's limits up to date
 	admin      *admin.Server
+	console    *console.Console
 	web        *security.Web // nil without an admin port
 	view       *clusterview.View
 

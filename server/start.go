@@ -98,7 +98,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		adminAddr = addr.String()
 	}
 	resolved.Logger.Info("ready", "kafka", s.Addr().String(), "advertised", s.advertised().String(), "admin", adminAddr, "cluster", s.identity.clusterID,
-		"node", resolved.nodeID, "topics", s.controller.Image().TopicCount(), "partitions", s.controller.Image().PartitionCount())
+		"node", resolved.nodeID, "topics", s.controller.Image().TopicCount(), "partitions", s.controller.Image().PartitionCount(), "console", s.consoleAddress())
 	return s, nil
 }
 

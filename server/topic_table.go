@@ -296,15 +296,22 @@ const (
 
 // advice says what would serve a busy topic better, or "".
 func (r *topicRow) advice() string {
-	if r.internal || r.batchesPerSecond() < batchesPerSecondBusy {
+	if r.internal {
+		return ""
+	}
+	return trafficAdvice(r.batchesPerSecond(), r.recordsPerBatch(), r.busiest, r.busiestRatio)
+}
+
+func trafficAdvice(batchesPerSecond, recordsPerBatch float64, busiest int32, busiestRatio float64) string {
+	if batchesPerSecond < batchesPerSecondBusy {
 		return ""
 	}
 	var words []string
-	if few := r.recordsPerBatch(); few < recordsPerBatchFew {
-		words = append(words, fmt.Sprintf("batches have %.1f records: let producers wait for more (linger.ms, batch.size), or send to fewer partitions at a time", few))
+	if recordsPerBatch < recordsPerBatchFew {
+		words = append(words, fmt.Sprintf("batches have %.1f records: let producers wait for more (linger.ms, batch.size), or send to fewer partitions at a time", recordsPerBatch))
 	}
-	if r.busiestRatio >= busiestRatioUneven {
-		words = append(words, fmt.Sprintf("partition %d receives %.1f times the average: look for a key that is far more common than others", r.busiest, r.busiestRatio))
+	if busiestRatio >= busiestRatioUneven {
+		words = append(words, fmt.Sprintf("partition %d receives %.1f times the average: look for a key that is far more common than others", busiest, busiestRatio))
 	}
 	return strings.Join(words, "; ")
 }

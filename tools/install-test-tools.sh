@@ -10,6 +10,7 @@ need() { # command, package
 }
 need kcat kcat
 need curl curl
+[ "$(uname -s)" != Linux ] || need chromium chromium # for the console
 need gcc build-essential # the race detector needs cgo
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount
   need mkfs.ext4 e2fsprogs

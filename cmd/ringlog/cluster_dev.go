@@ -124,7 +124,7 @@ func (app *application) runDevCluster(ctx context.Context, options devcluster.Op
 	}
 	app.jsonLines = true
 	if err = (devcluster.Layout{Nodes: options.Nodes, BasePort: options.BasePort}).Write(options.Dir); err == nil {
-		err = app.print(cluster, func() { app.printDevCluster(cluster) })
+		err = app.print(cluster, func() { app.printDevCluster(cluster, options.Settings) })
 	}
 	for err == nil && ctx.Err() == nil {
 		select {
@@ -144,12 +144,20 @@ func ownFailure(ctx context.Context, err error, hint string) error {
 	return &failure{exitFailed, err, hint}
 }
 
-func (app *application) printDevCluster(cluster *devcluster.Cluster) {
+func (app *application) printDevCluster(cluster *devcluster.Cluster, settings []string) {
 	rows := [][]string{{"NODE", "PID", "KAFKA", "NATIVE", "ADMIN", "LOG"}}
 	for _, n := range cluster.Nodes {
 		rows = append(rows, []string{fmt.Sprint(n.ID), fmt.Sprint(n.PID), n.Kafka, n.Native, n.Admin, n.Log})
 	}
 	table(app.output, rows)
+	scheme := "http"
+	if slices.ContainsFunc(settings, adminUsesTLS.MatchString) {
+		scheme = "https"
+	}
+	fmt.Fprintf(app.output, "\nWeb console: %s://%s/ui/\n", scheme, cluster.Nodes[0].Admin)
+	if cluster.ClientConfig != "" {
+		fmt.Fprintf(app.output, "Log in as admin, with the password in %s\n", cluster.ClientConfig)
+	}
 	fmt.Fprintf(app.output, "\nThe cluster is ready; Ctrl-C stops it. In another terminal:\n  export RINGLOG_BROKERS=%s RINGLOG_ADMIN=%s\n",
 		strings.Join(cluster.Brokers(), ","), cluster.Nodes[0].Admin)
 	if cluster.ClientConfig != "" {
@@ -157,6 +165,8 @@ func (app *application) printDevCluster(cluster *devcluster.Cluster) {
 	}
 	fmt.Fprintln(app.output, "  ringlog cluster status")
 }
+
+var adminUsesTLS = regexp.MustCompile(`(?i)^listener\.security\.protocol\.map=.*\bADMIN:(SASL_)?SSL`)
 
 var plainShellWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 

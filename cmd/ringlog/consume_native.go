@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/internal/base/seek"
 )
 
 // nativeIdleCheck is how long consume waits for records before it checks on the cluster and the group.
@@ -62,7 +63,7 @@ func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until 
 		partitions = append(partitions, i)
 	}
 	spans, err := placeSpans(topic, partitions, n.partitions, from, until, func(_ []int32, p position) (map[int32]int64, error) {
-		at := map[positionKind]client.Position{positionBeginning: client.Earliest(), positionEnd: client.Latest(), positionTime: client.AtTime(p.at)}
+		at := map[seek.Kind]client.Position{positionBeginning: client.Earliest(), positionEnd: client.Latest(), positionTime: client.AtTime(p.at)}
 		offsets, err := n.cluster.Offsets(ctx, topic, at[p.kind])
 		byPartition := map[int32]int64{}
 		for i, offset := range offsets {

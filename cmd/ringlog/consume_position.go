@@ -3,63 +3,38 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"ringlog/internal/base/units"
+	"ringlog/internal/base/seek"
 )
 
-// positionKind says how a position in a topic was named.
-type positionKind int
-
+// The kinds of position.
 const (
-	positionBeginning positionKind = iota
-	positionEnd
-	positionOffset // number: an offset
-	positionLast   // number: that many before the end
-	positionTime   // at: the first record not older
-	positionNever  // beyond any record to come
+	positionBeginning = seek.Beginning
+	positionEnd       = seek.End
+	positionOffset    = seek.Offset
+	positionLast      = seek.Last
+	positionTime      = seek.Time
+	positionNever     = seek.Never
 )
 
 // position is a place in every partition of a topic.
 type position struct {
-	kind   positionKind
+	kind   seek.Kind
 	number int64
 	at     time.Time
 }
 
 // parsePosition reads what --from and --until take.
 func parsePosition(flag, text string) (position, error) {
-	switch text {
-	case "start", "beginning", "earliest", "oldest":
-		return position{kind: positionBeginning}, nil
-	case "end", "latest", "newest":
-		return position{kind: positionEnd}, nil
+	p, err := seek.Parse(text, time.Now())
+	if err != nil {
+		return position{}, usageErrorf("%s %w", flag, err)
 	}
-	if number, err := strconv.ParseInt(text, 10, 64); err == nil {
-		if number < 0 {
-			return position{kind: positionLast, number: -number}, nil
-		}
-		return position{kind: positionOffset, number: number}, nil
-	}
-	if ago, err := units.Duration(strings.TrimPrefix(text, "-")); err == nil {
-		return position{kind: positionTime, at: time.Now().Add(-ago)}, nil
-	}
-	if at, ok := parseDate(strings.TrimPrefix(text, "@")); ok {
-		return position{kind: positionTime, at: at}, nil
-	}
-	if epoch, err := strconv.ParseInt(strings.TrimPrefix(text, "@"), 10, 64); err == nil && epoch >= 0 && epoch < 1e13 {
-		if isEpochSeconds(epoch) {
-			epoch *= 1000
-		}
-		return position{kind: positionTime, at: time.UnixMilli(epoch)}, nil
-	}
-	return position{}, usageErrorf("%s %q is not start, end, an offset, -N, a duration such as 7d, or a time such as 2026-05-01T12:00:00Z", flag, text)
+	return position{p.Kind, p.Number, p.At}, nil
 }
 
 const positionHelp = `A position is start, end, an offset, -N (N records before the end), a duration
@@ -69,27 +44,11 @@ a zone), or @ and an epoch time in seconds or milliseconds.`
 // position is parsePosition with a warning for an offset that looks like epoch milliseconds.
 func (app *application) position(flag, text string) (position, error) {
 	p, err := parsePosition(flag, text)
-	if p.kind == positionOffset && isEpochSeconds(p.number/1000) {
+	if p.kind == positionOffset && seek.IsEpochSeconds(p.number/1000) {
 		fmt.Fprintf(app.errorOutput, "warning: %s %s is read as an offset, but looks like a timestamp\n  for that time, use %[1]s %[3]s or %[1]s @%[2]s\n",
 			flag, text, time.UnixMilli(p.number).UTC().Format(time.RFC3339Nano))
 	}
 	return p, err
-}
-
-// isEpochSeconds reports whether number has ten digits, as Unix times from 2001 to 2286 do.
-func isEpochSeconds(number int64) bool { return number >= 1e9 && number < 1e10 }
-
-// parseDate reads an ISO 8601 date or time. Without a zone it is UTC, as in Kafka's tools.
-func parseDate(text string) (time.Time, bool) {
-	text = strings.Replace(text, " ", "T", 1)
-	for _, clock := range []string{"T15:04:05", "T15:04", ""} {
-		for _, zone := range []string{"Z07:00", "", "Z0700", "Z07"} {
-			if at, err := time.Parse(time.DateOnly+clock+zone, text); err == nil && (clock != "" || zone == "") {
-				return at, true
-			}
-		}
-	}
-	return time.Time{}, false
 }
 
 // span is what is left to print of a partition: offsets next to end, end
@@ -179,21 +138,7 @@ func placeSpans(topic string, partitions, only []int32, from, until position, li
 // offset returns the offset of a position in a partition that holds start to
 // end, end excluded.
 func (p position) offset(start, end, byTime int64) int64 {
-	switch p.kind {
-	case positionBeginning:
-		return start
-	case positionEnd:
-		return end
-	case positionOffset:
-		return p.number
-	case positionLast:
-		return max(start, end-p.number)
-	case positionTime:
-		return byTime
-	case positionNever:
-		return math.MaxInt64
-	}
-	panic(fmt.Sprintf("ringlog: position of kind %d", p.kind))
+	return seek.Position{Kind: p.kind, Number: p.number}.Offset(start, end, byTime)
 }
 
 // listed takes the answer of one of kadm's offset listings apart: the offset

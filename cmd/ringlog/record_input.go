@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/seek"
 )
 
 // inputRecord is a record as `ringlog consume --json`, `rpk topic consume` or `kcat -J` prints it.
@@ -114,11 +116,11 @@ func decodeStrictly[T any](text []byte, into *T) error {
 }
 
 func parseRecordTime(text string) (time.Time, error) {
-	if at, ok := parseDate(text); ok {
+	if at, ok := seek.ParseDate(text); ok {
 		return at, nil
 	}
 	millis, ok := wholeNumber(text)
-	if !ok || millis < -1 || millis >= 1e13 || isEpochSeconds(millis) {
+	if !ok || millis < -1 || millis >= 1e13 || seek.IsEpochSeconds(millis) {
 		return time.Time{}, fmt.Errorf("timestamp %q is neither an RFC 3339 time nor epoch milliseconds (13 digits)", text)
 	}
 	return time.UnixMilli(millis), nil

@@ -1,0 +1,161 @@
+// The server renders every page. This script only refreshes them in place, tails records, and handles keys and the theme.
+// It never builds markup from data.
+"use strict";
+
+const refreshMillis = 5000, tailMillis = 1000, tailRowsMax = 200;
+const root = document.documentElement;
+const $ = (selector, within = document) => within.querySelector(selector);
+
+try {
+  if (localStorage.theme) root.dataset.theme = localStorage.theme;
+} catch { /* storage is disabled */ }
+
+function switchTheme() {
+  const dark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  root.dataset.theme = dark ? "light" : "dark";
+  try { localStorage.theme = root.dataset.theme; } catch { /* storage is disabled */ }
+}
+
+// load returns a page, or null if the broker does not respond. A poll does not keep the session alive.
+async function load(address, poll) {
+  let page = null;
+  try {
+    const response = await fetch(address, { headers: poll ? { "Ringlog-Poll": "1" } : {}, signal: AbortSignal.timeout(15000) });
+    if (response.redirected) location.reload(); // the session has ended
+    page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (!$(".side", page)) page = null;
+  } catch { /* reported below */ }
+  $("#stale").hidden = page !== null;
+  return page;
+}
+
+// morph makes a node equal to another, and keeps focus, scroll positions, open sections and what is being typed.
+function morph(node, next) {
+  if (node.nodeName !== next.nodeName) return node.replaceWith(next);
+  if (node.nodeType !== Node.ELEMENT_NODE) {
+    if (node.nodeValue !== next.nodeValue) node.nodeValue = next.nodeValue;
+    return;
+  }
+  if (node.matches("[data-keep]") && next.matches("[data-keep]") || node.matches(".frame:hover")) return;
+  for (const name of new Set([...node.getAttributeNames(), ...next.getAttributeNames()])) {
+    const value = next.getAttribute(name);
+    if (name === "open" || value === node.getAttribute(name)) continue;
+    if (value === null) node.removeAttribute(name); else node.setAttribute(name, value);
+  }
+  const old = [...node.childNodes], fresh = [...next.childNodes];
+  fresh.forEach((child, i) => i < old.length ? morph(old[i], child) : node.append(child));
+  old.slice(fresh.length).forEach(child => child.remove());
+}
+
+let latestRefresh = 0;
+
+async function refresh(poll) {
+  const ticket = ++latestRefresh, page = await load(location.href, poll);
+  if (!page || ticket !== latestRefresh) return;
+  morph($("main"), $("main", page));
+  if ($("#json") && $("#json", page)) morph($("#json"), $("#json", page));
+}
+
+// repeat runs a task after each pause, unless the tab is hidden or text is selected.
+function repeat(task, millis) {
+  setTimeout(async () => {
+    try {
+      if (!document.hidden && getSelection().isCollapsed) await task();
+    } finally {
+      repeat(task, millis);
+    }
+  }, millis);
+}
+
+function follow(section) {
+  let paused = false, skipped = 0n;
+  $("#pause").addEventListener("click", event => {
+    paused = !paused;
+    event.target.textContent = paused ? "Resume" : "Pause";
+    $(".badge", section).hidden = paused;
+  });
+  repeat(async () => {
+    if (paused) return;
+    const address = new URL(location.href);
+    address.searchParams.set("since", section.dataset.tail);
+    const page = await load(address, true);
+    if (!page || paused) return;
+    const next = $("#records", page);
+    $("#errors").replaceChildren(...page.querySelectorAll("#errors > *, [role=alert]"));
+    if (!next) return;
+    const rows = $("tbody", section);
+    rows.prepend(...next.querySelectorAll("tbody tr"));
+    while (rows.children.length > tailRowsMax) rows.lastElementChild.remove();
+    if (rows.children.length > 0) $("#none")?.remove();
+    section.dataset.tail = next.dataset.tail;
+    skipped += BigInt(next.dataset.skipped);
+    if (skipped > 0n) $("#progress").textContent = `${skipped.toLocaleString("en")} records skipped to keep up`;
+  }, tailMillis);
+}
+
+// addressOf is where a form leads, without its empty fields.
+function addressOf(form) {
+  const address = new URL(form.action);
+  address.search = new URLSearchParams([...new FormData(form)].filter(([, value]) => value !== ""));
+  return address;
+}
+
+let typing;
+
+addEventListener("input", ({ target }) => {
+  if (!target.form?.matches("[data-instant]")) return;
+  history.replaceState(null, "", addressOf(target.form));
+  latestRefresh++;
+  clearTimeout(typing);
+  typing = setTimeout(refresh, 200, false);
+});
+
+addEventListener("submit", event => {
+  if (event.target.method !== "get") return;
+  event.preventDefault();
+  location.assign(addressOf(event.target));
+});
+
+// A plot shows the values of the instant under the pointer.
+function point(event) {
+  const frame = event.target.closest?.(".frame");
+  if (!frame) return;
+  const svg = $("svg", frame), box = svg.getBoundingClientRect(), x = 1000 * (event.clientX - box.left) / box.width;
+  const [at, text] = svg.dataset.readout.trimEnd().split("\n").map(line => line.split("\t"))
+    .reduce((best, other) => Math.abs(other[0] - x) < Math.abs(best[0] - x) ? other : best);
+  const inside = event.type === "pointermove";
+  $(".cursor", svg).setAttribute("d", inside ? `M${at} 0V100` : "");
+  $("output", frame).textContent = inside ? text : "";
+}
+
+addEventListener("pointermove", point);
+addEventListener("pointerout", point);
+
+let previousKey = "";
+
+addEventListener("keydown", event => {
+  if (event.ctrlKey || event.metaKey || event.altKey) return;
+  if (event.target.matches?.("input, textarea, select")) {
+    if (event.key === "Escape") event.target.blur();
+    return;
+  }
+  const link = previousKey === "g" ? [...document.querySelectorAll("[data-key]")].find(a => a.dataset.key === event.key)
+    : { "[": $("a[rel=prev]"), "]": $("a[rel=next]") }[event.key];
+  previousKey = event.key;
+  link?.click();
+  if (event.key === "/" && $("input[type=search]")) {
+    event.preventDefault();
+    $("input[type=search]").focus();
+  }
+});
+
+addEventListener("DOMContentLoaded", () => {
+  $("#theme")?.addEventListener("click", switchTheme);
+  const address = new URL(location.href);
+  if (address.searchParams.has("done")) { // a confirmation does not belong in a shared link
+    address.searchParams.delete("done");
+    history.replaceState(null, "", address);
+  }
+  if ($("main[data-live]")) repeat(() => refresh(true), refreshMillis);
+  if ($("[data-following]")) follow($("#records"));
+});

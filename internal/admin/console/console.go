@@ -1,0 +1,184 @@
+// Package console is the web console: HTML under /ui/ and the same data as JSON under /v1/console/.
+//
+// Each entry of pages has a function that authorizes a request and returns its data, and a template of the same name.
+// The node that has the HTTP request checks the ACLs, then asks leaders and coordinators through the queries in Console.
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/frontend/admin"
+	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/schemas"
+	"ringlog/internal/security"
+)
+
+const (
+	uiPrefix  = "/ui/"
+	apiPrefix = "/v1/console/"
+	// requestTimeout leaves time to write the response within the admin server's 10 seconds.
+	requestTimeout = 8 * time.Second
+	// peerTimeout bounds one query of another node, so that a page can still name the node that hangs.
+	peerTimeout = 4 * time.Second
+	// changeTimeout replaces both for a change, whose outcome is unknown after a timeout.
+	changeTimeout = 25 * time.Second
+)
+
+// Options configure a Console.
+type Options struct {
+	// Broker is called only once the broker has started.
+	Broker func() *broker.Broker
+	View   *clusterview.View
+	// Registry is nil without a schema registry.
+	Registry *schemas.Registry
+	// TopicDeletion is delete.topic.enable.
+	TopicDeletion bool
+	// Advice says what would serve a busy topic better, or returns "".
+	Advice func(batchesPerSecond, recordsPerBatch float64, busiest int32, busiestRatio float64) string
+}
+
+// Console serves the pages of this node and the queries of the other nodes' consoles.
+type Console struct {
+	Options
+	web       *security.Web
+	scanSlots chan struct{}
+
+	scanQuery         *clusterview.Query[scanRequest, []scanResult]
+	produceQuery      *clusterview.Query[produceRequest, produceResult]
+	groupsQuery       *clusterview.Query[struct{}, []listedGroup]
+	groupQuery        *clusterview.Query[[]byte, describedGroup]
+	commitQuery       *clusterview.Query[commitRequest, string]
+	transactionsQuery *clusterview.Query[struct{}, []openTransaction]
+}
+
+// New registers the console's queries with the view. It must be called before the broker starts.
+func New(options Options) *Console {
+	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax)}
+	c.scanQuery = clusterview.Register(c.View, "console.scan", c.serveScan)
+	c.produceQuery = clusterview.Register(c.View, "console.produce", c.serveProduce)
+	c.groupsQuery = clusterview.Register(c.View, "console.groups", c.serveGroups)
+	c.groupQuery = clusterview.Register(c.View, "console.group", c.serveGroup)
+	c.commitQuery = clusterview.Register(c.View, "console.commit", c.serveCommit)
+	c.transactionsQuery = clusterview.Register(c.View, "console.transactions", c.serveTransactions)
+	return c
+}
+
+// page is one screen. A page with a change is a form that posts to its own address.
+type page struct {
+	Name, Section, Title string
+	// Live pages refresh themselves.
+	Live   bool
+	load   func(*Console, *request) (any, error)
+	change func(*Console, *request) (*outcome, error)
+	// done is shown after the change.
+	done string
+}
+
+// loads keeps the result types of the pages' functions precise.
+func loads[T any](load func(*Console, *request) (*T, error)) func(*Console, *request) (any, error) {
+	return func(c *Console, r *request) (any, error) {
+		data, err := load(c, r)
+		if err != nil {
+			return nil, err
+		}
+		return data, nil
+	}
+}
+
+var pages = []*page{
+	{Name: "overview", Section: "overview", Title: "Overview", Live: true, load: loads((*Console).overview)},
+	{Name: "topics", Section: "topics", Title: "Topics", Live: true, load: loads((*Console).topics)},
+	{Name: "topic", Section: "topics", Title: "Partitions", Live: true, load: loads((*Console).topic)},
+	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},
+	{Name: "hot-keys", Section: "topics", Title: "Hot keys", load: loads((*Console).hotKeys)},
+	{Name: "groups", Section: "groups", Title: "Groups", Live: true, load: loads((*Console).groups)},
+	{Name: "group", Section: "groups", Title: "Group", Live: true, load: loads((*Console).group)},
+	{Name: "records", Section: "records", Title: "Records", load: loads((*Console).records)},
+	{Name: "record", Section: "records", Title: "Record", load: loads((*Console).record)},
+	{Name: "latency", Section: "latency", Title: "Latency", Live: true, load: loads((*Console).latency)},
+	{Name: "planner", Section: "planner", Title: "Planner", load: loads((*Console).planner)},
+	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, done: "The topic was created."},
+	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, done: "The topic was changed."},
+	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, done: "The topic was deleted."},
+	{Name: "produce", Section: "changes", Title: "Produce", change: (*Console).produce, done: "The record was produced."},
+	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", load: loads((*Console).previewReset), change: (*Console).resetOffsets,
+		done: "The offsets were reset. The figures below follow within a few seconds."},
+	{Name: "users", Section: "access", Title: "Users", load: loads((*Console).users)},
+	{Name: "acls", Section: "access", Title: "ACLs", load: loads((*Console).acls)},
+	{Name: "quotas", Section: "access", Title: "Quotas", load: loads((*Console).quotas)},
+	{Name: "transactions", Section: "access", Title: "Open transactions", Live: true, load: loads((*Console).transactions)},
+}
+
+// Routes returns the console's routes. All but the assets and the login form require what web requires.
+func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
+	c.web = web
+	add := func(pattern string, handler http.Handler) {
+		routes = append(routes, admin.Route{Pattern: pattern, Handler: handler})
+	}
+	ui := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, c.rejectBrowser)) }
+	api := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, rejectJSON)) }
+	for _, p := range pages {
+		ui("GET "+uiPrefix+p.Name, c.showPage(p))
+		if p.load != nil {
+			api("GET "+apiPrefix+p.Name, c.serveJSON(p.load))
+		}
+		if p.change != nil {
+			ui("POST "+uiPrefix+p.Name, c.submitPage(p))
+			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.change)))
+		}
+	}
+	api("GET "+apiPrefix+"record-data", c.download)
+	ui("GET "+uiPrefix, c.home)
+	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
+	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))
+	add("POST "+uiPrefix+"login", http.HandlerFunc(c.login))
+	add("POST "+uiPrefix+"logout", http.HandlerFunc(c.logout))
+	return routes
+}
+
+// outcome is the result of a change.
+type outcome struct {
+	Topic      string `json:"topic,omitempty"`
+	Group      string `json:"group,omitempty"`
+	Partitions int    `json:"partitions,omitempty"`
+	Partition  *int32 `json:"partition,omitempty"`
+	Offset     *int64 `json:"offset,omitempty"`
+	// next is the page that shows it.
+	next string
+}
+
+// link returns the address of a page with pairs of parameter names and values. Empty values are left out.
+func link(name string, pairs ...any) string {
+	return withParameters(uiPrefix+name, url.Values{}, pairs...)
+}
+
+func withParameters(path string, values url.Values, pairs ...any) string {
+	for i := 0; i+1 < len(pairs); i += 2 {
+		if name, value := fmt.Sprint(pairs[i]), fmt.Sprint(pairs[i+1]); value == "" {
+			values.Del(name)
+		} else {
+			values.Set(name, value)
+		}
+	}
+	if len(values) == 0 {
+		return path
+	}
+	return path + "?" + values.Encode()
+}
+
+// ask sends a query to one node, and notes the node as missing if it does not respond.
+func ask[Q, R any](r *request, query *clusterview.Query[Q, R], node int32, body Q) (R, error) {
+	ctx, cancel := context.WithTimeout(r.ctx, r.peerTimeout)
+	defer cancel()
+	response, err := query.On(ctx, node, body)
+	if missing, is := errors.AsType[clusterview.Missing](err); is {
+		r.note([]clusterview.Missing{missing})
+	}
+	return response, err
+}

@@ -1,0 +1,96 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/internal/admin/clusterview"
+	"ringlog/meta"
+)
+
+type latency struct {
+	// Stages and Total cover the cluster. They are empty if no produce request was sampled.
+	Stages  []stageRow          `json:"stages"`
+	Total   clusterview.Stage   `json:"total"`
+	Brokers []brokerStages      `json:"brokers"`
+	History []clusterview.Point `json:"history"`
+}
+
+type stageRow struct {
+	clusterview.Stage
+	// Share is the stage's part of the mean total, and Before that of the earlier stages.
+	Share  float64 `json:"share"`
+	Before float64 `json:"-"`
+}
+
+type brokerStages struct {
+	Node   int32               `json:"node"`
+	Stages []clusterview.Stage `json:"stages"`
+}
+
+// stageTexts say what a stage covers, and what to do if it dominates.
+var stageTexts = map[string][2]string{
+	"validation":  {"Decoding the request and checking its batches", "It is mostly decompression. Give brokers more CPU, or use a cheaper codec such as lz4 or zstd."},
+	"queue":       {"Waiting for the partition's shard", "The shards are busy. Send larger batches (`linger.ms`), or raise `shards`."},
+	"fsync":       {"Writing and syncing on the leader's disk", "That is the price of durability, and normal. To lower it, use a disk with faster syncs; `ringlog doctor` measures yours."},
+	"replication": {"Waiting for followers after the leader's fsync", "Followers finish later than the leader. Compare the brokers below, and check the network between them."},
+	"response":    {"Ordering and writing the response", "Responses wait for earlier requests on their connection, or for clients that read slowly."},
+}
+
+// Meaning says what the stage covers.
+func (s stageRow) Meaning() string { return stageTexts[s.Name][0] }
+
+func (c *Console) latency(r *request) (*latency, error) {
+	if err := r.requireCluster(meta.OpDescribe); err != nil {
+		return nil, err
+	}
+	window, err := c.window(r)
+	if err != nil {
+		return nil, err
+	}
+	var calls sync.WaitGroup
+	var stages clusterview.Stages
+	var history clusterview.History
+	gather(&calls, r, &stages, func(ctx context.Context) (clusterview.Stages, []clusterview.Missing) {
+		return c.View.Stages(ctx, window)
+	})
+	gather(&calls, r, &history, func(ctx context.Context) (clusterview.History, []clusterview.Missing) {
+		return c.View.History(ctx, window)
+	})
+	calls.Wait()
+	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster}
+	if last := len(stages.Cluster) - 1; last > 0 && stages.Cluster[last].Mean > 0 {
+		l.Total = stages.Cluster[last]
+		before := 0.0
+		for _, stage := range stages.Cluster[:last] {
+			l.Stages = append(l.Stages, stageRow{stage, stage.Mean / l.Total.Mean, before})
+			before += stage.Mean / l.Total.Mean
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(stages.Brokers)) {
+		l.Brokers = append(l.Brokers, brokerStages{node, stages.Brokers[node]})
+	}
+	return l, nil
+}
+
+// Advice names the stage that takes longest. REQUIRES: there are stages.
+func (l *latency) Advice() string {
+	longest := slices.MaxFunc(l.Stages, by(func(s stageRow) float64 { return s.Share }))
+	return "The longest stage is " + longest.Name + ", with " + formatPercent(longest.Share) + " of the time. " + stageTexts[longest.Name][1]
+}
+
+// Plots draws the history.
+func (l *latency) Plots() []plot {
+	now := time.Now()
+	return []plot{latencyPlot(now, l.History),
+		newPlot("Produce requests", now, formatRate, seriesOf("Requests", l.History, func(p *clusterview.Point) (time.Time, *float64) { return p.At, &p.Produces }))}
+}
+
+func latencyPlot(now time.Time, history []clusterview.Point) plot {
+	return newPlot("Produce latency", now, formatSeconds,
+		seriesOf("p99", history, func(p *clusterview.Point) (time.Time, *float64) { return p.At, p.P99 }),
+		seriesOf("p50", history, func(p *clusterview.Point) (time.Time, *float64) { return p.At, p.P50 }))
+}

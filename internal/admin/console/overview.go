@@ -1,0 +1,143 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"ringlog/internal/admin/clusterview"
+	"ringlog/meta"
+)
+
+// overviewRows is how many topics and groups the overview names.
+const overviewRows = 5
+
+type overview struct {
+	Problems   []problem           `json:"problems"`
+	Cluster    string              `json:"cluster"`
+	Controller int32               `json:"controller"`
+	Voters     int                 `json:"voters"`
+	VotersUp   int                 `json:"voters_up"`
+	BrokersUp  int                 `json:"brokers_up"`
+	Topics     int                 `json:"topics"`
+	Partitions int                 `json:"partitions"`
+	Rates      clusterview.Rates   `json:"rates"`
+	Brokers    []brokerRow         `json:"brokers"`
+	Busiest    []topicRow          `json:"busiest_topics"`
+	Lagging    []groupRow          `json:"lagging_groups"`
+	History    []clusterview.Point `json:"history"`
+}
+
+type brokerRow struct {
+	Node    int32  `json:"node"`
+	Address string `json:"address"`
+	Rack    string `json:"rack,omitempty"`
+	Voter   bool   `json:"voter"`
+	// State is up, unhealthy, or why the broker is missing.
+	State  string              `json:"state"`
+	Report *clusterview.Broker `json:"report"`
+}
+
+// DiskShare is how full the broker's file system is.
+func (b brokerRow) DiskShare() float64 {
+	return 1 - float64(b.Report.DiskFreeBytes+1)/float64(b.Report.DiskBytes+1)
+}
+
+func (c *Console) overview(r *request) (*overview, error) {
+	if err := r.requireCluster(meta.OpDescribe); err != nil {
+		return nil, err
+	}
+	var (
+		calls   sync.WaitGroup
+		reports []clusterview.Broker
+		topics  []topicRow
+		groups  []groupRow
+		history clusterview.History
+	)
+	calls.Go(func() { topics = c.topicRows(r) })
+	calls.Go(func() { groups, _ = c.groupRows(r) })
+	gather(&calls, r, &reports, c.View.Brokers)
+	window, err := c.window(r)
+	if err == nil {
+		gather(&calls, r, &history, func(ctx context.Context) (clusterview.History, []clusterview.Missing) {
+			return c.View.History(ctx, window)
+		})
+	}
+	if calls.Wait(); err != nil {
+		return nil, err
+	}
+	o := &overview{Cluster: r.image.ClusterID, Controller: -1, Topics: r.image.TopicCount(), Partitions: r.image.PartitionCount(), History: history.Cluster}
+	o.addBrokers(r, c.Broker().NodeID(), reports)
+	o.Problems = findProblems(o, r.image, r.missing, r.seesTopic, groups)
+	topics = slices.DeleteFunc(topics, func(t topicRow) bool { return t.Internal })
+	slices.SortStableFunc(topics, func(a, b topicRow) int { return cmp.Compare(b.BytesIn, a.BytesIn) })
+	slices.SortStableFunc(groups, func(a, b groupRow) int { return cmp.Compare(orElse(b.Seconds, -1), orElse(a.Seconds, -1)) })
+	o.Busiest, o.Lagging = topics[:min(len(topics), overviewRows)], groups[:min(len(groups), overviewRows)]
+	return o, nil
+}
+
+func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Broker) {
+	for _, b := range r.image.Brokers() {
+		member, _ := r.image.Member(b.ID)
+		row := brokerRow{Node: b.ID, Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), Rack: b.RackName(), Voter: member.Voter || !r.image.Clustered(), State: "unreachable"}
+		if i := slices.IndexFunc(reports, func(report clusterview.Broker) bool { return report.Node == b.ID }); i >= 0 {
+			row.Report, row.State = &reports[i], "up"
+			if !row.Report.Healthy {
+				row.State = "unhealthy"
+			}
+			if b.ID == self {
+				o.Controller = row.Report.Controller
+			}
+			addRates(&o.Rates, row.Report.Rates)
+		} else if i := slices.IndexFunc(r.missing, func(m clusterview.Missing) bool { return m.Node == b.ID }); i >= 0 {
+			row.State = string(r.missing[i].Reason)
+		}
+		up := row.Report != nil || row.State == olderRelease
+		o.BrokersUp, o.Voters, o.VotersUp = o.BrokersUp+oneIf(up), o.Voters+oneIf(row.Voter), o.VotersUp+oneIf(up && row.Voter)
+		o.Brokers = append(o.Brokers, row)
+	}
+}
+
+// olderRelease is the state of a broker that runs but has no console.
+const olderRelease = string(clusterview.OlderRelease)
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+func addRates(sum *clusterview.Rates, more clusterview.Rates) {
+	sum.BytesIn += more.BytesIn
+	sum.RecordsIn += more.RecordsIn
+	sum.BatchesIn += more.BatchesIn
+	sum.BytesOut += more.BytesOut
+}
+
+// Latest is the newest point of the history.
+func (o *overview) Latest() clusterview.Point {
+	if len(o.History) == 0 {
+		return clusterview.Point{}
+	}
+	return o.History[len(o.History)-1]
+}
+
+// Plots draws the history.
+func (o *overview) Plots() []plot {
+	type point = clusterview.Point
+	now := time.Now()
+	return []plot{
+		newPlot("Throughput", now, formatByteRate,
+			seriesOf("In", o.History, func(p *point) (time.Time, *float64) { return p.At, &p.BytesIn }),
+			seriesOf("Out", o.History, func(p *point) (time.Time, *float64) { return p.At, &p.BytesOut })),
+		latencyPlot(now, o.History),
+		newPlot("Disk", now, formatBytes,
+			seriesOf("Used", o.History, func(p *point) (time.Time, *float64) { return p.At, new(float64(p.DiskUsedBytes)) }),
+			seriesOf("Size", o.History, func(p *point) (time.Time, *float64) { return p.At, new(float64(p.DiskBytes)) })),
+	}
+}

@@ -1,0 +1,291 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/engine"
+	"ringlog/internal/base/seek"
+	"ringlog/internal/security"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+const (
+	// scansMax is how many scans a broker runs at a time.
+	scansMax = 2
+	// scanBytesMax and tailBytesMax bound what one request reads from all partitions, beyond a batch from each.
+	scanBytesMax = 32 << 20
+	tailBytesMax = 4 << 20
+	// scanTime is when a broker stops looking for further matches.
+	scanTime       = 600 * time.Millisecond
+	scanFetchBytes = 128 << 10
+	headersMax     = 64
+	headerBytesMax = 256
+	// unplaced is the offset of a partition that has no cursor yet.
+	unplaced = -1
+)
+
+// scanRequest asks a leader for records of one topic. With Limit 0 it only resolves From.
+type scanRequest struct {
+	Topic [16]byte
+	Parts []scanPart
+	// From places the parts of a forward scan that are unplaced. A backward scan starts those at the end.
+	From     seek.Position
+	Backward bool
+	// Committed hides open and aborted transactions.
+	Committed bool
+	Filter    filter
+	// Limit is how many records each partition returns. Keys and values are cut to KeyBytes and ValueBytes.
+	Limit, KeyBytes, ValueBytes int
+	// Budget is how many bytes may be read; each partition's share applies between batches.
+	Budget int
+	// Trace adds when the first record was appended.
+	Trace bool
+}
+
+type scanPart struct {
+	Partition int32
+	// At is the first offset to read, or going backward the one after it.
+	At int64
+	// Floor ends a backward scan.
+	Floor int64
+}
+
+type scanResult struct {
+	Partition  int32
+	Start, End int64
+	// Records are in the order of the scan, and Next is the At that continues after them.
+	Records []scannedRecord
+	Next    int64
+	Bytes   int
+	// Appended are the times of the first and the last append to the segment of the first record, or zero.
+	Appended [2]int64
+	Error    string
+}
+
+type scannedRecord struct {
+	Offset, Timestamp int64
+	Key, Value        excerpt
+	Headers           [][2]excerpt
+	HeaderCount       int
+	Batch             batchFacts
+	// Error says why the rest of a batch cannot be read. The record then stands for that rest.
+	Error string
+}
+
+type batchFacts struct {
+	Records       int32  `json:"records"`
+	Bytes         int    `json:"bytes"`
+	Compression   string `json:"compression"`
+	ProducerID    int64  `json:"producer_id"`
+	LeaderEpoch   int32  `json:"leader_epoch"`
+	Transactional bool   `json:"transactional"`
+	LogAppendTime bool   `json:"log_append_time"`
+}
+
+// excerpt is the beginning of a key or value of Size bytes. Size is -1 for null.
+type excerpt struct {
+	Data []byte
+	Size int
+}
+
+func excerptOf(data []byte, limit int) excerpt {
+	if data == nil {
+		return excerpt{Size: -1}
+	}
+	return excerpt{bytes.Clone(data[:min(len(data), limit)]), len(data)}
+}
+
+// filter selects records by substrings of their bytes. Empty fields match everything.
+type filter struct{ Key, Value, HeaderName, HeaderValue []byte }
+
+func (f *filter) empty() bool {
+	return len(f.Key)+len(f.Value)+len(f.HeaderName)+len(f.HeaderValue) == 0
+}
+
+func (f *filter) matches(r *record.Record) bool {
+	if !bytes.Contains(r.Key, f.Key) || !bytes.Contains(r.Value, f.Value) {
+		return false
+	}
+	if len(f.HeaderName)+len(f.HeaderValue) == 0 {
+		return true
+	}
+	for headers := r.Headers(); ; {
+		h, more := headers.Next()
+		if !more || (len(f.HeaderName) == 0 || bytes.Equal(h.Key, f.HeaderName)) && bytes.Contains(h.Value, f.HeaderValue) {
+			return more
+		}
+	}
+}
+
+// scan sends each part to its leader, and returns the results in the order of the parts. The caller has authorized it.
+func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scanResult, error) {
+	if whole.Limit > 0 {
+		if err := r.Reserve(security.FetchRate, 0); err != nil {
+			return nil, err
+		}
+	}
+	results, byLeader := make([]scanResult, len(whole.Parts)), map[int32][]int{}
+	for i, part := range whole.Parts {
+		results[i] = scanResult{Partition: part.Partition, Next: part.At, Error: "the partition has no leader"}
+		if leader := topic.Partitions[part.Partition].Leader; leader != meta.NoLeader {
+			byLeader[leader] = append(byLeader[leader], i)
+		}
+	}
+	var calls sync.WaitGroup
+	for leader, places := range byLeader {
+		own := whole
+		own.Topic, own.Parts, own.Budget = topic.ID, nil, whole.Budget/len(whole.Parts)*len(places)
+		for _, i := range places {
+			own.Parts = append(own.Parts, whole.Parts[i])
+		}
+		calls.Go(func() {
+			theirs, err := ask(r, c.scanQuery, leader, own)
+			for n, i := range places {
+				if err != nil {
+					results[i].Error = err.Error()
+				} else {
+					results[i] = theirs[n]
+				}
+			}
+		})
+	}
+	calls.Wait()
+	read := 0
+	for i := range results {
+		read += results[i].Bytes
+	}
+	r.Charge(security.FetchRate, read)
+	return results, nil
+}
+
+// serveScan reads the partitions that this broker leads, one after another.
+func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout*3/4)
+	defer cancel()
+	select {
+	case c.scanSlots <- struct{}{}:
+		defer func() { <-c.scanSlots }()
+	case <-ctx.Done():
+		return nil, errors.New("too many record scans are running; try again")
+	}
+	b := c.Broker()
+	topic, err := b.TopicByID(q.Topic)
+	if err != nil {
+		return nil, err
+	}
+	ctx, began := b.ShareConfirmation(ctx), time.Now()
+	results := make([]scanResult, len(q.Parts))
+	for i, part := range q.Parts {
+		s := scanner{scanRequest: &q, result: &results[i], budget: q.Budget / len(q.Parts), until: began.Add(scanTime * time.Duration(i+1) / time.Duration(len(q.Parts))),
+			read: func(offset int64, visit batchVisitor) error {
+				return readBatches(ctx, b, topic, part.Partition, offset, q.Committed, visit)
+			}}
+		*s.result = scanResult{Partition: part.Partition, Next: part.At}
+		if err := s.place(ctx, b, topic); err != nil {
+			s.result.Error = err.Error()
+		} else if err := s.run(part.Floor); err != nil {
+			s.result.Error = err.Error()
+		} else if q.Trace && len(s.result.Records) > 0 {
+			s.result.Appended = appendTimes(ctx, b, topic, part.Partition, s.result.Records[0].Offset)
+		}
+	}
+	return results, nil
+}
+
+// place finds the ends of the log and where the scan starts.
+func (s *scanner) place(ctx context.Context, b *broker.Broker, topic *broker.Topic) (err error) {
+	list := func(timestamp int64) int64 {
+		find := b.ListOffset
+		if s.Committed {
+			find = b.ListStableOffset
+		}
+		found, failed := find(ctx, topic, s.result.Partition, broker.LeaderEpochAny, timestamp)
+		if err == nil {
+			err = failed
+		}
+		return found.Offset
+	}
+	end, at := list(broker.TimestampLatest), s.result.Next
+	if err != nil {
+		return err
+	}
+	usage, _ := topic.Usage(s.result.Partition)
+	start, byTime := min(b.LogStart(topic, s.result.Partition, usage.Start), end), end
+	switch {
+	case at != unplaced:
+	case s.Backward:
+		at = end
+	case s.From.Kind == seek.Time:
+		if found := list(max(s.From.At.UnixMilli(), 0)); found >= 0 {
+			byTime = found
+		}
+		fallthrough
+	default:
+		at = s.From.Offset(start, end, byTime)
+	}
+	if err == nil {
+		s.result.Start, s.result.End, s.result.Next = start, end, min(max(at, start), end)
+	}
+	return err
+}
+
+func appendTimes(ctx context.Context, b *broker.Broker, topic *broker.Topic, partition int32, offset int64) [2]int64 {
+	log, _ := b.Status(ctx, topic, partition) // without it the times stay unknown
+	for _, segment := range log.Segments {
+		if segment.BaseOffset <= offset && offset < segment.NextOffset {
+			return [2]int64{segment.CreatedMillis, segment.AppendedMillis}
+		}
+	}
+	return [2]int64{}
+}
+
+// batchVisitor returns whether it wants the next batch. hidden batches hold markers or aborted records.
+type batchVisitor func(batch record.Batch, hidden bool) (more bool)
+
+// readBatches visits the batches of one fetch.
+func readBatches(ctx context.Context, b *broker.Broker, topic *broker.Topic, partition int32, offset int64, committed bool, visit batchVisitor) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	fetch, done := b.NewFetch(), make(chan struct{})
+	part := fetch.Add()
+	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, partition, offset, scanFetchBytes
+	fetch.BytesMax, fetch.BytesMin, fetch.Wait, fetch.ReadCommitted = scanFetchBytes, 1, peerTimeout/2, committed // only tiered storage makes it wait
+	fetch.Done = func(*broker.Fetch) { close(done) }
+	fetch.Start(ctx)
+	select {
+	case <-done:
+		defer fetch.Release()
+	case <-ctx.Done():
+		fetch.Cancel()
+		go func() { <-done; fetch.Release() }()
+		return ctx.Err()
+	}
+	for _, rest := range part.Batches {
+		for len(rest) > 0 {
+			batch, after, err := record.Next(rest)
+			if err != nil {
+				return err
+			}
+			rest = after
+			aborted := batch.Transactional() && slices.ContainsFunc(part.Aborted, func(a engine.AbortedTxn) bool {
+				return a.ProducerID == batch.ProducerID() && a.First <= batch.BaseOffset() && batch.BaseOffset() <= a.Last
+			})
+			if !visit(batch, aborted || batch.Control()) {
+				return nil
+			}
+		}
+	}
+	if part.Err == nil && part.Bytes == 0 {
+		return fmt.Errorf("offset %d is not readable now", offset)
+	}
+	return part.Err
+}

@@ -1,0 +1,237 @@
+// Package schemas decodes Avro, Protobuf and JSON Schema records to JSON, with schemas from a registry that has
+// Confluent's HTTP API. Records and schemas are untrusted: size, nesting and output are bounded.
+package schemas
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// RecordBytesMax is the largest key or value that is decoded.
+	RecordBytesMax = 256 << 10
+
+	frameBytes     = 5 // a zero byte and the schema id
+	depthMax       = 64
+	outputBytesMax = 1 << 20
+	schemaBytesMax = 512 << 10 // of a schema with all that it refers to
+	referencesMax  = 64
+	cacheBytesMax  = 2 << 20 // of schema text
+	entryBytesMin  = 4 << 10
+	lookupsMax     = 8 // by one Decoder
+	lookupTimeout  = 2 * time.Second
+	retryAfter     = 10 * time.Second
+)
+
+var (
+	errTruncated = errors.New("the data ends before the schema does")
+	errTooLarge  = errors.New("the decoded record is too large or too deeply nested")
+)
+
+// Registry is a client with a cache. It is safe for concurrent use.
+type Registry struct {
+	base   string
+	user   *url.Userinfo
+	client *http.Client
+
+	mu         sync.Mutex
+	cache      map[uint32]*entry
+	cacheBytes int
+}
+
+// entry is a compiled schema, or why there is none.
+type entry struct {
+	format  string
+	decode  func(data []byte) ([]byte, error)
+	bytes   int
+	err     error
+	retryAt time.Time
+}
+
+// New returns a client of the registry at an http or https URL, which may include a user and a password.
+func New(address string) (*Registry, error) {
+	at, err := url.Parse(address)
+	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.RawQuery != "" || at.Fragment != "" || strings.Contains(at.Host, ",") {
+		return nil, errors.New("expected one URL such as https://user:password@registry.example.org:8081") // the value may hold a password
+	}
+	user := at.User
+	at.User = nil
+	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, cache: map[uint32]*entry{}, client: &http.Client{
+		Transport:     &http.Transport{DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}, nil
+}
+
+// ID returns the schema id of data in the registry's wire format.
+func ID(data []byte) (id uint32, framed bool) {
+	if len(data) < frameBytes || data[0] != 0 {
+		return 0, false
+	}
+	id = binary.BigEndian.Uint32(data[1:])
+	return id, int32(id) > 0
+}
+
+// Decoder decodes the records of one request. It bounds the number and the total time of the lookups that they cause.
+type Decoder struct {
+	Registry *Registry
+	lookups  int
+	deadline time.Time
+}
+
+// Decode returns data as JSON, and its format: avro, protobuf or json. REQUIRES: data has an ID.
+func (d *Decoder) Decode(ctx context.Context, data []byte) (text []byte, format string, err error) {
+	id, _ := ID(data)
+	if len(data) > RecordBytesMax {
+		return nil, "", fmt.Errorf("schema %d: records above %d KiB are not decoded", id, RecordBytesMax>>10)
+	}
+	e := d.lookup(ctx, id)
+	if err = e.err; err == nil {
+		text, err = e.decode(data[frameBytes:])
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("schema %d: %w", id, err)
+	}
+	return text, e.format, nil
+}
+
+func (d *Decoder) lookup(ctx context.Context, id uint32) *entry {
+	r := d.Registry
+	r.mu.Lock()
+	e := r.cache[id]
+	r.mu.Unlock()
+	if e != nil && (e.err == nil || time.Now().Before(e.retryAt)) {
+		return e
+	}
+	if d.lookups++; d.lookups == 1 {
+		d.deadline = time.Now().Add(lookupTimeout)
+	} else if d.lookups > lookupsMax || time.Now().After(d.deadline) {
+		return &entry{err: errors.New("not looked up yet; reload the page")}
+	}
+	bounded, cancel := context.WithDeadline(ctx, d.deadline)
+	defer cancel()
+	e = &entry{retryAt: time.Now().Add(retryAfter)}
+	if e.err = r.load(bounded, id, e); ctx.Err() == nil {
+		r.store(id, e)
+	}
+	return e
+}
+
+// store evicts arbitrary entries when the cache is full.
+func (r *Registry) store(id uint32, e *entry) {
+	e.bytes = max(e.bytes, entryBytesMin)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if old := r.cache[id]; old != nil {
+		r.cacheBytes -= old.bytes
+		delete(r.cache, id)
+	}
+	for other, old := range r.cache {
+		if r.cacheBytes+e.bytes <= cacheBytesMax {
+			break
+		}
+		r.cacheBytes -= old.bytes
+		delete(r.cache, other)
+	}
+	r.cache[id], r.cacheBytes = e, r.cacheBytes+e.bytes
+}
+
+// document is a schema as the registry returns it.
+type document struct {
+	Type       string `json:"schemaType"` // absent for Avro
+	Schema     string `json:"schema"`
+	References []struct {
+		Name, Subject string
+		Version       int
+	} `json:"references"`
+}
+
+// source is a schema's text under the name by which others refer to it.
+type source struct{ name, text string }
+
+func (r *Registry) load(ctx context.Context, id uint32, e *entry) error {
+	root, err := r.get(ctx, fmt.Sprintf("/schemas/ids/%d", id))
+	if err != nil {
+		return err
+	}
+	if root.Type == "JSON" {
+		e.format, e.decode = "json", decodeJSON
+		return nil
+	}
+	var sources []source // each after those it refers to
+	var collect func(name string, d document) error
+	seen := map[string]bool{}
+	collect = func(name string, d document) error {
+		if e.bytes += len(d.Schema); e.bytes > schemaBytesMax || len(seen) > referencesMax {
+			e.bytes = 0
+			return errors.New("the schema and its references are too large")
+		}
+		for _, to := range d.References {
+			if seen[to.Name] {
+				continue
+			}
+			seen[to.Name] = true
+			next, err := r.get(ctx, fmt.Sprintf("/subjects/%s/versions/%d?deleted=true", url.PathEscape(to.Subject), to.Version))
+			if err == nil {
+				err = collect(to.Name, next)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		sources = append(sources, source{name, d.Schema})
+		return nil
+	}
+	if err := collect(fmt.Sprintf("schema-%d.proto", id), root); err != nil {
+		return err
+	}
+	switch root.Type {
+	case "", "AVRO":
+		e.format = "avro"
+		e.decode, err = compileAvro(sources)
+	case "PROTOBUF":
+		e.format = "protobuf"
+		e.decode, err = compileProtobuf(ctx, sources)
+	default:
+		err = fmt.Errorf("unsupported schema type %.40q", root.Type)
+	}
+	return err
+}
+
+func (r *Registry) get(ctx context.Context, path string) (d document, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.base+path, nil)
+	if err != nil {
+		return d, err
+	}
+	if r.user != nil {
+		password, _ := r.user.Password()
+		request.SetBasicAuth(r.user.Username(), password)
+	}
+	response, err := r.client.Do(request)
+	if err != nil {
+		return d, fmt.Errorf("the schema registry does not respond: %w", errors.Unwrap(err))
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return d, fmt.Errorf("the schema registry responds with status %d", response.StatusCode)
+	}
+	if err := json.NewDecoder(io.LimitReader(response.Body, 2*schemaBytesMax)).Decode(&d); err != nil {
+		return d, fmt.Errorf("the schema registry's response is malformed or too large: %w", err)
+	}
+	return d, nil
+}
+
+func decodeJSON(data []byte) ([]byte, error) {
+	var out bytes.Buffer
+	err := json.Compact(&out, data)
+	return out.Bytes(), err
+}
