@@ -45,10 +45,12 @@ var consolePages = map[string]struct {
 	"GET create-topic": {"", noACLsRole}, "GET alter-topic": {"", noACLsRole}, "GET delete-topic": {"", noACLsRole}, "GET produce": {"", noACLsRole},
 	"GET reset-offsets":  {"group=payroll&to=start", describeRole},
 	"POST reset-offsets": {"group=payroll&offsets=payroll:0:0", readRole},
-	"POST produce":       {"topic=payroll&value=salary", superRole},
-	"POST alter-topic":   {"topic=payroll&config=retention.ms=9d", superRole},
-	"POST create-topic":  {"topic=made-PREFIX", superRole},
-	"POST delete-topic":  {"topic=made-PREFIX&confirm=made-PREFIX", superRole},
+	"GET queues":         {"", noACLsRole}, "GET queue": {"group=payroll", describeRole}, "GET redrive": {"group=payroll", describeRole},
+	"POST redrive":      {"group=payroll&source=payroll:0:0", readRole},
+	"POST produce":      {"topic=payroll&value=salary", superRole},
+	"POST alter-topic":  {"topic=payroll&config=retention.ms=9d", superRole},
+	"POST create-topic": {"topic=made-PREFIX", superRole},
+	"POST delete-topic": {"topic=made-PREFIX&confirm=made-PREFIX", superRole},
 }
 
 // console sends a request as a user, or anonymously for "".
@@ -115,6 +117,8 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 				want = open[pattern]
 			case !listed:
 				t.Fatalf("%s is missing from consolePages", pattern)
+			case role >= page.role && (strings.HasSuffix(path, "/queue") || strings.HasSuffix(path, "/redrive")):
+				want = http.StatusNotFound // permitted, but the group is no queue
 			case role == anonymousRole && isUI, role >= page.role && isUI && method == "POST":
 				want = http.StatusSeeOther
 			case role == anonymousRole:
@@ -154,6 +158,9 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 		f.grant(partial)
 		if status, text := f.console(client, "alice", "POST", base+"/v1/console/reset-offsets", "group=payroll&offsets=payroll:0:1"); status != http.StatusForbidden {
 			t.Errorf("a reset without Read on the %s: %d %s", resource, status, text)
+		}
+		if status, text := f.console(client, "alice", "POST", base+"/v1/console/redrive", "group=payroll&source=payroll:0:1"); status != http.StatusForbidden {
+			t.Errorf("a re-drive without Read on the %s: %d %s", resource, status, text)
 		}
 	}
 	f.grant(rights{meta.ACLTopic: meta.OpAlterConfigs})

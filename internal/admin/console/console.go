@@ -51,7 +51,7 @@ type Console struct {
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
 	produceQuery      *clusterview.Query[produceRequest, produceResult]
-	groupsQuery       *clusterview.Query[struct{}, []listedGroup]
+	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
 	commitQuery       *clusterview.Query[commitRequest, string]
 	transactionsQuery *clusterview.Query[struct{}, []openTransaction]
@@ -97,8 +97,10 @@ var pages = []*page{
 	{Name: "topic", Section: "topics", Title: "Partitions", Live: true, load: loads((*Console).topic)},
 	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},
 	{Name: "hot-keys", Section: "topics", Title: "Hot keys", load: loads((*Console).hotKeys)},
-	{Name: "groups", Section: "groups", Title: "Groups", Live: true, load: loads((*Console).groups)},
+	{Name: "groups", Section: "groups", Title: "Consumer groups", Live: true, load: loads((*Console).groups)},
 	{Name: "group", Section: "groups", Title: "Group", Live: true, load: loads((*Console).group)},
+	{Name: "queues", Section: "groups", Title: "Queues", Live: true, load: loads((*Console).queues)},
+	{Name: "queue", Section: "groups", Title: "Queue", Live: true, load: loads((*Console).queue)},
 	{Name: "records", Section: "records", Title: "Records", load: loads((*Console).records)},
 	{Name: "record", Section: "records", Title: "Record", load: loads((*Console).record)},
 	{Name: "latency", Section: "latency", Title: "Latency", Live: true, load: loads((*Console).latency)},
@@ -109,6 +111,7 @@ var pages = []*page{
 	{Name: "produce", Section: "changes", Title: "Produce", change: (*Console).produce, done: "The record was produced."},
 	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", load: loads((*Console).previewReset), change: (*Console).resetOffsets,
 		done: "The offsets were reset. The figures below follow within a few seconds."},
+	{Name: "redrive", Section: "changes", Title: "Re-drive", load: loads((*Console).deadLetters), change: (*Console).redrive, done: "The records are available to the queue again."},
 	{Name: "users", Section: "access", Title: "Users", load: loads((*Console).users)},
 	{Name: "acls", Section: "access", Title: "ACLs", load: loads((*Console).acls)},
 	{Name: "quotas", Section: "access", Title: "Quotas", load: loads((*Console).quotas)},
@@ -149,6 +152,7 @@ type outcome struct {
 	Partitions int    `json:"partitions,omitempty"`
 	Partition  *int32 `json:"partition,omitempty"`
 	Offset     *int64 `json:"offset,omitempty"`
+	Records    *int   `json:"records,omitempty"`
 	// next is the page that shows it.
 	next string
 }

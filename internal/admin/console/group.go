@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -59,6 +60,11 @@ var standingOrders = orders[lag.Standing]{
 func (c *Console) group(r *request) (*groupDetail, error) {
 	id := r.form.Get("group")
 	described, err := c.requireGroup(r, id)
+	if statusOf(err) == http.StatusNotFound { // lists of lagging groups include queues
+		if _, noQueue := c.Broker().DescribeQueue(r.ctx, id); noQueue == nil {
+			return nil, moved(link("queue", "group", id))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -158,20 +158,22 @@ var groupOrders = orders[groupRow]{
 	},
 }
 
-// groups also lists those that the lag monitor has not sampled.
+// groups also lists those that the lag monitor has not sampled. Queues have their own page.
 func (c *Console) groups(r *request) (list *groupList, err error) {
 	var calls sync.WaitGroup
 	var listed map[int32][]listedGroup
 	gather(&calls, r, &listed, func(ctx context.Context) (map[int32][]listedGroup, []clusterview.Missing) {
-		return c.groupsQuery.All(ctx, struct{}{})
+		return c.groupsQuery.All(ctx, nil)
 	})
 	list = new(groupList)
 	rows, leftOut := c.groupRows(r)
 	calls.Wait()
-	states := make(map[string]string, len(rows))
+	states, queues := make(map[string]string, len(rows)), map[string]bool{}
 	for _, groups := range listed {
 		for _, g := range groups {
-			states[string(g.ID)] = g.State
+			if states[string(g.ID)] = g.State; g.Queue {
+				queues[string(g.ID)] = true
+			}
 		}
 	}
 	for i := range rows {
@@ -184,7 +186,7 @@ func (c *Console) groups(r *request) (list *groupList, err error) {
 		}
 	}
 	matches := r.matcher()
-	rows = slices.DeleteFunc(rows, func(g groupRow) bool { return !matches(g.Group) && !matches(g.Topics...) })
+	rows = slices.DeleteFunc(rows, func(g groupRow) bool { return queues[g.Group] || !matches(g.Group) && !matches(g.Topics...) })
 	slices.SortFunc(rows, groupOrders["name"])
 	list.LeftOut = leftOut
 	list.Groups, list.Listing, err = paginate(r, rows, "status", groupOrders)
@@ -195,14 +197,15 @@ func (c *Console) groups(r *request) (list *groupList, err error) {
 type listedGroup struct {
 	ID    []byte
 	State string
+	Queue bool
 }
 
-// serveGroups lists the consumer groups of the coordinators that are loaded.
-func (c *Console) serveGroups(ctx context.Context, _ struct{}) (groups []listedGroup, _ error) {
-	parts, _ := broker.AskAllGroups[*group.Listed](ctx, c.Broker(), func() any { return &group.List{Types: []string{group.TypeClassic, group.TypeConsumer}} })
+// serveGroups lists the groups of some types, or of all, from the coordinators that are loaded.
+func (c *Console) serveGroups(ctx context.Context, types []string) (groups []listedGroup, _ error) {
+	parts, _ := broker.AskAllGroups[*group.Listed](ctx, c.Broker(), func() any { return &group.List{Types: types} })
 	for _, part := range parts {
 		for _, g := range part.Groups {
-			groups = append(groups, listedGroup{[]byte(g.GroupID), g.State})
+			groups = append(groups, listedGroup{[]byte(g.GroupID), g.State, g.Type == group.TypeShare})
 		}
 	}
 	return groups, nil

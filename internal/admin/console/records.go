@@ -47,18 +47,29 @@ func (c *Console) records(r *request) (*recordList, error) {
 	if err != nil {
 		return nil, err
 	}
+	rows := []recordRow{}
+	list, err := c.search(r, topic.Topic, func(*scanRequest) {}, func(row recordRow, _ *scannedRecord) { rows = append(rows, row) })
+	if err == nil {
+		list.Records = rows
+	}
+	return list, err
+}
+
+// search visits one page of the records that the parameters select, after narrow has changed the scan.
+func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest), visit func(recordRow, *scannedRecord)) (*recordList, error) {
 	list := &recordList{Topic: topic.Name, Partitions: int32(len(topic.Partitions)), Records: []recordRow{}, Errors: map[int32]string{}}
 	scan, badScan := list.parse(r)
 	presenter, badFormat := c.newPresenter(r, previewBytesMax, false)
 	if err := cmp.Or(badScan, badFormat); err != nil {
 		return nil, err
 	}
-	results, err := c.scan(r, topic.Topic, scan)
+	narrow(&scan)
+	results, err := c.scan(r, topic, scan)
 	if err != nil {
 		return nil, err
 	}
 	merge(results, scan.Backward, scan.Limit, func(partition int32, found *scannedRecord) {
-		list.Records = append(list.Records, presenter.row(partition, found))
+		visit(presenter.row(partition, found), found)
 	})
 	list.finish(&scan, results, r.text("since") != "")
 	return list, nil

@@ -185,10 +185,18 @@ func conflict(format string, arguments ...any) error {
 	return &failure{http.StatusConflict, fmt.Sprintf(format, arguments...)}
 }
 
+// moved is the address of the page that has what a request asks for.
+type moved string
+
+func (m moved) Error() string { return "see " + apiPrefix + strings.TrimPrefix(string(m), uiPrefix) }
+
 // statusOf takes an unknown error to mean that the cluster cannot respond now.
 func statusOf(err error) int {
 	if f, is := errors.AsType[*failure](err); is {
 		return f.status
+	}
+	if _, is := errors.AsType[moved](err); is {
+		return http.StatusNotFound
 	}
 	if err == nil {
 		return http.StatusOK

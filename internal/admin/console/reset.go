@@ -130,26 +130,11 @@ func (c *Console) resetOffsets(r *request) (*outcome, error) {
 	}
 	commit, topics := commitRequest{Group: []byte(id)}, map[string]*broker.Topic{}
 	for entry := range strings.FieldsSeq(r.form.Get("offsets")) {
-		name, numbers, _ := strings.Cut(entry, ":")
-		first, second, _ := strings.Cut(numbers, ":")
-		partition, badPartition := strconv.ParseUint(first, 10, 31)
-		offset, badOffset := strconv.ParseUint(second, 10, 63)
-		if badPartition != nil || badOffset != nil {
-			return nil, invalid("offsets: %.300q is not topic:partition:offset", entry)
+		at, err := c.requireOffset(r, entry, topics)
+		if err != nil {
+			return nil, err
 		}
-		if topics[name] == nil {
-			err := r.requireChange(meta.OpRead, meta.ACLTopic, name)
-			if err == nil {
-				topics[name], err = c.findTopic(name)
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
-		if int(partition) >= len(topics[name].Partitions) {
-			return nil, notFound("topic %s has no partition %d", name, partition)
-		}
-		commit.Offsets = append(commit.Offsets, groupOffset{name, int32(partition), int64(offset)})
+		commit.Offsets = append(commit.Offsets, at)
 	}
 	if len(commit.Offsets) == 0 {
 		return nil, invalid("offsets is required; take it from a preview")
@@ -163,6 +148,26 @@ func (c *Console) resetOffsets(r *request) (*outcome, error) {
 		err = conflict("%s", rejection)
 	}
 	return &outcome{Group: id, Partitions: len(commit.Offsets), next: link("group", "group", id)}, err
+}
+
+// requireOffset parses topic:partition:offset. It authorizes a change that needs Read on the topic, once for each of topics.
+func (c *Console) requireOffset(r *request, entry string, topics map[string]*broker.Topic) (at groupOffset, err error) {
+	name, numbers, _ := strings.Cut(entry, ":")
+	first, second, _ := strings.Cut(numbers, ":")
+	partition, badPartition := strconv.ParseUint(first, 10, 31)
+	offset, badOffset := strconv.ParseUint(second, 10, 63)
+	if badPartition != nil || badOffset != nil {
+		return at, invalid("%.300q is not topic:partition:offset", entry)
+	}
+	if topics[name] == nil {
+		if err = r.requireChange(meta.OpRead, meta.ACLTopic, name); err == nil {
+			topics[name], err = c.findTopic(name)
+		}
+	}
+	if err == nil && int(partition) >= len(topics[name].Partitions) {
+		err = notFound("topic %s has no partition %d", name, partition)
+	}
+	return groupOffset{name, int32(partition), int64(offset)}, err
 }
 
 // serveCommit returns why the group rejects the commit, or "".

@@ -46,6 +46,8 @@ type scanRequest struct {
 	Limit, KeyBytes, ValueBytes int
 	// Budget is how many bytes may be read; each partition's share applies between batches.
 	Budget int
+	// LastHeaders keeps the last headers of a record that has too many, instead of the first.
+	LastHeaders bool
 	// Trace adds when the first record was appended.
 	Trace bool
 }

@@ -165,12 +165,14 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 
 func (s *scanner) copyOf(r *record.Record, facts batchFacts) scannedRecord {
 	one := scannedRecord{Offset: r.Offset, Timestamp: r.Timestamp, Key: excerptOf(r.Key, s.KeyBytes), Value: excerptOf(r.Value, s.ValueBytes), HeaderCount: r.HeaderCount, Batch: facts}
-	for headers := r.Headers(); s.ValueBytes > 0 && len(one.Headers) < headersMax; {
+	for headers, left := r.Headers(), r.HeaderCount; s.ValueBytes > 0 && len(one.Headers) < headersMax; left-- {
 		h, more := headers.Next()
 		if !more {
 			break
 		}
-		one.Headers = append(one.Headers, [2]excerpt{excerptOf(h.Key, headerBytesMax), excerptOf(h.Value, headerBytesMax)})
+		if !s.LastHeaders || left <= headersMax {
+			one.Headers = append(one.Headers, [2]excerpt{excerptOf(h.Key, headerBytesMax), excerptOf(h.Value, headerBytesMax)})
+		}
 	}
 	return one
 }

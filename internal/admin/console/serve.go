@@ -53,6 +53,10 @@ func (c *Console) showPage(p *page) http.HandlerFunc {
 		if err == nil && p.load != nil {
 			s.Data, err = p.load(c, r)
 		}
+		if to, is := errors.AsType[moved](err); is {
+			http.Redirect(w, raw, string(to), http.StatusSeeOther)
+			return
+		}
 		s.write(w, err)
 	}
 }

@@ -180,6 +180,9 @@ func TestScreens(t *testing.T) {
 		t.Errorf("the tail repeats %s", places)
 	}
 
+	t.Log("queues")
+	s.testQueues(b)
+
 	t.Log("latency and plots")
 	s.await("sampled stages", func() error {
 		s.produce(&kgo.Record{Topic: "orders", Partition: 1})

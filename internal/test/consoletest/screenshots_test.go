@@ -63,10 +63,17 @@ func TestScreenshots(t *testing.T) {
 	s := startSite(t)
 	s.shop()
 	s.commit("nightly-export", "orders", 0, 0, 0, 0, 0, 0)
+	worker := s.worker("mailer", "emails")
+	for i := range 12 {
+		s.produce(&kgo.Record{Topic: "emails", Value: fmt.Appendf(nil, `{"to":"customer-%d@example.org","template":"welcome"}`, i)})
+		if i < 4 {
+			s.finish(worker, kgo.AckReject)
+		}
+	}
 	must(t, devcluster.Sleep(context.Background(), *warmUp))
 	b := startBrowser(t)
 	for _, page := range []string{"overview", "topics", "topic?topic=orders", "topic-config?topic=orders", "hot-keys?topic=orders", "groups", "group?group=fraud-check",
-		"records?topic=orders", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions"} {
+		"records?topic=orders", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "queues", "queue?group=mailer", "redrive?group=mailer"} {
 		b.open(s.ui(page))
 		name, _, _ := strings.Cut(page, "?")
 		for _, look := range []struct {
