@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 
 var (
 	screenshots = flag.String("screenshots", "", "directory into which TestScreenshots writes a picture of each screen")
+	screens     = flag.String("screens", "", "regular expression for the pages of which TestScreenshots takes pictures")
 	warmUp      = flag.Duration("warm-up", 110*time.Second, "how long traffic runs before the screenshots")
 )
 
@@ -35,7 +37,7 @@ func (s *site) shop() {
 		s.create(topic, 6, map[string]*string{"retention.ms": new("3600000")})
 		running.Go(func() {
 			for id := 0; devcluster.Sleep(ctx, 100*time.Millisecond) == nil; {
-				for range int(rate / 10 * (1 + 0.35*math.Sin(time.Since(began).Seconds()/11))) {
+				for range int(rate / 10 * (1 + 0.35*math.Sin(time.Since(began).Seconds()/9))) {
 					id++
 					customer := int(math.Pow(5000, rand.Float64()*rand.Float64()))
 					producer.Produce(ctx, &kgo.Record{Topic: topic, Key: fmt.Appendf(nil, "customer-%d", customer), Headers: []kgo.RecordHeader{{Key: "trace-id", Value: fmt.Appendf(nil, "%016x", rand.Uint64())}},
@@ -74,6 +76,9 @@ func TestScreenshots(t *testing.T) {
 	b := startBrowser(t)
 	for _, page := range []string{"overview", "topics", "topic?topic=orders", "topic-config?topic=orders", "hot-keys?topic=orders", "groups", "group?group=fraud-check",
 		"records?topic=orders", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "queues", "queue?group=mailer", "redrive?group=mailer"} {
+		if !regexp.MustCompile(*screens).MatchString(page) {
+			continue
+		}
 		b.open(s.ui(page))
 		name, _, _ := strings.Cut(page, "?")
 		for _, look := range []struct {
