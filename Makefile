@@ -21,7 +21,7 @@ TEST_TIMEOUT ?= 30m
 # Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
 JOBS ?= 5
 # The longest packages start first, so that none of them runs alone at the end.
-LONGEST = ./server/securitytest ./cmd/ringlog ./internal/test/releasetest ./internal/test/killtest ./internal/test/opstest ./server ./tools/chaos
+LONGEST = ./server/securitytest ./cmd/ringlog ./internal/test/releasetest ./internal/test/killtest ./internal/test/opstest ./internal/test/consoletest ./server ./tools/chaos
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.

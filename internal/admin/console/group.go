@@ -106,12 +106,14 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 }
 
 // Plots draws the history.
-func (d *groupDetail) Plots() []plot {
+func (d *groupDetail) Plots() []plot { return lagPlots(d.History) }
+
+func lagPlots(history []clusterview.GroupPoint) []plot {
 	type point = clusterview.GroupPoint
 	now := time.Now()
 	return []plot{
-		newPlot("Lag", now, formatNumber, seriesOf("Records", d.History, func(p *point) (time.Time, *float64) { return p.At, new(float64(p.Lag)) })),
-		newPlot("Time behind", now, formatSeconds, seriesOf("Oldest unread", d.History, func(p *point) (time.Time, *float64) { return p.At, &p.Seconds })),
+		newPlot("Lag", now, formatNumber, seriesOf("Records", history, func(p *point) (time.Time, *float64) { return p.At, new(float64(p.Lag)) })),
+		newPlot("Time behind", now, formatSeconds, seriesOf("Oldest unread", history, func(p *point) (time.Time, *float64) { return p.At, &p.Seconds })),
 	}
 }
 

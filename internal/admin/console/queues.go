@@ -11,6 +11,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/admin/clusterview"
 	"ringlog/meta"
 )
 
@@ -98,9 +99,10 @@ func (c *Console) queues(r *request) (*rowList[queueRow], error) {
 }
 
 type queueDetail struct {
-	Summary    queueRow            `json:"summary"`
-	Partitions []queuePartitionRow `json:"partitions"`
-	Listing    listing             `json:"listing"`
+	Summary    queueRow                 `json:"summary"`
+	Partitions []queuePartitionRow      `json:"partitions"`
+	Listing    listing                  `json:"listing"`
+	History    []clusterview.GroupPoint `json:"history"`
 }
 
 func (c *Console) queue(r *request) (*queueDetail, error) {
@@ -108,11 +110,22 @@ func (c *Console) queue(r *request) (*queueDetail, error) {
 	if err != nil {
 		return nil, err
 	}
+	window, err := c.window(r)
+	if err != nil {
+		return nil, err
+	}
 	d := new(queueDetail)
-	d.Summary, d.Partitions = r.newQueueRow(q)
+	if d.Summary, d.Partitions = r.newQueueRow(q); len(d.Partitions) == len(q.Partitions) { // else the history includes a hidden topic
+		var missing []clusterview.Missing
+		d.History, missing = c.View.GroupHistory(r.ctx, q.GroupID, window)
+		r.note(missing)
+	}
 	d.Partitions, d.Listing, err = paginate(r, d.Partitions, "", nil)
 	return d, err
 }
+
+// Plots draws the history.
+func (d *queueDetail) Plots() []plot { return lagPlots(d.History) }
 
 func (c *Console) requireQueue(r *request) (*broker.Queue, error) {
 	id := r.form.Get("group")

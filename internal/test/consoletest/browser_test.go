@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -216,5 +217,6 @@ func (b *browser) visit(address string, texts ...string) {
 func (b *browser) screenshot(path string) {
 	var shot struct{ Data []byte }
 	must(b.t, b.call("Page.captureScreenshot", object{}, &shot))
+	must(b.t, os.MkdirAll(filepath.Dir(path), 0o755))
 	must(b.t, os.WriteFile(path, shot.Data, 0o644))
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,9 @@ func (b *browser) sound() {
 		/[ >"ML]NaN|&lt;nil|%!|0x[0-9a-f]{9}|ZgotmplZ/.test(document.documentElement.outerHTML) && 'a malformed figure',
 		[...document.querySelectorAll('input:not([type=hidden]), select, textarea')].some(e => !e.labels.length && !e.ariaLabel) && 'a field without a label',
 		performance.getEntriesByType('resource').some(e => !e.name.startsWith(location.origin)) && 'an external request'].filter(Boolean).join(', ')`)
+	if *screenshots != "" {
+		b.screenshot(filepath.Join(*screenshots, fmt.Sprintf("%s-%04d.png", b.t.Name(), b.lastID)))
+	}
 	if faults != "" {
 		b.t.Errorf("%s: %s", b.value("location.href"), faults)
 	}

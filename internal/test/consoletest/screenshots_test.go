@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -21,7 +20,7 @@ import (
 )
 
 var (
-	screenshots = flag.String("screenshots", "", "directory into which TestScreenshots writes a picture of each screen")
+	screenshots = flag.String("screenshots", "", "directory into which the browser tests write a picture of each screen")
 	screens     = flag.String("screens", "", "regular expression for the pages of which TestScreenshots takes pictures")
 	warmUp      = flag.Duration("warm-up", 110*time.Second, "how long traffic runs before the screenshots")
 )
@@ -61,7 +60,6 @@ func TestScreenshots(t *testing.T) {
 	if *screenshots == "" {
 		t.Skip(noScreenshots)
 	}
-	must(t, os.MkdirAll(*screenshots, 0o755))
 	s := startSite(t)
 	s.shop()
 	s.commit("nightly-export", "orders", 0, 0, 0, 0, 0, 0)
