@@ -99,7 +99,7 @@ func simulatedEngine(t *testing.T) *engine.Engine {
 	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
 	store, err := engine.New(engine.Options{
 		OpenDisk: func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil },
-		Tail:     tail, Cold: cold, JournalBytes: 8 << 20,
+		Tail:     tail, Cold: cold, JournalBytes: 8 << 20, // large enough that no test needs a trim
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/brokertest"
+	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/share"
 	"ringlog/internal/txn"
@@ -472,4 +474,43 @@ func TestShareGroupReadsTieredRecordsAndCountsLosses(t *testing.T) {
 			c.Fatalf("%+v", q.describe())
 		}
 	})
+}
+
+// This test runs a standalone broker in real time.
+func TestShareGroupSkipsCompactedRecords(t *testing.T) {
+	t.Parallel() // it mostly waits for the cleaner
+	store := simulatedEngine(t)
+	b, _ := brokertest.Start(t, store, brokertest.Options{Configs: map[string]string{"offsets.topic.num.partitions": "1"}})
+	c := &clusterRig{T: t}
+	n := &rigNode{Broker: b, rig: c}
+	c.nodes = [4]*rigNode{nil, n, n, n}
+	orders := brokertest.CreateTopic(t, b, "orders", 1, map[string]string{"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"})
+	q := queueRig{c, broker.SharePartition{Topic: orders.ID}}
+	_, err := b.FindGroupCoordinator(t.Context(), queueID)
+	c.check(err)
+	c.check(b.AlterShareOffsets(t.Context(), &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: orders.ID}}}))
+	if b.Image().Level() != meta.LevelRecovery {
+		t.Fatal("a release without share groups could still open the data")
+	}
+	w := q.worker(1)
+	q.produce("a", "b", "c")
+	w.expect(time.Minute, "0-2#1")
+	w.ack(0, 2, share.Release)
+	for _, key := range []string{"b", "d", "d"} {
+		q.produce(key)
+	}
+
+	c.check(store.SetCleanSettings(t.Context(), engine.CleanSettings{Interval: time.Millisecond, KeyBytes: 1 << 20}))
+	end := int64(6)
+	for ; n.fetch(4, func(f *broker.Fetch) { f.SkipRemoved = true }).offsets[0] == 4; end++ {
+		<-time.After(100 * time.Millisecond)
+		q.produce(fmt.Sprint("filler", end)) // rolls the segment
+	}
+	var got string
+	for q.describe().Waiting > 0 {
+		got += w.fetch(time.Minute) + " "
+	}
+	if described := q.describe(); !strings.HasPrefix(got, "0-0#2 2-2#2 3-3#1 5-") || described.InFlight != end-2 || described.Lost != 0 {
+		t.Fatalf("fetched %s of %d offsets: %+v", got, end, described)
+	}
 }
