@@ -56,7 +56,7 @@ func outcomeOf(err error) outcome {
 
 func (c *cluster) kafkaClient(name string, options ...kgo.Opt) *kgo.Client {
 	kafka := must(kgo.NewClient(append(options, kgo.SeedBrokers(c.nodes[2].kafka), kgo.SASL(plain.Auth{User: name, Pass: password}.AsMechanism()),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond))...))
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.RequestTimeoutOverhead(patience), kgo.MetadataMinAge(50*time.Millisecond))...))
 	c.Cleanup(kafka.Close)
 	return kafka
 }
