@@ -114,7 +114,7 @@ func TestFrameLengthsAreCheckedFirst(t *testing.T) {
 func TestOtherProtocolsAreNamed(t *testing.T) {
 	s := newScene(t, Options{FrameBytesMax: 1 << 20})
 	for start, want := range map[string]string{
-		"GET ":             "it is an HTTP request, which belongs to admin-addr",
+		"GET ":             "it is an HTTP request, which belongs to admin-addr or http-addr",
 		"\x16\x03\x01\x02": "the client needs security.protocol=PLAINTEXT",
 		"\x7f\xff\xff\xff": "is 1048576",
 	} {
