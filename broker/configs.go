@@ -37,6 +37,8 @@ func logConfig(c *meta.TopicConfig) engine.LogConfig {
 		CompactionLagMinMillis: c.CompactionLagMinMillis,
 		CompactionLagMaxMillis: c.CompactionLagMaxMillis,
 		TombstoneMillis:        oneForZero(c.TombstoneMillis),
+
+		MirroredBelow: c.MirroredBelow,
 	}
 }
 

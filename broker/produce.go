@@ -232,6 +232,9 @@ func (p *Produce) admit(part *ProducePart) error {
 	if topic.Internal {
 		return fmt.Errorf("%w: %s", ErrInternalTopic, topic.Name)
 	}
+	if topic.ReadOnly() {
+		return topic.CheckWritable()
+	}
 	partition := &topic.Partitions[part.Partition]
 	// A partition of a cluster has MinISR, which its shard enforces.
 	if inSync := len(partition.ISR); partition.MinISR == 0 && p.Acks == AcksAll && inSync < partition.MinInSync(config.MinInsyncReplicas) {

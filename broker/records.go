@@ -23,6 +23,9 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if err != nil {
 		return -1, err
 	}
+	if err := topic.CheckWritable(); err != nil {
+		return -1, err
+	}
 	if !topic.Config.Delete {
 		return -1, fmt.Errorf("%w: cleanup.policy of %s does not contain delete", ErrRecordsKept, topic.Name)
 	}

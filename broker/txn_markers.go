@@ -61,11 +61,11 @@ type markersRequest struct {
 	ImageIndex uint64
 }
 
-// deliverMarker sends a marker to the leaders of partitions and returns the partitions that still need it. Deleted ones do not.
+// deliverMarker sends a marker to the leaders of partitions and returns the partitions that still need it. Deleted and mirrored ones do not.
 func (b *Broker) deliverMarker(ctx context.Context, marker txn.Marker, partitions []txn.Partition) (remaining []txn.Partition) {
 	image, byLeader := b.Image(), map[int32][]txn.Partition{}
 	for _, name := range partitions {
-		if topic, ok := image.Topic(name.Topic); ok {
+		if topic, ok := image.Topic(name.Topic); ok && !topic.ReadOnly() {
 			if p, ok := topic.Partition(name.Number); ok {
 				byLeader[p.Leader] = append(byLeader[p.Leader], name)
 			}
@@ -142,6 +142,9 @@ func (o markerOwner) Answered(g *engine.AppendGroup) {
 func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
 	topic, err := b.Topic([]byte(p.Topic))
 	if err != nil {
+		return err
+	}
+	if err := topic.CheckWritable(); err != nil {
 		return err
 	}
 	producers, err := b.Producers(ctx, topic, p.Number)

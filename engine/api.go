@@ -69,6 +69,10 @@ type LogConfig struct {
 	CompactionLagMinMillis int64   // min.compaction.lag.ms; 0 is none
 	CompactionLagMaxMillis int64   // max.compaction.lag.ms
 	TombstoneMillis        int64   // delete.retention.ms
+
+	// MirroredBelow is the leader epoch below which batches come from another cluster. While it is math.MaxInt32 the log
+	// accepts only mirrored appends, and otherwise none.
+	MirroredBelow int32
 }
 
 // LogSpec describes a log to open or create.
@@ -180,7 +184,9 @@ type Append struct {
 	Verified bool
 	// StrictSequence rejects the batch if its producer is unknown and its sequence is not 0.
 	StrictSequence bool
-	Serial         int32
+	// Mirrored marks a batch from another cluster. It must begin at the log end, and its producer is not checked.
+	Mirrored bool
+	Serial   int32
 
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64

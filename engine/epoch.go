@@ -85,6 +85,7 @@ func (l *Log) epochEnd(epoch int32) (largest int32, end int64) {
 func (l *Log) configure(config LogConfig) {
 	was := l.config
 	l.config, l.space.lookAt = config.withDefaults(), 0
+	l.configureMirror()
 	if l.config.Compact {
 		l.shard.cleaner.arm()
 	}

@@ -41,6 +41,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		id: spec.ID, label: spec.Label, shard: s, directory: spec.ID.String(),
 		config: spec.Config.withDefaults(), replica: spec.Replica, epochLead: -1,
 	}
+	l.configureMirror()
 	l.meta = pair{directory: l.directory, name: segment.ManifestName}
 	began := s.options.Monotonic()
 	l.jobs++

@@ -71,7 +71,7 @@ func (r *OffsetFetchGroup) step(m *Machine, c call) {
 			p := &topic.Partitions[j]
 			p.Offset, p.LeaderEpoch, p.Metadata = NoOffset, -1, ""
 			if at := from.get(p.Partition); at != nil && p.Err == nil {
-				p.Offset, p.LeaderEpoch, p.Metadata = at.offset, at.leaderEpoch, at.metadata
+				p.Offset, p.LeaderEpoch, p.Metadata = at.offset, at.visibleEpoch(), at.metadata
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func (g *group) allOffsets() []OffsetFetchTopic {
 		partitions := make([]OffsetFetchPartition, len(from.partitions))
 		for j := range from.partitions {
 			at := &from.partitions[j]
-			partitions[j] = OffsetFetchPartition{Partition: at.partition, Offset: at.offset, LeaderEpoch: at.leaderEpoch, Metadata: at.metadata}
+			partitions[j] = OffsetFetchPartition{Partition: at.partition, Offset: at.offset, LeaderEpoch: at.visibleEpoch(), Metadata: at.metadata}
 		}
 		topics[i] = OffsetFetchTopic{Topic: from.topic, ID: from.id, Partitions: partitions}
 	}

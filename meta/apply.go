@@ -37,6 +37,8 @@ func Apply(image *Image, index uint64, command Command) (*Image, Delta, Result, 
 type change struct {
 	next  *Image
 	delta Delta
+	// byMirror lets the command change read-only topics.
+	byMirror bool
 }
 
 func (c *change) apply(command Command) (Result, error) {

@@ -84,7 +84,7 @@ func (d *Defaults) WithDynamic(image *Image, broker int32) *Defaults {
 	return next
 }
 
-// DescribeTopic returns what holds for key on topic, of which only Configs is asked.
+// DescribeTopic returns what holds for key on topic, of which only Configs and Mirror are asked.
 func (d *Defaults) DescribeTopic(topic *Topic, key *ConfigKey) ConfigValue {
 	return d.describe(topic.Configs, ConfigSourceTopic, key)
 }
@@ -213,6 +213,8 @@ type TopicConfig struct {
 	CompressionLevel         int     // compression.<type>.level; 0 for a type without levels
 	DecompressedRecordMax    int64   // max.decompressed.message.bytes; 0 is no limit
 	Tier                     TierConfig
+	// MirroredBelow is the leader epoch below which batches come from a mirror's source: 0, a promotion epoch or AllEpochs.
+	MirroredBelow int32
 }
 
 // Topic returns what holds on topic, of which only Configs is asked. It parses
@@ -248,6 +250,7 @@ func (d *Defaults) Topic(topic *Topic) TopicConfig {
 		CompressionLevel:         v.compressionLevel(),
 		DecompressedRecordMax:    v.limit("max.decompressed.message.bytes"),
 		Tier:                     v.tier(),
+		MirroredBelow:            topic.mirroredBelow(),
 	}
 }
 

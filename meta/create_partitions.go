@@ -109,6 +109,9 @@ func (c *change) grown(placing *placement, more *MorePartitions) (*Topic, error)
 	if !ok {
 		return nil, fmt.Errorf("%w: no topic has id %s", ErrUnknownTopic, more.Topic)
 	}
+	if err := topic.CheckWritable(); err != nil && !c.byMirror {
+		return nil, err
+	}
 	present, added := len(topic.Partitions), len(more.LogIDs)
 	switch {
 	case int(more.Count) == present:

@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -121,7 +122,7 @@ func compareBrokers(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) }
 
 // equal compares all that a topic holds.
 func (t *Topic) equal(other *Topic) bool {
-	if t.Name != other.Name || t.ID != other.ID || t.Internal != other.Internal || !maps.Equal(t.Configs, other.Configs) {
+	if t.Name != other.Name || t.ID != other.ID || t.Internal != other.Internal || !maps.Equal(t.Configs, other.Configs) || !reflect.DeepEqual(t.Mirror, other.Mirror) {
 		return false
 	}
 	return slices.EqualFunc(t.Partitions, other.Partitions, func(a, b Partition) bool { return a.equal(&b) })

@@ -26,6 +26,7 @@ var sections = []section{
 	{11, hasSurveyState, encodeSurveyState, decodeSurveyState},
 	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
 	{14, hasRecovery, encodeRecovery, decodeRecovery},
+	{15, hasMirrors, encodeMirrors, decodeMirrors},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
@@ -51,6 +52,11 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindSkipProducerIDs:    decodeSkipProducerIDs,
 	kindChangeRemoteStore:  decodeChangeRemoteStore,
 	kindRaiseLevel:         decodeRaiseLevel,
+	kindPutMirror:          decodePutMirror,
+	kindAddMirrorTopics:    decodeAddMirrorTopics,
+	kindGrowMirrorTopics:   decodeGrowMirrorTopics,
+	kindChangeMirror:       decodeChangeMirror,
+	kindReportMirror:       decodeReportMirror,
 }
 
 func presentSections(image *Image) []section {

@@ -28,6 +28,7 @@ type Image struct {
 	growths        []*Growth        // in the order of topic ids
 	remoteLogs     []*RemoteLog     // by topic id and partition
 	remoteStore    *RemoteStore     // nil until a store is claimed
+	mirrors        []*Mirror        // in name order
 	partitions     int              // of all topics
 	replicas       map[int32]int    // how many each broker holds; copied when changed
 	placements     uint64           // partitions ever placed; where the next one starts

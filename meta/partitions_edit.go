@@ -150,7 +150,7 @@ func (e *partitionsEdit) done() {
 
 // newPartition returns an empty partition. Replicas on fenced brokers start outside its ISR.
 func (i *Image) newPartition(topic *Topic, id int, log LogID, replicas []int32) Partition {
-	p := Partition{ID: int32(id), LogID: log, Leader: replicas[0], Replicas: replicas, ISR: replicas}
+	p := Partition{ID: int32(id), LogID: log, Leader: replicas[0], LeaderEpoch: topic.firstLocalEpoch(), Replicas: replicas, ISR: replicas}
 	if !i.Clustered() {
 		return p
 	}

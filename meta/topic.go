@@ -11,6 +11,8 @@ type Topic struct {
 	Configs map[string]string
 	// Internal topics are written by the broker itself (offsets, transactions).
 	Internal bool
+	// Mirror is nil unless a mirror created the topic.
+	Mirror *TopicMirror `json:",omitempty"`
 }
 
 // Partition returns the partition numbered id.

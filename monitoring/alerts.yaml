@@ -137,6 +137,24 @@ groups:
           why: "Local disks fill while uploads fail, and remote records may be unreadable."
           action: "`ringlog tier status` and the broker's log show the error; `ringlog tier verify` finds corrupt objects."
 
+      - alert: RinglogMirrorFailing
+        expr: ringlog_mirror_failing_partitions > 0 or ringlog_mirror_failing_polls > 0 or increase(ringlog_mirror_lost_records_total[1h]) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "A mirror on {{ $labels.instance }} has stopped or missed records"
+          why: A failover would lose everything that the source has received since.
+          action: "`ringlog mirror status` shows each topic's state and its cause."
+
+      - alert: RinglogMirrorBehind
+        expr: ringlog_mirror_lag_seconds > 300
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A mirror on {{ $labels.instance }} is more than five minutes behind"
+          why: A failover would lose that much, and the source's retention may overtake the copy.
+          action: "`ringlog mirror status` shows the ETA. Unless this is the first copy, raise the throttle or check the network."
+
       - alert: RinglogTierStoreMismatch
         expr: ringlog_tier_store_mismatch > 0
         for: 5m

@@ -10,6 +10,10 @@ tests:
       - {series: 'ringlog_ready{instance="well"}', values: '1x600'}
       - {series: 'ringlog_tier_failing_partitions{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_tier_failing_partitions{instance="well"}', values: '0x600'}
+      - {series: 'ringlog_mirror_failing_partitions{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_mirror_failing_partitions{instance="well"}', values: '0x600'}
+      - {series: 'ringlog_mirror_lag_seconds{instance="sick"}', values: '900x600'}
+      - {series: 'ringlog_mirror_lag_seconds{instance="well"}', values: '1x600'}
       - {series: 'ringlog_tier_store_mismatch{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_tier_store_mismatch{instance="well"}', values: '0x600'}
       - {series: 'ringlog_offline_logs{instance="sick"}', values: '1x600'}
@@ -115,6 +119,8 @@ tests:
           - {labels: '{alertname="RinglogSmallBatches", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogPartitionsOffline", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerFenced", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogMirrorBehind", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogMirrorFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierStoreMismatch", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}

@@ -57,6 +57,9 @@ type Partition struct {
 	// a list of its own because their ends do not ascend; it is nearly always empty.
 	retries []parked
 
+	// mirroredBelow is engine.LogConfig.MirroredBelow.
+	mirroredBelow int32
+
 	producers producerTable
 	txns      transactions
 	recovered func(producerID int64) // Options.Recovered
@@ -84,7 +87,9 @@ func New(options Options) *Partition {
 // Replay implements engine.Replica. The log is the truth: a batch that the
 // table would refuse was accepted when its producer was not known, so it is
 // taken for that producer's first.
-func (p *Partition) Replay(batch record.Batch) { p.apply(batch, batch.BaseOffset(), touchedByReplay) }
+func (p *Partition) Replay(batch record.Batch) {
+	p.applyStored(batch, batch.BaseOffset(), touchedByReplay)
+}
 
 // apply updates the side state for a batch that is part of the log, whether produced, copied or replayed.
 func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
@@ -138,7 +143,7 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 		return p.assume(nowMillis, event.Role, effects)
 	case engine.EventCopy:
 		p.producers.expire(nowMillis)
-		p.apply(event.Append.Batch, p.frontiers.Next, nowMillis)
+		p.applyStored(event.Append.Batch, p.frontiers.Next, nowMillis)
 		return effects
 	case engine.EventProduce:
 		p.producers.expire(nowMillis)
@@ -171,6 +176,9 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		return append(effects, refusal(request, ErrNotEnoughReplicas))
 	}
 	p.noteDeadline(request)
+	if request.Mirrored || p.mirrored(p.epoch) {
+		return p.produceMirrored(nowMillis, request, effects)
+	}
 	if request.Batch.Control() {
 		if p.txns.obsolete(request) { // succeeds once the original is committed
 			return p.retry(parked{append: request, baseOffset: -1, end: p.frontiers.Next}, effects)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/mirror"
 	"ringlog/server/internal/gateway"
 )
 
@@ -47,6 +48,9 @@ func (s *Server) servePeerCall(ctx context.Context, from int32, method string, b
 	}
 	if gateway.Serves(method) {
 		return s.serveForwarded(ctx, method, body)
+	}
+	if mirror.Serves(method) {
+		return s.mirrors.ServePeer(ctx, method, body)
 	}
 	return s.broker.ServePeerCall(ctx, from, method, body)
 }

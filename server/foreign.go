@@ -15,7 +15,7 @@ func rejectKafkaData(dir string) error {
 	}
 	for _, pattern := range []string{"meta.properties", "*-offset-checkpoint", "__cluster_metadata-0", "*-[0-9]*/*.log"} {
 		if found, _ := fs.Glob(files, pattern); len(found) > 0 {
-			return fmt.Errorf("%w: %s holds Apache Kafka's data (%s), which Ringlog cannot read; choose an empty directory and copy the topics with a client such as MirrorMaker", ErrNotOurs, dir, found[0])
+			return fmt.Errorf("%w: %s holds Apache Kafka's data (%s), which Ringlog cannot read; choose an empty directory and copy the topics with ringlog mirror", ErrNotOurs, dir, found[0])
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/mirror"
 	"ringlog/internal/security"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -65,6 +66,7 @@ type sample struct {
 	replication                   broker.ReplicationMetrics
 	transactions                  transactionSample
 	tier                          tier.Metrics
+	mirror                        mirror.Metrics
 	sameRackBytes, crossRackBytes int64
 }
 
@@ -153,7 +155,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics, securityMetrics, logMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics, mirrorMetrics, securityMetrics, logMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -217,6 +219,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
+	look.mirror = s.mirrors.Metrics()
 	look.zeroCopy = &s.zeroCopy
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {

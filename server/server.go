@@ -21,6 +21,7 @@ import (
 	"ringlog/internal/admin/console"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/cluster"
+	"ringlog/internal/mirror"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -62,6 +63,7 @@ type Server struct {
 	engine     *engine.Engine
 	phases     []engine.StartPhase // of the start; not written any more once started is set
 	broker     *broker.Broker
+	mirrors    *mirror.Service
 	follow     func() // ends the broker's subscription to metadata
 	kafka      *kafka.Protocol
 	gateway    atomic.Pointer[gateway.Gateway] // peers may call before it is set
@@ -228,6 +230,9 @@ func (s *Server) stop(ctx context.Context) error {
 		if err := f(); err != nil {
 			errs = append(errs, fmt.Errorf("server: stopping %s: %w", what, err))
 		}
+	}
+	if s.mirrors != nil {
+		step("the mirrors", func() error { s.mirrors.Close(); return nil })
 	}
 	if s.cluster != nil {
 		step("the handover of leadership", func() error { s.handOver(ctx); return nil })

@@ -70,7 +70,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		first, second = second, first // a port in use leaves no new directory behind
 	}
 	for _, step := range []func(context.Context) error{
-		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
+		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
 		s.findCluster, s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
@@ -355,6 +355,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		return fmt.Errorf("server: updating %s: %w", lockName, err)
 	}
 	s.follow = s.controller.Subscribe(image, s.applyMetadata)
+	s.startMirrors()
 	s.servePeers()
 	return nil
 }
@@ -371,6 +372,7 @@ func (s *Server) fetchSessionsMax() int {
 func (s *Server) openListener(ctx context.Context) error {
 	s.kafka = kafka.New(kafka.Options{
 		Broker:                s.broker,
+		Mirrors:               s.mirrors,
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),

@@ -32,13 +32,14 @@ func newDrill(app *application) *cobra.Command {
   restore-stale-node  kill -9 every broker and restore one from an older snapshot
   lose-majority       erase two disks and rebuild the cluster with cluster recover
   rolling-restart     stop and restart each broker in turn
+  region-failover     kill -9 every broker and fail over to a second cluster that mirrors them
 
-The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs are then kept. With --acks leader or none, lost and duplicated records are reported but allowed.`,
+The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs are then kept. With --acks leader or none, lost and duplicated records are reported but allowed. So they are in region-failover, because mirroring is asynchronous.`,
 		Example: `  ringlog drill kill-leader
   ringlog drill partition --acks leader --base-port 19092
   ringlog drill pause --set broker.session.timeout.ms=3000 --json`,
 		Args:      exactly("FAULT"),
-		ValidArgs: slices.Sorted(maps.Keys(drill.Scenarios)),
+		ValidArgs: slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(drill.Scenarios)), drill.RegionFailoverName))),
 	}
 	var options drill.Options
 	acks := command.Flags().StringP("acks", "a", "all", "acknowledgement `level`: all, leader (1) or none (0)")
@@ -55,6 +56,8 @@ The exit code is 1 if a guarantee of the chosen --acks was broken; data and logs
 			return usageErrorf("unknown fault %q; choose one of %s", arguments[0], strings.Join(command.ValidArgs, ", "))
 		case options.Acks == "":
 			return usageErrorf("--acks must be all, leader or none, not %q", *acks)
+		case options.Acks != drill.AcksAll && arguments[0] == drill.RegionFailoverName:
+			return usageErrorf("%s needs --acks all", arguments[0])
 		case options.Partitions < 1 || options.Partitions > 10_000:
 			return usageErrorf("--partitions must be between 1 and 10000, not %d", options.Partitions)
 		case options.Cluster.BasePort < 0 || options.Cluster.BasePort > 1<<16-devcluster.Ports:
@@ -83,7 +86,11 @@ func (app *application) runDrill(ctx context.Context, name string, options drill
 			fmt.Fprintln(app.errorOutput, event)
 		}
 	}
-	report, err := drill.Scenarios[name].Execute(ctx, options)
+	execute := drill.Scenarios[name].Execute
+	if name == drill.RegionFailoverName {
+		execute = drill.RegionFailover
+	}
+	report, err := execute(ctx, options)
 	if err == nil {
 		err = app.print(drillReport{name, report}, func() { app.printDrill(report) })
 	}
@@ -112,7 +119,9 @@ func makeDrillDirectory(parent string) (string, error) {
 func (app *application) printDrill(r drill.Report) {
 	fmt.Fprintf(app.output, "acknowledged  %d of %d\nlost          %d\nduplicated    %d\nunavailable   %.2f s\n",
 		r.Acknowledged, r.Sent, r.Lost, r.Duplicated, r.UnavailableSeconds)
-	if r.Lost+r.Duplicated > 0 && !r.Violated() {
+	if r.Repeated != nil {
+		fmt.Fprintf(app.output, "repeated      %d\nMirroring is asynchronous: a failover loses the newest records, and consumers repeat some. A planned promote does neither.\n", *r.Repeated)
+	} else if r.Lost+r.Duplicated > 0 && !r.Violated() {
 		fmt.Fprintf(app.output, "acks=%s allows this; acks=all with an idempotent producer prevents it.\n", r.Acks)
 	}
 }

@@ -89,8 +89,9 @@ func checkTxnPartition(image *meta.Image, name string, number int32) error {
 		return broker.ErrUnknownPartition
 	case topic.Internal && name != meta.OffsetsTopic:
 		return broker.ErrInternalTopic
+	default:
+		return topic.CheckWritable()
 	}
-	return nil
 }
 
 // fencedFrom replaces PRODUCER_FENCED in requests older than the version that introduced it.

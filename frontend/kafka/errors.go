@@ -130,6 +130,8 @@ var codes = []struct {
 	{broker.ErrNotEnoughReplicasAfterAppend, kerr.NotEnoughReplicasAfterAppend},
 	{broker.ErrReplicationTimedOut, kerr.RequestTimedOut},
 	{broker.ErrOffsetNotAvailable, kerr.OffsetNotAvailable},
+	{meta.ErrMirrored, kerr.PolicyViolation},
+	{broker.ErrMirrored, kerr.PolicyViolation},
 	{broker.ErrInternalTopic, kerr.InvalidTopicException},
 	{broker.ErrCheckFailed, kerr.UnknownServerError},
 	{broker.ErrTransactional, kerr.TransactionalIDAuthorizationFailed}, // as in Kafka

@@ -12,7 +12,8 @@ import (
 	"ringlog/broker"
 )
 
-func listPartitionReassignments(_ context.Context, c *call, request *kmsg.ListPartitionReassignmentsRequest, response *kmsg.ListPartitionReassignmentsResponse) {
+func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.ListPartitionReassignmentsRequest, response *kmsg.ListPartitionReassignmentsResponse) {
+	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, false)
 	wanted := make(map[broker.PartitionName]bool)
 	for _, topic := range request.Topics {
 		for _, number := range topic.Partitions {

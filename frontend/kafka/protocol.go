@@ -41,6 +41,8 @@ type Options struct {
 	// RequestMemoryBytes bounds what the large requests of all connections hold on the Go
 	// heap together: decoded bodies, and answers until they are sent. The default is 64 MiB.
 	RequestMemoryBytes int64
+	// Mirrors may be nil.
+	Mirrors Mirrors
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -58,6 +60,7 @@ type Protocol struct {
 	autoCreateTopics bool
 	deleteTopics     bool
 	consumerProtocol bool
+	mirrors          Mirrors
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
@@ -91,6 +94,7 @@ func New(o Options) *Protocol {
 		autoCreateTopics: o.AutoCreateTopics,
 		deleteTopics:     !o.TopicDeletionDisabled,
 		consumerProtocol: !o.ConsumerProtocolDisabled,
+		mirrors:          o.Mirrors,
 		log:              ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:      ratelog.New(o.Logger, clockLogInterval),
 		sessions:         newFetchSessions(max(o.FetchSessionsMax, 0)),

@@ -26,6 +26,7 @@ func updateFeatures(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRe
 	if response.ErrorCode, response.ErrorMessage = c.answerTo(c.updateFeatures(ctx, request)); response.ErrorCode != 0 {
 		return
 	}
+	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, !request.ValidateOnly)
 	for _, update := range request.FeatureUpdates {
 		response.Results = append(response.Results, kmsg.UpdateFeaturesResponseResult{Feature: update.Feature})
 	}

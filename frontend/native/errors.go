@@ -39,7 +39,7 @@ var codes = []struct {
 	{wire.CodeCorrupt, []error{record.ErrCorrupt}},
 	{wire.CodeOffsetOutOfRange, []error{broker.ErrOffsetOutOfRange}},
 	{wire.CodeTopicExists, []error{meta.ErrTopicExists}},
-	{wire.CodeInvalidTopic, []error{meta.ErrInvalidTopicName, broker.ErrInternalTopic}},
+	{wire.CodeInvalidTopic, []error{meta.ErrInvalidTopicName, broker.ErrInternalTopic, meta.ErrMirrored, broker.ErrMirrored}},
 	{wire.CodeInvalidRequest, []error{
 		wire.ErrMalformed, broker.ErrUnsupportedTimestamp, broker.ErrNoRoomForOffsets,
 		meta.ErrInvalidPartitions, meta.ErrTooManyPartitions, meta.ErrInvalidReplicationFactor, meta.ErrInvalidConfig, meta.ErrInvalidRequest,

@@ -23,6 +23,8 @@ type Report struct {
 	history.Result
 	Lost       int `json:"lost"`
 	Duplicated int `json:"duplicated"`
+	// Repeated counts the records that a consumer group processed twice. Only a region failover sets it.
+	Repeated *int `json:"repeated,omitempty"`
 	// Failed counts sends that returned an error after the client's retries.
 	Failed int64 `json:"failed"`
 	// Transactions counts acknowledged commits.

@@ -24,6 +24,8 @@ type Wait struct {
 	Ticket uint64
 	// Committed waits until the high watermark is at the log end.
 	Committed bool
+	// Identical waits until every replica that may lead has reported, in this epoch, that its log equals the leader's.
+	Identical bool
 	// Start waits until every replica that may lead has deleted the records below it.
 	Start   int64
 	Timeout time.Duration
@@ -95,7 +97,7 @@ func (p *partition) satisfies(w *Wait) bool {
 		return false
 	}
 	for _, r := range l.remotes {
-		if r.start < w.Start && (l.electable(r) || slices.Contains(p.meta.ELR, r.broker)) {
+		if (r.start < w.Start || w.Identical && r.end < p.state.Next) && (l.electable(r) || slices.Contains(p.meta.ELR, r.broker)) {
 			return false
 		}
 	}

@@ -52,6 +52,9 @@ func (r *round) previousState(ctx context.Context, offset int64) (engine.Reset, 
 
 func (r *round) writeSegment(ctx context.Context, out io.Writer, key string, s *segment, state *engine.Reset) error {
 	w := segmentWriter{out: out, segment: s, epochs: state.Epochs, replica: r.options.NewReplica()}
+	if replica, ok := w.replica.(engine.MirrorReplica); ok {
+		replica.SetMirroredBelow(r.Config.MirroredBelow)
+	}
 	if err := w.replica.Restore(state.Snapshot); err != nil {
 		return err
 	}

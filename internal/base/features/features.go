@@ -22,5 +22,9 @@ const VersionTag = 0x524c
 // StandaloneTag is empty and follows VersionTag in the response of a standalone broker, which needs no finalization.
 const StandaloneTag = VersionTag + 1
 
+// MirrorTag is a tagged field with a JSON request about mirrors; the response has it too. Changes travel in an empty
+// UpdateFeatures request, and status requests in ListPartitionReassignments.
+const MirrorTag = 0x5260
+
 // Upgrade is the upgrade type of an UpdateFeatures request that raises a level (KIP-778).
 const Upgrade = 1

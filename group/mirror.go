@@ -1,0 +1,77 @@
+package group
+
+import (
+	"cmp"
+	"math"
+
+	"ringlog/meta"
+)
+
+// mirroredEpoch is stored as the leader epoch of an offset that a mirror has copied. Clients see -1.
+const mirroredEpoch = math.MinInt32
+
+// MirrorOffsets stores offsets that a group has committed in the source of a mirror. Its answer is *OffsetsMirrored.
+type MirrorOffsets struct {
+	GroupID string
+	// Final is set by a promotion. Other offsets are ignored once it has begun, because they may be older.
+	Final   bool
+	Offsets []MirroredOffset
+}
+
+// MirroredOffset is the offset of one partition of a local topic.
+type MirroredOffset struct {
+	Topic     [16]byte
+	Partition int32
+	Offset    int64
+	Metadata  []byte
+}
+
+// OffsetsMirrored answers MirrorOffsets.
+type OffsetsMirrored struct {
+	// Local says that some offsets were left alone because the group consumes them in this cluster.
+	Local bool
+	Err   error
+}
+
+func (r *MirrorOffsets) step(m *Machine, c call) {
+	commit, result := &OffsetCommit{GroupID: r.GroupID, RetentionMillis: -1}, &OffsetsMirrored{}
+	if len(r.GroupID) > storedTextBytesMax {
+		c.answer(&OffsetsMirrored{Err: ErrInvalidGroupID})
+		return
+	}
+	g := m.makeGroup(r.GroupID)
+	for _, o := range r.Offsets {
+		topic, ok := m.image.TopicByID(o.Topic)
+		if !ok || topic.Mirror == nil {
+			result.Err = ErrUnknownTopic
+			continue
+		}
+		var was *committed
+		if t := g.offsets.topic(topic.Name); t != nil && (t.id == topic.ID || t.id.IsZero()) {
+			was = t.get(o.Partition)
+		}
+		switch {
+		case topic.Mirror.Phase != meta.MirrorCopying && !r.Final:
+		case !g.isEmpty() && g.subscribes(topic.Name), was != nil && was.isLocal(), len(m.unstable[offsetName{g.id, topic.Name, o.Partition}]) > 0:
+			result.Local = true
+		case was == nil || was.leaderEpoch != mirroredEpoch || was.offset != o.Offset || was.metadata != string(o.Metadata):
+			partitions := []OffsetCommitPartition{{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: mirroredEpoch, Metadata: string(o.Metadata)}}
+			m.commitTopic(c, g, commit, &OffsetCommitTopic{Topic: topic.Name, ID: topic.ID, Partitions: partitions})
+			result.Err = cmp.Or(result.Err, partitions[0].Err)
+		}
+	}
+	m.maybeRemove(g)
+	c.answer(result)
+}
+
+// isLocal reports whether a client of this cluster committed the offset. The offset 0 of a new partition does not count.
+func (at *committed) isLocal() bool {
+	return at.leaderEpoch != mirroredEpoch && (at.offset != 0 || at.leaderEpoch != -1 || at.metadata != "")
+}
+
+func (at *committed) visibleEpoch() int32 {
+	if at.leaderEpoch == mirroredEpoch {
+		return -1
+	}
+	return at.leaderEpoch
+}

@@ -1,0 +1,56 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
+)
+
+// changeTimeout bounds one change on the broker.
+const changeTimeout = 2 * time.Minute
+
+// Send has a Ringlog cluster carry out a request. Response.Error is not turned into an error.
+func Send(ctx context.Context, client *kgo.Client, r Request) (response Response, err error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return response, err
+	}
+	var code int16
+	var tags kmsg.Tags
+	if r.Op == OpStatus {
+		request := kmsg.NewPtrListPartitionReassignmentsRequest()
+		request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
+		request.UnknownTags.Set(features.MirrorTag, body)
+		listed, err := request.RequestWith(ctx, client)
+		if err != nil {
+			return response, err
+		}
+		code, tags = listed.ErrorCode, listed.UnknownTags
+	} else {
+		request := kmsg.NewPtrUpdateFeaturesRequest()
+		request.TimeoutMillis = int32(changeTimeout.Milliseconds())
+		request.UnknownTags.Set(features.MirrorTag, body)
+		updated, err := request.RequestWith(ctx, client)
+		if err != nil {
+			return response, err
+		}
+		code, tags = updated.ErrorCode, updated.UnknownTags
+	}
+	if code != 0 {
+		return response, kerr.ErrorForCode(code)
+	}
+	err = errors.New("the broker does not support mirrors; --brokers must name the Ringlog cluster that receives the copy")
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == features.MirrorTag {
+			err = json.Unmarshal(value, &response)
+		}
+	})
+	return response, err
+}

@@ -1,0 +1,175 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+const (
+	// fillerOffsetsMax is how many offsets one empty batch covers.
+	fillerOffsetsMax = 1 << 30
+	// gapMax bounds a gap, and with it the empty batches of one response.
+	gapMax = 1 << 44
+	// newEpochsMax bounds the epochs that one response adds, so that those of uncommitted batches stay in metadata.
+	newEpochsMax = meta.SourceEpochsMax / 4
+	noEpoch      = -1
+)
+
+var errUnsupported = errors.New("the source's records cannot be copied")
+
+// fetched is one partition of a fetch response.
+type fetched struct {
+	// position is the offset that was requested. It lies above the log end if the source starts there.
+	position  int64
+	sourceEnd int64
+	data      []byte
+}
+
+// copyPlan is what to append for a response.
+type copyPlan struct {
+	// batches are contiguous, from the log end to next.
+	batches []record.Batch
+	next    int64
+	// epochs, if epochsChanged, must be in metadata before the batches are appended.
+	epochs        []meta.SourceEpoch
+	epochsChanged int
+	// compacted says that the source has removed records among these offsets.
+	compacted bool
+	// diverged says that a batch has records on both sides of the log end.
+	diverged bool
+}
+
+// planCopy turns a response into batches that continue a log that ends at next. It returns an error only if the first
+// batch is unusable; otherwise the next response begins with that batch.
+func planCopy(epochs []meta.SourceEpoch, next int64, f fetched) (copyPlan, error) {
+	plan := copyPlan{next: next, epochs: epochs}
+	for rest := f.data; plan.epochsChanged < newEpochsMax && !plan.diverged; {
+		batch, after, err := record.Next(rest)
+		if len(rest) > 16 && record.Batch(rest).Magic() < record.Magic { // older formats have shorter headers
+			err = fmt.Errorf("%w: offset %d has message format %d, from before Kafka 0.11", errUnsupported, plan.next, record.Batch(rest).Magic())
+		}
+		if err == record.ErrShort {
+			break
+		}
+		if err == nil {
+			err = batch.Check()
+		}
+		if err == nil {
+			err = plan.add(batch, f)
+		}
+		if err != nil && len(plan.batches) == 0 {
+			return plan, err
+		} else if err != nil {
+			break
+		}
+		rest = after
+	}
+	if plan.next < f.position && f.position == f.sourceEnd && !plan.diverged { // the source is empty
+		if f.position-plan.next > gapMax {
+			return plan, fmt.Errorf("%w: its first offset is %d", errUnsupported, f.position)
+		}
+		plan.enterEpoch(noEpoch, f.position-1)
+		plan.fill(f.position)
+	}
+	return plan, nil
+}
+
+func (p *copyPlan) add(batch record.Batch, f fetched) error {
+	base, last := batch.BaseOffset(), batch.LastOffset()
+	switch {
+	case last < p.next:
+		return nil
+	case base > max(p.next, f.position) && base >= f.sourceEnd: // no checksum covers the base offset
+		return fmt.Errorf("the batch at offset %d lies beyond the source's high watermark %d", base, f.sourceEnd)
+	case base-p.next > gapMax:
+		return fmt.Errorf("%w: offset %d follows %d", errUnsupported, base, p.next)
+	case base < p.next: // Ringlog's compaction extends batches over the offsets that it removes
+		var err error
+		if p.diverged, err = hasRecordFrom(batch, p.next); err != nil || p.diverged {
+			return err
+		}
+	}
+	p.compacted = p.compacted || base > max(p.next, f.position) || int64(batch.RecordCount()) <= last-base
+	p.enterEpoch(batch.LeaderEpoch(), last)
+	if base < p.next || batch.RecordCount() == 0 { // an empty batch must not open a transaction
+		p.fill(last + 1)
+		return nil
+	}
+	p.fill(base)
+	p.batches, p.next = append(p.batches, batch), last+1
+	return nil
+}
+
+// fill covers the offsets up to end with empty batches.
+func (p *copyPlan) fill(end int64) {
+	for p.next < end {
+		count := min(end-p.next, fillerOffsetsMax)
+		var builder record.Builder
+		builder.Reset(record.BuilderOptions{BaseOffset: p.next})
+		builder.SetLastOffsetDelta(int32(count - 1))
+		filler, _ := builder.Build() // only compression fails
+		p.batches, p.next = append(p.batches, filler), p.next+count
+	}
+}
+
+// enterEpoch notes the source's epoch for the offsets from next to last. A gap counts as part of the batch after it:
+// the epoch before it may end where the gap begins. Entries from next on are left over from batches that were never stored.
+func (p *copyPlan) enterEpoch(epoch int32, last int64) {
+	if epochAt(p.epochs, p.next) == epoch && epochAt(p.epochs, last) == epoch {
+		return
+	}
+	kept := slices.DeleteFunc(slices.Clone(p.epochs), func(e meta.SourceEpoch) bool { return e.Start >= p.next })
+	if epochAt(kept, p.next) != epoch {
+		kept = append(kept, meta.SourceEpoch{Epoch: epoch, Start: p.next})
+	}
+	p.epochs = kept[max(len(kept)-meta.SourceEpochsMax, 0):]
+	p.epochsChanged++
+}
+
+// epochAt returns the source's leader epoch of a mirrored offset, or noEpoch.
+func epochAt(epochs []meta.SourceEpoch, offset int64) int32 {
+	for _, e := range slices.Backward(epochs) {
+		if e.Start <= offset {
+			return e.Epoch
+		}
+	}
+	return noEpoch
+}
+
+func hasRecordFrom(batch record.Batch, offset int64) (bool, error) {
+	var reader record.Reader
+	defer reader.Close()
+	for reader.Skim(batch); reader.Next(); {
+		if reader.Record().Offset >= offset {
+			return true, nil
+		}
+	}
+	return false, reader.Err()
+}
+
+// stateAfter returns the metadata that must be committed before the plan's batches are appended to a log that ends at
+// next, and whether it differs from state. A fault forbids the append. syncedMillis is when the copy was last complete.
+func (p *copyPlan) stateAfter(state meta.MirrorPartition, config *meta.TopicConfig, next, syncedMillis, nowMillis int64) (meta.MirrorPartition, bool) {
+	syncedMillis = max(syncedMillis, state.SyncedMillis)
+	if next <= state.From { // nothing that a missed tombstone could delete is here yet
+		syncedMillis = nowMillis
+	}
+	switch {
+	case p.diverged:
+		state.Fault, state.FaultOffset = meta.MirrorDiverged, p.next
+		return state, true
+	case config.Compact && p.compacted && nowMillis-syncedMillis > config.TombstoneMillis:
+		state.Fault, state.FaultOffset = meta.MirrorLostTombstones, next
+		return state, true
+	}
+	const refreshMillisMin = 60_000
+	if p.epochsChanged == 0 && (!config.Compact || syncedMillis-state.SyncedMillis < max(config.TombstoneMillis/10, refreshMillisMin)) {
+		return state, false
+	}
+	state.Epochs, state.SyncedMillis = p.epochs, syncedMillis
+	return state, true
+}

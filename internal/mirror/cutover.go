@@ -1,0 +1,252 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+const (
+	// stillFor is how long the source's ends must not move before a promotion.
+	stillFor = time.Second
+	// promotionWait bounds how long one request waits for the leaders to seal their partitions.
+	promotionWait = 20 * time.Second
+)
+
+// sourceEnd is a partition's high watermark and last stable offset at the source.
+type sourceEnd struct{ end, stable int64 }
+
+type sourceEnds map[partitionName]sourceEnd
+
+// readEnds returns the ends of all partitions that the topics have at the source.
+func (s *source) readEnds(ctx context.Context, topics []*meta.Topic) (sourceEnds, error) {
+	partitions := map[partitionName]int32{}
+	identify := func() error {
+		c, err := s.describe(ctx, namesOf(topics))
+		for _, topic := range topics {
+			remote, replaced := c.find(topic.Name, topic.Mirror.SourceID)
+			if replaced != nil {
+				return cmp.Or(err, fmt.Errorf("topic %s: %w", topic.Name, replaced))
+			}
+			for _, p := range remote.Partitions {
+				partitions[partitionName{topic.Name, p.Partition}] = p.LeaderEpoch
+			}
+		}
+		return nil
+	}
+	if err := identify(); err != nil {
+		return nil, err
+	}
+	stable, stableErr := listOffsets(ctx, s, partitions, latest, readCommitted)
+	high, err := listOffsets(ctx, s, partitions, latest, readUncommitted)
+	if err = cmp.Or(stableErr, err, identify()); err != nil {
+		return nil, err
+	}
+	ends := make(sourceEnds, len(partitions))
+	for name := range partitions {
+		if err := cmp.Or(stable.get(name).err, high.get(name).err); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		ends[name] = sourceEnd{high[name].offset, stable[name].offset}
+	}
+	return ends, nil
+}
+
+// obstacles compares a mirror with two readings of its source, and returns why it must not be promoted.
+func obstacles(status Status, before, after sourceEnds, acceptGaps bool) []string {
+	var f findings
+	for _, topic := range status.Topics {
+		if _, more := after[partitionName{topic.Name, int32(len(topic.Partitions))}]; more {
+			f.problemf("topic %s has more partitions at the source", topic.Name)
+		}
+		for _, p := range topic.Partitions {
+			name := partitionName{topic.Name, p.Partition}
+			switch at, listed := after[name]; {
+			case p.State != StateMirroring:
+				f.problemf("%s is %s: %s", name, p.State, cmp.Or(p.Detail, "it must be mirroring"))
+			case !listed:
+				f.problemf("%s does not exist at the source", name)
+			case at.end != before[name].end:
+				f.problemf("%s is still written at the source", name)
+			case at.stable < at.end:
+				f.problemf("%s has an open transaction at offset %d of the source", name, at.stable)
+			case p.End != at.end:
+				f.problemf("%s ends at offset %d here and at %d at the source", name, p.End, at.end)
+			case p.StableEnd < p.End:
+				f.problemf("%s has a transaction at offset %d whose marker was not copied", name, p.StableEnd)
+			case p.LostRecords > 0 && !acceptGaps:
+				f.problemf("%s lacks %d offsets that the source deleted before they were copied, last %d to %d; confirm with --accept-gaps", name, p.LostRecords, p.LostFrom, p.LostTo)
+			}
+		}
+	}
+	return f.problems
+}
+
+// missed compares promoted topics with the source. verified, if not nil, has the ends before the promotion.
+func missed(topics []*meta.Topic, verified, now sourceEnds) []string {
+	var f findings
+	for _, topic := range topics {
+		if _, more := now[partitionName{topic.Name, int32(len(topic.Partitions))}]; more {
+			f.problemf("topic %s has more partitions at the source", topic.Name)
+		}
+		for i := range topic.Partitions {
+			name, state := partitionName{topic.Name, int32(i)}, topic.Mirror.Partition(int32(i))
+			at, listed := now[name]
+			switch was, checked := verified[name]; {
+			case !listed:
+			case at.end > state.End:
+				f.problemf("%s lacks the source's offsets %d to %d", name, state.End, at.end-1)
+			case state.Aborted > 0:
+				f.problemf("%s had %d open transactions, which were aborted here", name, state.Aborted)
+			case faulted(state) || at.end < state.End:
+				f.problemf("%s does not match the source, which ends at offset %d", name, at.end)
+			case checked && at.end != was.end:
+				f.problemf("%s was written at the source during the promotion, from offset %d on", name, was.end)
+			}
+		}
+	}
+	return f.problems
+}
+
+// promote makes one attempt. For topics that are promoted already it only repeats the final comparison.
+func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, response *Response) error {
+	src, err := s.open(m)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	var f findings
+	if !m.Paused && active(s.broker.Image(), m) {
+		if f, err = s.followTopics(ctx, src, m); err != nil {
+			response.Obstacles = []string{err.Error()}
+			return nil
+		}
+	}
+	if r.Select != "" { // they may concern other topics
+		f = findings{notes: slices.Concat(f.problems, f.notes)}
+	}
+	m, topics, err := s.selection(r)
+	if err != nil {
+		return err
+	}
+	pending := where(topics, copying)
+	verified, groups := s.prove(ctx, src, m, pending, r.AcceptGaps, &f)
+	if response.Obstacles, response.Notes = f.problems, f.notes; len(f.problems) > 0 {
+		return nil
+	}
+	if m, topics, err = s.stop(ctx, m, pending, r, response); err != nil || len(response.Obstacles) > 0 || len(topics) == 0 {
+		return err
+	}
+	var after findings
+	now, err := src.readEnds(ctx, topics)
+	if err != nil {
+		after.problemf("the final comparison failed: %v", err)
+	}
+	after.problems = append(after.problems, missed(topics, verified, now)...)
+	if topics = where(topics, func(t *meta.Topic) bool { _, ok := verified[partitionName{t.Name, 0}]; return ok }); err == nil {
+		final := src.readGroups(ctx, m, topics, true, &after)
+		if len(after.problems) == 0 && !final.equal(groups) {
+			after.problemf("groups committed at the source during the promotion; their consumers may still be running")
+		}
+		s.storeGroups(ctx, final, topics, sealedEnds(topics), true, &after) // replaces what an older poll may have stored meanwhile
+	}
+	response.Missed = after.problems
+	return nil
+}
+
+func sealedEnds(topics []*meta.Topic) map[partitionName]int64 {
+	ends := map[partitionName]int64{}
+	for _, topic := range topics {
+		for id, state := range topic.Mirror.Partitions {
+			if !faulted(state) {
+				ends[partitionName{topic.Name, int32(id)}] = state.End
+			}
+		}
+	}
+	return ends
+}
+
+// prove adds a problem to f unless the source is at rest and the topics have all its records and group offsets.
+func (s *Service) prove(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, acceptGaps bool, f *findings) (sourceEnds, groupOffsets) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	before, err := src.readEnds(ctx, topics)
+	if err != nil {
+		f.problemf("%v", err)
+		return nil, nil
+	}
+	sleep(ctx, stillFor)
+	groups := src.readGroups(ctx, m, topics, true, f)
+	local := s.gather(ctx)
+	after, err := src.readEnds(ctx, topics)
+	if err != nil {
+		f.problemf("%v", err)
+		return nil, nil
+	}
+	if f.problems = append(obstacles(local.status(m, topics), before, after, acceptGaps), f.problems...); len(f.problems) == 0 {
+		s.storeGroups(ctx, groups, topics, local.ends(topics), true, f)
+	}
+	return after, groups
+}
+
+// stop begins the promotion of pending, and waits until all selected topics accept writes. It returns them.
+func (s *Service) stop(ctx context.Context, m *meta.Mirror, pending []*meta.Topic, r Request, response *Response) (*meta.Mirror, []*meta.Topic, error) {
+	if whole := r.Select == ""; len(pending) > 0 || whole && !m.Stopped {
+		if err := s.changeTopics(ctx, m, meta.MirrorStop, pending, whole); errors.Is(err, meta.ErrEpochsExhausted) {
+			return nil, nil, err
+		} else if err != nil { // the outcome may be unknown
+			response.Obstacles = []string{err.Error()}
+			return nil, nil, nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, promotionWait)
+	defer cancel()
+	for {
+		_, replaced := s.broker.WatchImage()
+		m, topics, err := s.selection(r)
+		left := where(topics, (*meta.Topic).ReadOnly)
+		if err != nil || len(left) == 0 {
+			return m, topics, err
+		}
+		if ctx.Err() != nil || slices.ContainsFunc(left, copying) { // a topic was added meanwhile
+			for _, topic := range (report{}).status(m, left).Topics {
+				response.Obstacles = append(response.Obstacles, fmt.Sprintf("topic %s is not promoted yet: %s", topic.Name, topic.Detail))
+			}
+			return m, topics, nil
+		}
+		select {
+		case <-replaced:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// failover promotes without the source. Its status keeps what the leaders last knew of the source.
+func (s *Service) failover(ctx context.Context, m *meta.Mirror, r Request, response *Response) error {
+	last := s.gather(ctx)
+	_, topics, err := s.selection(r)
+	if err != nil {
+		return err
+	}
+	if m, topics, err = s.stop(ctx, m, where(topics, copying), r, response); err != nil || m == nil {
+		return err
+	}
+	status := last.status(m, topics)
+	for i, topic := range topics {
+		for j := range status.Topics[i].Partitions {
+			p := &status.Topics[i].Partitions[j]
+			if was, ok := last.Partitions[topic.ID.String()][p.Partition]; ok && was.LastKnownLag != nil {
+				p.SourceEnd, p.ContactAgeSeconds = was.SourceEnd, was.ContactAgeSeconds
+				p.LastKnownLag = new(min(*was.LastKnownLag, max(was.SourceEnd-p.End, 0)))
+			}
+		}
+	}
+	response.Mirrors = []Status{status}
+	return nil
+}

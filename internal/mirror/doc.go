@@ -1,0 +1,11 @@
+// Package mirror copies topics from another Kafka-protocol cluster at the same offsets, and promotes them.
+//
+// Every broker runs a Service, which has one link for each mirror:
+//
+//	metadata image ─▶ link ─▶ one fetcher per source broker ─▶ broker.MirrorLog
+//	                   └─▶ on the live broker with the lowest id: topics, settings and group offsets
+//
+// A partition's leader copies it, and keeps in meta.MirrorPartition what the log cannot hold. The decisions that
+// protect data are pure functions: copy.go for batches, verify.go for the source's history, and cutover.go for a
+// promotion. See docs/mirroring.md.
+package mirror

@@ -1,0 +1,328 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/meta"
+)
+
+const (
+	// responsesMax is how many responses a fetcher holds: one is received while logs take the other.
+	responsesMax                 = 2
+	fetchBytesMin, fetchBytesMax = 64 << 10, 8 << 20
+	partitionBytesMin            = 1 << 20
+	// uncommittedMax bounds the bytes of one partition that wait for the disk or for followers.
+	uncommittedMax = 32 << 20
+	// fetchWait is the long poll, and fetchWaitShort replaces it while some partitions are left out.
+	fetchWait, fetchWaitShort = 500 * time.Millisecond, 50 * time.Millisecond
+	// After a small response a fetcher pauses, longer with more partitions: each request names them all.
+	smallBytes                    = 256 << 10
+	smallPause, pausePerPartition = 2 * time.Millisecond, 25 * time.Microsecond
+)
+
+var errHalted = errors.New("the partition is no longer copied here")
+
+// claim is a partition that a fetcher has to itself for one round, with what was known when the round began.
+type claim struct {
+	*partition
+	leaderEpoch int32 // at the source; every request names it, so a new leader is noticed
+	ready       bool  // verified, and no step of the round has failed
+	// report, if set, must be committed before the round goes on.
+	report *meta.MirrorPartition
+	plan   copyPlan
+}
+
+// fetcher copies the partitions that one source broker leads.
+type fetcher struct {
+	*link
+	node      int32
+	responses chan struct{} // one value for each response in memory
+}
+
+func (l *link) fetchFrom(ctx context.Context, node int32) {
+	l.fetchers.Add(1)
+	defer l.fetchers.Add(-1)
+	f := &fetcher{l, node, make(chan struct{}, responsesMax)}
+	for {
+		select {
+		case f.responses <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
+		f.awaitThrottle(ctx)
+		claims, assigned := f.claim()
+		if assigned == 0 || ctx.Err() != nil {
+			return
+		}
+		var holders atomic.Int32
+		hold := func() func() {
+			holders.Add(1)
+			return func() {
+				if holders.Add(-1) == 0 {
+					<-f.responses
+				}
+			}
+		}
+		release, pause := hold(), smallPause
+		if len(claims) > 0 && f.round(ctx, claims, len(claims) < assigned, hold) >= smallBytes {
+			pause = 0
+		} else if pause += time.Duration(assigned) * pausePerPartition; len(claims) == 0 {
+			pause += 5 * smallPause
+		}
+		release()
+		f.unclaim(claims)
+		sleep(ctx, pause)
+	}
+}
+
+func (f *fetcher) awaitThrottle(ctx context.Context) {
+	for ctx.Err() == nil {
+		f.mu.Lock()
+		left := time.Until(f.freeAt)
+		f.mu.Unlock()
+		if left <= 0 {
+			return
+		}
+		sleep(ctx, min(left, retryPause)) // the throttle may be lifted
+	}
+}
+
+// claim takes the partitions that can be fetched now, those that have waited longest first. If the source broker leads
+// none at all, the fetcher must end.
+func (f *fetcher) claim() (claims []*claim, assigned int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	for _, p := range f.partitions {
+		if p.halted || p.leader != f.node {
+			continue
+		}
+		assigned++
+		if p.claimed || now.Before(p.retryAt) || p.uncommitted > uncommittedMax || !p.verified && p.uncommitted > 0 {
+			continue
+		}
+		p.claimed = true
+		claims = append(claims, &claim{partition: p, leaderEpoch: p.sourceEpoch, ready: p.verified})
+	}
+	slices.SortFunc(claims, func(a, b *claim) int {
+		return cmp.Or(a.servedAt.Compare(b.servedAt), cmp.Compare(a.name.topic, b.name.topic), cmp.Compare(a.id, b.id))
+	})
+	if assigned == 0 {
+		delete(f.fetching, f.node)
+	}
+	return claims, assigned
+}
+
+func (f *fetcher) unclaim(claims []*claim) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range claims {
+		c.claimed = false
+	}
+}
+
+// drop takes partitions out of the round.
+func (f *fetcher) drop(ctx context.Context, err error, claims ...*claim) {
+	for _, c := range claims {
+		c.ready, c.report = false, nil
+		f.fail(ctx, c.partition, err)
+	}
+}
+
+func whereReady(claims []*claim, ready bool) []*claim {
+	return slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.ready != ready })
+}
+
+// round verifies, fetches and appends once, and returns the bytes received. hold keeps the response counted until its result is called.
+func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold func() (release func())) (bytes int) {
+	src, err := f.connect(false)
+	if err != nil {
+		f.drop(ctx, err, claims...)
+		return 0
+	}
+	if unverified := whereReady(claims, false); len(unverified) > 0 {
+		f.verify(ctx, src, unverified)
+	}
+	ready := whereReady(claims, true)
+	if len(ready) == 0 {
+		return 0
+	}
+	response, err := f.request(ready, hurry || len(ready) < len(claims)).RequestWith(ctx, src.Broker(int(f.node)))
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if err != nil {
+		f.drop(ctx, unreachable(err), ready...)
+		return 0
+	}
+	bytes = f.plan(ctx, ready, response)
+	f.commitReports(ctx, ready)
+	for _, c := range ready {
+		if c.ready && len(c.plan.batches) > 0 {
+			f.append(ctx, c, hold())
+		}
+	}
+	return bytes
+}
+
+func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
+	limit := f.options.MemoryBytes / (responsesMax * f.fetchers.Load())
+	if rate := f.current().BytesPerSecond; rate > 0 {
+		limit = min(limit, rate/4)
+	}
+	request := kmsg.NewPtrFetchRequest()
+	request.ReplicaID, request.SessionEpoch, request.IsolationLevel, request.MinBytes = -1, -1, readUncommitted, 1
+	request.MaxBytes, request.MaxWaitMillis = int32(min(max(limit, fetchBytesMin), fetchBytesMax)), int32(fetchWait.Milliseconds())
+	if hurry {
+		request.MaxWaitMillis = int32(fetchWaitShort.Milliseconds())
+	}
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.PartitionMaxBytes = max(request.MaxBytes/int32(len(claims)), min(partitionBytesMin, request.MaxBytes))
+	for i, c := range claims {
+		if i == 0 || claims[i-1].topic != c.topic {
+			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: c.name.topic, TopicID: c.sourceID})
+		}
+		part.Partition, part.CurrentLeaderEpoch, part.FetchOffset = c.id, c.leaderEpoch, c.fetchOffset()
+		topic := &request.Topics[len(request.Topics)-1]
+		topic.Partitions = append(topic.Partitions, part)
+	}
+	return request
+}
+
+// plan decides what each partition does with its part of a response.
+func (f *fetcher) plan(ctx context.Context, claims []*claim, response *kmsg.FetchResponse) (bytes int) {
+	names, waiting := map[[16]byte]string{}, make(map[partitionName]*claim, len(claims))
+	for _, c := range claims {
+		names[c.sourceID], waiting[c.name] = c.name.topic, c
+	}
+	now := time.Now()
+	for _, topic := range response.Topics {
+		name := cmp.Or(topic.Topic, names[topic.TopicID])
+		for i := range topic.Partitions {
+			part := &topic.Partitions[i]
+			c := waiting[partitionName{name, part.Partition}]
+			if c == nil {
+				continue
+			}
+			delete(waiting, c.name)
+			bytes += len(part.RecordBatches)
+			if err := f.planPartition(c, part, now); err != nil {
+				f.drop(ctx, err, c)
+			}
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if rate := f.mirror.BytesPerSecond; rate > 0 {
+		if f.freeAt.Before(now) {
+			f.freeAt = now
+		}
+		f.freeAt = f.freeAt.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
+	}
+	return bytes
+}
+
+func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition, now time.Time) (err error) {
+	if part.ErrorCode == kerr.OffsetOutOfRange.Code {
+		c.rejected, c.rejectedEpoch = c.fetchOffset(), c.leaderEpoch
+	}
+	if part.ErrorCode != 0 {
+		return kerr.ErrorForCode(part.ErrorCode)
+	}
+	topic, state, ok := f.state(c.partition)
+	if !ok {
+		return errHalted
+	}
+	if c.last != (fingerprint{}) {
+		compared, differs, err := compareLast(c.last, c.next-1, part.RecordBatches)
+		if differs {
+			state.Fault, state.FaultOffset = meta.MirrorDiverged, c.next-1
+			c.report = &state
+		}
+		if !compared || differs {
+			return err
+		}
+		c.last = fingerprint{}
+	}
+	if c.plan, err = planCopy(state.Epochs, c.next, fetched{c.position, part.HighWatermark, part.RecordBatches}); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	c.progress.observe(now, part.LogStartOffset, part.HighWatermark, c.log.Frontiers().HighWatermark, len(part.RecordBatches))
+	c.comparing = false
+	syncedAt := c.progress.syncedAt
+	if len(c.plan.batches) > 0 {
+		c.servedAt = now
+	} else if c.verified && c.uncommitted == 0 { // otherwise the commit clears the error
+		c.err = nil
+	}
+	f.mu.Unlock()
+	if state, changed := c.plan.stateAfter(state, &topic.Config, c.next, syncedAt.UnixMilli(), now.UnixMilli()); changed {
+		c.report = &state
+	}
+	return nil
+}
+
+// commitReports stores the reports in one command. Partitions whose report fails or has a fault leave the round.
+func (f *fetcher) commitReports(ctx context.Context, claims []*claim) {
+	var command meta.ReportMirror
+	claims = slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.report == nil })
+	for _, c := range claims {
+		command.Reports = append(command.Reports, meta.MirrorReport{Topic: c.topic, Partition: c.id, LeaderEpoch: c.epoch, State: *c.report})
+	}
+	if len(claims) == 0 {
+		return
+	}
+	before := f.broker.Image()
+	applied, err := f.propose(ctx, command)
+	if err != nil {
+		f.drop(ctx, err, claims...)
+		return
+	}
+	for i, c := range claims {
+		state := c.report
+		c.report = nil
+		topic, exists := before.TopicByID(c.topic)
+		switch {
+		case applied.Errors[i] != nil || !exists:
+			f.drop(ctx, cmp.Or(applied.Errors[i], errHalted), c)
+		case state.Fault != meta.NoMirrorFault:
+			_, detail := describeFault(*state)
+			f.Service.log.Error("a mirrored partition has stopped and keeps its records", "mirror", f.name, "topic", c.name.topic, "partition", c.id, "reason", detail)
+			f.drop(ctx, errHalted, c)
+		case state.Lost > topic.Mirror.Partition(c.id).Lost:
+			f.lostRecords.Add(state.Lost - topic.Mirror.Partition(c.id).Lost)
+			f.Service.log.Error("the source deleted records before they were mirrored", "mirror", f.name, "topic", c.name.topic, "partition", c.id, "from", state.LostFrom, "to", state.LostTo-1)
+		}
+	}
+}
+
+func (f *fetcher) append(ctx context.Context, c *claim, consumed func()) {
+	p, bytes := c.partition, 0
+	for _, batch := range c.plan.batches {
+		bytes += len(batch)
+	}
+	p.next, p.position = c.plan.next, max(p.position, c.plan.next)
+	f.mu.Lock()
+	p.uncommitted += bytes
+	f.mu.Unlock()
+	p.log.Append(c.plan.batches, consumed, func(err error) {
+		go func() { // off the shard's thread
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			if p.uncommitted -= bytes; err != nil {
+				f.failLocked(ctx, p, err)
+			} else if f.copiedBytes.Add(int64(bytes)); p.verified {
+				p.err = nil
+			}
+		}()
+	})
+}

@@ -1,0 +1,114 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// verify finds where partitions resume, and makes those ready whose source still has the history that was mirrored.
+// It precedes the first fetch from each leader of the source and follows every failure.
+func (f *fetcher) verify(ctx context.Context, src *source, claims []*claim) {
+	claims, histories := f.askHistories(ctx, src, claims)
+	var reporting []*partition
+	for _, c := range claims {
+		if err := f.judge(ctx, c, histories[c.name]); err != nil {
+			f.drop(ctx, err, c)
+		} else if c.report != nil {
+			reporting = append(reporting, c.partition)
+		}
+	}
+	if len(reporting) > 0 { // the requests went by name, so they may have reached another topic
+		now, err := src.describe(ctx, topicNames(reporting))
+		for _, c := range claims {
+			if _, replaced := now.find(c.name.topic, c.sourceID); c.report != nil && replaced != nil {
+				f.drop(ctx, cmp.Or(err, replaced), c)
+			}
+		}
+		f.commitReports(ctx, claims)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range claims {
+		c.ready = c.ready && c.sourceEpoch == c.leaderEpoch && c.leader == f.node
+		c.verified, c.comparing = c.ready, c.last != fingerprint{}
+	}
+}
+
+// askHistories reads the log ends and returns the partitions for which the source has responded.
+func (f *fetcher) askHistories(ctx context.Context, src *source, claims []*claim) (responded []*claim, histories map[partitionName]history) {
+	var asked []*claim
+	leaderEpochs, mirrored := map[partitionName]int32{}, map[partitionName]bool{}
+	byTopic := map[string][]kmsg.OffsetForLeaderEpochRequestTopicPartition{}
+	for _, c := range claims {
+		log, err := f.broker.MirrorLog(c.topic, c.id, c.epoch)
+		_, state, ok := f.state(c.partition)
+		if err != nil || !ok {
+			f.drop(ctx, cmp.Or(err, errHalted), c)
+			continue
+		}
+		c.log, c.next = log, log.Frontiers().Next
+		asked, leaderEpochs[c.name] = append(asked, c), c.leaderEpoch
+		if last := epochAt(state.Epochs, c.next-1); last != noEpoch {
+			mirrored[c.name] = true
+			byTopic[c.name.topic] = append(byTopic[c.name.topic],
+				kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: c.id, CurrentLeaderEpoch: c.leaderEpoch, LeaderEpoch: last})
+		}
+	}
+	if len(asked) == 0 {
+		return nil, nil
+	}
+	var ends listedOffsets
+	starts, err := listOffsets(ctx, src.Broker(int(f.node)), leaderEpochs, earliest, readUncommitted)
+	if err == nil {
+		ends, err = epochEnds(ctx, src.Broker(int(f.node)), byTopic)
+	}
+	histories = make(map[partitionName]history, len(asked))
+	for _, c := range asked {
+		start, end := starts.get(c.name), listedOffset{offset: -1, epoch: noEpoch}
+		if mirrored[c.name] {
+			end = ends.get(c.name)
+		}
+		if err := cmp.Or(err, start.err, end.err); err != nil {
+			f.drop(ctx, err, c)
+			continue
+		}
+		if c.rejectedEpoch != c.leaderEpoch {
+			c.rejected = -1
+		}
+		responded = append(responded, c)
+		histories[c.name] = history{leaderEpoch: c.leaderEpoch, start: start.offset, epoch: end.epoch, end: end.offset, rejected: c.rejected}
+	}
+	return responded, histories
+}
+
+func (f *fetcher) judge(ctx context.Context, c *claim, h history) error {
+	_, state, ok := f.state(c.partition)
+	if !ok {
+		return errHalted
+	}
+	inTransaction := false
+	if h.start > c.next && c.next > 0 {
+		open, err := c.log.OpenTransactions(ctx)
+		if err != nil {
+			return err
+		}
+		inTransaction = len(open) > 0
+	}
+	if c.last = (fingerprint{}); h.start < c.next {
+		batch, err := c.log.BatchAt(ctx, c.next-1)
+		if err == nil && batch != nil {
+			c.last, err = fingerprintAt(batch, c.next-1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if state, changed := verifyHistory(state, c.next, inTransaction, h, time.Now().UnixMilli()); changed {
+		c.report = &state
+	}
+	c.position, c.ready = max(c.next, h.start), true
+	return nil
+}

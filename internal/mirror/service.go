@@ -1,0 +1,237 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/broker"
+	"ringlog/internal/base/ratelog"
+	"ringlog/meta"
+)
+
+const (
+	// retryPause follows a failure of a partition or of a request to the source.
+	retryPause = 250 * time.Millisecond
+	// peerTimeout bounds a call to another broker.
+	peerTimeout     = 3 * time.Second
+	proposalTimeout = 10 * time.Second
+	// logsParallel bounds the logs that are sealed or trimmed at once.
+	logsParallel = 64
+
+	peerPrefix    = "mirror."
+	methodReport  = peerPrefix + "report"
+	methodOffsets = peerPrefix + "offsets"
+)
+
+// Options configures a Service.
+type Options struct {
+	Broker *broker.Broker
+	// Call reaches ServePeer of another broker. It is nil on a standalone broker.
+	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
+	// Files are the paths in FilesSetting.
+	Files []string
+	// MemoryBytes bounds the fetched batches that logs have not taken yet. A larger batch exceeds it.
+	MemoryBytes int64
+	Logger      *slog.Logger
+}
+
+// Service runs the mirrors of one broker. Its methods are safe for concurrent use.
+type Service struct {
+	options       Options
+	broker        *broker.Broker
+	log           *slog.Logger
+	limitedLogger *ratelog.Logger
+	cancel        context.CancelFunc
+	running       sync.WaitGroup
+
+	fetchers, copiedBytes, lostRecords atomic.Int64
+
+	mu    sync.Mutex
+	links map[string]*link // by mirror; only run changes it
+}
+
+// Start follows the metadata of a broker that has started.
+func Start(options Options) *Service {
+	s := &Service{options: options, broker: options.Broker, log: options.Logger, links: map[string]*link{}}
+	s.limitedLogger = ratelog.New(options.Logger, time.Minute)
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	s.running.Go(func() { s.run(ctx) })
+	s.running.Go(func() { s.sealStopping(ctx) })
+	return s
+}
+
+// Close stops copying. Appends that are under way complete or fail in the engine.
+func (s *Service) Close() {
+	s.cancel()
+	s.running.Wait()
+}
+
+// run keeps one link for each mirror that has something to copy or to discover.
+func (s *Service) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		image, replaced := s.broker.WatchImage()
+		s.mu.Lock()
+		for name, l := range s.links {
+			if m, ok := image.Mirror(name); !ok || !l.serves(m) || !active(image, m) {
+				l.cancel()
+				delete(s.links, name)
+			}
+		}
+		for _, m := range image.Mirrors() {
+			if !active(image, m) {
+				continue
+			}
+			if s.links[m.Name] == nil {
+				s.links[m.Name] = s.startLink(ctx, m)
+			}
+			s.links[m.Name].assign(image, m)
+		}
+		s.mu.Unlock()
+		select {
+		case <-replaced:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func active(image *meta.Image, m *meta.Mirror) bool {
+	return !m.Stopped || slices.ContainsFunc(slices.Collect(image.MirrorTopics(m.Name)), copying)
+}
+
+func copying(t *meta.Topic) bool { return t.Mirror != nil && t.Mirror.Phase == meta.MirrorCopying }
+
+func (s *Service) link(name string) *link {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.links[name]
+}
+
+// sealStopping seals the partitions of stopping topics that this broker leads, which completes their promotion.
+func (s *Service) sealStopping(ctx context.Context) {
+	for ctx.Err() == nil {
+		image, replaced := s.broker.WatchImage()
+		if s.sealAll(ctx, image) {
+			sleep(ctx, retryPause/10)
+			continue
+		}
+		select {
+		case <-replaced:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// sealAll makes one attempt, and reports whether there was anything to seal.
+func (s *Service) sealAll(ctx context.Context, image *meta.Image) (found bool) {
+	var (
+		group   errgroup.Group
+		mu      sync.Mutex
+		command meta.ReportMirror
+	)
+	group.SetLimit(logsParallel)
+	for _, m := range image.Mirrors() {
+		for topic := range image.MirrorTopics(m.Name) {
+			for i := 0; topic.Mirror.Phase == meta.MirrorStopping && i < len(topic.Partitions); i++ {
+				p := &topic.Partitions[i]
+				if p.Leader != s.broker.NodeID() || topic.Mirror.Partition(p.ID).SealedEpoch == p.LeaderEpoch {
+					continue
+				}
+				found = true
+				group.Go(func() error {
+					if report, err := s.seal(ctx, topic, p); err == nil {
+						mu.Lock()
+						defer mu.Unlock()
+						command.Reports = append(command.Reports, report)
+					}
+					return nil // status shows the partition as stopping until an attempt succeeds
+				})
+			}
+		}
+	}
+	_ = group.Wait()
+	for attempt := 0; len(command.Reports) > 0 && attempt < 3; attempt++ { // sealing again would find nothing to abort
+		if _, err := s.propose(ctx, command); err == nil {
+			break
+		}
+	}
+	return found
+}
+
+func (s *Service) seal(ctx context.Context, topic *meta.Topic, p *meta.Partition) (meta.MirrorReport, error) {
+	log, err := s.broker.MirrorLog(topic.ID, p.ID, p.LeaderEpoch)
+	if err != nil {
+		return meta.MirrorReport{}, err
+	}
+	end, aborted, err := log.Seal(ctx)
+	for _, producer := range aborted {
+		s.log.Warn("aborting a transaction that the mirror left open", "mirror", topic.Mirror.Name, "topic", topic.Name, "partition", p.ID, "producer", producer.ID)
+	}
+	state := topic.Mirror.Partition(p.ID)
+	if state.SealedEpoch != 0 { // an earlier leader's markers are no mirrored records
+		end = min(end, state.End)
+	}
+	state.SealedEpoch, state.End, state.Aborted = p.LeaderEpoch, end, state.Aborted+int32(len(aborted))
+	return meta.MirrorReport{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, State: state}, err
+}
+
+func (s *Service) propose(ctx context.Context, command meta.Command) (meta.Applied, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
+	defer cancel()
+	return s.broker.ChangeMirror(ctx, command)
+}
+
+// Serves reports whether ServePeer handles a method.
+func Serves(method string) bool { return strings.HasPrefix(method, peerPrefix) }
+
+// ServePeer handles a call from the Service of another broker.
+func (s *Service) ServePeer(ctx context.Context, method string, body []byte) ([]byte, error) {
+	switch method {
+	case methodReport:
+		return json.Marshal(s.localReport())
+	case methodOffsets:
+		var request offsetsRequest
+		if err := json.Unmarshal(body, &request); err != nil {
+			return nil, err
+		}
+		results, err := s.serveOffsets(ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(results)
+	}
+	return nil, fmt.Errorf("mirror: unknown peer method %q", method)
+}
+
+// callPeer sends a JSON request to another broker. The caller sets the deadline.
+func callPeer[R, Q any](ctx context.Context, s *Service, node int32, method string, request Q) (response R, err error) {
+	body, err := json.Marshal(request)
+	if err == nil {
+		body, err = s.options.Call(ctx, node, method, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &response)
+	}
+	return response, err
+}
+
+func sleep(ctx context.Context, duration time.Duration) {
+	if duration <= 0 {
+		return
+	}
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,118 @@
+package mirror
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// history is what one leader of a source partition says about its log.
+type history struct {
+	leaderEpoch int32
+	start       int64
+	// epoch and end are its response to OffsetForLeaderEpoch for the epoch of the last mirrored batch; -1 is unknown.
+	epoch int32
+	end   int64
+	// rejected is the offset that this leader has called out of range, or -1.
+	rejected int64
+}
+
+// verifyHistory decides whether the source continues a log that ends at next. It returns the state to commit before
+// the next fetch, and whether that differs from state.
+func verifyHistory(state meta.MirrorPartition, next int64, inTransaction bool, h history, nowMillis int64) (meta.MirrorPartition, bool) {
+	if state.Version == 0 && next == 0 {
+		state.From, state.SyncedMillis = h.start, nowMillis
+		return state, true
+	}
+	if offset, diverged := divergence(state, next, h); diverged {
+		state.Fault, state.FaultOffset = meta.MirrorDiverged, offset
+		return state, true
+	}
+	from := max(next, state.From)
+	if h.start <= from {
+		return state, false
+	}
+	if inTransaction {
+		state.Fault, state.FaultOffset = meta.MirrorLostMarkers, next
+		return state, true
+	}
+	counted := max(min(h.start, state.LostTo)-max(from, state.LostFrom), 0)
+	if counted == h.start-from {
+		return state, false
+	}
+	if state.Lost += h.start - from - counted; counted > 0 {
+		from = min(from, state.LostFrom)
+	}
+	state.LostFrom, state.LostTo = from, h.start
+	return state, true
+}
+
+// divergence returns the offset from which the source may lack the mirrored records.
+func divergence(state meta.MirrorPartition, next int64, h history) (offset int64, diverged bool) {
+	last := epochAt(state.Epochs, next-1)
+	switch {
+	case state.Version == 0: // the metadata is older than the log
+		return 0, true
+	case last == noEpoch:
+	case h.end < 0 && last > h.leaderEpoch:
+		return state.From, true
+	case h.end >= 0 && (h.end < next || h.epoch < last):
+		offset = min(h.end, next)
+		for _, e := range state.Epochs {
+			if e.Epoch > h.epoch {
+				offset = min(offset, e.Start)
+			}
+		}
+		return offset, true
+	}
+	return state.From, h.rejected >= h.start // out of range, but not below the start
+}
+
+// startToFollow returns the start offset that a log should have, given the source's. Records before a gap exist
+// nowhere else, so only local retention deletes them.
+func startToFollow(state meta.MirrorPartition, start, committed, sourceStart int64) int64 {
+	if state.Lost > 0 && start < state.LostFrom {
+		sourceStart = min(sourceStart, state.From)
+	}
+	if state.Fault != meta.NoMirrorFault || sourceStart > committed {
+		return start
+	}
+	return max(start, sourceStart)
+}
+
+// fingerprint identifies a record whatever compaction does to its batch. The zero value stands for no record.
+type fingerprint [sha256.Size]byte
+
+func fingerprintAt(batch record.Batch, offset int64) (sum fingerprint, err error) {
+	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
+	defer reader.Close()
+	for reader.Reset(batch); reader.Next(); {
+		if r := reader.Record(); r.Offset == offset {
+			hash := sha256.New()
+			fmt.Fprintln(hash, r.Timestamp, len(r.Key), len(r.Value))
+			hash.Write(r.Key)
+			hash.Write(r.Value)
+			return fingerprint(hash.Sum(nil)), nil
+		}
+	}
+	return sum, reader.Err()
+}
+
+// compareLast compares the last mirrored record with the response to a fetch at its offset. Epochs alone miss a source
+// that was restored from a backup, which may use an epoch twice. compared is false if the response has no whole batch.
+func compareLast(last fingerprint, offset int64, data []byte) (compared, differs bool, err error) {
+	batch, _, err := record.Next(data)
+	if err == record.ErrShort {
+		return false, false, nil
+	}
+	if err == nil {
+		err = batch.Check()
+	}
+	var found fingerprint
+	if err == nil {
+		found, err = fingerprintAt(batch, offset)
+	}
+	return err == nil, found != fingerprint{} && found != last, err
+}

@@ -1,0 +1,59 @@
+package replica
+
+import (
+	"errors"
+	"math"
+
+	"ringlog/engine"
+	"ringlog/record"
+)
+
+var (
+	// ErrMirrored is returned for a client's batch or a coordinator's marker while only a mirror may append.
+	ErrMirrored = errors.New("replica: the partition is a read-only mirror")
+	// ErrStaleMirror is returned for a mirrored batch that does not continue the log, or comes after the promotion.
+	ErrStaleMirror = errors.New("replica: mirrored batch does not continue the log")
+)
+
+var _ engine.MirrorReplica = (*Partition)(nil)
+
+// SetMirroredBelow implements engine.MirrorReplica.
+func (p *Partition) SetMirroredBelow(epoch int32) { p.mirroredBelow = epoch }
+
+// mirrored reports whether batches of a leader epoch come from another cluster.
+func (p *Partition) mirrored(epoch int32) bool { return epoch < p.mirroredBelow && p.mirroredBelow > 0 }
+
+// applyStored updates the side state for a batch that has its leader epoch.
+func (p *Partition) applyStored(batch record.Batch, baseOffset, nowMillis int64) {
+	if p.mirrored(batch.LeaderEpoch()) {
+		p.applyMirrored(batch, baseOffset)
+	} else {
+		p.apply(batch, baseOffset, nowMillis)
+	}
+}
+
+// applyMirrored tracks open and aborted transactions only. The producer ids are the source's and may be issued here
+// too: remembered sequences or markers would make a local producer's batches and markers look like retries.
+func (p *Partition) applyMirrored(batch record.Batch, baseOffset int64) {
+	if isSequenced(batch) && batch.Transactional() {
+		p.txns.apply(batch, baseOffset, p.producers.producersMax)
+		delete(p.txns.markers, batch.ProducerID())
+	}
+}
+
+// produceMirrored decides about a batch from a mirror, or any batch for a mirrored log. REQUIRES: p leads.
+func (p *Partition) produceMirrored(nowMillis int64, request *engine.Append, effects []engine.Effect) []engine.Effect {
+	next := p.frontiers.Next
+	switch {
+	case !request.Mirrored && p.mirroredBelow == math.MaxInt32:
+		return append(effects, refusal(request, ErrMirrored))
+	case !request.Mirrored: // promoted, but not leading under the promotion epoch yet
+		p.expectRetry(nowMillis, request)
+		return append(effects, refusal(request, ErrNotLeader))
+	case p.mirroredBelow != math.MaxInt32 || request.Batch.BaseOffset() != next:
+		return append(effects, refusal(request, ErrStaleMirror))
+	}
+	p.applyMirrored(request.Batch, next)
+	p.queue.push(parked{append: request, baseOffset: next, maxTimestamp: request.Batch.MaxTimestamp(), end: request.Batch.LastOffset() + 1})
+	return append(effects, engine.Effect{Kind: engine.EffectAppend, Append: request, Epoch: p.epoch})
+}
