@@ -96,7 +96,7 @@ func TestEpochsAreBounded(t *testing.T) {
 	for plan.next < 200 {
 		before := plan.next
 		plan, _ = planCopy(plan.epochs, before, fetched{before, 200, data})
-		if len(plan.epochs) > meta.SourceEpochsMax || epochAt(plan.epochs, before-1) != int32(before-1) {
+		if len(plan.epochs) > meta.SourceEpochsMax || epochAt(plan.epochs, before-1) != int32(before-1) || epochAt(plan.epochs, before) != int32(before) {
 			t.Fatalf("after offset %d: %v", before, plan.epochs)
 		}
 	}
