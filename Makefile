@@ -26,10 +26,11 @@ LONGEST = ./server/securitytest ./cmd/ringlog ./internal/test/releasetest ./inte
 export RAPID_SEED ?= 1
 # `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
-RACE_PART = ./buffer ./server ./server/securitytest ./engine ./net/... ./frontend/kafka ./internal/replication
+RACE_PART = ./buffer ./server ./server/internal/extensiontest ./server/securitytest ./engine ./net/... ./frontend/kafka ./internal/replication
 RACE_TESTS = \
   WhatAClientProduced BothNetworkEngines AShutdownUnderLoad ABrokerStopsWhile RunStopsInOrder AStartThatFails MetricsAndHealth \
   TheLimitOfConnections ALossIsSeen ResourcesTell LightLoadIsServed EpochComparison ConsumersOfTheEnd \
+  PanicClosesOneConnection Framing TailResumes SubscriptionEndsWith \
   EveryNativeRequest OnlyAllowedNative Reauthentication GrantSurvives \
   ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
