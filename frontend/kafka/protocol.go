@@ -65,7 +65,7 @@ type Protocol struct {
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
 	sessions         fetchSessions
-	shares           shareSessions
+	shares           *shareSessions
 	memory           *admission.Memory
 	copies           atomic.Int64 // bytes of requests that wait as copies
 }
@@ -89,6 +89,7 @@ func New(o Options) *Protocol {
 	}
 	return &Protocol{
 		broker:           o.Broker,
+		shares:           new(shareSessions),
 		frameBytesMax:    o.FrameBytesMax,
 		controlBytesMax:  cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
 		autoCreateTopics: o.AutoCreateTopics,

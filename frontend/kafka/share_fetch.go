@@ -92,7 +92,7 @@ func (c *call) enterShareSession(asked *kmsg.ShareFetchRequest, acks *shareAcks)
 			forgotten = append(forgotten, broker.SharePartition{Topic: topic.TopicID, Partition: p})
 		}
 	}
-	sessions := &c.session.protocol.shares
+	sessions := c.session.protocol.shares
 	switch {
 	case asked.IsRenewAck && asked.MaxBytes|asked.MinBytes|asked.MaxRecords|asked.MaxWaitMillis != 0:
 		err = fmt.Errorf("%w: with IsRenewAck, MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0", errInvalidRequest)
