@@ -97,9 +97,12 @@ func withConfiguredCluster(t *testing.T, configs map[int32]map[string]string, te
 // simulatedEngine starts an engine whose memory is freed when the test ends.
 func simulatedEngine(t *testing.T) *engine.Engine {
 	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
+	began := time.Now().Add(-time.Second)
 	store, err := engine.New(engine.Options{
 		OpenDisk: func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil },
-		Tail:     tail, Cold: cold, JournalBytes: 8 << 20, // large enough that no test needs a trim
+		Tail:     tail, Cold: cold, JournalBytes: engine.JournalBytesMin,
+		// The default clock counts from the real start of the process, so it is negative in simulated time.
+		Monotonic: func() time.Duration { return time.Since(began) },
 	})
 	if err != nil {
 		t.Fatal(err)
