@@ -200,7 +200,13 @@ func TestTakeoverIsRequestedOnlyOnPurpose(t *testing.T) {
 
 func TestBrokerWithTieredTopicsNeedsAStoreToStart(t *testing.T) {
 	controller := brokertest.NewController()
-	b, stop := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{Controller: controller, Configs: map[string]string{"ringlog.remote.url": "file://" + t.TempDir()}})
+	// Not t.TempDir: a canceled probe of the store may still be writing during cleanup.
+	store, err := os.MkdirTemp("", "ringlog-store-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(store)
+	b, stop := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{Controller: controller, Configs: map[string]string{"ringlog.remote.url": "file://" + store}})
 	brokertest.CreateTopic(t, b, "orders", 1, map[string]string{"remote.storage.enable": "true"})
 	stop()
 	defaults, _ := meta.NewDefaults(nil)
