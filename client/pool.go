@@ -64,6 +64,11 @@ func (p *pool) call(ctx context.Context, address string, kind wire.Kind, request
 	if err != nil {
 		return err
 	}
+	return c.call(ctx, kind, request, response)
+}
+
+// call sends one request on this connection and waits for its response.
+func (c *conn) call(ctx context.Context, kind wire.Kind, request, response wire.Message) error {
 	var body []byte
 	done := make(chan error, 1)
 	if _, err := c.enqueue(kind, request, func(b []byte, err error) {

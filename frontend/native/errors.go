@@ -7,6 +7,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/base/share"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
 	"ringlog/internal/txn"
@@ -47,6 +48,13 @@ var codes = []struct {
 		group.ErrOffsetsFull, group.ErrInconsistentProtocol, group.ErrUnsupportedVersion, group.ErrInvalidRegularExpression,
 		txn.ErrInvalidID, txn.ErrInvalidTimeout, txn.ErrFull, txn.ErrTooLarge,
 	}},
+	{wire.CodeLockLost, []error{share.ErrNotHeld}},
+	{wire.CodeInvalidRequest, []error{share.ErrInvalidAck, share.ErrRenewDisabled}},
+	{wire.CodeStorage, []error{share.ErrSnapshot}},
+	{wire.CodeNotLeader, []error{group.ErrShareOwner}},
+	{wire.CodeUnavailable, []error{broker.ErrShareSessionLimit}},
+	{wire.CodeTimedOut, []error{broker.ErrShareUnconfirmed}},
+	{wire.CodeUnsupported, []error{meta.ErrNotFinalized}},
 	{wire.CodeDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrClusterDenied, security.ErrTransactionalDenied}},
 	{wire.CodeAuthentication, []error{security.ErrAuthentication, security.ErrUnauthenticated, security.ErrMechanism, security.ErrState}},
 	{wire.CodeUnavailable, []error{security.ErrQuota}},

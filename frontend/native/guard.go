@@ -36,6 +36,12 @@ func (c *call) authorize(request wire.Message) error {
 		}
 		defer c.announceThrottle()
 		return s.Reserve(security.MutationRate, c.clientID, int(max(q.Partitions, 1)))
+	case *wire.QueueHeartbeat:
+		return s.CheckSubscription(q.Member.Group, q.Topics)
+	case *wire.Acquire: // the handler checks each topic
+		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
+	case *wire.Acknowledge: // likewise
+		return s.Check(meta.OpRead, meta.ACLGroup, q.Group)
 	case *wire.InitProducer:
 		return s.CheckProducer(q.TransactionalID)
 	case *wire.FindCoordinator:

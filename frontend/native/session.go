@@ -39,6 +39,7 @@ type session struct {
 	controls atomic.Int32 // control requests whose response is not written yet
 	stream   stream
 	watch    watch
+	queue    queueLocks
 
 	unreadNotices atomic.Int32 // Throttled frames
 }
@@ -161,5 +162,6 @@ func (s *session) Closed(reason error) {
 	s.security.Closed(reason)
 	s.cancel()
 	s.protocol.watchers.remove(s)
+	s.queue.close()
 	s.stream.replace(nil)
 }

@@ -34,6 +34,7 @@ const (
 	CodeInstanceInUse      Code = 111
 	CodeStaleMemberEpoch   Code = 113
 	CodeRedirected         Code = 114 // only in a Section, whose HighWatermark is then the replica's node ID
+	CodeLockLost           Code = 121
 )
 
 var codes = map[Code]struct {
@@ -62,6 +63,7 @@ var codes = map[Code]struct {
 	CodeInvalidTxnState:    {"invalid transaction state", false},
 	CodeStorage:            {"storage error", true},
 	CodeInvalidRecord:      {"invalid record", false},
+	CodeLockLost:           {"record is not locked by this worker", false},
 	CodeUnknownTopicID:     {"topic or partition not known to this broker", true},
 	CodeMemberFenced:       {"member was removed from the group", false},
 	CodeInstanceInUse:      {"instance ID belongs to another member", false},

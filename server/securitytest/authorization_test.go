@@ -203,6 +203,9 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindSubscribe, &wire.Subscribe{Credit: 1}, rights{topic: meta.OpRead}, 18},
 		{wire.KindFindCoordinator, &wire.FindCoordinator{}, rights{group: meta.OpDescribe}, 0},
 		{wire.KindHeartbeat, &wire.Heartbeat{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
+		{wire.KindQueueHeartbeat, &wire.QueueHeartbeat{}, rights{group: meta.OpRead, topic: meta.OpDescribe}, 0},
+		{wire.KindAcquire, &wire.Acquire{RecordsMax: 1}, rights{group: meta.OpRead, topic: meta.OpRead}, 10},
+		{wire.KindAcknowledge, &wire.Acknowledge{}, rights{group: meta.OpRead, topic: meta.OpRead}, 2},
 		{wire.KindCommit, &wire.GroupOffsets{}, rights{group: meta.OpRead, topic: meta.OpRead}, 0},
 		{wire.KindEndTxn, &wire.EndTxn{}, rights{txn: meta.OpWrite}, 0},
 		{wire.KindTxnCommit, &wire.TxnCommit{}, rights{txn: meta.OpWrite, group: meta.OpRead, topic: meta.OpRead}, 0},
@@ -219,7 +222,7 @@ func TestEveryNativeRequest(t *testing.T) {
 		}
 		f.eachGrant(row.rights, func(granted rights, wantDenied bool) {
 			h, body := f.nativeCall(f.as("alice"), row.kind, row.request)
-			if denied := h.Code == wire.CodeDenied || strings.HasPrefix(string(body[len(body)-row.codeAt:]), "\x00\x1d"); denied != wantDenied {
+			if denied := h.Code == wire.CodeDenied || strings.HasPrefix(string(body[max(len(body)-row.codeAt, 0):]), "\x00\x1d"); denied != wantDenied {
 				t.Errorf("kind %d with %v: code %d, %q", row.kind, granted, h.Code, body)
 			}
 		})

@@ -1,0 +1,214 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// workerJobsMax bounds Concurrency and Prefetch.
+const workerJobsMax = 100_000
+
+// WorkerConfig configures [Client.Work].
+type WorkerConfig struct {
+	// Group is the share group. Its settings decide where it starts, and how often and how soon a job is retried.
+	Group  string
+	Topics []string
+	// Concurrency is how many handlers run at a time. Default 1.
+	Concurrency int
+	// Prefetch is how many more jobs may be locked ahead of the handlers. It speeds up short jobs, but other
+	// workers cannot take them. Default 0.
+	Prefetch int
+	// StopTimeout is how long locked jobs may still run after the context of Work has ended. Default 10 s.
+	StopTimeout time.Duration
+	// OnError receives the errors that Work survives, such as an unconfirmed result, after which a job may be
+	// delivered again. It may be called concurrently. The default is log.Print.
+	OnError func(error)
+}
+
+// worker is one call of Work. A heartbeat loop maintains the assignment, one feed per leader locks jobs, and
+// Concurrency goroutines run them.
+type worker struct {
+	client   *Client
+	config   WorkerConfig
+	conns    *pool
+	stopping context.Context // ends when no more jobs are to be locked
+	stop     context.CancelCauseFunc
+	handling context.Context // the parent of the handlers' contexts
+	tasks    chan *task
+	feeds    sync.WaitGroup
+	settling sync.WaitGroup // tasks whose result is neither confirmed nor given up
+
+	mu       sync.Mutex
+	assigned []wire.Partition
+	routes   map[string][]wire.Partition // by leader address; a key stays once it has a feed
+	open     int                         // tasks whose handler has not returned
+	changed  chan struct{}               // closed and replaced when a feed may have something to do
+	failure  error
+}
+
+// Work joins a share group and calls handler for each job, until ctx ends or an error such as ErrDenied makes
+// further work impossible. It renews the locks of running jobs and survives broker failures. Delivery is at
+// least once. After ctx has ended, Work finishes the jobs it holds, waits for the brokers to confirm them and returns nil.
+func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler) error {
+	if err := config.normalize(); err != nil || handler == nil {
+		return fmt.Errorf("%w: %w", ErrInvalidRequest, cmp.Or(err, errors.New("the handler is nil")))
+	}
+	for _, name := range config.Topics {
+		if _, err := c.topic(ctx, name); err != nil {
+			return err
+		}
+	}
+	connected, disconnect := context.WithCancelCause(c.ctx)
+	w := &worker{client: c, config: config, tasks: make(chan *task, config.Prefetch), routes: map[string][]wire.Partition{}, changed: make(chan struct{})}
+	w.conns = newPool(connected, &c.config, c.metadata.onPush)
+	defer w.conns.wait()
+	defer disconnect(ErrClosed)
+	w.stopping, w.stop = context.WithCancelCause(ctx)
+	defer w.stop(nil)
+	defer context.AfterFunc(c.ctx, func() { w.fail(ErrClosed) })()
+	var abort context.CancelCauseFunc
+	w.handling, abort = context.WithCancelCause(context.WithoutCancel(ctx))
+	defer abort(ErrClosed)
+
+	var handlers sync.WaitGroup
+	for range config.Concurrency {
+		handlers.Go(func() { w.handle(handler) })
+	}
+	w.feeds.Go(w.followLeaders)
+	leave := w.heartbeat()
+
+	defer time.AfterFunc(config.StopTimeout, func() { abort(ErrClosed) }).Stop()
+	defer time.AfterFunc(config.StopTimeout+c.config.RetryTimeout, func() { disconnect(ErrTimeout) }).Stop()
+	w.feeds.Wait()
+	close(w.tasks)
+	handlers.Wait()
+	w.settling.Wait()
+	leave()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failure
+}
+
+func (c *WorkerConfig) normalize() error {
+	switch {
+	case c.Group == "" || len(c.Group) > math.MaxInt16 || len(c.Topics) == 0:
+		return fmt.Errorf("a worker needs Topics and a Group of at most %d bytes", math.MaxInt16)
+	case min(c.Concurrency, c.Prefetch) < 0 || max(c.Concurrency, c.Prefetch) > workerJobsMax || c.StopTimeout < 0:
+		return fmt.Errorf("a worker needs a Concurrency and Prefetch of 0 to %d, and no negative StopTimeout", workerJobsMax)
+	}
+	c.Topics, c.Concurrency, c.StopTimeout = slices.Clone(c.Topics), max(c.Concurrency, 1), cmp.Or(c.StopTimeout, 10*time.Second)
+	if c.OnError == nil {
+		c.OnError = func(err error) { log.Print(err) }
+	}
+	return nil
+}
+
+// fail stops the worker and makes Work return err.
+func (w *worker) fail(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failure = cmp.Or(w.failure, fmt.Errorf("queue %q: %w", w.config.Group, err))
+	w.stop(err)
+}
+
+func (w *worker) report(err error) { w.config.OnError(fmt.Errorf("queue %q: %w", w.config.Group, err)) }
+
+// heartbeat keeps the worker in its group until it stops, and returns the function that leaves the group.
+func (w *worker) heartbeat() (leave func()) {
+	to := &coordinator{client: w.client, conns: w.conns, group: w.config.Group}
+	request := &wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: rand.Text()}, Topics: w.config.Topics}
+	heard := time.Now()
+	for interval := time.Duration(0); pause(w.stopping, interval); {
+		var response wire.Assignment
+		interval = retryBackoff
+		switch err := to.call(w.stopping, wire.KindQueueHeartbeat, request, &response); {
+		case err == nil:
+			request.Member.Epoch, heard = response.Epoch, time.Now()
+			interval = min(max(time.Duration(response.IntervalMillis)*time.Millisecond, retryBackoff), heartbeatIntervalMax)
+			w.mu.Lock()
+			w.assigned = response.Partitions
+			w.mu.Unlock()
+			w.route()
+		case w.stopping.Err() != nil:
+		case errors.Is(err, ErrFenced):
+			request.Member.Epoch = joinEpoch
+		case !retriable(err):
+			w.fail(err)
+		case time.Since(heard) > w.client.config.RetryTimeout:
+			heard = time.Now()
+			w.report(fmt.Errorf("still trying to reach the coordinator: %w", err))
+		}
+	}
+	return func() { // best effort: the session timeout removes the member otherwise
+		ctx, cancel := context.WithTimeout(w.conns.ctx, w.client.config.BrokerTimeout)
+		defer cancel()
+		request.Member.Epoch = leaveEpoch
+		if retriable(to.call(ctx, wire.KindQueueHeartbeat, request, new(wire.Assignment))) {
+			_ = to.call(ctx, wire.KindQueueHeartbeat, request, new(wire.Assignment))
+		}
+	}
+}
+
+func (w *worker) followLeaders() {
+	for {
+		select {
+		case <-w.route().replaced:
+		case <-w.stopping.Done():
+			return
+		}
+	}
+}
+
+// route sorts the assigned partitions by leader, starts missing feeds and returns the metadata that it used.
+func (w *worker) route() *snapshot {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	view := w.client.metadata.current.Load()
+	for address := range w.routes {
+		w.routes[address] = nil
+	}
+	for _, p := range w.assigned {
+		address := view.leader(p)
+		if address == "" {
+			w.client.metadata.invalidate()
+			continue
+		}
+		if _, fed := w.routes[address]; !fed {
+			w.feeds.Go(func() { w.feed(address) })
+		}
+		w.routes[address] = append(w.routes[address], p)
+	}
+	w.wakeFeeds()
+	return view
+}
+
+// wakeFeeds REQUIRES: w.mu.
+func (w *worker) wakeFeeds() {
+	close(w.changed)
+	w.changed = make(chan struct{})
+}
+
+// handle runs tasks until there are no more.
+func (w *worker) handle(handler Handler) {
+	for t := range w.tasks {
+		if t.ctx.Err() == nil {
+			t.finish(handler(t.ctx, t.job))
+		} else {
+			t.finish(RetryAfter(0, errors.New("the worker stopped before the job began")))
+		}
+		w.mu.Lock()
+		w.open--
+		w.wakeFeeds()
+		w.mu.Unlock()
+	}
+}

@@ -1,0 +1,190 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	wire "ringlog/internal/nativewire"
+)
+
+// acksMax keeps an Acknowledge with the longest reasons within wire.ControlBytesMax.
+const acksMax = 2048
+
+// task is a locked job.
+type task struct {
+	job     Job
+	id      recordID
+	lease   *lease
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	renewAt time.Time // guarded by lease.mu
+	ack     wire.Ack  // set by finish
+}
+
+// lease tracks the locks of one connection. The broker releases them when it closes, so results are never
+// sent on another one. Renewals have their own goroutine, because results wait for a disk.
+type lease struct {
+	worker     *worker
+	conn       *conn
+	hasResults signal
+	lockChange signal
+
+	mu       sync.Mutex
+	held     map[recordID]*task // nil once the connection has failed
+	finished []*task
+	lock     time.Duration
+}
+
+func newLease(w *worker, c *conn) *lease {
+	l := &lease{worker: w, conn: c, hasResults: newSignal(), lockChange: newSignal(), held: map[recordID]*task{}, lock: time.Minute}
+	w.conns.running.Go(l.sendResults)
+	w.conns.running.Go(l.renewLocks)
+	return l
+}
+
+// hold returns a task for each job. Every task must be finished.
+func (l *lease) hold(p wire.Partition, jobs []Job, lock time.Duration) (tasks []*task) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held == nil {
+		return nil
+	}
+	if l.lock != lock {
+		l.lock = lock
+		l.lockChange.notify()
+	}
+	renewAt := time.Now().Add(lock / 3)
+	for _, job := range jobs {
+		t := &task{job: job, id: recordID{p, job.Offset}, lease: l, renewAt: renewAt}
+		t.ctx, t.cancel = context.WithCancelCause(l.worker.handling)
+		if earlier := l.held[t.id]; earlier != nil { // its lock expired unnoticed
+			earlier.cancel(ErrLockLost)
+		}
+		l.held[t.id], tasks = t, append(tasks, t)
+	}
+	l.worker.settling.Add(len(tasks))
+	return tasks
+}
+
+// finish queues a handler's result, unless the lock is lost.
+func (t *task) finish(result error) {
+	l := t.lease
+	t.ack = t.id.ack(result)
+	t.cancel(nil)
+	l.mu.Lock()
+	held := l.held[t.id] == t
+	if held {
+		delete(l.held, t.id)
+		l.finished = append(l.finished, t)
+		l.hasResults.notify()
+	}
+	l.mu.Unlock()
+	if !held {
+		t.settle(ErrLockLost)
+	}
+}
+
+func (t *task) settle(err error) {
+	if err != nil {
+		t.report("may be delivered again", err)
+	}
+	t.lease.worker.settling.Done()
+}
+
+func (t *task) report(what string, err error) {
+	t.lease.worker.report(&JobError{TopicPartition{t.job.Topic, t.job.Partition}, t.job.Offset, fmt.Errorf("%s: %w", what, err)})
+}
+
+// sendResults sends what has accumulated behind the previous request.
+func (l *lease) sendResults() {
+	for closed := false; !closed; {
+		select {
+		case <-l.hasResults:
+		case <-l.conn.ctx.Done():
+			closed = true
+			l.loseAll()
+		}
+		l.mu.Lock()
+		finished := l.finished
+		l.finished = nil
+		l.mu.Unlock()
+		l.send(finished, func(t *task) wire.Ack { return t.ack }, (*task).settle)
+	}
+}
+
+func (l *lease) loseAll() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.held {
+		t.cancel(ErrLockLost)
+	}
+	l.held = nil
+}
+
+func (l *lease) renewLocks() {
+	renewal := func(t *task) wire.Ack {
+		return wire.Ack{Partition: t.id.partition, Offset: t.id.offset, Outcome: wire.Renew}
+	}
+	for !l.conn.failed() {
+		due, next := l.dueForRenewal()
+		l.send(due, renewal, l.renewed)
+		select {
+		case <-time.After(next):
+		case <-l.lockChange:
+		case <-l.conn.ctx.Done():
+		}
+	}
+}
+
+// dueForRenewal returns the tasks that have used a third of their lock, and when to look again.
+func (l *lease) dueForRenewal() (due []*task, next time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	for _, t := range l.held {
+		if now.After(t.renewAt) {
+			t.renewAt, due = now.Add(l.lock/3), append(due, t)
+		}
+	}
+	return due, max(l.lock/10, time.Millisecond)
+}
+
+func (l *lease) renewed(t *task, err error) {
+	switch {
+	case errors.Is(err, ErrLockLost), errors.Is(err, wire.CodeNotLeader):
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.held[t.id] == t {
+			delete(l.held, t.id)
+			t.cancel(ErrLockLost)
+		}
+	case err != nil && !l.conn.failed():
+		t.report("cannot renew the lock", err)
+	}
+}
+
+// send acknowledges tasks and calls done for each.
+func (l *lease) send(tasks []*task, ackOf func(*task) wire.Ack, done func(*task, error)) {
+	for chunk := range slices.Chunk(tasks, acksMax) {
+		request := &wire.Acknowledge{Group: l.worker.config.Group, Records: make([]wire.Ack, len(chunk))}
+		for i, t := range chunk {
+			request.Records[i] = ackOf(t)
+		}
+		var response wire.Acknowledged
+		err := l.conn.call(l.conn.ctx, wire.KindAcknowledge, request, &response)
+		if err == nil && len(response.Codes) != len(chunk) {
+			err = wire.ErrMalformed
+		}
+		for i, t := range chunk {
+			if err == nil && response.Codes[i] != 0 {
+				done(t, response.Codes[i])
+			} else {
+				done(t, err)
+			}
+		}
+	}
+}
