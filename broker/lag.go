@@ -53,6 +53,7 @@ type lagWatch struct {
 	mu      sync.Mutex // guards what follows
 	monitor *lag.Monitor
 	leftOut int
+	queues  []*Queue
 
 	look lagLook // of the goroutine
 	// forPeers serves the coordinators on other brokers.
@@ -193,6 +194,7 @@ func (w *lagWatch) round(ctx context.Context) {
 		}
 	}
 	w.look.prefetched = nil
+	leftOut += w.lookAtQueues(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.leftOut = leftOut; isWhole {

@@ -52,7 +52,7 @@ func (h *History) Add(now *Observation) {
 		h.base, h.next = h.next, *now
 	}
 	switch {
-	case now.Committed > h.last.Committed:
+	case now.progress() > h.last.progress():
 		h.advance(h.commitOf(now))
 	case h.last.records() == 0, h.last.NoMembers && !now.NoMembers:
 		if now.At.Sub(h.latest.at) >= h.patience() { // a rate across idle time says nothing about the consumer
@@ -65,11 +65,11 @@ func (h *History) Add(now *Observation) {
 
 // commitOf dates the commit that an observation is the first to show.
 func (h *History) commitOf(now *Observation) commit {
-	c := commit{at: now.At, error: now.At.Sub(h.last.At), offset: now.Committed}
+	c := commit{at: now.At, error: now.At.Sub(h.last.At), offset: now.progress()}
 	if age := now.At.Sub(now.CommittedAt); age >= 0 && age <= c.error+time.Second && now.At.Add(-age).After(h.latest.at) {
 		c.at, c.error = now.At.Add(-age), 0 // keeps the reading of the monotonic clock
 	}
-	c.caughtUp = now.Committed >= h.last.End && c.at.Sub(h.last.At) <= keepsUpSlack
+	c.caughtUp = now.progress() >= h.last.End && c.at.Sub(h.last.At) <= keepsUpSlack
 	if kept, ok := now.kept(); ok && now.records() > 0 {
 		c.retainedSince = now.At.Add(-kept)
 	}

@@ -38,6 +38,8 @@ type Observation struct {
 	FromDisk *bool
 	// NoMembers: the group has none, as far as is known. Nobody is stuck then.
 	NoMembers bool
+	// Finished is how many offsets after Committed a share group has finished out of order. They are not backlog.
+	Finished int64
 }
 
 // position is the first offset that the group can still read.
@@ -48,8 +50,11 @@ func (o *Observation) records() int64 {
 	if o.Committed < 0 {
 		return None
 	}
-	return max(o.End-o.position()-o.Markers, 0)
+	return max(o.End-o.position()-max(o.Markers, o.Finished), 0)
 }
+
+// progress advances by one for each offset that the group is done with.
+func (o *Observation) progress() int64 { return o.Committed + o.Finished }
 
 // age is how old the next record is; ok is false where that is not known. A producer whose clock is ahead makes none.
 func (o *Observation) age() (age time.Duration, ok bool) {
@@ -97,5 +102,5 @@ func (o *Observation) precedes(later *Observation) bool {
 
 // continuesIn is precedes that allows the same instant.
 func (o *Observation) continuesIn(later *Observation) bool {
-	return !later.At.Before(o.At) && o.Committed >= 0 && later.Committed >= o.Committed && later.End >= o.End && later.Start >= o.Start
+	return !later.At.Before(o.At) && o.Committed >= 0 && later.progress() >= o.progress() && later.End >= o.End && later.Start >= o.Start
 }

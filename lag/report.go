@@ -147,7 +147,7 @@ func trendBetween(now, before *Observation) *trend {
 	seconds := now.At.Sub(before.At).Seconds()
 	t := &trend{ageGrowth: 1, Rates: Rates{
 		Produced: float64(now.End-before.End) / seconds,
-		Consumed: float64(now.Committed-before.Committed) / seconds,
+		Consumed: float64(now.progress()-before.progress()) / seconds,
 		Change:   float64(now.records()-before.records()) / seconds,
 	}}
 	age, _ := now.kept()

@@ -274,6 +274,31 @@ groups:
           why: It uses the previous ones until they expire. After a restart it may not start or rejoin.
           action: The broker log has the reason. Replace the files; no restart is needed.
 
+      - alert: RinglogDeadLettersStuck
+        expr: ringlog_queue_dead_letters_pending > 0 and rate(ringlog_queue_dead_letter_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write dead letters"
+          why: Nothing is lost, but a partition stops delivering once its dead records fill share.partition.max.record.locks.
+          action: "`ringlog queue describe` gives the reason. Repair or create the dead-letter topic."
+
+      - alert: RinglogQueueLostRecords
+        expr: delta(ringlog_queue_records{state="lost"}[1h]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Queue {{ $labels.group }} has lost records"
+          why: Retention deleted records before a worker had finished them.
+          action: "Raise the topic's retention, and add workers. `ringlog queue describe` names the partitions."
+
+      - alert: RinglogQueueHasDeadRecords
+        expr: delta(ringlog_queue_records{state="dead"}[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Queue {{ $labels.group }} has given up on records"
+          why: Workers rejected them or they ran out of attempts. Without a dead-letter topic they are dropped.
+          action: "Read the reasons in the dead-letter topic, fix the cause and run `ringlog queue redrive`."
+
       - alert: RinglogGroupFallsBehind
         expr: ringlog_group_retention_consumed_ratio > 0.5
         for: 15m

@@ -90,6 +90,14 @@ tests:
       - {series: 'ringlog_group_lag{instance="well", group="billing", topic="orders"}', values: '5000x600'}
       - {series: 'ringlog_group_lost_records_last_hour{instance="sick", group="billing", topic="orders"}', values: '7x600'}
       - {series: 'ringlog_group_lost_records_last_hour{instance="well", group="billing", topic="orders"}', values: '0x600'}
+      - {series: 'ringlog_queue_dead_letters_pending{instance="sick"}', values: '3x600'}
+      - {series: 'ringlog_queue_dead_letters_pending{instance="well"}', values: '3x600'}
+      - {series: 'ringlog_queue_dead_letter_failures_total{instance="sick"}', values: '0+1x600'}
+      - {series: 'ringlog_queue_dead_letter_failures_total{instance="well"}', values: '4x600'}
+      - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="lost"}', values: '0+1x600'}
+      - {series: 'ringlog_queue_records{instance="well", group="mailer", state="lost"}', values: '4x600'}
+      - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="dead"}', values: '0+1x600'}
+      - {series: 'ringlog_queue_records{instance="well", group="mailer", state="dead"}', values: '4x600'}
       - {series: 'ringlog_group_storm{instance="sick", group="billing"}', values: '1x600'}
       - {series: 'ringlog_group_storm{instance="well", group="billing"}', values: '0x600'}
     promql_expr_test:
@@ -113,6 +121,9 @@ tests:
           - {labels: '{alertname="RinglogNoController", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogNotReady", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogProducesRefused", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogDeadLettersStuck", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogQueueHasDeadRecords", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogQueueLostRecords", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogRebalanceStorm", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSlowFlushes", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSlowProduces", instance="sick"}', value: 1}

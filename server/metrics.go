@@ -65,6 +65,7 @@ type sample struct {
 	offsetsCommitted              int64
 	replication                   broker.ReplicationMetrics
 	transactions                  transactionSample
+	queues                        broker.ShareMetrics
 	tier                          tier.Metrics
 	mirror                        mirror.Metrics
 	sameRackBytes, crossRackBytes int64
@@ -155,7 +156,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, tierMetrics, mirrorMetrics, securityMetrics, logMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, queueMetrics, tierMetrics, mirrorMetrics, securityMetrics, logMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -216,6 +217,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	defer cancel()
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
 	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
+	look.queues = s.broker.ShareMetrics()
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())

@@ -59,6 +59,10 @@ func fallBehind(t *testing.T, s *Server) {
 	for partition := range int32(2) { // the record is in one of them
 		commitOffset(t, admin, "idle", "orders", partition, 0)
 	}
+	if _, err := admin.AlterShareGroupOffsets(t.Context(), "queue", kadm.Offsets{"orders": {0: {}}}); err != nil {
+		t.Fatal(err)
+	}
+	awaitLag(t, s, "queue", func(*lag.TopicStanding) bool { return len(s.broker.Queues()) > 0 })
 	awaitLag(t, s, "idle", func(topic *lag.TopicStanding) bool { return topic.LossAt != nil })
 	awaitLag(t, s, "billing", func(topic *lag.TopicStanding) bool { return topic.Change != nil && topic.Drain != nil })
 }

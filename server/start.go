@@ -138,7 +138,7 @@ func (s *Server) openDirectory(context.Context) error {
 
 // openAdmin comes early: whoever watches sees a start that takes long.
 func (s *Server) openAdmin(ctx context.Context) error {
-	s.registry.MustRegister(&collector{server: s}, &lagCollector{server: s})
+	s.registry.MustRegister(&collector{server: s}, &lagCollector{server: s}, &queueCollector{server: s})
 	registerProcess(s.registry)
 	s.view = clusterview.New()
 	s.registerConsoleQueries()

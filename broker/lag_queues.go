@@ -1,0 +1,84 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"ringlog/group"
+	"ringlog/lag"
+	"ringlog/meta"
+)
+
+// queueLookTimeout bounds the description of one queue, whose leaders may be down.
+const queueLookTimeout = 2 * time.Second
+
+// Queues returns the queues that this broker coordinates, by id, as of the last lag round. They must not be modified.
+func (b *Broker) Queues() []*Queue {
+	b.lag.mu.Lock()
+	defer b.lag.mu.Unlock()
+	return b.lag.queues
+}
+
+// Finished counts the finished offsets after Start, or returns 0 if that is not known.
+func (p *QueuePartition) Finished() int64 {
+	if p.Lag < 0 || p.Start < 0 {
+		return 0
+	}
+	return max(p.End-p.Start-p.Lag, 0)
+}
+
+// lookAtQueues monitors each share group like a consumer group that has committed its oldest unfinished offset.
+// It covers up to lagOffsetsMax partitions and returns how many queues it left out.
+func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
+	b := w.broker
+	pages, _ := AskAllGroups[*group.Listed](ctx, b, func() any { return &group.List{Types: []string{group.TypeShare}} })
+	var queues []*Queue
+	watched := 0
+	for _, page := range pages {
+		for _, listed := range page.Groups {
+			if watched >= lagOffsetsMax {
+				leftOut++
+				continue
+			}
+			w.look.pause(ctx)
+			describing, cancel := context.WithTimeout(ctx, queueLookTimeout)
+			q, err := b.DescribeQueue(describing, listed.GroupID)
+			cancel()
+			if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok && err == nil {
+				queues, watched = append(queues, q), watched+max(len(q.Partitions), 1)
+				w.take(int32(groupPartition(q.GroupID, len(topic.Partitions))), w.look.queue(ctx, q))
+			}
+		}
+	}
+	slices.SortFunc(queues, func(a, b *Queue) int { return strings.Compare(a.GroupID, b.GroupID) })
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.queues = queues
+	return leftOut
+}
+
+func (l *lagLook) queue(ctx context.Context, q *Queue) *lag.GroupLook {
+	g := group.GroupPositions{GroupID: q.GroupID, Activity: group.Activity{Members: q.Members}}
+	finished := map[SharePartition]int64{}
+	for _, p := range q.Partitions {
+		if p.Start < 0 {
+			continue
+		}
+		if len(g.Topics) == 0 || g.Topics[len(g.Topics)-1].Topic != p.Topic {
+			g.Topics = append(g.Topics, group.TopicPositions{Topic: p.Topic, ID: p.TopicID})
+		}
+		topic := &g.Topics[len(g.Topics)-1]
+		topic.Partitions = append(topic.Partitions, group.Position{Partition: p.Partition, Offset: p.Start})
+		finished[SharePartition{p.TopicID, p.Partition}] = p.Finished()
+	}
+	look := l.group(ctx, &g, false)
+	for _, topic := range look.Topics {
+		for i := range topic.Partitions {
+			p := &topic.Partitions[i]
+			p.Finished = finished[SharePartition{topic.ID, p.Partition}]
+		}
+	}
+	return look
+}
