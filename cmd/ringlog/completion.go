@@ -35,6 +35,9 @@ func (app *application) complete(root *cobra.Command) {
 		"group describe":      app.completeGroups,
 		"group delete":        app.completeGroups,
 		"group reset":         atFirst(app.completeGroups),
+		"queue describe":      app.completeGroups,
+		"queue reset":         atFirst(app.completeGroups),
+		"queue redrive":       atFirst(app.completeGroups),
 		"lag":                 app.completeGroups,
 		"config list":         app.completeTarget,
 		"config get":          app.completeTarget,
@@ -66,10 +69,12 @@ func (app *application) complete(root *cobra.Command) {
 		"produce --input":         oneOf("lines", "json", "whole"),
 		"consume --from":          oneOf("beginning", "end"),
 		"consume --group":         app.completeGroups,
+		"consume --queue":         app.completeGroups,
+		"queue reset --topic":     app.completeTopics,
 		"serve --log-level":       oneOf("debug", "info", "warn", "error"),
 		"consume --until":         oneOf("end"),
 		"group list --state":      oneOf(groupStates...),
-		"group list --type":       oneOf("classic", "consumer"),
+		"group list --type":       oneOf(groupTypes...),
 		"group reset --topic":     app.completeTopics,
 		"group reset --to":        oneOf("beginning", "end"),
 		"group reset --from-file": completeFiles("csv"),
@@ -200,7 +205,9 @@ func (app *application) completeGroups(command *cobra.Command, arguments []strin
 func (app *application) completeTarget(command *cobra.Command, arguments []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	switch {
 	case len(arguments) == 0:
-		return completionsOf([]string{"topic", "broker"}, begun, "")
+		return completionsOf([]string{"topic", "broker", "group"}, begun, "")
+	case len(arguments) == 1 && arguments[0] == "group":
+		return app.completeGroups(command, nil, begun)
 	case len(arguments) == 1 && arguments[0] == "topic":
 		return app.completeTopics(command, nil, begun)
 	case len(arguments) == 1 && arguments[0] == "broker":
@@ -239,6 +246,10 @@ func (app *application) configNames(ctx context.Context, arguments []string) (na
 	target, err := parseTarget(arguments[0], arguments[1])
 	if err != nil {
 		return nil
+	}
+	if target.kind == kmsg.ConfigResourceTypeGroupConfig {
+		app.ask(ctx, func(ctx context.Context, _ *kadm.Client) { names = app.groupConfigNames(ctx, target) })
+		return names
 	}
 	if target.kind == kmsg.ConfigResourceTypeBroker { // those of all brokers are the same
 		for _, key := range meta.BrokerConfigKeys() {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/units"
@@ -22,9 +23,9 @@ import (
 func newConfig(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "config",
-		Short: "Show and change the configuration of topics and brokers",
-		Long: `Show and change the configuration of topics and brokers. The target is topic
-NAME, broker ID, or broker all for the cluster-wide defaults.`,
+		Short: "Show and change the configuration of topics, brokers and groups",
+		Long: `Show and change the configuration of topics, brokers and groups. The target is
+topic NAME, group NAME, broker ID, or broker all for the cluster-wide defaults.`,
 		Example: `  ringlog config list topic orders
   ringlog config get broker 1 log.retention.ms
   ringlog config set broker all log.retention.ms=86400000`,
@@ -49,6 +50,8 @@ func parseTarget(kind, name string) (configTarget, error) {
 	switch kind {
 	case "topic":
 		return configTarget{kmsg.ConfigResourceTypeTopic, name}, nil
+	case "group":
+		return configTarget{kmsg.ConfigResourceTypeGroupConfig, name}, nil
 	case "broker":
 		if name == everyBroker {
 			return configTarget{kind: kmsg.ConfigResourceTypeBroker}, nil
@@ -58,15 +61,15 @@ func parseTarget(kind, name string) (configTarget, error) {
 		}
 		return configTarget{kmsg.ConfigResourceTypeBroker, name}, nil
 	}
-	return configTarget{}, &failure{exitUsage, fmt.Errorf("%q is neither topic nor broker", kind),
-		"start with the target: topic NAME, broker ID, or broker " + everyBroker}
+	return configTarget{}, &failure{exitUsage, fmt.Errorf("%q is not topic, broker or group", kind),
+		"start with the target: topic NAME, group NAME, broker ID, or broker " + everyBroker}
 }
 
 // targetFirst demands that the arguments begin with what they are about, before it asks for others: who leaves that out has given a name,
 // and would be told that one is missing.
 func targetFirst(others cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(command *cobra.Command, arguments []string) error {
-		if len(arguments) > 0 && arguments[0] != "topic" && arguments[0] != "broker" {
+		if len(arguments) > 0 && arguments[0] != "topic" && arguments[0] != "broker" && arguments[0] != "group" {
 			_, err := parseTarget(arguments[0], "")
 			return err
 		}
@@ -78,6 +81,8 @@ func (t configTarget) String() string {
 	switch {
 	case t.kind == kmsg.ConfigResourceTypeTopic:
 		return fmt.Sprintf("topic %q", t.name)
+	case t.kind == kmsg.ConfigResourceTypeGroupConfig:
+		return fmt.Sprintf("group %q", t.name)
 	case t.name == "":
 		return "all brokers"
 	}
@@ -88,6 +93,9 @@ func (t configTarget) String() string {
 func (t configTarget) words() string {
 	if t.kind == kmsg.ConfigResourceTypeTopic {
 		return "topic " + t.name
+	}
+	if t.kind == kmsg.ConfigResourceTypeGroupConfig {
+		return "group " + printable(t.name)
 	}
 	return "broker " + cmp.Or(t.name, everyBroker)
 }
@@ -200,11 +208,11 @@ func (r *configReport) shown() string {
 func newConfigList(app *application) *cobra.Command {
 	var all bool
 	command := &cobra.Command{
-		Use:   "list topic|broker NAME",
+		Use:   "list topic|broker|group NAME",
 		Short: "List configuration overrides, or all values with --all",
 		Example: `  ringlog config list topic orders
   ringlog config list broker 1 --all --json`,
-		Args: targetFirst(exactly("topic|broker", "NAME")),
+		Args: targetFirst(exactly("topic|broker|group", "NAME")),
 	}
 	app.clientFlags(command)
 	command.Flags().BoolVar(&all, "all", false, "list defaults too")
@@ -237,12 +245,12 @@ func newConfigList(app *application) *cobra.Command {
 
 func newConfigGet(app *application) *cobra.Command {
 	command := &cobra.Command{
-		Use:   "get topic|broker NAME CONFIG...",
+		Use:   "get topic|broker|group NAME CONFIG...",
 		Short: "Show effective configuration values and their sources",
 		Example: `  ringlog config get topic orders retention.ms
   ringlog config get broker 1 log.retention.ms --json | jq -r '.[0].value'`,
 		Args: targetFirst(func(_ *cobra.Command, arguments []string) error {
-			if names := []string{"topic|broker", "NAME", "CONFIG"}; len(arguments) < len(names) {
+			if names := []string{"topic|broker|group", "NAME", "CONFIG"}; len(arguments) < len(names) {
 				return fmt.Errorf("%s is missing", strings.Join(names[len(arguments):], " "))
 			}
 			return nil
@@ -377,8 +385,13 @@ func checkUnset(ctx context.Context, admin *kadm.Client, target configTarget, ch
 	for _, config := range described[0].Configs {
 		names = append(names, config.Key)
 	}
+	return checkUnsetAmong(names, target, changes)
+}
+
+// checkUnsetAmong is checkUnset for known names; none means that they are unknown.
+func checkUnsetAmong(names []string, target configTarget, changes []kadm.AlterConfig) error {
 	for _, change := range changes {
-		if change.Op != kadm.DeleteConfig || slices.Contains(names, change.Name) {
+		if change.Op != kadm.DeleteConfig || names == nil || slices.Contains(names, change.Name) {
 			continue
 		}
 		hint := "list the names: ringlog config list " + target.words() + " --all"
@@ -416,7 +429,7 @@ func newConfigSet(app *application) *cobra.Command {
 		dryRun  bool
 	)
 	command := &cobra.Command{
-		Use:   "set topic|broker NAME [CONFIG=VALUE...]",
+		Use:   "set topic|broker|group NAME [CONFIG=VALUE...]",
 		Short: "Set configuration values (persistent, no restart needed)",
 		Long: `Set configuration values atomically. They apply immediately, are stored in the
 cluster metadata, and override the broker's flags, environment and file.`,
@@ -424,7 +437,7 @@ cluster metadata, and override the broker's flags, environment and file.`,
   ringlog config set topic orders --unset retention.ms
   ringlog config set broker all log.retention.ms=604800000 --dry-run`,
 		Args: targetFirst(func(_ *cobra.Command, arguments []string) error {
-			if names := []string{"topic|broker", "NAME"}; len(arguments) < len(names) {
+			if names := []string{"topic|broker|group", "NAME"}; len(arguments) < len(names) {
 				return fmt.Errorf("%s is missing", strings.Join(names[len(arguments):], " "))
 			}
 			return nil
@@ -452,11 +465,16 @@ cluster metadata, and override the broker's flags, environment and file.`,
 }
 
 func (app *application) setConfigs(ctx context.Context, target configTarget, alterations []kadm.AlterConfig, dryRun bool) error {
-	return app.withAdmin(ctx, func(admin *kadm.Client) error {
-		if err := checkUnset(ctx, admin, target, alterations); err != nil {
+	return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) (err error) {
+		if target.kind == kmsg.ConfigResourceTypeGroupConfig {
+			err = checkUnsetAmong(app.groupConfigNames(ctx, target), target, alterations)
+		} else {
+			err = checkUnset(ctx, admin, target, alterations)
+		}
+		if err != nil {
 			return err
 		}
-		altered, err := alterTarget(ctx, admin, target, alterations, dryRun)
+		altered, err := alterTarget(ctx, client, admin, target, alterations, dryRun)
 		if err != nil {
 			return target.unanswered(ctx, admin, fmt.Errorf("altering %s: %w", target, err))
 		}
@@ -483,7 +501,10 @@ func (app *application) setConfigs(ctx context.Context, target configTarget, alt
 }
 
 // alterTarget has the broker make changes, or check them.
-func alterTarget(ctx context.Context, admin *kadm.Client, target configTarget, alterations []kadm.AlterConfig, dryRun bool) (kadm.AlterConfigsResponses, error) {
+func alterTarget(ctx context.Context, client *kgo.Client, admin *kadm.Client, target configTarget, alterations []kadm.AlterConfig, dryRun bool) (kadm.AlterConfigsResponses, error) {
+	if target.kind == kmsg.ConfigResourceTypeGroupConfig {
+		return alterGroup(ctx, client, target.name, alterations, dryRun)
+	}
 	if target.kind == kmsg.ConfigResourceTypeTopic {
 		if dryRun {
 			return admin.ValidateAlterTopicConfigs(ctx, alterations, target.name)

@@ -20,6 +20,8 @@ type consumeFlags struct {
 	count         int64
 	keyDelimiter  string
 	group, format string
+	queue         string
+	positioned    bool // --from or --isolation was given
 }
 
 func newConsume(app *application) *cobra.Command {
@@ -36,6 +38,9 @@ not reached. --until names the first record that is not printed.
 With --group it joins a consumer group, resumes at the committed offsets and
 commits what it has printed. --from then applies only to partitions without an
 offset, and --until waits for the whole group to reach the position.
+
+With --queue it works in a share group and accepts what it has printed. --until
+end then waits until the queue has no unfinished record.
 
 --format takes rpk's syntax: %t topic, %p partition, %o offset, %k key, %v or %s
 value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
@@ -56,9 +61,11 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many `records`; 0 is no limit")
 	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "print the key and this `text` before each value")
 	flags.StringVarP(&f.group, "group", "g", "", "consumer `group` to join and commit offsets for")
+	flags.StringVar(&f.queue, "queue", "", "share `group` to take records from as a worker")
 	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
 	flags.StringVar(&f.isolation, "isolation", readUncommitted, "isolation `level`; read_committed hides open and aborted transactions")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		f.positioned = flags.Changed("from") || flags.Changed("isolation")
 		return app.consume(ctx, arguments, f)
 	})
 	return command
@@ -87,6 +94,9 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
 	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
+	}
+	if f.queue != "" {
+		return c.runQueue(ctx, topics, until)
 	}
 	if !f.useKafka() {
 		return explainNative(c.runNative(ctx, topics, from, until))

@@ -135,14 +135,7 @@ func (n *nativeConsume) printRecords(records []client.Record) (map[client.TopicP
 		if span := n.spans[at]; span == nil || r.Offset >= span.end || n.finished() {
 			continue
 		}
-		out = kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp, Headers: out.Headers[:0]}
-		if r.AppendTime {
-			out.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: 1})
-		}
-		for _, h := range r.Headers {
-			out.Headers = append(out.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
-		}
-		if err := n.write(&out); err != nil {
+		if err := n.write(toKafkaRecord(r, &out)); err != nil {
 			return nil, err
 		}
 		n.printed++
@@ -150,6 +143,18 @@ func (n *nativeConsume) printRecords(records []client.Record) (map[client.TopicP
 	}
 	n.advanceSpans()
 	return printed, n.output.Flush()
+}
+
+// toKafkaRecord fills and returns out, whose memory it reuses.
+func toKafkaRecord(r client.Record, out *kgo.Record) *kgo.Record {
+	*out = kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp, Headers: out.Headers[:0]}
+	if r.AppendTime {
+		out.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: 1})
+	}
+	for _, h := range r.Headers {
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
+	}
+	return out
 }
 
 // advanceSpans follows the consumer's position, which also passes offsets that hold no record.

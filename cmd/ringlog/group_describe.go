@@ -113,7 +113,7 @@ member failures.`,
 
 // describeGroups asks for everything about the groups of these names, or of all.
 func describeGroups(ctx context.Context, admin *kadm.Client, names []string) ([]groupReport, error) {
-	listed, err := listedGroups(ctx, admin, names)
+	listed, err := listedConsumerGroups(ctx, admin, names)
 	if err != nil || len(listed) == 0 {
 		return []groupReport{}, err
 	}

@@ -96,7 +96,7 @@ func (app *application) deleteOffsets(ctx context.Context, admin *kadm.Client, g
 
 // selectOffsets returns a group's offsets that match any selector, or all without selectors.
 func selectOffsets(ctx context.Context, admin *kadm.Client, group string, selectors []string) ([]groupOffset, error) {
-	if _, err := listedGroups(ctx, admin, []string{group}); err != nil {
+	if _, err := listedConsumerGroups(ctx, admin, []string{group}); err != nil {
 		return nil, err
 	}
 	commits, err := fetchCommits(ctx, admin, group)

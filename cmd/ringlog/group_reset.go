@@ -146,6 +146,8 @@ func mayReset(ctx context.Context, admin *kadm.Client, group string) (isNew bool
 		return false, fmt.Errorf("listing groups: %w", err)
 	}
 	switch g, ok := listed[group]; {
+	case isQueue(g):
+		return false, notAConsumerGroup(group)
 	case !ok, !hasMembers(g.State):
 		return !ok, nil
 	default:

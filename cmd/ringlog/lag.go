@@ -54,6 +54,9 @@ or twice their commit interval. DRAIN is 0s for a group that catches up at each
 commit. A group with "no members" may still have consumers that assign
 partitions manually.
 
+For a queue, the oldest unfinished record stands for the committed offset, and
+LAG counts the unfinished records.
+
 Every partition that the group has committed to or subscribes to is listed.
 Without a committed offset, LAG is "-" unless the partition is empty, because
 auto.offset.reset decides where members start.

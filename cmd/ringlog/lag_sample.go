@@ -55,9 +55,12 @@ func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	if err != nil || len(listed) == 0 {
 		return lagSample{}, err
 	}
-	names, isEmpty := make([]string, len(listed)), map[string]bool{}
-	for i, group := range listed {
-		names[i], isEmpty[group.Group] = group.Group, !hasMembers(group.State)
+	var names []string
+	isEmpty := map[string]bool{}
+	for _, group := range listed {
+		if isEmpty[group.Group] = !hasMembers(group.State); !isQueue(group) {
+			names = append(names, group.Group)
+		}
 	}
 	sample, topics, read := lagSample{}, kadm.TopicsSet{}, s.subscribedTopics(ctx, listed)
 	for _, place := range read {
@@ -75,8 +78,8 @@ func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 			}
 		})
 	}
-	if len(topics) == 0 {
-		return sample, nil
+	if err := s.takeQueues(ctx, listed, sample, topics); err != nil || len(topics) == 0 {
+		return sample, err
 	}
 	if err := s.takeBounds(ctx, sample, topics, read); err != nil {
 		return nil, err
@@ -99,7 +102,7 @@ func (s *lagSampler) subscribedTopics(ctx context.Context, listed []kadm.ListedG
 	var classic, consumer []string
 	for _, g := range listed {
 		switch {
-		case !hasMembers(g.State):
+		case !hasMembers(g.State), isQueue(g):
 		case g.GroupType == "consumer":
 			consumer = append(consumer, g.Group)
 		default:

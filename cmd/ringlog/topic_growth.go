@@ -94,7 +94,7 @@ func takeReaders(ctx context.Context, admin *kadm.Client, growths []growth) erro
 // readersOfTopics returns which groups read each topic: those that have committed offsets for it, and those with
 // members that are subscribed to it. Both lists are sorted.
 func readersOfTopics(ctx context.Context, admin *kadm.Client) (map[string][]string, error) {
-	listed, err := listedGroups(ctx, admin, nil)
+	listed, err := listedConsumerGroups(ctx, admin, nil)
 	if err != nil || len(listed) == 0 {
 		return nil, err
 	}

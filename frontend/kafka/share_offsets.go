@@ -15,6 +15,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/base/queuetag"
 	"ringlog/meta"
 )
 
@@ -31,6 +32,7 @@ func describeShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.Describ
 			queue, err = new(broker.Queue), nil
 		}
 		if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err == nil {
+			queuetag.Set(&one.UnknownTags, queuetag.Queue{DeadLetterTopic: queue.DeadLetterTopic})
 			c.describeShareOffsets(&one, g.Topics, queue.Partitions)
 		}
 		answer.Groups = append(answer.Groups, one)
@@ -45,7 +47,7 @@ func (c *call) describeShareOffsets(one *kmsg.DescribeShareGroupOffsetsResponseG
 		}
 		topic := &one.Topics[len(one.Topics)-1]
 		topic.Partitions = append(topic.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
-			Partition: p.Partition, StartOffset: p.Start, LeaderEpoch: p.LeaderEpoch, Lag: p.Lag})
+			Partition: p.Partition, StartOffset: p.Start, LeaderEpoch: p.LeaderEpoch, Lag: p.Lag, UnknownTags: queueDetail(&p)})
 	}
 	known := map[broker.SharePartition]broker.QueuePartition{}
 	for _, p := range all {
@@ -89,6 +91,9 @@ func guardDescribeShareGroupOffsets(g guard, q *kmsg.DescribeShareGroupOffsetsRe
 }
 
 func alterShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.AlterShareGroupOffsetsRequest, answer *kmsg.AlterShareGroupOffsetsResponse) {
+	if c.redrive(ctx, asked, answer) {
+		return
+	}
 	b, request := c.session.protocol.broker, &group.AlterShareOffsets{GroupID: asked.GroupID}
 	for _, t := range asked.Topics {
 		one := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
