@@ -52,6 +52,7 @@ java_clients() {
     mkdir -p "$to/$folder/classes"
     mvn --batch-mode --quiet -f "$from/java/pom.xml" "$maven_copy" -Dkafka.version="$version" -DoutputDirectory="$to/$folder/lib"
     javac -nowarn -Xlint:none -cp "$to/$folder/lib/*" -d "$to/$folder/classes" "$from"/java/*.java
+    if [ "$folder" = java ]; then javac -cp "$to/java/lib/*" -d "$to/java/classes" "$from"/java/current/*.java; fi
     ln -sf "$(command -v java)" "$to/$folder/java"
   done
 }

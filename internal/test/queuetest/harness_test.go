@@ -1,0 +1,107 @@
+package queuetest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/queueadmin"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestMain(m *testing.M) {
+	if protocol := os.Getenv(workerVariable); protocol != "" {
+		runWorker(protocol, os.Args[1], strings.Split(os.Args[2], ","))
+	}
+	ringlogtest.Main(m)
+}
+
+// quickSettings allow short locks and make assignments arrive soon.
+var quickSettings = []string{"group.share.min.record.lock.duration.ms=100", "group.share.min.heartbeat.interval.ms=100", "group.share.heartbeat.interval.ms=200"}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func connect(t testing.TB, brokers string, options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.MetadataMinAge(metadataAge))...)
+	check(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
+// queue is a share group and a topic of the same name, with the dead-letter topic dlq.NAME.
+type queue struct {
+	testing.TB
+	name, brokers string
+	kafka         *kgo.Client
+}
+
+// newQueue creates a queue that starts at the beginning of its topic.
+func newQueue(t testing.TB, name, brokers string, partitions int, settings ...string) *queue {
+	q := &queue{t, name, brokers, connect(t, brokers, kgo.DefaultProduceTopic(name))}
+	q.run("topic create NAME --partitions " + fmt.Sprint(partitions))
+	q.run("topic create dlq.NAME --partitions 1 --replication-factor 1 --config errors.deadletterqueue.group.enable=true")
+	q.run("config set group NAME errors.deadletterqueue.topic.name=dlq.NAME errors.deadletterqueue.copy.record.enable=true " + strings.Join(settings, " "))
+	q.run("queue reset NAME --topic NAME --to start --execute")
+	return q
+}
+
+// try runs a ringlog command, in which NAME is the queue, and returns its output, error output and exit code.
+func (q *queue) try(line string) (output, errorOutput string, code int) {
+	ctx, cancel := context.WithTimeout(q.Context(), devcluster.Timeout)
+	defer cancel()
+	command := exec.CommandContext(ctx, ringlogtest.Binary(q), append(strings.Fields(strings.ReplaceAll(line, "NAME", q.name)), "--brokers", q.brokers)...)
+	var out, errOut strings.Builder
+	command.Stdout, command.Stderr = &out, &errOut
+	if err := command.Run(); command.ProcessState == nil {
+		q.Fatal(err)
+	}
+	return out.String(), errOut.String(), command.ProcessState.ExitCode()
+}
+
+func (q *queue) run(line string) string {
+	q.Helper()
+	output, errorOutput, code := q.try(line)
+	if code != 0 {
+		q.Fatalf("%s: exit code %d\n%s%s", line, code, output, errorOutput)
+	}
+	return output
+}
+
+func (q *queue) produce(values ...string) {
+	q.Helper()
+	var records []*kgo.Record
+	for _, value := range values {
+		records = append(records, kgo.StringRecord(value))
+	}
+	check(q, q.kafka.ProduceSync(q.Context(), records...).FirstErr())
+}
+
+// await waits until the queue's description is complete and satisfies done.
+func (q *queue) await(what string, done func(*queueadmin.Queue) bool) {
+	q.Helper()
+	check(q, devcluster.Await(q.Context(), what, func(ctx context.Context) error {
+		described, err := queueadmin.Describe(ctx, q.kafka, q.name)
+		if err == nil && (described.Counts == nil || !done(described)) {
+			text, _ := json.Marshal(described)
+			err = fmt.Errorf("the queue is %s", text)
+		}
+		return err
+	}))
+}
+
+func (q *queue) awaitDrained(partitions int) {
+	q.Helper()
+	q.await("the queue to drain", func(d *queueadmin.Queue) bool { return d.Drained(q.name, partitions) })
+}
