@@ -1,0 +1,58 @@
+// Command queue works on the share group "resizer": it accepts numbers, retries "busy" and rejects anything else.
+// Start several, in any number per partition.
+//
+//	ringlog topic create images
+//	ringlog queue reset resizer --topic images --to start --execute
+//	printf '640\nbusy\nhuge\n' | ringlog produce images
+//	go run ./queue
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"time"
+
+	"ringlog/client"
+)
+
+func main() {
+	addresses := flag.String("native-addr", "127.0.0.1:9192", "native addresses of brokers, separated by commas")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	if err := work(ctx, strings.Split(*addresses, ","), os.Stdout); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func work(ctx context.Context, brokers []string, output io.Writer) error {
+	c, err := client.Dial(ctx, client.Config{Brokers: brokers})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	config := client.WorkerConfig{Group: "resizer", Topics: []string{"images"}, Concurrency: 8}
+	return c.Work(ctx, config, func(_ context.Context, job client.Job) error {
+		result := resize(job)
+		fmt.Fprintf(output, "%s, attempt %d: %v\n", job.Value, job.Attempt, result)
+		return result
+	})
+}
+
+func resize(job client.Job) error {
+	if string(job.Value) == "busy" && job.Attempt == 1 {
+		return client.RetryAfter(time.Second, errors.New("the image store is busy"))
+	}
+	if _, err := strconv.Atoi(string(job.Value)); err != nil && string(job.Value) != "busy" {
+		return client.Reject(errors.New("the width is not a number")) // no retry would help
+	}
+	return nil
+}
