@@ -16,7 +16,7 @@ import (
 )
 
 type options struct {
-	binary, jars, dir          string
+	binary, jars, mm2Jars, dir string
 	port, rounds, backlog, mm2 int
 	partitions, memory         int
 	steady                     time.Duration
@@ -25,7 +25,8 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.binary, "ringlog", "bin/ringlog", "the binary to measure")
-	flag.StringVar(&o.jars, "classpath", "", "Java class path with Kafka's broker, tools and connect-mirror")
+	flag.StringVar(&o.jars, "classpath", "", "Java class path with Kafka's broker and tools")
+	flag.StringVar(&o.mm2Jars, "mirrormaker-classpath", "", "Java class path with connect-mirror and its dependencies; without it MirrorMaker 2 is left out")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary one)")
 	flag.IntVar(&o.port, "port", 22200, "first of 20 loopback ports")
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds of the backlog copy")

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -43,6 +44,8 @@ func (b *bench) measureBacklog(ctx context.Context) error {
 				return 0, err
 			}
 			defer maker.stop()
+			ctx, cancel := context.WithTimeoutCause(ctx, 5*time.Minute, errors.New("MirrorMaker 2 did not finish"))
+			defer cancel()
 			began, skipped, _ := to.await(ctx, "backlog", total/2)
 			ended, _, err := to.await(ctx, "backlog", total)
 			return float64(total-skipped) / ended.Sub(began).Seconds(), err
@@ -51,7 +54,7 @@ func (b *bench) measureBacklog(ctx context.Context) error {
 	rates := make([][]float64, len(runs))
 	for round := range b.rounds {
 		for i, r := range runs {
-			if i == len(runs)-1 && round >= b.mm2 {
+			if i == len(runs)-1 && (round >= b.mm2 || b.mm2Jars == "") {
 				continue
 			}
 			to, err := b.startRinglog(ctx, 2)
@@ -69,7 +72,10 @@ func (b *bench) measureBacklog(ctx context.Context) error {
 	for i, r := range runs {
 		medians[i] = spread(r.name, "MB/s", rates[i])
 	}
-	fmt.Printf("mirror / slower of read and produce: %.2f; mirror / MirrorMaker 2: %.1f\n", medians[2]/min(medians[0], medians[1]), medians[2]/medians[3])
+	fmt.Printf("mirror / slower of read and produce: %.2f\n", medians[2]/min(medians[0], medians[1]))
+	if medians[3] > 0 {
+		fmt.Printf("mirror / MirrorMaker 2: %.1f\n", medians[2]/medians[3])
+	}
 	return nil
 }
 

@@ -68,8 +68,8 @@ type system struct {
 
 func (b *bench) address(n int) string { return fmt.Sprint("127.0.0.1:", b.port+n) }
 
-func (b *bench) java(arguments ...string) []string {
-	return append([]string{"java", "-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-cp", b.jars}, arguments...)
+func java(classpath string, arguments ...string) []string {
+	return append([]string{"java", "-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-cp", classpath}, arguments...)
 }
 
 // spawn starts a process whose data is in the directory name, and waits for its Kafka listener if it has an address.
@@ -115,10 +115,10 @@ func (b *bench) startKafka(ctx context.Context) (err error) {
 	if err := os.WriteFile(config, fmt.Appendf(nil, kafkaSettings, b.address(0), b.address(1), filepath.Join(b.dir, "kafka")), 0o644); err != nil {
 		return err
 	}
-	if _, err := execute(ctx, b.java("kafka.tools.StorageTool", "format", "--cluster-id", "cmluZ2xvZy1taXJyb3ItMQ", "--config", config)); err != nil {
+	if _, err := execute(ctx, java(b.jars, "kafka.tools.StorageTool", "format", "--cluster-id", "cmluZ2xvZy1taXJyb3ItMQ", "--config", config)); err != nil {
 		return err
 	}
-	b.kafka, err = b.spawn(ctx, "kafka", b.address(0), b.java("kafka.Kafka", config))
+	b.kafka, err = b.spawn(ctx, "kafka", b.address(0), java(b.jars, "kafka.Kafka", config))
 	return err
 }
 
@@ -134,7 +134,7 @@ func (b *bench) startMirrorMaker(ctx context.Context, to *system) (*system, erro
 	if err := os.WriteFile(config, fmt.Appendf(nil, mirrorMakerSettings, b.kafka.address, to.address), 0o644); err != nil {
 		return nil, err
 	}
-	return b.spawn(ctx, "mm2", "", b.java("org.apache.kafka.connect.mirror.MirrorMaker", config, "--clusters", "b"))
+	return b.spawn(ctx, "mm2", "", java(b.mm2Jars, "org.apache.kafka.connect.mirror.MirrorMaker", config, "--clusters", "b"))
 }
 
 func execute(ctx context.Context, argv []string) ([]byte, error) {
