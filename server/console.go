@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net"
 	"net/url"
 
@@ -8,6 +9,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/console"
 	"ringlog/internal/admin/schemas"
+	"ringlog/internal/mirror"
 )
 
 const schemaRegistrySetting = "schema-registry"
@@ -24,6 +26,7 @@ func (r *resolved) resolveSchemaRegistry() (err error) {
 func (s *Server) registerConsoleQueries() {
 	s.console = console.New(console.Options{
 		Broker: func() *broker.Broker { return s.broker }, View: s.view, Registry: s.config.schemas,
+		Mirrors:       func(ctx context.Context) []mirror.Status { return s.mirrors.Status(ctx) },
 		TopicDeletion: s.config.boolean("delete.topic.enable"), Advice: trafficAdvice,
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/schemas"
+	"ringlog/internal/mirror"
 	"ringlog/internal/security"
 )
 
@@ -35,6 +36,8 @@ type Options struct {
 	// Broker is called only once the broker has started.
 	Broker func() *broker.Broker
 	View   *clusterview.View
+	// Mirrors describes the mirrors of the cluster. The caller may change the result.
+	Mirrors func(context.Context) []mirror.Status
 	// Registry is nil without a schema registry.
 	Registry *schemas.Registry
 	// TopicDeletion is delete.topic.enable.
@@ -97,6 +100,7 @@ var pages = []*page{
 	{Name: "topic", Section: "topics", Title: "Partitions", Live: true, load: loads((*Console).topic)},
 	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},
 	{Name: "hot-keys", Section: "topics", Title: "Hot keys", load: loads((*Console).hotKeys)},
+	{Name: "mirrors", Section: "topics", Title: "Mirrors", Live: true, load: loads((*Console).mirrors)},
 	{Name: "groups", Section: "groups", Title: "Consumer groups", Live: true, load: loads((*Console).groups)},
 	{Name: "group", Section: "groups", Title: "Group", Live: true, load: loads((*Console).group)},
 	{Name: "queues", Section: "groups", Title: "Queues", Live: true, load: loads((*Console).queues)},

@@ -56,8 +56,12 @@ func (c *Console) overview(r *request) (*overview, error) {
 		reports []clusterview.Broker
 		topics  []topicRow
 		groups  []groupRow
+		mirrors []problem
 		history clusterview.History
 	)
+	if len(r.image.Mirrors()) > 0 {
+		calls.Go(func() { mirrors = mirrorProblems(c.Mirrors(r.ctx)) })
+	}
 	calls.Go(func() { topics = c.topicRows(r) })
 	calls.Go(func() { groups, _ = c.groupRows(r) })
 	gather(&calls, r, &reports, c.View.Brokers)
@@ -72,7 +76,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 	}
 	o := &overview{Cluster: r.image.ClusterID, Controller: -1, Topics: r.image.TopicCount(), Partitions: r.image.PartitionCount(), History: history.Cluster}
 	o.addBrokers(r, c.Broker().NodeID(), reports)
-	o.Problems = findProblems(o, r.image, r.missing, r.seesTopic, groups)
+	o.Problems = findProblems(o, r.image, r.missing, r.seesTopic, groups, mirrors...)
 	topics = slices.DeleteFunc(topics, func(t topicRow) bool { return t.Internal })
 	slices.SortStableFunc(topics, func(a, b topicRow) int { return cmp.Compare(b.BytesIn, a.BytesIn) })
 	slices.SortStableFunc(groups, func(a, b groupRow) int { return cmp.Compare(orElse(b.Seconds, -1), orElse(a.Seconds, -1)) })

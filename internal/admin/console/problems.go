@@ -29,7 +29,7 @@ type problem struct {
 }
 
 // findProblems returns the critical problems first. It names only topics that are visible.
-func findProblems(o *overview, image *meta.Image, missing []clusterview.Missing, visible func(topic string) bool, groups []groupRow) []problem {
+func findProblems(o *overview, image *meta.Image, missing []clusterview.Missing, visible func(topic string) bool, groups []groupRow, others ...problem) []problem {
 	found := []problem{}
 	if o.Controller < 0 {
 		found = append(found, problem{critical, "The metadata quorum has no leader, so topics and leaders cannot change",
@@ -48,7 +48,7 @@ func findProblems(o *overview, image *meta.Image, missing []clusterview.Missing,
 			found = append(found, brokerProblems(b)...)
 		}
 	}
-	found = slices.Concat(found, partitionProblems(image, visible), groupProblems(groups))
+	found = slices.Concat(found, partitionProblems(image, visible), groupProblems(groups), others)
 	slices.SortStableFunc(found, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return append([]problem{}, found...)
 }

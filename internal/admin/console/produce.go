@@ -34,6 +34,9 @@ func (c *Console) produce(r *request) (*outcome, error) {
 	if err != nil {
 		return nil, err
 	}
+	if topic.ReadOnly() {
+		return nil, conflict("the topic is a mirror's copy, and read-only until it is promoted")
+	}
 	key, badKey := r.payload("key")
 	value, badValue := r.payload("value")
 	pairs, badHeaders := r.lines("headers")

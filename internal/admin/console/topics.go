@@ -11,6 +11,7 @@ type topicRow struct {
 	Name       string `json:"name"`
 	Internal   bool   `json:"internal"`
 	Tiered     bool   `json:"tiered"`
+	Mirrored   bool   `json:"mirrored"`
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replication_factor"`
 	// Status is that of the worst partition.
@@ -19,7 +20,7 @@ type topicRow struct {
 }
 
 func newTopicRow(topic *meta.Topic, usage clusterview.Topic) topicRow {
-	row := topicRow{Name: topic.Name, Internal: topic.Internal, Tiered: topic.Tiered(), Partitions: len(topic.Partitions), Replicas: topic.ReplicationFactor(),
+	row := topicRow{Name: topic.Name, Internal: topic.Internal, Tiered: topic.Tiered(), Mirrored: topic.ReadOnly(), Partitions: len(topic.Partitions), Replicas: topic.ReplicationFactor(),
 		Status: status{inSync, good}, Topic: usage}
 	for i := range topic.Partitions {
 		if s := partitionStatus(&topic.Partitions[i]); s.rank() < row.Status.rank() {

@@ -187,6 +187,9 @@ func TestScreens(t *testing.T) {
 	t.Log("queues")
 	s.testQueues(b)
 
+	t.Log("mirrors")
+	s.testMirrors(b)
+
 	t.Log("latency and plots")
 	s.await("sampled stages", func() error {
 		s.produce(&kgo.Record{Topic: "orders", Partition: 1})

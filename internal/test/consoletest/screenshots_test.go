@@ -62,6 +62,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	s := startSite(t)
 	s.shop()
+	s.mirror()
 	s.commit("nightly-export", "orders", 0, 0, 0, 0, 0, 0)
 	worker := s.worker("mailer", "emails")
 	for i := range 12 {
@@ -73,7 +74,7 @@ func TestScreenshots(t *testing.T) {
 	must(t, devcluster.Sleep(context.Background(), *warmUp))
 	b := startBrowser(t)
 	for _, page := range []string{"overview", "topics", "topic?topic=orders", "topic-config?topic=orders", "hot-keys?topic=orders", "groups", "group?group=fraud-check",
-		"records?topic=orders", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "queues", "queue?group=mailer", "redrive?group=mailer"} {
+		"records?topic=orders", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "mirrors", "queues", "queue?group=mailer", "redrive?group=mailer"} {
 		if !regexp.MustCompile(*screens).MatchString(page) {
 			continue
 		}

@@ -1,0 +1,51 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/mirror"
+	"ringlog/meta"
+)
+
+// mirrorTopicsMax is how many topics of a mirror its page lists.
+const mirrorTopicsMax = 100
+
+type mirrorList struct {
+	Mirrors []mirror.Status `json:"mirrors"`
+}
+
+// mirrors lists each mirror's failing topics first, and leaves out their partitions.
+func (c *Console) mirrors(r *request) (*mirrorList, error) {
+	if err := r.requireCluster(meta.OpDescribe); err != nil {
+		return nil, err
+	}
+	list := &mirrorList{append([]mirror.Status{}, c.Mirrors(r.ctx)...)}
+	for i := range list.Mirrors {
+		m := &list.Mirrors[i]
+		m.Topics = slices.DeleteFunc(m.Topics, func(t mirror.TopicStatus) bool { return !r.seesTopic(t.Name) })
+		slices.SortStableFunc(m.Topics, func(a, b mirror.TopicStatus) int {
+			return cmp.Or(oneIf(b.State.Failing())-oneIf(a.State.Failing()), cmp.Compare(orElse(b.LagRecords, 0), orElse(a.LagRecords, 0)))
+		})
+		m.Topics = m.Topics[:min(len(m.Topics), mirrorTopicsMax)]
+		for j := range m.Topics {
+			m.Topics[j].Partitions = nil
+		}
+	}
+	return list, nil
+}
+
+func mirrorProblems(mirrors []mirror.Status) (found []problem) {
+	for i := range mirrors {
+		if m := &mirrors[i]; m.State.Failing() {
+			found = append(found, problem{critical, fmt.Sprintf("Mirror %s is not copying: %s", m.Name, m.State), "`ringlog mirror status` gives the cause and the remedy.", link("mirrors")})
+		}
+	}
+	return found
+}
+
+// ShowsMirrors reports whether there are mirrors that the user may see.
+func (s *screen) ShowsMirrors() bool {
+	return len(s.Request.image.Mirrors()) > 0 && s.Request.seesCluster()
+}
