@@ -132,8 +132,9 @@ func (l *MirrorLog) DeleteBelow(ctx context.Context, offset int64) error {
 }
 
 // Seal aborts the open transactions and waits until every replica that may lead has exactly this log. It returns the
-// offset of the first abort marker, or the log end, and the aborted producers.
-func (l *MirrorLog) Seal(ctx context.Context) (end int64, aborted []txn.Producer, err error) {
+// offset of the first abort marker, or the log end, and the aborted producers. It appends markers only after
+// beforeAbort has succeeded, because a later attempt cannot tell them from mirrored records.
+func (l *MirrorLog) Seal(ctx context.Context, beforeAbort func(end int64, open int) error) (end int64, aborted []txn.Producer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*sealTimeout)
 	defer cancel()
 	if err := l.awaitIdentical(ctx); err != nil {
@@ -142,6 +143,9 @@ func (l *MirrorLog) Seal(ctx context.Context) (end int64, aborted []txn.Producer
 	end = l.log.Frontiers().Next
 	if aborted, err = l.OpenTransactions(ctx); err != nil || len(aborted) == 0 {
 		return end, nil, err
+	}
+	if err := beforeAbort(end, len(aborted)); err != nil {
+		return 0, nil, err
 	}
 	markers := make([]record.Batch, len(aborted))
 	for i, producer := range aborted {

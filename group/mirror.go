@@ -10,6 +10,9 @@ import (
 // mirroredEpoch is stored as the leader epoch of an offset that a mirror has copied. Clients see -1.
 const mirroredEpoch = math.MinInt32
 
+// mirroredRefreshMillis is the age at which an unchanged offset is stored again, so that it does not expire soon after a failover.
+const mirroredRefreshMillis = 60 * 60 * 1000
+
 // MirrorOffsets stores offsets that a group has committed in the source of a mirror. Its answer is *OffsetsMirrored.
 type MirrorOffsets struct {
 	GroupID string
@@ -30,7 +33,9 @@ type MirroredOffset struct {
 type OffsetsMirrored struct {
 	// Local says that some offsets were left alone because the group consumes them in this cluster.
 	Local bool
-	Err   error
+	// Changed says that some offsets were new or different.
+	Changed bool
+	Err     error
 }
 
 func (r *MirrorOffsets) step(m *Machine, c call) {
@@ -50,11 +55,13 @@ func (r *MirrorOffsets) step(m *Machine, c call) {
 		if t := g.offsets.topic(topic.Name); t != nil && (t.id == topic.ID || t.id.IsZero()) {
 			was = t.get(o.Partition)
 		}
+		differs := was == nil || was.leaderEpoch != mirroredEpoch || was.offset != o.Offset || was.metadata != string(o.Metadata)
 		switch {
 		case topic.Mirror.Phase != meta.MirrorCopying && !r.Final:
 		case !g.isEmpty() && g.subscribes(topic.Name), was != nil && was.isLocal(), len(m.unstable[offsetName{g.id, topic.Name, o.Partition}]) > 0:
 			result.Local = true
-		case was == nil || was.leaderEpoch != mirroredEpoch || was.offset != o.Offset || was.metadata != string(o.Metadata):
+		case differs || r.Final || c.nowMillis-was.commitMillis > mirroredRefreshMillis:
+			result.Changed = result.Changed || differs
 			partitions := []OffsetCommitPartition{{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: mirroredEpoch, Metadata: string(o.Metadata)}}
 			m.commitTopic(c, g, commit, &OffsetCommitTopic{Topic: topic.Name, ID: topic.ID, Partitions: partitions})
 			result.Err = cmp.Or(result.Err, partitions[0].Err)

@@ -29,6 +29,9 @@ func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
 	if store("g", 5, false); len(r.log) != records || r.fetch("g", "t", 0).LeaderEpoch != -1 {
 		t.Errorf("an unchanged offset was written again, or has an epoch: %+v", r.fetch("g", "t", 0))
 	}
+	if store("g", 5, true); len(r.log) == records {
+		t.Error("a promotion left an unchanged offset with its old commit time, so it may expire at once")
+	}
 	r.wants("g", "t", 5)
 
 	r.must(r.commit("local", "t", 3))

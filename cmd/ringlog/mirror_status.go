@@ -88,9 +88,17 @@ func (app *application) printCutover(op mirror.Op, response mirror.Response) {
 	}
 	m := response.Mirrors[0]
 	rows := [][]string{{"PARTITION", "MIRRORED UP TO", "LOST", "ABORTED TRANSACTIONS", "LAST KNOWN LAG", "LAST CONTACT"}}
+	var faults []string
 	for _, topic := range m.Topics {
 		for _, p := range topic.Partitions {
-			rows = append(rows, []string{fmt.Sprintf("%s-%d", topic.Name, p.Partition), fmt.Sprint(p.End), fmt.Sprint(p.LostRecords),
+			name, end := fmt.Sprintf("%s-%d", topic.Name, p.Partition), fmt.Sprint(p.End)
+			if p.DivergedAt != nil {
+				end = fmt.Sprintf("diverged at or before %d", *p.DivergedAt)
+			}
+			if p.Detail != "" {
+				faults = append(faults, name+": "+p.Detail)
+			}
+			rows = append(rows, []string{name, end, fmt.Sprint(p.LostRecords),
 				fmt.Sprint(p.Aborted), numberOrUnknown(p.LastKnownLag), secondsOrUnknown(p.ContactAgeSeconds)})
 		}
 	}
@@ -98,7 +106,7 @@ func (app *application) printCutover(op mirror.Op, response mirror.Response) {
 		rows[i] = rows[i][:3]
 	}
 	table(app.output, rows)
-	app.printLines(response.Notes)
+	app.printLines(append(faults, response.Notes...))
 	switch {
 	case op == mirror.OpFailover:
 		fmt.Fprintf(app.output, "Failed over %s. The last known lag is lost, and so is whatever the source received after the last contact.\n", count(len(m.Topics), "topic"))

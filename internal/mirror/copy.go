@@ -12,7 +12,7 @@ import (
 const (
 	// fillerOffsetsMax is how many offsets one empty batch covers.
 	fillerOffsetsMax = 1 << 30
-	// gapMax bounds a gap, and with it the empty batches of one response.
+	// gapMax bounds a gap. A plan also ends once it covers that many offsets, which bounds its empty batches.
 	gapMax = 1 << 44
 	// newEpochsMax bounds the epochs that one response adds, so that those of uncommitted batches stay in metadata.
 	newEpochsMax = meta.SourceEpochsMax / 4
@@ -47,7 +47,7 @@ type copyPlan struct {
 // batch is unusable; otherwise the next response begins with that batch.
 func planCopy(epochs []meta.SourceEpoch, next int64, f fetched) (copyPlan, error) {
 	plan := copyPlan{next: next, epochs: epochs}
-	for rest := f.data; plan.epochsChanged < newEpochsMax && !plan.diverged; {
+	for rest := f.data; plan.epochsChanged < newEpochsMax && !plan.diverged && plan.next-next < gapMax; {
 		batch, after, err := record.Next(rest)
 		if len(rest) > 16 && record.Batch(rest).Magic() < record.Magic { // older formats have shorter headers
 			err = fmt.Errorf("%w: offset %d has message format %d, from before Kafka 0.11", errUnsupported, plan.next, record.Batch(rest).Magic())
@@ -93,9 +93,10 @@ func (p *copyPlan) add(batch record.Batch, f fetched) error {
 			return err
 		}
 	}
-	p.compacted = p.compacted || base > max(p.next, f.position) || int64(batch.RecordCount()) <= last-base
+	empty := batch.RecordCount() == 0 || isEndMarker(batch)
+	p.compacted = p.compacted || empty || base > max(p.next, f.position) || int64(batch.RecordCount()) <= last-base
 	p.enterEpoch(batch.LeaderEpoch(), last)
-	if base < p.next || batch.RecordCount() == 0 { // an empty batch must not open a transaction
+	if base < p.next || empty { // an empty batch must not open a transaction
 		p.fill(last + 1)
 		return nil
 	}
@@ -103,6 +104,10 @@ func (p *copyPlan) add(batch record.Batch, f fetched) error {
 	p.batches, p.next = append(p.batches, batch), last+1
 	return nil
 }
+
+// isEndMarker recognizes the control batch that a Ringlog source sends in place of a last record that compaction has
+// removed. It is not in the source's log, and differs between responses.
+func isEndMarker(batch record.Batch) bool { return batch.Control() && !batch.HasProducerID() }
 
 // fill covers the offsets up to end with empty batches.
 func (p *copyPlan) fill(end int64) {

@@ -120,15 +120,16 @@ func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, respon
 		return err
 	}
 	defer src.Close()
+	selected, err := matcher(cmp.Or(r.Select, ".*"))
+	if err != nil {
+		return err
+	}
 	var f findings
 	if !m.Paused && active(s.broker.Image(), m) {
-		if f, err = s.followTopics(ctx, src, m); err != nil {
+		if f, err = s.followTopics(ctx, src, m, selected); err != nil {
 			response.Obstacles = []string{err.Error()}
 			return nil
 		}
-	}
-	if r.Select != "" { // they may concern other topics
-		f = findings{notes: slices.Concat(f.problems, f.notes)}
 	}
 	m, topics, err := s.selection(r)
 	if err != nil {
@@ -139,23 +140,49 @@ func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, respon
 	if response.Obstacles, response.Notes = f.problems, f.notes; len(f.problems) > 0 {
 		return nil
 	}
-	if m, topics, err = s.stop(ctx, m, pending, r, response); err != nil || len(response.Obstacles) > 0 || len(topics) == 0 {
+	if m, topics, err = s.stop(ctx, m, pending, r, response); err != nil || len(response.Obstacles) > 0 {
 		return err
 	}
-	var after findings
-	now, err := src.readEnds(ctx, topics)
-	if err != nil {
+	after := findings{selected: selected}
+	if err := s.compare(ctx, src, m, topics, verified, groups, &after); err != nil {
 		after.problemf("the final comparison failed: %v", err)
 	}
-	after.problems = append(after.problems, missed(topics, verified, now)...)
-	if topics = where(topics, func(t *meta.Topic) bool { _, ok := verified[partitionName{t.Name, 0}]; return ok }); err == nil {
-		final := src.readGroups(ctx, m, topics, true, &after)
-		if len(after.problems) == 0 && !final.equal(groups) {
-			after.problemf("groups committed at the source during the promotion; their consumers may still be running")
-		}
-		s.storeGroups(ctx, final, topics, sealedEnds(topics), true, &after) // replaces what an older poll may have stored meanwhile
-	}
 	response.Missed = after.problems
+	return nil
+}
+
+// compare adds a problem to f for everything that the source has beyond the promoted topics, and stores its group
+// offsets once more. verified and groups are what prove has read, and lack the topics that an earlier attempt stopped.
+func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, verified sourceEnds, groups groupOffsets, f *findings) error {
+	c, err := src.describe(ctx, nil)
+	if err != nil {
+		return err
+	}
+	running := *m
+	running.Stopped = false // a stopped mirror wants no topics
+	left, err := c.wanted(&running)
+	for _, name := range left {
+		f.topicProblemf(name, "exists at the source and was not promoted")
+	}
+	if err != nil || len(topics) == 0 {
+		return err
+	}
+	now, err := src.readEnds(ctx, topics)
+	if err != nil {
+		return err
+	}
+	f.problems = append(f.problems, missed(topics, verified, now)...)
+
+	isVerified := func(t *meta.Topic) bool { _, ok := verified[partitionName{t.Name, 0}]; return ok }
+	proved, earlier := where(topics, isVerified), where(topics, func(t *meta.Topic) bool { return !isVerified(t) })
+	final := src.readGroups(ctx, m, proved, true, f)
+	if len(f.problems) == 0 && !final.equal(groups) {
+		f.problemf("groups committed at the source during the promotion; their consumers may still be running")
+	}
+	s.storeGroups(ctx, final, proved, sealedEnds(proved), true, f) // replaces what an older poll may have stored meanwhile
+	for _, id := range s.storeGroups(ctx, src.readGroups(ctx, m, earlier, true, f), earlier, sealedEnds(earlier), true, f) {
+		f.problemf("group %s had other offsets at the source, which are now stored here; its consumers may still be running there", id)
+	}
 	return nil
 }
 

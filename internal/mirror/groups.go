@@ -138,12 +138,12 @@ type offsetsRequest struct {
 }
 
 type offsetsResult struct {
-	Local bool
-	Error string
+	Local, Changed bool
+	Error          string
 }
 
-// storeGroups sends the offsets to the local coordinators.
-func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) {
+// storeGroups sends the offsets to the local coordinators. It returns the groups whose offsets were different.
+func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
 	ids := make(map[string]meta.TopicID, len(topics))
 	for _, topic := range topics {
 		ids[topic.Name] = topic.ID
@@ -167,6 +167,9 @@ func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*m
 				break
 			}
 			for i, result := range results {
+				if result.Changed {
+					changed = append(changed, groups[i].GroupID)
+				}
 				if result.Error != "" {
 					f.problemf("cannot store the offsets of group %s: %s", groups[i].GroupID, result.Error)
 				} else if result.Local {
@@ -176,6 +179,7 @@ func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*m
 		}
 	}
 	f.notes = slices.Compact(f.notes)
+	return slices.Compact(changed)
 }
 
 func (s *Service) sendOffsets(ctx context.Context, node int32, request offsetsRequest) ([]offsetsResult, error) {
@@ -191,7 +195,7 @@ func (s *Service) serveOffsets(ctx context.Context, request offsetsRequest) ([]o
 	stored, err := s.broker.MirrorOffsets(ctx, request.ImageIndex, request.Groups)
 	results := make([]offsetsResult, len(stored))
 	for i, result := range stored {
-		if results[i].Local = result.Local; result.Err != nil {
+		if results[i].Local, results[i].Changed = result.Local, result.Changed; result.Err != nil {
 			results[i].Error = result.Err.Error()
 		}
 	}

@@ -60,8 +60,14 @@ func storedStatus(m *meta.Mirror, topic *meta.Topic, id int32) PartitionStatus {
 	if status.LostRecords = state.Lost; state.Lost > 0 {
 		status.LostFrom, status.LostTo = state.LostFrom, state.LostTo-1
 	}
+	if state.Fault == meta.MirrorDiverged {
+		status.DivergedAt = &state.FaultOffset
+	}
 	switch {
 	case topic.Mirror.Phase == meta.MirrorPromoted:
+		if faulted(state) {
+			_, status.Detail = faultCause(state)
+		}
 		status.State, status.End, status.StableEnd, status.CopiedRecords = StatePromoted, state.End, state.End, max(state.End-state.From-state.Lost, 0)
 	case topic.Mirror.Phase == meta.MirrorStopping:
 		if status.State = StateStopping; state.SealedEpoch != topic.Partitions[id].LeaderEpoch {

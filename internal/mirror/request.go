@@ -306,7 +306,7 @@ func (s *Service) checkSource(ctx context.Context, src *source, m *meta.Mirror) 
 // followNow does not wait for the next poll. What fails here is repeated by it.
 func (s *Service) followNow(ctx context.Context, src *source, name string, response *Response) {
 	if m, ok := s.broker.Image().Mirror(name); ok && !m.Paused {
-		f, err := s.followTopics(ctx, src, m)
+		f, err := s.followTopics(ctx, src, m, nil)
 		if err != nil {
 			f.problemf("topics are not followed yet: %v", err)
 		}

@@ -159,10 +159,8 @@ func (s *Service) sealAll(ctx context.Context, image *meta.Image) (found bool) {
 		}
 	}
 	_ = group.Wait()
-	for attempt := 0; len(command.Reports) > 0 && attempt < 3; attempt++ { // sealing again would find nothing to abort
-		if _, err := s.propose(ctx, command); err == nil {
-			break
-		}
+	if len(command.Reports) > 0 {
+		_, _ = s.propose(ctx, command) // after a failure the partitions are sealed again
 	}
 	return found
 }
@@ -172,16 +170,32 @@ func (s *Service) seal(ctx context.Context, topic *meta.Topic, p *meta.Partition
 	if err != nil {
 		return meta.MirrorReport{}, err
 	}
-	end, aborted, err := log.Seal(ctx)
+	report := meta.MirrorReport{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, State: topic.Mirror.Partition(p.ID)}
+	end, aborted, err := log.Seal(ctx, func(end int64, open int) error {
+		report.State = withEnd(report.State, end, open)
+		applied, err := s.propose(ctx, meta.ReportMirror{Reports: []meta.MirrorReport{report}})
+		if err != nil {
+			return err
+		}
+		report.State.Version++
+		return applied.Errors[0]
+	})
 	for _, producer := range aborted {
 		s.log.Warn("aborting a transaction that the mirror left open", "mirror", topic.Mirror.Name, "topic", topic.Name, "partition", p.ID, "producer", producer.ID)
 	}
-	state := topic.Mirror.Partition(p.ID)
-	if state.SealedEpoch != 0 { // an earlier leader's markers are no mirrored records
+	report.State = withEnd(report.State, end, len(aborted))
+	report.State.SealedEpoch = p.LeaderEpoch
+	return report, err
+}
+
+// withEnd notes the log end and the open transactions that an attempt to seal has found. The markers of an earlier
+// attempt are not mirrored records, and the transactions that it left open are counted already.
+func withEnd(state meta.MirrorPartition, end int64, open int) meta.MirrorPartition {
+	if state.SealedEpoch != 0 || state.Aborted > 0 {
 		end = min(end, state.End)
 	}
-	state.SealedEpoch, state.End, state.Aborted = p.LeaderEpoch, end, state.Aborted+int32(len(aborted))
-	return meta.MirrorReport{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, State: state}, err
+	state.End, state.Aborted = end, max(state.Aborted, int32(open))
+	return state
 }
 
 func (s *Service) propose(ctx context.Context, command meta.Command) (meta.Applied, error) {

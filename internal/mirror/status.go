@@ -98,6 +98,8 @@ type PartitionStatus struct {
 	LostTo   int64 `json:"lost_to"`
 	// Aborted counts the transactions that the promotion aborted.
 	Aborted int32 `json:"aborted_transactions"`
+	// DivergedAt, if set, is an offset at which the source differs. It may differ at earlier offsets too.
+	DivergedAt *int64 `json:"diverged_at,omitempty"`
 }
 
 // summarize combines the parts of a topic or mirror. Its lag is unknown if that of any part is.
@@ -162,12 +164,16 @@ func stateOf(err error) State {
 }
 
 func describeFault(p meta.MirrorPartition) (State, string) {
-	const remedy = "; keep the copy with ringlog mirror failover, or replace it with ringlog mirror resync"
+	state, cause := faultCause(p)
+	return state, cause + "; keep the copy with ringlog mirror failover, or replace it with ringlog mirror resync"
+}
+
+func faultCause(p meta.MirrorPartition) (State, string) {
 	switch p.Fault {
 	case meta.MirrorLostMarkers:
-		return StateOverrun, fmt.Sprintf("the source deleted the records from offset %d on while a transaction was open", p.FaultOffset) + remedy
+		return StateOverrun, fmt.Sprintf("the source deleted the records from offset %d on while a transaction was open", p.FaultOffset)
 	case meta.MirrorLostTombstones:
-		return StateOverrun, fmt.Sprintf("the copy fell further behind than delete.retention.ms, so it may miss tombstones after offset %d", p.FaultOffset) + remedy
+		return StateOverrun, fmt.Sprintf("the copy fell further behind than delete.retention.ms, so it may miss tombstones after offset %d", p.FaultOffset)
 	}
-	return StateDiverged, fmt.Sprintf("the source has lost records or has others at offset %d, so this may be the only copy", p.FaultOffset) + remedy
+	return StateDiverged, fmt.Sprintf("the source has lost records or has others at offset %d, so this may be the only copy", p.FaultOffset)
 }

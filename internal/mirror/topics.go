@@ -62,7 +62,7 @@ func (l *link) pollSource(ctx context.Context, m *meta.Mirror, result *polled) {
 	src, err := l.connect(true)
 	var topics, groups findings
 	if err == nil {
-		topics, err = l.followTopics(ctx, src, m)
+		topics, err = l.followTopics(ctx, src, m, nil)
 	}
 	if err != nil {
 		result.Notes, result.Failing = []string{"topics and group offsets are not followed: " + err.Error()}, true
@@ -81,7 +81,20 @@ func (l *link) pollSource(ctx context.Context, m *meta.Mirror, result *polled) {
 }
 
 // findings are sentences for the operator. Problems block a promotion, and notes do not.
-type findings struct{ problems, notes []string }
+type findings struct {
+	problems, notes []string
+	// selected, if not nil, matches the topics whose problems count.
+	selected *regexp.Regexp
+}
+
+// topicProblemf adds a problem of one topic, or a note if that topic is not selected.
+func (f *findings) topicProblemf(topic, format string, arguments ...any) {
+	add := f.problemf
+	if f.selected != nil && !f.selected.MatchString(topic) {
+		add = f.notef
+	}
+	add("topic %s %s", topic, fmt.Sprintf(format, arguments...))
+}
 
 func (f *findings) problemf(format string, arguments ...any) {
 	f.problems = append(f.problems, fmt.Sprintf(format, arguments...))
@@ -121,7 +134,8 @@ func (c catalog) wanted(m *meta.Mirror) ([]string, error) {
 }
 
 // followTopics creates the topics that a mirror lacks, and gives the others the source's partition counts and settings.
-func (s *Service) followTopics(ctx context.Context, src *source, m *meta.Mirror) (f findings, err error) {
+func (s *Service) followTopics(ctx context.Context, src *source, m *meta.Mirror, selected *regexp.Regexp) (f findings, err error) {
+	f.selected = selected
 	c, err := src.describe(ctx, nil)
 	if err != nil {
 		return f, err
@@ -133,7 +147,7 @@ func (s *Service) followTopics(ctx context.Context, src *source, m *meta.Mirror)
 		if topic, exists := image.Topic(name); !exists {
 			names = append(names, name)
 		} else if topic.Mirror == nil || topic.Mirror.Name != m.Name {
-			f.problemf("topic %s is not mirrored: a local topic has its name", name)
+			f.topicProblemf(name, "is not mirrored: a local topic has its name")
 		}
 	}
 	for topic := range image.MirrorTopics(m.Name) {
@@ -174,7 +188,7 @@ func (s *Service) followChunk(ctx context.Context, src *source, m *meta.Mirror, 
 			err = s.planTopic(m, c.topics[name], &response.Resources[at], &changes, f)
 		}
 		if err != nil {
-			f.problemf("topic %s is not followed: %v", name, err)
+			f.topicProblemf(name, "is not followed: %v", err)
 		}
 	}
 	changed := slices.Concat(changes.added, changes.grown, changes.alteredName)
@@ -221,7 +235,9 @@ func (s *Service) planTopic(m *meta.Mirror, remote *kmsg.MetadataResponseTopic, 
 			alteration.Changes = append(alteration.Changes, meta.ConfigChange{Name: setting, Value: value})
 		}
 	}
-	if len(alteration.Changes) > 0 {
+	if slices.ContainsFunc(local.Mirror.Partitions, faulted) { // the source's retention must not delete what may be the only copy
+		f.notef("topic %s keeps its settings, because a partition has stopped", name)
+	} else if len(alteration.Changes) > 0 {
 		changes.alter, changes.alteredName = append(changes.alter, alteration), append(changes.alteredName, name)
 	}
 	if len(remote.Partitions) <= len(local.Partitions) {
@@ -262,9 +278,9 @@ func (s *Service) applyChanges(ctx context.Context, m *meta.Mirror, changes *top
 			if err == nil && errs[i] == nil {
 				s.log.Info("a mirrored topic follows its source", "mirror", m.Name, "topic", name, "change", what)
 			} else if err != nil {
-				f.problemf("topic %s was not %s: %v", name, what, err)
+				f.topicProblemf(name, "was not %s: %v", what, err)
 			} else {
-				f.problemf("topic %s was not %s: %v", name, what, errs[i])
+				f.topicProblemf(name, "was not %s: %v", what, errs[i])
 			}
 		}
 	}

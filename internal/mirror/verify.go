@@ -86,6 +86,9 @@ func startToFollow(state meta.MirrorPartition, start, committed, sourceStart int
 type fingerprint [sha256.Size]byte
 
 func fingerprintAt(batch record.Batch, offset int64) (sum fingerprint, err error) {
+	if isEndMarker(batch) {
+		return sum, nil
+	}
 	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
 	defer reader.Close()
 	for reader.Reset(batch); reader.Next(); {
