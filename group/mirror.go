@@ -71,6 +71,26 @@ func (r *MirrorOffsets) step(m *Machine, c call) {
 	c.answer(result)
 }
 
+// CountMirrored asks how many offsets each group has in the topics that a mirror has stored. Its answer is MirroredCounts.
+type CountMirrored struct{ Topics map[string]bool }
+
+// MirroredCounts answers CountMirrored, by group id.
+type MirroredCounts map[string]int
+
+func (r *CountMirrored) step(m *Machine, c call) {
+	counts := MirroredCounts{}
+	for _, g := range m.order {
+		for _, t := range g.offsets.topics {
+			for i := 0; r.Topics[t.topic] && i < len(t.partitions); i++ {
+				if t.partitions[i].leaderEpoch == mirroredEpoch {
+					counts[g.id]++
+				}
+			}
+		}
+	}
+	c.answer(counts)
+}
+
 // isLocal reports whether a client of this cluster committed the offset. The offset 0 of a new partition does not count.
 func (at *committed) isLocal() bool {
 	return at.leaderEpoch != mirroredEpoch && (at.offset != 0 || at.leaderEpoch != -1 || at.metadata != "")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -143,17 +144,22 @@ func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, respon
 	if m, topics, err = s.stop(ctx, m, pending, r, response); err != nil || len(response.Obstacles) > 0 {
 		return err
 	}
-	after := findings{selected: selected}
-	if err := s.compare(ctx, src, m, topics, verified, groups, &after); err != nil {
+	var after findings
+	if err := s.compare(ctx, src, m, topics, selected, verified, groups, &after); err != nil {
 		after.problemf("the final comparison failed: %v", err)
 	}
 	response.Missed = after.problems
+	for _, note := range after.notes {
+		if !slices.Contains(response.Notes, note) {
+			response.Notes = append(response.Notes, note)
+		}
+	}
 	return nil
 }
 
 // compare adds a problem to f for everything that the source has beyond the promoted topics, and stores its group
 // offsets once more. verified and groups are what prove has read, and lack the topics that an earlier attempt stopped.
-func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, verified sourceEnds, groups groupOffsets, f *findings) error {
+func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, selected *regexp.Regexp, verified sourceEnds, groups groupOffsets, f *findings) error {
 	c, err := src.describe(ctx, nil)
 	if err != nil {
 		return err
@@ -162,7 +168,9 @@ func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topi
 	running.Stopped = false // a stopped mirror wants no topics
 	left, err := c.wanted(&running)
 	for _, name := range left {
-		f.topicProblemf(name, "exists at the source and was not promoted")
+		if selected.MatchString(name) {
+			f.problemf("topic %s exists at the source and was not promoted", name)
+		}
 	}
 	if err != nil || len(topics) == 0 {
 		return err
@@ -180,8 +188,12 @@ func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topi
 		f.problemf("groups committed at the source during the promotion; their consumers may still be running")
 	}
 	s.storeGroups(ctx, final, proved, sealedEnds(proved), true, f) // replaces what an older poll may have stored meanwhile
-	for _, id := range s.storeGroups(ctx, src.readGroups(ctx, m, earlier, true, f), earlier, sealedEnds(earlier), true, f) {
+	others := src.readGroups(ctx, m, earlier, true, f)
+	for _, id := range s.storeGroups(ctx, others, earlier, sealedEnds(earlier), true, f) {
 		f.problemf("group %s had other offsets at the source, which are now stored here; its consumers may still be running there", id)
+	}
+	if m.GroupPattern != "" && len(f.problems) == 0 {
+		s.noteLeftovers(ctx, topics, func(id string) int { return len(final[id]) + len(others[id]) }, f)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/meta"
 )
@@ -180,6 +181,42 @@ func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*m
 	}
 	f.notes = slices.Compact(f.notes)
 	return slices.Compact(changed)
+}
+
+// noteLeftovers names the groups that have more copied offsets in topics than the source has now. They are not
+// deleted, because a group that the mirror's user may no longer describe looks like a deleted one.
+func (s *Service) noteLeftovers(ctx context.Context, topics []*meta.Topic, atSource func(id string) int, f *findings) {
+	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
+	defer cancel()
+	request := group.CountMirrored{Topics: map[string]bool{}}
+	for _, topic := range topics {
+		request.Topics[topic.Name] = true
+	}
+	counts, err := s.countMirrored(ctx, request)
+	for _, b := range s.broker.Image().Brokers() {
+		if err == nil && !b.Fenced && b.ID != s.broker.NodeID() && s.options.Call != nil {
+			var more group.MirroredCounts
+			more, err = callPeer[group.MirroredCounts](ctx, s, b.ID, methodCount, request)
+			maps.Copy(counts, more)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		if counts[id] > atSource(id) {
+			f.notef("group %s keeps copied offsets that the source no longer shows; if it should start anew, delete it here", id)
+		}
+	}
+	if err != nil {
+		f.notef("cannot check for offsets that were deleted at the source: %v", err)
+	}
+}
+
+func (s *Service) countMirrored(ctx context.Context, request group.CountMirrored) (group.MirroredCounts, error) {
+	pages, err := broker.AskAllGroups[group.MirroredCounts](ctx, s.broker, func() any { return &request })
+	counts := group.MirroredCounts{}
+	for _, page := range pages {
+		maps.Copy(counts, page)
+	}
+	return counts, err
 }
 
 func (s *Service) sendOffsets(ctx context.Context, node int32, request offsetsRequest) ([]offsetsResult, error) {

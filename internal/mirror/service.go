@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker"
+	"ringlog/group"
 	"ringlog/internal/base/ratelog"
 	"ringlog/meta"
 )
@@ -30,6 +31,7 @@ const (
 	peerPrefix    = "mirror."
 	methodReport  = peerPrefix + "report"
 	methodOffsets = peerPrefix + "offsets"
+	methodCount   = peerPrefix + "count"
 )
 
 // Options configures a Service.
@@ -134,11 +136,11 @@ func (s *Service) sealStopping(ctx context.Context) {
 // sealAll makes one attempt, and reports whether there was anything to seal.
 func (s *Service) sealAll(ctx context.Context, image *meta.Image) (found bool) {
 	var (
-		group   errgroup.Group
+		seals   errgroup.Group
 		mu      sync.Mutex
 		command meta.ReportMirror
 	)
-	group.SetLimit(logsParallel)
+	seals.SetLimit(logsParallel)
 	for _, m := range image.Mirrors() {
 		for topic := range image.MirrorTopics(m.Name) {
 			for i := 0; topic.Mirror.Phase == meta.MirrorStopping && i < len(topic.Partitions); i++ {
@@ -147,7 +149,7 @@ func (s *Service) sealAll(ctx context.Context, image *meta.Image) (found bool) {
 					continue
 				}
 				found = true
-				group.Go(func() error {
+				seals.Go(func() error {
 					if report, err := s.seal(ctx, topic, p); err == nil {
 						mu.Lock()
 						defer mu.Unlock()
@@ -158,7 +160,7 @@ func (s *Service) sealAll(ctx context.Context, image *meta.Image) (found bool) {
 			}
 		}
 	}
-	_ = group.Wait()
+	_ = seals.Wait()
 	if len(command.Reports) > 0 {
 		_, _ = s.propose(ctx, command) // after a failure the partitions are sealed again
 	}
@@ -212,6 +214,16 @@ func (s *Service) ServePeer(ctx context.Context, method string, body []byte) ([]
 	switch method {
 	case methodReport:
 		return json.Marshal(s.localReport())
+	case methodCount:
+		var request group.CountMirrored
+		if err := json.Unmarshal(body, &request); err != nil {
+			return nil, err
+		}
+		counts, err := s.countMirrored(ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(counts)
 	case methodOffsets:
 		var request offsetsRequest
 		if err := json.Unmarshal(body, &request); err != nil {

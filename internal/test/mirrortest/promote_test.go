@@ -1,6 +1,8 @@
 package mirrortest
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,7 +39,11 @@ func TestPromoteNamesMissingTopicsAndLateCommits(t *testing.T) {
 
 	_, err := east.Admin.DeleteTopics(east.Ctx, "orders-b")
 	east.Check(err)
-	west.Mirror("promote")
+	_, err = east.Admin.DeleteGroup(east.Ctx, "billing")
+	east.Check(err)
+	if notes := fmt.Sprint(west.Mirror("promote").Notes); !strings.Contains(notes, "group billing keeps copied offsets") {
+		t.Errorf("the deleted group is not named: %s", notes)
+	}
 	east.CreateTopic("late", 1)
 	west.Rejects("topic late exists at the source", "promote")
 }
