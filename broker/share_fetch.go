@@ -17,6 +17,8 @@ const (
 	shareReadsMax = 16
 	// shareStartupWait is how long a fetch waits for a load or a read even if it asked for less.
 	shareStartupWait = time.Second
+	// shareUnreadablePause is for how long fetches pass over redeliveries that could not be read.
+	shareUnreadablePause = 10 * time.Second
 )
 
 // ShareFetch asks for records to work on.
@@ -72,6 +74,7 @@ type shareFetch struct {
 	result   *ShareRecords
 	full     bool
 	woken    chan struct{}
+	visits   []shareVisit
 
 	// The last pass found these logs read to their ends, a load or barrier in progress, and a read to repeat.
 	watched         []engine.ReadPart
@@ -100,6 +103,16 @@ func (f *shareFetch) leave(v *shareVisit) {
 	}
 }
 
+// leaveOthers keeps the workers of other partitions from waiting for a download in p. REQUIRES: no partition is locked.
+func (f *shareFetch) leaveOthers(p *sharePartition) {
+	for i := range f.visits {
+		if v := &f.visits[i]; v.queued && v.seat.partition != p {
+			f.leave(v)
+			f.again = true
+		}
+	}
+}
+
 // Fetch acquires records. It returns as soon as a partition has records or an error, or when q.Wait or ctx ends.
 func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 	b := s.group.shares.broker
@@ -116,6 +129,7 @@ func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 	for i := range visits {
 		visits[i].id = q.Partitions[(turn+i)%len(visits)]
 	}
+	f.visits = visits
 	defer func() {
 		for i := range visits {
 			f.leave(&visits[i])
@@ -217,7 +231,7 @@ func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *SharePart
 		f.starting = true
 		return nil
 	}
-	if p.fetches[0] != f {
+	if p.first() != f {
 		return nil
 	}
 	topic, log, err := f.broker.ledPartition(p.id, p.leaderEpoch)
@@ -247,7 +261,7 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 		p.state.Trim(f.broker.LogStart(topic, p.id.Partition, ends.Start))
 	}
 	refresh()
-	for from, reads := int64(0), 0; !f.session.isClosed() && ctx.Err() == nil; {
+	for from, reads := p.scanStart(), 0; !f.session.isClosed() && ctx.Err() == nil; {
 		offset, ok := p.state.Want(from, end)
 		if !ok {
 			f.watch(p, log, end)
@@ -259,7 +273,11 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 				f.again = true
 				return nil
 			}
-			if ok, err := p.fill(ctx, topic, offset); !ok {
+			if ok, err := f.fill(ctx, p, topic, offset, offset < ends.Start); !ok {
+				failed := err != nil || offset < ends.Start // a download that takes too long has no error
+				if next, _ := p.state.Position(); failed && ctx.Err() == nil && offset < next {
+					p.skipTo, p.skipUntil = min(max(p.state.RunEnd(offset), ends.Start), next), time.Now().Add(shareUnreadablePause)
+				}
 				f.again = true
 				return err
 			}
@@ -281,12 +299,20 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 	return nil
 }
 
+// scanStart returns the lowest offset that fetches look at. REQUIRES: p is locked.
+func (p *sharePartition) scanStart() int64 {
+	if p.skipTo > 0 && time.Now().After(p.skipUntil) {
+		p.skipTo = 0
+	}
+	return p.skipTo
+}
+
 // watch notes a log whose growth would give the fetch something to do. REQUIRES: p is locked and ready.
 func (f *shareFetch) watch(p *sharePartition, log *engine.Log, end int64) {
 	if f.request.Taken() > 0 {
 		return
 	}
-	offset, ok := p.state.Want(0, math.MaxInt64)
+	offset, ok := p.state.Want(p.scanStart(), math.MaxInt64)
 	if ok && offset < end {
 		f.again = true // it became available behind the scan
 	} else if ok {
@@ -299,7 +325,7 @@ func (f *shareFetch) watch(p *sharePartition, log *engine.Log, end int64) {
 }
 
 // fill reads a chunk into the cache. If it returns true, p is still ready. REQUIRES: p is locked and ready.
-func (p *sharePartition) fill(ctx context.Context, topic *Topic, offset int64) (bool, error) {
+func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, offset int64, remote bool) (bool, error) {
 	s, slot, bytes := p.group.shares, cacheAhead, shareReadBytes
 	if next, _ := p.state.Position(); offset < next {
 		slot = cacheRetry
@@ -310,7 +336,9 @@ func (p *sharePartition) fill(ctx context.Context, topic *Topic, offset int64) (
 		bytes = shareSmallReadBytes
 	}
 	config := p.config
-	p.unlock()
+	if p.unlock(); remote {
+		f.leaveOthers(p)
+	}
 	c, err := p.broker.readChunk(ctx, topic, p.id.Partition, offset, bytes, config)
 	if ready := p.lock(); c != nil && (!ready || p.config != config) {
 		c.release()

@@ -63,6 +63,9 @@ func (p *sharePartition) sendLetters(letters []share.Letter, config *meta.ShareG
 	if err != nil {
 		return nil, err
 	}
+	if source.Name == config.DeadLetterTopic {
+		return nil, fmt.Errorf("broker: %s cannot take its own dead letters; change %s", source.Name, meta.ShareDeadLetterTopic.Name)
+	}
 	target, err := b.deadLetterTopic(p.ctx, config.DeadLetterTopic)
 	if err != nil {
 		return nil, err
@@ -182,7 +185,7 @@ var letterHeaders = []string{share.HeaderTopic, share.HeaderPartition, share.Hea
 // add adds the next letter, unless the batch is full. r is its record, or nil.
 func (w *letterWriter) add(r *record.Record) {
 	original, path := w.inspect(r)
-	if slices.Contains(path, w.target.Name) || w.source.Name == w.target.Name {
+	if slices.Contains(path, w.target.Name) {
 		w.done++ // the target has had this record
 		return
 	}

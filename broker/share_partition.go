@@ -42,6 +42,9 @@ type sharePartition struct {
 	// cannot take them again ahead of those that have no work.
 	fetches []*shareFetch
 	cache   shareCache
+	// After a redelivery could not be read, scans begin at skipTo until skipUntil.
+	skipTo    int64
+	skipUntil time.Time
 	// progress is closed when the state is loaded or a store has committed. It is nil while nobody waits.
 	progress chan struct{}
 	// queued says that the group's store queue has the partition, or is storing it.
@@ -124,9 +127,19 @@ func (p *sharePartition) poke() {
 
 // wake tells the first waiting fetch that records may be available. REQUIRES: mu is held.
 func (p *sharePartition) wake() {
-	if len(p.fetches) > 0 {
-		p.fetches[0].signal()
+	if f := p.first(); f != nil {
+		f.signal()
 	}
+}
+
+// first returns the fetch whose turn it is, or nil. REQUIRES: mu is held.
+func (p *sharePartition) first() *shareFetch {
+	for _, f := range p.fetches {
+		if p.state == nil || !p.state.Occupied(f.session.holder) {
+			return f
+		}
+	}
+	return nil
 }
 
 // leave removes a fetch from the queue.
@@ -134,7 +147,8 @@ func (p *sharePartition) leave(f *shareFetch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if at := slices.Index(p.fetches, f); at >= 0 {
-		if p.fetches = slices.Delete(p.fetches, at, at+1); at == 0 {
+		first := p.first()
+		if p.fetches = slices.Delete(p.fetches, at, at+1); first == f || p.state != nil && p.state.Occupied(f.session.holder) {
 			p.wake()
 		}
 	}

@@ -42,11 +42,21 @@ func (r *ShareHeartbeat) step(m *Machine, c call) {
 	c.answer(answer)
 }
 
-func (r *ShareHeartbeat) check(image *meta.Image) error {
+// subscription returns the topics that the sender has after the heartbeat.
+func (r *ShareHeartbeat) subscription(m *Machine) []string {
+	if r.Names == nil {
+		if g, err := m.shareGroupOf(r.GroupID); err == nil && g.members[r.MemberID] != nil {
+			return g.members[r.MemberID].names
+		}
+	}
+	return r.Names
+}
+
+func (r *ShareHeartbeat) check(m *Machine) error {
 	invalid := func(format string, values ...any) error {
 		return fmt.Errorf("%w: %s", ErrInvalidRequest, fmt.Sprintf(format, values...))
 	}
-	deadLetters := strings.TrimSpace(image.GroupConfigs(r.GroupID)[meta.ShareDeadLetterTopic.Name])
+	deadLetters := strings.TrimSpace(m.image.GroupConfigs(r.GroupID)[meta.ShareDeadLetterTopic.Name])
 	switch {
 	case strings.TrimSpace(r.GroupID) == "" || strings.TrimSpace(r.MemberID) == "":
 		return invalid("the group id and the member id must not be empty")
@@ -60,7 +70,7 @@ func (r *ShareHeartbeat) check(image *meta.Image) error {
 		return invalid("a member must subscribe to a topic when it joins")
 	case r.applyTo(&shareMember{}).bytes() > subscriptionBytesMax:
 		return invalid("the subscription is larger than %d bytes", subscriptionBytesMax)
-	case r.Epoch != LeaveEpoch && deadLetters != "" && slices.Contains(r.Names, deadLetters):
+	case r.Epoch != LeaveEpoch && deadLetters != "" && slices.Contains(r.subscription(m), deadLetters):
 		return invalid("group %q cannot subscribe to its own dead-letter topic %s; use another group", r.GroupID, deadLetters)
 	}
 	return nil
@@ -80,7 +90,7 @@ func (r *ShareHeartbeat) applyTo(before *shareMember) *shareMember {
 
 // shareHeartbeat changes nothing if it returns an error.
 func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnswer, error) {
-	if err := r.check(m.image); err != nil {
+	if err := r.check(m); err != nil {
 		return nil, err
 	}
 	g, member, err := m.findShareMember(c, r)

@@ -20,6 +20,9 @@ const (
 // shareUnknownPartitionsMax is by how many partitions a session may exceed those that the broker knows.
 const shareUnknownPartitionsMax = 1000
 
+// shareSessionsPerConnection keeps one connection from using up group.share.max.share.sessions. Clients need one.
+const shareSessionsPerConnection = 8
+
 var (
 	errShareSessionNotFound = errors.New("kafka: there is no share session of this member")
 	errShareSessionEpoch    = errors.New("kafka: unexpected share session epoch")
@@ -68,6 +71,11 @@ func (t *shareSessions) open(owner *session, key shareKey) (*shareSession, error
 		t.removeLocked(s)
 		s.Close()
 		s = nil
+	}
+	if owned := t.byOwner[owner]; len(owned) >= shareSessionsPerConnection && (s == nil || s.owner != owner) {
+		oldest := owned[0]
+		t.removeLocked(oldest)
+		oldest.Close()
 	}
 	if s == nil {
 		opened, err := owner.protocol.broker.OpenShareSession(key.group)

@@ -160,3 +160,20 @@ func TestShareGroupAdministration(t *testing.T) {
 		return request
 	}()).Topics[0].Partitions[0].ErrorCode, kerr.GroupIDNotFound)
 }
+
+func TestOneConnectionCannotTakeAllShareSessions(t *testing.T) {
+	s := newShareScene(t)
+	fetch := func(member rune, epoch int32) int16 {
+		request := s.fetchRequest(2, string(member), epoch)
+		request.Topics = nil
+		return ask[*kmsg.ShareFetchResponse](s.client, request).ErrorCode
+	}
+	for member := 'a'; member <= 'z'; member++ {
+		s.expect("open", fetch(member, 0), nil)
+	}
+	s.expect("newest session", fetch('z', 1), nil)
+	s.expect("oldest session", fetch('a', 1), kerr.ShareSessionNotFound)
+	if got := s.broker.ShareMetrics().Sessions; got != shareSessionsPerConnection {
+		t.Fatalf("%d sessions", got)
+	}
+}

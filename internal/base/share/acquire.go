@@ -9,6 +9,9 @@ import (
 // overshootMax is how far an acquisition may exceed Settings.RecordLocks to finish a batch.
 const overshootMax = 10_000
 
+// suspectCountMin is how many deliveries must have failed before a record is delivered apart from others.
+const suspectCountMin = 2
+
 // Acquired is a range of records that a fetch has locked.
 type Acquired struct {
 	First, Last int64
@@ -65,6 +68,9 @@ func (p *Partition) eligible(r *run) bool {
 // Acquire locks records of b, the first batch that ends at or after from, which Want has returned. It appends them
 // to out. If more is set, the fetch may continue with Want(b.Last+1).
 func (p *Partition) Acquire(from int64, b *Batch, r *Request, out []Acquired) (_ []Acquired, more bool) {
+	if p.Occupied(r.Holder) {
+		return out, false
+	}
 	p.reconcile(from, b)
 	p.reorder()
 	if out, more = p.take(from, b, r, out); more && from <= p.next && p.next <= b.Last {
@@ -73,6 +79,24 @@ func (p *Partition) Acquire(from int64, b *Batch, r *Request, out []Acquired) (_
 		out, more = p.take(from, b, r, out)
 	}
 	return out, more
+}
+
+// Occupied reports whether holder has a record on its last attempt, and gets no other until that one is settled.
+// A worker that fetches ahead would otherwise collect many, and exhaust them all in one crash.
+func (p *Partition) Occupied(holder Holder) bool { return slices.Contains(p.occupied, holder) }
+
+func (p *Partition) noteLastAttempt(r *run) {
+	if r.state == acquired && r.count >= p.settings.DeliveryLimit && r.count > suspectCountMin && !p.Occupied(r.holder) {
+		p.occupied = append(p.occupied, r.holder)
+	}
+}
+
+// RunEnd returns the offset after the consecutive unfinished offsets that are in the same state as offset.
+func (p *Partition) RunEnd(offset int64) int64 {
+	if i := p.search(offset); i < len(p.runs) && p.runs[i].first <= offset {
+		return p.runs[i].last + 1
+	}
+	return offset
 }
 
 // reconcile finishes the available offsets up to the end of b that hold no record, and learns the keys of the others.
@@ -168,6 +192,7 @@ func (p *Partition) take(from int64, b *Batch, r *Request, out []Acquired) (_ []
 		locked := &p.runs[i]
 		locked.state, locked.holder, locked.sequence = acquired, r.Holder, 0
 		locked.count++
+		p.noteLastAttempt(locked)
 		p.wait(locked, p.nowMillis+p.settings.LockMillis)
 		p.Counts.Acquired += locked.size()
 		out = r.add(out, locked, first > b.First)
@@ -184,7 +209,7 @@ func (p *Partition) take(from int64, b *Batch, r *Request, out []Acquired) (_ []
 // are delivered apart from others and in ever smaller sets, so that a record that kills its worker does not exhaust
 // its neighbours.
 func (r *Request) accepts(count, limit int16) bool {
-	threshold := max(2, (limit+1)/2)
+	threshold := max(suspectCountMin, (limit+1)/2)
 	switch {
 	case r.suspect != 0:
 		return count == r.suspect

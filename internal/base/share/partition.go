@@ -19,6 +19,8 @@ type Partition struct {
 	runs       []run
 	unfinished int64
 	dead, lost int64
+	// occupied are the holders of records on their last attempt.
+	occupied []Holder
 
 	sequence, committed uint64
 	// nowMillis is the time of the last Tick. No lock expires and no run becomes due before wakeMillis.

@@ -78,10 +78,11 @@ func (p *Partition) isolate(first, last int64) (i, j int) {
 // compact removes finished runs and merges equal neighbours, after any change of their states.
 func (p *Partition) compact() {
 	kept := p.runs[:0]
-	p.unfinished = 0
+	p.unfinished, p.occupied = 0, p.occupied[:0]
 	for _, r := range p.runs {
 		if r.state != finished {
 			p.unfinished += r.size()
+			p.noteLastAttempt(&r)
 			kept = appendRun(kept, r)
 		}
 	}

@@ -110,6 +110,8 @@ func TestFailingRecordsAreIsolatedAndThenDeadLettered(t *testing.T) {
 	if got, _ := r.Redrive([]int64{0, 1, 500}, 0); got.Handled != 3 || got.Revived != 1 {
 		t.Fatalf("re-drive: %+v", got)
 	}
+	r.expect(Request{Records: 8}) // offset 1 is on its last attempt
+	r.ack(1, 1, Accept)
 	r.expect(Request{Records: 8}, Acquired{0, 0, 1})
 }
 
