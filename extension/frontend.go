@@ -37,7 +37,8 @@ type Session interface {
 	// and shortly after a failure.
 	Login(ctx context.Context, credentials Credentials) error
 	// Reserve waits for request memory. Call it before allocating a large buffer for the client, and release each
-	// reservation before the next Reserve or Read. While others wait, holding one for seconds closes the connection.
+	// reservation before the next Reserve or Read. While others wait, holding one for seconds closes the connection,
+	// except during a write.
 	Reserve(ctx context.Context, bytes int) (release func(), err error)
 }
 

@@ -76,6 +76,8 @@ type ReadRequest struct {
 	Wait time.Duration
 	// BytesMax bounds the page, which can always hold one record. The default and maximum is 1 MiB.
 	BytesMax int
+	// RecordsMax bounds the number of records, unless it is 0.
+	RecordsMax int
 	// Uncommitted includes the records of open and aborted transactions.
 	Uncommitted bool
 }

@@ -20,6 +20,24 @@ func (r *Reader) Skim(batch Batch) {
 	r.skimming = true
 }
 
+// NextWithin is Next, except that a record of more than bytesMax bytes is read as by Skim. It also returns the
+// record's encoded size.
+func (r *Reader) NextWithin(bytesMax int) (size int, ok bool) {
+	if r.err != nil || r.left == 0 {
+		return 0, false
+	}
+	size, err := r.stream.nextLength()
+	if err != nil {
+		r.err = recordFailure(r.index, err)
+		return 0, false
+	}
+	skimming := r.skimming
+	r.skimming = skimming || size > bytesMax
+	ok = r.Next()
+	r.skimming = skimming
+	return size, ok
+}
+
 // skim reads the next record without holding more of it than the window.
 func (r *Reader) skim() error {
 	size, err := r.stream.nextLength()

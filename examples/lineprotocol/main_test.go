@@ -41,6 +41,12 @@ func TestSession(t *testing.T) {
 		t.Errorf("got %q, %v\nwant %q", got, err, want)
 	}
 
+	browser := send("POST / HTTP/1.1\r\nHost: localhost\r\n\r\nPUT notes forged\n")
+	browser.CloseWrite()
+	if got, _ := io.ReadAll(browser); len(got) > 0 {
+		t.Fatalf("an HTTP request got %q", got)
+	}
+
 	tail := bufio.NewReader(send("TAIL notes 0 1\n"))
 	expect := func(prefix string) {
 		if line, err := tail.ReadString('\n'); !strings.HasPrefix(line, prefix) {

@@ -75,6 +75,12 @@ func (h *Holding) Bytes() int64 { return h.bytes }
 // Conn is the connection that an unread response is waiting on.
 type Conn interface{ Close(reason error) }
 
+// BusyConn is a Conn that is not evicted while its client waits for the broker. Busy must not block.
+type BusyConn interface {
+	Conn
+	Busy() bool
+}
+
 // New returns a budget of limit bytes.
 func New(limit int64) *Memory { return &Memory{limit: limit} }
 
@@ -152,10 +158,25 @@ func (m *Memory) Answered(h *Holding, conn Conn, bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.used += bytes - h.bytes
+	m.unlinkLocked(h)
 	now := time.Now()
 	h.bytes, h.conn, h.unread, h.since, h.read = bytes, conn, true, now, now
 	m.linkLocked(h)
 	m.grantLocked()
+}
+
+// Resize changes what h holds without waiting. It reports false if h holds nothing, or would grow beyond the limit or
+// ahead of a waiting request. REQUIRES: bytes > 0.
+func (m *Memory) Resize(h *Holding, bytes int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	more := bytes - h.bytes
+	if h.bytes == 0 || more > 0 && (len(m.mu.waiting) > 0 || m.mu.used+more > m.limit) {
+		return false
+	}
+	m.mu.used, h.bytes = m.mu.used+more, bytes
+	m.grantLocked()
+	return true
 }
 
 // Progress notes that the client of an answer reads it.
@@ -232,8 +253,13 @@ func (m *Memory) grantLocked() {
 func (m *Memory) evict(now time.Time) {
 	m.mu.Lock()
 	h := m.mu.oldest
-	for h != nil && h.begun && now.Sub(h.read) < readPauseMax {
-		h = h.next
+	for ; h != nil; h = h.next {
+		if conn, ok := h.conn.(BusyConn); ok && conn.Busy() {
+			h.begun, h.read = true, now
+		}
+		if !h.begun || now.Sub(h.read) >= readPauseMax {
+			break
+		}
 	}
 	if h == nil || now.Sub(h.read) < unreadMin {
 		m.mu.Unlock()

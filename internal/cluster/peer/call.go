@@ -3,6 +3,7 @@ package peer
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -88,7 +89,9 @@ func (c *Caller) Call(ctx context.Context, node int32, method string, request []
 	}
 	if err != nil {
 		_ = conn.Close()
-		c.Forget(node)
+		if !errors.Is(err, context.Canceled) { // a caller that gives up says nothing about the node
+			c.Forget(node)
+		}
 		return nil, fmt.Errorf("calling node %d: %w", node, err)
 	}
 	if c.put(node, conn); rejection != "" {

@@ -53,6 +53,9 @@ func (s *session) Append(ctx context.Context, name string, partition int32, reco
 		if a.topic, err = s.writableTopic(ctx, name); err != nil {
 			return err
 		}
+		if err := a.topic.CheckWritable(); err != nil {
+			return err
+		}
 		if partition != extension.AnyPartition {
 			if err := checkPartition(a.topic, partition); err != nil {
 				return err
@@ -69,6 +72,10 @@ func (s *session) Append(ctx context.Context, name string, partition int32, reco
 		a.assign(partition)
 		if s.g.Call == nil {
 			return a.drain(ctx)
+		}
+		if err := a.checkLeaders(ctx); err != nil {
+			a.positions = nil
+			return err
 		}
 		return a.drainWithRetries(ctx)
 	})
@@ -98,6 +105,24 @@ func (a *appending) assign(chosen int32) {
 		}
 		l.indexes, a.positions[i] = append(l.indexes, i), extension.Position{Partition: partition, Offset: -1}
 	}
+}
+
+// checkLeaders fails if a leader's release takes no forwarded requests. Otherwise each attempt of a client during an
+// upgrade would store the other leaders' records again.
+func (a *appending) checkLeaders(ctx context.Context) error {
+	if len(a.lanes) == 1 || a.g.Broker.Image().Supports(meta.LevelRecovery) {
+		return nil
+	}
+	asked := map[int32]bool{}
+	for _, l := range a.lanes {
+		if leader := a.topic.Partitions[l.partition].Leader; !asked[leader] {
+			asked[leader] = true
+			if _, err := call(ctx, a.g, leader, methodProbe, message[struct{}]{}, serveProbe); err != nil && !retriable(err) {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (a *appending) drainWithRetries(ctx context.Context) error {

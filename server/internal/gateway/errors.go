@@ -46,6 +46,7 @@ var codes = []struct {
 	{extension.ErrExists, []error{meta.ErrTopicExists}},
 	{extension.ErrConflict, []error{
 		group.ErrUnknownMember, group.ErrIllegalGeneration, group.ErrRebalanceInProgress, group.ErrStaleMemberEpoch, group.ErrFencedMemberEpoch, group.ErrGroupNotFound,
+		meta.ErrMirrored, broker.ErrMirrored,
 	}},
 	{extension.ErrInvalid, []error{
 		record.ErrInvalidRecord, record.ErrInvalidTimestamp, broker.ErrInternalTopic, group.ErrInvalidGroupID, meta.ErrInvalidTopicName,

@@ -45,9 +45,10 @@ type Options struct {
 // Gateway is safe for concurrent use.
 type Gateway struct {
 	Options
-	log       *ratelog.Logger
-	producers producers
-	rotation  atomic.Uint32 // chooses partitions for records without a key
+	log        *ratelog.Logger
+	producers  producers
+	forwarding forwarding
+	rotation   atomic.Uint32 // chooses partitions for records without a key
 
 	draining, closing context.Context
 	drain, close      context.CancelFunc

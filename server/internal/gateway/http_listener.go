@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,10 +17,15 @@ import (
 
 	"ringlog/extension"
 	"ringlog/frontend"
+	"ringlog/internal/admission"
 	"ringlog/net/stream"
 )
 
-const headerBytesMax = 32 << 10
+const (
+	headerBytesMax = 32 << 10
+	// silentMin is how long a connection has for its first request before a new one may take its place.
+	silentMin = time.Second
+)
 
 // httpListener runs net/http with the connection limits, timeouts and metrics of stream.Options.
 type httpListener struct {
@@ -34,6 +40,7 @@ type httpListener struct {
 	connectionsMax, perAddressMax int
 	open                          int
 	byAddress                     map[netip.Addr]int
+	silent                        list.List // of *httpConn without a request or a required login, oldest first
 }
 
 type connKey struct{}
@@ -102,6 +109,9 @@ func (l *httpListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		c := &httpConn{Conn: socket, listener: l, address: socket.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()}
+		if victim := l.victim(c.address); victim != nil {
+			_ = victim.Close()
+		}
 		if err := l.register(c); err != nil {
 			l.g.log.Warn("connection refused", "remote", socket.RemoteAddr(), "reason", err)
 			_ = socket.Close()
@@ -115,23 +125,52 @@ func (l *httpListener) Accept() (net.Conn, error) {
 	}
 }
 
+// addressLimit requires l.mu.
+func (l *httpListener) addressLimit(address netip.Addr) int {
+	if limit, found := l.options.AddressLimit(address); found {
+		return limit
+	}
+	return l.perAddressMax
+}
+
+// victim returns the silent connection that a new one from address replaces on a full listener, or nil.
+func (l *httpListener) victim(address netip.Addr) *httpConn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open < l.connectionsMax || l.silent.Len() == 0 || l.byAddress[address] >= l.addressLimit(address) {
+		return nil
+	}
+	if c := l.silent.Front().Value.(*httpConn); time.Since(c.accepted) >= silentMin {
+		return c
+	}
+	return nil
+}
+
+func (l *httpListener) setSilent(c *httpConn, silent bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.silent != nil {
+		l.silent.Remove(c.silent)
+	}
+	if c.silent = nil; silent && !c.forgotten {
+		c.silent = l.silent.PushBack(c)
+	}
+}
+
 func (l *httpListener) register(c *httpConn) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	metrics := l.options.Metrics
-	limit, found := l.options.AddressLimit(c.address)
-	if !found {
-		limit = l.perAddressMax
-	}
 	switch {
 	case l.open >= l.connectionsMax:
 		metrics.ConnectionsRefused.Add(1)
 		return stream.ErrConnectionsMax
-	case l.byAddress[c.address] >= limit:
+	case l.byAddress[c.address] >= l.addressLimit(c.address):
 		metrics.ConnectionsRefusedByAddress.Add(1)
 		return stream.ErrConnectionsPerAddressMax
 	}
 	l.open++
+	c.accepted, c.silent = time.Now(), l.silent.PushBack(c)
 	l.byAddress[c.address]++
 	metrics.ConnectionsAccepted.Add(1)
 	metrics.ConnectionsOpen.Add(1)
@@ -142,6 +181,9 @@ func (l *httpListener) forget(c *httpConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open--
+	if c.forgotten = true; c.silent != nil {
+		l.silent.Remove(c.silent)
+	}
 	if l.byAddress[c.address]--; l.byAddress[c.address] == 0 {
 		delete(l.byAddress, c.address)
 	}
@@ -157,12 +199,26 @@ type httpConn struct {
 	received atomic.Bool
 	closed   sync.Once
 	login    cachedLogin
+	holding  atomic.Pointer[admission.Holding] // of the current request
+
+	// Guarded by the listener's lock.
+	accepted  time.Time
+	silent    *list.Element
+	forgotten bool
+}
+
+// progress keeps a client that is sending or reading from being evicted for its request memory.
+func (c *httpConn) progress() {
+	if h := c.holding.Load(); h != nil {
+		c.listener.g.Memory.Progress(h)
+	}
 }
 
 func (c *httpConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		c.received.Store(true)
+		c.progress()
 		c.listener.options.Metrics.BytesIn.Add(int64(n))
 	}
 	return n, err
@@ -173,6 +229,7 @@ func (c *httpConn) Write(p []byte) (int, error) {
 	options := &c.listener.options
 	deadlineErr := c.SetWriteDeadline(time.Now().Add(options.WriteTimeout))
 	n, err := c.Conn.Write(p)
+	c.progress()
 	options.Metrics.Writes.Add(1)
 	options.Metrics.BytesOut.Add(int64(n))
 	options.Metrics.BytesCopied.Add(int64(n))

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"math"
 	"slices"
 	"time"
 
@@ -18,10 +19,17 @@ const (
 type abortedTransaction struct{ ProducerID, FirstOffset int64 }
 
 // pageSize is what a page counts against the fetch quota and against request memory.
-type pageSize struct{ payload, heap int }
+type pageSize struct {
+	payload, heap int
+	// oversized is the size of the compressed record that exceeded inflatedMax and left the page empty, or 0.
+	oversized int
+}
+
+// pageLimits bound a page. inflatedMax is the largest record that may be decompressed into memory.
+type pageLimits struct{ bytesMax, recordsMax, inflatedMax int }
 
 // decodePage returns the visible records of a fetch. The page is valid up to page.Next even with an error.
-func decodePage(response message[fetchResult], bytesMax int) (page extension.Page, size pageSize, err error) {
+func decodePage(response message[fetchResult], limits pageLimits) (page extension.Page, size pageSize, err error) {
 	result := &response.Body
 	page = extension.Page{Next: result.Offset, Start: result.Start, HighWatermark: result.HighWatermark}
 	batches, err := splitBatches(response.batches)
@@ -38,14 +46,28 @@ func decodePage(response message[fetchResult], bytesMax int) (page extension.Pag
 			return page, size, err
 		}
 		if !result.aborts(batch) && !batch.Control() {
-			for reader.Reset(batch); reader.Next(); {
+			compressed, keptMax := batch.Codec() != record.CodecNone, math.MaxInt
+			if compressed {
+				keptMax = limits.inflatedMax
+			}
+			for reader.Reset(batch); ; {
+				encoded, ok := reader.NextWithin(keptMax)
+				if !ok {
+					break
+				}
 				stored := reader.Record()
 				if stored.Offset < page.Next {
 					continue
 				}
-				r := ownRecord(stored, batch.Codec() != record.CodecNone)
+				if encoded > keptMax {
+					if len(page.Records) == 0 {
+						page.Next, size.oversized = stored.Offset, encoded
+					}
+					return page, size, nil
+				}
+				r := ownRecord(stored, compressed)
 				payload, extra := recordBytes(&r), recordOverhead+headerOverhead*len(r.Headers)
-				if len(page.Records) > 0 && (size.payload+payload > bytesMax || overhead+extra > pageOverheadMax) {
+				if n := len(page.Records); n > 0 && (n == limits.recordsMax || size.payload+payload > limits.bytesMax || overhead+extra > pageOverheadMax) {
 					return page, size, nil
 				}
 				size.payload, size.heap, overhead = size.payload+payload, size.heap+payload+extra, overhead+extra

@@ -14,6 +14,7 @@ import (
 
 const (
 	methodPrefix    = "gateway."
+	methodProbe     = methodPrefix + "probe"
 	methodAppend    = methodPrefix + "append"
 	methodFetch     = methodPrefix + "fetch"
 	methodCommit    = methodPrefix + "commit"
@@ -51,6 +52,11 @@ func call[Q, R any](ctx context.Context, g *Gateway, node int32, method string, 
 	if node == g.Broker.NodeID() {
 		return serve(ctx, request)
 	}
+	return forward[Q, R](ctx, g, node, g.forwarding.to(node).calls, method, request)
+}
+
+// forward calls another node. It waits for one of limit's slots, unless limit is nil.
+func forward[Q, R any](ctx context.Context, g *Gateway, node int32, limit slots, method string, request message[Q]) (response message[R], err error) {
 	if node == meta.NoLeader || g.Call == nil {
 		return response, fail(extension.ErrUnavailable, "the partition has no leader")
 	}
@@ -61,6 +67,12 @@ func call[Q, R any](ctx context.Context, g *Gateway, node int32, method string, 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go g.cancelWhenFenced(ctx, node, cancel)
+	if limit != nil {
+		if err := limit.take(ctx); err != nil {
+			return response, fail(extension.ErrUnavailable, "waiting to forward to broker %d: %v", node, err)
+		}
+		defer limit.give()
+	}
 	switch body, err = g.Call(ctx, node, method, body); {
 	case err != nil && strings.Contains(err.Error(), "unknown peer method"):
 		return response, fail(codeFinal, "broker %d runs a release that takes no forwarded requests: finish the upgrade", node)
@@ -95,6 +107,8 @@ func Serves(method string) bool { return strings.HasPrefix(method, methodPrefix)
 func (g *Gateway) ServePeerCall(ctx context.Context, method string, body []byte) (response []byte, err error) {
 	err = g.run(ctx, operationTimeout, func(ctx context.Context) (err error) {
 		switch method {
+		case methodProbe:
+			response, err = servePeer(ctx, body, serveProbe)
 		case methodAppend:
 			response, err = servePeer(ctx, body, g.serveAppend)
 		case methodFetch:
@@ -111,6 +125,11 @@ func (g *Gateway) ServePeerCall(ctx context.Context, method string, body []byte)
 		return err
 	})
 	return response, err
+}
+
+// serveProbe shows that this node takes forwarded requests.
+func serveProbe(_ context.Context, request message[struct{}]) (message[struct{}], error) {
+	return request, nil
 }
 
 func servePeer[Q, R any](ctx context.Context, body []byte, serve handler[Q, R]) ([]byte, error) {

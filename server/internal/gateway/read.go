@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"time"
 
 	"ringlog/broker"
@@ -20,6 +21,8 @@ const (
 	pageBytesMax = 1 << 20
 	// pageFactor is the request memory for each byte of a page: its batches, its records and a response.
 	pageFactor = 4
+	// inflatedFactor is pageFactor for a compressed record above pageBytesMax, which also needs the reader's window.
+	inflatedFactor = 8
 	// probeBytes is how much a fetch returns without request memory.
 	probeBytes = admission.SmallBytes / pageFactor
 	// fetchWaitMax is how often a waiting read checks its leader, login and ACLs.
@@ -70,14 +73,18 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	if err != nil {
 		return page, err
 	}
-	if r.Offset < extension.Earliest || r.BytesMax < 0 {
-		return page, fail(extension.ErrInvalid, "offset %d or size limit %d is negative", r.Offset, r.BytesMax)
+	if r.Offset < extension.Earliest || r.BytesMax < 0 || r.RecordsMax < 0 {
+		return page, fail(extension.ErrInvalid, "offset %d, size limit %d or record limit %d is negative", r.Offset, r.BytesMax, r.RecordsMax)
 	}
 	if err := cmp.Or(checkPartition(topic, r.Partition), s.spend(security.FetchRate, 0)); err != nil {
 		return page, err
 	}
 	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
 	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
+	limits := pageLimits{bytesMax: request.BytesMax, recordsMax: r.RecordsMax, inflatedMax: pageBytesMax}
+	if s.conn == nil {
+		limits.inflatedMax = math.MaxInt
+	}
 	for deadline, skips := time.Now().Add(r.Wait), 0; ; {
 		began := time.Now()
 		request.Wait = min(max(deadline.Sub(began), 0), fetchWaitMax)
@@ -91,8 +98,16 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 		if err != nil {
 			return page, err
 		}
-		page, size, err := decodePage(response, request.BytesMax)
-		s.g.Memory.Give(holding)
+		page, size, err := decodePage(response, limits)
+		if size.oversized > 0 {
+			page, size, err = s.readOversized(ctx, topic, request, page.Next, size.oversized, holding)
+			if err != nil {
+				return page, err
+			}
+		}
+		if len(page.Records) == 0 || size.heap <= admission.SmallBytes {
+			s.g.Memory.Give(holding)
+		}
 		if len(page.Records) > 0 { // an error behind them is found by the next read
 			if s.conn != nil && size.heap > admission.SmallBytes {
 				s.account(holding, size.heap)
@@ -112,6 +127,28 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 			time.Sleep(retryPauseMin) // the leader did not wait
 		}
 	}
+}
+
+// readOversized reads one large compressed record under request memory. It fetches the record again, so that no
+// batch is held during the wait.
+func (s *session) readOversized(ctx context.Context, topic *broker.Topic, request fetchRequest, offset int64, encoded int, holding *admission.Holding) (page extension.Page, size pageSize, err error) {
+	s.g.Memory.Give(holding)
+	if most := s.g.Memory.Usage().LimitBytes / inflatedFactor; int64(encoded) > most {
+		return page, size, fail(extension.ErrTooLarge, "the record at offset %d decompresses to %d bytes and request memory allows %d: skip it, or read it with a Kafka or native client", offset, encoded, most)
+	}
+	if err := s.hold(ctx, holding, inflatedFactor*encoded); err != nil {
+		return page, size, err
+	}
+	request.Offset, request.Wait, request.Probe = offset, 0, false
+	response, err := s.g.fetch(ctx, topic, request)
+	if err != nil {
+		return page, size, err
+	}
+	page, size, err = decodePage(response, pageLimits{recordsMax: 1, inflatedMax: encoded})
+	if size.heap = max(size.heap, inflatedFactor*encoded); len(page.Records) > 0 {
+		err = nil // the next read finds it
+	}
+	return page, size, err
 }
 
 // fetchAdmitted repeats a fetch with request memory if its result is large.
@@ -135,10 +172,34 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 		now, err := g.current(topic)
 		if err == nil {
 			request.Wait = max(time.Until(until), 0)
-			response, err = call(ctx, g, now.Partitions[request.Partition].Leader, methodFetch, message[fetchRequest]{Body: request}, g.serveFetch)
+			response, err = g.fetchFrom(ctx, now.Partitions[request.Partition].Leader, request)
 		}
 		return err
 	})
+	return response, err
+}
+
+// fetchFrom waits at the leader if a connection for that is free, and otherwise polls.
+func (g *Gateway) fetchFrom(ctx context.Context, leader int32, request fetchRequest) (message[fetchResult], error) {
+	wait := request.Wait
+	if wait == 0 || leader == g.Broker.NodeID() {
+		return call(ctx, g, leader, methodFetch, message[fetchRequest]{Body: request}, g.serveFetch)
+	}
+	if waits := g.forwarding.to(leader).waits; waits.tryTake() {
+		until := time.Now().Add(wait)
+		response, err := forward[fetchRequest, fetchResult](ctx, g, leader, nil, methodFetch, message[fetchRequest]{Body: request})
+		if ctx.Err() != nil { // the leader keeps its end open until the wait is over
+			time.AfterFunc(time.Until(until), waits.give)
+		} else {
+			waits.give()
+		}
+		return response, err
+	}
+	request.Wait = 0
+	response, err := call(ctx, g, leader, methodFetch, message[fetchRequest]{Body: request}, g.serveFetch)
+	if err == nil && !response.Body.Withheld && len(response.batches[0]) == 0 {
+		err = g.sleep(ctx, min(wait, pollPause))
+	}
 	return response, err
 }
 

@@ -23,10 +23,24 @@ type session struct {
 	clientID string
 	// silent is set until the first frame. Before that, the client's certificate is not known.
 	silent atomic.Bool
+	// working counts the operations in progress other than reads, whose duration the client chooses.
+	working atomic.Int32
+	// latest, if not nil, is told the last holding, so that the socket can report progress on it.
+	latest *atomic.Pointer[admission.Holding]
 }
+
+// holder implements admission.BusyConn. Evicting a client during its write would hide the outcome from it.
+type holder struct{ *session }
+
+func (h holder) Close(reason error) { h.conn.Close(reason) }
+func (h holder) Busy() bool         { return h.working.Load() > 0 }
 
 // do is the entry of every operation. op must check the ACLs before it looks up anything.
 func (s *session) do(ctx context.Context, api apistats.API, timeout time.Duration, op func(context.Context) error) error {
+	if api != apistats.Fetch {
+		s.working.Add(1)
+		defer s.working.Add(-1)
+	}
 	began := time.Now()
 	err := s.admit()
 	if err == nil {
@@ -88,8 +102,11 @@ func (s *session) hold(ctx context.Context, h *admission.Holding, bytes int) err
 }
 
 // account makes h hold that many bytes without waiting. The client decides how long they are held, so its connection
-// can be evicted. REQUIRES: account was not called since h last held nothing.
+// can be evicted.
 func (s *session) account(h *admission.Holding, bytes int) {
-	s.g.Memory.Answered(h, s.conn, int64(bytes))
+	s.g.Memory.Answered(h, holder{s}, int64(bytes))
+	if s.latest != nil {
+		s.latest.Store(h)
+	}
 	s.g.Memory.Progress(h)
 }

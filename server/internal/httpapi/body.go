@@ -3,7 +3,9 @@ package httpapi
 import (
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"io"
+	"os"
 	"strings"
 
 	"ringlog/extension"
@@ -12,8 +14,8 @@ import (
 const (
 	// bodyFactor is the request memory for each byte of a body: itself, its records and their batches.
 	bodyFactor = 4
-	// Memory for a body of unknown length is reserved for these sizes, and then for the limit. There are no further
-	// steps, because what has been read is not accounted for while the next step waits.
+	// Memory for a body of unknown length is reserved for these sizes, and then for the limit. No further step
+	// waits, because what has been read is not accounted for meanwhile.
 	firstStepBytes, secondStepBytes = 16 << 10, 256 << 10
 )
 
@@ -40,7 +42,7 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 	var source io.Reader = x.r.Body
 	if encoding == "gzip" {
 		if source, err = gzip.NewReader(io.LimitReader(source, int64(limit))); err != nil {
-			return invalid("the body is not gzip data: %v", err)
+			return unreadable("the body is not gzip data", err)
 		}
 	}
 	body := make([]byte, 0, size+1) // the spare byte lets a read find the end
@@ -50,9 +52,14 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 		case len(body) > limit:
 			return tooLarge()
 		case err == io.EOF:
+			if len(body) < size {
+				x.resize(len(body))
+			}
 			return use(body)
 		case err != nil:
-			return invalid("cannot read the body: %v", err)
+			return unreadable("cannot read the body", err)
+		case len(body) > size && x.resize(min(4*size, limit)):
+			size = min(4*size, limit)
 		case len(body) > size:
 			if size = limit; len(body) < secondStepBytes {
 				size = min(secondStepBytes, limit)
@@ -69,6 +76,20 @@ func (x *exchange) withBody(use func(body []byte) error) error {
 			body = append(make([]byte, 0, min(4*len(body), size+1)), body...)
 		}
 	}
+}
+
+// resize adapts the reservation to a body of that size, if that needs no wait.
+func (x *exchange) resize(size int) bool {
+	session, ok := x.session.(interface{ Resize(bytes int) bool })
+	return ok && session.Resize(bodyFactor*size)
+}
+
+// unreadable tells a stalled upload, which the client may repeat, from a malformed one.
+func unreadable(what string, err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return fail(extension.ErrUnavailable, "the body stopped arriving; nothing was stored")
+	}
+	return invalid("%s: %v", what, err)
 }
 
 // withoutBOM drops the byte order mark that Windows tools write, and rejects UTF-16.

@@ -27,8 +27,7 @@ const (
 // reading is a parsed read request.
 type reading struct {
 	extension.ReadRequest
-	binary     bool
-	recordsMax int
+	binary bool
 }
 
 func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
@@ -65,7 +64,7 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 		}
 	}
 	r.Wait = time.Duration(optional("max_wait_ms", 0, waitMillisMax, 0)) * time.Millisecond
-	r.BytesMax, r.recordsMax = int(optional("max_bytes", 1, math.MaxInt32, 0)), int(optional("max_records", 1, math.MaxInt32, math.MaxInt32))
+	r.BytesMax, r.RecordsMax = int(optional("max_bytes", 1, math.MaxInt32, 0)), int(optional("max_records", 1, math.MaxInt32, 0))
 	r.Uncommitted, r.binary = chosen("isolation", "read_committed", "read_uncommitted"), chosen("encoding", "text", "base64")
 	return r, err
 }
@@ -89,9 +88,6 @@ func (x *exchange) consume() error {
 		return err
 	}
 	return x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
-		if len(page.Records) > r.recordsMax {
-			page.Records, page.Next = page.Records[:r.recordsMax], page.Records[r.recordsMax].Offset
-		}
 		header := x.w.Header()
 		header.Set(nextOffsetHeader, strconv.FormatInt(page.Next, 10))
 		header.Set(highWatermarkHeader, strconv.FormatInt(page.HighWatermark, 10))
