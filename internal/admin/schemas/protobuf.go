@@ -35,6 +35,27 @@ var builtinProtos = map[string]string{
 		message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }`,
 }
 
+// loadProtobuf compiles one schema at a time, and only one of a bounded size.
+func (r *Registry) loadProtobuf(ctx context.Context, sources []source, e *entry) (err error) {
+	var names int64
+	for _, s := range sources {
+		size, err := fullNameBytes(s.text)
+		if names += size; err != nil || names > nameBytesMax {
+			return errSchemaTooLarge
+		}
+	}
+	select {
+	case r.compiling <- struct{}{}:
+		defer func() { <-r.compiling }()
+	case <-ctx.Done():
+		return errors.New("another schema is being compiled; reload the page")
+	}
+	const expansion = 16 // of text by compiling, roughly; the cache counts text
+	e.bytes += int(names / expansion)
+	e.decode, err = compileProtobuf(context.WithoutCancel(ctx), sources) // canceled, it would continue in the background
+	return err
+}
+
 // compileProtobuf compiles the last source. Imports resolve to the other sources only, never to files.
 func compileProtobuf(ctx context.Context, sources []source) (func([]byte) ([]byte, error), error) {
 	texts := maps.Clone(builtinProtos)

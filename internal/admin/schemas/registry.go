@@ -28,7 +28,8 @@ const (
 	referencesMax  = 64
 	cacheBytesMax  = 2 << 20 // of schema text
 	entryBytesMin  = 4 << 10
-	lookupsMax     = 8 // by one Decoder
+	lookupsMax     = 8        // by one Decoder
+	totalBytesMax  = 16 << 20 // of output by one Decoder
 	lookupTimeout  = 2 * time.Second
 	retryAfter     = 10 * time.Second
 )
@@ -43,6 +44,8 @@ type Registry struct {
 	base   string
 	user   *url.Userinfo
 	client *http.Client
+	// compiling is held while a Protobuf schema is compiled.
+	compiling chan struct{}
 
 	mu         sync.Mutex
 	cache      map[uint32]*entry
@@ -66,7 +69,7 @@ func New(address string) (*Registry, error) {
 	}
 	user := at.User
 	at.User = nil
-	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, cache: map[uint32]*entry{}, client: &http.Client{
+	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, compiling: make(chan struct{}, 1), cache: map[uint32]*entry{}, client: &http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
@@ -81,10 +84,11 @@ func ID(data []byte) (id uint32, framed bool) {
 	return id, int32(id) > 0
 }
 
-// Decoder decodes the records of one request. It bounds the number and the total time of the lookups that they cause.
+// Decoder decodes the records of one request. It bounds their output, and the number and total time of their lookups.
 type Decoder struct {
 	Registry *Registry
 	lookups  int
+	output   int
 	deadline time.Time
 }
 
@@ -94,9 +98,13 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (text []byte, format 
 	if len(data) > RecordBytesMax {
 		return nil, "", fmt.Errorf("schema %d: records above %d KiB are not decoded", id, RecordBytesMax>>10)
 	}
+	if ctx.Err() != nil || d.output >= totalBytesMax {
+		return nil, "", fmt.Errorf("schema %d: too much to decode in one request; open the record", id)
+	}
 	e := d.lookup(ctx, id)
 	if err = e.err; err == nil {
 		text, err = e.decode(data[frameBytes:])
+		d.output += len(text)
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("schema %d: %w", id, err)
@@ -200,7 +208,7 @@ func (r *Registry) load(ctx context.Context, id uint32, e *entry) error {
 		e.decode, err = compileAvro(sources)
 	case "PROTOBUF":
 		e.format = "protobuf"
-		e.decode, err = compileProtobuf(ctx, sources)
+		err = r.loadProtobuf(ctx, sources, e)
 	default:
 		err = fmt.Errorf("unsupported schema type %.40q", root.Type)
 	}

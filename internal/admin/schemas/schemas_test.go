@@ -2,8 +2,10 @@ package schemas
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -150,4 +152,48 @@ func FuzzAvro(f *testing.F) {
 			t.Errorf("invalid JSON: %s", out)
 		}
 	})
+}
+
+func TestProtobufSchemasAreBoundedBeforeCompiling(t *testing.T) {
+	registry, _ := startRegistry(t)
+	var fields strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&fields, "bool f%d = %[1]d;", i+1)
+	}
+	name := strings.Repeat("N", 20_000)
+	for text, want := range map[string]error{
+		"message A {" + fields.String() + "}": nil,
+		"// " + name + "\n/* " + name + ` */ option go_package = "\"` + name + `"; message A {` + fields.String() + "}": nil,
+		"message " + name + " {" + fields.String() + "}":                                                                errSchemaTooLarge,
+		`/* " */ option go_package = '//\\'; message ` + name + " {" + fields.String() + "}":                            errSchemaTooLarge,
+		"option (a) = " + strings.Repeat("{a:", 100) + "1" + strings.Repeat("}", 100) + ";":                             errSchemaTooLarge,
+		"option (a)" + strings.Repeat(".a", 100) + " = 1;":                                                              errSchemaTooLarge,
+	} {
+		if err := registry.loadProtobuf(t.Context(), []source{{"a.proto", `syntax = "proto3"; ` + text}}, new(entry)); !errors.Is(err, want) {
+			t.Errorf("%.40q: %v, want %v", text, err, want)
+		}
+	}
+	registry.compiling <- struct{}{}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := registry.loadProtobuf(ended, []source{{"a.proto", `syntax = "proto3";`}}, new(entry)); err == nil {
+		t.Error("two schemas were compiled at a time")
+	}
+}
+
+func TestOneRequestDecodesABoundedAmount(t *testing.T) {
+	registry, _ := startRegistry(t)
+	decoder, total := Decoder{Registry: registry, lookups: 1, deadline: farFuture}, 0
+	for range 25 {
+		text, _, _ := decoder.Decode(t.Context(), framed(2, long(200_000), long(0)))
+		total += len(text)
+	}
+	if total < totalBytesMax || total > totalBytesMax+outputBytesMax {
+		t.Errorf("%d bytes of output", total)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, _, err := (&Decoder{Registry: registry}).Decode(ended, framed(2, long(0))); err == nil {
+		t.Error("a record was decoded after its request had ended")
+	}
 }
