@@ -132,12 +132,27 @@ func (s *scanner) keep(r scannedRecord) {
 	s.result.Records, s.kept = append(s.result.Records, r), s.kept+r.bytes()
 }
 
+// bytes is the memory that the record takes.
 func (r *scannedRecord) bytes() int {
-	size := len(r.Key.Data) + len(r.Value.Data)
+	const perRecord, perHeader = 200, 64
+	size := perRecord + len(r.Key.Data) + len(r.Value.Data) + perHeader*len(r.Headers)
 	for _, h := range r.Headers {
 		size += len(h[0].Data) + len(h[1].Data)
 	}
 	return size
+}
+
+// plainBytes is the least that a record takes without compression.
+func plainBytes(r *record.Record) int {
+	const perRecord, perHeader = 7, 2
+	size := perRecord + len(r.Key) + len(r.Value)
+	for headers := r.Headers(); ; {
+		h, more := headers.Next()
+		if !more {
+			return size
+		}
+		size += perHeader + len(h.Key) + len(h.Value)
+	}
 }
 
 // walk visits the matching records of a batch with offsets in [from, to).
@@ -151,7 +166,7 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 	defer func() { s.result.Bytes += max(0, plain-len(batch)) }() // decompression counts too
 	for s.reader.Reset(batch); s.reader.Next(); {
 		r := s.reader.Record()
-		if plain += len(r.Key) + len(r.Value); r.Offset >= to {
+		if plain += plainBytes(r); r.Offset >= to {
 			return
 		}
 		if next = max(next, r.Offset+1); r.Offset >= from && s.Filter.matches(r) && !visit(s.copyOf(r, facts)) {

@@ -112,3 +112,28 @@ func TestSearchStopsAtItsBudget(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadersCountAgainstTheBudget(t *testing.T) {
+	scan := func(headers []record.Header) scanResult {
+		log := &fakeLog{end: 500}
+		for offset := range log.end {
+			var builder record.Builder
+			builder.Reset(record.BuilderOptions{BaseOffset: offset, Codec: record.CodecGzip})
+			builder.Append(0, nil, nil, headers...)
+			batch, _ := builder.Build()
+			log.batches = append(log.batches, batch)
+		}
+		result := scanResult{End: log.end}
+		s := scanner{scanRequest: &scanRequest{Limit: 500, ValueBytes: 1}, result: &result, read: log.read, budget: 512 << 10}
+		if err := s.run(unplaced); err != nil {
+			t.Fatal(err)
+		}
+		return result
+	}
+	if kept := len(scan(slices.Repeat([]record.Header{{Key: []byte{}}}, headersMax)).Records); kept > 16 {
+		t.Errorf("%d records with 4 KiB of empty headers were kept in 64 KiB", kept)
+	}
+	if result := scan([]record.Header{{Key: []byte("k"), Value: make([]byte, 64<<10)}}); result.Next > 8 {
+		t.Errorf("%d records with a header of 64 KiB count as %d bytes", result.Next, result.Bytes)
+	}
+}
