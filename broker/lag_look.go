@@ -77,7 +77,8 @@ func (l *lagLook) group(ctx context.Context, g *group.GroupPositions, uncommitte
 		if len(positions) == 0 {
 			continue
 		}
-		look.Topics = append(look.Topics, lag.TopicLook{Topic: topic.Name, ID: topic.ID, Partitions: l.partitions(ctx, topic, positions)})
+		seen := l.partitions(ctx, topic, positions)
+		look.Topics = append(look.Topics, lag.TopicLook{Topic: topic.Name, ID: topic.ID, Partitions: seen, Unobserved: len(positions) - len(seen)})
 	}
 	return look
 }

@@ -31,6 +31,8 @@ type TopicLook struct {
 	Topic      string
 	ID         [16]byte        // tells a topic from one of its name that was deleted
 	Partitions []PartitionLook // by number
+	// Unobserved counts the partitions that are left out because they are offline or their leader did not respond.
+	Unobserved int
 }
 
 // PartitionLook is one partition of it.
@@ -107,6 +109,7 @@ type watchedTopic struct {
 	lost       int64              // records whose loss was told, until none was for an hour
 	lostAt     time.Time
 	stuckTold  bool
+	unobserved int
 }
 
 // watchedPartition is what is remembered of a partition.
@@ -132,6 +135,7 @@ func (m *Monitor) Step(now time.Time, look *GroupLook) (events []Event) {
 	events = m.judgeActivity(events, now, g)
 	g.align(look.Topics)
 	for i, t := range g.topics {
+		t.unobserved = look.Topics[i].Unobserved
 		t.take(look.Topics[i].Partitions, look.Activity.Members > 0)
 		events = m.judgeStuck(m.judge(events, now, g, t), now, g, t)
 	}

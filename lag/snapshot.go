@@ -42,6 +42,7 @@ type TopicStanding struct {
 	Measuring   bool       `json:"measuring,omitempty" about:"the rates of at least one partition are not known yet"`
 	Lost        int64      `json:"lost_last_hour" about:"records deleted before the group committed them, detected in the last hour"`
 	FromDisk    int        `json:"from_disk" about:"partitions whose next record is no longer in the broker's memory"`
+	Unobserved  int        `json:"unobserved_partitions,omitempty" about:"partitions that the figures lack, because they are offline or their leader did not respond"`
 
 	Partitions []Standing `json:"partitions,omitempty" about:"sorted by partition; present with group= or partitions=true"`
 }
@@ -81,7 +82,7 @@ func (g *watchedGroup) standing() GroupStanding {
 }
 
 func (t *watchedTopic) standing(group string, a *Activity) TopicStanding {
-	total := TopicStanding{Topic: t.topic, Lost: t.lost, Partitions: make([]Standing, len(t.partitions))}
+	total := TopicStanding{Topic: t.topic, Lost: t.lost, Unobserved: t.unobserved, Partitions: make([]Standing, len(t.partitions))}
 	for i := range t.partitions {
 		p := &t.partitions[i]
 		one := p.Standing(Place{Group: group, Topic: t.topic, Partition: p.partition})

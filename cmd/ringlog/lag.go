@@ -63,8 +63,8 @@ auto.offset.reset decides where members start.
 
 If --admin reaches a Ringlog broker, the output adds which groups read from
 disk, rebalance storms with a safe max.poll.records, and the records redelivered
-after member failures. With 2000 rows or more, and without GROUP, --interval or
---watch, the report then shows the brokers' latest samples at once.
+after member failures. With 2000 rows or more, and without GROUP, --interval,
+--watch or --json, the report then shows the brokers' latest samples at once.
 
 --json prints one list, or one per line with --watch. Entries include
 group_state. A group that is still joining, or was named and has no lag, has one
@@ -83,7 +83,7 @@ entry with no topic and partition -1. --watch survives broker restarts.`,
 		if interval <= 0 {
 			return usageErrorf("--interval %s must be positive", interval)
 		}
-		return app.lag(ctx, groups, interval, watch, len(groups) == 0 && !watch && !flags.Changed("interval"))
+		return app.lag(ctx, groups, interval, watch, len(groups) == 0 && !watch && !app.json && !flags.Changed("interval"))
 	})
 	return command
 }
@@ -97,10 +97,13 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
 	sampler := lagSampler{client: client, admin: admin, groups: groups}
+	adminResponds := true
 	if mayReuseSamples {
-		if reports, watched, ok := app.lagFromBrokers(ctx, &sampler); ok {
+		reports, watched, ok := app.lagFromBrokers(ctx, &sampler)
+		if ok {
 			return app.reportLag(&sampler, reports, &watched, false)
 		}
+		adminResponds = watched.byID != nil
 	}
 	first, err := sampler.sample(ctx)
 	if err != nil {
@@ -138,7 +141,10 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 		}
 		due = time.Now().Add(interval)
 		reports := histories.reports(now)
-		watched := app.watchedGroups(ctx, admin)
+		var watched watchedGroups
+		if adminResponds {
+			watched = app.watchedGroups(ctx, admin)
+		}
 		if err := app.reportLag(&sampler, reports, &watched, watch); err != nil || !watch {
 			return err
 		}

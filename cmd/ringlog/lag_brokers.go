@@ -3,7 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/lag"
 )
@@ -26,11 +29,15 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler)
 	if err != nil {
 		return nil, watched, false
 	}
+	topics, err := sampler.admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, watched, false
+	}
 	others := lagSampler{client: sampler.client, admin: sampler.admin}
 	var oldest time.Duration
 	for _, one := range listed {
 		g := watched.byID[one.Group]
-		if g == nil || time.Since(g.SeenAt) > brokerLagAgeMax {
+		if !isReusable(g, topics, time.Now()) {
 			others.groups = append(others.groups, one.Group)
 			continue
 		}
@@ -54,4 +61,12 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler)
 	sampler.listed = listed
 	fmt.Fprintf(app.errorOutput, "the brokers sampled these figures up to %s ago: use --interval for new ones\n", oldest.Round(time.Second))
 	return reports, watched, true
+}
+
+// isReusable reports whether a broker's sample is recent and has every partition of the group's topics. A broker leaves
+// out the partitions that it cannot observe, and release 50a6603 does not say so.
+func isReusable(g *lag.GroupStanding, topics kadm.TopicDetails, now time.Time) bool {
+	return g != nil && now.Sub(g.SeenAt) <= brokerLagAgeMax && !slices.ContainsFunc(g.Topics, func(t lag.TopicStanding) bool {
+		return len(t.Partitions) != len(topics[t.Topic].Partitions)
+	})
 }

@@ -31,6 +31,8 @@ type groupRow struct {
 	LossAt      *time.Time `json:"loss_at"`
 	Lost        int64      `json:"lost_last_hour"`
 	Storm       bool       `json:"storm"`
+	// Unobserved counts the partitions that the figures lack.
+	Unobserved int `json:"unobserved_partitions"`
 }
 
 // groupTrouble is a status of a group that the overview reports.
@@ -67,6 +69,9 @@ var groupTroubles = []groupTrouble{
 	},
 		func(g *groupRow) string { return "is " + formatSeconds(*g.Seconds) + " behind and not catching up" },
 		"Add consumers, up to one per partition. If only some partitions lag, look for a stuck member or a hot key."},
+	{status{"lag incomplete", warning}, func(g *groupRow) bool { return g.Unobserved > 0 },
+		func(g *groupRow) string { return "has an unknown lag in " + plural(int64(g.Unobserved), "partition") },
+		"A partition is offline or its leader did not respond. `ringlog lag` names it."},
 }
 
 // newGroupRow sums the topics of a group for which include is true.
@@ -77,7 +82,7 @@ func newGroupRow(g *lag.GroupStanding, include func(topic string) bool) groupRow
 		if !include(t.Topic) {
 			continue
 		}
-		row.Topics = append(row.Topics, t.Topic)
+		row.Topics, row.Unobserved = append(row.Topics, t.Topic), row.Unobserved+t.Unobserved
 		row.Lag, row.Change, row.Lost = sum(row.Lag, t.Lag), sum(row.Change, t.Change), row.Lost+t.Lost
 		row.Seconds, row.Drain, row.Share = greater(row.Seconds, t.Seconds), greater(row.Drain, t.Drain), greater(row.Share, t.Share)
 		row.NeverDrains, row.Measuring = row.NeverDrains || t.NeverDrains, row.Measuring || t.Measuring

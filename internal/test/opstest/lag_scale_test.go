@@ -143,6 +143,9 @@ func TestLargeLagReportReusesTheBrokersSamples(t *testing.T) {
 		}
 		return nil
 	}))
+	if _, notes := s.lagRows("--json"); strings.Contains(notes, note) {
+		t.Errorf("with --json: %s", notes)
+	}
 }
 
 // BenchmarkClusterLag times requests to a cluster of three, each after the brokers' caches have expired.
