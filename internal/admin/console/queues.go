@@ -46,14 +46,17 @@ type queuePartitionRow struct {
 }
 
 // newQueueRow sums the partitions of the topics that the user may describe.
-func (r *request) newQueueRow(q *broker.Queue) (row queueRow, partitions []queuePartitionRow) {
+func newQueueRow(q *broker.Queue, seesTopic func(string) bool) (row queueRow, partitions []queuePartitionRow) {
 	row = queueRow{Group: q.GroupID, State: q.State, Workers: q.Members}
-	if r.seesTopic(q.DeadLetterTopic) {
+	if seesTopic(q.DeadLetterTopic) {
 		row.DeadLetterTopic = q.DeadLetterTopic
 	}
 	for _, p := range q.Partitions {
-		if !r.seesTopic(p.Topic) {
+		if !seesTopic(p.Topic) {
 			continue
+		}
+		if p.DeadLetterError != "" && row.DeadLetterTopic == "" { // the text may name that topic
+			p.DeadLetterError = "dead letters are not being written"
 		}
 		counts := queueCounts{p.Waiting, p.InFlight, p.BackedOff, p.Dead, p.Lost, nil, cmp.Or(p.Error, p.DeadLetterError)}
 		if p.OldestMillis >= 0 {
@@ -90,7 +93,7 @@ func (c *Console) queues(r *request) (*rowList[queueRow], error) {
 			if q, err := c.Broker().DescribeQueue(ctx, list.Rows[i].Group); err != nil {
 				list.Rows[i].Error = err.Error()
 			} else {
-				list.Rows[i], _ = r.newQueueRow(q)
+				list.Rows[i], _ = newQueueRow(q, r.seesTopic)
 			}
 			return nil
 		})
@@ -115,7 +118,7 @@ func (c *Console) queue(r *request) (*queueDetail, error) {
 		return nil, err
 	}
 	d := new(queueDetail)
-	if d.Summary, d.Partitions = r.newQueueRow(q); len(d.Partitions) == len(q.Partitions) { // else the history includes a hidden topic
+	if d.Summary, d.Partitions = newQueueRow(q, r.seesTopic); len(d.Partitions) == len(q.Partitions) { // else the history includes a hidden topic
 		var missing []clusterview.Missing
 		d.History, missing = c.View.GroupHistory(r.ctx, q.GroupID, window)
 		r.note(missing)
