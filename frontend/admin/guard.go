@@ -80,7 +80,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	case pattern != "":
 		next, bodyBytes = g.routes, routeBodyBytesMax
-	case g.hasConsole && r.URL.Path == "/" && httpguard.Navigation(r):
+	case browser && g.hasConsole && r.URL.Path == "/" && httpguard.Navigation(r):
 		next = http.RedirectHandler(ConsolePath, http.StatusFound)
 	case strict:
 		next = g.strict

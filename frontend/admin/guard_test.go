@@ -112,7 +112,7 @@ func TestOtherSitesCanOnlyLinkToPages(t *testing.T) {
 
 func TestRoutesAreFoundAndBounded(t *testing.T) {
 	server := guarded(t, func(*admin.Options) {})
-	expect(t, server, map[string]string{"GET /|Accept=text/html" + plainBrowser: "302 /ui/", "GET /": "200 lenient"})
+	expect(t, server, map[string]string{"GET /|Accept=text/html" + plainBrowser: "302 /ui/", "GET /": "200 lenient", "GET /|Accept=text/html": "200 lenient"})
 	if _, _, index := get(t, server, "/"); !strings.Contains(index, `"/v1/topics","/v1/verify","/ui/","/debug/pprof/"]`) {
 		t.Errorf("index: %s", index)
 	}
