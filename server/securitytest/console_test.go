@@ -200,3 +200,27 @@ func TestExposedConsoleWithoutLoginHasNoRecordsOrChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherSitesCannotStartRecordScans(t *testing.T) {
+	t.Parallel()
+	base, client := "http://"+ringlogtest.Start(t, ringlogtest.Options{}).AdminAddress, consoleClient(t, nil)
+	get := func(path, header, value string) (status int, text string) {
+		request := must(http.NewRequest(http.MethodGet, base+path, nil))
+		request.Header = http.Header{"Accept": {"text/html"}, "Accept-Language": {"en"}, header: {value}}
+		response := must(client.Do(request))
+		defer response.Body.Close()
+		return response.StatusCode, string(must(io.ReadAll(response.Body)))
+	}
+	const query = "?group=g&to=start&topic=t"
+	for _, path := range []string{"/ui/records", "/ui/record", "/ui/hot-keys", "/ui/redrive", "/ui/reset-offsets", "/v1/console/records", "/v1/console/record-data"} {
+		link := `href="` + path + strings.ReplaceAll(query, "&", "&amp;") + `">Continue`
+		for header, value := range map[string]string{"Sec-Fetch-Site": "cross-site", "Referer": ""} { // over plain HTTP, a page can hide its origin
+			if status, text := get(path+query, header, value); status != http.StatusForbidden || strings.Contains(text, link) != strings.HasPrefix(path, "/ui/") {
+				t.Errorf("%s with %s %q: %d %.100s", path, header, value, status, text)
+			}
+		}
+		if status, text := get(path+query, "Referer", base+path); status == http.StatusForbidden {
+			t.Errorf("%s from the console: %d %.100s", path, status, text)
+		}
+	}
+}

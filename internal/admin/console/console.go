@@ -76,7 +76,9 @@ func New(options Options) *Console {
 type page struct {
 	Name, Section, Title string
 	// Live pages refresh themselves.
-	Live   bool
+	Live bool
+	// scans says that load reads logs, which another site must not cause.
+	scans  bool
 	load   func(*Console, *request) (any, error)
 	change func(*Console, *request) (*outcome, error)
 	// done is shown after the change.
@@ -99,23 +101,23 @@ var pages = []*page{
 	{Name: "topics", Section: "topics", Title: "Topics", Live: true, load: loads((*Console).topics)},
 	{Name: "topic", Section: "topics", Title: "Partitions", Live: true, load: loads((*Console).topic)},
 	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},
-	{Name: "hot-keys", Section: "topics", Title: "Hot keys", load: loads((*Console).hotKeys)},
+	{Name: "hot-keys", Section: "topics", Title: "Hot keys", scans: true, load: loads((*Console).hotKeys)},
 	{Name: "mirrors", Section: "topics", Title: "Mirrors", Live: true, load: loads((*Console).mirrors)},
 	{Name: "groups", Section: "groups", Title: "Consumer groups", Live: true, load: loads((*Console).groups)},
 	{Name: "group", Section: "groups", Title: "Group", Live: true, load: loads((*Console).group)},
 	{Name: "queues", Section: "groups", Title: "Queues", Live: true, load: loads((*Console).queues)},
 	{Name: "queue", Section: "groups", Title: "Queue", Live: true, load: loads((*Console).queue)},
-	{Name: "records", Section: "records", Title: "Records", load: loads((*Console).records)},
-	{Name: "record", Section: "records", Title: "Record", load: loads((*Console).record)},
+	{Name: "records", Section: "records", Title: "Records", scans: true, load: loads((*Console).records)},
+	{Name: "record", Section: "records", Title: "Record", scans: true, load: loads((*Console).record)},
 	{Name: "latency", Section: "latency", Title: "Latency", Live: true, load: loads((*Console).latency)},
 	{Name: "planner", Section: "planner", Title: "Planner", load: loads((*Console).planner)},
 	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, done: "The topic was created."},
 	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, done: "The topic was changed."},
 	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, done: "The topic was deleted."},
 	{Name: "produce", Section: "changes", Title: "Produce", change: (*Console).produce, done: "The record was produced."},
-	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", load: loads((*Console).previewReset), change: (*Console).resetOffsets,
+	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets,
 		done: "The offsets were reset. The figures below follow within a few seconds."},
-	{Name: "redrive", Section: "changes", Title: "Re-drive", load: loads((*Console).deadLetters), change: (*Console).redrive, done: "The records are available to the queue again."},
+	{Name: "redrive", Section: "changes", Title: "Re-drive", scans: true, load: loads((*Console).deadLetters), change: (*Console).redrive, done: "The records are available to the queue again."},
 	{Name: "users", Section: "access", Title: "Users", load: loads((*Console).users)},
 	{Name: "acls", Section: "access", Title: "ACLs", load: loads((*Console).acls)},
 	{Name: "quotas", Section: "access", Title: "Quotas", load: loads((*Console).quotas)},
@@ -131,16 +133,20 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 	ui := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, c.rejectBrowser)) }
 	api := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, rejectJSON)) }
 	for _, p := range pages {
-		ui("GET "+uiPrefix+p.Name, c.showPage(p))
+		show, serve := c.showPage(p), c.serveJSON(p.load)
+		if p.scans {
+			show, serve = ownSiteOnly(show, c.askToContinue(p)), ownSiteOnly(serve, rejectOtherSite)
+		}
+		ui("GET "+uiPrefix+p.Name, show)
 		if p.load != nil {
-			api("GET "+apiPrefix+p.Name, c.serveJSON(p.load))
+			api("GET "+apiPrefix+p.Name, serve)
 		}
 		if p.change != nil {
 			ui("POST "+uiPrefix+p.Name, c.submitPage(p))
 			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.change)))
 		}
 	}
-	api("GET "+apiPrefix+"record-data", c.download)
+	api("GET "+apiPrefix+"record-data", ownSiteOnly(c.download, rejectOtherSite))
 	ui("GET "+uiPrefix, c.home)
 	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
 	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"embed"
+	"errors"
 	"fmt"
 	"html/template"
 	"io/fs"
@@ -68,7 +69,9 @@ func (s *screen) write(w http.ResponseWriter, err error) {
 	if s.Status = statusOf(err); err != nil {
 		s.Error = sentence(err)
 		hasForm := s.Page.change != nil || s.Page == loginPage || s.Status == http.StatusBadRequest && (name == "records" || name == "planner")
-		if !hasForm {
+		if errors.Is(err, errOtherSite) {
+			name = "continue"
+		} else if !hasForm {
 			name = "failure"
 		}
 	}
