@@ -55,7 +55,11 @@ func (s *Session) admitHTTP(r *http.Request) int {
 }
 
 func (s *Session) mayUseAdminAPI(r *http.Request) bool {
-	return s.unrestricted() || !strings.HasPrefix(r.URL.Path, "/debug") && s.Allows(meta.OpDescribe, meta.ACLCluster, meta.ClusterResourceName) &&
+	return s.unrestricted() || !strings.HasPrefix(r.URL.Path, "/debug") && s.describesAll()
+}
+
+func (s *Session) describesAll() bool {
+	return s.unrestricted() || s.Allows(meta.OpDescribe, meta.ACLCluster, meta.ClusterResourceName) &&
 		!s.decidesAny(false, meta.OpDescribe, meta.ACLTopic) && !s.decidesAny(false, meta.OpDescribe, meta.ACLGroup)
 }
 

@@ -49,6 +49,9 @@ func (c *Caller) Allows(op meta.Operation, resource meta.ACLResource, name strin
 	return (describes(op) || !c.ReadOnly()) && c.session.Allows(op, resource, name)
 }
 
+// DescribesAll reports whether the caller may describe the cluster and every topic and group, existing or not.
+func (c *Caller) DescribesAll() bool { return c.session.describesAll() }
+
 // Authorize decides on an operation and audits the outcome. For a change it waits until the entry is written.
 func (c *Caller) Authorize(op meta.Operation, resource meta.ACLResource, name string) error {
 	if !describes(op) && op != meta.OpRead {

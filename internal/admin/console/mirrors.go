@@ -24,7 +24,7 @@ func (c *Console) mirrors(r *request) (*mirrorList, error) {
 	list := &mirrorList{append([]mirror.Status{}, c.Mirrors(r.ctx)...)}
 	for i := range list.Mirrors {
 		m := &list.Mirrors[i]
-		m.Topics = slices.DeleteFunc(m.Topics, func(t mirror.TopicStatus) bool { return !r.seesTopic(t.Name) })
+		hideNames(m, r.seesTopic, r.DescribesAll())
 		slices.SortStableFunc(m.Topics, func(a, b mirror.TopicStatus) int {
 			return cmp.Or(oneIf(b.State.Failing())-oneIf(a.State.Failing()), cmp.Compare(orElse(b.LagRecords, 0), orElse(a.LagRecords, 0)))
 		})
@@ -34,6 +34,17 @@ func (c *Console) mirrors(r *request) (*mirrorList, error) {
 		}
 	}
 	return list, nil
+}
+
+// hideNames removes the topics that the user may not describe, and the texts that may name such a topic or a group.
+func hideNames(m *mirror.Status, seesTopic func(string) bool, seesAll bool) {
+	count := len(m.Topics)
+	if m.Topics = slices.DeleteFunc(m.Topics, func(t mirror.TopicStatus) bool { return !seesTopic(t.Name) }); len(m.Topics) < count {
+		m.Detail = ""
+	}
+	if !seesAll {
+		m.Notes = []string{}
+	}
 }
 
 func mirrorProblems(mirrors []mirror.Status) (found []problem) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/internal/mirror"
 	"ringlog/lag"
 )
 
@@ -36,6 +37,16 @@ func TestQueueErrorKeepsItsDeadLetterTopicHidden(t *testing.T) {
 		row, partitions := newQueueRow(q, sees(visible...))
 		if row.Error == "" || strings.Contains(fmt.Sprint(row.Error, partitions), "secret") != (len(visible) == 2) {
 			t.Errorf("with %v: %+v %+v", visible, row, partitions)
+		}
+	}
+}
+
+func TestMirrorTextsKeepNamesHidden(t *testing.T) {
+	for _, all := range []bool{false, true} {
+		m := mirror.Status{Summary: mirror.Summary{Detail: "secret-0: denied"}, Notes: []string{"group secret is active"}, Topics: []mirror.TopicStatus{{Name: "orders"}, {Name: "secret"}}}
+		hideNames(&m, func(name string) bool { return all || name == "orders" }, all)
+		if shown := strings.Count(fmt.Sprint(m), "secret"); shown != 3*oneIf(all) || m.Topics[0].Name != "orders" {
+			t.Errorf("all=%v: %+v", all, m)
 		}
 	}
 }
