@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -189,7 +190,8 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 		with.User = ""
 	}
 	began, result := time.Now(), step{user: with.User}
-	if w.failures.exceeded(s.address, with.User, began) {
+	attempted := cmp.Or(with.Token, with.User) // so that one expired token does not lock out all others from its address
+	if w.failures.exceeded(s.address, attempted, began) {
 		s.auditFailure(with.User, ErrTooManyFailures)
 		return ErrTooManyFailures
 	}
@@ -202,7 +204,7 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 		err = ErrMechanism
 	}
 	// Concurrent guesses all pass the first check, so the limit is checked again before the outcome is revealed.
-	if !w.failures.settle(s.address, with.User, err != nil, time.Now()) {
+	if !w.failures.settle(s.address, attempted, err != nil, time.Now()) {
 		s.auditFailure(with.User, ErrTooManyFailures)
 		return ErrTooManyFailures
 	}

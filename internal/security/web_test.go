@@ -143,6 +143,10 @@ func TestWebTokens(t *testing.T) {
 	if at := time.Now(); w.logins.find(cookie.Value, p.image.Access(), true, at) == nil || w.logins.find(cookie.Value, p.image.Access(), true, at.Add(20*time.Minute)) != nil {
 		t.Error("the session does not end with its token")
 	}
+	for range failuresPerUser + 1 {
+		_, _ = visit(w, byToken("expired"))
+	}
+	expectVisit(t, "a token after another has failed often", w, "User:alice", byToken(key.sign(nil)))
 	p.tokens.unsigned = true
 	expectVisit(t, "unsigned token", webFor(p, func(o *WebOptions) { o.Exposed = true }), ErrAuthentication, byToken(unsignedToken(nil)))
 }
