@@ -196,8 +196,8 @@ func TestGroupsWithHostileNames(t *testing.T) {
 	if !strings.Contains(text, `ringlog_group_lag{group="idle",topic="orders"} 1`) {
 		t.Error("the lag of an ordinary group is not there")
 	}
-	if groups := strings.Count(text, "\nringlog_group_lag{"); groups != len(hostile)+2 {
-		t.Errorf("%d groups have lag, want %d", groups, len(hostile)+2)
+	if groups := strings.Count(text, "\nringlog_group_lag{"); groups != len(hostile)+3 {
+		t.Errorf("%d groups have lag, want %d", groups, len(hostile)+3)
 	}
 	for line := range strings.Lines(text) {
 		if len(line) > 1000 {
@@ -206,7 +206,7 @@ func TestGroupsWithHostileNames(t *testing.T) {
 	}
 	for _, list := range []string{"groups", "lag"} {
 		seen, after := 0, ""
-		for ; seen <= len(hostile)+2; seen++ {
+		for ; seen <= len(hostile)+3; seen++ {
 			var page struct{ Next string }
 			body, _ := get(t, s, "/v1/"+list+"?limit=1&after="+url.QueryEscape(after))
 			if err := json.Unmarshal([]byte(body), &page); err != nil {
@@ -216,8 +216,8 @@ func TestGroupsWithHostileNames(t *testing.T) {
 				break
 			}
 		}
-		if seen+1 != len(hostile)+2 {
-			t.Errorf("/v1/%s has %d pages of one group, want %d", list, seen+1, len(hostile)+2)
+		if seen+1 != len(hostile)+3 {
+			t.Errorf("/v1/%s has %d pages of one group, want %d", list, seen+1, len(hostile)+3)
 		}
 	}
 }
