@@ -1,6 +1,7 @@
 package releasetest
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"io/fs"
@@ -134,6 +135,9 @@ func (in operator) metrics() (names []string) {
 	return names
 }
 
+// formerTypeNames has the names that the baselines use for internal types that have moved since.
+var formerTypeNames = map[string]string{"clusterview.Rebalance": "rebalanceShape"}
+
 // jsonTags lists JSON fields by Go type. Reading the sources covers fields that only rare states print.
 func jsonTags(t *testing.T) (names []string) {
 	must(t, filepath.WalkDir(sourceDir(t), func(path string, entry fs.DirEntry, err error) error {
@@ -147,7 +151,7 @@ func jsonTags(t *testing.T) (names []string) {
 		owner := ""
 		for _, match := range tagPattern.FindAllStringSubmatch(string(source), -1) {
 			if match[2] == "" {
-				owner = match[1]
+				owner = cmp.Or(formerTypeNames[filepath.Base(filepath.Dir(path))+"."+match[1]], match[1])
 			} else {
 				names = append(names, "json "+owner+"."+match[2])
 			}
