@@ -14,7 +14,8 @@ import (
 // ReadMeasurements calibrates from the JSON reports of ringlog perf run, produce, device and bare.
 func ReadMeasurements(paths []string) ([]Assignment, error) {
 	var runs lab.Runs
-	var device []Assignment
+	var speeds []float64
+	var source string
 	for _, path := range paths {
 		text, err := textfile.Read(path, 1<<30)
 		if err != nil {
@@ -33,10 +34,15 @@ func ReadMeasurements(paths []string) ([]Assignment, error) {
 		case report.Kind == "produce":
 			runs = append(runs, report.Parameters.result(report.Report))
 		case report.Kind == "device", report.Kind == "bare":
-			device = Assign(path, map[string]float64{"disk_throughput": report.MBPerSecond * 1e6})
+			speeds, source = append(speeds, report.MBPerSecond*1e6), path
 		default:
 			return nil, fmt.Errorf("%s has no result of ringlog perf run, produce, device or bare", path)
 		}
+	}
+	var device []Assignment
+	if len(speeds) > 0 {
+		speed, spread := diskSpeed(speeds)
+		device = Assign(source, map[string]float64{"disk_throughput": speed, "disk_spread": spread})
 	}
 	if len(runs) == 0 {
 		return device, nil
@@ -71,10 +77,11 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 }
 
 // Calibrate derives record overhead, compression, write amplification, disk throughput and
-// CPU cost from runs. Inputs that the runs do not determine keep their defaults.
+// CPU cost from runs, the last two with their spread. Inputs that the runs do not determine keep their defaults.
 func Calibrate(runs lab.Runs) ([]Assignment, error) {
 	var records, payload, batches, stored, written float64
 	var costs []flows
+	var speeds []float64
 	values := map[string]float64{}
 	for _, run := range runs {
 		produced := float64(run.Produce.BatchBytes)
@@ -98,7 +105,7 @@ func Calibrate(runs lab.Runs) ([]Assignment, error) {
 			values["write_amplification"] = max(1, written/stored)
 		}
 		if run.Workload.Rate == 0 && run.Seconds >= 1 { // a throttled or very short run does not show the disk's speed
-			values["disk_throughput"] = max(values["disk_throughput"], max(disk, produced)/run.Seconds)
+			speeds = append(speeds, max(disk, produced)/run.Seconds)
 		}
 		if cpu > 0 {
 			consumed := float64(run.Consume.BatchBytes + run.Scan.BatchBytes)
@@ -113,6 +120,10 @@ func Calibrate(runs lab.Runs) ([]Assignment, error) {
 	if len(costs) > 0 {
 		cost := fit(costs)
 		values["cpu_produce"], values["cpu_replicate"], values["cpu_consume"] = cost[0], cost[1], cost[2]
+		values["cpu_spread"] = costSpread(costs, cost)
+	}
+	if len(speeds) > 0 {
+		values["disk_throughput"], values["disk_spread"] = diskSpeed(speeds)
 	}
 	return Assign("measured", values), nil
 }

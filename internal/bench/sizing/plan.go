@@ -15,6 +15,8 @@ type Plan struct {
 	NIC         string        `json:"nic"`
 	Brokers     float64       `json:"brokers"`
 	Binding     string        `json:"binding_resource"`
+	Next        Limit         `json:"next_limit"`
+	Range       *Range        `json:"range,omitempty"` // nil without a spread
 	Warnings    []string      `json:"warnings"`
 	Sections    []Section     `json:"sections"`
 	Inputs      Inputs        `json:"inputs"`
@@ -100,7 +102,7 @@ func (in Inputs) plan() (*Plan, error) {
 		return nil, fmt.Errorf("broker-count: %g brokers cannot hold %g replicas", values["brokers"], values["replicas"])
 	}
 	plan := &Plan{NIC: BitRate.Format(values["nic"]), Brokers: values["recommended"], Binding: binding(values),
-		Warnings: warnings(values), Inputs: in, values: values}
+		Next: nextLimit(values), Range: in.outcomes(), Warnings: warnings(values), Inputs: in, values: values}
 	for _, title := range sectionTitles {
 		plan.Sections = append(plan.Sections, Section{Title: title})
 	}
@@ -131,12 +133,8 @@ func (p *Plan) Saturation() (rate float64, resource string) {
 }
 
 func scarcest(values map[string]float64) (resource string, brokers float64) {
-	for _, r := range resources {
-		if values[r.figure] > brokers {
-			resource, brokers = r.name, values[r.figure]
-		}
-	}
-	return resource, brokers
+	first := limits(values)[0]
+	return first.Resource, first.Brokers
 }
 
 func binding(values map[string]float64) string {
@@ -161,6 +159,7 @@ func warnings(v map[string]float64) []string {
 		{v["brokers"] < v["minimum"], "--broker-count is below the minimum for this workload."},
 		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
 		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},
+		{v["busy_cores"] > 0 && v["disk_spread"] == 0 && v["cpu_spread"] == 0, "This plan has no range: give --measured at least three runs."},
 		{v["partition_count"] < v["partitions_min"], "There are fewer partitions than the consumers or brokers need."},
 		{v["broker_stored"] > 50e12, "Over 50 TB per broker is slow to refill; see the tiered variant."},
 		{v["broker_rate"] > 1e6, "Over 1,000,000 records/s per broker: confirm with a measurement."},

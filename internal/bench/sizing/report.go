@@ -38,6 +38,11 @@ func (plans Plans) answer() (lines []string) {
 		}
 		lines = append(lines, fmt.Sprintf("%s %s at %s, bound by %s (%s without headroom)",
 			Count.Format(p.Brokers), noun, p.NIC, p.Binding, Count.Format(p.values["minimum"])))
+		lines = append(lines, fmt.Sprintf("  next limit: %s, which alone needs %s", p.Next.Resource, Count.Format(ceil(p.Next.Brokers))))
+		if r := p.Range; r != nil && (r.RateLow != r.RateHigh || r.BrokersLow != r.BrokersHigh) {
+			lines = append(lines, fmt.Sprintf("  range from the spread: %s to %s brokers; %s saturate at %s to %s", Count.Format(r.BrokersLow),
+				Count.Format(r.BrokersHigh), Count.Format(p.values["brokers"]), PerSecond.Format(r.RateLow), PerSecond.Format(r.RateHigh)))
+		}
 	}
 	for _, p := range plans {
 		for _, warning := range p.Warnings {
