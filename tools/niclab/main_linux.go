@@ -23,9 +23,10 @@ var (
 	out      = pflag.String("out", "bin/niclab", "directory for the reports and the brokers' temporary data")
 	speeds   = pflag.Float64Slice("gbps", []float64{0.25, 1, 2.5, 10}, "link speeds")
 	replicas = pflag.IntSlice("replicas", []int{1, 3}, "replication factors, each run on as many brokers")
-	groups   = pflag.IntSlice("groups", []int{0, 1, 2, 3, 4}, "numbers of consumer groups")
+	groups   = pflag.IntSlice("groups", []int{0, 1, 4, 16}, "numbers of consumer groups")
 	codecs   = pflag.StringSlice("codecs", []string{"none", "lz4"}, "compression codecs")
 	duration = pflag.Duration("duration", 10*time.Second, "measured time of a run; the warm-up is half as long")
+	rounds   = pflag.Int("rounds", 3, "repetitions of the calibration and of every row")
 )
 
 func main() {
@@ -55,13 +56,13 @@ func run() error {
 			return errors.Join(err, all.save())
 		}
 	}
-	fmt.Print(all.table().Markdown())
+	fmt.Printf("%s\n%s\n", all.table().Markdown(), generatorNote)
 	return all.save()
 }
 
 func prerequisites() (missing error) {
-	if slices.Min(*speeds) <= 0 || slices.Min(*replicas) < 1 || slices.Min(*groups) < 0 {
-		return errors.New("--gbps and --replicas must be positive, and --groups not negative")
+	if slices.Min(*speeds) <= 0 || slices.Min(*replicas) < 1 || slices.Min(*groups) < 0 || *rounds < 1 {
+		return errors.New("--gbps, --replicas and --rounds must be positive, and --groups not negative")
 	}
 	if os.Geteuid() != 0 {
 		missing = errors.New("root is required to create network namespaces")

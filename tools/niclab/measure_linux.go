@@ -3,19 +3,23 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
-	"runtime"
-	"slices"
+	"syscall"
 
 	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/sizing"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/netns"
 )
 
-// calibrationGbps keeps the shaper's CPU cost in the calibration runs without limiting them.
-const calibrationGbps = 100
+const (
+	// calibrationGbps keeps the shaper's CPU cost in the calibration runs without limiting them.
+	calibrationGbps = 100
+	// The producers together keep windowBytes in flight, or what the link carries in windowSeconds if that is less.
+	producers     = 6
+	windowBytes   = 24 << 20
+	windowSeconds = 0.05
+	searchSteps   = 6
+)
 
 // experiment is a running cluster on its network.
 type experiment struct {
@@ -53,32 +57,74 @@ func measureCluster(ctx context.Context, brokers int) (results, error) {
 	return e.sweep(ctx)
 }
 
+// sweep alternates calibration and measurement, so that both see the same drift of the machine.
 func (e experiment) sweep(ctx context.Context) (all results, err error) {
-	inputs := map[string][]sizing.Assignment{}
+	calibration := map[string]lab.Runs{}
 	for _, codec := range *codecs {
-		if inputs[codec], err = e.calibrate(ctx, codec); err != nil {
+		if _, err := e.run(ctx, load{gbps: calibrationGbps, codec: codec}); err != nil { // warms the brokers' memory
 			return nil, err
 		}
 	}
+	for round := range *rounds {
+		fmt.Fprintf(os.Stderr, "RF %d, round %d of %d\n", len(e.target.PIDs), round+1, *rounds)
+		if err := e.calibrate(ctx, calibration); err != nil {
+			return nil, err
+		}
+		measured, err := e.measure(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if round == 0 {
+			all = measured
+			continue
+		}
+		for i := range all {
+			all[i].Rounds = append(all[i].Rounds, measured[i].Rounds...)
+		}
+	}
+	for i := range all {
+		if err := all[i].predict(calibration[all[i].workload().Compression]); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// calibrate adds runs without a link limit, by codec.
+func (e experiment) calibrate(ctx context.Context, runs map[string]lab.Runs) error {
+	if err := shape(e.network, calibrationGbps); err != nil {
+		return err
+	}
+	for _, codec := range *codecs {
+		for _, readers := range []int{0, 3} {
+			run, err := e.run(ctx, load{gbps: calibrationGbps, codec: codec, groups: readers})
+			if err != nil {
+				return err
+			}
+			runs[codec] = append(runs[codec], run)
+		}
+	}
+	return nil
+}
+
+// measure runs every row once.
+func (e experiment) measure(ctx context.Context) (all results, err error) {
 	for _, gbps := range *speeds {
 		if err := shape(e.network, gbps); err != nil {
-			return all, err
+			return nil, err
 		}
 		bits, err := verify(ctx, e.network)
 		if err != nil {
-			return all, err
+			return nil, err
 		}
 		for _, codec := range *codecs {
 			for _, readers := range *groups {
-				r := result{Gbps: gbps, IperfBits: bits}
-				if r.Run, err = e.saturate(ctx, codec, readers); err != nil {
-					return all, err
+				run, err := saturate(func(rate float64) (lab.Result, error) { return e.run(ctx, load{gbps, codec, readers, rate}) })
+				if err != nil {
+					return nil, err
 				}
-				r.Measured = sustained(r.Run)
-				if err := r.predict(inputs[codec]); err != nil {
-					return all, err
-				}
-				fmt.Fprintln(os.Stderr, r.row())
+				r := result{Gbps: gbps, Rounds: []round{{bits, run}}}
+				fmt.Fprintf(os.Stderr, "  %s: %.0f MB/s\n", r.name(), r.megabytes(sustained(run)))
 				all = append(all, r)
 			}
 		}
@@ -86,69 +132,52 @@ func (e experiment) sweep(ctx context.Context) (all results, err error) {
 	return all, nil
 }
 
-// calibrate measures the machine without a link limit. Brokers, clients and the
-// kernel share its cores and disk, so all CPU time counts and each broker gets a share.
-// The disk's speed varies from run to run, so it is the mean.
-func (e experiment) calibrate(ctx context.Context, codec string) ([]sizing.Assignment, error) {
-	fmt.Fprintf(os.Stderr, "calibrating RF %d, compression %s\n", len(e.target.PIDs), codec)
-	if err := shape(e.network, calibrationGbps); err != nil {
-		return nil, err
-	}
-	var runs lab.Runs
-	var disk float64
-	for i, readers := range []int{0, 0, 3, 0} {
-		run, err := e.run(ctx, codec, readers, 0)
-		if err != nil {
-			return nil, err
+// saturate searches for the highest rate at which consumers keep up; it never sees the prediction. Unthrottled
+// producers outrun the consumers and push them out of the cache, so it then offers a little more than they achieved.
+func saturate(run func(rate float64) (lab.Result, error)) (lab.Result, error) {
+	best, err := run(0)
+	ceiling := best.Produce.RecordsPerSecond
+	for step := 0; err == nil && step < searchSteps && ceiling > 1.05*sustained(best); step++ {
+		offered := max(1, min(ceiling, 1.15*sustained(best)))
+		var next lab.Result
+		next, err = run(offered)
+		if sustained(next) > sustained(best) {
+			best = next
 		}
-		if i == 0 { // warms the brokers' memory
-			continue
-		}
-		var written int64
-		for _, broker := range run.Brokers {
-			written += broker.DiskWriteBytes
-		}
-		disk += float64(written) / run.Seconds
-		run.Brokers[0].CPUSeconds += run.Generator.CPUSeconds + run.OtherCPUSeconds
-		runs = append(runs, run)
-	}
-	inputs, err := sizing.Calibrate(runs)
-	n := float64(len(e.target.PIDs))
-	return slices.Concat(inputs, sizing.Assign("machine", map[string]float64{
-		"cores": float64(runtime.NumCPU()) / n, "disk_throughput": disk / float64(len(runs)) / n, "replicas": n, "broker_count": n})), err
-}
-
-// saturate searches for the highest rate at which consumers keep up. Unthrottled
-// producers outrun them, so it bisects between the two rates; it never sees the prediction.
-func (e experiment) saturate(ctx context.Context, codec string, readers int) (lab.Result, error) {
-	best, err := e.run(ctx, codec, readers, 0)
-	high := best.Produce.RecordsPerSecond
-	for step := 0; err == nil && step < 3 && high > 1.1*sustained(best); step++ {
-		offered := math.Sqrt(high * max(1, sustained(best)))
-		var run lab.Result
-		run, err = e.run(ctx, codec, readers, offered)
-		before := sustained(best)
-		if sustained(run) > before {
-			best = run
-		}
-		if sustained(run) < 0.97*offered {
-			high = offered
-		}
-		if math.Abs(sustained(run)-before) < 0.02*before { // producers were not in the way
+		if sustained(next) < 0.97*offered {
 			break
 		}
 	}
 	return best, err
 }
 
-func (e experiment) run(ctx context.Context, codec string, readers int, rate float64) (lab.Result, error) {
+// load is the traffic of one run. A rate of 0 is unlimited.
+type load struct {
+	gbps   float64
+	codec  string
+	groups int
+	rate   float64
+}
+
+// depth returns the requests in flight per producer. Too few make the generator the limit.
+func (l load) depth() int {
+	window := min(windowBytes, l.gbps*1e9/8*windowSeconds)
+	if l.codec != "none" { // batches are filled before compression, which halves them
+		window *= 2
+	}
+	return max(8, int(window/producers/(64<<10)))
+}
+
+func (e experiment) run(ctx context.Context, l load) (lab.Result, error) {
 	n := len(e.target.PIDs)
-	workload, err := lab.Load("bulk", "partitions=6", "producers=6", "depth=8", "compression="+codec, fmt.Sprint("replicas=", n),
-		fmt.Sprint("groups=", readers), fmt.Sprint("consumers=", n), fmt.Sprintf("rate=%.0f", rate),
-		fmt.Sprint("duration=", *duration), fmt.Sprint("warm_up=", *duration/2))
+	// Without retention every run writes to new blocks, however long it is.
+	workload, err := lab.Load("bulk", "partitions=6", fmt.Sprint("producers=", producers), fmt.Sprint("depth=", l.depth()),
+		"retention_bytes=0", "compression="+l.codec, fmt.Sprint("replicas=", n), fmt.Sprint("groups=", l.groups), fmt.Sprint("consumers=", n),
+		fmt.Sprintf("rate=%.0f", l.rate), fmt.Sprint("duration=", *duration), fmt.Sprint("warm_up=", *duration/2))
 	if err != nil {
 		return lab.Result{}, err
 	}
+	syscall.Sync() // the previous topic's deletion must not count against this run
 	return lab.Run(ctx, workload, e.target, func(string) {})
 }
 
@@ -158,12 +187,4 @@ func sustained(run lab.Result) float64 {
 		return run.Produce.RecordsPerSecond
 	}
 	return min(run.Produce.RecordsPerSecond, run.Consume.RecordsPerSecond/float64(run.Workload.Groups))
-}
-
-func busyCores(run lab.Result) float64 {
-	seconds := run.Generator.CPUSeconds + run.OtherCPUSeconds
-	for _, broker := range run.Brokers {
-		seconds += broker.CPUSeconds
-	}
-	return seconds / run.Seconds
 }

@@ -5,64 +5,36 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
-	"runtime"
-	"slices"
-	"strings"
 
 	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/lab"
-	"ringlog/internal/bench/sizing"
 )
 
-// result is one configuration, measured and predicted.
-type result struct {
-	Gbps      float64    `json:"gbps"`
-	IperfBits float64    `json:"iperf_bits_per_s"`
-	Measured  float64    `json:"measured_records_per_s"`
-	Predicted float64    `json:"predicted_records_per_s"`
-	Binding   string     `json:"binding_resource"`
-	Run       lab.Result `json:"run"`
-}
-
-type results []result
-
-func (r *result) predict(calibrated []sizing.Assignment) error {
-	plans, err := sizing.Evaluate(slices.Concat(calibrated, sizing.Assign("link", map[string]float64{
-		"nic": r.IperfBits, "nic_efficiency": 1, "groups": float64(r.Run.Workload.Groups)}))...)
-	if err == nil {
-		r.Predicted, r.Binding = plans[0].Saturation()
-	}
-	return err
-}
+const generatorNote = "The load generator shares the cores with the brokers and keeps at most 24 MiB in flight. " +
+	"A row names it as the limit when neither a link, the cores nor the disk was busy."
 
 func (r result) megabytes(records float64) float64 {
-	return records * float64(r.Run.Workload.RecordBytes) / 1e6
+	return records * float64(r.workload().RecordBytes) / 1e6
 }
 
 func (r result) name() string {
-	w := r.Run.Workload
+	w := r.workload()
 	return fmt.Sprintf("%g Gbps, RF %d, groups %d, %s", r.Gbps, w.Replicas, w.Groups, w.Compression)
 }
 
 func (r result) row() []string {
-	var links []string
-	for _, broker := range r.Run.Brokers {
-		link, percent := broker.Network["eth0"], 100*8/r.Run.Seconds/r.IperfBits
-		links = append(links, fmt.Sprintf("%.0f/%.0f", float64(link.RxBytes)*percent, float64(link.TxBytes)*percent))
-	}
-	latency := "-"
-	if l := r.Run.Produce.Latency; l != nil {
-		latency = fmt.Sprintf("%.0f/%.0f", float64(l.P50)/1e3, float64(l.P99)/1e3)
-	}
-	return []string{r.name(), chart.Number(r.IperfBits / 1e9), chart.Number(r.megabytes(r.Measured)), chart.Number(r.megabytes(r.Predicted)),
-		fmt.Sprintf("%+.0f %%", 100*(r.Predicted/r.Measured-1)), r.Binding, strings.Join(links, " "),
-		fmt.Sprintf("%.0f", 100*busyCores(r.Run)/float64(runtime.NumCPU())), latency}
+	measured := r.each(func(o round) float64 { return r.megabytes(sustained(o.Run)) })
+	predicted := fmt.Sprintf("%s [%s..%s]", chart.Number(r.megabytes(r.Predicted)), chart.Number(r.megabytes(r.Low)), chart.Number(r.megabytes(r.High)))
+	percent := func(share func(round) float64) string { return fmt.Sprintf("%.0f", 100*r.median(share)) }
+	return []string{r.name(), lab.Spread(measured), predicted, fmt.Sprintf("%+.0f %%", 100*(r.Predicted/r.Measured-1)),
+		r.Binding, r.Observed, percent(round.linkUse), percent(round.cpuUse), percent(round.generatorUse)}
 }
 
 func (all results) table() chart.Table {
-	table := chart.Table{Header: []string{"Configuration", "iperf3 Gbps", "Measured MB/s", "Predicted MB/s", "Error",
-		"Predicted limit", "Links in/out, % of iperf3", "CPU %", "Ack p50/p99 ms"}}
+	table := chart.Table{Header: []string{"Configuration", "Measured MB/s", "Predicted MB/s", "Error",
+		"Predicted limit", "Observed limit", "Link %", "CPU %", "Generator's CPU %"}}
 	for _, r := range all {
 		table.Rows = append(table.Rows, r.row())
 	}
@@ -85,7 +57,8 @@ func (all results) save() error {
 	if len(all) == 0 {
 		return nil
 	}
-	page := chart.Page{Title: "NIC lab", Sections: []chart.Section{{Tables: []chart.Table{all.table()}, Charts: []chart.Chart{all.plot()}}}}
+	page := chart.Page{Title: "NIC lab", Sections: []chart.Section{{Text: []string{generatorNote}, Tables: []chart.Table{all.table()}, Charts: []chart.Chart{all.plot()}}}}
 	return errors.Join(lab.Save(filepath.Join(*out, "report.html"), page.WriteHTML),
+		os.WriteFile(filepath.Join(*out, "report.md"), []byte(all.table().Markdown()), 0o644),
 		lab.Save(filepath.Join(*out, "results.json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(all) }))
 }
