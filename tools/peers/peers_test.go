@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -59,5 +60,22 @@ func TestParseProducerPerformance(t *testing.T) {
 1000 records sent, 500.0 records/sec (0.48 MB/sec), 3.50 ms avg latency, 80.00 ms max latency, 2 ms 50th, 9 ms 95th, 30 ms 99th, 70 ms 99.9th.`, 1000)
 	if err != nil || s.Seconds != 2 || s.Produce.MBPerSecond != 0.5 || s.Produce.Latency.P99 != 30_000 {
 		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+func TestPublishingASectionKeepsTheRest(t *testing.T) {
+	root, o := t.TempDir(), &options{profile: short}
+	screenshot := filepath.Join(root, plotDirectory, "console.png")
+	err := errors.Join(os.MkdirAll(filepath.Dir(screenshot), 0o755), os.WriteFile(screenshot, nil, 0o644),
+		o.writePage(root, "old1234", outcomes{{Row: "groups", Complete: true, Table: "old commits"}, {Row: "niclab", Complete: true, Table: "old links"}}),
+		o.updatePage(root, "new1234", outcomes{{Row: "groups", Complete: true, Table: "new commits"}}))
+	if _, missing := os.Stat(screenshot); err != nil || missing != nil {
+		t.Fatal(err, missing)
+	}
+	page, _ := os.ReadFile(filepath.Join(root, "BENCHMARKS.md"))
+	for text, want := range map[string]int{"old1234": 1, "new1234": 1, "old commits": 0, "new commits": 1, "old links": 1} {
+		if strings.Count(string(page), text) != want {
+			t.Errorf("%q is not stated %d times:\n%s", text, want, page)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
-// plotDirectory holds only the plots of BENCHMARKS.md.
 const plotDirectory = "docs/plots"
 
 func comparisonSection(runs lab.Runs) chart.Section {
@@ -76,6 +74,9 @@ func (all outcomes) markdown() (text string) {
 		for _, f := range o.Figures {
 			figures.Rows = append(figures.Rows, []string{f.Name, fmt.Sprint(len(f.Values)), lab.Spread(f.Values)})
 		}
+		if o.Table != "" {
+			text += "\n" + o.Table + "\n"
+		}
 		if o.Method != "" {
 			methods = append(methods, o.Row+": "+o.Method)
 		}
@@ -116,6 +117,7 @@ func plots(runs lab.Runs) map[string]chart.Chart {
 const pageIntroduction = `# Benchmarks
 
 Every figure was measured at commit %s by ` + "`make benchmarks`" + ` with the %s profile, which also generates this page.
+A section that names a commit was measured again at that commit.
 [Benchmarking](docs/benchmarking.md#published-results) describes the systems, the method and its limits.
 Results are the median [minimum..maximum] of interleaved runs. Clients and brokers share the cores and the disk,
 so compare figures within a workload; absolute rates do not transfer.
@@ -126,7 +128,7 @@ func (o *options) writePage(root, commit string, all outcomes) error {
 	report := all.report()
 	page := fmt.Sprintf(pageIntroduction, commit, o.profile) + list("Measured on "+report.Machine(), report.Notes)
 	dir := filepath.Join(root, plotDirectory)
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	charts := plots(report.Runs)
@@ -138,19 +140,51 @@ func (o *options) writePage(root, commit string, all outcomes) error {
 		page += fmt.Sprintf("\n![%s](%s)\n", charts[name].Title, path)
 	}
 	for _, s := range sections {
-		own := slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !s.has(o.Row) })
-		var missing []string
-		for _, d := range s.rows {
-			if o.inProfile(d) && !slices.ContainsFunc(own, func(o outcome) bool { return o.Row == d.name }) {
-				missing = append(missing, d.name)
-			}
-		}
-		if len(own) == 0 && missing == nil {
-			continue
-		}
-		if page += "\n## " + s.title + "\n\n" + s.text + "\n" + own.markdown(); missing != nil {
-			page += "\nNot measured: " + strings.Join(missing, ", ") + ".\n"
+		if text, _ := o.sectionText(s, all); text != "" {
+			page += s.heading() + text
 		}
 	}
 	return os.WriteFile(filepath.Join(root, "BENCHMARKS.md"), []byte(page), 0o644)
+}
+
+func (s section) heading() string { return "\n## " + s.title + "\n\n" }
+
+// sectionText returns what follows a section's heading, and whether all its rows were measured.
+func (o *options) sectionText(s section, all outcomes) (text string, whole bool) {
+	own := slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !s.has(o.Row) })
+	var missing []string
+	for _, d := range s.rows {
+		if o.inProfile(d) && !slices.ContainsFunc(own, func(o outcome) bool { return o.Row == d.name }) {
+			missing = append(missing, d.name)
+		}
+	}
+	if len(own) == 0 && missing == nil {
+		return "", false
+	}
+	if text = s.text + "\n" + own.markdown(); missing != nil {
+		text += "\nNot measured: " + strings.Join(missing, ", ") + ".\n"
+	}
+	return text, missing == nil
+}
+
+// updatePage replaces the sections of an existing BENCHMARKS.md whose rows were all measured, and keeps the rest.
+func (o *options) updatePage(root, commit string, all outcomes) error {
+	path := filepath.Join(root, "BENCHMARKS.md")
+	old, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	page := string(old)
+	for _, s := range sections {
+		text, whole := o.sectionText(s, all)
+		if !whole {
+			continue
+		}
+		before, after, _ := strings.Cut(page, s.heading())
+		page = before + s.heading() + fmt.Sprintf("Measured at commit %s with the %s profile. ", commit, o.profile) + text
+		if next := strings.Index(after, "\n## "); next >= 0 {
+			page += after[next:]
+		}
+	}
+	return os.WriteFile(path, []byte(page), 0o644)
 }

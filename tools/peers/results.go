@@ -26,6 +26,8 @@ type outcome struct {
 	Report   lab.Report `json:"report"`
 	Method   string     `json:"method,omitempty"`
 	Figures  []figure   `json:"figures,omitempty"`
+	// Table is Markdown from a program that summarises its own runs.
+	Table string `json:"table,omitempty"`
 }
 
 // figure has one value for each run.
@@ -65,12 +67,15 @@ func (o *options) regenerate(ctx context.Context) error {
 	if saved, err = readOutcomes(dir); err != nil || len(saved) == 0 || o.dryRun || o.prepareOnly {
 		return errors.Join(failures, err)
 	}
-	root := dir
+	root, write := dir, o.writePage
 	if o.publish && ctx.Err() == nil {
 		root = "."
+		if o.sections != "" {
+			write = o.updatePage
+		}
 	}
 	defer log.Printf("raw results are in %s, the page is %s", dir, filepath.Join(root, "BENCHMARKS.md"))
-	return errors.Join(failures, o.show(saved), o.writePage(root, commit, saved))
+	return errors.Join(failures, o.show(saved), write(root, commit, saved))
 }
 
 // measuredCommit is the last commit that changed more than documentation, tests and tools, so that

@@ -79,7 +79,7 @@ func (e *experiment) runTask(ctx context.Context, r row) {
 			return lab.Result{}, err
 		}
 		defer os.RemoveAll(dir)
-		ctx, cancel := context.WithTimeout(ctx, pick(e.profile, 10*time.Minute, 10*time.Minute, 2*time.Hour))
+		ctx, cancel := context.WithTimeout(ctx, pick(e.profile, 10*time.Minute, 20*time.Minute, 3*time.Hour))
 		defer cancel()
 		return lab.Result{}, r.task.run(ctx, &taskRun{e, r.rounds, dir})
 	})

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log"
@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"ringlog/internal/bench/lab"
 )
 
 // suite is the Go benchmarks of one package.
@@ -183,29 +182,26 @@ func buildNICLab(ctx context.Context, o *options) error {
 }
 
 func nicLab(ctx context.Context, t *taskRun) error {
-	flags := pick(t.profile, "--gbps 1 --groups 4 --replicas 1 --codecs none --duration 400ms",
-		"--gbps 1,10 --groups 0,4 --replicas 1 --codecs none --duration 1s", "--gbps 1,10 --groups 0,4 --codecs none --duration 3s")
-	t.describe("`make niclab NICLAB='%s'`; each run is a calibration and a search for the saturation rate", flags)
-	for range t.rounds {
+	runs := pick(t.profile, []string{"--gbps 1 --groups 4 --replicas 1 --codecs none --duration 400ms"},
+		[]string{"--gbps 1,10 --groups 0,4,16 --replicas 1 --duration 3s", "--gbps 1,10 --groups 0,4 --replicas 3 --codecs none --duration 3s"},
+		[]string{"--gbps 1,10 --groups 0,4,16 --duration 10s"})
+	var commands []string
+	for _, flags := range runs {
+		flags += fmt.Sprint(" --rounds ", t.rounds)
+		commands = append(commands, "`make niclab NICLAB='"+flags+"'`")
+		t.describe("%s", strings.Join(commands, " and "))
 		if _, err := output(gently(ctx, t.program("niclab"), append(strings.Fields(flags), "--ringlog", t.ringlog.binary, "--out", t.dir)...)); err != nil {
 			return err
 		}
-		var results []struct {
-			Gbps      float64
-			Measured  float64 `json:"measured_records_per_s"`
-			Predicted float64 `json:"predicted_records_per_s"`
-			Run       lab.Result
-		}
-		text, err := os.ReadFile(filepath.Join(t.dir, "results.json"))
-		if err := errors.Join(err, json.Unmarshal(text, &results)); err != nil {
+		table, err := os.ReadFile(filepath.Join(t.dir, "report.md"))
+		if err != nil {
 			return err
 		}
-		for _, r := range results {
-			w := r.Run.Workload
-			name := fmt.Sprintf("%g Gbps, RF %d, %d groups, %s: ", r.Gbps, w.Replicas, w.Groups, r.Run.Congestion)
-			t.add(name+"MB/s", r.Measured*float64(w.RecordBytes)/1e6)
-			t.add(name+"predicted over measured", r.Predicted/r.Measured)
+		if t.current.Table != "" { // one header is enough
+			table = bytes.SplitN(table, []byte("\n"), 3)[2]
+			t.current.Table += "\n"
 		}
+		t.current.Table += strings.TrimSpace(string(table))
 	}
 	return nil
 }
