@@ -141,11 +141,32 @@ type answered struct {
 
 // StartAskGroup is AskGroup without the wait, so that many groups can be asked at once; see AwaitGroup.
 func (b *Broker) StartAskGroup(groupID string, request any) GroupAnswer {
+	partition, err := b.offsetsPartition(groupID)
+	if err != nil {
+		return groupRefused(err)
+	}
+	return b.groups.ask(partition, request)
+}
+
+// CommitOffsetsThen calls done once, when the commit is durable or has failed. done must not block.
+func (b *Broker) CommitOffsetsThen(commit *group.OffsetCommit, done func(*group.OffsetCommitted, error)) {
+	partition, err := b.offsetsPartition(commit.GroupID)
+	if err != nil {
+		done(nil, err)
+		return
+	}
+	b.groups.runtime.Ask(partition, commit, func(answer any, err error) {
+		committed, _ := answer.(*group.OffsetCommitted)
+		done(committed, err)
+	})
+}
+
+func (b *Broker) offsetsPartition(groupID string) (int32, error) {
 	topic, ok := b.Image().Topic(meta.OffsetsTopic)
 	if !ok {
-		return groupRefused(fmt.Errorf("%w: there is no topic %s", ErrNotCoordinator, meta.OffsetsTopic))
+		return 0, fmt.Errorf("%w: there is no topic %s", ErrNotCoordinator, meta.OffsetsTopic)
 	}
-	return b.groups.ask(int32(groupPartition(groupID, len(topic.Partitions))), request)
+	return int32(groupPartition(groupID, len(topic.Partitions))), nil
 }
 
 // AwaitGroup waits for the answer of StartAskGroup.

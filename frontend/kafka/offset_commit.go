@@ -28,7 +28,28 @@ import (
 )
 
 func offsetCommit(ctx context.Context, c *call, asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse) {
-	image := c.session.protocol.broker.Image()
+	b := c.session.protocol.broker
+	committed, err := broker.AskGroup[*group.OffsetCommitted](ctx, b, asked.Group, commitOf(b.Image(), asked))
+	c.describeCommit(asked, answer, committed, err)
+}
+
+// commitDirectly serves a small commit without a goroutine: the coordinator sends the response. No earlier
+// request of the connection may be pending, and no ACL or quota may apply.
+func (s *session) commitDirectly(r *request, asked *kmsg.OffsetCommitRequest) {
+	c := &call{session: s, api: r.api, version: r.version, correlationID: r.correlationID, receivedAt: r.receivedAt, turn: s.conn.Turn(nil)}
+	b := s.protocol.broker
+	b.CommitOffsetsThen(commitOf(b.Image(), asked), func(committed *group.OffsetCommitted, err error) {
+		key := int16(c.api.key)
+		defer s.contain(key, c.version)
+		response := kmsg.OffsetCommitResponse{Version: c.version}
+		c.describeCommit(asked, &response, committed, err)
+		out := s.protocol.newReply(key, c.correlationID, response.IsFlexible(), c.receivedAt)
+		out.buf = response.AppendTo(out.buf)
+		out.send(c.turn, nil)
+	})
+}
+
+func commitOf(image *meta.Image, asked *kmsg.OffsetCommitRequest) *group.OffsetCommit {
 	request := &group.OffsetCommit{
 		GroupID: asked.Group, Generation: asked.Generation, MemberID: asked.MemberID, InstanceID: asked.InstanceID,
 		MemberEpochs: asked.Version >= 9, ImageIndex: image.Index, RetentionMillis: -1,
@@ -40,9 +61,12 @@ func offsetCommit(ctx context.Context, c *call, asked *kmsg.OffsetCommitRequest,
 	for i := range asked.Topics {
 		request.Topics[i] = commitOfTopic(image, asked.Version, &asked.Topics[i])
 	}
-	// The coordinator answers in the request, and may still do so when nobody waits any more: what it was not asked about, the topics' names and numbers,
-	// is taken from asked.
-	committed, err := broker.AskGroup[*group.OffsetCommitted](ctx, c.session.protocol.broker, asked.Group, request)
+	return request
+}
+
+// describeCommit fills in the response. It takes names and numbers from asked, because after an error the coordinator
+// may still be writing to its own request.
+func (c *call) describeCommit(asked *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, committed *group.OffsetCommitted, err error) {
 	count := int64(0)
 	for i := range asked.Topics {
 		topic := &asked.Topics[i]

@@ -191,6 +191,10 @@ func (s *session) receiveControl(r *request) error {
 	if err != nil {
 		return err
 	}
+	if commit, ok := body.(*kmsg.OffsetCommitRequest); ok && !s.security.Supervised() {
+		s.commitDirectly(r, commit)
+		return nil
+	}
 	s.start(r, body, nil)
 	return nil
 }
