@@ -111,7 +111,8 @@ func (r *result) predict(calibration lab.Runs) error {
 	if spread := plans[0].Range; spread != nil {
 		r.Low, r.High = spread.RateLow, spread.RateHigh
 	}
-	r.Observed = r.limit(disk)
+	consumed := r.median(func(o round) float64 { return float64(o.Run.Consume.BatchBytes) / o.Run.Seconds })
+	r.Observed = r.limit(disk - consumed*whole[0].Inputs["read_interference"].Value)
 	return nil
 }
 

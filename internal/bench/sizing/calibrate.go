@@ -14,7 +14,7 @@ import (
 // ReadMeasurements calibrates from the JSON reports of ringlog perf run, produce, device and bare.
 func ReadMeasurements(paths []string) ([]Assignment, error) {
 	var runs lab.Runs
-	var speeds []float64
+	var speeds []diskRun
 	var source string
 	for _, path := range paths {
 		text, err := textfile.Read(path, 1<<30)
@@ -34,14 +34,14 @@ func ReadMeasurements(paths []string) ([]Assignment, error) {
 		case report.Kind == "produce":
 			runs = append(runs, report.Parameters.result(report.Report))
 		case report.Kind == "device", report.Kind == "bare":
-			speeds, source = append(speeds, report.MBPerSecond*1e6), path
+			speeds, source = append(speeds, diskRun{written: report.MBPerSecond * 1e6}), path
 		default:
 			return nil, fmt.Errorf("%s has no result of ringlog perf run, produce, device or bare", path)
 		}
 	}
 	var device []Assignment
 	if len(speeds) > 0 {
-		speed, spread := diskSpeed(speeds)
+		speed, _, spread := fitDisk(speeds)
 		device = Assign(source, map[string]float64{"disk_throughput": speed, "disk_spread": spread})
 	}
 	if len(runs) == 0 {
@@ -81,7 +81,7 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 func Calibrate(runs lab.Runs) ([]Assignment, error) {
 	var records, payload, batches, stored, written float64
 	var costs []flows
-	var speeds []float64
+	var speeds []diskRun
 	values := map[string]float64{}
 	for _, run := range runs {
 		produced := float64(run.Produce.BatchBytes)
@@ -104,11 +104,11 @@ func Calibrate(runs lab.Runs) ([]Assignment, error) {
 			stored, written = stored+produced*copies, written+disk
 			values["write_amplification"] = max(1, written/stored)
 		}
+		consumed := float64(run.Consume.BatchBytes + run.Scan.BatchBytes)
 		if run.Workload.Rate == 0 && run.Seconds >= 1 { // a throttled or very short run does not show the disk's speed
-			speeds = append(speeds, max(disk, produced)/run.Seconds)
+			speeds = append(speeds, diskRun{max(disk, produced) / run.Seconds, consumed / run.Seconds})
 		}
 		if cpu > 0 {
-			consumed := float64(run.Consume.BatchBytes + run.Scan.BatchBytes)
 			costs = append(costs, flows{produced / 1e9 / cpu, produced * (copies - 1) / 1e9 / cpu, consumed / 1e9 / cpu})
 		}
 	}
@@ -123,7 +123,7 @@ func Calibrate(runs lab.Runs) ([]Assignment, error) {
 		values["cpu_spread"] = costSpread(costs, cost)
 	}
 	if len(speeds) > 0 {
-		values["disk_throughput"], values["disk_spread"] = diskSpeed(speeds)
+		values["disk_throughput"], values["read_interference"], values["disk_spread"] = fitDisk(speeds)
 	}
 	return Assign("measured", values), nil
 }

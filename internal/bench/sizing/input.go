@@ -74,6 +74,7 @@ var Fields = []Field{
 
 	{"record_overhead", Bytes, "0", 0, 1e9, "record and batch framing per record"},
 	{"write_amplification", Number, "1", 1, 1e4, "disk bytes written per log byte; about 2 through the journal"},
+	{"read_interference", Fraction, "0", 0, 1, "disk write throughput lost per byte that consumers read"},
 	{"cpu_produce", Seconds, "0", 0, 1e6, "broker CPU time per GB produced"},
 	{"cpu_replicate", Seconds, "0", 0, 1e6, "broker CPU time per GB copied to a follower"},
 	{"cpu_consume", Seconds, "0", 0, 1e6, "broker CPU time per GB consumed"},

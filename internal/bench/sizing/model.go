@@ -57,11 +57,12 @@ var model = []definition{
 	{network, "link", "Payload capacity of a link", ByteRate, "nic / 8 * nic_efficiency"},
 	{network, "link_usable", "Planned use of a link", ByteRate, "link * utilization"},
 	{storage, "disk_writes", "Disk writes at peak", ByteRate, "ingress * write_amplification"},
+	{storage, "disk_load", "The same, with what reads displace", ByteRate, "disk_writes + consume_out * read_interference"},
 	{storage, "disk_usable", "Usable per broker (0: not given)", Bytes, "disks * disk_size * disk_fill"},
 
 	{fleet, "busy_cores", "Busy cores at peak", Number, "(produce_in * cpu_produce + replication * cpu_replicate + consume_out * cpu_consume) / 1e9"},
 	{fleet, "for_network", "Needed for network, with headroom", Number, "link_load / link_usable * (1 + headroom)"},
-	{fleet, "for_disk", "Needed for disk writes, with headroom", Number, "disk_writes / (disks * disk_throughput * utilization) * (1 + headroom)"},
+	{fleet, "for_disk", "Needed for disk writes, with headroom", Number, "disk_load / (disks * disk_throughput * utilization) * (1 + headroom)"},
 	{fleet, "for_cpu", "Needed for CPU, with headroom", Number, "busy_cores / (cores * utilization) * (1 + headroom)"},
 	{fleet, "for_storage", "Needed for storage", Number, "when(disk_usable, stored / disk_usable, 0)"},
 	{fleet, "minimum", "Minimum, without headroom", Count, "ceil(max(max(for_network, for_disk, for_cpu) / (1 + headroom), for_storage, replicas))"},
@@ -69,7 +70,7 @@ var model = []definition{
 	{fleet, "brokers", "Used for the figures below", Count, "when(broker_count, broker_count, recommended)"},
 	{fleet, "per_zone", "Per zone", Number, "brokers / zones"},
 	{fleet, "link_use", "Link use at peak", Fraction, "link_load / brokers / link"},
-	{fleet, "disk_use", "Disk throughput use at peak", Fraction, "disk_writes / brokers / (disks * disk_throughput)"},
+	{fleet, "disk_use", "Disk throughput use at peak", Fraction, "disk_load / brokers / (disks * disk_throughput)"},
 	{fleet, "cpu_use", "CPU use at peak", Fraction, "busy_cores / brokers / cores"},
 	{fleet, "max_rate", "Records at saturation", PerSecond, "peak_rate / max(link_use, disk_use, cpu_use)"},
 

@@ -8,7 +8,7 @@ import (
 const (
 	spreadMax = 0.9
 	// diskBoundShare of the fastest run separates a disk's variation from runs that something else limited.
-	diskBoundShare = 2.0 / 3
+	diskBoundShare = 0.5
 )
 
 // spreadOf returns two standard deviations of relative errors, of which fitted were used up by estimates.
@@ -23,18 +23,35 @@ func spreadOf(errors []float64, fitted int) float64 {
 	return min(spreadMax, 2*math.Sqrt(squares/float64(len(errors)-fitted)))
 }
 
-// diskSpeed returns the mean and the spread of the write rates of unthrottled runs.
-func diskSpeed(rates []float64) (mean, spread float64) {
-	fastest := slices.Max(rates)
-	rates = slices.DeleteFunc(slices.Clone(rates), func(rate float64) bool { return rate < diskBoundShare*fastest })
-	for _, rate := range rates {
-		mean += rate / float64(len(rates))
+// diskRun has the bytes per second of an unthrottled run.
+type diskRun struct{ written, consumed float64 }
+
+// fitDisk explains the runs as written = speed - interference * consumed. Consumers slow writes even when they read
+// from memory, because both need the shard's thread.
+func fitDisk(runs []diskRun) (speed, interference, spread float64) {
+	var fastest, meanWritten, meanConsumed, covariance, variance float64
+	for _, run := range runs {
+		fastest = max(fastest, run.written)
 	}
+	runs = slices.DeleteFunc(slices.Clone(runs), func(run diskRun) bool { return run.written < diskBoundShare*fastest })
+	for _, run := range runs {
+		meanWritten += run.written / float64(len(runs))
+		meanConsumed += run.consumed / float64(len(runs))
+	}
+	for _, run := range runs {
+		covariance += (run.consumed - meanConsumed) * (run.written - meanWritten)
+		variance += (run.consumed - meanConsumed) * (run.consumed - meanConsumed)
+	}
+	fitted := 1
+	if covariance < 0 && slices.ContainsFunc(runs, func(run diskRun) bool { return run.consumed == 0 }) {
+		interference, fitted = min(1, -covariance/variance), 2
+	}
+	speed = meanWritten + interference*meanConsumed
 	var errors []float64
-	for _, rate := range rates {
-		errors = append(errors, rate/mean-1)
+	for _, run := range runs {
+		errors = append(errors, (run.written+interference*run.consumed)/speed-1)
 	}
-	return mean, spreadOf(errors, 1)
+	return speed, interference, spreadOf(errors, fitted)
 }
 
 // costSpread returns how far the runs deviate from the costs that fit derived from them.

@@ -33,6 +33,17 @@ func TestCalibrationGivesARange(t *testing.T) {
 	}
 }
 
+func TestConsumersDisplaceWrites(t *testing.T) {
+	speed, interference, spread := fitDisk([]diskRun{{400, 0}, {310, 900}, {400, 0}, {310, 900}})
+	if math.Abs(speed-400)+math.Abs(interference-0.1)+spread > 1e-9 {
+		t.Errorf("speed %g, interference %g, spread %g; want 400, 0.1 and 0", speed, interference, spread)
+	}
+	if speed, interference, _ := fitDisk([]diskRun{{400, 0}, {420, 1260}}); speed != 410 || interference != 0 {
+		t.Errorf("a faster run with consumers gives speed %g and interference %g, want 410 and 0", speed, interference)
+	}
+	expect(t, planOf(t, "replicas=1 broker_count=1 groups=4 disk_throughput=420MB/s read_interference=10% nic=100Gbps"), "max_rate=300000")
+}
+
 func TestRangeFollowsTheBindingResource(t *testing.T) {
 	if r := planOf(t, "1gbps disk_spread=20%").Range; r.RateLow != r.RateHigh || r.BrokersLow != r.BrokersHigh {
 		t.Errorf("the disk's spread changes a plan that the network binds: %+v", r)
