@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/base/features"
 )
 
 func newClusterStatus(app *application) *cobra.Command {
@@ -17,7 +18,7 @@ func newClusterStatus(app *application) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"health", "info"},
 		Short:   "Show brokers, the controller and unhealthy partitions",
-		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker is fenced or unreachable, there is no controller, or a partition lacks a leader or an in-sync replica.`,
+		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker is fenced or unreachable, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica.`,
 		Example: `  ringlog cluster status
   ringlog cluster status --json | jq .under_replicated_partitions`,
 		Args: exactly(),
@@ -63,9 +64,25 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 		rows = append(rows, []string{fmt.Sprint(b.ID), b.Address, b.Rack, string(b.State), b.Quorum, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas), brokerVersion(b)})
 	}
 	table(app.output, rows)
+	app.printUnhealthyDisks(s.Brokers)
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
 	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
 	app.printDisputes(s.UnderReplicated)
+}
+
+func (app *application) printUnhealthyDisks(brokers []*clusterstatus.Broker) {
+	rows := [][]string{{"DISK", "BROKER", "STATE", "CAUSE"}}
+	for _, b := range brokers {
+		for _, d := range b.Disks {
+			if d.State != features.DiskOnline {
+				rows = append(rows, []string{d.Path, fmt.Sprint(b.ID), string(d.State), d.Error})
+			}
+		}
+	}
+	if len(rows) > 1 {
+		fmt.Fprintln(app.output)
+		table(app.output, rows)
+	}
 }
 
 func (app *application) printDisputes(partitions []clusterstatus.Partition) {

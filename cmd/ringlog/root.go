@@ -85,6 +85,7 @@ errors, 130 interrupted.`,
 	root.AddCommand(
 		newServe(app),
 		newCluster(app),
+		newDisk(app),
 		newDrill(app),
 		newSettings(app),
 		newTopic(app),

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/disks"
 	"ringlog/internal/base/features"
 )
 
@@ -56,6 +57,8 @@ type Broker struct {
 	Replicas       int    `json:"replicas"`
 	Version        string `json:"version"`                 // empty if unknown
 	SupportedLevel int16  `json:"supported_feature_level"` // 0 if unknown
+	// Disks are without their replicas, and empty if unknown.
+	Disks []disks.Disk `json:"disks,omitempty"`
 
 	finalizedLevel int16
 	settings       map[string]string
@@ -203,6 +206,7 @@ func (b *Broker) responds(ctx context.Context, like *kgo.Client) bool {
 	}
 	b.readVersions(ctx, client.SeedBrokers()[0])
 	b.readSettings(ctx, client.SeedBrokers()[0])
+	b.readDisks(ctx, client.SeedBrokers()[0])
 	return true
 }
 
@@ -248,6 +252,7 @@ func (s *Status) judge() {
 			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is %s", b.ID, b.State))
 		}
 	}
+	s.judgeDisks()
 	if n := len(s.Offline); n > 0 {
 		s.Problems = append(s.Problems, fmt.Sprintf("%d of %d partitions offline", n, s.Partitions))
 	}

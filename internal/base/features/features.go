@@ -1,4 +1,4 @@
-// Package features names what brokers and admin tools exchange about versions and disputes over the Kafka protocol.
+// Package features names what brokers and admin tools exchange about versions, disputes and disks over the Kafka protocol.
 package features
 
 // Level is the name of the cluster's feature level among Kafka's features (KIP-584).

@@ -63,6 +63,7 @@ var arrows = []arrow{
 	{"internal/security/...", []string{"meta", "frontend"}, "access is decided from settings and the metadata image"},
 	{"internal/admin/clusterview", []string{"broker", "group", "lag", "meta", "internal/cluster/peer"}, "the view gathers figures from brokers and knows no frontend"},
 	{"internal/admin/console", append([]string{"broker", "engine", "group", "lag", "frontend/admin", "internal/admin/clusterview", "internal/admin/schemas", "internal/bench/sizing", "internal/mirror", "internal/tier"}, leaves...), "the console reaches other nodes through clusterview, and never as a client"},
+	{"internal/admin/clusterstatus", []string{"meta", "internal/admin/disks"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/admin/...", []string{"meta"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/bench/...", []string{"perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},
