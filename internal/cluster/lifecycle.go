@@ -41,6 +41,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 		return err
 	}
 	if member, _ = n.image().Member(self.NodeID); member.PeerAddress != self.Address {
+		if err := n.fenceLeftBehind(ctx); err != nil {
+			return err
+		}
 		if _, err := n.insist(ctx, meta.JoinCluster{ID: self.NodeID, DirectoryID: self.DirectoryID, PeerAddress: self.Address}); err != nil {
 			return err
 		}

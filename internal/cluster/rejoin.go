@@ -144,11 +144,14 @@ func (n *Node) Rejoin(ctx context.Context, anyGeneration bool) (*raftctl.Snapsho
 	}
 }
 
-// knownAddresses returns the seeds and, unless this node may be a copy, the recorded addresses of the other voters.
+// knownAddresses returns the seeds and the recorded addresses of the other voters, except those that may be the originals of a copy.
 func (n *Node) knownAddresses() []string {
 	self, addresses := n.identity(), slices.Clone(n.options.Seeds)
-	if !moved(n.options.Stored, self) {
-		addresses = append(addresses, n.recordedAddresses(n.options.Stored)...)
+	stored := n.options.Stored
+	for _, m := range stored.Members() {
+		if m.Voter && !moved(stored, self) && n.mayDial(stored, m) {
+			addresses = append(addresses, m.PeerAddress)
+		}
 	}
 	slices.Sort(addresses)
 	return slices.DeleteFunc(slices.Compact(addresses), func(address string) bool { return address == self.Address || address == "" })

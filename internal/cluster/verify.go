@@ -235,7 +235,8 @@ func (n *Node) resurvey(ctx context.Context) error {
 }
 
 func (n *Node) learnFromSeeds(v view) {
-	if v.vouched() {
+	// Not v.image: it may have the addresses that other nodes of a copy have recorded since this one started.
+	if (view{v.self, n.options.Stored, v.seen}).vouched() {
 		n.vouched.Store(true)
 	}
 	members := v.members()
@@ -258,7 +259,39 @@ func (n *Node) mayDial(image *meta.Image, m meta.Member) bool {
 		return false
 	}
 	// A member that stayed behind when the others moved is fenced. If it does belong here, it dials the listed nodes.
-	return image.Alive(m.ID) || !slices.Contains(n.options.Seeds, n.options.Self.Address)
+	// After a kill, the image lacks the end of the log until there is a quorum.
+	alive := image.Alive(m.ID) && (image.Index >= stored.Index || stored.Alive(m.ID))
+	return alive || !slices.Contains(n.options.Seeds, n.options.Self.Address)
+}
+
+// leftBehind returns the unfenced nodes that this node may not dial, if it is the first to record a new address.
+func (n *Node) leftBehind(image *meta.Image) (nodes []*meta.Broker) {
+	for _, m := range image.Members() {
+		if before, _ := n.options.Stored.Member(m.ID); before.PeerAddress != m.PeerAddress {
+			return nil
+		}
+		heard, _ := n.lookup(m.ID)
+		if b, ok := image.Broker(m.ID); ok && !b.Fenced && m.ID != n.id() && heard.ClusterID == "" && !n.mayDial(image, m) {
+			nodes = append(nodes, b)
+		}
+	}
+	return nodes
+}
+
+// fenceLeftBehind runs before this node records its new address. After that, only their fencing keeps a restarted copy
+// from dialing the originals, and its clients from being sent to them. A node that belongs here is unfenced by its heartbeats.
+func (n *Node) fenceLeftBehind(ctx context.Context) error {
+	if len(n.leftBehind(n.image())) == 0 {
+		return nil
+	}
+	_ = n.resurvey(ctx) // a seed that has started since Verify may vouch for them; a failed check stops the node
+	for _, b := range n.leftBehind(n.image()) {
+		if _, err := n.insist(ctx, meta.FenceBroker{ID: b.ID, Epoch: b.Epoch}); err != nil && !errors.Is(err, meta.ErrStaleBroker) {
+			return err
+		}
+		n.log.Warn("broker fenced", "node", b.ID, "reason", "the other nodes have moved, and peers does not list it")
+	}
+	return nil
 }
 
 // rival returns a process other than from that runs with the data directory of the member with the same node id.

@@ -87,7 +87,9 @@ func TestCopyStartedDuringAnOutageStaysApart(t *testing.T) {
 	s.Nodes[1].Kill()
 	backup.Nodes = backup.Nodes[:2]
 	must(t, backup.Start(t.Context()))
-	backup.eventually("cluster status", "fenced") // until then, the copy's clients are told of the third original
+	if log := backup.Nodes[0].LogTail(100) + backup.Nodes[1].LogTail(100); !strings.Contains(log, "the other nodes have moved") {
+		t.Fatalf("the copy is ready, but has not fenced the third original:\n%s", log)
+	}
 	backup.run("topic create rehearsal --replication-factor 2", "")
 	backup.Kill()
 	must(t, backup.Start(t.Context())) // their addresses are the recorded ones by now
