@@ -93,6 +93,12 @@ type Options struct {
 	// Shards is how many threads with a disk each share the logs, at most
 	// ShardsMax; 0 is 1. It may change from one start to the next.
 	Shards int
+	// Disks, if set, lists the disks and replaces OpenDisk, Shards, Directory and SyncEachFile.
+	Disks []DiskOptions
+	// DiskTimeout is how long an operation may be pending before one of several disks goes offline; 0 is for ever.
+	DiskTimeout time.Duration
+	// DiskFailed, if set, is called once for each disk that goes offline, also during New. It must not block.
+	DiskFailed func(index int, cause error)
 	// Tail holds appended bytes until they are durable and, after that, as
 	// evictable cache for readers at the tail.
 	Tail *buffer.Pool

@@ -17,10 +17,11 @@ const (
 	placementBytesMax  = 64 << 20
 )
 
-// boot is what is done once, on the first shard's disk, before any shard takes
+// boot is what is done once for each disk, on its first shard, before any shard takes
 // a log: the shards of the last run may have been others.
 type boot struct {
 	engine      *Engine
+	volume      *volume
 	checkpoints []bootCheckpoint // that were found, in order of their shards
 	logs        []LogID          // whose directories are there, in order
 	deleted     []LogID          // whose directories are to be removed
@@ -32,7 +33,9 @@ type boot struct {
 	reserves    map[int]int64 // bytes of those that were found, by their shards
 	stored      []storedCheckpoint
 
-	phases phases
+	unmerged  []LogID // logs whose journal entries could not be replayed
+	phases    phases
+	recovered Recovered
 
 	// What the journals of this run begin with.
 	store    [16]byte
@@ -94,9 +97,9 @@ func (b *boot) run(j *job) error {
 	for _, id := range b.deleted {
 		j.shard.keeper.remove(j.shard, id, 0)
 	}
-	b.engine.registry.setUnknown(b.logs)
 	for _, g := range m.logs {
 		if g.failed != nil {
+			b.unmerged = append(b.unmerged, g.id)
 			b.engine.registry.setUnmerged(g.id, g.failed)
 			j.shard.logger.Error("cannot replay the journal into a log: its entries are spilled and the log is offline until its files are accessible",
 				"id", g.id, "file", spillName(g.id), "error", g.failed)
@@ -132,7 +135,7 @@ func (b *boot) list(j *job) error {
 		return fmt.Errorf("engine: sync the data directory: %w", err)
 	}
 	slices.Sort(b.rings)
-	j.shard.reserve.bytes = b.reserves[j.shard.number] // it may be needed now
+	j.shard.reserve.bytes = b.reserves[j.shard.slot] // it may be needed now
 	return nil
 }
 
@@ -140,7 +143,7 @@ func (b *boot) list(j *job) error {
 // memory only. One operation does it for the directories of all logs.
 func (b *boot) syncNames(j *job) error {
 	if j.shard.faults.trustNames {
-		b.engine.namesDurable = true
+		b.volume.namesDurable = true
 		return nil
 	}
 	if len(b.checkpoints) == 0 {
@@ -155,7 +158,7 @@ func (b *boot) syncNames(j *job) error {
 	if closeErr := j.close(file); err == nil {
 		err = closeErr
 	}
-	b.engine.namesDurable = err == nil
+	b.volume.namesDurable = err == nil
 	return err
 }
 
@@ -230,8 +233,8 @@ func supersedes(a, b *segment.CheckpointLog) bool {
 // place reads the placement table and gives a shard to every log that it does not
 // know, or knows on a shard that is gone.
 func (b *boot) place(j *job) error {
-	p := &b.engine.placement
-	if len(b.engine.shards) == 1 {
+	p := &b.volume.placement
+	if len(b.volume.shards) == 1 {
 		return nil
 	}
 	stored, err := b.readPlacement(j)
@@ -239,7 +242,7 @@ func (b *boot) place(j *job) error {
 		return err
 	}
 	for _, id := range b.logs {
-		if shard, ok := stored[id]; ok && shard < len(b.engine.shards) {
+		if shard, ok := stored[id]; ok && shard < len(b.volume.shards) {
 			p.put(id, shard)
 		}
 	}
@@ -265,7 +268,7 @@ func (b *boot) place(j *job) error {
 // dealt anew.
 func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 	content, err := j.readFile(segment.PlacementName, placementBytesMax)
-	file := &b.engine.placement.file
+	file := &b.volume.placement.file
 	file.there, file.bytes = err == nil, int64(len(content))
 	if errors.Is(err, fs.ErrNotExist) {
 		if len(b.logs) > 0 {
@@ -296,11 +299,11 @@ func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 // writes that down with the run that begins now: from then on no frame in a ring
 // counts (rule 5), and those of shards that are gone may go.
 func (b *boot) distribute(j *job) error {
-	b.shares = make([][]segment.CheckpointLog, len(b.engine.shards))
+	b.shares = make([][]segment.CheckpointLog, len(b.volume.shards))
 	for _, entry := range b.merged {
-		shard, known := b.engine.placement.of(entry.LogID)
-		if !known && (entry.Durable > 0 || entry.Limit > 0) && len(b.engine.shards) > 1 {
-			b.engine.placement.put(entry.LogID, shard) // its directory is gone: who asks for it comes to where that is known (Log.missed)
+		shard, known := b.volume.placement.of(entry.LogID)
+		if !known && (entry.Durable > 0 || entry.Limit > 0) && len(b.volume.shards) > 1 {
+			b.volume.placement.put(entry.LogID, shard) // its directory is gone: who asks for it comes to where that is known (Log.missed)
 		}
 		b.shares[shard] = append(b.shares[shard], entry)
 	}
@@ -309,7 +312,7 @@ func (b *boot) distribute(j *job) error {
 		// Until all are written, one that an older checkpoint is the only one to know must not be missing in what takes its place.
 		logs := share[:len(share):len(share)]
 		for _, entry := range arriving {
-			if shard, _ := b.engine.placement.of(entry.LogID); shard != n {
+			if shard, _ := b.volume.placement.of(entry.LogID); shard != n {
 				logs = append(logs, entry)
 			}
 		}
@@ -337,7 +340,7 @@ func (b *boot) distribute(j *job) error {
 
 // arriving returns the entries that the last checkpoint of their shard did not have.
 func (b *boot) arriving() (arriving []segment.CheckpointLog) {
-	if len(b.engine.shards) == 1 {
+	if len(b.volume.shards) == 1 {
 		return nil
 	}
 	stay := make(map[LogID]bool, len(b.merged))
@@ -345,7 +348,7 @@ func (b *boot) arriving() (arriving []segment.CheckpointLog) {
 		c := &b.checkpoints[i]
 		for k := range c.content.Logs {
 			id := LogID(c.content.Logs[k].LogID)
-			if shard, _ := b.engine.placement.of(id); shard == c.shard {
+			if shard, _ := b.volume.placement.of(id); shard == c.shard {
 				stay[id] = true
 			}
 		}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"ringlog/engine/segment"
@@ -153,12 +154,18 @@ func (e *Engine) Delete(ctx context.Context, id LogID) error {
 
 // Remove implements API.
 func (e *Engine) Remove(ctx context.Context, id LogID) error {
-	return e.callOwner(ctx, id, func(j *job) error {
-		if _, open := j.shard.names[id]; open || j.shard.opening[id] {
-			return fmt.Errorf("engine: %s is open: Delete it", id)
+	for {
+		more := e.assigned.duplicate(id) != nil
+		err := e.callOwner(ctx, id, func(j *job) error {
+			if _, open := j.shard.names[id]; open || j.shard.opening[id] {
+				return fmt.Errorf("engine: %s is open: Delete it", id)
+			}
+			return j.shard.removeLog(j, id, 0)
+		})
+		if !more || err != nil && !errors.Is(err, ErrUnknownLog) {
+			return err
 		}
-		return j.shard.removeLog(j, id, 0)
-	})
+	}
 }
 
 // hint is a place in a log from where to look for a timestamp, if there is one.

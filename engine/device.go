@@ -32,6 +32,7 @@ type deviceWatch struct {
 	oldest uint32                // no earlier one has any
 	timer  timer                 // runs while operations are under way
 	slow   bool                  // SlowAfter has passed
+	ticks  int                   // timer expiries since then; a paused process adds none
 	say    time.Duration         // when it may be said next
 	since  time.Duration         // published
 }
@@ -93,6 +94,8 @@ func (w *deviceWatch) expire(s *shard) {
 			w.slow = true
 			g.times.Add(1)
 		}
+		s.failStalledDisk(SlowAfter + time.Duration(w.ticks)*eraLength)
+		w.ticks++
 		if s.now >= w.say {
 			w.say = s.now + slowRepeat
 			kind := "operation"
@@ -103,7 +106,7 @@ func (w *deviceWatch) expire(s *shard) {
 				"shard", s.number, "directory", s.options.Directory, "age", age, "operation", kind, "in_flight", w.flying)
 		}
 	case w.slow:
-		w.slow, w.say = false, 0
+		w.slow, w.say, w.ticks = false, 0, 0
 		s.logger.Info("the disk is responding again", "shard", s.number, "directory", s.options.Directory)
 	}
 }

@@ -9,28 +9,22 @@ import (
 	"ringlog/engine/disk"
 )
 
-// Engine is the storage engine of one data directory. Its methods are safe for use by
+// Engine is the storage engine of one or more disks. Its methods are safe for use by
 // any goroutine; each of its logs lives on one of its shards, which one goroutine
-// drives. Which one is said by the placement table, not by a hash: logs are dealt
+// drives. Which one is said by the disk's placement table, not by a hash: logs are dealt
 // round, and one can be moved (rule 17).
 type Engine struct {
-	// namesDurable: the start has synced the directories of all logs. Set before any shard begins.
-	namesDurable bool
-
 	options   Options
-	shards    []*shard
+	volumes   []*volume
+	shards    []*shard // of all volumes
 	registry  registry
-	placement placement
+	assigned  assignments
 	phases    []StartPhase // of New
 	recovered Recovered    // by New
 
 	// drive is how a blocking method waits: nil when loops drive the shards, else
 	// it does a turn of all itself (Stepper).
 	drive func() error
-
-	// syncFailed is the first failure of a flush of everything. All shards stand on one
-	// file system, so it concerns them all: no flush is believed any more (rule 13).
-	syncFailed atomic.Pointer[error]
 
 	staging atomic.Bool // see EnableStaging
 
@@ -52,14 +46,26 @@ var _ API = (*Engine)(nil)
 // newEngine makes an engine whose shards have no disks yet.
 func newEngine(options Options) (*Engine, error) {
 	options = options.withDefaults()
+	disks := options.Disks
+	if len(disks) == 0 {
+		disks = []DiskOptions{{Directory: options.Directory, Open: options.OpenDisk, Shards: options.Shards, SyncEachFile: options.SyncEachFile}}
+	}
+	options.Shards = 0
+	for _, d := range disks {
+		if d.Err == nil {
+			options.Shards += max(d.Shards, 1)
+		}
+	}
 	if options.Shards > ShardsMax {
 		return nil, fmt.Errorf("engine: %d shards, at most %d are possible", options.Shards, ShardsMax)
 	}
 	e := &Engine{options: options, done: make(chan struct{}), rested: make(chan struct{})}
-	e.placement.init(options.Shards)
-	e.over.running = options.Shards
-	for n := range options.Shards {
-		e.shards = append(e.shards, newShard(e, n))
+	e.assigned.init()
+	for _, d := range disks {
+		e.addVolume(d)
+	}
+	if len(e.shards) == 0 {
+		return nil, fmt.Errorf("%w: %w", errNoDisk, e.volumes[0].err())
 	}
 	return e, nil
 }
@@ -77,31 +83,8 @@ func (e *Engine) notified() {
 	}
 }
 
-// begin reads what the shards left behind when they last ran, before any of them
-// takes a log.
-func (e *Engine) begin(ctx context.Context) error {
-	b := boot{engine: e}
-	b.phases.begin(e.options.Monotonic)
-	if err := e.call(ctx, e.shards[0], b.run); err != nil {
-		return err
-	}
-	defer func() {
-		b.phases.end("begin")
-		e.phases = b.phases.ended
-	}()
-	return e.callAll(ctx, func(j *job, s *shard) error {
-		s.surveys = b.surveys[s.number]
-		s.keeper.begin(s, b.shares[s.number], b.stored[s.number].file)
-		s.keeper.dirty = b.stored[s.number].more
-		s.reserve.begin(b.reserves[s.number], b.stored[s.number].bytes)
-		s.journal.startRun(b.store, b.runNow, b.sequence)
-		return s.journal.openRing(j)
-	})
-}
-
-// finish ends a shard. Called by whoever drives it. An error is that its disk is
-// lost, and the end of the engine: what acknowledges for some partitions and
-// not for others is worse than what stops.
+// finish ends a shard. Called by whoever drives it. An error is that the I/O backend itself is
+// broken, which is not the fault of a disk and ends the engine.
 func (e *Engine) finish(s *shard, err error) {
 	if s.counted {
 		return
@@ -112,20 +95,29 @@ func (e *Engine) finish(s *shard, err error) {
 	defer e.over.Unlock()
 	e.over.running--
 	last := e.over.running == 0
-	if (err != nil || last) && !e.over.done {
-		e.over.done = true
-		e.err = err
-		e.registry.clear()
-		close(e.done)
-		for _, other := range e.shards {
-			other.halted.Store(true)
-			other.inbox.send(message{})
-		}
+	if err != nil || last {
+		e.endLocked(err)
 	}
 	if last {
 		e.registry.clear()
 		e.spare.close()
 		close(e.rested)
+	}
+	close(s.ended)
+}
+
+// endLocked makes the engine answer nothing any more. REQUIRES: over is locked.
+func (e *Engine) endLocked(err error) {
+	if e.over.done {
+		return
+	}
+	e.over.done = true
+	e.err = err
+	e.registry.clear()
+	close(e.done)
+	for _, s := range e.shards {
+		s.halted.Store(true)
+		s.inbox.send(message{})
 	}
 }
 
@@ -153,35 +145,44 @@ func (c *call) finish(err error) {
 	}
 }
 
-// call runs f as a job on s and waits for its end, or for the context's: the job
-// then goes on alone.
+// call runs f as a job on s and waits for its end. If the context ends or the disk goes
+// offline first, the job goes on alone.
 func (e *Engine) call(ctx context.Context, s *shard, f func(j *job) error) error {
+	if err := s.volume.err(); err != nil {
+		return err
+	}
 	c := &call{run: f, ended: make(chan struct{})}
 	if !s.inbox.send(message{call: c}) {
 		return ErrClosed
 	}
-	return e.await(ctx, c)
+	return e.await(ctx, c, s.volume)
 }
 
-// callAll runs f on every shard at the same time, waits for all, and returns the
-// first error in order of the shards.
+// callEach runs f on the shards at the same time, waits for all, and returns the result of each.
+func (e *Engine) callEach(ctx context.Context, shards []*shard, f func(j *job, s *shard) error) []error {
+	calls, errs := make([]*call, len(shards)), make([]error, len(shards))
+	for i, s := range shards {
+		calls[i] = &call{run: func(j *job) error { return f(j, s) }, ended: make(chan struct{})}
+		if !s.inbox.send(message{call: calls[i]}) {
+			errs[i] = ErrClosed
+		}
+	}
+	for i, s := range shards {
+		if errs[i] == nil {
+			errs[i] = e.await(ctx, calls[i], s.volume)
+		}
+	}
+	return errs
+}
+
+// callAll runs f on every shard, and returns the first error of a shard whose disk is online.
 func (e *Engine) callAll(ctx context.Context, f func(j *job, s *shard) error) error {
-	var calls []*call
-	var first error
-	for _, s := range e.shards {
-		c := &call{run: func(j *job) error { return f(j, s) }, ended: make(chan struct{})}
-		if s.inbox.send(message{call: c}) {
-			calls = append(calls, c)
-		} else if first == nil {
-			first = ErrClosed
+	for i, err := range e.callEach(ctx, e.shards, f) {
+		if err != nil && e.shards[i].volume.err() == nil {
+			return err
 		}
 	}
-	for _, c := range calls {
-		if err := e.await(ctx, c); err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
+	return nil
 }
 
 // askLog runs f as onLog does and returns what it found. With an error that is the zero value and not
@@ -199,13 +200,16 @@ func askLog[T any](ctx context.Context, e *Engine, id LogID, f func(j *job, l *L
 	return found, nil
 }
 
-// await waits for the end of c.
-func (e *Engine) await(ctx context.Context, c *call) error {
+// await waits for the end of c, which runs on a shard of v.
+func (e *Engine) await(ctx context.Context, c *call, v *volume) error {
 	for e.drive != nil {
 		select {
 		case <-c.ended:
 			return c.err
 		default:
+		}
+		if err := v.err(); err != nil {
+			return err
 		}
 		if err := e.drive(); err != nil {
 			select {
@@ -221,6 +225,8 @@ func (e *Engine) await(ctx context.Context, c *call) error {
 		return c.err
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	case <-v.offline:
+		return v.err()
 	case <-e.done:
 		select {
 		case <-c.ended:
@@ -253,37 +259,17 @@ func (e *Engine) Log(id LogID) (*Log, bool) { return e.registry.get(id) }
 
 // Open implements API.
 func (e *Engine) Open(ctx context.Context, spec LogSpec) (*Log, error) {
-	return e.openLog(ctx, spec, false)
+	v, err := e.locate(spec.ID)
+	if err != nil {
+		return nil, fmt.Errorf("engine: open %s: %w", spec.Label, err)
+	}
+	_, fresh := v.placement.place(spec.ID)
+	return e.openPlaced(ctx, spec, false, v, fresh)
 }
 
 // Create implements API.
 func (e *Engine) Create(ctx context.Context, spec LogSpec) (*Log, error) {
-	return e.openLog(ctx, spec, true)
-}
-
-// openLog opens or creates a log on the shard that the placement table says, or
-// gives it one. A new log's place is durable before the log is made.
-func (e *Engine) openLog(ctx context.Context, spec LogSpec, create bool) (*Log, error) {
-	_, fresh := e.placement.place(spec.ID)
-	if fresh && create {
-		if err := e.savePlacement(ctx); err != nil {
-			e.placement.forget(spec.ID)
-			return nil, fmt.Errorf("engine: place %s (%s): %w", spec.Label, spec.ID, err)
-		}
-	}
-	var opened *Log
-	err := e.callOwner(ctx, spec.ID, func(j *job) error {
-		l, err := j.shard.openLog(j, spec, create)
-		opened = l
-		return err
-	})
-	if err != nil {
-		if fresh {
-			e.placement.forget(spec.ID)
-		}
-		return nil, err
-	}
-	return opened, nil
+	return e.createLog(ctx, spec, nil)
 }
 
 // Configure implements API.
@@ -327,26 +313,17 @@ func (e *Engine) ReplicaSnapshot(ctx context.Context, id LogID) ([]byte, error) 
 
 // Close implements API.
 func (e *Engine) Close(ctx context.Context) error {
-	err := e.callAll(ctx, func(j *job, s *shard) error { return s.close(j) })
-	if e.drive != nil {
-		for {
-			select {
-			case <-e.rested:
-				return err
-			default:
-				if turnErr := e.drive(); turnErr != nil {
-					return err
-				}
-			}
+	err := e.callAll(ctx, func(j *job, s *shard) error {
+		if err := s.volume.err(); err != nil {
+			s.failLogs(err) // it must not write a checkpoint: its recovery may have failed
 		}
-	}
-	select {
-	case <-e.rested:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+		return s.close(j)
+	})
+	if interrupted := e.awaitShards(ctx); interrupted != nil {
+		return interrupted
 	}
 	return err
 }
 
-// Info describes the disk that the engine stands on.
+// Info describes the I/O backend of the first disk.
 func (e *Engine) Info() disk.Info { return e.shards[0].info }

@@ -27,7 +27,7 @@ func (q *commitJournal) openRing(j *job) error {
 	if size == 0 {
 		return nil
 	}
-	name := segment.JournalName(s.number)
+	name := segment.JournalName(s.slot)
 	file, bytes, err := j.open(name, 0)
 	there, whole := err == nil, false
 	if there && bytes == segment.RingHeadBytes+size {

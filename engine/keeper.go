@@ -89,7 +89,7 @@ func (k *keeper) begin(s *shard, loaded []segment.CheckpointLog, file pair) {
 	k.setLoaded(loaded)
 	s.timers.set(&k.checkpoint, s.now+s.options.CheckpointInterval, k.ticker)
 	s.timers.set(&k.retention, s.now+s.options.RetentionInterval, k.retainer)
-	if s.space.enabled() {
+	if s.space.enabled() || s.engine.several() {
 		s.timers.set(&s.space.timer, s.now, &s.space)
 	}
 	s.scrubber.begin()
@@ -165,6 +165,7 @@ func (s *shard) failLimited(cause error) {
 	if isShortage(cause) {
 		return
 	}
+	s.failDisk(fmt.Errorf("cannot write the recovery checkpoint: %w", cause))
 	for _, l := range s.logs {
 		if l.writes.limited {
 			l.fail(fmt.Errorf("engine: the next write waits for a checkpoint: %w", cause))

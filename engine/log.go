@@ -13,8 +13,9 @@ import (
 // handle for any goroutine; what it may be asked directly is below, everything
 // else goes through the Engine.
 type Log struct {
-	id    LogID
-	label string
+	id     LogID
+	label  string
+	engine *Engine
 
 	// home is the number of the shard to which what is asked of the log is sent.
 	home atomic.Int32
@@ -309,6 +310,7 @@ func (l *Log) fail(cause error) {
 	l.shard.counters.poisoned.Add(1)
 	l.noteDirty()
 	l.shard.logger.Error("log is poisoned: appends are rejected until it is reopened", "log", l.label, "id", l.id, "error", cause)
+	l.shard.probeDisk()
 	l.refuseWaiting(l.failed)
 	l.step(Event{Kind: EventFailed, Err: l.failed})
 	l.wakeFlushWaiters()

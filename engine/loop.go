@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"runtime"
+	"sync"
 	"time"
 
 	"ringlog/internal/base/logqueue"
@@ -12,7 +13,7 @@ import (
 // monitor thread takes the shard's P away in every system call that it sees, and so keeps waking every 20 µs.
 const yieldInterval = 5 * time.Millisecond
 
-// New opens a data directory and drives each shard with a goroutine locked to its
+// New opens the disks and drives each shard with a goroutine locked to its
 // thread, on which the shard's disk is opened, used and closed (a ring belongs to one
 // thread). Logs are opened one by one with Open and Create.
 func New(options Options) (*Engine, error) {
@@ -20,43 +21,34 @@ func New(options Options) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	opened := make(chan error)
-	proceed := make(chan bool)
-	for _, s := range e.shards {
+	shards, errs := e.shards, make([]error, len(e.shards))
+	var opened, started sync.WaitGroup
+	opened.Add(len(shards))
+	started.Add(len(shards))
+	decided := make(chan struct{})
+	for i, s := range shards {
 		go func() {
 			// Never unlocked: the thread goes with the goroutine, and its ring's
 			// pending work with it.
 			runtime.LockOSThread()
-			err := s.openDisk()
-			opened <- err
-			if err != nil {
-				return
-			}
-			if <-proceed {
-				e.loop(s)
-			} else {
+			errs[i] = s.openDisk()
+			opened.Done()
+			<-decided
+			runs := err == nil && s.volume.shards != nil
+			if !runs && errs[i] == nil {
 				_ = s.disk.Close() // another one's error is the one that tells
-				opened <- nil
+			}
+			if started.Done(); runs {
+				e.loop(s)
 			}
 		}()
 	}
-	waiting := 0
-	for range e.shards {
-		if openErr := <-opened; openErr == nil {
-			waiting++
-		} else {
-			err = openErr
-		}
-	}
-	if err == nil {
+	opened.Wait()
+	if err = e.dropUnopened(errs); err == nil {
 		e.notified()
 	}
-	for range waiting {
-		proceed <- err == nil
-		if err != nil {
-			<-opened
-		}
-	}
+	close(decided)
+	started.Wait()
 	if err != nil {
 		return nil, err
 	}

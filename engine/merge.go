@@ -98,7 +98,7 @@ func (m *merging) run(j *job) error {
 	m.boot.phases.end("merge")
 	err = m.finish(j)
 	m.boot.phases.end("flush")
-	m.boot.engine.recovered = m.recovered()
+	m.boot.recovered = m.recovered()
 	return err
 }
 
@@ -281,7 +281,7 @@ func (m *merging) finish(j *job) error {
 // flush makes everything on the file system durable; a ring is the written file that
 // goes with it, or, without one, the checkpoint, which is about to be replaced.
 func (m *merging) flush(j *job) error {
-	name := segment.CheckpointName(m.shard.number)
+	name := segment.CheckpointName(m.shard.slot)
 	if len(m.rings) > 0 {
 		name = segment.JournalName(m.rings[0].shard)
 	}

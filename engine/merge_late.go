@@ -27,8 +27,8 @@ func (g *merge) suspect() bool {
 // mergeLate merges what a start has put aside of a log, as a start does: what was merged is flushed, then the checkpoint says so, and
 // then the file that it came from goes.
 func (s *shard) mergeLate(j *job, id LogID) error {
-	b := &boot{engine: s.engine, store: s.journal.store, spills: []LogID{id}}
-	b.checkpoints = []bootCheckpoint{{shard: s.number, content: segment.Checkpoint{Store: b.store}}}
+	b := &boot{engine: s.engine, volume: s.volume, store: s.journal.store, spills: []LogID{id}}
+	b.checkpoints = []bootCheckpoint{{shard: s.slot, content: segment.Checkpoint{Store: b.store}}}
 	m := merging{shard: s, boot: b, byID: make(map[LogID]*merge)}
 	err := m.readSpills(j)
 	if errors.Is(err, fs.ErrNotExist) { // there was nothing whole to put aside: opening says the rest

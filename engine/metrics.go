@@ -226,10 +226,12 @@ func (m *Metrics) DeviceBytes() int64 {
 
 // Metrics returns the engine's counters: the sums, and what each shard adds to
 // them. Safe for use by any goroutine.
-func (e *Engine) Metrics() Metrics {
+func (e *Engine) Metrics() Metrics { return e.metricsOf(e.shards) }
+
+func (e *Engine) metricsOf(shards []*shard) Metrics {
 	now := e.options.Monotonic()
-	sum := Metrics{Shards: make([]Metrics, len(e.shards))}
-	for i, s := range e.shards {
+	sum := Metrics{Shards: make([]Metrics, len(shards))}
+	for i, s := range shards {
 		sum.Shards[i] = s.counters.metrics(now)
 		sum.add(&sum.Shards[i])
 		if window := sum.Shards[i].CacheWindow; i == 0 || window < sum.CacheWindow {
@@ -366,7 +368,7 @@ func (m *Metrics) add(o *Metrics) {
 	m.SpaceRefusals += o.SpaceRefusals
 	m.addCleaning(o)
 	m.DiskLow += o.DiskLow
-	if m.DiskBytes == 0 || o.DiskBytes > 0 && o.DiskFreeBytes < m.DiskFreeBytes { // all shards stand on one
+	if m.DiskBytes == 0 || o.DiskBytes > 0 && o.DiskFreeBytes < m.DiskFreeBytes { // the disk with the least room
 		m.DiskBytes, m.DiskFreeBytes, m.DiskFreeMin = o.DiskBytes, o.DiskFreeBytes, o.DiskFreeMin
 	}
 	m.JournalAppends += o.JournalAppends

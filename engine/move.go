@@ -44,6 +44,9 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 		return fmt.Errorf("%w: %s", ErrUnknownLog, id)
 	}
 	to := e.shards[number]
+	if to.volume.index != l.Disk() {
+		return fmt.Errorf("engine: shard %d is on another disk than %s", number, l.label)
+	}
 	if err := e.announce(ctx, l, to); err != nil {
 		return err
 	}
@@ -58,8 +61,8 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 	if err != nil || from == to {
 		return err
 	}
-	e.placement.put(id, number)
-	if err := e.savePlacement(ctx); err != nil {
+	to.volume.placement.put(id, to.slot)
+	if err := e.savePlacement(ctx, to.volume); err != nil {
 		return fmt.Errorf("engine: place %s on shard %d: %w", l.label, number, err)
 	}
 	// Its entry in the old shard's checkpoint stands until the new one's has it.

@@ -38,7 +38,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	defer delete(s.opening, spec.ID)
 
 	l := &Log{
-		id: spec.ID, label: spec.Label, shard: s, directory: spec.ID.String(),
+		id: spec.ID, label: spec.Label, engine: s.engine, shard: s, directory: spec.ID.String(),
 		config: spec.Config.withDefaults(), replica: spec.Replica, epochLead: -1,
 	}
 	l.configureMirror()

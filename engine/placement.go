@@ -9,8 +9,8 @@ import (
 	"ringlog/engine/segment"
 )
 
-// placement is the table that says on which shard each log lives. New logs go
-// where there are fewest, so that they are dealt round whatever was deleted. An engine of
+// placement is the table that says on which shard of a disk each log lives. New logs go
+// where there are fewest, so that they are dealt round whatever was deleted. A disk with
 // one shard neither reads nor writes it, and leaves what is there for the day
 // when it has more.
 type placement struct {
@@ -123,7 +123,10 @@ func (p *placement) save(j *job) error {
 	return nil
 }
 
-// savePlacement makes the placement table durable.
-func (e *Engine) savePlacement(ctx context.Context) error {
-	return e.call(ctx, e.shards[0], e.placement.save)
+// savePlacement makes the placement table of a disk durable.
+func (e *Engine) savePlacement(ctx context.Context, v *volume) error {
+	if len(v.shards) == 1 {
+		return nil
+	}
+	return e.call(ctx, v.shards[0], v.placement.save)
 }

@@ -182,7 +182,7 @@ func (r *recovery) removeStrangers(j *job) error {
 	// After a kill, or a try to open that failed, the names that are found may be in
 	// memory only. They are made durable first, here or for all logs at the start:
 	// what this manifest does not name, the one before it may.
-	if !l.shard.engine.namesDurable || l.shard.openedBefore[l.id] {
+	if !l.shard.volume.namesDurable || l.shard.openedBefore[l.id] {
 		if err := l.syncDirectory(j); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func (r *reserve) keep() {
 			s.timers.set(&r.retry, s.now+reserveRetry, r)
 			r.full = r.bytes == 0
 		default:
-			s.logger.Warn("cannot allocate the emergency disk reserve", "file", segment.ReserveName(s.number), "error", err)
+			s.logger.Warn("cannot allocate the emergency disk reserve", "file", segment.ReserveName(s.slot), "error", err)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func (r *reserve) keep() {
 // make creates or extends the file. Its name need not be durable: one that is lost is
 // made again.
 func (r *reserve) make(j *job) error {
-	name, to := segment.ReserveName(r.shard.number), r.want()
+	name, to := segment.ReserveName(r.shard.slot), r.want()
 	file, size, err := j.open(name, disk.Create)
 	if err != nil {
 		return err
@@ -114,9 +114,9 @@ func (r *reserve) give(j *job) bool {
 	s := r.shard
 	r.bytes, r.full = 0, true
 	s.timers.set(&r.retry, s.now+reserveRetry, r)
-	err := j.simple(disk.Unlink, segment.ReserveName(s.number))
+	err := j.simple(disk.Unlink, segment.ReserveName(s.slot))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.logger.Warn("cannot release the emergency disk reserve", "file", segment.ReserveName(s.number), "error", err)
+		s.logger.Warn("cannot release the emergency disk reserve", "file", segment.ReserveName(s.slot), "error", err)
 		return false
 	}
 	s.logger.Warn("the disk is full: using the emergency reserve", "shard", s.number)

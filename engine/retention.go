@@ -371,11 +371,12 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, lost := s.keeper.find(id); lost {
 			s.keeper.forget(id)
-			s.engine.placement.forget(id)
+			s.volume.placement.forget(id)
 		}
 		if err := s.discardSpill(j, id); err != nil {
 			return err
 		}
+		s.engine.assigned.forget(id, s.volume)
 		return fmt.Errorf("%w: %s", ErrUnknownLog, id)
 	}
 	if err != nil {
@@ -387,9 +388,13 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	delete(s.surveys, id)
 	s.engine.registry.dropUnknown(id)
 	s.keeper.forget(id)
-	s.engine.placement.forget(id)
+	s.volume.placement.forget(id)
 	s.keeper.remove(s, id, delay)
-	return s.discardSpill(j, id)
+	if err := s.discardSpill(j, id); err != nil {
+		return err
+	}
+	s.engine.assigned.forget(id, s.volume)
+	return nil
 }
 
 // drain waits until nothing works on the log any more but own jobs.

@@ -111,6 +111,9 @@ func (e *Engine) Cancel(read *Read) {
 func (e *Engine) callOwner(ctx context.Context, id LogID, f func(j *job) error) error {
 	for {
 		c := &call{ended: make(chan struct{}), run: func(j *job) error {
+			if err := j.shard.volume.err(); err != nil {
+				return err
+			}
 			if err := j.awaitArrival(id); err != nil {
 				return err
 			}
@@ -119,23 +122,31 @@ func (e *Engine) callOwner(ctx context.Context, id LogID, f func(j *job) error) 
 			}
 			return f(j)
 		}}
-		if !e.sendTo(id, message{call: c}) {
-			return ErrClosed
+		s, err := e.sendTo(id, message{call: c})
+		if err != nil {
+			return err
 		}
-		if err := e.await(ctx, c); !errors.Is(err, errMoved) {
+		if err := e.await(ctx, c, s.volume); !errors.Is(err, errMoved) {
 			return err
 		}
 	}
 }
 
-// sendTo sends m to the shard where the log of the id lives, or would.
-func (e *Engine) sendTo(id LogID, m message) bool {
+// sendTo sends m to the shard where the log of the id lives, or would, and returns that shard.
+func (e *Engine) sendTo(id LogID, m message) (s *shard, err error) {
 	defer e.pinRoutes(0).RUnlock()
-	number := 0
 	if l, ok := e.registry.get(id); ok {
-		number = int(l.home.Load())
-	} else if placed, ok := e.placement.of(id); ok {
-		number = placed
+		s = e.shards[l.home.Load()]
+	} else {
+		v, err := e.locate(id)
+		if err != nil {
+			return nil, err
+		}
+		slot, _ := v.placement.of(id)
+		s = v.shards[slot]
 	}
-	return e.shards[number].inbox.send(m)
+	if !s.inbox.send(m) {
+		return nil, ErrClosed
+	}
+	return s, nil
 }

@@ -33,7 +33,10 @@ const (
 // Everything below belongs to the goroutine that calls turn.
 type shard struct {
 	engine    *Engine
-	number    int
+	volume    *volume
+	number    int           // index in engine.shards
+	slot      int           // index in volume.shards: names its files
+	ended     chan struct{} // closed by Engine.finish
 	disk      disk.Disk
 	options   Options
 	logger    *slog.Logger
@@ -103,15 +106,20 @@ type shard struct {
 	begged       bool  // the other shards were asked for memory since some came back last
 }
 
-// newShard makes a shard without a disk.
-func newShard(e *Engine, number int) *shard {
+// newShard makes the next shard of e and v, without a disk.
+func newShard(e *Engine, v *volume) *shard {
 	s := &shard{
-		engine: e, number: number, options: e.options, logger: e.options.Logger, faults: e.options.faults,
+		engine: e, volume: v, number: len(e.shards), slot: len(v.shards), ended: make(chan struct{}),
+		options: e.options, logger: e.options.Logger, faults: e.options.faults,
 		names:   make(map[LogID]*Log),
 		opening: make(map[LogID]bool),
 
 		openedBefore: make(map[LogID]bool),
 		arrivals:     make(map[LogID]*moving),
+	}
+	s.options.OpenDisk, s.options.Directory, s.options.SyncEachFile = v.options.Open, v.options.Directory, v.options.SyncEachFile
+	if e.several() {
+		s.logger = s.logger.With("disk", v.options.Directory)
 	}
 	s.tail.init(s)
 	s.journal.shard, s.reserve.shard, s.space.shard, s.cleaner.shard = s, s, s, s
@@ -361,7 +369,7 @@ func (s *shard) doubtFlush(op *disk.Operation) {
 	switch op.Kind {
 	case disk.SyncFilesystem:
 		if err := op.Err; err != nil && !isClosed(err) && !s.faults.retryFailedFlush {
-			s.engine.syncFailed.CompareAndSwap(nil, &err)
+			s.volume.syncFailed.CompareAndSwap(nil, &err)
 		}
 	case disk.Flush, disk.SyncDirectory:
 	default:
@@ -369,7 +377,7 @@ func (s *shard) doubtFlush(op *disk.Operation) {
 			return
 		}
 	}
-	if failed := s.engine.syncFailed.Load(); failed != nil && op.Err == nil {
+	if failed := s.volume.syncFailed.Load(); failed != nil && op.Err == nil {
 		op.Err = *failed
 	}
 }
@@ -390,10 +398,18 @@ func (s *shard) report() {
 // journal is broken.
 func (s *shard) poison(cause error) {
 	if s.err == nil {
-		s.err = fmt.Errorf("shard %d: %w", s.number, cause)
-		s.counters.shardPoisoned.Store(1)
 		s.logger.Error("fsync of the file system or the commit journal failed: every log of the shard is poisoned until restart",
 			"shard", s.number, "error", cause)
+		s.failDisk(cause)
+	}
+	s.failLogs(cause)
+}
+
+// failLogs poisons the shard and its logs.
+func (s *shard) failLogs(cause error) {
+	if s.err == nil {
+		s.err = fmt.Errorf("shard %d: %w", s.number, cause)
+		s.counters.shardPoisoned.Store(1)
 	}
 	for _, l := range s.logs {
 		l.fail(cause)

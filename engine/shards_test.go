@@ -113,7 +113,7 @@ func TestManyCreationsShareTheTable(t *testing.T) {
 		}
 	}
 	r.start()
-	p := &r.step.placement
+	p := &r.step.volumes[0].placement
 	const count = 1000
 	left := count
 	for n := range count {

@@ -35,7 +35,7 @@ func (q *commitJournal) spill(j *job, l *Log) error {
 		}
 		frame, err := journal.Parse(data, q.store)
 		if err == nil && frame.Sequence != mark.sequence {
-			err = &segment.CorruptError{File: segment.JournalName(q.shard.number), Offset: at, Reason: fmt.Sprintf("frame %d instead of %d", frame.Sequence, mark.sequence)}
+			err = &segment.CorruptError{File: segment.JournalName(q.shard.slot), Offset: at, Reason: fmt.Sprintf("frame %d instead of %d", frame.Sequence, mark.sequence)}
 		}
 		if err != nil {
 			return err

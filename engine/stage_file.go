@@ -79,7 +79,7 @@ func (f *stageFile) prepare(j *job) error {
 	s := j.shard
 	ring := segment.Ring{Store: s.journal.store, Bytes: plan.StageBytes(s.journal.size)}
 	if f.memory == nil {
-		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.number), Length: segment.RingHeadBytes + ring.Bytes}
+		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.slot), Length: segment.RingHeadBytes + ring.Bytes}
 		if err := j.do(&op); err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ var errStageFault = errors.New("the file was truncated or its device failed")
 func (f *stageFile) fail(s *shard, cause error, lasting bool) {
 	f.readyUntil, f.disabled = 0, lasting
 	s.logger.Warn("cannot use the staging file: topics with flush.messages above 1 wait for device writes",
-		"file", segment.StageName(s.number), "error", cause)
+		"file", segment.StageName(s.slot), "error", cause)
 }
 
 // close ends the mapping, and removes the file unless it has the only copy of a batch. REQUIRES: the shard is closing.
@@ -121,7 +121,7 @@ func (g *stage) close(j *job) error {
 	}
 	err := j.do(&disk.Operation{Kind: disk.Unmap, Buffer: f.memory})
 	if f.memory = nil; err == nil && g.frames.count == 0 {
-		err = j.simple(disk.Unlink, segment.StageName(g.shard.number))
+		err = j.simple(disk.Unlink, segment.StageName(g.shard.slot))
 	}
 	if isClosed(err) {
 		return err

@@ -18,13 +18,18 @@ func NewStepper(options Options) (*Stepper, error) {
 	if err != nil {
 		return nil, err
 	}
-	for i, s := range e.shards {
-		if err := s.openDisk(); err != nil {
-			for _, opened := range e.shards[:i] {
-				_ = opened.disk.Close() // the first error is the one that tells
-			}
-			return nil, err
+	shards, errs := e.shards, make([]error, len(e.shards))
+	for i, s := range shards {
+		errs[i] = s.openDisk()
+	}
+	err = e.dropUnopened(errs)
+	for i, s := range shards {
+		if errs[i] == nil && (err != nil || s.volume.shards == nil) {
+			_ = s.disk.Close() // another one's error is the one that tells
 		}
+	}
+	if err != nil {
+		return nil, err
 	}
 	e.notified()
 	s := &Stepper{Engine: e}

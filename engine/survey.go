@@ -17,13 +17,13 @@ type survey struct {
 
 // giveSurveys hands what is known to the shards that will open the logs.
 func (b *boot) giveSurveys(merged []*merge) {
-	b.surveys = make([]map[LogID]*survey, len(b.engine.shards))
+	b.surveys = make([]map[LogID]*survey, len(b.volume.shards))
 	for n := range b.surveys {
 		b.surveys[n] = make(map[LogID]*survey)
 	}
 	for _, g := range merged {
 		if g.survey != nil {
-			shard, _ := b.engine.placement.of(g.id)
+			shard, _ := b.volume.placement.of(g.id)
 			b.surveys[shard][g.id] = g.survey
 		}
 	}

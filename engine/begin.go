@@ -1,0 +1,103 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// dropUnopened takes the result of openDisk for each shard, and removes the shards of the disks that failed.
+// REQUIRES: no shard runs yet.
+func (e *Engine) dropUnopened(errs []error) error {
+	for i, s := range e.shards {
+		if errs[i] == nil {
+			continue
+		}
+		if e.several() {
+			s.volume.shards = nil
+		}
+		if err := e.failAtStartup(s.volume, errs[i]); err != nil {
+			return err
+		}
+	}
+	e.shards = slices.DeleteFunc(slices.Clone(e.shards), func(s *shard) bool { return s.volume.shards == nil })
+	for n, s := range e.shards {
+		s.number = n
+	}
+	e.over.running = len(e.shards)
+	return nil
+}
+
+// failAtStartup takes a disk offline. It returns err if the engine cannot start without that disk.
+func (e *Engine) failAtStartup(v *volume, err error) error {
+	if !e.several() || errors.Is(err, ErrNewerFormat) {
+		return err
+	}
+	e.failVolume(v, err)
+	if !slices.ContainsFunc(e.volumes, func(v *volume) bool { return v.err() == nil }) {
+		return errors.Join(errNoDisk, err)
+	}
+	return nil
+}
+
+var errNoDisk = errors.New("engine: every disk is offline")
+
+// begin recovers all disks concurrently, before any shard takes a log.
+func (e *Engine) begin(ctx context.Context) error {
+	all := make([]*boot, len(e.volumes))
+	var first []*shard
+	for i, v := range e.volumes {
+		if len(v.shards) > 0 {
+			all[i] = &boot{engine: e, volume: v}
+			all[i].phases.begin(e.options.Monotonic)
+			first = append(first, v.shards[0])
+		}
+	}
+	var boots []*boot
+	var shards []*shard
+	for i, err := range e.callEach(ctx, first, func(j *job, s *shard) error { return all[s.volume.index].run(j) }) {
+		v := first[i].volume
+		if err == nil {
+			boots, shards = append(boots, all[v.index]), append(shards, v.shards...)
+		} else if err := e.failAtStartup(v, err); err != nil {
+			return err
+		}
+	}
+	for i, err := range e.callEach(ctx, shards, func(j *job, s *shard) error { return s.begin(j, all[s.volume.index]) }) {
+		if err == nil {
+			continue
+		}
+		if err := e.failAtStartup(shards[i].volume, err); err != nil {
+			return err
+		}
+	}
+	e.assign(boots)
+	e.recovered.Witnessed = len(boots) == len(e.volumes)
+	slowest := boots[0]
+	for _, b := range boots {
+		e.recovered.Records += b.recovered.Records
+		e.recovered.Witnessed = e.recovered.Witnessed && b.recovered.Witnessed
+		if b.phases.since > slowest.phases.since {
+			slowest = b
+		}
+	}
+	slowest.phases.end("begin")
+	e.phases = slowest.phases.ended
+	return nil
+}
+
+// begin takes the shard's share of what b has recovered, and starts its journal.
+func (s *shard) begin(j *job, b *boot) error {
+	s.surveys = b.surveys[s.slot]
+	s.keeper.begin(s, b.shares[s.slot], b.stored[s.slot].file)
+	s.keeper.dirty = b.stored[s.slot].more
+	s.reserve.begin(b.reserves[s.slot], b.stored[s.slot].bytes)
+	s.journal.startRun(b.store, b.runNow, b.sequence)
+	if err := s.journal.openRing(j); err != nil {
+		return err
+	}
+	if s.engine.several() {
+		_ = s.space.look(j) // for the first new log; without it, logs are spread by number
+	}
+	return nil
+}

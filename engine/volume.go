@@ -1,0 +1,264 @@
+package engine
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"ringlog/engine/disk"
+)
+
+// ErrDiskOffline is returned for a log that is, or may be, on a disk that has failed or is missing. Such an error also
+// matches ErrPoisoned.
+var ErrDiskOffline = errors.New("engine: disk is offline")
+
+// DiskID identifies a disk, wherever it is mounted.
+type DiskID [16]byte
+
+// String returns the id as 32 hex digits.
+func (id DiskID) String() string { return hex.EncodeToString(id[:]) }
+
+// DiskOptions describes one of an engine's disks.
+type DiskOptions struct {
+	ID DiskID
+	// Directory is what messages call the disk's root.
+	Directory string
+	// Open is Options.OpenDisk for this disk.
+	Open func() (disk.Disk, error)
+	// Err, if set, is why the disk is offline from the start. Open is then not called.
+	Err error
+	// Shards is how many shards serve this disk; 0 is 1.
+	Shards int
+	// SyncEachFile is Options.SyncEachFile for this disk.
+	SyncEachFile bool
+	// FileSystem is equal for disks on one file system, where a failed syncfs concerns them all; 0 is unknown.
+	FileSystem uint64
+}
+
+// DiskStatus is the condition of one disk.
+type DiskStatus struct {
+	// Index is the disk's position in Options.Disks.
+	Index     int
+	ID        DiskID
+	Directory string
+	// Err is why the disk is offline, or nil. A disk stays offline until the next startup.
+	Err error
+	// Full: free space is below the minimum. Stalled: Pending has reached SlowAfter. Cordoned: see Engine.Cordon.
+	Full, Stalled, Cordoned bool
+	// Pending is the age of the oldest operation in flight.
+	Pending time.Duration
+	// TotalBytes and FreeBytes are those of its file system, or 0 if unknown.
+	TotalBytes, FreeBytes int64
+	// Logs counts its logs, open or not. It is 0 if the disk could not be read at startup.
+	Logs int
+	// Shards are indexes into Metrics.Shards. A disk that could not be opened has none.
+	Shards []int
+}
+
+// volume is one disk: a directory with its own shards, journals, checkpoints and placement table.
+type volume struct {
+	index     int
+	options   DiskOptions
+	shards    []*shard
+	placement placement
+
+	// Set during startup.
+	namesDurable bool // the directories of all its logs are synced
+	listed       bool // the engine knows which logs it holds
+
+	// syncFailed is the first failure of a syncfs on its file system. No flush is believed after it (rule 13).
+	syncFailed *atomic.Pointer[error]
+	cordoned   atomic.Bool
+	failure    atomic.Pointer[offlineError]
+	offline    chan struct{} // closed after failure is set
+}
+
+// offlineError does not wrap its cause: callers must not mistake a missing disk for a missing or corrupt log.
+type offlineError struct{ text string }
+
+func (e *offlineError) Error() string { return e.text }
+
+func (e *offlineError) Is(target error) bool {
+	return target == ErrDiskOffline || target == ErrPoisoned
+}
+
+// err returns why the disk is offline, or nil.
+func (v *volume) err() error {
+	if failure := v.failure.Load(); failure != nil {
+		return failure
+	}
+	return nil
+}
+
+// addVolume adds a disk and, unless it is offline, its shards.
+func (e *Engine) addVolume(options DiskOptions) {
+	v := &volume{index: len(e.volumes), options: options, syncFailed: new(atomic.Pointer[error]), offline: make(chan struct{})}
+	for _, other := range e.volumes {
+		if options.FileSystem != 0 && options.FileSystem == other.options.FileSystem {
+			v.syncFailed = other.syncFailed
+		}
+	}
+	e.volumes = append(e.volumes, v)
+	v.placement.init(max(options.Shards, 1))
+	if options.Err != nil {
+		e.failVolume(v, options.Err)
+		return
+	}
+	for range max(options.Shards, 1) {
+		s := newShard(e, v)
+		e.shards, v.shards = append(e.shards, s), append(v.shards, s)
+	}
+}
+
+// several reports whether the engine has more than one disk. Only then does a fault take a disk offline: the logs of
+// a single disk stay readable.
+func (e *Engine) several() bool { return len(e.options.Disks) > 1 }
+
+// FailDisk takes a disk offline until the next startup. Its logs reject appends, and calls that concern them return
+// ErrDiskOffline. It does not block.
+func (e *Engine) FailDisk(index int, cause error) { e.failVolume(e.volumes[index], cause) }
+
+// failVolume leaves the shards running, because they also lead reads that span other disks.
+func (e *Engine) failVolume(v *volume, cause error) {
+	failure := &offlineError{fmt.Sprintf("disk %s is offline: %v", v.options.Directory, cause)}
+	if !v.failure.CompareAndSwap(nil, failure) {
+		return
+	}
+	e.options.Logger.Error("disk is offline: its partitions are unavailable on this broker", "directory", v.options.Directory, "id", v.options.ID, "error", cause)
+	for _, s := range v.shards {
+		s.inbox.send(message{call: &call{ended: make(chan struct{}), run: func(*job) error {
+			s.failLogs(failure)
+			return nil
+		}}})
+	}
+	if e.options.DiskFailed != nil {
+		e.options.DiskFailed(v.index, cause)
+	}
+	close(v.offline)
+}
+
+// failDisk takes the shard's disk offline if it is one of several.
+func (s *shard) failDisk(cause error) {
+	if s.engine.several() {
+		s.engine.failVolume(s.volume, cause)
+	}
+}
+
+// probeDisk tells a failed log from a failed disk by writing a checkpoint, whose failure takes the disk offline.
+func (s *shard) probeDisk() {
+	if started := s.keeper.file.name != ""; s.engine.several() && started && !s.closing {
+		s.keeper.wantCheckpoint(s)
+	}
+}
+
+// failStalledDisk takes a hung disk offline, so that callers stop waiting for it. If no other disk responds either,
+// the cause is elsewhere and may pass.
+func (s *shard) failStalledDisk(stalled time.Duration) {
+	timeout := s.options.DiskTimeout
+	responds := func(v *volume) bool { return v != s.volume && v.err() == nil && v.pending(s.now) < SlowAfter }
+	if timeout > 0 && stalled >= timeout && slices.ContainsFunc(s.engine.volumes, responds) {
+		s.failDisk(fmt.Errorf("it has not responded for %v", stalled))
+	}
+}
+
+// pending returns the age of the disk's oldest operation in flight.
+func (v *volume) pending(now time.Duration) (age time.Duration) {
+	for _, s := range v.shards {
+		if since := s.counters.device.since.Load(); since != 0 {
+			age = max(age, now-time.Duration(since))
+		}
+	}
+	return age
+}
+
+// status leaves out Logs and Shards.
+func (v *volume) status(now time.Duration) DiskStatus {
+	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load(), Pending: v.pending(now)}
+	d.Stalled = d.Pending >= SlowAfter
+	for _, s := range v.shards {
+		space := &s.counters.space
+		d.Full = d.Full || space.low.Load() != 0
+		if total, free := space.total.Load(), space.free.Load(); total > 0 && (d.TotalBytes == 0 || free < d.FreeBytes) {
+			d.TotalBytes, d.FreeBytes = total, free
+		}
+	}
+	return d
+}
+
+// Disks describes every disk, in the order of Options.Disks. It does not block.
+func (e *Engine) Disks() []DiskStatus {
+	now := e.options.Monotonic()
+	disks := make([]DiskStatus, len(e.volumes))
+	for i, v := range e.volumes {
+		disks[i] = v.status(now)
+		disks[i].Logs = e.assigned.count(v)
+		for _, s := range v.shards {
+			disks[i].Shards = append(disks[i].Shards, s.number)
+		}
+	}
+	return disks
+}
+
+// DiskMetrics is Metrics for the shards of one disk.
+func (e *Engine) DiskMetrics(index int) Metrics { return e.metricsOf(e.volumes[index].shards) }
+
+// Cordon keeps new logs off a disk while another one is online, or admits them again.
+func (e *Engine) Cordon(index int, cordoned bool) { e.volumes[index].cordoned.Store(cordoned) }
+
+// Disk returns the index of the log's disk. It is safe for concurrent use.
+func (l *Log) Disk() int {
+	if l.engine == nil {
+		return 0
+	}
+	return l.engine.shards[l.home.Load()].volume.index
+}
+
+// DiskErr returns why the log's disk is offline, or nil. It is safe for concurrent use.
+func (l *Log) DiskErr() error {
+	if l.engine == nil {
+		return nil
+	}
+	return l.engine.shards[l.home.Load()].volume.err()
+}
+
+const (
+	// offlineCloseWait is how long Close waits for the shards of offline disks, which may hang.
+	offlineCloseWait = time.Second
+	// offlineCloseTurns is the same for a Stepper.
+	offlineCloseTurns = 10_000
+)
+
+// awaitShards waits until the shards have ended, and abandons those of offline disks that do not.
+func (e *Engine) awaitShards(ctx context.Context) error {
+	if e.drive != nil {
+		online := func(s *shard) bool { return !s.closed && s.volume.err() == nil }
+		for turns := 0; turns < offlineCloseTurns && e.drive() == nil; {
+			if !slices.ContainsFunc(e.shards, online) {
+				turns++
+			}
+		}
+		return nil
+	}
+	var abandon <-chan time.Time
+	for _, s := range e.shards {
+		select {
+		case <-s.ended:
+		case <-s.volume.offline:
+			abandon = time.After(offlineCloseWait)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	select {
+	case <-e.rested:
+	case <-abandon:
+		e.over.Lock()
+		defer e.over.Unlock()
+		e.endLocked(nil)
+	}
+	return nil
+}
