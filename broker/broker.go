@@ -47,6 +47,9 @@ type Options struct {
 	LogDir string
 	// DiskSpace returns the bytes of its file system, all and usable; nil does not know.
 	DiskSpace func() (total, usable int64, err error)
+	// DiskMissing says that a disk which may hold logs is offline or was given up at this startup. Recover then
+	// creates no log on a standalone broker, whose metadata does not know which logs the last run created.
+	DiskMissing bool
 	// Quorum describes the metadata quorum; nil when there is none.
 	Quorum func() QuorumStatus
 	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.

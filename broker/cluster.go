@@ -47,10 +47,24 @@ func (b *Broker) startReplication(image *meta.Image) error {
 			m := store.Metrics()
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
 		},
+		Disks: diskHealth(store),
 	}, b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	b.reconciler.retry.Go(b.runElector)
 	return nil
+}
+
+// diskHealth returns replication.Options.Disks, which is nil for a single disk.
+func diskHealth(store *engine.Engine) func() []replication.DiskHealth {
+	if len(store.Disks()) == 1 {
+		return nil
+	}
+	return func() (health []replication.DiskHealth) {
+		for _, d := range store.Disks() {
+			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: d.Stalled, Failed: d.Err != nil})
+		}
+		return health
+	}
 }
 
 func (b *Broker) proposeInBackground(command meta.Command, done func(meta.Result, error)) {

@@ -60,6 +60,9 @@ func (r *reconciler) foundOffline(topic *meta.Topic, partition *meta.Partition, 
 // complainOffline writes down that a partition's log is offline, why, and, of one whose files are damaged, what can be done: that does not
 // pass by itself.
 func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, err error) {
+	if errors.Is(err, engine.ErrDiskOffline) {
+		return // the engine has logged the disk
+	}
 	if !errors.Is(err, engine.ErrCorrupt) || len(partition.Replicas) > 1 {
 		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err)
 		return

@@ -54,7 +54,7 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 				defer mu.Unlock()
 				if err == nil {
 					found.EpochMax = max(found.EpochMax, epoch)
-				} else if log, _ := partition.Log(b.options.NodeID); !log.Made {
+				} else if log, _ := partition.Log(b.options.NodeID); !log.Made && !b.assumesMade() {
 					found.Unmade = append(found.Unmade, log.ID)
 				}
 				return nil
@@ -67,10 +67,20 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 	return found, nil
 }
 
+// assumesMade reports whether Recover must take every log for created. In a cluster a log gets no record before the
+// metadata knows that it exists.
+func (b *Broker) assumesMade() bool { return b.options.DiskMissing && b.options.Cluster == nil }
+
 // recoverLog opens or makes one log and returns the highest epoch in it.
 func (b *Broker) recoverLog(ctx context.Context, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (int32, error) {
 	id, label := b.logID(partition), fmt.Sprintf("%s-%d", topic.Name, partition.ID)
-	_, err := b.openOrMake(ctx, partition, engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)})
+	spec := engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)}
+	var err error
+	if b.assumesMade() {
+		_, err = b.engine.Open(ctx, spec)
+	} else {
+		_, err = b.openOrMake(ctx, partition, spec)
+	}
 	if err != nil {
 		return -1, err
 	}

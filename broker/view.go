@@ -127,6 +127,9 @@ func (b *Broker) leaderLog(topic *Topic, id, epoch int32) (*engine.Log, error) {
 	if at.log == nil {
 		return nil, ErrNotLeader
 	}
+	if err := at.log.DiskErr(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLogOffline, err)
+	}
 	return at.log, nil
 }
 

@@ -1,5 +1,5 @@
 // Package engine is the storage engine: append-only logs of record batches on
-// one data directory, made durable by group commit. Package broker calls it
+// one or more disks, made durable by group commit. Package broker calls it
 // through [API]; package replica decides, through [Replica], what is appended and
 // what readers may see.
 //
@@ -13,16 +13,17 @@
 //
 // # Shards
 //
-//	          ┌▶ inbox ─▶ shard 0 ─▶ disk ─┐
-//	Engine ───┼▶ inbox ─▶ shard 1 ─▶ disk ─┼─▶ one directory
-//	   │      └▶ inbox ─▶ shard 2 ─▶ disk ─┘
-//	   └ Log.home ◀─ placement table
+//	          ┌▶ inbox ─▶ shard 0 ─▶ disk.Disk ─┬─▶ volume 0
+//	Engine ───┼▶ inbox ─▶ shard 1 ─▶ disk.Disk ─┘
+//	   │      └▶ inbox ─▶ shard 2 ─▶ disk.Disk ───▶ volume 1
+//	   └ Log.home ◀─ the volume's placement table
 //
+// A volume is one directory, normally a disk of its own, and fails alone (volume.go, assign.go).
 // A group of appends goes whole to each shard of its logs, and each takes its own of
 // it (group.go). A read of several shards is led by one of them (join.go). What the
 // last run left is read once, before any shard takes a log (boot.go), so the number of shards
 // may change between runs; a log can change its shard at any time (move.go).
-// What belongs to all of them is the registry of open logs, the placement table and
+// What belongs to all of them is the registry of open logs and
 // the pools of memory; a shard that has none left asks the others (memory.go).
 //
 // # The life of a batch

@@ -27,7 +27,7 @@ func (s *Server) findCluster(ctx context.Context) error {
 		return s.verifyCluster(ctx)
 	}
 	if err := s.discoverCluster(ctx); err != nil {
-		if os.Remove(filepath.Join(dir, logsName)) == nil { // leave the directory empty, for any node id
+		if s.identity.level == 0 && (s.disks != nil || os.Remove(filepath.Join(dir, logsName)) == nil) { // leave the directory empty, for any node id
 			_ = os.Remove(filepath.Join(dir, propertiesName))
 		}
 		return err

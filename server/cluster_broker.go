@@ -35,7 +35,7 @@ func (s *Server) servePeers() {
 		Channels:   map[string]func(int32, net.Conn){replicationChannel: s.serveFollower},
 		Call:       s.servePeerCall,
 		AwaitIndex: s.broker.AwaitIndex,
-		Stalled:    func() bool { return s.engine.Metrics().OldestOperation >= stalledAfter },
+		Stalled:    func() bool { return s.stalledFor() >= stalledAfter },
 	})
 }
 

@@ -21,6 +21,13 @@ import (
 
 // startThree runs a cluster in this process.
 func startThree(t *testing.T) []*Server {
+	servers, _ := startThreeWith(t, func(int, *Config) {})
+	return servers
+}
+
+// startThreeWith lets tune change each node's configuration, and returns them for restarts.
+func startThreeWith(t *testing.T, tune func(i int, config *Config)) ([]*Server, []Config) {
+	configs := make([]Config, 3)
 	ports, servers := porttest.Take(t, 6), make([]*Server, 3)
 	var starting sync.WaitGroup
 	for i := range servers {
@@ -30,6 +37,8 @@ func startThree(t *testing.T) []*Server {
 			i+1, ports[3+i], ports[i], ports[0], ports[1], ports[2])); err != nil {
 			t.Fatal(err)
 		}
+		tune(i, &config)
+		configs[i] = config
 		starting.Go(func() {
 			var err error
 			if servers[i], err = Start(t.Context(), config); err != nil {
@@ -51,7 +60,7 @@ func startThree(t *testing.T) []*Server {
 		}
 		stopping.Wait()
 	})
-	return servers
+	return servers, configs
 }
 
 func TestEveryBrokerSeesTheCluster(t *testing.T) {

@@ -24,8 +24,13 @@ import (
 // Config says how a broker runs. Zero values mean the defaults. Flags and the file
 // set its fields by the names in Settings.
 type Config struct {
-	// DataDir holds everything that is stored. Default "./data".
+	// DataDir holds everything that is stored, unless LogDirs or MetadataDir is set. Default "./data".
 	DataDir string
+	// LogDirs, if set, replaces DataDir by one directory for each disk.
+	LogDirs []string
+	// MetadataDir is where a new node stores its identity and the cluster's metadata. The default is the first
+	// log directory. An existing node keeps them where they are.
+	MetadataDir string
 	// KafkaAddr is where Kafka clients are served: "host:port", or Kafka's
 	// list of "NAME://host:port". An empty host is every address; port 0 is any free
 	// port. Default "127.0.0.1:9092".
@@ -73,6 +78,7 @@ type Config struct {
 	// Shards is how many threads of the storage engine, each with a way to the disk of its
 	// own, share the logs. One serves a device and up to four cores; it may be
 	// changed from one start to the next. Default: one per four cores, limited by memory.
+	// It is rounded up so that all disks have the same number.
 	Shards int
 	// NetworkEngine is who serves clients: "loop" is event loops, which hand over connections
 	// that move much to goroutines of their own; "stream" is goroutines for every
@@ -184,6 +190,9 @@ const (
 
 // EnsureDefaults fills in what is zero.
 func (c *Config) EnsureDefaults() {
+	if len(c.LogDirs) > 0 {
+		c.DataDir = c.LogDirs[0]
+	}
 	setDefault(&c.DataDir, "./data")
 	setDefault(&c.KafkaAddr, "127.0.0.1:9092")
 	setDefault(&c.AdminAddr, "127.0.0.1:9644")
@@ -201,6 +210,7 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.ColdBytes, c.MemoryBytes/4)
 	setDefault(&c.GroupsBytes, max(c.MemoryBytes/4, 64<<20))
 	setDefault(&c.Shards, newBudget(c.MemoryBytes, c.ColdBytes).defaultShards(availableCores, c.JournalBytes))
+	c.Shards = spreadShards(c.Shards, len(c.Directories()))
 	if c.JournalBytes == 0 {
 		c.JournalBytes = newBudget(c.MemoryBytes, c.ColdBytes).journalBytes(c.Shards)
 	}
@@ -224,7 +234,7 @@ func (c *Config) Validate() error {
 	return err
 }
 
-// resolved is a Config in the form in which the parts want it.
+// resolved is a Config in the form in which the parts want it. Its DataDir is the metadata directory, and LogDirs is never empty.
 type resolved struct {
 	schemas *schemas.Registry // nil without one
 	Config
@@ -252,9 +262,7 @@ func (c *Config) resolve() (*resolved, error) {
 			faults = append(faults, err)
 		}
 	}
-	if c.DataDir == "" {
-		fault(errors.New("data-dir is empty"))
-	}
+	fault(r.resolveDirectories())
 	fault(r.resolveListeners())
 	fault(r.resolveNative())
 	fault(r.resolveSchemaRegistry())
@@ -334,7 +342,7 @@ func (r *resolved) resolveBroker() (faults []error) {
 		shown["node.id"], shown["broker.id"] = id, id
 	}
 	listeners, advertised := r.describeListeners()
-	shown["log.dirs"], shown["listeners"] = r.DataDir, listeners
+	shown["log.dirs"], shown["listeners"] = strings.Join(r.LogDirs, ","), listeners
 	if advertised != "" {
 		shown["advertised.listeners"] = advertised
 	}

@@ -26,7 +26,7 @@ func predatesEnvironment(dir string) bool {
 
 // Prefixes of the settings that say which data a broker owns, where it serves it and for how long it keeps it.
 var (
-	identitySettings = []string{"data-dir", "node.id", "broker.id", "cluster", "peer", "controller.quorum."}
+	identitySettings = []string{"data-dir", metadataDirSetting, "node.id", "broker.id", "cluster", "peer", "controller.quorum."}
 	addressSettings  = []string{"kafka-addr", "advertised-addr", "admin-", "native-", "http-"}
 	lifetimeSettings = []string{
 		"log.retention.", "log.local.", "log.cleanup.", "log.cleaner.", "log.roll.", "log.segment.", "log.flush.",

@@ -27,6 +27,7 @@ func (s *Server) health(context.Context) admin.Health {
 		"topics": s.controller.Image().TopicCount(), "logs": logs.Logs, "poisoned_logs": logs.PoisonedLogs, "offline_logs": s.broker.OfflineLogs(),
 		"damaged_ranges": logs.DamagedRanges, "oldest_disk_operation_seconds": logs.OldestOperation.Seconds(),
 	}}
+	offline, stalled := s.offlineDisks(), s.stalledFor()
 	switch err := s.controller.Err(); {
 	case ended(s.engine.Ended()):
 		health.Alive, health.Ready, health.Healthy = false, false, false
@@ -37,11 +38,14 @@ func (s *Server) health(context.Context) admin.Health {
 	case quorum.LeaderID < 0:
 		health.Healthy = false
 		health.Sentence = "serving, but the quorum has no leader: metadata cannot change"
-	case logs.PoisonedLogs > 0:
+	case len(offline) > 0 && stalled < diskHungAfter:
+		health.Healthy = false
+		health.Sentence = fmt.Sprintf("serving, but %d disk(s) are offline: %s; see the broker log", len(offline), strings.Join(offline, ", "))
+	case logs.PoisonedLogs > 0 && len(offline) == 0:
 		health.Healthy = false
 		health.Sentence = fmt.Sprintf("serving, but %d log(s) reject appends after a disk failure; see the broker log", logs.PoisonedLogs)
 	case logs.OldestOperation >= diskHungAfter:
-		health.Ready, health.Healthy = false, false
+		health.Ready, health.Healthy = stalled < diskHungAfter, false
 		health.Sentence = fmt.Sprintf("the disk has not responded for %v", logs.OldestOperation.Round(time.Second))
 	case !s.controller.Image().Alive(s.config.nodeID):
 		health.Healthy = false

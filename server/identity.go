@@ -19,7 +19,7 @@ import (
 const (
 	propertiesName    = "ringlog.properties"
 	propertiesVersion = int(meta.LevelMax)
-	propertiesMax     = 64 << 10
+	propertiesMax     = 1 << 20
 	logsName          = "logs"
 	lockName          = "ringlog.lock"
 )
@@ -57,6 +57,8 @@ type identity struct {
 	level       meta.FeatureLevel // stored as format.version; 0 for version 1
 	// readsEnvironment is the optional key environment=true: see predatesEnvironment.
 	readsEnvironment bool
+	// disks are the disk.N lines of a node that has more than this directory: see diskRecords.
+	disks string
 }
 
 // openIdentity reads whose data dir holds, or makes a new cluster of an empty one.
@@ -104,7 +106,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 // harmless names what may lie in a directory that nobody has formatted: our lock,
 // what an unfinished write of the properties left, a file system's own.
 func harmless(name string) bool {
-	return name == lockName || name == propertiesName+".new" || name == "lost+found"
+	return name == lockName || name == propertiesName+".new" || name == replaceName || name == "lost+found"
 }
 
 // finish records that the metadata log is there.
@@ -117,9 +119,12 @@ func (id *identity) finish(dir string) error {
 }
 
 // write replaces the properties, durably.
-func (id identity) write(dir string) error {
-	path := filepath.Join(dir, propertiesName)
-	if err := writeFile(path+".new", id.text()); err != nil {
+func (id identity) write(dir string) error { return replaceFile(dir, propertiesName, id.text()) }
+
+// replaceFile replaces a file in dir atomically and durably.
+func replaceFile(dir, name, text string) error {
+	path := filepath.Join(dir, name)
+	if err := writeFile(path+".new", text); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	if err := os.Rename(path+".new", path); err != nil {
@@ -137,10 +142,11 @@ func (id identity) text() string {
 		state += "\nenvironment=true"
 	}
 	return fmt.Sprintf("# Whose data this directory holds. Written by the broker; do not edit.\nformat.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\nstate=%s\n",
-		max(id.level, meta.LevelInitial), id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state)
+		max(id.level, meta.LevelInitial), id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state) + id.disks
 }
 
-func parseIdentity(text string) (identity, error) {
+// parseProperties reads name=value lines.
+func parseProperties(text string) (map[string]string, error) {
 	values := make(map[string]string)
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -149,9 +155,17 @@ func parseIdentity(text string) (identity, error) {
 		}
 		name, value, found := strings.Cut(line, "=")
 		if !found {
-			return identity{}, fmt.Errorf("%w: invalid property %.40q", ErrBadProperties, line)
+			return nil, fmt.Errorf("invalid property %.40q", line)
 		}
 		values[name] = value
+	}
+	return values, nil
+}
+
+func parseIdentity(text string) (identity, error) {
+	values, err := parseProperties(text)
+	if err != nil {
+		return identity{}, fmt.Errorf("%w: %w", ErrBadProperties, err)
 	}
 	version, err := strconv.Atoi(values["format.version"])
 	switch {
@@ -180,6 +194,11 @@ func parseIdentity(text string) (identity, error) {
 	if !id.formatted && values["state"] != "formatting" {
 		return identity{}, fmt.Errorf("%w: state is %q", ErrBadProperties, values["state"])
 	}
+	records, err := parseDiskRecords(values)
+	if err != nil {
+		return identity{}, fmt.Errorf("%w: %w", ErrBadProperties, err)
+	}
+	id.disks = formatDiskRecords(records)
 	return id, nil
 }
 

@@ -20,16 +20,24 @@ type Owner struct {
 // ReadOwner reads whose data a directory holds, changing nothing. The error is os.ErrNotExist when
 // there is no ringlog.properties, ErrBadProperties, meta.ErrNewerFormat, or the system's.
 func ReadOwner(dir string) (Owner, error) {
-	path := filepath.Join(dir, propertiesName)
-	text, err := readProperties(path)
+	id, err := readIdentity(dir)
 	if err != nil {
 		return Owner{}, err
 	}
+	return Owner{ClusterID: id.clusterID, NodeID: id.nodeID, DirectoryID: id.directoryID, Formatted: id.formatted}, nil
+}
+
+func readIdentity(dir string) (identity, error) {
+	path := filepath.Join(dir, propertiesName)
+	text, err := readProperties(path)
+	if err != nil {
+		return identity{}, err
+	}
 	id, err := parseIdentity(text)
 	if err != nil {
-		return Owner{}, fmt.Errorf("%s: %w", path, err)
+		return identity{}, fmt.Errorf("%s: %w", path, err)
 	}
-	return Owner{ClusterID: id.clusterID, NodeID: id.nodeID, DirectoryID: id.directoryID, Formatted: id.formatted}, nil
+	return id, nil
 }
 
 // HasData says whether a directory holds what a broker would not take for its own to format.

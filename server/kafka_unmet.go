@@ -20,10 +20,6 @@ type unmetSetting struct {
 const removeSetting = "remove the setting if that is acceptable"
 
 var unmetSettings = []unmetSetting{
-	{names: "metadata.log.dir", condition: "outside the data directory",
-		applies:     func(r *resolved, dir string) bool { return !isWithin(dir, r.DataDir) },
-		consequence: "cluster metadata is stored in the data directory, and is lost with that disk",
-		remedy:      "remove the setting, and include the data directory in backups"},
 	{names: "cordoned.log.dirs", condition: "in static configuration",
 		consequence: "new replicas are still placed on this broker",
 		remedy:      "remove the setting and run: ringlog config set broker ID 'cordoned.log.dirs=*'"},

@@ -38,7 +38,7 @@ func (c *Config) Needs() (Needs, error) {
 	}
 	connections := r.integer("max.connections")
 	n := Needs{
-		LogsDir:      LogsDirectory(r.DataDir),
+		LogsDir:      LogsDirectory(r.LogDirs[0]),
 		MemoryBytes:  r.MemoryBytes,
 		JournalBytes: max(r.JournalBytes, 0) * int64(r.Shards),
 		Files:        descriptorsReserved + segmentFilesMax + connections,

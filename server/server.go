@@ -52,6 +52,7 @@ type Server struct {
 
 	// The parts, in the order in which they were started.
 	lock       *directoryLock
+	disks      *diskSet // nil if the data directory is the only one
 	pools      pools
 	zeroCopy   zeroCopy
 	cluster    *cluster.Node     // nil on a standalone broker
@@ -283,8 +284,11 @@ func (s *Server) stop(ctx context.Context) error {
 	}
 	step("the tasks in the background", func() error { s.background.Wait(); return nil })
 	s.zeroCopy.close()
-	if engineRuns && s.follow != nil && len(errs) == 0 { // else the mark is still that of the run before
+	if engineRuns && s.follow != nil && len(errs) == 0 && len(s.offlineDisks()) == 0 { // else the mark is still that of the run before
 		_ = s.lock.mark(markStopped) // without it, the next startup assumes a crash
+	}
+	if s.disks != nil {
+		step("the disks", func() error { s.closeDisks(); return nil })
 	}
 	if s.lock != nil {
 		step("the lock of the data directory", s.lock.release)

@@ -100,15 +100,19 @@ func (c *Config) setDataDirs(value string, isList bool) error {
 	}
 	switch _, err := os.Stat(value); {
 	case err == nil:
-		c.DataDir = value
+		dirs = []string{value}
 	case len(dirs) == 0:
 		return errors.New("the value is empty")
-	case len(dirs) > 1:
-		return fmt.Errorf("%q names %d directories, but a broker has one data directory; combine disks with RAID or LVM", value, len(dirs))
-	case strings.HasPrefix(dirs[0], "~/") || strings.Contains(value, "${") || strings.Contains(value, " #"):
+	case slices.ContainsFunc(dirs, isUninterpreted):
 		return fmt.Errorf("%q: ~, ${...} and trailing comments are not interpreted; write the plain path", value)
-	default:
-		c.DataDir = dirs[0]
+	}
+	if c.DataDir, c.LogDirs = dirs[0], nil; len(dirs) > 1 {
+		c.LogDirs = dirs
 	}
 	return nil
+}
+
+// isUninterpreted reports whether a path has syntax that a shell would have removed.
+func isUninterpreted(path string) bool {
+	return strings.HasPrefix(path, "~/") || strings.Contains(path, "${") || strings.Contains(path, " #")
 }

@@ -62,8 +62,11 @@ const lagIntervalSetting = "ringlog.lag.interval.ms"
 // ownSettings are the settings that are fields of Config.
 var ownSettings = append([]Setting{
 	{Name: "data-dir", Kafka: "log.dirs", Default: "./data",
-		Documentation: "Directory for all stored data.",
+		Documentation: "Directory for all stored data, or a comma-separated list with one directory for each disk.",
 		set:           (*Config).setDataDir},
+	{Name: metadataDirSetting, Default: "the first of data-dir",
+		Documentation: "Directory in which a new node stores its identity and the cluster's metadata. The node stops if it fails.",
+		set:           func(c *Config, value string) error { c.MetadataDir = value; return nil }},
 	{Name: "kafka-addr", Kafka: "listeners", Default: "127.0.0.1:9092",
 		Documentation: "Kafka listeners: host:port, or a comma-separated list of NAME://host:port. An empty host binds all interfaces.",
 		set:           func(c *Config, value string) error { c.KafkaAddr = value; return nil }},

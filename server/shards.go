@@ -22,3 +22,11 @@ func (b Budget) defaultShards(cores int, journalBytes int64) int {
 	byMemory := b.TailBytes / max(shardTailBytesMin, 2*journalBytes)
 	return max(1, min((cores+coresPerShard-1)/coresPerShard, int(byMemory), engine.ShardsMax))
 }
+
+// spreadShards rounds a valid number of shards up to a multiple of the number of disks, or down where that is too many.
+func spreadShards(shards, disks int) int {
+	if shards < 1 || shards > engine.ShardsMax || disks > engine.ShardsMax {
+		return shards
+	}
+	return min((shards+disks-1)/disks, engine.ShardsMax/disks) * disks
+}

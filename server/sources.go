@@ -57,13 +57,13 @@ func (s Sources) load(file Config, fileErr error, variables []variable) (Config,
 	if fileErr != nil {
 		return plain, errors.Join(fileErr, s.override(&file))
 	}
-	if plainErr == nil && predatesEnvironment(plain.DataDir) {
+	if plainErr == nil && predatesEnvironment(plain.MetadataDirectory()) {
 		config := s.mergeForUpgrade(file, plain, variables)
 		return config, config.checkSecurityApplied(variables)
 	}
 	file.deriveListeners(variables)
 	config, err := s.merge(file, variables)
-	if err == nil && predatesEnvironment(config.DataDir) { // a variable leads to an old directory
+	if err == nil && predatesEnvironment(config.MetadataDirectory()) { // a variable leads to an old directory
 		file.DataDir, plain.DataDir = config.DataDir, config.DataDir
 		kept := file.withoutDataLoss(plain, variables)
 		return s.merge(file, kept)

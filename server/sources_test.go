@@ -47,7 +47,10 @@ func TestConfigurationFileSyntax(t *testing.T) {
 	for _, test := range [][3]string{
 		{"a.toml", `"ringlog.retention.strict" = "true "`, "strict:true]"},
 		{"a.toml", `"node.id" = "1 "`, "node.id:1]"},
-		{"a.toml", `log.dirs = "a/log,b/log"`, `error: a.toml:1: log.dirs: "a/log,b/log" names 2`},
+		{"a.toml", `log.dirs = "a/log,b/log"`, `dir="a/log"`},
+		{"a.toml", `log.dirs = "a,b,./a"`, "error: data-dir: a and ./a are the same directory"},
+		{"a.toml", `log.dirs = "a,a/b"`, "error: data-dir: a and a/b are the same directory, or one contains the other"},
+		{"a.toml", `log.dirs = "a,~/b"`, "are not interpreted"},
 		{"a.toml", `data-dir = ""`, "error: a.toml:1: data-dir: the value is empty"},
 		{"a.toml", "\uFEFFnum.partitions = 3\r\n", "num.partitions:3]"},
 		{"a.toml", "memory = '512Mi'\njournal-bytes = '48MiB'", "memory=536870912 journal=50331648"},

@@ -19,8 +19,6 @@ import (
 	"ringlog/buffer"
 	"ringlog/doctor/gather"
 	"ringlog/engine"
-	"ringlog/engine/disk"
-	"ringlog/engine/disk/backend"
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/clusterview"
@@ -72,7 +70,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	for _, step := range []func(context.Context) error{
 		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
-		s.findCluster, s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
+		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
 			stopCtx, cancel := context.WithTimeout(ctx, resolved.ShutdownTimeout)
@@ -85,6 +83,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	s.background.Go(s.watch)
 	s.startView()
 	go s.watchDirectory() // a directory that does not answer holds up no stop
+	s.watchDisks()
 	go s.watchCertificates()
 	if s.cluster != nil {
 		s.background.Go(func() { s.broker.AlignInternalTopics(s.stopping) })
@@ -122,10 +121,13 @@ func (s *Server) openDirectory(context.Context) error {
 	if err := rejectKafkaData(dir); err != nil {
 		return err
 	}
+	probes, err := s.config.probeDirectories()
+	if err != nil {
+		return err
+	}
 	if err := makeDirectory(dir); err != nil {
 		return err
 	}
-	var err error
 	if s.lock, err = lockDirectory(dir); err != nil {
 		return err
 	}
@@ -133,6 +135,9 @@ func (s *Server) openDirectory(context.Context) error {
 		return err
 	}
 	s.lock.interrupted = s.lock.interrupted && s.identity.formatted // a new directory had no earlier run
+	if !s.config.singleDirectory() || s.identity.disks != "" {
+		return s.findDisks(probes)
+	}
 	return makeDirectory(filepath.Join(dir, logsName))
 }
 
@@ -184,19 +189,22 @@ func (s *Server) openEngine(context.Context) error {
 	s.noteMemory(limit)
 	s.noteJournal()
 	s.openZeroCopy()
-	root := filepath.Join(s.config.DataDir, logsName)
+	disks, err := s.diskOptions()
+	if err != nil {
+		return err
+	}
+	root := disks[0].Directory
 	opened, err := engine.New(engine.Options{
-		OpenDisk:          func() (disk.Disk, error) { return backend.Open(root, s.config.IO, backend.Options{}) },
+		Disks:             disks,
+		DiskTimeout:       diskFailedAfter,
+		DiskFailed:        s.diskFailed,
 		Tail:              s.pools.tail,
 		Cold:              s.pools.cold,
-		Shards:            s.config.Shards,
 		FilesOpenMax:      s.segmentFiles(),
 		FilesOpenLimit:    s.segmentFilesLimit(),
-		SyncEachFile:      !s.checkFileSystem(root).SyncfsDurable,
 		TrimFilesMax:      32,                            // more fsyncs would keep the I/O workers from commits for too long
 		JournalBytes:      max(s.config.JournalBytes, 0), // JournalOff is none
 		FreeBytesMin:      freeBytesMin(s.config.DiskFreeBytesMin),
-		Directory:         root,
 		RetentionInterval: s.config.millis("log.retention.check.interval.ms"),
 		Logger:            log,
 
@@ -214,6 +222,9 @@ func (s *Server) openEngine(context.Context) error {
 		return err
 	}
 	s.engine = opened
+	if s.disks != nil && s.disks.metadataFailure.Load() != nil {
+		return *s.disks.metadataFailure.Load()
+	}
 	s.phases = slices.Clone(opened.StartPhases())
 	info := opened.Info()
 	log.Info("disk", "io", info.Name, "direct", info.Direct, "reason", cmp.Or(info.Reason, "selected by the io setting"), "directory", root, "shards", s.config.Shards,
@@ -304,10 +315,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		ExpirationMillis: s.storage.producerExpirationMillis.Load,
 		Recovered:        func(id int64) { s.broker.RecoveredProducer(id) },
 	}
-	logDir, err := filepath.Abs(filepath.Join(s.config.DataDir, logsName))
-	if err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
+	logDir := s.engine.Disks()[0].Directory
 	s.broker = broker.New(s.withCluster(broker.Options{
 		NodeID:            s.config.nodeID,
 		Engine:            s.engine,
@@ -319,6 +327,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		MinISRChosen:      s.config.Broker["min.insync.replicas"] != "",
 		LogDir:            logDir,
 		DiskSpace:         func() (total, usable int64, err error) { return diskSpace(logDir) },
+		DiskMissing:       s.diskMissing(),
 		Quorum:            s.quorumStatus,
 		Version:           s.config.Version,
 		GroupsBytesMax:    s.config.GroupsBytes,
@@ -343,6 +352,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
+	s.forgetGivenUpDisks()
 	image := s.controller.Image()
 	s.applyStorageSettings(image)
 	if err := s.broker.Start(ctx, image); err != nil {

@@ -33,7 +33,7 @@ func (c *Config) Warnings(ctx context.Context) []SettingWarning {
 
 func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	_, unknownHosts := lookUpAddressLimits(ctx, r.value(addressLimitsSetting))
-	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), r.adminWarnings(), unknownHosts)
+	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), r.adminWarnings(), r.directoryWarnings(), unknownHosts)
 	for name, consequence := range r.security.PlaceholderPasswords() {
 		all = append(all, SettingWarning{name, "a password contains a placeholder", consequence, "resolve it, or choose a password without ${...}", true})
 	}

@@ -73,7 +73,7 @@ func TestIgnoredSettingsThatMatterAreReported(t *testing.T) {
 	t.Chdir(t.TempDir())
 	tests := map[string][]string{}
 	for _, text := range []string{
-		"metadata.log.dir=/meta", "cordoned.log.dirs=*", "zookeeper.connect=z:2181", "broker.id.generation.enable=true", "port=9192",
+		"metadata.log.dir=.", "cordoned.log.dirs=*", "zookeeper.connect=z:2181", "broker.id.generation.enable=true", "port=9192",
 		"advertised.host.name=log1", "remote.log.storage.system.enable=true", "remote.log.storage.system.enable=false\nringlog.remote.url=file:///tier",
 		"transaction.two.phase.commit.enable=TRUE", "listener.name.a.ssl.provider=BCFIPS", "listener.name.plaintext.max.connections.per.ip=1",
 		"controller.quorum.election.timeout.ms=9000\npeer-addr=127.0.0.1:1", "listener.name.other.max.connections=1",
@@ -86,7 +86,7 @@ func TestIgnoredSettingsThatMatterAreReported(t *testing.T) {
 		tests[text] = []string{"warning " + name + " severe=true"}
 	}
 	for _, text := range []string{
-		"metadata.log.dir=data/meta", "port=9092\nadvertised.host.name=127.0.0.1", "remote.log.storage.system.enable=false",
+		"metadata.log.dir=data/meta", "metadata.log.dir=meta", "port=9092\nadvertised.host.name=127.0.0.1", "remote.log.storage.system.enable=false",
 		"remote.log.storage.system.enable=true\nringlog.remote.url=file:///tier", "transaction.partition.verification.enable=True",
 		"controller.quorum.election.timeout.ms=9000", "ssl.provider=", "listener.name.plaintext.max.connections=5",
 		"num.io.threads=8\nsocket.send.buffer.bytes=102400\nshare.coordinator.state.topic.min.isr=1",

@@ -17,7 +17,7 @@ const (
 	fullPause = 3 * time.Second
 )
 
-// DiskHealth is the condition of a data directory.
+// DiskHealth is the condition of a disk.
 type DiskHealth struct {
 	// Full: free space is below the minimum. Stalled: an operation has been pending for seconds.
 	// Failed: a shard is poisoned until the next startup.
@@ -42,28 +42,58 @@ var (
 // sweep steps all partitions when the disk's condition has changed.
 func (n *Node) sweep() {
 	n.sweepAt = n.now + sweepInterval
-	if disk := n.options.Disk(); disk != n.disk {
-		n.disk = disk
+	var disks []DiskHealth
+	if n.options.Disks != nil {
+		disks = n.options.Disks()
+	} else {
+		disks = []DiskHealth{n.options.Disk()}
+	}
+	if !slices.Equal(disks, n.disks) {
+		n.disks = disks
 		for _, p := range n.partitions {
 			p.touch()
 		}
 	}
 }
 
-func (p *partition) unwritable() bool { return p.node.disk.Stalled || p.node.now < p.health.fullUntil }
+// disk returns the condition of the log's disk, as of the last sweep.
+func (p *partition) disk() DiskHealth {
+	n, index, known := p.node, 0, true
+	switch {
+	case len(n.disks) <= 1:
+	case p.log != nil:
+		index = p.log.Disk()
+	default:
+		index, known = n.options.Engine.DiskOf(engine.LogID(p.replica.ID))
+	}
+	if !known || index >= len(n.disks) {
+		return DiskHealth{}
+	}
+	return n.disks[index]
+}
+
+// diskOffline reports whether the log's disk has failed or is missing. Such a log may be intact, so it is not replaced.
+func (p *partition) diskOffline() bool {
+	return errors.Is(p.openErr, engine.ErrDiskOffline) || p.log != nil && p.log.DiskErr() != nil
+}
+
+func (p *partition) unwritable() bool { return p.disk().Stalled || p.node.now < p.health.fullUntil }
 
 // checkHealth queues a report if the controller's view of the log is out of date.
 func (p *partition) checkHealth() {
 	n, h := p.node, &p.health
-	if p.state.NoSpace != h.noSpace || n.disk.Full && n.now < h.fullUntil {
+	if p.state.NoSpace != h.noSpace || n.now < h.fullUntil && p.disk().Full {
 		h.noSpace, h.fullUntil = p.state.NoSpace, n.now+fullPause
 	}
 	if p.replica.Made && p.fault() == nil {
 		h.logged = meta.LogMade
 		return
 	}
-	p.later()
-	if _, due := p.diagnose(); due && !h.queued && n.now >= h.retryAt {
+	_, due := p.diagnose()
+	if due || !p.diskOffline() { // an offline disk does not change before a restart
+		p.later()
+	}
+	if due && !h.queued && n.now >= h.retryAt {
 		h.queued, n.reports = true, append(n.reports, p)
 	}
 }
@@ -73,7 +103,7 @@ func (p *partition) fault() error {
 	switch err := cmp.Or(p.openErr, p.state.Err, p.state.Damage); {
 	case err != nil:
 		return err
-	case p.node.disk.Stalled:
+	case p.disk().Stalled:
 		return errDiskStalled
 	case p.unwritable():
 		return errDiskFull
@@ -90,7 +120,7 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	incomplete := errors.Is(fault, engine.ErrCorrupt) || errors.Is(fault, engine.ErrUnknownLog)
 	settled := n.now-p.health.since >= faultRetry
 	unopenable := p.log == nil && p.replica.Made && settled && !errors.Is(fault, engine.ErrNewerFormat)
-	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || n.disk == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
+	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
 	// A replacement that fails too points to a bad disk, so it is not replaced again at once.
 	mayReplace := p.replica.Previous == (meta.LogID{}) || settled
 	switch {
@@ -98,7 +128,7 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 		return 0, false
 	case usable && !p.replica.Made:
 		return meta.LogMade, true
-	case broken && mayReplace && (backed || incomplete && !usable && slices.ContainsFunc(m.ELR, isOther)):
+	case broken && mayReplace && !p.diskOffline() && (backed || incomplete && !usable && slices.ContainsFunc(m.ELR, isOther)):
 		return meta.LogLost, true
 	case !usable:
 		return meta.LogUnwritable, inISR && backed

@@ -31,6 +31,8 @@ type Options struct {
 	LeaseValid func() bool
 	// Disk reports the condition of the data directory.
 	Disk func() DiskHealth
+	// Disks, if set, replaces Disk for an engine with several disks. It reports them in the order of Engine.Disks.
+	Disks func() []DiskHealth
 	// ResetState, if set, finds the state with which a follower restarts at offset. done may be called from any goroutine.
 	ResetState func(topic meta.TopicID, partition int32, offset int64, done func(engine.Reset))
 	// DeleteLimit, if set, returns how far a follower may now delete the offsets [from, to) that its leader has deleted.
@@ -76,7 +78,7 @@ type Node struct {
 	now      time.Duration
 	tickAt   time.Duration
 	sweepAt  time.Duration
-	disk     DiskHealth
+	disks    []DiskHealth
 
 	byKey      map[partitionKey]*partition
 	partitions []*partition

@@ -106,7 +106,7 @@ func TestConfigProviders(t *testing.T) {
 }
 
 func TestSettingsWithoutTheirEffectAreReported(t *testing.T) {
-	const text = "broker.rack=zone-a # hall 2\nmetadata.log.dir=/metadata\nringlog.remote.region=${env:REGION}\n"
+	const text = "broker.rack=zone-a # hall 2\nmetadata.log.dir=/\nringlog.remote.region=${env:REGION}\n"
 	b := serveSettings(t, text)
 	report, err := runAgainst(t, b, "doctor", "--config", writeSettings(t, text), "--data-dir", b.DataDirectory, "--kafka-addr", b.Address, "--admin-addr", b.AdminAddress)
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 8 {

@@ -1,0 +1,102 @@
+package server
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// The files of a node with several directories. See docs/format/disks.md.
+const (
+	labelName    = "ringlog.disk"
+	labelVersion = 1
+	// replaceName is an empty file by which the operator says that an empty directory is a new disk.
+	replaceName = "ringlog.replace"
+)
+
+// diskLabel is what ringlog.disk says: which disk of which node a directory is.
+type diskLabel struct {
+	id    engine.DiskID
+	owner [16]byte // the directory.id in the node's ringlog.properties
+	// run rises at each startup and shutdown, first here and then in the diskRecord. A lower one here is a restored disk.
+	run uint64
+
+	// For messages and tools.
+	clusterID   string
+	nodeID      int32
+	metadataDir string
+}
+
+func (l diskLabel) text() string {
+	return fmt.Sprintf("# Which disk this directory is. Written by the broker; do not edit.\n"+
+		"format.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%x\ndisk.id=%s\nrun=%d\nmetadata.dir=%q\n",
+		labelVersion, l.clusterID, l.nodeID, l.owner, l.id, l.run, l.metadataDir)
+}
+
+func parseLabel(text string) (l diskLabel, err error) {
+	values, err := parseProperties(text)
+	if version, _ := strconv.Atoi(values["format.version"]); version > labelVersion {
+		return l, fmt.Errorf("%w: %s has format %d, this version reads up to %d", meta.ErrNewerFormat, labelName, version, labelVersion)
+	} else if version < 1 {
+		err = errors.Join(err, errors.New("no format.version"))
+	}
+	node, nodeErr := strconv.ParseInt(values["node.id"], 10, 32)
+	run, runErr := strconv.ParseUint(values["run"], 10, 64)
+	dir, dirErr := strconv.Unquote(values["metadata.dir"])
+	l = diskLabel{run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir}
+	if errors.Join(err, nodeErr, runErr, dirErr) != nil || !parseID(l.id[:], values["disk.id"]) || !parseID(l.owner[:], values["directory.id"]) {
+		return diskLabel{}, fmt.Errorf("%s is damaged", labelName)
+	}
+	return l, nil
+}
+
+func parseID(id []byte, text string) bool {
+	parsed, err := hex.DecodeString(text)
+	copy(id, parsed)
+	return err == nil && len(parsed) == len(id)
+}
+
+// diskRecord is one disk.N line of ringlog.properties: a disk that the node has, and where it was last.
+type diskRecord struct {
+	id   engine.DiskID
+	run  uint64
+	path string
+}
+
+func formatDiskRecords(records []diskRecord) string {
+	var text strings.Builder
+	for i, r := range records {
+		fmt.Fprintf(&text, "disk.%d=%s %d %q\n", i+1, r.id, r.run, r.path)
+	}
+	return text.String()
+}
+
+func parseDiskRecords(values map[string]string) (records []diskRecord, err error) {
+	for name := range values {
+		if strings.HasPrefix(name, "disk.") {
+			records = append(records, diskRecord{})
+		}
+	}
+	for i := range records {
+		r, name, id := &records[i], fmt.Sprint("disk.", i+1), ""
+		if _, err := fmt.Sscanf(values[name], "%s %d %q", &id, &r.run, &r.path); err != nil || !parseID(r.id[:], id) {
+			return nil, fmt.Errorf("%s is %.80q", name, values[name])
+		}
+	}
+	return records, nil
+}
+
+// diskRecords returns the node's disks. A node that has recorded none has its metadata directory as the only one.
+func (id identity) diskRecords(metadataDir string) []diskRecord {
+	if id.disks == "" && id.formatted {
+		return []diskRecord{{id: id.directoryID, path: absolute(metadataDir)}}
+	}
+	values, _ := parseProperties(id.disks) // parseIdentity has checked them
+	records, _ := parseDiskRecords(values)
+	return records
+}

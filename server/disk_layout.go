@@ -1,0 +1,121 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"ringlog/engine"
+)
+
+// Disk is one of a node's directories for logs.
+type Disk struct {
+	// ID is zero for a new disk.
+	ID engine.DiskID
+	// Path is absolute. The logs are in LogsDirectory(Path).
+	Path string
+	// Err is why the disk is offline, or nil.
+	Err error
+	// New says that startup would format the directory, and Restored that it is an older copy of the disk.
+	New, Restored bool
+}
+
+// Layout is where a node keeps its data.
+type Layout struct {
+	MetadataDir string
+	Disks       []Disk
+	// GivenUp are the disks that startup would give up.
+	GivenUp []Disk
+}
+
+// ReadLayout finds all directories of a node from any one of them, at the paths that they had when it last ran. It
+// changes nothing and takes no lock. The errors are those of ReadOwner.
+func ReadLayout(dir string) (Layout, error) {
+	id, err := readIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		if p, _ := probeDirectory(absolute(dir)); p.label != nil {
+			if id, err = readIdentity(p.label.metadataDir); err == nil && id.directoryID != p.label.owner {
+				err = ErrWrongNode
+			}
+			if err != nil {
+				return Layout{}, fmt.Errorf("%s is a disk of node %d, whose metadata was in %s: %w", dir, p.label.nodeID, p.label.metadataDir, err)
+			}
+			dir = p.label.metadataDir
+		}
+	}
+	if err != nil {
+		return Layout{}, err
+	}
+	layout := Layout{MetadataDir: dir}
+	if id.disks == "" {
+		layout.Disks = []Disk{{ID: id.directoryID, Path: absolute(dir)}}
+		return layout, nil
+	}
+	records := id.diskRecords(dir)
+	paths := make([]string, len(records))
+	for i, r := range records {
+		if paths[i] = r.path; r.id == id.directoryID {
+			paths[i] = dir // it may be a copy
+		}
+	}
+	for i, p := range probeAll(paths) {
+		d := Disk{ID: records[i].id, Path: p.path, Err: p.err}
+		switch {
+		case d.Err != nil, d.ID == id.directoryID:
+		case p.label == nil || !p.logsDir:
+			d.Err = errors.New("the disk is missing or not mounted")
+		case p.label.id != d.ID:
+			d.Err = errors.New("the directory holds another disk")
+		default:
+			d.Restored = p.label.run < records[i].run
+		}
+		layout.Disks = append(layout.Disks, d)
+	}
+	return layout, nil
+}
+
+// Layout returns what startup would make of the configured directories, or why it would refuse them. It changes nothing
+// and takes no lock. Defaults must be filled in.
+func (c *Config) Layout() (Layout, error) {
+	r := &resolved{Config: *c}
+	if err := r.resolveDirectories(); err != nil {
+		return Layout{}, err
+	}
+	probes, err := r.probeDirectories()
+	if err != nil {
+		return Layout{}, err
+	}
+	id, err := readIdentity(r.DataDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Layout{}, err
+	}
+	layout := Layout{MetadataDir: r.DataDir}
+	if r.singleDirectory() && id.disks == "" {
+		layout.Disks = []Disk{{ID: id.directoryID, Path: absolute(r.DataDir), New: err != nil}}
+		return layout, nil
+	}
+	if probes == nil {
+		probes = probeAll(r.LogDirs)
+	}
+	plan, err := planDisks(id, r.DataDir, probes, probeAll)
+	for _, d := range plan.disks {
+		layout.Disks = append(layout.Disks, Disk{ID: d.id, Path: d.path, Err: d.err, New: d.isNew, Restored: d.restored})
+	}
+	for _, d := range plan.givenUp {
+		layout.GivenUp = append(layout.GivenUp, Disk{ID: d.id, Path: d.path})
+	}
+	return layout, err
+}
+
+// MarkDiskReplaced makes the next startup format the empty directory dir, and give up the disk that was mounted there.
+func MarkDiskReplaced(dir string) error {
+	p, err := probeDirectory(absolute(dir))
+	if p.err = err; !p.empty() {
+		return p.notNew()
+	}
+	if err := writeFile(filepath.Join(dir, replaceName), ""); err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	return syncDirectory(dir)
+}

@@ -1,0 +1,160 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"ringlog/engine"
+)
+
+// plannedDisk is what startup makes of one disk.
+type plannedDisk struct {
+	diskRecord
+	err      error // why it is offline
+	metadata bool  // it is also the metadata directory
+	isNew    bool  // it is empty and gets its id when it is formatted
+	restored bool  // it is older than the metadata says
+	unknown  bool  // it is this node's, but not on record
+}
+
+// diskPlan matches the configured directories with the disks on record.
+type diskPlan struct {
+	// disks are the configured directories in order, followed by offline disks that are not configured.
+	disks []plannedDisk
+	// givenUp are the disks that were removed or replaced and may have held logs. drained were removed empty.
+	givenUp, drained []diskRecord
+}
+
+// planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on
+// record. An empty directory is a new disk only if no disk on record can be missing from it.
+func planDisks(id identity, metadataDir string, listed []probe, former func(paths []string) []probe) (diskPlan, error) {
+	m := diskMatch{owner: id, missing: id.diskRecords(metadataDir), listed: listed, open: make([]bool, len(listed))}
+	m.plan.disks = make([]plannedDisk, len(listed))
+	metadata := realPath(metadataDir)
+	for i := range listed {
+		if err := m.byLabel(i, listed[i].real == metadata); err != nil {
+			return diskPlan{}, err
+		}
+	}
+	for i := range listed {
+		if at := slices.IndexFunc(m.missing, func(r diskRecord) bool { return r.path == listed[i].path }); m.open[i] && at >= 0 {
+			m.expect(i, m.take(at))
+		}
+	}
+	paths := make([]string, len(m.missing))
+	for i, r := range m.missing {
+		paths[i] = r.path
+	}
+	for i, p := range former(paths) {
+		m.unlisted(m.missing[i], p)
+	}
+	for i := range listed {
+		if m.open[i] && !listed[i].empty() {
+			return diskPlan{}, listed[i].notNew()
+		}
+		if m.open[i] {
+			m.plan.disks[i].isNew = true
+		}
+	}
+	return m.plan, nil
+}
+
+type diskMatch struct {
+	owner   identity
+	listed  []probe
+	open    []bool       // listed directories that are not identified yet
+	missing []diskRecord // disks on record that are not found yet
+	plan    diskPlan
+}
+
+func (m *diskMatch) take(at int) diskRecord {
+	r := m.missing[at]
+	m.missing = slices.Delete(m.missing, at, at+1)
+	return r
+}
+
+func (m *diskMatch) find(id engine.DiskID) int {
+	return slices.IndexFunc(m.missing, func(r diskRecord) bool { return r.id == id })
+}
+
+// byLabel identifies a listed directory by its contents.
+func (m *diskMatch) byLabel(i int, metadata bool) error {
+	p, d := m.listed[i], &m.plan.disks[i]
+	d.path, d.metadata = p.path, metadata
+	if metadata && p.label == nil && p.err == nil { // its ringlog.properties identifies it
+		d.id = m.owner.directoryID
+		if at := m.find(d.id); at >= 0 {
+			p.label = &diskLabel{id: d.id, owner: m.owner.directoryID, run: m.missing[at].run}
+		} else {
+			d.isNew = true
+			return nil
+		}
+	}
+	switch {
+	case p.identity && !metadata:
+		return fmt.Errorf("%w: %s has a %s of its own; remove it from log.dirs, or empty it", ErrWrongNode, p.path, propertiesName)
+	case p.label == nil:
+		m.open[i] = true
+		return nil
+	case p.label.owner != m.owner.directoryID:
+		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x; remove it from log.dirs, or empty it",
+			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner)
+	}
+	for _, other := range m.plan.disks[:i] {
+		if other.id == p.label.id {
+			return fmt.Errorf("server: %s and %s are the same disk, or copies of it; list only one of them in log.dirs", other.path, p.path)
+		}
+	}
+	d.id, d.run = p.label.id, p.label.run
+	if at := m.find(d.id); at < 0 {
+		d.unknown = true
+	} else if r := m.take(at); r.run > d.run {
+		d.run, d.restored = r.run, true
+	}
+	if !p.logsDir {
+		d.err = fmt.Errorf("its directory %s is missing", logsName)
+	}
+	return nil
+}
+
+// expect handles a listed directory that should be the disk r and is not.
+func (m *diskMatch) expect(i int, r diskRecord) {
+	p, d := &m.listed[i], &m.plan.disks[i]
+	if p.replace && p.empty() {
+		m.plan.givenUp = append(m.plan.givenUp, r)
+		return
+	}
+	m.open[i], d.id, d.run = false, r.id, r.run
+	switch {
+	case p.err != nil:
+		d.err = p.err
+	case p.empty():
+		d.err = fmt.Errorf("the directory is empty or missing: mount the disk and restart, or, if a new disk replaces it, create the file %s there", replaceName)
+	default:
+		d.err = fmt.Errorf("the directory has %s but no %s: mount the disk and restart", p.other, labelName)
+	}
+}
+
+var errUnlisted = errors.New("it holds logs but is not in log.dirs: list it again, or unmount or empty it to give its logs up")
+
+// unlisted handles a disk on record that is in no listed directory. p is what its last path holds.
+func (m *diskMatch) unlisted(r diskRecord, p probe) {
+	// A first directory without a label is identified by its ringlog.properties.
+	there := p.label != nil && p.label.id == r.id || p.label == nil && p.identity && r.id == m.owner.directoryID
+	switch {
+	case there && p.logs:
+		m.plan.disks = append(m.plan.disks, plannedDisk{diskRecord: r, err: errUnlisted})
+		return
+	case there && p.logsDir:
+		m.plan.drained = append(m.plan.drained, r)
+		return
+	}
+	for i := range m.listed {
+		if m.open[i] && !m.listed[i].replace { // its mount point may have changed
+			m.expect(i, r)
+			return
+		}
+	}
+	m.plan.givenUp = append(m.plan.givenUp, r)
+}

@@ -1,0 +1,127 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"ringlog/meta"
+)
+
+// probe is what a directory holds.
+type probe struct {
+	path     string // absolute
+	real     string // without symbolic links
+	err      error  // why it cannot be read
+	label    *diskLabel
+	identity bool   // it has a ringlog.properties
+	other    string // a file that a new disk would not have, or ""
+	replace  bool   // it has a ringlog.replace
+	logsDir  bool   // it has the engine's directory
+	logs     bool   // with at least one log in it
+}
+
+// empty reports whether the directory is missing or has no data. So is a mount point without its disk.
+func (p *probe) empty() bool { return p.err == nil && p.other == "" }
+
+// probeAll reads directories concurrently and changes nothing.
+func probeAll(paths []string) []probe {
+	probes := make([]probe, len(paths))
+	var group sync.WaitGroup
+	for i, path := range paths {
+		group.Go(func() {
+			path := absolute(path)
+			p, err := within(probeTimeout, func() (probe, error) { return probeDirectory(path) })
+			if err != nil {
+				p = probe{path: path, real: path, err: err}
+			}
+			probes[i] = p
+		})
+	}
+	group.Wait()
+	return probes
+}
+
+func probeDirectory(path string) (probe, error) {
+	p := probe{path: path, real: realPath(path)}
+	entries, err := os.ReadDir(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return p, nil
+	} else if err != nil {
+		return p, err
+	}
+	for _, entry := range entries {
+		switch name := entry.Name(); {
+		case harmless(name), name == labelName+".new":
+			p.replace = p.replace || name == replaceName
+			continue
+		case name == propertiesName:
+			p.identity = true
+		case name == logsName:
+			logs, err := os.ReadDir(filepath.Join(path, name))
+			if err != nil {
+				return p, err
+			}
+			isLog := func(e fs.DirEntry) bool { return e.IsDir() && filepath.Ext(e.Name()) == "" } // deleted ones have a suffix
+			p.logsDir, p.logs = true, slices.ContainsFunc(logs, isLog)
+			if len(logs) == 0 {
+				continue // formatting was interrupted
+			}
+		case name == labelName:
+			text, err := readProperties(filepath.Join(path, name))
+			if err != nil {
+				return p, err
+			}
+			label, err := parseLabel(text)
+			if err != nil {
+				return p, err
+			}
+			p.label = &label
+		}
+		p.other = entry.Name()
+	}
+	return p, nil
+}
+
+// probeDirectories reads the log directories before anything is written to them. It rejects what is wrong whichever
+// node this is, and keeps a node whose metadata directory is not mounted from being formatted again.
+func (r *resolved) probeDirectories() ([]probe, error) {
+	_, err := os.Stat(filepath.Join(r.DataDir, propertiesName))
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if _, err := os.Stat(filepath.Join(r.DataDir, labelName)); r.singleDirectory() && err != nil {
+		return nil, nil
+	}
+	probes := probeAll(r.LogDirs)
+	var paths []string
+	for _, p := range probes {
+		switch {
+		case errors.Is(p.err, meta.ErrNewerFormat):
+			return nil, fmt.Errorf("%s: %w", p.path, p.err)
+		case isNew && p.label != nil:
+			return nil, fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; mount that directory and list it in log.dirs or %s, "+
+				"or, if it is lost, empty all directories of the node", ErrNotOurs, p.path, p.label.nodeID, p.label.metadataDir, metadataDirSetting)
+		case isNew && !p.empty():
+			return nil, p.notNew()
+		}
+		paths = append(paths, p.real)
+	}
+	if err := checkDisjoint(paths, realPath(r.DataDir)); err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	return probes, nil
+}
+
+// notNew says why a directory that is not empty cannot become a disk.
+func (p *probe) notNew() error {
+	if p.err != nil {
+		return fmt.Errorf("server: cannot add the disk %s: %w", p.path, p.err)
+	}
+	if err := rejectKafkaData(p.path); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: %s has %s; a new disk needs an empty directory", ErrNotOurs, p.path, p.other)
+}

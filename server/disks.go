@@ -1,0 +1,337 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/backend"
+	"ringlog/meta"
+)
+
+// diskFailedAfter is how long one of several disks may hang before it goes offline. Until then, metadata changes that
+// concern its logs hold up all others.
+const diskFailedAfter = time.Minute
+
+// ErrMetadataDisk is what Start and Run return, and Failed receives, when the disk that also holds the metadata is offline.
+var ErrMetadataDisk = errors.New("server: the disk with the metadata directory has failed")
+
+// diskSet is the disks of a node that has, or had, more than one directory. They are in the order of Engine.Disks.
+type diskSet struct {
+	diskPlan
+	locks           []*directoryLock // nil for the metadata directory and for disks that were offline at startup
+	metadataFailure atomic.Pointer[error]
+}
+
+// findDisks matches the directories with the disks on record, and writes nothing.
+func (s *Server) findDisks(probes []probe) error {
+	if probes == nil {
+		probes = probeAll(s.config.LogDirs)
+	}
+	plan, err := planDisks(s.identity, s.config.DataDir, probes, probeAll)
+	if err == nil {
+		s.disks = &diskSet{diskPlan: plan, locks: make([]*directoryLock, len(plan.disks))}
+	}
+	return err
+}
+
+// openDisks locks the disks, formats new ones, and records them all before any gets a log.
+func (s *Server) openDisks(context.Context) error {
+	if s.disks == nil {
+		return nil
+	}
+	if err := s.raiseFormatForDisks(); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored }) {
+		s.lock.interrupted = true // the mark of a clean shutdown says nothing about that copy
+		if err := s.lock.mark(markServing); err != nil {
+			return fmt.Errorf("server: updating %s: %w", lockName, err)
+		}
+	}
+	errs := make([]error, len(s.disks.disks))
+	var group sync.WaitGroup
+	for i := range s.disks.disks {
+		if s.disks.disks[i].err == nil {
+			group.Go(func() { errs[i] = s.openDisk(i) })
+		}
+	}
+	group.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	s.logDisks()
+	err := s.recordDisks()
+	// A full disk must not prevent the startup that lets retention make room.
+	if errors.Is(err, syscall.ENOSPC) && !slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.isNew || d.unknown }) {
+		return nil
+	}
+	return err
+}
+
+// raiseFormatForDisks makes older releases refuse the metadata directory, in which they would miss logs.
+func (s *Server) raiseFormatForDisks() error {
+	if s.identity.level >= meta.LevelRecovery {
+		return nil
+	}
+	if err := s.requireLevelForDisks(); err != nil {
+		return err
+	}
+	s.identity.level = meta.LevelRecovery
+	if !s.empty {
+		s.config.Logger.Info("the node now has several directories; older releases can no longer open them")
+	}
+	return s.identity.write(s.config.DataDir)
+}
+
+// requireLevelForDisks keeps every node of a cluster able to roll back until the upgrade is finalized.
+func (s *Server) requireLevelForDisks() (err error) {
+	image := s.stored
+	switch {
+	case s.cluster == nil || len(s.config.LogDirs) == 1:
+		return nil
+	case s.joined != nil:
+		if image, err = meta.DecodeImage(s.joined.Image); err != nil {
+			return fmt.Errorf("server: %w", err)
+		}
+	case s.empty && s.cluster.FoundingLevel() < meta.LevelRecovery:
+		return fmt.Errorf("%w: several directories in log.dirs need feature level %d, which not all founding nodes support", meta.ErrNotFinalized, meta.LevelRecovery)
+	}
+	if image != nil && image.Require(meta.LevelRecovery) != nil {
+		return fmt.Errorf("server: cannot use several directories in log.dirs yet; start this node with one: %w", image.Require(meta.LevelRecovery))
+	}
+	return nil
+}
+
+// openDisk returns an error only if startup must fail. Otherwise a disk that cannot be used goes offline.
+func (s *Server) openDisk(i int) error {
+	d := &s.disks.disks[i]
+	if d.id == (engine.DiskID{}) {
+		if _, err := io.ReadFull(randomness, d.id[:]); err != nil {
+			return fmt.Errorf("server: generating a disk id: %w", err)
+		}
+	}
+	planned := *d
+	lock, err := within(probeTimeout, func() (lock *directoryLock, err error) {
+		if planned.isNew {
+			err = makeDirectory(LogsDirectory(planned.path))
+		}
+		if err == nil && !planned.metadata {
+			lock, err = lockDirectory(planned.path)
+		}
+		return lock, err
+	})
+	if s.disks.locks[i] = lock; err == nil {
+		err = s.advanceRun(d)
+	}
+	switch {
+	case err == nil:
+	case errors.Is(err, syscall.ENOSPC) && !d.isNew && (d.metadata || lock != nil): // a full disk keeps its old label
+	case d.isNew, d.metadata, errors.Is(err, ErrLocked):
+		return err
+	default:
+		d.err = err
+	}
+	return nil
+}
+
+// advanceRun writes the disk's label with the next run.
+func (s *Server) advanceRun(d *plannedDisk) error {
+	path, label := d.path, diskLabel{id: d.id, owner: s.identity.directoryID, run: d.run + 1,
+		clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
+	_, err := within(probeTimeout, func() (none struct{}, err error) {
+		// First, so that it cannot outlive a crash and apply to a later mount.
+		if err := os.Remove(filepath.Join(path, replaceName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return none, fmt.Errorf("server: %w", err)
+		}
+		return none, replaceFile(path, labelName, label.text())
+	})
+	if err == nil {
+		d.run = label.run
+	}
+	return err
+}
+
+// recordDisks writes the list of disks. Those given up stay in it until forgetGivenUpDisks.
+func (s *Server) recordDisks() error {
+	var records []diskRecord
+	for _, d := range s.disks.disks {
+		records = append(records, d.diskRecord)
+	}
+	s.identity.disks = formatDiskRecords(append(records, s.disks.givenUp...))
+	current := s.identity
+	current.level = max(current.level, s.recordedLevel)
+	return current.write(s.config.DataDir)
+}
+
+// forgetGivenUpDisks runs once the metadata knows which logs must exist, so that none of theirs is created again.
+func (s *Server) forgetGivenUpDisks() {
+	if s.disks == nil || len(s.disks.givenUp) == 0 {
+		return
+	}
+	s.disks.givenUp = nil
+	if err := s.recordDisks(); err != nil {
+		s.config.Logger.Warn("cannot update the list of disks", "error", err)
+	}
+}
+
+func (s *Server) logDisks() {
+	log := s.config.Logger
+	for _, r := range s.disks.givenUp {
+		log.Warn("disk given up: its replicas are copied from other brokers, and partitions without another replica stay offline", "directory", r.path, "id", r.id)
+	}
+	for _, r := range s.disks.drained {
+		log.Info("empty disk removed", "directory", r.path, "id", r.id)
+	}
+	for _, d := range s.disks.disks {
+		switch {
+		case d.err != nil:
+		case d.isNew:
+			log.Info("disk added", "directory", d.path, "id", d.id)
+		case d.unknown:
+			log.Warn("using a disk of this node that was not on record", "directory", d.path, "id", d.id)
+		case d.restored:
+			log.Warn("disk was restored from an older copy: it lacks what was written to it since", "directory", d.path, "id", d.id)
+		}
+	}
+}
+
+// diskOptions describes the disks to the engine.
+func (s *Server) diskOptions() ([]engine.DiskOptions, error) {
+	disks := []plannedDisk{{diskRecord: diskRecord{id: s.identity.directoryID, path: absolute(s.config.DataDir)}}}
+	if s.disks != nil {
+		disks = s.disks.disks
+	}
+	var all []engine.DiskOptions
+	for _, d := range disks {
+		root := LogsDirectory(d.path)
+		options := engine.DiskOptions{ID: d.id, Directory: root, Err: d.err, Shards: s.config.Shards / len(s.config.LogDirs),
+			Open: func() (disk.Disk, error) { return backend.Open(root, s.config.IO, backend.Options{}) }}
+		if d.err != nil && d.metadata {
+			return nil, fmt.Errorf("%w: %s: %w", ErrMetadataDisk, d.path, d.err)
+		}
+		if d.err == nil {
+			options.SyncEachFile, options.FileSystem = !s.checkFileSystem(root).SyncfsDurable, fileSystemOf(root)
+		}
+		if at := slices.IndexFunc(all, func(o engine.DiskOptions) bool { return o.FileSystem == options.FileSystem }); at >= 0 && options.FileSystem != 0 {
+			s.config.Logger.Warn("two log directories are on one file system: they fill up and fail together", "directory", root, "other", all[at].Directory)
+		}
+		all = append(all, options)
+	}
+	return all, nil
+}
+
+// fileSystemOf returns the device number of path, or 0.
+func fileSystemOf(path string) uint64 {
+	var status syscall.Stat_t
+	if syscall.Stat(path, &status) != nil {
+		return 0
+	}
+	return uint64(status.Dev)
+}
+
+// diskFailed stops the node if the disk also holds the metadata.
+func (s *Server) diskFailed(index int, cause error) {
+	if s.disks == nil || !s.disks.disks[index].metadata {
+		return
+	}
+	err := fmt.Errorf("%w: %s: %w", ErrMetadataDisk, s.config.DataDir, cause)
+	s.disks.metadataFailure.Store(&err)
+	select {
+	case s.failed <- err:
+	default: // it ends already
+	}
+}
+
+// diskMissing reports whether logs may be on a disk that this run cannot read.
+func (s *Server) diskMissing() bool {
+	return s.disks != nil && len(s.disks.givenUp) > 0 || len(s.offlineDisks()) > 0
+}
+
+// offlineDisks returns the directories of the disks that are offline.
+func (s *Server) offlineDisks() (paths []string) {
+	for _, d := range s.engine.Disks() {
+		if d.Err != nil {
+			paths = append(paths, filepath.Dir(d.Directory))
+		}
+	}
+	return paths
+}
+
+// stalledFor returns for how long disks have held up the whole broker: all that are online, or the one with the metadata.
+func (s *Server) stalledFor() time.Duration {
+	online := slices.DeleteFunc(s.engine.Disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
+	if len(online) == 0 {
+		return 0
+	}
+	for _, d := range online {
+		if s.disks != nil && s.disks.disks[d.Index].metadata {
+			return d.Pending
+		}
+	}
+	return slices.MinFunc(online, func(a, b engine.DiskStatus) int { return cmp.Compare(a.Pending, b.Pending) }).Pending
+}
+
+// watchDisks takes a disk offline when its directory is unmounted, removed or replaced. Open files would go on working.
+// The goroutines hold up no shutdown, because a disk may hang.
+func (s *Server) watchDisks() {
+	if s.disks == nil {
+		return
+	}
+	for i, lock := range s.disks.locks {
+		if lock == nil {
+			continue // watchDirectory has the metadata directory
+		}
+		logs := LogsDirectory(s.disks.disks[i].path)
+		go func() {
+			ticker := time.NewTicker(directoryInterval)
+			defer ticker.Stop()
+			for {
+				select {
+				case <-s.stopping:
+					return
+				case <-ticker.C:
+				}
+				_, err := os.Stat(logs)
+				if !lock.stands() {
+					err = errors.New("its directory was unmounted, removed or replaced")
+				}
+				if err != nil {
+					s.engine.FailDisk(i, err)
+					return
+				}
+			}
+		}()
+	}
+}
+
+// closeDisks advances the runs, so that a snapshot of this run is recognized as older, and releases the locks.
+func (s *Server) closeDisks() {
+	if s.started.Load() {
+		for i, status := range s.engine.Disks() {
+			if d, lock := &s.disks.disks[i], cmp.Or(s.disks.locks[i], s.lock); status.Err == nil && lock.stands() {
+				_ = s.advanceRun(d) // without it, only that check is lost
+			}
+		}
+		if s.lock.stands() {
+			_ = s.recordDisks()
+		}
+	}
+	for _, lock := range s.disks.locks {
+		if lock != nil {
+			_, _ = within(time.Second, func() (struct{}, error) { return struct{}{}, lock.release() }) // the process's end releases it too
+		}
+	}
+}
