@@ -71,6 +71,7 @@ func (e *Engine) begin(ctx context.Context) error {
 			return err
 		}
 	}
+	e.resolveMoves(ctx, boots)
 	e.assign(boots)
 	e.recovered.Witnessed = len(boots) == len(e.volumes)
 	slowest := boots[0]

@@ -25,6 +25,7 @@ type boot struct {
 	checkpoints []bootCheckpoint // that were found, in order of their shards
 	logs        []LogID          // whose directories are there, in order
 	deleted     []LogID          // whose directories are to be removed
+	moves       []segment.MoveName
 	merged      []segment.CheckpointLog
 	places      map[LogID]int // in merged
 	rings       []int         // shards whose journals were found, in order
@@ -128,6 +129,8 @@ func (b *boot) list(j *job) error {
 		}
 		if id, ok := parseLogID(entry.Name); ok {
 			b.logs = append(b.logs, id)
+		} else if name, ok := segment.ParseMoveName(entry.Name); ok {
+			b.moves = append(b.moves, name)
 		}
 	}
 	slices.SortFunc(b.checkpoints, func(a, b bootCheckpoint) int { return a.shard - b.shard })

@@ -149,11 +149,13 @@ func (e *Engine) Truncate(ctx context.Context, id LogID, offset int64) error {
 
 // Delete implements API.
 func (e *Engine) Delete(ctx context.Context, id LogID) error {
+	defer e.discardUnresolved(id)
 	return e.onLog(ctx, id, func(j *job, l *Log) error { return l.shard.deleteLog(j, l) })
 }
 
 // Remove implements API.
 func (e *Engine) Remove(ctx context.Context, id LogID) error {
+	defer e.discardUnresolved(id)
 	for {
 		more := e.assigned.duplicate(id) != nil
 		err := e.callOwner(ctx, id, func(j *job) error {

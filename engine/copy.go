@@ -59,8 +59,21 @@ func (e *Engine) StartReset(l *Log, reset Reset, done func(error)) {
 
 // startOnLog runs f as a job on a usable log. State is current when done is called.
 func (e *Engine) startOnLog(l *Log, done func(error), f func(j *job) error) {
-	c := &call{ended: make(chan struct{}), done: done, run: func(j *job) error {
-		if j.shard.names[l.id] != l || l.leaving {
+	follow := func(err error) {
+		if err == errMoved {
+			e.startOnLog(l, done, f)
+		} else {
+			done(err)
+		}
+	}
+	c := &call{ended: make(chan struct{}), done: follow, run: func(j *job) error {
+		if err := j.awaitArrival(l.id); err != nil {
+			return err
+		}
+		if !j.shard.owns(l) {
+			return errMoved
+		}
+		if j.shard.names[l.id] != l {
 			return fmt.Errorf("%w: %s", ErrUnknownLog, l.label)
 		}
 		if j.shard.closing {

@@ -19,6 +19,7 @@ type Engine struct {
 	shards    []*shard // of all volumes
 	registry  registry
 	assigned  assignments
+	mover     mover
 	phases    []StartPhase // of New
 	recovered Recovered    // by New
 
@@ -259,6 +260,9 @@ func (e *Engine) Log(id LogID) (*Log, bool) { return e.registry.get(id) }
 
 // Open implements API.
 func (e *Engine) Open(ctx context.Context, spec LogSpec) (*Log, error) {
+	if err := e.interruptedMove(spec); err != nil {
+		return nil, err
+	}
 	v, err := e.locate(spec.ID)
 	if err != nil {
 		return nil, fmt.Errorf("engine: open %s: %w", spec.Label, err)

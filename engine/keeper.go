@@ -51,6 +51,7 @@ type removal struct {
 	path  string
 	id    LogID
 	whole bool // a directory with all that is in it
+	moved bool // of a move between disks: it must outlive the log's checkpoint entry
 	bytes int64
 	owner *Log          // of a single file
 	after time.Duration // on the shard's clock
@@ -402,7 +403,7 @@ func (k *keeper) runRemoval(j *job, r removal) error {
 // The first checkpoint after the deletion may have been begun before it.
 func (k *keeper) forgetStaged(j *job, r removal) error {
 	s := j.shard
-	for s.engine.staging.Load() && s.counters.checkpoints.Load() < r.checkpoints+2 {
+	for (r.moved || s.engine.staging.Load()) && s.counters.checkpoints.Load() < r.checkpoints+2 {
 		if s.closing || s.err != nil {
 			return ErrClosed
 		}

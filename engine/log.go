@@ -19,6 +19,8 @@ type Log struct {
 
 	// home is the number of the shard to which what is asked of the log is sent.
 	home atomic.Int32
+	// paused is set while a move to another disk holds the log's requests.
+	paused atomic.Bool
 
 	// published is a copy of the frontiers for other goroutines, each an atomic
 	// of its own: see Frontiers for what that means.
@@ -127,6 +129,7 @@ type segmentFile struct {
 	appendedAt time.Duration // on the shard's clock: the last append, if it was witnessed; else when the file became known
 	witnessed  bool          // by this life of the broker
 
+	cuts          uint64         // truncations that ended in this file
 	writesDone    uint64         // writes that have completed
 	writesFlushed uint64         // those of them that a finished flush covers
 	pins          int            // jobs that use the file: it is neither closed, reused nor removed

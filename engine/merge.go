@@ -69,6 +69,7 @@ func (m *merging) run(j *job) error {
 	}
 	m.condemnNew()
 	m.markDeleted()
+	m.markMoved()
 	for _, n := range m.boot.stages {
 		if err := m.takeStaged(j, n); err != nil {
 			return err

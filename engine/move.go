@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
@@ -188,7 +189,7 @@ func (l *Log) atRest() bool {
 	s := l.shard
 	return l.usable() == nil && l.flushedAll() &&
 		l.writes.count == 0 && !l.writes.queued && !l.lazy.listed && !l.isChanged && !l.replication.listed &&
-		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.keeper.lock.held && !s.journal.trim.running &&
+		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.keeper.lock.held &&
 		l.inFlight == 0 && !l.ready
 }
 
@@ -220,11 +221,6 @@ func (s *shard) keepLog(m *moving, err error) {
 func (s *shard) handOver(j *job, m *moving) error {
 	l := m.log
 	s.letGo(l)
-	if last := l.tail.last(); last != nil {
-		if from := plan.RoundDown(l.next.position); from < l.next.position {
-			m.block = append([]byte(nil), last.at(from, l.next.position)...)
-		}
-	}
 	for _, f := range l.allFiles() {
 		if err := s.files.close(j, f); isClosed(err) || j.abandoned {
 			l.shut(ErrClosed)
@@ -232,6 +228,17 @@ func (s *shard) handOver(j *job, m *moving) error {
 			return ErrClosed
 		}
 		s.indexes.forget(f)
+	}
+	return s.sendAway(m)
+}
+
+// sendAway gives a log to its new shard. REQUIRES: letGo; its files are closed.
+func (s *shard) sendAway(m *moving) error {
+	l := m.log
+	if last := l.tail.last(); last != nil {
+		if from := plan.RoundDown(l.next.position); from < l.next.position {
+			m.block = append([]byte(nil), last.at(from, l.next.position)...)
+		}
 	}
 	l.tail.drop(l)
 	waiting := l.waiting.length()
@@ -252,6 +259,9 @@ func (s *shard) letGo(l *Log) {
 	s.keeper.dirty = true
 	delete(s.names, l.id)
 	s.logs = without(s.logs, l)
+	if i := slices.Index(s.journal.trim.logs, l); i >= 0 {
+		s.journal.trim.logs[i] = nil
+	}
 	if l.starving {
 		l.starving = false
 		s.starved = without(s.starved, l)
@@ -290,7 +300,7 @@ func (s *shard) expect(m *moving) { s.arrivals[m.log.id] = m }
 func (s *shard) arrived(m *moving) {
 	l := m.log
 	delete(s.arrivals, l.id)
-	if m.err == nil {
+	if m.err == nil && s.names[l.id] != l {
 		s.adopt(m)
 	}
 	for a := m.waiting.head; a != nil; a = m.waiting.head {
@@ -430,5 +440,5 @@ func (j *job) awaitArrival(id LogID) error {
 // owns says whether l lives here and is not about to leave. Whoever finds that it is not leaves
 // everything of it alone but its published frontiers.
 func (s *shard) owns(l *Log) bool {
-	return len(s.engine.shards) == 1 || int(l.home.Load()) == s.number
+	return len(s.engine.shards) == 1 || int(l.home.Load()) == s.number && !l.paused.Load()
 }

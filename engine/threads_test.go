@@ -34,12 +34,18 @@ func (w *waiter) Answered(*AppendGroup) {
 
 // threaded is an engine on threads of its own, with open logs.
 func threaded(t *testing.T, shards, count int, journalBytes int64) (*Engine, []*Log) {
-	tail, cold := buffer.NewPool("tail", 8<<20), buffer.NewPool("cold", 8<<20)
+	return threadedWith(t, Options{OpenDisk: temporaryDisk(t), Shards: shards, JournalBytes: journalBytes}, count)
+}
+
+func temporaryDisk(t *testing.T) func() (disk.Disk, error) {
 	root := t.TempDir()
-	e, err := New(Options{
-		OpenDisk: func() (disk.Disk, error) { return portable.New(root, portable.Options{Workers: 2}) },
-		Tail:     tail, Cold: cold, Shards: shards, JournalBytes: journalBytes, CheckpointInterval: 5 * time.Millisecond,
-	})
+	return func() (disk.Disk, error) { return portable.New(root, portable.Options{Workers: 2}) }
+}
+
+func threadedWith(t *testing.T, options Options, count int) (*Engine, []*Log) {
+	tail, cold := buffer.NewPool("tail", 8<<20), buffer.NewPool("cold", 8<<20)
+	options.Tail, options.Cold, options.CheckpointInterval = tail, cold, 5*time.Millisecond
+	e, err := New(options)
 	if err != nil {
 		t.Fatal(err)
 	}

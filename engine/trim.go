@@ -24,6 +24,7 @@ type trimmer struct {
 	notUntil time.Duration // after a failure
 	sayFrom  time.Duration // when a failure may be said again
 	age      timer
+	logs     []*Log // that the running trim waits for; nil in place of those that have left the shard
 }
 
 // expire only makes the shard turn: the oldest frame is old now.
@@ -96,9 +97,11 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 			q.pace.demand(l, l.journaled.offset)
 		}
 	}
+	q.trim.logs = logs
+	defer func() { q.trim.logs = nil }()
 	at := 0 // those before it are done
 	err := j.until(func() bool {
-		for at < len(logs) && (logs[at].completed.offset >= logs[at].back.due || logs[at].usable() != nil) {
+		for at < len(logs) && (logs[at] == nil || logs[at].completed.offset >= logs[at].back.due || logs[at].usable() != nil) {
 			at++
 		}
 		return at == len(logs) || s.err != nil || s.short != nil
@@ -110,7 +113,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 		return s.short
 	}
 	for _, l := range logs {
-		if l.failed != nil && l.closed == nil && s.err == nil {
+		if l != nil && l.failed != nil && l.closed == nil && s.err == nil {
 			// What is read back has to be there first.
 			if err := j.until(func() bool { return l.inFlight == 0 || s.err != nil }); err != nil {
 				return err
@@ -130,7 +133,9 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	}
 	if s.faults.trimBeforeSync {
 		for _, l := range logs {
-			l.flushedTo(l.completed)
+			if l != nil {
+				l.flushedTo(l.completed)
+			}
 		}
 	} else if err := s.syncEverything(j); err != nil {
 		return err

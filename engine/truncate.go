@@ -204,6 +204,7 @@ func (l *Log) cutFiles(j *job) error {
 	l.segments = l.segments[:kept:kept]
 	l.active = f
 	f.Sealed, f.limit = false, noLimit
+	f.cuts++
 	f.Bytes, f.NextOffset = end.position, end.offset
 	f.MaxTimestamp, f.MaxTimestampOffset = f.index.MaxTimestamp, f.index.MaxTimestampOffset
 	l.dropTail()

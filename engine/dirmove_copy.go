@@ -1,0 +1,272 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/plan"
+	"ringlog/engine/segment"
+)
+
+// errCopyOutdated ends a round because a file changed under it.
+var errCopyOutdated = errors.New("engine: a file changed while it was copied")
+
+// fileVersion identifies the content of one of a log's files. A segment only grows while its version stays the same,
+// and any other file is unchanged. Preallocated space and spare files are not copied.
+type fileVersion struct {
+	name    string
+	segment *segmentFile // nil for a snapshot
+	records bool         // the segment itself, not an index
+	cuts    uint64       // segmentFile.cuts; of a snapshot, the log's generation
+	saved   int64        // of the index of an unsealed segment: 1 + the offset of the last save
+}
+
+// fileCopy is the state of a file on the target.
+type fileCopy struct {
+	fileVersion
+	created bool
+	done    int64  // bytes copied
+	partial []byte // of the block in which they end
+	check   batchCheck
+	// damaged says that the source failed the check once. Corruption on the disk is copied as it is, but a read that
+	// goes wrong must not replace good data, so each chunk is then read twice.
+	damaged bool
+}
+
+// fileVersions lists the files that make up the log, except log.meta. Some side files may not exist.
+func (l *Log) fileVersions() (files []fileVersion) {
+	for _, f := range l.segments {
+		if !f.named {
+			break
+		}
+		files = append(files, fileVersion{name: f.name, segment: f, records: true, cuts: f.cuts})
+		for _, suffix := range [...]string{segment.IndexSuffix, segment.TimeIndexSuffix} {
+			index := fileVersion{name: f.Name(suffix), segment: f, cuts: f.cuts}
+			if !f.Sealed {
+				index.saved = l.side.saved.offset + 1
+			}
+			files = append(files, index)
+		}
+	}
+	for _, offset := range l.side.snapshots {
+		files = append(files, fileVersion{name: segment.FileName(offset, segment.SnapshotSuffix), cuts: l.gen})
+	}
+	return files
+}
+
+// outdated reports whether the segment has been deleted or cut, or may be now.
+func (v *fileVersion) outdated(l *Log) bool {
+	return v.segment != nil && (v.segment.gone || v.segment.cuts != v.cuts) || l.cut.active
+}
+
+// remaining returns the bytes of the log that the target lacks.
+func (m *dirMove) remaining() (bytes int64) {
+	for _, f := range m.log.segments {
+		bytes += f.Bytes
+		if c := m.copies[f.name]; c != nil && c.segment == f && c.cuts == f.cuts {
+			bytes -= c.done
+		}
+	}
+	return bytes
+}
+
+// copyRound brings the target up to what the segments hold now. The files are synced, their directory is not.
+func (m *dirMove) copyRound(j *job) error {
+	l := m.log
+	if err := m.await(j, moveStall, func() bool { return !l.cut.active }); err != nil {
+		return err
+	}
+	files := l.fileVersions()
+	old := m.copies
+	m.copies = make(map[string]*fileCopy, len(files))
+	var kept int64
+	for _, v := range files {
+		c := old[v.name]
+		if c != nil && c.fileVersion == v {
+			delete(old, v.name)
+		} else {
+			c = &fileCopy{fileVersion: v}
+		}
+		if m.copies[v.name] = c; v.records {
+			kept += c.done
+		}
+	}
+	m.copiedBytes.Store(kept)
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		path := m.futurePath(name)
+		if err := m.on(j, &m.target, func(j *job) error { return j.simple(disk.Unlink, path) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	var outdated error
+	for _, v := range files {
+		switch err := m.copyFile(j, m.copies[v.name]); {
+		case errors.Is(err, errCopyOutdated):
+			outdated = err // the other files still make progress
+		case err != nil:
+			return err
+		}
+	}
+	return outdated
+}
+
+func (m *dirMove) futurePath(name string) string {
+	return m.name.In(segment.MoveFuture).String() + "/" + name
+}
+
+// copyFile copies what the target lacks of one file.
+func (m *dirMove) copyFile(j *job, c *fileCopy) error {
+	l := m.log
+	if c.outdated(l) {
+		return errCopyOutdated
+	}
+	var end int64
+	if c.records {
+		end = l.storedEnd(c.segment)
+	}
+	if c.created && end <= c.done {
+		return nil
+	}
+	path := l.directory + "/" + c.name
+	var size int64
+	err := m.on(j, &m.source, func(j *job) error {
+		_ = m.source.closeFile(j) // it was only read
+		file, bytes, err := j.open(path, disk.ReadOnly)
+		if err == nil {
+			m.source.file, size = file, bytes
+		}
+		return err
+	})
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case err != nil && !missing:
+		return err
+	case c.outdated(l):
+		return errCopyOutdated
+	case missing && c.records:
+		return err
+	case missing:
+		c.created = true
+		return nil
+	case !c.records:
+		end = size
+	}
+	if err := m.openTarget(j, c, end); err != nil {
+		return err
+	}
+	copyErr := m.copyRange(j, c, end)
+	if copyErr != nil && !errors.Is(copyErr, errCopyOutdated) {
+		return copyErr
+	}
+	if err := m.awaitWrite(j); err != nil {
+		return err
+	}
+	err = m.on(j, &m.target, func(j *job) error { return errors.Join(j.flush(m.target.file), m.target.closeFile(j)) })
+	if err != nil {
+		return err
+	}
+	return copyErr
+}
+
+// openTarget opens the copy of a file and allocates it up to end.
+func (m *dirMove) openTarget(j *job, c *fileCopy, end int64) error {
+	path, flags := m.futurePath(c.name), disk.Flags(0)
+	if c.done == 0 {
+		flags, c.check = disk.Create|disk.Truncate, batchCheck{}
+		if c.records {
+			c.check.next = c.segment.BaseOffset
+		}
+	}
+	return m.on(j, &m.target, func(j *job) error {
+		file, size, err := j.open(path, flags)
+		if err != nil {
+			return err
+		}
+		m.target.file = file
+		bytes := plan.RoundUp(end) - size
+		if bytes <= 0 {
+			return nil
+		}
+		if err := j.shard.space.take(j, bytes); err != nil {
+			return err
+		}
+		defer j.shard.space.give(bytes)
+		return j.do(&disk.Operation{Kind: disk.Preallocate, File: file, Offset: size, Length: bytes})
+	})
+}
+
+// copyRange copies the open file up to end. Each write overlaps the next read.
+func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
+	for c.done < end {
+		from := plan.RoundDown(c.done)
+		size, err := m.pace(j, plan.RoundUp(end)-from)
+		if err != nil {
+			return err
+		}
+		if int64(len(m.buffers[0])) < size {
+			m.buffers[0] = disk.AlignedBytes(int(size))
+		}
+		data, to := m.buffers[0][:size], min(from+size, end)
+		if err := m.readChunk(j, c, data, from, to); err != nil {
+			return err
+		}
+		if c.records && !c.damaged && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
+			*c = fileCopy{fileVersion: c.fileVersion, damaged: true}
+			return errCopyOutdated
+		}
+		if err := m.awaitWrite(j); err != nil {
+			return err
+		}
+		m.buffers[0], m.buffers[1] = m.buffers[1], m.buffers[0]
+		m.writing = m.begin(&m.target, func(j *job) error { return j.writeAll(m.target.file, data, from) })
+		j.shard.engine.mover.copied.Add(to - c.done)
+		if c.records {
+			m.copiedBytes.Add(to - c.done)
+			m.copiedOffset.Store(c.check.next)
+			c.partial = slices.Clone(data[plan.RoundDown(to)-from : to-from])
+		}
+		c.done = to
+	}
+	if c.created = true; !c.records || c.segment.Sealed && c.done == c.segment.Bytes {
+		c.partial = nil
+	}
+	return nil
+}
+
+// readChunk fills data with the bytes from from to to, followed by zeros: a recycled file has old batches there.
+func (m *dirMove) readChunk(j *job, c *fileCopy, data []byte, from, to int64) error {
+	read := func() error {
+		if err := m.on(j, &m.source, func(j *job) error { return j.readPieces(m.source.file, data, from) }); err != nil {
+			return err
+		}
+		if c.outdated(m.log) {
+			return errCopyOutdated
+		}
+		copy(data, c.partial) // checked before
+		clear(data[to-from:])
+		return nil
+	}
+	if err := read(); err != nil || !c.damaged {
+		return err
+	}
+	first := crc32.Checksum(data, castagnoli)
+	if err := read(); err != nil {
+		return err
+	}
+	if crc32.Checksum(data, castagnoli) != first {
+		return fmt.Errorf("%w: two reads of %s at %d differ", ErrUnreadable, c.segment.path(), from)
+	}
+	return nil
+}
+
+func (m *dirMove) awaitWrite(j *job) error {
+	c := m.writing
+	if m.writing = nil; c == nil {
+		return nil
+	}
+	return m.join(j, c)
+}

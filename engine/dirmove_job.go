@@ -1,0 +1,243 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/segment"
+)
+
+const (
+	// moveStall is how long a move waits for one step on either disk.
+	moveStall = 30 * time.Second
+	// A log is paused when pauseBytes are left to copy, or pauseBytesMax and the rounds no longer gain much.
+	pauseBytes    = 1 << 20
+	pauseBytesMax = 32 << 20
+	// A pause that has not reached the commit after pauseLimit is given up. Each retry allows twice as long.
+	pauseLimit    = time.Second
+	pauseLimitMax = 8 * time.Second
+)
+
+// dirMove is one move of a log to another disk.
+type dirMove struct {
+	log                       *Log
+	to                        *volume
+	name                      segment.MoveName
+	canceled                  atomic.Bool
+	copiedBytes, copiedOffset atomic.Int64
+
+	// The rest belongs to the source shard.
+	from           *volume
+	source, target moveEnd
+	copies         map[string]*fileCopy // by file name
+	buffers        [2][]byte
+	writing        *call // uses buffers[1]
+	flushing       bool
+
+	held       *moving // the requests that wait, while the log is paused
+	detached   bool    // the paused log is at rest, and its shard has let go of it
+	committing *volume // the disk whose rename is awaited; the move can no longer be canceled
+	keepCopy   bool    // the target's directory is the log, or may become it
+	timer      timer   // ends the pause
+	pauseTook  time.Duration
+}
+
+// moveEnd is one of the two disks. A move reaches each through jobs on its shard, so a disk that hangs never blocks
+// the move itself. lock and file belong to these jobs.
+type moveEnd struct {
+	shard *shard
+	lock  jobLock
+	file  disk.File // 0 if none is open
+}
+
+func (x *moveEnd) closeFile(j *job) error {
+	file := x.file
+	if x.file = 0; file == 0 {
+		return nil
+	}
+	return j.close(file)
+}
+
+// run is the job.
+func (m *dirMove) run(j *job) error {
+	s, l := j.shard, m.log
+	if err := j.awaitArrival(l.id); err != nil {
+		return err
+	}
+	if err := s.mayMove(l); err != nil || s.volume == m.to {
+		return err
+	}
+	m.from, m.source.shard = s.volume, s
+	if err := m.obstacle(); err != nil {
+		return err
+	}
+	slot, _ := m.to.placement.place(l.id)
+	m.target.shard = m.to.shards[slot]
+	err := m.copyAndSwitch(j)
+	m.begin(&m.source, m.source.closeFile)
+	if err != nil {
+		m.abort()
+	}
+	return err
+}
+
+func (m *dirMove) copyAndSwitch(j *job) error {
+	if err := m.prepareTarget(j); err != nil {
+		return err
+	}
+	limit := pauseLimit
+	for {
+		before := m.remaining()
+		m.startFlush()
+		err := m.await(j, moveStall, func() bool { return !m.flushing })
+		if err == nil {
+			err = m.copyRound(j)
+		}
+		if err != nil && !errors.Is(err, errCopyOutdated) {
+			return err
+		}
+		if left := m.remaining(); left > pauseBytesMax || left > pauseBytes && left < before-before/8 {
+			continue
+		}
+		if switched, err := m.trySwitch(j, limit); switched || err != nil {
+			return err
+		}
+		if limit *= 2; limit > pauseLimitMax {
+			return fmt.Errorf("engine: the copy cannot be completed in a pause of %v: the disks are too slow or too busy", pauseLimitMax)
+		}
+	}
+}
+
+// prepareTarget creates the future directory and enters the log in the target's checkpoint, as Engine.announce does.
+// The entry also replaces any from an earlier stay on that disk.
+func (m *dirMove) prepareTarget(j *job) error {
+	entry, _ := m.log.checkpointEntry()
+	entry.Limit = noLimit
+	bytes := m.remaining()
+	return m.on(j, &m.target, func(j *job) error {
+		s := j.shard
+		err := j.simple(disk.MakeDirectory, m.name.In(segment.MoveFuture).String())
+		if err == nil {
+			err = j.simple(disk.SyncDirectory, ".")
+		}
+		if err == nil {
+			err = s.space.take(j, bytes)
+		}
+		if err != nil {
+			return err
+		}
+		s.space.give(bytes)
+		s.keeper.put(entry)
+		return s.keeper.checkpointNow(j)
+	})
+}
+
+// startFlush has the log write what it has to its segments, and sets flushing until then.
+func (m *dirMove) startFlush() {
+	l := m.log
+	m.flushing = true
+	l.jobs++
+	l.shard.start("flush "+l.label, func(j *job) {
+		_ = l.waitFlushed(j, l.next.offset) // a failure becomes an obstacle
+		l.jobs--
+		m.flushing = false
+	})
+}
+
+// abort removes the copy, unless it may be needed.
+func (m *dirMove) abort() {
+	m.to.placement.forget(m.log.id)
+	if m.keepCopy {
+		return
+	}
+	m.begin(&m.target, func(j *job) error {
+		_ = m.target.closeFile(j) // the file is about to be removed
+		j.shard.keeper.forget(m.log.id)
+		return j.shard.discard(j, m.name.In(segment.MoveFuture).String(), m.name)
+	})
+}
+
+// obstacle returns why the move cannot go on, or nil.
+func (m *dirMove) obstacle() error {
+	s := m.source.shard
+	if m.committing != nil {
+		return m.committing.err()
+	}
+	switch err := cmp.Or(m.from.err(), m.to.err()); {
+	case err != nil:
+		return err
+	case m.canceled.Load():
+		return errMoveCanceled
+	case s.closing:
+		return ErrClosed
+	case s.err != nil:
+		return fmt.Errorf("%w: %w", ErrPoisoned, s.err)
+	case m.held == nil && (!s.owns(m.log) || m.log.shard != s):
+		return errMoved
+	}
+	return m.log.usable()
+}
+
+// await waits for condition. It returns an obstacle as soon as there is one, and errMoveStalled after limit.
+func (m *dirMove) await(j *job, limit time.Duration, condition func() bool) (err error) {
+	s := j.shard
+	clock := sleeper{job: j}
+	s.timers.set(&clock.timer, s.now+limit, &clock)
+	defer s.timers.clear(&clock.timer)
+	waitErr := j.until(func() bool {
+		if err = m.obstacle(); err != nil || condition() {
+			return true
+		}
+		if clock.fired {
+			err = errMoveStalled
+		}
+		return clock.fired
+	})
+	s.inbox.send(message{}) // until resumes jobs after the turn's other work, so what follows needs another turn
+	return cmp.Or(waitErr, err)
+}
+
+// post runs f as a job on s without waiting for it. It is safe for use by any goroutine.
+func (s *shard) post(f func(j *job) error) {
+	s.inbox.send(message{call: &call{run: f, ended: make(chan struct{})}})
+}
+
+// begin starts f on one of the disks, after the earlier steps there.
+func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
+	source := m.source.shard
+	c := &call{ended: make(chan struct{}), done: func(error) { source.inbox.send(message{}) }, run: func(j *job) error {
+		if err := x.lock.lock(j); err != nil {
+			return err
+		}
+		defer x.lock.unlock(j.shard)
+		return f(j)
+	}}
+	if !x.shard.inbox.send(message{call: c}) {
+		c.finish(ErrClosed)
+	}
+	return c
+}
+
+// join waits for a step. After an error the step may still be running.
+func (m *dirMove) join(j *job, c *call) error {
+	if err := m.await(j, moveStall, c.hasEnded); err != nil {
+		return err
+	}
+	return c.err
+}
+
+// on runs f on one of the disks and waits for it.
+func (m *dirMove) on(j *job, x *moveEnd, f func(j *job) error) error { return m.join(j, m.begin(x, f)) }
+
+func (c *call) hasEnded() bool {
+	select {
+	case <-c.ended:
+		return true
+	default:
+		return false
+	}
+}
