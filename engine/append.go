@@ -67,6 +67,9 @@ func (l *Log) tryAppend(a *Append) bool {
 	if a.Cursor != 0 || l.replication.role.Kind != RoleFollower { // a follower needs no room to reject a produce
 		room, err = l.room(a.Batch)
 	}
+	if !room && err == nil && l.shard.device.shedding {
+		err = l.noSpace(errDiskStalled)
+	}
 	if err != nil {
 		if (errors.Is(err, ErrNoSpace) || errors.Is(err, buffer.ErrTooLarge)) && a.Cursor == 0 { // a client may split a large batch
 			l.step(Event{Kind: EventShortOfSpace, Append: a})

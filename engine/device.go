@@ -35,6 +35,8 @@ type deviceWatch struct {
 	ticks  int                   // timer expiries since then; a paused process adds none
 	say    time.Duration         // when it may be said next
 	since  time.Duration         // published
+
+	shedding bool // appends are rejected instead of queued: see handleStall
 }
 
 // deviceGauges is what others may know of it.
@@ -94,7 +96,7 @@ func (w *deviceWatch) expire(s *shard) {
 			w.slow = true
 			g.times.Add(1)
 		}
-		s.failStalledDisk(SlowAfter + time.Duration(w.ticks)*eraLength)
+		s.handleStall(SlowAfter + time.Duration(w.ticks)*eraLength)
 		w.ticks++
 		if s.now >= w.say {
 			w.say = s.now + slowRepeat
@@ -106,7 +108,7 @@ func (w *deviceWatch) expire(s *shard) {
 				"shard", s.number, "directory", s.options.Directory, "age", age, "operation", kind, "in_flight", w.flying)
 		}
 	case w.slow:
-		w.slow, w.say, w.ticks = false, 0, 0
+		w.slow, w.say, w.ticks, w.shedding = false, 0, 0, false
 		s.logger.Info("the disk is responding again", "shard", s.number, "directory", s.options.Directory)
 	}
 }

@@ -8,7 +8,7 @@ const begMemoryBytes = 4 << 20
 // keep for readers is worth less than an append. They are asked once for each time
 // that memory came back; one that has none to give now remembers.
 func (s *shard) begMemory() {
-	if s.begged || len(s.starved) == 0 {
+	if s.begged || len(s.starved) == 0 || s.tail.overShare() {
 		return
 	}
 	s.begged = true

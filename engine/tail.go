@@ -89,6 +89,9 @@ func (t *logTail) room(l *Log, size int64) bool {
 		return true
 	}
 	s := l.shard
+	if s.tail.overShare() {
+		return false
+	}
 	start := plan.RoundDown(position)
 	need := position - start + size
 	want := plan.ChunkBytes(t.size, s.since(t.madeAt), need)
@@ -207,10 +210,23 @@ type tailCache struct {
 	newest   *chunk
 	idle     *chunk // headers for reuse, linked by next
 	released bool   // there may be memory again
+
+	cleanBytes int64
+	// dirtyMax bounds the chunks that cannot be evicted, so that a slow or hung disk leaves half of the pool to the
+	// others. It is 0, for no bound, with one disk.
+	dirtyMax int64
+}
+
+// overShare reports whether the shard must write before it takes more memory.
+func (t *tailCache) overShare() bool {
+	return t.dirtyMax > 0 && t.shard.counters.tailBytes.Load()-t.cleanBytes >= t.dirtyMax
 }
 
 func (t *tailCache) init(s *shard) {
 	t.shard, t.pool = s, s.options.Tail
+	if s.engine.several() {
+		t.dirtyMax = t.pool.LimitBytes() / 2 / int64(max(s.volume.options.Shards, 1))
+	}
 }
 
 // get returns a buffer of want bytes, or at least of need, or nil when nothing
@@ -333,6 +349,7 @@ func (t *tailCache) newChunk(l *Log, f *segmentFile, b *buffer.Buffer, bytes []b
 
 // forget releases the memory of c; readers that hold it keep their reference.
 func (t *tailCache) forget(c *chunk) {
+	t.released = t.released || t.dirtyMax > 0 && !c.clean
 	t.makeDirty(c)
 	if c.buffer == nil {
 		t.shard.commit.blocks = append(t.shard.commit.blocks, c.bytes)
@@ -350,6 +367,7 @@ func (t *tailCache) makeClean(c *chunk) {
 		return
 	}
 	c.clean, c.cleanedAt = true, t.shard.now
+	t.cleanBytes += int64(len(c.bytes))
 	t.released = true
 	c.cleanPrevious = t.newest
 	if t.newest == nil {
@@ -366,6 +384,7 @@ func (t *tailCache) makeDirty(c *chunk) {
 		return
 	}
 	c.clean = false
+	t.cleanBytes -= int64(len(c.bytes))
 	if c.cleanPrevious == nil {
 		t.oldest = c.cleanNext
 	} else {

@@ -155,12 +155,24 @@ func (s *shard) probeDisk() {
 	}
 }
 
-// failStalledDisk takes a hung disk offline, so that callers stop waiting for it. If no other disk responds either,
-// the cause is elsewhere and may pass.
-func (s *shard) failStalledDisk(stalled time.Duration) {
+var errDiskStalled = errors.New("its disk is not responding")
+
+// handleStall keeps a hung disk from holding up the others. After a quarter of Options.DiskTimeout it rejects the
+// appends that would wait, because they hold request memory; after all of it the disk goes offline. If no other disk
+// responds either, the cause is elsewhere and may pass.
+func (s *shard) handleStall(stalled time.Duration) {
 	timeout := s.options.DiskTimeout
 	responds := func(v *volume) bool { return v != s.volume && v.err() == nil && v.pending(s.now) < SlowAfter }
-	if timeout > 0 && stalled >= timeout && slices.ContainsFunc(s.engine.volumes, responds) {
+	if timeout == 0 || stalled < timeout/4 || !slices.ContainsFunc(s.engine.volumes, responds) {
+		return
+	}
+	if !s.device.shedding {
+		s.device.shedding = true
+		for _, l := range s.logs {
+			l.retryWaiting()
+		}
+	}
+	if stalled >= timeout {
 		s.failDisk(fmt.Errorf("it has not responded for %v", stalled))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
@@ -280,32 +281,69 @@ func TestEngineNeedsOneDisk(t *testing.T) {
 	}
 }
 
+// run lets time pass without waiting for the shards to be idle.
+func (r *disksRig) run(d time.Duration) {
+	for end := r.now + d; r.now < end; r.now += 10 * time.Millisecond {
+		if err := r.step.Turn(); err != nil {
+			r.Fatal(err)
+		}
+	}
+}
+
+func TestHungDiskLeavesMemoryToTheOthers(t *testing.T) {
+	r := newDisksRig(t, 2, 0)
+	r.tail = buffer.NewPool("tail", 1<<20)
+	r.start()
+	logs := r.openLogs(40)
+	r.mustWrite(logs...)
+	slices.SortFunc(logs, func(a, b *Log) int { return a.Disk() - b.Disk() })
+	r.disks[0].AddFault(crash.Fault{Effect: crash.Hang})
+	var groups []*produced
+	for n := range 4 {
+		groups = append(groups, groupOf(uint64(n), 20<<10, logs[:20]...))
+		r.step.Append(&groups[n].AppendGroup)
+	}
+	r.run(time.Second)
+	served := groupOf(9, 20<<10, logs[20:]...)
+	r.step.Append(&served.AppendGroup)
+	if r.run(2 * time.Second); served.answered != 1 || groups[3].consumed != 0 {
+		t.Fatalf("the other disk answered %d times; the hung one took %d groups that do not fit", served.answered, groups[3].consumed)
+	}
+	if r.run(7 * time.Second); groups[3].consumed != 1 || len(r.failed) > 0 {
+		t.Fatalf("waiting appends still hold their requests, or disks %v failed", r.failed)
+	}
+	r.disks[0].ClearFaults()
+	r.run(3 * time.Second)
+	after := groupOf(10, 40<<10, logs[:20]...) // more than the disk's share
+	r.step.Append(&after.AppendGroup)
+	r.settle()
+	for _, a := range after.Appends {
+		if after.answered != 1 || a.Err != nil {
+			t.Fatalf("after the stall: answered %d times, %v", after.answered, a.Err)
+		}
+	}
+	r.close()
+}
+
 func TestHungDiskGoesOffline(t *testing.T) {
 	r := newDisksRig(t, 2, JournalBytesMin)
 	r.start()
 	logs := r.openLogs(2)
 	r.mustWrite(logs...)
-	turn := func(d time.Duration) {
-		for end := r.now + d; r.now < end; r.now += 10 * time.Millisecond {
-			if err := r.step.Turn(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
 	r.disks[0].AddFault(crash.Fault{Effect: crash.Hang})
 	r.disks[1].AddFault(crash.Fault{Effect: crash.Hang})
-	if turn(time.Minute); len(r.failed) > 0 {
+	if r.run(time.Minute); len(r.failed) > 0 {
 		t.Fatalf("disks %v went offline although none responds", r.failed)
 	}
 	r.disks[1].ClearFaults()
 	hung, other := logs[logs[0].Disk()], logs[logs[1].Disk()]
 	waiting := groupOf(7, 300, hung)
 	r.step.Append(&waiting.AppendGroup)
-	turn(5 * time.Second)
+	r.run(5 * time.Second)
 	expectOffline(t, "the waiting append", waiting.Appends[0].Err)
 	served := groupOf(8, 300, other)
 	r.step.Append(&served.AppendGroup)
-	if turn(5 * time.Second); served.answered != 1 || served.Appends[0].Err != nil || !slices.Equal(r.failed, []int{0}) {
+	if r.run(5 * time.Second); served.answered != 1 || served.Appends[0].Err != nil || !slices.Equal(r.failed, []int{0}) {
 		t.Fatalf("the other disk: %+v; failed disks %v", served, r.failed)
 	}
 	r.close()
