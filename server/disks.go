@@ -255,6 +255,20 @@ func (s *Server) diskFailed(index int, cause error) {
 	}
 }
 
+var errConvertWithoutDisk = errors.New("server: a standalone broker cannot become a cluster while a disk is missing; repair the disk, or give it up in a run without peer-addr")
+
+// checkOfflineDisks fails a startup that cannot do without the disks that are offline.
+func (s *Server) checkOfflineDisks() error {
+	switch {
+	case s.disks == nil:
+	case s.disks.metadataFailure.Load() != nil:
+		return *s.disks.metadataFailure.Load()
+	case s.stored != nil && !s.stored.Clustered() && s.diskMissing(): // the cluster would create the last run's logs again
+		return errConvertWithoutDisk
+	}
+	return nil
+}
+
 // diskMissing reports whether logs may be on a disk that this run cannot read.
 func (s *Server) diskMissing() bool {
 	return s.disks != nil && len(s.disks.givenUp) > 0 || len(s.offlineDisks()) > 0

@@ -150,6 +150,9 @@ func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 	stop(t, s)
 
 	// The metadata does not know yet that these logs were created.
+	if _, err := Start(t.Context(), disksConfig(t, "log.dirs=a,b peer-addr=127.0.0.1:0")); !errors.Is(err, errConvertWithoutDisk) {
+		t.Fatalf("as a cluster: %v", err)
+	}
 	s = start(t, config)
 	expectEnds(t, s, "kept", "1 1 offline offline")
 	fillTopic(t, s, "new", 2, 1)

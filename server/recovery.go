@@ -10,6 +10,8 @@ func (s *Server) noteRecovery(image *meta.Image) {
 	}
 	log, recovered, logs := s.config.Logger, s.engine.Recovered(), s.engine.Metrics()
 	switch {
+	case len(s.offlineDisks()) > 0:
+		log.Warn("the last run did not stop cleanly, or had a disk offline; disks that are offline now are recovered when they return", "records", recovered.Records)
 	case logs.PoisonedLogs > 0 || logs.DamagedRanges > 0 || s.broker.OfflineLogs() > 0:
 		log.Warn("the last run did not stop cleanly, and may have cost acknowledged records: the errors in this log say where", "records", recovered.Records)
 	case s.relaxes(image):

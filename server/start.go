@@ -222,8 +222,8 @@ func (s *Server) openEngine(context.Context) error {
 		return err
 	}
 	s.engine = opened
-	if s.disks != nil && s.disks.metadataFailure.Load() != nil {
-		return *s.disks.metadataFailure.Load()
+	if err := s.checkOfflineDisks(); err != nil {
+		return err
 	}
 	s.phases = slices.Clone(opened.StartPhases())
 	info := opened.Info()
