@@ -2,22 +2,26 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/engine"
-	"ringlog/meta"
 )
 
-// LogDir is where this broker's logs are, and what they take.
+// LogDir is one disk of this broker, and what its logs take.
 type LogDir struct {
 	Path string
 	// TotalBytes and UsableBytes are those of the file system, -1 when they are not known.
 	TotalBytes  int64
 	UsableBytes int64
-	// Logs are in the order in which they were asked for.
+	// Logs are in the order in which they were asked for. An offline disk has none.
 	Logs []LogSize
+	// Err is why the disk is offline, or nil.
+	Err error
+	// Full is set while the disk rejects appends that need new space.
+	Full bool
 }
 
 // LogSize is what one log takes.
@@ -30,6 +34,8 @@ type LogSize struct {
 	// directory of its files, which are all that is wrong.
 	Err  error
 	Path string
+	// Future marks the copy that a move from another disk is filling.
+	Future bool
 }
 
 // PartitionName names a partition.
@@ -38,21 +44,62 @@ type PartitionName struct {
 	Partition int32
 }
 
-// LogDir describes the data directory with those of the partitions that have a log here; nil
-// is all. Each log's shard is asked, so that the sizes are what is stored at this moment.
-func (b *Broker) LogDir(ctx context.Context, partitions []PartitionName) (LogDir, error) {
-	dir := LogDir{Path: b.options.LogDir, TotalBytes: -1, UsableBytes: -1}
-	if b.options.DiskSpace != nil {
+// disks returns at least one disk.
+func (b *Broker) disks() []engine.DiskStatus {
+	if store, isEngine := b.engine.(*engine.Engine); isEngine {
+		return store.Disks()
+	}
+	return []engine.DiskStatus{{}}
+}
+
+// diskOf returns the index of a log's disk, or 0 if it is on none.
+func (b *Broker) diskOf(id engine.LogID) int {
+	if store, isEngine := b.engine.(*engine.Engine); isEngine {
+		if index, found := store.DiskOf(id); found {
+			return index
+		}
+	}
+	return 0
+}
+
+// emptyLogDirs describes the disks without their logs.
+func (b *Broker) emptyLogDirs() (dirs []LogDir) {
+	for _, disk := range b.disks() {
+		dir := LogDir{Path: disk.Directory, TotalBytes: -1, UsableBytes: -1, Err: disk.Err, Full: disk.Full}
+		if disk.Err == nil && disk.TotalBytes > 0 {
+			dir.TotalBytes, dir.UsableBytes = disk.TotalBytes, disk.FreeBytes
+		}
+		dirs = append(dirs, dir)
+	}
+	if len(dirs) > 1 {
+		return dirs
+	}
+	if dirs[0].Path = b.options.LogDir; b.options.DiskSpace != nil { // the engine may not measure its only disk
 		if total, usable, err := b.options.DiskSpace(); err == nil {
-			dir.TotalBytes, dir.UsableBytes = total, usable
+			dirs[0].TotalBytes, dirs[0].UsableBytes = total, usable
 		} else {
 			b.limitedLogger.Warn("cannot determine free space in the data directory", "error", err)
 		}
 	}
+	return dirs
+}
+
+// LogDir returns the first of LogDirs.
+func (b *Broker) LogDir(ctx context.Context, partitions []PartitionName) (LogDir, error) {
+	dirs, err := b.LogDirs(ctx, partitions)
+	if err != nil {
+		return LogDir{}, err
+	}
+	return dirs[0], nil
+}
+
+// LogDirs describes each disk with those of the partitions that have a log there; nil
+// is all. Each log's shard is asked, so that the sizes are what is stored at this moment.
+func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]LogDir, error) {
 	if partitions == nil {
 		partitions = b.allPartitions()
 	}
-	sizes := make([]*LogSize, len(partitions))
+	sizes := make([]*placedLog, len(partitions))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(logChangesParallel)
 	for i := range partitions {
@@ -62,15 +109,28 @@ func (b *Broker) LogDir(ctx context.Context, partitions []PartitionName) (LogDir
 		})
 	}
 	if err := group.Wait(); err != nil {
-		return LogDir{}, err
+		return nil, err
 	}
-	dir.Logs = make([]LogSize, 0, len(sizes))
+	dirs := b.emptyLogDirs() // last, so that a disk that failed meanwhile does not look empty
 	for _, size := range sizes {
-		if size != nil {
-			dir.Logs = append(dir.Logs, *size)
+		if size == nil {
+			continue
+		}
+		dir := &dirs[b.diskOf(size.id)]
+		if size.Err != nil {
+			size.Path = filepath.Join(dir.Path, size.id.String())
+		}
+		if dir.Err == nil {
+			dir.Logs = append(dir.Logs, size.LogSize)
 		}
 	}
-	return dir, nil
+	return dirs, nil
+}
+
+// placedLog is a LogSize with the id that finds its disk.
+type placedLog struct {
+	LogSize
+	id engine.LogID
 }
 
 // allPartitions names all partitions, those without a log here included.
@@ -85,8 +145,8 @@ func (b *Broker) allPartitions() []PartitionName {
 	return names
 }
 
-// logSize returns nil when the partition has no open log here.
-func (b *Broker) logSize(ctx context.Context, name PartitionName) (*LogSize, error) {
+// logSize returns nil when the partition has no log on an online disk here.
+func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, error) {
 	topic, err := b.Topic([]byte(name.Topic))
 	if err != nil {
 		return nil, nil // unknown here: it is left out
@@ -95,35 +155,27 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*LogSize, err
 	if !ok {
 		return nil, nil
 	}
-	size := &LogSize{Topic: name.Topic, Partition: name.Partition}
+	size := &placedLog{LogSize{Topic: name.Topic, Partition: name.Partition}, b.logID(partition)}
 	if at := &topic.logs[name.Partition]; at.log == nil {
-		if size.Err = at.err; size.Err == nil {
-			return nil, nil // it is another broker's
+		if size.Err = at.err; size.Err == nil || errors.Is(size.Err, engine.ErrDiskOffline) {
+			return nil, nil
 		}
-		size.Path = b.logPath(partition)
 		return size, nil
 	}
-	status, err := b.engine.Status(ctx, b.logID(partition))
+	status, err := b.engine.Status(ctx, size.id)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
-		return nil, nil // deleted meanwhile
+		return nil, nil // deleted meanwhile, or its disk is offline
 	}
-	if size.Bytes, size.Err = status.Bytes, status.Err; size.Err != nil {
-		size.Path = b.logPath(partition)
-	}
+	size.Bytes, size.Err = status.Bytes, status.Err
 	committed := status.Frontiers.HighWatermark
 	if role := topic.logs[name.Partition].log.State().Role; role.Kind == engine.RoleFollower {
 		committed = role.Limit
 	}
 	size.OffsetLag = max(committed-status.Frontiers.Next, 0)
 	return size, nil
-}
-
-// logPath is the directory of a partition's log. It is made for those that are at fault only: thousands of them take memory.
-func (b *Broker) logPath(partition *meta.Partition) string {
-	return filepath.Join(b.options.LogDir, b.logID(partition).String())
 }
 
 // LogDirPath returns the path that LogDir reports.

@@ -81,6 +81,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Add(1)
 	go r.retryOffline()
 	r.retry.Go(b.runTier)
+	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.resumeLetters)
 	b.lag.start()
 	return nil

@@ -27,6 +27,7 @@ var sections = []section{
 	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
 	{14, hasRecovery, encodeRecovery, decodeRecovery},
 	{15, hasMirrors, encodeMirrors, decodeMirrors},
+	{23, hasOfflineLogs, encodeOfflineLogs, decodeOfflineLogs},
 }
 
 // selfApplying is implemented by the commands in commandDecoders.
@@ -57,6 +58,7 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindGrowMirrorTopics:   decodeGrowMirrorTopics,
 	kindChangeMirror:       decodeChangeMirror,
 	kindReportMirror:       decodeReportMirror,
+	kindReportOfflineLogs:  decodeReportOfflineLogs,
 }
 
 func presentSections(image *Image) []section {

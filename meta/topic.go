@@ -103,6 +103,8 @@ type Broker struct {
 	MinISR int32 `json:",omitempty"`
 	// Fenced brokers lead nothing and are in no ISR. Stopped ones stay fenced until they register again.
 	Fenced, Stopped bool `json:",omitempty"`
+	// OfflineLogs are its logs on offline disks, in order, or nil: see Image.OnOfflineDisk.
+	OfflineLogs *[]LogID `json:",omitempty"`
 }
 
 // Endpoint is the advertised address of a named listener.

@@ -8,7 +8,7 @@ var clusterMetrics = []metric{
 	{"cluster_fenced_brokers", "Brokers that are down, silent or stalled (Kafka: FencedBrokerCount).", gauge, countBrokers(true)},
 	{"cluster_voters", "Voters of the metadata quorum.", gauge, func(s *sample) float64 { return float64(len(s.quorum.Voters)) }},
 	{"cluster_offline_partitions", "Partitions without a leader (Kafka: OfflinePartitionsCount).", gauge,
-		countPartitions(func(p *meta.Partition) bool { return p.Leader == meta.NoLeader })},
+		func(s *sample) float64 { return countPartitions(s.image.Leaderless)(s) }},
 	{"cluster_imbalanced_partitions", "Partitions not led by their first replica (Kafka: PreferredReplicaImbalanceCount).", gauge,
 		countPartitions(func(p *meta.Partition) bool { return p.Leader != p.Replicas[0] })},
 	{"cluster_reassigning_partitions", "Partitions that are being reassigned (Kafka: ReassigningPartitions).", gauge,

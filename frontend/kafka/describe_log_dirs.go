@@ -8,19 +8,21 @@ package kafka
 //	4    total and usable bytes of the volume (KIP-827)
 //	5    whether the directory is cordoned (KIP-1066): it never is
 //
-// There is one directory. A null list is all partitions; what has no log here is left out, as
-// in Kafka.
+// Each disk is one directory. As in Kafka, an offline one has KAFKA_STORAGE_ERROR and lists no partitions, a null list is
+// all partitions, and what has no log here is left out.
 //
-// An error is one of a directory, and of the common one it would say that all is lost. So a log that is offline, failed or
-// damaged is shown in the directory of its own files, with KAFKA_STORAGE_ERROR.
+// An error is one of a directory, and of a whole disk it would say that all is lost. So a single log that is offline, failed
+// or damaged is shown after the disks, in the directory of its own files, with KAFKA_STORAGE_ERROR.
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/base/features"
 )
 
 func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRequest, answer *kmsg.DescribeLogDirsResponse) {
@@ -38,18 +40,36 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 			}
 		}
 	}
-	described, err := c.session.protocol.broker.LogDir(ctx, partitions)
+	disks, err := c.session.protocol.broker.LogDirs(ctx, partitions)
 	if err != nil {
 		answer.ErrorCode = c.failed(err)
 		return
 	}
-	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir, dir.TotalBytes, dir.UsableBytes = described.Path, described.TotalBytes, described.UsableBytes
-	at := make(map[string]int) // of each topic, its place in dir.Topics
 	var failed []kmsg.DescribeLogDirsResponseDir
+	for i := range disks {
+		dir, logs := describeLogDir(&disks[i])
+		asked.UnknownTags.Each(func(tag uint32, _ []byte) {
+			if tag == features.DiskTag {
+				detail, _ := json.Marshal(features.DescribeDisk(disks[i].Err, disks[i].Full)) // strings cannot fail
+				dir.UnknownTags.Set(tag, detail)
+			}
+		})
+		answer.Dirs, failed = append(answer.Dirs, dir), append(failed, logs...)
+	}
+	answer.Dirs = append(answer.Dirs, failed...)
+}
+
+// describeLogDir returns the entry of a disk and those of its failed logs.
+func describeLogDir(described *broker.LogDir) (dir kmsg.DescribeLogDirsResponseDir, failed []kmsg.DescribeLogDirsResponseDir) {
+	dir = kmsg.NewDescribeLogDirsResponseDir()
+	dir.Dir, dir.TotalBytes, dir.UsableBytes = described.Path, described.TotalBytes, described.UsableBytes
+	if described.Err != nil {
+		dir.ErrorCode = kerr.KafkaStorageError.Code
+	}
+	at := make(map[string]int) // of each topic, its place in dir.Topics
 	for _, log := range described.Logs {
 		partition := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		partition.Partition, partition.Size, partition.OffsetLag = log.Partition, log.Bytes, log.OffsetLag
+		partition.Partition, partition.Size, partition.OffsetLag, partition.IsFuture = log.Partition, log.Bytes, log.OffsetLag, log.Future
 		if log.Err != nil {
 			topic := kmsg.NewDescribeLogDirsResponseDirTopic()
 			topic.Topic, topic.Partitions = log.Topic, []kmsg.DescribeLogDirsResponseDirTopicPartition{partition}
@@ -68,5 +88,5 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 		}
 		dir.Topics[place].Partitions = append(dir.Topics[place].Partitions, partition)
 	}
-	answer.Dirs = append(append(answer.Dirs, dir), failed...)
+	return dir, failed
 }

@@ -198,15 +198,15 @@ func (m *metadataAnswer) describeDisputes(from *meta.Partition, to *kmsg.Metadat
 	})
 }
 
-// reachable returns what clients are told of where a partition is: its leader, the replicas on brokers that are not
-// alive, and the partition's error. A leader that the list of brokers does not have would send clients nowhere.
+// reachable returns what clients are told of where a partition is: its leader, the replicas on fenced brokers or
+// offline disks, and the partition's error. A leader that is not registered or has lost its disk would send clients nowhere.
 func reachable(image *meta.Image, partition *meta.Partition) (leader int32, offline []int32, code int16) {
 	for _, id := range partition.Replicas {
-		if !image.Alive(id) {
+		if !image.Alive(id) || image.OnOfflineDisk(partition, id) {
 			offline = append(offline, id)
 		}
 	}
-	if _, registered := image.Broker(partition.Leader); !registered {
+	if _, registered := image.Broker(partition.Leader); !registered || image.Leaderless(partition) {
 		return meta.NoLeader, offline, kerr.LeaderNotAvailable.Code
 	}
 	return partition.Leader, offline, 0

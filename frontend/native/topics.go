@@ -55,7 +55,9 @@ func (c *call) describeTopic(image *meta.Image, name string) wire.Topic {
 	}
 	leaders := make([]int32, len(topic.Partitions))
 	for i := range leaders {
-		leaders[i] = topic.Partitions[i].Leader
+		if leaders[i] = topic.Partitions[i].Leader; image.Leaderless(&topic.Partitions[i]) {
+			leaders[i] = meta.NoLeader
+		}
 	}
 	limit := min(int(topic.Config.MessageBytesMax), c.protocol.options.FrameBytesMax-produceOverheadBytes)
 	described := wire.Topic{Name: name, ID: topic.ID, BatchBytesMax: int32(limit), Leaders: leaders}

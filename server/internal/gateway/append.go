@@ -87,7 +87,7 @@ func (a *appending) assign(chosen int32) {
 	partitions, keyless := a.topic.Partitions, chosen
 	if chosen == extension.AnyPartition {
 		keyless = int32(a.g.rotation.Add(1) % uint32(len(partitions)))
-		for tried := 0; tried < len(partitions) && partitions[keyless].Leader == meta.NoLeader; tried++ {
+		for tried := 0; tried < len(partitions) && a.g.Broker.Image().Leaderless(&partitions[keyless]); tried++ {
 			keyless = (keyless + 1) % int32(len(partitions))
 		}
 	}
