@@ -93,20 +93,28 @@ groups:
 
   - name: ringlog-disk
     rules:
+      - alert: RinglogDiskOffline
+        expr: ringlog_disk_offline > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} is offline"
+          why: Its replicas are out of sync, and partitions without another replica are unavailable.
+          action: "`ringlog disk list` gives the cause. Repair or replace the disk, then restart the broker."
+
       - alert: RinglogDiskFull
         expr: ringlog_engine_disk_low > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} is rejecting records because its disk is full"
+          summary: "{{ $labels.instance }} is rejecting records because a disk is full"
           why: Less than ringlog.disk.free.min.bytes is free. Produces that need new space get KAFKA_STORAGE_ERROR; consuming, deleting and restarting work.
           action: "Delete topics or records, or lower the retention of the largest topics (ringlog_topic_log_bytes). Producing resumes automatically."
 
       - alert: RinglogDiskFillsUp
-        expr: ringlog_engine_disk_bytes > 0 and predict_linear(ringlog_engine_disk_free_bytes[6h], 86400) < ringlog_engine_disk_free_min_bytes
+        expr: ringlog_disk_size_bytes > 0 and predict_linear(ringlog_disk_free_bytes[6h], 86400) < ringlog_disk_free_min_bytes
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "The disk of {{ $labels.instance }} will be full within a day"
+          summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} will be full within a day"
           why: "At the rate of the last six hours, free space will fall below the minimum and records will be rejected."
           action: Lower the retention of the topics that grow most, or give the broker more space.
 

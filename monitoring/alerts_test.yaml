@@ -39,14 +39,16 @@ tests:
       - {series: 'ringlog_kafka_panics_total{instance="well"}', values: '0x600'}
       - {series: 'ringlog_coordinator_panics_total{instance="sick"}', values: '0x600'}
       - {series: 'ringlog_coordinator_panics_total{instance="well"}', values: '0x600'}
+      - {series: 'ringlog_disk_offline{instance="sick", disk="/b/logs"}', values: '1x600'}
+      - {series: 'ringlog_disk_offline{instance="well", disk="/b/logs"}', values: '0x600'}
       - {series: 'ringlog_engine_disk_low{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_engine_disk_low{instance="well"}', values: '0x600'}
-      - {series: 'ringlog_engine_disk_bytes{instance="sick"}', values: '1000000000000x600'}
-      - {series: 'ringlog_engine_disk_bytes{instance="well"}', values: '1000000000000x600'}
-      - {series: 'ringlog_engine_disk_free_bytes{instance="sick"}', values: '100000000000-100000000x600'}
-      - {series: 'ringlog_engine_disk_free_bytes{instance="well"}', values: '500000000000-1000000x600'}
-      - {series: 'ringlog_engine_disk_free_min_bytes{instance="sick"}', values: '20000000000x600'}
-      - {series: 'ringlog_engine_disk_free_min_bytes{instance="well"}', values: '20000000000x600'}
+      - {series: 'ringlog_disk_size_bytes{instance="sick", disk="/a/logs"}', values: '1000000000000x600'}
+      - {series: 'ringlog_disk_size_bytes{instance="well", disk="/a/logs"}', values: '1000000000000x600'}
+      - {series: 'ringlog_disk_free_bytes{instance="sick", disk="/a/logs"}', values: '100000000000-100000000x600'}
+      - {series: 'ringlog_disk_free_bytes{instance="well", disk="/a/logs"}', values: '500000000000-1000000x600'}
+      - {series: 'ringlog_disk_free_min_bytes{instance="sick", disk="/a/logs"}', values: '20000000000x600'}
+      - {series: 'ringlog_disk_free_min_bytes{instance="well", disk="/a/logs"}', values: '20000000000x600'}
       - {series: 'ringlog_engine_oldest_operation_seconds{instance="sick"}', values: '9x600'}
       - {series: 'ringlog_engine_oldest_operation_seconds{instance="well"}', values: '0x600'}
       - {series: 'ringlog_engine_journal_flush_seconds_bucket{instance="sick", le="0.1"}', values: '0+1x600'}
@@ -112,6 +114,7 @@ tests:
           - {labels: '{alertname="RinglogDiskFillsUp", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDiskFull", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDiskHangs", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogDiskOffline", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDown", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupFallsBehind", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupLosesRecords", instance="sick"}', value: 1}

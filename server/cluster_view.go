@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/features"
 	"ringlog/internal/mirror"
 	"ringlog/server/internal/gateway"
 )
@@ -16,8 +17,8 @@ func (s *Server) startView() {
 		Broker:   s.broker,
 		Describe: func() clusterview.Broker { return s.describeBroker(startedAt) },
 		Disk: func() (bytes, free int64) {
-			stored := s.engine.Metrics()
-			return stored.DiskBytes, stored.DiskFreeBytes
+			_, sum := s.describeDisks()
+			return sum.Bytes, sum.FreeBytes
 		},
 	}
 	if s.cluster != nil {
@@ -33,13 +34,25 @@ func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
 		counted.count(topic, s.config.nodeID)
 	}
 	health, stored, partitions := s.health(context.Background()), s.engine.Metrics(), counted.partitions
+	disks, space := s.describeDisks()
 	return clusterview.Broker{
 		Node: s.config.nodeID, Version: s.config.Version, StartedAt: startedAt, Ready: health.Ready, Healthy: health.Healthy, Health: health.Sentence,
 		Controller: s.controller.Status().LeaderID, PartitionsLed: partitions.led, Replicas: int(stored.Logs),
 		UnderReplicated: partitions.underReplicated, UnderMinISR: partitions.underMinISR, OfflineLogs: s.broker.OfflineLogs(), PoisonedLogs: stored.PoisonedLogs,
-		Connections: s.listener.Metrics().ConnectionsOpen.Load(), DiskBytes: stored.DiskBytes, DiskFreeBytes: stored.DiskFreeBytes, DiskKeptFreeBytes: stored.DiskFreeMin,
+		Connections: s.listener.Metrics().ConnectionsOpen.Load(), Disks: disks, DiskBytes: space.Bytes, DiskFreeBytes: space.FreeBytes, DiskKeptFreeBytes: space.KeptFreeBytes,
 		MemoryBytes: s.config.MemoryBytes, CPUs: availableCores, CacheWindowSeconds: stored.CacheWindow.Seconds(),
 	}
+}
+
+func (s *Server) describeDisks() (disks []clusterview.Disk, sum clusterview.Disk) {
+	for _, d := range s.sampleDisks() {
+		disks = append(disks, clusterview.Disk{Path: d.Directory, Disk: features.DescribeDisk(d.Err, d.Full),
+			Replicas: d.Logs, Bytes: d.TotalBytes, FreeBytes: d.FreeBytes, KeptFreeBytes: d.shards.DiskFreeMin})
+		sum.Bytes += d.TotalBytes
+		sum.FreeBytes += d.FreeBytes
+		sum.KeptFreeBytes += d.shards.DiskFreeMin
+	}
+	return disks, sum
 }
 
 func (s *Server) servePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {

@@ -74,8 +74,8 @@ var engineMetrics = []metric{
 	{"engine_spills_total", "Spill files written for journal entries that could not be written to their segments.", counter, func(s *sample) float64 { return float64(s.engine.Spills) }},
 	{"engine_poisoned_shards", "Shards that reject appends after a commit journal or file system failure.", gauge, func(s *sample) float64 { return float64(s.engine.PoisonedShards) }},
 	{"engine_space_refusals_total", "Batches rejected for lack of disk space.", counter, func(s *sample) float64 { return float64(s.engine.SpaceRefusals) }},
-	{"engine_disk_bytes", "Size of the data directory's file system; reported when ringlog.disk.free.min.bytes is above 0.", gauge, func(s *sample) float64 { return float64(s.engine.DiskBytes) }},
-	{"engine_disk_free_bytes", "Disk space available to the broker.", gauge, func(s *sample) float64 { return float64(s.engine.DiskFreeBytes) }},
+	{"engine_disk_bytes", "Size of the data directory's file system (of several, the one with the least room); reported when ringlog.disk.free.min.bytes is above 0.", gauge, func(s *sample) float64 { return float64(s.engine.DiskBytes) }},
+	{"engine_disk_free_bytes", "Disk space available to the broker, on the disk with the least room.", gauge, func(s *sample) float64 { return float64(s.engine.DiskFreeBytes) }},
 	{"engine_disk_free_min_bytes", "Free-space minimum below which appends that need new space are rejected.", gauge, func(s *sample) float64 { return float64(s.engine.DiskFreeMin) }},
 	{"engine_disk_low", "Shards rejecting appends because free space is below the minimum.", gauge, func(s *sample) float64 { return float64(s.engine.DiskLow) }},
 

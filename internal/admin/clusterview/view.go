@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/internal/base/features"
 )
 
 // methodPrefix begins the peer methods of all queries.
@@ -28,7 +29,7 @@ type Source struct {
 	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
 	// Describe returns this broker's figures, except Rates.
 	Describe func() Broker
-	// Disk returns the size of the data directory's file system and the available part.
+	// Disk returns the size of all online disks and the available part.
 	Disk func() (bytes, free int64)
 }
 
@@ -133,7 +134,22 @@ type Broker struct {
 	CacheWindowSeconds float64   `json:"cache_window_seconds"`
 	// Rates leave out internal topics.
 	Rates Rates `json:"rates"`
+	// Disks are in the order of the configuration. DiskBytes, DiskFreeBytes and DiskKeptFreeBytes are their sums.
+	Disks []Disk `json:"disks"`
 }
+
+// Disk has the figures of one data directory. The sizes are 0 while it is offline.
+type Disk struct {
+	Path string `json:"path"`
+	features.Disk
+	Replicas      int   `json:"replicas"`
+	Bytes         int64 `json:"bytes"`
+	FreeBytes     int64 `json:"free_bytes"`
+	KeptFreeBytes int64 `json:"kept_free_bytes"`
+}
+
+// UsedShare is how full the disk's file system is.
+func (d Disk) UsedShare() float64 { return 1 - float64(d.FreeBytes+1)/float64(d.Bytes+1) }
 
 // Brokers returns the brokers that responded, by id.
 func (v *View) Brokers(ctx context.Context) (brokers []Broker, missing []Missing) {

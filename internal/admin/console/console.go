@@ -98,6 +98,7 @@ func loads[T any](load func(*Console, *request) (*T, error)) func(*Console, *req
 
 var pages = []*page{
 	{Name: "overview", Section: "overview", Title: "Overview", Live: true, load: loads((*Console).overview)},
+	{Name: "broker", Section: "overview", Title: "Broker", Live: true, load: loads((*Console).brokerDetail)},
 	{Name: "topics", Section: "topics", Title: "Topics", Live: true, load: loads((*Console).topics)},
 	{Name: "topic", Section: "topics", Title: "Partitions", Live: true, load: loads((*Console).topic)},
 	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},

@@ -42,7 +42,7 @@ type brokerRow struct {
 	Report *clusterview.Broker `json:"report"`
 }
 
-// DiskShare is how full the broker's file system is.
+// DiskShare is how full the broker's disks are together.
 func (b brokerRow) DiskShare() float64 {
 	return 1 - float64(b.Report.DiskFreeBytes+1)/float64(b.Report.DiskBytes+1)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/features"
 	"ringlog/internal/bench/sizing"
 	"ringlog/lag"
 	"ringlog/meta"
@@ -92,8 +93,10 @@ func TestProblemsComeWorstFirst(t *testing.T) {
 		return newGroupRow(&lag.GroupStanding{Group: name, Members: 1, Topics: []lag.TopicStanding{topic}}, func(topic string) bool { return topic != "hidden" })
 	}
 	o := &overview{Controller: -1, Brokers: []brokerRow{
-		{Node: 1, Report: &clusterview.Broker{Healthy: true, Health: "serving", DiskBytes: 1e9, DiskFreeBytes: 1e8}},
-		{Node: 2, Report: &clusterview.Broker{Health: "the disk has not responded", DiskBytes: 1e9, DiskFreeBytes: 5, DiskKeptFreeBytes: 10}}}}
+		{Node: 1, Report: &clusterview.Broker{Healthy: true, Health: "serving", Disks: []clusterview.Disk{{Bytes: 1e9, FreeBytes: 1e8}}}},
+		{Node: 2, Report: &clusterview.Broker{Health: "the disk has not responded", Disks: []clusterview.Disk{{Disk: features.Disk{State: features.DiskFull}}}}},
+		{Node: 4, Report: &clusterview.Broker{Healthy: true, Health: "serving", Disks: []clusterview.Disk{
+			{Path: "/a", Bytes: 1e12, FreeBytes: 1e12}, {Path: "/b", Bytes: 1e9, FreeBytes: 1e8}, {Path: "/c", Disk: features.Disk{State: features.DiskOffline}}}}}}}
 	var got []string
 	for _, p := range findProblems(o, meta.NewImage(), []clusterview.Missing{{Node: 3, Reason: clusterview.Fenced}}, nil, []groupRow{
 		row("slow", lag.TopicStanding{NeverDrains: true, Seconds: new(300.0)}), row("burst", lag.TopicStanding{NeverDrains: true, Seconds: new(3.0)}),
@@ -106,9 +109,11 @@ func TestProblemsComeWorstFirst(t *testing.T) {
 critical: Broker 3 is fenced
 critical: Broker 2: the disk has not responded
 critical: The disk of broker 2 is full, and it rejects appends
+critical: Disk /c of broker 4 is offline
 critical: Group lossy lost 1,200 unread records to retention in the last hour
 critical: Group late has used 90% of its topic's retention (and 1 other group)
 warning: The disk of broker 1 is 90% full
+warning: Disk /b of broker 4 is 90% full
 warning: Group slow is 5 min behind and not catching up`
 	if text := strings.Join(got, "\n"); text != want {
 		t.Error(text)

@@ -54,7 +54,6 @@ func findProblems(o *overview, image *meta.Image, missing []clusterview.Missing,
 }
 
 func brokerProblems(b brokerRow) (found []problem) {
-	const diskRemedy = "Add space, shorten the retention of the largest topics, or move replicas with `ringlog cluster balance`."
 	report := b.Report
 	if report.Health != "serving" {
 		severity := critical
@@ -63,14 +62,7 @@ func brokerProblems(b brokerRow) (found []problem) {
 		}
 		found = append(found, problem{severity, fmt.Sprintf("Broker %d: %s", b.Node, report.Health), "Read its log, and run `ringlog doctor` on its host.", ""})
 	}
-	largest := link("topics", "sort", "-size")
-	switch {
-	case report.DiskBytes > 0 && report.DiskFreeBytes <= report.DiskKeptFreeBytes:
-		found = append(found, problem{critical, fmt.Sprintf("The disk of broker %d is full, and it rejects appends", b.Node), diskRemedy, largest})
-	case b.DiskShare() >= diskWarningShare:
-		found = append(found, problem{warning, fmt.Sprintf("The disk of broker %d is %s full", b.Node, formatPercent(b.DiskShare())), diskRemedy, largest})
-	}
-	return found
+	return append(found, diskProblems(b)...)
 }
 
 // The conditions of a partition, worst first.
@@ -89,9 +81,9 @@ type status struct {
 	Severity string `json:"severity"`
 }
 
-func partitionStatus(p *meta.Partition) status {
+func partitionStatus(image *meta.Image, p *meta.Partition) status {
 	switch {
-	case p.Leader == meta.NoLeader:
+	case image.Leaderless(p):
 		return status{offline, critical}
 	case len(p.ISR) < min(int(p.MinISR), len(p.Established())):
 		return status{belowMinISR, critical}
@@ -102,7 +94,7 @@ func partitionStatus(p *meta.Partition) status {
 }
 
 var partitionRemedies = map[string]string{
-	offline:         "They accept no reads or writes. Start a broker that holds them. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records.",
+	offline:         "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records.",
 	belowMinISR:     "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync.",
 	underReplicated: "They have fewer copies than configured. Replicas catch up once their broker runs; if they stay behind, see `ringlog cluster status`.",
 }
@@ -110,7 +102,7 @@ var partitionRemedies = map[string]string{
 func partitionProblems(image *meta.Image, visible func(string) bool) (found []problem) {
 	counts, examples := map[status]int{}, map[status]string{}
 	for topic, p := range image.Partitions() {
-		if s := partitionStatus(p); s.Text != inSync {
+		if s := partitionStatus(image, p); s.Text != inSync {
 			if counts[s]++; examples[s] == "" && !topic.Internal && visible(topic.Name) {
 				examples[s] = fmt.Sprintf(", including %s-%d", topic.Name, p.ID)
 			}

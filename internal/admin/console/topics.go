@@ -19,11 +19,11 @@ type topicRow struct {
 	clusterview.Topic
 }
 
-func newTopicRow(topic *meta.Topic, usage clusterview.Topic) topicRow {
+func newTopicRow(image *meta.Image, topic *meta.Topic, usage clusterview.Topic) topicRow {
 	row := topicRow{Name: topic.Name, Internal: topic.Internal, Tiered: topic.Tiered(), Mirrored: topic.ReadOnly(), Partitions: len(topic.Partitions), Replicas: topic.ReplicationFactor(),
 		Status: status{inSync, good}, Topic: usage}
 	for i := range topic.Partitions {
-		if s := partitionStatus(&topic.Partitions[i]); s.rank() < row.Status.rank() {
+		if s := partitionStatus(image, &topic.Partitions[i]); s.rank() < row.Status.rank() {
 			row.Status = s
 		}
 	}
@@ -40,7 +40,7 @@ func (c *Console) topicRows(r *request) []topicRow {
 	rows := make([]topicRow, 0, r.image.TopicCount())
 	for topic := range r.image.Topics() {
 		if r.seesTopic(topic.Name) {
-			rows = append(rows, newTopicRow(topic, usage[topic.Name]))
+			rows = append(rows, newTopicRow(r.image, topic, usage[topic.Name]))
 		}
 	}
 	return rows

@@ -100,6 +100,7 @@ func TestScreens(t *testing.T) {
 		{"acls", "No ACLs"},
 		{"quotas", markup, "5 MB/s"},
 		{"transactions", "txn" + markup, "Ongoing"},
+		{"broker?node=2", "Broker 2", "node-2/logs", "online", "free"},
 		{"", "3 of 3 up", "3 of 3 voters up", "Throughput", "orders"},
 	} {
 		b.visit(s.ui(page[0]), page[1:]...)
