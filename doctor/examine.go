@@ -11,7 +11,7 @@ func Examine(f *Facts) []Finding {
 	var l list
 	for _, rule := range []func(*Facts, *list){
 		examinePlatform, examineRing, examineSysctl, examineMemlock, examineFiles,
-		examineConfig, examineSettings, examineDirectory, examineFileSystem, examineMount, examineDirect, examineDevice, examineSpace, examineInodes,
+		examineConfig, examineSettings, examineDirectory, examineDisks, examineStorage,
 		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examineClock, examineClockSource,
 		examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineHealth, examinePartitions,
 	} {

@@ -99,6 +99,16 @@ var stories = []story{
 	}, "data-dir", Error, []string{"/proc/ringlog is in proc", "on a disk"}},
 	{"a directory whose ringlog.properties was lost", func(f *Facts) { f.Directory.Owner = "" }, "data-dir", Error, []string{"ringlog.properties", "restore it"}},
 
+	{"a directory of another node", func(f *Facts) { f.DisksFault = "/b is a disk of node 2" }, "disk", Error, []string{"node 2", "does not start"}},
+	{"a disk that was dropped from the list", func(f *Facts) { f.DisksGivenUp = []string{"/b"} }, "disk", Warning, []string{"/b", "gives it up"}},
+	{"a disk that is not mounted", secondDisk(func(d *Disk) { d.Offline = "it is empty" }), "disk", Error, []string{"/b is offline: it is empty", "ringlog disk replace /b"}},
+	{"a disk of another user", secondDisk(func(d *Disk) { d.DeniedBy = "ringlog" }), "disk", Error, []string{"/b", "sudo -u ringlog"}},
+	{"a disk that takes no files", secondDisk(func(d *Disk) { d.Writable = No }), "disk", Error, []string{"/b: it cannot be written to"}},
+	{"a disk from a backup", secondDisk(func(d *Disk) { d.Restored = true }), "disk", Warning, []string{"/b is an older copy"}},
+	{"two directories on one disk", secondDisk(func(d *Disk) { d.MountPoint = "/var/lib" }), "disk", Warning, []string{"/b and /var/lib/ringlog", "mounted"}},
+	{"a second disk that is full", secondDisk(func(d *Disk) { d.FreeBytes = 1 << 20 }), "space", Error, []string{"/b: 1 MiB of", "1 GiB are kept free"}},
+	{"a second disk without barriers", secondDisk(func(d *Disk) { d.MountOptions = []string{"nobarrier"} }), "mount", Error, []string{"/b: ", "nobarrier"}},
+
 	{"the root was mounted read-only after an error", func(f *Facts) { f.Directory.MountOptions = []string{"ro", "noatime"} }, "mount", Error, []string{"read-only", "dmesg"}},
 	{"an old hint for speed in fstab", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "nobarrier"} }, "mount", Error, []string{"nobarrier", "power loss destroys"}},
 	{"the same for ext4", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "barrier=0"} }, "mount", Error, []string{"barrier=0"}},
@@ -172,6 +182,15 @@ var stories = []story{
 	{"a broker is behind", func(f *Facts) { f.Broker.Lagging = 4 }, "partitions", Warning, []string{"4 of 12"}},
 }
 
+// secondDisk gives the machine a healthy disk at /b, and then changes it.
+func secondDisk(change func(*Disk)) func(*Facts) {
+	return func(f *Facts) {
+		f.Disks = []Disk{{Directory: f.Directory, Metadata: true}, {Directory: f.Directory, KeptFreeBytes: 1 << 30}}
+		f.Disks[1].Path, f.Disks[1].MountPoint = "/b", "/b"
+		change(&f.Disks[1])
+	}
+}
+
 // allStories adds one for each kind of file system.
 func allStories() []story {
 	all := slices.Clone(stories)
@@ -230,7 +249,7 @@ func TestEveryFindingHasAStory(t *testing.T) {
 		}
 	}
 	reasons := 0
-	for _, file := range []string{"kernel.go", "storage.go", "machine.go", "network.go"} {
+	for _, file := range []string{"kernel.go", "storage.go", "disks.go", "machine.go", "network.go"} {
 		syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
 		if err != nil {
 			t.Fatal(err)

@@ -15,6 +15,12 @@ type Facts struct {
 	Broker    Broker    `json:"broker"`
 
 	Settings []SettingProblem `json:"settings,omitempty"`
+
+	// Disks are the directories for logs, unless Directory is the only one. Directory is the one with the metadata.
+	Disks []Disk `json:"disks,omitempty"`
+	// DisksFault is why startup would reject the directories, and DisksGivenUp are the disks that it would give up.
+	DisksFault   string   `json:"disks_fault,omitempty"`
+	DisksGivenUp []string `json:"disks_given_up,omitempty"`
 }
 
 // Answer is yes, no, or not known.

@@ -112,6 +112,8 @@ const (
 	doNothing   = "nothing: the broker rebuilds it when it starts or reads there"
 	doMetadata  = "restore metadata.db from a backup; the broker does not start without it. Each log.meta names its partition (ringlog dump)"
 	doHardware  = "check the disk (smartctl, dmesg): data changed after it was fsynced"
+	doMountDisk = "mount or repair the disk; ringlog doctor says what the broker makes of it"
+	doDuplicate = "the partition is offline until one copy is removed: compare their ends with ringlog dump, and move the stale one away"
 	doNewerTool = "use the version of ringlog that wrote it, or a later one"
 )
 

@@ -26,12 +26,13 @@ type Options struct {
 	Progress func(done, total int64)
 }
 
-// verifier is the state of one Verify.
+// verifier is the state of the verification of one disk.
 type verifier struct {
 	// unreadable is why a file could not be checked; it fails the verification without a verdict.
 	unreadable error
 
 	store    *Store
+	path     string // Disk.Path
 	options  Options
 	report   *Report
 	journals *Journals
@@ -44,29 +45,32 @@ type verifier struct {
 // Verify reads everything and says what is not as it was written. An error is a failure to read;
 // damage is none.
 func Verify(ctx context.Context, s *Store, options Options) (*Report, error) {
-	v := &verifier{store: s, options: options, report: &Report{Damages: []Damage{}, Notes: []Note{}}}
-	v.total = v.measure()
+	return VerifyDisks(ctx, []Disk{{Store: s}}, options)
+}
+
+// run checks one disk.
+func (v *verifier) run(ctx context.Context) error {
 	v.checkpoints() // before the journal, and that before the segments: what is read later knows more
 	if err := v.readJournals(); err != nil {
-		return nil, err
+		return err
 	}
-	for _, id := range s.LogIDs {
+	for _, id := range v.store.LogIDs {
 		if err := ctx.Err(); err != nil {
-			return nil, err
+			return err
 		}
 		if err := v.log(ctx, id); err != nil {
-			return nil, err
+			return err
 		}
 		v.report.Logs++
 	}
 	v.placement()
 	if v.unreadable != nil {
-		return nil, v.unreadable
+		return v.unreadable
 	}
-	v.image()
+	v.orphans()
 	v.strangers()
 	v.progress(0)
-	return v.report, nil
+	return nil
 }
 
 // measure adds up what there is to read.
@@ -191,33 +195,16 @@ func (v *verifier) placement() {
 	v.stored(err, segment.PlacementName, "", Rebuilt, "nothing: logs are reassigned to shards at startup")
 }
 
-// image looks for partitions of this broker that have no log, and logs that no partition has.
-func (v *verifier) image() {
+// orphans looks for logs that no partition has.
+func (v *verifier) orphans() {
 	image := v.options.Image
 	if image == nil {
 		return
 	}
-	there := make(map[meta.LogID]bool, len(v.store.LogIDs))
-	for _, id := range v.store.LogIDs {
-		there[id] = true
-	}
 	named := make(map[meta.LogID]bool)
-	for topic := range image.Topics() {
-		for i := range topic.Partitions {
-			p := &topic.Partitions[i]
-			log, hosted := p.Log(v.options.NodeID)
-			if !hosted {
-				continue
-			}
+	for _, p := range image.Partitions() {
+		if log, hosted := p.Log(v.options.NodeID); hosted {
 			named[log.ID] = true
-			label := fmt.Sprintf("%s-%d", topic.Name, p.ID)
-			switch {
-			case there[log.ID]:
-			case !log.Made && !v.wasWritten(log.ID) || v.options.Live:
-				v.report.note(log.ID.String(), label, "the partition has no log yet; the broker creates one at startup")
-			default:
-				v.report.damage(Damage{Severity: Lost, File: log.ID.String(), Log: label, What: "the partition had a log and its directory is gone", Do: doRestore})
-			}
 		}
 	}
 	for _, id := range v.store.LogIDs {

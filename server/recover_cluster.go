@@ -69,8 +69,13 @@ type RecoveredPartition struct {
 
 // RecoverCluster makes the stopped node in dir the only voter of its cluster, after a majority of the voters have
 // lost their data. It changes no log. If it is interrupted, the directory is either recovered or can be recovered again.
+// A node with several directories is named as for InspectLayout.
 func RecoverCluster(ctx context.Context, dir string, options RecoverOptions) (RecoverReport, error) {
-	release, err := lockSurvivor(dir, options.DryRun)
+	metadataDir, err := metadataDirOf(dir)
+	if err != nil {
+		return RecoverReport{}, err
+	}
+	release, err := lockSurvivor(metadataDir, options.DryRun)
 	if err != nil {
 		return RecoverReport{}, err
 	}
@@ -97,6 +102,10 @@ func RecoverCluster(ctx context.Context, dir string, options RecoverOptions) (Re
 // JoinRecoveredCluster makes another stopped survivor discard its metadata at the next startup, and bring its logs
 // into the recovered cluster. Its metadata may be corrupt.
 func JoinRecoveredCluster(dir string) (Owner, error) {
+	dir, err := metadataDirOf(dir)
+	if err != nil {
+		return Owner{}, err
+	}
 	release, err := lockSurvivor(dir, false)
 	if err != nil {
 		return Owner{}, err
@@ -163,7 +172,12 @@ type recoveryPlan struct {
 }
 
 // planRecovery reads the directory and probes the other members. REQUIRES: the directory's lock is held.
-func planRecovery(ctx context.Context, dir string, options RecoverOptions) (*recoveryPlan, error) {
+func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (*recoveryPlan, error) {
+	layout, err := InspectLayout(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	dir := layout.MetadataDir
 	text, err := readProperties(filepath.Join(dir, propertiesName))
 	if err != nil {
 		return nil, err
@@ -175,7 +189,7 @@ func planRecovery(ctx context.Context, dir string, options RecoverOptions) (*rec
 	if r.survivor, err = raftctl.ReadSurvivor(dir, r.identity.nodeID, r.identity.clusterID); err != nil {
 		return nil, err
 	}
-	if err := r.findMissingLogs(); err != nil {
+	if err := r.findMissingLogs(&layout); err != nil {
 		return nil, err
 	}
 	r.recovery = meta.Recovery{DirectoryID: r.identity.directoryID, UnixSeconds: time.Now().Unix(), Copy: options.Copy, TakeStore: options.TakeStore}
@@ -194,15 +208,15 @@ func planRecovery(ctx context.Context, dir string, options RecoverOptions) (*rec
 	return r, err
 }
 
-func (r *recoveryPlan) findMissingLogs() error {
+func (r *recoveryPlan) findMissingLogs(layout *Layout) error {
 	r.survivor.MissingLogs = make(map[meta.LogID]bool)
 	for _, p := range r.survivor.Image.Partitions() {
 		if log, hosted := p.Log(r.identity.nodeID); hosted {
-			_, err := os.Stat(filepath.Join(r.dir, logsName, log.ID.String()))
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("server: %w", err)
+			found, err := layout.hasLog(log.ID)
+			if err != nil {
+				return err
 			}
-			r.survivor.MissingLogs[log.ID] = err != nil
+			r.survivor.MissingLogs[log.ID] = !found
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ If several nodes kept their data, recover the one with the highest term and inde
 	var options server.RecoverOptions
 	flags := command.Flags()
 	flags.SortFlags = false
-	dir := flags.String("data-dir", "", "data `directory` of the stopped survivor")
+	dir := flags.String("data-dir", "", "data `directory` of the stopped survivor; of several, any one or a comma-separated list")
 	_ = command.RegisterFlagCompletionFunc("data-dir", completeDirectories) // fails only for an unknown flag
 	flags.BoolVar(&options.DryRun, "dry-run", false, "show the last metadata term and index and the partitions, but change nothing")
 	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")

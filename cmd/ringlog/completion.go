@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/dump"
 	"ringlog/meta"
 	"ringlog/server"
 )
@@ -297,19 +295,25 @@ func completeLogs(command *cobra.Command, _ []string, begun string) ([]cobra.Com
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
-	s, err := dump.Open(os.DirFS(server.LogsDirectory(dataDir)))
-	if err != nil {
+	d := &dumper{dataDir: dataDir}
+	if d.findDirectories() != nil {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
+	disks, _ := d.disks() // without any, files remain
 	var names []string
-	for _, id := range s.LogIDs {
-		log, err := s.Log(id)
-		if err != nil {
+	for _, disk := range disks {
+		if disk.Store == nil {
 			continue
 		}
-		// Fifty partitions that nobody looks for are offered to who begins to write their name.
-		if topic, _ := splitLabel(log.Manifest.Label); topic != meta.OffsetsTopic || begun != "" {
-			names = append(names, log.Manifest.Label)
+		for _, id := range disk.Store.LogIDs {
+			log, err := disk.Store.Log(id)
+			if err != nil {
+				continue
+			}
+			// Fifty partitions that nobody looks for are offered to who begins to write their name.
+			if topic, _ := splitLabel(log.Manifest.Label); topic != meta.OffsetsTopic || begun != "" {
+				names = append(names, log.Manifest.Label)
+			}
 		}
 	}
 	slices.Sort(names)

@@ -13,6 +13,7 @@ import (
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/admin/disks"
 	"ringlog/internal/base/features"
+	"ringlog/server"
 )
 
 func newDisk(app *application) *cobra.Command {
@@ -23,7 +24,7 @@ func newDisk(app *application) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newDiskList(app))
+	command.AddCommand(newDiskList(app), newDiskReplace(app))
 	return command
 }
 
@@ -63,6 +64,31 @@ use cluster status.`,
 		return errors.Join(app.print(found, func() { app.printDisks(found, *replicas) }), missing)
 	})
 	return command
+}
+
+func newDiskReplace(app *application) *cobra.Command {
+	return &cobra.Command{
+		Use:   "replace DIRECTORY",
+		Short: "Mark an empty directory as the replacement of a lost disk",
+		Long: `Run this on the broker's host, after mounting a new disk in place of a lost one.
+Without the mark, the broker takes an empty directory for a disk that is not
+mounted, and leaves it alone.
+
+At its next startup the broker formats the directory and gives up the old disk.
+Replicas are copied from other brokers; partitions without another replica stay
+offline. To cancel, delete the file ringlog.replace in the directory.`,
+		Example:           "  ringlog disk replace /mnt/disk2",
+		Args:              exactly("DIRECTORY"),
+		ValidArgsFunction: completeDirectories,
+		RunE: app.runs(func(_ context.Context, arguments []string) error {
+			if err := server.MarkDiskReplaced(arguments[0]); err != nil {
+				return err
+			}
+			return app.print(map[string]string{"marked": arguments[0]}, func() {
+				fmt.Fprintf(app.output, "At its next startup the broker formats %s and gives up the disk that was there.\n", arguments[0])
+			})
+		}),
+	}
 }
 
 // runningBrokers checks that the named brokers run. Without names it returns all that do.

@@ -29,7 +29,7 @@ func newDoctor(app *application) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check this machine, the configuration and a running broker",
 		Long: `Check whether this machine suits a broker with the given settings: kernel,
-io_uring, sandbox restrictions, resource limits, file system, disk space,
+io_uring, sandbox restrictions, resource limits, file systems, disk space,
 memory, CPUs, clock and advertised addresses. If a broker is running, also check
 its health and that its advertised addresses reach it.
 
@@ -76,11 +76,11 @@ durability.`,
 // examine gathers the facts and judges them. named says that a broker was asked for, and not only looked for.
 func (app *application) examine(ctx context.Context, flags *serveFlags, named bool) doctorReport {
 	config, err := flags.config(app.environ)
-	options := gather.Options{DataDir: config.DataDir}
+	options := gather.Options{DataDir: config.MetadataDirectory()}
 	if err == nil {
 		var needs server.Needs
 		if needs, err = config.Needs(); err == nil {
-			options.LogsDir = needs.LogsDir
+			options.LogsDir = server.LogsDirectory(options.DataDir)
 			options.Config = doctor.Config{IO: config.IO, MemoryBytes: needs.MemoryBytes, JournalBytes: needs.JournalBytes,
 				Files: needs.Files, FilesMin: needs.FilesMin, Threads: needs.Threads, Shards: needs.Shards, Listen: needs.Listen, Advertised: needs.Advertised,
 				PeerCertificateFault: needs.PeerCertificateFault, PeerCertificateRisk: needs.PeerCertificateRisk}
@@ -97,6 +97,9 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 		}
 	}
 	owner := examineOwner(&facts.Directory)
+	if options.Config.Fault == "" {
+		examineDisks(facts, &config)
+	}
 	facts.Broker.Named = named
 	if app.brokers == "" {
 		app.brokers = facts.Config.Advertised

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/dump"
 	"ringlog/raftctl"
 	"ringlog/server"
 )
@@ -23,6 +22,8 @@ import (
 type dumper struct {
 	*application
 	dataDir string
+	layout  server.Layout // of dataDir
+	alone   error         // why a disk is read without the other directories of its node
 	from    int64
 	to      int64
 	limit   int64
@@ -51,6 +52,9 @@ log.meta, segments, indexes, the journal and metadata. It reports each corrupt
 range with file, position, offsets and remedy, and exits with 6. With --records
 it also decodes every record.
 
+Any directory of a broker with several disks leads to the others. For a copy of
+such a broker, list all directories.
+
 A directory in use by a broker requires --live. Concurrent writes can look torn,
 so log tails and the journal are then not verified.`,
 		Example: `  ringlog dump --data-dir ./data
@@ -61,7 +65,7 @@ so log tails and the journal are then not verified.`,
 	}
 	flags := command.Flags()
 	flags.SortFlags = false
-	flags.StringVar(&d.dataDir, "data-dir", "./data", "the broker's data `directory`")
+	flags.StringVar(&d.dataDir, "data-dir", "./data", "the broker's data `directory`; of several, any one or a comma-separated list")
 	flags.BoolVar(&d.records, "records", false, "show records instead of batches; with --verify, decode every record")
 	flags.Int64Var(&d.from, "from", 0, "first `offset` to show")
 	flags.Int64Var(&d.to, "to", -1, "`offset` to stop before; -1 is the end")
@@ -104,7 +108,13 @@ func (d *dumper) run(ctx context.Context, what []string) error {
 		}
 	}
 	if len(files) == 0 || len(names) > 0 {
-		release, err := d.hold(d.dataDir)
+		if err := d.findDirectories(); err != nil {
+			return err
+		}
+		if d.alone != nil {
+			fmt.Fprintf(d.errorOutput, "reading this directory alone: %v\n", d.alone)
+		}
+		release, err := d.hold(d.layout.MetadataDir)
 		if err != nil {
 			return err
 		}
@@ -147,16 +157,6 @@ func (d *dumper) hold(dataDir string) (release func(), err error) {
 	return nil, err
 }
 
-// store opens the engine's part of the data directory.
-func (d *dumper) store() (*dump.Store, error) {
-	logs := server.LogsDirectory(d.dataDir)
-	s, err := dump.Open(os.DirFS(logs))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &failure{exitNotFound, fmt.Errorf("there is no data directory at %s: it has no %s", d.dataDir, filepath.Base(logs)), "name it: --data-dir DIRECTORY"}
-	}
-	return s, err
-}
-
 // metadata reads the metadata store of the data directory. While a broker has it open, a copy is read.
 func (d *dumper) metadata(ctx context.Context, path string) (*raftctl.Inspection, error) {
 	found, err := raftctl.Inspect(path)
@@ -195,8 +195,8 @@ func dataDirectoryOf(path string) (dataDir string, ok bool) {
 	}
 	for range 3 { // DATA-DIR/logs/LOG-ID/file
 		path = filepath.Dir(path)
-		if _, err := server.ReadOwner(path); err == nil {
-			return path, true
+		if layout, err := server.InspectLayout(path); err == nil {
+			return layout.MetadataDir, true
 		}
 	}
 	return "", false

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -57,29 +58,24 @@ func hexFields(base int64, data []byte, fields []layout.Field) []hexField {
 
 // showLogs shows the batches or records of logs.
 func (d *dumper) showLogs(ctx context.Context, names []string) error {
-	s, err := d.store()
-	if err != nil {
-		return err
-	}
-	journals, err := s.ReadJournals()
+	all, err := d.allLogs()
 	if err != nil {
 		return err
 	}
 	output := bufio.NewWriter(d.output)
 	for _, name := range names {
-		var logs []*dump.Log
-		for _, id := range s.LogIDs {
-			log, err := s.Log(id)
+		var logs []storedLog
+		for _, log := range all {
 			switch {
-			case err != nil && matchesLog(name, id.String(), ""):
-				return errors.Join(output.Flush(), err)
-			case err == nil && matchesLog(name, id.String(), log.Manifest.Label):
+			case log.err != nil && matchesLog(name, log.id, ""):
+				return errors.Join(output.Flush(), log.err)
+			case log.err == nil && matchesLog(name, log.id, log.Manifest.Label):
 				logs = append(logs, log)
 			}
 		}
-		slices.SortStableFunc(logs, func(a, b *dump.Log) int { return compareLabels(a.Manifest.Label, b.Manifest.Label) })
+		slices.SortStableFunc(logs, func(a, b storedLog) int { return compareLabels(a.Manifest.Label, b.Manifest.Label) })
 		for _, log := range logs {
-			if err := d.showLog(ctx, output, log, journals); err != nil {
+			if err := d.showLog(ctx, output, log); err != nil {
 				return errors.Join(output.Flush(), err)
 			}
 		}
@@ -92,13 +88,14 @@ func (d *dumper) showLogs(ctx context.Context, names []string) error {
 }
 
 // showLog shows one log.
-func (d *dumper) showLog(ctx context.Context, output *bufio.Writer, log *dump.Log, journals *dump.Journals) error {
+func (d *dumper) showLog(ctx context.Context, output *bufio.Writer, log storedLog) error {
 	if !d.json {
 		fmt.Fprintf(output, "%s (%s), from offset %d\n", log.Manifest.Label, log.ID, log.Manifest.Start)
 	}
 	show := d.shower(output, log.Manifest.Label)
 	var failed error
-	end, err := log.Batches(journals, max(d.from, log.Manifest.Start), d.to, func(at dump.Located) bool {
+	end, err := log.Batches(log.journals, max(d.from, log.Manifest.Start), d.to, func(at dump.Located) bool {
+		at.File = filepath.Join(log.disk, at.File)
 		failed = errors.Join(ctx.Err(), show(at))
 		return failed == nil && !d.enough()
 	})

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -17,13 +19,25 @@ import (
 
 // storeReport is what a data directory holds; --json prints it as it is.
 type storeReport struct {
-	Directory string         `json:"directory"`
-	Owner     *ownerReport   `json:"owner,omitempty"`
-	Logs      []dump.Summary `json:"logs"`
-	Journals  []ringReport   `json:"journals"`
-	Spills    []string       `json:"spills,omitempty"`
-	Deleted   []string       `json:"deleted,omitempty"`
-	Unknown   []string       `json:"unknown,omitempty"` // names that the engine does not give
+	Directory string       `json:"directory"`
+	Owner     *ownerReport `json:"owner,omitempty"`
+	Disks     []diskReport `json:"disks,omitempty"` // if there are several
+	Logs      []logReport  `json:"logs"`
+	Journals  []ringReport `json:"journals"`
+	Spills    []string     `json:"spills,omitempty"`
+	Deleted   []string     `json:"deleted,omitempty"`
+	Unknown   []string     `json:"unknown,omitempty"` // names that the engine does not give
+}
+
+type diskReport struct {
+	Path  string `json:"path"`
+	Logs  int    `json:"logs"`
+	Error string `json:"error,omitempty"`
+}
+
+type logReport struct {
+	dump.Summary
+	Disk string `json:"disk,omitempty"`
 }
 
 type ownerReport struct {
@@ -35,6 +49,7 @@ type ownerReport struct {
 
 // ringReport is one commit journal at a glance.
 type ringReport struct {
+	Disk    string `json:"disk,omitempty"`
 	Shard   int    `json:"shard"`
 	Bytes   int64  `json:"bytes"`
 	Run     uint64 `json:"run"`
@@ -60,34 +75,57 @@ func newRingReport(r *dump.Ring) ringReport {
 
 // showStore shows what the data directory holds.
 func (d *dumper) showStore() error {
-	s, err := d.store()
+	disks, err := d.disks()
 	if err != nil {
 		return err
 	}
-	journals, err := s.ReadJournals()
-	if err != nil {
-		return err
-	}
-	report := storeReport{Directory: d.dataDir, Logs: []dump.Summary{}, Journals: []ringReport{}, Deleted: s.Deleted, Unknown: s.Strangers}
-	if owner, err := server.ReadOwner(d.dataDir); err == nil {
+	report := storeReport{Directory: d.dataDir, Logs: []logReport{}, Journals: []ringReport{}}
+	if owner, err := server.ReadOwner(d.layout.MetadataDir); err == nil {
 		report.Owner = &ownerReport{owner.ClusterID, owner.NodeID, fmt.Sprintf("%x", owner.DirectoryID), owner.Formatted}
 	}
-	for _, id := range s.LogIDs {
-		log, err := s.Log(id)
-		if err != nil {
-			report.Logs = append(report.Logs, dump.Summary{ID: id.String(), Error: err.Error()})
-			continue
+	for _, disk := range disks {
+		if err := report.add(disk); err != nil {
+			return err
 		}
-		report.Logs = append(report.Logs, log.Summary(journals))
 	}
-	slices.SortStableFunc(report.Logs, func(a, b dump.Summary) int { return compareLabels(a.Label, b.Label) })
-	for _, r := range journals.Rings {
-		report.Journals = append(report.Journals, newRingReport(r))
-	}
-	for _, id := range s.Spills {
-		report.Spills = append(report.Spills, id.String())
-	}
+	slices.SortStableFunc(report.Logs, func(a, b logReport) int { return compareLabels(a.Label, b.Label) })
 	return d.print(report, func() { d.printStore(&report) })
+}
+
+func (report *storeReport) add(disk dump.Disk) error {
+	if disk.Store == nil {
+		report.Disks = append(report.Disks, diskReport{Path: disk.Path, Error: disk.Err.Error()})
+		return nil
+	}
+	logs, journals, err := readLogs(disk)
+	if err != nil {
+		return err
+	}
+	if disk.Path != "" {
+		report.Disks = append(report.Disks, diskReport{Path: disk.Path, Logs: len(logs)})
+	}
+	for _, log := range logs {
+		if log.err != nil {
+			report.Logs = append(report.Logs, logReport{dump.Summary{ID: log.id, Error: log.err.Error()}, disk.Path})
+		} else {
+			report.Logs = append(report.Logs, logReport{log.Summary(journals), disk.Path})
+		}
+	}
+	for _, r := range journals.Rings {
+		ring := newRingReport(r)
+		ring.Disk = disk.Path
+		report.Journals = append(report.Journals, ring)
+	}
+	for _, id := range disk.Store.Spills {
+		report.Spills = append(report.Spills, filepath.Join(disk.Path, id.String()))
+	}
+	for _, name := range disk.Store.Deleted {
+		report.Deleted = append(report.Deleted, filepath.Join(disk.Path, name))
+	}
+	for _, name := range disk.Store.Strangers {
+		report.Unknown = append(report.Unknown, filepath.Join(disk.Path, name))
+	}
+	return nil
 }
 
 func (d *dumper) printStore(report *storeReport) {
@@ -97,6 +135,12 @@ func (d *dumper) printStore(report *storeReport) {
 		fmt.Fprintf(d.output, "%s: owner unknown; ringlog.properties is missing or corrupt\n", report.Directory)
 	}
 	rows := [][]string{{"LOG", "ID", "START", "END", "SEGMENTS", "BYTES", "ON DISK", "IN THE JOURNAL ALONE"}}
+	if len(report.Disks) > 0 {
+		rows[0] = append(rows[0], "DISK")
+	}
+	for _, disk := range report.Disks {
+		fmt.Fprintf(d.output, "disk %s: %s\n", disk.Path, cmp.Or(disk.Error, count(disk.Logs, "log")))
+	}
 	logs, unused := usersFirst(report.Logs)
 	for i := range logs {
 		s := &logs[i]
@@ -104,8 +148,12 @@ func (d *dumper) printStore(report *storeReport) {
 			rows = append(rows, []string{s.Label, s.ID, s.Error})
 			continue
 		}
-		rows = append(rows, []string{s.Label, s.ID, strconv.FormatInt(s.StartOffset, 10), strconv.FormatInt(s.EndOffset, 10), strconv.Itoa(s.Segments),
-			strconv.FormatInt(s.Bytes, 10), strconv.FormatInt(s.DiskBytes, 10), count(s.JournalBatches, "batch")})
+		row := []string{s.Label, s.ID, strconv.FormatInt(s.StartOffset, 10), strconv.FormatInt(s.EndOffset, 10), strconv.Itoa(s.Segments),
+			strconv.FormatInt(s.Bytes, 10), strconv.FormatInt(s.DiskBytes, 10), count(s.JournalBatches, "batch")}
+		if s.Disk != "" {
+			row = append(row, s.Disk)
+		}
+		rows = append(rows, row)
 	}
 	table(d.output, rows)
 	if unused > 0 {
@@ -113,6 +161,9 @@ func (d *dumper) printStore(report *storeReport) {
 	}
 	for i := range report.Journals {
 		r := &report.Journals[i]
+		if r.Disk != "" {
+			fmt.Fprintf(d.output, "%s: ", r.Disk)
+		}
 		fmt.Fprintf(d.output, "journal of shard %d: run %d, %d bytes, %d frames, of which startup replays %d with %d entries\n", r.Shard, r.Run, r.Bytes, r.Frames, r.Needed, r.Entries)
 		if r.Damaged > 0 || r.Error != "" {
 			fmt.Fprintf(d.output, "  damaged: ringlog dump --verify --data-dir %s says where\n", report.Directory)
@@ -122,14 +173,14 @@ func (d *dumper) printStore(report *storeReport) {
 		fmt.Fprintf(d.output, "%s.spill: journal entries saved from a failed log\n", id)
 	}
 	for _, name := range report.Unknown {
-		fmt.Fprintf(d.output, "%s: unrecognized file name", name)
+		fmt.Fprintf(d.output, "%s: unrecognized file name\n", name)
 	}
 }
 
 // usersFirst puts the logs of the topic that the broker keeps for itself behind those of its users, and leaves
 // out the unused: a broker that has seen a single group has 50 of them, and next to nothing in them.
-func usersFirst(logs []dump.Summary) (shown []dump.Summary, unused int) {
-	var own []dump.Summary
+func usersFirst(logs []logReport) (shown []logReport, unused int) {
+	var own []logReport
 	for _, log := range logs {
 		switch topic, _ := splitLabel(log.Label); {
 		case topic != meta.OffsetsTopic:
@@ -154,14 +205,14 @@ type verifyReport struct {
 
 // verifyStore checks the whole data directory.
 func (d *dumper) verifyStore(ctx context.Context) error {
-	s, err := d.store()
+	disks, err := d.disks()
 	if err != nil {
 		return err
 	}
 	began := time.Now()
 	options := dump.Options{Records: d.records, Live: d.live}
 	result := verifyReport{Directory: d.dataDir, Metadata: "whole"}
-	path := raftctl.Path(d.dataDir)
+	path := raftctl.Path(d.layout.MetadataDir)
 	found, metadataErr := d.metadata(ctx, path)
 	switch {
 	case metadataErr == nil:
@@ -175,10 +226,15 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 	}
 	bar := d.bytesProgress("verify")
 	options.Progress = bar.set
-	result.Report, err = dump.Verify(ctx, s, options)
+	result.Report, err = dump.VerifyDisks(ctx, disks, options)
 	bar.done()
 	if err != nil {
 		return err
+	}
+	for _, disk := range d.layout.Disks {
+		if disk.Restored {
+			result.Notes = append(result.Notes, dump.Note{File: disk.Path, What: "the disk is an older copy than the metadata, and lacks what was written since"})
+		}
 	}
 	if metadataErr != nil {
 		result.Damages = append(result.Damages, dump.MetadataDamage(path, metadataErr))
@@ -199,7 +255,7 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 
 // verifyOwner holds ringlog.properties against the metadata.
 func (d *dumper) verifyOwner(result *verifyReport, found *raftctl.Inspection) error {
-	owner, err := server.ReadOwner(d.dataDir)
+	owner, err := server.ReadOwner(d.layout.MetadataDir)
 	switch {
 	case dump.IsUnreadable(err):
 		return err

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"maps"
 	"os/signal"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -131,7 +133,7 @@ func explainServe(err error, config server.Config) error {
 	case errors.As(err, &locked) && locked.Read:
 		f.hint = "start the broker when ringlog dump has ended, or run dump with --live, which takes no lock"
 	case errors.Is(err, server.ErrLocked):
-		f.hint = fmt.Sprintf("another broker runs on %s: stop it, or choose another directory with --data-dir", config.DataDir)
+		f.hint = fmt.Sprintf("another broker runs on %s: stop it, or choose another directory with --data-dir", directoryAtFault(err, config))
 	case errors.Is(err, admin.ErrNotLoopback):
 		f.code = exitUsage
 		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote with a secured ADMIN listener or on a trusted network"
@@ -139,9 +141,9 @@ func explainServe(err error, config server.Config) error {
 		f.code = exitUsage
 		f.hint = "issue a certificate with the usages serverAuth and clientAuth that names the host of the peer address"
 	case errors.Is(err, syscall.ENOSPC):
-		f.hint = fmt.Sprintf("the disk of %s is full: free some space, or lower --journal-bytes (now %d per shard)", config.DataDir, max(config.JournalBytes, 0))
+		f.hint = fmt.Sprintf("the disk of %s is full: free some space, or lower --journal-bytes (now %d per shard)", directoryAtFault(err, config), max(config.JournalBytes, 0))
 	case errors.Is(err, syscall.EROFS):
-		f.hint = fmt.Sprintf("the file system of %s is read-only: mount it for writing, and check the kernel log for errors", config.DataDir)
+		f.hint = fmt.Sprintf("the file system of %s is read-only: mount it for writing, and check the kernel log for errors", directoryAtFault(err, config))
 	default:
 		f.hint = settingHint(err, config)
 	}
@@ -168,9 +170,19 @@ func settingHint(err error, config server.Config) string {
 	case !address && gather.DeniedBy(err) != "":
 		return fmt.Sprintf("%s\nor choose a directory of this user's own with --data-dir", deniedHint(err))
 	case !address && (errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EPERM)):
-		return fmt.Sprintf("look at the owner of %s, or choose another directory with --data-dir", config.DataDir)
+		return fmt.Sprintf("look at the owner of %s, or choose another directory with --data-dir", directoryAtFault(err, config))
 	case setting == "data-dir" && path:
-		return fmt.Sprintf("cannot store data in %s: choose a writable directory with --data-dir", config.DataDir)
+		return fmt.Sprintf("cannot store data in %s: choose a writable directory with --data-dir", directoryAtFault(err, config))
 	}
 	return ""
+}
+
+// directoryAtFault returns the configured directory that err names, or else the one with the metadata.
+func directoryAtFault(err error, config server.Config) string {
+	for _, dir := range config.LogDirs {
+		if regexp.MustCompile(regexp.QuoteMeta(filepath.Clean(dir)) + `([/: ]|$)`).MatchString(err.Error()) {
+			return dir
+		}
+	}
+	return config.MetadataDirectory()
 }

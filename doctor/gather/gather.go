@@ -58,6 +58,15 @@ func Facts(ctx context.Context, options Options) *doctor.Facts {
 	return f
 }
 
+// Directory gathers the facts of one more directory, whose engine directory is logsDir. io is the setting of that name.
+func Directory(path, logsDir, io string) doctor.Directory {
+	var f doctor.Facts
+	options := Options{DataDir: path, LogsDir: logsDir, Config: doctor.Config{IO: io}}
+	gatherDirectory(&f, options, time.Now())
+	gatherRing(&f, options)
+	return f.Directory
+}
+
 // Memory finds out how much memory there is. A broker that starts asks for it too, so that its budget is a part of what it
 // will be judged by.
 func Memory() doctor.Memory {

@@ -1,0 +1,80 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// InspectLayout finds the directories of a node for an offline tool. dataDir is any one of them, or a list as in
+// data-dir. A copy never leads to the directories of its original. The errors are those of ReadLayout and Config.Layout.
+func InspectLayout(dataDir string) (Layout, error) {
+	var c Config
+	if c.setDataDir(dataDir) == nil && len(c.LogDirs) > 1 {
+		layout, err := c.Layout()
+		layout.Disks = slices.DeleteFunc(layout.Disks, func(d Disk) bool { return d.New })
+		return layout, err
+	}
+	layout, err := ReadLayout(dataDir)
+	if err != nil {
+		return Layout{}, err
+	}
+	given := func(path string) bool { return realPath(path) == realPath(dataDir) }
+	if !given(layout.MetadataDir) && !slices.ContainsFunc(layout.Disks, func(d Disk) bool { return given(d.Path) }) {
+		return Layout{}, fmt.Errorf("%w: %s is a copied or moved disk; list all directories of the node, separated by commas", fs.ErrNotExist, dataDir)
+	}
+	if len(layout.Disks) == 1 && given(layout.Disks[0].Path) && given(layout.MetadataDir) {
+		return layout, nil
+	}
+	var paths []string
+	for _, d := range layout.Disks {
+		paths = append(paths, d.Path)
+	}
+	found := Layout{MetadataDir: layout.MetadataDir}
+	for i, p := range probeAll(paths) {
+		d := layout.Disks[i]
+		switch {
+		case d.Err != nil && p.replace && p.empty():
+			found.GivenUp = append(found.GivenUp, d)
+			continue
+		case d.Err == nil && p.label != nil && p.real != realPath(layout.MetadataDir) && realPath(p.label.metadataDir) != realPath(layout.MetadataDir):
+			d.Err = fmt.Errorf("it belongs to the metadata in %s; for a copied or moved node, list all its directories, separated by commas", p.label.metadataDir)
+		}
+		found.Disks = append(found.Disks, d)
+	}
+	return found, nil
+}
+
+// metadataDirOf returns dataDir itself if it leads to no node, so that the caller's own checks say why.
+func metadataDirOf(dataDir string) (string, error) {
+	layout, err := InspectLayout(dataDir)
+	switch {
+	case err == nil:
+		return layout.MetadataDir, nil
+	case errors.Is(err, fs.ErrNotExist):
+		return dataDir, nil
+	}
+	return "", err
+}
+
+// hasLog reports whether one of the disks has the log's directory. If not, a disk that cannot be read is an error.
+func (l *Layout) hasLog(id meta.LogID) (bool, error) {
+	var unreadable error
+	for _, d := range l.Disks {
+		if d.Err != nil {
+			unreadable = fmt.Errorf("server: cannot read the disk %s: %v; if it is lost, run ringlog disk replace on the empty directory", d.Path, d.Err)
+			continue
+		}
+		if _, err := os.Stat(filepath.Join(LogsDirectory(d.Path), id.String())); err == nil {
+			return true, nil
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return false, fmt.Errorf("server: %w", err)
+		}
+	}
+	return false, unreadable
+}
