@@ -50,7 +50,7 @@ CROSS = darwin/arm64 freebsd/amd64 linux/arm64
 ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/test/lint internal/test/sim
 # Stories of the real binary that `race` leaves out: of many partitions, which `kill` tells, and of bad disks, which
 # `cut` tells. The other kills and the cuts are in `race`, with a binary that looks for races.
-NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk
+NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk|TestSeveralDisks
 # packages are all but those named.
 packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
@@ -136,6 +136,7 @@ cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as 
 	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut|Lying' -args -cuts=$(CUTS)
 	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut' -args -cuts=$(CUTS) -journal=1048576
 	$(GO) test ./internal/test/killtest -count=1 -v -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled' -args -cuts=$(BINARY_CUTS)
+	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestSeveralDisks
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
 	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))

@@ -199,11 +199,15 @@ func awaitRefusalOf(t *testing.T, address string, s *subject, send func(context.
 // sendBatch sends many records to the first partition together, waits for all answers and
 // returns the first error.
 func (s *subject) sendBatch(ctx context.Context, client *kgo.Client) error {
-	const count = 100
+	return s.sendTo(ctx, client, 0, 100)
+}
+
+// sendTo is sendBatch for any partition and number of records.
+func (s *subject) sendTo(ctx context.Context, client *kgo.Client, partition int32, count int) error {
 	names, records := make(map[*kgo.Record]Name, count), make([]*kgo.Record, count)
 	for i := range records {
 		name := s.history.Send(s.producers[0].number + int32(len(s.producers)))
-		records[i] = &kgo.Record{Topic: s.topic, Value: name.Value()}
+		records[i] = &kgo.Record{Topic: s.topic, Partition: partition, Value: name.Value()}
 		names[records[i]] = name
 	}
 	var first error

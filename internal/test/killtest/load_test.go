@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -29,6 +31,8 @@ type subject struct {
 	topic      string
 	partitions int32
 	configs    map[string]string
+	replicas   []int32       // of every partition; nil leaves one replica to the broker
+	interval   time.Duration // between two records of a producer; 0 is none
 	producers  []*producer
 	options    []kgo.Opt // of its producers
 	retries    bool      // its producers send again what was not answered: no failure is expected
@@ -99,8 +103,7 @@ func (s *subject) create(t *testing.T, address string, first int32) {
 	for name, value := range s.configs {
 		configs[name] = &value
 	}
-	admin := kadm.NewClient(newClient(t, address))
-	if _, err := admin.CreateTopic(t.Context(), s.partitions, 1, configs, s.topic); err != nil {
+	if err := s.createTopic(t.Context(), newClient(t, address), configs); err != nil {
 		t.Fatalf("creating topic %s: %v", s.topic, err)
 	}
 	s.history, s.log = NewHistory(), map[int32][]Record{}
@@ -125,6 +128,27 @@ func (s *subject) create(t *testing.T, address string, first int32) {
 			t.Fatalf("producer id for %s: %v", s.topic, err)
 		}
 	}
+}
+
+func (s *subject) createTopic(ctx context.Context, client *kgo.Client, configs map[string]*string) error {
+	if s.replicas == nil {
+		_, err := kadm.NewClient(client).CreateTopic(ctx, s.partitions, 1, configs, s.topic)
+		return err
+	}
+	topic := kmsg.CreateTopicsRequestTopic{Topic: s.topic, NumPartitions: -1, ReplicationFactor: -1}
+	for partition := range s.partitions {
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: partition, Replicas: s.replicas})
+	}
+	for name, value := range configs {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: value})
+	}
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.Topics = append(request.Topics, topic)
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 }
 
 // producer sends the records of one number.
@@ -172,6 +196,9 @@ func (p *producer) burst(ctx context.Context, t *testing.T, random *rand.Rand) {
 			}
 			return
 		case p.slots <- struct{}{}:
+		}
+		if s.interval > 0 {
+			<-time.After(s.interval)
 		}
 		name, record := s.next(p.number, random)
 		p.client.Produce(context.Background(), record, func(record *kgo.Record, err error) {

@@ -20,6 +20,8 @@ type FileSystem struct {
 	t    testing.TB
 	kind Kind
 	loop *os.File // held open: the device detaches itself when nobody has it
+
+	detached bool
 }
 
 const (
@@ -155,6 +157,51 @@ func (f *FileSystem) cutError(err error) error {
 	return fmt.Errorf("loopfs: cut %s: %w", f.kind, err)
 }
 
+// Fail makes the device return an I/O error for every read and write, until Remount. It keeps what it has stored.
+func (f *FileSystem) Fail() {
+	f.t.Helper()
+	f.limit(512)
+}
+
+// limit shrinks the device, which rejects I/O beyond its end. 0 restores its size.
+func (f *FileSystem) limit(bytes uint64) {
+	f.t.Helper()
+	status, err := unix.IoctlLoopGetStatus64(int(f.loop.Fd()))
+	if err == nil && status.Sizelimit != bytes {
+		status.Sizelimit = bytes
+		err = unix.IoctlLoopSetStatus64(int(f.loop.Fd()), status)
+	}
+	if err != nil {
+		f.t.Fatalf("loopfs: resize %s: %v", f.loop.Name(), err)
+	}
+}
+
+// Detach unmounts the file system even if it is in use (umount -l), until Remount. Open files keep working, and Path
+// is an empty directory.
+func (f *FileSystem) Detach() {
+	f.t.Helper()
+	if err := unix.Unmount(f.Path, unix.MNT_DETACH); err != nil {
+		f.t.Fatalf("loopfs: detach %s: %v", f.Path, err)
+	}
+	f.detached = true
+}
+
+// awaitRelease waits until the kernel has released a detached file system. Mounting it earlier would revive it with
+// its caches and errors.
+func (f *FileSystem) awaitRelease() error {
+	again := time.NewTicker(10 * time.Millisecond)
+	defer again.Stop()
+	for began := time.Now(); ; <-again.C {
+		device, err := os.OpenFile(f.loop.Name(), os.O_RDONLY|os.O_EXCL, 0)
+		if err == nil {
+			return device.Close()
+		}
+		if !errors.Is(err, unix.EBUSY) || time.Since(began) > unmountTimeout {
+			return fmt.Errorf("loopfs: the file system is still in use: %w", err)
+		}
+	}
+}
+
 // Remount unmounts the file system and mounts it again, as after a restart of
 // the machine. No file on it may be open.
 func (f *FileSystem) Remount() {
@@ -162,6 +209,13 @@ func (f *FileSystem) Remount() {
 	if err := f.unmount(); err != nil {
 		f.t.Fatal(err)
 	}
+	if f.detached {
+		if err := f.awaitRelease(); err != nil {
+			f.t.Fatal(err)
+		}
+		f.detached = false
+	}
+	f.limit(0)
 	if err := f.mount(); err != nil {
 		f.t.Fatalf("%v: the file system does not survive its own power cut", err)
 	}

@@ -23,6 +23,12 @@ func (f *FileSystem) Cut() error { return nil }
 // ReadOnly is never reached.
 func (f *FileSystem) ReadOnly() {}
 
+// Fail is never reached.
+func (f *FileSystem) Fail() {}
+
+// Detach is never reached.
+func (f *FileSystem) Detach() {}
+
 // Remount is never reached.
 func (f *FileSystem) Remount() {}
 

@@ -1,0 +1,348 @@
+package killtest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/disks"
+	"ringlog/internal/base/features"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/loopfs"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
+	"ringlog/meta"
+)
+
+// TestSeveralDisks breaks one of three loop devices of a broker under acks=all load.
+func TestSeveralDisks(t *testing.T) {
+	t.Parallel()
+	unmount, fail := (*loopfs.FileSystem).Detach, (*loopfs.FileSystem).Fail
+	for _, c := range []struct {
+		name  string
+		nodes int
+		kind  loopfs.Kind
+		fault func(*loopfs.FileSystem) // nil fills the disk
+		quick bool
+	}{
+		{"cluster ext4 fails", 3, loopfs.Ext4, fail, true},
+		{"cluster xfs fails", 3, loopfs.XFS, fail, false},
+		{"cluster ext4 unmounted", 3, loopfs.Ext4, unmount, false},
+		{"cluster ext4 full", 3, loopfs.Ext4, nil, false},
+		{"standalone ext4 fails", 1, loopfs.Ext4, fail, false},
+		{"standalone xfs unmounted", 1, loopfs.XFS, unmount, false},
+		{"standalone xfs full", 1, loopfs.XFS, nil, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if !c.quick {
+				testenv.SoakOnly(t)
+			}
+			s := startDiskSite(t, c.nodes, c.kind)
+			load := startLoad(t, s.subjects, rand.New(rand.NewPCG(4, 4)))
+			t.Cleanup(load.stop)
+			s.awaitProgress()
+			if c.fault == nil {
+				s.fillDisk()
+			} else {
+				s.loseDisk(c.fault)
+			}
+			s.awaitWhole()
+			s.awaitProgress()
+			load.finish()
+			s.verify()
+			t.Log(totals(s.subjects))
+		})
+	}
+}
+
+// diskSite is a standalone broker or a cluster whose node 1 has three loop devices. The metadata is on the first.
+type diskSite struct {
+	*devcluster.Cluster
+	t      *testing.T
+	node   *devcluster.Node
+	victim *loopfs.FileSystem
+	client *kgo.Client // sends each record once, with acks=all
+	// subjects begin with one that has no replica but that on node 1.
+	subjects []*subject
+	// hit lists the partitions on the victim by topic.
+	hit map[string][]int32
+}
+
+func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
+	s := &diskSite{t: t, hit: map[string][]int32{}}
+	var paths []string
+	for range 3 {
+		s.victim = loopfs.New(t, kind, fullDiskBytes)
+		paths = append(paths, s.victim.Path) // a mount point, which is left as an empty directory
+	}
+	var err error
+	s.Cluster, err = devcluster.New(devcluster.Options{
+		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: nodes, BasePort: ringlogtest.ClusterPorts(t),
+		Settings: []string{"ringlog.journal.bytes=4MiB", "replica.lag.time.max.ms=5000"},
+		Place: func(n *devcluster.Node) {
+			if n.ID == 1 {
+				n.DataDir = strings.Join(paths, ",")
+			}
+		},
+		OnExit: func(_ *devcluster.Node, err error) { t.Error(err) },
+	})
+	s.must(err)
+	s.node = s.Nodes[0]
+	s.subjects = []*subject{{topic: "single", replicas: []int32{1}}}
+	if nodes == 1 {
+		for _, flag := range []string{"--peers", "--peer-addr"} {
+			at := slices.Index(s.node.Argv, flag)
+			s.node.Argv = slices.Delete(s.node.Argv, at, at+2)
+		}
+	} else {
+		s.subjects = append(s.subjects, &subject{topic: "led", replicas: []int32{1, 2, 3}}, &subject{topic: "followed", replicas: []int32{2, 3, 1}})
+	}
+	t.Cleanup(s.Kill)
+	s.must(s.Start(t.Context()))
+	s.must(s.AwaitInSync(t.Context()))
+	for i, topic := range s.subjects {
+		topic.partitions, topic.retries, topic.interval = 6, true, 10*time.Millisecond
+		topic.configs = map[string]string{"segment.bytes": "1048576", "min.insync.replicas": fmt.Sprint(min(len(topic.replicas), 2))}
+		topic.options = []kgo.Opt{kgo.StopProducerOnDataLossDetected(), kgo.SeedBrokers(s.Brokers()...)}
+		topic.create(t, s.node.Kafka, int32(10*i))
+	}
+	s.client = newClient(t, s.node.Kafka, kgo.SeedBrokers(s.Brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.UnknownTopicRetries(0), kgo.ProducerLinger(0))
+	s.awaitWhole()
+	for _, r := range s.disk().Replicas {
+		s.hit[r.Topic] = append(s.hit[r.Topic], r.Partition)
+	}
+	for _, topic := range s.subjects {
+		if n := len(s.hit[topic.topic]); n == 0 || n == int(topic.partitions) {
+			t.Fatalf("topic %s is not spread over the disks:\n%s", topic.topic, s.run(0, "disk", "list", "--replicas"))
+		}
+	}
+	watch(t, s.node.Kafka, s.subjects)
+	return s
+}
+
+// loseDisk takes the victim away, restarts the broker without it, and brings it back.
+func (s *diskSite) loseDisk(fault func(*loopfs.FileSystem)) {
+	fault(s.victim)
+	s.awaitDegraded()
+
+	s.node.Kill()
+	s.victim.Remount()
+	s.victim.Detach()
+	s.must(s.node.Start(s.t.Context()))
+	s.awaitDegraded()
+	s.must(s.node.Stop())
+	if entries, err := os.ReadDir(s.victim.Path); err != nil || len(entries) > 0 {
+		s.t.Fatalf("the broker wrote into the empty mount point: %v, %v", entries, err)
+	}
+	if len(s.Nodes) > 1 && !strings.Contains(s.planRecovery(1), "cannot read the disk "+s.victim.Path) {
+		s.t.Error("cluster recover does not name the missing disk")
+	}
+
+	s.victim.Remount()
+	s.must(s.node.Start(s.t.Context()))
+}
+
+// awaitDegraded waits until exactly the victim's replicas are offline, and checks what clients and operators see.
+func (s *diskSite) awaitDegraded() {
+	s.awaitDisk(features.DiskOffline)
+	s.awaitPartitions("only the disk's replicas to be offline", func(topic *subject, p *kmsg.MetadataResponseTopicPartition) bool {
+		if !slices.Contains(s.hit[topic.topic], p.Partition) {
+			return len(p.ISR) == len(p.Replicas) && len(p.OfflineReplicas) == 0 && p.Leader > 0
+		}
+		moved := p.Leader > 1 && !slices.Contains(p.ISR, 1)
+		return slices.Equal(p.OfflineReplicas, []int32{1}) && (moved || len(p.Replicas) == 1 && p.Leader < 0)
+	})
+	s.awaitOthersServing()
+	if output := s.run(1, "cluster", "status"); !strings.Contains(output, "disk "+s.victim.Path+"/logs of broker 1 is offline") {
+		s.t.Errorf("cluster status does not name the disk:\n%s", output)
+	}
+}
+
+// fillDisk lets another process take the victim's last block, and then give the space back.
+func (s *diskSite) fillDisk() {
+	ballast := newBallast(s.t, s.victim)
+	ballast.fill()
+	single := s.subjects[0]
+	s.await("a rejected produce", func(ctx context.Context) error {
+		for single.sendTo(ctx, s.client, s.hit[single.topic][0], 100) == nil { // uses up the preallocated space
+		}
+		return ctx.Err()
+	})
+	s.awaitDisk(features.DiskFull)
+	for _, topic := range s.subjects[1:] {
+		partition := s.hit[topic.topic][0]
+		s.await("the full replica to leave the ISR", func(ctx context.Context) error {
+			_ = topic.sendTo(ctx, s.client, partition, 100)
+			return s.checkPartitions(ctx, func(of *subject, p *kmsg.MetadataResponseTopicPartition) bool {
+				return of != topic || p.Partition != partition || !slices.Contains(p.ISR, 1)
+			})
+		})
+	}
+	s.awaitOthersServing()
+	s.awaitPartitions("the other disks' replicas to be in sync", func(topic *subject, p *kmsg.MetadataResponseTopicPartition) bool {
+		return len(p.ISR) == len(p.Replicas) || slices.Contains(s.hit[topic.topic], p.Partition)
+	})
+	late := &subject{topic: "late", partitions: 6, replicas: []int32{1}}
+	s.must(late.createTopic(s.t.Context(), s.client, nil))
+	if slices.ContainsFunc(s.disk().Replicas, func(r disks.Replica) bool { return r.Topic == late.topic }) {
+		s.t.Error("a new partition was placed on the full disk")
+	}
+	ballast.remove()
+}
+
+// awaitOthersServing produces to every partition that does not depend on the victim.
+func (s *diskSite) awaitOthersServing() {
+	for _, topic := range s.subjects {
+		for partition := range topic.partitions {
+			if len(topic.replicas) > 1 || !slices.Contains(s.hit[topic.topic], partition) {
+				s.await(fmt.Sprintf("a produce to %s-%d", topic.topic, partition), func(ctx context.Context) error { return topic.sendTo(ctx, s.client, partition, 1) })
+			}
+		}
+	}
+}
+
+// awaitWhole waits until all replicas are in sync and the victim has those that it had.
+func (s *diskSite) awaitWhole() {
+	s.awaitDisk(features.DiskOnline)
+	s.awaitPartitions("all replicas to be in sync", func(_ *subject, p *kmsg.MetadataResponseTopicPartition) bool {
+		return p.Leader > 0 && len(p.ISR) == len(p.Replicas) && len(p.OfflineReplicas) == 0
+	})
+	found := s.disk().Replicas
+	for topic, partitions := range s.hit {
+		for _, partition := range partitions {
+			if !slices.ContainsFunc(found, func(r disks.Replica) bool { return r.Topic == topic && r.Partition == partition && !r.Failed }) {
+				s.t.Errorf("the disk came back without %s-%d: %+v", topic, partition, found)
+			}
+		}
+	}
+}
+
+// awaitProgress waits until each topic has acknowledged more records.
+func (s *diskSite) awaitProgress() {
+	for _, topic := range s.subjects {
+		_, before, _ := topic.history.Counts()
+		await(s.t, topic.topic+" acknowledges records", func() bool {
+			_, now, _ := topic.history.Counts()
+			return now > before+100
+		})
+	}
+}
+
+// verify looks for every acknowledged record through the leaders, and then in the files of node 1.
+func (s *diskSite) verify() {
+	readAndCheck(s.t, s.node.Kafka, s.subjects)
+	s.awaitWhole()
+	s.must(s.node.Stop())
+	if len(s.Nodes) > 1 && strings.Contains(s.planRecovery(0), string(meta.SurvivorLogMissing)) {
+		s.t.Error("cluster recover misses the logs of some disks")
+	}
+	s.run(0, "dump", "--verify", "--data-dir", s.victim.Path)
+	for _, topic := range s.subjects {
+		topic.reread()
+		for lines := json.NewDecoder(strings.NewReader(s.run(0, "dump", topic.topic, "--records", "--json", "--data-dir", s.victim.Path))); lines.More(); {
+			var r struct {
+				Partition int32
+				Offset    int64
+				Text      string `json:"value"`
+				Binary    []byte `json:"value_base64"`
+			}
+			s.must(lines.Decode(&r))
+			topic.log[r.Partition] = append(topic.log[r.Partition], Found(r.Offset, append(r.Binary, r.Text...)))
+		}
+		topic.check(s.t)
+	}
+}
+
+func (s *diskSite) planRecovery(code int) string {
+	return s.run(code, "cluster", "recover", "--dry-run", "--copy", "--json", "--data-dir", strings.Split(s.node.DataDir, ",")[0])
+}
+
+// disk describes the victim.
+func (s *diskSite) disk() (victim disks.Disk) {
+	s.await("DescribeLogDirs", func(ctx context.Context) error {
+		found, err := disks.List(ctx, s.client, 1)
+		if err == nil && (len(found) != 3 || found[0].State != features.DiskOnline || found[1].State != features.DiskOnline) {
+			s.t.Fatalf("the other disks are not online: %+v", found)
+		} else if err == nil {
+			victim = found[2]
+		}
+		return err
+	})
+	return victim
+}
+
+func (s *diskSite) awaitDisk(want features.DiskState) {
+	s.await("the disk to be "+string(want), func(context.Context) error {
+		if d := s.disk(); d.State != want {
+			return fmt.Errorf("%+v", d)
+		}
+		return nil
+	})
+}
+
+func (s *diskSite) awaitPartitions(what string, holds func(*subject, *kmsg.MetadataResponseTopicPartition) bool) {
+	s.await(what, func(ctx context.Context) error { return s.checkPartitions(ctx, holds) })
+}
+
+// checkPartitions asks every broker, because each must know of the offline replicas.
+func (s *diskSite) checkPartitions(ctx context.Context, holds func(*subject, *kmsg.MetadataResponseTopicPartition) bool) error {
+	request := kmsg.NewPtrMetadataRequest()
+	for _, topic := range s.subjects {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &topic.topic})
+	}
+	for _, broker := range s.client.SeedBrokers() {
+		metadata, err := request.RequestWith(ctx, broker)
+		if err != nil {
+			return err
+		}
+		for i, topic := range metadata.Topics {
+			if topic.ErrorCode != 0 {
+				return fmt.Errorf("%s has error %d", *topic.Topic, topic.ErrorCode)
+			}
+			for _, p := range topic.Partitions {
+				if !holds(s.subjects[i], &p) {
+					return fmt.Errorf("%s: %+v", *topic.Topic, p)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// run expects an exit code and returns the output.
+func (s *diskSite) run(code int, arguments ...string) string {
+	s.t.Helper()
+	command := exec.CommandContext(s.t.Context(), ringlogtest.Binary(s.t), arguments...)
+	command.Env = append(os.Environ(), "RINGLOG_BROKERS="+s.node.Kafka)
+	if !slices.Contains(arguments, "--data-dir") {
+		command.Args = append(command.Args, "--timeout", "1m")
+	}
+	output, err := command.CombinedOutput()
+	if command.ProcessState.ExitCode() != code {
+		s.t.Fatalf("ringlog %s: %v, want exit code %d:\n%s", arguments, err, code, output)
+	}
+	return string(output)
+}
+
+func (s *diskSite) await(what string, check func(context.Context) error) {
+	s.t.Helper()
+	s.must(devcluster.Await(s.t.Context(), what, check))
+}
+
+func (s *diskSite) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
