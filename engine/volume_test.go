@@ -297,7 +297,7 @@ func TestHungDiskLeavesMemoryToTheOthers(t *testing.T) {
 	logs := r.openLogs(40)
 	r.mustWrite(logs...)
 	slices.SortFunc(logs, func(a, b *Log) int { return a.Disk() - b.Disk() })
-	r.disks[0].AddFault(crash.Fault{Effect: crash.Hang})
+	r.disks[0].AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
 	var groups []*produced
 	for n := range 4 {
 		groups = append(groups, groupOf(uint64(n), 20<<10, logs[:20]...))

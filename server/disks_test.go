@@ -115,10 +115,18 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 	first.level = 0 // as an earlier release leaves it
 	mustSucceed(t, first.write("a"))
 
-	s = start(t, disksConfig(t, "log.dirs=b,a"))
-	if id, _ := readIdentity("a"); id.level != meta.LevelRecovery {
-		t.Errorf("older releases would open the directory: format %d", id.level)
+	mustSucceed(t, os.Mkdir("b", 0o700))
+	lock, err := lockDirectory("b")
+	mustSucceed(t, err)
+	if _, err := Start(t.Context(), disksConfig(t, "log.dirs=b,a")); !errors.Is(err, ErrLocked) {
+		t.Fatalf("with a disk in use: %v", err)
 	}
+	if id, _ := readIdentity("a"); id.level != meta.LevelRecovery {
+		t.Errorf("disks were labelled while older releases would open the directory: format %d", id.level)
+	}
+	mustSucceed(t, lock.release())
+
+	s = start(t, disksConfig(t, "log.dirs=b,a"))
 	fillTopic(t, s, "new", 4, 1)
 	if got := logsPerDisk(s); !slices.Equal(got, []int{3, 3}) || s.engine.Disks()[1].ID != first.directoryID {
 		t.Errorf("logs per disk: %v; disks %+v", got, s.engine.Disks())

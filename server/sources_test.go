@@ -95,7 +95,7 @@ func TestEnvironmentVariables(t *testing.T) {
 		"KAFKA_AUTHORIZER_CLAS_NAME=x":                                                 {"error: ", "did you mean authorizer.class.name"},
 		"KAFKA_LISTENER_NAME_A_SSL_CLIENT_AUHT=required":                               {"error: "},
 		"KAFKA_SSL_CLIENT_CERT=a KAFKA_SSL_CLIENT_KEY=b KAFKA_SSL_CLIENT_CRT=c":        {"map[]"},
-		"KAFKA_LOG_DIRS=a,b":                                                           {"names 2 directories"},
+		"KAFKA_LOG_DIRS=a,b":                                                           {`dir="a"`},
 		"KAFKA_NUM_PARTITONS=3":                                                        {"WARN", "did you mean num.partitions"},
 		"KAFKA_COMPRESSION_TYPE=none":                                                  {"WARN", "map[]"},
 		"KAFKA_NUM_PARTITIONS=many":                                                    {"error: KAFKA_NUM_PARTITIONS"},
