@@ -15,7 +15,7 @@ import (
 	"ringlog/meta"
 )
 
-// TickInterval is how often Step must be called when nothing else happens.
+// TickInterval is how often Step must be called when nothing else happens, unless Node.Pause allows more.
 const TickInterval = 50 * time.Millisecond
 
 // Options configures a Node. All fields are required, and no function may block or call back into the Node.

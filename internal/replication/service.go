@@ -37,6 +37,8 @@ type Service struct {
 	closed    bool
 	now       time.Duration
 	steppedAt time.Time
+	timer     *time.Timer
+	dueAt     time.Duration // when timer fires
 }
 
 // Start starts a Service, which supplies options.Dial and options.Wake.
@@ -44,7 +46,7 @@ func Start(options Options, dial Dialer) *Service {
 	s := &Service{dial: dial, logger: ratelog.New(options.Logger, ratelog.Interval), wake: make(chan struct{}, 1), steppedAt: time.Now()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	options.Dial, options.Wake = s.connect, s.signal
-	s.node = NewNode(options)
+	s.node, s.timer = NewNode(options), time.NewTimer(0)
 	s.running.Go(s.run)
 	return s
 }
@@ -53,13 +55,25 @@ func Start(options Options, dial Dialer) *Service {
 func (s *Service) Do(f func(*Node)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.dueAt-s.now > TickInterval { // the Node is idle, so its time may be too old for the deadlines that f sets
+		s.node.now = s.advance()
+	}
 	if !s.closed {
 		f(s.node)
 	}
+	s.node.Step(s.advance())
+	if pause := s.node.Pause(); s.now >= s.dueAt || s.now+pause < s.dueAt {
+		s.dueAt = s.now + pause
+		s.timer.Reset(pause)
+	}
+	return !s.closed
+}
+
+// advance moves the Service's time to the present.
+func (s *Service) advance() time.Duration {
 	now := time.Now()
 	s.now, s.steppedAt = s.now+min(now.Sub(s.steppedAt), pauseMax), now
-	s.node.Step(s.now)
-	return !s.closed
+	return s.now
 }
 
 // Await blocks until w is decided or ctx ends.
@@ -103,12 +117,11 @@ func (s *Service) signal() {
 
 func (s *Service) run() {
 	defer logqueue.FlushOnPanic()
-	ticker := time.NewTicker(TickInterval)
-	defer ticker.Stop()
 	for s.ctx.Err() == nil {
 		select {
 		case <-s.wake:
-		case <-ticker.C:
+		case <-s.timer.C:
+		case <-s.ctx.Done():
 		}
 		s.step()
 	}
