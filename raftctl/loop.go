@@ -57,8 +57,8 @@ func (c *Controller) runUntilStopped() (err error) {
 }
 
 func (c *Controller) runUntilClosed() error {
-	ticker := time.NewTicker(c.options.TickInterval)
-	defer ticker.Stop()
+	clock, timer := tickClock{interval: c.options.TickInterval, next: time.Now().Add(c.options.TickInterval)}, time.NewTimer(0)
+	defer timer.Stop()
 	c.loop.node.Tick() // a sole voter campaigns at once
 	for {
 		for c.loop.node.Raft.HasReady() {
@@ -75,21 +75,34 @@ func (c *Controller) runUntilClosed() error {
 				return err
 			}
 		}
+		timer.Reset(clock.pause(time.Now(), c.loop.node.QuietTicks()))
 		select {
 		case <-c.closing:
 			return nil
-		case <-ticker.C:
-			c.loop.node.Tick()
-			c.forgetAbandoned()
-			c.publishStatus()
+		case <-timer.C:
+			c.tick(&clock)
 		case step := <-c.inputs:
+			c.tick(&clock)
 			if step(c.loop.node); c.loop.node.Err() != nil {
 				return c.loop.node.Err()
 			}
 		case p := <-c.proposals:
+			c.tick(&clock)
 			c.propose(p)
 			c.proposeWaiting()
 		}
+	}
+}
+
+// tick delivers the ticks that are due. They precede an input, which may restart the election timeout.
+func (c *Controller) tick(clock *tickClock) {
+	count := clock.due(time.Now())
+	for range count {
+		c.loop.node.Tick()
+	}
+	if count > 0 {
+		c.forgetAbandoned()
+		c.publishStatus()
 	}
 }
 

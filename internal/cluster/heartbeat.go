@@ -11,7 +11,7 @@ import (
 	"ringlog/meta"
 )
 
-// stepInterval is the resolution of session timeouts.
+// stepInterval is how often a node checks whether it is the controller while the leadership of the quorum changes.
 const stepInterval = 100 * time.Millisecond
 
 var errNotController = errors.New("this node is not the controller")
@@ -81,7 +81,7 @@ func (n *Node) asController(use func(*controller.Controller)) error {
 
 func (n *Node) receiveHeartbeat(beat controller.Heartbeat) (lease time.Duration, err error) {
 	err = n.asController(func(c *controller.Controller) { lease = c.Heartbeat(n.now(), n.image(), beat) })
-	if lease == 0 || len(beat.Gone) > 0 {
+	if lease == 0 || beat.Urgent() {
 		n.leading.wake.notify()
 	}
 	return lease, err
@@ -90,10 +90,18 @@ func (n *Node) receiveHeartbeat(beat controller.Heartbeat) (lease time.Duration,
 // control proposes the controller's decisions, one at a time.
 func (n *Node) control() {
 	defer logqueue.FlushOnPanic()
-	for n.leading.wake.wait(n.ctx, stepInterval) {
+	for pause := stepInterval; n.leading.wake.wait(n.ctx, pause); {
+		pause = stepInterval
+		if leader := n.quorum.Load().Status().LeaderID; leader != n.id() && leader == n.image().ControllerID {
+			pause = time.Minute // follow wakes it when the image changes
+		}
 		var decision controller.Decision
 		var decided bool
-		_ = n.asController(func(c *controller.Controller) { decision, decided = c.Step(n.now(), n.image()) })
+		_ = n.asController(func(c *controller.Controller) {
+			if decision, decided = c.Step(n.now(), n.image()); !decided {
+				pause = c.Pause()
+			}
+		})
 		if !decided {
 			continue
 		}

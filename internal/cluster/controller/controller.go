@@ -40,6 +40,9 @@ type Heartbeat struct {
 	Gone    []Process // peers whose port refuses connections
 }
 
+// Urgent reports whether the heartbeat names a fault.
+func (h *Heartbeat) Urgent() bool { return h.Stalled || len(h.Gone) > 0 }
+
 // Decision is a command to propose, with its reason for the log.
 type Decision struct {
 	Command meta.Command
@@ -51,6 +54,7 @@ type Controller struct {
 	config             Config
 	sessions           map[int32]*session
 	stepped, rebalance time.Duration
+	oldestRenewal      time.Duration // among the unfenced brokers, at the last step
 }
 
 type session struct {
@@ -98,13 +102,13 @@ func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartb
 	return c.config.SessionTimeout / 9 * 7
 }
 
-// Step returns the next command, if any. Call it several times a second, after heartbeats, and after the outcome
-// of the previous decision.
+// Step returns the next command, if any. Call it when the image changes, after a heartbeat that is Urgent or gets no
+// lease, after the outcome of the previous decision, and when Pause has passed.
 func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool) {
 	if now-c.stepped > c.config.SessionTimeout/2 {
 		clear(c.sessions) // this process was paused, so the silence says nothing about the others
 	}
-	c.stepped = now
+	c.stepped, c.oldestRenewal = now, now
 	witnesses := c.witnesses(now, image)
 	for _, b := range image.Brokers() {
 		last := c.session(now, b).last
@@ -114,7 +118,8 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 		case fault == "" && b.Fenced && !b.Stopped && last.Fenced && last.Epoch == b.Epoch:
 			return Decision{meta.UnfenceBroker{ID: b.ID, Epoch: b.Epoch}, "heartbeats resumed"}, true
 		case !b.Fenced:
-			c.session(now, b).last.Fenced = false
+			s := c.session(now, b)
+			s.last.Fenced, c.oldestRenewal = false, min(c.oldestRenewal, s.renewed)
 		}
 	}
 	if decision, ok := changeVoters(image); ok {
@@ -125,6 +130,15 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 	}
 	c.rebalance = now + c.config.RebalanceInterval
 	return electPreferred(image)
+}
+
+// Pause returns how long after a Step without a decision nothing becomes due by time alone.
+func (c *Controller) Pause() time.Duration {
+	due := min(c.oldestRenewal+c.config.SessionTimeout, c.stepped+c.config.SessionTimeout/9) // far from what Step takes for a paused process
+	if c.config.RebalanceInterval > 0 {
+		due = min(due, c.rebalance)
+	}
+	return due - c.stepped
 }
 
 // witnesses counts the nodes that currently report each process as gone.

@@ -124,3 +124,24 @@ func TestVoterStaysUntilItsReplacementVotes(t *testing.T) {
 		}
 	}
 }
+
+func TestPauseEndsWhenASessionDoes(t *testing.T) {
+	s := newScene(t, 3)
+	s.now += 300 * time.Millisecond
+	b, _ := s.image.Broker(0)
+	s.Heartbeat(s.now, s.image, Heartbeat{Process: Process{b.ID, b.Epoch}, Applied: s.image.Index})
+	silentSince := s.now
+	s.now += 200 * time.Millisecond
+	for steps := 1; ; steps++ {
+		for _, b := range s.image.Brokers()[1:] {
+			s.Heartbeat(s.now, s.image, Heartbeat{Process: Process{b.ID, b.Epoch}, Applied: s.image.Index})
+		}
+		if d, ok := s.Step(s.now, s.image); ok {
+			if took := s.now - silentSince; took != 9*time.Second || steps > 10 {
+				t.Errorf("%v after %v and %d steps", d, took, steps)
+			}
+			return
+		}
+		s.now += s.Pause()
+	}
+}

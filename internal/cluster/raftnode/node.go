@@ -50,6 +50,8 @@ type Node struct {
 	pending           map[uint64]uint64
 	// campaignIn counts the ticks until an early election, if positive.
 	campaignIn int
+	// led counts the ticks as leader, and silent those since the last message from a leader.
+	led, silent int
 	// initialCommit is the commit index that was stored at startup.
 	initialCommit uint64
 	diverged      error
@@ -96,6 +98,21 @@ func (n *Node) Tick() {
 		_ = n.Raft.Campaign()
 	}
 	n.campaignIn = max(n.campaignIn-1, 0)
+	if n.led, n.silent = n.led+1, n.silent+1; status.Lead != status.ID {
+		n.led = 0
+	}
+}
+
+// QuietTicks returns how many of the next ticks have no effect but to count. The owner may put them off until the
+// tick after them is due, or until just before its next input.
+func (n *Node) QuietTicks() int {
+	switch status := n.Raft.BasicStatus(); status.Lead {
+	case raft.None:
+		return 0
+	case status.ID:
+		return heartbeatTicks - 1 - n.led%heartbeatTicks
+	}
+	return max(electionTicks-1-n.silent, 0)
 }
 
 // PeerDied reports that a node's process is gone. If it was the leader, the voters campaign in turn without
@@ -144,6 +161,9 @@ func (n *Node) Step(m *raftpb.Message) {
 		}
 	}
 	_ = n.Raft.Step(m)
+	if kind := m.GetType(); (kind == raftpb.MessageType_MsgHeartbeat || kind == raftpb.MessageType_MsgApp) && m.GetTerm() == n.Raft.BasicStatus().GetTerm() {
+		n.silent = 0
+	}
 }
 
 // Propose submits a command and returns the sequence number of its Outcome. There is none if the network loses it.
