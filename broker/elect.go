@@ -18,7 +18,7 @@ const (
 	methodSurvey = "broker.survey"
 	// surveyTimeout bounds the wait for the brokers' log ends before an unclean election.
 	surveyTimeout = 3 * time.Second
-	// uncleanInterval is how often the controller checks for partitions with unclean.leader.election.enable.
+	// uncleanInterval is the least time between the controller's checks for partitions with unclean.leader.election.enable.
 	uncleanInterval = time.Second
 )
 
@@ -180,15 +180,22 @@ func (b *Broker) groupsByPartition(ctx context.Context) map[PartitionName][]stri
 func (b *Broker) electUncleanWhereEnabled() {
 	for ; b.closing.Err() == nil; sleep(b.closing, uncleanInterval) {
 		image := b.Image()
-		if image.ControllerID != b.options.NodeID {
+		if names := b.uncleanCandidates(image); len(names) > 0 {
+			b.ElectUnclean(b.closing, names)
 			continue
 		}
-		var names []PartitionName
-		for topic, p := range image.Partitions() {
-			if p.Leader == meta.NoLeader && !image.AwaitsSurvey(p) && slices.ContainsFunc(p.Replicas, image.Alive) && b.Defaults().Topic(topic).UncleanLeaderElection {
-				names = append(names, PartitionName{topic.Name, p.ID})
-			}
-		}
-		b.ElectUnclean(b.closing, names)
+		_ = b.await(b.closing, func(now *meta.Image) bool { return now != image })
 	}
+}
+
+func (b *Broker) uncleanCandidates(image *meta.Image) (names []PartitionName) {
+	if image.ControllerID != b.options.NodeID {
+		return nil
+	}
+	for topic, p := range image.Partitions() {
+		if p.Leader == meta.NoLeader && !image.AwaitsSurvey(p) && slices.ContainsFunc(p.Replicas, image.Alive) && b.Defaults().Topic(topic).UncleanLeaderElection {
+			names = append(names, PartitionName{topic.Name, p.ID})
+		}
+	}
+	return names
 }

@@ -18,7 +18,7 @@ const (
 	derivedMinISR = "ringlog.derived.min.insync.replicas"
 	// clusterMinISR is the default min.insync.replicas of a cluster.
 	clusterMinISR = 2
-	// alignInterval is how often the controller compares the internal topics with its settings.
+	// alignInterval is the least time between the controller's comparisons of the internal topics with its settings.
 	alignInterval = 500 * time.Millisecond
 )
 
@@ -72,17 +72,16 @@ type internalTopicState struct{ replicas, wantedReplicas, minISR int }
 // the min.insync.replicas of the internal topics in line with its settings and their replica counts. That covers
 // topics from older releases, changed settings and reassignments.
 func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
-	ticker := time.NewTicker(alignInterval)
-	defer ticker.Stop()
 	reported := map[string]internalTopicState{}
 	for {
 		select {
 		case <-stop:
 			return
-		case <-ticker.C:
+		case <-time.After(alignInterval):
 		}
+		image, replaced := b.WatchImage()
+		aligned := true
 		for _, name := range slices.Sorted(maps.Keys(internalTopicSettings)) {
-			image := b.Image()
 			topic, ok := image.Topic(name)
 			if !ok || image.ControllerID != b.options.NodeID {
 				continue
@@ -90,9 +89,16 @@ func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
 			state := internalTopicState{establishedReplicas(topic), int(b.internalReplicationFactor(internalTopicSettings[name] + "replication.factor")), int(image.MinISR(topic))}
 			if changes := minISRChanges(topic.Configs, b.internalMinISR(image, name, state.replicas)); changes != nil {
 				b.alterInternalTopic(b.closing, topic, changes)
+				aligned = false
 			} else if reported[name] != state {
 				reported[name] = state
 				b.warnAboutInternalTopic(topic, state)
+			}
+		}
+		if aligned {
+			select {
+			case <-stop:
+			case <-replaced:
 			}
 		}
 	}
