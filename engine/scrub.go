@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ringlog/engine/disk"
@@ -128,30 +130,31 @@ func (x *scrubber) ended() {
 
 // run is one pass. The error is that the shard ends.
 func (x *scrubber) run(j *job) error {
-	for l := x.next(); l != nil; l = x.next() {
-		l.scrubbed = x.pass
-		switch err := x.look(j, l); {
-		case err == nil:
-			x.looked(l)
-		case !errors.Is(err, errAside):
-			return err
-		}
-		if x.shard.closing {
-			return ErrClosed
+	for logs := x.remaining(); len(logs) > 0; logs = x.remaining() {
+		for _, l := range logs {
+			if x.shard.names[l.id] != l {
+				continue // deleted or moved meanwhile
+			}
+			l.scrubbed = x.pass
+			switch err := x.look(j, l); {
+			case err == nil:
+				x.looked(l)
+			case !errors.Is(err, errAside):
+				return err
+			}
+			if x.shard.closing {
+				return ErrClosed
+			}
 		}
 	}
 	return nil
 }
 
-// next returns, of the logs that this pass has not looked at, the one for which that was longest ago, or nil. Logs come and go
-// meanwhile.
-func (x *scrubber) next() (next *Log) {
-	for _, l := range x.shard.logs {
-		if l.scrubbed != x.pass && (next == nil || l.memory.scrubbedMillis < next.memory.scrubbedMillis) {
-			next = l
-		}
-	}
-	return next
+// remaining returns the logs that this pass has not checked, least recently checked first. Logs come and go meanwhile.
+func (x *scrubber) remaining() []*Log {
+	logs := slices.DeleteFunc(slices.Clone(x.shard.logs), func(l *Log) bool { return l.scrubbed == x.pass })
+	slices.SortStableFunc(logs, func(a, b *Log) int { return cmp.Compare(a.memory.scrubbedMillis, b.memory.scrubbedMillis) })
+	return logs
 }
 
 // look goes through one log.
