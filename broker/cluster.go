@@ -135,6 +135,8 @@ func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, b
 		return b.lag.serveObserve(ctx, body)
 	case methodObserveMany:
 		return serveBroker(ctx, body, b.lag.serveObserveMany)
+	case methodLagVersions:
+		return b.lag.serveVersions(), nil
 	case methodTierConfirm:
 		return b.serveTierConfirm(ctx, body)
 	case methodTierStatus:

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,6 +39,7 @@ type rigNode struct {
 	rig       *clusterRig
 	updates   chan func()
 	leaseLost atomic.Bool
+	observed  atomic.Int64 // calls that it has received for observations of lag
 	// These hold back its replication frames, the peer calls that it receives, and its metadata.
 	frames, calls, metadata valve
 }
@@ -156,6 +158,9 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	other := n.rig.nodes[id]
 	if err := other.calls.wait(ctx); err != nil {
 		return nil, err
+	}
+	if strings.HasPrefix(method, "lag.observe") {
+		other.observed.Add(1)
 	}
 	return other.ServePeerCall(ctx, n.NodeID(), method, body)
 }

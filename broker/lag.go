@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/engine"
@@ -14,7 +15,7 @@ import (
 
 const (
 	// lagOffsetsMax bounds the committed offsets that are watched, and so what is remembered of them: about 1 KB each.
-	lagOffsetsMax = 32_768
+	lagOffsetsMax = 65_536
 	// lagUncommittedMax bounds the partitions without a commit that are watched beside them.
 	lagUncommittedMax = 16_384
 	// lagPageOffsets is how many offsets a coordinator hands out at a time; others wait for it meanwhile.
@@ -36,8 +37,8 @@ const (
 //	coordinators ──committed offsets──▶ look ──▶ lag.Monitor ──events──▶ log
 //	logs: bounds, bytes, one record ──────▲             └──snapshot──▶ metrics, Broker.Lag
 //
-// One goroutine does it, one question at a time, with pauses: a round over many groups takes longer than the
-// interval, and nobody else waits for it.
+// One goroutine does it, with pauses: a round over many groups takes longer than the interval, and nobody else waits
+// for it. Topics in which neither the group's offsets nor the logs have changed are not observed again.
 type lagWatch struct {
 	broker *Broker
 	// now is the time of a look. The system's has a reading of the monotonic clock beside it, by which looks are told apart: when the wall
@@ -61,6 +62,8 @@ type lagWatch struct {
 		sync.Mutex
 		look  lagLook
 		began time.Time
+		// outdated says that a coordinator has got versions that are newer than the look's descriptions of logs.
+		outdated atomic.Bool
 	}
 }
 
@@ -157,6 +160,7 @@ func (w *lagWatch) round(ctx context.Context) {
 		return
 	}
 	w.look.begin()
+	w.look.versions = map[int32]leaderVersions{}
 	w.falls.expire(w.now())
 	watched, uncommitted, leftOut, isWhole := 0, 0, 0, true
 	for i := range topic.Partitions {
@@ -193,7 +197,7 @@ func (w *lagWatch) round(ctx context.Context) {
 			}
 		}
 	}
-	w.look.prefetched = nil
+	w.look.prefetched, w.look.versions = nil, nil
 	leftOut += w.lookAtQueues(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -25,6 +25,8 @@ type lagLook struct {
 	unreachable map[int32]bool
 	// prefetched are observations on other leaders for the current page of groups.
 	prefetched map[lagPosition]*lag.PartitionLook
+	// versions are those of the leaders that were asked in this round. While it is nil, every position is observed.
+	versions map[int32]leaderVersions
 }
 
 // markerTimestamp stands for the timestamp of a transaction marker.
@@ -64,7 +66,7 @@ func (l *lagLook) topic(positions *group.TopicPositions) *Topic {
 
 // group looks at all that a group has committed, and if it is told so at the other partitions of the topics that it reads.
 func (l *lagLook) group(ctx context.Context, g *group.GroupPositions, uncommitted bool) *lag.GroupLook {
-	look := &lag.GroupLook{Group: g.GroupID, Activity: lagActivity(&g.Activity)}
+	look := &lag.GroupLook{Group: g.GroupID, Activity: lagActivity(&g.Activity), Topics: make([]lag.TopicLook, 0, len(g.Topics))}
 	for i := range g.Topics {
 		topic := l.topic(&g.Topics[i])
 		if topic == nil {
@@ -77,14 +79,21 @@ func (l *lagLook) group(ctx context.Context, g *group.GroupPositions, uncommitte
 		if len(positions) == 0 {
 			continue
 		}
-		seen := l.partitions(ctx, topic, positions)
-		look.Topics = append(look.Topics, lag.TopicLook{Topic: topic.Name, ID: topic.ID, Partitions: seen, Unobserved: len(positions) - len(seen)})
+		seen := lag.TopicLook{Topic: topic.Name, ID: topic.ID}
+		if seen.Version, seen.Unchanged = l.version(ctx, g.GroupID, topic, positions); !seen.Unchanged {
+			seen.Partitions = l.partitions(ctx, topic, positions)
+			seen.Unobserved = len(positions) - len(seen.Partitions)
+		}
+		look.Topics = append(look.Topics, seen)
 	}
 	return look
 }
 
 // allPositions are those committed, and NoOffset in the other partitions of a topic.
 func allPositions(committed []group.Position, partitions int) []group.Position {
+	if len(committed) == partitions && int(committed[partitions-1].Partition) == partitions-1 {
+		return committed
+	}
 	all := make([]group.Position, 0, max(partitions, len(committed)))
 	for number := range int32(partitions) {
 		if len(committed) > 0 && committed[0].Partition == number {
@@ -194,10 +203,7 @@ func (l *lagLook) log(ctx context.Context, topic *Topic, partition int32, id eng
 // timestamp reads the timestamp of the first record from offset on; ok is false where there is none now.
 func (l *lagLook) timestamp(ctx context.Context, topic *Topic, partition int32, log *engine.Log, offset int64) (millis int64, ok bool) {
 	key := lagRecord{log.ID(), offset}
-	if millis, ok = l.timestamps[key]; !ok {
-		millis, ok = l.earlier[key]
-	}
-	if !ok && l.broker.tier != nil && offset < log.Frontiers().Start {
+	if millis, ok = l.knownTimestamp(key); !ok && l.broker.tier != nil && offset < log.Frontiers().Start {
 		millis, ok = l.broker.remoteTimestamp(topic, partition, offset)
 	} else if !ok {
 		l.pause(ctx)
@@ -205,6 +211,13 @@ func (l *lagLook) timestamp(ctx context.Context, topic *Topic, partition int32, 
 	}
 	if ok {
 		l.timestamps[key] = millis
+	}
+	return millis, ok
+}
+
+func (l *lagLook) knownTimestamp(key lagRecord) (millis int64, ok bool) {
+	if millis, ok = l.timestamps[key]; !ok {
+		millis, ok = l.earlier[key]
 	}
 	return millis, ok
 }

@@ -90,6 +90,9 @@ func (w *lagWatch) lockPeerLook() *lagLook {
 		peers.look.begin()
 		peers.began = time.Now()
 	}
+	if peers.outdated.Swap(false) {
+		clear(peers.look.logs)
+	}
 	peers.look.since = time.Now()
 	return &peers.look
 }

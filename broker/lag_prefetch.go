@@ -22,14 +22,12 @@ type lagPosition struct {
 	group.Position
 }
 
-// prefetch observes the positions of many groups on other leaders with few calls, for lagLook.partitions. It stops where
+// prefetch observes the changed positions of many groups with few calls, for lagLook.partitions. It stops where
 // the given numbers of committed and uncommitted positions are used up. What it misses is requested group by group.
 func (l *lagLook) prefetch(ctx context.Context, groups []group.GroupPositions, committedMax, uncommittedMax int) {
-	if l.broker.options.Cluster == nil {
-		return
-	}
 	l.prefetched = map[lagPosition]*lag.PartitionLook{}
 	byLeader := map[int32][]lagPosition{}
+	var local []lagPosition
 	for i := range groups {
 		g := &groups[i]
 		if committedMax -= g.Count(); committedMax < 0 {
@@ -44,9 +42,14 @@ func (l *lagLook) prefetch(ctx context.Context, groups []group.GroupPositions, c
 			if uncommittedMax >= 0 {
 				positions = allPositions(positions, len(topic.Partitions))
 			}
+			if _, unchanged := l.version(ctx, g.GroupID, topic, positions); unchanged {
+				continue
+			}
 			for _, at := range positions {
-				if leader, remote := l.remoteLeader(topic, at.Partition); remote {
+				if leader, remote := l.remoteLeader(topic, at.Partition); remote && l.broker.options.Cluster != nil {
 					byLeader[leader] = append(byLeader[leader], lagPosition{topic.ID, at})
+				} else {
+					local = append(local, lagPosition{topic.ID, at})
 				}
 			}
 		}
@@ -59,6 +62,7 @@ func (l *lagLook) prefetch(ctx context.Context, groups []group.GroupPositions, c
 			}
 		}
 	}
+	l.load(ctx, local)
 }
 
 // remoteLeader returns the leader of a partition if that is another broker, and has not failed in this round.
@@ -87,6 +91,7 @@ func (l *lagLook) prefetchFrom(ctx context.Context, leader int32, positions []la
 func (w *lagWatch) serveObserveMany(ctx context.Context, positions []lagPosition) ([]*lag.PartitionLook, error) {
 	look := w.lockPeerLook()
 	defer w.forPeers.Unlock()
+	look.load(ctx, positions)
 	seen := make([]*lag.PartitionLook, len(positions))
 	for i, at := range positions {
 		if topic, err := w.broker.TopicByID(at.Topic); err == nil {

@@ -33,6 +33,10 @@ type TopicLook struct {
 	Partitions []PartitionLook // by number
 	// Unobserved counts the partitions that are left out because they are offline or their leader did not respond.
 	Unobserved int
+	// Version is optional. It must have been determined before the observations.
+	Version Version
+	// Unchanged repeats the last observations at the time of the step, in place of Partitions. See [Monitor.Unchanged].
+	Unchanged bool
 }
 
 // PartitionLook is one partition of it.
@@ -110,6 +114,8 @@ type watchedTopic struct {
 	lostAt     time.Time
 	stuckTold  bool
 	unobserved int
+	version    Version // zero if the observations cannot be repeated
+	inMemory   bool    // an eviction can change them
 }
 
 // watchedPartition is what is remembered of a partition.
@@ -135,8 +141,13 @@ func (m *Monitor) Step(now time.Time, look *GroupLook) (events []Event) {
 	events = m.judgeActivity(events, now, g)
 	g.align(look.Topics)
 	for i, t := range g.topics {
-		t.unobserved = look.Topics[i].Unobserved
-		t.take(look.Topics[i].Partitions, look.Activity.Members > 0)
+		if seen := &look.Topics[i]; seen.Unchanged {
+			t.repeat(now, look.Activity.Members > 0)
+		} else {
+			t.unobserved = seen.Unobserved
+			t.take(seen.Partitions, look.Activity.Members > 0)
+			t.noteVersion(seen)
+		}
 		events = m.judgeStuck(m.judge(events, now, g, t), now, g, t)
 	}
 	return events

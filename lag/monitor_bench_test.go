@@ -7,7 +7,7 @@ import (
 	"ringlog/lag"
 )
 
-// BenchmarkMonitor is a look at 32,768 partitions of a group, as many as a broker watches, and what a scrape of them costs.
+// BenchmarkMonitor is a look at 32,768 partitions of a group, and what a scrape of them costs.
 func BenchmarkMonitor(b *testing.B) {
 	look := lag.GroupLook{Group: "billing", Topics: []lag.TopicLook{{Topic: "orders", Partitions: make([]lag.PartitionLook, 32_768)}}}
 	partitions := look.Topics[0].Partitions
