@@ -25,6 +25,8 @@ type lagReport struct {
 	Storm             bool     `json:"storm,omitempty"`
 	RecordsPerPollMax *int64   `json:"safe_max_poll_records,omitempty"`
 	Duplicates        *float64 `json:"duplicates_per_second,omitempty"`
+	// SampledAt is set if the figures are those of a broker's earlier sample.
+	SampledAt time.Time `json:"sampled_at,omitzero"`
 
 	observedAt time.Time
 	urgency    lag.Level
@@ -63,8 +65,9 @@ auto.offset.reset decides where members start.
 
 If --admin reaches a Ringlog broker, the output adds which groups read from
 disk, rebalance storms with a safe max.poll.records, and the records redelivered
-after member failures. With 2000 rows or more, and without GROUP, --interval,
---watch or --json, the report then shows the brokers' latest samples at once.
+after member failures. With 2000 rows or more, and without --interval or
+--watch, the report then shows the brokers' latest samples at once, and --json
+gives their time as sampled_at.
 
 --json prints one list, or one per line with --watch. Entries include
 group_state. A group that is still joining, or was named and has no lag, has one
@@ -83,7 +86,7 @@ entry with no topic and partition -1. --watch survives broker restarts.`,
 		if interval <= 0 {
 			return usageErrorf("--interval %s must be positive", interval)
 		}
-		return app.lag(ctx, groups, interval, watch, len(groups) == 0 && !watch && !app.json && !flags.Changed("interval"))
+		return app.lag(ctx, groups, interval, watch, !watch && !flags.Changed("interval"))
 	})
 	return command
 }
@@ -97,13 +100,15 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
 	sampler := lagSampler{client: client, admin: admin, groups: groups}
-	adminResponds := true
+	var watched watchedGroups
+	askAgain := true
 	if mayReuseSamples {
-		reports, watched, ok := app.lagFromBrokers(ctx, &sampler)
-		if ok {
+		watched = app.fetchWatchedGroups(ctx, admin)
+		if reports, ok := app.lagFromBrokers(ctx, &sampler, &watched); ok {
+			app.warnOfMissing(&watched)
 			return app.reportLag(&sampler, reports, &watched, false)
 		}
-		adminResponds = watched.byID != nil
+		askAgain = watched.byID != nil && len(watched.byPlace) < brokerLagRowsMin
 	}
 	first, err := sampler.sample(ctx)
 	if err != nil {
@@ -141,10 +146,10 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 		}
 		due = time.Now().Add(interval)
 		reports := histories.reports(now)
-		var watched watchedGroups
-		if adminResponds {
-			watched = app.watchedGroups(ctx, admin)
+		if askAgain {
+			watched = app.fetchWatchedGroups(ctx, admin)
 		}
+		app.warnOfMissing(&watched)
 		if err := app.reportLag(&sampler, reports, &watched, watch); err != nil || !watch {
 			return err
 		}

@@ -19,39 +19,48 @@ const (
 )
 
 // lagFromBrokers makes the reports of a large cluster from the samples that its brokers have taken, and samples only the
-// groups that those lack. It returns false if the cluster is small, or the brokers' samples are incomplete.
-func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler) (reports []lagReport, watched watchedGroups, ok bool) {
-	watched = app.fetchWatchedGroups(ctx, sampler.admin)
-	if len(watched.byPlace) < brokerLagRowsMin || len(watched.missing) > 0 || watched.leftOut > 0 {
-		return nil, watched, false
+// groups that those lack. It returns false if those samples have few of the rows.
+func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler, watched *watchedGroups) (reports []lagReport, ok bool) {
+	if len(watched.byPlace) < brokerLagRowsMin {
+		return nil, false
 	}
-	listed, err := listedGroups(ctx, sampler.admin, nil)
+	listed, err := listedGroups(ctx, sampler.admin, sampler.groups)
 	if err != nil {
-		return nil, watched, false
+		return nil, false
 	}
 	topics, err := sampler.admin.ListTopicsWithInternal(ctx)
 	if err != nil {
-		return nil, watched, false
+		return nil, false
 	}
+	truncated := map[string]bool{}
+	if watched.leftOut > 0 { // a broker at its limit omits the topics in which a group has no commit
+		for _, read := range sampler.subscribedTopics(ctx, listed) {
+			truncated[read.Group] = truncated[read.Group] || watched.byPlace[read] == nil && topics.Has(read.Topic)
+		}
+	}
+	reports = make([]lagReport, 0, len(watched.byPlace))
 	others := lagSampler{client: sampler.client, admin: sampler.admin}
 	var oldest time.Duration
 	for _, one := range listed {
 		g := watched.byID[one.Group]
-		if !isReusable(g, topics, time.Now()) {
+		if truncated[one.Group] || !isReusable(g, topics, time.Now()) {
 			others.groups = append(others.groups, one.Group)
 			continue
 		}
 		oldest = max(oldest, time.Since(g.SeenAt))
 		for i := range g.Topics {
 			for _, standing := range g.Topics[i].Partitions {
-				reports = append(reports, lagReport{Standing: standing, observedAt: g.SeenAt, urgency: lag.ParseLevel(standing.Level)})
+				reports = append(reports, lagReport{Standing: standing, SampledAt: g.SeenAt, observedAt: g.SeenAt, urgency: lag.ParseLevel(standing.Level)})
 			}
 		}
+	}
+	if len(reports) < brokerLagRowsMin {
+		return nil, false
 	}
 	if len(others.groups) > 0 {
 		sample, err := others.sample(ctx)
 		if err != nil {
-			return nil, watched, false
+			return nil, false
 		}
 		histories := lagHistories{}
 		histories.add(sample)
@@ -60,7 +69,7 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler)
 	sortLagReports(reports)
 	sampler.listed = listed
 	fmt.Fprintf(app.errorOutput, "the brokers sampled these figures up to %s ago: use --interval for new ones\n", oldest.Round(time.Second))
-	return reports, watched, true
+	return reports, true
 }
 
 // isReusable reports whether a broker's sample is recent and has every partition of the group's topics. A broker leaves

@@ -168,7 +168,12 @@ func (s *lagSampler) takeBounds(ctx context.Context, sample lagSample, topics ka
 
 // addUncommitted adds the partitions without a commit of topics that groups read.
 func (s lagSample) addUncommitted(ends kadm.ListedOffsets, read []lag.Place) {
+	done := map[lag.Place]bool{}
 	for _, place := range read {
+		if done[place] {
+			continue
+		}
+		done[place] = true
 		for place.Partition = range ends[place.Topic] {
 			if s[place] == nil && place.Partition >= 0 { // -1 stands for a topic that is gone
 				s[place] = &lagSeen{observation: lag.Observation{Committed: lag.None}}

@@ -41,10 +41,14 @@ const (
 // watchedGroups is fetchWatchedGroups with a warning for each broker that did not report.
 func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) watchedGroups {
 	watched := app.fetchWatchedGroups(ctx, client)
+	app.warnOfMissing(&watched)
+	return watched
+}
+
+func (app *application) warnOfMissing(watched *watchedGroups) {
 	for _, missing := range watched.missing {
 		fmt.Fprintf(app.errorOutput, "some rates and details may be missing: %s\n", printable(missing.String()))
 	}
-	return watched
 }
 
 // fetchWatchedGroups asks the broker at --admin, if there is one and it is of the cluster that the client talks to; else nothing is known.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"strings"
@@ -25,8 +26,10 @@ func table(output io.Writer, rows [][]string) {
 		lines, width = align(rows, kept)
 	}
 	hasHeadings := len(rows) > 0 && len(rows[0]) > 0 && rows[0][0] == strings.ToUpper(rows[0][0])
+	buffered := bufio.NewWriter(output)
+	defer buffered.Flush()
 	for i, row := range rows {
-		fmt.Fprintln(output, lines[i])
+		fmt.Fprintln(buffered, lines[i])
 		var rest []string
 		for at := kept; at < len(row); at++ {
 			switch cell := printable(row[at]); {
@@ -38,7 +41,7 @@ func table(output io.Writer, rows [][]string) {
 			}
 		}
 		if len(rest) > 0 {
-			fmt.Fprintln(output, wrap("  ", strings.Join(rest, "  "), columns))
+			fmt.Fprintln(buffered, wrap("  ", strings.Join(rest, "  "), columns))
 		}
 	}
 }

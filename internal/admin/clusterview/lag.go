@@ -21,6 +21,7 @@ const (
 	lagDetailTimeout = 4 * time.Second
 	// A result is cached in proportion to its cost.
 	lagLifetimePerGroup = time.Millisecond / 2
+	lagLifetimePerRow   = time.Millisecond / 8
 	lagLifetimeMax      = 3 * time.Second
 )
 
@@ -89,8 +90,19 @@ func (v *View) selectLag(ctx context.Context, selection lagSelection, timeout ti
 	return cached(ctx, &v.cache, v.lag.key(selection), func(ctx context.Context) (lag.Snapshot, []Missing, time.Duration) {
 		snapshots, missing := gather(ctx, v, timeout, func(ctx context.Context, node int32) (lag.Snapshot, error) { return v.askLag(ctx, node, selection) })
 		all := mergeLag(snapshots)
-		return all, missing, min(time.Duration(len(all.Groups))*lagLifetimePerGroup, lagLifetimeMax)
+		return all, missing, lagLifetime(all)
 	})
+}
+
+// lagLifetime lets the pages of one report share a result, also if it has few groups with many partitions.
+func lagLifetime(s lag.Snapshot) time.Duration {
+	lifetime := time.Duration(len(s.Groups)) * lagLifetimePerGroup
+	for i := range s.Groups {
+		for _, t := range s.Groups[i].Topics {
+			lifetime += time.Duration(len(t.Partitions)) * lagLifetimePerRow
+		}
+	}
+	return min(lifetime, lagLifetimeMax)
 }
 
 // mergeLag takes the newer sample of a group that has moved between coordinators.

@@ -143,8 +143,9 @@ func TestLargeLagReportReusesTheBrokersSamples(t *testing.T) {
 		}
 		return nil
 	}))
-	if _, notes := s.lagRows("--json"); strings.Contains(notes, note) {
-		t.Errorf("with --json: %s", notes)
+	s.eventually("lag --json --admin "+s.Nodes[1].Admin, `"sampled_at"`)
+	if rows, notes := s.lagRows("group-7"); len(rows) != 10 || strings.Contains(notes, note) {
+		t.Errorf("a small group has %d rows: %s", len(rows), notes)
 	}
 }
 
@@ -168,10 +169,15 @@ func BenchmarkClusterLag(b *testing.B) {
 				b.Fatalf("%d rows: %s", len(rows), notes)
 			}
 		}},
+		{name: "ringlog lag --json", run: func() {
+			if rows := strings.Count(s.run("lag --json --admin "+s.Nodes[1].Admin, ""), `"partition"`); rows != *lagGroups**lagPartitions {
+				b.Fatalf("%d rows", rows)
+			}
+		}},
 	}
 	for range 5 {
-		must(b, devcluster.Sleep(b.Context(), 3*time.Second))
 		for i := range cases {
+			must(b, devcluster.Sleep(b.Context(), 3*time.Second))
 			began := time.Now()
 			cases[i].run()
 			cases[i].took = append(cases[i].took, time.Since(began).Seconds())
