@@ -83,8 +83,8 @@ func (c *Controller) runUntilClosed() error {
 			c.tick(&clock)
 		case step := <-c.inputs:
 			c.tick(&clock)
-			if step(c.loop.node); c.loop.node.Err() != nil {
-				return c.loop.node.Err()
+			if err := c.stepWaiting(step); err != nil {
+				return err
 			}
 		case p := <-c.proposals:
 			c.tick(&clock)
@@ -103,6 +103,20 @@ func (c *Controller) tick(clock *tickClock) {
 	if count > 0 {
 		c.forgetAbandoned()
 		c.publishStatus()
+	}
+}
+
+// stepWaiting runs an input and those that wait behind it, so that proposals from many nodes share an fsync and a broadcast.
+func (c *Controller) stepWaiting(step func(*raftnode.Node)) error {
+	for taken := 1; ; taken++ {
+		if step(c.loop.node); c.loop.node.Err() != nil || taken == proposalsPerRound {
+			return c.loop.node.Err()
+		}
+		select {
+		case step = <-c.inputs:
+		default:
+			return nil
+		}
 	}
 }
 

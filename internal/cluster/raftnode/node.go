@@ -78,7 +78,7 @@ func New(id int32, storage Storage, image *meta.Image, session uint64, logger ra
 	n.Raft, err = raft.NewRawNode(&raft.Config{
 		ID: RaftID(image, id), Storage: storage, Applied: image.Index, Logger: logger,
 		ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks,
-		MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: committedBytesPerRound, MaxInflightMsgs: 64, MaxUncommittedEntriesSize: 64 << 20,
+		MaxSizePerMsg: messageBytesMax, MaxCommittedSizePerReady: committedBytesPerRound, MaxInflightMsgs: 64, MaxUncommittedEntriesSize: 64 << 20,
 		PreVote: true, CheckQuorum: true, StepDownOnRemoval: true,
 	})
 	return n, err
@@ -208,7 +208,7 @@ func (n *Node) Advance() (messages []*raftpb.Message, outcomes []Outcome, err er
 		}
 	}
 	n.Raft.Advance(ready)
-	return ready.Messages, outcomes, nil
+	return mergeAppends(ready.Messages), outcomes, nil
 }
 
 func (n *Node) apply(outcomes []Outcome, entry *raftpb.Entry) ([]Outcome, error) {
