@@ -84,10 +84,16 @@ func (p *Partition) lastCopy(broker int32) bool {
 // MinISR returns a topic's min.insync.replicas in a cluster. All nodes must agree on it, so it comes from the
 // topic, else from the cluster-wide default, else from the highest value that any broker has.
 func (i *Image) MinISR(topic *Topic) int32 {
-	for _, configs := range []map[string]string{topic.Configs, i.BrokerConfigs(EveryBroker)} {
-		if n, ok := minISRIn(configs); ok {
-			return n
-		}
+	if n, ok := minISRIn(topic.Configs); ok {
+		return n
+	}
+	return i.defaultMinISR()
+}
+
+// defaultMinISR takes time in proportion to the number of brokers.
+func (i *Image) defaultMinISR() int32 {
+	if n, ok := minISRIn(i.BrokerConfigs(EveryBroker)); ok {
+		return n
 	}
 	highest := int32(1)
 	for _, b := range i.brokers {

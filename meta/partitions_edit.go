@@ -27,11 +27,20 @@ type partitionsEdit struct {
 	topics            map[TopicID]*Topic // private copies of the changed topics
 	tombstones        []*Tombstone
 	coordinatorsMoved bool
+	defaultMinISR     int32
 }
 
 func (c *change) editPartitions() *partitionsEdit {
 	c.next.replicas = maps.Clone(c.next.replicas)
-	return &partitionsEdit{change: c, topics: make(map[TopicID]*Topic)}
+	return &partitionsEdit{change: c, topics: make(map[TopicID]*Topic), defaultMinISR: c.next.defaultMinISR()}
+}
+
+// minISR is Image.MinISR without a pass over the brokers.
+func (e *partitionsEdit) minISR(topic *Topic) int32 {
+	if n, ok := minISRIn(topic.Configs); ok {
+		return n
+	}
+	return e.defaultMinISR
 }
 
 // updateAll calls update with a copy of every partition.
@@ -42,7 +51,7 @@ func (c *change) updateHosted(broker int32, update func(*Topic, *Partition)) {
 	e := c.editPartitions()
 	var p Partition
 	for _, topic := range c.next.topics {
-		minISR := c.next.MinISR(topic)
+		minISR := e.minISR(topic)
 		for n := range topic.Partitions {
 			if broker == EveryBroker || slices.Contains(topic.Partitions[n].Replicas, broker) {
 				p = topic.Partitions[n]
@@ -74,7 +83,7 @@ func updateEach[T partitionItem](c *change, items []T, update func(T, *Partition
 			p := topic.Partitions[number]
 			if errs[n] = update(item, &p); errs[n] == nil {
 				seen[&topic.Partitions[number]] = true
-				e.put(topic, &p, c.next.MinISR(topic))
+				e.put(topic, &p, e.minISR(topic))
 			}
 		}
 	}
