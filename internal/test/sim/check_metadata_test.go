@@ -29,6 +29,9 @@ func (w *world) checkImage(image *meta.Image) {
 	if before := w.image; image.Index > before.Index {
 		w.image = image
 		w.checkMembers()
+		if w.meter != nil {
+			w.checkTransition(before)
+		}
 		for _, h := range w.histories {
 			h.checkAssignment(before)
 			h.checkElectable()

@@ -76,17 +76,25 @@ type member struct {
 }
 
 func (p *process) tick() {
-	p.quorum.Tick()
+	p.timed(p.quorum.Tick)
 	p.watchPeers()
 	if p.world.now >= p.beatAt {
 		p.heartbeat()
 	}
+	p.control()
+}
+
+func (p *process) control() {
 	if !p.controls() || p.deciding {
 		return
 	}
-	if decision, ok := p.controller.Step(p.world.now, p.quorum.Image()); ok {
-		p.deciding = true
-		p.propose(decision.Command, func(meta.Result, error) { p.deciding = false })
+	var decision controller.Decision
+	if p.timed(func() { decision, p.deciding = p.controller.Step(p.world.now, p.quorum.Image()) }); p.deciding {
+		p.propose(decision.Command, func(_ meta.Result, err error) {
+			if p.deciding = false; err == nil {
+				p.control()
+			}
+		})
 	}
 }
 
@@ -99,6 +107,9 @@ func (p *process) controls() bool {
 	if leader == p.id && status.GetTerm() != p.term {
 		p.checkTakeover(status.GetTerm())
 		config := controller.Config{SessionTimeout: sessionTimeout, RebalanceInterval: 15 * time.Second}
+		if p.world.meter != nil {
+			config.RebalanceInterval = 0 // measured as an event of its own
+		}
 		p.controller, p.term = controller.New(p.world.now, config, p.quorum.Image(), p.lastController), status.GetTerm()
 	}
 	if leader >= 0 {
@@ -125,11 +136,13 @@ func (p *process) watchPeers() {
 func (p *process) heartbeat() {
 	image, sent := p.quorum.Image(), p.world.now
 	beat := controller.Heartbeat{Process: controller.Process{ID: p.id, Epoch: p.epoch}, Applied: image.Index, Fenced: !image.Alive(p.id), Gone: p.gone}
+	p.countHeartbeat(image.ControllerID, beat)
 	p.send(image.ControllerID, func(peer *process) {
 		if !peer.controls() {
 			return
 		}
-		if lease := peer.controller.Heartbeat(p.world.now, peer.quorum.Image(), beat); lease > 0 {
+		var lease time.Duration
+		if peer.timed(func() { lease = peer.controller.Heartbeat(p.world.now, peer.quorum.Image(), beat) }); lease > 0 {
 			peer.send(p.id, func(*process) { p.lease, p.beatAt = sent+lease, sent+2*time.Second })
 		}
 	})
@@ -144,6 +157,7 @@ func (p *process) propose(command meta.Command, done func(meta.Result, error)) {
 		return
 	}
 	p.world.trace("%d proposes %T%[2]v", p.id, command)
+	p.countCommand(command)
 	p.world.commands, p.proposals[sequence] = append(p.world.commands, command), done
 	p.after(2*time.Second, func() { p.settle(raftnode.Outcome{Sequence: sequence, Err: raftnode.ErrUnknownOutcome}) })
 	p.advanceQuorum()
@@ -167,7 +181,10 @@ func (p *process) advanceQuorum() {
 	p.saving = true
 	p.after(p.world.upTo(5*ms), func() {
 		before := p.quorum.Image()
-		messages, outcomes, err := p.quorum.Advance()
+		var messages []*raftpb.Message
+		var outcomes []raftnode.Outcome
+		var err error
+		p.timed(func() { messages, outcomes, err = p.quorum.Advance() })
 		p.world.must(err)
 		if image := p.quorum.Image(); image.Index != before.Index {
 			if p.world.checkImage(image); p.world.faulty && p.world.oneIn(10) {
@@ -186,10 +203,12 @@ func (p *process) advanceQuorum() {
 
 func (p *process) sendRaft(m *raftpb.Message) {
 	delivered := false // raft would commit a duplicated proposal twice, and connections make no duplicates
+	p.countRaft(m)
 	p.send(raftnode.NodeID(m.GetTo()), func(peer *process) {
 		if !delivered && peer.quorum.Raft.BasicStatus().ID == m.GetTo() {
 			delivered = true
-			if peer.quorum.Step(proto.CloneOf(m)); peer.quorum.Err() != nil {
+			received := proto.CloneOf(m)
+			if peer.timed(func() { peer.quorum.Step(received) }); peer.quorum.Err() != nil {
 				peer.rejoin()
 			}
 		}

@@ -31,6 +31,7 @@ type world struct {
 
 	hosts        []*host // by node id
 	metadataOnly bool    // brokers have no engines
+	meter        *meter  // nil unless the control plane is being measured
 	faulty       bool    // faults are being injected
 	quiet        bool    // clients start nothing new
 	lagMax       time.Duration
@@ -53,6 +54,7 @@ type event struct {
 type host struct {
 	id        int32
 	directory [16]byte
+	rack      *string
 	disk      *crash.Disk
 	store     *raftStore // nil after the disk was replaced
 	process   *process   // nil while it is down
@@ -61,7 +63,7 @@ type host struct {
 }
 
 // newWorld returns a formed cluster whose brokers have yet to start.
-func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.NewTopic) *world {
+func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.NewTopic, racks ...string) *world {
 	cryptotest.SetGlobalRandom(t, seed) // raft's election timeouts
 	w := &world{
 		t: t, random: rand.New(rand.NewPCG(seed, 0)), digest: fnv.New64a(), metadataChecker: newMetadataChecker(),
@@ -72,7 +74,9 @@ func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.Ne
 	w.bootstrap(meta.RaiseLevel{Level: pick(w, meta.LevelInitial, meta.LevelMax, meta.LevelMax, meta.LevelMax)})
 	for id := range brokers {
 		h := &host{id: id, directory: [16]byte{1, byte(id)}, disk: crash.New(crash.Options{Seed: w.random.Uint64()})}
-		w.hosts = append(w.hosts, h)
+		if w.hosts = append(w.hosts, h); len(racks) > 0 {
+			h.rack = &racks[int(id)%len(racks)]
+		}
 		w.bootstrap(h.joining(voters))
 		w.bootstrap(h.registration(0))
 		if m, _ := w.image.Member(id); m.Nominated && !m.Voter {
@@ -81,7 +85,7 @@ func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.Ne
 	}
 	ids := rand.NewChaCha8([32]byte{})
 	for i := range topics {
-		w.must(topics[i].Draw(ids, len(topics[i].Replicas)))
+		w.must(topics[i].Draw(ids, max(len(topics[i].Replicas), len(topics[i].LogIDs))))
 	}
 	for some := range slices.Chunk(topics, 100) {
 		w.bootstrap(meta.CreateTopics{Topics: some})
@@ -104,7 +108,7 @@ func (h *host) joining(voters int32) meta.JoinCluster {
 }
 
 func (h *host) registration(previous int64) meta.StartBroker {
-	return meta.StartBroker{ID: h.id, DirectoryID: h.directory, Host: "broker", Port: 1 + h.id, MinISR: minISR, PreviousEpoch: previous}
+	return meta.StartBroker{ID: h.id, DirectoryID: h.directory, Host: "broker", Port: 1 + h.id, Rack: h.rack, MinISR: minISR, PreviousEpoch: previous}
 }
 
 func (w *world) must(err error) {

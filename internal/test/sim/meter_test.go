@@ -1,0 +1,77 @@
+package sim
+
+import (
+	"encoding/json"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"ringlog/internal/cluster/controller"
+	"ringlog/internal/cluster/raftnode"
+	"ringlog/meta"
+)
+
+// frameHeaderBytes precede every message on the peer port.
+const frameHeaderBytes = 8
+
+// cost is the work of the control plane during an event. All but the CPU times is deterministic.
+type cost struct {
+	took                        time.Duration // simulated
+	commands, commandBytes      int
+	messages, messageBytes      int
+	controllerCPU, followersCPU time.Duration
+}
+
+// meter measures a cluster without engines.
+type meter struct {
+	cost
+	stopped map[int32]bool // only these brokers may be fenced
+}
+
+// timed runs code of the product, and charges its duration to the process.
+func (p *process) timed(run func()) {
+	m := p.world.meter
+	if m == nil {
+		run()
+		return
+	}
+	began := time.Now()
+	if run(); p.quorum.Image().ControllerID == p.id {
+		m.controllerCPU += time.Since(began)
+	} else {
+		m.followersCPU += time.Since(began)
+	}
+}
+
+// reaches reports whether a message to a node is to be counted. A link to a node that is down carries nothing.
+func (p *process) reaches(to int32) bool {
+	return p.world.meter != nil && to >= 0 && to != p.id && p.world.hosts[to].process != nil
+}
+
+func (m *meter) count(bytes int) {
+	m.messages++
+	m.messageBytes += frameHeaderBytes + bytes
+}
+
+func (p *process) countRaft(m *raftpb.Message) {
+	if p.reaches(raftnode.NodeID(m.GetTo())) {
+		p.world.meter.count(proto.Size(m))
+	}
+}
+
+func (p *process) countHeartbeat(to int32, beat controller.Heartbeat) {
+	if p.reaches(to) {
+		body, err := json.Marshal(beat)
+		p.world.must(err)
+		p.world.meter.count(len("cluster.heartbeat\x00") + len(body))
+		p.world.meter.count(len("\x007000000000")) // the lease
+	}
+}
+
+func (p *process) countCommand(command meta.Command) {
+	if m := p.world.meter; m != nil {
+		m.commands++
+		m.commandBytes += len(raftnode.Encode(command).Data)
+	}
+}
