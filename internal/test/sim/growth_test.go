@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -176,6 +177,8 @@ func (w *world) controllerHost() *host {
 // measureEvents returns the cost of each event in a cluster of the given size, and the size of its snapshot. The rolling
 // restart covers up to roll brokers, evenly spread. Leadership returns to the preferred replicas between events.
 func measureEvents(t *testing.T, brokers, roll int) (costs map[string]cost, snapshotBytes int) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	w, costs := newZonedCluster(t, brokers), map[string]cost{}
 	snapshotBytes = len(meta.AppendImage(nil, w.image))
 	event := func(name string, run func()) { costs[name] = w.measure(run) }
@@ -221,8 +224,18 @@ func TestControlPlaneGrowth(t *testing.T) {
 	for _, n := range []int{9, 18} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			costs, _ := measureEvents(t, n, 3)
-			for event, most := range map[string]cost{} {
-				if got := costs[event]; got.commands > most.commands || got.commandBytes > most.commandBytes || got.messages > most.messages {
+			const rejoinBytes = 80 * replicasPerBroker
+			for event, most := range map[string]cost{
+				idleSecond: {messages: 12 * n},
+				brokerLoss: {commands: 1, commandBytes: 40, messages: 20 * n},
+				brokerBack: {commands: n, commandBytes: rejoinBytes, messages: 4 * n * n},
+				zoneLoss:   {commands: n / 3, commandBytes: 40 * n / 3, messages: 90 * n},
+				zoneBack:   {commands: 2 * n, commandBytes: rejoinBytes * n / 3, messages: 5 * n * n},
+				rebalance:  {commands: 1, commandBytes: 20 * replicasPerBroker * n / 9, messages: 8 * n},
+				failover:   {commands: 1, commandBytes: 40, messages: 30 * n},
+				rolledNode: {commands: n + 1, commandBytes: rejoinBytes, messages: 5 * n * n},
+			} {
+				if got := costs[event]; got.messages == 0 || got.commands > most.commands || got.commandBytes > most.commandBytes || got.messages > most.messages {
 					t.Errorf("%s: %+v, want at most %+v", event, got, most)
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"ringlog/internal/cluster/controller"
@@ -29,18 +30,24 @@ type meter struct {
 	stopped map[int32]bool // only these brokers may be fenced
 }
 
-// timed runs code of the product, and charges its duration to the process.
+func threadCPU() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &now) // this clock always exists
+	return time.Duration(now.Nano())
+}
+
+// timed runs code of the product, and charges its CPU time to the process. The goroutine must be locked to its thread.
 func (p *process) timed(run func()) {
 	m := p.world.meter
 	if m == nil {
 		run()
 		return
 	}
-	began := time.Now()
+	began := threadCPU()
 	if run(); p.quorum.Image().ControllerID == p.id {
-		m.controllerCPU += time.Since(began)
+		m.controllerCPU += threadCPU() - began
 	} else {
-		m.followersCPU += time.Since(began)
+		m.followersCPU += threadCPU() - began
 	}
 }
 
