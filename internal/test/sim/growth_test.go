@@ -247,7 +247,8 @@ func TestControlPlaneGrowth(t *testing.T) {
 // raft's election timeouts.
 func TestControlPlaneTable(t *testing.T) {
 	if *tableSizes == "" {
-		t.Skip("a benchmark: run it with -args -sim.brokers=16,32,64,128")
+		const reason = "a benchmark of several minutes: run it with -args -sim.brokers=16,32,64,128"
+		t.Skip(reason)
 	}
 	rows := map[string]string{}
 	for size := range strings.SplitSeq(*tableSizes, ",") {
