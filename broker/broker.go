@@ -41,6 +41,8 @@ type Options struct {
 	NumPartitions int32
 	// ReplicationFactor is default.replication.factor. The default is 1.
 	ReplicationFactor int16
+	// ReplicationFactorDerived says that ReplicationFactor does not come from the operator, but from the number of peers.
+	ReplicationFactorDerived bool
 	// MinISRChosen says that min.insync.replicas in Defaults comes from the operator and is not a cluster's default.
 	MinISRChosen bool
 	// LogDir is the data directory, for people: an absolute path.

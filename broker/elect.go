@@ -176,7 +176,7 @@ func (b *Broker) groupsByPartition(ctx context.Context) map[PartitionName][]stri
 	return groups
 }
 
-// electUncleanWhereEnabled applies unclean.leader.election.enable while this broker is the controller.
+// electUncleanWhereEnabled applies unclean.leader.election.enable while this is the lead broker.
 func (b *Broker) electUncleanWhereEnabled() {
 	for ; b.closing.Err() == nil; sleep(b.closing, uncleanInterval) {
 		image := b.Image()
@@ -189,7 +189,7 @@ func (b *Broker) electUncleanWhereEnabled() {
 }
 
 func (b *Broker) uncleanCandidates(image *meta.Image) (names []PartitionName) {
-	if image.ControllerID != b.options.NodeID {
+	if image.LeadBroker() != b.options.NodeID {
 		return nil
 	}
 	for topic, p := range image.Partitions() {

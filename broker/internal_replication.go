@@ -68,7 +68,7 @@ func establishedReplicas(topic *meta.Topic) (replicas int) {
 // internalTopicState is what the warnings about an internal topic depend on.
 type internalTopicState struct{ replicas, wantedReplicas, minISR int }
 
-// AlignInternalTopics runs on a member of a cluster until stop is closed. While this broker is the controller, it keeps
+// AlignInternalTopics runs on a member of a cluster until stop is closed. While this is the lead broker, it keeps
 // the min.insync.replicas of the internal topics in line with its settings and their replica counts. That covers
 // topics from older releases, changed settings and reassignments.
 func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
@@ -83,7 +83,7 @@ func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
 		aligned := true
 		for _, name := range slices.Sorted(maps.Keys(internalTopicSettings)) {
 			topic, ok := image.Topic(name)
-			if !ok || image.ControllerID != b.options.NodeID {
+			if !ok || image.LeadBroker() != b.options.NodeID {
 				continue
 			}
 			state := internalTopicState{establishedReplicas(topic), int(b.internalReplicationFactor(internalTopicSettings[name] + "replication.factor")), int(image.MinISR(topic))}

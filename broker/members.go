@@ -54,8 +54,8 @@ func (b *Broker) nominate(ctx context.Context, ids []int32, changed int32) error
 	})
 }
 
-// Unregister removes a broker without replicas from the cluster, which stops its process. A live learner, if there
-// is one, takes over its vote.
+// Unregister removes a node without replicas from the cluster, which stops its process. A live learner that may vote, if
+// there is one, takes over its vote. Dedicated controllers come first.
 func (b *Broker) Unregister(ctx context.Context, id int32) error {
 	image := b.Image()
 	m, err := findMember(image, id)
@@ -68,7 +68,7 @@ func (b *Broker) Unregister(ctx context.Context, id int32) error {
 		}
 	}
 	if m.Voter || m.Nominated {
-		ids, members := nominatedExcept(image, id), image.Members()
+		ids, members := nominatedExcept(image, id), append(image.MembersWith(meta.RoleController), image.MembersWith(meta.RoleCombined)...)
 		spare := slices.IndexFunc(members, func(s meta.Member) bool { return !s.Nominated && image.Alive(s.ID) && !image.Cordoned(s.ID) })
 		if m.Nominated && spare >= 0 {
 			ids = append(ids, members[spare].ID)

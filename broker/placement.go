@@ -9,19 +9,25 @@ import (
 // clusterReplicationFactor is the default of a cluster that has enough nodes.
 const clusterReplicationFactor = 3
 
-// defaultReplicationFactor is default.replication.factor. Unless that is set, it grows with a cluster.
+// defaultReplicationFactor is default.replication.factor. Unless that is set, it grows with the brokers of a cluster.
+// The default that a node derives from its list of peers says nothing about brokers if there are dedicated controllers.
 func (b *Broker) defaultReplicationFactor() int16 {
 	key, _ := meta.BrokerConfigKey("default.replication.factor")
-	if image := b.Image(); image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault {
-		return int16(min(clusterReplicationFactor, len(image.Members())))
+	image := b.Image()
+	if image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault || b.options.ReplicationFactorDerived && len(image.Controllers()) > 0 {
+		return int16(min(clusterReplicationFactor, len(image.MembersWith(meta.RoleCombined, meta.RoleBroker))))
 	}
 	return b.options.ReplicationFactor
 }
 
 // internalReplicationFactor caps a setting at the size of the cluster. Brokers that are expected but have not
-// registered yet count, so an internal topic waits for them instead of getting fewer replicas.
+// registered yet count, so an internal topic waits for them instead of getting fewer replicas. With dedicated
+// controllers nothing says how many brokers to expect, so a value that the operator chose is not capped.
 func (b *Broker) internalReplicationFactor(setting string) int16 {
 	image := b.Image()
+	if len(image.Controllers()) > 0 && b.isSet(setting) {
+		return int16(configInteger(b.options.Defaults, setting))
+	}
 	size := len(image.Brokers())
 	if image.Clustered() {
 		size = max(size, int(b.defaultReplicationFactor()))

@@ -13,7 +13,7 @@ func Examine(f *Facts) []Finding {
 		examinePlatform, examineRing, examineSysctl, examineMemlock, examineFiles,
 		examineConfig, examineSettings, examineDirectory, examineDisks, examineStorage,
 		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examineClock, examineClockSource,
-		examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineHealth, examinePartitions,
+		examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineControllers, examineHealth, examinePartitions,
 	} {
 		rule(f, &l)
 	}

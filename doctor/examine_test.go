@@ -45,6 +45,7 @@ var stories = []story{
 	{"a laptop with macOS", func(f *Facts) { f.System.OS = "darwin"; f.Ring.Backend = "portable" }, "platform", Warning, []string{"ordinary system calls", "Linux 5.15"}},
 	{"a peer certificate without clientAuth", func(f *Facts) { f.Config.PeerCertificateFault = "it lacks clientAuth" }, "peer-certificate", Error, []string{"cannot join", "clientAuth"}},
 	{"an expired peer certificate", func(f *Facts) { f.Config.PeerCertificateRisk = "it has expired" }, "peer-certificate", Warning, []string{"expired", "check the clock"}},
+	{"a dedicated controller is down", func(f *Facts) { f.Broker.Controllers = []Controller{{7, "c7:9093", true}, {8, "c8:9093", false}} }, "controllers", Warning, []string{"controller 8", "empty data directory"}},
 	{"a kernel of 2019", func(f *Facts) { f.System.Kernel = "5.4.0-100-generic" }, "platform", Warning, []string{"older than Linux 5.15"}},
 
 	{"a setting asks for a ring that the sandbox forbids", func(f *Facts) {

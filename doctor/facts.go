@@ -192,6 +192,8 @@ type Broker struct {
 	HasDirectory Answer `json:"has_data_dir,omitempty"`
 	// Members are the brokers of the cluster, as its metadata tells clients.
 	Members []Member `json:"members,omitempty"`
+	// Controllers are its nodes with process.roles=controller.
+	Controllers []Controller `json:"controllers,omitempty"`
 	// Health is what the admin address says; empty: nobody answers there.
 	Health        string `json:"health,omitempty"`
 	HealthAddress string `json:"health_address,omitempty"`
@@ -203,6 +205,13 @@ type Broker struct {
 	Partitions int   `json:"partitions"`
 	Leaderless int   `json:"leaderless"` // partitions without a leader
 	Lagging    int   `json:"lagging"`    // partitions with fewer replicas in sync than there are
+}
+
+// Controller is a dedicated controller as a broker sees it.
+type Controller struct {
+	ID      int32  `json:"id"`
+	Address string `json:"address"` // of its peer port
+	Up      bool   `json:"up"`
 }
 
 // NoBroker says whether no broker runs with these settings: nobody answers, listens, or uses the data directory.

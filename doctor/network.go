@@ -103,6 +103,18 @@ func examineMembers(f *Facts, l *list) {
 	}
 }
 
+func examineControllers(f *Facts, l *list) {
+	const check = "controllers"
+	for _, c := range f.Broker.Controllers {
+		if c.Up {
+			l.ok(check, "controller %d is up at %s", c.ID, c.Address)
+			continue
+		}
+		l.warn(check, fmt.Sprintf("controller %d at %s is down or unreachable", c.ID, c.Address), "without a majority of the voters, metadata and partition leaders cannot change",
+			"start it again; if its disk is lost, start it with an empty data directory")
+	}
+}
+
 func examineHealth(f *Facts, l *list) {
 	const check = "health"
 	b := &f.Broker

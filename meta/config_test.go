@@ -188,7 +188,7 @@ func TestBrokerConfigurationsAreCheckedLikeTheTopicsTheyStandFor(t *testing.T) {
 		"unknown":        {map[string]string{"log.retention.hour": "1"}, "did you mean log.retention.hours?"},
 		"out of range":   {map[string]string{"log.segment.bytes": "5"}, "at least 1048576"},
 		"too large":      {map[string]string{"log.roll.hours": "9223372036854775807"}, "32 bits"},
-		"unsupported":    {map[string]string{"process.roles": "broker"}, "broker and controller"},
+		"unknown role":   {map[string]string{"process.roles": "witness"}, "controller"},
 		"no rate at all": {map[string]string{"log.cleaner.io.max.bytes.per.second": "0"}, "above 0"},
 		"not a boolean":  {map[string]string{"auto.create.topics.enable": "1"}, "true or false"},
 	} {

@@ -27,6 +27,7 @@ var sections = []section{
 	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
 	{14, hasRecovery, encodeRecovery, decodeRecovery},
 	{15, hasMirrors, encodeMirrors, decodeMirrors},
+	{17, hasRoles, encodeRoles, decodeRoles},
 	{23, hasOfflineLogs, encodeOfflineLogs, decodeOfflineLogs},
 }
 
@@ -52,6 +53,8 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindApplySurvey:        decodeApplySurvey,
 	kindSkipProducerIDs:    decodeSkipProducerIDs,
 	kindChangeRemoteStore:  decodeChangeRemoteStore,
+	kindSetRole:            decodeSetRole,
+	kindStartController:    decodeStartController,
 	kindRaiseLevel:         decodeRaiseLevel,
 	kindPutMirror:          decodePutMirror,
 	kindAddMirrorTopics:    decodeAddMirrorTopics,

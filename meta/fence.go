@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Alive reports whether the broker is registered and not fenced.
+// Alive reports whether the broker or dedicated controller is registered and not fenced.
 func (i *Image) Alive(id int32) bool {
-	b, ok := i.Broker(id)
+	b, ok := i.Node(id)
 	return ok && !b.Fenced
 }
 
-// brokerAt returns a broker of a cluster if epoch is that of its current process.
+// brokerAt returns a node of a cluster if epoch is that of its current process.
 func (i *Image) brokerAt(id int32, epoch int64) (*Broker, error) {
-	b, ok := i.Broker(id)
+	b, ok := i.Node(id)
 	switch {
 	case !i.Clustered():
 		return nil, ErrNotClustered
@@ -35,11 +35,8 @@ func (c *change) putBroker(b *Broker) {
 // registerBroker is StartBroker in a cluster. It fences the previous process, so the new one leads only where
 // no running replica is in sync, and never under an old leader epoch.
 func (c *change) registerBroker(command StartBroker) (Result, error) {
-	if m, ok := c.next.Member(command.ID); !ok || m.DirectoryID != command.DirectoryID {
-		return nil, fmt.Errorf("%w: node %d has not joined with this data directory", ErrUnknownBroker, command.ID)
-	}
-	if old, ok := c.next.Broker(command.ID); ok && old.Epoch != command.PreviousEpoch {
-		return nil, fmt.Errorf("%w: broker %d is at %d, the registration replaces %d", ErrStaleBroker, command.ID, old.Epoch, command.PreviousEpoch)
+	if err := c.next.checkRegistration(command.ID, command.DirectoryID, command.PreviousEpoch, false); err != nil {
+		return nil, err
 	}
 	broker := command.broker(c.next.Index, 0)
 	c.putBroker(broker)
@@ -72,7 +69,8 @@ func (p *Partition) distrust(broker, logsEpochMax int32) {
 	}
 }
 
-// FenceBroker removes a broker from every ISR and moves all its leaderships, in one step.
+// FenceBroker removes a broker from every ISR and moves all its leaderships, in one step. It also marks a dedicated
+// controller as down.
 type FenceBroker struct {
 	ID    int32
 	Epoch int64
@@ -87,7 +85,7 @@ func (command FenceBroker) apply(c *change) (Result, error) {
 	}
 	fenced := *b
 	fenced.Fenced, fenced.Stopped = true, b.Stopped || command.Stopped
-	c.putBroker(&fenced)
+	c.putNode(&fenced)
 	c.updateHosted(b.ID, func(_ *Topic, p *Partition) { p.leaveISR(b.ID) })
 	return c.applied(), nil
 }
@@ -108,7 +106,7 @@ func (command UnfenceBroker) apply(c *change) (Result, error) {
 	}
 	unfenced := *b
 	unfenced.Fenced = false
-	c.putBroker(&unfenced)
+	c.putNode(&unfenced)
 	c.updateHosted(b.ID, func(*Topic, *Partition) {})
 	return c.applied(), nil
 }

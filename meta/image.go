@@ -34,6 +34,7 @@ type Image struct {
 	placements     uint64           // partitions ever placed; where the next one starts
 	nextProducerID int64            // the first one that no block holds
 	members        []Member         // in id order; none on a standalone broker
+	controllers    []*Controller    // in id order
 	access         *Access          // nil until an ACL, user or quota is stored
 	incarnations   uint32           // the last one given to a member
 	level          FeatureLevel     // 0 until the first RaiseLevel

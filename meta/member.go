@@ -13,7 +13,7 @@ const (
 	VotersMax = 5
 )
 
-// Member is a node that replicates the metadata log. It becomes a Broker when it registers.
+// Member is a node that replicates the metadata log. It becomes a Broker or a Controller when it registers.
 type Member struct {
 	ID int32
 	// Incarnation is unique to this node and data directory and is never reused. The founder's is 0.
@@ -22,6 +22,7 @@ type Member struct {
 	PeerAddress string
 	// Voter is the node's current role in the quorum. The controller moves it towards Nominated.
 	Voter, Nominated bool
+	Role             Role
 }
 
 // Clustered reports whether the image describes a cluster rather than a standalone broker. It never reverts.
@@ -118,10 +119,10 @@ func (command JoinCluster) apply(c *change) (Result, error) {
 		m.Incarnation, m.Voter = c.next.incarnations, false
 		m.Nominated = m.Nominated || !known && len(nominated) < min(int(command.Voters), VotersMax)
 		c.updateHosted(id, func(_ *Topic, p *Partition) { p.replaceLog(id, c.next.Index) })
-		if b, ok := c.next.Broker(id); ok {
+		if b, ok := c.next.Node(id); ok {
 			retired := *b
 			retired.Stopped = true
-			c.putBroker(&retired)
+			c.putNode(&retired)
 		}
 	}
 	m.ID, m.DirectoryID, m.PeerAddress = id, command.DirectoryID, command.PeerAddress
@@ -173,11 +174,7 @@ func (c *change) removeMember(m Member) (Result, error) {
 		return nil, fmt.Errorf("%w: node %d still holds %d replica(s)", ErrInvalidRequest, m.ID, held)
 	}
 	c.next.members = without(c.next.members, m.ID, compareMemberID)
-	c.next.brokers = without(c.next.brokers, m.ID, compareBrokerID)
-	if c.next.BrokerConfigs(m.ID) != nil {
-		c.putBrokerConfigs(m.ID, nil)
-	}
-	c.refreshMinISR()
+	c.unregister(m.ID)
 	gone := RemoveTombstones{Broker: m.ID}
 	for _, tombstone := range c.next.tombstones {
 		gone.LogIDs = append(gone.LogIDs, tombstone.LogID)
@@ -200,6 +197,8 @@ func (command NominateVoters) apply(c *change) (Result, error) {
 		switch m, known := c.next.Member(id); {
 		case !known:
 			return nil, fmt.Errorf("%w: %d", ErrUnknownBroker, id)
+		case m.Role == RoleBroker && !m.Nominated && !m.Voter:
+			return nil, fmt.Errorf("%w: node %d has process.roles=broker and cannot become a voter; restart it with broker,controller first", ErrInvalidRequest, id)
 		case c.next.Alive(id):
 			alive++
 		case !m.Voter:

@@ -72,6 +72,9 @@ func (i *Image) checkTarget(p *Partition, target []int32) error {
 		return fmt.Errorf("%w: a broker is named twice", ErrInvalidReplicaAssignment)
 	}
 	for _, id := range except(target, p.Replicas...) {
+		if m, _ := i.Member(id); m.Role == RoleController {
+			return fmt.Errorf("%w: node %d is a dedicated controller and stores no partitions", ErrInvalidReplicaAssignment, id)
+		}
 		if _, ok := i.Broker(id); !ok {
 			return fmt.Errorf("%w: broker %d is not registered", ErrInvalidReplicaAssignment, id)
 		}

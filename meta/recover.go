@@ -64,10 +64,14 @@ const (
 	SurvivorLogMissing SurvivorState = "log_missing"
 	// SurvivorNoReplica means that the partition was stored on other nodes only.
 	SurvivorNoReplica SurvivorState = "no_replica"
+	// SurvivorOnBrokers means that the survivor is a dedicated controller, and that it knows of replicas that were in sync.
+	SurvivorOnBrokers SurvivorState = "on_brokers"
 )
 
-// Eligible reports whether the replica leads after a recovery without an unclean election.
-func (s SurvivorState) Eligible() bool { return s == SurvivorInSync || s == SurvivorShutDown }
+// Eligible reports whether the partition gets a leader after a recovery without an unclean election.
+func (s SurvivorState) Eligible() bool {
+	return s == SurvivorInSync || s == SurvivorShutDown || s == SurvivorOnBrokers
+}
 
 // SurvivorHistory is a survivor's metadata log, applied to its end. Entries that are not known to be committed
 // count too, because the lost nodes may have committed them.
@@ -109,7 +113,10 @@ func (h *SurvivorHistory) State(topic *Topic, p *Partition) SurvivorState {
 	inSync := func(p *Partition) bool {
 		return slices.Contains(p.ISR, h.survivor) || slices.Contains(p.ELR, h.survivor)
 	}
+	self, _ := h.Image.Member(h.survivor)
 	switch log, hosted := p.Log(h.survivor); {
+	case self.Role == RoleController && len(p.ISR)+len(p.ELR) > 0:
+		return SurvivorOnBrokers
 	case !hosted:
 		return SurvivorNoReplica
 	case log.Made && h.MissingLogs[log.ID]:
@@ -126,6 +133,7 @@ func (h *SurvivorHistory) State(topic *Topic, p *Partition) SurvivorState {
 
 // Recover returns the first image of a new generation, whose only voter is the survivor. All brokers are fenced
 // and all partitions leaderless, with at most the survivor eligible, so that empty nodes can replace the others.
+// If the survivor is a dedicated controller, the replicas that were in sync stay eligible.
 // Members keep their directories, logs and nominations, and lose their peer addresses.
 func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 	if err := h.check(r); err != nil {
@@ -143,17 +151,19 @@ func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 		m.Voter, m.PeerAddress = m.ID == h.survivor, ""
 	}
 	c := &change{next: &next}
-	for _, b := range h.Image.brokers {
+	for _, b := range h.Image.Nodes() {
 		fenced := *b
 		fenced.Fenced, fenced.Stopped = true, true
 		if r.Copy {
 			fenced.Host, fenced.Port, fenced.Endpoints, fenced.Native = "", 0, nil, ""
 		}
-		c.putBroker(&fenced)
+		c.putNode(&fenced)
 	}
 	c.updateAll(func(topic *Topic, p *Partition) {
 		var eligible []int32
-		if h.State(topic, p).Eligible() {
+		if state := h.State(topic, p); state == SurvivorOnBrokers {
+			eligible = slices.Concat(p.ISR, p.ELR)
+		} else if state.Eligible() {
 			eligible = []int32{h.survivor}
 		}
 		p.Leader, p.ISR, p.ELR = NoLeader, nil, eligible

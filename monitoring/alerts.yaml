@@ -65,6 +65,15 @@ groups:
           why: "They are down, unreachable or have a stalled disk. Another failure may stop writes."
           action: "`ringlog cluster status` lists them. Restart or decommission them."
 
+      - alert: RinglogControllerFenced
+        expr: ringlog_cluster_fenced_controllers > 0 and ringlog_metadata_active_controller == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} dedicated controllers are fenced"
+          why: "They are down or unreachable. Another failure may stop metadata changes and leader elections."
+          action: "`ringlog cluster status` lists them. Restart or replace them."
+
       - alert: RinglogUnderMinIsr
         expr: ringlog_metadata_under_min_isr_partitions > 0
         for: 1m

@@ -28,6 +28,8 @@ tests:
       - {series: 'ringlog_cluster_offline_partitions{instance="well"}', values: '1x600'}
       - {series: 'ringlog_cluster_fenced_brokers{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_cluster_fenced_brokers{instance="well"}', values: '1x600'}
+      - {series: 'ringlog_cluster_fenced_controllers{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_cluster_fenced_controllers{instance="well"}', values: '1x600'}
       - {series: 'ringlog_metadata_active_controller{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_metadata_under_min_isr_partitions{instance="sick"}', values: '1x600'}
       - {series: 'ringlog_metadata_under_min_isr_partitions{instance="well"}', values: '0x600'}
@@ -133,6 +135,7 @@ tests:
           - {labels: '{alertname="RinglogSmallBatches", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogPartitionsOffline", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerFenced", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogControllerFenced", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMirrorBehind", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMirrorFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}

@@ -59,7 +59,9 @@ func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 		CookieName: fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
 	}
 	for _, e := range slices.Insert(r.clientEndpoints(), 0, r.firstSecure()) {
-		options.Clients = append(options.Clients, e.guard)
+		if e.guard != nil { // a dedicated controller has no client listener
+			options.Clients = append(options.Clients, e.guard)
+		}
 	}
 	return security.NewWeb(options)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 
@@ -74,11 +73,18 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 
 func (s *Server) listenPeers(ctx context.Context) error {
 	c, p := s.config, s.config.peering
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", p.listen.String())
+	if !s.empty {
+		if stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID); err == nil { // openController reports errors
+			s.stored = stored.Image
+		}
+	}
+	listener, err := p.open(ctx, cmp.Or(s.stored, meta.NewImage()), c.nodeID)
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
-	p.listen.port = uint16(listener.Addr().(*net.TCPAddr).Port)
+	if p.anyPort {
+		c.Logger.Info("peer address chosen; set peer-addr for a fixed one", "address", listener.Addr().String(), "advertised", p.advertise(p.listen).String())
+	}
 	if !p.listen.loopback() && c.peerTLS == nil {
 		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
 	}
@@ -86,6 +92,8 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
+		Stored:            s.stored,
+		Role:              c.clusterRole(),
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
@@ -95,9 +103,6 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	}
 	if !s.empty {
 		options.Self.ClusterID = s.identity.clusterID
-		if stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID); err == nil { // openController reports errors
-			options.Stored, s.stored = stored.Image, stored.Image
-		}
 	}
 	s.cluster = cluster.New(options)
 	return nil

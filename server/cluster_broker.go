@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net"
+	"sync"
 
 	"ringlog/broker"
 	"ringlog/internal/cluster"
@@ -14,6 +15,7 @@ const replicationChannel = "replication"
 func (s *Server) withCluster(options broker.Options) broker.Options {
 	if s.cluster != nil {
 		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
+		options.ReplicationFactorDerived = s.config.Broker["default.replication.factor"] == ""
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid,
@@ -42,9 +44,13 @@ func (s *Server) servePeers() {
 // quorumStatus is the quorum as the broker's clients see it.
 func (s *Server) quorumStatus() broker.QuorumStatus {
 	status := s.controller.Status()
+	var silent []int32
 	if s.cluster != nil {
+		var probes sync.WaitGroup
+		probes.Go(func() { silent = s.cluster.SilentControllers(context.Background()) })
 		status = s.cluster.QuorumStatus()
+		probes.Wait()
 	}
 	return broker.QuorumStatus{LeaderID: status.LeaderID, Term: status.Term, Committed: status.Committed, Applied: s.controller.Image().Index,
-		Voters: status.Voters, Matched: status.Matched}
+		Voters: status.Voters, Matched: status.Matched, Silent: silent}
 }

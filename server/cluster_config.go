@@ -28,7 +28,7 @@ type ClusterConfig struct {
 	PeerAdvertise string
 	// ID, if set, is the id of the only cluster that this node founds, joins or serves.
 	ID string
-	// Learner makes a new node join without a vote in the metadata quorum (process.roles=broker).
+	// Learner keeps this node from being given a vote in the metadata quorum (process.roles=broker).
 	Learner bool
 }
 
@@ -44,7 +44,7 @@ var clusterSettings = []Setting{
 			return nil
 		}},
 	{Name: "peer-addr", Default: "the controller listener, this node's entry in peers, or 127.0.0.1:9093",
-		Documentation: "Listen address for the other nodes of a cluster.",
+		Documentation: "Listen address for the other nodes of a cluster. With process.roles=broker the default is the inter-broker listener's host and the controllers' port.",
 		set:           func(c *Config, value string) error { c.Cluster.PeerAddr = value; return nil }},
 	{Name: "peer-advertise", Default: "this node's entry in peers, or peer-addr",
 		Documentation: "Address at which the other nodes reach this one.",
@@ -60,6 +60,7 @@ type peering struct {
 	seeds    []string
 	voters   int32 // see meta.JoinCluster
 	founding cluster.Founding
+	anyPort  bool // listen was derived, and another port will do
 }
 
 // peerEntry is one element of ClusterConfig.Peers.
@@ -108,8 +109,9 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 		return fmt.Errorf("cluster-id: %q must consist of letters, digits, '.', '_' and '-'", id)
 	}
 	entries, err := parsePeers(r.Cluster.Peers)
-	if err != nil || r.Cluster.PeerAddr == "" && r.namesOnlySelf(entries) && !r.bootstrapping {
-		return cmp.Or(inSetting("peers", err), r.resolveLearner(nil))
+	standalone := r.Cluster.PeerAddr == "" && r.namesOnlySelf(entries) && !r.bootstrapping && (r.role() == meta.RoleCombined || len(entries) == 0)
+	if err != nil || standalone {
+		return cmp.Or(inSetting("peers", err), r.checkRole(nil))
 	}
 	r.peering = &peering{voters: clusterReplicas}
 	var own address
@@ -118,7 +120,9 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 			own = entry.address
 		}
 	}
-	if len(entries) >= meta.VotersMax {
+	if r.role() == meta.RoleBroker {
+		r.peering.voters = 0
+	} else if len(entries) >= meta.VotersMax {
 		r.peering.voters = meta.VotersMax
 	}
 	configs["min.insync.replicas"] = cmp.Or(configs["min.insync.replicas"], "2")
@@ -131,27 +135,22 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 	if r.bootstrapping && r.isBootstrapServer(entries[0].address) {
 		own, r.peering.founding.Alone = entries[0].address, true
 	}
-	err = cmp.Or(r.resolvePeerAddresses(own), r.resolveLearner(entries))
+	if r.isController() && len(entries) == 1 && own != (address{}) {
+		r.peering.founding.Alone = true
+	}
+	err = cmp.Or(r.resolvePeerAddresses(entries, own), r.checkRole(entries))
 	r.peering.founding.Named = own != address{} || slices.ContainsFunc(entries, func(e peerEntry) bool {
 		return e.address == r.peering.listen || e.address == r.peering.advertise(r.peering.listen)
 	})
 	return err
 }
 
-func (r *resolved) resolveLearner(peers []peerEntry) error {
-	if !r.Cluster.Learner {
+func (r *resolved) resolvePeerAddresses(peers []peerEntry, own address) (err error) {
+	p := r.peering
+	if r.role() == meta.RoleBroker && len(peers) > 0 && r.Cluster.PeerAddr+r.Cluster.PeerAdvertise == "" && r.controllerListener == (address{}) {
+		r.deriveBrokerPeerAddress(peers)
 		return nil
 	}
-	isSelf := func(e peerEntry) bool { return e.id == r.nodeID || e.address == r.peering.advertise(r.peering.listen) }
-	if len(peers) == 0 || slices.ContainsFunc(peers, isSelf) {
-		return errors.New("process.roles: with the broker role alone, controller.quorum.voters must list only other nodes; otherwise use broker,controller")
-	}
-	r.peering.voters = 0
-	return nil
-}
-
-func (r *resolved) resolvePeerAddresses(own address) (err error) {
-	p := r.peering
 	if p.listen, err = addressOr(r.Cluster.PeerAddr, cmp.Or(r.controllerListener, own, address{"127.0.0.1", defaultPeerPort})); err != nil {
 		return inSetting("peer-addr", err)
 	}
@@ -165,7 +164,7 @@ func (r *resolved) resolvePeerAddresses(own address) (err error) {
 		}
 	}
 	if p.listen.everywhere() {
-		own.host = cmp.Or(own.host, r.advertise(r.listen).host)
+		own.host = cmp.Or(own.host, r.defaultPeerHost(peers))
 	}
 	if p.advertised, err = addressOr(r.Cluster.PeerAdvertise, own); err == nil && p.advertise(p.listen).everywhere() {
 		err = errors.New("other nodes cannot connect to a wildcard address")

@@ -193,8 +193,8 @@ func (c *Config) EnsureDefaults() {
 	if len(c.LogDirs) > 0 {
 		c.DataDir = c.LogDirs[0]
 	}
+	c.ensureRoleDefaults()
 	setDefault(&c.DataDir, "./data")
-	setDefault(&c.KafkaAddr, "127.0.0.1:9092")
 	setDefault(&c.AdminAddr, "127.0.0.1:9644")
 	setDefault(&c.IO, IOAuto)
 	setDefault(&c.NetworkEngine, defaultNetworkEngine)
@@ -250,6 +250,7 @@ type resolved struct {
 	native             *endpoint   // nil if the native protocol is off
 	added              []added     // the HTTP frontend and Config.Frontends
 	controllerListener address     // zero unless KafkaAddr has one
+	unopened           []string    // the client listeners of a dedicated controller
 	peering            *peering    // nil on a standalone broker
 }
 
@@ -268,6 +269,7 @@ func (c *Config) resolve() (*resolved, error) {
 	fault(r.resolveSchemaRegistry())
 	fault(c.checkAdminHosts())
 	fault(r.resolveAdded())
+	r.dropClientListeners()
 	if c.AdminAddr != AdminOff {
 		switch at, err := parseAddress(c.AdminAddr); {
 		case err != nil:
@@ -341,6 +343,7 @@ func (r *resolved) resolveBroker() (faults []error) {
 	if id := cmp.Or(shown["node.id"], shown["broker.id"]); id != "" {
 		shown["node.id"], shown["broker.id"] = id, id
 	}
+	shown[rolesSetting] = r.role().String()
 	listeners, advertised := r.describeListeners()
 	shown["log.dirs"], shown["listeners"] = strings.Join(r.LogDirs, ","), listeners
 	if advertised != "" {

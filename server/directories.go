@@ -74,6 +74,9 @@ func canFormat(dir string) bool {
 func (r *resolved) resolveDirectories() error {
 	dirs := r.Directories()
 	r.DataDir, r.LogDirs = r.MetadataDirectory(), dirs
+	if r.isController() { // it uses no other directory
+		r.LogDirs = []string{r.DataDir}
+	}
 	switch {
 	case slices.Contains(dirs, ""):
 		return errors.New("data-dir is empty")

@@ -19,7 +19,7 @@ const (
 // answers NOT_COORDINATOR for a while. librdkafka forgets a coordinator only on that error, and waits forever for
 // one that has left Metadata.
 func (s *Server) handOver(ctx context.Context) {
-	if !s.started.Load() || !s.broker.Coordinates(s.controller.Image()) || !s.clientsCanMove() {
+	if !s.started.Load() || s.config.isController() || !s.broker.Coordinates(s.controller.Image()) || !s.clientsCanMove() {
 		s.cluster.HandOver(ctx)
 		return
 	}

@@ -83,8 +83,13 @@ func (s *Server) probeAddedPorts(ctx context.Context) error {
 	return nil
 }
 
-// Log gives this process access to all topics, without a socket. No ACLs or quotas apply.
-func (s *Server) Log() extension.Log { return s.gateway.Load().Local() }
+// Log gives this process access to all topics, without a socket. No ACLs or quotas apply. It is nil on a dedicated controller.
+func (s *Server) Log() extension.Log {
+	if s.config.isController() {
+		return nil
+	}
+	return s.gateway.Load().Local()
+}
 
 // FrontendAddr returns the address of the listener with that name, such as "HTTP", or nil if there is none.
 func (s *Server) FrontendAddr(name string) net.Addr {

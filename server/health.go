@@ -14,12 +14,18 @@ import (
 func (s *Server) health(context.Context) admin.Health {
 	switch state(s.state.Load()) {
 	case stateStarting:
+		if s.config.isController() {
+			return admin.Health{Alive: true, Sentence: "starting: joining the cluster"}
+		}
 		if s.config.peering != nil {
 			return admin.Health{Alive: true, Sentence: "starting: joining the cluster and opening logs"}
 		}
 		return admin.Health{Alive: true, Sentence: "starting: logs are being opened"}
 	case stateStopping, stateStopped:
 		return admin.Health{Alive: true, Sentence: "stopping"}
+	}
+	if s.config.isController() {
+		return s.controllerHealth()
 	}
 	quorum, logs, rejectedTLS := s.controller.Status(), s.engine.Metrics(), s.config.authority.RejectedTLS()
 	health := admin.Health{Alive: true, Ready: true, Healthy: true, Sentence: "serving", Details: map[string]any{
@@ -59,9 +65,13 @@ func (s *Server) health(context.Context) admin.Health {
 	case logs.DamagedRanges > 0:
 		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
 	case len(rejectedTLS) > 0:
-		health.Sentence = fmt.Sprintf("serving; the TLS files on disk were rejected for %s: fix them before a restart; see the broker log", strings.Join(rejectedTLS, ", "))
+		health.Sentence = describeRejectedTLS(rejectedTLS)
 	}
 	return health
+}
+
+func describeRejectedTLS(ports []string) string {
+	return fmt.Sprintf("serving; the TLS files on disk were rejected for %s: fix them before a restart; see the broker log", strings.Join(ports, ", "))
 }
 
 // diskHungAfter is when a disk that does not answer makes the broker neither ready nor healthy: clients have given up by

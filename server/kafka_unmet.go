@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"ringlog/meta"
 )
 
 // unmetSetting describes Kafka settings that affect access, durability, placement or availability
@@ -23,6 +25,9 @@ var unmetSettings = []unmetSetting{
 	{names: "cordoned.log.dirs", condition: "in static configuration",
 		consequence: "new replicas are still placed on this broker",
 		remedy:      "remove the setting and run: ringlog config set broker ID 'cordoned.log.dirs=*'"},
+	{names: "logs.dir", condition: "with the default data directory",
+		applies:     func(r *resolved, _ string) bool { return r.DataDir == "./data" },
+		consequence: "Bitnami's chart names a directory for text logs with it, and no data is stored there", remedy: "set log.dirs"},
 	{names: "zookeeper.connect", condition: "without peers",
 		applies:     func(r *resolved, _ string) bool { return r.peering == nil },
 		consequence: "the broker runs alone: it joins no cluster, and has none of the topics, users and ACLs in ZooKeeper",
@@ -30,8 +35,8 @@ var unmetSettings = []unmetSetting{
 	{names: "broker.id.generation.enable=false", condition: "without node.id",
 		applies:     func(r *resolved, _ string) bool { return r.Broker["node.id"]+r.Broker["broker.id"] == "" },
 		consequence: "no id is generated, so every broker has id 1", remedy: "set node.id"},
-	{names: "controller.quorum.auto.join.enable=true", condition: "in a cluster, with the controller role",
-		applies:     func(r *resolved, _ string) bool { return r.peering != nil && !r.Cluster.Learner },
+	{names: "controller.quorum.auto.join.enable=true", condition: "in a cluster, with both roles",
+		applies:     func(r *resolved, _ string) bool { return r.peering != nil && r.role() == meta.RoleCombined },
 		consequence: "a new node becomes a voter if the quorum lacks one", remedy: "set process.roles=broker on nodes that must not vote, and remove the setting"},
 	{names: "controller.quorum.election.timeout.ms=1000 controller.quorum.fetch.timeout.ms=2000 controller.quorum.election.backoff.max.ms=1000",
 		condition: "in a cluster", applies: func(r *resolved, _ string) bool { return r.peering != nil },

@@ -28,7 +28,7 @@ func (s *Server) recordLevel(image *meta.Image) error {
 			return err
 		}
 	}
-	if s.recordedLevel >= meta.LevelRecovery {
+	if s.recordedLevel >= meta.LevelRecovery && !s.config.isController() {
 		s.engine.EnableStaging()
 	}
 	return nil
@@ -47,11 +47,15 @@ func (s *Server) raiseFormat(image *meta.Image) error {
 	return nil
 }
 
-// applyMetadata passes a metadata change to the broker.
-func (s *Server) applyMetadata(delta meta.Delta, image *meta.Image) {
+func (s *Server) followLevel(image *meta.Image) {
 	if err := s.recordLevel(image); err != nil { // retried with the next change; older releases reject metadata.db too
 		s.config.Logger.Error("cannot record the feature level in the data directory", "error", err)
 	}
+}
+
+// applyMetadata passes a metadata change to the broker.
+func (s *Server) applyMetadata(delta meta.Delta, image *meta.Image) {
+	s.followLevel(image)
 	if len(delta.BrokerConfigsChanged) > 0 {
 		s.applyStorageSettings(image)
 	}

@@ -141,10 +141,11 @@ func (r *resolved) resolveBindAddresses() error {
 			r.listeners = append(r.listeners, e)
 		}
 	}
-	if len(r.listeners) == 0 {
-		return fmt.Errorf("%q has no listener for clients", r.KafkaAddr)
+	if len(r.listeners) > 0 {
+		r.endpoint = r.listeners[0]
+	} else if !r.isController() {
+		return fmt.Errorf("%q has no listener for clients; a node without one needs process.roles=controller", r.KafkaAddr)
 	}
-	r.endpoint = r.listeners[0]
 	return nil
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Needs is what a broker takes of its machine with a configuration; `ringlog doctor` holds it
-// against what there is.
+// against what there is. A dedicated controller has no memory budget, journal, shards or client listener.
 type Needs struct {
 	// LogsDir is the storage engine's directory.
 	LogsDir string
@@ -47,6 +47,9 @@ func (c *Config) Needs() (Needs, error) {
 		Shards:       r.Shards,
 		Listen:       r.listen.String(),
 	}
+	if r.isController() {
+		n = Needs{LogsDir: n.LogsDir}
+	}
 	if r.advertised != (address{}) {
 		n.Advertised = r.advertise(r.listen).String()
 	}
@@ -62,6 +65,9 @@ func (c *Config) Needs() (Needs, error) {
 
 // KeptFreeBytes is how much of a disk of so many bytes is kept free.
 func (c *Config) KeptFreeBytes(diskBytes int64) int64 {
+	if c.isController() {
+		return 0
+	}
 	switch c.DiskFreeBytesMin {
 	case DiskFreeOff:
 		return 0

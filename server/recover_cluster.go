@@ -42,6 +42,8 @@ type RecoverOptions struct {
 type RecoverReport struct {
 	ClusterID string `json:"cluster_id"`
 	NodeID    int32  `json:"node_id"`
+	// Controller is set if the survivor is a dedicated controller, which holds no records.
+	Controller bool `json:"controller,omitempty"`
 	// LastTerm and LastIndex name the last metadata entry. The survivor with the highest pair knows the most.
 	LastTerm  uint64  `json:"last_term"`
 	LastIndex uint64  `json:"last_index"`
@@ -227,6 +229,8 @@ func (r *recoveryPlan) describe(options RecoverOptions) {
 	r.report = RecoverReport{ClusterID: found.ClusterID, NodeID: r.identity.nodeID, LastTerm: r.survivor.LastTerm, LastIndex: found.Index,
 		Responding: []int32{}, Partitions: []RecoveredPartition{}, DryRun: options.DryRun}
 	r.report.Voters, _ = found.Voters()
+	self, _ := found.Member(r.identity.nodeID)
+	r.report.Controller = self.Role == meta.RoleController
 	if found.UsesRemoteStore() {
 		r.report.RemoteStore = "read_only"
 		if options.TakeStore {

@@ -60,6 +60,9 @@ func (c *Config) mappedProtocol(name string) string {
 
 // firstSecure returns the first Kafka listener with SASL, or else with TLS, or else the first.
 func (r *resolved) firstSecure() *endpoint {
+	if r.isController() {
+		return &endpoint{protocol: plaintext}
+	}
 	with := func(layer string) int {
 		return slices.IndexFunc(r.listeners, func(e *endpoint) bool { return strings.Contains(e.protocol, layer) }) + 1
 	}
@@ -99,7 +102,7 @@ func (r *resolved) resolveSecurity() (err error) {
 		r.adminSecurity = configure(!r.AdminAllowRemote, cmp.Or(r.mappedProtocol(adminListener), plaintext), adminListener)
 	}
 	faults = append(faults, inSetting("peer port", r.resolvePeerSecurity()))
-	for _, name := range r.security.Unused(r.protocols) {
+	for _, name := range slices.DeleteFunc(r.security.Unused(r.protocols), r.isForBrokers) {
 		if !slices.Contains(clientSettings, name) || !slices.Contains(r.notes.applied, "KAFKA_"+variableName(name)) { // meant for a client
 			faults = append(faults, fmt.Errorf("%s would have no effect: it applies to no listener with that security protocol; see listeners and %s", name, protocolMapSetting))
 		}

@@ -132,8 +132,13 @@ func Run(ctx context.Context, config Config) error {
 	return err
 }
 
-// Addr is where Kafka clients are served.
-func (s *Server) Addr() net.Addr { return s.listener.Addr() }
+// Addr is where Kafka clients are served; nil on a dedicated controller.
+func (s *Server) Addr() net.Addr {
+	if s.config.isController() {
+		return nil
+	}
+	return s.listener.Addr()
+}
 
 // AdminAddr is where metrics and health are served; nil when they are not.
 func (s *Server) AdminAddr() net.Addr {

@@ -59,6 +59,9 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	}
 	config.notes.log(config.Logger)
 	s.logWarnings(ctx)
+	if resolved.isController() {
+		return s.startController(ctx)
+	}
 	releasePorts := resolved.reservePorts()
 	defer releasePorts()
 	began := time.Now()
@@ -73,9 +76,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
-			stopCtx, cancel := context.WithTimeout(ctx, resolved.ShutdownTimeout)
-			defer cancel()
-			return nil, errors.Join(err, s.Shutdown(stopCtx))
+			return nil, s.abandonStart(ctx, err)
 		}
 	}
 	s.background.Go(s.trim)
@@ -99,6 +100,13 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	resolved.Logger.Info("ready", "kafka", s.Addr().String(), "advertised", s.advertised().String(), "admin", adminAddr, "cluster", s.identity.clusterID,
 		"node", resolved.nodeID, "topics", s.controller.Image().TopicCount(), "partitions", s.controller.Image().PartitionCount(), "console", s.consoleAddress())
 	return s, nil
+}
+
+// abandonStart stops the parts that have started.
+func (s *Server) abandonStart(ctx context.Context, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, s.config.ShutdownTimeout)
+	defer cancel()
+	return errors.Join(cause, s.Shutdown(ctx))
 }
 
 // describePhases is one line for people.
@@ -135,7 +143,7 @@ func (s *Server) openDirectory(context.Context) error {
 		return err
 	}
 	s.lock.interrupted = s.lock.interrupted && s.identity.formatted // a new directory had no earlier run
-	if !s.config.singleDirectory() || s.identity.disks != "" {
+	if !s.config.isController() && (!s.config.singleDirectory() || s.identity.disks != "") {
 		return s.findDisks(probes)
 	}
 	return makeDirectory(filepath.Join(dir, logsName))
@@ -147,6 +155,11 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	registerProcess(s.registry)
 	s.view = clusterview.New()
 	s.registerConsoleQueries()
+	return s.listenAdmin(ctx, append(s.resources(), s.tierResources()...), s.consoleRoutes)
+}
+
+// listenAdmin calls routes once s.web is set.
+func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, routes func() []admin.Route) error {
 	if s.config.AdminAddr == AdminOff {
 		return nil
 	}
@@ -166,8 +179,8 @@ func (s *Server) openAdmin(ctx context.Context) error {
 		Gatherer:      s.registry,
 		Health:        s.health,
 		Probes:        s.restartProbes(),
-		Resources:     append(s.resources(), s.tierResources()...),
-		Routes:        s.consoleRoutes(),
+		Resources:     resources,
+		Routes:        routes(),
 		Profiling:     s.config.Profiling,
 		Logger:        s.config.Logger,
 	})

@@ -33,7 +33,7 @@ func (c *Config) Warnings(ctx context.Context) []SettingWarning {
 
 func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	_, unknownHosts := lookUpAddressLimits(ctx, r.value(addressLimitsSetting))
-	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), r.adminWarnings(), r.directoryWarnings(), unknownHosts)
+	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), r.adminWarnings(), r.directoryWarnings(), r.controllerWarnings(), unknownHosts)
 	for name, consequence := range r.security.PlaceholderPasswords() {
 		all = append(all, SettingWarning{name, "a password contains a placeholder", consequence, "resolve it, or choose a password without ${...}", true})
 	}
@@ -68,7 +68,7 @@ func (r *resolved) ignoredWarnings() (all []SettingWarning) {
 		}
 	}
 	for name := range r.listenerLimits {
-		if !slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return listenerLimitName(e.name) == name }) {
+		if !r.isController() && !slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return listenerLimitName(e.name) == name }) {
 			all = append(all, SettingWarning{name, "no listener for clients has this name", "the limit applies to no connection", "use a name from listeners, NATIVE or HTTP", true})
 		}
 	}

@@ -59,7 +59,7 @@ func newClusterDecommission(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "decommission BROKER",
 		Short: "Move all replicas off a broker and remove it from the cluster",
-		Long:  `Keep new replicas off a running or dead broker, move its replicas to the others, pass its vote to a learner if there is one, and remove it. Its process then exits. The command fails if a partition would be left with fewer replicas or the quorum would be lost. Run it again to resume.`,
+		Long:  `Keep new replicas off a running or dead broker, move its replicas to the others, pass its vote to a learner if there is one, and remove it. Its process then exits. The command fails if a partition would be left with fewer replicas or the quorum would be lost. Run it again to resume. It also removes a dedicated controller.`,
 		Example: `  ringlog cluster decommission 4 --dry-run
   ringlog cluster decommission 4`,
 		Args: exactly("BROKER"),
@@ -78,6 +78,9 @@ func newClusterDecommission(app *application) *cobra.Command {
 			}
 			return app.cancelMoves(ctx, cluster)
 		}
+		if dedicated, _ := cluster.IsController(ctx, ids[0]); dedicated { // planning reports an error
+			return app.removeController(ctx, cluster, ids[0], *dryRun)
+		}
 		plan, err := app.planMoves(ctx, cluster, rebalance.Goal{Evacuate: ids}, *throttle)
 		if err != nil {
 			return err
@@ -90,6 +93,17 @@ func newClusterDecommission(app *application) *cobra.Command {
 		}
 		return app.reportMoves(plan, true, fmt.Sprintf("Broker %d was removed from the cluster.", ids[0]))
 	})
+}
+
+func (app *application) removeController(ctx context.Context, cluster *rebalance.Cluster, id int32, dryRun bool) error {
+	if err := cluster.RemoveController(ctx, id, dryRun); err != nil {
+		return err
+	}
+	sentence := fmt.Sprintf("Controller %d was removed from the cluster.", id)
+	if dryRun {
+		sentence = "Dry run: nothing was changed."
+	}
+	return app.reportMoves(&rebalance.Plan{Moves: []*rebalance.Partition{}}, !dryRun, sentence)
 }
 
 func moveFlags(command *cobra.Command) (throttle *string, cancel *bool) {

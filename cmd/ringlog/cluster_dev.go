@@ -25,8 +25,9 @@ func newClusterDev(app *application) *cobra.Command {
 		Short: "Run a cluster on this machine",
 		Long: `Run a cluster of "ringlog serve" processes on loopback until interrupted. An existing data directory is resumed with its nodes and ports. A node that you kill stays down until you restart it; the others keep running.
 
-Kafka ports count up from the base port, admin ports from base+20, peer ports from base+40 and native ports from base+60. With --json, one line describes the nodes once they are ready; a node's "argv" restarts it.`,
+Kafka ports count up from the base port, admin ports from base+20, peer ports from base+40 and native ports from base+60. Dedicated controllers have ids from 101 and take the last admin and peer ports. With --json, one line describes the nodes once they are ready; a node's "argv" restarts it.`,
 		Example: `  ringlog cluster dev
+  ringlog cluster dev --controllers 3
   ringlog cluster dev --nodes 5 --data-dir ./five --base-port 19092
   ringlog cluster dev --set num.partitions=6 --set broker.rack=rack-{id} --json`,
 		Args: exactly(),
@@ -36,13 +37,14 @@ Kafka ports count up from the base port, admin ports from base+20, peer ports fr
 	flags := command.Flags()
 	flags.SortFlags = false
 	flags.IntVarP(&options.Nodes, "nodes", "n", 3, "`number` of brokers")
+	flags.IntVar(&options.Controllers, "controllers", 0, "`number` of dedicated controllers; with none, the brokers vote")
 	flags.StringVar(&options.Dir, "data-dir", "./cluster-data", "`directory` for all nodes' data and logs")
 	flags.IntVar(&options.BasePort, "base-port", 9092, "first `port` of the 100 that the cluster may use")
 	flags.StringVar(&memory, "memory", "", "memory `size` to divide among the nodes (default: one broker's default)")
 	flags.BoolVar(&options.Secure, "secure", false, "use TLS, SASL and ACLs, with a generated CA and admin user")
 	nodeSettingsFlag(flags, &options)
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		if err := errors.Join(resumeLayout(&options, flags), divideMemory(&options, memory), options.Validate(), checkNodeSettings(options.Settings)); err != nil {
+		if err := errors.Join(resumeLayout(&options, flags), divideMemory(&options, memory), options.Validate(), checkNodeSettings(options.Settings), checkDevRoles(options)); err != nil {
 			return usageErrorf("%w", err)
 		}
 		return app.runDevCluster(ctx, options)
@@ -75,6 +77,13 @@ func checkNodeSettings(settings []string) error {
 	return nil
 }
 
+func checkDevRoles(options devcluster.Options) error {
+	if options.Controllers > 0 && slices.ContainsFunc(options.Settings, func(s string) bool { return strings.HasPrefix(s, "process.roles=") }) {
+		return errors.New("cannot set process.roles: --controllers assigns it to each node")
+	}
+	return nil
+}
+
 func resumeLayout(options *devcluster.Options, flags *pflag.FlagSet) error {
 	stored, err := devcluster.ReadLayout(options.Dir)
 	if err != nil || stored.Nodes == 0 {
@@ -85,6 +94,12 @@ func resumeLayout(options *devcluster.Options, flags *pflag.FlagSet) error {
 	}
 	if !flags.Changed("base-port") {
 		options.BasePort = stored.BasePort
+	}
+	if !flags.Changed("controllers") {
+		options.Controllers = stored.Controllers
+	}
+	if options.Controllers != stored.Controllers {
+		return fmt.Errorf("%s holds a cluster with --controllers %d; use that value or another --data-dir", options.Dir, stored.Controllers)
 	}
 	if options.Nodes < stored.Nodes || options.BasePort != stored.BasePort {
 		return fmt.Errorf("%s holds a cluster with --nodes %d --base-port %d; use those values or another --data-dir", options.Dir, stored.Nodes, stored.BasePort)
@@ -108,7 +123,7 @@ func (app *application) runDevCluster(ctx context.Context, options devcluster.Op
 		return err
 	}
 	signal.Ignore(syscall.SIGPIPE) // a script may read the first line and close the pipe
-	exits := make(chan string, options.Nodes)
+	exits := make(chan string, options.Nodes+options.Controllers)
 	options.OnExit = func(n *devcluster.Node, err error) {
 		exits <- fmt.Sprintf("%v\nrestart it with: %s", err, commandLine(n.Argv))
 	}
@@ -117,13 +132,13 @@ func (app *application) runDevCluster(ctx context.Context, options devcluster.Op
 		return &failure{exitFailed, err, "stop the process that uses the port, or choose another --base-port"}
 	}
 	if !app.json {
-		fmt.Fprintf(app.errorOutput, "Starting %s in %s\n", count(options.Nodes, "node"), options.Dir)
+		fmt.Fprintf(app.errorOutput, "Starting %s in %s\n", count(options.Nodes+options.Controllers, "node"), options.Dir)
 	}
 	if err := cluster.Start(ctx); err != nil {
 		return ownFailure(ctx, err, "")
 	}
 	app.jsonLines = true
-	if err = (devcluster.Layout{Nodes: options.Nodes, BasePort: options.BasePort}).Write(options.Dir); err == nil {
+	if err = (devcluster.Layout{Nodes: options.Nodes, BasePort: options.BasePort, Controllers: options.Controllers}).Write(options.Dir); err == nil {
 		err = app.print(cluster, func() { app.printDevCluster(cluster, options.Settings) })
 	}
 	for err == nil && ctx.Err() == nil {
@@ -150,6 +165,14 @@ func (app *application) printDevCluster(cluster *devcluster.Cluster, settings []
 		rows = append(rows, []string{fmt.Sprint(n.ID), fmt.Sprint(n.PID), n.Kafka, n.Native, n.Admin, n.Log})
 	}
 	table(app.output, rows)
+	if len(cluster.Controllers) > 0 {
+		rows = [][]string{{"CONTROLLER", "PID", "PEER", "ADMIN", "LOG"}}
+		for _, n := range cluster.Controllers {
+			rows = append(rows, []string{fmt.Sprint(n.ID), fmt.Sprint(n.PID), n.Peer, n.Admin, n.Log})
+		}
+		fmt.Fprintln(app.output)
+		table(app.output, rows)
+	}
 	scheme := "http"
 	if slices.ContainsFunc(settings, adminUsesTLS.MatchString) {
 		scheme = "https"

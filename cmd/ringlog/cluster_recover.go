@@ -105,6 +105,7 @@ var survivorStates = []struct {
 }{
 	{meta.SurvivorInSync, "in sync when this node stopped"},
 	{meta.SurvivorShutDown, "in sync until this node shut down; other replicas were still running"},
+	{meta.SurvivorOnBrokers, "in sync on brokers when this controller stopped"},
 	{meta.SurvivorOutOfSync, "out of sync, so acknowledged records may be missing"},
 	{meta.SurvivorLogMissing, "assigned to this node, but missing from its directory"},
 	{meta.SurvivorNoReplica, "stored on other nodes only"},
@@ -114,10 +115,12 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 	out := app.output
 	fmt.Fprintf(out, "Node %d of cluster %s, voters %v. Last metadata entry: term %d, index %d.\n", r.NodeID, printable(r.ClusterID), r.Voters, r.LastTerm, r.LastIndex)
 	for _, s := range survivorStates {
-		app.printPartitions(r, s.text, s.state != meta.SurvivorInSync, func(p server.RecoveredPartition) bool { return p.State == s.state })
+		app.printPartitions(r, s.text, s.state != meta.SurvivorInSync && s.state != meta.SurvivorOnBrokers, func(p server.RecoveredPartition) bool { return p.State == s.state })
 	}
 	app.printPartitions(r, "being reassigned; the moves resume", true, func(p server.RecoveredPartition) bool { return p.Reassigning })
-	if !options.Copy {
+	if r.Controller {
+		fmt.Fprintln(out, "This node is a dedicated controller: metadata changes after it stopped are lost. Run recover --join on every broker, which keeps its records.")
+	} else if !options.Copy {
 		fmt.Fprintln(out, "Anything that the cluster acknowledged after this node stopped is not in this directory.")
 	}
 	if r.RemoteStore != "" && options.TakeStore {

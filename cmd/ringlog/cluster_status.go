@@ -18,7 +18,7 @@ func newClusterStatus(app *application) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"health", "info"},
 		Short:   "Show brokers, the controller and unhealthy partitions",
-		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker is fenced or unreachable, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica.`,
+		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker or dedicated controller is fenced or unreachable, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica.`,
 		Example: `  ringlog cluster status
   ringlog cluster status --json | jq .under_replicated_partitions`,
 		Args: exactly(),
@@ -61,9 +61,10 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	fmt.Fprintln(app.output)
 	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
 	for _, b := range s.Brokers {
-		rows = append(rows, []string{fmt.Sprint(b.ID), b.Address, b.Rack, string(b.State), b.Quorum, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas), brokerVersion(b)})
+		rows = append(rows, []string{fmt.Sprint(b.ID), b.Address, b.Rack, string(b.State), b.Quorum, fmt.Sprint(b.Leaders), fmt.Sprint(b.Replicas), nodeVersion(b.Version, b.SupportedLevel)})
 	}
 	table(app.output, rows)
+	app.printControllers(s)
 	app.printUnhealthyDisks(s.Brokers)
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
 	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
@@ -83,6 +84,22 @@ func (app *application) printUnhealthyDisks(brokers []*clusterstatus.Broker) {
 		fmt.Fprintln(app.output)
 		table(app.output, rows)
 	}
+}
+
+func (app *application) printControllers(s clusterstatus.Status) {
+	if len(s.Controllers) == 0 {
+		return
+	}
+	rows := [][]string{{"CONTROLLER", "PEER ADDRESS", "STATE", "QUORUM", "VERSION"}}
+	for _, c := range s.Controllers {
+		quorum := "observer"
+		if c.Voter {
+			quorum = "voter"
+		}
+		rows = append(rows, []string{fmt.Sprint(c.ID), c.Address, string(c.State), quorum, nodeVersion(c.Version, c.SupportedLevel)})
+	}
+	fmt.Fprintln(app.output)
+	table(app.output, rows)
 }
 
 func (app *application) printDisputes(partitions []clusterstatus.Partition) {
@@ -114,11 +131,11 @@ func (app *application) printUnhealthyPartitions(heading string, partitions []cl
 	}
 }
 
-func brokerVersion(b *clusterstatus.Broker) string {
-	if b.SupportedLevel == 0 {
+func nodeVersion(version string, level int16) string {
+	if level == 0 {
 		return "unknown"
 	}
-	return fmt.Sprintf("%s (level %d)", cmp.Or(printable(b.Version), "unknown"), b.SupportedLevel)
+	return fmt.Sprintf("%s (level %d)", cmp.Or(printable(version), "unknown"), level)
 }
 
 func brokerOrNone(id int32) string {

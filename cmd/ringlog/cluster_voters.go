@@ -26,11 +26,11 @@ func newClusterVoters(app *application) *cobra.Command {
 	}
 	command := &cobra.Command{Use: "voters", Short: "Show or change the voters of the metadata quorum", Example: "  ringlog cluster voters", Args: cobra.NoArgs}
 	command.AddCommand(
-		change("add BROKER...", "Make running brokers voters", "add 4 5", atLeastOne("BROKER"),
+		change("add BROKER...", "Make running nodes voters", "add 4 5", atLeastOne("BROKER"),
 			func(ids []int32) (add, remove []int32) { return ids, nil }),
 		change("remove BROKER...", "Make voters learners", "remove 4 5", atLeastOne("BROKER"),
 			func(ids []int32) (add, remove []int32) { return nil, ids }),
-		change("replace OLD NEW", "Pass a vote to another broker", "replace 3 4", exactly("OLD", "NEW"),
+		change("replace OLD NEW", "Pass a vote to another node", "replace 3 4", exactly("OLD", "NEW"),
 			func(ids []int32) (add, remove []int32) { return ids[1:], ids[:1] }),
 	)
 	return app.operates(command, app.printVoters)

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/doctor"
+	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/base/features"
 	"ringlog/server"
 )
 
@@ -29,7 +31,7 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 		return
 	}
 	defer client.Close()
-	answer, err := app.askSeeds(ctx, client)
+	seed, answer, err := app.askSeeds(ctx, client)
 	if err != nil {
 		b.Refusal = rootCause(err).Error()
 		return
@@ -46,10 +48,17 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 			}
 		}
 	}
+	var nodes []int32
+	asking, cancel := context.WithTimeout(ctx, app.timeout)
+	defer cancel()
+	for _, c := range clusterstatus.Controllers(asking, seed) {
+		b.Controllers, nodes = append(b.Controllers, doctor.Controller{ID: c.ID, Address: c.Address, Up: c.State == features.ControllerUp}), append(nodes, c.ID)
+	}
+	for i := range answer.Brokers {
+		nodes = append(nodes, answer.Brokers[i].NodeID)
+	}
 	if owner != nil && answer.ClusterID != nil {
-		b.HasDirectory = doctor.AnswerOf(*answer.ClusterID == owner.ClusterID && slices.ContainsFunc(answer.Brokers, func(broker kmsg.MetadataResponseBroker) bool {
-			return broker.NodeID == owner.NodeID
-		}))
+		b.HasDirectory = doctor.AnswerOf(*answer.ClusterID == owner.ClusterID && slices.Contains(nodes, owner.NodeID))
 	}
 	for i := range answer.Brokers {
 		broker := &answer.Brokers[i]
@@ -59,18 +68,18 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 
 // askSeeds asks the addresses that were named for all that clients are told, one after the
 // other. Not whom the client would: it would take an address that it was told.
-func (app *application) askSeeds(ctx context.Context, client *kgo.Client) (*kmsg.MetadataResponse, error) {
+func (app *application) askSeeds(ctx context.Context, client *kgo.Client) (*kgo.Broker, *kmsg.MetadataResponse, error) {
 	var first error
 	for _, seed := range client.SeedBrokers() {
 		asking, cancel := context.WithTimeout(ctx, app.timeout)
 		answer, err := seed.Request(asking, kmsg.NewPtrMetadataRequest()) // no topics named are all
 		cancel()
 		if err == nil {
-			return answer.(*kmsg.MetadataResponse), nil
+			return seed, answer.(*kmsg.MetadataResponse), nil
 		}
 		first = cmp.Or(first, err)
 	}
-	return nil, first
+	return nil, nil, first
 }
 
 // plainClient is a client that does not try again: what fails once is what clients see.

@@ -418,6 +418,9 @@ func (d *dumper) printMetadata(r *metadataReport) {
 	for _, b := range r.image.Brokers() {
 		fmt.Fprintf(d.output, "broker %d at %s:%d, leader epoch %d\n", b.ID, b.Host, b.Port, b.LeaderEpoch)
 	}
+	for _, m := range r.image.MembersWith(meta.RoleController) {
+		fmt.Fprintf(d.output, "controller %d at %s\n", m.ID, m.PeerAddress)
+	}
 	for topic := range r.image.Topics() {
 		fmt.Fprintf(d.output, "topic %s (%s)\n", topic.Name, topic.ID)
 		for i := range topic.Partitions {

@@ -11,13 +11,18 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/base/features"
+	"ringlog/meta"
 )
 
 // metadataTopic is the name under which Kafka's tools ask for the quorum.
@@ -43,18 +48,32 @@ func describeQuorum(_ context.Context, c *call, asked *kmsg.DescribeQuorumReques
 	}
 	image := b.Image()
 	for _, id := range quorum.Voters {
-		voter, registered := image.Broker(id)
-		if !registered {
-			continue
+		if listener, known := c.voterListener(image, id); known {
+			node := kmsg.NewDescribeQuorumResponseNode()
+			node.NodeID, node.Listeners = id, append(node.Listeners, listener)
+			answer.Nodes = append(answer.Nodes, node)
 		}
-		node := kmsg.NewDescribeQuorumResponseNode()
-		node.NodeID = id
-		listener := kmsg.NewDescribeQuorumResponseNodeListener()
+	}
+	asked.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == features.RolesTag {
+			roles, _ := json.Marshal(quorum.Roles(image)) // plain data
+			answer.UnknownTags.Set(tag, roles)
+		}
+	})
+}
+
+// voterListener returns the client address of a broker, or the peer address of a dedicated controller.
+func (c *call) voterListener(image *meta.Image, id int32) (listener kmsg.DescribeQuorumResponseNodeListener, known bool) {
+	if voter, registered := image.Broker(id); registered {
 		host, port := c.session.address(voter)
 		listener.Name, listener.Host, listener.Port = "PLAINTEXT", host, uint16(port)
-		node.Listeners = append(node.Listeners, listener)
-		answer.Nodes = append(answer.Nodes, node)
+		return listener, true
 	}
+	m, _ := image.Member(id)
+	host, portText, _ := net.SplitHostPort(m.PeerAddress)
+	port, err := strconv.ParseUint(portText, 10, 16)
+	listener.Name, listener.Host, listener.Port = "CONTROLLER", host, uint16(port)
+	return listener, err == nil && m.Role == meta.RoleController
 }
 
 func (c *call) describeQuorumPartition(quorum *broker.QuorumStatus, topic string, number int32) kmsg.DescribeQuorumResponseTopicPartition {
@@ -93,6 +112,8 @@ func (c *call) describeQuorumMember(quorum *broker.QuorumStatus, id int32) kmsg.
 	}
 	if registered, ok := b.Image().Broker(id); ok {
 		state.ReplicaDirectoryID = registered.DirectoryID
+	} else if m, ok := b.Image().Member(id); ok {
+		state.ReplicaDirectoryID = m.DirectoryID
 	}
 	return state
 }

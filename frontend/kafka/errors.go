@@ -186,6 +186,7 @@ var codes = []struct {
 	{meta.ErrDuplicateNode, kerr.DuplicateBrokerRegistration},
 	{meta.ErrStalePartition, kerr.InvalidUpdateVersion},
 	{meta.ErrIneligibleReplica, kerr.PreferredLeaderNotAvailable},
+	{meta.ErrRole, kerr.InvalidRequest},
 	{meta.ErrLastCopy, kerr.InvalidReplicaAssignment},
 	{meta.ErrElectionNotNeeded, kerr.ElectionNotNeeded},
 	{meta.ErrNoReassignment, kerr.NoReassignmentInProgress},

@@ -86,9 +86,10 @@ func (c *call) listed(b *meta.Broker) bool {
 	return !b.Fenced || !b.Stopped && b.ID == self.NodeID() || self.Draining(b)
 }
 
-// controllerID is where clients send admin requests. Any broker can serve them, so during an election it is this one.
+// controllerID is where clients send admin requests. Any broker can serve them, so it is this one during an election
+// and under a dedicated controller.
 func (c *call) controllerID(image *meta.Image) int32 {
-	if image.Clustered() && !image.Alive(image.ControllerID) {
+	if b, ok := image.Broker(image.ControllerID); image.Clustered() && (!ok || b.Fenced) {
 		return c.session.protocol.broker.NodeID()
 	}
 	return image.ControllerID

@@ -73,6 +73,9 @@ func (c *candidacy) observe(now time.Duration, seen []sighting) error {
 // mayFound returns nil if this node is to found the cluster, given that the seeds respond and none has data: they are
 // distinct nodes, and this is the one with the lowest id. A node that lost its disk thus cannot found a second cluster.
 func (n *Node) mayFound(ctx context.Context, seen []sighting, c *candidacy) error {
+	if n.options.Role.Wanted == meta.RoleBroker {
+		return errors.New("the controllers have not founded the cluster yet")
+	}
 	if err := c.observe(n.now(), seen); err != nil {
 		return err
 	}
@@ -102,7 +105,7 @@ func (n *Node) mayFound(ctx context.Context, seen []sighting, c *candidacy) erro
 	if c.since == 0 {
 		c.since = n.now()
 	}
-	if (len(seeds) < 2 || indirect) && (n.now() < c.since+listenPeriod || ctx.Err() != nil) { // an attempt that was cut short saw nothing
+	if (n.listensForMembers() || indirect) && (n.now() < c.since+listenPeriod || ctx.Err() != nil) { // an attempt that was cut short saw nothing
 		return errListening
 	}
 	return nil
@@ -182,9 +185,15 @@ func checkAdvertised(self peer.Identity, s sighting) error {
 	return fmt.Errorf("%w: %s leads to both node %d and node %d; give each its own peer-advertise; %s", errSharedAddress, s.Address, self.NodeID, s.NodeID, foundingHint)
 }
 
-// noteCaller remembers who connects to a node that may be a sole founder.
+// listensForMembers reports whether a cluster may exist although all seeds are empty: the only seed has lost its disk,
+// or all dedicated controllers have while their brokers run.
+func (n *Node) listensForMembers() bool {
+	return len(n.options.Seeds) < 2 || n.options.Role.Wanted == meta.RoleController
+}
+
+// noteCaller remembers who connects to a node that listens for members.
 func (n *Node) noteCaller(from peer.Identity) {
-	if len(n.options.Seeds) > 1 || n.quorum.Load() != nil || from.NodeID == n.id() {
+	if !n.listensForMembers() || n.quorum.Load() != nil || from.NodeID == n.id() {
 		return
 	}
 	n.mu.Lock()
@@ -207,7 +216,7 @@ func (n *Node) callingMembers(clusterID string) (addresses []string) {
 	return addresses
 }
 
-// expectedNodes returns the size of a new cluster: its seeds, or a sole founder and the empty nodes that waited for it.
+// expectedNodes returns the size of a new cluster: its seeds, or this node and the empty nodes that waited for it.
 func (n *Node) expectedNodes() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

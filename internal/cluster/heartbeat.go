@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -116,6 +117,8 @@ func (n *Node) control() {
 			n.log.Info("broker unfenced", "node", command.ID, "reason", decision.Reason)
 		case meta.ChangeMember:
 			n.log.Info("metadata quorum changed", "node", command.ID, "reason", decision.Reason)
+		case meta.NominateVoters:
+			n.log.Info("a broker gives up its vote", "voters", fmt.Sprint(command.IDs))
 		case meta.ElectLeaders:
 			n.log.Info("preferred leaders elected", "partitions", len(command.Elections))
 		}

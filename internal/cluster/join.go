@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"ringlog/internal/cluster/peer"
@@ -16,6 +18,7 @@ import (
 type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
+	Role              Role
 }
 
 type joinResponse struct {
@@ -23,6 +26,7 @@ type joinResponse struct {
 	Rejection peer.Rejection
 	Duplicate bool // retrying will not help
 	LastCopy  bool // nor here
+	WrongRole bool // nor here
 }
 
 var errEmptyDirectory = errors.New("the data directory is empty; check its mount and the node id, " +
@@ -31,7 +35,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress)
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -76,7 +80,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 		founding.metOther = founding.metOther || !sameProcess(s.Identity, self)
 	}
 	members, conflict := chooseMembers(self, clusterID, seen)
-	if conflict != nil {
+	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
 		return nil, conflict
 	}
 	for _, member := range members {
@@ -127,7 +131,7 @@ func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, err
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	if err := peer.WriteJSON(conn, joinRequest{n.options.Voters, n.options.DiscardLastCopies}); err != nil {
+	if err := peer.WriteJSON(conn, joinRequest{n.options.Voters, n.options.DiscardLastCopies, n.options.Role}); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -137,6 +141,8 @@ func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, err
 		return nil, fmt.Errorf("%w: %w", meta.ErrDuplicateNode, response.Rejection)
 	case response.LastCopy:
 		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
+	case response.WrongRole:
+		return nil, fmt.Errorf("%w%s", meta.ErrRole, strings.TrimPrefix(string(response.Rejection), meta.ErrRole.Error()))
 	case response.Rejection != "":
 		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
 	default:
@@ -161,7 +167,7 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 		return peer.WriteJSON(conn, response)
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
-		response.Rejection, response.LastCopy = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy)
+		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
 	}
 	return peer.WriteJSON(conn, response)
 }
@@ -177,6 +183,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	n.admitting.Lock()
 	defer n.admitting.Unlock()
+	if err := request.Role.check(n.image(), node.NodeID); err != nil { // first: joining gives up the replicas of the previous directory
+		return raftctl.Snapshot{}, err
+	}
 	command := meta.JoinCluster{
 		ID: node.NodeID, DirectoryID: node.DirectoryID, PeerAddress: node.Address, Voters: request.Voters, KeepLastCopies: !request.DiscardLastCopies,
 	}

@@ -40,6 +40,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.checkDigest(ctx); err != nil {
 		return err
 	}
+	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
+		return err
+	}
 	if member, _ = n.image().Member(self.NodeID); member.PeerAddress != self.Address {
 		if err := n.fenceLeftBehind(ctx); err != nil {
 			return err
@@ -48,11 +51,12 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 			return err
 		}
 	}
-	if b, ok := n.image().Broker(self.NodeID); ok && !b.Fenced { // others lead while the logs are recovered
-		_, err := n.insist(ctx, meta.FenceBroker{ID: b.ID, Epoch: b.Epoch, Stopped: true})
-		return err
+	if b, ok := n.image().Node(self.NodeID); ok && !b.Fenced { // others lead while the logs are recovered
+		if err := n.Insist(ctx, meta.FenceBroker{ID: b.ID, Epoch: b.Epoch, Stopped: true}); err != nil {
+			return err
+		}
 	}
-	return nil
+	return n.recordRole(ctx)
 }
 
 // catchUp commits a command without effect, after which the image has everything committed before.
@@ -87,12 +91,20 @@ func (n *Node) Insist(ctx context.Context, command meta.Command) error {
 
 // Register makes this process the broker of its node id.
 func (n *Node) Register(ctx context.Context, command meta.StartBroker) error {
-	if b, ok := n.image().Broker(n.id()); ok {
-		command.PreviousEpoch = b.Epoch
+	return n.register(ctx, func(previousEpoch int64) meta.Command {
+		command.PreviousEpoch = previousEpoch
+		return command
+	})
+}
+
+func (n *Node) register(ctx context.Context, command func(previousEpoch int64) meta.Command) error {
+	var previousEpoch int64
+	if b, ok := n.image().Node(n.id()); ok {
+		previousEpoch = b.Epoch
 	}
-	result, err := n.insist(ctx, command)
+	result, err := n.insist(ctx, command(previousEpoch))
 	if errors.Is(err, meta.ErrStaleBroker) { // an attempt with an unknown outcome was applied after all
-		return n.Register(ctx, command)
+		return n.register(ctx, command)
 	}
 	if err != nil {
 		return err
@@ -109,7 +121,8 @@ func (n *Node) AwaitFormation(ctx context.Context) {
 	defer cancel()
 	for ok := true; ok && n.image().TopicCount() == 0; ok = sleep(ctx, retryInterval/4) {
 		image := n.image()
-		if voters, nominated := image.Voters(); len(image.Brokers()) >= n.expectedNodes() && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
+		founders := len(image.MembersWith(meta.RoleCombined, meta.RoleController)) >= len(n.options.Seeds)
+		if voters, nominated := image.Voters(); founders && len(image.Nodes()) >= n.expectedNodes() && (len(nominated) < 3 || slices.Equal(voters, nominated)) {
 			return
 		}
 	}

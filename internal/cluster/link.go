@@ -116,7 +116,7 @@ func (n *Node) runLink(ctx context.Context, l *link) {
 	var warned time.Time
 	for pause := time.Duration(0); l.redial.wait(ctx, pause); pause = min(max(2*pause, redialMin), redialMax) {
 		process := &controller.Process{ID: l.node}
-		if b, ok := n.image().Broker(l.node); ok {
+		if b, ok := n.image().Node(l.node); ok {
 			process.Epoch = b.Epoch // read first: a refusal says nothing about a later process
 		}
 		conn, err := n.Dial(ctx, l.node, channelRaft)

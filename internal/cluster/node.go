@@ -41,6 +41,7 @@ type Options struct {
 	Founding Founding
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
+	Role              Role
 	// Voters is meta.JoinCluster.Voters.
 	Voters            int32
 	Controller        controller.Config
@@ -158,7 +159,7 @@ func (n *Node) follow() {
 			n.beat.notify()
 		}
 		n.leading.wake.notify()
-		if b, ok := image.Broker(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
+		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
 			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {
 			n.fail(ErrRetired)

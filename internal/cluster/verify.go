@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,7 @@ func (n *Node) Verify(ctx context.Context) error {
 		return foreign
 	}
 	n.verified = seen
-	return view{self, stored, seen}.check()
+	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.check(stored, n.id()))
 }
 
 // view is what a starting node knows: its own metadata, and the nodes that respond.
@@ -271,7 +272,7 @@ func (n *Node) leftBehind(image *meta.Image) (nodes []*meta.Broker) {
 			return nil
 		}
 		heard, _ := n.lookup(m.ID)
-		if b, ok := image.Broker(m.ID); ok && !b.Fenced && m.ID != n.id() && heard.ClusterID == "" && !n.mayDial(image, m) {
+		if b, ok := image.Node(m.ID); ok && !b.Fenced && m.ID != n.id() && heard.ClusterID == "" && !n.mayDial(image, m) {
 			nodes = append(nodes, b)
 		}
 	}

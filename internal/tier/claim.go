@@ -81,7 +81,7 @@ func holdsClaim(image *meta.Image, node int32) bool {
 }
 
 func controls(image *meta.Image, node int32) bool {
-	return !image.Clustered() || image.ControllerID == node
+	return !image.Clustered() || image.LeadBroker() == node
 }
 
 func hashAddresses(image *meta.Image) uint64 {

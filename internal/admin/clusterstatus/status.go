@@ -34,6 +34,8 @@ type Status struct {
 	FinalizationPending bool  `json:"finalization_pending"`
 	// DifferingSettings do not make a cluster unhealthy: a rolling change of a setting passes through that state.
 	DifferingSettings []DifferingSetting `json:"differing_settings"`
+	// Controllers are the nodes with process.roles=controller.
+	Controllers []features.Controller `json:"controllers,omitempty"`
 }
 
 // State is a broker's condition.
@@ -221,13 +223,28 @@ func (s *Status) addFenced(ctx context.Context, source *kgo.Broker) {
 	}
 }
 
-func (s *Status) addQuorum(ctx context.Context, source *kgo.Broker) {
+func describeQuorum(ctx context.Context, source kmsg.Requestor) (*kmsg.DescribeQuorumResponse, error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	response, err := request.RequestWith(ctx, source)
+	request.UnknownTags.Set(features.RolesTag, []byte{1})
+	return request.RequestWith(ctx, source)
+}
+
+// Controllers returns the dedicated controllers that a broker knows of, or none if it cannot be asked.
+func Controllers(ctx context.Context, source kmsg.Requestor) []features.Controller {
+	response, err := describeQuorum(ctx, source)
+	if err != nil {
+		return nil
+	}
+	return features.ReadRoles(response.UnknownTags.Each).Controllers
+}
+
+func (s *Status) addQuorum(ctx context.Context, source *kgo.Broker) {
+	response, err := describeQuorum(ctx, source)
 	if err != nil || len(response.Topics) == 0 || len(response.Topics[0].Partitions) == 0 {
 		return
 	}
+	s.Controllers = features.ReadRoles(response.UnknownTags.Each).Controllers
 	quorum, roles := response.Topics[0].Partitions[0], map[int32]string{}
 	if quorum.ErrorCode == 0 { // Metadata may name any broker that forwards admin requests
 		s.Controller = quorum.LeaderID
@@ -250,6 +267,11 @@ func (s *Status) judge() {
 	for _, b := range s.Brokers {
 		if b.State != Up {
 			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is %s", b.ID, b.State))
+		}
+	}
+	for _, c := range s.Controllers {
+		if c.State != features.ControllerUp {
+			s.Problems = append(s.Problems, fmt.Sprintf("controller %d is %s", c.ID, c.State))
 		}
 	}
 	s.judgeDisks()

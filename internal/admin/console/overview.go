@@ -9,7 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -30,6 +32,8 @@ type overview struct {
 	Busiest    []topicRow          `json:"busiest_topics"`
 	Lagging    []groupRow          `json:"lagging_groups"`
 	History    []clusterview.Point `json:"history"`
+	// Controllers are the nodes with process.roles=controller.
+	Controllers []features.Controller `json:"controllers,omitempty"`
 }
 
 type brokerRow struct {
@@ -58,7 +62,11 @@ func (c *Console) overview(r *request) (*overview, error) {
 		groups  []groupRow
 		mirrors []problem
 		history clusterview.History
+		quorum  broker.QuorumStatus
 	)
+	if len(r.image.Controllers()) > 0 {
+		calls.Go(func() { quorum, _ = c.Broker().Quorum() })
+	}
 	if len(r.image.Mirrors()) > 0 {
 		calls.Go(func() { mirrors = mirrorProblems(c.Mirrors(r.ctx)) })
 	}
@@ -76,6 +84,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 	}
 	o := &overview{Cluster: r.image.ClusterID, Controller: -1, Topics: r.image.TopicCount(), Partitions: r.image.PartitionCount(), History: history.Cluster}
 	o.addBrokers(r, c.Broker().NodeID(), reports)
+	o.addControllers(quorum.Roles(r.image).Controllers)
 	o.Problems = findProblems(o, r.image, r.missing, r.seesTopic, groups, mirrors...)
 	topics = slices.DeleteFunc(topics, func(t topicRow) bool { return t.Internal })
 	slices.SortStableFunc(topics, func(a, b topicRow) int { return cmp.Compare(b.BytesIn, a.BytesIn) })
@@ -103,6 +112,13 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 		up := row.Report != nil || row.State == olderRelease
 		o.BrokersUp, o.Voters, o.VotersUp = o.BrokersUp+oneIf(up), o.Voters+oneIf(row.Voter), o.VotersUp+oneIf(up && row.Voter)
 		o.Brokers = append(o.Brokers, row)
+	}
+}
+
+func (o *overview) addControllers(controllers []features.Controller) {
+	o.Controllers = controllers
+	for _, c := range controllers {
+		o.Voters, o.VotersUp = o.Voters+oneIf(c.Voter), o.VotersUp+oneIf(c.Voter && c.State == features.ControllerUp)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -42,6 +43,12 @@ func findProblems(o *overview, image *meta.Image, missing []clusterview.Missing,
 		}
 		found = append(found, problem{critical, fmt.Sprintf("Broker %d is %s", m.Node, m.Reason),
 			fmt.Sprintf("Check its process, log and network, and start it again. If it is gone for good, run `ringlog cluster decommission %d`.", m.Node), ""})
+	}
+	for _, c := range o.Controllers {
+		if c.State != features.ControllerUp {
+			found = append(found, problem{critical, fmt.Sprintf("Controller %d is %s", c.ID, c.State),
+				"Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory.", ""})
+		}
 	}
 	for _, b := range o.Brokers {
 		if b.Report != nil {

@@ -87,6 +87,10 @@ func (c *Cluster) Decommission(ctx context.Context, id int32, plan *Plan, progre
 			return err
 		}
 	}
+	return c.unregister(ctx, id)
+}
+
+func (c *Cluster) unregister(ctx context.Context, id int32) error {
 	via, err := c.brokerOtherThan(ctx, id)
 	if err != nil {
 		return err

@@ -7,37 +7,46 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
 // Voters returns the voters of the metadata quorum.
 func (c *Cluster) Voters(ctx context.Context) (voters []int32, err error) {
+	q, err := c.quorum(ctx)
+	return q.voters, err
+}
+
+func (c *Cluster) quorum(ctx context.Context) (q quorum, err error) {
 	via, err := c.brokerOtherThan(ctx, -1)
 	if err != nil {
-		return nil, err
+		return q, err
 	}
-	quorum := kmsg.DescribeQuorumRequestTopic{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}
-	response, err := (&kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{quorum}}).RequestWith(ctx, via)
+	asked := kmsg.DescribeQuorumRequestTopic{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}
+	request := &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{asked}}
+	request.UnknownTags.Set(features.RolesTag, []byte{1})
+	response, err := request.RequestWith(ctx, via)
 	if err != nil {
-		return nil, err
+		return q, err
 	}
+	q.Roles = features.ReadRoles(response.UnknownTags.Each)
 	for _, topic := range response.Topics {
 		for _, p := range topic.Partitions {
 			for _, voter := range p.CurrentVoters {
-				voters = append(voters, voter.ReplicaID)
+				q.voters = append(q.voters, voter.ReplicaID)
 			}
 		}
 	}
-	return voters, responseError(response.ErrorCode, response.ErrorMessage)
+	return q, responseError(response.ErrorCode, response.ErrorMessage)
 }
 
 // ChangeVoters adds voters and removes others, in that order while the quorum has room.
 func (c *Cluster) ChangeVoters(ctx context.Context, add, remove []int32) error {
-	voters, err := c.Voters(ctx)
+	q, err := c.quorum(ctx)
 	if err == nil {
-		err = c.checkVoters(ctx, voters, add, remove)
+		err = c.checkVoters(ctx, q, add, remove)
 	}
-	for size := len(voters); err == nil && len(add)+len(remove) > 0; {
+	for size := len(q.voters); err == nil && len(add)+len(remove) > 0; {
 		if len(remove) == 0 || len(add) > 0 && size < meta.VotersMax {
 			err, add, size = c.setVoter(ctx, add[0], true), add[1:], size+1
 		} else {
@@ -48,9 +57,9 @@ func (c *Cluster) ChangeVoters(ctx context.Context, add, remove []int32) error {
 }
 
 // checkVoters rejects a change up front that the cluster would reject halfway.
-func (c *Cluster) checkVoters(ctx context.Context, voters, add, remove []int32) error {
+func (c *Cluster) checkVoters(ctx context.Context, q quorum, add, remove []int32) error {
 	brokers, err := c.brokers(ctx)
-	up := running(brokers)
+	voters, up := q.voters, q.up(brokers)
 	switch after := append(except(voters, remove...), add...); {
 	case err != nil:
 		return err
@@ -58,8 +67,10 @@ func (c *Cluster) checkVoters(ctx context.Context, voters, add, remove []int32) 
 		return fmt.Errorf("cannot remove %v: the voters are %v", except(remove, voters...), voters)
 	case !slices.Equal(except(add, voters...), add):
 		return fmt.Errorf("cannot add %v: the voters are already %v", add, voters)
+	case !slices.Equal(except(add, q.BrokersOnly...), add):
+		return fmt.Errorf("cannot add %v: nodes %v have process.roles=broker; restart a node with broker,controller to let it vote", add, q.BrokersOnly)
 	case len(except(add, up...)) > 0:
-		return fmt.Errorf("cannot add %v: the running brokers are %v", except(add, up...), up)
+		return fmt.Errorf("cannot add %v: the running nodes are %v", except(add, up...), up)
 	case len(after) > meta.VotersMax:
 		return fmt.Errorf("a quorum has at most %d voters", meta.VotersMax)
 	case len(voters) == 1 && len(after) == 2:
@@ -74,22 +85,16 @@ func (c *Cluster) checkRemoval(ctx context.Context, brokers []Broker, ids []int3
 	if len(ids) == 0 {
 		return nil
 	}
-	voters, err := c.Voters(ctx)
+	q, err := c.quorum(ctx)
 	if err != nil {
 		return err
 	}
-	after := except(voters, ids...)
-	for _, b := range brokers {
-		if len(after) < len(voters) && !b.Down && !b.Cordoned && !slices.Contains(voters, b.ID) {
-			after = append(after, b.ID) // it inherits the vote
-		}
-	}
-	return checkMajority(after, running(brokers))
+	return q.checkRemoval(brokers, ids)
 }
 
 func checkMajority(voters, up []int32) error {
 	if 2*len(except(voters, up...)) >= len(voters) {
-		return fmt.Errorf("the quorum would be lost: the voters would be %v, and the running brokers are %v", voters, up)
+		return fmt.Errorf("the quorum would be lost: the voters would be %v, and the running nodes are %v", voters, up)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ type session struct {
 // New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
 func New(now time.Duration, config Config, image *meta.Image, previous int32) *Controller {
 	c := &Controller{config: config, sessions: make(map[int32]*session), stepped: now, rebalance: now + config.RebalanceInterval}
-	if b, ok := image.Broker(previous); ok {
+	if b, ok := image.Node(previous); ok {
 		c.session(now, b).renewed -= min(electionTime, config.SessionTimeout/6)
 	}
 	return c
@@ -85,7 +85,7 @@ func (c *Controller) session(now time.Duration, b *meta.Broker) *session {
 // Heartbeat records a heartbeat. It returns for how long after sending it the broker may assume that it has not
 // timed out, or 0. The margin covers a controller that does not yet know that it was deposed.
 func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartbeat) (lease time.Duration) {
-	b, ok := image.Broker(beat.ID)
+	b, ok := image.Node(beat.ID)
 	if !ok {
 		return 0
 	}
@@ -110,7 +110,7 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 	}
 	c.stepped, c.oldestRenewal = now, now
 	witnesses := c.witnesses(now, image)
-	for _, b := range image.Brokers() {
+	for _, b := range image.Nodes() {
 		last := c.session(now, b).last
 		switch fault := c.fault(now, image, b, witnesses); {
 		case fault != "" && !b.Fenced:
@@ -123,6 +123,9 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 		}
 	}
 	if decision, ok := changeVoters(image); ok {
+		return decision, true
+	}
+	if decision, ok := relieveBroker(image); ok {
 		return decision, true
 	}
 	if c.config.RebalanceInterval == 0 || now < c.rebalance {
@@ -144,7 +147,7 @@ func (c *Controller) Pause() time.Duration {
 // witnesses counts the nodes that currently report each process as gone.
 func (c *Controller) witnesses(now time.Duration, image *meta.Image) map[Process]int {
 	counts := make(map[Process]int)
-	for _, b := range image.Brokers() {
+	for _, b := range image.Nodes() {
 		if s := c.session(now, b); now-s.heard < c.config.SessionTimeout/2 {
 			for _, gone := range s.last.Gone {
 				counts[gone]++
@@ -159,7 +162,7 @@ func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker,
 	switch s := c.session(now, b); {
 	case now-s.renewed >= c.config.SessionTimeout:
 		return "session timed out"
-	case witnesses[Process{b.ID, b.Epoch}] >= max(1, min(witnessesMin, len(image.Brokers())-1)):
+	case witnesses[Process{b.ID, b.Epoch}] >= max(1, min(witnessesMin, len(image.Brokers())+len(image.Controllers())-1)):
 		return "peer port refuses connections"
 	case s.last.Stalled:
 		return "disk is stalled"

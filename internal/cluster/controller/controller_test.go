@@ -40,7 +40,7 @@ func healthy(*Heartbeat) bool { return true }
 func (s *scene) run(seconds int, send func(*Heartbeat) bool) {
 	for range seconds {
 		s.now += time.Second
-		for _, b := range s.image.Brokers() {
+		for _, b := range s.image.Nodes() {
 			if beat := (Heartbeat{Process: Process{b.ID, b.Epoch}, Applied: s.image.Index, Fenced: b.Fenced}); send(&beat) {
 				s.Heartbeat(s.now, s.image, beat)
 			}

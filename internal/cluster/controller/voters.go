@@ -1,6 +1,13 @@
 package controller
 
-import "ringlog/meta"
+import (
+	"slices"
+
+	"ringlog/meta"
+)
+
+// tolerantQuorum is the smallest number of voters that survives a failure.
+const tolerantQuorum = 3
 
 // changeVoters takes one step from the current voters towards the nominated ones. It promotes before it demotes,
 // and never leaves a quorum without a live majority. A live broker has caught up with the metadata log.
@@ -34,6 +41,26 @@ func changeVoters(image *meta.Image) (Decision, bool) {
 		}
 	}
 	return Decision{}, false
+}
+
+// relieveBroker withdraws the nomination of a member that has been restarted with process.roles=broker. A dedicated
+// controller takes its place, unless the quorum tolerates as much without it.
+func relieveBroker(image *meta.Image) (Decision, bool) {
+	members := image.Members()
+	at := slices.IndexFunc(members, func(m meta.Member) bool { return m.Nominated && m.Role == meta.RoleBroker })
+	if at < 0 {
+		return Decision{}, false
+	}
+	voters, nominated := image.Voters()
+	command := meta.NominateVoters{IDs: slices.DeleteFunc(nominated, func(id int32) bool { return id == members[at].ID })}
+	staying := len(slices.DeleteFunc(image.MembersWith(meta.RoleCombined, meta.RoleController), func(m meta.Member) bool { return !m.Nominated }))
+	if spare := slices.IndexFunc(members, func(m meta.Member) bool { return m.Role == meta.RoleController && !m.Nominated && image.Alive(m.ID) }); spare >= 0 {
+		command.IDs = append(command.IDs, members[spare].ID)
+	} else if staying < tolerantQuorum && len(voters) > 1 {
+		return Decision{}, false
+	}
+	_, _, _, err := meta.Apply(image, image.Index+1, command) // it is rejected while too many of them are down
+	return Decision{command, "process.roles=broker"}, err == nil
 }
 
 func countAlive(image *meta.Image, m meta.Member) int {

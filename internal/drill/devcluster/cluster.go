@@ -25,6 +25,10 @@ const (
 	NodesMax = 20
 	// Ports is the size of a cluster's port range.
 	Ports = 100
+	// FirstControllerID is the node id of the first dedicated controller.
+	FirstControllerID = 101
+	// controllersMax is the size of the largest quorum.
+	controllersMax = 5
 	// NodeMemoryMin is the smallest memory budget that a broker accepts.
 	NodeMemoryMin = 64 << 20
 )
@@ -34,6 +38,7 @@ type Options struct {
 	Binary      string
 	Dir         string // holds node-N and node-N.log
 	Nodes       int
+	Controllers int // dedicated ones; if there are any, Nodes have only the broker role
 	BasePort    int
 	MemoryBytes int64    // of all nodes together; 0 is 256 MiB each
 	Settings    []string // name=value, for every node
@@ -50,6 +55,10 @@ func (o Options) Validate() error {
 	switch {
 	case o.Nodes < 1 || o.Nodes > NodesMax:
 		return fmt.Errorf("--nodes must be between 1 and %d, not %d", NodesMax, o.Nodes)
+	case o.Controllers < 0 || o.Controllers > controllersMax:
+		return fmt.Errorf("--controllers must be between 0 and %d, not %d", controllersMax, o.Controllers)
+	case o.Nodes+o.Controllers > NodesMax:
+		return fmt.Errorf("--nodes and --controllers must be at most %d together", NodesMax)
 	case o.BasePort < 1 || o.BasePort > 1<<16-Ports:
 		return fmt.Errorf("--base-port must be between 1 and %d, not %d", 1<<16-Ports, o.BasePort)
 	case o.MemoryBytes != 0 && o.MemoryBytes/int64(o.Nodes) < NodeMemoryMin:
@@ -68,6 +77,8 @@ func (o Options) ProxyAddress(n *Node) string {
 // Cluster is a set of nodes. Nodes[i] has id i+1.
 type Cluster struct {
 	Nodes []*Node `json:"nodes"`
+	// Controllers are the dedicated ones. They have no Kafka or native address.
+	Controllers []*Node `json:"controllers,omitempty"`
 	// ClientConfig is the client.properties of a secure cluster's admin user.
 	ClientConfig string `json:"client_config,omitempty"`
 
@@ -84,29 +95,51 @@ func New(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{}
-	var peers []string
 	for i := range o.Nodes {
-		address := func(kind int) string { return loopback(o.BasePort + kind*NodesMax + i) }
-		path := filepath.Join(dir, fmt.Sprint("node-", i+1))
-		n := &Node{ID: int32(i + 1), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", env: o.environment(), onExit: o.OnExit}
-		if err := checkFree(n.Kafka, n.Admin, n.Peer, n.Native); err != nil {
+		c.Nodes = append(c.Nodes, o.node(dir, i+1, i))
+	}
+	for i := range o.Controllers { // from the end of each range, so that brokers can be added
+		n := o.node(dir, FirstControllerID+i, NodesMax-1-i)
+		n.Kafka, n.Native = "", ""
+		c.Controllers = append(c.Controllers, n)
+	}
+	var peers []string
+	for _, n := range c.all() {
+		if err := checkFree(slices.DeleteFunc([]string{n.Kafka, n.Admin, n.Peer, n.Native}, func(a string) bool { return a == "" })...); err != nil {
 			return nil, err
 		}
 		if o.Place != nil {
 			o.Place(n)
 		}
-		c.Nodes, peers = append(c.Nodes, n), append(peers, cmp.Or(n.PeerAdvertised, n.Peer))
+		if o.Controllers == 0 || n.ID >= FirstControllerID {
+			peers = append(peers, cmp.Or(n.PeerAdvertised, n.Peer))
+		}
 	}
-	for _, n := range c.Nodes {
+	for _, n := range c.all() {
 		n.Argv = append(n.Argv, o.serve(n, peers)...)
 	}
 	return c, c.secure(dir, o.Secure)
 }
 
+// node returns the node that has the port with that offset in each range.
+func (o Options) node(dir string, id, offset int) *Node {
+	address := func(kind int) string { return loopback(o.BasePort + kind*NodesMax + offset) }
+	path := filepath.Join(dir, fmt.Sprint("node-", id))
+	return &Node{ID: int32(id), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", env: o.environment(), onExit: o.OnExit}
+}
+
+func (c *Cluster) all() []*Node { return slices.Concat(c.Nodes, c.Controllers) }
+
 func (o Options) serve(n *Node, peers []string) []string {
-	argv := []string{o.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.DataDir,
-		"--kafka-addr", n.Kafka, "--admin-addr", n.Admin, "--native-addr", n.Native, "--peer-addr", n.Peer, "--peers", strings.Join(peers, ","),
-		"--set", fmt.Sprintf("memory=%dMiB", cmp.Or(o.MemoryBytes/int64(o.Nodes)>>20, 256))}
+	argv := []string{o.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.DataDir, "--admin-addr", n.Admin, "--peer-addr", n.Peer, "--peers", strings.Join(peers, ",")}
+	if n.ID >= FirstControllerID {
+		argv = append(argv, "--set", "process.roles=controller")
+	} else {
+		argv = append(argv, "--kafka-addr", n.Kafka, "--native-addr", n.Native, "--set", fmt.Sprintf("memory=%dMiB", cmp.Or(o.MemoryBytes/int64(o.Nodes)>>20, 256)))
+		if o.Controllers > 0 {
+			argv = append(argv, "--set", "process.roles=broker")
+		}
+	}
 	if n.PeerAdvertised != "" {
 		argv = append(argv, "--peer-advertise", n.PeerAdvertised)
 	}
@@ -119,7 +152,7 @@ func (o Options) serve(n *Node, peers []string) []string {
 // Start starts all nodes and waits until each is ready. On failure it kills them.
 func (c *Cluster) Start(ctx context.Context) error {
 	group, starting := errgroup.WithContext(ctx)
-	for _, n := range c.Nodes {
+	for _, n := range c.all() {
 		group.Go(func() error { return n.Start(starting) })
 	}
 	err := group.Wait()
@@ -129,11 +162,13 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return err
 }
 
-// Stop shuts all nodes down gracefully.
-func (c *Cluster) Stop() error {
-	errs := make([]error, len(c.Nodes))
+// Stop shuts all nodes down gracefully, the dedicated controllers last.
+func (c *Cluster) Stop() error { return errors.Join(stop(c.Nodes), stop(c.Controllers)) }
+
+func stop(nodes []*Node) error {
+	errs := make([]error, len(nodes))
 	var stopping sync.WaitGroup
-	for i, n := range c.Nodes {
+	for i, n := range nodes {
 		stopping.Go(func() { errs[i] = n.Stop() })
 	}
 	stopping.Wait()
@@ -143,7 +178,7 @@ func (c *Cluster) Stop() error {
 // Kill kills all nodes at once.
 func (c *Cluster) Kill() {
 	var killing sync.WaitGroup
-	for _, n := range c.Nodes {
+	for _, n := range c.all() {
 		killing.Go(n.Kill)
 	}
 	killing.Wait()

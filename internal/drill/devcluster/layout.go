@@ -15,6 +15,8 @@ const layoutFile = "cluster.json"
 type Layout struct {
 	Nodes    int `json:"nodes"`
 	BasePort int `json:"base_port"`
+	// Controllers is the number of dedicated controllers.
+	Controllers int `json:"controllers,omitempty"`
 }
 
 // ReadLayout returns the zero Layout for a directory that holds no cluster.

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Node is one broker. Its methods must not be called concurrently.
+// Node is one broker or dedicated controller. Its methods must not be called concurrently.
 type Node struct {
 	ID             int32    `json:"id"`
 	PID            int      `json:"pid"`

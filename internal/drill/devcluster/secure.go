@@ -45,6 +45,8 @@ func (c *Cluster) secure(dir string, wanted bool) error {
 	}
 	for _, n := range c.Nodes {
 		n.Argv[slices.Index(n.Argv, "--kafka-addr")+1] = "SASL_SSL://" + n.Kafka
+	}
+	for _, n := range c.all() {
 		n.Argv = append(n.Argv, "--config", filepath.Join(dir, "server.properties"))
 	}
 	c.ClientConfig = path

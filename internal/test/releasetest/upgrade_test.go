@@ -138,8 +138,11 @@ func TestFinalizationWaitsForEveryMember(t *testing.T) {
 	old, current := binaries(t)
 	cluster := layOut(t, current, current, old, old)
 	voter, learner := cluster.Nodes[2], cluster.Nodes[3]
+	learner.Argv = append(learner.Argv, "--set", "process.roles=broker")
 	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
 	must(t, learner.Start(t.Context()))
+	expectRefusedController(t, current, voter, "node 3 at "+voter.Peer+" runs a release without dedicated controllers")
+	expectRefusedController(t, current, cluster.Nodes[0], "needs feature level 2 and the cluster is at 1")
 	o := operate(t, current, voter) // the command has to find a node that knows the request
 	if status := o.expectLevel(1, true); status.Brokers[0].SupportedLevel != levelMax || status.Brokers[0].Version == "" || status.Brokers[3].SupportedLevel != 1 || status.Brokers[3].Quorum != "observer" {
 		t.Errorf("node 1: %+v, node 4: %+v", status.Brokers[0], status.Brokers[3])
@@ -158,6 +161,7 @@ func TestFinalizationWaitsForEveryMember(t *testing.T) {
 
 	o.finalize()
 	o.awaitOutput(finalize, true, "already at feature level")
+	o.awaitOutput("cluster voters add 4 99", false, "nodes [4] have process.roles=broker") // recorded without a restart
 	for _, node := range []*devcluster.Node{voter, learner} {
 		await(t, "the new level on disk", func(context.Context) error {
 			if !strings.Contains(node.LogTail(1000), "feature level raised") {
@@ -177,6 +181,26 @@ func TestFinalizationWaitsForEveryMember(t *testing.T) {
 	if status := o.expectLevel(levelMax, false); len(status.Brokers) != 4 {
 		t.Errorf("%d brokers", len(status.Brokers))
 	}
+}
+
+func expectRefusedController(t *testing.T, current string, through *devcluster.Node, want string) {
+	t.Helper()
+	_, err := attempt(t, "", current, "serve", "--node-id", "9", "--data-dir", t.TempDir(), "--admin-addr", "off", "--peer-addr", "127.0.0.1:0",
+		"--peers", through.Peer, "--set", "process.roles=controller")
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("a controller joins through node %d: %v, want %q", through.ID, err, want)
+	}
+}
+
+func TestPreviousReleaseRefusesAControllersDirectory(t *testing.T) {
+	old, current := binaries(t)
+	cluster, err := devcluster.New(devcluster.Options{Binary: current, Dir: ringlogtest.KeptOnFailure(t), Nodes: 1, Controllers: 1, BasePort: ringlogtest.ClusterPorts(t)})
+	must(t, err)
+	t.Cleanup(cluster.Kill)
+	controller := cluster.Controllers[0]
+	must(t, controller.Start(t.Context()))
+	controller.Kill() // its last flag, process.roles, is left out below: that release rejects it
+	expectRefusedDirectory(t, old, slices.Concat(controller.Argv[1:len(controller.Argv)-2], []string{"--kafka-addr", "127.0.0.1:0"}), controller.DataDir)
 }
 
 func expectRefusedDirectory(t *testing.T, old string, arguments []string, dir string) {

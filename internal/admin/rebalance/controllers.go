@@ -1,0 +1,54 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/base/features"
+)
+
+// quorum is the metadata quorum and the roles of its members.
+type quorum struct {
+	voters []int32
+	features.Roles
+}
+
+// up returns the running nodes: dedicated controllers first.
+func (q quorum) up(brokers []Broker) (ids []int32) {
+	for _, c := range q.Controllers {
+		if c.State == features.ControllerUp {
+			ids = append(ids, c.ID)
+		}
+	}
+	return append(ids, running(brokers)...)
+}
+
+// checkRemoval returns an error if the quorum would be lost without these nodes.
+func (q quorum) checkRemoval(brokers []Broker, ids []int32) error {
+	after, up := except(q.voters, ids...), q.up(brokers)
+	for _, id := range except(up, slices.Concat(q.voters, q.BrokersOnly, ids)...) {
+		if len(after) < len(q.voters) && !slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id && b.Cordoned }) {
+			after = append(after, id) // it inherits the vote
+		}
+	}
+	return checkMajority(after, up)
+}
+
+// IsController reports whether a node is a dedicated controller.
+func (c *Cluster) IsController(ctx context.Context, id int32) (bool, error) {
+	q, err := c.quorum(ctx)
+	return slices.ContainsFunc(q.Controllers, func(c features.Controller) bool { return c.ID == id }), err
+}
+
+// RemoveController removes a dedicated controller from the cluster. With dryRun it only checks that a quorum would remain.
+func (c *Cluster) RemoveController(ctx context.Context, id int32, dryRun bool) error {
+	brokers, err := c.brokers(ctx)
+	if err != nil {
+		return fmt.Errorf("describing the brokers: %w", err)
+	}
+	if err := c.checkRemoval(ctx, brokers, []int32{id}); err != nil || dryRun {
+		return err
+	}
+	return c.unregister(ctx, id)
+}

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+
+	"ringlog/meta"
+)
+
+// Role is the process.roles of a node.
+type Role struct {
+	Wanted meta.Role
+	// Stated is false if the setting is absent. Older releases send neither field.
+	Stated bool
+}
+
+// check returns a meta.ErrRole if the node must not start with this role. A forgotten setting must not turn a controller
+// into a broker, which would be given replicas.
+func (r Role) check(image *meta.Image, node int32) error {
+	if image.ClusterID == "" {
+		return nil
+	}
+	if m, _ := image.Member(node); m.Role == meta.RoleController && !r.Stated {
+		return fmt.Errorf("%w: node %d is a dedicated controller; start it with process.roles=controller, or with process.roles=broker,controller to store partitions on it",
+			meta.ErrRole, node)
+	}
+	return image.CheckRole(node, r.Wanted)
+}
+
+// checkPeers keeps a dedicated controller away from older releases, which would admit it as a broker.
+func (r Role) checkPeers(seen []sighting) error {
+	for _, s := range seen {
+		if r.Wanted == meta.RoleController && supportedLevel(s.Identity) < meta.LevelRecovery {
+			return fmt.Errorf("%w: node %d at %s runs a release without dedicated controllers; upgrade every node, then run ringlog cluster upgrade finalize",
+				meta.ErrRole, s.NodeID, s.dialed)
+		}
+	}
+	return nil
+}
+
+// recordRole stores this node's role in the metadata: now, or else when the upgrade is finalized.
+func (n *Node) recordRole(ctx context.Context) error {
+	image, role := n.image(), n.options.Role.Wanted
+	m, _ := image.Member(n.id())
+	if role == meta.RoleBroker && m.Nominated {
+		n.log.Warn("this node has process.roles=broker but is a voter; it keeps its vote until a dedicated controller is there to take it")
+	}
+	if m.Role == role {
+		return nil
+	}
+	command := meta.SetRole{ID: m.ID, DirectoryID: m.DirectoryID, Role: role}
+	if image.Supports(meta.RequiredLevel(command)) {
+		return n.Insist(ctx, command)
+	}
+	n.running.Go(func() {
+		for sleep(n.ctx, watchInterval) {
+			if n.image().Supports(meta.RequiredLevel(command)) && n.Insist(n.ctx, command) == nil {
+				return
+			}
+		}
+	})
+	return nil
+}
+
+// RegisterController makes this process the dedicated controller of its node id.
+func (n *Node) RegisterController(ctx context.Context, version string) error {
+	return n.register(ctx, func(previousEpoch int64) meta.Command {
+		return meta.StartController{ID: n.id(), DirectoryID: n.identity().DirectoryID, PreviousEpoch: previousEpoch, Version: version, Level: meta.LevelMax}
+	})
+}
+
+// SilentControllers returns the dedicated controllers that are not fenced and do not respond. Without a quorum nobody fences them.
+func (n *Node) SilentControllers(ctx context.Context) []int32 {
+	var nodes []int32
+	for _, c := range n.image().Controllers() {
+		if !c.Session.Fenced {
+			nodes = append(nodes, c.Session.ID)
+		}
+	}
+	return n.Unconfirmed(ctx, 0, nodes, len(nodes))
+}
