@@ -1,6 +1,7 @@
 package killtest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,21 +29,23 @@ import (
 // TestSeveralDisks breaks one of three loop devices of a broker under acks=all load.
 func TestSeveralDisks(t *testing.T) {
 	t.Parallel()
-	unmount, fail := (*loopfs.FileSystem).Detach, (*loopfs.FileSystem).Fail
+	fail := func(s *diskSite) { s.loseDisk(s.victim.Fail) }
+	unmount := func(s *diskSite) { s.loseDisk(s.victim.Detach) }
 	for _, c := range []struct {
 		name  string
 		nodes int
 		kind  loopfs.Kind
-		fault func(*loopfs.FileSystem) // nil fills the disk
+		fault func(*diskSite) // also repairs it
 		quick bool
 	}{
 		{"cluster ext4 fails", 3, loopfs.Ext4, fail, true},
 		{"cluster xfs fails", 3, loopfs.XFS, fail, false},
 		{"cluster ext4 unmounted", 3, loopfs.Ext4, unmount, false},
-		{"cluster ext4 full", 3, loopfs.Ext4, nil, false},
+		{"cluster ext4 full", 3, loopfs.Ext4, (*diskSite).fillDisk, false},
+		{"cluster metadata disk fails", 3, loopfs.Ext4, (*diskSite).loseMetadataDisk, false},
 		{"standalone ext4 fails", 1, loopfs.Ext4, fail, false},
 		{"standalone xfs unmounted", 1, loopfs.XFS, unmount, false},
-		{"standalone xfs full", 1, loopfs.XFS, nil, false},
+		{"standalone xfs full", 1, loopfs.XFS, (*diskSite).fillDisk, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if !c.quick {
@@ -51,11 +55,7 @@ func TestSeveralDisks(t *testing.T) {
 			load := startLoad(t, s.subjects, rand.New(rand.NewPCG(4, 4)))
 			t.Cleanup(load.stop)
 			s.awaitProgress()
-			if c.fault == nil {
-				s.fillDisk()
-			} else {
-				s.loseDisk(c.fault)
-			}
+			c.fault(s)
 			s.awaitWhole()
 			s.awaitProgress()
 			load.finish()
@@ -70,8 +70,11 @@ type diskSite struct {
 	*devcluster.Cluster
 	t      *testing.T
 	node   *devcluster.Node
-	victim *loopfs.FileSystem
-	client *kgo.Client // sends each record once, with acks=all
+	first  *loopfs.FileSystem
+	victim *loopfs.FileSystem // the last
+	// mayExit is set while node 1 has reason to exit.
+	mayExit atomic.Bool
+	client  *kgo.Client // sends each record once, with acks=all
 	// subjects begin with one that has no replica but that on node 1.
 	subjects []*subject
 	// hit lists the partitions on the victim by topic.
@@ -83,6 +86,7 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 	var paths []string
 	for range 3 {
 		s.victim = loopfs.New(t, kind, fullDiskBytes)
+		s.first = cmp.Or(s.first, s.victim)
 		paths = append(paths, s.victim.Path) // a mount point, which is left as an empty directory
 	}
 	var err error
@@ -94,7 +98,11 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 				n.DataDir = strings.Join(paths, ",")
 			}
 		},
-		OnExit: func(_ *devcluster.Node, err error) { t.Error(err) },
+		OnExit: func(n *devcluster.Node, err error) {
+			if n.ID != 1 || !s.mayExit.Load() {
+				t.Error(err)
+			}
+		},
 	})
 	s.must(err)
 	s.node = s.Nodes[0]
@@ -111,7 +119,7 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 	s.must(s.Start(t.Context()))
 	s.must(s.AwaitInSync(t.Context()))
 	for i, topic := range s.subjects {
-		topic.partitions, topic.retries, topic.interval = 6, true, 10*time.Millisecond
+		topic.partitions, topic.retries, topic.interval = 6, true, testenv.Volume(60*time.Millisecond, 10*time.Millisecond)
 		topic.configs = map[string]string{"segment.bytes": "1048576", "min.insync.replicas": fmt.Sprint(min(len(topic.replicas), 2))}
 		topic.options = []kgo.Opt{kgo.StopProducerOnDataLossDetected(), kgo.SeedBrokers(s.Brokers()...)}
 		topic.create(t, s.node.Kafka, int32(10*i))
@@ -132,8 +140,8 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 }
 
 // loseDisk takes the victim away, restarts the broker without it, and brings it back.
-func (s *diskSite) loseDisk(fault func(*loopfs.FileSystem)) {
-	fault(s.victim)
+func (s *diskSite) loseDisk(fault func()) {
+	fault()
 	s.awaitDegraded()
 
 	s.node.Kill()
@@ -150,6 +158,24 @@ func (s *diskSite) loseDisk(fault func(*loopfs.FileSystem)) {
 	}
 
 	s.victim.Remount()
+	s.must(s.node.Start(s.t.Context()))
+}
+
+// loseMetadataDisk stops the whole node, which must not start anew while that disk is missing.
+func (s *diskSite) loseMetadataDisk() {
+	s.mayExit.Store(true)
+	s.first.Fail()
+	await(s.t, "node 1 exits", func() bool { return !s.node.Running() })
+	for _, topic := range s.subjects[1:] {
+		s.awaitServing(topic, 0)
+	}
+	s.first.Remount()
+	s.first.Detach()
+	if err := s.node.Start(s.t.Context()); err == nil || !strings.Contains(err.Error(), "mount that directory") {
+		s.t.Fatalf("startup without the metadata disk: %v", err)
+	}
+	s.mayExit.Store(false)
+	s.first.Remount()
 	s.must(s.node.Start(s.t.Context()))
 }
 
@@ -206,10 +232,14 @@ func (s *diskSite) awaitOthersServing() {
 	for _, topic := range s.subjects {
 		for partition := range topic.partitions {
 			if len(topic.replicas) > 1 || !slices.Contains(s.hit[topic.topic], partition) {
-				s.await(fmt.Sprintf("a produce to %s-%d", topic.topic, partition), func(ctx context.Context) error { return topic.sendTo(ctx, s.client, partition, 1) })
+				s.awaitServing(topic, partition)
 			}
 		}
 	}
+}
+
+func (s *diskSite) awaitServing(topic *subject, partition int32) {
+	s.await(fmt.Sprintf("a produce to %s-%d", topic.topic, partition), func(ctx context.Context) error { return topic.sendTo(ctx, s.client, partition, 1) })
 }
 
 // awaitWhole waits until all replicas are in sync and the victim has those that it had.
@@ -234,7 +264,7 @@ func (s *diskSite) awaitProgress() {
 		_, before, _ := topic.history.Counts()
 		await(s.t, topic.topic+" acknowledges records", func() bool {
 			_, now, _ := topic.history.Counts()
-			return now > before+100
+			return now > before+testenv.Volume[int64](20, 100)
 		})
 	}
 }
