@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -142,6 +143,10 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 // loseDisk takes the victim away, restarts the broker without it, and brings it back.
 func (s *diskSite) loseDisk(fault func()) {
 	fault()
+	s.awaitDisk(features.DiskOffline)
+	s.await("only the disk's replicas to be offline", func(ctx context.Context) error {
+		return errors.Join(s.forgetRebuilt(ctx), s.checkPartitions(ctx, s.degraded))
+	})
 	s.awaitDegraded()
 
 	s.node.Kill()
@@ -179,16 +184,32 @@ func (s *diskSite) loseMetadataDisk() {
 	s.must(s.node.Start(s.t.Context()))
 }
 
-// awaitDegraded waits until exactly the victim's replicas are offline, and checks what clients and operators see.
+// forgetRebuilt allows for a log that failed just before its disk did: the broker copies it to another disk.
+func (s *diskSite) forgetRebuilt(ctx context.Context) error {
+	found, err := disks.List(ctx, s.client, 1)
+	for _, d := range found { // the offline disk lists none
+		for _, r := range d.Replicas {
+			if r.Topic != s.subjects[0].topic && !r.Failed {
+				s.hit[r.Topic] = slices.DeleteFunc(s.hit[r.Topic], func(partition int32) bool { return partition == r.Partition })
+			}
+		}
+	}
+	return err
+}
+
+// degraded reports whether node 1's replica is offline and out of sync if it is on the victim, and in sync otherwise.
+func (s *diskSite) degraded(topic *subject, p *kmsg.MetadataResponseTopicPartition) bool {
+	if !slices.Contains(s.hit[topic.topic], p.Partition) {
+		return len(p.ISR) == len(p.Replicas) && len(p.OfflineReplicas) == 0 && p.Leader > 0
+	}
+	moved := p.Leader > 1 && !slices.Contains(p.ISR, 1)
+	return slices.Equal(p.OfflineReplicas, []int32{1}) && (moved || len(p.Replicas) == 1 && p.Leader < 0)
+}
+
+// awaitDegraded checks what clients and operators see while the victim is offline.
 func (s *diskSite) awaitDegraded() {
 	s.awaitDisk(features.DiskOffline)
-	s.awaitPartitions("only the disk's replicas to be offline", func(topic *subject, p *kmsg.MetadataResponseTopicPartition) bool {
-		if !slices.Contains(s.hit[topic.topic], p.Partition) {
-			return len(p.ISR) == len(p.Replicas) && len(p.OfflineReplicas) == 0 && p.Leader > 0
-		}
-		moved := p.Leader > 1 && !slices.Contains(p.ISR, 1)
-		return slices.Equal(p.OfflineReplicas, []int32{1}) && (moved || len(p.Replicas) == 1 && p.Leader < 0)
-	})
+	s.awaitPartitions("only the disk's replicas to be offline", s.degraded)
 	s.awaitOthersServing()
 	if output := s.run(1, "cluster", "status"); !strings.Contains(output, "disk "+s.victim.Path+"/logs of broker 1 is offline") {
 		s.t.Errorf("cluster status does not name the disk:\n%s", output)
