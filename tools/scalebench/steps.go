@@ -125,18 +125,24 @@ func (t *trial) lag(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := devcluster.Sleep(ctx, lagSampleWait); err != nil {
+	if err := t.awaitLagSample(ctx); err != nil {
 		return err
 	}
-	seconds, _, err := t.measure(func() error { return t.command(ctx, "lag", "--admin", t.cluster.Nodes[0].Admin) })
-	if err == nil {
-		t.record("`lag`, all partitions committed, s", seconds)
+	for _, line := range []string{"lag", "lag --json"} {
+		if err := devcluster.Sleep(ctx, lagCacheWait); err != nil {
+			return err
+		}
+		seconds, _, err := t.measure(func() error { return t.command(ctx, append(strings.Fields(line), "--admin", t.cluster.Nodes[0].Admin)...) })
+		if err != nil {
+			return err
+		}
+		t.record("`"+line+"`, all partitions committed, s", seconds)
 	}
-	return err
+	return nil
 }
 
-// lagSampleWait lets the brokers sample the new offsets once, at the default ringlog.lag.interval.ms.
-const lagSampleWait = 6 * time.Second
+// lagCacheWait lets the broker's cached result expire.
+const lagCacheWait = 3 * time.Second
 
 func (t *trial) rest(ctx context.Context) error {
 	seconds, cpu, err := t.measure(func() error { return devcluster.Sleep(ctx, t.idle) })
