@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -57,7 +58,7 @@ func (b *Broker) checkByDefaults(image *meta.Image, a *meta.ConfigAlteration) er
 	case meta.ConfigOfGroup:
 		return b.Defaults().CheckGroupLimits(image, a)
 	case meta.ConfigOfBroker:
-		return b.Defaults().CheckBrokerPairs(image, a)
+		return cmp.Or(b.checkCordons(a), b.Defaults().CheckBrokerPairs(image, a))
 	}
 	return b.Defaults().CheckAlteredPairs(image, a)
 }

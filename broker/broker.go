@@ -96,17 +96,18 @@ type Broker struct {
 	racks         rackCounters
 	tier          *tier.Tier // set by Start if ringlog.remote.url is
 
-	reconciler    reconciler
-	recompressors recompressors
-	producers     producerIDs
-	checkers      checkers
-	creating      autoCreations
-	groups        groups
-	shares        shares
-	lag           lagWatch
-	txns          transactions
-	drains        drains
-	produceStages stages.Recorder
+	reconciler     reconciler
+	recompressors  recompressors
+	producers      producerIDs
+	checkers       checkers
+	creating       autoCreations
+	groups         groups
+	shares         shares
+	lag            lagWatch
+	txns           transactions
+	drains         drains
+	preferredDisks diskPreferences
+	produceStages  stages.Recorder
 
 	closing context.Context
 	close   context.CancelCauseFunc

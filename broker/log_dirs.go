@@ -22,6 +22,8 @@ type LogDir struct {
 	Err error
 	// Full is set while the disk rejects appends that need new space.
 	Full bool
+	// Cordoned is set if cordoned.log.dirs names the disk.
+	Cordoned bool
 }
 
 // LogSize is what one log takes.
@@ -65,7 +67,7 @@ func (b *Broker) diskOf(id engine.LogID) int {
 // emptyLogDirs describes the disks without their logs.
 func (b *Broker) emptyLogDirs() (dirs []LogDir) {
 	for _, disk := range b.disks() {
-		dir := LogDir{Path: disk.Directory, TotalBytes: -1, UsableBytes: -1, Err: disk.Err, Full: disk.Full}
+		dir := LogDir{Path: disk.Directory, TotalBytes: -1, UsableBytes: -1, Err: disk.Err, Full: disk.Full, Cordoned: disk.Cordoned}
 		if disk.Err == nil && disk.TotalBytes > 0 {
 			dir.TotalBytes, dir.UsableBytes = disk.TotalBytes, disk.FreeBytes
 		}
@@ -99,6 +101,7 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 	if partitions == nil {
 		partitions = b.allPartitions()
 	}
+	moves := b.diskMoves() // first, so that a log is never missing from both its move and its target
 	sizes := make([]*placedLog, len(partitions))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(logChangesParallel)
@@ -116,7 +119,12 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 		if size == nil {
 			continue
 		}
-		dir := &dirs[b.diskOf(size.id)]
+		disk := b.diskOf(size.id)
+		if move, ok := moves[size.id]; ok && move.To != disk && dirs[move.To].Err == nil {
+			future := LogSize{Topic: size.Topic, Partition: size.Partition, Bytes: move.CopiedBytes, OffsetLag: move.OffsetLag, Future: true}
+			dirs[move.To].Logs = append(dirs[move.To].Logs, future)
+		}
+		dir := &dirs[disk]
 		if size.Err != nil {
 			size.Path = filepath.Join(dir.Path, size.id.String())
 		}
@@ -177,6 +185,3 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 	size.OffsetLag = max(committed-status.Frontiers.Next, 0)
 	return size, nil
 }
-
-// LogDirPath returns the path that LogDir reports.
-func (b *Broker) LogDirPath() string { return b.options.LogDir }

@@ -132,6 +132,9 @@ func (r *reconciler) retryOffline() {
 func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Image) {
 	before := r.broker.Image()
 	r.defaults = r.broker.options.Defaults.WithDynamic(image, r.broker.options.NodeID)
+	if before.Index == 0 || r.broker.concerns(delta.BrokerConfigsChanged) {
+		r.broker.applyDiskSettings(r.defaults)
+	}
 	var replaced []*meta.Topic
 	for _, topic := range delta.TopicsCreated {
 		r.topics.put(r.open(ctx, nil, topic))
@@ -272,6 +275,9 @@ func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec
 	spec.Replicated = b.options.Cluster != nil
 	if log, _ := partition.Log(b.options.NodeID); log.Made {
 		return b.engine.Open(ctx, spec)
+	}
+	if index, ok := b.preferredDisk(spec.Label); ok {
+		return b.engine.(*engine.Engine).CreateOn(ctx, spec, index) // no other engine has preferences
 	}
 	return b.engine.Create(ctx, spec)
 }

@@ -32,6 +32,7 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 	var group errgroup.Group
 	group.SetLimit(logOpensParallel)
 	defaults := b.options.Defaults.WithDynamic(image, b.options.NodeID)
+	b.applyDiskSettings(defaults)
 	for topic := range image.Topics() {
 		topicConfig := defaults.Topic(topic)
 		config := logConfig(&topicConfig)

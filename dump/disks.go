@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 
+	"ringlog/engine/segment"
 	"ringlog/meta"
 )
 
@@ -76,6 +77,8 @@ func findLogs(report *Report, verifiers []*verifier, options Options, diskMissin
 		}
 		label := fmt.Sprintf("%s-%d", topic.Name, p.ID)
 		switch written := slices.ContainsFunc(verifiers, func(v *verifier) bool { return v.wasWritten(log.ID) }); {
+		case moveCommitted(verifiers, log.ID):
+			report.note(log.ID.String(), label, "not checked: its move to another disk was interrupted, and startup completes it")
 		case diskMissing:
 			report.note(log.ID.String(), label, "not checked: it is on no disk that can be read")
 		case !log.Made && !written || options.Live:
@@ -84,4 +87,15 @@ func findLogs(report *Report, verifiers []*verifier, options Options, diskMissin
 			report.damage(Damage{Severity: Lost, File: log.ID.String(), Log: label, What: "the partition had a log and its directory is gone", Do: doRestore})
 		}
 	}
+}
+
+// moveCommitted reports whether the disks have both halves of a move of the log.
+func moveCommitted(verifiers []*verifier, id meta.LogID) bool {
+	var all []segment.MoveName
+	for _, v := range verifiers {
+		all = append(all, v.store.Moves...)
+	}
+	return slices.ContainsFunc(all, func(n segment.MoveName) bool {
+		return n.LogID == id && n.State == segment.MoveFuture && slices.Contains(all, n.In(segment.MoveRetired))
+	})
 }

@@ -39,6 +39,8 @@ type Store struct {
 	Spills []meta.LogID
 	// Deleted are directories of deleted logs whose files go.
 	Deleted []string
+	// Moves are directories of moves between disks.
+	Moves []segment.MoveName
 	// Placement: there is a placement table.
 	Placement bool
 	// Strangers are names that no engine gives.
@@ -65,7 +67,10 @@ func (s *Store) sort(name string, directory bool) {
 	spilled, isSpill := strings.CutSuffix(name, spillSuffix)
 	spillOf, isSpillOfLog := parseLogID(spilled)
 	shard, kind, isShard := segment.ParseShardName(name)
+	move, isMove := segment.ParseMoveName(name)
 	switch {
+	case directory && isMove:
+		s.Moves = append(s.Moves, move)
 	case directory && isLog:
 		s.LogIDs = append(s.LogIDs, id)
 	case directory && strings.HasSuffix(name, deletedSuffix):

@@ -240,6 +240,9 @@ func (v *verifier) strangers() {
 	for _, name := range v.store.Deleted {
 		v.report.note(name, "", "a deleted log, whose files are being removed")
 	}
+	for _, name := range v.store.Moves {
+		v.report.note(name.String(), "", "part of a move between disks, which a startup with both disks completes or removes")
+	}
 }
 
 // snapshots reads the side state of a replica that ends at offset end.

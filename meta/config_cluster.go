@@ -1,5 +1,7 @@
 package meta
 
+import "strings"
+
 var clusterConfigs = []*ConfigKey{
 	{Name: "broker.session.timeout.ms", Type: ConfigInt, Default: "9000", check: atLeast(500),
 		Documentation: "How long a broker may be silent, or its disk stalled, before its partitions get new leaders. A dead process is detected at once."},
@@ -13,6 +15,21 @@ var clusterConfigs = []*ConfigKey{
 		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
 	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1),
 		Documentation: "Interval between automatic preferred leader elections, in seconds."},
-	{Name: "cordoned.log.dirs", Type: ConfigList, Default: "", check: listOf("*"), Dynamic: true,
-		Documentation: "Set dynamically to * on one broker of a cluster, it keeps new replicas off that broker."},
+	{Name: "cordoned.log.dirs", Type: ConfigList, Default: "", check: cordons, Dynamic: true,
+		Documentation: "Entries of log.dirs that get no new replicas, unless no other disk is online. Set dynamically to * on one broker of a cluster, it keeps new replicas off that broker."},
+	{Name: "replica.alter.log.dirs.io.max.bytes.per.second", Type: ConfigLong, Default: "9223372036854775807", check: atLeast(0), Dynamic: true,
+		Documentation: "Bytes per second that this broker copies between its disks. 0 suspends the moves."},
+}
+
+// cordons accepts * or absolute paths.
+func cordons(value string) string {
+	if listOf("*")(value) == "" {
+		return ""
+	}
+	for _, item := range ParseConfigList(value) {
+		if !strings.HasPrefix(item, "/") {
+			return "it must be * or a list of absolute paths"
+		}
+	}
+	return ""
 }

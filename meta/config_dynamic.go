@@ -15,7 +15,6 @@ var inertConfigs = newConfigTable(slices.Concat(
 	inert(ConfigInt, atLeast(0), "log.cleaner.threads", "log.cleaner.io.buffer.size",
 		"group.share.assignment.interval.ms", "group.streams.assignment.interval.ms"),
 	inert(ConfigLong, atLeast(1), "remote.list.offsets.request.timeout.ms", "remote.log.index.file.cache.total.size.bytes"),
-	inert(ConfigLong, atLeast(0), "replica.alter.log.dirs.io.max.bytes.per.second"),
 	inert(ConfigLong, atLeast(-1), "log.remote.copy.lag.ms", "log.remote.copy.lag.bytes"),
 	inert(ConfigDouble, ratio, "log.cleaner.io.buffer.load.factor"),
 	inert(ConfigBoolean, nil, "group.consumer.assignor.offload.enable", "group.share.assignor.offload.enable",
@@ -52,6 +51,9 @@ func (i *Image) checkBrokerChange(broker int32, change *ConfigChange, value stri
 	}
 	if change.Name == "cordoned.log.dirs" && broker == EveryBroker {
 		return &ConfigError{Name: change.Name, Value: value, Reason: "it cannot be set for the whole cluster: name a broker"}
+	}
+	if change.Name == "cordoned.log.dirs" && slices.ContainsFunc(ParseConfigList(value), func(item string) bool { return item != "*" }) {
+		return i.Require(LevelRecovery) // older releases reject paths
 	}
 	key, _ := table.lookup(change.Name)
 	return i.Require(key.level)

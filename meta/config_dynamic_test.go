@@ -95,3 +95,18 @@ func TestNewDynamicSettingsNeedAFinalizedUpgrade(t *testing.T) {
 		}
 	}
 }
+
+// Older releases accept only *.
+func TestCordonedPaths(t *testing.T) {
+	image := &Image{members: []Member{{ID: 1, PeerAddress: "a:1"}}, brokers: []*Broker{{ID: 1}}}
+	check := func(value string) error { return image.CheckAlteration(setOnBroker(1, "cordoned.log.dirs="+value)) }
+	if all, paths := check("*"), check("/a,/b"); all != nil || !errors.Is(paths, ErrNotFinalized) {
+		t.Errorf("at level 1: %v for * and %v for paths", all, paths)
+	}
+	image.level = LevelRecovery
+	for value, valid := range map[string]bool{"": true, "*": true, "/a, /b": true, "a": false, "/a,*": false, "/a,": false} {
+		if err := check(value); (err == nil) != valid {
+			t.Errorf("%q: %v", value, err)
+		}
+	}
+}

@@ -22,7 +22,8 @@ type unmetSetting struct {
 const removeSetting = "remove the setting if that is acceptable"
 
 var unmetSettings = []unmetSetting{
-	{names: "cordoned.log.dirs", condition: "in static configuration",
+	{names: "cordoned.log.dirs", condition: "set to * in static configuration",
+		applies:     func(_ *resolved, value string) bool { return strings.Contains(value, "*") },
 		consequence: "new replicas are still placed on this broker",
 		remedy:      "remove the setting and run: ringlog config set broker ID 'cordoned.log.dirs=*'"},
 	{names: "logs.dir", condition: "with the default data directory",

@@ -35,6 +35,7 @@ func registerProcess(registry *prometheus.Registry) {
 
 // sample is one look at all parts.
 type sample struct {
+	moves  engine.MoveCounters
 	engine engine.Metrics
 	stream *stream.Metrics
 	quorum raftctl.Status
@@ -222,7 +223,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
 	look.mirror = s.mirrors.Metrics()
-	look.zeroCopy = &s.zeroCopy
+	look.zeroCopy, look.moves = &s.zeroCopy, s.engine.MoveCounters()
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {
 		look.tier = remote.Metrics()

@@ -5,12 +5,12 @@ package kafka
 //	1    moves replicas between the directories of a broker (KIP-113)
 //	2    flexible
 //
-// A broker has one directory, so nothing moves. kafka-reassign-partitions.sh sends this request for every replica whose
-// log_dirs entry is not "any", and repeats it while the broker does not have the replica yet.
+// The response does not wait for the move: DescribeLogDirs shows a future replica until it ends.
+// kafka-reassign-partitions.sh sends this request for every replica whose log_dirs entry is not "any", and repeats it
+// while the broker does not have the replica yet. The broker then creates the replica in that directory.
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,29 +19,8 @@ import (
 	"ringlog/meta"
 )
 
-var (
-	errLogDirNotFound = errors.New("kafka: the broker has no such log directory")
-	errNoReplica      = errors.New("kafka: the broker has no replica of the partition")
-)
-
 func alterReplicaLogDirs(_ context.Context, c *call, request *kmsg.AlterReplicaLogDirsRequest, response *kmsg.AlterReplicaLogDirsResponse) {
-	b := c.session.protocol.broker
-	response.Topics = c.logDirResults(request, func(name broker.PartitionName, dir string) error {
-		if dir != b.LogDirPath() {
-			return errLogDirNotFound
-		}
-		topic, err := b.Topic([]byte(name.Topic))
-		if err != nil {
-			return err
-		}
-		switch partition, ok := topic.Partition(name.Partition); {
-		case !ok:
-			return broker.ErrUnknownPartition
-		case !slices.Contains(partition.Replicas, b.NodeID()):
-			return errNoReplica
-		}
-		return nil
-	})
+	response.Topics = c.logDirResults(request, c.session.protocol.broker.MoveLog)
 }
 
 func guardAlterReplicaLogDirs(g guard, q *kmsg.AlterReplicaLogDirsRequest, r *kmsg.AlterReplicaLogDirsResponse) {

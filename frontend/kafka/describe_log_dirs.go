@@ -6,7 +6,7 @@ package kafka
 //	2    flexible
 //	3    an error for the whole answer
 //	4    total and usable bytes of the volume (KIP-827)
-//	5    whether the directory is cordoned (KIP-1066): it never is
+//	5    whether the directory is cordoned (KIP-1066)
 //
 // Each disk is one directory. As in Kafka, an offline one has KAFKA_STORAGE_ERROR and lists no partitions, a null list is
 // all partitions, and what has no log here is left out.
@@ -63,6 +63,7 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 func describeLogDir(described *broker.LogDir) (dir kmsg.DescribeLogDirsResponseDir, failed []kmsg.DescribeLogDirsResponseDir) {
 	dir = kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir, dir.TotalBytes, dir.UsableBytes = described.Path, described.TotalBytes, described.UsableBytes
+	dir.IsCordoned = described.Cordoned
 	if described.Err != nil {
 		dir.ErrorCode = kerr.KafkaStorageError.Code
 	}

@@ -151,8 +151,8 @@ var codes = []struct {
 	{broker.ErrCorruptLog, kerr.CorruptMessage},
 	{broker.ErrStorage, kerr.KafkaStorageError},
 	{broker.ErrUnreadable, kerr.KafkaStorageError},
-	{errLogDirNotFound, kerr.LogDirNotFound},
-	{errNoReplica, kerr.ReplicaNotAvailable},
+	{broker.ErrUnknownLogDir, kerr.LogDirNotFound},
+	{broker.ErrNoReplica, kerr.ReplicaNotAvailable},
 	{meta.ErrStaleRemoteLog, kerr.NotLeaderForPartition},
 
 	// Fetch and offsets.

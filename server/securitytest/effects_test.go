@@ -126,8 +126,8 @@ func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 	e.changeGroups()
 	e.changeAccess()
 	e.changeTopics()
-	e.covered = append(e.covered, finalizeUpgrade(t))
-	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch|AlterReplicaLogDirs`) // with one directory nothing moves
+	e.covered = append(e.covered, finalizeUpgrade(t), moveToAnotherDisk(t))
+	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch`)
 	for _, row := range required {
 		for _, key := range row.keys {
 			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key })
@@ -136,6 +136,23 @@ func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 			}
 		}
 	}
+}
+
+func moveToAnotherDisk(t *testing.T) (covered kmsg.Key) {
+	first, second := t.TempDir(), t.TempDir()
+	f := start(t, "data-dir="+first+","+second, "cordoned.log.dirs="+second)
+	alice, observer := must(f.dial(f.sasl, f.as("alice"))), must(f.dial(f.sasl, f.as("admin")))
+	must(kadm.NewClient(f.admin).AlterBrokerConfigs(f.ctx, []kadm.AlterConfig{{Name: "cordoned.log.dirs", Value: &first}}, 1))
+	onSecond := regexp.MustCompile(regexp.QuoteMeta(second) + `/logs","Topics":\[`)
+	view := &kmsg.DescribeLogDirsRequest{Version: 3}
+	request := f.requestWith(kmsg.AlterReplicaLogDirs, 2, fields{"Dir": second})
+	f.eachGrant(rightsOf(kmsg.AlterReplicaLogDirs), func(granted rights, wantDenied bool) {
+		response := responseText(alice, request)
+		if onSecond.MatchString(responseText(observer, view)) == wantDenied {
+			t.Fatalf("with %v: moving is %t after %s", granted, wantDenied, response)
+		}
+	})
+	return kmsg.AlterReplicaLogDirs
 }
 
 // finalizeUpgrade starts from the data of a release, because a new broker is already at the highest feature level.
