@@ -24,7 +24,7 @@ func newDisk(app *application) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newDiskList(app), newDiskReplace(app))
+	command.AddCommand(newDiskList(app), newDiskMove(app), newDiskDrain(app), newDiskReplace(app))
 	return command
 }
 
@@ -124,6 +124,9 @@ func (app *application) printDisks(found []disks.Disk, withReplicas bool) {
 			continue
 		}
 		rows = append(rows, []string{broker, path, printable(string(d.State)), fmt.Sprint(len(d.Replicas)), fmt.Sprint(d.LogBytes()), bytesIfKnown(d.UsableBytes), bytesIfKnown(d.TotalBytes)})
+		if d.Cordoned {
+			fmt.Fprintf(&notes, "%s on broker %d is cordoned: it takes no new replicas\n", path, d.Broker)
+		}
 		for _, r := range d.Replicas {
 			state := "ok"
 			switch {

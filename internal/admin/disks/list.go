@@ -32,6 +32,8 @@ type Disk struct {
 	UsableBytes int64 `json:"usable_bytes"`
 	// Replicas are sorted. An offline disk reports none.
 	Replicas []Replica `json:"replicas,omitempty"`
+	// Cordoned marks a disk that takes no new replicas.
+	Cordoned bool `json:"cordoned,omitempty"`
 }
 
 // Replica is one log on a disk.
@@ -101,7 +103,7 @@ func fromResponse(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) (disks [
 				_ = json.Unmarshal(value, &detail) // the error code has told the essentials
 			}
 		})
-		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir)})
+		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir), dir.IsCordoned})
 	}
 	for _, d := range disks {
 		slices.SortFunc(d.Replicas, func(a, b Replica) int {
