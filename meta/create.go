@@ -1,9 +1,6 @@
 package meta
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // CheckTopics sorts out, before command is proposed, which of its topics could
 // be created on image now: those are in accepted, in their order; the others are in
@@ -89,8 +86,7 @@ func (c *change) createTopics(command CreateTopics) (Result, error) {
 		c.delta.TopicsCreated = append(c.delta.TopicsCreated, topic)
 	}
 	c.next.placements, c.next.replicas = placing.next, placing.held
-	slices.SortFunc(c.delta.TopicsCreated, compareTopics)
-	c.next.topics = mergeTopics(c.next.topics, c.delta.TopicsCreated)
+	c.next.topics = withAll(c.next.topics, c.delta.TopicsCreated, compareTopics)
 	return CreateTopicsResult{Index: c.next.Index, Topics: results}, nil
 }
 
@@ -115,17 +111,4 @@ func (c *change) newTopic(placing *placement, command *NewTopic) (*Topic, error)
 		topic.Partitions[n] = c.next.newPartition(topic, n, command.LogIDs[n], replicas[n])
 	}
 	return topic, nil
-}
-
-// mergeTopics merges two slices in name order into a new one.
-func mergeTopics(a, b []*Topic) []*Topic {
-	merged := make([]*Topic, 0, len(a)+len(b))
-	for len(a) > 0 && len(b) > 0 {
-		if a[0].Name < b[0].Name {
-			merged, a = append(merged, a[0]), a[1:]
-		} else {
-			merged, b = append(merged, b[0]), b[1:]
-		}
-	}
-	return append(append(merged, a...), b...)
 }

@@ -88,11 +88,17 @@ func Diff(before, after *Image) Delta {
 }
 
 // merge goes over two sorted lists at once and calls each with what both have
-// at a key; nil stands for nothing.
+// at a key; nil stands for nothing. It skips the entries that the lists share.
 func merge[T any](a, b []*T, compare func(a, b *T) int, each func(a, b *T)) {
+	if len(a) == len(b) && len(a) > 0 && &a[0] == &b[0] {
+		return
+	}
 	for len(a) > 0 || len(b) > 0 {
 		order := 0
 		switch {
+		case len(a) > 0 && len(b) > 0 && a[0] == b[0]:
+			a, b = a[1:], b[1:]
+			continue
 		case len(b) == 0:
 			order = -1
 		case len(a) == 0:

@@ -147,8 +147,7 @@ func (e *partitionsEdit) done() {
 	}
 	topics.done()
 	if len(e.tombstones) > 0 {
-		e.next.tombstones = slices.Concat(e.next.tombstones, e.tombstones)
-		slices.SortFunc(e.next.tombstones, compareTombstones)
+		e.next.tombstones = withAll(e.next.tombstones, e.tombstones, compareTombstones)
 	}
 	if e.coordinatorsMoved { // the new coordinators take over the unfinished growths
 		for _, growth := range e.next.growths {
