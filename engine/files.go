@@ -15,6 +15,8 @@ type fileCache struct {
 	count          int
 	oldest, newest *segmentFile
 	opening        map[*segmentFile]*jobLock // those that a job is opening; others wait for it
+	room           jobLock                   // held by the job that frees descriptors; others wait for it
+	roomTried      int                       // attempts of all its holders
 }
 
 func (c *fileCache) init(limit int) {
@@ -98,17 +100,22 @@ func (c *fileCache) makeRoom(j *job) error {
 	s := j.shard
 	limit := s.options.FilesOpenLimit / len(s.engine.shards)
 	full := func() bool { return limit > 0 && c.count+len(c.opening) >= max(limit, c.max+1) }
-	if err := c.trim(j); err != nil {
+	if err := c.trim(j); err != nil || !full() {
 		return err
 	}
-	for tries := 0; full() && tries < roomTries && s.short == nil; tries++ {
+	giveUpAt := c.roomTried + roomTries // attempts made while this job waits count for it too
+	if err := c.room.lock(j); err != nil {
+		return err
+	}
+	defer c.room.unlock(s)
+	for ; full(); c.roomTried++ {
+		if err := c.trim(j); err != nil || !full() || c.roomTried >= giveUpAt || s.short != nil {
+			return err
+		}
 		if err := j.sleep(roomPause); err != nil {
 			return err
 		}
 		if err := s.journal.trimBelow(j, s.journal.sequence); err != nil {
-			return err
-		}
-		if err := c.trim(j); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"sync/atomic"
 
 	"ringlog/engine/disk"
@@ -27,6 +28,7 @@ type job struct {
 	pending   int  // operations in flight
 	ready     bool // in the shard's queue of jobs to resume
 	abandoned bool
+	ended     bool
 	waiting   *jobLock // the lock it queues for
 
 	one    disk.Operation   // for the steps that need a single one
@@ -67,12 +69,11 @@ func (s *shard) runJobs() {
 	s.readyJobs = s.readyJobs[:0]
 }
 
+// forgetJob drops ended jobs once they are half of the list: thousands of logs can have a job each.
 func (s *shard) forgetJob(j *job) {
-	for i := range s.jobs {
-		if s.jobs[i] == j {
-			s.jobs = append(s.jobs[:i], s.jobs[i+1:]...)
-			return
-		}
+	j.ended = true
+	if s.jobsEnded++; 2*s.jobsEnded >= len(s.jobs) {
+		s.jobs, s.jobsEnded = slices.DeleteFunc(s.jobs, func(j *job) bool { return j.ended }), 0
 	}
 }
 

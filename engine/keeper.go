@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"time"
 
 	"ringlog/engine/disk"
@@ -41,7 +40,7 @@ type keeper struct {
 	retention  timer
 	ticker     checkpointTick
 	retainer   retentionTick
-	removals   []removal
+	removals   removalQueue
 	removing   bool
 	freeing    int // files that left a log and have not given their space back, and jobs that see to more of them
 }
@@ -297,13 +296,12 @@ func (l *Log) checkpointEntry() (segment.CheckpointLog, *segmentFile) {
 
 // forget drops the entries of a log that was deleted.
 func (k *keeper) forget(id LogID) {
-	kept := k.loaded[:0]
-	for _, c := range k.loaded {
-		if c.LogID != id {
-			kept = append(kept, c)
-		}
+	if i, ok := k.find(id); ok {
+		last := len(k.loaded) - 1
+		k.loaded[i], k.found[k.loaded[last].LogID] = k.loaded[last], i
+		k.loaded = k.loaded[:last]
+		delete(k.found, id)
 	}
-	k.setLoaded(kept)
 	k.dirty = true
 }
 
@@ -320,13 +318,13 @@ func (k *keeper) removeFile(l *Log, path string, bytes int64, delay time.Duratio
 }
 
 func (k *keeper) queue(s *shard, r removal) {
-	k.removals = append(k.removals, r)
+	k.removals.add(r)
 	if k.removing {
 		return
 	}
 	k.removing = true
 	s.start("remove files", func(j *job) {
-		for len(k.removals) > 0 {
+		for !k.removals.empty() {
 			next, err := k.nextRemoval(j)
 			if err == nil {
 				err = k.runRemoval(j, next)
@@ -348,23 +346,8 @@ func (k *keeper) queue(s *shard, r removal) {
 // nextRemoval waits for the first removal whose time comes, and takes it out of the queue.
 func (k *keeper) nextRemoval(j *job) (removal, error) {
 	for {
-		scarce := j.shard.scarce()
-		after := func(r removal) time.Duration {
-			if scarce && !r.whole {
-				return 0
-			}
-			return r.after
-		}
-		first := 0
-		for i := range k.removals {
-			if after(k.removals[i]) < after(k.removals[first]) {
-				first = i
-			}
-		}
-		r := k.removals[first]
-		wait := after(r) - j.shard.now
+		r, wait := k.removals.take(j.shard.now, j.shard.scarce)
 		if wait <= 0 {
-			k.removals = slices.Delete(k.removals, first, first+1)
 			return r, nil
 		}
 		if err := j.sleep(min(wait, removeLook)); err != nil {

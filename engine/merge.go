@@ -267,7 +267,7 @@ func (m *merging) finish(j *job) error {
 		case known:
 			k.loaded[i] = g.result
 		default:
-			k.setLoaded(append(k.loaded, g.result))
+			k.put(g.result)
 		}
 	}
 	m.boot.merged = k.loaded

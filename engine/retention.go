@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"ringlog/engine/disk"
@@ -351,12 +352,7 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 	l.shut(ErrClosed)
 	s.engine.registry.remove(l.id)
 	delete(s.names, l.id)
-	for i := range s.logs {
-		if s.logs[i] == l {
-			s.logs = append(s.logs[:i:i], s.logs[i+1:]...)
-			break
-		}
-	}
+	s.logs = slices.DeleteFunc(s.logs, func(open *Log) bool { return open == l })
 	s.counters.logs.Add(-1)
 	if err := l.drain(j, 1); err != nil {
 		return err

@@ -52,7 +52,8 @@ type shard struct {
 	takenAt  int
 	timers   timers
 
-	jobs      []*job // all that live, in order of their start
+	jobs      []*job // all that live and jobsEnded that have ended, in order of their start
+	jobsEnded int
 	readyJobs []*job
 	watchers  []*job // in job.until
 

@@ -93,6 +93,9 @@ func (s *Stepper) NextTimer() (at time.Duration, ok bool) {
 func (s *Stepper) Doing(see func(what string)) {
 	for _, shard := range s.shards {
 		for _, j := range shard.jobs {
+			if j.ended {
+				continue
+			}
 			kind, _, ofLog := strings.Cut(j.name, " ")
 			if ofLog && !strings.HasPrefix(j.name, "trim ") {
 				see(kind)
