@@ -30,6 +30,7 @@ type Elector struct {
 	epochSkip int32
 	next      int // where the next survey begins, if it cannot cover all partitions
 	since     map[SurveyItem]time.Duration
+	troubled  troubledTopics
 }
 
 // NewElector returns the Elector of a broker with the given broker.session.timeout.ms.
@@ -45,7 +46,7 @@ func (e *Elector) Plan(now time.Duration, image *meta.Image) (items []SurveyItem
 		return nil, nil
 	}
 	e.since = make(map[SurveyItem]time.Duration)
-	for topic, p := range image.Partitions() {
+	for topic, p := range e.troubled.partitions(image) {
 		if !image.AwaitsSurvey(p) && (p.Leader == meta.NoLeader || !slices.ContainsFunc(p.Disputes, func(d meta.Dispute) bool { return image.Alive(d.Broker) })) {
 			continue
 		}

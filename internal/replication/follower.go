@@ -35,6 +35,9 @@ func (p *partition) follow() {
 		p.stopFollowing()
 		p.standBy()
 		return
+	case p.follower == nil && !p.leaderHasLog(): // it would reject the cursor; an image will end the wait
+		p.standBy()
+		return
 	case p.follower == nil && n.now < p.retryAt:
 		p.standBy()
 		p.later()
@@ -51,6 +54,11 @@ func (p *partition) follow() {
 		f.report()
 		f.adoptStart()
 	}
+}
+
+func (p *partition) leaderHasLog() bool {
+	log, _ := p.meta.Log(p.meta.Leader)
+	return log.Made
 }
 
 func (p *partition) stopFollowing() {

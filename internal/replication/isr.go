@@ -31,7 +31,8 @@ func (q *proposal) adds(broker int32) bool { return slices.Contains(q.added, bro
 // track updates how far r lags in time.
 func (l *leader) track(r *remote) {
 	now, next := l.p.node.now, l.p.state.Next
-	level := r.feed != nil && r.end >= next
+	// A follower that is still creating its log lacks nothing while the partition is empty.
+	level := r.feed != nil && r.end >= next || r.inISR && !r.made && next == 0
 	reached := level || r.feed != nil && r.end >= r.target
 	switch {
 	case level || r.level:

@@ -27,6 +27,7 @@ type remote struct {
 	broker int32
 	log    meta.LogID
 	inISR  bool
+	made   bool  // it has reported that its log exists
 	feed   *feed // nil while it is not connected
 
 	// Its last progress report; end is -1 before the first.
@@ -100,7 +101,8 @@ func (l *leader) reconcile() {
 		}
 	}
 	for _, r := range l.remotes {
-		r.inISR = slices.Contains(m.ISR, r.broker)
+		log, _ := m.Log(r.broker)
+		r.inISR, r.made = slices.Contains(m.ISR, r.broker), log.Made
 	}
 }
 

@@ -6,6 +6,7 @@
 package replication
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -17,6 +18,13 @@ import (
 
 // TickInterval is how often Step must be called when nothing else happens, unless Node.Pause allows more.
 const TickInterval = 50 * time.Millisecond
+
+// timedPerTick and timedShare bound the partitions that one tick steps, to this number plus this fraction of those
+// that wait. The others keep their place in the queue, so each is stepped at least every timedShare ticks.
+const timedPerTick, timedShare = 1024, 16
+
+// ErrDeferred is returned by Topic.Log for a log that the broker will create later. A later Update must repeat the topic.
+var ErrDeferred = errors.New("replication: the log is not created yet")
 
 // Options configures a Node. All fields are required, and no function may block or call back into the Node.
 type Options struct {
@@ -139,7 +147,9 @@ func (n *Node) Apply(u Update) {
 			n.assign(topic, &topic.Partitions[i], throttled)
 		}
 	}
-	n.partitions = slices.DeleteFunc(n.partitions, func(p *partition) bool { return p.removed })
+	if len(n.partitions) > len(n.byKey) {
+		n.partitions = slices.DeleteFunc(n.partitions, func(p *partition) bool { return p.removed })
+	}
 	n.options.Stored = nil // it says nothing about logs that are opened later
 }
 
@@ -177,12 +187,12 @@ func (n *Node) tick() {
 	n.tickAt = n.now + TickInterval/2 // ticks do not arrive exactly on time
 	n.sent.refill(n.now, n.settings.LeaderRate)
 	n.received.refill(n.now, n.settings.FollowerRate)
-	for _, p := range n.timed {
+	due := min(len(n.timed), timedPerTick+len(n.timed)/timedShare)
+	for _, p := range n.timed[:due] {
 		p.timed, p.ticked = false, true
 		p.touch()
 	}
-	clear(n.timed)
-	n.timed = n.timed[:0]
+	n.timed = slices.Delete(n.timed, 0, due)
 	for _, l := range n.links {
 		l.tick()
 	}

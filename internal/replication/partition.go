@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"errors"
 	"time"
 
 	"ringlog/engine"
@@ -56,6 +57,10 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		return
 	}
 	log, err := topic.Log(m.ID)
+	if errors.Is(err, ErrDeferred) {
+		p.remove()
+		return
+	}
 	if p == nil || p.log != log || p.replica.ID != replica.ID {
 		p.remove()
 		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}, knownEpoch: n.storedEpoch(topic.ID, m)}
