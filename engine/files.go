@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 type fileCache struct {
 	max            int
 	count          int
+	closing        int // descriptors that closeIdle has not released yet; not in count
 	oldest, newest *segmentFile
 	opening        map[*segmentFile]*jobLock // those that a job is opening; others wait for it
 	room           jobLock                   // held by the job that frees descriptors; others wait for it
@@ -76,21 +78,32 @@ const trimLooks = 32
 
 // trim closes files that were used longest ago, down to the bound. One that is in
 // use counts as just used.
-func (c *fileCache) trim(j *job) error {
-	for range trimLooks {
-		f := c.oldest
-		switch {
-		case c.count <= c.max:
-			return nil
-		case f.inUse():
+func (c *fileCache) trim(j *job) error { return c.closeIdle(j, trimLooks) }
+
+// closeIdle is trim with a given number of looks. The files are closed concurrently.
+func (c *fileCache) closeIdle(j *job, looks int) error {
+	var closes []disk.Operation
+	for ; looks > 0 && c.count > c.max; looks-- {
+		if f := c.oldest; f.inUse() {
 			c.touch(f)
-		default:
-			if err := c.close(j, f); err != nil {
-				return err
-			}
+		} else {
+			c.closed(f)
+			closes = append(closes, disk.Operation{Kind: disk.Close, File: f.file})
 		}
 	}
-	return nil
+	if len(closes) == 0 {
+		return nil
+	}
+	for i := range closes {
+		j.submit(&closes[i])
+	}
+	c.closing += len(closes)
+	err := j.join()
+	c.closing -= len(closes)
+	for i := range closes {
+		err = cmp.Or(err, closes[i].Err)
+	}
+	return err
 }
 
 // makeRoom closes idle files before a log that has none open opens one. At
@@ -99,7 +112,7 @@ func (c *fileCache) trim(j *job) error {
 func (c *fileCache) makeRoom(j *job) error {
 	s := j.shard
 	limit := s.options.FilesOpenLimit / len(s.engine.shards)
-	full := func() bool { return limit > 0 && c.count+len(c.opening) >= max(limit, c.max+1) }
+	full := func() bool { return limit > 0 && c.count+c.closing+len(c.opening) >= max(limit, c.max+1) }
 	if err := c.trim(j); err != nil || !full() {
 		return err
 	}
@@ -109,7 +122,7 @@ func (c *fileCache) makeRoom(j *job) error {
 	}
 	defer c.room.unlock(s)
 	for ; full(); c.roomTried++ {
-		if err := c.trim(j); err != nil || !full() || c.roomTried >= giveUpAt || s.short != nil {
+		if err := c.closeIdle(j, min(c.count, roomLooks)); err != nil || !full() || c.roomTried >= giveUpAt || s.short != nil {
 			return err
 		}
 		if err := j.sleep(roomPause); err != nil {
@@ -122,8 +135,10 @@ func (c *fileCache) makeRoom(j *job) error {
 	return nil
 }
 
-// makeRoom tries roomTries times and waits roomPause for pending opens and writes each time.
+// makeRoom tries roomTries times and waits roomPause for pending opens and writes each time. One try looks at
+// up to roomLooks files.
 const (
+	roomLooks = 4096
 	roomTries = 200
 	roomPause = 5 * time.Millisecond
 )
@@ -142,11 +157,16 @@ func (c *fileCache) close(j *job, f *segmentFile) error {
 	if !f.isOpen {
 		return nil
 	}
+	c.closed(f)
+	return j.close(f.file)
+}
+
+// closed takes note that f is no longer open. The caller closes its descriptor.
+func (c *fileCache) closed(f *segmentFile) {
 	c.unlink(f)
 	f.isOpen = false
 	c.count--
 	f.log.shard.counters.filesOpen.Add(-1)
-	return j.close(f.file)
 }
 
 func (c *fileCache) touch(f *segmentFile) {

@@ -31,6 +31,7 @@ var errWatermark = fmt.Errorf("what is left is kept free: %w", errNoSpaceOnDevic
 // itself before anything fails. Records that fit into what is reserved for their log
 // already are taken: they cost the disk nothing.
 type watermark struct {
+	asking  jobLock // held by refresh
 	shard   *shard
 	min     int64 // 0: nothing is kept free, or nothing is known yet
 	free    int64 // as of at, less what was taken since
@@ -135,10 +136,8 @@ func (w *watermark) takeOf(j *job, bytes, divisor int64) error {
 	if !w.enabled() {
 		return nil
 	}
-	if !w.known || w.shard.now-w.at > watermarkAge {
-		if err := w.look(j); isClosed(err) {
-			return err
-		}
+	if err := w.refresh(j); isClosed(err) {
+		return err
 	}
 	if kept := w.min / divisor; w.known && w.free-bytes < kept {
 		w.judge()
@@ -147,6 +146,22 @@ func (w *watermark) takeOf(j *job, bytes, divisor int64) error {
 	w.free -= bytes
 	w.taken += bytes
 	return nil
+}
+
+// refresh asks for the free space if what is known is too old. Jobs that ask at the same time share one system call.
+func (w *watermark) refresh(j *job) error {
+	fresh := func() bool { return w.known && w.shard.now-w.at <= watermarkAge }
+	if fresh() {
+		return nil
+	}
+	if err := w.asking.lock(j); err != nil {
+		return err
+	}
+	defer w.asking.unlock(w.shard)
+	if fresh() {
+		return nil
+	}
+	return w.look(j)
 }
 
 // give says that what take allowed is reserved, or will not be.
