@@ -62,7 +62,7 @@ type Options struct {
 	// Version is the release that admin tools show.
 	Version string
 	// TopicReadyTimeout bounds how long a topic create waits for its logs after the
-	// quorum took it. The default is 30 s.
+	// quorum took it, unless its context has a deadline. The default is 30 s.
 	TopicReadyTimeout time.Duration
 	// OfflineRetryInterval is the time between two attempts to open a log that
 	// failed. The default is 10 s.

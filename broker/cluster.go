@@ -92,6 +92,9 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 		update.Topics = append(update.Topics, replication.Topic{
 			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1,
 			Log: func(partition int32) (*engine.Log, error) {
+				if topic.logs[partition].deferred {
+					return nil, replication.ErrDeferred
+				}
 				return topic.logs[partition].log, topic.logs[partition].err
 			},
 		})

@@ -32,6 +32,8 @@ type clusterRig struct {
 
 	mu    sync.Mutex
 	image *meta.Image
+
+	opening atomic.Pointer[func(n *rigNode, label string)] // if set, called before a log is opened
 }
 
 type rigNode struct {
@@ -123,8 +125,13 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 	store, n := simulatedEngine(c.T), &rigNode{rig: c, updates: make(chan func(), 1000)}
 	n.Broker = broker.New(broker.Options{
 		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1,
-		NewReplica: func(string) engine.Replica { return replica.New(replica.Options{}) },
-		Cluster:    &broker.Cluster{Dial: n.dial, Call: n.call, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+		NewReplica: func(label string) engine.Replica {
+			if opening := c.opening.Load(); opening != nil {
+				(*opening)(n, label)
+			}
+			return replica.New(replica.Options{})
+		},
+		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
 	c.check(n.Start(c.Context(), c.image))
 	c.nodes[id] = n

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -72,12 +73,12 @@ func (b *Broker) CreatePartitions(ctx context.Context, specs []PartitionsSpec, v
 		return nil, fmt.Errorf("%w: create partitions: %w", ErrControlPlane, err)
 	}
 	created := result.(meta.CreatePartitionsResult)
-	ready := b.awaitPartitions(ctx, created.Index)
+	topics := make([]*meta.Topic, len(created.Topics))
 	for n := range created.Topics {
-		answers[accepted[n]] = created.Topics[n].Err
-		if topic := created.Topics[n].Topic; topic != nil && ready {
-			answers[accepted[n]] = b.offline(topic)
-		}
+		topics[n] = created.Topics[n].Topic
+	}
+	for n, err := range b.awaitUsable(ctx, created.Index, topics) {
+		answers[accepted[n]] = cmp.Or(created.Topics[n].Err, err)
 	}
 	return answers, nil
 }
@@ -104,18 +105,4 @@ func morePartitions(image *meta.Image, spec *PartitionsSpec) (meta.MorePartition
 	}
 	more := meta.MorePartitions{Topic: topic.ID, Count: spec.Count, Replicas: spec.Replicas}
 	return more, more.Draw(rand.Reader, len(topic.Partitions))
-}
-
-// awaitPartitions waits until the view has what was created. Partitions whose logs take too
-// long are there nevertheless: the answer stands, produces find out.
-func (b *Broker) awaitPartitions(ctx context.Context, index uint64) (ready bool) {
-	ctx, cancel := context.WithTimeout(ctx, b.options.TopicReadyTimeout)
-	defer cancel()
-	if err := b.awaitIndex(ctx, index); err != nil {
-		if !abandoned(ctx) {
-			b.limitedLogger.Warn("partitions were created, but their logs are not ready in time", "image", index, "error", err)
-		}
-		return false
-	}
-	return true
 }

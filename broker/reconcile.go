@@ -4,27 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"ringlog/engine"
 	"ringlog/meta"
 )
 
 const (
-	// logChangesParallel is how many logs are created, configured or deleted at
+	// logChangesParallel is how many logs are created or configured at
 	// once: each waits for a flush of its directory, and flushes run side by side.
-	logChangesParallel = 16
+	logChangesParallel = 32
 	// logOpensParallel is how many are opened at once at the start: each is a dozen small reads
 	// one after the other, and a device answers many at a time.
 	logOpensParallel = 128
-	// tombstoneProposalTimeout bounds one report of removed logs; it is made again
-	// with the next change of the image, or after the next start.
-	tombstoneProposalTimeout = 30 * time.Second
 )
 
 // reconciler carries images out, one at a time, in the order of the metadata log.
@@ -34,16 +30,16 @@ type reconciler struct {
 	retry  sync.WaitGroup // the goroutine that tries offline logs again, and reports
 	// offlineLogs is the sum of offline, for who does not hold mu.
 	offlineLogs atomic.Int64
+	backlog     backlog
+	remover     remover
 
+	turn sync.Mutex // see lockInTurn
 	// mu is held while an image is carried out and guards the fields below.
 	mu sync.Mutex
 	// offline are the topics with logs that could not be opened; it has none without.
 	offline map[meta.TopicID]complaints
 	// defaults are those of the image that is being, or was last, carried out.
 	defaults *meta.Defaults
-	// reported are the logs with a tombstone that were removed here; they stay
-	// until the tombstone is gone.
-	reported map[meta.LogID]bool
 	// reopened are the topics that replication has not been told about yet.
 	reopened []*Topic
 }
@@ -51,7 +47,8 @@ type reconciler struct {
 func (r *reconciler) init(b *Broker) {
 	r.broker, r.defaults = b, b.options.Defaults
 	r.offline = make(map[meta.TopicID]complaints)
-	r.reported = make(map[meta.LogID]bool)
+	r.backlog.init()
+	r.remover.init(b)
 }
 
 // Start carries out image as a whole and publishes it. Call it once, before
@@ -73,13 +70,15 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	b.startTransactions(image)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.apply(ctx, delta, image)
+	r.apply(ctx, delta, image, math.MaxInt)
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("broker: start: %w", context.Cause(ctx))
 	}
 	b.complainUnknown(image)
 	r.retry.Add(1)
 	go r.retryOffline()
+	r.retry.Go(r.createDeferred)
+	r.retry.Go(r.remover.run)
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.resumeLetters)
@@ -88,14 +87,18 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 }
 
 // Apply carries out the next image and returns when its logs are ready, or have
-// failed, and requests see it. Deltas come in order, from one goroutine, and none
+// failed, and requests see it. A cluster member defers all but a few hundred new logs. Deltas come in order, from one goroutine, and none
 // may be left out: raftctl's Subscribe, from the image that Start had, is made
 // for this.
 func (b *Broker) Apply(delta meta.Delta, image *meta.Image) {
 	r := &b.reconciler
-	r.mu.Lock()
+	r.lockInTurn()
 	defer r.mu.Unlock()
-	r.apply(b.closing, delta, image)
+	budget := math.MaxInt
+	if b.options.Cluster != nil {
+		budget = createsPerBatch
+	}
+	r.apply(b.closing, delta, image, budget)
 }
 
 // retryOffline tries topics with offline logs again from time to time, and puts
@@ -112,7 +115,7 @@ func (r *reconciler) retryOffline() {
 		case <-ticker.C:
 		}
 		r.mu.Lock()
-		image := r.broker.Image()
+		image, batch := r.broker.Image(), r.newBatch(ctx, 0)
 		for id := range r.offline {
 			topic, ok := image.TopicByID(id)
 			if !ok {
@@ -120,24 +123,25 @@ func (r *reconciler) retryOffline() {
 				continue
 			}
 			previous, _ := r.topics.get(topic)
-			r.topics.put(r.open(ctx, previous, topic))
+			batch.add(previous, topic)
 		}
+		batch.finish()
 		r.replicate(image, nil)
 		r.mu.Unlock()
 	}
 }
 
 // apply carries out one change: logs are opened first, then the view is
-// published, then logs that nobody can find any more are deleted. REQUIRES: mu is held.
-func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Image) {
-	before := r.broker.Image()
+// published, then logs that nobody can find any more are left to the remover. It creates at most budget logs. REQUIRES: mu is held.
+func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Image, budget int) {
+	before, batch := r.broker.Image(), r.newBatch(ctx, budget)
 	r.defaults = r.broker.options.Defaults.WithDynamic(image, r.broker.options.NodeID)
 	if before.Index == 0 || r.broker.concerns(delta.BrokerConfigsChanged) {
 		r.broker.applyDiskSettings(r.defaults)
 	}
 	var replaced []*meta.Topic
 	for _, topic := range delta.TopicsCreated {
-		r.topics.put(r.open(ctx, nil, topic))
+		batch.add(nil, topic)
 	}
 	for _, topic := range delta.TopicsChanged {
 		var previous *Topic
@@ -145,17 +149,19 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 			previous, _ = r.topics.get(old)
 			replaced = append(replaced, old)
 		}
-		r.topics.put(r.open(ctx, previous, topic))
+		batch.add(previous, topic)
 	}
 	for _, topic := range delta.TopicsDeleted {
 		r.setOffline(topic.ID, nil)
+		r.backlog.setDeferred(topic.ID, 0)
 		if old, ok := before.TopicByID(topic.ID); ok {
 			replaced = append(replaced, old)
 		}
 	}
 	if r.broker.concerns(delta.BrokerConfigsChanged) {
-		r.reconfigure(ctx, delta, image)
+		r.reconfigure(batch, delta, image)
 	}
+	batch.finish()
 	r.replicate(image, delta.TopicsDeleted)
 	r.broker.groups.announce(image)
 	r.publish(image)
@@ -165,12 +171,12 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	for _, old := range replaced {
 		r.topics.remove(old)
 	}
-	r.removeTombstoned(ctx, image)
+	r.remover.take(image)
 }
 
 // reconfigure brings the defaults that have changed to the topics that delta leaves as they
 // were. REQUIRES: mu is held.
-func (r *reconciler) reconfigure(ctx context.Context, delta meta.Delta, image *meta.Image) {
+func (r *reconciler) reconfigure(batch *logBatch, delta meta.Delta, image *meta.Image) {
 	opened := make(map[meta.TopicID]bool, len(delta.TopicsCreated)+len(delta.TopicsChanged))
 	for _, topic := range slices.Concat(delta.TopicsCreated, delta.TopicsChanged) {
 		opened[topic.ID] = true
@@ -180,13 +186,20 @@ func (r *reconciler) reconfigure(ctx context.Context, delta meta.Delta, image *m
 		if opened[topic.ID] || ok && previous.Config == r.defaults.Topic(topic) {
 			continue
 		}
-		r.topics.put(r.open(ctx, previous, topic))
+		batch.add(previous, topic)
 	}
+}
+
+// lockInTurn locks mu. Unlike mu.Lock, it does not let a caller that has just unlocked overtake one that waits.
+func (r *reconciler) lockInTurn() {
+	r.turn.Lock()
+	defer r.turn.Unlock()
+	r.mu.Lock()
 }
 
 // settle waits until what requests see is carried out to the end.
 func (r *reconciler) settle() {
-	r.mu.Lock()
+	r.lockInTurn()
 	defer r.mu.Unlock()
 }
 
@@ -195,43 +208,6 @@ func (r *reconciler) publish(image *meta.Image) {
 	old := r.broker.view.Load()
 	r.broker.view.Store(&view{image: image, defaults: r.defaults, replaced: make(chan struct{})})
 	close(old.replaced)
-}
-
-// open makes the Topic for a topic that is new or has changed: its logs are
-// created, configured and led as the image says. A log that fails is offline and
-// does not hold up the others.
-func (r *reconciler) open(ctx context.Context, previous *Topic, topic *meta.Topic) *Topic {
-	b := r.broker
-	opened := &Topic{Topic: topic, Config: r.defaults.Topic(topic), logs: make([]partitionLog, len(topic.Partitions))}
-	opened.setCodec(&opened.Config)
-	config := logConfig(&opened.Config)
-	var group errgroup.Group
-	group.SetLimit(logChangesParallel)
-	for i := range topic.Partitions {
-		if !b.hosts(&topic.Partitions[i]) {
-			continue
-		}
-		if log := previous.localLog(int32(i)); log != nil && b.options.Cluster != nil && log.ID() == b.logID(&topic.Partitions[i]) && previous.Config == opened.Config {
-			opened.logs[i] = previous.logs[i] // at most its role has changed
-			continue
-		}
-		group.Go(func() error {
-			partition, at := &topic.Partitions[i], &opened.logs[i]
-			if at.counters = previous.countersOf(partition.ID); at.counters == nil {
-				at.counters = new(partitionCounters)
-			}
-			at.log, at.err = r.openLog(ctx, previous, topic, partition, config)
-			return nil
-		})
-	}
-	_ = group.Wait() // failures stay with their partitions
-	r.setOffline(topic.ID, r.complain(ctx, opened))
-	if opened.Config.FlushMessages > 1 && (previous == nil || previous.Config.FlushMessages <= 1) {
-		b.log.Warn("flush.messages above 1: acknowledged records of this topic survive a crash of the process, not of the machine",
-			"topic", topic.Name, "flush.messages", opened.Config.FlushMessages, "flush.ms", opened.Config.FlushMillis)
-	}
-	r.reopened = append(r.reopened, opened)
-	return opened
 }
 
 // openLog brings one log to where the image wants it.
@@ -288,77 +264,4 @@ func led(previous *Topic, partition *meta.Partition) bool {
 	old, ok := previous.Partition(partition.ID)
 	return ok && old.Leader == partition.Leader && old.LeaderEpoch == partition.LeaderEpoch &&
 		previous.logs[partition.ID].log != nil
-}
-
-// removeTombstoned removes the logs of deleted topics and reports them gone. It
-// goes by the image's tombstones, not by a delta: what this broker slept through, or
-// failed to remove before, is found the same way. A log without a tombstone is
-// kept, because metadata may be what is missing.
-func (r *reconciler) removeTombstoned(ctx context.Context, image *meta.Image) {
-	b := r.broker
-	for id := range r.reported {
-		if !image.Tombstoned(id) {
-			delete(r.reported, id)
-		}
-	}
-	var mu sync.Mutex
-	var removed []meta.LogID
-	var group errgroup.Group
-	group.SetLimit(logChangesParallel)
-	for _, tombstone := range image.Tombstones() {
-		if r.reported[tombstone.LogID] || !slices.Contains(tombstone.Brokers, b.options.NodeID) {
-			continue
-		}
-		group.Go(func() error {
-			if err := b.removeLog(ctx, engine.LogID(tombstone.LogID)); err != nil {
-				b.log.Error("cannot remove the log of a deleted topic", "log", tombstone.Label, "id", tombstone.LogID, "error", err)
-				return nil
-			}
-			mu.Lock()
-			removed = append(removed, tombstone.LogID)
-			mu.Unlock()
-			return nil
-		})
-	}
-	_ = group.Wait() // what failed keeps its tombstone
-	r.report(removed)
-}
-
-// removeLog removes a log, be it open or left over; nil when there is none.
-func (b *Broker) removeLog(ctx context.Context, id engine.LogID) error {
-	err := b.engine.Delete(ctx, id)
-	if errors.Is(err, engine.ErrUnknownLog) {
-		if err = b.engine.Remove(ctx, id); errors.Is(err, engine.ErrUnknownLog) {
-			return nil
-		}
-	}
-	return err
-}
-
-// report proposes to forget tombstones. It does not wait: the answer comes back
-// as the next image.
-func (r *reconciler) report(logs []meta.LogID) {
-	if len(logs) == 0 {
-		return
-	}
-	for _, id := range logs {
-		r.reported[id] = true
-	}
-	b := r.broker
-	r.retry.Add(1)
-	go func() {
-		defer r.retry.Done()
-		ctx, cancel := context.WithTimeout(b.closing, tombstoneProposalTimeout)
-		defer cancel()
-		_, err := b.options.Controller.Propose(ctx, meta.RemoveTombstones{Broker: b.options.NodeID, LogIDs: logs})
-		if err == nil || b.closing.Err() != nil {
-			return
-		}
-		b.log.Warn("cannot report removed logs to the controller", "logs", len(logs), "error", err)
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		for _, id := range logs {
-			delete(r.reported, id)
-		}
-	}()
 }

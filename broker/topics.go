@@ -39,7 +39,7 @@ type CreatedTopic struct {
 // CreateTopics creates topics, each succeeding or failing for itself, and
 // returns when their logs are ready to be written. More than meta.PartitionsPerRequestMax partitions in
 // all are refused for every topic. A topic whose logs cannot be made is
-// there, and answered with ErrLogOffline. Answers come in the order of
+// there, and answered with ErrLogOffline; one whose logs are not ready in time, with context.DeadlineExceeded. Answers come in the order of
 // specs. The error is that of the request as a whole.
 func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOnly bool) ([]CreatedTopic, error) {
 	ctx, cancel := b.withClosing(ctx)
@@ -167,25 +167,66 @@ func wouldBe(t *meta.NewTopic) *meta.Topic {
 	return topic
 }
 
-// awaitCreated waits until the view has what was created at index, or has had it: somebody may have deleted it meanwhile. A topic
-// whose logs take too long is there nevertheless: its answer stands, produces find out.
+// awaitCreated waits until the topics that were created at index are usable, and fails the answers of the others.
 func (b *Broker) awaitCreated(ctx context.Context, index uint64, answers []CreatedTopic) {
-	ctx, cancel := context.WithTimeout(ctx, b.options.TopicReadyTimeout)
-	defer cancel()
-	if err := b.awaitIndex(ctx, index); err != nil {
-		if !abandoned(ctx) {
-			b.limitedLogger.Warn("topics were created, but their logs are not ready in time", "image", index, "error", err)
-		}
-		return
-	}
+	topics := make([]*meta.Topic, len(answers))
 	for i := range answers {
-		if answers[i].Topic == nil {
-			continue
-		}
-		if err := b.offline(answers[i].Topic); err != nil {
+		topics[i] = answers[i].Topic
+	}
+	for i, err := range b.awaitUsable(ctx, index, topics) {
+		if err != nil {
 			answers[i].Topic, answers[i].Err = nil, err
 		}
 	}
+}
+
+// awaitUsable waits until the view has the change at index and the in-sync replicas of topics have created their logs. It
+// returns an error for each topic that exists but cannot be used yet. Nil topics, and those deleted meanwhile, get none.
+func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.Topic) []error {
+	if _, limited := ctx.Deadline(); !limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, b.options.TopicReadyTimeout)
+		defer cancel()
+	}
+	waiting := func(image *meta.Image, topic *meta.Topic) bool {
+		return topic != nil && (image.Index < index || b.awaitsLogs(image, topic.ID) && b.offline(topic) == nil)
+	}
+	rest := topics
+	err := b.await(ctx, func(image *meta.Image) bool {
+		for len(rest) > 0 && !waiting(image, rest[0]) {
+			rest = rest[1:]
+		}
+		return len(rest) == 0 && image.Index >= index
+	})
+	if err != nil && !abandoned(ctx) {
+		b.limitedLogger.Warn("topics were created, but their logs are not ready in time", "image", index, "error", err)
+	}
+	errs, image := make([]error, len(topics)), b.Image()
+	for i, topic := range topics {
+		if err != nil && waiting(image, topic) {
+			errs[i] = fmt.Errorf("topic %q exists, but the brokers are still creating its logs: %w", topic.Name, context.DeadlineExceeded)
+		} else if topic != nil {
+			errs[i] = b.offline(topic)
+		}
+	}
+	return errs
+}
+
+// awaitsLogs reports whether an in-sync replica of a cluster's topic has not reported its log yet. Coordinators wait
+// for the replicas of internal topics themselves.
+func (b *Broker) awaitsLogs(image *meta.Image, id meta.TopicID) bool {
+	topic, ok := image.TopicByID(id)
+	if !ok || topic.Internal || b.options.Cluster == nil {
+		return false
+	}
+	for i := range topic.Partitions {
+		for _, broker := range topic.Partitions[i].ISR {
+			if log, _ := topic.Partitions[i].Log(broker); !log.Made {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // offline returns why a topic that was created is not served whole: a log of it

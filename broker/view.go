@@ -37,10 +37,11 @@ type Topic struct {
 
 // partitionLog is what this broker has of a partition.
 type partitionLog struct {
-	// log is nil when the partition has no replica here, or when err says why
+	// log is nil when the partition has no replica here, when its creation is deferred, or when err says why
 	// it could not be opened.
-	log *engine.Log
-	err error
+	log      *engine.Log
+	err      error
+	deferred bool
 	// counters is nil when the partition has no replica here.
 	counters *partitionCounters
 }

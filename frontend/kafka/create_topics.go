@@ -8,7 +8,7 @@ package kafka
 //	6    may be throttled
 //	7    topic id in the answer (KIP-516)
 //
-// A topic is answered when its logs can be written. A name that comes twice is
+// A topic is answered when its logs can be written, or with REQUEST_TIMED_OUT although it exists. A name that comes twice is
 // INVALID_REQUEST, answered once.
 
 import (

@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/meta"
+)
+
+// logBatch makes the Topics for topics that are new or have changed: their logs are created, configured and led as the
+// image says, concurrently across topics. A log that fails is offline and does not hold up the others.
+// The reconciler's mu is held from newBatch to finish.
+type logBatch struct {
+	r     *reconciler
+	ctx   context.Context
+	group errgroup.Group
+	// budget is how many more logs may be created; the others are deferred. Only a batch that resumes spends it on logs
+	// that were deferred before, so a small new topic does not wait for a large backlog.
+	budget  int
+	resumes bool
+	topics  []openedTopic
+}
+
+type openedTopic struct {
+	previous, opened *Topic
+	deferred         int
+}
+
+func (r *reconciler) newBatch(ctx context.Context, budget int) *logBatch {
+	batch := &logBatch{r: r, ctx: ctx, budget: budget}
+	batch.group.SetLimit(logChangesParallel)
+	r.backlog.begin()
+	return batch
+}
+
+// add starts opening the logs of a topic. previous is what this broker has served of it so far, or nil.
+func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
+	r, b := x.r, x.r.broker
+	opened := &Topic{Topic: topic, Config: r.defaults.Topic(topic), logs: make([]partitionLog, len(topic.Partitions))}
+	opened.setCodec(&opened.Config)
+	config, deferred := logConfig(&opened.Config), 0
+	for i := range topic.Partitions {
+		partition, at := &topic.Partitions[i], &opened.logs[i]
+		if !b.hosts(partition) {
+			continue
+		}
+		if log := previous.localLog(partition.ID); log != nil && b.options.Cluster != nil && log.ID() == b.logID(partition) && previous.Config == opened.Config {
+			*at = previous.logs[i] // at most its role has changed
+			continue
+		}
+		if at.counters = previous.countersOf(partition.ID); at.counters == nil {
+			at.counters = new(partitionCounters)
+		}
+		if at.deferred = x.defers(previous, topic, partition); at.deferred {
+			deferred++
+			continue
+		}
+		x.group.Go(func() error {
+			at.log, at.err = r.openLog(x.ctx, previous, topic, partition, config)
+			return nil
+		})
+	}
+	x.topics = append(x.topics, openedTopic{previous, opened, deferred})
+}
+
+// defers reports whether the creation of a hosted log is left to a later batch, and otherwise charges it to the budget.
+// Coordinators expect the logs of internal topics at once, and a log that has failed stays offline until it is created.
+func (x *logBatch) defers(previous *Topic, topic *meta.Topic, partition *meta.Partition) bool {
+	b := x.r.broker
+	id := b.logID(partition)
+	var before partitionLog
+	if previous != nil && int(partition.ID) < len(previous.logs) && b.logID(&previous.Partitions[partition.ID]) == id {
+		before = previous.logs[partition.ID]
+	}
+	replica, _ := partition.Log(b.options.NodeID)
+	if _, open := b.engine.Log(id); open || replica.Made || topic.Internal || before.err != nil {
+		return false
+	}
+	if x.budget == 0 || before.deferred && !x.resumes {
+		return true
+	}
+	x.budget--
+	return false
+}
+
+// finish waits for the logs and puts the Topics into the table.
+func (x *logBatch) finish() {
+	r := x.r
+	_ = x.group.Wait() // failures stay with their partitions
+	for _, t := range x.topics {
+		opened := t.opened
+		r.setOffline(opened.ID, r.complain(x.ctx, opened))
+		r.backlog.setDeferred(opened.ID, t.deferred)
+		if opened.Config.FlushMessages > 1 && (t.previous == nil || t.previous.Config.FlushMessages <= 1) {
+			r.broker.log.Warn("flush.messages above 1: acknowledged records of this topic survive a crash of the process, not of the machine",
+				"topic", opened.Name, "flush.messages", opened.Config.FlushMessages, "flush.ms", opened.Config.FlushMillis)
+		}
+		r.topics.put(opened)
+		r.reopened = append(r.reopened, opened)
+	}
+	r.backlog.end()
+}

@@ -1,0 +1,144 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+const (
+	// logRemovalsParallel is how many logs are removed at once, and removalsPerReport how many one command reports.
+	logRemovalsParallel, removalsPerReport = 16, 1024
+	// tombstoneProposalTimeout bounds one report of removed logs.
+	tombstoneProposalTimeout = 30 * time.Second
+)
+
+// remover removes the logs of deleted topics and reports them gone, concurrently with later metadata changes: the id of
+// a log with a tombstone is never used again. It goes by the image's tombstones, not by a delta, so it also finds what
+// this broker slept through or failed to remove before. A log without a tombstone is kept, because metadata may be
+// what is missing.
+type remover struct {
+	broker *Broker
+	image  atomic.Pointer[meta.Image] // the last one that was carried out
+	wake   chan struct{}
+	// reported belongs to run. It has the logs that were removed and reported, until their tombstones are gone.
+	reported map[meta.LogID]bool
+}
+
+func (m *remover) init(b *Broker) {
+	m.broker, m.wake, m.reported = b, make(chan struct{}, 1), make(map[meta.LogID]bool)
+}
+
+// take hands over an image once no request finds the logs that it has deleted. Images share an unchanged list of
+// tombstones, so other changes cost nothing here.
+func (m *remover) take(image *meta.Image) {
+	var before []*meta.Tombstone
+	if old := m.image.Swap(image); old != nil {
+		before = old.Tombstones()
+	}
+	if now := image.Tombstones(); len(now) == len(before) && (len(now) == 0 || &now[0] == &before[0]) {
+		return
+	}
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (m *remover) run() {
+	var again <-chan time.Time
+	for {
+		select {
+		case <-m.broker.closing.Done():
+			return
+		case <-m.wake:
+		case <-again:
+		}
+		if again = nil; !m.removeAll(m.image.Load()) {
+			again = time.After(m.broker.options.OfflineRetryInterval)
+		}
+	}
+}
+
+// removeAll reports whether all logs of this broker that have a tombstone in image are removed and reported.
+func (m *remover) removeAll(image *meta.Image) (complete bool) {
+	maps.DeleteFunc(m.reported, func(id meta.LogID, _ bool) bool { return !image.Tombstoned(id) })
+	var own []*meta.Tombstone
+	for _, tombstone := range image.Tombstones() {
+		if slices.Contains(tombstone.Brokers, m.broker.options.NodeID) && !m.reported[tombstone.LogID] {
+			own = append(own, tombstone)
+		}
+	}
+	complete = true
+	for chunk := range slices.Chunk(own, removalsPerReport) {
+		removed := m.remove(chunk)
+		if m.broker.closing.Err() != nil {
+			return false
+		}
+		complete = m.report(removed) && len(removed) == len(chunk) && complete
+	}
+	return complete
+}
+
+// remove returns the logs that are gone. One that fails keeps its tombstone.
+func (m *remover) remove(tombstones []*meta.Tombstone) (removed []meta.LogID) {
+	b, errs := m.broker, make([]error, len(tombstones))
+	var group errgroup.Group
+	group.SetLimit(logRemovalsParallel)
+	for i, tombstone := range tombstones {
+		group.Go(func() error {
+			if errs[i] = b.closing.Err(); errs[i] == nil {
+				errs[i] = b.removeLog(b.closing, engine.LogID(tombstone.LogID))
+			}
+			return nil
+		})
+	}
+	_ = group.Wait()
+	for i, tombstone := range tombstones {
+		if errs[i] == nil {
+			removed = append(removed, tombstone.LogID)
+		} else if b.closing.Err() == nil {
+			b.limitedLogger.Error("cannot remove the log of a deleted topic", "log", tombstone.Label, "id", tombstone.LogID, "error", errs[i])
+		}
+	}
+	return removed
+}
+
+// removeLog removes a log, be it open or left over; nil when there is none.
+func (b *Broker) removeLog(ctx context.Context, id engine.LogID) error {
+	err := b.engine.Delete(ctx, id)
+	if errors.Is(err, engine.ErrUnknownLog) {
+		if err = b.engine.Remove(ctx, id); errors.Is(err, engine.ErrUnknownLog) {
+			return nil
+		}
+	}
+	return err
+}
+
+// report proposes to forget the tombstones of removed logs, and reports whether the quorum took that.
+func (m *remover) report(logs []meta.LogID) bool {
+	if len(logs) == 0 {
+		return true
+	}
+	b := m.broker
+	ctx, cancel := context.WithTimeout(b.closing, tombstoneProposalTimeout)
+	defer cancel()
+	if _, err := b.options.Controller.Propose(ctx, meta.RemoveTombstones{Broker: b.options.NodeID, LogIDs: logs}); err != nil {
+		if b.closing.Err() == nil {
+			b.log.Warn("cannot report removed logs to the controller", "logs", len(logs), "error", err)
+		}
+		return false
+	}
+	for _, id := range logs {
+		m.reported[id] = true
+	}
+	return true
+}
