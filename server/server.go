@@ -163,7 +163,7 @@ func (s *Server) Failed() <-chan error { return s.failed }
 // until ctx ends, everything is flushed, files are closed and the directory
 // is free. It may be called again; all calls return the same. When a part has not
 // stopped some time after ctx, it returns ErrStillStopping and leaves that part
-// where it is.
+// where it is. That time is extended while the engine keeps closing logs.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.shutdown.Do(func() {
 		s.state.Store(int32(stateStopping))
@@ -191,13 +191,21 @@ func (s *Server) stopInTime(ctx context.Context) error {
 	defer bound.Stop()
 	notice := time.NewTimer(s.settleTimeout / 2)
 	defer notice.Stop()
+	open := 0 // logs that the engine was still closing at the last check
 	for {
 		select {
 		case err := <-stopped:
 			return err
 		case <-notice.C:
+			open = len(s.closingLabels())
 			s.config.Logger.Warn("the broker is still stopping", "part", s.stoppingPart(), "logs", s.closingLogs(), "goes_on_for", s.settleTimeout/2)
 		case <-bound.C:
+			if before := open; before > 0 { // tens of thousands of logs take longer, although the disk responds
+				if open = len(s.closingLabels()); open < before {
+					bound.Reset(s.settleTimeout)
+					continue
+				}
+			}
 			s.config.Logger.Error("graceful shutdown timed out", "part", s.stoppingPart(), "logs", s.closingLogs())
 			return fmt.Errorf("%w (%s)", ErrStillStopping, s.stoppingPart())
 		}
@@ -217,14 +225,18 @@ const closingLogsMax = 20
 
 // closingLogs names the logs that are not at rest.
 func (s *Server) closingLogs() string {
-	if s.engine == nil {
-		return ""
-	}
-	labels := s.engine.Closing()
+	labels := s.closingLabels()
 	if more := len(labels) - closingLogsMax; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(labels[:closingLogsMax], " "), more)
 	}
 	return strings.Join(labels, " ")
+}
+
+func (s *Server) closingLabels() []string {
+	if s.engine == nil {
+		return nil
+	}
+	return s.engine.Closing()
 }
 
 // stop gives back, last first, whatever was started. What waits for ctx and is
