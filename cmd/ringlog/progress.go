@@ -80,14 +80,15 @@ func (app *application) progressLines(name string, duration time.Duration) (done
 
 // bytesProgress is a bar over bytes.
 type bytesProgress struct {
-	bars *mpb.Progress // nil: nobody watches
-	bar  *mpb.Bar
-	name string
+	bars     *mpb.Progress // nil: nobody watches
+	bar      *mpb.Bar
+	name     string
+	counters decor.Decorator
 }
 
 // bytesProgress returns a bar that shows itself on a terminal with the first set.
 func (app *application) bytesProgress(name string) *bytesProgress {
-	p := &bytesProgress{name: name}
+	p := &bytesProgress{name: name, counters: decor.Counters(decor.SizeB1024(0), "% .1f of % .1f")}
 	if app.terminal && !app.json {
 		p.bars = mpb.New(mpb.WithOutput(app.errorOutput), mpb.WithWidth(48), mpb.WithRefreshRate(progressInterval))
 	}
@@ -101,7 +102,7 @@ func (p *bytesProgress) set(done, total int64) {
 	}
 	if p.bar == nil {
 		p.bar = p.bars.AddBar(total, mpb.BarRemoveOnComplete(),
-			mpb.PrependDecorators(decor.Name(p.name+" ")), mpb.AppendDecorators(decor.Counters(decor.SizeB1024(0), "% .1f of % .1f")))
+			mpb.PrependDecorators(decor.Name(p.name+" ")), mpb.AppendDecorators(p.counters))
 	}
 	p.bar.SetCurrent(min(done, total-1)) // what ends the bar is the work
 }
@@ -113,5 +114,26 @@ func (p *bytesProgress) done() {
 	}
 	if p.bars != nil {
 		p.bars.Wait()
+	}
+}
+
+// countProgress shows how many of a known number of things are done: a bar on a terminal, and elsewhere a line at
+// the first report and then one every progressLineInterval.
+type countProgress struct {
+	*bytesProgress
+	app    *application
+	toldAt time.Time
+}
+
+func (app *application) countProgress(name string) *countProgress {
+	p := &countProgress{bytesProgress: app.bytesProgress(name), app: app}
+	p.counters = decor.CountersNoUnit("%d of %d")
+	return p
+}
+
+func (p *countProgress) set(done, total int) {
+	if p.bytesProgress.set(int64(done), int64(total)); !p.app.terminal && !p.app.json && time.Since(p.toldAt) >= progressLineInterval {
+		p.toldAt = time.Now()
+		fmt.Fprintf(p.app.errorOutput, "%s: %d of %d\n", p.name, done, total)
 	}
 }

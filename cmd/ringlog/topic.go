@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -84,7 +86,9 @@ func newTopicCreate(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "create TOPIC...",
 		Short: "Create topics",
-		Long:  "Create topics. Omitted options use the broker's defaults.",
+		Long: `Create topics and wait until they are usable. Omitted options use the broker's
+defaults. Many topics are sent in batches of about 500 partitions; --timeout
+applies to each 500, and progress is shown on standard error.`,
 		Example: `  ringlog topic create orders --partitions 3
   ringlog topic create audit --config retention.ms=-1 --config max.message.bytes=4000000
   ringlog topic create clicks --config flush.messages=1000 --config flush.ms=200`,
@@ -110,7 +114,10 @@ func newTopicCreate(app *application) *cobra.Command {
 			values[name] = &value
 		}
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
-			created, err := admin.CreateTopics(ctx, partitions, replication, values, topics...)
+			created, err := app.createInBatches(topics, partitions, func(batch []string, timeout time.Duration) (kadm.CreateTopicResponses, error) {
+				admin.SetTimeoutMillis(int32(min(timeout.Milliseconds(), math.MaxInt32)))
+				return admin.CreateTopics(ctx, partitions, replication, values, batch...)
+			})
 			if err != nil {
 				return fmt.Errorf("creating topics: %w", err)
 			}
