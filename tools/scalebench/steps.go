@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"log"
 	"os/exec"
 	"slices"
 	"strings"
@@ -170,8 +171,8 @@ func (t *trial) restartAll(ctx context.Context) error {
 
 func (t *trial) restart(ctx context.Context, what string, stop func() error, start func(context.Context) error) error {
 	began := time.Now()
-	if err := stop(); err != nil {
-		return err
+	if err := stop(); err != nil { // the next startup recovers; the last row counts timeouts
+		log.Printf("shutdown of %s: %.200s", what, err)
 	}
 	t.record("Shutdown of "+what+", s", time.Since(began).Seconds())
 	began = time.Now()

@@ -73,7 +73,7 @@ func (t *trial) run(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
-	return t.countLines("ISR removals in all steps", isrRemovals...)
+	return errors.Join(t.countLines("ISR removals in all steps", isrRemovals...), t.countLines("Shutdowns that timed out", `msg="graceful shutdown timed out"`))
 }
 
 // command runs the binary as a client of the cluster.
