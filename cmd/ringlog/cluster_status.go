@@ -18,7 +18,7 @@ func newClusterStatus(app *application) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"health", "info"},
 		Short:   "Show brokers, the controller and unhealthy partitions",
-		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker or dedicated controller is fenced or unreachable, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica.`,
+		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker or dedicated controller is fenced or unreachable, a broker is far behind the metadata, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica.`,
 		Example: `  ringlog cluster status
   ringlog cluster status --json | jq .under_replicated_partitions`,
 		Args: exactly(),

@@ -8,9 +8,12 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
 )
 
 // Endpoint types of KIP-919.
@@ -45,5 +48,14 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 		described.NodeID, described.Rack, described.IsFenced = b.ID, b.Rack, b.Fenced
 		described.Host, described.Port = c.session.address(b)
 		answer.Brokers = append(answer.Brokers, described)
+	}
+}
+
+// describeBacklog tells Ringlog's own tools how far this broker is behind its metadata, if at all.
+func describeBacklog(c *call, response *kmsg.Tags) {
+	current := c.session.protocol.broker.Backlog()
+	backlog := features.Backlog{Logs: current.Logs, Seconds: int(current.Busy.Seconds())}
+	if encoded, err := json.Marshal(backlog); err == nil && backlog != (features.Backlog{}) {
+		response.Set(features.BacklogTag, encoded)
 	}
 }

@@ -71,6 +71,7 @@ func describeVersion(c *call, request, response *kmsg.Tags) {
 		if !c.session.protocol.broker.Image().Clustered() {
 			response.Set(features.StandaloneTag, nil)
 		}
+		describeBacklog(c, response)
 	})
 }
 

@@ -61,6 +61,8 @@ type Broker struct {
 	SupportedLevel int16  `json:"supported_feature_level"` // 0 if unknown
 	// Disks are without their replicas, and empty if unknown.
 	Disks []disks.Disk `json:"disks,omitempty"`
+	// Backlog is nil unless the broker is behind its metadata.
+	Backlog *features.Backlog `json:"backlog,omitempty"`
 
 	finalizedLevel int16
 	settings       map[string]string
@@ -268,6 +270,7 @@ func (s *Status) judge() {
 		if b.State != Up {
 			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is %s", b.ID, b.State))
 		}
+		s.judgeBacklog(b)
 	}
 	for _, c := range s.Controllers {
 		if c.State != features.ControllerUp {

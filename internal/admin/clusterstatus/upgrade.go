@@ -47,6 +47,8 @@ func (b *Broker) describe(ctx context.Context, broker kmsg.Requestor) {
 				b.Version = string(value)
 			case features.StandaloneTag:
 				b.standalone = true
+			case features.BacklogTag:
+				b.readBacklog(value)
 			}
 		})
 	}

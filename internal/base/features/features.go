@@ -22,6 +22,17 @@ const VersionTag = 0x524c
 // StandaloneTag is empty and follows VersionTag in the response of a standalone broker, which needs no finalization.
 const StandaloneTag = VersionTag + 1
 
+// BacklogTag follows VersionTag in the response of a broker that is behind its metadata, with a JSON Backlog.
+const BacklogTag = 0x5270
+
+// Backlog is the metadata that a broker has received and not carried out.
+type Backlog struct {
+	// Logs is how many logs it has yet to create.
+	Logs int `json:"logs"`
+	// Seconds is for how long it has been opening the logs of one change.
+	Seconds int `json:"seconds"`
+}
+
 // MirrorTag is a tagged field with a JSON request about mirrors; the response has it too. Changes travel in an empty
 // UpdateFeatures request, and status requests in ListPartitionReassignments.
 const MirrorTag = 0x5260
