@@ -124,7 +124,7 @@ func (s *store) install(tx *bbolt.Tx, received *raftpb.Snapshot) error {
 	at := position{index: received.GetMetadata().GetIndex(), term: received.GetMetadata().GetTerm()}
 	conf := received.GetMetadata().GetConfState()
 	state := tx.Bucket(bucketState)
-	if err := put(state, keySnapshot, encodeSnapshot(snapshot{at: at, voters: conf.GetVoters(), image: received.GetData()})); err != nil {
+	if err := putSnapshot(state, snapshot{at: at, voters: conf.GetVoters(), image: received.GetData()}); err != nil {
 		return err
 	}
 	if err := put(state, keyBoundary, encodePosition(at)); err != nil {
@@ -184,7 +184,7 @@ func (s *store) compact(at position, image []byte) error {
 	next := *s
 	err := s.update(func(tx *bbolt.Tx) error {
 		state := tx.Bucket(bucketState)
-		if err := put(state, keySnapshot, encodeSnapshot(snapshot{at: at, voters: s.conf.GetVoters(), image: image})); err != nil {
+		if err := putSnapshot(state, snapshot{at: at, voters: s.conf.GetVoters(), image: image}); err != nil {
 			return err
 		}
 		next.snapshotAt, next.snapshotBytes = at, int64(len(image))

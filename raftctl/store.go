@@ -21,6 +21,7 @@ import (
 //	identity   "identity"      format version, node id, cluster id
 //	state      "hard"          term, vote, commit
 //	           "boundary"      index and term of the entry before the first one kept
+//	           "pad1", "pad2"  empty: see putSnapshot
 //	           "snapshot"      index, term, voters, image (a frame of package meta)
 //	log        index (8, BE)   term, type, data
 //
@@ -137,7 +138,7 @@ func writeFirst(path string, who identity, initial snapshot) error {
 			put(tx.Bucket(bucketIdentity), keyIdentity, encodeIdentity(who)),
 			put(state, keyHard, encodeHard(&raftpb.HardState{Term: new(first.term), Vote: new(uint64(0)), Commit: new(first.index)})),
 			put(state, keyBoundary, encodePosition(first)),
-			put(state, keySnapshot, encodeSnapshot(initial)))
+			putSnapshot(state, initial))
 	})
 	return errors.Join(err, db.Close())
 }

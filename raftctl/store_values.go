@@ -41,6 +41,12 @@ func unseal(key, sealed []byte) ([]byte, error) {
 
 func put(bucket *bbolt.Bucket, key, value []byte) error { return bucket.Put(key, seal(key, value)) }
 
+// putSnapshot stores a snapshot on a bbolt leaf apart from the hard state, which nearly every transaction rewrites
+// together with its leaf. bbolt splits only a leaf of five keys or more, so two empty keys lie between them.
+func putSnapshot(state *bbolt.Bucket, s snapshot) error {
+	return errors.Join(put(state, []byte("pad1"), nil), put(state, []byte("pad2"), nil), put(state, keySnapshot, encodeSnapshot(s)))
+}
+
 // get reads and decodes a sealed value.
 func get[T any](bucket *bbolt.Bucket, key []byte, decode func([]byte) (T, error)) (T, error) {
 	var none T
