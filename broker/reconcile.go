@@ -17,7 +17,7 @@ import (
 const (
 	// logChangesParallel is how many logs are created or configured at
 	// once: each waits for a flush of its directory, and flushes run side by side.
-	logChangesParallel = 32
+	logChangesParallel = 64
 	// logOpensParallel is how many are opened at once at the start: each is a dozen small reads
 	// one after the other, and a device answers many at a time.
 	logOpensParallel = 128
