@@ -376,6 +376,29 @@ func (k *jobLock) unlock(s *shard) {
 	k.held = false
 }
 
+// jobSlots lets a limited number of jobs do something at a time, first come first served.
+type jobSlots struct {
+	used    int
+	waiters jobLock // only its queue is used
+}
+
+func (k *jobSlots) acquire(j *job, limit int) error {
+	if k.used < limit {
+		k.used++
+		return nil
+	}
+	k.waiters.held = true
+	return k.waiters.lock(j)
+}
+
+// release hands the slot to the job that waited longest.
+func (k *jobSlots) release(s *shard) {
+	k.waiters.held = true
+	if k.waiters.unlock(s); !k.waiters.held {
+		k.used--
+	}
+}
+
 // isClosed says whether err means that the shard ended under a job, rather
 // than that the disk failed.
 func isClosed(err error) bool {

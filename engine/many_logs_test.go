@@ -38,6 +38,29 @@ func TestOneJobFreesDescriptorsForAll(t *testing.T) {
 	}
 }
 
+func TestFirstAppendsDoNotFloodTheDisk(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{}, func(o *Options) { o.JournalBytes = 4 << 20 })
+	var logs []*Log
+	for i := range 2 * firstStepsMax {
+		r.id = LogID{1, byte(i), byte(i >> 8)}
+		r.open()
+		logs = append(logs, r.log)
+	}
+	var groups []*produced
+	for _, r.log = range logs {
+		groups = append(groups, r.submit(batchOf(1, 1, 100, 1)))
+	}
+	s := r.step.shards[0]
+	s.takeMessages()
+	if s.settle(); s.device.flying != firstStepsMax {
+		t.Errorf("%d operations are in flight, want %d", s.device.flying, firstStepsMax)
+	}
+	r.settle()
+	if s.firstSteps.used != 0 || slices.ContainsFunc(groups, func(p *produced) bool { return p.answered != 1 || p.Appends[0].Err != nil }) {
+		t.Errorf("%d slots are still used, or an append failed", s.firstSteps.used)
+	}
+}
+
 func TestForgettingALogDoesNotRebuildTheIndex(t *testing.T) {
 	var k keeper
 	k.setLoaded(nil)

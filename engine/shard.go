@@ -52,10 +52,11 @@ type shard struct {
 	takenAt  int
 	timers   timers
 
-	jobs      []*job // all that live and jobsEnded that have ended, in order of their start
-	jobsEnded int
-	readyJobs []*job
-	watchers  []*job // in job.until
+	jobs       []*job // all that live and jobsEnded that have ended, in order of their start
+	jobsEnded  int
+	firstSteps jobSlots // see firstStepsMax
+	readyJobs  []*job
+	watchers   []*job // in job.until
 
 	logs     []*Log // open ones, in order of opening
 	leaving  []*Log // being deleted: closed, and not durably gone

@@ -15,6 +15,9 @@ const (
 	noSpaceRepeat = 10 * time.Second
 	// sparesMax is how many freed segments a log keeps for itself (rule 8).
 	sparesMax = 1
+	// firstStepsMax is how many new or closed logs of a shard open their segment and reserve space at once. With thousands,
+	// operations would wait in the kernel for so long that the disk counted as not responding.
+	firstStepsMax = 128
 	// firstStepBytes is all that a nearly empty segment preallocates.
 	firstStepBytes = 32 << 10
 )
@@ -140,6 +143,12 @@ func (l *Log) prepared(err error) {
 
 // runPrepare reserves until there is nothing to reserve.
 func (l *Log) runPrepare(j *job) error {
+	if s := l.shard; !l.active.isOpen || l.active.prepared == 0 { // busy logs do not queue behind these
+		if err := s.firstSteps.acquire(j, firstStepsMax); err != nil {
+			return err
+		}
+		defer s.firstSteps.release(s)
+	}
 	small := false // the step is to be as small as can be: a larger one found no space
 	for l.usable() == nil {
 		if !l.active.isOpen {
