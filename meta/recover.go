@@ -64,7 +64,7 @@ const (
 	SurvivorLogMissing SurvivorState = "log_missing"
 	// SurvivorNoReplica means that the partition was stored on other nodes only.
 	SurvivorNoReplica SurvivorState = "no_replica"
-	// SurvivorOnBrokers means that the survivor is a dedicated controller, and that it knows of replicas that were in sync.
+	// SurvivorOnBrokers means that the cluster has dedicated controllers, and that only other brokers had in-sync replicas.
 	SurvivorOnBrokers SurvivorState = "on_brokers"
 )
 
@@ -107,16 +107,34 @@ func (h *SurvivorHistory) Append(index uint64, command Command) {
 	}
 }
 
-// State classifies the survivor's replica of a partition of Image. A node that shut down in sync holds as much as
-// one that was killed in sync, although only the first has left the ISR.
+// State classifies a partition of Image.
 func (h *SurvivorHistory) State(topic *Topic, p *Partition) SurvivorState {
+	state := h.replicaState(topic, p)
+	if !state.Eligible() && len(h.othersInSync(p)) > 0 && h.BrokersSurvive() {
+		return SurvivorOnBrokers
+	}
+	return state
+}
+
+// BrokersSurvive reports whether the quorum was on dedicated controllers, so that its loss says nothing about the
+// brokers' disks.
+func (h *SurvivorHistory) BrokersSurvive() bool {
+	return slices.ContainsFunc(h.Image.members, func(m Member) bool {
+		return m.Role == RoleController && (m.Voter || m.Nominated || m.ID == h.survivor)
+	})
+}
+
+func (h *SurvivorHistory) othersInSync(p *Partition) []int32 {
+	return except(slices.Concat(p.ISR, p.ELR), h.survivor)
+}
+
+// replicaState classifies the survivor's own replica. A node that shut down in sync holds as much as one that was
+// killed in sync, although only the first has left the ISR.
+func (h *SurvivorHistory) replicaState(topic *Topic, p *Partition) SurvivorState {
 	inSync := func(p *Partition) bool {
 		return slices.Contains(p.ISR, h.survivor) || slices.Contains(p.ELR, h.survivor)
 	}
-	self, _ := h.Image.Member(h.survivor)
 	switch log, hosted := p.Log(h.survivor); {
-	case self.Role == RoleController && len(p.ISR)+len(p.ELR) > 0:
-		return SurvivorOnBrokers
 	case !hosted:
 		return SurvivorNoReplica
 	case log.Made && h.MissingLogs[log.ID]:
@@ -133,7 +151,7 @@ func (h *SurvivorHistory) State(topic *Topic, p *Partition) SurvivorState {
 
 // Recover returns the first image of a new generation, whose only voter is the survivor. All brokers are fenced
 // and all partitions leaderless, with at most the survivor eligible, so that empty nodes can replace the others.
-// If the survivor is a dedicated controller, the replicas that were in sync stay eligible.
+// With dedicated controllers, a partition that the survivor cannot lead keeps its in-sync replicas eligible.
 // Members keep their directories, logs and nominations, and lose their peer addresses.
 func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 	if err := h.check(r); err != nil {
@@ -162,7 +180,7 @@ func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 	c.updateAll(func(topic *Topic, p *Partition) {
 		var eligible []int32
 		if state := h.State(topic, p); state == SurvivorOnBrokers {
-			eligible = slices.Concat(p.ISR, p.ELR)
+			eligible = h.othersInSync(p)
 		} else if state.Eligible() {
 			eligible = []int32{h.survivor}
 		}

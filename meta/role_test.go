@@ -109,3 +109,36 @@ func TestRoleEncodingIsPinned(t *testing.T) {
 		t.Errorf("the encoding has changed (%v):\n%s", err, got)
 	}
 }
+
+func TestRecoveryFromABrokerKeepsReplicasEligible(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		survivor  int32
+		dedicated bool
+		missing   bool
+		want      []int32
+	}{
+		{name: "no replica", survivor: 4, dedicated: true, want: []int32{0, 1}},
+		{name: "out of sync", survivor: 2, dedicated: true, want: []int32{0, 1}},
+		{name: "log missing", survivor: 1, dedicated: true, missing: true, want: []int32{0}},
+		{name: "in sync", survivor: 1, dedicated: true, want: []int32{1}},
+		{name: "the controllers only observe", survivor: 4},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newRoleScene(t)
+			if c.dedicated {
+				s.accepts(NominateVoters{[]int32{0, 7, 8}})
+			}
+			s.accepts(FenceBroker{ID: 2, Epoch: s.epoch(2)})
+			log, _ := s.topic("t").Partitions[0].Log(1)
+			s.accepts(ReportLogs{Broker: 1, BrokerEpoch: s.epoch(1), Logs: []LogReport{{Topic: s.topic("t").ID, LogID: log.ID}}})
+			h := NewSurvivorHistory(c.survivor, s.image)
+			h.MissingLogs = map[LogID]bool{log.ID: c.missing}
+			var err error
+			if s.image, err = h.Recover(Recovery{}); err != nil {
+				t.Fatal(err)
+			}
+			s.expect(NoLeader, nil, c.want)
+		})
+	}
+}

@@ -44,6 +44,8 @@ type RecoverReport struct {
 	NodeID    int32  `json:"node_id"`
 	// Controller is set if the survivor is a dedicated controller, which holds no records.
 	Controller bool `json:"controller,omitempty"`
+	// BrokersSurvive is set if the quorum was on dedicated controllers. The brokers are then expected to keep their logs.
+	BrokersSurvive bool `json:"brokers_survive,omitempty"`
 	// LastTerm and LastIndex name the last metadata entry. The survivor with the highest pair knows the most.
 	LastTerm  uint64  `json:"last_term"`
 	LastIndex uint64  `json:"last_index"`
@@ -230,7 +232,7 @@ func (r *recoveryPlan) describe(options RecoverOptions) {
 		Responding: []int32{}, Partitions: []RecoveredPartition{}, DryRun: options.DryRun}
 	r.report.Voters, _ = found.Voters()
 	self, _ := found.Member(r.identity.nodeID)
-	r.report.Controller = self.Role == meta.RoleController
+	r.report.Controller, r.report.BrokersSurvive = self.Role == meta.RoleController, r.survivor.BrokersSurvive()
 	if found.UsesRemoteStore() {
 		r.report.RemoteStore = "read_only"
 		if options.TakeStore {

@@ -105,7 +105,7 @@ var survivorStates = []struct {
 }{
 	{meta.SurvivorInSync, "in sync when this node stopped"},
 	{meta.SurvivorShutDown, "in sync until this node shut down; other replicas were still running"},
-	{meta.SurvivorOnBrokers, "in sync on brokers when this controller stopped"},
+	{meta.SurvivorOnBrokers, "in sync on other nodes when this node stopped"},
 	{meta.SurvivorOutOfSync, "out of sync, so acknowledged records may be missing"},
 	{meta.SurvivorLogMissing, "assigned to this node, but missing from its directory"},
 	{meta.SurvivorNoReplica, "stored on other nodes only"},
@@ -118,8 +118,9 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		app.printPartitions(r, s.text, s.state != meta.SurvivorInSync && s.state != meta.SurvivorOnBrokers, func(p server.RecoveredPartition) bool { return p.State == s.state })
 	}
 	app.printPartitions(r, "being reassigned; the moves resume", true, func(p server.RecoveredPartition) bool { return p.Reassigning })
-	if r.Controller {
-		fmt.Fprintln(out, "This node is a dedicated controller: metadata changes after it stopped are lost. Run recover --join on every broker, which keeps its records.")
+	if r.BrokersSurvive {
+		fmt.Fprintln(out, "Metadata changes after this node stopped are lost. Brokers have the metadata too: if --dry-run shows a higher term or index on another node, recover that one.")
+		fmt.Fprintln(out, "Run recover --join on every broker and controller that kept its data, except the recovered one. Brokers keep their records.")
 	} else if !options.Copy {
 		fmt.Fprintln(out, "Anything that the cluster acknowledged after this node stopped is not in this directory.")
 	}

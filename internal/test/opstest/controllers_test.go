@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // newDedicatedSite lays out brokers with ids from 1 and three controllers with ids from 101.
@@ -132,6 +133,34 @@ func TestRecoveryFromADedicatedController(t *testing.T) {
 		}
 		return nil
 	}))
+}
+
+func TestRecoveryFromABrokerWithNewerMetadata(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := newDedicatedSite(t, 2)
+	must(t, s.Start(t.Context()))
+	s.activeController()
+	stale, survivor := s.Controllers[2], s.Nodes[0]
+	must(t, stale.Stop())
+	s.run("topic create orders -p 2 --replication-factor 1", "") // one partition on each broker
+	s.fill("orders", 6, 1)
+	s.Kill()
+	s.loseDisks(s.Controllers[:2]...)
+	if output := s.recover(survivor); strings.Contains(output, "--unclean") {
+		t.Fatal(output)
+	}
+	s.recover(stale, "--join")
+	s.recover(s.Nodes[1], "--join")
+	for _, n := range s.Controllers {
+		n.Argv = slices.Concat(n.Argv, peersOf(append(slices.Clone(s.Controllers), survivor)...))
+	}
+	must(t, survivor.Start(t.Context()))
+	must(t, s.Start(t.Context()))
+	s.activeController()
+	if records := strings.Count(s.run("consume orders --until end --json", ""), `"offset"`); records != 6 {
+		t.Errorf("%d of 6 records are left", records)
+	}
 }
 
 func TestMoveToDedicatedControllers(t *testing.T) {
