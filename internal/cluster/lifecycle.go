@@ -24,6 +24,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	self := n.identity()
 	member, _ := quorum.Image().Member(self.NodeID)
 	self.ClusterID, self.Generation, self.Incarnation = quorum.Image().ClusterID, quorum.Image().Generation(), member.Incarnation
+	self.Recovered = quorum.Image().ProducerIDFloor() > 0
 	n.self.Store(&self)
 	if err := n.checkHistory(ctx, quorum); err != nil {
 		return err

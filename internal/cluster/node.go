@@ -104,6 +104,7 @@ func New(options Options) *Node {
 	}
 	member, _ := options.Stored.Member(options.Self.NodeID)
 	options.Self.Incarnation, options.Self.Generation = member.Incarnation, options.Stored.Generation()
+	options.Self.Recovered = options.Stored.ProducerIDFloor() > 0
 	options.Self.Level, options.Self.Run = int16(meta.LevelMax), rand.Uint64()|1
 	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
 		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity), callers: make(map[int32]peer.Identity)}

@@ -111,16 +111,16 @@ func (n *Node) checkDigest(ctx context.Context) error {
 }
 
 // Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster, and
-// changes its generation only if anyGeneration is set.
+// changes its generation only if anyGeneration is set: see rejoinable.
 //
 // The node may keep its raft id. The other voters commit its join without it, so the snapshot holds every entry that
 // it ever acknowledged and that counts, and starts in a term in which no election is left to decide.
 func (n *Node) Rejoin(ctx context.Context, anyGeneration bool) (*raftctl.Snapshot, error) {
 	for self := n.identity(); ; {
 		seen, cause := n.survey(ctx, n.knownAddresses()...)
-		members, err := chooseMembers(self, self.ClusterID, slices.DeleteFunc(seen, func(s sighting) bool {
-			return s.ClusterID != self.ClusterID || s.Generation != self.Generation && !(anyGeneration && s.listed)
-		}))
+		seen, refounded := view{self, n.options.Stored, seen}.rejoinable(anyGeneration)
+		cause = errors.Join(refounded, cause)
+		members, err := chooseMembers(self, self.ClusterID, seen)
 		if err != nil {
 			return nil, err
 		}
@@ -142,6 +142,25 @@ func (n *Node) Rejoin(ctx context.Context, anyGeneration bool) (*raftctl.Snapsho
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
 		}
 	}
+}
+
+// rejoinable returns the nodes whose metadata may replace this node's, and an error if a seed was left out because it
+// founded the cluster again. A node that cannot read its metadata does not know its generation, and accepts any.
+func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error) {
+	for _, s := range v.seen {
+		switch {
+		case s.ClusterID != v.self.ClusterID:
+		case s.Generation == v.self.Generation:
+			nodes = append(nodes, s)
+		case !anyGeneration || !s.listed:
+		case s.Recovered || !v.image.Clustered():
+			nodes = append(nodes, s)
+		default:
+			refounded = fmt.Errorf("peer %s belongs to a cluster that was founded separately with the same id, not recovered, and lacks this node's topics; "+
+				"stop its nodes and start them with empty data directories and the recovered node in peers, or, to give up this node's data, empty its directory", s.dialed)
+		}
+	}
+	return nodes, refounded
 }
 
 // knownAddresses returns the seeds and the recorded addresses of the other voters, except those that may be the originals of a copy.

@@ -27,6 +27,15 @@ func (r Role) check(image *meta.Image, node int32) error {
 	return image.CheckRole(node, r.Wanted)
 }
 
+// checkStored is check against the metadata on this node's disk, which lacks what happened while the node was down.
+func (r Role) checkStored(stored *meta.Image, node int32) error {
+	err := r.check(stored, node)
+	if m, known := stored.Member(node); err != nil && known && r.Stated {
+		return fmt.Errorf("%w; if the cause was removed while this node was down, start it once with process.roles=%s to update its metadata", err, m.Role)
+	}
+	return err
+}
+
 // checkPeers keeps a dedicated controller away from older releases, which would admit it as a broker.
 func (r Role) checkPeers(seen []sighting) error {
 	for _, s := range seen {

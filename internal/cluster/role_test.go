@@ -21,3 +21,33 @@ func TestRoleIsCheckedBeforeJoining(t *testing.T) {
 	expect(t, "older peer", dedicated.checkPeers([]sighting{current, see(3, "empty")}), "node 3 at old3 runs a release without")
 	expect(t, "older peer of a broker", Role{meta.RoleBroker, true}.checkPeers([]sighting{see(3, "")}), "")
 }
+
+func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
+	stored, founded, recovered := threeVoters(t), see(2, "foreign serving"), see(3, "foreign serving")
+	recovered.Recovered = true
+	for _, c := range []struct {
+		name   string
+		stored *meta.Image
+		seen   sighting
+		marked bool
+		joins  bool
+		want   string
+	}{
+		{"founded again", stored, founded, true, false, "founded separately"},
+		{"recovered", stored, recovered, true, true, ""},
+		{"recovered, without --join", stored, recovered, false, false, ""},
+		{"same generation", stored, see(2, "serving"), true, true, ""},
+		{"unreadable metadata", meta.NewImage(), founded, true, true, ""},
+	} {
+		nodes, err := view{member(1), c.stored, []sighting{c.seen}}.rejoinable(c.marked)
+		if expect(t, c.name, err, c.want); (len(nodes) > 0) != c.joins {
+			t.Errorf("%s: it would join %v", c.name, nodes)
+		}
+	}
+}
+
+func TestRefusalFromStoredMetadataHasAWayOut(t *testing.T) {
+	stored := applied(t, threeVoters(t), meta.RaiseLevel{Level: meta.LevelRecovery}, meta.SetRole{ID: 2, DirectoryID: member(2).DirectoryID, Role: meta.RoleController})
+	expect(t, "former voter", Role{meta.RoleBroker, true}.checkStored(stored, 2), "start it once with process.roles=controller")
+	expect(t, "unchanged role", Role{meta.RoleController, true}.checkStored(stored, 2), "")
+}

@@ -105,7 +105,7 @@ func (n *Node) Verify(ctx context.Context) error {
 		return foreign
 	}
 	n.verified = seen
-	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.check(stored, n.id()))
+	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.checkStored(stored, n.id()))
 }
 
 // view is what a starting node knows: its own metadata, and the nodes that respond.
@@ -189,7 +189,7 @@ func (v view) checkGeneration() error {
 		replaced := v.image.Retired(s.NodeID, s.Incarnation) && m.PeerAddress != s.Address
 		if s.ClusterID == v.self.ClusterID && s.Generation != v.self.Generation && s.HasQuorum && m.Voter && m.ID != v.self.NodeID && !replaced {
 			return fmt.Errorf("%w: node %d at %s serves another generation of cluster %s, which was recovered or founded again without this data directory; "+
-				"to join it, start with an empty data directory, or run ringlog cluster recover --join, which discards the metadata and keeps the logs; "+
+				"to join it, start with an empty data directory, or, if it was recovered, run ringlog cluster recover --join, which discards the metadata and keeps the logs; "+
 				"if the other nodes started without their disks, stop them all and mount the disks instead",
 				raftctl.ErrWrongCluster, s.NodeID, s.dialed, s.ClusterID)
 		}

@@ -34,6 +34,8 @@ type Identity struct {
 	Level int16 `json:",omitempty"`
 	// Generation is meta.Image.Generation.
 	Generation [16]byte `json:",omitzero"`
+	// Recovered is set if the generation comes from a recovery, not from founding a cluster.
+	Recovered bool `json:",omitempty"`
 	// Run is drawn by each process, so it differs between copies of a data directory. Older releases omit it.
 	Run uint64 `json:",omitempty"`
 	// HasQuorum is set while the node knows a leader of the metadata quorum. Older releases omit it.
