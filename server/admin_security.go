@@ -66,6 +66,22 @@ func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 	return security.NewWeb(options)
 }
 
+const controllerLoginRemedy = "add ADMIN:SASL_SSL to " + protocolMapSetting + ", or set authorizer.class.name"
+
+// controllerLacksLogin reports whether the admin port is open although on a broker it would use a client listener's login.
+func (r *resolved) controllerLacksLogin() bool {
+	return r.AdminAddr != AdminOff && r.unopenedSecurity.login && r.newWeb("", nil).Methods() == security.LoginMethods{}
+}
+
+// checkControllerLogin refuses to expose an admin port without the login that admin-strict promises.
+func (r *resolved) checkControllerLogin() error {
+	if r.controllerLacksLogin() && r.AdminStrict && (r.adminIsRemote() || r.AdminTLSProxy) {
+		return fmt.Errorf("%s: the admin port would need no login, because a dedicated controller does not use the client listeners' authentication: %s",
+			adminStrictSetting, controllerLoginRemedy)
+	}
+	return nil
+}
+
 // adminWarnings covers what the admin port allows unless admin-strict is set, and settings that keep the console from working.
 func (r *resolved) adminWarnings() (all []SettingWarning) {
 	if r.AdminAddr == AdminOff {
@@ -80,6 +96,9 @@ func (r *resolved) adminWarnings() (all []SettingWarning) {
 	if r.adminIsRemote() && !r.AdminStrict {
 		warn(adminStrictSetting, "the admin port checks the Host header of browsers only", "protection from DNS rebinding depends on recognizing the browser",
 			"list the port's names in "+adminHostsSetting+" and set "+adminStrictSetting)
+	}
+	if r.controllerLacksLogin() {
+		warn("admin-addr", "clients must authenticate, but a dedicated controller's admin port needs no login", "anyone who reaches it can read /metrics", controllerLoginRemedy)
 	}
 	if needsLogin && !guarded && !r.AdminStrict {
 		warn(adminStrictSetting, "clients must authenticate, but /metrics and /v1 need no login", "anyone who reaches the admin port can list topics and groups",

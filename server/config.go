@@ -245,13 +245,14 @@ type resolved struct {
 	frameBytes int // socket.request.max.bytes
 	defaults   *meta.Defaults
 
-	listeners          []*endpoint // for clients
-	*endpoint                      // the first of them
-	native             *endpoint   // nil if the native protocol is off
-	added              []added     // the HTTP frontend and Config.Frontends
-	controllerListener address     // zero unless KafkaAddr has one
-	unopened           []string    // the client listeners of a dedicated controller
-	peering            *peering    // nil on a standalone broker
+	listeners          []*endpoint    // for clients
+	*endpoint                         // the first of them
+	native             *endpoint      // nil if the native protocol is off
+	added              []added        // the HTTP frontend and Config.Frontends
+	controllerListener address        // zero unless KafkaAddr has one
+	unopened           []string       // the client listeners of a dedicated controller
+	unopenedSecurity   clientSecurity // what those listeners ask of clients
+	peering            *peering       // nil on a standalone broker
 }
 
 // resolve checks c and works out what follows from it. The error joins all faults.

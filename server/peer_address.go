@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -10,6 +11,7 @@ import (
 
 	"ringlog/internal/security"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 // Kafka's files for separate roles lack two addresses that Ringlog needs: a broker has no controller listener, and a
@@ -19,7 +21,7 @@ import (
 func (r *resolved) deriveBrokerPeerAddress(peers []peerEntry) {
 	p := r.peering
 	p.anyPort, p.listen = true, address{"127.0.0.1", peers[0].port}
-	if slices.ContainsFunc(peers, func(e peerEntry) bool { return !e.loopback() }) {
+	if slices.ContainsFunc(peers, func(e peerEntry) bool { return !e.loopback() }) && !r.joinedOnLoopback() {
 		model := r.endpoint
 		for _, e := range r.listeners {
 			if strings.EqualFold(e.name, r.security[security.InterBrokerListener]) {
@@ -31,6 +33,21 @@ func (r *resolved) deriveBrokerPeerAddress(peers []peerEntry) {
 	if slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return e.listen.clashes(p.listen) }) {
 		p.listen.port = 0
 	}
+}
+
+// joinedOnLoopback reports whether the data directory records the default peer address of older releases. Such a
+// node keeps it, so that an upgrade does not open its peer port to the network.
+func (r *resolved) joinedOnLoopback() bool {
+	path := raftctl.Path(r.DataDir)
+	stored, err := raftctl.Inspect(path)
+	if errors.Is(err, raftctl.ErrLocked) { // the configuration of a running broker is being checked
+		stored, err = raftctl.InspectCopy(path)
+	}
+	if err != nil {
+		return false // a new node, or startup reports the error
+	}
+	m, _ := stored.Image.Member(r.nodeID)
+	return m.PeerAddress == address{"127.0.0.1", defaultPeerPort}.String()
 }
 
 // controllerHost returns the host that a dedicated controller on all interfaces advertises: that of the entry in

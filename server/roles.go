@@ -55,6 +55,13 @@ func (r *resolved) checkRole(peers []peerEntry) error {
 	return nil
 }
 
+// clientSecurity summarizes the client listeners that a dedicated controller does not open. They still show that the
+// operator wants a secured cluster.
+type clientSecurity struct {
+	secure bool // one has TLS or SASL
+	login  bool // one authenticates its clients
+}
+
 // dropClientListeners keeps a dedicated controller from opening the client listeners of a configuration that it shares with brokers.
 func (r *resolved) dropClientListeners() {
 	if !r.isController() {
@@ -62,6 +69,9 @@ func (r *resolved) dropClientListeners() {
 	}
 	for _, e := range r.clientEndpoints() {
 		r.unopened = append(r.unopened, e.name+"://"+e.listen.String())
+		protocol := cmp.Or(e.protocol, r.mappedProtocol(e.name), plaintext)
+		r.unopenedSecurity.secure = r.unopenedSecurity.secure || protocol != plaintext
+		r.unopenedSecurity.login = r.unopenedSecurity.login || r.security.Authenticates(protocol, e.name)
 	}
 	r.listeners, r.endpoint, r.native, r.added = nil, &endpoint{}, nil, nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 // describeRole loads settings that are separated by spaces, and describes the ports and the warnings.
@@ -33,6 +34,9 @@ func TestSettingsOfSeparateRoles(t *testing.T) {
 		plain      = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,IN:PLAINTEXT,OUT:PLAINTEXT "
 		sasl       = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT"
 		logins     = " sasl.enabled.mechanisms=PLAIN listener.name.controller.plain.sasl.jaas.config=x listener.name.client.plain.sasl.jaas.config=x"
+		shared     = controller + "listeners=CONTROLLER://:9090,OUT://:9092 listener.security.protocol.map=CONTROLLER:PLAINTEXT,OUT:"
+		remote     = " admin-addr=:9644 admin-allow-remote=true admin-strict=true"
+		unnamed    = "node.id=2 process.roles=controller peers=1@c1:9090,2@c2:9090 listeners="
 		sample     = " controller.listener.names=CONTROLLER controller.quorum.bootstrap.servers=localhost:9093"
 	)
 	for settings, want := range map[string]string{
@@ -49,12 +53,42 @@ func TestSettingsOfSeparateRoles(t *testing.T) {
 		broker + plain + "peer-addr=:9099":     "listens at :9099 as localhost:9099",
 		broker + plain + "native-addr=b4:9090": "listens at :0 as b4:0",
 
+		unnamed + "SASL_SSL://:9092":                                       "full access without authentication",
+		unnamed + "SSL://:9092":                                            "full access without authentication",
+		unnamed + "PLAINTEXT://:9092":                                      "controller listens at c2:9090",
+		shared + "SASL_SSL":                                                "admin port needs no login",
+		shared + "SASL_SSL" + remote:                                       "admin port would need no login",
+		shared + "SSL ssl.client.auth=required" + remote:                   "admin port would need no login",
+		shared + "SSL listener.name.out.ssl.client.auth=required" + remote: "admin port would need no login",
+		shared + "SSL" + remote:                                            "as c2:9090",
+		shared + "SASL_SSL,ADMIN:SASL_PLAINTEXT sasl.enabled.mechanisms=SCRAM-SHA-256" + remote: "as c2:9090",
+
 		"node.id=1 process.roles=controller listeners=CONTROLLER://:9093" + sample:     "controller listens at :9093 as localhost:9093",
 		"node.id=2 process.roles=broker listeners=PLAINTEXT://localhost:9092" + sample: "broker listens at 127.0.0.1:9093",
 		"node.id=1 process.roles=controller peers=1@c1:9093":                           "controller listens at c1:9093",
 	} {
 		if got := describeRole(t, settings); !strings.Contains(got, want) {
 			t.Errorf("%s:\n got %s\nwant %s", settings, got, want)
+		}
+	}
+}
+
+func TestBrokerKeepsTheLoopbackPeerAddressOfAnOlderRelease(t *testing.T) {
+	for _, c := range []struct{ recorded, protocol, want string }{
+		{"127.0.0.1:9093", "PLAINTEXT", "listens at 127.0.0.1:9093 as 127.0.0.1:9093"},
+		{"127.0.0.1:9093", "SASL_PLAINTEXT", "listens at 127.0.0.1:9093 as 127.0.0.1:9093"},
+		{"localhost:9093", "PLAINTEXT", "listens at :9093 as localhost:9093"},
+	} {
+		dir := t.TempDir()
+		image, _, _, _ := meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: "c"})
+		image, _, _, _ = meta.Apply(image, 2, meta.JoinCluster{ID: 1, PeerAddress: "127.0.0.1:0"})
+		image, _, _, _ = meta.Apply(image, 3, meta.JoinCluster{ID: 4, PeerAddress: c.recorded})
+		store, err := raftctl.Open(t.Context(), dir, raftctl.Options{NodeID: 4, ClusterID: "c", Join: &raftctl.Snapshot{ClusterID: "c", Term: 1, Image: meta.AppendImage(nil, image)}})
+		mustSucceed(t, err)
+		mustSucceed(t, store.Close())
+		settings := fmt.Sprintf("node.id=4 process.roles=broker peers=1@192.0.2.1:9093 listeners=%s://:9092 advertised.listeners=%[1]s://localhost:9092 log.dirs=%s", c.protocol, dir)
+		if got := describeRole(t, settings); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
 		}
 	}
 }

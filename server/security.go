@@ -70,7 +70,8 @@ func (r *resolved) firstSecure() *endpoint {
 }
 
 func (r *resolved) isSecure() bool {
-	return r.authority.Enforcing() || slices.ContainsFunc(slices.Collect(maps.Values(r.protocols)), func(p string) bool { return p != "" && p != plaintext })
+	return r.authority.Enforcing() || r.unopenedSecurity.secure ||
+		slices.ContainsFunc(slices.Collect(maps.Values(r.protocols)), func(p string) bool { return p != "" && p != plaintext })
 }
 
 // resolveSecurity configures every port. REQUIRES: the rest is resolved without a fault.
@@ -107,7 +108,10 @@ func (r *resolved) resolveSecurity() (err error) {
 			faults = append(faults, fmt.Errorf("%s would have no effect: it applies to no listener with that security protocol; see listeners and %s", name, protocolMapSetting))
 		}
 	}
-	return errors.Join(faults...)
+	if err := errors.Join(faults...); err != nil {
+		return err
+	}
+	return r.checkControllerLogin()
 }
 
 // resolvePeerSecurity takes the PEER entry, or else what Kafka's controller and inter-broker settings ask for.

@@ -55,6 +55,11 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 	return l, err
 }
 
+// Authenticates reports whether a listener would require a login or a certificate. It reads no files.
+func (s Settings) Authenticates(protocol string, names ...string) bool {
+	return strings.HasPrefix(protocol, "SASL") || protocol == "SSL" && scope{s, names}.get(clientAuth) == "required"
+}
+
 func (l *Listener) configureSASL(s scope, log *slog.Logger) (err error) {
 	l.mechanisms, l.passwords = split(strings.ToUpper(s.get(saslMechanisms)), ","), map[string]string{}
 	if len(l.mechanisms) == 0 {
