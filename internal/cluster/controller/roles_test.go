@@ -66,3 +66,29 @@ func TestOnlyVoterHandsOverToOneController(t *testing.T) {
 	s.addController(7, 3)
 	s.expectVoters(7)
 }
+
+func TestBrokersKeepTheirVotesWithoutSuccessors(t *testing.T) {
+	s := newScene(t, 5)
+	s.apply(meta.RaiseLevel{Level: meta.LevelRecovery})
+	s.apply(meta.NominateVoters{IDs: []int32{0, 1, 2, 3, 4}})
+	s.run(2, healthy)
+	s.makeBrokers(3, 4)
+	s.expectVoters(0, 1, 2, 3, 4)
+	s.addController(7, 5)
+	s.expectVoters(0, 1, 2, 4, 7)
+}
+
+func TestQuorumDoesNotShrinkWhileAControllerIsDown(t *testing.T) {
+	s := newScene(t, 3)
+	for id := int32(7); id <= 9; id++ {
+		s.addController(id, 5)
+	}
+	s.makeBrokers(0)
+	without8 := func(h *Heartbeat) bool { return h.ID != 8 }
+	s.run(20, without8)
+	s.apply(meta.SetRole{ID: 1, Role: meta.RoleBroker})
+	s.run(2, without8)
+	s.expectVoters(1, 2, 7, 8, 9)
+	s.run(3, healthy)
+	s.expectVoters(2, 7, 8, 9)
+}

@@ -44,7 +44,7 @@ func changeVoters(image *meta.Image) (Decision, bool) {
 }
 
 // relieveBroker withdraws the nomination of a member that has been restarted with process.roles=broker. A dedicated
-// controller takes its place, unless the quorum tolerates as much without it.
+// controller takes its place. Without a spare one, the quorum shrinks only towards dedicated controllers: see mayShrink.
 func relieveBroker(image *meta.Image) (Decision, bool) {
 	members := image.Members()
 	at := slices.IndexFunc(members, func(m meta.Member) bool { return m.Nominated && m.Role == meta.RoleBroker })
@@ -53,14 +53,28 @@ func relieveBroker(image *meta.Image) (Decision, bool) {
 	}
 	voters, nominated := image.Voters()
 	command := meta.NominateVoters{IDs: slices.DeleteFunc(nominated, func(id int32) bool { return id == members[at].ID })}
-	staying := len(slices.DeleteFunc(image.MembersWith(meta.RoleCombined, meta.RoleController), func(m meta.Member) bool { return !m.Nominated }))
 	if spare := slices.IndexFunc(members, func(m meta.Member) bool { return m.Role == meta.RoleController && !m.Nominated && image.Alive(m.ID) }); spare >= 0 {
 		command.IDs = append(command.IDs, members[spare].ID)
-	} else if staying < tolerantQuorum && len(voters) > 1 {
+	} else if !mayShrink(image) && len(voters) > 1 {
 		return Decision{}, false
 	}
 	_, _, _, err := meta.Apply(image, image.Index+1, command) // it is rejected while too many of them are down
 	return Decision{command, "process.roles=broker"}, err == nil
+}
+
+// mayShrink reports whether enough dedicated controllers vote to tolerate a failure, and all voters that stay are alive.
+func mayShrink(image *meta.Image) bool {
+	controllers := 0
+	for _, m := range image.Members() {
+		switch {
+		case !m.Nominated || m.Role == meta.RoleBroker:
+		case !image.Alive(m.ID):
+			return false
+		case m.Role == meta.RoleController:
+			controllers++
+		}
+	}
+	return controllers >= tolerantQuorum
 }
 
 func countAlive(image *meta.Image, m meta.Member) int {
