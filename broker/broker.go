@@ -83,6 +83,7 @@ type Broker struct {
 	options Options
 	engine  engine.API
 	log     *slog.Logger
+	began   time.Time
 	// limitedLogger is for lines that clients can provoke.
 	limitedLogger *ratelog.Logger
 	// fetchBytesMax is fetch.max.bytes, above which no client can ask.
@@ -141,7 +142,7 @@ func New(o Options) *Broker {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	b := &Broker{options: o, engine: o.Engine, log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval)}
+	b := &Broker{options: o, began: time.Now(), engine: o.Engine, log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval)}
 	b.closing, b.close = context.WithCancelCause(context.Background())
 	b.view.Store(&view{image: meta.NewImage(), defaults: o.Defaults, replaced: make(chan struct{})})
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)

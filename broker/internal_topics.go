@@ -90,6 +90,9 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string) (*meta.To
 // they come from here.
 func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.Topic, error) {
 	d, prefix := b.options.Defaults, internalTopicSettings[name]
+	if err := b.checkBrokersJoined(b.Image(), prefix+"replication.factor"); err != nil {
+		return nil, err
+	}
 	topic := meta.NewTopic{
 		Name: name, Internal: true,
 		ReplicationFactor: b.internalReplicationFactor(prefix + "replication.factor"),

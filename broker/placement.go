@@ -2,12 +2,17 @@ package broker
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"ringlog/meta"
 )
 
 // clusterReplicationFactor is the default of a cluster that has enough nodes.
 const clusterReplicationFactor = 3
+
+// brokersGrace is how long after its startup a broker expects more brokers to join dedicated controllers.
+const brokersGrace = time.Minute
 
 // defaultReplicationFactor is default.replication.factor. Unless that is set, it grows with the brokers of a cluster.
 // The default that a node derives from its list of peers says nothing about brokers if there are dedicated controllers.
@@ -33,6 +38,16 @@ func (b *Broker) internalReplicationFactor(setting string) int16 {
 		size = max(size, int(b.defaultReplicationFactor()))
 	}
 	return int16(min(configInteger(b.options.Defaults, setting), int64(size)))
+}
+
+// checkBrokersJoined returns an error while an internal topic would get too few replicas only because brokers are still
+// starting. Three dedicated controllers suggest three brokers, unless the operator has chosen a replication factor.
+func (b *Broker) checkBrokersJoined(image *meta.Image, setting string) error {
+	brokers, left := len(image.Brokers()), brokersGrace-time.Since(b.began)
+	if left <= 0 || brokers >= clusterReplicationFactor || len(image.Controllers()) < clusterReplicationFactor || !b.options.ReplicationFactorDerived || b.isSet(setting) {
+		return nil
+	}
+	return fmt.Errorf("%d of %d brokers have joined; waiting up to %v for the others, or set %s", brokers, clusterReplicationFactor, left.Round(time.Second), setting)
 }
 
 // AwaitIndex waits until requests see the metadata with that index, or later metadata.
