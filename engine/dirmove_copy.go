@@ -36,6 +36,7 @@ type fileCopy struct {
 	// damaged says that the source failed the check once. Corruption on the disk is copied as it is, but a read that
 	// goes wrong must not replace good data, so each chunk is then read twice.
 	damaged bool
+	corrupt bool // it failed the check again, and has been reported
 }
 
 // fileVersions lists the files that make up the log, except log.meta. Some side files may not exist.
@@ -154,6 +155,8 @@ func (m *dirMove) copyFile(j *job, c *fileCopy) error {
 		return nil
 	case !c.records:
 		end = size
+	case size < end:
+		return &segment.CorruptError{File: path, Offset: size, Reason: fmt.Sprintf("it has %d bytes instead of %d", size, end)}
 	}
 	if err := m.openTarget(j, c, end); err != nil {
 		return err
@@ -214,9 +217,15 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		if err := m.readChunk(j, c, data, from, to); err != nil {
 			return err
 		}
-		if c.records && !c.damaged && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
-			*c = fileCopy{fileVersion: c.fileVersion, damaged: true}
-			return errCopyOutdated
+		if c.records && !c.corrupt && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
+			if !c.damaged {
+				j.shard.counters.rereads.Add(1)
+				m.recheck = true
+				*c = fileCopy{fileVersion: c.fileVersion, damaged: true}
+				return errCopyOutdated
+			}
+			c.corrupt = true
+			m.reportCorruption(j, c.segment, c.check.next)
 		}
 		if err := m.awaitWrite(j); err != nil {
 			return err
@@ -235,6 +244,23 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		c.partial = nil
 	}
 	return nil
+}
+
+// reportCorruption logs a stored batch that fails its checksum, and has the log quarantine it. A paused log does that
+// at the next read or scrub.
+func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
+	l := m.log
+	j.shard.logger.Error("a log that is being moved has corrupt batches, which are copied as they are", "log", l.label, "file", f.path(), "offset", offset)
+	if m.detached {
+		return
+	}
+	l.jobs++
+	j.shard.start("check "+l.label, func(j *job) {
+		if !l.ended(f) {
+			_ = l.findDamage(j, f, offset) // it logs and counts what it finds
+		}
+		l.jobs--
+	})
 }
 
 // readChunk fills data with the bytes from from to to, followed by zeros: a recycled file has old batches there.

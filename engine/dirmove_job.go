@@ -27,7 +27,7 @@ type dirMove struct {
 	log                       *Log
 	to                        *volume
 	name                      segment.MoveName
-	canceled                  atomic.Bool
+	canceled, aborted         atomic.Bool
 	copiedBytes, copiedOffset atomic.Int64
 
 	// The rest belongs to the source shard.
@@ -37,6 +37,7 @@ type dirMove struct {
 	buffers        [2][]byte
 	writing        *call // uses buffers[1]
 	flushing       bool
+	recheck        bool // a file has failed its check in this round, and is copied again before any pause
 
 	held       *moving // the requests that wait, while the log is paused
 	detached   bool    // the paused log is at rest, and its shard has let go of it
@@ -92,6 +93,7 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 	limit := pauseLimit
 	for {
 		before := m.remaining()
+		m.recheck = false
 		m.startFlush()
 		err := m.await(j, moveStall, func() bool { return !m.flushing })
 		if err == nil {
@@ -100,7 +102,7 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 		if err != nil && !errors.Is(err, errCopyOutdated) {
 			return err
 		}
-		if left := m.remaining(); left > pauseBytesMax || left > pauseBytes && left < before-before/8 {
+		if left := m.remaining(); m.recheck || left > pauseBytesMax || left > pauseBytes && left < before-before/8 {
 			continue
 		}
 		if switched, err := m.trySwitch(j, limit); switched || err != nil {
@@ -109,6 +111,9 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 		if limit *= 2; limit > pauseLimitMax {
 			return fmt.Errorf("engine: the copy cannot be completed in a pause of %v: the disks are too slow or too busy", pauseLimitMax)
 		}
+		if err := m.on(j, &m.target, m.reopenCopy); err != nil {
+			return err
+		}
 	}
 }
 
@@ -116,7 +121,6 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 // The entry also replaces any from an earlier stay on that disk.
 func (m *dirMove) prepareTarget(j *job) error {
 	entry, _ := m.log.checkpointEntry()
-	entry.Limit = noLimit
 	bytes := m.remaining()
 	return m.on(j, &m.target, func(j *job) error {
 		s := j.shard
@@ -131,9 +135,18 @@ func (m *dirMove) prepareTarget(j *job) error {
 			return err
 		}
 		s.space.give(bytes)
-		s.keeper.put(entry)
-		return s.keeper.checkpointNow(j)
+		return m.enter(j, entry)
 	})
+}
+
+// enter makes the log's entry in the target's checkpoint durable. After an abort the entry may belong to a later move.
+func (m *dirMove) enter(j *job, entry segment.CheckpointLog) error {
+	if m.aborted.Load() {
+		return errMoveCanceled
+	}
+	entry.Limit = noLimit
+	j.shard.keeper.put(entry)
+	return j.shard.keeper.checkpointNow(j)
 }
 
 // startFlush has the log write what it has to its segments, and sets flushing until then.
@@ -154,9 +167,13 @@ func (m *dirMove) abort() {
 	if m.keepCopy {
 		return
 	}
+	m.aborted.Store(true)
+	m.target.shard.post(func(j *job) error { // not behind a stalled step, which the next move may overtake
+		j.shard.keeper.forget(m.log.id)
+		return nil
+	})
 	m.begin(&m.target, func(j *job) error {
 		_ = m.target.closeFile(j) // the file is about to be removed
-		j.shard.keeper.forget(m.log.id)
 		return j.shard.discard(j, m.name.In(segment.MoveFuture).String(), m.name)
 	})
 }

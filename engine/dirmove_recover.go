@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,10 +17,14 @@ type leftover struct {
 	volume *volume
 	path   string
 	name   segment.MoveName
+	// entry is what the checkpoint of its disk says of the log.
+	entry segment.CheckpointLog
+	// beside says that the log has its own directory too. The leftover is removed once that has proved as recent.
+	beside bool
 }
 
 // markMoved lets the replay forget the logs that have a directory of a move on this disk, but not their own. All their
-// journal entries were in the segments before they left.
+// journal entries were in the segments before they left. The checkpoint entry stays while the directory may be needed.
 func (m *merging) markMoved() {
 	if len(m.boot.moves) == 0 {
 		return
@@ -30,48 +35,98 @@ func (m *merging) markMoved() {
 	}
 	for _, name := range m.boot.moves {
 		if !here[name.LogID] {
-			m.of(name.LogID).deleted = true
+			g := m.of(name.LogID)
+			g.deleted, g.moving = true, g.moving || name.State != segment.MoveStale
 		}
 	}
 }
 
 // resolveMoves completes the moves that had committed, and removes what is certainly not needed. The rest is kept
-// until the other disk is back or the log is deleted. REQUIRES: the names that boots have found are durable.
+// until the log opens, the other disk is back or the log is deleted. REQUIRES: the names that boots have found are durable.
 func (e *Engine) resolveMoves(ctx context.Context, boots []*boot) {
 	if !slices.ContainsFunc(boots, func(b *boot) bool { return len(b.moves) > 0 }) {
 		return
 	}
-	settled := make(map[LogID]bool) // the log has a directory, or was deleted
+	live, deleted := make(map[LogID]bool), make(map[LogID]bool)
 	found := make(map[segment.MoveName]bool)
 	for _, b := range boots {
-		for _, id := range slices.Concat(b.logs, b.deleted) {
-			settled[id] = true
+		for _, id := range b.logs {
+			live[id] = true
+		}
+		for _, id := range b.deleted {
+			deleted[id] = true
 		}
 		for _, name := range b.moves {
 			found[name] = true
 		}
 	}
-	var rest []leftover
+	var rest, useless []leftover
 	for _, b := range boots {
 		for _, name := range b.moves {
-			x, id := leftover{b.volume, name.String(), name}, LogID(name.LogID)
-			if name.State == segment.MoveFuture && !settled[id] && found[name.In(segment.MoveRetired)] && e.promote(ctx, x) {
-				b.logs, settled[id] = append(b.logs, id), true
-			} else {
+			x, id := leftover{volume: b.volume, path: name.String(), name: name}, LogID(name.LogID)
+			x.entry = b.sharedEntry(id)
+			switch {
+			case name.State == segment.MoveStale || deleted[id] && !live[id] || e.incomplete(ctx, x):
+				useless = append(useless, x)
+			case name.State == segment.MoveFuture && !live[id] && found[name.In(segment.MoveRetired)] && e.promote(ctx, x):
+				b.logs, live[id] = append(b.logs, id), true
+			default:
 				rest = append(rest, x)
 			}
 		}
 	}
+	for _, x := range useless {
+		id := LogID(x.name.LogID)
+		b := boots[slices.IndexFunc(boots, func(b *boot) bool { return b.volume == x.volume })]
+		if !slices.Contains(b.logs, id) && !slices.ContainsFunc(rest, func(y leftover) bool { return y.volume == x.volume && y.name.LogID == id }) {
+			b.merged = slices.DeleteFunc(slices.Clone(b.merged), func(entry segment.CheckpointLog) bool { return entry.LogID == id })
+			x.forget()
+		}
+		x.discard()
+	}
 	for _, x := range rest {
 		id := LogID(x.name.LogID)
-		if x.name.State == segment.MoveStale || settled[id] || e.incomplete(ctx, x) {
-			x.discard()
+		x.beside = live[id]
+		if e.mover.keep(id, x); x.beside {
 			continue
 		}
-		e.mover.keep(id, x)
 		e.options.Logger.Warn("keeping a copy from an interrupted move: the log is offline until its other disk is back",
 			"id", id, "directory", x.volume.options.Directory, "name", x.path)
 	}
+}
+
+// sharedEntry returns the log's checkpoint entry on this disk, or an empty one.
+func (b *boot) sharedEntry(id LogID) segment.CheckpointLog {
+	if i := slices.IndexFunc(b.merged, func(entry segment.CheckpointLog) bool { return entry.LogID == id }); i >= 0 {
+		return b.merged[i]
+	}
+	return segment.CheckpointLog{}
+}
+
+// settleLeftovers removes the other copies of a log that has just been recovered. If one of them is newer, a disk was
+// restored from a backup, and the log must not open. A fenced log keeps its copies.
+func (s *shard) settleLeftovers(l *Log) error {
+	q := &s.engine.mover
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	kept := q.unresolved[l.id]
+	if l.fence != nil {
+		return nil
+	}
+	for _, x := range kept {
+		if x.entry.Gen > l.gen || x.entry.Gen == l.gen && x.entry.Durable > l.next.offset {
+			return fmt.Errorf("%w: %s/%s is newer than %s/%s; stop the broker, remove the outdated directory and rename the other to %s",
+				ErrDuplicateLog, x.volume.options.Directory, x.path, s.volume.options.Directory, l.directory, l.id)
+		}
+	}
+	delete(q.unresolved, l.id)
+	for _, x := range kept {
+		if x.volume != s.volume {
+			x.forget()
+		}
+		x.discard()
+	}
+	return nil
 }
 
 // promote makes a committed copy the log.
@@ -99,7 +154,21 @@ func (e *Engine) incomplete(ctx context.Context, x leftover) bool {
 }
 
 func (x leftover) discard() {
-	x.volume.shards[0].post(func(j *job) error { return j.shard.discard(j, x.path, x.name) })
+	x.volume.shards[0].post(func(j *job) error {
+		j.shard.logger.Info("removing a directory left by a move", "directory", x.volume.options.Directory, "name", x.path)
+		return j.shard.discard(j, x.path, x.name)
+	})
+}
+
+// forget drops the log from the checkpoints and the placement table of the leftover's disk.
+func (x leftover) forget() {
+	x.volume.placement.forget(x.name.LogID)
+	for _, s := range x.volume.shards {
+		s.post(func(*job) error {
+			s.keeper.forget(x.name.LogID)
+			return nil
+		})
+	}
 }
 
 // discard removes the directory at path, which belongs to the move of that name, in the background. It is renamed
@@ -137,11 +206,38 @@ func (q *mover) keep(id LogID, directories ...leftover) {
 	q.unresolved[id] = append(q.unresolved[id], directories...)
 }
 
+// undecided returns the directories of a log that has none of its own for certain.
+func (q *mover) undecided(id LogID) []leftover {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(q.unresolved[id]), func(x leftover) bool { return x.beside })
+}
+
+// LogsOn lists every log of which the disk with that index holds or is about to hold data, whether it is open, being
+// created, a duplicate, or left by an interrupted move. Copies that are being filled or removed do not count.
+func (e *Engine) LogsOn(index int) (ids []LogID) {
+	v, a := e.volumes[index], &e.assigned
+	a.mu.Lock()
+	for id, first := range a.disks {
+		if first == v || slices.Contains(a.copies[id], v) {
+			ids = append(ids, id)
+		}
+	}
+	a.mu.Unlock()
+	e.mover.mu.Lock()
+	for id, kept := range e.mover.unresolved {
+		if slices.ContainsFunc(kept, func(x leftover) bool { return x.volume == v }) {
+			ids = append(ids, id)
+		}
+	}
+	e.mover.mu.Unlock()
+	slices.SortFunc(ids, func(a, b LogID) int { return bytes.Compare(a[:], b[:]) })
+	return slices.Compact(ids)
+}
+
 // interruptedMove returns why a log that is not open can be neither opened nor created, or nil.
 func (e *Engine) interruptedMove(spec LogSpec) error {
-	e.mover.mu.Lock()
-	kept := e.mover.unresolved[spec.ID]
-	e.mover.mu.Unlock()
+	kept := e.mover.undecided(spec.ID)
 	if _, open := e.registry.get(spec.ID); open || len(kept) == 0 {
 		return nil
 	}
@@ -165,11 +261,9 @@ func (e *Engine) discardUnresolved(id LogID) {
 	delete(e.mover.unresolved, id)
 	e.mover.mu.Unlock()
 	for _, x := range kept {
-		for _, s := range x.volume.shards {
-			s.post(func(*job) error {
-				s.keeper.forget(id)
-				return nil
-			})
+		x.forget()
+		if !x.beside {
+			e.assigned.forget(id, x.volume)
 		}
 		x.discard()
 	}

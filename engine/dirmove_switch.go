@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"time"
 
 	"ringlog/engine/disk"
@@ -92,9 +93,24 @@ func (m *dirMove) completeCopy(j *job) (manifestBytes int64, err error) {
 		return 0, fmt.Errorf("engine: the copy of a log at rest is incomplete by %d bytes", left)
 	}
 	directory, content := m.name.In(segment.MoveFuture).String(), l.manifest().Encode()
+	entry, _ := l.checkpointEntry()
 	return int64(len(content)), m.on(j, &m.target, func(j *job) error {
+		if err := m.enter(j, entry); err != nil {
+			return err
+		}
 		return j.replaceFile(directory, segment.ManifestName, segment.ManifestNewName, content, true)
 	})
+}
+
+// reopenCopy removes the log.meta of a pause that was given up, so that only a complete copy has one.
+func (m *dirMove) reopenCopy(j *job) error {
+	err := j.simple(disk.Unlink, m.futurePath(segment.ManifestName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return j.simple(disk.SyncDirectory, m.name.In(segment.MoveFuture).String())
 }
 
 // commit retires the source and promotes the copy. If it is unknown whether a rename has happened, the log is
@@ -121,14 +137,19 @@ func (m *dirMove) commit(j *job) error {
 		return err
 	}
 	if err == nil {
-		err = rename(&m.target, future, live)
+		if err = m.to.err(); err != nil {
+			err = fmt.Errorf("%w: %w", errNotRenamed, err)
+		} else {
+			err = rename(&m.target, future, live)
+		}
 		if err == nil || errors.Is(err, errNotRenamed) && rename(&m.source, retired, live) == nil {
 			return err
 		}
 		l.directory = retired // for readers
 	}
 	m.keepCopy = true
-	s.engine.mover.keep(l.id, leftover{m.from, retired, m.name}, leftover{m.to, future, m.name}, leftover{m.to, live, m.name})
+	s.engine.mover.keep(l.id, leftover{volume: m.from, path: retired, name: m.name},
+		leftover{volume: m.to, path: future, name: m.name}, leftover{volume: m.to, path: live, name: m.name})
 	l.fail(fmt.Errorf("the switch to %s was interrupted; a restart with both disks completes or undoes it: %w", m.to.options.Directory, err))
 	return err
 }

@@ -261,7 +261,7 @@ func (m *merging) finish(j *job) error {
 			if known && g.suspect() {
 				k.loaded[i].Unproven = true
 			}
-		case g.gone && known:
+		case g.gone && known && !g.moving:
 			k.forget(g.id)
 		case g.gone:
 		case known:

@@ -14,6 +14,8 @@ import (
 
 // merge is the merge of one log.
 type merge struct {
+	moving bool // only a directory of a move is here, which needs the checkpoint entry
+
 	id         LogID
 	entries    []mergeEntry // in order of sequence
 	at         int          // the first that is not done

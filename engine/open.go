@@ -50,6 +50,9 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	if err == nil && s.err != nil { // it has failed meanwhile
 		err = fmt.Errorf("%w: %w", ErrPoisoned, s.err)
 	}
+	if err == nil {
+		err = s.settleLeftovers(l)
+	}
 	if err != nil {
 		s.openedBefore[l.id] = true
 		l.closed = fmt.Errorf("%w: %s", ErrClosed, l.label)
