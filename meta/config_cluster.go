@@ -1,6 +1,9 @@
 package meta
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 var clusterConfigs = []*ConfigKey{
 	{Name: "broker.session.timeout.ms", Type: ConfigInt, Default: "9000", check: atLeast(500),
@@ -21,15 +24,18 @@ var clusterConfigs = []*ConfigKey{
 		Documentation: "Bytes per second that this broker copies between its disks. 0 suspends the moves."},
 }
 
-// cordons accepts * or absolute paths.
+// cordons accepts * and absolute paths.
 func cordons(value string) string {
-	if listOf("*")(value) == "" {
-		return ""
-	}
 	for _, item := range ParseConfigList(value) {
-		if !strings.HasPrefix(item, "/") {
-			return "it must be * or a list of absolute paths"
+		if item != "*" && !strings.HasPrefix(item, "/") {
+			return "each of its items must be * or an absolute path"
 		}
 	}
 	return ""
+}
+
+// CordonsBroker reports whether a value of cordoned.log.dirs is *, alone or beside paths. Paths need level 2, so the
+// result for other values is that of older releases.
+func CordonsBroker(value string) bool {
+	return value == "*" || strings.Contains(value, "/") && slices.Contains(ParseConfigList(value), "*")
 }

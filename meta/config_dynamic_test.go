@@ -104,9 +104,17 @@ func TestCordonedPaths(t *testing.T) {
 		t.Errorf("at level 1: %v for * and %v for paths", all, paths)
 	}
 	image.level = LevelRecovery
-	for value, valid := range map[string]bool{"": true, "*": true, "/a, /b": true, "a": false, "/a,*": false, "/a,": false} {
+	for value, valid := range map[string]bool{"": true, "*": true, "/a, /b": true, "a": false, "/a,*": true, "/a,": false} {
 		if err := check(value); (err == nil) != valid {
 			t.Errorf("%q: %v", value, err)
+		}
+	}
+}
+
+func TestCordonsBroker(t *testing.T) {
+	for value, want := range map[string]bool{"": false, "*": true, "/a": false, "/a,*": true, "*,*": false} {
+		if CordonsBroker(value) != want {
+			t.Errorf("%q: want %t", value, want)
 		}
 	}
 }

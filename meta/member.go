@@ -49,7 +49,7 @@ func (i *Image) Retired(id int32, incarnation uint32) bool {
 
 // Cordoned reports whether a broker of a cluster takes no new replicas (KIP-1066).
 func (i *Image) Cordoned(id int32) bool {
-	return i.Clustered() && i.BrokerConfigs(id)["cordoned.log.dirs"] == "*"
+	return i.Clustered() && CordonsBroker(i.BrokerConfigs(id)["cordoned.log.dirs"])
 }
 
 // Voters returns the ids of the current voters and of the nominated ones.

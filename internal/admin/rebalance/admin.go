@@ -12,8 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const cordonSetting = "cordoned.log.dirs"
-
 func responseError(code int16, message *string) error {
 	if code != 0 && message != nil {
 		return errors.New(*message)
@@ -71,12 +69,12 @@ func (c *Cluster) Uncordon(ctx context.Context, id int32) error {
 	if err = cmp.Or(err, Goal{Evacuate: []int32{id}}.check(brokers, nil)); err != nil {
 		return err
 	}
-	return c.alter(ctx, setConfig(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), cordonSetting, ""))
+	return c.cordon(ctx, id, false)
 }
 
 // Decommission cordons a broker, executes the plan that evacuates it, and removes it from the cluster.
 func (c *Cluster) Decommission(ctx context.Context, id int32, plan *Plan, progress func(*Plan)) (err error) {
-	if err := c.alter(ctx, setConfig(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), cordonSetting, "*")); err != nil {
+	if err := c.cordon(ctx, id, true); err != nil {
 		return fmt.Errorf("cordoning broker %d: %w", id, err)
 	}
 	for more := true; more; more = len(plan.Moves) > 0 { // topics may have been created before the cordon

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/meta"
 )
 
 // growthSample is for how long partitions are watched to estimate their produce rate.
@@ -144,7 +146,7 @@ func (c *Cluster) brokers(ctx context.Context) (brokers []Broker, err error) {
 		if !b.Down {
 			configs, err := c.admin.DescribeBrokerConfigs(ctx, b.ID)
 			b.Down = err != nil || len(configs) == 0
-			b.Cordoned = !b.Down && slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == cordonSetting && c.MaybeValue() == "*" })
+			b.Cordoned = !b.Down && slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == cordonSetting && meta.CordonsBroker(c.MaybeValue()) })
 		}
 		brokers = append(brokers, b)
 	}
