@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ringlog/engine/segment"
 	"ringlog/meta"
 )
 
@@ -77,4 +78,24 @@ func (l *Layout) hasLog(id meta.LogID) (bool, error) {
 		}
 	}
 	return false, unreadable
+}
+
+// movingLogs returns the logs that have a directory of an interrupted move. Startup completes the move, or keeps the
+// log offline, so they are not lost. A disk that cannot be listed is left to hasLog.
+func (l *Layout) movingLogs() map[meta.LogID]bool {
+	moving := make(map[meta.LogID]bool)
+	for _, d := range l.Disks {
+		if d.Err != nil {
+			continue
+		}
+		logs := LogsDirectory(d.Path)
+		entries, _ := os.ReadDir(logs)
+		for _, entry := range entries {
+			if id, ok := movingLog(entry); ok {
+				_, err := os.Stat(filepath.Join(logs, entry.Name(), segment.ManifestName))
+				moving[id] = moving[id] || !errors.Is(err, fs.ErrNotExist) // a copy without it is incomplete
+			}
+		}
+	}
+	return moving
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"ringlog/engine/segment"
 	"ringlog/meta"
 )
 
@@ -66,7 +67,10 @@ func probeDirectory(path string) (probe, error) {
 			if err != nil {
 				return p, err
 			}
-			isLog := func(e fs.DirEntry) bool { return e.IsDir() && filepath.Ext(e.Name()) == "" } // deleted ones have a suffix
+			isLog := func(e fs.DirEntry) bool {
+				_, moving := movingLog(e)
+				return moving || e.IsDir() && filepath.Ext(e.Name()) == "" // deleted ones have a suffix
+			}
 			p.logsDir, p.logs = true, slices.ContainsFunc(logs, isLog)
 			if len(logs) == 0 {
 				continue // formatting was interrupted
@@ -85,6 +89,12 @@ func probeDirectory(path string) (probe, error) {
 		p.other = entry.Name()
 	}
 	return p, nil
+}
+
+// movingLog returns the log of which entry, a directory of an interrupted move, may be the only copy.
+func movingLog(entry fs.DirEntry) (id meta.LogID, ok bool) {
+	name, ok := segment.ParseMoveName(entry.Name())
+	return name.LogID, ok && entry.IsDir() && name.State != segment.MoveStale
 }
 
 // probeDirectories reads the log directories before anything is written to them. It rejects what is wrong whichever

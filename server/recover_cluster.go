@@ -214,8 +214,9 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 
 func (r *recoveryPlan) findMissingLogs(layout *Layout) error {
 	r.survivor.MissingLogs = make(map[meta.LogID]bool)
+	moving := layout.movingLogs()
 	for _, p := range r.survivor.Image.Partitions() {
-		if log, hosted := p.Log(r.identity.nodeID); hosted {
+		if log, hosted := p.Log(r.identity.nodeID); hosted && !moving[log.ID] {
 			found, err := layout.hasLog(log.ID)
 			if err != nil {
 				return err
