@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -24,6 +25,9 @@ type LogDir struct {
 	Full bool
 	// Cordoned is set if cordoned.log.dirs names the disk.
 	Cordoned bool
+	// Held lists the logs that have data on a cordoned disk, except orphans. Unlike Logs it includes duplicates, logs
+	// that are being created, and what interrupted moves have left. It is set only if all partitions are described.
+	Held []engine.LogID
 }
 
 // LogSize is what one log takes.
@@ -98,7 +102,8 @@ func (b *Broker) LogDir(ctx context.Context, partitions []PartitionName) (LogDir
 // LogDirs describes each disk with those of the partitions that have a log there; nil
 // is all. Each log's shard is asked, so that the sizes are what is stored at this moment.
 func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]LogDir, error) {
-	if partitions == nil {
+	all := partitions == nil
+	if all {
 		partitions = b.allPartitions()
 	}
 	moves := b.diskMoves() // first, so that a log is never missing from both its move and its target
@@ -115,6 +120,11 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 		return nil, err
 	}
 	dirs := b.emptyLogDirs() // last, so that a disk that failed meanwhile does not look empty
+	for i := range dirs {
+		if all && dirs[i].Cordoned {
+			dirs[i].Held = b.heldOn(i)
+		}
+	}
 	for _, size := range sizes {
 		if size == nil {
 			continue
@@ -133,6 +143,16 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 		}
 	}
 	return dirs, nil
+}
+
+// heldOn returns LogDir.Held for the disk with that index.
+func (b *Broker) heldOn(index int) []engine.LogID {
+	store, isEngine := b.engine.(*engine.Engine)
+	if !isEngine {
+		return nil
+	}
+	orphans := b.orphans(b.Image())
+	return slices.DeleteFunc(store.LogsOn(index), func(id engine.LogID) bool { return orphans[id] })
 }
 
 // placedLog is a LogSize with the id that finds its disk.

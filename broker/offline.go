@@ -75,9 +75,16 @@ func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, e
 // complainUnknown names the logs on the disk that belong to no topic. The engine does not know those either that a topic has
 // and that cannot be opened.
 func (b *Broker) complainUnknown(image *meta.Image) {
+	for id := range b.orphans(image) {
+		b.log.Warn("keeping an orphaned log that belongs to no topic", "id", meta.LogID(id))
+	}
+}
+
+// orphans returns the logs that startup has found and the metadata does not know.
+func (b *Broker) orphans(image *meta.Image) map[engine.LogID]bool {
 	unknown := b.engine.Unknown()
 	if len(unknown) == 0 {
-		return
+		return nil
 	}
 	known := make(map[meta.LogID]bool)
 	for topic := range image.Topics() {
@@ -86,11 +93,13 @@ func (b *Broker) complainUnknown(image *meta.Image) {
 			known[log.ID], known[log.Previous] = true, true
 		}
 	}
+	orphans := make(map[engine.LogID]bool)
 	for _, id := range unknown {
-		if id := meta.LogID(id); !known[id] && !image.Tombstoned(id) {
-			b.log.Warn("keeping an orphaned log that belongs to no topic", "id", id)
+		if !known[meta.LogID(id)] && !image.Tombstoned(meta.LogID(id)) {
+			orphans[id] = true
 		}
 	}
+	return orphans
 }
 
 // setOffline notes which logs of a topic are offline. REQUIRES: mu is held.

@@ -50,7 +50,11 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 		dir, logs := describeLogDir(&disks[i])
 		asked.UnknownTags.Each(func(tag uint32, _ []byte) {
 			if tag == features.DiskTag {
-				detail, _ := json.Marshal(features.DescribeDisk(disks[i].Err, disks[i].Full)) // strings cannot fail
+				state := features.DescribeDisk(disks[i].Err, disks[i].Full)
+				if held := disks[i].Held; len(held) > 0 {
+					state.Held, state.FirstHeld = len(held), held[0].String()
+				}
+				detail, _ := json.Marshal(state) // strings cannot fail
 				dir.UnknownTags.Set(tag, detail)
 			}
 		})

@@ -34,6 +34,9 @@ type Disk struct {
 	Replicas []Replica `json:"replicas,omitempty"`
 	// Cordoned marks a disk that takes no new replicas.
 	Cordoned bool `json:"cordoned,omitempty"`
+
+	held      int // see features.Disk
+	firstHeld string
 }
 
 // Replica is one log on a disk.
@@ -103,7 +106,7 @@ func fromResponse(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) (disks [
 				_ = json.Unmarshal(value, &detail) // the error code has told the essentials
 			}
 		})
-		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir), dir.IsCordoned})
+		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir), dir.IsCordoned, detail.Held, detail.FirstHeld})
 	}
 	for _, d := range disks {
 		slices.SortFunc(d.Replicas, func(a, b Replica) int {

@@ -54,14 +54,16 @@ func (m Mover) Plan(ctx context.Context, goal Goal) ([]Move, error) {
 func (m Move) cancels() bool { return m.From == m.To }
 
 // Execute requests moves until the goal is reached, or only replicas are left that cannot be moved. It returns the
-// moves that it saw, and those that failed have an Error.
+// moves that it saw, and those that failed have an Error. A drain fails if the disk keeps data that no replica lists.
 func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) ([]Move, error) {
 	seen, tried := make(map[string]Move), make(map[string][]string)
+	lastBusy := time.Now()
 	for {
+		var source *Disk
 		began := time.Now()
 		disks, err := m.describe(ctx)
 		if err == nil && goal.From != "" {
-			_, err = find(disks, goal.From) // an offline disk looks empty
+			source, err = find(disks, goal.From) // an offline disk looks empty
 		}
 		if err != nil {
 			return nil, err
@@ -84,10 +86,15 @@ func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) 
 				left.Replicas, left.Bytes = left.Replicas+1, left.Bytes+move.Bytes-move.copied
 			}
 		}
-		if left.Replicas == 0 {
-			return outcome(seen, disks), nil
+		if left.Replicas > 0 {
+			lastBusy = time.Now()
+			progress(left)
+		} else if moves := outcome(seen, disks); source == nil || source.held == 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.Error != "" }) {
+			return moves, nil
+		} else if time.Since(lastBusy) > m.Timeout { // logs that are being created or deleted have had their time
+			return nil, fmt.Errorf("%s is not drained: it still has data of %d log(s), such as %s, that cannot be moved now. "+
+				"They are being created or deleted, exist twice, or are left from an interrupted move; see the broker's log", source.Path, source.held, source.firstHeld)
 		}
-		progress(left)
 		if err := m.request(ctx, requests); err != nil {
 			return nil, err
 		}

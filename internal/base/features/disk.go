@@ -21,13 +21,16 @@ type Disk struct {
 	State DiskState `json:"state"`
 	// Error is why the disk is offline.
 	Error string `json:"error,omitempty"`
+	// Held counts the logs that have data on a cordoned disk, also those that no replica lists. FirstHeld is the id of one.
+	Held      int    `json:"held,omitempty"`
+	FirstHeld string `json:"first_held,omitempty"`
 }
 
 // DescribeDisk returns the state of a disk. offline is nil unless it has failed or is missing.
 func DescribeDisk(offline error, full bool) Disk {
 	switch {
 	case offline != nil:
-		return Disk{DiskOffline, offline.Error()}
+		return Disk{State: DiskOffline, Error: offline.Error()}
 	case full:
 		return Disk{State: DiskFull}
 	}
