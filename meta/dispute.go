@@ -96,7 +96,7 @@ func (command ApplySurvey) apply(c *change) (Result, error) {
 		switch {
 		case p.PartitionEpoch != v.PartitionEpoch || (v.Op == VerdictElect) != (p.Leader == NoLeader):
 			return ErrStalePartition
-		case !c.next.Alive(v.Broker) || !slices.Contains(p.Replicas, v.Broker):
+		case !c.next.available(p, v.Broker) || !slices.Contains(p.Replicas, v.Broker):
 			return fmt.Errorf("%w: broker %d is down", ErrIneligibleReplica, v.Broker)
 		case v.Op == VerdictElect:
 			p.setISR([]int32{v.Broker})

@@ -30,7 +30,7 @@ func (command ElectLeaders) apply(c *change) (Result, error) {
 			return ErrElectionNotNeeded
 		case slices.Contains(p.ISR, e.Leader):
 			p.lead(e.Leader)
-		case e.Unclean && c.next.Alive(e.Leader) && slices.Contains(p.Replicas, e.Leader):
+		case e.Unclean && c.next.available(p, e.Leader) && slices.Contains(p.Replicas, e.Leader):
 			p.electUnclean(e.Leader)
 		default:
 			return fmt.Errorf("%w: broker %d is down or not in sync", ErrIneligibleReplica, e.Leader)
@@ -52,7 +52,7 @@ func (p *Partition) electUnclean(broker int32) {
 // AwaitsSurvey reports whether a leaderless partition has a live eligible replica, so that a comparison of its logs
 // can elect a leader.
 func (i *Image) AwaitsSurvey(p *Partition) bool {
-	return p.Leader == NoLeader && slices.ContainsFunc(p.ELR, i.Alive)
+	return p.Leader == NoLeader && slices.ContainsFunc(p.ELR, func(broker int32) bool { return i.available(p, broker) })
 }
 
 // elect replaces a leader that is not in the ISR by the first replica that is, else by a live one from the ELR
@@ -62,7 +62,7 @@ func (i *Image) elect(p *Partition) {
 		return
 	}
 	for _, broker := range p.ELR { // in the order of leaving, so a leader that has just restarted comes last
-		if len(p.ISR) == 0 && i.Alive(broker) && !slices.Contains(p.Unverified, broker) {
+		if len(p.ISR) == 0 && i.available(p, broker) && !slices.Contains(p.Unverified, broker) {
 			p.setISR([]int32{broker})
 		}
 	}

@@ -61,7 +61,7 @@ func (command AlterPartitions) apply(c *change) (Result, error) {
 func (i *Image) mayJoinISR(p *Partition, m ISRMember) bool {
 	b, registered := i.Broker(m.Broker)
 	log, assigned := p.Log(m.Broker)
-	return registered && !b.Fenced && b.Epoch == m.BrokerEpoch && assigned && log.ID == m.LogID
+	return registered && !b.Fenced && b.Epoch == m.BrokerEpoch && assigned && log.ID == m.LogID && !i.OnOfflineDisk(p, m.Broker)
 }
 
 // setISR replaces the ISR. Members that leave become eligible leader replicas, until settle finds that the high

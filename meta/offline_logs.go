@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// ReportOfflineLogs replaces the list of a broker's logs that are on offline disks. The list only informs clients and
-// operators: it changes no leader and no ISR. The broker's next startup clears it. Its result is an Applied.
+// ReportOfflineLogs replaces the list of a broker's logs that are on offline disks. They leave their ISRs as if the
+// broker were fenced, unless they are the only replica, and cannot lead. The broker's next startup clears the list.
+// Its result is an Applied.
 type ReportOfflineLogs struct {
 	Broker      int32
 	BrokerEpoch int64
@@ -26,6 +27,13 @@ func (command ReportOfflineLogs) apply(c *change) (Result, error) {
 	b := *old
 	b.setOfflineLogs(command.Logs)
 	c.putBroker(&b)
+	if c.next.Clustered() {
+		c.updateHosted(b.ID, func(_ *Topic, p *Partition) {
+			if len(p.Replicas) > 1 && c.next.OnOfflineDisk(p, b.ID) {
+				p.leaveISR(b.ID)
+			}
+		})
+	}
 	return c.applied(), nil
 }
 
@@ -53,6 +61,11 @@ func (i *Image) OnOfflineDisk(p *Partition, broker int32) bool {
 	log, hosted := p.Log(broker)
 	_, listed := slices.BinarySearchFunc(*b.OfflineLogs, log.ID, orderLogIDs)
 	return hosted && listed
+}
+
+// available reports whether a replica's broker and disk both run. Below LevelRecovery no disk is known to be offline.
+func (i *Image) available(p *Partition, broker int32) bool {
+	return i.Alive(broker) && !i.OnOfflineDisk(p, broker)
 }
 
 // Leaderless reports whether a partition has no leader, or only one whose disk is offline.

@@ -49,3 +49,34 @@ func TestOfflineLogsFixture(t *testing.T) {
 		t.Errorf("the stored format changed (%v):\n%s", err, got)
 	}
 }
+
+func TestReplicaOnAnOfflineDiskDoesNotLead(t *testing.T) {
+	scene := func(t *testing.T) partitionScene {
+		s := newPartitionScene(t)
+		s.must(RaiseLevel{Level: LevelRecovery})
+		s.accepts(s.alter(0))
+		return s
+	}
+	offline := func(s partitionScene, id int32) Command {
+		log, _ := s.partition().Log(id)
+		return ReportOfflineLogs{id, s.epoch(id), []LogID{log.ID}}
+	}
+	t.Run("the only in-sync replica fails", func(t *testing.T) {
+		s := scene(t)
+		applyChecked(t, s.cluster, offline(s, 0))
+		s.expect(1, []int32{1}, []int32{0, 2})
+	})
+	t.Run("an eligible replica fails", func(t *testing.T) {
+		s := scene(t)
+		s.accepts(offline(s, 1), s.fence(2), s.fence(0))
+		s.expect(NoLeader, nil, []int32{0, 1, 2})
+		if s.image.AwaitsSurvey(s.partition()) {
+			t.Error("an unclean election waits for a replica that cannot lead")
+		}
+		verdict := Verdict{Topic: s.topic("t").ID, PartitionEpoch: s.partition().PartitionEpoch, Broker: 1, BrokerEpoch: s.epoch(1)}
+		s.rejects(ErrIneligibleReplica, s.elect(1, true), ApplySurvey{[]Verdict{verdict}})
+		s.accepts(s.unfence(0))
+		s.expect(0, []int32{0}, []int32{1, 2})
+		s.rejects(ErrIneligibleReplica, s.alter(0, 1))
+	})
+}
