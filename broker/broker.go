@@ -49,9 +49,12 @@ type Options struct {
 	LogDir string
 	// DiskSpace returns the bytes of its file system, all and usable; nil does not know.
 	DiskSpace func() (total, usable int64, err error)
-	// DiskMissing says that a disk which may hold logs is offline or was given up at this startup. Recover then
-	// creates no log on a standalone broker, whose metadata does not know which logs the last run created.
+	// DiskMissing says that a disk is offline at this startup. Logs that the last run may have created on it, without
+	// the metadata knowing, are not created on another disk.
 	DiskMissing bool
+	// DiskLost says that a disk was given up, removed or restored since the last run. Recover then creates no log on
+	// a standalone broker, where a log takes records before the metadata knows that it exists.
+	DiskLost bool
 	// Quorum describes the metadata quorum; nil when there is none.
 	Quorum func() QuorumStatus
 	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.

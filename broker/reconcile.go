@@ -32,6 +32,8 @@ type reconciler struct {
 	offlineLogs atomic.Int64
 	backlog     backlog
 	remover     remover
+	// uncertain has the ids of the logs that this run must not create, because the last one may have.
+	uncertain sync.Map
 
 	turn sync.Mutex // see lockInTurn
 	// mu is held while an image is carried out and guards the fields below.
@@ -81,6 +83,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(r.remover.run)
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)
+	r.retry.Go(b.reportCreatedLogs)
 	r.retry.Go(b.resumeLetters)
 	b.lag.start()
 	return nil
@@ -249,7 +252,8 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 // openOrMake opens a log, and makes it when it may never have been made.
 func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec engine.LogSpec) (*engine.Log, error) {
 	spec.Replicated = b.options.Cluster != nil
-	if log, _ := partition.Log(b.options.NodeID); log.Made {
+	_, uncertain := b.reconciler.uncertain.Load(spec.ID)
+	if log, _ := partition.Log(b.options.NodeID); log.Made || uncertain {
 		return b.engine.Open(ctx, spec)
 	}
 	if index, ok := b.preferredDisk(spec.Label); ok {

@@ -70,19 +70,26 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 
 // assumesMade reports whether Recover must take every log for created. In a cluster a log gets no record before the
 // metadata knows that it exists.
-func (b *Broker) assumesMade() bool { return b.options.DiskMissing && b.options.Cluster == nil }
+func (b *Broker) assumesMade() bool { return b.options.DiskLost && b.options.Cluster == nil }
+
+// mayBeOnMissingDisk reports whether a disk is offline and the log is on none of those that could be read.
+func (b *Broker) mayBeOnMissingDisk(id engine.LogID) bool {
+	store, isEngine := b.engine.(*engine.Engine)
+	if !isEngine || !b.options.DiskMissing {
+		return false
+	}
+	_, found := store.DiskOf(id)
+	return !found
+}
 
 // recoverLog opens or makes one log and returns the highest epoch in it.
 func (b *Broker) recoverLog(ctx context.Context, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (int32, error) {
 	id, label := b.logID(partition), fmt.Sprintf("%s-%d", topic.Name, partition.ID)
 	spec := engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)}
-	var err error
-	if b.assumesMade() {
-		_, err = b.engine.Open(ctx, spec)
-	} else {
-		_, err = b.openOrMake(ctx, partition, spec)
+	if log, _ := partition.Log(b.options.NodeID); !log.Made && (b.assumesMade() || b.mayBeOnMissingDisk(id)) {
+		b.reconciler.uncertain.Store(id, true)
 	}
-	if err != nil {
+	if _, err := b.openOrMake(ctx, partition, spec); err != nil {
 		return -1, err
 	}
 	status, err := b.engine.Status(ctx, id)

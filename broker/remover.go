@@ -105,7 +105,7 @@ func (m *remover) remove(tombstones []*meta.Tombstone) (removed []meta.LogID) {
 	for i, tombstone := range tombstones {
 		if errs[i] == nil {
 			removed = append(removed, tombstone.LogID)
-		} else if b.closing.Err() == nil {
+		} else if b.closing.Err() == nil && !errors.Is(errs[i], engine.ErrDiskOffline) { // the engine has logged the disk
 			b.limitedLogger.Error("cannot remove the log of a deleted topic", "log", tombstone.Label, "id", tombstone.LogID, "error", errs[i])
 		}
 	}

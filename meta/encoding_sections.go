@@ -61,6 +61,7 @@ var commandDecoders = map[commandKind]func(*decoder) Command{
 	kindGrowMirrorTopics:   decodeGrowMirrorTopics,
 	kindChangeMirror:       decodeChangeMirror,
 	kindReportMirror:       decodeReportMirror,
+	kindMarkLogsMade:       decodeMarkLogsMade,
 	kindReportOfflineLogs:  decodeReportOfflineLogs,
 }
 

@@ -66,12 +66,17 @@ type diskRecord struct {
 	id   engine.DiskID
 	run  uint64
 	path string
+	seen int64 // the modification time of its last label in Unix nanoseconds, or 0
 }
 
 func formatDiskRecords(records []diskRecord) string {
 	var text strings.Builder
 	for i, r := range records {
-		fmt.Fprintf(&text, "disk.%d=%s %d %q\n", i+1, r.id, r.run, r.path)
+		fmt.Fprintf(&text, "disk.%d=%s %d %q", i+1, r.id, r.run, r.path)
+		if r.seen != 0 {
+			fmt.Fprintf(&text, " %d", r.seen)
+		}
+		text.WriteByte('\n')
 	}
 	return text.String()
 }
@@ -84,7 +89,7 @@ func parseDiskRecords(values map[string]string) (records []diskRecord, err error
 	}
 	for i := range records {
 		r, name, id := &records[i], fmt.Sprint("disk.", i+1), ""
-		if _, err := fmt.Sscanf(values[name], "%s %d %q", &id, &r.run, &r.path); err != nil || !parseID(r.id[:], id) {
+		if _, err := fmt.Sscanf(values[name]+" 0", "%s %d %q %d", &id, &r.run, &r.path, &r.seen); err != nil || !parseID(r.id[:], id) {
 			return nil, fmt.Errorf("%s is %.80q", name, values[name])
 		}
 	}

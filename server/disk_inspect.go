@@ -18,6 +18,7 @@ func InspectLayout(dataDir string) (Layout, error) {
 	var c Config
 	if c.setDataDir(dataDir) == nil && len(c.LogDirs) > 1 {
 		layout, err := c.Layout()
+		layout.keepLeftOutDisks()
 		layout.Disks = slices.DeleteFunc(layout.Disks, func(d Disk) bool { return d.New })
 		return layout, err
 	}
@@ -36,11 +37,16 @@ func InspectLayout(dataDir string) (Layout, error) {
 	for _, d := range layout.Disks {
 		paths = append(paths, d.Path)
 	}
+	id, err := readIdentity(layout.MetadataDir)
+	if err != nil {
+		return Layout{}, err
+	}
+	records := id.diskRecords(layout.MetadataDir)
 	found := Layout{MetadataDir: layout.MetadataDir}
 	for i, p := range probeAll(paths) {
 		d := layout.Disks[i]
 		switch {
-		case d.Err != nil && p.replace && p.empty():
+		case d.Err != nil && slices.ContainsFunc(records, func(r diskRecord) bool { return r.id == d.ID && p.replaces(r) }):
 			found.GivenUp = append(found.GivenUp, d)
 			continue
 		case d.Err == nil && p.label != nil && p.real != realPath(layout.MetadataDir) && realPath(p.label.metadataDir) != realPath(layout.MetadataDir):
@@ -49,6 +55,27 @@ func InspectLayout(dataDir string) (Layout, error) {
 		found.Disks = append(found.Disks, d)
 	}
 	return found, nil
+}
+
+var errLeftOut = errors.New("it is not in the list of directories: list it, or an empty directory in its place")
+
+// keepLeftOutDisks turns the disks that startup would give up into offline ones, unless each has a marked replacement.
+// A list on a command line is easily incomplete.
+func (l *Layout) keepLeftOutDisks() {
+	var added []string
+	for _, d := range l.Disks {
+		if d.New {
+			added = append(added, d.Path)
+		}
+	}
+	if marked := slices.DeleteFunc(probeAll(added), func(p probe) bool { return !p.replace }); len(marked) >= len(l.GivenUp) {
+		return
+	}
+	for _, d := range l.GivenUp {
+		d.Err = errLeftOut
+		l.Disks = append(l.Disks, d)
+	}
+	l.GivenUp = nil
 }
 
 // metadataDirOf returns dataDir itself if it leads to no node, so that the caller's own checks say why.

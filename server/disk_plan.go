@@ -15,6 +15,7 @@ type plannedDisk struct {
 	metadata bool  // it is also the metadata directory
 	isNew    bool  // it is empty and gets its id when it is formatted
 	restored bool  // it is older than the metadata says
+	ahead    bool  // it is newer than the metadata says
 	unknown  bool  // it is this node's, but not on record
 }
 
@@ -53,9 +54,13 @@ func planDisks(id identity, metadataDir string, listed []probe, former func(path
 		if m.open[i] && !listed[i].empty() {
 			return diskPlan{}, listed[i].notNew()
 		}
-		if m.open[i] {
-			m.plan.disks[i].isNew = true
+		if !m.open[i] {
+			continue
 		}
+		if at := slices.IndexFunc(m.plan.disks, func(d plannedDisk) bool { return errors.Is(d.err, errUnlisted) }); at >= 0 { // probably a typing error
+			return diskPlan{}, fmt.Errorf("server: cannot add the disk %s while %s is offline: %w", listed[i].path, m.plan.disks[at].path, errUnlisted)
+		}
+		m.plan.disks[i].isNew = true
 	}
 	return m.plan, nil
 }
@@ -109,8 +114,9 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	d.id, d.run = p.label.id, p.label.run
 	if at := m.find(d.id); at < 0 {
 		d.unknown = true
-	} else if r := m.take(at); r.run > d.run {
-		d.run, d.restored = r.run, true
+	} else {
+		r := m.take(at)
+		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
 	}
 	if !p.logsDir {
 		d.err = fmt.Errorf("its directory %s is missing", logsName)
@@ -121,16 +127,18 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 // expect handles a listed directory that should be the disk r and is not.
 func (m *diskMatch) expect(i int, r diskRecord) {
 	p, d := &m.listed[i], &m.plan.disks[i]
-	if p.replace && p.empty() {
+	if p.replaces(r) {
 		m.plan.givenUp = append(m.plan.givenUp, r)
 		return
 	}
-	m.open[i], d.id, d.run = false, r.id, r.run
+	m.open[i], d.id, d.run, d.seen = false, r.id, r.run, r.seen
 	switch {
 	case p.err != nil:
 		d.err = p.err
+	case p.empty() && p.replace:
+		d.err = fmt.Errorf("the directory is empty, and its %s is older than the disk's last use: mount the disk and restart, or run ringlog disk replace again", replaceName)
 	case p.empty():
-		d.err = fmt.Errorf("the directory is empty or missing: mount the disk and restart, or, if a new disk replaces it, create the file %s there", replaceName)
+		d.err = errors.New("the directory is empty or missing: mount the disk and restart, or, if a new disk replaces it, run ringlog disk replace")
 	default:
 		d.err = fmt.Errorf("the directory has %s but no %s: mount the disk and restart", p.other, labelName)
 	}
@@ -151,7 +159,7 @@ func (m *diskMatch) unlisted(r diskRecord, p probe) {
 		return
 	}
 	for i := range m.listed {
-		if m.open[i] && !m.listed[i].replace { // its mount point may have changed
+		if m.open[i] && !m.listed[i].replaces(r) { // its mount point may have changed
 			m.expect(i, r)
 			return
 		}

@@ -22,12 +22,26 @@ type probe struct {
 	identity bool   // it has a ringlog.properties
 	other    string // a file that a new disk would not have, or ""
 	replace  bool   // it has a ringlog.replace
+	markedAt int64  // when that was written, in Unix nanoseconds
 	logsDir  bool   // it has the engine's directory
 	logs     bool   // with at least one log in it
 }
 
 // empty reports whether the directory is missing or has no data. So is a mount point without its disk.
 func (p *probe) empty() bool { return p.err == nil && p.other == "" }
+
+// replaces reports whether the operator has marked the directory since the disk r was last in use. An older mark was
+// forgotten, usually below a mount point.
+func (p *probe) replaces(r diskRecord) bool { return p.replace && p.empty() && p.markedAt >= r.seen }
+
+// modifiedAt returns a file's modification time in Unix nanoseconds.
+func modifiedAt(path string) (int64, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, err
+	}
+	return info.ModTime().UnixNano(), nil
+}
 
 // probeAll reads directories concurrently and changes nothing.
 func probeAll(paths []string) []probe {
@@ -57,8 +71,13 @@ func probeDirectory(path string) (probe, error) {
 	}
 	for _, entry := range entries {
 		switch name := entry.Name(); {
+		case name == replaceName:
+			if p.markedAt, err = modifiedAt(filepath.Join(path, name)); err != nil {
+				return p, err
+			}
+			p.replace = true
+			continue
 		case harmless(name), name == labelName+".new":
-			p.replace = p.replace || name == replaceName
 			continue
 		case name == propertiesName:
 			p.identity = true

@@ -55,7 +55,7 @@ func (s *Server) openDisks(context.Context) error {
 	if err := s.raiseFormatForDisks(); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored }) {
+	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) {
 		s.lock.interrupted = true // the mark of a clean shutdown says nothing about that copy
 		if err := s.lock.mark(markServing); err != nil {
 			return fmt.Errorf("server: updating %s: %w", lockName, err)
@@ -133,7 +133,7 @@ func (s *Server) openDisk(i int) error {
 		}
 		return lock, err
 	})
-	if s.disks.locks[i] = lock; err == nil {
+	if s.disks.locks[i] = lock; err == nil && !d.restored { // a restored disk keeps its label until acceptDiskLosses
 		err = s.advanceRun(d)
 	}
 	switch {
@@ -151,38 +151,48 @@ func (s *Server) openDisk(i int) error {
 func (s *Server) advanceRun(d *plannedDisk) error {
 	path, label := d.path, diskLabel{id: d.id, owner: s.identity.directoryID, run: d.run + 1,
 		clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
-	_, err := within(probeTimeout, func() (none struct{}, err error) {
+	seen, err := within(probeTimeout, func() (int64, error) {
 		// First, so that it cannot outlive a crash and apply to a later mount.
 		if err := os.Remove(filepath.Join(path, replaceName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return none, fmt.Errorf("server: %w", err)
+			return 0, fmt.Errorf("server: %w", err)
 		}
-		return none, replaceFile(path, labelName, label.text())
+		if err := replaceFile(path, labelName, label.text()); err != nil {
+			return 0, err
+		}
+		return modifiedAt(filepath.Join(path, labelName))
 	})
 	if err == nil {
-		d.run = label.run
+		d.run, d.seen = label.run, seen
 	}
 	return err
 }
 
-// recordDisks writes the list of disks. Those given up stay in it until forgetGivenUpDisks.
+// recordDisks writes the list of disks. Those given up or removed stay in it until acceptDiskLosses.
 func (s *Server) recordDisks() error {
 	var records []diskRecord
 	for _, d := range s.disks.disks {
 		records = append(records, d.diskRecord)
 	}
-	s.identity.disks = formatDiskRecords(append(records, s.disks.givenUp...))
+	s.identity.disks = formatDiskRecords(slices.Concat(records, s.disks.givenUp, s.disks.drained))
 	current := s.identity
 	current.level = max(current.level, s.recordedLevel)
 	return current.write(s.config.DataDir)
 }
 
-// forgetGivenUpDisks runs once the metadata knows which logs must exist, so that none of theirs is created again.
-func (s *Server) forgetGivenUpDisks() {
-	if s.disks == nil || len(s.disks.givenUp) == 0 {
+// acceptDiskLosses erases the evidence for diskLost. It runs once the metadata knows which logs must exist, so that
+// none is created again.
+func (s *Server) acceptDiskLosses() {
+	if !s.diskLost() {
 		return
 	}
-	s.disks.givenUp = nil
-	if err := s.recordDisks(); err != nil {
+	var err error
+	for i := range s.disks.disks {
+		if d := &s.disks.disks[i]; d.restored && d.err == nil {
+			err = errors.Join(err, s.advanceRun(d))
+		}
+	}
+	s.disks.givenUp, s.disks.drained = nil, nil
+	if err := errors.Join(err, s.recordDisks()); err != nil {
 		s.config.Logger.Warn("cannot update the list of disks", "error", err)
 	}
 }
@@ -200,12 +210,24 @@ func (s *Server) logDisks() {
 		case d.err != nil:
 		case d.isNew:
 			log.Info("disk added", "directory", d.path, "id", d.id)
+			if looksUnmounted(d.path, s.disks.disks, fileSystemOf) {
+				log.Warn("the new disk is on the root file system, unlike the others: check that it is mounted", "directory", d.path)
+			}
 		case d.unknown:
 			log.Warn("using a disk of this node that was not on record", "directory", d.path, "id", d.id)
 		case d.restored:
 			log.Warn("disk was restored from an older copy: it lacks what was written to it since", "directory", d.path, "id", d.id)
+		case d.ahead:
+			log.Warn("disk is newer than the metadata: the metadata was restored, or a startup or shutdown was interrupted", "directory", d.path, "id", d.id)
 		}
 	}
+}
+
+// looksUnmounted reports whether path alone, of several disks, is on the root file system.
+func looksUnmounted(path string, disks []plannedDisk, device func(path string) uint64) bool {
+	root := device("/")
+	return len(disks) > 1 && device(path) == root &&
+		!slices.ContainsFunc(disks, func(d plannedDisk) bool { return d.path != path && d.err == nil && device(d.path) == root })
 }
 
 // diskOptions describes the disks to the engine.
@@ -255,7 +277,7 @@ func (s *Server) diskFailed(index int, cause error) {
 	}
 }
 
-var errConvertWithoutDisk = errors.New("server: a standalone broker cannot become a cluster while a disk is missing; repair the disk, or give it up in a run without peer-addr")
+var errConvertWithoutDisk = errors.New("server: a standalone broker cannot become a cluster while a disk is missing or was just removed or restored; repair the disk, or make the change in a run without peer-addr")
 
 // checkOfflineDisks fails a startup that cannot do without the disks that are offline.
 func (s *Server) checkOfflineDisks() error {
@@ -263,15 +285,15 @@ func (s *Server) checkOfflineDisks() error {
 	case s.disks == nil:
 	case s.disks.metadataFailure.Load() != nil:
 		return *s.disks.metadataFailure.Load()
-	case s.stored != nil && !s.stored.Clustered() && s.diskMissing(): // the cluster would create the last run's logs again
+	case s.stored != nil && !s.stored.Clustered() && (s.diskLost() || len(s.offlineDisks()) > 0): // the cluster would create the last run's logs again
 		return errConvertWithoutDisk
 	}
 	return nil
 }
 
-// diskMissing reports whether logs may be on a disk that this run cannot read.
-func (s *Server) diskMissing() bool {
-	return s.disks != nil && len(s.disks.givenUp) > 0 || len(s.offlineDisks()) > 0
+// diskLost reports whether logs of the last run may be gone with a disk that was given up, emptied or restored.
+func (s *Server) diskLost() bool {
+	return s.disks != nil && (len(s.disks.givenUp)+len(s.disks.drained) > 0 || slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored }))
 }
 
 // offlineDisks returns the directories of the disks that are offline.

@@ -279,6 +279,7 @@ func TestLayoutOfDirectories(t *testing.T) {
 		{"removed, dead", "log.dirs=a", changes{remove("b")}, "a -b"},
 		{"removed, drained", "log.dirs=a,c", changes{move("b/logs/log", "b/logs/log.deleted")}, "a c:new"},
 		{"removed by mistake", "log.dirs=a", nil, "a b:offline"},
+		{"mistyped", "log.dirs=a,bb", nil, "error: cannot add the disk"},
 		{"metadata directory removed from log.dirs", "log.dirs=b metadata.log.dir=a", nil, "b a:offline"},
 		{"metadata.log.dir set later", "log.dirs=a,b metadata.log.dir=m", nil, "a b"},
 		{"metadata unmounted", "log.dirs=a,b", changes{remove("a")}, "error: whose metadata was in"},

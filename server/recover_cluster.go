@@ -53,6 +53,8 @@ type RecoverReport struct {
 	// Responding are the other members that still run, or whose peer ports accept connections.
 	Responding []int32              `json:"responding"`
 	Partitions []RecoveredPartition `json:"partitions"`
+	// RestoredDisks are older than the metadata: their replicas may lack records, whatever their state.
+	RestoredDisks []string `json:"restored_disks,omitempty"`
 	// RemoteStore is "take" or "read_only", or empty without tiered storage.
 	RemoteStore string `json:"remote_store,omitempty"`
 	DryRun      bool   `json:"dry_run"`
@@ -204,6 +206,11 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 		return nil, err
 	}
 	r.describe(options)
+	for _, d := range layout.Disks {
+		if d.Restored {
+			r.report.RestoredDisks = append(r.report.RestoredDisks, d.Path)
+		}
+	}
 	if options.Copy {
 		return r, nil
 	}

@@ -340,7 +340,8 @@ func (s *Server) openBroker(ctx context.Context) error {
 		MinISRChosen:      s.config.Broker["min.insync.replicas"] != "",
 		LogDir:            logDir,
 		DiskSpace:         func() (total, usable int64, err error) { return diskSpace(logDir) },
-		DiskMissing:       s.diskMissing(),
+		DiskMissing:       len(s.offlineDisks()) > 0,
+		DiskLost:          s.diskLost(),
 		Quorum:            s.quorumStatus,
 		Version:           s.config.Version,
 		GroupsBytesMax:    s.config.GroupsBytes,
@@ -365,7 +366,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
-	s.forgetGivenUpDisks()
+	s.acceptDiskLosses()
 	image := s.controller.Image()
 	s.applyStorageSettings(image)
 	if err := s.broker.Start(ctx, image); err != nil {

@@ -118,6 +118,9 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		app.printPartitions(r, s.text, s.state != meta.SurvivorInSync && s.state != meta.SurvivorOnBrokers, func(p server.RecoveredPartition) bool { return p.State == s.state })
 	}
 	app.printPartitions(r, "being reassigned; the moves resume", true, func(p server.RecoveredPartition) bool { return p.Reassigning })
+	for _, path := range r.RestoredDisks {
+		fmt.Fprintf(out, "The disk %s is older than the metadata: its replicas may lack records even if they are listed as in sync.\n", printable(path))
+	}
 	if r.BrokersSurvive {
 		fmt.Fprintln(out, "Metadata changes after this node stopped are lost. Brokers have the metadata too: if --dry-run shows a higher term or index on another node, recover that one.")
 		fmt.Fprintln(out, "Run recover --join on every broker and controller that kept its data, except the recovered one. Brokers keep their records.")
