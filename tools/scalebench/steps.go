@@ -133,7 +133,9 @@ func (t *trial) lag(ctx context.Context) error {
 		if err := devcluster.Sleep(ctx, lagCacheWait); err != nil {
 			return err
 		}
-		seconds, _, err := t.measure(func() error { return t.command(ctx, append(strings.Fields(line), "--admin", t.cluster.Nodes[0].Admin)...) })
+		seconds, _, err := t.measure(func() error {
+			return t.command(ctx, append(strings.Fields(line), "--admin", t.cluster.Nodes[0].Admin)...)
+		})
 		if err != nil {
 			return err
 		}
