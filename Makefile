@@ -156,7 +156,7 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
-CHECKS = vet test planted giouring-quick examples-quick race-quick
+CHECKS = vet test giouring-quick examples-quick race-quick
 check: tools ## ends with the skipped tests and their reasons
 	$(GO) build -o bin/test/testreport ./tools/testreport
 	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory $(CHECKS) GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
@@ -172,7 +172,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples race giouring fuzz clients tier cut ## hours; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race giouring fuzz clients tier cut ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ringlog/engine/internal/rule"
+	"ringlog/internal/testkit/testenv"
 )
 
 // stagingOf runs a plan on engines that stage, and tries a kill at every state that it looks at.
@@ -29,6 +30,7 @@ func TestScriptsWithStaging(t *testing.T) {
 }
 
 func TestBrokenStagingRulesAreNoticed(t *testing.T) {
+	testenv.SoakOnly(t)
 	for _, broken := range []rule.Rule{rule.IgnoreStaged, rule.CountStagedGap} {
 		plansFor(broken)[0].mustNotice(t, broken)
 	}
