@@ -45,7 +45,7 @@ func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID, stale bool) {
 	for topic := range b.Topics() {
 		for i := range topic.logs {
 			at, p := &topic.logs[i], &topic.Partitions[i]
-			offline := errors.Is(at.err, engine.ErrDiskOffline) || b.hosts(p) && disks[b.diskOf(b.logID(p))].Err != nil
+			offline := errors.Is(at.err, engine.ErrDiskOffline) || b.hosts(p) && !at.deferred && disks[b.diskOf(b.logID(p))].Err != nil
 			if offline {
 				logs = append(logs, meta.LogID(b.logID(p)))
 			}

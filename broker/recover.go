@@ -47,7 +47,9 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 				case ctx.Err() != nil:
 					return context.Cause(ctx)
 				case errors.Is(err, engine.ErrUnknownLog):
-					return nil // lost, which Start says
+					if !b.mayBeOnMissingDisk(b.logID(partition)) {
+						return nil // lost, which Start says
+					}
 				case err != nil:
 					b.reconciler.foundOffline(topic, partition, err)
 				}
