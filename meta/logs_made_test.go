@@ -2,6 +2,8 @@ package meta
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"testing"
 )
 
@@ -20,5 +22,12 @@ func TestMarkLogsMade(t *testing.T) {
 	c.must(RaiseLevel{Level: LevelRecovery})
 	if _, err := c.apply(command); !errors.Is(err, ErrInvalidRequest) {
 		t.Errorf("in a cluster: %v", err)
+	}
+}
+
+func TestMarkLogsMadeFixture(t *testing.T) {
+	got := fmt.Sprintf("%x\n", AppendCommand(nil, MarkLogsMade{Logs: []LogID{{5}, {4}}}))
+	if want, err := os.ReadFile("testdata/logs-made-7.hex"); err != nil || got != string(want) {
+		t.Errorf("the stored format changed (%v):\n%s", err, got)
 	}
 }
