@@ -6,8 +6,8 @@ import (
 
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/features"
+	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
-	"ringlog/server/internal/gateway"
 )
 
 // startView begins the history and lets peers query it. REQUIRES: every part has started.

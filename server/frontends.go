@@ -14,8 +14,8 @@ import (
 	"ringlog/frontend/kafka"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/gateway"
 	"ringlog/net/stream"
-	"ringlog/server/internal/gateway"
 )
 
 // added is a frontend that reaches the log through the gateway: the HTTP frontend or one of Config.Frontends.

@@ -21,11 +21,11 @@ import (
 	"ringlog/internal/admin/console"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/cluster"
+	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
-	"ringlog/server/internal/gateway"
 )
 
 // ErrStillStopping is returned by Shutdown, and by Run, when the broker did not come
