@@ -3,7 +3,8 @@ package buffer
 import (
 	"bytes"
 	"fmt"
-	"testing"
+	"runtime/debug"
+	"strings"
 )
 
 // poisonByte fills freed memory in checked builds. 0xDB reads as a batch of
@@ -20,7 +21,14 @@ const poisonByte = 0xDB
 //   - keeps a released header out of use for a while, so that releasing or
 //     reading a buffer twice meets the dead header and panics, rather than
 //     its next owner.
-var checksOn = checksForced || testing.Testing()
+var checksOn = checksForced || isTestBinary()
+
+// isTestBinary is testing.Testing without package testing, which would be linked into every program that embeds a
+// broker. go test names the main package after the tested one, with this suffix.
+func isTestBinary() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && strings.HasSuffix(info.Path, ".test")
+}
 
 // quarantineCount is how many released headers a checked pool holds back.
 const quarantineCount = 1024
