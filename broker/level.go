@@ -33,11 +33,10 @@ func (b *Broker) FinalizeLevel(ctx context.Context, level meta.FeatureLevel, val
 	return err
 }
 
-// decompressedBytesMax bounds the records of a compressed batch. Nodes of the first feature level cannot compact or
-// search one above record.DecompressedBytesMax. A batch does not raise the level of a standalone broker, so
-// Image.Supports would allow one that can still be rolled back.
+// decompressedBytesMax bounds the records of a compressed batch. Releases without meta.FeatureLargeBatches cannot
+// compact or search one above record.DecompressedBytesMax.
 func (b *Broker) decompressedBytesMax() int64 {
-	if b.Image().Level() >= meta.LevelRecovery {
+	if b.Image().Finalized(meta.FeatureLargeBatches) {
 		return record.DecompressedBytesLimit
 	}
 	return record.DecompressedBytesMax
@@ -45,9 +44,8 @@ func (b *Broker) decompressedBytesMax() int64 {
 
 // explainDecompression adds the remedy to an error that an unfinished upgrade causes.
 func (b *Broker) explainDecompression(err error) error {
-	if b.Image().Level() < meta.LevelRecovery && errors.Is(err, record.ErrDecompressedTooLarge) {
-		return fmt.Errorf("%w (larger batches need feature level %d; upgrade every node, then run ringlog cluster upgrade finalize)",
-			err, meta.LevelRecovery)
+	if image := b.Image(); !image.Finalized(meta.FeatureLargeBatches) && errors.Is(err, record.ErrDecompressedTooLarge) {
+		return fmt.Errorf("%w (%s)", err, image.Explain(meta.FeatureLargeBatches))
 	}
 	return err
 }

@@ -203,14 +203,21 @@ func (b *Broker) ShareMetrics() ShareMetrics {
 	}
 }
 
-// requireShareLevel returns an error until the cluster may store share groups. A standalone broker raises its level,
-// because an older release would give their ids to consumer groups.
-func (b *Broker) requireShareLevel(ctx context.Context) error {
+// enableQueues returns an error until the cluster may store share groups. A standalone broker raises its level, because
+// an older release would give their ids to consumer groups, but only if the coordinator accepts the request in check.
+func enableQueues[Check group.CheckShareHeartbeat | group.CheckShareOffsets](ctx context.Context, b *Broker, groupID string, check *Check) error {
 	image := b.Image()
-	if err := image.Require(meta.LevelRecovery); err != nil || image.Level() >= meta.LevelRecovery {
+	if err := image.RequireFeature(meta.FeatureQueues); err != nil || image.Finalized(meta.FeatureQueues) {
 		return err
 	}
-	if err := b.FinalizeLevel(ctx, meta.LevelRecovery, false); err != nil {
+	checked, err := AskGroup[*group.ShareChecked](ctx, b, groupID, check)
+	if err != nil {
+		return err
+	}
+	if checked.Err != nil {
+		return checked.Err
+	}
+	if _, err := b.proposeChange(ctx, meta.RaiseLevel{Level: meta.FeatureQueues.Level()}); err != nil {
 		return fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
 	}
 	return nil
@@ -218,7 +225,7 @@ func (b *Broker) requireShareLevel(ctx context.Context) error {
 
 // ShareHeartbeat passes a heartbeat to the group's coordinator, which must be this broker.
 func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbeat) (*group.ShareHeartbeatAnswer, error) {
-	if err := b.requireShareLevel(ctx); err != nil {
+	if err := enableQueues(ctx, b, request.GroupID, (*group.CheckShareHeartbeat)(request)); err != nil {
 		return nil, err
 	}
 	answer, err := AskGroup[*group.ShareHeartbeatAnswer](ctx, b, request.GroupID, request)
@@ -230,7 +237,11 @@ func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbe
 
 // AlterShareOffsets resets share-partitions of a group that this broker coordinates.
 func (b *Broker) AlterShareOffsets(ctx context.Context, request *group.AlterShareOffsets) error {
-	if err := b.requireShareLevel(ctx); err != nil {
+	err := b.Image().RequireFeature(meta.FeatureQueues)
+	if len(request.Offsets) > 0 { // an empty reset stores nothing
+		err = enableQueues(ctx, b, request.GroupID, (*group.CheckShareOffsets)(request))
+	}
+	if err != nil {
 		return err
 	}
 	answer, err := AskGroup[*group.ShareOffsetsChanged](ctx, b, request.GroupID, request)

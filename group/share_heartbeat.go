@@ -90,13 +90,11 @@ func (r *ShareHeartbeat) applyTo(before *shareMember) *shareMember {
 
 // shareHeartbeat changes nothing if it returns an error.
 func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnswer, error) {
-	if err := r.check(m); err != nil {
-		return nil, err
-	}
-	g, member, err := m.findShareMember(c, r)
+	member, err := m.admitShareHeartbeat(c, r)
 	if err != nil {
 		return nil, err
 	}
+	g := m.makeShareGroup(r.GroupID)
 	if r.Epoch == LeaveEpoch {
 		g.remove(c, member)
 		return &ShareHeartbeatAnswer{MemberID: r.MemberID, Epoch: LeaveEpoch}, nil
@@ -119,32 +117,33 @@ func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnsw
 	return answer, nil
 }
 
-// findShareMember returns the sender of a heartbeat. One that joins is not in the group yet and has no topics.
-func (m *Machine) findShareMember(c call, r *ShareHeartbeat) (*shareGroup, *shareMember, error) {
-	if r.Epoch == JoinEpoch && m.group(r.GroupID) == nil {
-		if c.full {
-			return nil, nil, c.refuseFull(r.GroupID, ErrMembersFull)
-		}
-		m.makeShareGroup(r.GroupID)
+// admitShareHeartbeat returns the sender of an acceptable heartbeat, and changes nothing. One that joins is not in the
+// group yet and has no topics.
+func (m *Machine) admitShareHeartbeat(c call, r *ShareHeartbeat) (*shareMember, error) {
+	if err := r.check(m); err != nil {
+		return nil, err
 	}
 	g, err := m.shareGroupOf(r.GroupID)
+	if r.Epoch == JoinEpoch && m.group(r.GroupID) == nil {
+		g, err = new(shareGroup), nil
+	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	member := g.members[r.MemberID]
 	switch {
 	case member == nil && r.Epoch != JoinEpoch:
-		return nil, nil, fmt.Errorf("%w: %s", ErrUnknownMember, r.MemberID)
+		return nil, fmt.Errorf("%w: %s", ErrUnknownMember, r.MemberID)
 	case member == nil && c.full:
-		return nil, nil, c.refuseFull(r.GroupID, ErrMembersFull)
+		return nil, c.refuseFull(r.GroupID, ErrMembersFull)
 	case member == nil && len(g.members) >= max(m.config.Share.MembersMax, 1):
-		return nil, nil, fmt.Errorf("%w: group.share.max.size is %d", ErrGroupFull, m.config.Share.MembersMax)
+		return nil, fmt.Errorf("%w: group.share.max.size is %d", ErrGroupFull, m.config.Share.MembersMax)
 	case member == nil:
 		member = &shareMember{joinedEpoch: g.epoch + 1}
 	case r.Epoch > JoinEpoch && !g.acceptsEpoch(member, r.Epoch):
-		return nil, nil, fmt.Errorf("%w: it sent epoch %d", ErrFencedMemberEpoch, r.Epoch)
+		return nil, fmt.Errorf("%w: it sent epoch %d", ErrFencedMemberEpoch, r.Epoch)
 	}
-	return g, member, nil
+	return member, nil
 }
 
 func (g *shareGroup) acceptsEpoch(member *shareMember, epoch int32) bool {

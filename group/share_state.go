@@ -238,7 +238,8 @@ func (r *AlterShareOffsets) step(m *Machine, c call) {
 	c.answer(&ShareOffsetsChanged{Err: m.alterShareOffsets(c, r)})
 }
 
-func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
+// admitShareOffsets returns why a reset is rejected, and changes nothing.
+func (m *Machine) admitShareOffsets(c call, r *AlterShareOffsets) error {
 	g, err := m.emptyShareGroup(r.GroupID)
 	if err == ErrInvalidGroupID || err != nil && m.group(r.GroupID) != nil {
 		return err
@@ -255,7 +256,15 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 			return c.refuseFull(r.GroupID, ErrOffsetsFull)
 		}
 	}
-	if g == nil && len(r.Offsets) > 0 {
+	return nil
+}
+
+func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
+	if err := m.admitShareOffsets(c, r); err != nil || len(r.Offsets) == 0 {
+		return err
+	}
+	g, err := m.shareGroupOf(r.GroupID)
+	if err != nil {
 		g = m.makeShareGroup(r.GroupID)
 		g.refresh(c, true)
 	}

@@ -158,7 +158,7 @@ func (i *Image) CheckAlteration(a *ConfigAlteration) error {
 			err = table.checkChange(of, change, next[change.Name])
 		}
 		if key, known := groupConfigs.lookup(change.Name); err == nil && known && a.Scope == ConfigOfGroup {
-			err = i.Require(key.level)
+			err = i.RequireFeature(key.feature)
 		}
 		if err != nil {
 			return err

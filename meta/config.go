@@ -52,9 +52,8 @@ type ConfigKey struct {
 	// brokers those that are dynamic in Kafka and a few more.
 	Dynamic bool
 
-	// level is the feature level that a dynamic change needs. Older releases would store and show the value without
-	// applying it.
-	level FeatureLevel
+	// feature is what a dynamic change needs. Older releases would store and show the value without applying it.
+	feature Feature
 	// check returns why value is wrong, as a sentence, or "".
 	check func(value string) string
 	// unsupported, unless it is "", is why Ringlog cannot do what another value

@@ -34,7 +34,7 @@ func cordons(value string) string {
 	return ""
 }
 
-// CordonsBroker reports whether a value of cordoned.log.dirs is *, alone or beside paths. Paths need level 2, so the
+// CordonsBroker reports whether a value of cordoned.log.dirs is *, alone or beside paths. Paths need FeatureDisks, so the
 // result for other values is that of older releases.
 func CordonsBroker(value string) bool {
 	return value == "*" || strings.Contains(value, "/") && slices.Contains(ParseConfigList(value), "*")

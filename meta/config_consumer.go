@@ -21,7 +21,7 @@ var consumerGroupConfigs = []*ConfigKey{
 		Documentation: "The shortest consumer.heartbeat.interval.ms that a group may have."},
 	{Name: "group.consumer.max.heartbeat.interval.ms", Type: ConfigInt, Default: "15000", check: atLeast(1),
 		Documentation: "The longest consumer.heartbeat.interval.ms that a group may have."},
-	{Name: "group.consumer.assignment.interval.ms", Type: ConfigInt, Default: "1000", check: atLeast(0), Dynamic: true, level: LevelRecovery,
+	{Name: "group.consumer.assignment.interval.ms", Type: ConfigInt, Default: "1000", check: atLeast(0), Dynamic: true, feature: FeatureDynamicSettings,
 		Documentation: "Minimum interval between assignments of a consumer group with more than 100 members, in milliseconds (KIP-1263). Smaller groups are assigned immediately."},
 	{Name: "group.consumer.min.assignment.interval.ms", Type: ConfigInt, Default: "0", check: atLeast(0),
 		Documentation: "The shortest consumer.assignment.interval.ms that a group may have."},

@@ -53,10 +53,10 @@ func (i *Image) checkBrokerChange(broker int32, change *ConfigChange, value stri
 		return &ConfigError{Name: change.Name, Value: value, Reason: "it cannot be set for the whole cluster: name a broker"}
 	}
 	if change.Name == "cordoned.log.dirs" && slices.ContainsFunc(ParseConfigList(value), func(item string) bool { return item != "*" }) {
-		return i.Require(LevelRecovery) // older releases reject paths
+		return i.RequireFeature(FeatureDisks) // older releases reject paths
 	}
 	key, _ := table.lookup(change.Name)
-	return i.Require(key.level)
+	return i.RequireFeature(key.feature)
 }
 
 // DescribeInert returns the settings without effect that are set dynamically on this broker or on all, in name order.

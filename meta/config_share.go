@@ -64,14 +64,14 @@ var (
 		Documentation: "With key, a record is delivered only after all earlier records of its key in the partition are finished."}
 )
 
-var shareGroupConfigs = needLevel(LevelRecovery, ShareLockDuration, ShareDeliveryLimit, ShareRecordLocks, ShareSessionTimeout, ShareHeartbeatInterval,
+var shareGroupConfigs = needFeature(FeatureQueues, ShareLockDuration, ShareDeliveryLimit, ShareRecordLocks, ShareSessionTimeout, ShareHeartbeatInterval,
 	ShareOffsetReset, ShareIsolation, ShareRenew, ShareDeadLetterTopic, ShareDeadLetterCopy, ShareBackoff, ShareBackoffMax, ShareDelay, ShareOrdering,
 	&ConfigKey{Name: "share.assignment.interval.ms", Type: ConfigInt, Default: "1000", check: atLeast(0),
 		Documentation: "Accepted without effect: share groups are assigned immediately."})
 
-func needLevel(level FeatureLevel, keys ...*ConfigKey) []*ConfigKey {
+func needFeature(feature Feature, keys ...*ConfigKey) []*ConfigKey {
 	for _, key := range keys {
-		key.level = level
+		key.feature = feature
 	}
 	return keys
 }

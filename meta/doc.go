@@ -23,6 +23,12 @@
 // maps it writes to. A balanced tree would copy less, but it costs a reader of the
 // produce path a dozen cache misses where the index costs one map lookup.
 //
+// # Features
+//
+// Whatever an older release cannot read belongs to a [Feature], and the table in
+// feature.go assigns each feature a [FeatureLevel]. Commands, snapshot sections and
+// configuration keys name their feature; other code asks [Image.Finalized] or [Image.Allows].
+//
 // # Stored form
 //
 // Commands and snapshots are framed by [AppendCommand] and [AppendImage]; see

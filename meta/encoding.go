@@ -10,7 +10,7 @@ import (
 //
 //	byte   bytes
 //	0      2      magic "RM"
-//	2      1      format version: 1, or 2 to 7 for what came later
+//	2      1      format version: 1, or 2 to 8 for what came later
 //	3      1      kind: a command's number, or 64 for a snapshot
 //	4      4      CRC-32C, little-endian, of bytes 0 to 3 and all from 8 on
 //	8      ...    body
@@ -20,7 +20,7 @@ import (
 // their keys. A reader refuses a higher version than its own: a new field means a new version.
 const (
 	frameMagic     = "RM"
-	frameVersion   = 7 // the highest that is read
+	frameVersion   = 8 // the highest that is read
 	frameHeader    = 8
 	kindSnapshot   = 64
 	versionsAdvice = "upgrade this broker, or give it a data directory of its own version"
@@ -54,19 +54,10 @@ const (
 // frameVersionOf is the lowest version that has all that a frame of that kind holds, so
 // that what an older program can read stays readable for it.
 func frameVersionOf(kind byte) byte {
-	if kind != kindSnapshot && commandKind(kind) >= kindRaiseLevel {
-		return frameVersionLevels
-	}
-	if commandDecoders[commandKind(kind)] != nil {
-		return frameVersionSections
-	}
-	if commandKind(kind) == kindEndGrowths {
-		return frameVersionGrowths
-	}
-	if kind == kindSnapshot || commandKind(kind) >= kindAlterConfigs {
+	if kind == kindSnapshot {
 		return 2
 	}
-	return 1
+	return commandTypes[commandKind(kind)].version
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -82,6 +73,9 @@ func AppendCommand(dst []byte, command Command) []byte {
 	}
 	if start, is := command.(StartBroker); is && start.extended() {
 		version = frameVersionSections
+	}
+	if raise, is := command.(RaiseLevel); is {
+		version = raise.Level.frameVersion()
 	}
 	e := encoder{beginFrame(dst, version, byte(command.kind()))}
 	command.encode(&e)
@@ -107,28 +101,8 @@ func DecodeCommand(data []byte) (Command, error) {
 }
 
 func decodeCommand(d *decoder, kind commandKind) Command {
-	switch kind {
-	case kindFormatCluster:
-		return decodeFormatCluster(d)
-	case kindStartBroker:
-		return decodeStartBroker(d)
-	case kindCreateTopics:
-		return decodeCreateTopics(d)
-	case kindDeleteTopics:
-		return decodeDeleteTopics(d)
-	case kindRemoveTombstones:
-		return decodeRemoveTombstones(d)
-	case kindAllocateProducerIDs:
-		return decodeAllocateProducerIDs(d)
-	case kindAlterConfigs:
-		return decodeAlterConfigs(d)
-	case kindCreatePartitions:
-		return decodeCreatePartitions(d)
-	case kindEndGrowths:
-		return decodeEndGrowths(d)
-	}
-	if decode := commandDecoders[kind]; decode != nil {
-		return decode(d)
+	if t, known := commandTypes[kind]; known {
+		return t.decode(d)
 	}
 	d.at = 3
 	d.fail(fmt.Sprintf("no command has number %d", kind))

@@ -14,7 +14,7 @@ func AppendImage(dst []byte, image *Image) []byte {
 		version = frameVersionSections
 	}
 	if hasLevel(image) {
-		version = frameVersionLevels
+		version = image.Level().frameVersion()
 	}
 	e := encoder{beginFrame(dst, version, kindSnapshot)}
 	e.text(image.ClusterID)

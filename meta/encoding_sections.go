@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// frameVersionSections is the first version with sections in snapshots and with the commands in commandDecoders.
+// frameVersionSections is the first version with sections in snapshots and with the commands of a cluster.
 const frameVersionSections = 6
 
 // section is an optional part at the end of a snapshot. An unknown section means a newer format.
 type section struct {
-	tag     uint64 // stored, never reused
+	tag     uint64  // stored, never reused
+	feature Feature // the section must be absent until this is finalized
 	present func(*Image) bool
 	encode  func(*encoder, *Image)
 	decode  func(*decoder, *Image)
@@ -18,51 +19,22 @@ type section struct {
 
 // sections are in tag order.
 var sections = []section{
-	{1, hasBrokerDetails, encodeBrokerDetails, decodeBrokerDetails},
-	{2, (*Image).Clustered, encodeCluster, decodeCluster},
-	{5, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
-	{8, hasAccess, encodeAccess, decodeAccess},
-	{10, hasLevel, encodeLevel, decodeLevel},
-	{11, hasSurveyState, encodeSurveyState, decodeSurveyState},
-	{12, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
-	{14, hasRecovery, encodeRecovery, decodeRecovery},
-	{15, hasMirrors, encodeMirrors, decodeMirrors},
-	{17, hasRoles, encodeRoles, decodeRoles},
-	{23, hasOfflineLogs, encodeOfflineLogs, decodeOfflineLogs},
+	{1, FeatureBase, hasBrokerDetails, encodeBrokerDetails, decodeBrokerDetails},
+	{2, FeatureBase, (*Image).Clustered, encodeCluster, decodeCluster},
+	{5, FeatureBase, hasRemoteLogs, encodeRemoteLogs, decodeRemoteLogs},
+	{8, FeatureBase, hasAccess, encodeAccess, decodeAccess},
+	{10, FeatureRecovery, hasLevel, encodeLevel, decodeLevel},
+	{11, FeatureComparedElections, hasSurveyState, encodeSurveyState, decodeSurveyState},
+	{12, FeatureStoreClaims, hasRemoteStore, encodeRemoteStore, decodeRemoteStore},
+	{14, FeatureRecovery, hasRecovery, encodeRecovery, decodeRecovery},
+	{15, FeatureMirrors, hasMirrors, encodeMirrors, decodeMirrors},
+	{17, FeatureRoles, hasRoles, encodeRoles, decodeRoles},
+	{23, FeatureDisks, hasOfflineLogs, encodeOfflineLogs, decodeOfflineLogs},
 }
 
-// selfApplying is implemented by the commands in commandDecoders.
+// selfApplying is implemented by the commands from frameVersionSections on.
 type selfApplying interface {
 	apply(c *change) (Result, error)
-}
-
-// commandDecoders has the commands from frameVersionSections on.
-var commandDecoders = map[commandKind]func(*decoder) Command{
-	kindJoinCluster:        decodeJoinCluster,
-	kindAlterAccess:        decodeAlterAccess,
-	kindChangeMember:       decodeChangeMember,
-	kindNominateVoters:     decodeNominateVoters,
-	kindFenceBroker:        decodeFenceBroker,
-	kindUnfenceBroker:      decodeUnfenceBroker,
-	kindAlterPartitions:    decodeAlterPartitions,
-	kindReportLogs:         decodeReportLogs,
-	kindElectLeaders:       decodeElectLeaders,
-	kindReassignPartitions: decodeReassignPartitions,
-	kindChangeRemoteLog:    decodeChangeRemoteLog,
-	kindReportDisputes:     decodeReportDisputes,
-	kindApplySurvey:        decodeApplySurvey,
-	kindSkipProducerIDs:    decodeSkipProducerIDs,
-	kindChangeRemoteStore:  decodeChangeRemoteStore,
-	kindSetRole:            decodeSetRole,
-	kindStartController:    decodeStartController,
-	kindRaiseLevel:         decodeRaiseLevel,
-	kindPutMirror:          decodePutMirror,
-	kindAddMirrorTopics:    decodeAddMirrorTopics,
-	kindGrowMirrorTopics:   decodeGrowMirrorTopics,
-	kindChangeMirror:       decodeChangeMirror,
-	kindReportMirror:       decodeReportMirror,
-	kindMarkLogsMade:       decodeMarkLogsMade,
-	kindReportOfflineLogs:  decodeReportOfflineLogs,
 }
 
 func presentSections(image *Image) []section {

@@ -45,7 +45,7 @@ func (c *change) registerBroker(command StartBroker) (Result, error) {
 		unsynced[id] = true
 	}
 	c.updateAll(func(t *Topic, p *Partition) {
-		if p.leaveISR(broker.ID); c.next.Level() >= LevelRecovery {
+		if p.leaveISR(broker.ID); c.next.Finalized(FeatureComparedElections) {
 			p.distrust(broker.ID, command.LogsEpochMax)
 		}
 		switch {

@@ -9,14 +9,14 @@ import (
 // sections, disk formats, replication entries and changes to Apply. A cluster's level never decreases.
 type FeatureLevel int16
 
-// The feature levels. The numbers are stored. Once a level is released, new state needs the next one.
+// The feature levels. The numbers are stored. Features lists what each level adds.
 const (
 	// LevelInitial is that of the releases that have no feature level.
 	LevelInitial FeatureLevel = 1
-	// LevelRecovery adds elections that compare logs, cluster generations and the id of the remote store.
+	// LevelRecovery is the level of FeatureRecovery.
 	LevelRecovery FeatureLevel = 2
 	// LevelMax is the highest level that this version supports.
-	LevelMax = LevelRecovery
+	LevelMax FeatureLevel = 3
 )
 
 // Errors of feature levels.
@@ -35,25 +35,21 @@ func (i *Image) Level() FeatureLevel { return max(i.level, LevelInitial) }
 func (i *Image) Generation() [16]byte { return i.generation }
 
 // Supports reports whether features of that level may be used. A standalone broker has no peer to wait for: its
-// first command of a higher level raises the level.
+// first command of a higher level raises the level. Allows and Finalized answer for one feature.
 func (i *Image) Supports(level FeatureLevel) bool { return level <= i.Level() || !i.Clustered() }
 
-// Require returns an ErrNotFinalized that names the remedy unless the image supports the level.
+// Require returns an ErrNotFinalized that names the remedy unless the image supports the level. RequireFeature also
+// names the feature.
 func (i *Image) Require(level FeatureLevel) error {
 	if i.Supports(level) {
 		return nil
 	}
-	return fmt.Errorf("%w: this needs feature level %d and the cluster is at %d; upgrade every node, then run ringlog cluster upgrade finalize",
-		ErrNotFinalized, level, i.Level())
+	return fmt.Errorf("%w: this needs feature level %d and the cluster is at %d; upgrade every node, then run %s",
+		ErrNotFinalized, level, i.Level(), finalizeCommand)
 }
 
 // RequiredLevel returns the level that a cluster needs before the command may be proposed.
-func RequiredLevel(command Command) FeatureLevel {
-	if command.kind() > kindRaiseLevel {
-		return LevelRecovery
-	}
-	return LevelInitial
-}
+func RequiredLevel(command Command) FeatureLevel { return RequiredFeature(command).Level() }
 
 // RaiseLevel finalizes an upgrade. Older releases cannot decode it, so the proposer must first have checked every
 // member. Its result is an Applied.
@@ -63,11 +59,16 @@ type RaiseLevel struct {
 	Generation [16]byte
 }
 
-// Commands with a higher number than kindRaiseLevel need LevelRecovery.
 const kindRaiseLevel commandKind = 40
 
 // frameVersionLevels is the first version with a feature level.
 const frameVersionLevels = 7
+
+// frameVersion returns the version of the frames that name the level. Each level has its own, so that an older release
+// reports a newer format and not corruption.
+func (l FeatureLevel) frameVersion() byte {
+	return frameVersionLevels + byte(max(l, LevelRecovery)-LevelRecovery)
+}
 
 func (RaiseLevel) kind() commandKind { return kindRaiseLevel }
 
@@ -84,13 +85,18 @@ func (command RaiseLevel) apply(c *change) (Result, error) {
 
 // admit rejects a command that is above the cluster's level, and raises the level of a standalone broker.
 func (c *change) admit(command Command) error {
-	required := RequiredLevel(command)
-	err := c.next.Require(required)
-	if err == nil && required > c.next.Level() {
-		c.next.level = required
+	switch feature := RequiredFeature(command); {
+	case c.next.Finalized(feature):
+	case c.next.Clustered():
+		return c.next.RequireFeature(feature)
+	default:
+		c.next.include(feature)
 	}
-	return err
+	return nil
 }
+
+// include raises the level to that of the feature, in an image that is not published yet.
+func (i *Image) include(f Feature) { i.level = max(i.level, f.Level()) }
 
 func (command RaiseLevel) encode(e *encoder) {
 	e.unsigned(uint64(command.Level))
@@ -98,7 +104,11 @@ func (command RaiseLevel) encode(e *encoder) {
 }
 
 func decodeRaiseLevel(d *decoder) Command {
-	return RaiseLevel{Level: FeatureLevel(d.enum("feature level", uint64(LevelMax))), Generation: d.id()}
+	command := RaiseLevel{Level: FeatureLevel(d.enum("feature level", uint64(LevelMax))), Generation: d.id()}
+	if d.version < command.Level.frameVersion() {
+		d.fail("the feature level does not match the format")
+	}
+	return command
 }
 
 func hasLevel(image *Image) bool { return image.Level() > LevelInitial }
@@ -107,7 +117,7 @@ func encodeLevel(e *encoder, image *Image) { RaiseLevel{image.level, image.gener
 
 func decodeLevel(d *decoder, image *Image) {
 	stored := decodeRaiseLevel(d).(RaiseLevel)
-	if image.level, image.generation = stored.Level, stored.Generation; !hasLevel(image) || d.version < frameVersionLevels {
+	if image.level, image.generation = stored.Level, stored.Generation; !hasLevel(image) {
 		d.fail("the feature level does not match the format")
 	}
 }

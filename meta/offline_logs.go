@@ -63,7 +63,7 @@ func (i *Image) OnOfflineDisk(p *Partition, broker int32) bool {
 	return hosted && listed
 }
 
-// available reports whether a replica's broker and disk both run. Below LevelRecovery no disk is known to be offline.
+// available reports whether a replica's broker and disk both run. Without FeatureDisks no disk is known to be offline.
 func (i *Image) available(p *Partition, broker int32) bool {
 	return i.Alive(broker) && !i.OnOfflineDisk(p, broker)
 }

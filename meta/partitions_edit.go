@@ -103,7 +103,7 @@ func (i *Image) settle(p *Partition, minISR int32) {
 	if len(p.ISR) >= int(p.MinISR) {
 		p.ELR = nil
 	}
-	if i.Level() >= LevelRecovery {
+	if i.Finalized(FeatureComparedElections) {
 		p.forgetSettled()
 	}
 	for n, log := range p.Logs {

@@ -162,7 +162,8 @@ func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 	next.nextProducerID = int64(r.Advance(uint64(next.nextProducerID), producerIDsPerSecond))
 	next.recoveredIDs = next.nextProducerID
 	next.incarnations = uint32(r.Advance(uint64(next.incarnations), 1))
-	next.level, next.generation = max(next.level, LevelRecovery), r.Generation
+	next.generation = r.Generation
+	next.include(FeatureRecovery)
 	next.members = slices.Clone(next.members)
 	for n := range next.members {
 		m := &next.members[n]

@@ -75,7 +75,8 @@ func (i *Image) WithStoreTakeover() *Image {
 	}
 	next, store := *i, i.RemoteStore()
 	store.Version, store.Takeover, store.Rejection = store.Version+1, TakeoverIfComplete, ""
-	next.remoteStore, next.level = &store, max(i.level, LevelRecovery)
+	next.remoteStore = &store
+	next.include(FeatureStoreClaims)
 	return &next
 }
 

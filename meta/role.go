@@ -10,7 +10,7 @@ import (
 // ErrRole is returned when a node cannot have the role that it was started with.
 var ErrRole = errors.New("meta: the node cannot take this role")
 
-// Role is a member's process.roles. The numbers are stored. Below LevelRecovery every member is RoleCombined.
+// Role is a member's process.roles. The numbers are stored. Without FeatureRoles every member is RoleCombined.
 type Role uint8
 
 // The roles.
@@ -119,9 +119,8 @@ func (i *Image) CheckRole(id int32, role Role) error {
 		return fmt.Errorf("%w: node %d holds %d replica(s), and a controller stores none; %s", ErrRole, id, i.replicas[id], keep)
 	case slices.ContainsFunc(i.tombstones, func(t *Tombstone) bool { return slices.Contains(t.Brokers, id) }):
 		return fmt.Errorf("%w: node %d still has replicas to delete; %s", ErrRole, id, keep)
-	case i.Level() < LevelRecovery:
-		return fmt.Errorf("%w: a dedicated controller needs feature level %d and the cluster is at %d; upgrade every node, then run ringlog cluster upgrade finalize",
-			ErrRole, LevelRecovery, i.Level())
+	case !i.Finalized(FeatureRoles):
+		return fmt.Errorf("%w: node %d cannot be a dedicated controller yet: %s", ErrRole, id, i.Explain(FeatureRoles))
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ type Partition struct {
 	// Original and Target are the replicas before and after the reassignment in progress. Replicas includes both.
 	Original, Target []int32 `json:",omitempty"`
 
-	// The remaining fields are set from LevelRecovery on.
+	// The remaining fields need FeatureComparedElections.
 
 	// Unverified are members of the ELR that lead only after a comparison of the logs, usually because they restarted.
 	Unverified []int32 `json:",omitempty"`

@@ -27,7 +27,8 @@ type Controller struct {
 	status atomic.Pointer[Status]
 
 	proposals chan *proposal
-	slots     chan struct{} // one per command that is proposed and not yet answered
+	raising   chan *proposal // those that would raise the level of a standalone broker
+	slots     chan struct{}  // one per command that is proposed and not yet answered
 	inputs    chan func(*raftnode.Node)
 	closing   chan struct{} // closed by Close
 	closeOnce sync.Once
@@ -129,7 +130,7 @@ func newController(options Options, s *store) (*Controller, error) {
 	}
 	c := &Controller{
 		options: options, log: options.Logger,
-		proposals: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*raftnode.Node)),
+		proposals: make(chan *proposal), raising: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*raftnode.Node)),
 		closing: make(chan struct{}), stopped: make(chan struct{}), ready: make(chan struct{}),
 	}
 	c.subscribers.all = make(map[*subscriber]struct{})
@@ -190,8 +191,12 @@ func (c *Controller) Err() error {
 // returns what meta.Apply answered. A command is not proposed twice: after
 // ErrUnknownOutcome the caller looks at the image, or asks again if that is harmless.
 func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
-	if err := c.Image().Require(meta.RequiredLevel(command)); err != nil {
+	image, feature, queue := c.Image(), meta.RequiredFeature(command), c.proposals
+	if err := image.RequireFeature(feature); err != nil {
 		return nil, err // an older member would exit on the entry, even if Apply rejects it
+	}
+	if !image.Finalized(feature) {
+		queue = c.raising
 	}
 	encoded := raftnode.Encode(command)
 	if size := len(encoded.Data) - envelopeBytes; size > CommandBytesMax {
@@ -205,9 +210,9 @@ func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Re
 	case <-c.stopped:
 		return nil, c.endError()
 	}
-	p := &proposal{ctx: ctx, command: encoded, outcome: make(chan raftnode.Outcome, 1)}
+	p := &proposal{ctx: ctx, command: command, encoded: encoded, outcome: make(chan raftnode.Outcome, 1)}
 	select {
-	case c.proposals <- p:
+	case queue <- p:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("raftctl: propose: %w", ctx.Err())
 	case <-c.stopped:

@@ -28,7 +28,8 @@ type loop struct {
 // proposal is one command on its way.
 type proposal struct {
 	ctx     context.Context
-	command raftnode.Proposal
+	command meta.Command
+	encoded raftnode.Proposal
 	outcome chan raftnode.Outcome
 }
 
@@ -90,6 +91,9 @@ func (c *Controller) runUntilClosed() error {
 			c.tick(&clock)
 			c.propose(p)
 			c.proposeWaiting()
+		case p := <-c.raising:
+			c.tick(&clock)
+			c.proposeIfAccepted(p)
 		}
 	}
 }
@@ -133,8 +137,19 @@ func (c *Controller) proposeWaiting() {
 	}
 }
 
+// proposeIfAccepted keeps a rejected command out of the log, which an older release could then no longer read. A sole
+// voter has applied its whole log when the loop takes input, so the trial has the same outcome as the entry.
+func (c *Controller) proposeIfAccepted(p *proposal) {
+	image := c.loop.node.Image()
+	if _, _, _, err := meta.Apply(image, image.Index+1, p.command); err != nil {
+		p.outcome <- raftnode.Outcome{Err: err}
+		return
+	}
+	c.propose(p)
+}
+
 func (c *Controller) propose(p *proposal) {
-	sequence, err := c.loop.node.Propose(p.command)
+	sequence, err := c.loop.node.Propose(p.encoded)
 	if err != nil {
 		p.outcome <- raftnode.Outcome{Err: err}
 		return

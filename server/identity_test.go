@@ -114,7 +114,7 @@ func TestPropertiesAreReadStrictly(t *testing.T) {
 		old, new string
 		want     error
 	}{
-		"newer":           {"format.version=1", "format.version=3", meta.ErrNewerFormat},
+		"newer":           {"format.version=1", fmt.Sprint("format.version=", meta.LevelMax+1), meta.ErrNewerFormat},
 		"no version":      {"format.version=1", "", ErrBadProperties},
 		"no cluster":      {"cluster.id=c", "", ErrBadProperties},
 		"no node":         {"node.id=3", "node.id=", ErrBadProperties},

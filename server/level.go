@@ -28,7 +28,7 @@ func (s *Server) recordLevel(image *meta.Image) error {
 			return err
 		}
 	}
-	if s.recordedLevel >= meta.LevelRecovery && !s.config.isController() {
+	if s.recordedLevel.Has(meta.FeatureStaging) && !s.config.isController() {
 		s.engine.EnableStaging()
 	}
 	return nil

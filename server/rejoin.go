@@ -64,7 +64,7 @@ func (s *Server) finishRejoin() error {
 // skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another
 // broker's log already has. The number is random because the lost history may have skipped too.
 func (s *Server) skipProducerIDs(ctx context.Context) error {
-	if s.empty || s.controller.Image().Level() < meta.LevelRecovery {
+	if s.empty || !s.controller.Image().Finalized(meta.FeatureRecovery) {
 		return nil
 	}
 	return s.cluster.Insist(ctx, meta.SkipProducerIDs{Count: 1<<24 + rand.Uint32N(1<<31)})

@@ -54,7 +54,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 	if asked.Version >= 3 {
 		nameFeature(c, "group.version", groupVersionMax, answer)
 		nameFeature(c, "transaction.version", transactionVersionMax, answer)
-		if c.session.protocol.broker.Image().Supports(meta.LevelRecovery) {
+		if c.session.protocol.broker.Image().Allows(meta.FeatureQueues) {
 			nameFeature(c, "share.version", shareVersionMax, answer)
 		}
 		nameLevel(c, answer)

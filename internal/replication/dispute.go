@@ -18,7 +18,7 @@ func (p *partition) disputeTruncation(offset int64) bool {
 	if !dispute.Committed() && !slices.Contains(p.meta.Uncompared, dispute.Broker) {
 		return false
 	}
-	finalized := n.image.Supports(meta.LevelRecovery)
+	finalized := n.image.Finalized(meta.FeatureComparedElections)
 	if dispute.Committed() && n.now >= p.complainAt {
 		p.complainAt = n.now + faultRetry
 		remedy := "run ringlog cluster status"

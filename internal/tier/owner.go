@@ -217,7 +217,7 @@ func (t *Tier) writable() error {
 	t.mu.Lock()
 	err := t.storeErr
 	t.mu.Unlock()
-	if image := t.options.Image(); err == nil && image.Supports(meta.LevelRecovery) && !holdsClaim(image, t.options.NodeID) {
+	if image := t.options.Image(); err == nil && image.Finalized(meta.FeatureStoreClaims) && !holdsClaim(image, t.options.NodeID) {
 		return ErrWaiting
 	}
 	return err

@@ -1,0 +1,109 @@
+package meta
+
+import "fmt"
+
+// Feature names something that a release below the feature's level cannot read or would apply differently. Code asks
+// an Image about a Feature and never compares levels. The numbers are not stored.
+type Feature uint8
+
+// The features. featureTable describes them.
+const (
+	FeatureBase Feature = iota
+	FeatureComparedElections
+	FeatureRecovery
+	FeatureStoreClaims
+	FeatureRoles
+	FeatureQueues
+	FeatureMirrors
+	FeatureDisks
+	FeatureStaging
+	FeatureLargeBatches
+	FeatureDynamicSettings
+	FeatureForwarding
+	featureCount
+)
+
+// standaloneUse says when a standalone broker below a feature's level may use the feature.
+type standaloneUse bool
+
+const (
+	// onDemand is for a feature that a client or an operator asks for. The first accepted change that an older release
+	// could not read raises the level.
+	onDemand standaloneUse = true
+	// whenFinalized is for a feature that would start by itself, or that could raise the level and then fail.
+	whenFinalized standaloneUse = false
+)
+
+// featureTable assigns each feature its level. A released level is closed: a new feature takes LevelMax.
+var featureTable = [featureCount]struct {
+	name        string
+	level       FeatureLevel
+	standalone  standaloneUse
+	description string
+}{
+	FeatureBase:              {"base", 1, onDemand, "Everything in the releases without feature levels"},
+	FeatureComparedElections: {"compared-elections", 2, whenFinalized, "Elections that compare logs, and reports of disputed partitions"},
+	FeatureRecovery:          {"recovery", 2, whenFinalized, "Cluster generations and the repair of restored metadata"},
+	FeatureStoreClaims:       {"store-claims", 2, whenFinalized, "Ownership of the remote store, and its takeover"},
+	FeatureRoles:             {"roles", 2, whenFinalized, "Dedicated controllers and brokers without a vote"},
+	FeatureQueues:            {"queues", 2, onDemand, "Share groups and their settings"},
+	FeatureMirrors:           {"mirrors", 2, onDemand, "Mirroring from another cluster"},
+	FeatureDisks:             {"disks", 2, onDemand, "Several log directories on one node"},
+	FeatureStaging:           {"staging", 2, whenFinalized, "Lower latency for relaxed topics"},
+	FeatureLargeBatches:      {"large-batches", 2, whenFinalized, "Batches that decompress to more than 64 MiB"},
+	FeatureDynamicSettings:   {"dynamic-settings", 2, onDemand, "Changes of cleaner, producer expiry, per-address and assignment settings without a restart"},
+	FeatureForwarding:        {"forwarding", 2, onDemand, "Every broker takes writes that other brokers forward from HTTP and custom frontends"},
+}
+
+// Features returns all features in the order of their levels.
+func Features() []Feature {
+	all := make([]Feature, featureCount)
+	for i := range all {
+		all[i] = Feature(i)
+	}
+	return all
+}
+
+// String returns the name that operators see.
+func (f Feature) String() string { return featureTable[f].name }
+
+// Level returns the lowest feature level that has the feature.
+func (f Feature) Level() FeatureLevel { return featureTable[f].level }
+
+// Description says in one line what the feature is.
+func (f Feature) Description() string { return featureTable[f].description }
+
+// OnDemand reports whether a standalone broker may use the feature before it is finalized.
+func (f Feature) OnDemand() bool { return featureTable[f].standalone == onDemand }
+
+// Has reports whether the level includes the feature. It is for levels outside an Image, such as a peer's highest.
+func (l FeatureLevel) Has(f Feature) bool { return l >= f.Level() }
+
+// Finalized reports whether the level includes the feature, so that no release without it can run here again. It gates
+// everything that happens without a request, and every change to Apply.
+func (i *Image) Finalized(f Feature) bool { return i.Level().Has(f) }
+
+// Allows reports whether a request may use the feature: it is finalized, or this is a standalone broker and the
+// feature is OnDemand. In the second case the caller must validate the request before it stores anything.
+func (i *Image) Allows(f Feature) bool { return i.Finalized(f) || !i.Clustered() && f.OnDemand() }
+
+// RequireFeature returns an ErrNotFinalized that names the feature and the remedy unless the image Allows it.
+func (i *Image) RequireFeature(f Feature) error {
+	if i.Allows(f) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", ErrNotFinalized, i.Explain(f))
+}
+
+// Explain says which level a feature that is not finalized needs, and how to get there.
+func (i *Image) Explain(f Feature) string {
+	if !i.Clustered() {
+		return fmt.Sprintf("feature %s needs feature level %d and this broker is at %d; run %s", f, f.Level(), i.Level(), finalizeCommand)
+	}
+	return fmt.Sprintf("feature %s needs feature level %d and the cluster is at %d; upgrade every node, then run %s", f, f.Level(), i.Level(), finalizeCommand)
+}
+
+const finalizeCommand = "ringlog cluster upgrade finalize"
+
+// RequiredFeature returns the feature that the command belongs to.
+func RequiredFeature(command Command) Feature { return commandTypes[command.kind()].feature }
