@@ -6,12 +6,12 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/gcexportdata"
-	"golang.org/x/tools/go/packages"
 )
 
 const apiBaseline = "api.gz"
@@ -19,25 +19,13 @@ const apiBaseline = "api.gz"
 // allowedChanges are prefixes of apidiff messages that break no user, each with a comment that says why.
 var allowedChanges = []string{}
 
-func TestGoAPIIsCompatible(t *testing.T) {
-	files := token.NewFileSet()
-	loaded, err := packages.Load(&packages.Config{
-		Mode: packages.NeedName | packages.NeedTypes, Dir: sourceDir(t), Fset: files, Env: append(os.Environ(), "GOOS=linux"),
-	}, "./...")
-	must(t, err)
-	var current []*types.Package
-	for _, p := range loaded {
-		if len(p.Errors) > 0 {
-			t.Fatal(p.Errors)
-		}
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
-			current = append(current, p.Types)
-		}
-	}
+// expectCompatibleAPI compares the module's importable packages with those of each release.
+func expectCompatibleAPI(t *testing.T, module []*types.Package) {
+	current := slices.DeleteFunc(module, func(p *types.Package) bool { return p.Name() == "main" || strings.Contains(p.Path()+"/", "/internal/") })
 	if *record != "" {
 		var packed bytes.Buffer
 		w := gzip.NewWriter(&packed)
-		must(t, gcexportdata.WriteBundle(w, files, current))
+		must(t, gcexportdata.WriteBundle(w, nil, current)) // without source positions
 		must(t, w.Close())
 		must(t, os.WriteFile(baseline(*record, apiBaseline), packed.Bytes(), 0o644))
 	}
@@ -46,7 +34,7 @@ func TestGoAPIIsCompatible(t *testing.T) {
 			t.Errorf("since %s: %s", release, message)
 		}
 	}
-	if len(incompatible(releasedAPI(t, previous), releasedAPI(t, previous)[1:])) == 0 {
+	if len(incompatible(current, current[1:])) == 0 {
 		t.Error("the comparison misses a removed package")
 	}
 }

@@ -166,7 +166,7 @@ func (c storedCluster) check(listing string) {
 	for _, line := range missing(c.t, listing, c.contents()) {
 		c.t.Errorf("lost: %s", line)
 	}
-	secured := operator{c.t, c.binary, c.sasl, ""}
+	secured := operator{t: c.t, binary: c.binary, brokers: c.sasl}
 	const read = "consume orders -p 0 --until end -X "
 	secured.awaitOutput(read+"user=alice -X pass=alice-secret -X sasl.mechanism=SCRAM-SHA-256", true, "1\n2\n3\n")
 	secured.awaitOutput(read+"user=alice -X pass=wrong -X sasl.mechanism=SCRAM-SHA-256", false, "uthentication")
@@ -208,7 +208,7 @@ func (c storedCluster) names() (names []string) {
 
 func TestReleasedClusterOpensAndFinalizes(t *testing.T) {
 	t.Parallel()
-	for _, release := range slices.DeleteFunc(slices.Clone(guarded()), func(release string) bool { return release == releases[0] }) {
+	for _, release := range slices.DeleteFunc(slices.Clone(guarded()), func(release string) bool { return release != firstClustered }) {
 		for _, f := range clusterFixtures {
 			t.Run(release+"/"+f.name, func(t *testing.T) {
 				f.reserve(t)
@@ -238,7 +238,7 @@ func (f clusterFixture) open(t *testing.T, release string) {
 	c.check(listing)
 	c.abortOpenTransaction()
 	c.expectCommitted("committed", "plain")
-	expectNames(t, baseline(release, "cluster-"+surfaceBaseline), c.names)
+	expectNames(t, clusterSurfaceBaseline, []string{release}, c.names)
 	if *record != "" {
 		return
 	}

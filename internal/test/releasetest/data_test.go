@@ -61,7 +61,9 @@ func (in operator) describe(commands ...string) (lines []string) {
 func TestReleasedDataOpens(t *testing.T) {
 	t.Parallel()
 	for _, release := range guarded() {
-		openReleasedData(t, release)
+		if release != firstWithQueues {
+			openReleasedData(t, release)
+		}
 	}
 }
 

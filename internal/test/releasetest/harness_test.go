@@ -13,6 +13,7 @@ import (
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
 )
 
@@ -65,14 +66,14 @@ func await(t *testing.T, what string, check func(context.Context) error) {
 	must(t, devcluster.Await(t.Context(), what, check))
 }
 
-// operator reaches brokers through the command line of one binary and through the admin API.
+// operator reaches brokers through the command line of one binary and through their other listeners.
 type operator struct {
-	t                      *testing.T
-	binary, brokers, admin string
+	t                                    *testing.T
+	binary, brokers, admin, native, http string
 }
 
 func operate(t *testing.T, binary string, node *devcluster.Node) operator {
-	return operator{t, binary, node.Kafka, node.Admin}
+	return operator{t: t, binary: binary, brokers: node.Kafka, admin: node.Admin, native: node.Native}
 }
 
 func (in operator) run(input, line string) string {
@@ -145,6 +146,11 @@ func installAt(t *testing.T, binary, dir string, flags ...string) installation {
 	for _, setting := range timeless {
 		flags = append(flags, "--set", setting)
 	}
+	ports := porttest.Take(t, 2)
+	native, http := fmt.Sprint("127.0.0.1:", ports[0]), fmt.Sprint("127.0.0.1:", ports[1])
+	if flags = append(flags, "--native-addr", native); !strings.Contains(binary, firstClustered) {
+		flags = append(flags, "--http-addr", http)
+	}
 	broker := ringlogtest.New(t, ringlogtest.Options{Binary: binary, DataDirectory: dir, Flags: append(flags, "--journal-bytes", "1MiB")})
-	return installation{broker, operator{t, binary, broker.Address, broker.AdminAddress}}
+	return installation{broker, operator{t, binary, broker.Address, broker.AdminAddress, native, http}}
 }

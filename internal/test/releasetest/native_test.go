@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
 )
 
@@ -158,29 +157,32 @@ func (s *session) play(path string) {
 	}
 }
 
-func startNative(t *testing.T, binary string) (installation, string) {
-	address := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0])
-	in := installAt(t, binary, "", "--native-addr", address, "--bootstrap-user", "admin:secret", "--set", "sasl.enabled.mechanisms=PLAIN",
+func startNative(t *testing.T, binary string) installation {
+	in := installAt(t, binary, "", "--bootstrap-user", "admin:secret", "--set", "sasl.enabled.mechanisms=PLAIN",
 		"--set", "listener.security.protocol.map=NATIVE:SASL_PLAINTEXT", "--set", "transaction.state.log.num.partitions=1")
 	in.Restart()
-	return in, address
+	return in
 }
 
-// With -record this checks the transcript against the release.
+// With -record this checks the transcripts against the release. Each one continues from the state that the last one left.
 func TestReleasedNativeSessionIsServed(t *testing.T) {
 	t.Parallel()
-	in, address := startNative(t, binaryUnderTest(t))
+	in := startNative(t, binaryUnderTest(t))
 	in.client("", "quota set --client-id slow producer_byte_rate=1")
-	(&session{t: t, address: address, values: map[string][]byte{"address": text(address)}}).play(baseline(previous, "native.txt"))
+	in.client("", "config set group q share.auto.offset.reset=earliest")
+	s := &session{t: t, address: in.native, values: map[string][]byte{"address": text(in.native)}}
+	for _, release := range []string{firstClustered, firstWithQueues} {
+		s.play(baseline(release, "native.txt"))
+	}
 }
 
 func TestReleasedNativeClientIsServed(t *testing.T) {
 	t.Parallel()
 	old := releasedBinary(t, previous)
-	in, address := startNative(t, ringlogtest.Binary(t))
+	in := startNative(t, ringlogtest.Binary(t))
 	in.client("", "topic create orders")
 	released := operator{t: t, binary: old}
-	native := " orders --timeout 3m --protocol native -X user=admin -X pass=secret -X sasl.mechanism=PLAIN --native-addr " + address
+	native := " orders --timeout 3m --protocol native -X user=admin -X pass=secret -X sasl.mechanism=PLAIN --native-addr " + in.native
 	released.run("a\nb\n", "produce -c zstd"+native)
 	for _, want := range []string{"a\n", "b\n"} {
 		if got := released.run("", "consume --group billing --count 1"+native); got != want {

@@ -6,33 +6,55 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
 )
 
-// TestEveryPlatformTypeChecks runs the compiler's checks on this module for each platform and build tag. Unlike
-// `make cross` it generates no code and reads only the declarations of dependencies, which saves minutes.
-func TestEveryPlatformTypeChecks(t *testing.T) {
-	c := typeChecker{t, token.NewFileSet(), map[string]*ast.File{}}
-	for _, target := range []struct{ os, arch, tags string }{{"darwin", "arm64", ""}, {"freebsd", "amd64", ""}, {"linux", "arm64", ""}, {"linux", "amd64", "giouring"}} {
-		loaded, err := packages.Load(&packages.Config{
-			Mode: packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedDeps, Dir: moduleRoot,
-			BuildFlags: []string{"-tags=" + target.tags}, Env: append(os.Environ(), "GOOS="+target.os, "GOARCH="+target.arch, "CGO_ENABLED=0"),
-		}, "./...")
-		must(t, err)
-		checked := map[*packages.Package]*types.Package{}
-		for p := range packages.Postorder(loaded) {
-			checked[p] = c.check(p, target.arch, checked, func(err error) { t.Errorf("%v: %v", target, err) })
+type platform struct{ os, arch, tags string }
+
+// apiPlatform is the one whose Go API is compared with the releases.
+var apiPlatform = platform{"linux", "arm64", ""}
+
+// TestEveryPlatformTypeChecksAndKeepsTheGoAPI runs the compiler's checks on this module for each platform and build
+// tag. Unlike `make cross` it generates no code and reads only the declarations of dependencies, which saves minutes.
+func TestEveryPlatformTypeChecksAndKeepsTheGoAPI(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(300))
+	c := typeChecker{t, sourceDir(t), token.NewFileSet(), map[string]*ast.File{}}
+	expectCompatibleAPI(t, c.checkModule(apiPlatform))
+	if *record == "" {
+		for _, target := range []platform{{"darwin", "arm64", ""}, {"freebsd", "amd64", ""}, {"linux", "amd64", "giouring"}} {
+			c.checkModule(target)
 		}
 	}
 }
 
 type typeChecker struct {
 	t      *testing.T
+	dir    string
 	files  *token.FileSet
 	parsed map[string]*ast.File // platforms share most files
+}
+
+// checkModule returns the module's own packages.
+func (c typeChecker) checkModule(target platform) (module []*types.Package) {
+	loaded, err := packages.Load(&packages.Config{
+		Mode: packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedDeps, Dir: c.dir,
+		BuildFlags: []string{"-tags=" + target.tags}, Env: append(os.Environ(), "GOOS="+target.os, "GOARCH="+target.arch, "CGO_ENABLED=0"),
+	}, "./...")
+	must(c.t, err)
+	checked := map[*packages.Package]*types.Package{}
+	for p := range packages.Postorder(loaded) {
+		checked[p] = c.check(p, target.arch, checked, func(err error) { c.t.Errorf("%v: %v", target, err) })
+	}
+	for _, p := range loaded {
+		if len(p.GoFiles) > 0 {
+			module = append(module, checked[p])
+		}
+	}
+	return module
 }
 
 type importerFunc func(path string) (*types.Package, error)
@@ -48,18 +70,30 @@ func (c typeChecker) check(p *packages.Package, arch string, checked map[*packag
 	}
 	_, err := os.ReadDir(p.Dir) // a new file then invalidates the cached test result
 	must(c.t, err)
+	dependency := !strings.HasPrefix(p.PkgPath, "ringlog/")
 	var files []*ast.File
 	for _, name := range p.GoFiles {
-		if c.parsed[name] == nil {
-			c.parsed[name], err = parser.ParseFile(c.files, name, nil, parser.SkipObjectResolution)
-			must(c.t, err)
-		}
-		files = append(files, c.parsed[name])
+		files = append(files, c.parse(name, dependency))
 	}
 	config := types.Config{
-		IgnoreFuncBodies: !strings.HasPrefix(p.PkgPath, "ringlog/"), Sizes: types.SizesFor("gc", arch), Error: fail,
+		IgnoreFuncBodies: dependency, Sizes: types.SizesFor("gc", arch), Error: fail,
 		Importer: importerFunc(func(path string) (*types.Package, error) { return checked[p.Imports[path]], nil }),
 	}
 	result, _ := config.Check(p.PkgPath, c.files, files, nil) // errors go to fail
 	return result
+}
+
+func (c typeChecker) parse(name string, dependency bool) *ast.File {
+	if c.parsed[name] != nil {
+		return c.parsed[name]
+	}
+	file, err := parser.ParseFile(c.files, name, nil, parser.SkipObjectResolution)
+	must(c.t, err)
+	for _, declaration := range file.Decls {
+		if f, is := declaration.(*ast.FuncDecl); is && dependency && f.Body != nil {
+			f.Body.List = nil // most of the heap otherwise
+		}
+	}
+	c.parsed[name] = file
+	return file
 }

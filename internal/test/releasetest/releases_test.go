@@ -6,16 +6,24 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 
 	"ringlog/internal/testkit/ringlogtest"
 )
 
-// previous is the release that clusters upgrade from, and the first that has clusters and the native protocol.
-const previous = "50a6603"
+const (
+	// firstClustered is the first release that has clusters and the native protocol. It has no feature levels.
+	firstClustered = "50a6603"
+	// firstWithQueues also adds the HTTP frontend, the console, mirrors, several disks, staging and dedicated controllers.
+	firstWithQueues = "6d14751"
+	// previous is the release that clusters upgrade from.
+	previous = firstClustered
+)
 
-var releases = []string{"616ddf1", previous}
+// releases are in the order of their publication.
+var releases = []string{"616ddf1", firstClustered, firstWithQueues}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 
@@ -32,6 +40,11 @@ func guarded() []string {
 		return []string{*record}
 	}
 	return releases
+}
+
+// since reports whether a release is first or a later one.
+func since(first, release string) bool {
+	return slices.Index(releases, release) >= slices.Index(releases, first)
 }
 
 func baseline(release, name string) string { return filepath.Join("testdata", release, name) }

@@ -1,12 +1,9 @@
 package releasetest
 
 import (
-	"cmp"
 	"encoding/json"
-	"io"
 	"io/fs"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,9 +11,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ringlog/internal/drill/devcluster"
 )
 
-const surfaceBaseline = "surface.txt"
+// These baselines have one name a line, and only the names that a release adds.
+const (
+	surfaceBaseline        = "surface.txt"
+	clusterSurfaceBaseline = "cluster-surface.txt"
+)
 
 var (
 	subcommandPattern = regexp.MustCompile(`(?m)^([a-z][\w-]*)\t`)
@@ -33,26 +36,57 @@ func TestReleasedNamesRemain(t *testing.T) {
 	in := install(t)
 	in.Restart()
 	in.populate()
+	in.populateQueue()
 	in.contents()
-	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t))
-	for _, release := range guarded() {
-		expectNames(t, baseline(release, surfaceBaseline), func() []string { return slices.Concat(fixed, in.routes(), in.metrics()) })
+	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t),
+		in.frontendRoutes(), in.consoleChanges())
+	expectNames(t, surfaceBaseline, guarded(), func() []string { return slices.Concat(fixed, in.routes(), in.metrics()) })
+}
+
+// expectNames waits until each name in the releases' baselines has been present. Some appear only after the next
+// sample of consumer lag or of the history.
+func expectNames(t *testing.T, file string, of []string, present func() []string) {
+	if *record != "" {
+		recordNames(t, file, present)
+	}
+	gone := map[string]string{}
+	for _, release := range of {
+		for _, name := range readBaseline(t, baseline(release, file)) {
+			gone[name] = release
+		}
+	}
+	for deadline := time.Now().Add(devcluster.Timeout); ; <-time.After(time.Second) {
+		for _, name := range present() {
+			delete(gone, name)
+		}
+		if len(gone) == 0 || time.Now().After(deadline) {
+			break
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(gone)) {
+		t.Errorf("removed since %s: %s", gone[name], name)
 	}
 }
 
-// expectNames waits until all names of a baseline are present. Some appear only after the next sample of consumer lag.
-func expectNames(t *testing.T, path string, present func() []string) {
-	if *record != "" {
-		<-time.After(time.Second)
-		writeBaseline(t, path, present())
+// recordNames writes the names that no earlier baseline has. It leaves out those that come and go, such as the fields
+// of a rate that is still being measured.
+func recordNames(t *testing.T, file string, present func() []string) {
+	var known []string
+	for _, release := range releases[:slices.Index(releases, *record)+1] {
+		for _, other := range []string{surfaceBaseline, clusterSurfaceBaseline} {
+			path := baseline(release, other)
+			if _, err := os.Stat(path); err == nil && path != baseline(*record, file) && (other == file || other == surfaceBaseline) {
+				known = append(known, readBaseline(t, path)...)
+			}
+		}
 	}
-	var gone []string
-	if !eventually(func() bool {
-		gone = missing(t, path, present())
-		return len(gone) == 0
-	}) {
-		t.Errorf("removed since %s:\n%s", path, strings.Join(gone, "\n"))
-	}
+	<-time.After(12 * time.Second) // two samples of the history
+	early := present()
+	<-time.After(time.Minute)
+	late := present()
+	writeBaseline(t, baseline(*record, file), slices.DeleteFunc(early, func(name string) bool {
+		return slices.Contains(known, name) || !slices.Contains(late, name)
+	}))
 }
 
 // documentedMetrics covers metrics that only rare states export. A test of package server generates the page.
@@ -94,36 +128,8 @@ func (in operator) settings(line string) (names []string) {
 	return names
 }
 
-func (in operator) get(path string) (status, body string) {
-	response, err := http.Get("http://" + in.admin + path)
-	must(in.t, err)
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	must(in.t, err)
-	return response.Status, string(text)
-}
-
-var routeQueries = map[string]string{"/v1/partitions": "?topic=orders", "/v1/rebalances": "?group=billing", "/v1/tier-verify": "?topic=archive&partition=0&offset=0"}
-
-func (in operator) routes() (names []string) {
-	paths := []string{"/", "/v1/"}
-	_, index := in.get("/v1/")
-	walkJSON(in.t, index, func(_, value string) {
-		if strings.HasPrefix(value, `"/`) {
-			paths = append(paths, strings.Trim(value, `"`))
-		}
-	})
-	for _, path := range paths {
-		path += routeQueries[path]
-		if status, _ := in.get(path); status == "200 OK" {
-			names = append(names, "route "+path+" "+status)
-		}
-	}
-	return names
-}
-
 func (in operator) metrics() (names []string) {
-	_, text := in.get("/metrics")
+	text := in.expect("GET", in.admin+"/metrics", "")
 	for _, match := range metricPattern.FindAllStringSubmatch(text, -1) {
 		names = append(names, "metric "+match[1])
 	}
@@ -135,9 +141,6 @@ func (in operator) metrics() (names []string) {
 	return names
 }
 
-// formerTypeNames has the names that the baselines use for internal types that have moved since.
-var formerTypeNames = map[string]string{"clusterview.Rebalance": "rebalanceShape"}
-
 // jsonTags lists JSON fields by Go type. Reading the sources covers fields that only rare states print.
 func jsonTags(t *testing.T) (names []string) {
 	must(t, filepath.WalkDir(sourceDir(t), func(path string, entry fs.DirEntry, err error) error {
@@ -148,11 +151,13 @@ func jsonTags(t *testing.T) (names []string) {
 			return err
 		}
 		source, err := os.ReadFile(path)
-		owner := ""
+		owners := []string{""}
 		for _, match := range tagPattern.FindAllStringSubmatch(string(source), -1) {
 			if match[2] == "" {
-				owner = cmp.Or(formerTypeNames[filepath.Base(filepath.Dir(path))+"."+match[1]], match[1])
-			} else {
+				owners = append(strings.Fields(formerTypeNames[filepath.Base(filepath.Dir(path))+"."+match[1]]), match[1])
+				continue
+			}
+			for _, owner := range owners {
 				names = append(names, "json "+owner+"."+match[2])
 			}
 		}
@@ -190,9 +195,13 @@ func writeBaseline(t *testing.T, path string, lines []string) {
 	must(t, os.WriteFile(path, []byte(strings.Join(slices.Compact(lines), "\n")+"\n"), 0o644))
 }
 
-// missing returns the lines of a baseline that are not present.
-func missing(t *testing.T, path string, present []string) []string {
+func readBaseline(t *testing.T, path string) []string {
 	text, err := os.ReadFile(path)
 	must(t, err)
-	return slices.DeleteFunc(strings.Split(strings.TrimSpace(string(text)), "\n"), func(line string) bool { return slices.Contains(present, line) })
+	return strings.Split(strings.TrimSpace(string(text)), "\n")
+}
+
+// missing returns the lines of a baseline that are not present.
+func missing(t *testing.T, path string, present []string) []string {
+	return slices.DeleteFunc(readBaseline(t, path), func(line string) bool { return slices.Contains(present, line) })
 }

@@ -275,9 +275,9 @@ func TestStandaloneBrokerRollsBackUntilItIsFinalized(t *testing.T) {
 		client.Close()
 		written += topic + "\n"
 		in.awaitOutput("consume topic-0 --isolation read_committed --until end", true, written)
-		operator{t, current, in.Address, ""}.expectLevel(1, false)
+		operator{t: t, binary: current, brokers: in.Address}.expectLevel(1, false)
 		if i == 0 {
-			operator{t, current, in.Address, ""}.awaitOutput("cluster upgrade finalize", false, "node 1 runs an older version")
+			operator{t: t, binary: current, brokers: in.Address}.awaitOutput("cluster upgrade finalize", false, "node 1 runs an older version")
 		}
 		in.Kill()
 	}
