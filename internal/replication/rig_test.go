@@ -42,6 +42,8 @@ type host struct {
 	stored    *meta.Image // on its disk at the last start, if a test sets it
 	leaseLost bool
 	isolated  bool // its frames wait, and it gets no images
+	deaf      bool // frames to it wait
+	stalled   bool // its shard does not run
 }
 
 // pipe is one direction of a connection.
@@ -152,6 +154,9 @@ func (r *rig) cut(ids ...int32) {
 }
 
 func (r *rig) openLog(h *host) (log *engine.Log, err error) {
+	if h.stalled { // opening would run the shard
+		return h.log, nil
+	}
 	assigned, _ := r.partition().Log(h.id)
 	h.log, err = simengine.OpenLog(r.Context(), h.engine, assigned, engine.LogSpec{Label: "t-0", Config: r.config, Replica: replica.New(replica.Options{})})
 	return h.log, err
@@ -172,8 +177,9 @@ func (r *rig) turn() {
 			topic := Topic{Topic: r.topic(), Relaxed: r.config.FlushMessages > 1, Log: func(int32) (*engine.Log, error) { return r.openLog(h) }}
 			h.node.Apply(Update{Image: r.image, Settings: r.settings, Topics: []Topic{topic}})
 		}
-		h.node.Step(r.now)
-		r.check(h.engine.Turn())
+		if h.node.Step(r.now); !h.stalled {
+			r.check(h.engine.Turn())
+		}
 	}
 }
 
@@ -184,7 +190,7 @@ func (r *rig) deliver(p *pipe) (ended bool) {
 			p.link.Close()
 		}
 		return true
-	case p.from.isolated || p.to.isolated:
+	case p.from.isolated || p.to.isolated || p.to.deaf:
 		return false
 	case p.link == nil:
 		p.link = p.to.node.Accept(p.from.id, p.back)
