@@ -24,6 +24,9 @@ const (
 
 var errNoRemoteStore = fmt.Errorf("%w: ringlog.remote.url is not set on this broker", ErrUnreadable)
 
+// openRemoteStore is replaced by tests that need a slow store.
+var openRemoteStore = objstore.Open
+
 // Tier returns the broker's tiered storage, or nil if it has none. REQUIRES: Start has returned.
 func (b *Broker) Tier() *tier.Tier { return b.tier }
 
@@ -42,7 +45,7 @@ func (b *Broker) openTier(image *meta.Image) error {
 		}
 		return nil
 	}
-	store, err := objstore.Open(config)
+	store, err := openRemoteStore(config)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,23 @@
+package broker
+
+import (
+	"testing"
+
+	"ringlog/internal/tier/objstore"
+)
+
+// WrapRemoteStores applies wrap to the store of every broker that starts before the test ends.
+func WrapRemoteStores(t *testing.T, wrap func(objstore.Store) objstore.Store) {
+	open := openRemoteStore
+	t.Cleanup(func() { openRemoteStore = open })
+	openRemoteStore = func(config objstore.Config) (objstore.Store, error) {
+		store, err := open(config)
+		return wrap(store), err
+	}
+}
+
+// HasTakenLead is hasTakenLead for partition 0.
+func (b *Broker) HasTakenLead(name string, epoch int32) bool {
+	topic, _ := b.Topic([]byte(name))
+	return b.hasTakenLead(topic.localLog(0), epoch)
+}
