@@ -93,7 +93,8 @@ type Broker struct {
 	fetchBytesMax int
 
 	// view is what requests see. Owner of the writes: the reconciler.
-	view atomic.Pointer[view]
+	view  atomic.Pointer[view]
+	calls peerCalls
 	// replication is set by Start on a cluster member.
 	replication   atomic.Pointer[replication.Service]
 	followerReads bool
@@ -157,6 +158,7 @@ func New(o Options) *Broker {
 	b.groups.init(b, givenNow)
 	b.shares.broker, b.shares.groups = b, map[string]*shareGroup{}
 	b.lag.init(b, givenNow)
+	b.calls.init(b)
 	return b
 }
 

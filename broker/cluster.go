@@ -2,9 +2,7 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -109,47 +107,6 @@ func (b *Broker) ServeReplication(from int32, conn net.Conn) {
 		return
 	}
 	_ = conn.Close() // not started yet: the follower dials again
-}
-
-// ServePeerCall handles a request from another broker's Cluster.Call.
-func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
-	switch method {
-	case methodVerify:
-		return serveBroker(ctx, body, b.serveVerify)
-	case methodMarkers:
-		return serveBroker(ctx, body, b.serveMarkers)
-	case methodShareLoad:
-		return serveBroker(ctx, body, b.serveShareLoad)
-	case methodShareStore:
-		return serveBroker(ctx, body, b.serveShareStore)
-	case methodShareStates:
-		return serveBroker(ctx, body, b.serveShareStates)
-	case methodShareStatus:
-		return serveBroker(ctx, body, b.serveShareStatus)
-	case methodShareRedrive:
-		return serveBroker(ctx, body, b.serveRedrive)
-	case methodShareLetters:
-		return serveBroker(ctx, body, b.serveLetters)
-	case methodLogSurvey:
-		return serveBroker(ctx, body, b.serveLogSurvey)
-	case methodSurvey:
-		return b.serveSurvey(ctx, body)
-	case methodObserveLag:
-		return b.lag.serveObserve(ctx, body)
-	case methodObserveMany:
-		return serveBroker(ctx, body, b.lag.serveObserveMany)
-	case methodLagVersions:
-		return b.lag.serveVersions(), nil
-	case methodTierConfirm:
-		return b.serveTierConfirm(ctx, body)
-	case methodTierStatus:
-		return json.Marshal(b.localTierStatus(body))
-	case methodDrain:
-		return b.serveDrain(ctx, from, body)
-	case methodLagSnapshot:
-		return json.Marshal(b.Lag())
-	}
-	return nil, fmt.Errorf("broker: unknown peer method %q from broker %d", method, from)
 }
 
 // LogEnd returns the epoch of the last batch and the end offset of the local replica of a partition.

@@ -2,21 +2,16 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 	"time"
 
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 
-const (
-	methodDrain = "drain"
-	// drainCallTimeout bounds how long an unreachable peer delays a shutdown.
-	drainCallTimeout = 500 * time.Millisecond
-	// drainMax bounds how long a broker that dies while it drains stays listed.
-	drainMax = 10 * time.Second
-)
+// drainMax bounds how long a broker that dies while it drains stays listed.
+const drainMax = 10 * time.Second
 
 // drainNotice says that the sender's process begins or ends draining.
 type drainNotice struct {
@@ -54,18 +49,15 @@ func (b *Broker) AnnounceDrain(ctx context.Context, draining bool) {
 	}
 	notice := drainNotice{Epoch: self.Epoch, Draining: draining}
 	b.noteDrain(self.ID, notice)
-	body, _ := json.Marshal(notice) // cannot fail
-	ctx, cancel := context.WithTimeout(ctx, drainCallTimeout)
-	defer cancel()
 	others := slices.DeleteFunc(unfenced(image), func(id int32) bool { return id == self.ID })
-	callPeers[struct{}](ctx, b, others, methodDrain, body)
+	b.calls.drain.CallEach(ctx, others, notice)
 }
 
-func (b *Broker) serveDrain(ctx context.Context, from int32, body []byte) ([]byte, error) {
-	return serveBroker(ctx, body, func(_ context.Context, notice drainNotice) (struct{}, error) {
+func (b *Broker) serveDrain(ctx context.Context, notice drainNotice) (struct{}, error) {
+	if from, remote := rpc.Caller(ctx); remote {
 		b.noteDrain(from, notice)
-		return struct{}{}, nil
-	})
+	}
+	return struct{}{}, nil
 }
 
 func (b *Broker) noteDrain(node int32, notice drainNotice) {

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -11,13 +10,11 @@ import (
 	"time"
 
 	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 
 const (
-	methodSurvey = "broker.survey"
-	// surveyTimeout bounds the wait for the brokers' log ends before an unclean election.
-	surveyTimeout = 3 * time.Second
 	// uncleanInterval is the least time between the controller's checks for partitions with unclean.leader.election.enable.
 	uncleanInterval = time.Second
 )
@@ -105,14 +102,11 @@ type survivor struct {
 
 // survey asks all live brokers, and returns each partition's best replica together with all its groups.
 func (b *Broker) survey(ctx context.Context, image *meta.Image, names []PartitionName) map[PartitionName]survivor {
-	request, err := json.Marshal(names)
-	if err != nil || len(names) == 0 || b.options.Cluster == nil {
+	if len(names) == 0 || b.options.Cluster == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
-	defer cancel()
 	nodes := unfenced(image)
-	responses := callPeers[[]survivor](ctx, b, nodes, methodSurvey, request)
+	responses, _ := b.calls.survivors.CallEach(ctx, nodes, names)
 	var all []survivor
 	for _, node := range nodes {
 		if responses[node] == nil {
@@ -137,11 +131,7 @@ func bestSurvivors(all []survivor) map[PartitionName]survivor {
 	return bests
 }
 
-func (b *Broker) serveSurvey(ctx context.Context, request []byte) ([]byte, error) {
-	var names []PartitionName
-	if err := json.Unmarshal(request, &names); err != nil {
-		return nil, err
-	}
+func (b *Broker) serveSurvey(ctx context.Context, names []PartitionName) ([]survivor, error) {
 	groups, found := b.groupsByPartition(ctx), make([]survivor, len(names))
 	for i, name := range names {
 		s := survivor{PartitionName: name, Broker: b.options.NodeID, Groups: groups[name]}
@@ -154,12 +144,12 @@ func (b *Broker) serveSurvey(ctx context.Context, request []byte) ([]byte, error
 		}
 		found[i] = s
 	}
-	return json.Marshal(found)
+	return found, nil
 }
 
 // groupsByPartition lists the groups of this broker's loaded coordinators by the partitions they have committed in.
 func (b *Broker) groupsByPartition(ctx context.Context) map[PartitionName][]string {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout/2)
+	ctx, cancel := context.WithTimeout(ctx, rpc.Survivors.Timeout/2)
 	defer cancel()
 	pages, _ := AskAllGroups[*group.PositionsPage](ctx, b, func() any { return &group.Positions{OffsetsMax: lagOffsetsMax} })
 	groups := make(map[PartitionName][]string)

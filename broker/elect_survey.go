@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"math/rand/v2"
 	"time"
 
@@ -10,11 +9,8 @@ import (
 	"ringlog/meta"
 )
 
-const (
-	methodLogSurvey = "broker.logs"
-	// A survey without a result is repeated after a pause that doubles, or as soon as the metadata changes.
-	surveyPauseMin, surveyPauseMax = 10 * time.Millisecond, time.Second
-)
+// A survey without a result is repeated after a pause that doubles, or as soon as the metadata changes.
+const surveyPauseMin, surveyPauseMax = 10 * time.Millisecond, time.Second
 
 // runElector drives a replication.Elector until the broker closes.
 func (b *Broker) runElector() {
@@ -41,13 +37,8 @@ func (b *Broker) runElector() {
 }
 
 func (b *Broker) surveyLogs(items []replication.SurveyItem, brokers []int32) (summaries []replication.LogSummary) {
-	request, err := json.Marshal(items)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(b.closing, surveyTimeout)
-	defer cancel()
-	for _, response := range callPeers[[]replication.LogSummary](ctx, b, brokers, methodLogSurvey, request) {
+	responses, _ := b.calls.logSurvey.CallEach(b.closing, brokers, items)
+	for _, response := range responses {
 		summaries = append(summaries, response...)
 	}
 	return summaries

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -11,12 +10,7 @@ import (
 	"ringlog/lag"
 )
 
-const (
-	methodObserveLag   = "lag.observe"
-	methodLagSnapshot  = "lag.snapshot"
-	lagSnapshotTimeout = time.Second
-	lagCallTimeout     = 5 * time.Second
-)
+const lagSnapshotTimeout = time.Second
 
 // lagQuery asks a leader where a group's committed offsets lie in its logs.
 type lagQuery struct {
@@ -40,7 +34,7 @@ func (l *lagLook) partitions(ctx context.Context, topic *Topic, positions []grou
 		}
 	}
 	for leader, positions := range byLeader {
-		remote, err := l.observeOn(ctx, leader, lagQuery{topic.ID, positions})
+		remote, err := l.broker.calls.lagObserve.Call(ctx, leader, lagQuery{topic.ID, positions})
 		l.unreachable[leader] = err != nil
 		for _, look := range remote {
 			look.Observation.At = b.lag.now() // rates need this broker's monotonic clock
@@ -68,18 +62,14 @@ func (l *lagLook) ledPartitions(ctx context.Context, topic *Topic, positions []g
 }
 
 // serveObserve responds to another coordinator's lagQuery.
-func (w *lagWatch) serveObserve(ctx context.Context, body []byte) ([]byte, error) {
-	var query lagQuery
-	if err := json.Unmarshal(body, &query); err != nil {
-		return nil, err
-	}
+func (w *lagWatch) serveObserve(ctx context.Context, query lagQuery) ([]lag.PartitionLook, error) {
 	topic, err := w.broker.TopicByID(query.Topic)
 	if err != nil {
 		return nil, err
 	}
 	look := w.lockPeerLook()
 	defer w.forPeers.Unlock()
-	return json.Marshal(look.forPeer(ctx, topic, query.Positions))
+	return look.forPeer(ctx, topic, query.Positions), nil
 }
 
 // lockPeerLook returns the look that serves other coordinators. The caller unlocks forPeers.
@@ -108,13 +98,6 @@ func (l *lagLook) forPeer(ctx context.Context, topic *Topic, positions []group.P
 	return seen
 }
 
-// observeOn sends a query to a leader.
-func (l *lagLook) observeOn(ctx context.Context, leader int32, query lagQuery) (seen []lag.PartitionLook, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lagCallTimeout)
-	defer cancel()
-	return callPeerJSON[[]lag.PartitionLook](ctx, l.broker, leader, methodObserveLag, query)
-}
-
 // ClusterLag is Lag for the groups of all brokers that respond. It does not say which those are; /v1/lag does.
 func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot {
 	all := b.Lag()
@@ -124,7 +107,7 @@ func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot {
 	ctx, cancel := context.WithTimeout(ctx, lagSnapshotTimeout)
 	defer cancel()
 	others := slices.DeleteFunc(unfenced(b.Image()), func(node int32) bool { return node == b.options.NodeID })
-	snapshots := callPeers[lag.Snapshot](ctx, b, others, methodLagSnapshot, nil)
+	snapshots, _ := b.calls.lagSnapshot.CallEach(ctx, others, nil)
 	for _, node := range others {
 		s := snapshots[node]
 		all.Groups, all.LeftOut = append(all.Groups, s.Groups...), all.LeftOut+s.LeftOut

@@ -6,15 +6,13 @@ import (
 	"slices"
 
 	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/lag"
 	"ringlog/meta"
 )
 
-const (
-	methodObserveMany = "lag.observe-many"
-	// lagPrefetchBatch is how many positions one call has. A leader pauses while it observes them, and serves one call at a time.
-	lagPrefetchBatch = 128
-)
+// lagPrefetchBatch is how many positions one call has. A leader pauses while it observes them, and serves one call at a time.
+const lagPrefetchBatch = 128
 
 // lagPosition is a group's position in any topic.
 type lagPosition struct {
@@ -75,9 +73,7 @@ func (l *lagLook) remoteLeader(topic *Topic, partition int32) (leader int32, ok 
 }
 
 func (l *lagLook) prefetchFrom(ctx context.Context, leader int32, positions []lagPosition) error {
-	ctx, cancel := context.WithTimeout(ctx, lagCallTimeout)
-	defer cancel()
-	seen, err := callPeerJSON[[]*lag.PartitionLook](ctx, l.broker, leader, methodObserveMany, positions)
+	seen, err := l.broker.calls.lagObserveMany.Call(ctx, leader, positions)
 	for i, look := range seen[:min(len(seen), len(positions))] {
 		if look != nil {
 			look.Observation.At = l.broker.lag.now() // rates need this broker's monotonic clock
@@ -89,6 +85,8 @@ func (l *lagLook) prefetchFrom(ctx context.Context, leader int32, positions []la
 
 // serveObserveMany returns one observation for each position, nil where this broker does not lead.
 func (w *lagWatch) serveObserveMany(ctx context.Context, positions []lagPosition) ([]*lag.PartitionLook, error) {
+	ctx, cancel := context.WithTimeout(ctx, rpc.LagObserveMany.Timeout*3/5) // a partial response must arrive in time
+	defer cancel()
 	look := w.lockPeerLook()
 	defer w.forPeers.Unlock()
 	look.load(ctx, positions)

@@ -8,16 +8,14 @@ import (
 
 	"ringlog/engine"
 	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/lag"
 	"ringlog/meta"
 )
 
-// The response to methodLagVersions is the leader's count of evictions, and then an id and a hash for each topic in
+// The response to rpc.LagVersions is the leader's count of evictions, and then an id and a hash for each topic in
 // which it leads a partition. Numbers have 8 bytes and are big-endian.
-const (
-	methodLagVersions = "lag.versions"
-	topicVersionBytes = 16 + 8
-)
+const topicVersionBytes = 16 + 8
 
 // leaderVersions tells a coordinator which of a leader's topics have changed since the last round.
 type leaderVersions struct {
@@ -34,7 +32,7 @@ func mix(hash uint64, values ...int64) uint64 {
 	return hash
 }
 
-// encodeLagVersions returns the response to methodLagVersions.
+// encodeLagVersions returns the response to rpc.LagVersions.
 func (b *Broker) encodeLagVersions() []byte {
 	store, ok := b.engine.(interface{ Metrics() engine.Metrics })
 	if !ok {
@@ -73,9 +71,9 @@ func (b *Broker) hashLedLogs(topic *Topic) (hash uint64) {
 }
 
 // serveVersions responds to a coordinator, whose next observations must not be older than the response.
-func (w *lagWatch) serveVersions() []byte {
+func (w *lagWatch) serveVersions(context.Context, rpc.Raw) (rpc.Raw, error) {
 	defer w.forPeers.outdated.Store(true)
-	return w.broker.encodeLagVersions()
+	return w.broker.encodeLagVersions(), nil
 }
 
 // versionsOf asks a leader once per round. One that fails, or runs release 50a6603, has no versions.
@@ -87,11 +85,9 @@ func (l *lagLook) versionsOf(ctx context.Context, leader int32) leaderVersions {
 	var body []byte
 	if b := l.broker; leader == b.options.NodeID {
 		body = b.encodeLagVersions()
-	} else if b.options.Cluster != nil && leader != meta.NoLeader && !l.unreachable[leader] {
-		ctx, cancel := context.WithTimeout(ctx, lagCallTimeout)
-		defer cancel()
+	} else if !l.unreachable[leader] {
 		var err error
-		body, err = b.options.Cluster.Call(ctx, leader, methodLagVersions, nil)
+		body, err = b.calls.lagVersions.Call(ctx, leader, nil)
 		l.unreachable[leader] = errors.Is(err, context.DeadlineExceeded)
 	}
 	if len(body)%topicVersionBytes == 8 {

@@ -2,51 +2,68 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
-	"sync"
 
+	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/replication"
+	"ringlog/internal/tier"
+	"ringlog/internal/txn"
+	"ringlog/lag"
 	"ringlog/meta"
 )
 
-// callPeer sends body to a cluster member and decodes its JSON response. The caller sets the deadline.
-func callPeer[R any](ctx context.Context, b *Broker, node int32, method string, body []byte) (response R, err error) {
-	if body, err = b.options.Cluster.Call(ctx, node, method, body); err == nil {
-		err = json.Unmarshal(body, &response)
-	}
-	if err != nil {
-		var none R
-		return none, err
-	}
-	return response, nil
+// peerCalls has the methods that this package serves.
+type peerCalls struct {
+	endpoint       rpc.Endpoint
+	drain          rpc.Stub[drainNotice, struct{}]
+	survivors      rpc.Stub[[]PartitionName, []survivor]
+	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
+	verify         rpc.Stub[verifyRequest, verifyResponse]
+	markers        rpc.Stub[markersRequest, []txn.Partition]
+	tierStatus     rpc.Stub[rpc.Raw, []tier.Status]
+	tierConfirm    rpc.Stub[confirmRequest, confirmResponse]
+	shareLoad      rpc.Stub[shareLoadRequest, shareLoadResponse]
+	shareStore     rpc.Stub[shareStoreRequest, *group.ShareStored]
+	shareStates    rpc.Stub[[]byte, shareStatesResponse]
+	shareStatus    rpc.Stub[shareStoreRequest, []QueuePartition]
+	redrive        rpc.Stub[redriveRequest, redriveResponse]
+	letters        rpc.Stub[lettersRequest, struct{}]
+	lagObserve     rpc.Stub[lagQuery, []lag.PartitionLook]
+	lagObserveMany rpc.Stub[[]lagPosition, []*lag.PartitionLook]
+	lagVersions    rpc.Stub[rpc.Raw, rpc.Raw]
+	lagSnapshot    rpc.Stub[rpc.Raw, lag.Snapshot]
 }
 
-// callPeerJSON is callPeer with a JSON request.
-func callPeerJSON[R, Q any](ctx context.Context, b *Broker, node int32, method string, request Q) (response R, err error) {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return response, err
+func (c *peerCalls) init(b *Broker) {
+	e := &c.endpoint
+	if e.NodeID, e.WatchImage = b.options.NodeID, b.WatchImage; b.options.Cluster != nil {
+		e.Send = b.options.Cluster.Call
 	}
-	return callPeer[R](ctx, b, node, method, body)
+	c.drain = rpc.Handle(e, rpc.Drain, b.serveDrain)
+	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
+	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
+	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
+	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
+	c.tierStatus = rpc.Handle(e, rpc.TierStatus, func(_ context.Context, topic rpc.Raw) ([]tier.Status, error) { return b.localTierStatus(topic), nil })
+	c.tierConfirm = rpc.Handle(e, rpc.TierConfirm, b.serveTierConfirm)
+	c.shareLoad = rpc.Handle(e, rpc.ShareLoad, b.serveShareLoad)
+	c.shareStore = rpc.Handle(e, rpc.ShareStore, b.serveShareStore)
+	c.shareStates = rpc.Handle(e, rpc.ShareStates, b.serveShareStates)
+	c.shareStatus = rpc.Handle(e, rpc.ShareStatus, b.serveShareStatus)
+	c.redrive = rpc.Handle(e, rpc.ShareRedrive, b.serveRedrive)
+	c.letters = rpc.Handle(e, rpc.ShareLetters, b.serveLetters)
+	c.lagObserve = rpc.Handle(e, rpc.LagObserve, b.lag.serveObserve)
+	c.lagObserveMany = rpc.Handle(e, rpc.LagObserveMany, b.lag.serveObserveMany)
+	c.lagVersions = rpc.Handle(e, rpc.LagVersions, b.lag.serveVersions)
+	c.lagSnapshot = rpc.Handle(e, rpc.LagSnapshot, func(context.Context, rpc.Raw) (lag.Snapshot, error) { return b.Lag(), nil })
 }
 
-// callPeers calls the nodes concurrently and returns the responses of those that succeeded.
-func callPeers[R any](ctx context.Context, b *Broker, nodes []int32, method string, body []byte) map[int32]R {
-	var (
-		calls     sync.WaitGroup
-		mu        sync.Mutex
-		responses = make(map[int32]R, len(nodes))
-	)
-	for _, node := range nodes {
-		calls.Go(func() {
-			if response, err := callPeer[R](ctx, b, node, method, body); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				responses[node] = response
-			}
-		})
-	}
-	calls.Wait()
-	return responses
+// Peers returns the endpoint behind Cluster.Call and ServePeerCall, to which the other parts of a server add their methods.
+func (b *Broker) Peers() *rpc.Endpoint { return &b.calls.endpoint }
+
+// ServePeerCall handles a request from another broker's Cluster.Call.
+func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
+	return b.calls.endpoint.Serve(ctx, from, method, body)
 }
 
 // unfenced lists the brokers that are not fenced, in id order.
@@ -57,32 +74,4 @@ func unfenced(image *meta.Image) (nodes []int32) {
 		}
 	}
 	return nodes
-}
-
-// callBroker runs serve on node, which may be this broker.
-func callBroker[Q, R any](ctx context.Context, b *Broker, node int32, method string, request Q, serve func(context.Context, Q) (R, error)) (response R, err error) {
-	ctx, cancel := context.WithTimeout(ctx, txnCallTimeout)
-	defer cancel()
-	if node == b.options.NodeID {
-		return serve(ctx, request)
-	}
-	if node == meta.NoLeader || b.options.Cluster == nil {
-		return response, ErrNotLeader
-	}
-	return callPeerJSON[R](ctx, b, node, method, request)
-}
-
-// serveBroker is the other end of callBroker.
-func serveBroker[Q, R any](ctx context.Context, body []byte, serve func(context.Context, Q) (R, error)) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, txnCallTimeout)
-	defer cancel()
-	var request Q
-	if err := json.Unmarshal(body, &request); err != nil {
-		return nil, err
-	}
-	response, err := serve(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(response)
 }

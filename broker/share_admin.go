@@ -16,9 +16,6 @@ import (
 )
 
 const (
-	methodShareStates  = "share.states"
-	methodShareStatus  = "share.status"
-	methodShareRedrive = "share.redrive"
 
 	// RedriveOffsetsMax bounds the offsets of one Redrive.
 	RedriveOffsetsMax = 10_000
@@ -72,7 +69,7 @@ func (b *Broker) serveShareStates(ctx context.Context, groupID []byte) (shareSta
 func (b *Broker) shareStates(ctx context.Context, groupID string) (stored group.ShareStates, err error) {
 	response, image := shareStatesResponse{NoGroup: true}, b.Image()
 	if _, exists := image.Topic(meta.OffsetsTopic); exists && image.Supports(meta.LevelRecovery) {
-		response, err = callCoordinator(ctx, b, groupID, methodShareStates, []byte(groupID), b.serveShareStates)
+		response, err = callCoordinator(ctx, b, groupID, b.calls.shareStates, []byte(groupID))
 	}
 	if err == nil && response.NoGroup {
 		err = fmt.Errorf("%w: %q is not a share group", group.ErrGroupNotFound, groupID)
@@ -120,7 +117,7 @@ func (b *Broker) describeStates(ctx context.Context, groupID string, states []gr
 	var mu sync.Mutex
 	for leader, led := range byLeader {
 		calls.Go(func() {
-			rows, err := callBroker(ctx, b, leader, methodShareStatus, shareStoreRequest{[]byte(groupID), led}, b.serveShareStatus)
+			rows, err := b.calls.shareStatus.Call(ctx, leader, shareStoreRequest{[]byte(groupID), led})
 			mu.Lock()
 			defer mu.Unlock()
 			for i, s := range led {
@@ -259,7 +256,7 @@ func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition,
 		return share.Redriven{}, err
 	}
 	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, offsets, b.Image().Index}
-	response, err := callBroker(ctx, b, partition.Leader, methodShareRedrive, request, b.serveRedrive)
+	response, err := b.calls.redrive.Call(ctx, partition.Leader, request)
 	switch {
 	case err != nil:
 		return share.Redriven{}, fmt.Errorf("%w: %v", ErrShareUnconfirmed, err)

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"ringlog/internal/base/share"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 	"ringlog/record"
 )
 
 const (
-	methodShareLetters = "share.letters"
 	// lettersMax and lettersBytesMax bound a batch of dead letters. A single letter may be larger.
 	lettersMax      = 1000
 	lettersBytesMax = 512 << 10
@@ -81,7 +81,7 @@ func (p *sharePartition) sendLetters(letters []share.Letter, config *meta.ShareG
 			return nil, err
 		}
 		request := lettersRequest{target.ID, p.id.Partition % int32(len(target.Partitions)), batch, b.Image().Index}
-		if _, err = callBroker(p.ctx, b, target.Partitions[request.Partition].Leader, methodShareLetters, request, b.serveLetters); err != nil {
+		if _, err = b.calls.letters.Call(p.ctx, target.Partitions[request.Partition].Leader, request); err != nil {
 			return nil, fmt.Errorf("append to %s-%d: %w", target.Name, request.Partition, err)
 		}
 		p.group.shares.deadLetters.Add(int64(count))
@@ -255,7 +255,7 @@ func (b *Broker) serveLetters(ctx context.Context, r lettersRequest) (done struc
 		return done, err
 	}
 	result, p := make(chan error, 1), b.NewProduce()
-	p.Acks, p.Timeout, p.Done = AcksAll, txnCallTimeout, func(p *Produce) { result <- p.Parts[0].Err }
+	p.Acks, p.Timeout, p.Done = AcksAll, rpc.ShareLetters.Timeout, func(p *Produce) { result <- p.Parts[0].Err }
 	*p.Add() = ProducePart{Topic: topic, Partition: r.Partition, Records: r.Batch}
 	p.Start()
 	select {

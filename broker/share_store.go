@@ -11,21 +11,18 @@ import (
 
 	"ringlog/group"
 	"ringlog/internal/base/share"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 
-const (
-	methodShareLoad  = "share.load"
-	methodShareStore = "share.store"
-	// shareStoreBytesMax is the size at which a store request is complete.
-	shareStoreBytesMax = 256 << 10
-)
+// shareStoreBytesMax is the size at which a store request is complete.
+const shareStoreBytesMax = 256 << 10
 
-// callCoordinator runs serve on the coordinator of a group.
-func callCoordinator[Q, R any](ctx context.Context, b *Broker, groupID, method string, request Q, serve func(context.Context, Q) (R, error)) (response R, err error) {
+// callCoordinator calls the coordinator of a group.
+func callCoordinator[Q, R any](ctx context.Context, b *Broker, groupID string, method rpc.Stub[Q, R], request Q) (response R, err error) {
 	p, err := b.coordinatorPartition(meta.OffsetsTopic, groupID)
 	if err == nil {
-		response, err = callBroker(ctx, b, p.Leader, method, request, serve)
+		response, err = method.Call(ctx, p.Leader, request)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
@@ -87,7 +84,7 @@ func (p *sharePartition) load() {
 			return
 		}
 		unreadable := errors.Is(err, share.ErrSnapshot)
-		if unreadable || time.Since(began) > txnCallTimeout && p.ctx.Err() == nil {
+		if unreadable || time.Since(began) > rpc.ShareLoad.Timeout && p.ctx.Err() == nil {
 			p.broker.limitedLogger.Warn("cannot load the state of a share group", "group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "error", err)
 		}
 		if unreadable || errors.Is(err, group.ErrGroupNotFound) || errors.Is(err, errShareDeposed) {
@@ -112,7 +109,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 	loaded := shareLoadResponse{NoGroup: true}
 	if _, exists := b.Image().Topic(meta.OffsetsTopic); exists {
 		request := shareLoadRequest{[]byte(groupID), p.id.Topic[:], p.id.Partition, p.leaderEpoch, b.Image().Index}
-		loaded, err = callCoordinator(p.ctx, b, groupID, methodShareLoad, request, b.serveShareLoad)
+		loaded, err = callCoordinator(p.ctx, b, groupID, b.calls.shareLoad, request)
 	}
 	switch {
 	case err != nil:
@@ -262,7 +259,7 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	}
 	g.shares.stores.Add(1)
 	g.shares.storedBytes.Add(int64(bytes))
-	stored, err := callCoordinator(b.closing, b, g.id, methodShareStore, request, b.serveShareStore)
+	stored, err := callCoordinator(b.closing, b, g.id, b.calls.shareStore, request)
 	if err == nil && (stored == nil || len(stored.Fenced) != len(sent)) {
 		err = errors.New("broker: malformed response from the coordinator")
 	}

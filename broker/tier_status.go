@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 )
-
-const methodTierStatus = "tier-status"
 
 // TierStatus describes the partitions of a tiered topic, asking their replicas. It returns none for other topics.
 func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
@@ -21,9 +20,7 @@ func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
 	replicas := slices.DeleteFunc(unfenced(b.Image()), func(node int32) bool {
 		return node == b.options.NodeID || !slices.ContainsFunc(topic.Partitions, func(p meta.Partition) bool { return slices.Contains(p.Replicas, node) })
 	})
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
-	defer cancel()
-	responses := callPeers[[]tier.Status](ctx, b, replicas, methodTierStatus, []byte(name))
+	responses, _ := b.calls.tierStatus.CallEach(ctx, replicas, rpc.Raw(name))
 	for _, node := range replicas {
 		if theirs := responses[node]; len(theirs) == len(rows) {
 			for i := range rows {

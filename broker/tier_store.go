@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,13 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/tier"
 	"ringlog/meta"
-)
-
-const (
-	methodTierConfirm  = "tier-confirm"
-	tierConfirmTimeout = 20 * time.Second
 )
 
 // confirmRequest asks a follower whether it can read the offsets [From, To) from its store.
@@ -39,8 +34,6 @@ func (b *Broker) confirmOnFollowers(ctx context.Context, log meta.RemoteLog, fro
 	if !exists {
 		return meta.ErrStaleRemoteLog
 	}
-	ctx, cancel := context.WithTimeout(ctx, tierConfirmTimeout)
-	defer cancel()
 	var calls errgroup.Group
 	for _, node := range topic.Partitions[log.Partition].ISR {
 		if node == b.options.NodeID || b.options.Cluster == nil {
@@ -48,8 +41,8 @@ func (b *Broker) confirmOnFollowers(ctx context.Context, log meta.RemoteLog, fro
 		}
 		calls.Go(func() error {
 			request := confirmRequest{log.Topic, log.Partition, log.Version, from, to}
-			switch response, err := callPeerJSON[confirmResponse](ctx, b, node, methodTierConfirm, request); {
-			case err != nil && image.Supports(meta.LevelRecovery): // below that level, it may be a release without this method
+			switch response, err := b.calls.tierConfirm.Call(ctx, node, request); {
+			case err != nil && !errors.Is(err, rpc.ErrUnsupported):
 				return fmt.Errorf("asking broker %d to check its store: %w", node, err)
 			case response.Waiting:
 				return fmt.Errorf("broker %d: %w", node, tier.ErrWaiting)
@@ -62,13 +55,7 @@ func (b *Broker) confirmOnFollowers(ctx context.Context, log meta.RemoteLog, fro
 	return calls.Wait()
 }
 
-func (b *Broker) serveTierConfirm(ctx context.Context, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, tierConfirmTimeout)
-	defer cancel()
-	var q confirmRequest
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, err
-	}
+func (b *Broker) serveTierConfirm(ctx context.Context, q confirmRequest) (confirmResponse, error) {
 	err := b.await(ctx, func(image *meta.Image) bool { return image.RemoteLog(q.Topic, q.Partition).Version >= q.Version })
 	if err == nil {
 		if err = errNoRemoteStore; b.tier != nil {
@@ -76,9 +63,9 @@ func (b *Broker) serveTierConfirm(ctx context.Context, body []byte) ([]byte, err
 		}
 	}
 	if err != nil {
-		return json.Marshal(confirmResponse{err.Error(), errors.Is(err, tier.ErrWaiting)})
+		return confirmResponse{err.Error(), errors.Is(err, tier.ErrWaiting)}, nil
 	}
-	return json.Marshal(confirmResponse{})
+	return confirmResponse{}, nil
 }
 
 // deleteLimit implements replication.Options.DeleteLimit.

@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 )
@@ -75,7 +76,7 @@ func (b *Broker) deliverMarker(ctx context.Context, marker txn.Marker, partition
 	var calls sync.WaitGroup
 	for leader, led := range byLeader {
 		calls.Go(func() {
-			failed, err := callBroker(ctx, b, leader, methodMarkers, markersRequest{marker, led, image.Index}, b.serveMarkers)
+			failed, err := b.calls.markers.Call(ctx, leader, markersRequest{marker, led, image.Index})
 			if err != nil {
 				failed = led
 			}
@@ -112,7 +113,7 @@ func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []t
 
 // appendMarker starts to append a marker. The result has the form of a group coordinator's.
 func (b *Broker) appendMarker(p txn.Partition, marker txn.Marker, forced bool) GroupAnswer {
-	a := engine.Append{Verified: forced, DeadlineMillis: b.Now() + txnCallTimeout.Milliseconds()}
+	a := engine.Append{Verified: forced, DeadlineMillis: b.Now() + rpc.TxnMarkers.Timeout.Milliseconds()}
 	topic, err := b.Topic([]byte(p.Topic))
 	if err == nil {
 		a.Log, err = b.leaderLog(topic, p.Number, LeaderEpochAny)

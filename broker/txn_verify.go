@@ -4,18 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
-)
-
-const (
-	methodVerify  = "txn.verify"
-	methodMarkers = "txn.markers"
-	// txnCallTimeout bounds one attempt at a verification or at writing markers.
-	txnCallTimeout = 3 * time.Second
 )
 
 type verifyRequest struct {
@@ -43,7 +35,7 @@ func (b *Broker) verify(ctx context.Context, add txn.Add) (verifyResponse, error
 	}
 	var response verifyResponse
 	if err == nil {
-		response, err = callBroker(ctx, b, p.Leader, methodVerify, verifyRequest{add, []byte(add.ID), b.Image().Index}, b.serveVerify)
+		response, err = b.calls.verify.Call(ctx, p.Leader, verifyRequest{add, []byte(add.ID), b.Image().Index})
 	}
 	switch {
 	case err != nil:

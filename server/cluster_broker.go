@@ -35,7 +35,7 @@ func (s *Server) servePeers() {
 	stalledAfter := s.config.millis("broker.session.timeout.ms")
 	s.cluster.Serve(cluster.Services{
 		Channels:   map[string]func(int32, net.Conn){replicationChannel: s.serveFollower},
-		Call:       s.servePeerCall,
+		Call:       s.broker.ServePeerCall,
 		AwaitIndex: s.broker.AwaitIndex,
 		Stalled:    func() bool { return s.stalledFor() >= stalledAfter },
 	})

@@ -6,8 +6,6 @@ import (
 
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/features"
-	"ringlog/internal/gateway"
-	"ringlog/internal/mirror"
 )
 
 // startView begins the history and lets peers query it. REQUIRES: every part has started.
@@ -20,9 +18,6 @@ func (s *Server) startView() {
 			_, sum := s.describeDisks()
 			return sum.Bytes, sum.FreeBytes
 		},
-	}
-	if s.cluster != nil {
-		source.Call = s.cluster.Call
 	}
 	s.view.Start(source)
 	s.background.Go(func() { s.view.Run(s.stopping) })
@@ -53,17 +48,4 @@ func (s *Server) describeDisks() (disks []clusterview.Disk, sum clusterview.Disk
 		sum.KeptFreeBytes += d.shards.DiskFreeMin
 	}
 	return disks, sum
-}
-
-func (s *Server) servePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
-	if clusterview.Serves(method) {
-		return s.view.Serve(ctx, method, body)
-	}
-	if gateway.Serves(method) {
-		return s.serveForwarded(ctx, method, body)
-	}
-	if mirror.Serves(method) {
-		return s.mirrors.ServePeer(ctx, method, body)
-	}
-	return s.broker.ServePeerCall(ctx, from, method, body)
 }

@@ -111,18 +111,7 @@ func (s *Server) openGateway() {
 		Broker: s.broker, Memory: s.kafka.Admission(), Stats: s.stats, Logger: s.config.Logger,
 		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"),
 	}
-	if s.cluster != nil {
-		options.Call = s.cluster.Call
-	}
 	s.gateway.Store(gateway.New(options))
-}
-
-func (s *Server) serveForwarded(ctx context.Context, method string, body []byte) ([]byte, error) {
-	g := s.gateway.Load()
-	if g == nil {
-		return nil, errors.New("the broker is starting")
-	}
-	return g.ServePeerCall(ctx, method, body)
 }
 
 // listenFunc starts to serve at addr.

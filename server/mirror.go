@@ -20,11 +20,7 @@ func (s *Server) checkMirrorFiles(context.Context) error {
 
 // startMirrors gives fetched batches as much of the Go heap as large requests have.
 func (s *Server) startMirrors() {
-	options := mirror.Options{Broker: s.broker, Files: s.config.mirrorFiles(), MemoryBytes: s.config.budget.requestBytes(), Logger: s.config.Logger}
-	if s.cluster != nil {
-		options.Call = s.cluster.Call
-	}
-	s.mirrors = mirror.Start(options)
+	s.mirrors = mirror.Start(mirror.Options{Broker: s.broker, Files: s.config.mirrorFiles(), MemoryBytes: s.config.budget.requestBytes(), Logger: s.config.Logger})
 }
 
 var mirrorMetrics = []metric{

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"ringlog/meta"
-	"ringlog/raftctl"
 )
 
 // ConfirmedImage returns an image that has every change the controller had applied when it was called. It fails
@@ -19,7 +18,7 @@ func (n *Node) ConfirmedImage(ctx context.Context) (*meta.Image, error) {
 	if leader < 0 {
 		return nil, errors.New("the metadata quorum has no leader")
 	}
-	status, err := call[raftctl.Status](ctx, n, leader, methodProgress, struct{}{})
+	status, err := n.calls.progress.Call(ctx, leader, struct{}{})
 	if err != nil || status.LeaderID != leader || !status.Current {
 		return nil, fmt.Errorf("node %d does not respond as the controller", leader)
 	}
@@ -47,7 +46,7 @@ func (n *Node) Unconfirmed(ctx context.Context, index uint64, nodes []int32, eno
 			// Not cancelled by an early return, which would close a connection that can be reused.
 			limited, cancel := context.WithTimeout(n.ctx, attemptTimeout)
 			defer cancel()
-			_, err := call[struct{}](limited, n, node, methodAwait, index)
+			_, err := n.calls.await.Call(limited, node, index)
 			responses <- response{node, err}
 		}()
 	}

@@ -33,7 +33,7 @@ func (n *Node) heartbeat() bool {
 	ctx, cancel := context.WithTimeout(n.ctx, min(n.options.HeartbeatInterval, attemptTimeout))
 	defer cancel()
 	image, services, sent := n.image(), n.services.Load(), n.now()
-	lease, err := call[time.Duration](ctx, n, image.ControllerID, methodHeartbeat, controller.Heartbeat{
+	lease, err := n.calls.heartbeat.Call(ctx, image.ControllerID, controller.Heartbeat{
 		Process: controller.Process{ID: n.id(), Epoch: n.epoch.Load()},
 		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: services != nil && services.Stalled(), Gone: n.gone(),
 	})

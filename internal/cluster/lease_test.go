@@ -28,6 +28,7 @@ func offlineNode(t *testing.T, options raftctl.Options) *Node {
 		Self: peer.Identity{NodeID: options.NodeID}, HeartbeatInterval: 2 * time.Second, Controller: controller.Config{SessionTimeout: leaseSessionTimeout},
 	}}
 	n.quorum.Store(quorum)
+	n.calls.init(n)
 	return n
 }
 

@@ -70,6 +70,7 @@ type Node struct {
 	warn      *ratelog.Logger
 	transport *peer.Transport
 	caller    *peer.Caller
+	calls     peerCalls
 	began     time.Time
 
 	self     atomic.Pointer[peer.Identity]
@@ -81,8 +82,9 @@ type Node struct {
 
 	mu        sync.Mutex
 	links     map[int32]*link
-	addresses map[int32]peer.Identity // from handshakes, which may be newer than the image
-	callers   map[int32]peer.Identity // nodes that connected before Attach
+	addresses map[int32]peer.Identity     // from handshakes, which may be newer than the image
+	callers   map[int32]peer.Identity     // nodes that connected before Attach
+	levels    map[int32]meta.FeatureLevel // the highest that each node supported when it was last dialed
 
 	verified []sighting  // set by Verify
 	vouched  atomic.Bool // see view.vouched
@@ -108,7 +110,8 @@ func New(options Options) *Node {
 	options.Self.Level, options.Self.Run = int16(meta.LevelMax), rand.Uint64()|1
 	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
 		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity), callers: make(map[int32]peer.Identity)}
-	n.leading.wake = make(signal, 1)
+	n.leading.wake, n.levels = make(signal, 1), make(map[int32]meta.FeatureLevel)
+	n.calls.init(n)
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
 	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, TLS: options.TLS, Logger: n.warn})

@@ -129,7 +129,7 @@ func (n *Node) Propagate(ctx context.Context) {
 	var calls sync.WaitGroup
 	for _, b := range image.Brokers() {
 		if !b.Fenced || b.ID == n.id() {
-			calls.Go(func() { _, _ = call[struct{}](ctx, n, b.ID, methodAwait, image.Index) })
+			calls.Go(func() { _, _ = n.calls.await.Call(ctx, b.ID, image.Index) })
 		}
 	}
 	calls.Wait()

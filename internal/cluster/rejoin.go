@@ -3,23 +3,19 @@ package cluster
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 
 	"ringlog/internal/cluster/peer"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
 
-const (
-	methodHistory = "cluster.history"
-	methodDigest  = "cluster.digest"
-	// digestAttempts bounds the wait for a moment at which the metadata is not changing.
-	digestAttempts = 8
-)
+// digestAttempts bounds the wait for a moment at which the metadata is not changing.
+const digestAttempts = 8
 
 // checkHistory compares the metadata log with that of a quorum that is running without this node, before this node
 // can vote. A log from a newer copy than the others' could otherwise win an election and undo what they committed.
@@ -31,14 +27,10 @@ func (n *Node) checkHistory(ctx context.Context, quorum *raftctl.Controller) err
 	if err != nil || !quorum.Image().Clustered() {
 		return nil
 	}
-	request, err := json.Marshal(history)
-	if err != nil {
-		return err
-	}
 	addresses := n.knownAddresses()
 	verdicts := make(chan *bool, len(addresses))
 	for _, address := range addresses {
-		n.running.Go(func() { verdicts <- n.askHistory(ctx, address, request) })
+		n.running.Go(func() { verdicts <- n.askHistory(ctx, address, history) })
 	}
 	for range addresses {
 		if conflicts := <-verdicts; conflicts != nil && *conflicts {
@@ -51,15 +43,13 @@ func (n *Node) checkHistory(ctx context.Context, quorum *raftctl.Controller) err
 }
 
 // askHistory returns nil if the node at address cannot tell.
-func (n *Node) askHistory(ctx context.Context, address string, request []byte) (conflicts *bool) {
+func (n *Node) askHistory(ctx context.Context, address string, history raftctl.History) (conflicts *bool) {
 	caller := peer.NewCaller(func(ctx context.Context, _ int32) (net.Conn, error) {
 		conn, _, err := n.transport.Connect(ctx, address, channelCall)
 		return conn, err
 	})
 	defer caller.Close()
-	if body, err := caller.Call(ctx, -1, methodHistory, request); err != nil || json.Unmarshal(body, &conflicts) != nil {
-		return nil
-	}
+	conflicts, _ = rpc.Remote[raftctl.History, *bool](&rpc.Endpoint{Send: caller.Call}, rpc.History).Call(ctx, -1, history)
 	return conflicts
 }
 
@@ -90,8 +80,8 @@ func (n *Node) checkDigest(ctx context.Context) error {
 		if before.ControllerID == n.id() {
 			return nil // the others compare theirs with this one
 		}
-		theirs, err := call[digest](ctx, n, before.ControllerID, methodDigest, struct{}{})
-		if errors.As(err, new(peer.Rejection)) {
+		theirs, err := n.calls.digest.Call(ctx, before.ControllerID, struct{}{})
+		if errors.Is(err, rpc.ErrUnsupported) {
 			return nil
 		}
 		for _, image := range []*meta.Image{before, n.image()} {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -12,16 +11,12 @@ import (
 	"ringlog/raftctl"
 )
 
-// The node's own channels and methods. Only probe and join are open to nodes outside the cluster.
+// The node's own channels. Only probe and join are open to nodes outside the cluster.
 const (
 	channelProbe = "probe"
 	channelJoin  = "join"
 	channelRaft  = "raft"
 	channelCall  = "call"
-
-	methodHeartbeat = "cluster.heartbeat"
-	methodAwait     = "cluster.await"
-	methodProgress  = "cluster.progress"
 )
 
 // ErrRetired stops a node whose data directory is no longer part of the cluster. Its text is part of the handshake.
@@ -93,6 +88,11 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 		}
 		return nil, fmt.Errorf("dial node %d at %s: %w", node, want.Address, errOtherServer)
 	}
+	if found != (peer.Identity{}) {
+		n.mu.Lock()
+		n.levels[node] = supportedLevel(found)
+		n.mu.Unlock()
+	}
 	if err == nil && n.checkLevel(found) != nil {
 		_ = conn.Close()
 		return nil, n.checkLevel(found)
@@ -119,62 +119,12 @@ func (n *Node) lookup(node int32) (peer.Identity, bool) {
 	return peer.Identity{DirectoryID: m.DirectoryID, Address: m.PeerAddress}, ok
 }
 
-// Call sends a request to a node's Services.Call, which may be this node's.
-func (n *Node) Call(ctx context.Context, node int32, method string, request []byte) ([]byte, error) {
-	if node == n.id() {
-		return n.serveCall(ctx, node, method, request)
-	}
-	return n.caller.Call(ctx, node, method, request)
-}
-
-func (n *Node) serveCall(ctx context.Context, from int32, method string, request []byte) ([]byte, error) {
-	switch services := n.services.Load(); {
-	case method == methodHeartbeat:
-		return respond(request, n.receiveHeartbeat)
-	case method == methodProgress:
-		return json.Marshal(n.quorum.Load().Status())
-	case method == methodDigest:
-		return json.Marshal(digestOf(n.image()))
-	case method == methodHistory:
-		return respond(request, func(other raftctl.History) (bool, error) { return n.serveHistory(ctx, other) })
-	case services == nil:
-		return nil, errStarting
-	case method == methodAwait:
-		return respond(request, func(index uint64) (struct{}, error) { return struct{}{}, services.AwaitIndex(ctx, index) })
-	default:
-		return services.Call(ctx, from, method, request)
-	}
-}
-
 // QuorumStatus returns the leader's view of the quorum, or this node's if the leader cannot be reached.
 func (n *Node) QuorumStatus() raftctl.Status {
 	ctx, cancel := context.WithTimeout(n.ctx, attemptTimeout)
 	defer cancel()
-	if status, err := call[raftctl.Status](ctx, n, n.image().ControllerID, methodProgress, struct{}{}); err == nil {
+	if status, err := n.calls.progress.Call(ctx, n.image().ControllerID, struct{}{}); err == nil {
 		return status
 	}
 	return n.quorum.Load().Status()
-}
-
-func call[Response, Request any](ctx context.Context, n *Node, node int32, method string, request Request) (response Response, err error) {
-	body, err := json.Marshal(request)
-	if err == nil {
-		body, err = n.Call(ctx, node, method, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &response)
-	}
-	return response, err
-}
-
-func respond[Response, Request any](body []byte, handle func(Request) (Response, error)) ([]byte, error) {
-	var request Request
-	if err := json.Unmarshal(body, &request); err != nil {
-		return nil, err
-	}
-	response, err := handle(request)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(response)
 }

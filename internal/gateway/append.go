@@ -70,7 +70,7 @@ func (s *session) Append(ctx context.Context, name string, partition int32, reco
 			return err
 		}
 		a.assign(partition)
-		if s.g.Call == nil {
+		if s.g.Broker.Peers().Send == nil {
 			return a.drain(ctx)
 		}
 		if err := a.checkLeaders(ctx); err != nil {
@@ -117,7 +117,7 @@ func (a *appending) checkLeaders(ctx context.Context) error {
 	for _, l := range a.lanes {
 		if leader := a.topic.Partitions[l.partition].Leader; !asked[leader] {
 			asked[leader] = true
-			if _, err := call(ctx, a.g, leader, methodProbe, message[struct{}]{}, serveProbe); err != nil && !retriable(err) {
+			if _, err := a.g.calls.probe.call(ctx, leader, message[struct{}]{}); err != nil && !retriable(err) {
 				return err
 			}
 		}
@@ -202,7 +202,7 @@ func (a *appending) send(ctx context.Context, leader int32, lanes []*lane) error
 		}
 		request.Body.Partitions, request.batches = append(request.Body.Partitions, l.partition), append(request.batches, batch)
 	}
-	response, err := call(ctx, a.g, leader, methodAppend, request, a.g.serveAppend)
+	response, err := a.g.calls.append.call(ctx, leader, request)
 	if err != nil {
 		return err // the engine may still read the batches, so the builders are not reused
 	}

@@ -33,9 +33,7 @@ const (
 
 // Options configures a Gateway.
 type Options struct {
-	Broker *broker.Broker
-	// Call sends a request to another node's ServePeerCall. It is nil on a standalone broker.
-	Call             func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
+	Broker           *broker.Broker
 	Memory           *admission.Memory
 	Stats            *apistats.Recorder
 	AutoCreateTopics bool
@@ -48,6 +46,7 @@ type Gateway struct {
 	log        *ratelog.Logger
 	producers  producers
 	forwarding forwarding
+	calls      peerCalls
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 
 	draining, closing context.Context
@@ -61,6 +60,7 @@ func New(o Options) *Gateway {
 	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval)}
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
+	g.calls.init(g)
 	return g
 }
 

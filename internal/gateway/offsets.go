@@ -38,7 +38,7 @@ func (s *session) Commit(ctx context.Context, groupID, name string, positions ..
 			}
 			seen[p.Partition] = true
 		}
-		_, err = s.g.atCoordinator(ctx, topic, methodCommit, groupOffsets{groupID, topic.ID, positions}, s.g.serveCommit)
+		_, err = s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{groupID, topic.ID, positions})
 		if err != nil && errors.Is(translate(err), extension.ErrConflict) {
 			return fail(extension.ErrConflict, "cannot commit for group %.256q, which has active members or is of another type: %s", groupID, translate(err).Message)
 		}
@@ -51,7 +51,7 @@ func (s *session) Committed(ctx context.Context, groupID, name string) (position
 	err = s.do(ctx, apistats.OffsetFetch, operationTimeout, func(ctx context.Context) error {
 		topic, err := s.groupTopic(meta.OpDescribe, groupID, name)
 		if err == nil {
-			positions, err = s.g.atCoordinator(ctx, topic, methodCommitted, groupOffsets{Group: groupID, Topic: topic.ID}, s.g.serveCommitted)
+			positions, err = s.g.atCoordinator(ctx, topic, s.g.calls.committed, groupOffsets{Group: groupID, Topic: topic.ID})
 		}
 		return err
 	})
@@ -69,7 +69,7 @@ func (s *session) groupTopic(op meta.Operation, groupID, name string) (*broker.T
 	return s.topic(op, name)
 }
 
-func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, method string, request groupOffsets, serve handler[groupOffsets, groupOffsets]) ([]extension.Position, error) {
+func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, op operation[groupOffsets, groupOffsets], request groupOffsets) ([]extension.Position, error) {
 	var response message[groupOffsets]
 	err := g.retry(ctx, func() error {
 		if _, err := g.current(topic); err != nil {
@@ -77,7 +77,7 @@ func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, method
 		}
 		coordinator, err := g.Broker.FindGroupCoordinator(ctx, request.Group)
 		if err == nil {
-			response, err = call(ctx, g, coordinator.ID, method, message[groupOffsets]{Body: request}, serve)
+			response, err = op.call(ctx, coordinator.ID, message[groupOffsets]{Body: request})
 		}
 		return err
 	})

@@ -4,21 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"slices"
-	"strings"
 
 	"ringlog/extension"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
-)
-
-const (
-	methodPrefix    = "gateway."
-	methodProbe     = methodPrefix + "probe"
-	methodAppend    = methodPrefix + "append"
-	methodFetch     = methodPrefix + "fetch"
-	methodCommit    = methodPrefix + "commit"
-	methodCommitted = methodPrefix + "committed"
 )
 
 // topicID is a meta.TopicID, whose own JSON form cannot be decoded.
@@ -32,112 +23,83 @@ type message[T any] struct {
 	batches [][]byte
 }
 
-func (m message[T]) encode() ([]byte, error) {
+// EncodeBody implements rpc.Body.
+func (m *message[T]) EncodeBody() ([]byte, error) {
 	line, err := json.Marshal(m)
 	return slices.Concat(append([][]byte{line, {'\n'}}, m.batches...)...), err
 }
 
-func decode[T any](data []byte) (m message[T], err error) {
+// DecodeBody implements rpc.Body.
+func (m *message[T]) DecodeBody(data []byte) error {
 	line, rest, _ := bytes.Cut(data, []byte{'\n'})
 	m.batches = [][]byte{rest}
-	err = json.Unmarshal(line, &m)
-	return m, err
+	return json.Unmarshal(line, m)
 }
 
-// handler carries out a request on the node that leads the partition or coordinates the group.
-type handler[Q, R any] func(context.Context, message[Q]) (message[R], error)
-
-// call runs serve on node, which may be this one.
-func call[Q, R any](ctx context.Context, g *Gateway, node int32, method string, request message[Q], serve handler[Q, R]) (response message[R], err error) {
-	if node == g.Broker.NodeID() {
-		return serve(ctx, request)
-	}
-	return forward[Q, R](ctx, g, node, g.forwarding.to(node).calls, method, request)
+// peerCalls has the operations that run on the leader of a partition or the coordinator of a group.
+type peerCalls struct {
+	probe             operation[struct{}, struct{}] // shows that a node takes forwarded requests
+	append            operation[appendRequest, []appendResult]
+	fetch             operation[fetchRequest, fetchResult]
+	commit, committed operation[groupOffsets, groupOffsets]
 }
 
-// forward calls another node. It waits for one of limit's slots, unless limit is nil.
-func forward[Q, R any](ctx context.Context, g *Gateway, node int32, limit slots, method string, request message[Q]) (response message[R], err error) {
-	if node == meta.NoLeader || g.Call == nil {
-		return response, fail(extension.ErrUnavailable, "the partition has no leader")
-	}
-	body, err := request.encode()
-	if err != nil {
+func (c *peerCalls) init(g *Gateway) {
+	c.probe = handle(g, rpc.GatewayProbe, func(_ context.Context, request message[struct{}]) (message[struct{}], error) { return request, nil })
+	c.append = handle(g, rpc.GatewayAppend, g.serveAppend)
+	c.fetch = handle(g, rpc.GatewayFetch, g.serveFetch)
+	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
+	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
+}
+
+// operation is a peer method whose response carries its error with an extension.Code.
+type operation[Q, R any] struct {
+	g     *Gateway
+	stub  rpc.Stub[message[Q], message[R]]
+	serve func(context.Context, message[Q]) (message[R], error)
+}
+
+// handle serves the requests that other nodes have authorized.
+func handle[Q, R any](g *Gateway, method *rpc.Method, serve func(context.Context, message[Q]) (message[R], error)) operation[Q, R] {
+	return operation[Q, R]{g, rpc.Handle(g.Broker.Peers(), method, func(ctx context.Context, request message[Q]) (response message[R], err error) {
+		err = g.run(ctx, operationTimeout, func(ctx context.Context) (err error) {
+			if method == rpc.GatewayFetch {
+				var cancel context.CancelFunc
+				ctx, cancel = g.untilDrained(ctx)
+				defer cancel()
+			}
+			response, err = serve(ctx, request)
+			response.Err = translate(err)
+			return nil
+		})
 		return response, err
+	}), serve}
+}
+
+// call runs the operation on node, which may be this one.
+func (o operation[Q, R]) call(ctx context.Context, node int32, request message[Q]) (response message[R], err error) {
+	if node == o.g.Broker.NodeID() {
+		return o.serve(ctx, request)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go g.cancelWhenFenced(ctx, node, cancel)
-	if limit != nil {
-		if err := limit.take(ctx); err != nil {
-			return response, fail(extension.ErrUnavailable, "waiting to forward to broker %d: %v", node, err)
-		}
-		defer limit.give()
+	limit := o.g.forwarding.to(node).calls
+	if err := limit.take(ctx); err != nil {
+		return response, fail(extension.ErrUnavailable, "waiting to forward to broker %d: %v", node, err)
 	}
-	switch body, err = g.Call(ctx, node, method, body); {
-	case err != nil && strings.Contains(err.Error(), "unknown peer method"):
+	defer limit.give()
+	return o.forward(ctx, node, request)
+}
+
+// forward calls another node. The caller holds one of its slots.
+func (o operation[Q, R]) forward(ctx context.Context, node int32, request message[Q]) (response message[R], err error) {
+	switch response, err = o.stub.Call(ctx, node, request); {
+	case node == meta.NoLeader:
+		return response, fail(extension.ErrUnavailable, "the partition has no leader")
+	case errors.Is(err, rpc.ErrUnsupported):
 		return response, fail(codeFinal, "broker %d runs a release that takes no forwarded requests: finish the upgrade", node)
 	case err != nil:
 		return response, fail(extension.ErrUnavailable, "forwarding to broker %d: %v", node, err)
+	case response.Err != nil:
+		return response, response.Err
 	}
-	if response, err = decode[R](body); err == nil && response.Err != nil {
-		err = response.Err
-	}
-	return response, err
-}
-
-// cancelWhenFenced keeps a call to a lost host from outlasting the election of its successor.
-func (g *Gateway) cancelWhenFenced(ctx context.Context, node int32, cancel context.CancelFunc) {
-	for {
-		image, replaced := g.Broker.WatchImage()
-		if b, ok := image.Broker(node); !ok || b.Fenced {
-			cancel()
-		}
-		select {
-		case <-replaced:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// Serves reports whether a peer call is for ServePeerCall.
-func Serves(method string) bool { return strings.HasPrefix(method, methodPrefix) }
-
-// ServePeerCall handles a request that another node has authorized.
-func (g *Gateway) ServePeerCall(ctx context.Context, method string, body []byte) (response []byte, err error) {
-	err = g.run(ctx, operationTimeout, func(ctx context.Context) (err error) {
-		switch method {
-		case methodProbe:
-			response, err = servePeer(ctx, body, serveProbe)
-		case methodAppend:
-			response, err = servePeer(ctx, body, g.serveAppend)
-		case methodFetch:
-			ctx, cancel := g.untilDrained(ctx)
-			defer cancel()
-			response, err = servePeer(ctx, body, g.serveFetch)
-		case methodCommit:
-			response, err = servePeer(ctx, body, g.serveCommit)
-		case methodCommitted:
-			response, err = servePeer(ctx, body, g.serveCommitted)
-		default:
-			err = fmt.Errorf("gateway: unknown peer method %q", method)
-		}
-		return err
-	})
-	return response, err
-}
-
-// serveProbe shows that this node takes forwarded requests.
-func serveProbe(_ context.Context, request message[struct{}]) (message[struct{}], error) {
-	return request, nil
-}
-
-func servePeer[Q, R any](ctx context.Context, body []byte, serve handler[Q, R]) ([]byte, error) {
-	request, err := decode[Q](body)
-	var response message[R]
-	if err == nil {
-		response, err = serve(ctx, request)
-	}
-	response.Err = translate(err)
-	return response.encode()
+	return response, nil
 }

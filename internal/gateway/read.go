@@ -183,11 +183,11 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 func (g *Gateway) fetchFrom(ctx context.Context, leader int32, request fetchRequest) (message[fetchResult], error) {
 	wait := request.Wait
 	if wait == 0 || leader == g.Broker.NodeID() {
-		return call(ctx, g, leader, methodFetch, message[fetchRequest]{Body: request}, g.serveFetch)
+		return g.calls.fetch.call(ctx, leader, message[fetchRequest]{Body: request})
 	}
 	if waits := g.forwarding.to(leader).waits; waits.tryTake() {
 		until := time.Now().Add(wait)
-		response, err := forward[fetchRequest, fetchResult](ctx, g, leader, nil, methodFetch, message[fetchRequest]{Body: request})
+		response, err := g.calls.fetch.forward(ctx, leader, message[fetchRequest]{Body: request})
 		if ctx.Err() != nil { // the leader keeps its end open until the wait is over
 			time.AfterFunc(time.Until(until), waits.give)
 		} else {
@@ -196,7 +196,7 @@ func (g *Gateway) fetchFrom(ctx context.Context, leader int32, request fetchRequ
 		return response, err
 	}
 	request.Wait = 0
-	response, err := call(ctx, g, leader, methodFetch, message[fetchRequest]{Body: request}, g.serveFetch)
+	response, err := g.calls.fetch.call(ctx, leader, message[fetchRequest]{Body: request})
 	if err == nil && !response.Body.Withheld && len(response.batches[0]) == 0 {
 		err = g.sleep(ctx, min(wait, pollPause))
 	}

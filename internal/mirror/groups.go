@@ -162,7 +162,7 @@ func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*m
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		for groups := range slices.Chunk(byNode[node], groupsPerRequest) {
-			results, err := s.sendOffsets(ctx, node, offsetsRequest{s.broker.Image().Index, groups})
+			results, err := s.offsetsCall.Call(ctx, node, offsetsRequest{s.broker.Image().Index, groups})
 			if err != nil || len(results) != len(groups) {
 				f.problemf("cannot store group offsets on broker %d: %v", node, err)
 				break
@@ -193,10 +193,10 @@ func (s *Service) noteLeftovers(ctx context.Context, topics []*meta.Topic, atSou
 		request.Topics[topic.Name] = true
 	}
 	counts, err := s.countMirrored(ctx, request)
-	for _, b := range s.broker.Image().Brokers() {
-		if err == nil && !b.Fenced && b.ID != s.broker.NodeID() && s.options.Call != nil {
+	for _, node := range s.otherBrokers(s.broker.Image()) {
+		if err == nil {
 			var more group.MirroredCounts
-			more, err = callPeer[group.MirroredCounts](ctx, s, b.ID, methodCount, request)
+			more, err = s.countCall.Call(ctx, node, request)
 			maps.Copy(counts, more)
 		}
 	}
@@ -217,15 +217,6 @@ func (s *Service) countMirrored(ctx context.Context, request group.CountMirrored
 		maps.Copy(counts, page)
 	}
 	return counts, err
-}
-
-func (s *Service) sendOffsets(ctx context.Context, node int32, request offsetsRequest) ([]offsetsResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
-	defer cancel()
-	if node == s.broker.NodeID() {
-		return s.serveOffsets(ctx, request)
-	}
-	return callPeer[[]offsetsResult](ctx, s, node, methodOffsets, request)
 }
 
 func (s *Service) serveOffsets(ctx context.Context, request offsetsRequest) ([]offsetsResult, error) {

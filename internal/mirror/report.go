@@ -3,8 +3,8 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"ringlog/meta"
@@ -119,29 +119,27 @@ func (l *link) describe(p *partition, m *meta.Mirror, topic *meta.Topic, now tim
 
 // gather merges the reports of all live brokers that respond in time.
 func (s *Service) gather(ctx context.Context) report {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	var (
-		calls sync.WaitGroup
-		mu    sync.Mutex
-	)
 	all, image := s.localReport(), s.broker.Image()
-	for _, b := range image.Brokers() {
-		if b.Fenced || b.ID == s.broker.NodeID() || s.options.Call == nil || len(image.Mirrors()) == 0 {
-			continue
-		}
-		calls.Go(func() {
-			r, _ := callPeer[report](ctx, s, b.ID, methodReport, struct{}{}) // without it, its partitions are offline
-			mu.Lock()
-			defer mu.Unlock()
-			for name, poll := range r.Polls {
-				all.Polls[name] = poll
-			}
-			all.merge(image, b.ID, r)
-		})
+	if len(image.Mirrors()) == 0 {
+		return all
 	}
-	calls.Wait()
+	others := s.otherBrokers(image)
+	reports, _ := s.reportCall.CallEach(ctx, others, struct{}{}) // the partitions of a broker without a report are offline
+	for _, node := range others {
+		maps.Copy(all.Polls, reports[node].Polls)
+		all.merge(image, node, reports[node])
+	}
 	return all
+}
+
+// otherBrokers lists the unfenced brokers except this one.
+func (s *Service) otherBrokers(image *meta.Image) (nodes []int32) {
+	for _, b := range image.Brokers() {
+		if !b.Fenced && b.ID != s.broker.NodeID() {
+			nodes = append(nodes, b.ID)
+		}
+	}
+	return nodes
 }
 
 // merge takes the partitions that node leads according to image.

@@ -2,11 +2,8 @@ package mirror
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,29 +13,21 @@ import (
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
 
 const (
 	// retryPause follows a failure of a partition or of a request to the source.
-	retryPause = 250 * time.Millisecond
-	// peerTimeout bounds a call to another broker.
-	peerTimeout     = 3 * time.Second
+	retryPause      = 250 * time.Millisecond
 	proposalTimeout = 10 * time.Second
 	// logsParallel bounds the logs that are sealed or trimmed at once.
 	logsParallel = 64
-
-	peerPrefix    = "mirror."
-	methodReport  = peerPrefix + "report"
-	methodOffsets = peerPrefix + "offsets"
-	methodCount   = peerPrefix + "count"
 )
 
 // Options configures a Service.
 type Options struct {
 	Broker *broker.Broker
-	// Call reaches ServePeer of another broker. It is nil on a standalone broker.
-	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
 	// Files are the paths in FilesSetting.
 	Files []string
 	// MemoryBytes bounds the fetched batches that logs have not taken yet. A larger batch exceeds it.
@@ -55,6 +44,10 @@ type Service struct {
 	cancel        context.CancelFunc
 	running       sync.WaitGroup
 
+	reportCall  rpc.Stub[struct{}, report]
+	countCall   rpc.Stub[group.CountMirrored, group.MirroredCounts]
+	offsetsCall rpc.Stub[offsetsRequest, []offsetsResult]
+
 	fetchers, copiedBytes, lostRecords atomic.Int64
 
 	mu    sync.Mutex
@@ -65,6 +58,9 @@ type Service struct {
 func Start(options Options) *Service {
 	s := &Service{options: options, broker: options.Broker, log: options.Logger, links: map[string]*link{}}
 	s.limitedLogger = ratelog.New(options.Logger, time.Minute)
+	s.reportCall = rpc.Handle(s.broker.Peers(), rpc.MirrorReport, func(context.Context, struct{}) (report, error) { return s.localReport(), nil })
+	s.countCall = rpc.Handle(s.broker.Peers(), rpc.MirrorCount, s.countMirrored)
+	s.offsetsCall = rpc.Handle(s.broker.Peers(), rpc.MirrorOffsets, s.serveOffsets)
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.running.Go(func() { s.run(ctx) })
@@ -204,50 +200,6 @@ func (s *Service) propose(ctx context.Context, command meta.Command) (meta.Appli
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	return s.broker.ChangeMirror(ctx, command)
-}
-
-// Serves reports whether ServePeer handles a method.
-func Serves(method string) bool { return strings.HasPrefix(method, peerPrefix) }
-
-// ServePeer handles a call from the Service of another broker.
-func (s *Service) ServePeer(ctx context.Context, method string, body []byte) ([]byte, error) {
-	switch method {
-	case methodReport:
-		return json.Marshal(s.localReport())
-	case methodCount:
-		var request group.CountMirrored
-		if err := json.Unmarshal(body, &request); err != nil {
-			return nil, err
-		}
-		counts, err := s.countMirrored(ctx, request)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(counts)
-	case methodOffsets:
-		var request offsetsRequest
-		if err := json.Unmarshal(body, &request); err != nil {
-			return nil, err
-		}
-		results, err := s.serveOffsets(ctx, request)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(results)
-	}
-	return nil, fmt.Errorf("mirror: unknown peer method %q", method)
-}
-
-// callPeer sends a JSON request to another broker. The caller sets the deadline.
-func callPeer[R, Q any](ctx context.Context, s *Service, node int32, method string, request Q) (response R, err error) {
-	body, err := json.Marshal(request)
-	if err == nil {
-		body, err = s.options.Call(ctx, node, method, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &response)
-	}
-	return response, err
 }
 
 func sleep(ctx context.Context, duration time.Duration) {

@@ -11,12 +11,11 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/lag"
 )
 
 const (
-	// methodLagSnapshot returns all lag that a broker knows. It is the only way to ask release 50a6603.
-	methodLagSnapshot = "lag.snapshot"
 	// lagDetailTimeout replaces gatherTimeout for all partitions of all groups, which can be tens of megabytes.
 	lagDetailTimeout = 4 * time.Second
 	// A result is cached in proportion to its cost.
@@ -73,9 +72,9 @@ func (v *View) serveLag(_ context.Context, selection lagSelection) (lagReport, e
 }
 
 func (v *View) askLag(ctx context.Context, node int32, selection lagSelection) (lag.Snapshot, error) {
-	report, err := v.lag.On(ctx, node, selection)
-	if hasReason(err, OlderRelease) {
-		report.Snapshot, err = callPeer[lag.Snapshot](ctx, v, node, methodLagSnapshot, nil)
+	report, err := v.lag.stub.Call(ctx, node, selection)
+	if errors.Is(err, rpc.ErrUnsupported) { // release 50a6603 can only return all the lag that it knows
+		report.Snapshot, err = rpc.Remote[rpc.Raw, lag.Snapshot](v.broker().Peers(), rpc.LagSnapshot).Call(ctx, node, nil)
 		selection.narrow(&report.Snapshot)
 	}
 	for i := range report.Groups {

@@ -8,25 +8,19 @@ package clusterview
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"ringlog/broker"
 	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/rpc"
 )
-
-// methodPrefix begins the peer methods of all queries.
-const methodPrefix = "view."
 
 // Source connects a View to a running broker.
 type Source struct {
 	Broker *broker.Broker
-	// Call reaches the Serve method of another broker's View. It is nil on a standalone broker.
-	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
 	// Describe returns this broker's figures, except Rates.
 	Describe func() Broker
 	// Disk returns the size of all online disks and the available part.
@@ -36,7 +30,7 @@ type Source struct {
 // View is one broker's view of its cluster. After Start it is safe for concurrent use.
 type View struct {
 	source   atomic.Pointer[Source]
-	handlers map[string]func(context.Context, []byte) ([]byte, error)
+	bindings []func(*rpc.Endpoint) // one for each query
 	cache    cache
 	meters   meters
 	history  history
@@ -54,16 +48,16 @@ type View struct {
 
 // New returns a View that responds to no peer before Start.
 func New() *View {
-	v := &View{handlers: map[string]func(context.Context, []byte) ([]byte, error){}}
-	v.brokers = Register(v, "view/broker", v.serveBroker)
-	v.topics = Register(v, "view/topics", v.serveTopics)
-	v.replicas = Register(v, "view/replicas", v.serveReplicas)
-	v.intervals = Register(v, "view/history", v.serveIntervals)
-	v.stages = Register(v, "view/stages", v.serveStages)
-	v.topicHistory = Register(v, "view/topic-history", v.serveTopicHistory)
-	v.groupHistory = Register(v, "view/group-history", v.serveGroupHistory)
-	v.lag = Register(v, "view/lag", v.serveLag)
-	v.rebalances = Register(v, "view/rebalances", v.serveRebalances)
+	v := &View{}
+	v.brokers = Register(v, rpc.ViewBroker, v.serveBroker)
+	v.topics = Register(v, rpc.ViewTopics, v.serveTopics)
+	v.replicas = Register(v, rpc.ViewReplicas, v.serveReplicas)
+	v.intervals = Register(v, rpc.ViewHistory, v.serveIntervals)
+	v.stages = Register(v, rpc.ViewStages, v.serveStages)
+	v.topicHistory = Register(v, rpc.ViewTopicHistory, v.serveTopicHistory)
+	v.groupHistory = Register(v, rpc.ViewGroupHistory, v.serveGroupHistory)
+	v.lag = Register(v, rpc.ViewLag, v.serveLag)
+	v.rebalances = Register(v, rpc.ViewRebalances, v.serveRebalances)
 	return v
 }
 
@@ -71,6 +65,9 @@ func New() *View {
 func (v *View) Start(source Source) {
 	v.sample(&source, time.Now())
 	v.source.Store(&source)
+	for _, bind := range v.bindings {
+		bind(source.Broker.Peers())
+	}
 }
 
 // Run samples the history until stop is closed. REQUIRES: Start was called.
@@ -88,21 +85,6 @@ func (v *View) Run(stop <-chan struct{}) {
 }
 
 func (v *View) broker() *broker.Broker { return v.source.Load().Broker }
-
-// Serves reports whether a peer method belongs to a View.
-func Serves(method string) bool { return strings.HasPrefix(method, methodPrefix) }
-
-// Serve responds to a query of another broker.
-func (v *View) Serve(ctx context.Context, method string, body []byte) ([]byte, error) {
-	if v.source.Load() == nil {
-		return nil, errStarting
-	}
-	handle, known := v.handlers[method]
-	if !known {
-		return nil, fmt.Errorf("clusterview: %s %q", unknownMethod, method)
-	}
-	return handle(ctx, body)
-}
 
 // Coordinator returns the broker that coordinates a group, or false if there is none.
 func (v *View) Coordinator(group string) (node int32, ok bool) {

@@ -16,6 +16,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/schemas"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/mirror"
 	"ringlog/internal/security"
 )
@@ -63,12 +64,12 @@ type Console struct {
 // New registers the console's queries with the view. It must be called before the broker starts.
 func New(options Options) *Console {
 	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax)}
-	c.scanQuery = clusterview.Register(c.View, "console.scan", c.serveScan)
-	c.produceQuery = clusterview.Register(c.View, "console.produce", c.serveProduce)
-	c.groupsQuery = clusterview.Register(c.View, "console.groups", c.serveGroups)
-	c.groupQuery = clusterview.Register(c.View, "console.group", c.serveGroup)
-	c.commitQuery = clusterview.Register(c.View, "console.commit", c.serveCommit)
-	c.transactionsQuery = clusterview.Register(c.View, "console.transactions", c.serveTransactions)
+	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
+	c.produceQuery = clusterview.Register(c.View, rpc.ConsoleProduce, c.serveProduce)
+	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
+	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
+	c.commitQuery = clusterview.Register(c.View, rpc.ConsoleCommit, c.serveCommit)
+	c.transactionsQuery = clusterview.Register(c.View, rpc.ConsoleTransactions, c.serveTransactions)
 	return c
 }
 

@@ -58,11 +58,12 @@ var arrows = []arrow{
 	{"internal/cluster/controller", []string{"meta"}, "the controller decides from images and heartbeats"},
 	{"internal/cluster/raftnode", []string{"meta"}, "the raft step knows commands and images; storage and transport are handed in"},
 	{"internal/cluster/peer", nil, "the peer transport moves bytes and knows no metadata"},
+	{"internal/cluster/rpc", []string{"meta", "internal/cluster/peer"}, "peer calls know their methods; the owners supply the types and handlers"},
 	{"internal/cluster/...", []string{"meta", "raftctl"}, "membership reaches the broker through cluster.Services"},
 	{"internal/tier/objstore", nil, "an object store knows keys and bytes"},
 	{"internal/tier/...", append([]string{"engine", "engine/plan", "engine/segment"}, leaves...), "tiered storage sits on the engine"},
 	{"internal/security/...", []string{"meta", "frontend"}, "access is decided from settings and the metadata image"},
-	{"internal/admin/clusterview", []string{"broker", "group", "lag", "meta", "internal/cluster/peer"}, "the view gathers figures from brokers and knows no frontend"},
+	{"internal/admin/clusterview", []string{"broker", "group", "lag", "meta"}, "the view gathers figures from brokers and knows no frontend"},
 	{"internal/admin/console", append([]string{"broker", "engine", "group", "lag", "extension", "frontend/admin", "internal/admin/...", "internal/gateway", "internal/bench/sizing", "internal/mirror", "internal/tier"}, leaves...), "the console reaches other nodes through clusterview, and never as a client"},
 	{"internal/admin/clusterstatus", []string{"meta", "internal/admin/disks"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/admin/...", []string{"meta"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
@@ -81,7 +82,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/base/...", "internal/admission", "internal/layout", "internal/nativewire", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
+var innards = []string{"internal/base/...", "internal/admission", "internal/cluster/rpc", "internal/layout", "internal/nativewire", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/testkit/...", "internal/drill/devcluster", "internal/security/devcert"}
