@@ -19,6 +19,7 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"
@@ -41,6 +42,7 @@ type rigNode struct {
 	rig       *clusterRig
 	updates   chan func()
 	leaseLost atomic.Bool
+	older     atomic.Bool  // it serves only the peer methods of the first feature level
 	observed  atomic.Int64 // calls that it has received for observations of lag
 	// These hold back its replication frames, the peer calls that it receives, and its metadata.
 	frames, calls, metadata valve
@@ -165,6 +167,9 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	other := n.rig.nodes[id]
 	if err := other.calls.wait(ctx); err != nil {
 		return nil, err
+	}
+	if other.older.Load() && !rpc.Supported(method, meta.LevelInitial) {
+		return nil, rpc.ErrUnsupported
 	}
 	if strings.HasPrefix(method, "lag.observe") {
 		other.observed.Add(1)

@@ -112,15 +112,20 @@ func TestLeaderKeepsSegmentsWhileAFollowerHasAnotherStore(t *testing.T) {
 	}
 }
 
-// At level 1, a follower that does not respond may be an older release.
-func TestSilentFollowerWithAnotherStoreKeepsItsSegments(t *testing.T) {
-	for level, want := range map[meta.FeatureLevel][3]int64{meta.LevelInitial: {3, 3, 0}, meta.LevelRecovery: {}} {
-		withTieredCluster(t, level, func(c tieredRig) {
+func TestOnlyAnOlderReleaseNeedNotConfirmItsStore(t *testing.T) {
+	for _, test := range []struct {
+		level meta.FeatureLevel
+		older bool
+		want  [3]int64
+	}{{meta.LevelInitial, true, [3]int64{3, 3, 0}}, {level: meta.LevelInitial}, {level: meta.LevelRecovery}} {
+		withTieredCluster(t, test.level, func(c tieredRig) {
 			c.mount(3, "private")
-			c.nodes[3].calls.shut()
+			if c.nodes[3].older.Store(test.older); !test.older {
+				c.nodes[3].calls.shut()
+			}
 			c.check(c.alter("local.retention.bytes=0"))
 			pass(30 * time.Second)
-			c.expectLocalStarts(want)
+			c.expectLocalStarts(test.want)
 		})
 	}
 }

@@ -21,6 +21,7 @@ import (
 type levelRig struct {
 	*Node
 	learner atomic.Pointer[peer.Identity]
+	respond peer.CallHandler // if set before the first call, the learner serves calls with it
 }
 
 func newLevelRig(t *testing.T) *levelRig {
@@ -51,7 +52,12 @@ func newLevelRig(t *testing.T) *levelRig {
 	r.learner.Store(&nodes[1])
 	r.learn(nodes[1])
 	transport := peer.New(peer.Options{Self: func() peer.Identity { return *r.learner.Load() }, Logger: ratelog.New(log, time.Second),
-		Route: func(peer.Identity, string) (peer.Handler, error) { return nil, nil }})
+		Route: func(_ peer.Identity, channel string) (peer.Handler, error) {
+			if channel == channelCall && r.respond != nil {
+				return r.respond.Serve, nil
+			}
+			return nil, nil
+		}})
 	var serving sync.WaitGroup
 	serving.Go(func() { transport.Serve(t.Context(), listeners[1]) })
 	t.Cleanup(serving.Wait)
