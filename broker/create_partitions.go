@@ -16,6 +16,8 @@ type PartitionsSpec struct {
 	Count int32
 	// Replicas names the replicas of each new partition; nil leaves that to the cluster.
 	Replicas [][]int32
+	// Admit is like TopicSpec.Admit, with the number of partitions that are added.
+	Admit func(partitions int) error
 }
 
 // CreatePartitions adds partitions to topics, each succeeding or failing for itself, and
@@ -56,14 +58,16 @@ func (b *Broker) CreatePartitions(ctx context.Context, specs []PartitionsSpec, v
 		}
 		asked.Topics, at = append(asked.Topics, more), append(at, i)
 	}
-	command, refused := image.CheckMorePartitions(asked)
-	accepted := make([]int, 0, len(command.Topics)) // of each topic in command, its place in answers
+	_, refused := image.CheckMorePartitions(asked)
+	var command meta.CreatePartitions
+	var accepted []int // of each topic in command, its place in answers
 	for n, i := range at {
-		if err, is := refused[n]; is {
-			answers[i] = err
-			continue
+		if answers[i] = refused[n]; answers[i] == nil && !validateOnly {
+			answers[i] = admitted(specs[i].Admit, len(asked.Topics[n].LogIDs))
 		}
-		accepted = append(accepted, i)
+		if answers[i] == nil {
+			command.Topics, accepted = append(command.Topics, asked.Topics[n]), append(accepted, i)
+		}
 	}
 	if len(command.Topics) == 0 || validateOnly {
 		return answers, nil

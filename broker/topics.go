@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"ringlog/meta"
@@ -24,6 +25,9 @@ type TopicSpec struct {
 	Configs           map[string]string
 	// OnDemand: nobody asked for it but by using it; a name that was misspelt, often.
 	OnDemand bool
+	// Admit, if not nil, is called with the resolved number of partitions once the topic is known to be valid, and can
+	// still reject it. A request that only validates does not call it.
+	Admit func(partitions int) error
 }
 
 // CreatedTopic answers one TopicSpec.
@@ -79,13 +83,18 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 	for _, r := range refused {
 		answers[at[r.Name]].Err = r.Err
 	}
-	if len(command.Topics) == 0 {
-		return answers, nil
-	}
 	if validateOnly {
 		for i := range command.Topics {
 			answers[at[command.Topics[i].Name]].Topic = wouldBe(&command.Topics[i])
 		}
+		return answers, nil
+	}
+	command.Topics = slices.DeleteFunc(command.Topics, func(t meta.NewTopic) bool {
+		i := at[t.Name]
+		answers[i].Err = admitted(specs[i].Admit, len(t.LogIDs))
+		return answers[i].Err != nil
+	})
+	if len(command.Topics) == 0 {
 		return answers, nil
 	}
 	result, err := b.options.Controller.Propose(ctx, command)
@@ -101,6 +110,13 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 	}
 	b.awaitCreated(ctx, made.Index, answers)
 	return answers, nil
+}
+
+func admitted(admit func(partitions int) error, partitions int) error {
+	if admit == nil {
+		return nil
+	}
+	return admit(partitions)
 }
 
 // partitionsAsked is how many partitions specs ask for.
@@ -317,7 +333,11 @@ type autoCreations struct {
 // AutoCreateTopic begins to create a topic with the broker's defaults and does
 // not wait. nil says that it is under way: the client asks again. An error says
 // that a topic of that name cannot be created.
-func (b *Broker) AutoCreateTopic(name string) error {
+func (b *Broker) AutoCreateTopic(name string) error { return b.AutoCreateTopicIf(name, nil) }
+
+// AutoCreateTopicIf is AutoCreateTopic with a TopicSpec.Admit, which must not block. It is called only if this call
+// starts the creation, and not for an internal topic.
+func (b *Broker) AutoCreateTopicIf(name string, admit func(partitions int) error) error {
 	if err := meta.CheckTopicName(name); err != nil {
 		return err
 	}
@@ -343,6 +363,9 @@ func (b *Broker) AutoCreateTopic(name string) error {
 			return nil // somebody was faster
 		}
 		return answers[0].Err
+	}
+	if err := admitted(admit, b.partitionsAsked([]TopicSpec{spec})); err != nil {
+		return err
 	}
 	b.startCreatingLocked(name, func() error {
 		answers, err := b.CreateTopics(b.closing, []TopicSpec{spec}, false)

@@ -26,8 +26,8 @@ func (r *resolved) resolveSchemaRegistry() (err error) {
 func (s *Server) registerConsoleQueries() {
 	s.console = console.New(console.Options{
 		Broker: func() *broker.Broker { return s.broker }, View: s.view, Registry: s.config.schemas,
-		Mirrors:       func(ctx context.Context) []mirror.Status { return s.mirrors.Status(ctx) },
-		TopicDeletion: s.config.boolean("delete.topic.enable"), Advice: trafficAdvice,
+		Mirrors: func(ctx context.Context) []mirror.Status { return s.mirrors.Status(ctx) },
+		Gateway: s.gateway.Load, Advice: trafficAdvice,
 	})
 }
 

@@ -109,7 +109,7 @@ func (s *Server) openGateway() {
 	}
 	options := gateway.Options{
 		Broker: s.broker, Memory: s.kafka.Admission(), Stats: s.stats, Logger: s.config.Logger,
-		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"),
+		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"), DeleteTopics: s.config.boolean("delete.topic.enable"),
 	}
 	s.gateway.Store(gateway.New(options))
 }

@@ -29,33 +29,10 @@ func createPartitions(ctx context.Context, c *call, asked *kmsg.CreatePartitions
 		topic.ErrorCode, topic.ErrorMessage = c.answerTo(err)
 		answer.Topics = append(answer.Topics, topic)
 	}
-	named := make(map[string]int, len(asked.Topics))
-	for i := range asked.Topics {
-		named[asked.Topics[i].Topic]++
-	}
-	var specs []broker.PartitionsSpec
-	for i := range asked.Topics {
-		topic := &asked.Topics[i]
-		spec, err := partitionsSpec(topic)
-		if named[topic.Topic] > 1 {
-			err = fmt.Errorf("%w: duplicate topic name", errInvalidRequest)
-		}
-		switch {
-		case named[topic.Topic] == 0: // answered already
-		case err != nil:
-			named[topic.Topic] = 0
-			respond(topic.Topic, err)
-		default:
-			specs = append(specs, spec)
-		}
-	}
-	created, err := c.session.protocol.broker.CreatePartitions(ctx, specs, asked.ValidateOnly)
-	for i := range specs {
-		topicErr := err
-		if err == nil {
-			topicErr = created[i]
-		}
-		respond(specs[i].Name, topicErr)
+	client := c.mutations(3)
+	specs := wellFormed(client, meta.OpAlter, asked.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic }, partitionsSpec, respond)
+	for i, err := range client.AddPartitions(ctx, asked.ValidateOnly, specs...) {
+		respond(specs[i].Name, err)
 	}
 }
 

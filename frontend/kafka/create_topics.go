@@ -24,36 +24,12 @@ import (
 func createTopics(ctx context.Context, c *call, asked *kmsg.CreateTopicsRequest, answer *kmsg.CreateTopicsResponse) {
 	ctx, cancel := within(ctx, asked.TimeoutMillis)
 	defer cancel()
-	named := make(map[string]int, len(asked.Topics))
-	for i := range asked.Topics {
-		named[asked.Topics[i].Topic]++
-	}
-	answer.Topics = make([]kmsg.CreateTopicsResponseTopic, 0, len(named))
-	var specs []broker.TopicSpec
-	for i := range asked.Topics {
-		name := asked.Topics[i].Topic
-		spec, err := topicSpec(&asked.Topics[i])
-		if named[name] != 1 {
-			err = fmt.Errorf("%w: duplicate topic name", errInvalidRequest)
-		}
-		switch {
-		case named[name] == 0: // answered already
-		case err != nil:
-			named[name] = 0
-			answer.Topics = append(answer.Topics, c.createdTopic(broker.CreatedTopic{Name: name, Err: err}))
-		default:
-			specs = append(specs, spec)
-		}
-	}
-	created, err := c.session.protocol.broker.CreateTopics(ctx, specs, asked.ValidateOnly)
-	if err != nil {
-		for i := range specs {
-			answer.Topics = append(answer.Topics, c.createdTopic(broker.CreatedTopic{Name: specs[i].Name, Err: err}))
-		}
-		return
-	}
-	for i := range created {
-		answer.Topics = append(answer.Topics, c.createdTopic(created[i]))
+	client := c.mutations(6)
+	specs := wellFormed(client, meta.OpCreate, asked.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic }, topicSpec, func(name string, err error) {
+		answer.Topics = append(answer.Topics, c.createdTopic(broker.CreatedTopic{Name: name, Err: err}))
+	})
+	for _, created := range client.Create(ctx, asked.ValidateOnly, specs...) {
+		answer.Topics = append(answer.Topics, c.createdTopic(created))
 	}
 }
 

@@ -14,11 +14,13 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/gateway/mutation"
 	"ringlog/meta"
 )
 
@@ -31,34 +33,47 @@ func deleteTopics(ctx context.Context, c *call, asked *kmsg.DeleteTopicsRequest,
 		topic.Topic = &asked.TopicNames[i]
 		topics = append(topics, topic)
 	}
-	d := deletion{call: c, version: asked.Version, answer: answer}
-	image := c.session.protocol.broker.Image()
-	repeated := make(map[*kmsg.DeleteTopicsRequestTopic]*kmsg.DeleteTopicsRequestTopic)
-	keyOf := func(t *kmsg.DeleteTopicsRequestTopic) deletionKey { return deletionKeyOf(image, t) }
-	for _, topic := range merged(topics, keyOf, func(first, again *kmsg.DeleteTopicsRequestTopic) { repeated[first] = again }) {
-		d.find(image, topic, repeated[topic])
-	}
-	if len(d.ids) == 0 {
-		return
-	}
-	deleted, err := c.session.protocol.broker.DeleteTopics(ctx, d.ids)
-	for i := range d.found {
-		topic := &d.found[i]
-		topicErr := err
-		if err == nil {
-			topicErr = deleted[i].Err
+	respond := func(name *string, id meta.TopicID, err error) {
+		if errors.Is(err, mutation.ErrDeletionDisabled) && asked.Version < 3 {
+			err = fmt.Errorf("%w: topic deletion is disabled", errInvalidRequest)
 		}
-		d.respond(topic.Topic, topic.TopicID, topicErr)
+		t := kmsg.NewDeleteTopicsResponseTopic()
+		t.Topic, t.TopicID = name, id
+		t.ErrorCode, t.ErrorMessage = c.answerTo(err)
+		answer.Topics = append(answer.Topics, t)
 	}
-}
-
-// deletion is one DeleteTopics on its way.
-type deletion struct {
-	call    *call
-	version int16
-	answer  *kmsg.DeleteTopicsResponse
-	ids     []meta.TopicID
-	found   []kmsg.DeleteTopicsRequestTopic // beside ids
+	client, image := c.mutations(5), c.session.protocol.broker.Image()
+	repeated := make(map[*kmsg.DeleteTopicsRequestTopic]*kmsg.DeleteTopicsRequestTopic)
+	keyOf := func(t *kmsg.DeleteTopicsRequestTopic) deletionKey { return c.deletionKeyOf(image, t) }
+	var deletions []broker.DeletedTopic
+	for _, t := range merged(topics, keyOf, func(first, again *kmsg.DeleteTopicsRequestTopic) { repeated[first] = again }) {
+		name, id := t.Topic, meta.TopicID(t.TopicID)
+		var err error
+		switch again := repeated[t]; {
+		case again != nil:
+			name, id, err = cmp.Or(name, again.Topic), cmp.Or(id, again.TopicID), errDuplicateTopic
+		case name != nil && !id.IsZero():
+			err = fmt.Errorf("%w: you may not specify both topic name and topic id", errInvalidRequest)
+		case name == nil && id.IsZero():
+			err = fmt.Errorf("%w: neither topic name nor id were specified", errInvalidRequest)
+		default:
+			deletions = append(deletions, broker.DeletedTopic{Name: orEmpty(name), ID: id})
+			continue
+		}
+		if name != nil {
+			_, denial := client.Admit(meta.OpDelete, *name)
+			err = cmp.Or(denial, err)
+		}
+		respond(name, id, err)
+	}
+	client.Delete(ctx, deletions)
+	for _, d := range deletions {
+		if d.Name == "" && !d.ID.IsZero() {
+			respond(nil, d.ID, d.Err)
+		} else {
+			respond(&d.Name, d.ID, d.Err)
+		}
+	}
 }
 
 // deletionKey is equal for entries that mean the same topic, by name or by id.
@@ -68,63 +83,16 @@ type deletionKey struct {
 	blank *kmsg.DeleteTopicsRequestTopic // an entry with neither equals no other
 }
 
-func deletionKeyOf(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic) deletionKey {
+// deletionKeyOf resolves an id only if the client may delete the topic, since a duplicate reveals its name.
+func (c *call) deletionKeyOf(image *meta.Image, asked *kmsg.DeleteTopicsRequestTopic) deletionKey {
 	if asked.Topic != nil {
 		return deletionKey{name: *asked.Topic, id: asked.TopicID}
 	}
 	if meta.TopicID(asked.TopicID).IsZero() {
 		return deletionKey{blank: asked}
 	}
-	if topic, ok := image.TopicByID(asked.TopicID); ok {
+	if topic, ok := image.TopicByID(asked.TopicID); ok && c.session.security.Allows(meta.OpDelete, meta.ACLTopic, topic.Name) {
 		return deletionKey{name: topic.Name}
 	}
 	return deletionKey{id: asked.TopicID}
-}
-
-// find looks a topic up and answers it at once if there is a fault. again is a later entry for the topic, or nil.
-func (d *deletion) find(image *meta.Image, asked, again *kmsg.DeleteTopicsRequestTopic) {
-	id := meta.TopicID(asked.TopicID)
-	var topic *meta.Topic
-	var err error
-	switch {
-	case asked.Topic != nil && !id.IsZero():
-		err = fmt.Errorf("%w: you may not specify both topic name and topic id", errInvalidRequest)
-	case asked.Topic == nil && id.IsZero():
-		err = fmt.Errorf("%w: neither topic name nor id were specified", errInvalidRequest)
-	case asked.Topic != nil:
-		var ok bool
-		if topic, ok = image.Topic(*asked.Topic); !ok {
-			err = fmt.Errorf("%w: %s", broker.ErrUnknownTopic, clip(*asked.Topic))
-		}
-	default:
-		var ok bool
-		if topic, ok = image.TopicByID(id); !ok {
-			err = broker.ErrUnknownTopicID
-		}
-	}
-	if again != nil {
-		d.respond(cmp.Or(asked.Topic, again.Topic), cmp.Or(id, again.TopicID), fmt.Errorf("%w: duplicate topic name", errInvalidRequest))
-		return
-	}
-	if err == nil && !d.call.session.protocol.deleteTopics {
-		err = errTopicDeletionOff
-		if d.version < 3 {
-			err = fmt.Errorf("%w: topic deletion is disabled", errInvalidRequest)
-		}
-	}
-	if err != nil {
-		d.respond(asked.Topic, id, err)
-		return
-	}
-	d.ids = append(d.ids, topic.ID)
-	found := kmsg.NewDeleteTopicsRequestTopic()
-	found.Topic, found.TopicID = &topic.Name, topic.ID
-	d.found = append(d.found, found)
-}
-
-func (d *deletion) respond(name *string, id meta.TopicID, err error) {
-	t := kmsg.NewDeleteTopicsResponseTopic()
-	t.Topic, t.TopicID = name, id
-	t.ErrorCode, t.ErrorMessage = d.call.answerTo(err)
-	d.answer.Topics = append(d.answer.Topics, t)
 }

@@ -12,6 +12,7 @@ import (
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
 	"ringlog/internal/base/share"
+	"ringlog/internal/gateway/mutation"
 	"ringlog/internal/security"
 	"ringlog/internal/txn"
 	"ringlog/meta"
@@ -28,7 +29,6 @@ var (
 	errFetchSessionEpoch   = errors.New("kafka: superseded by a newer request in the fetch session")
 	errTopicRecreated      = errors.New("kafka: topic was deleted and created again with another id")
 	errOtherBroker         = errors.New("kafka: the client expects another broker or cluster")
-	errTopicDeletionOff    = errors.New("kafka: delete.topic.enable is false")
 )
 
 // codes is the one place where errors become Kafka's codes. The first row that
@@ -179,7 +179,7 @@ var codes = []struct {
 	{meta.ErrInvalidRequest, kerr.InvalidRequest},
 	{broker.ErrRecordsKept, kerr.PolicyViolation},
 	{broker.ErrNoRoomForOffsets, kerr.PolicyViolation},
-	{errTopicDeletionOff, kerr.TopicDeletionDisabled},
+	{mutation.ErrDeletionDisabled, kerr.TopicDeletionDisabled},
 	{broker.ErrUnknownBroker, kerr.InvalidRequest},
 	{meta.ErrUnknownBroker, kerr.BrokerIDNotRegistered},
 	{meta.ErrNotClustered, kerr.InvalidRequest},

@@ -31,8 +31,8 @@ var rules = map[kmsg.Key]rule{
 	kmsg.Metadata:                  typed(guardMetadata),
 	kmsg.DescribeTopicPartitions:   typed(guardDescribeTopicPartitions),
 	kmsg.CreateTopics:              typed(guardCreateTopics),
-	kmsg.CreatePartitions:          typed(guardCreatePartitions),
-	kmsg.DeleteTopics:              typed(guardDeleteTopics),
+	kmsg.CreatePartitions:          unrestricted, // authorized by package mutation
+	kmsg.DeleteTopics:              unrestricted, // likewise
 	kmsg.FindCoordinator:           typed(guardFindCoordinator),
 	kmsg.OffsetFetch:               typed(guardOffsetFetch),
 	kmsg.ConsumerGroupHeartbeat:    typed(guardConsumerGroupHeartbeat),

@@ -1,10 +1,13 @@
 package kafka
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/gateway/mutation"
 	"ringlog/internal/security"
 	"ringlog/meta"
 )
@@ -32,59 +35,42 @@ func guardDescribeTopicPartitions(g guard, q *kmsg.DescribeTopicPartitionsReques
 	}
 }
 
-// mutate charges partitions to controller_mutation_rate. Versions before strictFrom are only muted (KIP-599).
-func (g guard) mutate(partitions int, strictFrom int16) error {
-	partitions = min(max(partitions, 1), partitionCountMax)
-	if g.version >= strictFrom {
-		return g.Reserve(security.MutationRate, g.clientID, partitions)
+// mutations returns the client for a change of topics. Versions before strictFrom are only muted (KIP-599).
+func (c *call) mutations(strictFrom int16) mutation.Client {
+	p, throttling := c.session.protocol, mutation.RejectAndMute
+	if c.version < strictFrom {
+		throttling = mutation.Mute
 	}
-	g.Charge(security.MutationRate, g.clientID, partitions)
-	return nil
+	return mutation.Client{Broker: p.broker, Security: c.session.security, ID: c.clientID, Throttling: throttling, AutoCreation: p.autoCreateTopics, Deletion: p.deleteTopics}
 }
 
-func (g guard) partitionCount(name string, id meta.TopicID) int {
-	image := g.session.protocol.broker.Image()
-	if topic, ok := image.Topic(name); ok {
-		return len(topic.Partitions)
-	}
-	if topic, ok := image.TopicByID(id); ok {
-		return len(topic.Partitions)
-	}
-	return 0
-}
-
-func guardCreateTopics(g guard, q *kmsg.CreateTopicsRequest, r *kmsg.CreateTopicsResponse) {
-	each(g, &q.Topics, &r.Topics, func(t kmsg.CreateTopicsRequestTopic) error {
-		if err := g.CheckCreate(t.Topic); err != nil || q.ValidateOnly {
-			return err
+// wellFormed converts the topics of a request. One that is malformed or repeated is rejected once, with the denial if
+// the client may not apply op to it.
+func wellFormed[E, S any](client mutation.Client, op meta.Operation, entries []E, nameOf func(*E) string, convert func(*E) (S, error), reject func(string, error)) (specs []S) {
+	repeated := map[*E]bool{}
+	for _, entry := range merged(entries, nameOf, func(first, _ *E) { repeated[first] = true }) {
+		spec, err := convert(entry)
+		if repeated[entry] {
+			err = errDuplicateTopic
 		}
-		return g.mutate(max(int(t.NumPartitions), len(t.ReplicaAssignment)), 6)
-	})
+		if err == nil {
+			specs = append(specs, spec)
+			continue
+		}
+		_, denial := client.Admit(op, nameOf(entry))
+		reject(nameOf(entry), cmp.Or(denial, err))
+	}
+	return specs
+}
+
+var errDuplicateTopic = fmt.Errorf("%w: duplicate topic name", errInvalidRequest)
+
+// guardCreateTopics hides configurations. Package mutation authorizes the creation.
+func guardCreateTopics(g guard, _ *kmsg.CreateTopicsRequest, r *kmsg.CreateTopicsResponse) {
+	g.serve()
 	for i := range r.Topics {
 		if t := &r.Topics[i]; !g.Allows(meta.OpDescribeConfigs, meta.ACLTopic, t.Topic) {
 			t.Configs, t.ConfigErrorCode = nil, code(security.ErrTopicDenied)
 		}
 	}
-}
-
-func guardCreatePartitions(g guard, q *kmsg.CreatePartitionsRequest, r *kmsg.CreatePartitionsResponse) {
-	each(g, &q.Topics, &r.Topics, func(t kmsg.CreatePartitionsRequestTopic) error {
-		if err := g.topic(meta.OpAlter, t.Topic); err != nil || q.ValidateOnly {
-			return err
-		}
-		return g.mutate(int(t.Count)-g.partitionCount(t.Topic, meta.TopicID{}), 3)
-	})
-}
-
-func guardDeleteTopics(g guard, q *kmsg.DeleteTopicsRequest, r *kmsg.DeleteTopicsResponse) {
-	for _, name := range q.TopicNames {
-		q.Topics = append(q.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})
-	}
-	q.TopicNames = nil
-	each(g, &q.Topics, &r.Topics, func(t kmsg.DeleteTopicsRequestTopic) error {
-		if err := g.topicByEither(meta.OpDelete, orEmpty(t.Topic), t.TopicID); err != nil {
-			return err
-		}
-		return g.mutate(g.partitionCount(orEmpty(t.Topic), t.TopicID), 5)
-	})
 }

@@ -22,12 +22,15 @@ package kafka
 import (
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
 	"ringlog/internal/base/features"
+	"ringlog/internal/gateway/mutation"
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -142,14 +145,13 @@ func (m *metadataAnswer) maybeCreate(name string) error {
 	if err := meta.CheckTopicName(name); err != nil {
 		return err
 	}
-	p := m.call.session.protocol
-	if !p.autoCreateTopics || m.asked.Version >= 4 && !m.asked.AllowAutoTopicCreation {
+	if m.asked.Version >= 4 && !m.asked.AllowAutoTopicCreation {
 		return broker.ErrUnknownTopic
 	}
-	if err := m.call.session.security.CheckCreate(name); err != nil {
-		return err
-	}
-	if err := p.broker.AutoCreateTopic(name); err != nil {
+	// Metadata has no error code for the quota, so the client keeps asking. Muting would stall its other topics.
+	client := m.call.mutations(0)
+	client.Throttling = mutation.Reject
+	if err := client.AutoCreate(name); err != nil && !errors.Is(err, security.ErrQuota) {
 		return err
 	}
 	return broker.ErrUnknownTopic

@@ -28,14 +28,8 @@ func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 func (c *call) authorize(request wire.Message) error {
 	s := c.security
 	switch q := request.(type) {
-	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest: // the handlers check each topic
+	case *wire.Empty, *wire.MetadataRequest, *wire.ListOffsets, *wire.ListTopics, *wire.EpochEndRequest, *wire.CreateTopic: // the handlers check each topic
 		return nil
-	case *wire.CreateTopic:
-		if err := s.CheckCreate(q.Name); err != nil {
-			return err
-		}
-		defer c.announceThrottle()
-		return s.Reserve(security.MutationRate, c.clientID, int(max(q.Partitions, 1)))
 	case *wire.QueueHeartbeat:
 		return s.CheckSubscription(q.Member.Group, q.Topics)
 	case *wire.Acquire: // the handler checks each topic

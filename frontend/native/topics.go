@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ringlog/broker"
+	"ringlog/internal/gateway/mutation"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 )
@@ -72,17 +73,13 @@ func (c *call) createTopic(ctx context.Context, request *wire.CreateTopic) (wire
 		Name: request.Name, Partitions: request.Partitions, ReplicationFactor: request.ReplicationFactor,
 		OnDemand: request.OnDemand != 0, Configs: map[string]string{},
 	}
-	if spec.OnDemand && !c.protocol.options.AutoCreateTopics {
-		return nil, broker.ErrUnknownTopic
-	}
 	for _, config := range request.Configs {
 		spec.Configs[config.Name] = config.Value
 	}
-	created, err := c.broker.CreateTopics(ctx, []broker.TopicSpec{spec}, false)
-	if err != nil {
-		return nil, err
-	}
-	return &wire.Changed{Index: c.broker.Image().Index}, created[0].Err
+	defer c.announceThrottle()
+	client := mutation.Client{Broker: c.broker, Security: c.security, ID: c.clientID, Throttling: mutation.RejectAndMute, AutoCreation: c.protocol.options.AutoCreateTopics}
+	err := client.Create(ctx, false, spec)[0].Err
+	return &wire.Changed{Index: c.broker.Image().Index}, err
 }
 
 func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire.Message, error) {

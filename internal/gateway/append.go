@@ -53,33 +53,38 @@ func (s *session) Append(ctx context.Context, name string, partition int32, reco
 		if a.topic, err = s.writableTopic(ctx, name); err != nil {
 			return err
 		}
-		if err := a.topic.CheckWritable(); err != nil {
-			return err
-		}
-		if partition != extension.AnyPartition {
-			if err := checkPartition(a.topic, partition); err != nil {
-				return err
-			}
-		}
-		a.nowMillis = s.g.Broker.Now()
-		bytes, err := checkRecords(&a.topic.Config, records, a.nowMillis)
-		if err != nil || len(records) == 0 {
-			return err
-		}
-		if err := s.spend(security.ProduceRate, bytes); err != nil {
-			return err
-		}
-		a.assign(partition)
-		if s.g.Broker.Peers().Send == nil {
-			return a.drain(ctx)
-		}
-		if err := a.checkLeaders(ctx); err != nil {
-			a.positions = nil
-			return err
-		}
-		return a.drainWithRetries(ctx)
+		return a.run(ctx, partition)
 	})
 	return a.positions, err
+}
+
+// run validates, charges and stores the records. REQUIRES: the client may write to a.topic.
+func (a *appending) run(ctx context.Context, partition int32) error {
+	if err := a.topic.CheckWritable(); err != nil {
+		return err
+	}
+	if partition != extension.AnyPartition {
+		if err := checkPartition(a.topic, partition); err != nil {
+			return err
+		}
+	}
+	a.nowMillis = a.g.Broker.Now()
+	bytes, err := checkRecords(&a.topic.Config, a.records, a.nowMillis)
+	if err != nil || len(a.records) == 0 {
+		return err
+	}
+	if err := a.spend(security.ProduceRate, bytes); err != nil {
+		return err
+	}
+	a.assign(partition)
+	if a.g.Broker.Peers().Send == nil {
+		return a.drain(ctx)
+	}
+	if err := a.checkLeaders(ctx); err != nil {
+		a.positions = nil
+		return err
+	}
+	return a.drainWithRetries(ctx)
 }
 
 // assign distributes the records over lanes.

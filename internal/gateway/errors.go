@@ -10,6 +10,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/extension"
 	"ringlog/group"
+	"ringlog/internal/gateway/mutation"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
@@ -30,7 +31,8 @@ var codes = []struct {
 	errs []error
 }{
 	{extension.ErrUnauthenticated, []error{security.ErrAuthentication, security.ErrUnauthenticated}},
-	{extension.ErrDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied}},
+	{extension.ErrDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrReadOnly}},
+	{extension.ErrNotFound, []error{broker.ErrUnknownTopic, meta.ErrUnknownTopic}},
 	{extension.ErrThrottled, []error{security.ErrQuota}},
 	{extension.ErrStorage, []error{broker.ErrLogOffline, broker.ErrNoSpace, broker.ErrStorage, broker.ErrUnreadable, broker.ErrCorruptLog, record.ErrCorrupt}},
 	{extension.ErrUnavailable, []error{
@@ -46,11 +48,12 @@ var codes = []struct {
 	{extension.ErrExists, []error{meta.ErrTopicExists}},
 	{extension.ErrConflict, []error{
 		group.ErrUnknownMember, group.ErrIllegalGeneration, group.ErrRebalanceInProgress, group.ErrStaleMemberEpoch, group.ErrFencedMemberEpoch, group.ErrGroupNotFound,
-		meta.ErrMirrored, broker.ErrMirrored,
+		meta.ErrMirrored, broker.ErrMirrored, meta.ErrNotFinalized, mutation.ErrDeletionDisabled,
 	}},
 	{extension.ErrInvalid, []error{
 		record.ErrInvalidRecord, record.ErrInvalidTimestamp, broker.ErrInternalTopic, group.ErrInvalidGroupID, meta.ErrInvalidTopicName,
 		meta.ErrInvalidPartitions, meta.ErrTooManyPartitions, meta.ErrInvalidReplicationFactor, meta.ErrInvalidConfig, meta.ErrInvalidRequest,
+		meta.ErrInvalidReplicaAssignment, broker.ErrRecordsKept, broker.ErrNoRoomForOffsets,
 	}},
 }
 
@@ -62,7 +65,7 @@ func failRecord(index int, code extension.Code, format string, arguments ...any)
 	return &extension.Error{Code: code, Message: fmt.Sprintf("record %d: ", index) + fmt.Sprintf(format, arguments...), Record: index}
 }
 
-func throttled(quota string, pause time.Duration) error {
+func throttled(quota string, pause time.Duration) *extension.Error {
 	err := fail(extension.ErrThrottled, "the %s quota is exceeded; retry in %v", quota, pause.Round(time.Millisecond))
 	err.RetryAfter = pause
 	return err
@@ -72,6 +75,9 @@ func throttled(quota string, pause time.Duration) error {
 func translate(err error) *extension.Error {
 	if known, ok := errors.AsType[*extension.Error](err); ok || err == nil {
 		return known
+	}
+	if pause, ok := errors.AsType[mutation.Throttled](err); ok {
+		return throttled(security.MutationRate, time.Duration(pause))
 	}
 	for _, row := range codes {
 		for _, target := range row.errs {

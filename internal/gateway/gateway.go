@@ -37,6 +37,7 @@ type Options struct {
 	Memory           *admission.Memory
 	Stats            *apistats.Recorder
 	AutoCreateTopics bool
+	DeleteTopics     bool
 	Logger           *slog.Logger
 }
 

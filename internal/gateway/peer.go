@@ -50,6 +50,7 @@ func (c *peerCalls) init(g *Gateway) {
 	c.fetch = handle(g, rpc.GatewayFetch, g.serveFetch)
 	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
+	rpc.Handle(g.Broker.Peers(), rpc.ConsoleProduce, g.serveConsoleBatch)
 }
 
 // operation is a peer method whose response carries its error with an extension.Code.

@@ -10,6 +10,7 @@ import (
 	"ringlog/broker"
 	"ringlog/extension"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/gateway/mutation"
 	"ringlog/internal/security"
 	"ringlog/meta"
 )
@@ -19,7 +20,11 @@ func (s *session) topic(op meta.Operation, name string) (*broker.Topic, error) {
 	if err := s.security.Check(op, meta.ACLTopic, name); err != nil {
 		return nil, fail(extension.ErrDenied, "%v on topic %.249q is not allowed", op, name)
 	}
-	topic, err := s.g.Broker.Topic([]byte(name))
+	return s.g.findTopic(name)
+}
+
+func (g *Gateway) findTopic(name string) (*broker.Topic, error) {
+	topic, err := g.Broker.Topic([]byte(name))
 	if errors.Is(err, broker.ErrUnknownTopic) {
 		if err = meta.CheckTopicName(name); err == nil {
 			err = fail(extension.ErrNotFound, "topic %s does not exist", name)
@@ -49,41 +54,34 @@ func (s *session) CreateTopic(ctx context.Context, name string, config extension
 		if config.Partitions < 0 || config.ReplicationFactor < 0 {
 			return fail(extension.ErrInvalid, "the partition count and the replication factor must not be negative")
 		}
-		spec := broker.TopicSpec{Name: name, Partitions: config.Partitions, ReplicationFactor: config.ReplicationFactor, Configs: maps.Clone(config.Configs)}
-		return s.create(ctx, spec)
+		spec := broker.TopicSpec{Name: name, Partitions: cmp.Or(config.Partitions, -1), ReplicationFactor: cmp.Or(config.ReplicationFactor, -1), Configs: maps.Clone(config.Configs)}
+		err := s.mutations().Create(ctx, false, spec)[0].Err
+		if errors.Is(err, security.ErrTopicDenied) {
+			return fail(extension.ErrDenied, "creating topic %.249q is not allowed", name)
+		}
+		return err
 	})
 }
 
-func (s *session) create(ctx context.Context, spec broker.TopicSpec) error {
-	if err := s.security.CheckCreate(spec.Name); errors.Is(err, security.ErrTopicDenied) {
-		return fail(extension.ErrDenied, "creating topic %.249q is not allowed", spec.Name)
-	} else if err != nil {
-		return err
-	}
-	if err := s.spend(security.MutationRate, int(max(spec.Partitions, 1))); err != nil {
-		return err
-	}
-	spec.Partitions, spec.ReplicationFactor = cmp.Or(spec.Partitions, -1), cmp.Or(spec.ReplicationFactor, -1)
-	created, err := s.g.Broker.CreateTopics(ctx, []broker.TopicSpec{spec}, false)
-	if err != nil {
-		return err
-	}
-	return created[0].Err
+func (s *session) mutations() mutation.Client {
+	return mutation.Client{Broker: s.g.Broker, Security: s.security, ID: s.clientID, AutoCreation: s.g.AutoCreateTopics, Deletion: s.g.DeleteTopics}
 }
 
 // writableTopic creates a missing topic if the broker and the ACLs allow it.
 func (s *session) writableTopic(ctx context.Context, name string) (topic *broker.Topic, err error) {
 	topic, err = s.topic(meta.OpWrite, name)
-	if !errors.Is(err, extension.ErrNotFound) || !s.g.AutoCreateTopics {
+	if !errors.Is(err, extension.ErrNotFound) {
 		return topic, err
 	}
-	switch failure := s.create(ctx, broker.TopicSpec{Name: name, OnDemand: true}); {
-	case errors.Is(failure, extension.ErrDenied):
+	if meta.InternalTopicName(name) {
+		return nil, broker.ErrInternalTopic
+	}
+	if failure := s.mutations().AutoCreate(name); errors.Is(failure, security.ErrTopicDenied) || errors.Is(failure, broker.ErrUnknownTopic) {
 		return nil, err
-	case failure != nil && !errors.Is(failure, meta.ErrTopicExists):
+	} else if failure != nil {
 		return nil, failure
 	}
-	err = s.g.retry(ctx, func() (err error) { // another node may have been faster
+	err = s.g.retry(ctx, func() (err error) {
 		if topic, err = s.g.Broker.Topic([]byte(name)); err != nil {
 			return fail(extension.ErrUnavailable, "topic %s is being created", name)
 		}

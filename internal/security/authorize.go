@@ -36,6 +36,9 @@ func (s *Session) unrestricted() bool {
 
 // Allows decides as Kafka's StandardAuthorizer does. It audits nothing, which suits listings.
 func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name string) bool {
+	if s != nil && s.readOnly && !describes(op) {
+		return false
+	}
 	if s.unrestricted() {
 		return true
 	}
@@ -86,14 +89,22 @@ func (s *Session) decidesAny(want bool, op meta.Operation, resource meta.ACLReso
 // Check is Allows with an error. It audits denials and administrative operations. For the latter it waits
 // for the audit log, so a shard or an event loop must not check them.
 func (s *Session) Check(op meta.Operation, resource meta.ACLResource, name string) error {
-	if !s.Allows(op, resource, name) {
-		s.auditDecision(eventDenied, op, resource, name)
-		return denials[resource]
-	}
-	if op == meta.OpCreate || op == meta.OpDelete || op == meta.OpAlter || op == meta.OpAlterConfigs {
+	err := s.decide(op, resource, name)
+	if err == nil && (op == meta.OpCreate || op == meta.OpDelete || op == meta.OpAlter || op == meta.OpAlterConfigs) {
 		return s.auditAuthorized(op, resource, name)
 	}
-	return nil
+	return err
+}
+
+// decide is Allows with an error. It audits a denial.
+func (s *Session) decide(op meta.Operation, resource meta.ACLResource, name string) error {
+	if s.Allows(op, resource, name) {
+		return nil
+	}
+	if s.auditDecision(eventDenied, op, resource, name); s.readOnly {
+		return ErrReadOnly
+	}
+	return denials[resource]
 }
 
 // CheckCluster is Check for the cluster.

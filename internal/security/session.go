@@ -95,6 +95,7 @@ type Session struct {
 	conn       frontend.SecureConn // nil for HTTP
 	address    netip.Addr
 	rejected   error // by the connection rate
+	readOnly   bool  // see Caller.ReadOnly
 	deadline   *time.Timer
 	identity   atomic.Pointer[identity]
 	mutedUntil atomic.Pointer[time.Time]

@@ -159,6 +159,7 @@ func (w *Web) Protect(next http.Handler) http.Handler {
 // authenticate returns a Caller also with an error, for the audit log.
 func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 	s := w.options.Port.sessionFrom(r.RemoteAddr)
+	s.readOnly = !w.needsLogin() && w.options.Exposed && !w.options.AllowAnyone
 	caller := &Caller{web: w, session: s}
 	if err := w.Available(r); err != nil {
 		return caller, err

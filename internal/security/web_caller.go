@@ -12,8 +12,8 @@ import (
 const (
 	// eventAccessed is a login, a logout, or a permitted request that changes nothing.
 	eventAccessed = "accessed"
-	// consoleClientID is the client id under which quotas apply to a Caller.
-	consoleClientID = "ringlog-console"
+	// ConsoleClientID is the client id under which quotas apply to a Caller.
+	ConsoleClientID = "ringlog-console"
 )
 
 // Caller is the authenticated sender of one HTTP request.
@@ -38,15 +38,16 @@ func (c *Caller) Address() netip.Addr { return c.session.address }
 func (c *Caller) HasSession() bool { return c.hasSession }
 
 // ReadOnly reports whether records and changes are off on this port.
-func (c *Caller) ReadOnly() bool {
-	return !c.web.needsLogin() && c.web.options.Exposed && !c.web.options.AllowAnyone
-}
+func (c *Caller) ReadOnly() bool { return c.session.readOnly }
+
+// Session returns the caller's session, which has no connection to mute.
+func (c *Caller) Session() *Session { return c.session }
 
 func describes(op meta.Operation) bool { return op == meta.OpDescribe || op == meta.OpDescribeConfigs }
 
 // Allows decides like Authorize but audits nothing, which suits listings.
 func (c *Caller) Allows(op meta.Operation, resource meta.ACLResource, name string) bool {
-	return (describes(op) || !c.ReadOnly()) && c.session.Allows(op, resource, name)
+	return c.session.Allows(op, resource, name)
 }
 
 // DescribesAll reports whether the caller may describe the cluster and every topic and group, existing or not.
@@ -57,7 +58,7 @@ func (c *Caller) Authorize(op meta.Operation, resource meta.ACLResource, name st
 	if !describes(op) && op != meta.OpRead {
 		return c.AuthorizeChange(op, resource, name)
 	}
-	err := c.decide(op, resource, name)
+	err := c.session.decide(op, resource, name)
 	if err == nil {
 		c.auditRead(op.String() + " " + resource.String() + ":" + name)
 	}
@@ -66,7 +67,7 @@ func (c *Caller) Authorize(op meta.Operation, resource meta.ACLResource, name st
 
 // AuthorizeChange is Authorize for a change, whatever its operation: Kafka guards offset commits with Read.
 func (c *Caller) AuthorizeChange(op meta.Operation, resource meta.ACLResource, name string) error {
-	if err := c.decide(op, resource, name); err != nil {
+	if err := c.session.decide(op, resource, name); err != nil {
 		return err
 	}
 	return c.session.auditAuthorized(op, resource, name)
@@ -77,34 +78,15 @@ func (c *Caller) AuthorizeCluster(op meta.Operation) error {
 	return c.Authorize(op, meta.ACLCluster, meta.ClusterResourceName)
 }
 
-// AuthorizeCreate requires Create on the cluster or on the topic.
-func (c *Caller) AuthorizeCreate(topic string) error {
-	if c.Allows(meta.OpCreate, meta.ACLCluster, meta.ClusterResourceName) {
-		return c.session.auditAuthorized(meta.OpCreate, meta.ACLTopic, topic)
-	}
-	return c.Authorize(meta.OpCreate, meta.ACLTopic, topic)
-}
-
-func (c *Caller) decide(op meta.Operation, resource meta.ACLResource, name string) error {
-	if c.Allows(op, resource, name) {
-		return nil
-	}
-	c.session.auditDecision(eventDenied, op, resource, name)
-	if c.ReadOnly() {
-		return ErrReadOnly
-	}
-	return denials[resource]
-}
-
 // Reserve counts usage against a quota, or returns ErrQuota if the caller is already over it.
 func (c *Caller) Reserve(key string, amount int) error {
-	_, err := c.session.debit(key, consoleClientID, float64(amount), true)
+	_, err := c.session.debit(key, ConsoleClientID, float64(amount), true)
 	return err
 }
 
 // Charge counts usage that has already happened.
 func (c *Caller) Charge(key string, amount int) {
-	_, _ = c.session.debit(key, consoleClientID, float64(amount), false)
+	_, _ = c.session.debit(key, ConsoleClientID, float64(amount), false)
 }
 
 func (c *Caller) auditRead(detail string) {

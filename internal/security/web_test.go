@@ -273,7 +273,7 @@ func TestExposedPortWithoutLoginIsReadOnly(t *testing.T) {
 	}{{false, false, nil}, {true, false, ErrReadOnly}, {true, true, nil}} {
 		caller, _ := visit(webFor(p, func(o *WebOptions) { o.Exposed, o.AllowAnyone = c.exposed, c.allowed }))
 		for i, err := range []error{
-			caller.Authorize(meta.OpRead, topic, "t"), caller.Authorize(meta.OpWrite, topic, "t"), caller.AuthorizeCreate("t"),
+			caller.Authorize(meta.OpRead, topic, "t"), caller.Authorize(meta.OpWrite, topic, "t"), caller.Session().CheckCreate("t"),
 			caller.AuthorizeChange(meta.OpRead, group, "g"), caller.AuthorizeCluster(meta.OpAlter),
 		} {
 			if err != c.want {

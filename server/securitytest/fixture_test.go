@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ringlog/extension"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/devcert"
 	"ringlog/internal/testkit/porttest"
@@ -60,7 +61,9 @@ type fixture struct {
 	topicID                  [16]byte
 }
 
-func start(t testing.TB, settings ...string) *fixture {
+func start(t testing.TB, settings ...string) *fixture { return startWith(t, nil, settings...) }
+
+func startWith(t testing.TB, frontends []extension.Frontend, settings ...string) *fixture {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	ports := porttest.Take(t, 4)
@@ -76,7 +79,7 @@ func start(t testing.TB, settings ...string) *fixture {
 		"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/L", "ringlog.peer.principals=CN=broker", "ringlog.audit.log.file=" + f.path("audit"),
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "ringlog.bootstrap.user=admin:" + password,
 	}, settings...)}.Load())
-	f.config.Logger = slog.New(slog.DiscardHandler)
+	f.config.Logger, f.config.Frontends = slog.New(slog.DiscardHandler), frontends
 	f.server = must(server.Start(ctx, f.config))
 	t.Cleanup(func() { check(f.server.Shutdown(context.Background())) })
 	f.admin = f.client(f.sasl, f.as("admin"))

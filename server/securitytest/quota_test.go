@@ -31,7 +31,7 @@ func TestQuotaRespondsThenMutes(t *testing.T) {
 		request kmsg.Request
 	}{
 		{"producer_byte_rate", f.request(kmsg.Produce, 9)}, {"consumer_byte_rate", f.request(kmsg.Fetch, 4)},
-		{"controller_mutation_rate", f.request(kmsg.CreateTopics, 6)}, {"request_percentage", f.request(kmsg.Metadata, 9)},
+		{"controller_mutation_rate", createRequest(6, 1, "new")}, {"request_percentage", f.request(kmsg.Metadata, 9)},
 	} {
 		f.setQuota("user", "ANONYMOUS", row.key, 1e-9)
 		conn := must(f.dial(f.open, clientauth.Config{}))

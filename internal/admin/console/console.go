@@ -2,21 +2,26 @@
 //
 // Each entry of pages has a function that authorizes a request and returns its data, and a template of the same name.
 // The node that has the HTTP request checks the ACLs, then asks leaders and coordinators through the queries in Console.
+// Changes go through a gateway.Operator, which authorizes and charges them.
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"ringlog/broker"
+	"ringlog/extension"
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
 	"ringlog/internal/security"
 )
@@ -41,8 +46,8 @@ type Options struct {
 	Mirrors func(context.Context) []mirror.Status
 	// Registry is nil without a schema registry.
 	Registry *schemas.Registry
-	// TopicDeletion is delete.topic.enable.
-	TopicDeletion bool
+	// Gateway makes all changes. Like Broker, it is called only once the broker has started.
+	Gateway func() *gateway.Gateway
 	// Advice says what would serve a busy topic better, or returns "".
 	Advice func(batchesPerSecond, recordsPerBatch float64, busiest int32, busiestRatio float64) string
 }
@@ -54,7 +59,6 @@ type Console struct {
 	scanSlots chan struct{}
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
-	produceQuery      *clusterview.Query[produceRequest, produceResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
 	commitQuery       *clusterview.Query[commitRequest, string]
@@ -65,7 +69,6 @@ type Console struct {
 func New(options Options) *Console {
 	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax)}
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
-	c.produceQuery = clusterview.Register(c.View, rpc.ConsoleProduce, c.serveProduce)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
 	c.commitQuery = clusterview.Register(c.View, rpc.ConsoleCommit, c.serveCommit)
@@ -85,6 +88,23 @@ type page struct {
 	// done is shown after the change.
 	done string
 }
+
+// apply makes the page's change. An error of the gateway gets its status.
+func (p *page) apply(c *Console, r *request) (*outcome, error) {
+	result, err := p.change(c, r)
+	if cause, is := errors.AsType[*extension.Error](err); is {
+		err = &failure{cmp.Or(statuses[cause.Code], http.StatusServiceUnavailable), strings.Replace(err.Error(), cause.Error(), cause.Message, 1)}
+	}
+	return result, err
+}
+
+var statuses = map[extension.Code]int{
+	extension.ErrInvalid: http.StatusBadRequest, extension.ErrTooLarge: http.StatusBadRequest, extension.ErrDenied: http.StatusForbidden,
+	extension.ErrNotFound: http.StatusNotFound, extension.ErrExists: http.StatusConflict, extension.ErrConflict: http.StatusConflict,
+	extension.ErrThrottled: http.StatusTooManyRequests,
+}
+
+func (c *Console) operator(r *request) *gateway.Operator { return c.Gateway().Operator(r.Caller) }
 
 // loads keeps the result types of the pages' functions precise.
 func loads[T any](load func(*Console, *request) (*T, error)) func(*Console, *request) (any, error) {
@@ -145,7 +165,7 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 		}
 		if p.change != nil {
 			ui("POST "+uiPrefix+p.Name, c.submitPage(p))
-			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.change)))
+			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.apply)))
 		}
 	}
 	api("GET "+apiPrefix+"record-data", ownSiteOnly(c.download, rejectOtherSite))

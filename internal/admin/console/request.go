@@ -126,17 +126,20 @@ func (r *request) explain(err error, op meta.Operation, resource meta.ACLResourc
 	return &failure{http.StatusForbidden, fmt.Sprintf("%s lacks the ACL for %s on %s %q", r.Principal(), op, strings.ToLower(resource.String()), printable(name))}
 }
 
+func (r *request) topicName() (name string, err error) {
+	if name = r.text("topic"); name == "" {
+		err = invalid("topic is required")
+	}
+	return name, err
+}
+
 // requireTopic authorizes before it looks the topic up, so that a denial does not reveal whether it exists.
 func (c *Console) requireTopic(r *request, op meta.Operation) (*broker.Topic, error) {
-	name := r.text("topic")
-	if name == "" {
-		return nil, invalid("topic is required")
+	name, err := r.topicName()
+	if err == nil {
+		err = r.require(op, meta.ACLTopic, name)
 	}
-	check := r.require
-	if op == meta.OpWrite {
-		check = r.requireChange
-	}
-	if err := check(op, meta.ACLTopic, name); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return c.findTopic(name)
@@ -197,6 +200,9 @@ func statusOf(err error) int {
 	}
 	if _, is := errors.AsType[moved](err); is {
 		return http.StatusNotFound
+	}
+	if errors.Is(err, meta.ErrNotFinalized) {
+		return http.StatusConflict
 	}
 	if err == nil {
 		return http.StatusOK

@@ -68,7 +68,7 @@ func (c *Console) submitPage(p *page) http.HandlerFunc {
 		defer end()
 		var result *outcome
 		if err == nil {
-			result, err = p.change(c, r)
+			result, err = p.apply(c, r)
 		}
 		if err != nil {
 			c.newScreen(p, r).write(w, err)
