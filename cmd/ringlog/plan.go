@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ringlog/internal/admin/traffic"
+	"ringlog/internal/bench/calibrate"
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/sizing"
 )
@@ -116,7 +117,7 @@ func (p *planCommand) readInputs(paths []string) (base, explicit []sizing.Assign
 			explicit = append(explicit, sizing.Assignment{Name: flag.Name, Text: flag.Value.String(), Source: "--" + flag.Name})
 		}
 	}
-	measured, err := sizing.ReadMeasurements(p.measured)
+	measured, err := calibrate.FromReports(p.measured)
 	return append(base, measured...), explicit, err
 }
 

@@ -8,13 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
-	"strconv"
 
 	"ringlog/internal/base/httpguard"
 )
-
-const profilesPath = "/debug/pprof/"
 
 // Server is a running admin server. Its methods may be called from any goroutine.
 type Server struct {
@@ -125,26 +121,7 @@ func builtInHandler(options *Options) http.Handler {
 		writeJSON(w, http.StatusNotFound, failed(fmt.Errorf("%w: %s; resources are listed at /v1/", ErrNotFound, r.URL.Path)))
 	})
 	if options.Profiling {
-		mux.Handle("GET /debug/pprof/", bounded(options, pprof.Index))
-		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-		mux.Handle("GET /debug/pprof/profile", bounded(options, pprof.Profile))
-		mux.Handle("GET /debug/pprof/trace", bounded(options, pprof.Trace))
+		profiler{options}.register(mux)
 	}
 	return mux
-}
-
-// bounded serves a profile that takes no longer than ProfileTimeout. (pprof
-// itself prolongs the server's write deadline by whatever is asked for.)
-func bounded(options *Options, profile http.HandlerFunc) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if asked := r.FormValue("seconds"); asked != "" {
-			seconds, err := strconv.ParseFloat(asked, 64)
-			if err != nil || !(seconds >= 0 && seconds <= options.ProfileTimeout.Seconds()) {
-				http.Error(w, fmt.Sprintf("admin: seconds must be a number up to %v", options.ProfileTimeout.Seconds()), http.StatusBadRequest)
-				return
-			}
-		}
-		profile(w, r)
-	})
 }

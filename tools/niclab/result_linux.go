@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"slices"
 
+	"ringlog/internal/bench/calibrate"
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/sizing"
 )
@@ -91,7 +92,7 @@ func (r *result) predict(calibration lab.Runs) error {
 		run.Brokers[0].CPUSeconds += run.Generator.CPUSeconds + run.OtherCPUSeconds
 		runs = append(runs, run)
 	}
-	measured, err := sizing.Calibrate(runs)
+	measured, err := calibrate.FromRuns(runs)
 	if err != nil {
 		return err
 	}

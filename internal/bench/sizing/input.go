@@ -78,8 +78,8 @@ var Fields = []Field{
 	{"cpu_produce", Seconds, "0", 0, 1e6, "broker CPU time per GB produced"},
 	{"cpu_replicate", Seconds, "0", 0, 1e6, "broker CPU time per GB copied to a follower"},
 	{"cpu_consume", Seconds, "0", 0, 1e6, "broker CPU time per GB consumed"},
-	{"disk_spread", Fraction, "0", 0, spreadMax, "uncertainty of the disk throughput, in both directions"},
-	{"cpu_spread", Fraction, "0", 0, spreadMax, "uncertainty of the CPU costs, in both directions"},
+	{"disk_spread", Fraction, "0", 0, SpreadMax, "uncertainty of the disk throughput, in both directions"},
+	{"cpu_spread", Fraction, "0", 0, SpreadMax, "uncertainty of the CPU costs, in both directions"},
 
 	{"ms_per_record", Number, "1", tiny, 1e9, "milliseconds a consumer spends on a record"},
 	{"stall", Seconds, "30s", 0, 1e11, "consumer outage to recover from"},

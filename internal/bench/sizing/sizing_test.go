@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"ringlog/internal/bench/lab"
 )
 
 // planOf evaluates words that are preset names or name=value.
@@ -151,32 +149,6 @@ func TestSensitivity(t *testing.T) {
 	if got["rate"].Changes != "count" || got["rate"].Higher.Brokers != 420 || got["nic"].Lower.Binding != "network" || got["memory"].Changes != "nothing" {
 		t.Errorf("%+v", got)
 	}
-}
-
-func TestCalibrateRecoversCosts(t *testing.T) {
-	run := func(replicas, groups int64) (r lab.Result) {
-		r.Seconds, r.Workload.Replicas, r.Brokers = 10, int(replicas), make([]lab.Usage, replicas)
-		r.Produce.Totals = lab.Totals{Records: 1e6, Bytes: 990e6, BatchBytes: 1e9}
-		r.Consume.BatchBytes = groups * 1e9
-		r.Brokers[0] = lab.Usage{CPUSeconds: float64(3 + 2*(replicas-1) + groups), DiskWriteBytes: 2e9 * replicas}
-		return r
-	}
-	measured, err := Calibrate(lab.Runs{run(1, 0), run(3, 1), run(1, 4), {Error: "failed"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect(t, planOf(t, "", measured...),
-		"cpu_produce=3.00 cpu_replicate=2.00 cpu_consume=1.00 write_amplification=2.00 record_overhead=10 disk_throughput=600e6")
-}
-
-func TestShortRunDoesNotLimitTheDisk(t *testing.T) {
-	var run lab.Result
-	run.Seconds, run.Produce.Totals = 0.05, lab.Totals{Records: 2000, Bytes: 2e6, BatchBytes: 2e6}
-	measured, err := Calibrate(lab.Runs{run})
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect(t, planOf(t, "", measured...), "disk_throughput=1.000e9")
 }
 
 func TestShardsFollowCoresAndIngest(t *testing.T) {

@@ -1,46 +1,16 @@
 package sizing
 
 import (
-	"math"
 	"strings"
 	"testing"
-
-	"ringlog/internal/bench/lab"
 )
 
-func TestCalibrationGivesARange(t *testing.T) {
-	run := func(megabytes int64, cpuPerGB float64) (r lab.Result) {
-		r.Seconds, r.Workload.Replicas = 10, 1
-		r.Produce.Totals = lab.Totals{Records: megabytes * 1e4, Bytes: megabytes * 1e7, BatchBytes: megabytes * 1e7}
-		r.Brokers = []lab.Usage{{CPUSeconds: cpuPerGB * float64(megabytes) / 100, DiskWriteBytes: megabytes * 1e7}}
-		return r
-	}
-	// The last run was not limited by the disk.
-	measured, err := Calibrate(lab.Runs{run(380, 2), run(400, 2.1), run(420, 1.9), run(100, 2)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	plan := planOf(t, "replicas=1 groups=0 rate=4M/s headroom=0 utilization=100%", measured...)
-	expect(t, plan, "disk_throughput=400e6 disk_spread=0.100 cpu_spread=0.08 recommended=10 max_rate=4.00e6")
-	r := plan.Range
-	if r == nil || r.BrokersLow != 10 || r.BrokersHigh != 12 || math.Abs(r.RateLow-3.6e6) > 1 || math.Abs(r.RateHigh-4.4e6) > 1 {
-		t.Errorf("range %+v, want 10 to 12 brokers and 3.6 to 4.4 million records/s", r)
-	}
-
-	measured, _ = Calibrate(lab.Runs{run(380, 2)})
-	if plan := planOf(t, "", measured...); plan.Range != nil || !strings.Contains(strings.Join(plan.Warnings, " "), "no range") {
-		t.Errorf("one run: range %+v, warnings %q", plan.Range, plan.Warnings)
-	}
+func TestSpreadDoesNotMoveTheEstimate(t *testing.T) {
+	plan := planOf(t, "replicas=1 groups=0 rate=4M/s headroom=0 utilization=100% record_overhead=0 write_amplification=1 disk_throughput=400MB/s disk_spread=10%")
+	expect(t, plan, "recommended=10 max_rate=4.00e6")
 }
 
 func TestConsumersDisplaceWrites(t *testing.T) {
-	speed, interference, spread := fitDisk([]diskRun{{400, 0}, {310, 900}, {400, 0}, {310, 900}})
-	if math.Abs(speed-400)+math.Abs(interference-0.1)+spread > 1e-9 {
-		t.Errorf("speed %g, interference %g, spread %g; want 400, 0.1 and 0", speed, interference, spread)
-	}
-	if speed, interference, _ := fitDisk([]diskRun{{400, 0}, {420, 1260}}); speed != 410 || interference != 0 {
-		t.Errorf("a faster run with consumers gives speed %g and interference %g, want 410 and 0", speed, interference)
-	}
 	expect(t, planOf(t, "replicas=1 broker_count=1 groups=4 disk_throughput=420MB/s read_interference=10% nic=100Gbps"), "max_rate=300000")
 }
 

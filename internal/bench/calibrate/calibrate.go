@@ -1,4 +1,6 @@
-package sizing
+// Package calibrate derives inputs of the capacity planner from benchmark results. It is separate from package sizing,
+// which the broker links, because it imports the load generators.
+package calibrate
 
 import (
 	"encoding/json"
@@ -8,11 +10,12 @@ import (
 
 	"ringlog/internal/base/textfile"
 	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/sizing"
 	"ringlog/perf"
 )
 
-// ReadMeasurements calibrates from the JSON reports of ringlog perf run, produce, device and bare.
-func ReadMeasurements(paths []string) ([]Assignment, error) {
+// FromReports calibrates from the JSON reports of ringlog perf run, produce, device and bare.
+func FromReports(paths []string) ([]sizing.Assignment, error) {
 	var runs lab.Runs
 	var speeds []diskRun
 	var source string
@@ -39,15 +42,15 @@ func ReadMeasurements(paths []string) ([]Assignment, error) {
 			return nil, fmt.Errorf("%s has no result of ringlog perf run, produce, device or bare", path)
 		}
 	}
-	var device []Assignment
+	var device []sizing.Assignment
 	if len(speeds) > 0 {
 		speed, _, spread := fitDisk(speeds)
-		device = Assign(source, map[string]float64{"disk_throughput": speed, "disk_spread": spread})
+		device = sizing.Assign(source, map[string]float64{"disk_throughput": speed, "disk_spread": spread})
 	}
 	if len(runs) == 0 {
 		return device, nil
 	}
-	measured, err := Calibrate(runs)
+	measured, err := FromRuns(runs)
 	return append(measured, device...), err
 }
 
@@ -76,9 +79,9 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 	return run
 }
 
-// Calibrate derives record overhead, compression, write amplification, disk throughput and
+// FromRuns derives record overhead, compression, write amplification, disk throughput and
 // CPU cost from runs, the last two with their spread. Inputs that the runs do not determine keep their defaults.
-func Calibrate(runs lab.Runs) ([]Assignment, error) {
+func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) {
 	var records, payload, batches, stored, written float64
 	var costs []flows
 	var speeds []diskRun
@@ -125,7 +128,7 @@ func Calibrate(runs lab.Runs) ([]Assignment, error) {
 	if len(speeds) > 0 {
 		values["disk_throughput"], values["read_interference"], values["disk_spread"] = fitDisk(speeds)
 	}
-	return Assign("measured", values), nil
+	return sizing.Assign("measured", values), nil
 }
 
 // flows has one value each for producing, replicating and consuming.
