@@ -52,7 +52,13 @@ func (s *Server) openDisks(context.Context) error {
 	if s.disks == nil {
 		return nil
 	}
-	if err := s.raiseFormatForDisks(); err != nil {
+	if err := s.requireLevelForDisks(); err != nil {
+		return err
+	}
+	if err := s.eachDisk(s.lockDisk); err != nil {
+		return err
+	}
+	if err := s.raiseFormatForDisks(); err != nil { // only now: a directory that cannot be used must not end rollback
 		return err
 	}
 	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) {
@@ -61,15 +67,7 @@ func (s *Server) openDisks(context.Context) error {
 			return fmt.Errorf("server: updating %s: %w", lockName, err)
 		}
 	}
-	errs := make([]error, len(s.disks.disks))
-	var group sync.WaitGroup
-	for i := range s.disks.disks {
-		if s.disks.disks[i].err == nil {
-			group.Go(func() { errs[i] = s.openDisk(i) })
-		}
-	}
-	group.Wait()
-	if err := errors.Join(errs...); err != nil {
+	if err := s.eachDisk(s.labelDisk); err != nil {
 		return err
 	}
 	s.logDisks()
@@ -81,15 +79,25 @@ func (s *Server) openDisks(context.Context) error {
 	return err
 }
 
+// eachDisk calls step concurrently for the disks that are not offline.
+func (s *Server) eachDisk(step func(i int) error) error {
+	errs := make([]error, len(s.disks.disks))
+	var group sync.WaitGroup
+	for i := range s.disks.disks {
+		if s.disks.disks[i].err == nil {
+			group.Go(func() { errs[i] = step(i) })
+		}
+	}
+	group.Wait()
+	return errors.Join(errs...)
+}
+
 // raiseFormatForDisks makes older releases refuse the metadata directory, in which they would miss logs.
 func (s *Server) raiseFormatForDisks() error {
-	if s.identity.level >= meta.LevelRecovery {
+	if s.identity.level.Has(meta.FeatureDisks) {
 		return nil
 	}
-	if err := s.requireLevelForDisks(); err != nil {
-		return err
-	}
-	s.identity.level = meta.LevelRecovery
+	s.identity.level = meta.FeatureDisks.Level()
 	if !s.empty {
 		s.config.Logger.Info("the node now has several directories; older releases can no longer open them")
 	}
@@ -98,25 +106,27 @@ func (s *Server) raiseFormatForDisks() error {
 
 // requireLevelForDisks keeps every node of a cluster able to roll back until the upgrade is finalized.
 func (s *Server) requireLevelForDisks() (err error) {
+	const feature = meta.FeatureDisks
 	image := s.stored
 	switch {
-	case s.cluster == nil || len(s.config.LogDirs) == 1:
+	case s.identity.level.Has(feature) || s.cluster == nil || len(s.config.LogDirs) == 1:
 		return nil
 	case s.joined != nil:
 		if image, err = meta.DecodeImage(s.joined.Image); err != nil {
 			return fmt.Errorf("server: %w", err)
 		}
-	case s.empty && s.cluster.FoundingLevel() < meta.LevelRecovery:
-		return fmt.Errorf("%w: several directories in log.dirs need feature level %d, which not all founding nodes support", meta.ErrNotFinalized, meta.LevelRecovery)
+	case s.empty && !s.cluster.FoundingLevel().Has(feature):
+		return fmt.Errorf("%w: several directories in log.dirs (feature %s) need feature level %d, which not all founding nodes support; "+
+			"upgrade them, or start this node with one directory", meta.ErrNotFinalized, feature, feature.Level())
 	}
-	if image != nil && image.Require(meta.LevelRecovery) != nil {
-		return fmt.Errorf("server: cannot use several directories in log.dirs yet; start this node with one: %w", image.Require(meta.LevelRecovery))
+	if image != nil && !image.Allows(feature) {
+		return fmt.Errorf("server: cannot use several directories in log.dirs yet; start this node with one: %w", image.RequireFeature(feature))
 	}
 	return nil
 }
 
-// openDisk returns an error only if startup must fail. Otherwise a disk that cannot be used goes offline.
-func (s *Server) openDisk(i int) error {
+// lockDisk creates a new disk's directories and takes its lock.
+func (s *Server) lockDisk(i int) error {
 	d := &s.disks.disks[i]
 	if d.id == (engine.DiskID{}) {
 		if _, err := io.ReadFull(randomness, d.id[:]); err != nil {
@@ -133,17 +143,28 @@ func (s *Server) openDisk(i int) error {
 		}
 		return lock, err
 	})
-	if s.disks.locks[i] = lock; err == nil && !d.restored { // a restored disk keeps its label until acceptDiskLosses
-		err = s.advanceRun(d)
+	s.disks.locks[i] = lock
+	return d.settle(err)
+}
+
+func (s *Server) labelDisk(i int) error {
+	d := &s.disks.disks[i]
+	if d.restored { // it keeps its label until acceptDiskLosses
+		return nil
 	}
-	switch {
-	case err == nil:
-	case errors.Is(err, syscall.ENOSPC) && !d.isNew && (d.metadata || lock != nil): // a full disk keeps its old label
-	case d.isNew, d.metadata, errors.Is(err, ErrLocked):
+	err := s.advanceRun(d)
+	if errors.Is(err, syscall.ENOSPC) && !d.isNew { // a full disk keeps its old label
+		return nil
+	}
+	return d.settle(err)
+}
+
+// settle returns err only if startup must fail. Otherwise a disk that cannot be used goes offline.
+func (d *plannedDisk) settle(err error) error {
+	if d.isNew || d.metadata || errors.Is(err, ErrLocked) {
 		return err
-	default:
-		d.err = err
 	}
+	d.err = err
 	return nil
 }
 

@@ -121,8 +121,11 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 	if _, err := Start(t.Context(), disksConfig(t, "log.dirs=b,a")); !errors.Is(err, ErrLocked) {
 		t.Fatalf("with a disk in use: %v", err)
 	}
-	if id, _ := readIdentity("a"); id.level != meta.LevelRecovery {
-		t.Errorf("disks were labelled while older releases would open the directory: format %d", id.level)
+	if id, _ := readIdentity("a"); id.level != 0 {
+		t.Errorf("a startup that failed has raised the format to %d", id.level)
+	}
+	if _, err := os.Stat("a/" + labelName); err == nil {
+		t.Error("a disk was labelled while older releases would open the directory")
 	}
 	mustSucceed(t, lock.release())
 
