@@ -223,6 +223,14 @@ func enableQueues[Check group.CheckShareHeartbeat | group.CheckShareOffsets](ctx
 	return nil
 }
 
+// AskShareGroup is AskGroup for a request that cannot create the share group. It fails until queues may be used.
+func AskShareGroup[A any](ctx context.Context, b *Broker, groupID string, request any) (answer A, err error) {
+	if err := b.Image().RequireFeature(meta.FeatureQueues); err != nil {
+		return answer, err
+	}
+	return AskGroup[A](ctx, b, groupID, request)
+}
+
 // ShareHeartbeat passes a heartbeat to the group's coordinator, which must be this broker.
 func (b *Broker) ShareHeartbeat(ctx context.Context, request *group.ShareHeartbeat) (*group.ShareHeartbeatAnswer, error) {
 	if err := enableQueues(ctx, b, request.GroupID, (*group.CheckShareHeartbeat)(request)); err != nil {

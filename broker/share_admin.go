@@ -68,7 +68,10 @@ func (b *Broker) serveShareStates(ctx context.Context, groupID []byte) (shareSta
 
 func (b *Broker) shareStates(ctx context.Context, groupID string) (stored group.ShareStates, err error) {
 	response, image := shareStatesResponse{NoGroup: true}, b.Image()
-	if _, exists := image.Topic(meta.OffsetsTopic); exists && image.Supports(meta.LevelRecovery) {
+	if err := image.RequireFeature(meta.FeatureQueues); err != nil {
+		return stored, err
+	}
+	if _, exists := image.Topic(meta.OffsetsTopic); exists {
 		response, err = callCoordinator(ctx, b, groupID, b.calls.shareStates, []byte(groupID))
 	}
 	if err == nil && response.NoGroup {

@@ -38,7 +38,7 @@ func (b *Broker) OpenShareSession(groupID string) (*ShareSession, error) {
 	if groupID == "" || len(groupID) >= 1<<15 {
 		return nil, group.ErrInvalidGroupID
 	}
-	if err := b.Image().Require(meta.LevelRecovery); err != nil {
+	if err := b.Image().RequireFeature(meta.FeatureQueues); err != nil {
 		return nil, err
 	}
 	limit, s := configInteger(b.Defaults(), "group.share.max.share.sessions"), &b.shares

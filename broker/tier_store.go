@@ -107,7 +107,7 @@ func (b *Broker) takeStore(ctx context.Context, a *meta.ConfigAlteration, valida
 	case b.tier == nil:
 		return reject("ringlog.remote.url is not set on this broker")
 	}
-	if err := b.Image().Require(meta.LevelRecovery); err != nil || validateOnly {
+	if err := b.Image().RequireFeature(meta.FeatureStoreClaims); err != nil || validateOnly {
 		return err
 	}
 	for s := b.Image().RemoteStore(); s.Takeover != mode; s = b.Image().RemoteStore() {

@@ -47,6 +47,13 @@ func (s *Server) raiseFormat(image *meta.Image) error {
 	return nil
 }
 
+// notePendingLevel tells the operator of a standalone broker what cluster status tells that of a cluster.
+func (s *Server) notePendingLevel(image *meta.Image) {
+	if s.cluster == nil && image.Level() < meta.LevelMax {
+		s.config.Logger.Info("the upgrade is not finalized; some features are off", "level", image.Level(), "remedy", "run ringlog cluster upgrade status")
+	}
+}
+
 func (s *Server) followLevel(image *meta.Image) {
 	if err := s.recordLevel(image); err != nil { // retried with the next change; older releases reject metadata.db too
 		s.config.Logger.Error("cannot record the feature level in the data directory", "error", err)

@@ -374,6 +374,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	}
 	s.phases = append(s.phases, engine.StartPhase{Name: "leaders", Took: time.Since(began)})
 	s.noteRecovery(image)
+	s.notePendingLevel(image)
 	// Nobody is served yet. If the mark of a clean shutdown stayed, a cluster would trust unsynced replicas after a crash.
 	if err := s.lock.mark(markServing); err != nil && s.cluster != nil && !s.lock.interrupted {
 		return fmt.Errorf("server: updating %s: %w", lockName, err)

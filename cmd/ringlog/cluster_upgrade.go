@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"ringlog/internal/admin/clusterstatus"
+	"ringlog/meta"
 )
 
 // finalizeReport is the result of `cluster upgrade finalize`.
@@ -20,11 +23,80 @@ func newClusterUpgrade(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:     "upgrade",
 		Short:   "Complete a rolling upgrade",
-		Example: "  ringlog cluster upgrade finalize",
+		Example: "  ringlog cluster upgrade status\n  ringlog cluster upgrade finalize",
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newClusterFinalize(app))
+	command.AddCommand(newClusterUpgradeStatus(app), newClusterFinalize(app))
+	return command
+}
+
+func newClusterUpgradeStatus(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "status",
+		Short: "Show the feature level and which features can be used",
+		Long: `Show the feature level, and each feature with its level and state.
+
+  finalized    can be used
+  on-demand    can be used on this standalone broker, which may raise its level
+  pending      needs cluster upgrade finalize
+  unsupported  needs a newer release on the brokers`,
+		Example: "  ringlog cluster upgrade status --json",
+		Args:    exactly(),
+	}
+	app.clientFlags(command)
+	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
+		client, err := app.connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		status, err := clusterstatus.Fetch(ctx, client, app.timeout/4)
+		if err != nil {
+			return err
+		}
+		upgrade, err := status.Upgrade()
+		if err != nil {
+			return err
+		}
+		return app.print(upgrade, func() { app.printUpgrade(upgrade) })
+	})
+	return command
+}
+
+func (app *application) printUpgrade(u clusterstatus.Upgrade) {
+	fmt.Fprintf(app.output, "Feature level: %d of %d\n", u.FeatureLevel, u.AvailableLevel)
+	switch {
+	case u.FeatureLevel == u.AvailableLevel:
+	case len(u.Behind) > 0:
+		fmt.Fprintf(app.output, "Nodes %v are older or unreachable. Upgrade and start them, then run ringlog cluster upgrade finalize\n", u.Behind)
+	default:
+		fmt.Fprintf(app.output, "To use level %d and end rollback, run ringlog cluster upgrade finalize\n", u.AvailableLevel)
+	}
+	rows := [][]string{{"FEATURE", "LEVEL", "STATE", "DESCRIPTION"}}
+	for _, f := range u.Features {
+		rows = append(rows, []string{f.Name, fmt.Sprint(f.Level), string(f.State), f.Description})
+	}
+	fmt.Fprintln(app.output)
+	table(app.output, rows)
+	if u.Incomplete {
+		fmt.Fprintln(app.errorOutput, "warning: the brokers are newer than this command, which does not list their newest features")
+	}
+}
+
+// needsFeature makes the command's failures say so if the feature waits for finalization.
+func (app *application) needsFeature(feature meta.Feature, command *cobra.Command) *cobra.Command {
+	run := command.RunE
+	command.RunE = func(command *cobra.Command, arguments []string) error {
+		err := run(command, arguments)
+		if f, ok := errors.AsType[*failure](err); ok && (f.code == exitRefused || f.code == exitNotFound) {
+			if client, unreachable := app.connect(command.Context()); unreachable == nil {
+				defer client.Close()
+				f.hint = cmp.Or(clusterstatus.ExplainPending(command.Context(), client, feature), f.hint)
+			}
+		}
+		return err
+	}
 	return command
 }
 

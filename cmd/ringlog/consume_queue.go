@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/admin/queueadmin"
+	"ringlog/meta"
 )
 
 const (
@@ -89,7 +91,10 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 // checkQueue returns the partition count of each topic.
 func (c *consumeRun) checkQueue(ctx context.Context, topics []string) (partitions map[string]int, err error) {
 	partitions = map[string]int{}
-	return partitions, c.app.withAdmin(ctx, func(admin *kadm.Client) error {
+	return partitions, c.app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+		if reason := clusterstatus.ExplainPending(ctx, client, meta.FeatureQueues); reason != "" {
+			return &failure{code: exitRefused, cause: errors.New(reason)}
+		}
 		for _, topic := range topics {
 			numbers, err := partitionsOf(ctx, admin, topic)
 			if partitions[topic] = len(numbers); err != nil {

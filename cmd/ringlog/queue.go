@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/admin/queueadmin"
+	"ringlog/meta"
 )
 
 func newQueue(app *application) *cobra.Command {
@@ -28,7 +30,9 @@ config set group, and deleted with group delete.`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newQueueList(app), newQueueDescribe(app), newQueueReset(app), newQueueRedrive(app))
+	for _, below := range []*cobra.Command{newQueueList(app), newQueueDescribe(app), newQueueReset(app), newQueueRedrive(app)} {
+		command.AddCommand(app.needsFeature(meta.FeatureQueues, below))
+	}
 	return command
 }
 
@@ -89,7 +93,8 @@ func (app *application) showQueues(command *cobra.Command, forPeople func([]*que
 			}
 			return app.print(queues, func() {
 				if len(queues) == 0 {
-					fmt.Fprintln(app.errorOutput, "there are no queues yet: a queue is created by its first worker")
+					fmt.Fprintln(app.errorOutput, "there are no queues yet:",
+						cmp.Or(clusterstatus.ExplainPending(ctx, client, meta.FeatureQueues), "a queue is created by its first worker"))
 					return
 				}
 				forPeople(queues)

@@ -43,7 +43,7 @@ func shareGroupDescribe(ctx context.Context, c *call, asked *kmsg.ShareGroupDesc
 			continue
 		}
 		seen[id] = true
-		described, err := broker.AskGroup[*group.ConsumerGroupDescription](ctx, c.session.protocol.broker, id, &group.DescribeShareGroup{GroupID: id})
+		described, err := broker.AskShareGroup[*group.ConsumerGroupDescription](ctx, c.session.protocol.broker, id, &group.DescribeShareGroup{GroupID: id})
 		if err == nil {
 			err = described.Err
 		}

@@ -39,7 +39,7 @@ func (r Role) checkStored(stored *meta.Image, node int32) error {
 // checkPeers keeps a dedicated controller away from older releases, which would admit it as a broker.
 func (r Role) checkPeers(seen []sighting) error {
 	for _, s := range seen {
-		if r.Wanted == meta.RoleController && supportedLevel(s.Identity) < meta.LevelRecovery {
+		if r.Wanted == meta.RoleController && !supportedLevel(s.Identity).Has(meta.FeatureRoles) {
 			return fmt.Errorf("%w: node %d at %s runs a release without dedicated controllers; upgrade every node, then run ringlog cluster upgrade finalize",
 				meta.ErrRole, s.NodeID, s.dialed)
 		}
@@ -58,12 +58,12 @@ func (n *Node) recordRole(ctx context.Context) error {
 		return nil
 	}
 	command := meta.SetRole{ID: m.ID, DirectoryID: m.DirectoryID, Role: role}
-	if image.Supports(meta.RequiredLevel(command)) {
+	if image.Finalized(meta.FeatureRoles) {
 		return n.Insist(ctx, command)
 	}
 	n.running.Go(func() {
 		for sleep(n.ctx, watchInterval) {
-			if n.image().Supports(meta.RequiredLevel(command)) && n.Insist(n.ctx, command) == nil {
+			if n.image().Finalized(meta.FeatureRoles) && n.Insist(n.ctx, command) == nil {
 				return
 			}
 		}

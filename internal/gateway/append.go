@@ -115,7 +115,7 @@ func (a *appending) assign(chosen int32) {
 // checkLeaders fails if a leader's release takes no forwarded requests. Otherwise each attempt of a client during an
 // upgrade would store the other leaders' records again.
 func (a *appending) checkLeaders(ctx context.Context) error {
-	if len(a.lanes) == 1 || a.g.Broker.Image().Supports(meta.LevelRecovery) {
+	if len(a.lanes) == 1 || a.g.Broker.Image().Allows(meta.FeatureForwarding) {
 		return nil
 	}
 	asked := map[int32]bool{}

@@ -13,10 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/features"
+	"ringlog/meta"
 )
 
 // readVersions asks one broker for its release and feature levels. Ringlog releases without feature levels are at 1.
-func (b *Broker) readVersions(ctx context.Context, broker *kgo.Broker) {
+func (b *Broker) readVersions(ctx context.Context, broker kmsg.Requestor) {
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = "ringlog", "1"
 	versions, err := request.RequestWith(ctx, broker)
@@ -68,7 +69,92 @@ func (s *Status) addLevels() {
 	for _, b := range s.Brokers {
 		s.FeatureLevel, s.AvailableLevel = max(s.FeatureLevel, b.finalizedLevel), max(s.AvailableLevel, b.SupportedLevel)
 	}
-	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel && !slices.ContainsFunc(s.Brokers, func(b *Broker) bool { return b.standalone })
+	s.FinalizationPending = s.AvailableLevel > s.FeatureLevel && !s.standalone()
+}
+
+func (s *Status) standalone() bool {
+	return slices.ContainsFunc(s.Brokers, func(b *Broker) bool { return b.standalone })
+}
+
+// FeatureState says whether a feature can be used.
+type FeatureState string
+
+// The states of a feature.
+const (
+	FeatureFinalized FeatureState = "finalized"
+	// FeatureOnDemand can be used on this standalone broker, which then may raise its level.
+	FeatureOnDemand FeatureState = "on-demand"
+	// FeaturePending needs finalization.
+	FeaturePending FeatureState = "pending"
+	// FeatureUnsupported needs a newer release than any broker runs.
+	FeatureUnsupported FeatureState = "unsupported"
+)
+
+// Upgrade is the progress of an upgrade.
+type Upgrade struct {
+	FeatureLevel   int16 `json:"feature_level"`
+	AvailableLevel int16 `json:"available_feature_level"`
+	Standalone     bool  `json:"standalone"`
+	// Behind lists the nodes that run a release without AvailableLevel or do not respond.
+	Behind   []int32   `json:"nodes_behind"`
+	Features []Feature `json:"features"`
+	// Incomplete is set if the brokers support a level whose features this program does not know.
+	Incomplete bool `json:"features_incomplete"`
+}
+
+// Feature is a row of the table in package meta, with its state in one cluster.
+type Feature struct {
+	Name        string       `json:"name"`
+	Level       int16        `json:"level"`
+	State       FeatureState `json:"state"`
+	Description string       `json:"description"`
+}
+
+// Upgrade returns the feature level and the state of each feature.
+func (s *Status) Upgrade() (Upgrade, error) {
+	if s.FeatureLevel == 0 {
+		return Upgrade{}, errors.New("cannot read the feature level: no broker responds at its advertised address")
+	}
+	u := Upgrade{FeatureLevel: s.FeatureLevel, AvailableLevel: s.AvailableLevel, Standalone: s.standalone(), Behind: []int32{},
+		Incomplete: meta.FeatureLevel(s.AvailableLevel) > meta.LevelMax}
+	for _, b := range s.Brokers {
+		if b.SupportedLevel < s.AvailableLevel {
+			u.Behind = append(u.Behind, b.ID)
+		}
+	}
+	for _, c := range s.Controllers {
+		if c.SupportedLevel < s.AvailableLevel || c.State != features.ControllerUp {
+			u.Behind = append(u.Behind, c.ID)
+		}
+	}
+	slices.Sort(u.Behind)
+	for _, f := range meta.Features() {
+		u.Features = append(u.Features, Feature{f.String(), int16(f.Level()), s.stateOf(f), f.Description()})
+	}
+	return u, nil
+}
+
+func (s *Status) stateOf(f meta.Feature) FeatureState {
+	switch {
+	case meta.FeatureLevel(s.FeatureLevel).Has(f):
+		return FeatureFinalized
+	case !meta.FeatureLevel(s.AvailableLevel).Has(f):
+		return FeatureUnsupported
+	case s.standalone() && f.OnDemand():
+		return FeatureOnDemand
+	}
+	return FeaturePending
+}
+
+// ExplainPending returns what an operator must do to use the feature, or "" if it does not wait for finalization or the
+// broker does not say. It serves requests whose client library drops the broker's own message.
+func ExplainPending(ctx context.Context, client *kgo.Client, f meta.Feature) string {
+	s := Status{Brokers: []*Broker{{}}}
+	s.Brokers[0].readVersions(ctx, client)
+	if s.addLevels(); s.stateOf(f) != FeaturePending {
+		return ""
+	}
+	return fmt.Sprintf("feature %s needs feature level %d and the cluster is at %d; upgrade every node, then run ringlog cluster upgrade finalize", f, f.Level(), s.FeatureLevel)
 }
 
 // Finalize raises the feature level to the highest that any broker supports, and returns it. The cluster rejects

@@ -17,6 +17,7 @@ var Rules = []Rule{
 	{"arrows", checkArrows},
 	{"libraries", checkLibraries},
 	{"pure", checkPure},
+	{"levels", checkLevels},
 	{"unsafe", checkUnsafe},
 	{"format", checkFormat},
 	{"package-comment", checkPackageComment},
