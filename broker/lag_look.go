@@ -73,16 +73,19 @@ func (l *lagLook) group(ctx context.Context, g *group.GroupPositions, uncommitte
 			continue
 		}
 		positions := g.Topics[i].Partitions
+		omitted := 0
 		if uncommitted {
 			positions = allPositions(positions, len(topic.Partitions))
+		} else if g.Activity.Members > 0 {
+			omitted = max(len(topic.Partitions)-len(positions), 0)
 		}
-		if len(positions) == 0 {
+		if len(positions)+omitted == 0 {
 			continue
 		}
 		seen := lag.TopicLook{Topic: topic.Name, ID: topic.ID}
 		if seen.Version, seen.Unchanged = l.version(ctx, g.GroupID, topic, positions); !seen.Unchanged {
 			seen.Partitions = l.partitions(ctx, topic, positions)
-			seen.Unobserved = len(positions) - len(seen.Partitions)
+			seen.Unobserved = len(positions) + omitted - len(seen.Partitions)
 		}
 		look.Topics = append(look.Topics, seen)
 	}

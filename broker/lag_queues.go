@@ -60,7 +60,7 @@ func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
 }
 
 func (l *lagLook) queue(ctx context.Context, q *Queue) *lag.GroupLook {
-	g := group.GroupPositions{GroupID: q.GroupID, Activity: group.Activity{Members: q.Members}}
+	g := group.GroupPositions{GroupID: q.GroupID}
 	finished := map[SharePartition]int64{}
 	for _, p := range q.Partitions {
 		if p.Start < 0 {
@@ -74,6 +74,7 @@ func (l *lagLook) queue(ctx context.Context, q *Queue) *lag.GroupLook {
 		finished[SharePartition{p.TopicID, p.Partition}] = p.Finished()
 	}
 	look := l.group(ctx, &g, false)
+	look.Activity.Members = q.Members // set late: a queue's partitions without a start are not unobserved
 	for _, topic := range look.Topics {
 		for i := range topic.Partitions {
 			p := &topic.Partitions[i]

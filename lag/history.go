@@ -14,6 +14,8 @@ const (
 	spanMin = 4 * time.Second
 	// spanPerError is how many times longer that time must be than the uncertainty of the commits' times.
 	spanPerError = 10
+	// quietMin is the time without new records after which a partition without a commit counts as idle again.
+	quietMin = 5 * time.Minute
 )
 
 // History derives rates from successive observations of one group in one partition. The zero value is empty.
@@ -29,6 +31,29 @@ type History struct {
 	waitingSince time.Time
 	// waits are how long it took to advance, the last two times.
 	waits [2]time.Duration
+	// arrivals are the records that members had to read in a partition without a commit.
+	arrivals arrivals
+}
+
+// arrivals is a run of new records. Members read those with any auto.offset.reset, unlike the older ones.
+type arrivals struct {
+	first, latest time.Time // when the log was seen to grow
+	from          int64     // the end of the log at first
+}
+
+// next continues the run, which ends with a commit, without members, or when the partition is idle.
+func (a arrivals) next(last, now *Observation) arrivals {
+	switch {
+	case now.Committed >= 0, now.NoMembers, last.At.IsZero(), now.End < last.End:
+		return arrivals{}
+	case now.End == last.End && now.At.Sub(a.latest) >= quietMin:
+		return arrivals{}
+	case now.End == last.End:
+		return a
+	case a.first.IsZero():
+		return arrivals{now.At, now.At, now.End}
+	}
+	return arrivals{a.first, now.At, a.from}
 }
 
 // commit is an advance of the committed offset.
@@ -45,7 +70,7 @@ type commit struct {
 // Add takes the next observation.
 func (h *History) Add(now *Observation) {
 	if h.last.At.IsZero() || !h.last.continuesIn(now) { // the first one, or the group or the topic began anew
-		*h = History{last: *now, base: *now, next: *now, waitingSince: now.At}
+		*h = History{last: *now, base: *now, next: *now, waitingSince: now.At, arrivals: h.arrivals.next(&h.last, now)}
 		return
 	}
 	if now.At.Sub(h.next.At) >= rateWindow {
@@ -137,6 +162,10 @@ func (h *History) Standing(place Place) Standing {
 	r := h.report()
 	s := standingOf(place, &h.last, &r)
 	s.Measuring = r.Records > 0 && r.Rates == nil
+	if a := h.arrivals; a.latest.Sub(a.first) >= stallMin && h.last.End-a.from > fewRecords {
+		rate := float64(h.last.End-a.from) / h.last.At.Sub(a.first).Seconds()
+		s.Produced, s.Consumed, s.Change, s.NeverDrains, s.Stuck = &rate, new(0.0), &rate, true, true
+	}
 	return s
 }
 
@@ -146,6 +175,9 @@ const adoptSlack = 15
 // AdoptTrend takes rates and projections from an earlier standing that has more history, unless the group has
 // visibly changed its course since.
 func (s *Standing) AdoptTrend(from *Standing) {
+	if s.Uncommitted() > 0 && !s.NoMembers && from.Committed == nil && from.Stuck {
+		s.Produced, s.Consumed, s.Change, s.NeverDrains, s.Stuck = from.Produced, from.Consumed, from.Change, true, true
+	}
 	if s.Committed == nil || from.Committed == nil || from.Produced == nil || from.Consumed == nil {
 		return
 	}

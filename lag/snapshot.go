@@ -37,12 +37,14 @@ type TopicStanding struct {
 	Change      *float64   `json:"change_per_second" about:"growth rate of the lag"`
 	Share       *float64   `json:"retention_consumed" about:"share of retention that is used up in the worst partition"`
 	LossAt      *time.Time `json:"loss_at" about:"projected time at which retention deletes unread records; null means never"`
-	Drain       *float64   `json:"drain_seconds" about:"time to catch up at the current rate; null means never or not known"`
+	Drain       *float64   `json:"drain_seconds" about:"time to catch up at the current rate; null means never or not known, as with uncommitted records or unobserved partitions"`
 	NeverDrains bool       `json:"never_drains,omitempty" about:"at least one partition never catches up"`
 	Measuring   bool       `json:"measuring,omitempty" about:"the rates of at least one partition are not known yet"`
 	Lost        int64      `json:"lost_last_hour" about:"records deleted before the group committed them, detected in the last hour"`
 	FromDisk    int        `json:"from_disk" about:"partitions whose next record is no longer in the broker's memory"`
-	Unobserved  int        `json:"unobserved_partitions,omitempty" about:"partitions that the figures lack, because they are offline or their leader did not respond"`
+	Unobserved  int        `json:"unobserved_partitions,omitempty" about:"partitions that the figures lack, because they are offline, their leader did not respond, or the lag monitor is at its limit"`
+	// NotCommitting is absent from the reports of older releases.
+	NotCommitting int `json:"not_committing_partitions,omitempty" about:"partitions without a committed offset in which records have kept arriving for 35 s although the group has members"`
 
 	Partitions []Standing `json:"partitions,omitempty" about:"sorted by partition; present with group= or partitions=true"`
 }
@@ -88,12 +90,13 @@ func (t *watchedTopic) standing(group string, a *Activity) TopicStanding {
 		one := p.Standing(Place{Group: group, Topic: t.topic, Partition: p.partition})
 		one.Stuck = one.Stuck || p.isStuck(p.last.At, a.PollInterval)
 		total.Partitions[i] = one
-		total.add(&one)
+		total.Add(&one)
 	}
 	return total
 }
 
-func (t *TopicStanding) add(one *Standing) {
+// Add includes a partition in the totals. It does not change Partitions.
+func (t *TopicStanding) Add(one *Standing) {
 	if one.Lag != nil {
 		sum, most := *one.Lag, *one.Lag
 		if t.Lag != nil {
@@ -102,10 +105,13 @@ func (t *TopicStanding) add(one *Standing) {
 		t.Lag, t.LagMax = &sum, &most
 	}
 	t.Uncommitted += one.Uncommitted()
+	if one.Committed == nil && one.Stuck {
+		t.NotCommitting++
+	}
 	t.Seconds = larger(t.Seconds, one.Seconds)
 	t.Drain = larger(t.Drain, one.Drain)
 	t.NeverDrains, t.Measuring = t.NeverDrains || one.NeverDrains, t.Measuring || one.Measuring
-	if t.NeverDrains || t.Measuring {
+	if t.NeverDrains || t.Measuring || t.Uncommitted > 0 || t.Unobserved > 0 {
 		t.Drain = nil
 	}
 	if share := one.Share(); share >= 0 {

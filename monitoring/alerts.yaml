@@ -56,6 +56,42 @@ groups:
           why: "No running broker holds all their committed records. They can be neither read nor written."
           action: "`ringlog cluster status` lists them. Restart their brokers; `ringlog cluster elect --unclean` is the last resort."
 
+      - alert: RinglogPartitionsDisputed
+        expr: ringlog_cluster_disputed_partitions > 0 and ringlog_metadata_active_controller == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions have a follower with committed records that the leader lacks"
+          why: "Consumers cannot read those records, and the follower stays out of sync until an operator acts."
+          action: "`ringlog cluster status` lists the offsets. Export them with `ringlog dump`, then discard them with `ringlog cluster elect --unclean`."
+
+      - alert: RinglogBrokerUnhealthy
+        expr: ringlog_problems{kind="broker-unhealthy"} > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} fails its health check"
+          why: "It is fenced, its disk hangs, or it cannot change metadata."
+          action: "`ringlog cluster status` or /healthz gives the reason."
+
+      - alert: RinglogMetadataBacklog
+        expr: ringlog_problems{kind="metadata-backlog"} > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is behind the metadata"
+          why: "Partitions whose logs it has not created cannot be written."
+          action: "`ringlog cluster status` shows the backlog. If it does not shrink, check the disk."
+
+      - alert: RinglogUpgradePending
+        expr: ringlog_problems{kind="upgrade-pending"} > 0
+        for: 6h
+        labels: {severity: hint}
+        annotations:
+          summary: "{{ $labels.instance }} supports a feature level that is not finalized"
+          why: "The features of that level are rejected."
+          action: "Once every node is upgraded and you will not roll back, run `ringlog cluster upgrade finalize`."
+
       - alert: RinglogBrokerFenced
         expr: ringlog_cluster_fenced_brokers > 0 and ringlog_metadata_active_controller == 1
         for: 5m
@@ -90,7 +126,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} lack a replica"
           why: Another failure may make them unavailable.
-          action: Look for a broker that is down, or whose disk or network is slower than the others.
+          action: "`ringlog cluster status` gives the cause. Look for a broker that is down, or whose disk or network is slower than the others."
 
       - alert: RinglogBug
         expr: increase(ringlog_kafka_panics_total[1h]) > 0 or increase(ringlog_coordinator_panics_total[1h]) > 0
@@ -333,3 +369,21 @@ groups:
           summary: "Group {{ $labels.group }} does not catch up with {{ $labels.topic }}"
           why: "For half an hour the produce rate has matched or exceeded the commit rate."
           action: Add members, up to the number of partitions; or find out what its members wait for.
+
+      - alert: RinglogGroupNotCommitting
+        expr: ringlog_group_verdict{kind="not-committing"} == 1
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.group }} is behind in partitions without a commit"
+          why: "Its lag leaves those records out, and no alert warns before retention deletes them."
+          action: "`ringlog lag` lists the partitions. Add members or look for a stuck one. Silence this for a group that keeps its offsets elsewhere."
+
+      - alert: RinglogGroupLagIncomplete
+        expr: ringlog_group_verdict{kind="lag-incomplete"} == 1
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The lag of group {{ $labels.group }} is unknown in some partitions"
+          why: "The other alerts on this group do not cover them."
+          action: "`ringlog lag` lists every partition. Check for offline partitions, and ringlog_group_lag_left_out."

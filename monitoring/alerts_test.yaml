@@ -104,6 +104,17 @@ tests:
       - {series: 'ringlog_queue_records{instance="well", group="mailer", state="dead"}', values: '4x600'}
       - {series: 'ringlog_group_storm{instance="sick", group="billing"}', values: '1x600'}
       - {series: 'ringlog_group_storm{instance="well", group="billing"}', values: '0x600'}
+      - {series: 'ringlog_cluster_disputed_partitions{instance="sick"}', values: '1x600'}
+      - {series: 'ringlog_cluster_disputed_partitions{instance="well"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="broker-unhealthy"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="metadata-backlog"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="metadata-backlog"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="upgrade-pending"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="upgrade-pending"}', values: '0x600'}
+      - {series: 'ringlog_group_verdict{instance="sick", group="fraud", kind="not-committing"}', values: '1x600'}
+      - {series: 'ringlog_group_verdict{instance="sick", group="audit", kind="lag-incomplete"}', values: '1x600'}
+      - {series: 'ringlog_group_verdict{instance="well", group="idle", kind="no-commit"}', values: '1x600'}
     promql_expr_test:
       - expr: count by (instance, alertname) (ALERTS{alertstate="firing"})
         eval_time: 8h
@@ -144,6 +155,12 @@ tests:
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTransactionStuck", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTLSFilesRejected", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogPartitionsDisputed", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogBrokerUnhealthy", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogMetadataBacklog", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogUpgradePending", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogGroupNotCommitting", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogGroupLagIncomplete", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnevenTopic"}', value: 1}
     alert_rule_test:
       - eval_time: 8h

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 )
 
@@ -28,10 +29,12 @@ func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
 	for topic := range s.broker.Topics() {
 		counted.count(topic, s.config.nodeID)
 	}
-	health, stored, partitions := s.health(context.Background()), s.engine.Metrics(), counted.partitions
+	facts := s.healthFacts()
+	facts.Settings = health.Settings(s.broker.Defaults())
+	probe, stored, partitions := s.health(context.Background()), s.engine.Metrics(), counted.partitions
 	disks, space := s.describeDisks()
 	return clusterview.Broker{
-		Node: s.config.nodeID, Version: s.config.Version, StartedAt: startedAt, Ready: health.Ready, Healthy: health.Healthy, Health: health.Sentence,
+		Node: s.config.nodeID, Version: s.config.Version, StartedAt: startedAt, Ready: probe.Ready, Healthy: probe.Healthy, Health: probe.Sentence, Facts: facts,
 		Controller: s.controller.Status().LeaderID, PartitionsLed: partitions.led, Replicas: int(stored.Logs),
 		UnderReplicated: partitions.underReplicated, UnderMinISR: partitions.underMinISR, OfflineLogs: s.broker.OfflineLogs(), PoisonedLogs: stored.PoisonedLogs,
 		Connections: s.listener.Metrics().ConnectionsOpen.Load(), Disks: disks, DiskBytes: space.Bytes, DiskFreeBytes: space.FreeBytes, DiskKeptFreeBytes: space.KeptFreeBytes,

@@ -9,15 +9,21 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/group"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
 
 // lagShape is what /v1/lag answers.
 type lagShape struct {
-	Groups  []lag.GroupStanding   `json:"groups" about:"groups coordinated by this broker (with cluster=true, by any broker), sorted by id, as of the last sample"`
+	Groups  []judgedGroup         `json:"groups" about:"groups coordinated by this broker (with cluster=true, by any broker), sorted by id, as of the last sample"`
 	LeftOut int                   `json:"left_out,omitempty" about:"group partitions not monitored because the limit was reached"`
 	Missing []clusterview.Missing `json:"missing_brokers,omitempty" about:"with cluster=true, the brokers that did not report: their groups, and the partitions that they lead, may be absent"`
 	Next    string                `json:"next,omitempty" about:"cursor for the next page: pass it as after="`
+}
+
+type judgedGroup struct {
+	lag.GroupStanding
+	Verdict lagverdict.Verdict `json:"verdict" about:"the group's condition"`
 }
 
 // lagPartitionsMax is how many partitions an answer has before the next group waits for the next question; a group is
@@ -38,7 +44,7 @@ func (s *Server) lagResource(ctx context.Context, question admin.Question) (any,
 		snapshot, missing = s.view.Lag(ctx)
 	}
 	snapshot = printableGroups(snapshot)
-	answer := lagShape{Groups: []lag.GroupStanding{}, LeftOut: snapshot.LeftOut, Missing: missing}
+	answer := lagShape{Groups: []judgedGroup{}, LeftOut: snapshot.LeftOut, Missing: missing}
 	partitions := 0
 	for i := range snapshot.Groups {
 		g := &snapshot.Groups[i]
@@ -51,13 +57,17 @@ func (s *Server) lagResource(ctx context.Context, question admin.Question) (any,
 		}
 		g.Topics = slices.Clone(g.Topics) // the view shares them
 		for j := range g.Topics {
-			if t := &g.Topics[j]; withPartitions {
+			t := &g.Topics[j]
+			if t.Uncommitted > 0 || t.Unobserved > 0 {
+				t.Drain = nil // older releases give that of the other partitions
+			}
+			if withPartitions {
 				partitions += len(t.Partitions)
 			} else {
 				t.Partitions = nil
 			}
 		}
-		answer.Groups = append(answer.Groups, *g)
+		answer.Groups = append(answer.Groups, judgedGroup{*g, lagverdict.Judge(g, nil).Status})
 	}
 	if only != "" && len(answer.Groups) == 0 {
 		if at := slices.IndexFunc(missing, func(m clusterview.Missing) bool { return m.Reason != clusterview.Fenced }); at >= 0 {

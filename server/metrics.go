@@ -179,7 +179,7 @@ var (
 	poolLimitBytes   = prometheus.NewDesc("ringlog_memory_limit_bytes", "Memory budget, by pool.", []string{"pool"}, nil)
 	poolInUseBytes   = prometheus.NewDesc("ringlog_memory_in_use_bytes", "Memory in use, by pool.", []string{"pool"}, nil)
 	startSeconds     = prometheus.NewDesc("ringlog_start_seconds", "Duration of each startup phase.", []string{"phase"}, nil)
-	labelled         = slices.Concat([]*prometheus.Desc{startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes}, engineDescriptions(), diskDescriptions(), topicDescriptions())
+	labelled         = slices.Concat([]*prometheus.Desc{problemsMetric, startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes}, engineDescriptions(), diskDescriptions(), topicDescriptions())
 	_                = prometheus.Collector(&collector{})
 	metricNamePrefix = "ringlog_"
 )
@@ -235,6 +235,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for _, phase := range s.phases {
 		out <- prometheus.MustNewConstMetric(startSeconds, gauge, phase.Took.Seconds(), phase.Name)
 	}
+	s.collectProblems(&look, out)
 	collectEngine(&look.engine, out)
 	collectDisks(s.sampleDisks(), out)
 	counted := s.kafka.Metrics()

@@ -11,6 +11,8 @@ var clusterMetrics = []metric{
 	{"cluster_voters", "Voters of the metadata quorum.", gauge, func(s *sample) float64 { return float64(len(s.quorum.Voters)) }},
 	{"cluster_offline_partitions", "Partitions without a leader (Kafka: OfflinePartitionsCount).", gauge,
 		func(s *sample) float64 { return countPartitions(s.image.Leaderless)(s) }},
+	{"cluster_disputed_partitions", "Partitions with a follower that holds committed records which the leader lacks.", gauge,
+		countPartitions((*meta.Partition).Disputed)},
 	{"cluster_imbalanced_partitions", "Partitions not led by their first replica (Kafka: PreferredReplicaImbalanceCount).", gauge,
 		countPartitions(func(p *meta.Partition) bool { return p.Leader != p.Replicas[0] })},
 	{"cluster_reassigning_partitions", "Partitions that are being reassigned (Kafka: ReassigningPartitions).", gauge,

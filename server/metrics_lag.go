@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
 
@@ -29,7 +30,7 @@ var lagMetrics = []lagMetric{
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Seconds }),
 	lagDescription("lag_change_per_second", "Lag growth in records per second; negative while catching up.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return t.Change }),
-	lagDescription("drain_seconds", "Time to catch up at the current rate; 0 if each commit catches up, +Inf means never, absent until the rate is known.",
+	lagDescription("drain_seconds", "Time to catch up at the current rate; 0 if each commit catches up, +Inf means never, absent until the rate is known and while partitions with records have no commit.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 {
 			if t.NeverDrains {
 				return figure(math.Inf(1))
@@ -63,12 +64,7 @@ var lagGroupMetrics = []struct {
 	{lagGroupDescription("overruns_last_hour", "Members removed in the last hour for exceeding max.poll.interval.ms."), gauge,
 		func(g *lag.GroupStanding) float64 { return float64(g.Overruns) }},
 	{lagGroupDescription("storm", "Whether poll timeouts are causing repeated rebalances; lower max.poll.records."), gauge,
-		func(g *lag.GroupStanding) float64 {
-			if g.Storm {
-				return 1
-			}
-			return 0
-		}},
+		func(g *lag.GroupStanding) float64 { return truth(g.Storm) }},
 	{lagGroupDescription("safe_max_poll_records", "max.poll.records that takes half of max.poll.interval.ms at the measured processing rate; 0 if unknown."), gauge,
 		func(g *lag.GroupStanding) float64 {
 			if g.RecordsPerPollMax == nil {
@@ -91,6 +87,8 @@ func lagGroupDescription(name, help string) *prometheus.Desc {
 
 // lagRebalances has what a group's rebalances were for.
 var lagRebalances = prometheus.NewDesc(metricNamePrefix+"group_rebalances_last_hour", "Rebalances of a group in the last hour, by cause.", []string{"group", "cause"}, nil)
+
+var lagVerdict = prometheus.NewDesc(metricNamePrefix+"group_verdict", "1 for the group's current verdict, as in `ringlog lag` and the console.", []string{"group", "kind"}, nil)
 
 // lagPartitionMetrics have the label partition, too, and are shown as far as Config.MetricPartitionsMax goes.
 var lagPartitionMetrics = []struct {
@@ -141,6 +139,7 @@ func (c *lagCollector) Describe(out chan<- *prometheus.Desc) {
 		out <- m.description
 	}
 	out <- lagRebalances
+	out <- lagVerdict
 	out <- lagLeftOut
 }
 
@@ -183,6 +182,7 @@ func collectLagGroup(g *lag.GroupStanding, out chan<- prometheus.Metric) {
 	for _, m := range lagGroupMetrics {
 		out <- prometheus.MustNewConstMetric(m.description, m.kind, m.value(g), g.Group)
 	}
+	out <- prometheus.MustNewConstMetric(lagVerdict, gauge, 1, g.Group, string(lagverdict.Judge(g, nil).Status.Kind))
 	for _, c := range g.RebalancesLastHour {
 		out <- prometheus.MustNewConstMetric(lagRebalances, gauge, float64(c.Count), g.Group, c.Cause)
 	}

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 )
 
@@ -18,7 +20,7 @@ func newClusterStatus(app *application) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"health", "info"},
 		Short:   "Show brokers, the controller and unhealthy partitions",
-		Long:    `Show the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker or dedicated controller is fenced or unreachable, a broker is far behind the metadata, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica.`,
+		Long:    `Show the cluster's problems with their remedies, the brokers, the controller, and under-replicated and offline partitions. The exit code is 1 if a broker or dedicated controller is fenced or unreachable, a broker fails /healthz or is far behind the metadata, there is no controller, a disk is offline, or a partition lacks a leader or an in-sync replica. Other problems do not change it. For consumer groups, see ringlog lag.`,
 		Example: `  ringlog cluster status
   ringlog cluster status --json | jq .under_replicated_partitions`,
 		Args: exactly(),
@@ -43,20 +45,19 @@ func newClusterStatus(app *application) *cobra.Command {
 }
 
 func (app *application) printClusterStatus(s clusterstatus.Status) {
-	health := "healthy"
+	verdict := "healthy"
 	if !s.Healthy {
-		health = "unhealthy"
+		verdict = "unhealthy"
+	} else if len(s.Findings) > 0 && s.Findings[0].Severity == health.Critical {
+		verdict = "healthy apart from the problems below"
 	}
 	fmt.Fprintf(app.output, "Cluster %s is %s\nController: %s\nPartitions: %d (%d under-replicated, %d offline)\n",
-		printable(s.ClusterID), health, brokerOrNone(s.Controller), s.Partitions, len(s.UnderReplicated), len(s.Offline))
-	switch {
-	case s.FinalizationPending:
-		fmt.Fprintf(app.output, "Feature level: %d; finalization of level %d is pending: upgrade every node, then run ringlog cluster upgrade finalize\n", s.FeatureLevel, s.AvailableLevel)
-	case s.AvailableLevel > 1:
+		printable(s.ClusterID), verdict, brokerOrNone(s.Controller), s.Partitions, len(s.UnderReplicated), len(s.Offline))
+	if s.AvailableLevel > 1 {
 		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
 	}
-	for _, setting := range s.DifferingSettings {
-		fmt.Fprintf(app.output, "Warning: brokers differ: %s\n", printable(setting.String()))
+	for _, p := range s.Findings {
+		app.printProblem(p.Severity, p.Summary, p.Remedy)
 	}
 	fmt.Fprintln(app.output)
 	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
@@ -68,7 +69,12 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	app.printUnhealthyDisks(s.Brokers)
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
 	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
-	app.printDisputes(s.UnderReplicated)
+	app.printDisputes(slices.Concat(s.Offline, s.UnderReplicated))
+}
+
+func (app *application) printProblem(severity health.Severity, summary, remedy string) {
+	label := cmp.Or(map[health.Severity]string{health.Critical: "Critical", health.Warning: "Warning"}[severity], "Note")
+	fmt.Fprintf(app.output, "%s: %s\n  %s\n", label, printable(summary), printable(remedy))
 }
 
 func (app *application) printUnhealthyDisks(brokers []*clusterstatus.Broker) {

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
 
@@ -30,6 +33,8 @@ type groupReport struct {
 	// Uncommitted is how many records are in partitions without a commit, and not in Lag: whether the group will read them
 	// is for auto.offset.reset of its members to say, which no broker knows.
 	Uncommitted int64 `json:"uncommitted,omitempty"`
+	// Verdict is absent for a group without partitions.
+	Verdict lagverdict.Verdict `json:"verdict,omitzero"`
 	// Watched is what only the broker knows, if it was asked. It is as old as its seen_at says, and all else is of now.
 	Watched    *lag.GroupStanding `json:"watched,omitempty"`
 	Rebalances []rebalanceReport  `json:"rebalances,omitempty"`
@@ -83,17 +88,10 @@ member failures.`,
 	app.clientFlags(command)
 	app.adminFlag(command)
 	command.RunE = app.runs(func(ctx context.Context, names []string) error {
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
-			reports, err := describeGroups(ctx, admin, names)
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+			reports, err := app.describeGroups(ctx, &lagSampler{client: client, admin: admin, groups: names, brief: true})
 			if err != nil {
 				return err
-			}
-			app.discountMarkers(ctx, reports)
-			watched := app.watchedGroups(ctx, admin)
-			for i := range reports {
-				if reports[i].Watched = watched.byID[reports[i].Group]; reports[i].Watched != nil {
-					reports[i].Rebalances = app.rebalances(ctx, reports[i].Group)
-				}
 			}
 			return app.print(reports, func() {
 				for i := range reports {
@@ -112,48 +110,40 @@ member failures.`,
 }
 
 // describeGroups asks for everything about the groups of these names, or of all.
-func describeGroups(ctx context.Context, admin *kadm.Client, names []string) ([]groupReport, error) {
-	listed, err := listedConsumerGroups(ctx, admin, names)
-	if err != nil || len(listed) == 0 {
-		return []groupReport{}, err
+func (app *application) describeGroups(ctx context.Context, sampler *lagSampler) ([]groupReport, error) {
+	listed, err := listedConsumerGroups(ctx, sampler.admin, sampler.groups)
+	if err != nil {
+		return nil, err
+	}
+	sample, err := sampler.sampleOf(ctx, listed)
+	if err != nil {
+		return nil, err
+	}
+	watched, rows, byGroup := app.watchedGroups(ctx, sampler.admin), sample.reports(), map[string][]lagReport{}
+	totals := judgeLag(rows, &watched)
+	slices.SortFunc(rows, func(a, b lagReport) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	for _, row := range rows {
+		byGroup[row.Group] = append(byGroup[row.Group], row)
 	}
 	reports := make([]groupReport, len(listed))
-	assigned := make([]map[string]map[int32]memberReport, len(listed))
 	for i, g := range listed {
-		reports[i].groupListing = groupListing{g.Group, g.GroupType, g.State, g.ProtocolType, g.Coordinator}
-		if assigned[i], err = reports[i].takeMembers(ctx, admin); err != nil {
+		r, total := &reports[i], totals[g.Group]
+		*r = groupReport{groupListing: groupListing{g.Group, g.GroupType, g.State, g.ProtocolType, g.Coordinator}, Partitions: []progressReport{},
+			Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
+		owners, err := r.takeMembers(ctx, sampler.admin)
+		if err != nil {
 			return nil, err
 		}
-	}
-	all := make([]string, len(listed))
-	for i, g := range listed {
-		all[i] = g.Group
-	}
-	fetched := admin.FetchManyOffsets(ctx, all...)
-	topics := kadm.TopicsSet{}
-	for i := range reports {
-		offsets := fetched[reports[i].Group]
-		if offsets.Err != nil {
-			return nil, groupFailure(reports[i].Group, offsets.Err)
+		for _, row := range byGroup[g.Group] {
+			owner := owners[row.Topic][row.Partition]
+			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, row.lost(), owner.Member, owner.Client, row.Error}
+			r.Partitions, r.Lost = append(r.Partitions, p), r.Lost+p.Lost
 		}
-		reports[i].takeCommits(offsets.Fetched, assigned[i])
-		for _, p := range reports[i].Partitions {
-			topics.Add(p.Topic)
+		if r.Watched != nil {
+			r.Rebalances = app.rebalances(ctx, g.Group)
 		}
-	}
-	if len(topics) == 0 {
-		return reports, nil
-	}
-	starts, err := admin.ListStartOffsets(ctx, topics.Topics()...)
-	if err != nil {
-		return nil, fmt.Errorf("listing start offsets: %w", err)
-	}
-	ends, err := admin.ListEndOffsets(ctx, topics.Topics()...)
-	if err != nil {
-		return nil, fmt.Errorf("listing end offsets: %w", err)
-	}
-	for i := range reports {
-		reports[i].takeBounds(starts, ends)
 	}
 	return reports, nil
 }
@@ -187,7 +177,7 @@ func (r *groupReport) takeMembers(ctx context.Context, admin *kadm.Client) (map[
 				member.Instance = *m.InstanceID
 			}
 			for topic, partitions := range m.Assignment {
-				own(&member, topic, mapped(partitions))
+				own(&member, topic, slices.Collect(maps.Keys(partitions)))
 			}
 			r.Members = append(r.Members, member)
 		}
@@ -220,101 +210,6 @@ func (r *groupReport) takeMembers(ctx context.Context, admin *kadm.Client) (map[
 	return owners, nil
 }
 
-// mapped returns the members of a set of partitions.
-func mapped(set map[int32]struct{}) (partitions []int32) {
-	for partition := range set {
-		partitions = append(partitions, partition)
-	}
-	return partitions
-}
-
-// takeCommits makes a row for every partition that has a commit or an owner.
-func (r *groupReport) takeCommits(commits kadm.OffsetResponses, owners map[string]map[int32]memberReport) {
-	r.Partitions = []progressReport{}
-	row := func(topic string, partition int32) *progressReport {
-		owner := owners[topic][partition]
-		r.Partitions = append(r.Partitions, progressReport{Topic: topic, Partition: partition, Member: owner.Member, Client: owner.Client})
-		return &r.Partitions[len(r.Partitions)-1]
-	}
-	commits.Each(func(response kadm.OffsetResponse) {
-		p := row(response.Topic, response.Partition)
-		switch {
-		case response.Err != nil:
-			p.Error = inWords(response.Err)
-		case response.At >= 0:
-			p.Committed = &response.At
-		}
-	})
-	for topic, partitions := range owners {
-		for partition := range partitions {
-			if _, ok := commits.Lookup(topic, partition); !ok {
-				row(topic, partition)
-			}
-		}
-	}
-	r.sortPartitions()
-}
-
-// addUncommitted makes a row for every other partition of the topics that have one: who reads a topic reads all of it,
-// and a partition without a commit and without an owner is still to be read.
-func (r *groupReport) addUncommitted(ends kadm.ListedOffsets) {
-	has := kadm.TopicsSet{}
-	for _, p := range r.Partitions {
-		has.Add(p.Topic, p.Partition)
-	}
-	for topic, partitions := range has {
-		for partition := range ends[topic] {
-			if _, ok := partitions[partition]; !ok && partition >= 0 { // -1 stands for a topic that is gone
-				r.Partitions = append(r.Partitions, progressReport{Topic: topic, Partition: partition})
-			}
-		}
-	}
-	r.sortPartitions()
-}
-
-func (r *groupReport) sortPartitions() {
-	slices.SortFunc(r.Partitions, func(a, b progressReport) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-}
-
-// takeBounds compares the commits with what the logs hold.
-func (r *groupReport) takeBounds(starts, ends kadm.ListedOffsets) {
-	r.addUncommitted(ends)
-	for i := range r.Partitions {
-		p := &r.Partitions[i]
-		start, hasStart := starts.Lookup(p.Topic, p.Partition)
-		end, hasEnd := ends.Lookup(p.Topic, p.Partition)
-		if !hasStart || !hasEnd || start.Err != nil || end.Err != nil {
-			if p.Error == "" {
-				p.Error = inWords(cmp.Or(start.Err, end.Err, fmt.Errorf("the partition is not there")))
-			}
-			continue
-		}
-		p.Start, p.End = &start.Offset, &end.Offset
-		if p.Committed == nil {
-			if p.Error == "" && start.Offset == end.Offset {
-				p.Lag = new(int64) // wherever it begins
-				r.addLag(0)
-			}
-			r.Uncommitted += end.Offset - start.Offset
-			continue
-		}
-		p.Lost = max(start.Offset-*p.Committed, 0)
-		lag := max(end.Offset-max(*p.Committed, start.Offset), 0)
-		p.Lag = &lag
-		r.addLag(lag)
-		r.Lost += p.Lost
-	}
-}
-
-func (r *groupReport) addLag(records int64) {
-	if r.Lag != nil {
-		records += *r.Lag
-	}
-	r.Lag = &records
-}
-
 func (app *application) printGroup(r *groupReport) {
 	fmt.Fprintf(app.output, "group %s: %s, %s, %s", printable(r.Group), cmp.Or(r.Type, "classic"), r.State, count(len(r.Members), "member"))
 	if r.Protocol != "" {
@@ -328,6 +223,7 @@ func (app *application) printGroup(r *groupReport) {
 		fmt.Fprintf(app.output, ", %d lost to retention", r.Lost)
 	}
 	fmt.Fprintln(app.output)
+	app.printVerdict(r.Group, r.Verdict)
 	now := time.Now()
 	for _, note := range groupNotes(caughtUp(r.Watched, r.Rebalances, now), now) {
 		fmt.Fprintln(app.output, printable(note))

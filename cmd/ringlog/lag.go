@@ -7,12 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
 
@@ -21,6 +22,8 @@ type lagReport struct {
 	lag.Standing
 	// GroupState is what the coordinator calls the state of the group, such as Stable or PreparingRebalance.
 	GroupState string `json:"group_state"`
+	// Verdict is on the whole group.
+	Verdict lagverdict.Verdict `json:"group_verdict,omitzero"`
 	// What only the broker knows of the group, if it was asked.
 	Storm             bool     `json:"storm,omitempty"`
 	RecordsPerPollMax *int64   `json:"safe_max_poll_records,omitempty"`
@@ -61,7 +64,8 @@ LAG counts the unfinished records.
 
 Every partition that the group has committed to or subscribes to is listed.
 Without a committed offset, LAG is "-" unless the partition is empty, because
-auto.offset.reset decides where members start.
+auto.offset.reset decides where members start. Below the table, each group with a
+problem or with such partitions has the verdict that the console shows.
 
 If --admin reaches a Ringlog broker, the output adds which groups read from
 disk, rebalance storms with a safe max.poll.records, and the records redelivered
@@ -70,7 +74,7 @@ after member failures. With 2000 rows or more, and without --interval or
 gives their time as sampled_at.
 
 --json prints one list, or one per line with --watch. Entries include
-group_state. A group that is still joining, or was named and has no lag, has one
+group_state and group_verdict. A group that is still joining, or was named and has no lag, has one
 entry with no topic and partition -1. --watch survives broker restarts.`,
 		Example: `  ringlog lag
   ringlog lag billing --interval 40s
@@ -86,27 +90,22 @@ entry with no topic and partition -1. --watch survives broker restarts.`,
 		if interval <= 0 {
 			return usageErrorf("--interval %s must be positive", interval)
 		}
-		return app.lag(ctx, groups, interval, watch, !watch && !flags.Changed("interval"))
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+			return app.lag(ctx, &lagSampler{client: client, admin: admin, groups: groups}, interval, watch, !watch && !flags.Changed("interval"))
+		})
 	})
 	return command
 }
 
-func (app *application) lag(ctx context.Context, groups []string, interval time.Duration, watch, mayReuseSamples bool) error {
-	client, err := app.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
-	sampler := lagSampler{client: client, admin: admin, groups: groups}
+func (app *application) lag(ctx context.Context, sampler *lagSampler, interval time.Duration, watch, mayReuseSamples bool) error {
+	admin := sampler.admin
 	var watched watchedGroups
 	askAgain := true
 	if mayReuseSamples {
 		watched = app.fetchWatchedGroups(ctx, admin)
-		if reports, ok := app.lagFromBrokers(ctx, &sampler, &watched); ok {
+		if reports, ok := app.lagFromBrokers(ctx, sampler, &watched); ok {
 			app.warnOfMissing(&watched)
-			return app.reportLag(&sampler, reports, &watched, false)
+			return app.reportLag(sampler, reports, &watched, false)
 		}
 		askAgain = watched.byID != nil && len(watched.byPlace) < brokerLagRowsMin
 	}
@@ -150,7 +149,7 @@ func (app *application) lag(ctx context.Context, groups []string, interval time.
 			watched = app.fetchWatchedGroups(ctx, admin)
 		}
 		app.warnOfMissing(&watched)
-		if err := app.reportLag(&sampler, reports, &watched, watch); err != nil || !watch {
+		if err := app.reportLag(sampler, reports, &watched, watch); err != nil || !watch {
 			return err
 		}
 	}
@@ -162,9 +161,9 @@ func (app *application) reportLag(sampler *lagSampler, reports []lagReport, watc
 	for _, g := range sampler.listed {
 		states[g.Group] = g.State
 	}
+	verdicts := judgeLag(reports, watched)
 	for i := range reports {
-		reports[i].add(watched)
-		reports[i].GroupState = states[reports[i].Group]
+		reports[i].GroupState, reports[i].Verdict = states[reports[i].Group], verdicts[reports[i].Group].Status
 	}
 	complete := append(slices.Clip(reports), placeless(sampler.listed, reports, byName)...)
 	return app.print(complete, func() {
@@ -206,7 +205,7 @@ func (h lagHistories) reports(now lagSample) []lagReport {
 	for place, seen := range now {
 		report := lagReport{observedAt: seen.observation.At}
 		if seen.err != nil {
-			report.Standing = lag.Standing{Place: place, Level: lag.LevelNone.String(), Error: seen.err.Error()}
+			report.Standing = lag.Standing{Place: place, Level: lag.LevelNone.String(), Error: inWords(seen.err)}
 			if seen.observation.Committed >= 0 {
 				report.Committed = &seen.observation.Committed
 			}
@@ -220,6 +219,13 @@ func (h lagHistories) reports(now lagSample) []lagReport {
 	return reports
 }
 
+// reports says what a sample means without earlier ones.
+func (s lagSample) reports() []lagReport {
+	histories := lagHistories{}
+	histories.add(s)
+	return histories.reports(s)
+}
+
 // sortLagReports puts the worst first.
 func sortLagReports(reports []lagReport) {
 	slices.SortFunc(reports, func(a, b lagReport) int {
@@ -229,45 +235,45 @@ func sortLagReports(reports []lagReport) {
 	})
 }
 
-// state says in words what is the matter.
-func (r *lagReport) state() string {
-	if r.Error != "" {
-		return r.Error
-	}
-	if r.Committed == nil {
-		if r.Uncommitted() == 0 {
-			return "no commit, nothing to read"
+// judgeLag gives the verdict on each group. It takes the figures from the reports, and from the broker what those lack.
+func judgeLag(reports []lagReport, watched *watchedGroups) map[string]lagverdict.Report {
+	groups, verdicts := map[string]*lag.GroupStanding{}, map[string]lagverdict.Report{}
+	for i := range reports {
+		r := &reports[i]
+		r.add(watched)
+		if groups[r.Group] == nil {
+			groups[r.Group] = &lag.GroupStanding{Group: r.Group, Storm: r.Storm, Topics: make([]lag.TopicStanding, 1)} // one sum for all topics
 		}
-		return fmt.Sprintf("no commit: auto.offset.reset=earliest reads %d, latest none", r.Uncommitted())
+		g, total := groups[r.Group], &groups[r.Group].Topics[0]
+		switch total.Add(&r.Standing); {
+		case r.Error != "":
+			total.Unobserved++
+		case !r.NoMembers:
+			g.Members = 1 // at least
+		}
+		total.Lost += r.lost()
 	}
-	var words []string
-	switch {
-	case r.LostFrom != nil:
-		words = append(words, fmt.Sprintf("lost %d: offsets %d to %d", *r.LostUntil-*r.LostFrom, *r.LostFrom, *r.LostUntil-1))
-	case r.urgency > lag.LevelNone:
-		words = append(words, r.Level)
+	for id, g := range groups {
+		if seen := watched.byID[id]; seen != nil {
+			g.Topics[0].Lost = max(g.Topics[0].Lost, lagverdict.Judge(seen, nil).Lost)
+		}
+		verdicts[id] = lagverdict.Judge(g, nil)
 	}
-	switch {
-	case r.Stuck:
-		words = append(words, "stuck")
-	case r.Measuring:
-		words = append(words, "cannot tell yet")
-	case r.NeverDrains && !r.NoMembers:
-		words = append(words, "not catching up")
+	return verdicts
+}
+
+// lost counts the records that retention has deleted after the committed offset.
+func (r *lagReport) lost() int64 {
+	if r.LostFrom == nil {
+		return 0
 	}
-	if r.Ahead {
-		words = append(words, "ahead of the log")
+	return *r.LostUntil - *r.LostFrom
+}
+
+func (app *application) printVerdict(group string, v lagverdict.Verdict) {
+	if v.Summary != "" {
+		app.printProblem(v.Severity, "group "+printable(group)+" "+v.Summary, v.Remedy)
 	}
-	switch {
-	case r.NoMembers:
-		words = append(words, "no members")
-	case r.FromDisk != nil && *r.FromDisk:
-		words = append(words, "reads from disk")
-	}
-	if len(words) == 0 {
-		return "ok"
-	}
-	return strings.Join(words, ", ")
 }
 
 func (app *application) printLag(reports []lagReport, watched *watchedGroups, watch bool) {
@@ -278,14 +284,14 @@ func (app *application) printLag(reports []lagReport, watched *watchedGroups, wa
 		return
 	}
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "LAG", "SECONDS", "CHANGE/S", "DRAIN", "RETENTION", "LOSS-AT", "STATE"}}
-	var groups []string
+	verdicts := map[string]lagverdict.Verdict{}
 	for i := range reports {
 		rows = append(rows, reports[i].row())
-		groups = append(groups, reports[i].Group)
+		verdicts[reports[i].Group] = reports[i].Verdict
 	}
 	table(app.output, rows)
-	slices.Sort(groups)
-	for _, group := range slices.Compact(groups) {
+	for _, group := range slices.Sorted(maps.Keys(verdicts)) {
+		app.printVerdict(group, verdicts[group])
 		for _, note := range groupNotes(watched.byID[group], time.Now()) {
 			fmt.Fprintf(app.output, "group %s: %s\n", printable(group), printable(note))
 		}
@@ -338,7 +344,7 @@ func withoutLag(listed []kadm.ListedGroup, reports []lagReport, byName bool) (se
 }
 
 func (r *lagReport) row() []string {
-	row := []string{r.Group, r.Topic, strconv.Itoa(int(r.Partition)), known(r.Lag), "-", "-", "-", "-", "-", r.state()}
+	row := []string{r.Group, r.Topic, strconv.Itoa(int(r.Partition)), known(r.Lag), "-", "-", "-", "-", "-", lagverdict.Partition(&r.Standing)}
 	if r.Seconds != nil {
 		row[4] = strconv.FormatFloat(*r.Seconds, 'f', 1, 64)
 	}

@@ -62,9 +62,7 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler,
 		if err != nil {
 			return nil, false
 		}
-		histories := lagHistories{}
-		histories.add(sample)
-		reports = append(reports, histories.reports(sample)...)
+		reports = append(reports, sample.reports()...)
 	}
 	sortLagReports(reports)
 	sampler.listed = listed

@@ -33,6 +33,8 @@ type lagSampler struct {
 	client *kgo.Client
 	admin  *kadm.Client
 	groups []string // none is all
+	// brief leaves out the ages of a large sample, which cost two requests per row.
+	brief bool
 
 	// listed are the groups that the last sample is of, also those that nothing was seen of.
 	listed []kadm.ListedGroup
@@ -51,10 +53,13 @@ type lagRecord struct {
 // sample looks once.
 func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	listed, err := listedGroups(ctx, s.admin, s.groups)
-	s.listed = listed
-	if err != nil || len(listed) == 0 {
+	if s.listed = listed; err != nil {
 		return lagSample{}, err
 	}
+	return s.sampleOf(ctx, listed)
+}
+
+func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup) (lagSample, error) {
 	var names []string
 	isEmpty := map[string]bool{}
 	for _, group := range listed {
@@ -226,7 +231,7 @@ func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, detai
 	for place, seen := range sample {
 		o := &seen.observation
 		record := lagRecord{details[place.Topic].ID, place.Partition, max(o.Committed, o.Start)}
-		if seen.err != nil || o.Committed < 0 || record.offset >= o.End {
+		if seen.err != nil || o.Committed < 0 || record.offset >= o.End || s.brief && len(sample) >= brokerLagRowsMin && o.End-record.offset > lag.MarkersMax {
 			continue
 		}
 		wanted[record] = append(wanted[record], o)

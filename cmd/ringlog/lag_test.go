@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/lag"
 )
@@ -109,13 +110,13 @@ func TestLagIsSeenFromOutside(t *testing.T) {
 		t.Fatalf("the worst is not first: %+v", reports)
 	}
 	lost, still, fine := reports[0], reports[1], reports[2]
-	if lost.Level != "lost" || *lost.LostFrom != 10 || *lost.LostUntil != 30 || *lost.Lag != 70 || lost.state() != "lost 20: offsets 10 to 29, no members" {
+	if lost.Level != "lost" || *lost.LostFrom != 10 || *lost.LostUntil != 30 || *lost.Lag != 70 || lagverdict.Partition(&lost.Standing) != "lost 20: offsets 10 to 29, no members" {
 		t.Errorf("lost: %+v", lost)
 	}
-	if still.Stuck || still.Level != "warning" || *still.Lag != 80 || !still.NeverDrains || *still.Consumed != 0 || *still.Change <= 0 || still.state() != "warning, no members" {
+	if still.Stuck || still.Level != "warning" || *still.Lag != 80 || !still.NeverDrains || *still.Consumed != 0 || *still.Change <= 0 || lagverdict.Partition(&still.Standing) != "warning, no members" {
 		t.Errorf("still: %+v", still)
 	}
-	if fine.Level != "none" || *fine.Lag != 0 || *fine.Seconds != 0 || *fine.Consumed <= 0 || *fine.Change != 0 || fine.state() != "no members" {
+	if fine.Level != "none" || *fine.Lag != 0 || *fine.Seconds != 0 || *fine.Consumed <= 0 || *fine.Change != 0 || lagverdict.Partition(&fine.Standing) != "no members" {
 		t.Errorf("fine: %+v", fine)
 	}
 	// Offset 40 is from 2660 seconds before the start, 30 from 2670.
@@ -202,10 +203,8 @@ func TestATopicThatIsGoneHasNoPartitionsWithoutACommit(t *testing.T) {
 	ends := kadm.ListedOffsets{"orders": {-1: {Topic: "orders", Partition: -1, Err: errors.New("unknown topic")}}}
 	sample := lagSample{{Group: "billing", Topic: "orders", Partition: 2}: &lagSeen{}}
 	sample.addUncommitted(ends, []lag.Place{{Group: "billing", Topic: "orders"}})
-	report := groupReport{Partitions: []progressReport{{Topic: "orders", Partition: 2}}}
-	report.addUncommitted(ends)
-	if len(sample) != 1 || len(report.Partitions) != 1 {
-		t.Errorf("%v, %+v", sample, report.Partitions)
+	if len(sample) != 1 {
+		t.Errorf("%v", sample)
 	}
 }
 
@@ -433,7 +432,7 @@ func TestTopicsInWhichAGroupHasCommittedNothingAreShown(t *testing.T) {
 	}
 	var got []string
 	for i := range rows {
-		got = append(got, fmt.Sprintf("%s %d %s %s: %s", rows[i].Group, rows[i].Partition, known(rows[i].Committed), known(rows[i].Lag), rows[i].state()))
+		got = append(got, fmt.Sprintf("%s %d %s %s: %s", rows[i].Group, rows[i].Partition, known(rows[i].Committed), known(rows[i].Lag), lagverdict.Partition(&rows[i].Standing)))
 	}
 	want := []string{
 		"classic 1 - -: no commit: auto.offset.reset=earliest reads 3, latest none", "consumer 1 - -: no commit: auto.offset.reset=earliest reads 3, latest none",
@@ -444,6 +443,9 @@ func TestTopicsInWhichAGroupHasCommittedNothingAreShown(t *testing.T) {
 	}
 
 	for group := range groups {
+		if output := succeed(t, ask, "", "group", "describe", group); !strings.Contains(output, "Note: group "+group+" has no commit for up to 3 record(s)") {
+			t.Errorf("group describe gives no verdict:\n%s", output)
+		}
 		for deadline := time.Now().Add(time.Minute); ; { // until the broker has looked
 			var page struct{ Groups []lag.GroupStanding }
 			err := (&application{admin: broker.AdminAddress}).askAdmin(t.Context(), "lag", url.Values{"group": {group}}, &page)

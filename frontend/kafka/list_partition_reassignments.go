@@ -10,10 +10,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/base/features"
 )
 
 func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.ListPartitionReassignmentsRequest, response *kmsg.ListPartitionReassignmentsResponse) {
 	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, false)
+	request.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if health := c.session.protocol.health; tag == features.HealthTag && health != nil {
+			response.UnknownTags.Set(tag, health())
+		}
+	})
 	wanted := make(map[broker.PartitionName]bool)
 	for _, topic := range request.Topics {
 		for _, number := range topic.Partitions {

@@ -179,26 +179,31 @@ func (m *metadataAnswer) describe(topic *meta.Topic) kmsg.MetadataResponseTopic 
 		to.Partition, to.LeaderEpoch = from.ID, from.LeaderEpoch
 		to.Replicas, to.ISR = from.Replicas, from.ISR
 		to.Leader, to.OfflineReplicas, to.ErrorCode = reachable(m.image, from)
-		if from.Disputed() {
-			m.describeDisputes(from, to)
+		if from.Disputed() || len(from.ISR) < len(from.Replicas) {
+			m.asked.UnknownTags.Each(func(tag uint32, _ []byte) {
+				if tag == features.DisputeTag {
+					describeReplication(from, &to.UnknownTags)
+				}
+			})
 		}
 	}
 	return t
 }
 
-// describeDisputes adds a partition's disputes for a client that asked for them.
-func (m *metadataAnswer) describeDisputes(from *meta.Partition, to *kmsg.MetadataResponseTopicPartition) {
+// describeReplication responds to features.DisputeTag.
+func describeReplication(from *meta.Partition, to *kmsg.Tags) {
 	var disputes []features.Dispute
 	for _, d := range from.Disputes {
 		if d.Committed() {
 			disputes = append(disputes, features.Dispute{Broker: d.Broker, From: d.From, To: d.To - 1})
 		}
 	}
-	m.asked.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if encoded, err := json.Marshal(disputes); tag == features.DisputeTag && err == nil {
-			to.UnknownTags.Set(tag, encoded)
-		}
-	})
+	if encoded, err := json.Marshal(disputes); err == nil && disputes != nil {
+		to.Set(features.DisputeTag, encoded)
+	}
+	if encoded, err := json.Marshal(features.Replication{MinInSync: int(from.MinISR), Established: len(from.Established())}); err == nil {
+		to.Set(features.ReplicationTag, encoded)
+	}
 }
 
 // reachable returns what clients are told of where a partition is: its leader, the replicas on fenced brokers or

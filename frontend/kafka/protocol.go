@@ -43,6 +43,8 @@ type Options struct {
 	RequestMemoryBytes int64
 	// Mirrors may be nil.
 	Mirrors Mirrors
+	// Health returns the JSON for `ringlog cluster status`. It may be nil.
+	Health func() []byte
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -61,6 +63,7 @@ type Protocol struct {
 	deleteTopics     bool
 	consumerProtocol bool
 	mirrors          Mirrors
+	health           func() []byte
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
@@ -96,6 +99,7 @@ func New(o Options) *Protocol {
 		deleteTopics:     !o.TopicDeletionDisabled,
 		consumerProtocol: !o.ConsumerProtocolDisabled,
 		mirrors:          o.Mirrors,
+		health:           o.Health,
 		log:              ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:      ratelog.New(o.Logger, clockLogInterval),
 		sessions:         newFetchSessions(max(o.FetchSessionsMax, 0)),

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/features"
@@ -17,7 +16,7 @@ import (
 const changeTimeout = 2 * time.Minute
 
 // Send has a Ringlog cluster carry out a request. Response.Error is not turned into an error.
-func Send(ctx context.Context, client *kgo.Client, r Request) (response Response, err error) {
+func Send(ctx context.Context, client kmsg.Requestor, r Request) (response Response, err error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return response, err

@@ -42,6 +42,17 @@ func (s State) rank() int { return slices.Index(states, s) }
 // Failing reports whether copying has stopped against the operator's intent.
 func (s State) Failing() bool { return s.rank() >= StateOffline.rank() }
 
+// Failing returns the state of each mirror that is failing, by name.
+func Failing(mirrors []Status) map[string]string {
+	failing := map[string]string{}
+	for i := range mirrors {
+		if m := &mirrors[i]; m.State.Failing() {
+			failing[m.Name] = string(m.State)
+		}
+	}
+	return failing
+}
+
 // Summary is the progress of a mirror, a topic or a partition. Nil values are unknown.
 type Summary struct {
 	State State `json:"state"`

@@ -1,4 +1,4 @@
-// Package clusterstatus judges a cluster's health through the Kafka protocol.
+// Package clusterstatus gathers the facts for package health through the Kafka protocol.
 package clusterstatus
 
 import (
@@ -15,7 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/admin/disks"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
+	"ringlog/internal/mirror"
 )
 
 // Status is a cluster's health as one of its brokers sees it.
@@ -33,9 +35,11 @@ type Status struct {
 	AvailableLevel      int16 `json:"available_feature_level"`
 	FinalizationPending bool  `json:"finalization_pending"`
 	// DifferingSettings do not make a cluster unhealthy: a rolling change of a setting passes through that state.
-	DifferingSettings []DifferingSetting `json:"differing_settings"`
+	DifferingSettings []health.DifferingSetting `json:"differing_settings"`
 	// Controllers are the nodes with process.roles=controller.
 	Controllers []features.Controller `json:"controllers,omitempty"`
+	// Findings are all problems. Problems has the summaries of those that make the cluster unhealthy.
+	Findings []health.Problem `json:"findings"`
 }
 
 // State is a broker's condition.
@@ -65,7 +69,7 @@ type Broker struct {
 	Backlog *features.Backlog `json:"backlog,omitempty"`
 
 	finalizedLevel int16
-	settings       map[string]string
+	facts          health.Broker
 	standalone     bool
 }
 
@@ -78,11 +82,15 @@ type Partition struct {
 	InSync    []int32 `json:"in_sync"`
 	// Disputes keep followers out of sync until an unclean election.
 	Disputes []features.Dispute `json:"disputes,omitempty"`
+
+	replication features.Replication
 }
 
 // Fetch asks the first seed broker that responds, then gives each broker timeout to respond itself.
 func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Status, error) {
-	source, metadata, err := firstMetadata(ctx, client.SeedBrokers(), metadataWithDisputes())
+	request := kmsg.NewMetadataRequest()
+	request.UnknownTags.Set(features.DisputeTag, []byte{1})
+	source, metadata, err := firstMetadata(ctx, client.SeedBrokers(), request)
 	if err != nil {
 		return Status{}, fmt.Errorf("fetching metadata: %w", err)
 	}
@@ -97,8 +105,8 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 	s.addFenced(details, source)
 	s.addQuorum(details, source)
 	s.addLevels()
-	s.addDifferingSettings()
-	s.judge()
+	mirrors, _ := mirror.Send(details, source, mirror.Request{Op: mirror.OpStatus}) // fails where the brokers' facts are partial
+	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors)})
 	return s, ctx.Err()
 }
 
@@ -162,7 +170,9 @@ func (s *Status) addPartitions(topics []kmsg.MetadataResponseTopic) {
 			for _, id := range p.Replicas {
 				s.broker(id).Replicas++
 			}
-			partition := Partition{text(topic.Topic), p.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...), readDisputes(p)}
+			partition := Partition{text(topic.Topic), p.Partition, p.Leader, p.Replicas, append([]int32{}, p.ISR...), nil, features.Replication{Established: len(p.Replicas)}}
+			readTag(&p.UnknownTags, features.DisputeTag, &partition.Disputes)
+			readTag(&p.UnknownTags, features.ReplicationTag, &partition.replication)
 			if s.offline(p) {
 				s.Offline = append(s.Offline, partition)
 				continue
@@ -210,7 +220,7 @@ func (b *Broker) responds(ctx context.Context, like *kgo.Client) bool {
 	}
 	b.readVersions(ctx, client.SeedBrokers()[0])
 	b.readSettings(ctx, client.SeedBrokers()[0])
-	b.readDisks(ctx, client.SeedBrokers()[0])
+	b.readFacts(ctx, client.SeedBrokers()[0])
 	return true
 }
 
@@ -260,30 +270,4 @@ func (s *Status) addQuorum(ctx context.Context, source *kgo.Broker) {
 	for _, b := range s.Brokers {
 		b.Quorum = roles[b.ID]
 	}
-}
-
-func (s *Status) judge() {
-	if s.Controller < 0 {
-		s.Problems = append(s.Problems, "no controller")
-	}
-	for _, b := range s.Brokers {
-		if b.State != Up {
-			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is %s", b.ID, b.State))
-		}
-		s.judgeBacklog(b)
-	}
-	for _, c := range s.Controllers {
-		if c.State != features.ControllerUp {
-			s.Problems = append(s.Problems, fmt.Sprintf("controller %d is %s", c.ID, c.State))
-		}
-	}
-	s.judgeDisks()
-	if n := len(s.Offline); n > 0 {
-		s.Problems = append(s.Problems, fmt.Sprintf("%d of %d partitions offline", n, s.Partitions))
-	}
-	if n := len(s.UnderReplicated); n > 0 {
-		s.Problems = append(s.Problems, fmt.Sprintf("%d of %d partitions under-replicated", n, s.Partitions))
-	}
-	s.judgeDisputes()
-	s.Healthy = len(s.Problems) == 0
 }

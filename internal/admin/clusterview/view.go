@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 )
@@ -118,6 +119,23 @@ type Broker struct {
 	Rates Rates `json:"rates"`
 	// Disks are in the order of the configuration. DiskBytes, DiskFreeBytes and DiskKeptFreeBytes are their sums.
 	Disks []Disk `json:"disks"`
+	// Facts is nil from older releases. Use HealthFacts.
+	Facts *health.Broker `json:"facts,omitempty"`
+}
+
+// HealthFacts returns the broker's facts, or as many of them as an older release reports.
+func (b *Broker) HealthFacts() health.Broker {
+	if b.Facts != nil {
+		return *b.Facts
+	}
+	facts := health.Broker{Partial: true, FailedLogs: int64(b.OfflineLogs) + b.PoisonedLogs}
+	if !b.Healthy {
+		facts.Failure = b.Health
+	}
+	for _, d := range b.Disks {
+		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})
+	}
+	return facts
 }
 
 // Disk has the figures of one data directory. The sizes are 0 while it is offline.

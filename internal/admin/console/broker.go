@@ -1,7 +1,6 @@
 package console
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -38,11 +37,8 @@ func (c *Console) brokerDetail(r *request) (*brokerPage, error) {
 	if at < 0 {
 		return nil, notFound("there is no broker %d", node)
 	}
-	page := &brokerPage{all.Brokers[at], []problem{}}
-	if page.Report != nil {
-		page.Problems = append(page.Problems, brokerProblems(page.brokerRow)...)
-	}
-	return page, nil
+	elsewhere := func(p problem) bool { return p.Broker == nil || int64(*p.Broker) != node }
+	return &brokerPage{all.Brokers[at], slices.DeleteFunc(findProblems(all.facts(r), nil), elsewhere)}, nil
 }
 
 // OfflineDisks counts the broker's disks that have failed or are missing.
@@ -51,29 +47,4 @@ func (b brokerRow) OfflineDisks() (count int) {
 		count += oneIf(d.State == features.DiskOffline)
 	}
 	return count
-}
-
-// diskProblems judges each disk, because a broker's total can hide a full one.
-func diskProblems(b brokerRow) (found []problem) {
-	remedy, where := "Add space, shorten the retention of the largest topics, or move replicas with `ringlog cluster balance`.", link("topics", "sort", "-size")
-	several := len(b.Report.Disks) > 1
-	if several {
-		remedy, where = "Add space, shorten the retention of the largest topics, or move replicas to another disk: see `ringlog disk --help`.", link("broker", "node", b.Node)
-	}
-	for _, d := range b.Report.Disks {
-		name := fmt.Sprintf("The disk of broker %d", b.Node)
-		if several {
-			name = fmt.Sprintf("Disk %s of broker %d", printable(d.Path), b.Node)
-		}
-		switch {
-		case d.State == features.DiskOffline:
-			found = append(found, problem{critical, name + " is offline",
-				"Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there.", where})
-		case d.State == features.DiskFull:
-			found = append(found, problem{critical, name + " is full, and it rejects appends", remedy, where})
-		case d.UsedShare() >= diskWarningShare:
-			found = append(found, problem{warning, fmt.Sprintf("%s is %s full", name, formatPercent(d.UsedShare())), remedy, where})
-		}
-	}
-	return found
 }

@@ -87,8 +87,8 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 	sampled.Members = len(described.Members)
 	d.Summary, d.SafePoll = newGroupRow(&sampled, r.seesTopic), sampled.RecordsPerPollMax
 	d.Summary.State = described.State
-	if i := slices.IndexFunc(groupTroubles, func(t groupTrouble) bool { return t.status == d.Summary.Status }); i >= 0 {
-		d.Remedy = "This group " + groupTroubles[i].summary(&d.Summary) + ". " + groupTroubles[i].remedy
+	if verdict := d.Summary.Status; verdict.Summary != "" {
+		d.Remedy = "This group " + verdict.Summary + ". " + verdict.Remedy
 	}
 	var rows []lag.Standing
 	for i := range sampled.Topics {
@@ -106,7 +106,13 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 }
 
 // Plots draws the history.
-func (d *groupDetail) Plots() []plot { return lagPlots(d.History) }
+func (d *groupDetail) Plots() []plot {
+	plots := lagPlots(d.History)
+	if d.Summary.Uncommitted > 0 {
+		plots[0].Title = "Lag in the partitions with a commit"
+	}
+	return plots
+}
 
 func lagPlots(history []clusterview.GroupPoint) []plot {
 	type point = clusterview.GroupPoint

@@ -1,122 +1,29 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/health"
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
 
-// groupRow is a group's lag, summed over the topics that the user may describe. What is not known is null.
+// groupRow is a group's lag, summed over the topics that the user may describe.
 type groupRow struct {
-	Group   string   `json:"group"`
-	State   string   `json:"state,omitempty"`
-	Status  status   `json:"status"`
-	Members int      `json:"members"`
-	Topics  []string `json:"topics"`
-	Lag     *int64   `json:"lag"`
-	Seconds *float64 `json:"lag_seconds"`
-	Change  *float64 `json:"change_per_second"`
-	Drain   *float64 `json:"drain_seconds"`
-	// NeverDrains and Measuring say why Drain is null.
-	NeverDrains bool       `json:"never_drains"`
-	Measuring   bool       `json:"measuring"`
-	Share       *float64   `json:"retention_consumed"`
-	LossAt      *time.Time `json:"loss_at"`
-	Lost        int64      `json:"lost_last_hour"`
-	Storm       bool       `json:"storm"`
-	// Unobserved counts the partitions that the figures lack.
-	Unobserved int `json:"unobserved_partitions"`
+	lagverdict.Report
+	State string `json:"state,omitempty"`
 }
 
-// groupTrouble is a status of a group that the overview reports.
-type groupTrouble struct {
-	status
-	applies func(*groupRow) bool
-	summary func(*groupRow) string
-	remedy  string
-}
-
-// fallingBehindSeconds keeps a brief burst from counting as a problem.
-const fallingBehindSeconds = 60
-
-const retentionRemedy = "Add consumers, or raise the topic's retention to gain time."
-
-func retentionSummary(g *groupRow) string {
-	return "has used " + formatPercent(*g.Share) + " of its topic's retention"
-}
-
-// groupTroubles are ordered worst first.
-var groupTroubles = []groupTrouble{
-	{status{"lost records", critical}, func(g *groupRow) bool { return g.Lost > 0 },
-		func(g *groupRow) string {
-			return "lost " + plural(g.Lost, "unread record") + " to retention in the last hour"
-		},
-		"Replay them from their source if they matter. " + retentionRemedy},
-	{status{"loss imminent", critical}, func(g *groupRow) bool { return lag.LevelOf(g.Share) == lag.LevelCritical }, retentionSummary, retentionRemedy},
-	{status{"rebalance storm", warning}, func(g *groupRow) bool { return g.Storm },
-		func(*groupRow) string { return "keeps rebalancing because members exceed their poll interval" },
-		"Lower `max.poll.records` or raise `max.poll.interval.ms`. The group's page suggests a value."},
-	{status{"near retention", warning}, func(g *groupRow) bool { return lag.LevelOf(g.Share) == lag.LevelWarning }, retentionSummary, retentionRemedy},
-	{status{"falling behind", warning}, func(g *groupRow) bool {
-		return g.Members > 0 && g.NeverDrains && orElse(g.Seconds, 0) >= fallingBehindSeconds
-	},
-		func(g *groupRow) string { return "is " + formatSeconds(*g.Seconds) + " behind and not catching up" },
-		"Add consumers, up to one per partition. If only some partitions lag, look for a stuck member or a hot key."},
-	{status{"lag incomplete", warning}, func(g *groupRow) bool { return g.Unobserved > 0 },
-		func(g *groupRow) string { return "has an unknown lag in " + plural(int64(g.Unobserved), "partition") },
-		"A partition is offline or its leader did not respond. `ringlog lag` names it."},
-}
-
-// newGroupRow sums the topics of a group for which include is true.
 func newGroupRow(g *lag.GroupStanding, include func(topic string) bool) groupRow {
-	row := groupRow{Group: g.Group, Members: g.Members, Storm: g.Storm, Topics: []string{}}
-	for i := range g.Topics {
-		t := &g.Topics[i]
-		if !include(t.Topic) {
-			continue
-		}
-		row.Topics, row.Unobserved = append(row.Topics, t.Topic), row.Unobserved+t.Unobserved
-		row.Lag, row.Change, row.Lost = sum(row.Lag, t.Lag), sum(row.Change, t.Change), row.Lost+t.Lost
-		row.Seconds, row.Drain, row.Share = greater(row.Seconds, t.Seconds), greater(row.Drain, t.Drain), greater(row.Share, t.Share)
-		row.NeverDrains, row.Measuring = row.NeverDrains || t.NeverDrains, row.Measuring || t.Measuring
-		if t.LossAt != nil && (row.LossAt == nil || t.LossAt.Before(*row.LossAt)) {
-			row.LossAt = t.LossAt
-		}
-	}
-	if row.NeverDrains || row.Measuring {
-		row.Drain = nil
-	}
-	switch i := slices.IndexFunc(groupTroubles, func(t groupTrouble) bool { return t.applies(&row) }); {
-	case i >= 0:
-		row.Status = groupTroubles[i].status
-	case row.Members == 0:
-		row.Status = status{"no members", neutral}
-	default:
-		row.Status = status{"consuming", good}
-	}
-	return row
+	return groupRow{Report: lagverdict.Judge(g, include)}
 }
 
-func sum[T int64 | float64](a, b *T) *T {
-	if a == nil || b == nil {
-		return cmp.Or(a, b)
-	}
-	return new(*a + *b)
-}
-
-func greater(a, b *float64) *float64 {
-	if orElse(b, -1) > orElse(a, -1) {
-		return b
-	}
-	return a
-}
+var greater = lagverdict.Greater
 
 // groupRows returns the monitored groups that the user may describe, and how many offsets are not monitored.
 func (c *Console) groupRows(r *request) (rows []groupRow, leftOut int) {
@@ -158,7 +65,7 @@ var groupOrders = orders[groupRow]{
 	"lag":     by(func(g groupRow) int64 { return orElse(g.Lag, -1) }),
 	"behind":  by(func(g groupRow) float64 { return orElse(g.Seconds, -1) }),
 	"status": func(a, b groupRow) int {
-		severities := []string{critical, warning, good, neutral}
+		severities := []health.Severity{critical, warning, good, neutral}
 		return slices.Index(severities, a.Status.Severity) - slices.Index(severities, b.Status.Severity)
 	},
 }
@@ -187,7 +94,7 @@ func (c *Console) groups(r *request) (list *groupList, err error) {
 	}
 	for id, state := range states {
 		if r.seesGroup(id) {
-			rows = append(rows, groupRow{Group: id, State: state, Status: status{"not sampled", neutral}, Topics: []string{}})
+			rows = append(rows, groupRow{lagverdict.Report{Group: id, Status: lagverdict.Verdict{Kind: "not-sampled", Text: "not sampled", Severity: neutral}, Topics: []string{}}, state})
 		}
 	}
 	matches := r.matcher()

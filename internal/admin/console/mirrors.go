@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"ringlog/internal/mirror"
@@ -45,15 +44,6 @@ func hideNames(m *mirror.Status, seesTopic func(string) bool, seesAll bool) {
 	if !seesAll {
 		m.Notes = []string{}
 	}
-}
-
-func mirrorProblems(mirrors []mirror.Status) (found []problem) {
-	for i := range mirrors {
-		if m := &mirrors[i]; m.State.Failing() {
-			found = append(found, problem{critical, fmt.Sprintf("Mirror %s is not copying: %s", m.Name, m.State), "`ringlog mirror status` gives the cause and the remedy.", link("mirrors")})
-		}
-	}
-	return found
 }
 
 // ShowsMirrors reports whether there are mirrors that the user may see.

@@ -11,7 +11,9 @@ import (
 
 	"ringlog/broker"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
+	"ringlog/internal/mirror"
 	"ringlog/meta"
 )
 
@@ -44,6 +46,8 @@ type brokerRow struct {
 	// State is up, unhealthy, or why the broker is missing.
 	State  string              `json:"state"`
 	Report *clusterview.Broker `json:"report"`
+
+	facts health.Broker
 }
 
 // DiskShare is how full the broker's disks are together.
@@ -60,7 +64,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 		reports []clusterview.Broker
 		topics  []topicRow
 		groups  []groupRow
-		mirrors []problem
+		mirrors map[string]string
 		history clusterview.History
 		quorum  broker.QuorumStatus
 	)
@@ -68,7 +72,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 		calls.Go(func() { quorum, _ = c.Broker().Quorum() })
 	}
 	if len(r.image.Mirrors()) > 0 {
-		calls.Go(func() { mirrors = mirrorProblems(c.Mirrors(r.ctx)) })
+		calls.Go(func() { mirrors = mirror.Failing(c.Mirrors(r.ctx)) })
 	}
 	calls.Go(func() { topics = c.topicRows(r) })
 	calls.Go(func() { groups, _ = c.groupRows(r) })
@@ -85,7 +89,9 @@ func (c *Console) overview(r *request) (*overview, error) {
 	o := &overview{Cluster: r.image.ClusterID, Controller: -1, Topics: r.image.TopicCount(), Partitions: r.image.PartitionCount(), History: history.Cluster}
 	o.addBrokers(r, c.Broker().NodeID(), reports)
 	o.addControllers(quorum.Roles(r.image).Controllers)
-	o.Problems = findProblems(o, r.image, r.missing, r.seesTopic, groups, mirrors...)
+	facts := o.facts(r)
+	facts.FailingMirrors = mirrors
+	o.Problems = findProblems(facts, groups)
 	topics = slices.DeleteFunc(topics, func(t topicRow) bool { return t.Internal })
 	slices.SortStableFunc(topics, func(a, b topicRow) int { return cmp.Compare(b.BytesIn, a.BytesIn) })
 	slices.SortStableFunc(groups, func(a, b groupRow) int { return cmp.Compare(orElse(b.Seconds, -1), orElse(a.Seconds, -1)) })
@@ -98,7 +104,9 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 		member, _ := r.image.Member(b.ID)
 		row := brokerRow{Node: b.ID, Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), Rack: b.RackName(), Voter: member.Voter || !r.image.Clustered(), State: "unreachable"}
 		if i := slices.IndexFunc(reports, func(report clusterview.Broker) bool { return report.Node == b.ID }); i >= 0 {
-			row.Report, row.State = &reports[i], "up"
+			report := reports[i]
+			row.Report, row.State, row.facts = &report, "up", report.HealthFacts()
+			report.Facts = nil // it has settings, which need DescribeConfigs
 			if !row.Report.Healthy {
 				row.State = "unhealthy"
 			}
@@ -110,9 +118,25 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 			row.State = string(r.missing[i].Reason)
 		}
 		up := row.Report != nil || row.State == olderRelease
+		if row.facts.ID, row.facts.Partial = b.ID, row.facts.Partial || row.State == olderRelease; !up {
+			row.facts.Down = row.State
+		}
 		o.BrokersUp, o.Voters, o.VotersUp = o.BrokersUp+oneIf(up), o.Voters+oneIf(row.Voter), o.VotersUp+oneIf(up && row.Voter)
 		o.Brokers = append(o.Brokers, row)
 	}
+}
+
+// facts returns what the user may know for health.Judge, except mirrors.
+func (o *overview) facts(r *request) health.Facts {
+	f := health.FromImage(r.image, r.seesTopic)
+	f.NoController, f.Controllers = o.Controller < 0, o.Controllers
+	for _, b := range o.Brokers {
+		if !r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName) {
+			b.facts.Settings = nil
+		}
+		f.Brokers = append(f.Brokers, b.facts)
+	}
+	return f
 }
 
 func (o *overview) addControllers(controllers []features.Controller) {

@@ -8,11 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 	"ringlog/internal/bench/sizing"
 	"ringlog/lag"
-	"ringlog/meta"
 )
 
 func TestShow(t *testing.T) {
@@ -92,29 +91,24 @@ func TestProblemsComeWorstFirst(t *testing.T) {
 	row := func(name string, topic lag.TopicStanding) groupRow {
 		return newGroupRow(&lag.GroupStanding{Group: name, Members: 1, Topics: []lag.TopicStanding{topic}}, func(topic string) bool { return topic != "hidden" })
 	}
-	o := &overview{Controller: -1, Brokers: []brokerRow{
-		{Node: 1, Report: &clusterview.Broker{Healthy: true, Health: "serving", Disks: []clusterview.Disk{{Bytes: 1e9, FreeBytes: 1e8}}}},
-		{Node: 2, Report: &clusterview.Broker{Health: "the disk has not responded", Disks: []clusterview.Disk{{Disk: features.Disk{State: features.DiskFull}}}}},
-		{Node: 4, Report: &clusterview.Broker{Healthy: true, Health: "serving", Disks: []clusterview.Disk{
-			{Path: "/a", Bytes: 1e12, FreeBytes: 1e12}, {Path: "/b", Bytes: 1e9, FreeBytes: 1e8}, {Path: "/c", Disk: features.Disk{State: features.DiskOffline}}}}}}}
+	facts := health.Facts{NoController: true, Brokers: []health.Broker{
+		{ID: 1, Disks: []health.Disk{{Path: "/a", State: features.DiskOnline, UsedShare: 0.9}}}, {ID: 3, Down: "fenced"},
+	}, PartitionCount: 9, Partitions: []health.Partition{{Offline: true}, {Topic: "orders", ID: 4, Offline: true}}}
 	var got []string
-	for _, p := range findProblems(o, meta.NewImage(), []clusterview.Missing{{Node: 3, Reason: clusterview.Fenced}}, nil, []groupRow{
+	for _, p := range findProblems(facts, []groupRow{
 		row("slow", lag.TopicStanding{NeverDrains: true, Seconds: new(300.0)}), row("burst", lag.TopicStanding{NeverDrains: true, Seconds: new(3.0)}),
 		row("late", lag.TopicStanding{Share: new(0.9)}), row("later", lag.TopicStanding{Share: new(0.95)}),
 		row("lossy", lag.TopicStanding{Lost: 1200}), row("unseen", lag.TopicStanding{Topic: "hidden", Lost: 1}),
 	}) {
-		got = append(got, p.Severity+": "+p.Summary)
+		got = append(got, fmt.Sprintf("%s: %s [%s]", p.Severity, p.Summary, p.Link))
 	}
-	const want = `critical: The metadata quorum has no leader, so topics and leaders cannot change
-critical: Broker 3 is fenced
-critical: Broker 2: the disk has not responded
-critical: The disk of broker 2 is full, and it rejects appends
-critical: Disk /c of broker 4 is offline
-critical: Group lossy lost 1,200 unread records to retention in the last hour
-critical: Group late has used 90% of its topic's retention (and 1 other group)
-warning: The disk of broker 1 is 90% full
-warning: Disk /b of broker 4 is 90% full
-warning: Group slow is 5 min behind and not catching up`
+	const want = `critical: No controller []
+critical: Broker 3 is fenced [/ui/broker?node=3]
+critical: 2 of 9 partitions offline, including orders-4 [/ui/topics?internal=true&sort=status]
+critical: Group lossy lost 1200 unread record(s) to retention [/ui/group?group=lossy]
+critical: Group late has used 90% of its topic's retention (and 1 other group) [/ui/groups]
+warning: Disk /a of broker 1 is at least 85% full [/ui/broker?node=1]
+warning: Group slow is 5m0s behind and not catching up [/ui/group?group=slow]`
 	if text := strings.Join(got, "\n"); text != want {
 		t.Error(text)
 	}

@@ -4,144 +4,91 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
-	"ringlog/internal/admin/clusterview"
-	"ringlog/internal/base/features"
+	"ringlog/internal/admin/health"
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/meta"
 )
 
 // Severities, which are also the style classes of badges.
 const (
-	critical = "critical"
-	warning  = "warning"
-	good     = "good"
-	neutral  = "neutral"
+	critical = health.Critical
+	warning  = health.Warning
+	good     = lagverdict.Good
+	neutral  = lagverdict.Neutral
 )
 
-// diskWarningShare is how full a disk may be without a warning.
-const diskWarningShare = 0.85
-
-// problem is something that needs an operator. Remedy marks commands with backquotes.
+// problem has the page that shows more about it.
 type problem struct {
-	Severity string `json:"severity"`
-	Summary  string `json:"summary"`
-	Remedy   string `json:"remedy"`
-	Link     string `json:"link,omitempty"`
+	health.Problem
+	Link string `json:"link,omitempty"`
 }
 
-// findProblems returns the critical problems first. It names only topics that are visible.
-func findProblems(o *overview, image *meta.Image, missing []clusterview.Missing, visible func(topic string) bool, groups []groupRow, others ...problem) []problem {
+// findProblems returns the problems of the cluster and of its groups, the critical ones first.
+func findProblems(facts health.Facts, groups []groupRow) []problem {
 	found := []problem{}
-	if o.Controller < 0 {
-		found = append(found, problem{critical, "The metadata quorum has no leader, so topics and leaders cannot change",
-			fmt.Sprintf("Bring a majority of the %d voters back. If their disks are lost, see `ringlog cluster recover --help`.", o.Voters), ""})
-	}
-	for _, m := range missing {
-		if m.Reason == clusterview.OlderRelease {
-			found = append(found, problem{warning, fmt.Sprintf("Broker %d runs an older release", m.Node), "Finish the rolling upgrade. Until then its figures are left out.", ""})
-			continue
+	for _, p := range health.Judge(facts) {
+		where := ""
+		switch {
+		case p.Broker != nil:
+			where = link("broker", "node", *p.Broker)
+		case p.Kind == health.MirrorFailing:
+			where = link("mirrors")
+		case strings.HasPrefix(string(p.Kind), "partitions-"):
+			where = link("topics", "sort", "status", "internal", true)
 		}
-		found = append(found, problem{critical, fmt.Sprintf("Broker %d is %s", m.Node, m.Reason),
-			fmt.Sprintf("Check its process, log and network, and start it again. If it is gone for good, run `ringlog cluster decommission %d`.", m.Node), ""})
-	}
-	for _, c := range o.Controllers {
-		if c.State != features.ControllerUp {
-			found = append(found, problem{critical, fmt.Sprintf("Controller %d is %s", c.ID, c.State),
-				"Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory.", ""})
+		if p.Summary = strings.ToUpper(p.Summary[:1]) + p.Summary[1:]; p.Example != "" {
+			p.Summary += ", including " + p.Example
 		}
+		found = append(found, problem{p, where})
 	}
-	for _, b := range o.Brokers {
-		if b.Report != nil {
-			found = append(found, brokerProblems(b)...)
-		}
-	}
-	found = slices.Concat(found, partitionProblems(image, visible), groupProblems(groups), others)
+	found = append(found, groupProblems(groups)...)
 	slices.SortStableFunc(found, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
-	return append([]problem{}, found...)
-}
-
-func brokerProblems(b brokerRow) (found []problem) {
-	report := b.Report
-	if report.Health != "serving" {
-		severity := critical
-		if report.Healthy {
-			severity = warning
-		}
-		found = append(found, problem{severity, fmt.Sprintf("Broker %d: %s", b.Node, report.Health), "Read its log, and run `ringlog doctor` on its host.", ""})
-	}
-	return append(found, diskProblems(b)...)
-}
-
-// The conditions of a partition, worst first.
-const (
-	offline         = "offline"
-	belowMinISR     = "below min.insync.replicas"
-	underReplicated = "under-replicated"
-	inSync          = "in sync"
-)
-
-var conditions = []string{offline, belowMinISR, underReplicated, inSync}
-
-// status is a short judgement with its severity.
-type status struct {
-	Text     string `json:"text"`
-	Severity string `json:"severity"`
-}
-
-func partitionStatus(image *meta.Image, p *meta.Partition) status {
-	switch {
-	case image.Leaderless(p):
-		return status{offline, critical}
-	case len(p.ISR) < min(int(p.MinISR), len(p.Established())):
-		return status{belowMinISR, critical}
-	case len(p.ISR) < len(p.Established()):
-		return status{underReplicated, warning}
-	}
-	return status{inSync, good}
-}
-
-var partitionRemedies = map[string]string{
-	offline:         "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records.",
-	belowMinISR:     "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync.",
-	underReplicated: "They have fewer copies than configured. Replicas catch up once their broker runs; if they stay behind, see `ringlog cluster status`.",
-}
-
-func partitionProblems(image *meta.Image, visible func(string) bool) (found []problem) {
-	counts, examples := map[status]int{}, map[status]string{}
-	for topic, p := range image.Partitions() {
-		if s := partitionStatus(image, p); s.Text != inSync {
-			if counts[s]++; examples[s] == "" && !topic.Internal && visible(topic.Name) {
-				examples[s] = fmt.Sprintf(", including %s-%d", topic.Name, p.ID)
-			}
-		}
-	}
-	for _, s := range []status{{offline, critical}, {belowMinISR, critical}, {underReplicated, warning}} {
-		if counts[s] > 0 {
-			found = append(found, problem{s.Severity, fmt.Sprintf("%s %s%s", plural(counts[s], "partition"), s.Text, examples[s]),
-				partitionRemedies[s.Text], link("topics", "sort", "status", "internal", true)})
-		}
-	}
 	return found
 }
 
-// groupProblems names one group for each kind of trouble, and counts the others.
+// groupProblems names one group for each verdict, and counts the others.
 func groupProblems(groups []groupRow) (found []problem) {
-	for _, kind := range groupTroubles {
-		var first *groupRow
-		count := 0
+	for _, rule := range lagverdict.Rules {
+		var having []*groupRow
 		for i := range groups {
-			if g := &groups[i]; g.Status == kind.status {
-				first, count = cmp.Or(first, g), count+1
+			if g := &groups[i]; g.Status.Kind == rule.Kind && g.Status.IsProblem() {
+				having = append(having, g)
 			}
 		}
-		if first == nil {
+		if len(having) == 0 {
 			continue
 		}
-		p := problem{kind.Severity, fmt.Sprintf("Group %s %s", printable(first.Group), kind.summary(first)), kind.remedy, link("group", "group", first.Group)}
-		if count > 1 {
-			p.Summary, p.Link = fmt.Sprintf("%s (and %s)", p.Summary, plural(count-1, "other group")), link("groups")
+		g := having[0]
+		p := problem{health.Problem{Kind: rule.Kind, Severity: rule.Severity, Summary: "Group " + printable(g.Group) + " " + g.Status.Summary, Remedy: g.Status.Remedy}, link("group", "group", g.Group)}
+		if len(having) > 1 {
+			p.Summary, p.Link = fmt.Sprintf("%s (and %s)", p.Summary, plural(len(having)-1, "other group")), link("groups")
 		}
 		found = append(found, p)
 	}
 	return found
+}
+
+// status is a short judgement with its severity.
+type status struct {
+	Text     string          `json:"text"`
+	Severity health.Severity `json:"severity"`
+}
+
+var inSync = status{"in sync", good}
+
+func partitionStatus(image *meta.Image, p *meta.Partition) status {
+	if rule := health.DescribePartition(image, p).Worst(); rule != nil {
+		return status{rule.Condition, rule.Severity}
+	}
+	return inSync
+}
+
+// rank orders the conditions of partitions, worst first.
+func (s status) rank() int {
+	if s == inSync {
+		return len(health.Rules)
+	}
+	return slices.IndexFunc(health.Rules, func(r health.Rule) bool { return r.Condition == s.Text })
 }

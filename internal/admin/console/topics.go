@@ -21,7 +21,7 @@ type topicRow struct {
 
 func newTopicRow(image *meta.Image, topic *meta.Topic, usage clusterview.Topic) topicRow {
 	row := topicRow{Name: topic.Name, Internal: topic.Internal, Tiered: topic.Tiered(), Mirrored: topic.ReadOnly(), Partitions: len(topic.Partitions), Replicas: topic.ReplicationFactor(),
-		Status: status{inSync, good}, Topic: usage}
+		Status: inSync, Topic: usage}
 	for i := range topic.Partitions {
 		if s := partitionStatus(image, &topic.Partitions[i]); s.rank() < row.Status.rank() {
 			row.Status = s
@@ -29,9 +29,6 @@ func newTopicRow(image *meta.Image, topic *meta.Topic, usage clusterview.Topic) 
 	}
 	return row
 }
-
-// rank orders the conditions of partitions, worst first.
-func (s status) rank() int { return slices.Index(conditions, s.Text) }
 
 // topicRows returns the topics that the user may describe, by name.
 func (c *Console) topicRows(r *request) []topicRow {

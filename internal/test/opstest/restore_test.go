@@ -146,6 +146,7 @@ func TestSnapshotsConflictWithNewRecords(t *testing.T) {
 	must(t, s.Nodes[2].Start(t.Context()))
 	s.eventually("cluster status", "3 partitions have a follower with committed records that the leader lacks")
 	s.eventually("cluster status", "1 to 1")
+	s.expectDisputesEverywhere(3)
 	s.run("cluster elect orders --unclean", "records from offset 1 on may be lost")
 	s.expect(slices.Delete(s.written, 3, 6))
 }

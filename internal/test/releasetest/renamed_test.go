@@ -3,5 +3,7 @@ package releasetest
 // formerTypeNames maps "directory.Type" to the names, separated by blanks, under which the baselines list its JSON
 // fields. Add a line when the fields of a type move to a type of another name.
 var formerTypeNames = map[string]string{
+	"lagverdict.Report":     "groupRow",
+	"health.Problem":        "problem",
 	"clusterview.Rebalance": "rebalanceShape",
 }

@@ -82,6 +82,8 @@ func TestUnmountedStoreLosesNothing(t *testing.T) {
 	s.contains(output, "store mismatch")
 	s.contains(s.single.Log(), "tiered storage does not match the metadata")
 	s.contains(s.single.Metric(mismatchMetric), "1")
+	output, _ = s.cli("cluster", "status")
+	s.contains(output, "has a tiered store that does not match the metadata")
 
 	s.single.Stop()
 	check(t, os.Remove(at.path))

@@ -1,0 +1,69 @@
+package clusterstatus
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/disks"
+	"ringlog/internal/admin/health"
+	"ringlog/internal/base/features"
+)
+
+// readTag decodes the JSON of a tagged field over value, and reports whether it could.
+func readTag[T any](tags *kmsg.Tags, wanted uint32, value *T) (ok bool) {
+	tags.Each(func(tag uint32, encoded []byte) {
+		ok = ok || tag == wanted && json.Unmarshal(encoded, value) == nil
+	})
+	return ok
+}
+
+func (b *Broker) readBacklog(encoded []byte) {
+	if json.Unmarshal(encoded, &b.facts.Backlog) == nil {
+		b.Backlog = new(b.facts.Backlog)
+	}
+}
+
+// readFacts asks a broker about itself. Kafka and older releases disclose only their disks.
+func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
+	request := kmsg.NewPtrListPartitionReassignmentsRequest()
+	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
+	request.UnknownTags.Set(features.HealthTag, []byte{1})
+	response, err := request.RequestWith(ctx, broker)
+	complete := err == nil && readTag(&response.UnknownTags, features.HealthTag, &b.facts)
+	b.facts.Partial = !complete && b.Version != ""
+	if b.Disks, _ = disks.Describe(ctx, broker, b.ID, false); complete {
+		return
+	}
+	for _, d := range b.Disks {
+		b.facts.Disks = append(b.facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: 1 - float64(max(d.UsableBytes, 0)+1)/float64(max(d.TotalBytes, 0)+1)})
+	}
+}
+
+// judge completes the facts and sets the results of health.Judge.
+func (s *Status) judge(f health.Facts) {
+	f.NoController, f.Controllers, f.PartitionCount = s.Controller < 0, s.Controllers, s.Partitions
+	if s.FinalizationPending {
+		f.PendingLevel = int(s.AvailableLevel)
+	}
+	for _, b := range s.Brokers {
+		if b.facts.ID = b.ID; b.State != Up {
+			b.facts.Down = string(b.State)
+		}
+		f.Brokers = append(f.Brokers, b.facts)
+	}
+	for i, p := range slices.Concat(s.Offline, s.UnderReplicated) {
+		f.Partitions = append(f.Partitions, health.Partition{Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
+			InSync: len(p.InSync), MinInSync: p.replication.MinInSync, Established: p.replication.Established, Replicas: len(p.Replicas)})
+	}
+	s.Findings, s.DifferingSettings = health.Judge(f), f.DifferingSettings()
+	for _, p := range s.Findings {
+		if p.Unhealthy {
+			s.Problems = append(s.Problems, p.Summary)
+		}
+	}
+	s.Healthy = len(s.Problems) == 0
+}

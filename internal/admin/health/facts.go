@@ -1,0 +1,141 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+// Facts is what is known of a cluster.
+type Facts struct {
+	NoController bool
+	Brokers      []Broker
+	Controllers  []features.Controller
+	// Partitions may omit those with all replicas in sync. PartitionCount includes them.
+	Partitions     []Partition
+	PartitionCount int
+	// PendingLevel is the feature level that awaits finalization, or 0.
+	PendingLevel int
+	// FailingMirrors has the state of each mirror that has stopped copying, by name.
+	FailingMirrors map[string]string
+}
+
+// Broker is what is known of one broker. Brokers exchange it as JSON between releases: add fields, and change none.
+type Broker struct {
+	ID int32 `json:"-"`
+	// Down is "fenced" or "unreachable" for a broker that is not up.
+	Down string `json:"-"`
+	// Partial says that the broker did not send this structure, so that a zero field may mean unknown.
+	Partial bool `json:"-"`
+	// Failure is why /healthz fails.
+	Failure            string            `json:"failure,omitempty"`
+	Disks              []Disk            `json:"disks,omitempty"`
+	Backlog            features.Backlog  `json:"backlog,omitzero"`
+	FailedLogs         int64             `json:"failed_logs,omitempty"`
+	CorruptRanges      int64             `json:"corrupt_ranges,omitempty"`
+	UncleanableLogs    int64             `json:"uncleanable_logs,omitempty"`
+	DiskWaitSeconds    int               `json:"disk_wait_seconds,omitempty"`
+	TransactionSeconds int               `json:"transaction_seconds,omitempty"` // for which one has blocked consumers
+	TierMismatch       bool              `json:"tier_mismatch,omitempty"`
+	TierFailing        int64             `json:"tier_failing,omitempty"` // partitions
+	RejectedTLS        []string          `json:"rejected_tls,omitempty"` // ports
+	Settings           map[string]string `json:"settings,omitempty"`     // only for those who may describe them
+}
+
+// Disk is one data directory.
+type Disk struct {
+	Path      string             `json:"path"`
+	State     features.DiskState `json:"state"`
+	UsedShare float64            `json:"used_share"`
+}
+
+// Partition is the replication state of one partition.
+type Partition struct {
+	Topic             string // empty if the user may not see it
+	ID                int32
+	Offline, Disputed bool
+	// Replicas includes those that a reassignment is adding, and Established does not.
+	InSync, MinInSync, Established, Replicas int
+}
+
+// DescribePartition reads a partition's facts from the metadata.
+func DescribePartition(image *meta.Image, p *meta.Partition) Partition {
+	return Partition{ID: p.ID, Offline: image.Leaderless(p), Disputed: p.Disputed(),
+		InSync: len(p.ISR), MinInSync: int(p.MinISR), Established: len(p.Established()), Replicas: len(p.Replicas)}
+}
+
+// FromImage returns the facts that the metadata holds, without the names of the topics that are not visible.
+func FromImage(image *meta.Image, visible func(topic string) bool) Facts {
+	f := Facts{PartitionCount: image.PartitionCount()}
+	if image.Clustered() && image.Level() < meta.LevelMax {
+		f.PendingLevel = int(meta.LevelMax)
+	}
+	for topic, p := range image.Partitions() {
+		if facts := DescribePartition(image, p); facts.Worst() != nil {
+			if visible(topic.Name) {
+				facts.Topic = topic.Name
+			}
+			f.Partitions = append(f.Partitions, facts)
+		}
+	}
+	return f
+}
+
+// SharedSettings should be equal on all brokers, like the defaults of topic settings.
+var SharedSettings = []string{
+	"default.replication.factor", "offsets.retention.minutes", "offsets.topic.replication.factor",
+	"transaction.state.log.min.isr", "transaction.state.log.replication.factor",
+}
+
+// Settings returns a broker's values of the settings that should be equal on all brokers.
+func Settings(defaults *meta.Defaults) map[string]string {
+	settings := map[string]string{}
+	for _, key := range meta.TopicConfigKeys() {
+		settings[key.Name] = defaults.DescribeTopic(&meta.Topic{}, key).Value
+	}
+	for _, name := range SharedSettings {
+		if key, known := meta.BrokerConfigKey(name); known {
+			settings[name] = strings.TrimSpace(defaults.DescribeBroker(key).Value)
+		}
+	}
+	return settings
+}
+
+// DifferingSetting is a setting on which brokers disagree.
+type DifferingSetting struct {
+	// Name is that of the topic setting, if this is its default.
+	Name   string           `json:"name"`
+	Values map[int32]string `json:"values"` // by broker
+}
+
+// String lists the values in broker order.
+func (d DifferingSetting) String() string {
+	var values []string
+	for _, id := range slices.Sorted(maps.Keys(d.Values)) {
+		values = append(values, fmt.Sprintf("%s on broker %d", d.Values[id], id))
+	}
+	return d.Name + " is " + strings.Join(values, ", ")
+}
+
+// DifferingSettings compares each setting among the brokers that report it, which an older release may not.
+func (f *Facts) DifferingSettings() []DifferingSetting {
+	values, differing := map[string]map[int32]string{}, []DifferingSetting{}
+	for _, b := range f.Brokers {
+		for name, value := range b.Settings { // in any order: the names are sorted below
+			if values[name] == nil {
+				values[name] = map[int32]string{}
+			}
+			values[name][b.ID] = value
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if distinct := slices.Compact(slices.Sorted(maps.Values(values[name]))); len(distinct) > 1 {
+			differing = append(differing, DifferingSetting{name, values[name]})
+		}
+	}
+	return differing
+}

@@ -1,0 +1,123 @@
+// Package health turns facts about a cluster into problems. It is pure: `cluster status` gathers the facts through the
+// Kafka protocol, the console through clusterview, and the metrics from their own broker.
+//
+// A new kind of problem is a row of Rules, the fact that the row reads, and a row in docs/troubleshooting.md.
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Kind names a class of problems. It appears in JSON and in metric labels, and never changes.
+type Kind string
+
+// Severity says how urgent a problem is.
+type Severity string
+
+// The severities.
+const (
+	Critical Severity = "critical" // records are unavailable or at risk, or a node is down
+	Warning  Severity = "warning"
+)
+
+// Problem is something that needs an operator.
+type Problem struct {
+	Kind     Kind     `json:"kind"`
+	Severity Severity `json:"severity"`
+	// Unhealthy makes `cluster status` fail.
+	Unhealthy bool   `json:"unhealthy"`
+	Summary   string `json:"summary"`
+	// Remedy marks commands with backquotes.
+	Remedy string `json:"remedy"`
+	// Broker is set if the problem is that of one broker, and Example if it counts partitions of which one is visible.
+	Broker  *int32 `json:"broker,omitempty"`
+	Example string `json:"example,omitempty"`
+}
+
+// Rule finds one kind of problem. It has one of the four functions, of which an empty text means no problem.
+type Rule struct {
+	Kind      Kind
+	Severity  Severity
+	Unhealthy bool
+	// Gathered says that no single broker has the facts, so that its metrics lack the kind.
+	Gathered bool
+	// Condition is what a partition with this problem is called in lists.
+	Condition string
+	// summary follows the subject for a disk, and is a format for the count and the total for partitions.
+	// remedy may have {broker} and {topics}.
+	summary, remedy string
+
+	cluster   func(*Facts) (summaries []string)
+	broker    func(*Facts, *Broker) (predicate string)
+	disk      func(Disk) bool
+	partition func(Partition) bool
+}
+
+// Judge returns the problems of a cluster, the critical ones first.
+func Judge(f Facts) []Problem {
+	problems := []Problem{}
+	for i := range Rules {
+		problems = append(problems, Rules[i].find(&f)...)
+	}
+	return problems
+}
+
+func (r *Rule) find(f *Facts) (found []Problem) {
+	add := func(summary, placeholder, value string) *Problem {
+		found = append(found, Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: strings.ReplaceAll(r.remedy, placeholder, value)})
+		return &found[len(found)-1]
+	}
+	if r.cluster != nil {
+		for _, summary := range r.cluster(f) {
+			if summary != "" {
+				add(summary, "", "")
+			}
+		}
+	}
+	for _, b := range f.Brokers {
+		if r.broker != nil && r.broker(f, &b) != "" {
+			add(fmt.Sprintf("broker %d %s", b.ID, r.broker(f, &b)), "{broker}", fmt.Sprint(b.ID)).Broker = &b.ID
+		}
+		for _, d := range b.Disks {
+			if r.disk != nil && r.disk(d) {
+				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), "", "").Broker = &b.ID
+			}
+		}
+	}
+	count, example, topics := 0, "", []string{}
+	for _, p := range f.Partitions {
+		if r.partition == nil || !r.partition(p) {
+			continue
+		}
+		if count++; p.Topic != "" && len(topics) < topicsNamedMax && !slices.Contains(topics, p.Topic) {
+			if topics = append(topics, p.Topic); example == "" && !strings.HasPrefix(p.Topic, "__") {
+				example = fmt.Sprintf("%s-%d", p.Topic, p.ID)
+			}
+		}
+	}
+	if len(topics) == 0 {
+		topics = []string{"TOPIC"}
+	}
+	if count > 0 {
+		add(fmt.Sprintf(r.summary, count, f.PartitionCount), "{topics}", strings.Join(topics, " ")).Example = example
+	}
+	return found
+}
+
+// topicsNamedMax bounds the topics in a remedy.
+const topicsNamedMax = 20
+
+// Worst returns the first rule that applies to a partition, or nil if it is in sync.
+func (p Partition) Worst() *Rule {
+	if !p.Offline && !p.Disputed && p.InSync >= p.Replicas {
+		return nil
+	}
+	for i := range Rules {
+		if r := &Rules[i]; r.partition != nil && r.partition(p) {
+			return r
+		}
+	}
+	return nil
+}

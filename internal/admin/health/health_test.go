@@ -1,0 +1,79 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"ringlog/internal/base/features"
+)
+
+func TestFactsBecomeProblems(t *testing.T) {
+	broker := func(b Broker) Facts { b.ID = 2; return Facts{Brokers: []Broker{{ID: 1}, b}} }
+	disk := func(state features.DiskState, share float64) []Disk { return []Disk{{"/a", state, share}} }
+	partition := func(p Partition) Facts { return Facts{Partitions: []Partition{p}, PartitionCount: 6} }
+	covered := map[Kind]bool{}
+	for _, c := range []struct {
+		facts Facts
+		want  string
+	}{
+		{broker(Broker{Backlog: features.Backlog{Logs: 999, Seconds: 4}, DiskWaitSeconds: 4, TransactionSeconds: 900, Disks: disk(features.DiskOnline, 0.84)}), ""},
+		{Facts{NoController: true, Brokers: []Broker{{Failure: "no leader"}}}, "no-controller: no controller"},
+		{broker(Broker{Down: "fenced", Partial: true}), "broker-down: broker 2 is fenced"},
+		{Facts{Controllers: []features.Controller{{ID: 8, State: features.ControllerUp}, {ID: 9, State: features.ControllerUnreachable}}}, "controller-down: controller 9 is unreachable"},
+		{broker(Broker{Failure: "offline", FailedLogs: 3, Disks: disk(features.DiskOffline, 1)}), "disk-offline: disk /a of broker 2 is offline"},
+		{broker(Broker{Failure: "poisoned", FailedLogs: 3}), "logs-failed: broker 2 has 3 log(s) that reject appends"},
+		{broker(Broker{Failure: "stopping"}), "broker-unhealthy: broker 2 fails its health check: stopping"},
+		{partition(Partition{Offline: true, MinInSync: 2, Established: 3, Replicas: 3}), "partitions-offline: 1 of 6 partitions offline"},
+		{partition(Partition{Disputed: true, InSync: 2, MinInSync: 2, Established: 3, Replicas: 3}), "partitions-disputed: 1 partitions have a follower with committed records that the leader lacks"},
+		{partition(Partition{InSync: 1, MinInSync: 2, Established: 3, Replicas: 3}),
+			"partitions-below-min-isr: 1 of 6 partitions below min.insync.replicas; partitions-under-replicated: 1 of 6 partitions under-replicated"},
+		{partition(Partition{InSync: 3, MinInSync: 2, Established: 3, Replicas: 4}), "partitions-reassigning: 1 of 6 partitions have new replicas that are not in sync yet"},
+		{broker(Broker{Disks: disk(features.DiskFull, 0.99)}), "disk-full: disk /a of broker 2 is full, and it rejects appends"},
+		{broker(Broker{Disks: disk(features.DiskOnline, 0.85)}), "disk-nearly-full: disk /a of broker 2 is at least 85% full"},
+		{broker(Broker{DiskWaitSeconds: 5}), "disk-stalled: broker 2 has waited 5 s for a disk"},
+		{broker(Broker{CorruptRanges: 1}), "corrupt-records: broker 2 has 1 corrupt range(s)"},
+		{broker(Broker{TransactionSeconds: 901}), "transaction-stuck: broker 2 has a transaction that has blocked read-committed consumers for 901 s"},
+		{Facts{FailingMirrors: map[string]string{"east": "denied"}}, "mirror-failing: mirror east is not copying: denied"},
+		{broker(Broker{Backlog: features.Backlog{Logs: 1000}}), "metadata-backlog: broker 2 is behind the metadata: it has yet to create 1000 logs"},
+		{broker(Broker{Backlog: features.Backlog{Seconds: 5}}), "metadata-backlog: broker 2 is behind the metadata: it has been opening logs for 5 s"},
+		{broker(Broker{TierMismatch: true}), "tier-store-mismatch: broker 2 has a tiered store that does not match the metadata"},
+		{broker(Broker{TierFailing: 4}), "tier-failing: broker 2 cannot update the tiered storage of 4 partition(s)"},
+		{broker(Broker{UncleanableLogs: 1}), "compaction-failing: broker 2 cannot compact 1 log(s)"},
+		{broker(Broker{RejectedTLS: []string{"kafka"}}), "tls-files-rejected: broker 2 rejected the TLS files on disk for kafka"},
+		{Facts{Brokers: []Broker{{ID: 1, Settings: map[string]string{"a": "1", "b": "1"}}, {ID: 2, Settings: map[string]string{"a": "2"}}}},
+			"settings-differ: brokers differ: a is 1 on broker 1, 2 on broker 2"},
+		{Facts{PendingLevel: 3}, "upgrade-pending: finalization of level 3 is pending: upgrade every node, then run ringlog cluster upgrade finalize"},
+		{broker(Broker{Partial: true}), "health-unknown: broker 2 reports only part of its health"},
+	} {
+		var got []string
+		for _, p := range Judge(c.facts) {
+			got, covered[p.Kind] = append(got, fmt.Sprintf("%s: %s", p.Kind, p.Summary)), true
+			if p.Remedy == "" || strings.Contains(p.Remedy, "{") {
+				t.Errorf("%s has the remedy %q", p.Kind, p.Remedy)
+			}
+		}
+		if text := strings.Join(got, "; "); text != c.want {
+			t.Errorf("got %q, want %q", text, c.want)
+		}
+	}
+	if len(covered) != len(Rules) {
+		t.Errorf("%d of %d kinds have a case", len(covered), len(Rules))
+	}
+	if !slices.IsSortedFunc(Rules, func(a, b Rule) int { return strings.Compare(string(a.Severity), string(b.Severity)) }) {
+		t.Error("critical rules must come first")
+	}
+}
+
+func TestRemedyNamesOnlyVisibleTopics(t *testing.T) {
+	for topics, want := range map[string]string{"": "--unclean TOPIC`", ",a,a,b": "--unclean a b`"} {
+		var f Facts
+		for topic := range strings.SplitSeq(topics, ",") {
+			f.Partitions = append(f.Partitions, Partition{Topic: topic, Disputed: true})
+		}
+		if remedy := Judge(f)[0].Remedy; !strings.Contains(remedy, want) {
+			t.Errorf("%q lacks %q", remedy, want)
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ringlog/internal/base/features"
+)
+
+const (
+	// A broker is far behind its metadata from either of these on. Less than that passes within seconds.
+	backlogLogsMax, backlogSecondsMax = 1000, 5
+	// The next two are also the thresholds of RinglogDiskHangs and RinglogTransactionStuck.
+	diskWaitSecondsMax    = 5
+	transactionSecondsMax = 900
+	diskShareMax          = 0.85
+
+	spaceRemedy = "Add space, shorten the retention of the largest topics, or move replicas with `ringlog cluster balance` or `ringlog disk move`."
+)
+
+// MirrorFailing is the kind of a mirror that has stopped copying.
+const MirrorFailing Kind = "mirror-failing"
+
+// Rules has every kind of problem, the critical ones first.
+var Rules = []Rule{
+	{Kind: "no-controller", Severity: Critical, Unhealthy: true,
+		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
+		remedy:  "The metadata quorum has no leader, so topics and leaders cannot change. Bring a majority of the voters back. If their disks are lost, see `ringlog cluster recover --help`."},
+	{Kind: "broker-down", Severity: Critical, Unhealthy: true, Gathered: true,
+		broker: func(_ *Facts, b *Broker) string { return when(b.Down != "", "is %s", b.Down) },
+		remedy: "Check its process, log and network, and start it again. If it is gone for good, run `ringlog cluster decommission {broker}`."},
+	{Kind: "controller-down", Severity: Critical, Unhealthy: true, Gathered: true, cluster: controllersDown,
+		remedy: "Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory."},
+	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, summary: "is offline", disk: isOffline,
+		remedy: "Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there."},
+	{Kind: "logs-failed", Severity: Critical, Unhealthy: true,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.FailedLogs > 0 && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
+		},
+		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker."},
+	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true,
+		broker: func(f *Facts, b *Broker) string {
+			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)
+			return when(b.Failure != "" && !explained, "fails its health check: %s", b.Failure)
+		},
+		remedy: "Read its log, and run `ringlog doctor` on its host."},
+	{Kind: "partitions-offline", Severity: Critical, Unhealthy: true, Condition: "offline", summary: "%d of %d partitions offline",
+		partition: func(p Partition) bool { return p.Offline },
+		remedy:    "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records."},
+	{Kind: "partitions-disputed", Severity: Critical, Unhealthy: true, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
+		partition: func(p Partition) bool { return p.Disputed },
+		remedy:    "That follower stays out of sync until you act. `ringlog cluster status` lists the offsets. Export them on its host with `ringlog dump`, then discard them with `ringlog cluster elect --unclean {topics}`."},
+	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
+		partition: func(p Partition) bool { return !p.Offline && p.InSync < min(p.MinInSync, p.Established) },
+		remedy:    "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync."},
+	{Kind: "disk-full", Severity: Critical, summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
+	{Kind: "disk-stalled", Severity: Critical,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.DiskWaitSeconds >= diskWaitSecondsMax, "has waited %d s for a disk", b.DiskWaitSeconds)
+		},
+		remedy: "Check the device (dmesg, cloud volume status). The broker resumes without loss when it responds."},
+	{Kind: "corrupt-records", Severity: Critical,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.CorruptRanges > 0, "has %d corrupt range(s)", b.CorruptRanges)
+		},
+		remedy: "Consumers that reach them stop. Its log lists the offsets. Move consumers past them with `ringlog group reset`, and replace the disk."},
+	{Kind: "transaction-stuck", Severity: Critical,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.TransactionSeconds > transactionSecondsMax, "has a transaction that has blocked read-committed consumers for %d s", b.TransactionSeconds)
+		},
+		remedy: "Find it with `ringlog txn list`."},
+	{Kind: MirrorFailing, Severity: Critical, Gathered: true, cluster: mirrorsFailing, remedy: "`ringlog mirror status` gives the cause and the remedy."},
+
+	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
+		partition: func(p Partition) bool { return !p.Offline && !p.Disputed && p.InSync < p.Established },
+		remedy:    "They have fewer copies than configured. Replicas catch up once their broker runs; if they stay behind, check its disk and network."},
+	{Kind: "partitions-reassigning", Severity: Warning, Unhealthy: true, Condition: "reassigning", summary: "%d of %d partitions have new replicas that are not in sync yet",
+		partition: func(p Partition) bool {
+			return !p.Offline && !p.Disputed && p.InSync >= p.Established && p.InSync < p.Replicas
+		},
+		remedy: "A reassignment is copying them. Wait for it before you stop a broker."},
+	{Kind: "metadata-backlog", Severity: Warning, Unhealthy: true,
+		broker: func(_ *Facts, b *Broker) string {
+			if b.Backlog.Logs >= backlogLogsMax {
+				return fmt.Sprintf("is behind the metadata: it has yet to create %d logs", b.Backlog.Logs)
+			}
+			return when(b.Backlog.Seconds >= backlogSecondsMax, "is behind the metadata: it has been opening logs for %d s", b.Backlog.Seconds)
+		},
+		remedy: "Wait for it before you stop a broker. If the backlog does not shrink, check its disk."},
+	{Kind: "disk-nearly-full", Severity: Warning, summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
+		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
+	{Kind: "tier-store-mismatch", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.TierMismatch, "has a tiered store that does not match the metadata")
+		},
+		remedy: "It uploads nothing, so its disks fill. `ringlog tier status` gives the cause. After a restore, see `ringlog tier take --help`."},
+	{Kind: "tier-failing", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.TierFailing > 0, "cannot update the tiered storage of %d partition(s)", b.TierFailing)
+		},
+		remedy: "Its disks fill meanwhile. `ringlog tier status` shows the error."},
+	{Kind: "compaction-failing", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.UncleanableLogs > 0, "cannot compact %d log(s)", b.UncleanableLogs)
+		},
+		remedy: "They grow meanwhile. Its log says which failed and why."},
+	{Kind: "tls-files-rejected", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(len(b.RejectedTLS) > 0, "rejected the TLS files on disk for %s", strings.Join(b.RejectedTLS, ", "))
+		},
+		remedy: "It uses the previous ones, and may not start again. Its log has the reason. Replace the files before a restart."},
+	{Kind: "settings-differ", Severity: Warning, Gathered: true, cluster: settingsDiffer,
+		remedy: "Each broker applies its own value to its replicas. Unless a rolling change is under way, set the same value on all."},
+	{Kind: "upgrade-pending", Severity: Warning,
+		cluster: func(f *Facts) []string {
+			return []string{when(f.PendingLevel > 0, "finalization of level %d is pending: upgrade every node, then run ringlog cluster upgrade finalize", f.PendingLevel)}
+		},
+		remedy: "Until then any node can roll back, and the features of that level are rejected."},
+	{Kind: "health-unknown", Severity: Warning, Gathered: true,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.Partial && b.Down == "", "reports only part of its health")
+		},
+		remedy: "It runs an older release, or you lack Describe on the cluster. Query its `/healthz`, and finish the rolling upgrade."},
+}
+
+// when returns the formatted text if the condition holds, else "".
+func when(condition bool, format string, arguments ...any) string {
+	if !condition {
+		return ""
+	}
+	return fmt.Sprintf(format, arguments...)
+}
+
+func isOffline(d Disk) bool { return d.State == features.DiskOffline }
+
+func controllersDown(f *Facts) (summaries []string) {
+	for _, c := range f.Controllers {
+		summaries = append(summaries, when(c.State != features.ControllerUp, "controller %d is %s", c.ID, c.State))
+	}
+	return summaries
+}
+
+func mirrorsFailing(f *Facts) (summaries []string) {
+	for _, name := range slices.Sorted(maps.Keys(f.FailingMirrors)) {
+		summaries = append(summaries, fmt.Sprintf("mirror %s is not copying: %s", name, f.FailingMirrors[name]))
+	}
+	return summaries
+}
+
+func settingsDiffer(f *Facts) (summaries []string) {
+	for _, setting := range f.DifferingSettings() {
+		summaries = append(summaries, "brokers differ: "+setting.String())
+	}
+	return summaries
+}

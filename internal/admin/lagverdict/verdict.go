@@ -1,0 +1,201 @@
+// Package lagverdict says what the measurements of package lag mean for an operator. It is pure, and serves `ringlog lag`,
+// `group describe`, the console, /v1/lag and the metrics.
+//
+// No broker knows a consumer's auto.offset.reset, so the records of a partition without a commit may be backlog or may
+// have been skipped. They are never counted as lag, and never taken as consumed: while there are any, the drain time is
+// unknown and the verdict is not "consuming". They are a problem only with evidence that the group is behind.
+package lagverdict
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"ringlog/internal/admin/health"
+	"ringlog/lag"
+)
+
+// The severities of verdicts that are no problem.
+const (
+	Good    health.Severity = "good"
+	Neutral health.Severity = "neutral"
+)
+
+// behindSeconds keeps a brief burst from counting as a problem.
+const behindSeconds = 60
+
+// Verdict is the condition of a group.
+type Verdict struct {
+	Kind     health.Kind     `json:"kind" about:"stable name of the verdict; see troubleshooting.md"`
+	Text     string          `json:"text" about:"the verdict in a few words"`
+	Severity health.Severity `json:"severity" about:"critical, warning, good or neutral"`
+	Summary  string          `json:"summary,omitempty" about:"what is the matter, as a predicate of the group"`
+	Remedy   string          `json:"remedy,omitempty" about:"what to do"`
+}
+
+// IsProblem reports whether the group needs an operator.
+func (v Verdict) IsProblem() bool {
+	return v.Severity == health.Critical || v.Severity == health.Warning
+}
+
+// Report is a group's lag, summed over topics. What is not known is null.
+type Report struct {
+	Group   string   `json:"group"`
+	Status  Verdict  `json:"status"`
+	Members int      `json:"members"`
+	Topics  []string `json:"topics"`
+	Lag     *int64   `json:"lag"`
+	// Uncommitted counts the records in partitions without a commit, which Lag lacks.
+	Uncommitted int64    `json:"uncommitted"`
+	Seconds     *float64 `json:"lag_seconds"`
+	Change      *float64 `json:"change_per_second"`
+	Drain       *float64 `json:"drain_seconds"`
+	// NeverDrains, Measuring, Uncommitted and Unobserved say why Drain is null.
+	NeverDrains bool       `json:"never_drains"`
+	Measuring   bool       `json:"measuring"`
+	Share       *float64   `json:"retention_consumed"`
+	LossAt      *time.Time `json:"loss_at"`
+	Lost        int64      `json:"lost_last_hour"`
+	Storm       bool       `json:"storm"`
+	// Unobserved counts the partitions that the figures lack.
+	Unobserved int `json:"unobserved_partitions"`
+
+	notCommitting int
+}
+
+// Rule gives one verdict. A rule without a summary has nothing to explain.
+type Rule struct {
+	Kind     health.Kind
+	Severity health.Severity
+	applies  func(*Report) bool
+	summary  func(*Report) string
+	remedy   string
+}
+
+const retentionRemedy = "Add consumers, or raise the topic's retention to gain time."
+
+// Rules has every verdict, worst first. The first that applies is the group's.
+var Rules = []Rule{
+	{"lost-records", health.Critical, func(g *Report) bool { return g.Lost > 0 },
+		func(g *Report) string { return fmt.Sprintf("lost %d unread record(s) to retention", g.Lost) },
+		"Replay them from their source if they matter. " + retentionRemedy},
+	{"loss-imminent", health.Critical, func(g *Report) bool { return lag.LevelOf(g.Share) == lag.LevelCritical }, retentionSummary, retentionRemedy},
+	{"rebalance-storm", health.Warning, func(g *Report) bool { return g.Storm },
+		func(*Report) string { return "keeps rebalancing because members exceed their poll interval" },
+		"Lower `max.poll.records` or raise `max.poll.interval.ms`."},
+	{"near-retention", health.Warning, func(g *Report) bool { return lag.LevelOf(g.Share) == lag.LevelWarning }, retentionSummary, retentionRemedy},
+	{"not-committing", health.Warning, func(g *Report) bool {
+		return g.notCommitting > 0 || g.Uncommitted > 0 && g.behind() && (g.NeverDrains || g.Change != nil && *g.Change < 0)
+	},
+		func(g *Report) string { return "is behind, and " + uncommittedSummary(g) },
+		"Its members have not reached those partitions, or do not commit. Add consumers, up to one per partition, or look for a stuck member. If it keeps its offsets elsewhere, its lag is unknown here."},
+	{"falling-behind", health.Warning, func(g *Report) bool { return g.NeverDrains && g.behind() },
+		func(g *Report) string {
+			return fmt.Sprintf("is %s behind and not catching up", time.Duration(*g.Seconds)*time.Second)
+		},
+		"Add consumers, up to one per partition. If only some partitions lag, look for a stuck member or a hot key."},
+	{"lag-incomplete", health.Warning, func(g *Report) bool { return g.Unobserved > 0 },
+		func(g *Report) string { return fmt.Sprintf("has an unknown lag in %d partition(s)", g.Unobserved) },
+		"A partition is offline, its leader did not respond, or the lag monitor is at its limit. `ringlog lag` lists every partition."},
+	{"no-members", Neutral, func(g *Report) bool { return g.Members == 0 }, nil, ""},
+	{"no-commit", Neutral, func(g *Report) bool { return g.Uncommitted > 0 }, uncommittedSummary,
+		"With `auto.offset.reset=earliest` its members have yet to read or commit them. With `latest` they skip the older ones."},
+	{"consuming", Good, func(*Report) bool { return true }, nil, ""},
+}
+
+func retentionSummary(g *Report) string {
+	return fmt.Sprintf("has used %.0f%% of its topic's retention", 100**g.Share)
+}
+
+func uncommittedSummary(g *Report) string {
+	return fmt.Sprintf("has no commit for up to %d record(s)", g.Uncommitted)
+}
+
+// behind reports whether members have left a record after a commit unread for more than a burst explains.
+func (g *Report) behind() bool {
+	return g.Members > 0 && g.Seconds != nil && *g.Seconds >= behindSeconds
+}
+
+// Judge sums the topics of a group for which include is true, or all if it is nil, and gives the verdict.
+func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report {
+	g := Report{Group: standing.Group, Members: standing.Members, Storm: standing.Storm, Topics: []string{}}
+	for i := range standing.Topics {
+		t := &standing.Topics[i]
+		if include != nil && !include(t.Topic) {
+			continue
+		}
+		g.Topics, g.Unobserved, g.Uncommitted = append(g.Topics, t.Topic), g.Unobserved+t.Unobserved, g.Uncommitted+t.Uncommitted
+		g.Lag, g.Change, g.Lost, g.notCommitting = sum(g.Lag, t.Lag), sum(g.Change, t.Change), g.Lost+t.Lost, g.notCommitting+t.NotCommitting
+		g.Seconds, g.Drain, g.Share = Greater(g.Seconds, t.Seconds), Greater(g.Drain, t.Drain), Greater(g.Share, t.Share)
+		g.NeverDrains, g.Measuring = g.NeverDrains || t.NeverDrains, g.Measuring || t.Measuring
+		if t.LossAt != nil && (g.LossAt == nil || t.LossAt.Before(*g.LossAt)) {
+			g.LossAt = t.LossAt
+		}
+	}
+	if g.NeverDrains || g.Measuring || g.Uncommitted > 0 || g.Unobserved > 0 {
+		g.Drain = nil
+	}
+	for i := 0; g.Status.Kind == ""; i++ {
+		if r := &Rules[i]; r.applies(&g) {
+			g.Status = Verdict{r.Kind, strings.ReplaceAll(string(r.Kind), "-", " "), r.Severity, "", r.remedy}
+			if r.summary != nil {
+				g.Status.Summary = r.summary(&g)
+			}
+		}
+	}
+	return g
+}
+
+func sum[T int64 | float64](a, b *T) *T {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	return new(*a + *b)
+}
+
+// Greater returns the greater of two figures of which nil is unknown.
+func Greater(a, b *float64) *float64 {
+	if a == nil || b != nil && *b > *a {
+		return b
+	}
+	return a
+}
+
+// Partition says in words how a group stands in one partition.
+func Partition(p *lag.Standing) string {
+	if p.Error != "" {
+		return p.Error
+	}
+	var words []string
+	switch {
+	case p.Committed == nil && p.Uncommitted() == 0:
+		return "no commit, nothing to read"
+	case p.Committed == nil && p.Stuck:
+		return fmt.Sprintf("no commit while records arrive: up to %d unread", p.Uncommitted())
+	case p.Committed == nil:
+		return fmt.Sprintf("no commit: auto.offset.reset=earliest reads %d, latest none", p.Uncommitted())
+	case p.LostFrom != nil:
+		words = append(words, fmt.Sprintf("lost %d: offsets %d to %d", *p.LostUntil-*p.LostFrom, *p.LostFrom, *p.LostUntil-1))
+	case lag.ParseLevel(p.Level) > lag.LevelNone:
+		words = append(words, p.Level)
+	}
+	switch {
+	case p.Stuck:
+		words = append(words, "stuck")
+	case p.Measuring:
+		words = append(words, "cannot tell yet")
+	case p.NeverDrains && !p.NoMembers:
+		words = append(words, "not catching up")
+	}
+	if p.Ahead {
+		words = append(words, "ahead of the log")
+	}
+	switch {
+	case p.NoMembers:
+		words = append(words, "no members")
+	case p.FromDisk != nil && *p.FromDisk:
+		words = append(words, "reads from disk")
+	}
+	return cmp.Or(strings.Join(words, ", "), "ok")
+}

@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"ringlog/internal/admin/health"
+	"ringlog/internal/base/features"
+)
+
+// healthFacts returns what only this broker knows of itself, without settings. It waits for no disk and no peer.
+func (s *Server) healthFacts() *health.Broker {
+	logs, backlog := s.engine.Metrics(), s.broker.Backlog()
+	facts := &health.Broker{
+		ID: s.config.nodeID, Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
+		FailedLogs: logs.PoisonedLogs + int64(s.broker.OfflineLogs()), CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
+		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
+	}
+	if probe := s.health(context.Background()); !probe.Healthy {
+		facts.Failure = probe.Sentence
+	}
+	disks, _ := s.describeDisks()
+	for _, d := range disks {
+		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})
+	}
+	if remote := s.broker.Tier(); remote != nil {
+		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
+	}
+	return facts
+}
+
+// encodeHealthFacts responds to features.HealthTag.
+func (s *Server) encodeHealthFacts() []byte {
+	encoded, _ := json.Marshal(s.healthFacts()) // plain data
+	return encoded
+}
+
+var problemsMetric = prometheus.NewDesc("ringlog_problems",
+	"Problems of this broker and of the cluster's metadata, as in `ringlog cluster status` and the console. Kinds that need facts from other nodes are absent.", []string{"kind", "severity"}, nil)
+
+func (s *Server) collectProblems(look *sample, out chan<- prometheus.Metric) {
+	facts, counts := health.FromImage(look.image, func(string) bool { return false }), map[health.Kind]float64{}
+	facts.NoController, facts.Brokers = look.quorum.LeaderID < 0, []health.Broker{*s.healthFacts()}
+	for _, p := range health.Judge(facts) {
+		counts[p.Kind]++
+	}
+	for _, rule := range health.Rules {
+		if !rule.Gathered {
+			out <- prometheus.MustNewConstMetric(problemsMetric, gauge, counts[rule.Kind], string(rule.Kind), string(rule.Severity))
+		}
+	}
+}
