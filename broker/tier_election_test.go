@@ -26,6 +26,14 @@ func (s slowStore) ReadAt(ctx context.Context, key string, dst []byte, position 
 	return s.Store.ReadAt(ctx, key, dst, position)
 }
 
+// loseLog replaces a broker's log of partition 0 with an empty one.
+func (c *clusterRig) loseLog(n *rigNode, name string) {
+	topic := n.topic(name)
+	self, _ := n.Image().Broker(n.NodeID())
+	log, _ := topic.Partitions[0].Log(self.ID)
+	c.commit(meta.ReportLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: []meta.LogReport{{Topic: topic.ID, LogID: log.ID, State: meta.LogLost}}})
+}
+
 // withLeaderBehindTheTier elects broker 3 with an empty log. A slow store keeps it from resetting that log to the end
 // of the remote one for five seconds, in which tiering is due once. The test must not be parallel.
 func withLeaderBehindTheTier(t *testing.T, test func(c tieredRig, leader *rigNode)) {
@@ -35,10 +43,8 @@ func withLeaderBehindTheTier(t *testing.T, test func(c tieredRig, leader *rigNod
 		segments.shut()
 		n := c.nodes[3]
 		topic := n.topic("orders")
-		self, _ := n.Image().Broker(3)
-		log, _ := topic.Partitions[0].Log(3)
 		n.frames.shut()
-		c.commit(meta.ReportLogs{Broker: 3, BrokerEpoch: self.Epoch, Logs: []meta.LogReport{{Topic: topic.ID, LogID: log.ID, State: meta.LogLost}}})
+		c.loseLog(n, "orders")
 		c.fence(2)
 		c.fence(1)
 		c.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: topic.ID, Leader: 3, Unclean: true}}})

@@ -7,10 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+const (
+	needsZeroCopy = "zero-copy sends need a build without the race detector"
+	needsMlock    = "locking a page needs an RLIMIT_MEMLOCK of 4 KiB or CAP_IPC_LOCK"
+)
+
 // The kernel refuses to unmap locked memory, while a socket may still be sending from it.
 func TestExposedPageThatCannotBeUnmappedIsNeverReused(t *testing.T) {
 	if !arenaDiscards {
-		t.Skip("this build has no zero-copy sends")
+		t.Skip(needsZeroCopy)
 	}
 	const pages = 3
 	p := NewPool(t.Name(), pages*hugePageBytes)
@@ -20,8 +25,8 @@ func TestExposedPageThatCannotBeUnmappedIsNeverReused(t *testing.T) {
 	copy(inSocket, want)
 	id, _ := p.HugePage(inSocket)
 	p.Expose(id)
-	if err := unix.Mlock(inSocket); err != nil {
-		t.Skip("cannot lock a page: ", err)
+	if unix.Mlock(inSocket) != nil {
+		t.Skip(needsMlock)
 	}
 	sent.Release()
 

@@ -16,10 +16,12 @@ import (
 	"ringlog/raftctl"
 )
 
+const needsStaging = "the staging file exists only on Linux"
+
 // An older release does not read the staging file, so a rollback after a crash would lose the records in it.
 func TestStagingBeginsOnlyWhenTheLevelIsFinalized(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("staging needs Linux")
+		t.Skip(needsStaging)
 	}
 	dir := t.TempDir()
 	id, err := openIdentity(dir, 1, randomness)
