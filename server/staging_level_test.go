@@ -16,7 +16,7 @@ import (
 	"ringlog/raftctl"
 )
 
-const needsStaging = "the staging file exists only on Linux"
+const needsStaging = "the staging file needs memory mappings that only the Linux build has"
 
 // An older release does not read the staging file, so a rollback after a crash would lose the records in it.
 func TestStagingBeginsOnlyWhenTheLevelIsFinalized(t *testing.T) {
