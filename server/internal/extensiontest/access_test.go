@@ -133,7 +133,7 @@ func TestBearerLoginAndQuotas(t *testing.T) {
 	} {
 		setQuota(f.ctx, admin, row.quota, row.quota, row.rate)
 		f.expect("20", row.request, row.body, bearer(row.quota, time.Hour))
-		if header := f.expect(failure(429, "throttled"), row.request, row.body, bearer(row.quota, time.Hour)); header.Get("Retry-After") != "30" {
+		if header := f.expect(failure(429, "throttled"), row.request, strings.Replace(row.body, `"t"`, `"other"`, 1), bearer(row.quota, time.Hour)); header.Get("Retry-After") != "30" {
 			t.Errorf("%s: Retry-After is %q", row.quota, header.Get("Retry-After"))
 		}
 	}
