@@ -50,7 +50,7 @@ func (s *Server) raiseFormat(image *meta.Image) error {
 // notePendingLevel tells the operator of a standalone broker what cluster status tells that of a cluster.
 func (s *Server) notePendingLevel(image *meta.Image) {
 	if s.cluster == nil && image.Level() < meta.LevelMax {
-		s.config.Logger.Info("the upgrade is not finalized; some features are off", "level", image.Level(), "remedy", "run ringlog cluster upgrade status")
+		s.config.Logger.Info("the upgrade is not finalized", "level", image.Level(), "remedy", "run ringlog cluster upgrade status")
 	}
 }
 
