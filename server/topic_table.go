@@ -2,13 +2,12 @@ package server
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"ringlog/broker"
+	"ringlog/internal/admin/skew"
 	"ringlog/meta"
 )
 
@@ -287,31 +286,10 @@ func (r *topicRow) batchesPerSecond() float64 {
 	return float64(r.usage.Batches-r.marks[0].batches) / seconds
 }
 
-// What is worth a word. A quiet topic is left in peace.
-const (
-	batchesPerSecondBusy = 100
-	recordsPerBatchFew   = 10
-	busiestRatioUneven   = 3
-)
-
 // advice says what would serve a busy topic better, or "".
 func (r *topicRow) advice() string {
 	if r.internal {
 		return ""
 	}
-	return trafficAdvice(r.batchesPerSecond(), r.recordsPerBatch(), r.busiest, r.busiestRatio)
-}
-
-func trafficAdvice(batchesPerSecond, recordsPerBatch float64, busiest int32, busiestRatio float64) string {
-	if batchesPerSecond < batchesPerSecondBusy {
-		return ""
-	}
-	var words []string
-	if recordsPerBatch < recordsPerBatchFew {
-		words = append(words, fmt.Sprintf("batches have %.1f records: let producers wait for more (linger.ms, batch.size), or send to fewer partitions at a time", recordsPerBatch))
-	}
-	if busiestRatio >= busiestRatioUneven {
-		words = append(words, fmt.Sprintf("partition %d receives %.1f times the average: look for a key that is far more common than others", busiest, busiestRatio))
-	}
-	return strings.Join(words, "; ")
+	return skew.Advice(r.batchesPerSecond(), r.recordsPerBatch(), r.busiest, r.busiestRatio)
 }

@@ -75,6 +75,7 @@ type scanResult struct {
 type scannedRecord struct {
 	Offset, Timestamp int64
 	Key, Value        excerpt
+	KeyDigest         uint64 `json:",omitempty"` // see skew.Digest
 	Headers           [][2]excerpt
 	HeaderCount       int
 	Batch             batchFacts

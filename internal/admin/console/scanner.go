@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/admin/skew"
 	"ringlog/record"
 )
 
@@ -179,7 +180,7 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 }
 
 func (s *scanner) copyOf(r *record.Record, facts batchFacts) scannedRecord {
-	one := scannedRecord{Offset: r.Offset, Timestamp: r.Timestamp, Key: excerptOf(r.Key, s.KeyBytes), Value: excerptOf(r.Value, s.ValueBytes), HeaderCount: r.HeaderCount, Batch: facts}
+	one := scannedRecord{Offset: r.Offset, Timestamp: r.Timestamp, Key: excerptOf(r.Key, s.KeyBytes), KeyDigest: skew.Digest(r.Key), Value: excerptOf(r.Value, s.ValueBytes), HeaderCount: r.HeaderCount, Batch: facts}
 	for headers, left := r.Headers(), r.HeaderCount; s.ValueBytes > 0 && len(one.Headers) < headersMax; left-- {
 		h, more := headers.Next()
 		if !more {

@@ -1,22 +1,16 @@
 package traffic
 
 import (
-	"cmp"
 	"context"
-	"hash/maphash"
-	"maps"
-	"slices"
 	"strconv"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/skew"
 )
 
-const (
-	hotRatio    = 1.5
-	keysShown   = 3
-	keyBytesMax = 256
-)
+const keysShown = 3
 
 // Skew lists the busiest partitions of a topic, busiest first.
 type Skew struct {
@@ -27,12 +21,9 @@ type Skew struct {
 
 // Partition is one partition's part of the traffic.
 type Partition struct {
-	Partition int32   `json:"partition"`
-	Records   int64   `json:"records"`
-	Ratio     float64 `json:"ratio_to_average"`
-	Hot       bool    `json:"hot"`
-	Sampled   int     `json:"sampled"`
-	Keys      []Key   `json:"keys"`
+	*skew.Sample
+	Records int64 `json:"records"`
+	Keys    []Key `json:"keys"`
 }
 
 // Key is a frequent key. Long keys are shortened and binary keys quoted.
@@ -44,48 +35,31 @@ type Key struct {
 // Skew ranks a topic's partitions and counts the keys of the newest records in the top ones.
 func (o Observer) Skew(ctx context.Context, topic string, top int, sample int64) (Skew, error) {
 	spans, total, err := o.spans(ctx, topic)
-	skew := Skew{Topic: topic, Records: total, Partitions: []Partition{}}
+	result := Skew{Topic: topic, Records: total, Partitions: []Partition{}}
 	if err != nil || total == 0 {
-		return skew, err
+		return result, err
 	}
-	average := float64(total) / float64(len(spans))
-	slices.SortFunc(spans, func(a, b span) int {
-		return cmp.Or(cmp.Compare(b.records(), a.records()), cmp.Compare(a.partition, b.partition))
-	})
-	spans = spans[:min(top, len(spans))]
-	counts, newest := map[int32]*keyCounts{}, slices.Clone(spans)
-	for i, s := range spans {
-		counts[s.partition] = &keyCounts{seed: maphash.MakeSeed(), keys: map[uint64]Key{}}
-		newest[i].start = max(s.start, s.end-sample)
-	}
-	err = o.read(ctx, topic, newest, func(r *kgo.Record) { counts[r.Partition].add(r.Key) })
+	weights, samples := make([]float64, len(spans)), map[int32]*skew.Sample{}
 	for _, s := range spans {
-		ratio, c := float64(s.records())/average, counts[s.partition]
-		skew.Partitions = append(skew.Partitions, Partition{s.partition, s.records(), ratio, ratio >= hotRatio, c.sampled, c.heaviest()})
+		weights[s.partition] = float64(s.records())
 	}
-	return skew, err
-}
-
-// keyCounts counts by hash, so that memory does not depend on key size.
-type keyCounts struct {
-	seed    maphash.Seed
-	keys    map[uint64]Key
-	sampled int
-}
-
-func (c *keyCounts) add(key []byte) {
-	if c.sampled++; key == nil {
-		return
+	for _, p := range skew.Rank(weights, top) {
+		samples[p.Partition], result.Partitions = &p, append(result.Partitions, Partition{&p, int64(weights[p.Partition]), []Key{}})
 	}
-	hash, text := maphash.Bytes(c.seed, key), string(key[:min(len(key), keyBytesMax)])
-	if !utf8.ValidString(text) {
-		text = strconv.Quote(text)
+	var newest []span
+	for _, s := range spans {
+		if s.start = max(s.start, s.end-sample); samples[s.partition] != nil {
+			newest = append(newest, s)
+		}
 	}
-	c.keys[hash] = Key{text, c.keys[hash].Records + 1}
-}
-
-func (c *keyCounts) heaviest() []Key {
-	keys := slices.AppendSeq([]Key{}, maps.Values(c.keys))
-	slices.SortFunc(keys, func(a, b Key) int { return cmp.Or(b.Records-a.Records, cmp.Compare(a.Key, b.Key)) })
-	return keys[:min(len(keys), keysShown)]
+	err = o.read(ctx, topic, newest, func(r *kgo.Record) { samples[r.Partition].Add(skew.KeyOf(r.Key)) })
+	for i, p := range result.Partitions {
+		p.Heaviest(keysShown, func(key skew.Key, records int) {
+			if !utf8.ValidString(key.Start) {
+				key.Start = strconv.Quote(key.Start)
+			}
+			result.Partitions[i].Keys = append(result.Partitions[i].Keys, Key{key.Start, records})
+		})
+	}
+	return result, err
 }
