@@ -229,10 +229,10 @@ func (b *Broker) batchTimestamp(ctx context.Context, topic *Topic, log *engine.L
 }
 
 type redriveRequest struct {
-	Group      []byte
-	Topic      [16]byte
-	Partition  int32
-	Offsets    []int64
+	Group     []byte
+	Topic     [16]byte
+	Partition int32
+	share.Redrive
 	ImageIndex uint64
 }
 
@@ -244,7 +244,12 @@ type redriveResponse struct {
 // Redrive makes finished offsets, in ascending order, available to a share group again, and returns when that is
 // durable. After an error it may have taken effect.
 func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition, offsets []int64) (share.Redriven, error) {
-	if len(offsets) > RedriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 {
+	return b.RedriveWith(ctx, groupID, id, share.Redrive{Offsets: offsets})
+}
+
+// RedriveWith is Redrive with options. With Once it is safe to repeat.
+func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
+	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > RedriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 {
 		return share.Redriven{}, fmt.Errorf("%w: a re-drive takes up to %d offsets in ascending order", group.ErrInvalidRequest, RedriveOffsetsMax)
 	}
 	topic, err := b.TopicByID(id.Topic)
@@ -258,7 +263,7 @@ func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition,
 	if _, err := b.shareStates(ctx, groupID); err != nil {
 		return share.Redriven{}, err
 	}
-	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, offsets, b.Image().Index}
+	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, redrive, b.Image().Index}
 	response, err := b.calls.redrive.Call(ctx, partition.Leader, request)
 	switch {
 	case err != nil:
@@ -274,7 +279,7 @@ func (b *Broker) serveRedrive(ctx context.Context, r redriveRequest) (response r
 		return response, err
 	}
 	for err = errShareReload; err == errShareReload && ctx.Err() == nil; {
-		response.Redriven, err = b.redrive(ctx, string(r.Group), SharePartition{r.Topic, r.Partition}, r.Offsets)
+		response.Redriven, err = b.redrive(ctx, string(r.Group), SharePartition{r.Topic, r.Partition}, r.Redrive)
 	}
 	if errors.Is(err, group.ErrGroupNotFound) {
 		return redriveResponse{NoGroup: true}, nil
@@ -282,7 +287,7 @@ func (b *Broker) serveRedrive(ctx context.Context, r redriveRequest) (response r
 	return response, err
 }
 
-func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition, offsets []int64) (result share.Redriven, err error) {
+func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (result share.Redriven, err error) {
 	p, err := b.shares.partition(groupID, id)
 	if err == nil {
 		err = p.await(ctx, 0, nil)
@@ -298,7 +303,7 @@ func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition,
 		p.unlock()
 		return result, context.Cause(p.ctx)
 	}
-	result, sequence := p.state.Redrive(offsets, b.LogStart(topic, id.Partition, log.Frontiers().Start))
+	result, sequence := p.state.Redrive(redrive, b.LogStart(topic, id.Partition, log.Frontiers().Start))
 	p.idleChecks = 0
 	p.unlock()
 	return result, p.await(ctx, sequence, nil)

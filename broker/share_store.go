@@ -40,6 +40,7 @@ type shareLoadRequest struct {
 type shareLoadResponse struct {
 	Token    uint64
 	Snapshot []byte
+	Marks    []byte `json:",omitempty"`
 	Added    bool
 	// NoGroup and Deposed are the final refusals.
 	NoGroup, Deposed bool
@@ -63,7 +64,7 @@ func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareL
 	case errors.Is(loaded.Err, group.ErrShareOwner):
 		return shareLoadResponse{Deposed: true}, nil
 	}
-	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Added: loaded.Added}, loaded.Err
+	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Added: loaded.Added}, loaded.Err
 }
 
 var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", ErrNotLeader)
@@ -125,6 +126,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 	if state, err = share.Restore(loaded.Snapshot); err != nil {
 		return nil, 0, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
 	}
+	state.RestoreMarks(loaded.Marks)
 	end := log.Frontiers().Next
 	if _, epoch := state.Position(); epoch >= 0 { // an unclean election or a relaxed topic may have lost records
 		_, epochEnd, err := b.EpochEnd(p.ctx, topic, p.id.Partition, p.leaderEpoch, epoch)
@@ -248,9 +250,9 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
 		p := batch[0]
 		if p.mu.Lock(); p.ctx.Err() == nil {
-			s := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token}
+			s := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Marks: p.state.Marks()}
 			s.Snapshot, s.Sequence = p.state.Snapshot()
-			request.States, sent, bytes = append(request.States, s), append(sent, p), bytes+stateBytes+len(g.id)+len(s.Snapshot)
+			request.States, sent, bytes = append(request.States, s), append(sent, p), bytes+stateBytes+len(g.id)+len(s.Snapshot)+len(s.Marks)
 		}
 		p.mu.Unlock()
 	}

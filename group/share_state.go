@@ -22,7 +22,12 @@ type ShareState struct {
 	Sequence uint64
 	// Snapshot is that of package share, and is never modified. It is empty until the initial offset is stored.
 	Snapshot []byte
+	// Marks are the re-drive marks of package share. A release that does not know them drops them with its next store.
+	Marks []byte `json:",omitempty"`
 }
+
+// variableBytes is the memory that the state holds beyond shareStateHeldBytes.
+func (s *ShareState) variableBytes() int { return len(s.Snapshot) + len(s.Marks) }
 
 type shareState struct {
 	ShareState
@@ -49,7 +54,7 @@ func (g *shareGroup) putState(s shareState) {
 		g.states = slices.Insert(g.states, at, new(shareState))
 		g.heldBytes += shareStateHeldBytes
 	}
-	g.heldBytes += len(s.Snapshot) - len(g.states[at].Snapshot)
+	g.heldBytes += s.variableBytes() - g.states[at].variableBytes()
 	*g.states[at] = s
 }
 
@@ -79,7 +84,7 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 		if !drop(s) {
 			return false
 		}
-		g.heldBytes -= shareStateHeldBytes + len(s.Snapshot)
+		g.heldBytes -= shareStateHeldBytes + s.variableBytes()
 		c.store(shareStateKey(g.group.id, s.Topic, s.Partition), nil)
 		return true
 	})
@@ -108,13 +113,14 @@ type ShareLoaded struct {
 	// Err is ErrGroupNotFound, ErrShareOwner, or temporary.
 	Err      error
 	Snapshot []byte
+	Marks    []byte
 	// Added says that the partition was created after the group began to use its topic.
 	Added bool
 }
 
 func (r *LoadShare) step(m *Machine, c call) {
 	s, err := m.loadShare(c, r)
-	c.answer(&ShareLoaded{Err: err, Snapshot: s.Snapshot, Added: err == nil && s.Partition >= s.firstPartitions})
+	c.answer(&ShareLoaded{Err: err, Snapshot: s.Snapshot, Marks: s.Marks, Added: err == nil && s.Partition >= s.firstPartitions})
 }
 
 func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {

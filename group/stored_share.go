@@ -57,8 +57,11 @@ func (member *shareMember) encode() []byte {
 	return v.bytes
 }
 
+// tagShareMarks is the tagged field that holds ShareState.Marks.
+const tagShareMarks = 0
+
 func (s *shareState) encode() []byte {
-	v := flexible{make([]byte, 0, 40+len(s.Snapshot))}
+	v := flexible{make([]byte, 0, 48+s.variableBytes())}
 	v.int16(valueShare)
 	v.int64(int64(s.Token))
 	v.int64(int64(s.Sequence))
@@ -67,7 +70,11 @@ func (s *shareState) encode() []byte {
 	v.int32(s.firstPartitions)
 	v.count(len(s.Snapshot))
 	v.bytes = append(v.bytes, s.Snapshot...)
-	v.tags()
+	if len(s.Marks) == 0 {
+		v.tags()
+	} else {
+		v.tags(tag{tagShareMarks, func(v *flexible) { v.bytes = append(v.bytes, s.Marks...) }})
+	}
 	return v.bytes
 }
 
@@ -102,9 +109,16 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	case keyShareState:
 		s.Token, s.Sequence, s.leaderEpoch = uint64(value.int64()), uint64(value.int64()), value.int32()
 		s.imageIndex, s.firstPartitions, s.Snapshot = uint64(value.int64()), value.int32(), slices.Clone(value.take(value.count(1)))
+	}
+	value.tags(func(tag uint64, field *reader) {
+		if tag == tagShareMarks {
+			s.Marks = slices.Clone(field.rest)
+		}
+	})
+	if version == keyShareState {
 		g.putState(s)
 	}
-	if value.tags(nil); value.failed {
+	if value.failed {
 		return fmt.Errorf("%w: a record of share group %q with key version %d", ErrRecord, id, version)
 	}
 	return nil
@@ -123,7 +137,7 @@ func (m *Machine) replayShareTombstone(version int16, id, memberID string, s *sh
 		g.forget(memberID)
 	case keyShareState:
 		if at, found := g.findState(s.Topic, s.Partition); found {
-			g.heldBytes -= shareStateHeldBytes + len(g.states[at].Snapshot)
+			g.heldBytes -= shareStateHeldBytes + g.states[at].variableBytes()
 			g.states = slices.Delete(g.states, at, at+1)
 		}
 	}

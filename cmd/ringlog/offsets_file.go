@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ringlog/internal/admin/offsetreset"
 	"ringlog/internal/base/textfile"
 )
 
@@ -15,7 +16,7 @@ const offsetsFileBytesMax = 64 << 20
 // readOffsetsFile returns the offsets for group from an export of Ringlog, kafka-consumer-groups
 // or rpk, or from a spreadsheet. Rows are [group,]topic,partition,offset unless a heading row
 // names the columns.
-func readOffsetsFile(path, group string) (offsets []resetOffset, err error) {
+func readOffsetsFile(path, group string) (offsets []offsetreset.Row, err error) {
 	text, err := textfile.Read(path, offsetsFileBytesMax)
 	if err != nil {
 		return nil, usageErrorf("--from-file: %w", err)
@@ -36,7 +37,7 @@ func readOffsetsFile(path, group string) (offsets []resetOffset, err error) {
 			return nil, usageErrorf("%s, line %d: %w", path, i+1, err)
 		}
 		if of, named := row["group"]; !named || of == group {
-			offset.line = i + 1
+			offset.Origin = fmt.Sprintf("line %d: ", i+1)
 			offsets = append(offsets, offset)
 		}
 	}
@@ -85,14 +86,14 @@ func nameCells(headings, cells []string) map[string]string {
 	return row
 }
 
-func parseOffsetRow(row map[string]string, line string) (resetOffset, error) {
+func parseOffsetRow(row map[string]string, line string) (offsetreset.Row, error) {
 	if row["topic"] == "" || row["offset"] == "" {
-		return resetOffset{}, fmt.Errorf("%.100q is not topic,partition,offset", line)
+		return offsetreset.Row{}, fmt.Errorf("%.100q is not topic,partition,offset", line)
 	}
 	partition, partitionErr := strconv.ParseInt(row["partition"], 10, 32)
 	offset, offsetErr := strconv.ParseInt(row["offset"], 10, 64)
 	if partitionErr != nil || offsetErr != nil || partition < 0 || offset < 0 {
-		return resetOffset{}, fmt.Errorf("partition %q and offset %q must be non-negative integers, in digits only", row["partition"], row["offset"])
+		return offsetreset.Row{}, fmt.Errorf("partition %q and offset %q must be non-negative integers, in digits only", row["partition"], row["offset"])
 	}
-	return resetOffset{Topic: row["topic"], Partition: int32(partition), To: offset}, nil
+	return offsetreset.Row{Topic: row["topic"], Partition: int32(partition), To: offset}, nil
 }

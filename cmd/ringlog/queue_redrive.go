@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/queueadmin"
+	"ringlog/internal/admin/redrive"
 )
 
 func newQueueRedrive(app *application) *cobra.Command {
-	var redrive queueadmin.Redrive
-	var from string
+	var job redrive.Job
+	var from, to string
 	command := &cobra.Command{
 		Use:   "redrive GROUP",
 		Short: "Deliver the dead letters of a queue again",
@@ -24,8 +25,8 @@ queue again, with a delivery count of zero. Nothing is produced, so other groups
 see no duplicates. Workers may keep running. This is a dry run unless --execute
 is given.
 
-The consumer group GROUP.redrive remembers which letters were re-driven, and the
-next run continues after them. --from overrides that: a letter that is re-driven
+Each run continues where the last one stopped, and leaves out the letters that
+were re-driven in the console. --from overrides both: a letter that is re-driven
 twice is delivered twice.
 
 ` + positionHelp,
@@ -37,18 +38,18 @@ twice is delivered twice.
 	app.clientFlags(command)
 	flags := command.Flags()
 	flags.StringVar(&from, "from", "", "`position` of the first letter (default after the last re-drive)")
-	flags.StringVar(&redrive.DeadLetterTopic, "dead-letter-topic", "", "`topic` to read (default the queue's errors.deadletterqueue.topic.name)")
-	flags.StringVar(&redrive.RepublishTo, "to", "", "`topic` that receives the letter's copy if the source record has expired")
-	flags.BoolVar(&redrive.SkipExpired, "skip-expired", false, "skip letters whose source has expired and that are not republished")
-	flags.BoolVar(&redrive.Execute, "execute", false, "re-drive; without it nothing is changed")
+	flags.StringVar(&job.DeadLetterTopic, "dead-letter-topic", "", "`topic` to read (default the queue's errors.deadletterqueue.topic.name)")
+	flags.StringVar(&to, "to", "", "`topic` that receives the letter's copy if the source record has expired")
+	flags.BoolVar(&job.SkipExpired, "skip-expired", false, "skip letters whose source has expired and that are not republished")
+	flags.BoolVar(&job.Execute, "execute", false, "re-drive; without it nothing is changed")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
-		redrive.Group, redrive.Patience = arguments[0], app.timeout
-		return app.redrive(ctx, &redrive, from)
+		job.Group, job.Patience, job.Again = arguments[0], app.timeout, from != ""
+		return app.redrive(ctx, &job, from, to)
 	})
 	return command
 }
 
-func (app *application) redrive(ctx context.Context, r *queueadmin.Redrive, from string) error {
+func (app *application) redrive(ctx context.Context, r *redrive.Job, from, to string) error {
 	start, err := app.position("--from", cmp.Or(from, "start"))
 	if err != nil {
 		return err
@@ -58,24 +59,26 @@ func (app *application) redrive(ctx context.Context, r *queueadmin.Redrive, from
 		return err
 	}
 	defer client.Close()
-	if err := planRedrive(ctx, client, r, start, from == ""); err != nil {
+	if err := resolveRedrive(ctx, client, r, start, to); err != nil {
 		return err
 	}
-	err = r.Run(ctx, client)
-	if err == nil || r.Tally != (queueadmin.Tally{}) {
+	err = queueadmin.Redrive(ctx, client, r, to)
+	if err == nil || r.Tally != (redrive.Tally{}) {
 		err = cmp.Or(err, app.print(r, func() { app.printRedrive(r) }))
 	}
 	switch {
-	case errors.Is(err, queueadmin.ErrExpired):
+	case errors.Is(err, redrive.ErrExpired):
 		return &failure{exitNotFound, err, "republish copies with --to TOPIC, or pass over such letters with --skip-expired"}
-	case errors.Is(err, queueadmin.ErrQueueFull):
+	case errors.Is(err, redrive.ErrQueueFull):
 		return &failure{exitRefused, err, "start workers and repeat the command; it continues where it stopped"}
+	case errors.Is(err, redrive.ErrPosition):
+		return &failure{exitRefused, err, "say where to continue with --from"}
 	}
 	return err
 }
 
-// planRedrive selects the letters that exist now, so that a record that fails again is not re-driven in a loop.
-func planRedrive(ctx context.Context, client *kgo.Client, r *queueadmin.Redrive, from position, resume bool) error {
+// resolveRedrive checks the topics that the flags name, and places --from.
+func resolveRedrive(ctx context.Context, client *kgo.Client, r *redrive.Job, from position, to string) error {
 	admin := kadm.NewClient(client)
 	queues, err := describeQueues(ctx, client, admin, []string{r.Group})
 	if err != nil {
@@ -84,29 +87,22 @@ func planRedrive(ctx context.Context, client *kgo.Client, r *queueadmin.Redrive,
 	switch r.DeadLetterTopic = cmp.Or(r.DeadLetterTopic, queues[0].DeadLetterTopic); {
 	case r.DeadLetterTopic == "":
 		return &failure{exitNotFound, fmt.Errorf("queue %q has no dead-letter topic", r.Group), "name an earlier one with --dead-letter-topic, or deliver everything again: ringlog queue reset"}
-	case r.DeadLetterTopic == r.RepublishTo:
+	case r.DeadLetterTopic == to:
 		return usageErrorf("--to names the dead-letter topic itself")
-	case r.RepublishTo != "":
-		if _, err := partitionsOf(ctx, admin, r.RepublishTo); err != nil {
+	case to != "":
+		if _, err := partitionsOf(ctx, admin, to); err != nil {
 			return err
 		}
 	}
 	spans, err := resolveSpans(ctx, admin, r.DeadLetterTopic, nil, from, position{kind: positionEnd}, readUncommitted)
-	if err != nil {
-		return err
-	}
-	saved, err := fetchCommits(ctx, admin, queueadmin.PositionGroup(r.Group))
-	r.Ranges = map[int32]queueadmin.Range{}
+	r.Ranges = map[int32]redrive.Range{}
 	for partition, s := range spans {
-		if commit, ok := saved.Lookup(r.DeadLetterTopic, partition); ok && resume {
-			s.next = max(s.next, commit.At)
-		}
-		r.Ranges[partition] = queueadmin.Range{From: s.next, Until: s.end}
+		r.Ranges[partition] = redrive.Range{From: s.next, Until: s.end}
 	}
 	return err
 }
 
-func (app *application) printRedrive(r *queueadmin.Redrive) {
+func (app *application) printRedrive(r *redrive.Job) {
 	table(app.output, [][]string{
 		{"DEAD-LETTER TOPIC", "REDRIVEN", "REPUBLISHED", "EXPIRED", "DUPLICATES", "FOREIGN"},
 		{r.DeadLetterTopic, known(&r.Redriven), known(&r.Republished), known(&r.Expired), known(&r.Duplicates), known(&r.Foreign)},

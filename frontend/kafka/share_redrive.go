@@ -11,6 +11,7 @@ import (
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/internal/base/queuetag"
+	"ringlog/internal/base/share"
 )
 
 func queueDetail(p *broker.QueuePartition) (tags kmsg.Tags) {
@@ -35,7 +36,8 @@ func (c *call) redrive(ctx context.Context, asked *kmsg.AlterShareGroupOffsetsRe
 	}
 	err := fmt.Errorf("%w: %s", group.ErrUnknownTopic, clip(t.Topic))
 	if topic, ok := b.Image().Topic(t.Topic); ok {
-		done, failure := b.Redrive(ctx, asked.GroupID, broker.SharePartition{Topic: topic.ID, Partition: request.Partition}, request.Offsets)
+		done, failure := b.RedriveWith(ctx, asked.GroupID, broker.SharePartition{Topic: topic.ID, Partition: request.Partition},
+			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin})
 		if err = failure; err == nil {
 			queuetag.Set(&result.UnknownTags, queuetag.Redriven(done))
 		}

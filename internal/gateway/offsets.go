@@ -94,18 +94,25 @@ func (g *Gateway) serveCommit(ctx context.Context, request message[groupOffsets]
 	for _, p := range request.Body.Positions {
 		offsets.Partitions = append(offsets.Partitions, group.OffsetCommitPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1})
 	}
-	result, err := broker.AskGroup[*group.OffsetCommitted](ctx, g.Broker, request.Body.Group, &group.OffsetCommit{
-		GroupID: request.Body.Group, Generation: -1, MemberEpochs: true, ImageIndex: image.Index, RetentionMillis: -1, Topics: []group.OffsetCommitTopic{offsets},
+	return response, g.commit(ctx, image, request.Body.Group, offsets)
+}
+
+// commit stores offsets for a group without members that this broker coordinates. The topics are those of image.
+func (g *Gateway) commit(ctx context.Context, image *meta.Image, groupID string, topics ...group.OffsetCommitTopic) error {
+	result, err := broker.AskGroup[*group.OffsetCommitted](ctx, g.Broker, groupID, &group.OffsetCommit{
+		GroupID: groupID, Generation: -1, MemberEpochs: true, ImageIndex: image.Index, RetentionMillis: -1, Topics: topics,
 	})
 	if err != nil {
-		return response, err
+		return err
 	}
-	for _, p := range result.Topics[0].Partitions {
-		if err = cmp.Or(err, p.Err); p.Err == nil {
-			g.Stats.Committed()
+	for _, topic := range result.Topics {
+		for _, p := range topic.Partitions {
+			if err = cmp.Or(err, p.Err); p.Err == nil {
+				g.Stats.Committed()
+			}
 		}
 	}
-	return response, cmp.Or(result.Err, err)
+	return cmp.Or(result.Err, err)
 }
 
 func (g *Gateway) serveCommitted(ctx context.Context, request message[groupOffsets]) (response message[groupOffsets], err error) {

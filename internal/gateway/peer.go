@@ -42,6 +42,7 @@ type peerCalls struct {
 	append            operation[appendRequest, []appendResult]
 	fetch             operation[fetchRequest, fetchResult]
 	commit, committed operation[groupOffsets, groupOffsets]
+	reset             rpc.Stub[resetRequest, string]
 }
 
 func (c *peerCalls) init(g *Gateway) {
@@ -50,6 +51,7 @@ func (c *peerCalls) init(g *Gateway) {
 	c.fetch = handle(g, rpc.GatewayFetch, g.serveFetch)
 	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
+	c.reset = rpc.Handle(g.Broker.Peers(), rpc.ConsoleCommit, g.serveReset)
 	rpc.Handle(g.Broker.Peers(), rpc.ConsoleProduce, g.serveConsoleBatch)
 }
 

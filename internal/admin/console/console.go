@@ -61,7 +61,6 @@ type Console struct {
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
-	commitQuery       *clusterview.Query[commitRequest, string]
 	transactionsQuery *clusterview.Query[struct{}, []openTransaction]
 }
 
@@ -71,7 +70,6 @@ func New(options Options) *Console {
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
-	c.commitQuery = clusterview.Register(c.View, rpc.ConsoleCommit, c.serveCommit)
 	c.transactionsQuery = clusterview.Register(c.View, rpc.ConsoleTransactions, c.serveTransactions)
 	return c
 }

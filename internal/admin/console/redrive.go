@@ -1,13 +1,13 @@
 package console
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
-	"ringlog/broker"
-	"ringlog/group"
+	"ringlog/internal/admin/redrive"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
@@ -55,8 +55,8 @@ func (c *Console) deadLetters(r *request) (*deadLetters, error) {
 		scan.LastHeaders, scan.Filter.HeaderName, scan.Filter.HeaderValue = true, []byte(share.HeaderGroup), []byte(d.Group)
 	}
 	d.Search, err = c.search(r, topic.Topic, ofGroup, func(row recordRow, found *scannedRecord) {
-		source, ok := share.SourceOf(found.header)
-		if ok && source.Group == d.Group {
+		source := share.SourceOf(found.Headers, func(h [2]excerpt) (string, []byte) { return string(h[0].Data), h[1].Data })
+		if source.Group == d.Group {
 			d.Letters = append(d.Letters, deadLetter{row, fmt.Sprintf("%s:%d:%d:%s", source.Topic, source.Partition, source.Offset, source.TopicID), source.Topic, source.Partition, source.Offset,
 				found.header(share.HeaderCause), found.header(share.HeaderMessage), found.header(share.HeaderCount)})
 		}
@@ -74,42 +74,43 @@ func (r *scannedRecord) header(name string) string {
 	return ""
 }
 
-// redrive makes records available to their queue again. It checks all of them before it changes any.
+// redrivePatience covers the moment between the append of a letter and the end of its record.
+const redrivePatience = time.Second
+
+// redrive makes the selected sources available to their queue again. Each letter, as topic:partition:offset, says where
+// to look for their letters. It succeeds only if this request has re-driven them all.
 func (c *Console) redrive(r *request) (*outcome, error) {
-	id, sources := r.form.Get("group"), r.form["source"]
-	if err := r.requireChange(meta.OpRead, meta.ACLGroup, id); err != nil {
-		return nil, err
-	}
-	if len(sources) == 0 || len(sources) > pageRecordsMax {
+	job := &redrive.Job{Group: r.form.Get("group"), Execute: true, Again: r.flag("again"), Patience: redrivePatience}
+	if n := len(r.form["source"]); n == 0 || n > pageRecordsMax {
 		return nil, invalid("select from 1 to %d dead letters", pageRecordsMax)
 	}
-	offsets, topics := map[broker.SharePartition][]int64{}, map[string]*broker.Topic{}
-	for _, source := range sources {
-		fields := append(strings.SplitN(source, ":", 4), "", "", "")
-		at, err := c.requireOffset(r, strings.Join(fields[:3], ":"), topics)
+	var sources []share.Source
+	selected := map[groupOffset]bool{}
+	for _, text := range r.form["source"] {
+		fields := append(strings.SplitN(text, ":", 4), "", "", "")
+		at, err := parseOffset(strings.Join(fields[:3], ":"))
 		if err != nil {
 			return nil, err
 		}
-		p := broker.SharePartition{Topic: topics[at.Topic].ID, Partition: at.Partition}
-		if fields[3] != "" && fields[3] != p.Topic.String() {
-			return nil, conflict("topic %s was deleted and created again, so the letter's record is gone", at.Topic)
+		selected[at], sources = true, append(sources, share.Source{Topic: at.Topic, Partition: at.Partition, Offset: at.Offset, TopicID: fields[3]})
+	}
+	if r.form.Has("letter") {
+		job.Ranges = map[int32]redrive.Range{}
+	}
+	for _, text := range r.form["letter"] {
+		at, err := parseOffset(text)
+		if err != nil {
+			return nil, err
 		}
-		offsets[p] = append(offsets[p], at.Offset)
+		known := cmp.Or(job.Ranges[at.Partition], redrive.Range{From: at.Offset})
+		job.Ranges[at.Partition] = redrive.Range{From: min(known.From, at.Offset), Until: max(known.Until, at.Offset+1)}
 	}
-	revived, expired, deferred := 0, 0, 0
-	for p, some := range offsets {
-		slices.Sort(some)
-		some = slices.Compact(some)
-		done, err := c.Broker().Redrive(r.ctx, id, p, some)
-		if errors.Is(err, group.ErrGroupNotFound) {
-			return nil, notFound("%d re-driven, then: %v", revived, err)
-		} else if err != nil {
-			return nil, fmt.Errorf("%d re-driven, then: %w", revived, err)
-		}
-		revived, expired, deferred = revived+done.Revived, expired+len(done.Expired), deferred+len(some)-done.Handled
+	if err := c.operator(r).Redrive(r.ctx, job, sources); err != nil {
+		return nil, err
 	}
-	if expired+deferred > 0 {
-		return nil, conflict("%d re-driven; %d removed by retention; %d must wait until the queue has room", revived, expired, deferred)
+	if rest := int64(len(selected)) - job.Redriven; rest > 0 {
+		expired := min(job.Expired, rest)
+		return nil, conflict("%d re-driven; %d removed by retention; %d already re-driven, passed over by --from or without a letter", job.Redriven, expired, rest-expired)
 	}
-	return &outcome{Group: id, Records: &revived, next: link("queue", "group", id)}, nil
+	return &outcome{Group: job.Group, Records: new(int(job.Redriven)), next: link("queue", "group", job.Group)}, nil
 }

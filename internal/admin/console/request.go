@@ -110,11 +110,6 @@ func (r *request) require(op meta.Operation, resource meta.ACLResource, name str
 	return r.explain(r.Authorize(op, resource, name), op, resource, name)
 }
 
-// requireChange is require for a change that Kafka guards with Read or Write.
-func (r *request) requireChange(op meta.Operation, resource meta.ACLResource, name string) error {
-	return r.explain(r.AuthorizeChange(op, resource, name), op, resource, name)
-}
-
 func (r *request) requireCluster(op meta.Operation) error {
 	return r.require(op, meta.ACLCluster, meta.ClusterResourceName)
 }

@@ -53,10 +53,13 @@ type Partition struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Redrive makes finished records available again. Offsets are ascending.
+// Redrive makes finished records available again. The fields after Partition are those of share.Redrive.
 type Redrive struct {
 	Partition int32   `json:"partition"`
 	Offsets   []int64 `json:"offsets"`
+	Check     []int64 `json:"check,omitempty"`
+	Once      bool    `json:"once,omitempty"`
+	Pin       bool    `json:"pin,omitempty"`
 }
 
 // Redriven is the result of a Redrive.

@@ -1,7 +1,5 @@
 package share
 
-import "slices"
-
 // The headers of a dead letter. All values are text. The first six are Kafka's (KIP-1191).
 const (
 	HeaderTopic     = "__dlq.errors.topic"
@@ -57,6 +55,7 @@ func (l Letter) Message() string {
 }
 
 func (p *Partition) archive(r *run, cause Cause, reason string) {
+	p.marks.remove(r.first, r.last)
 	if p.dead += r.size(); cause == Rejected {
 		p.Counts.Rejected += r.size()
 	} else {
@@ -91,42 +90,4 @@ func (p *Partition) Archived(letters []Letter) {
 		}
 	}
 	p.compact()
-}
-
-// Redriven is the result of Redrive.
-type Redriven struct {
-	// Handled is how many offsets, from the first on, were dealt with. The others can be sent again later.
-	Handled int
-	// Revived is how many of them were finished and are now available.
-	Revived int
-	// Expired are those below the log start.
-	Expired []int64
-}
-
-// Redrive makes finished offsets available with a delivery count of 0. The log starts at start. It stops at an offset
-// whose dead letter is pending, and when Settings.RecordLocks records are waiting. Locked records have as much room
-// again, so that busy workers cannot keep a re-drive out.
-func (p *Partition) Redrive(offsets []int64, start int64) (result Redriven, sequence uint64) {
-	locked := p.Status(p.nowMillis, 0).InFlight
-	room := p.room() + min(locked, p.settings.RecordLocks)
-	for _, offset := range offsets {
-		i := p.search(offset)
-		unfinished := i < len(p.runs) && p.runs[i].first <= offset
-		if offset < start {
-			result.Expired = append(result.Expired, offset)
-		} else if unfinished && p.runs[i].state == archiving {
-			break
-		} else if !unfinished && offset < p.next {
-			if int64(result.Revived) >= room {
-				break
-			}
-			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})
-			result.Revived++
-		}
-		result.Handled++
-	}
-	p.dead = max(p.dead-int64(result.Revived), 0)
-	p.Counts.Redriven += int64(result.Revived)
-	p.compact()
-	return result, p.Touch()
 }

@@ -21,6 +21,7 @@ type Partition struct {
 	dead, lost int64
 	// occupied are the holders of records on their last attempt.
 	occupied []Holder
+	marks    marks
 
 	sequence, committed uint64
 	// nowMillis is the time of the last Tick. No lock expires and no run becomes due before wakeMillis.
@@ -121,6 +122,9 @@ func (p *Partition) wait(r *run, untilMillis int64) {
 
 // Trim counts the offsets below the log start as lost. Locked records stay, since their holders may still finish them.
 func (p *Partition) Trim(start int64) {
+	for len(p.marks.recent) > 0 && p.marks.recent[0] < start {
+		p.marks.recent = p.marks.recent[1:]
+	}
 	if p.Start() >= start {
 		return
 	}
@@ -133,6 +137,7 @@ func (p *Partition) Trim(start int64) {
 		if r.keyed = p.settings.Ordered; r.state == available { // a key that is unknown can no longer be read
 			r.state = finished
 			lost += r.size()
+			p.marks.remove(r.first, r.last)
 		}
 	}
 	if p.compact(); lost > 0 {

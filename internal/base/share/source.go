@@ -12,10 +12,18 @@ type Source struct {
 	Copied bool
 }
 
-// SourceOf reads a dead letter's headers. header returns the last value of a name, or "". ok is false for any other record.
-func SourceOf(header func(name string) string) (source Source, ok bool) {
+// SourceOf reads a dead letter's headers, of which the last of each name counts. It returns zero for any other record.
+func SourceOf[H any](headers []H, split func(H) (name string, value []byte)) Source {
+	values := map[string][]byte{}
+	for _, h := range headers {
+		name, value := split(h)
+		values[name] = value
+	}
+	header := func(name string) string { return string(values[name]) }
 	partition, partitionErr := strconv.ParseUint(header(HeaderPartition), 10, 31)
 	offset, offsetErr := strconv.ParseUint(header(HeaderOffset), 10, 63)
-	source = Source{header(HeaderGroup), header(HeaderTopic), header(HeaderTopicID), int32(partition), int64(offset), header(HeaderCopied) == "true"}
-	return source, partitionErr == nil && offsetErr == nil && source.Group != "" && source.Topic != ""
+	if partitionErr != nil || offsetErr != nil || header(HeaderGroup) == "" || header(HeaderTopic) == "" {
+		return Source{}
+	}
+	return Source{header(HeaderGroup), header(HeaderTopic), header(HeaderTopicID), int32(partition), int64(offset), header(HeaderCopied) == "true"}
 }

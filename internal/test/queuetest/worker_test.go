@@ -34,7 +34,7 @@ func TestOneBroker(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"verdicts": s.testVerdicts, "renewal": s.testRenewal, "lost lock": s.testLostLock, "stop": s.testStop, "refusals": s.testRefusals,
 		"redrive": s.testRedrive, "expired sources": s.testExpiredSources, "full queue": s.testRedriveIntoFullQueue,
-		"consume": s.testConsume, "mistakes": s.testCommandMistakes,
+		"console": s.testRedriveInConsole, "spread": s.testRedriveSeveralPartitions, "consume": s.testConsume, "mistakes": s.testCommandMistakes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

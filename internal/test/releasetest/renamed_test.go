@@ -5,5 +5,9 @@ package releasetest
 var formerTypeNames = map[string]string{
 	"lagverdict.Report":     "groupRow",
 	"health.Problem":        "problem",
+	"offsetreset.Plan":      "resetReport",
+	"offsetreset.Row":       "resetOffset resetRow",
+	"redrive.Job":           "Redrive",
+	"skew.Sample":           "Partition hotPartition",
 	"clusterview.Rebalance": "rebalanceShape",
 }

@@ -1,0 +1,311 @@
+// Package redrive makes the source records of dead letters available to their queue again, for the command line and
+// the console. Two records keep a job from running twice:
+//
+//   - The position, an offset of the consumer group [PositionGroup], is the first letter that is not dealt with.
+//   - The marks of package share cover the letters after it: those selected out of order, and those of a run that has
+//     not saved its position yet. A leader stores them in the same write as the re-drive.
+//
+// The position moves only after a re-drive is durable, so no failure skips a letter.
+package redrive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ringlog/internal/base/share"
+)
+
+const (
+	// PageLetters is how many letters a run handles before it saves its position. The marks cover two pages.
+	PageLetters = share.RecentMarksMax / 2
+	// rememberedMax bounds the sources that a run remembers to recognize duplicate letters.
+	rememberedMax = 1 << 18
+	retryPause    = 100 * time.Millisecond
+)
+
+// Errors that stop a re-drive. Its position is saved, so it can be repeated.
+var (
+	ErrExpired   = errors.New("the source record is no longer in the log")
+	ErrQueueFull = errors.New("the queue has too many unfinished records to take more")
+	ErrPosition  = errors.New("the saved position is beyond the end of the log, which has lost letters")
+)
+
+// PositionGroup names the consumer group that holds a queue's position in its dead-letter topic.
+func PositionGroup(queue string) string { return queue + ".redrive" }
+
+// Range is the offsets from From up to, but excluding, Until.
+type Range struct{ From, Until int64 }
+
+// Letter is a record of the dead-letter topic.
+type Letter struct {
+	Offset int64
+	// Source is zero for a record that is no dead letter.
+	Source share.Source
+	// Republish produces the letter's copy of an expired source. It may be nil.
+	Republish func(context.Context) error
+}
+
+// Cluster gives a Job access to its queue and dead-letter topic. Each call has its own timeout.
+type Cluster interface {
+	// Logs returns the offsets that the dead-letter topic holds, by partition.
+	Logs(context.Context) (map[int32]Range, error)
+	// Read returns up to PageLetters records, and the offset after them.
+	Read(ctx context.Context, partition int32, from int64) (letters []Letter, next int64, err error)
+	Positions(context.Context) (map[int32]int64, error)
+	SavePosition(ctx context.Context, partition int32, next int64) error
+	// Source returns the id of a topic and the log start of a partition. The id is "" if either is gone.
+	Source(ctx context.Context, topic string, partition int32) (id string, start int64, err error)
+	// Revive sends a request to the queue. After an error, retry says that it may succeed later.
+	Revive(ctx context.Context, topic string, partition int32, request share.Redrive) (result share.Redriven, retry bool, err error)
+}
+
+// Job is one re-drive.
+type Job struct {
+	Group           string `json:"group"`
+	DeadLetterTopic string `json:"dead_letter_topic"`
+	// Execute is false for a dry run.
+	Execute bool `json:"executed"`
+	// Ranges, unless nil, limit the letters that are read.
+	Ranges map[int32]Range `json:"-"`
+	// Selects, unless nil, picks letters. The others, and those that have expired, are left for a later run.
+	Selects func(share.Source) bool `json:"-"`
+	// Again ignores the position and the marks.
+	Again bool `json:"-"`
+	// SkipExpired passes over the letters whose source has expired and that are not republished.
+	SkipExpired bool `json:"-"`
+	// Patience is how long Run waits without progress.
+	Patience time.Duration `json:"-"`
+	Tally
+}
+
+// Tally counts what happened, or would happen, to the records of a dead-letter topic.
+type Tally struct {
+	Redriven    int64 `json:"redriven"`
+	Republished int64 `json:"republished"`
+	// Expired have neither a source nor a republished copy.
+	Expired int64 `json:"expired"`
+	// Duplicates stand for a record that is in the queue, or was re-driven before.
+	Duplicates int64 `json:"duplicates"`
+	// Foreign are not dead letters of this queue.
+	Foreign int64 `json:"foreign"`
+}
+
+// run is a Job in one partition of the dead-letter topic.
+type run struct {
+	*Job
+	cluster   Cluster
+	seen      map[share.Source]bool
+	partition int32
+	// position follows the letters until one is left for a later run, which sets held.
+	position int64
+	held     bool
+	// saved is the position when this run last saved it, and stored the latest one that was read back.
+	saved, stored int64
+}
+
+// Run fills in the tally. It takes the letters that exist now, so that a record that fails again does not loop.
+func (j *Job) Run(ctx context.Context, cluster Cluster) error {
+	positions, err := cluster.Positions(ctx)
+	if err != nil {
+		return err
+	}
+	logs, err := cluster.Logs(ctx)
+	if err != nil {
+		return err
+	}
+	seen := map[share.Source]bool{}
+	for _, partition := range slices.Sorted(maps.Keys(logs)) {
+		left := logs[partition]
+		if !j.Again {
+			left.From = max(left.From, positions[partition])
+		}
+		if left.From > left.Until {
+			return fmt.Errorf("partition %d of %s: %w", partition, j.DeadLetterTopic, ErrPosition)
+		}
+		wanted := left
+		if j.Ranges != nil {
+			wanted = Range{max(left.From, j.Ranges[partition].From), min(left.Until, j.Ranges[partition].Until)}
+		}
+		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, position: wanted.From, saved: -1}
+		if j.Selects != nil {
+			r.saved, r.held = r.position, j.Again || wanted.From > left.From
+		}
+		if err := r.handleRange(ctx, wanted); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) handleRange(ctx context.Context, left Range) (err error) {
+	if left.From < left.Until {
+		err = r.save(ctx) // before any change, in case that is not allowed
+	}
+	for err == nil && left.From < left.Until {
+		var letters []Letter
+		if letters, left.From, err = r.cluster.Read(ctx, r.partition, left.From); err != nil {
+			return fmt.Errorf("reading %s: %w", r.DeadLetterTopic, err)
+		}
+		err = r.handle(ctx, slices.DeleteFunc(letters, func(l Letter) bool { return l.Offset >= left.Until }))
+		err = errors.Join(err, r.save(ctx))
+	}
+	return err
+}
+
+// handle works strictly in the order of the letters, so that one offset records its progress.
+func (r *run) handle(ctx context.Context, letters []Letter) error {
+	for len(letters) > 0 {
+		l, count := letters[0], 1
+		switch {
+		case l.Source.Group != r.Group:
+			r.Foreign++
+			r.pass(l)
+		case r.seen[l.Source]:
+			r.Duplicates++
+			r.pass(l)
+		case !r.wants(l):
+			r.held = true
+		default:
+			id, start, err := r.cluster.Source(ctx, l.Source.Topic, l.Source.Partition)
+			if err != nil {
+				return fmt.Errorf("source topic %q: %w", l.Source.Topic, err)
+			}
+			gone := id == "" || l.Source.TopicID != "" && l.Source.TopicID != id // a new topic has other records at those offsets
+			expired := gone || l.Source.Offset < start
+			for count < len(letters) && r.wants(letters[count]) && follows(letters[count].Source, letters[count-1].Source) && (!expired || gone || letters[count].Source.Offset < start) {
+				count++
+			}
+			if err := r.revive(ctx, letters[:count], gone, expired); err != nil {
+				return err
+			}
+		}
+		letters = letters[count:]
+	}
+	return nil
+}
+
+func (r *run) wants(l Letter) bool {
+	return !r.seen[l.Source] && (r.Selects == nil || r.Selects(l.Source))
+}
+
+func follows(s, before share.Source) bool {
+	return s.Group == before.Group && s.Topic == before.Topic && s.TopicID == before.TopicID && s.Partition == before.Partition && s.Offset > before.Offset
+}
+
+func (r *run) pass(l Letter) {
+	if !r.held {
+		r.position = l.Offset + 1
+	}
+}
+
+// revive re-drives ascending records of one partition. While the queue is at its lock limit, it waits for the workers.
+func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) error {
+	source := batch[0].Source
+	for progressed := time.Now(); ; {
+		if err := cmp.Or(ctx.Err(), r.readPosition(ctx)); err != nil {
+			return err
+		}
+		for ; len(batch) > 0 && batch[0].Offset < r.stored; batch = batch[1:] { // a concurrent run was faster
+			r.Duplicates++
+			r.pass(batch[0])
+		}
+		if len(batch) == 0 {
+			return nil
+		}
+		result, retry, err := r.request(ctx, batch, gone, expired)
+		if result.Handled == 0 {
+			if err != nil && !retry || time.Since(progressed) > r.Patience {
+				return fmt.Errorf("re-driving %s-%d: %w", source.Topic, source.Partition, cmp.Or(err, ErrQueueFull))
+			}
+			time.Sleep(retryPause)
+			continue
+		}
+		r.Redriven += int64(result.Revived)
+		r.Duplicates += int64(result.Handled - result.Revived - len(result.Expired))
+		for _, l := range batch[:result.Handled] {
+			if slices.Contains(result.Expired, l.Source.Offset) {
+				if err := r.republish(ctx, l); err != nil {
+					return err
+				}
+			}
+			if len(r.seen) == rememberedMax {
+				clear(r.seen)
+			}
+			r.seen[l.Source] = true
+			r.pass(l)
+		}
+		if batch, progressed = batch[result.Handled:], time.Now(); len(batch) == 0 {
+			return nil
+		}
+	}
+}
+
+// request also sends expired records, because the queue knows which of them were re-driven in time.
+func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (result share.Redriven, retry bool, err error) {
+	var offsets []int64
+	for _, l := range batch {
+		offsets = append(offsets, l.Source.Offset)
+	}
+	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held}
+	if !r.Execute {
+		request.Offsets, request.Check = nil, offsets
+	}
+	if !gone { // an interrupt must not hide what was re-driven
+		result, retry, err = r.cluster.Revive(context.WithoutCancel(ctx), batch[0].Source.Topic, batch[0].Source.Partition, request)
+	}
+	switch estimate := gone || err == nil && result.Handled == 0 && !r.Execute; { // an older broker has no dry run
+	case estimate && expired:
+		result = share.Redriven{Handled: len(batch), Expired: offsets}
+	case estimate:
+		result = share.Redriven{Handled: len(batch), Revived: len(batch)}
+	}
+	return result, retry, err
+}
+
+// republish deals with a letter whose source has expired.
+func (r *run) republish(ctx context.Context, l Letter) error {
+	switch {
+	case l.Republish == nil && r.Execute && !r.SkipExpired && r.Selects == nil:
+		return fmt.Errorf("dead letter %d of %s-%d: %w", l.Offset, r.DeadLetterTopic, r.partition, ErrExpired)
+	case l.Republish == nil:
+		r.Expired++
+		r.held = r.Selects != nil
+		return nil
+	case r.Execute:
+		if err := l.Republish(ctx); err != nil {
+			return err
+		}
+	}
+	r.Republished++
+	return nil
+}
+
+func (r *run) readPosition(ctx context.Context) error {
+	if r.Again || !r.Execute {
+		return nil
+	}
+	positions, err := r.cluster.Positions(ctx)
+	r.stored = positions[r.partition]
+	return err
+}
+
+// save also runs after an interrupt. It does not take back the progress of a concurrent run.
+func (r *run) save(ctx context.Context) error {
+	if !r.Execute || r.position == r.saved {
+		return nil
+	}
+	ctx = context.WithoutCancel(ctx)
+	err := r.readPosition(ctx)
+	if r.saved = r.position; err == nil && r.position >= r.stored {
+		err = r.cluster.SavePosition(ctx, r.partition, r.position)
+	}
+	if err != nil {
+		return fmt.Errorf("saving the position in group %q: %w", PositionGroup(r.Group), err)
+	}
+	return nil
+}

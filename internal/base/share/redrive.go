@@ -1,0 +1,128 @@
+package share
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+)
+
+const (
+	// RecentMarksMax is how many of the latest re-driven offsets a share-partition remembers.
+	RecentMarksMax = 512
+	// pinnedMarksMax is how many it remembers in addition for requests with Pin.
+	pinnedMarksMax = 4096
+)
+
+// Redrive asks for finished records to be delivered again. It is part of a request between brokers.
+type Redrive struct {
+	// Offsets are ascending.
+	Offsets []int64
+	// Check replaces Offsets in a dry run. A release that does not know the field thus changes nothing.
+	Check []int64 `json:",omitempty"`
+	// Once leaves out the records that were re-driven before and have not died since.
+	Once bool `json:",omitempty"`
+	// Pin remembers the offsets until a request without Pin names them.
+	Pin bool `json:",omitempty"`
+}
+
+// Redriven is the result of Redrive.
+type Redriven struct {
+	// Handled is how many offsets, from the first on, were dealt with. The others can be sent again later.
+	Handled int
+	// Revived is how many of them were finished and are now available.
+	Revived int
+	// Expired are those below the log start.
+	Expired []int64
+}
+
+// Redrive makes finished offsets available with a delivery count of 0. The log starts at start. It stops at an offset
+// whose dead letter is pending, and when Settings.RecordLocks records are waiting. Locked records have as much room
+// again, so that busy workers cannot keep a re-drive out. A dry run does not stop.
+func (p *Partition) Redrive(r Redrive, start int64) (result Redriven, sequence uint64) {
+	p.Trim(start)
+	offsets, execute := r.Offsets, len(r.Check) == 0
+	if !execute {
+		offsets = r.Check
+	}
+	room := p.room() + min(p.Status(p.nowMillis, 0).InFlight, p.settings.RecordLocks)
+	for _, offset := range offsets {
+		i := p.search(offset)
+		unfinished := i < len(p.runs) && p.runs[i].first <= offset
+		dying, repeated := unfinished && p.runs[i].state == archiving, r.Once && p.marks.has(offset)
+		expired := offset < start && !repeated
+		revive := !expired && !repeated && (dying || !unfinished && offset < p.next)
+		if execute && revive && (dying || int64(result.Revived) >= room) {
+			break
+		}
+		if result.Handled++; expired {
+			result.Expired = append(result.Expired, offset)
+		} else if revive {
+			result.Revived++
+		}
+		if execute && revive {
+			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})
+		}
+		if execute && !expired && offset < p.next {
+			p.marks.add(offset, r.Pin || offset < start) // Trim would drop it before the caller has saved its position
+		}
+	}
+	if !execute {
+		return result, 0
+	}
+	p.dead = max(p.dead-int64(result.Revived), 0)
+	p.Counts.Redriven += int64(result.Revived)
+	p.compact()
+	return result, p.Touch()
+}
+
+// marks are offsets that were re-driven and have not died since, oldest first. A finished record with a mark was
+// accepted. Losing a mark can repeat a job; keeping one for a dead record would skip it.
+type marks struct{ recent, pinned []int64 }
+
+func (m *marks) has(offset int64) bool {
+	return slices.Contains(m.recent, offset) || slices.Contains(m.pinned, offset)
+}
+
+func (m *marks) add(offset int64, pin bool) {
+	list, limit := &m.recent, RecentMarksMax
+	if m.remove(offset, offset); pin {
+		list, limit = &m.pinned, pinnedMarksMax
+	}
+	*list = append((*list)[max(len(*list)+1-limit, 0):], offset)
+}
+
+func (m *marks) remove(first, last int64) {
+	within := func(offset int64) bool { return first <= offset && offset <= last }
+	m.recent, m.pinned = slices.DeleteFunc(m.recent, within), slices.DeleteFunc(m.pinned, within)
+}
+
+// Marks encodes the re-drive marks, or returns nil. They must be stored and replaced together with Snapshot.
+func (p *Partition) Marks() (encoded []byte) {
+	if len(p.marks.recent)+len(p.marks.pinned) == 0 {
+		return nil
+	}
+	for _, list := range [][]int64{p.marks.recent, p.marks.pinned} {
+		encoded = binary.AppendVarint(encoded, int64(len(list)))
+		var before int64
+		for _, offset := range list {
+			encoded, before = binary.AppendVarint(encoded, offset-before), offset
+		}
+	}
+	return encoded
+}
+
+// RestoreMarks decodes the result of Marks. It drops malformed marks, which must not stop the queue.
+func (p *Partition) RestoreMarks(encoded []byte) {
+	r := snapshotReader{rest: encoded}
+	list := func(limit int64) (offsets []int64) {
+		var offset int64
+		for range r.number(0, limit) {
+			offset += r.number(-offset, math.MaxInt64-offset)
+			offsets = append(offsets, offset)
+		}
+		return offsets
+	}
+	if restored := (marks{list(RecentMarksMax), list(pinnedMarksMax)}); !r.failed {
+		p.marks = restored
+	}
+}

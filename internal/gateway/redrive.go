@@ -1,0 +1,147 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/extension"
+	"ringlog/group"
+	"ringlog/internal/admin/redrive"
+	"ringlog/internal/base/share"
+	"ringlog/internal/security"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// Redrive runs a job on the letters of sources, and fills in its dead-letter topic. It checks every source before it
+// changes anything. Like `ringlog queue redrive`, it needs Read on both groups and on all topics.
+func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []share.Source) error {
+	return o.do(ctx, func(ctx context.Context) (err error) {
+		if err := o.authorize(meta.OpRead, meta.ACLGroup, job.Group); err != nil {
+			return err
+		}
+		c, selected := &letterCluster{Operator: o, job: job, sources: map[string]*broker.Topic{}}, map[share.Source]bool{}
+		for _, s := range sources {
+			if c.sources[s.Topic] == nil {
+				if c.sources[s.Topic], err = o.topic(meta.OpRead, s.Topic); err != nil {
+					return err
+				}
+			}
+			if err := checkPartition(c.sources[s.Topic], s.Partition); err != nil {
+				return err
+			}
+			if s.TopicID != "" && s.TopicID != c.sources[s.Topic].ID.String() {
+				return fail(extension.ErrConflict, "topic %s was deleted and created again, so the letter's record is gone", s.Topic)
+			}
+			selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] = true
+		}
+		if c.letters, err = o.deadLetterTopic(ctx, job.Group); err != nil {
+			return err
+		}
+		if err := o.authorize(meta.OpRead, meta.ACLGroup, redrive.PositionGroup(job.Group)); err != nil {
+			return err
+		}
+		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
+			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}]
+		}
+		switch err = job.Run(ctx, c); {
+		case errors.Is(err, redrive.ErrQueueFull), errors.Is(err, redrive.ErrPosition):
+			return fail(extension.ErrConflict, "%d re-driven, then: %v", job.Redriven, err)
+		case errors.Is(err, group.ErrGroupNotFound):
+			return fail(extension.ErrNotFound, "%d re-driven, then: %v", job.Redriven, err)
+		case err != nil:
+			return fail(translate(err).Code, "%d re-driven, then: %v", job.Redriven, err)
+		}
+		return nil
+	})
+}
+
+func (o *Operator) deadLetterTopic(ctx context.Context, groupID string) (*broker.Topic, error) {
+	queue, err := o.g.Broker.DescribeQueue(ctx, groupID)
+	switch {
+	case errors.Is(err, group.ErrGroupNotFound):
+		return nil, fail(extension.ErrNotFound, "there is no queue %.256q", groupID)
+	case err != nil:
+		return nil, err
+	case queue.DeadLetterTopic == "":
+		return nil, fail(extension.ErrConflict, "the queue has no dead-letter topic")
+	}
+	topic, err := o.topic(meta.OpRead, queue.DeadLetterTopic)
+	if err != nil && translate(err).Code == extension.ErrDenied { // the name may be hidden from the user
+		err = fail(extension.ErrDenied, "%s lacks the ACL for Read on the queue's dead-letter topic", o.caller.Principal())
+	}
+	return topic, err
+}
+
+// letterCluster implements redrive.Cluster for topics that are authorized.
+type letterCluster struct {
+	*Operator
+	job     *redrive.Job
+	letters *broker.Topic
+	sources map[string]*broker.Topic
+}
+
+func (c *letterCluster) fetch(ctx context.Context, partition int32, offset int64, wait time.Duration) (message[fetchResult], error) {
+	return c.g.fetch(ctx, c.letters, fetchRequest{Topic: c.letters.ID, Partition: partition, Offset: offset, Wait: wait, BytesMax: pageBytesMax, Uncommitted: true})
+}
+
+func (c *letterCluster) Logs(ctx context.Context) (map[int32]redrive.Range, error) {
+	logs := map[int32]redrive.Range{}
+	for partition := range int32(len(c.letters.Partitions)) {
+		if _, wanted := c.job.Ranges[partition]; wanted || c.job.Ranges == nil {
+			response, err := c.fetch(ctx, partition, extension.Latest, 0)
+			if err != nil {
+				return nil, err
+			}
+			logs[partition] = redrive.Range{From: response.Body.Start, Until: response.Body.Offset}
+		}
+	}
+	return logs, nil
+}
+
+func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) (letters []redrive.Letter, next int64, err error) {
+	response, err := c.fetch(ctx, partition, from, time.Second)
+	if err != nil {
+		return nil, from, err
+	}
+	page, size, err := decodePage(response, pageLimits{bytesMax: pageBytesMax, recordsMax: redrive.PageLetters, inflatedMax: math.MaxInt})
+	c.caller.Charge(security.FetchRate, size.payload)
+	for _, r := range page.Records {
+		letters = append(letters, redrive.Letter{Offset: r.Offset, Source: share.SourceOf(r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
+	}
+	return letters, page.Next, err
+}
+
+func (c *letterCluster) atPosition(ctx context.Context, op operation[groupOffsets, groupOffsets], positions ...extension.Position) ([]extension.Position, error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	defer cancel()
+	return c.g.atCoordinator(ctx, c.letters, op, groupOffsets{redrive.PositionGroup(c.job.Group), c.letters.ID, positions})
+}
+
+func (c *letterCluster) Positions(ctx context.Context) (map[int32]int64, error) {
+	committed, err := c.atPosition(ctx, c.g.calls.committed)
+	positions := map[int32]int64{}
+	for _, p := range committed {
+		positions[p.Partition] = p.Offset
+	}
+	return positions, err
+}
+
+func (c *letterCluster) SavePosition(ctx context.Context, partition int32, next int64) error {
+	_, err := c.atPosition(ctx, c.g.calls.commit, extension.Position{Partition: partition, Offset: next})
+	return err
+}
+
+// Source leaves the log start to the leader, since an expired letter does not stop a selection.
+func (c *letterCluster) Source(_ context.Context, topic string, _ int32) (id string, start int64, err error) {
+	return c.sources[topic].ID.String(), 0, nil
+}
+
+// Revive is not retried: the second attempt would report the letters of the first as re-driven before.
+func (c *letterCluster) Revive(ctx context.Context, topic string, partition int32, request share.Redrive) (result share.Redriven, retry bool, err error) {
+	result, err = c.g.Broker.RedriveWith(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, request)
+	return result, false, err
+}

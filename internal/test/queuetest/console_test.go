@@ -1,0 +1,65 @@
+package queuetest
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/client"
+)
+
+// redriveInConsole submits the console's form.
+func (s site) redriveInConsole(q *queue, parameters string, status int, parts ...string) {
+	q.Helper()
+	form, err := url.ParseQuery(strings.ReplaceAll("group=NAME&"+parameters, "NAME", q.name))
+	check(q, err)
+	response, err := http.PostForm("http://"+s.AdminAddress+"/v1/console/redrive", form)
+	check(q, err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	check(q, err)
+	if wantText(q, string(text), parts...); response.StatusCode != status {
+		q.Errorf("%s: %s %s, want %d", parameters, response.Status, text, status)
+	}
+}
+
+func (s site) testRedriveInConsole(t *testing.T) {
+	q := newQueue(t, "console", s.Address, 1)
+	q.produce("a", "b", "c", "d")
+	s.rejectAll(q)
+	letters := strings.Fields(q.run("consume dlq.NAME --until end")) // in the order of rejection
+	source := func(letter int) string { return "source=NAME:0:" + string('0'+letters[letter][0]-'a') }
+
+	s.redriveInConsole(q, source(2)+"&letter=dlq.NAME:0:2", http.StatusOK)
+	s.redriveInConsole(q, source(0), http.StatusOK)
+	q.wantLines(drain, min(letters[0], letters[2]), max(letters[0], letters[2]))
+	wantText(t, q.run("group export NAME.redrive"), "dlq.console,0,1")
+	s.redriveInConsole(q, source(2), http.StatusConflict, "0 re-driven", "1 already re-driven")
+
+	wantText(t, q.run("queue redrive NAME"), "dlq.console 2 0 0 1 0")
+	wantText(t, q.run("queue redrive NAME --execute"), "dlq.console 2 0 0 1 0")
+	q.wantLines(drain, min(letters[1], letters[3]), max(letters[1], letters[3]))
+
+	s.redriveInConsole(q, source(1), http.StatusConflict, "1 already re-driven")
+	s.redriveInConsole(q, source(1)+"&letter=dlq.NAME:0:1&again=true", http.StatusOK)
+	q.wantLines(drain, letters[1])
+}
+
+func (s site) testRedriveSeveralPartitions(t *testing.T) {
+	q := newQueue(t, "spread", s.Address, 3)
+	q.run("topic alter dlq.NAME --partitions 2 --yes")
+	for partition, value := range []string{"a", "b", "c"} {
+		check(t, connect(t, s.Address, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), &kgo.Record{Topic: q.name, Partition: int32(partition), Value: []byte(value)}).FirstErr())
+	}
+	stop := work(q, s.dial(q, client.Config{}), client.WorkerConfig{}, func(context.Context, client.Job) error { return client.Reject(errors.New("broken")) })
+	q.awaitDrained(3)
+	stop()
+	wantText(t, q.run("queue redrive NAME --execute"), "dlq.spread 3 0 0 0 0")
+	q.wantLines(drain, "a", "b", "c")
+}

@@ -1,0 +1,60 @@
+package securitytest
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/queueadmin"
+	"ringlog/internal/admin/redrive"
+	"ringlog/internal/base/share"
+)
+
+func TestRedriveNeedsTheSameACLsInConsoleAndCommand(t *testing.T) {
+	t.Parallel()
+	f, letters := start(t), "dlq.letters"
+	admin := kadm.NewClient(f.admin)
+	must(admin.CreateTopic(f.ctx, 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, letters))
+	must(f.admin.Request(f.ctx, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "errors.deadletterqueue.topic.name", Value: &letters}},
+	}}}))
+	letter := &kgo.Record{Topic: letters}
+	for header, value := range map[string]string{share.HeaderGroup: name, share.HeaderTopic: name, share.HeaderPartition: "0", share.HeaderOffset: "0"} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: header, Value: []byte(value)})
+	}
+	check(f.admin.ProduceSync(f.ctx, &kgo.Record{}, letter).FirstErr())
+	var finished kadm.Offsets
+	finished.AddOffset(name, 0, 1, -1)
+
+	needed := []kmsg.CreateACLsRequestCreation{
+		{ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: name}, {ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: redrive.PositionGroup(name)},
+		{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: name}, {ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: letters},
+	}
+	for lacking := range len(needed) + 1 {
+		check(must(admin.AlterShareGroupOffsets(f.ctx, name, finished)).Error())
+		f.grant(nil)
+		for i, acl := range needed {
+			acl.Principal, acl.Host, acl.ResourcePatternType, acl.PermissionType = "User:alice", "*", kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLPermissionTypeAllow
+			if acl.Operation = kmsg.ACLOperationRead; i == lacking {
+				acl.Operation = kmsg.ACLOperationDescribe
+			}
+			must(f.admin.Request(f.ctx, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{acl}}))
+		}
+		status, text := f.console(consoleClient(t, f.tls()), "alice", "POST", "https://"+f.server.AdminAddr().String()+"/v1/console/redrive", "group=payroll&source=payroll:0:0")
+		job := &redrive.Job{Group: name, DeadLetterTopic: letters, Execute: true, Again: true, Patience: time.Minute}
+		err := queueadmin.Redrive(f.ctx, f.client(f.sasl, f.as("alice")), job, "")
+		if lacking == len(needed) {
+			if status != http.StatusOK || err != nil {
+				t.Errorf("with all ACLs: %d %s, %v", status, text, err)
+			}
+		} else if status != http.StatusForbidden || strings.Contains(text, letters) || err == nil || !strings.Contains(err.Error(), "AUTHORIZATION_FAILED") {
+			t.Errorf("without Read on %v %s: %d %s, %v", needed[lacking].ResourceType, needed[lacking].ResourceName, status, text, err)
+		}
+	}
+}
