@@ -15,12 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
-	"ringlog/meta"
 )
 
-// clusterFixture is the data of three nodes and their remote store.
+// clusterFixture is the data of three brokers and their remote store. From firstWithQueues on each has two disks, and
+// there are a dedicated controller, a queue, a mirror and the mirror's source.
 type clusterFixture struct {
 	name string
 	// basePort is fixed, because the metadata records the nodes' addresses and a node dials them. No other test
@@ -42,6 +43,8 @@ type storedCluster struct {
 	operator
 	dir, sasl string
 	admin     *kadm.Client
+	extended  bool
+	source    installation
 }
 
 // reserve waits until concurrent runs of this test have left the port range.
@@ -63,22 +66,34 @@ func (f clusterFixture) address(offset int) string {
 }
 
 // layOut fails if another program listens on one of the nodes' ports.
-func (f clusterFixture) layOut(t *testing.T) storedCluster {
-	dir, binary := ringlogtest.KeptOnFailure(t), binaryUnderTest(t)
-	cluster, err := devcluster.New(devcluster.Options{
+func (f clusterFixture) layOut(t *testing.T, release string) storedCluster {
+	dir, binary, extended := ringlogtest.KeptOnFailure(t), binaryUnderTest(t), since(firstWithQueues, release)
+	options := devcluster.Options{
 		Binary: binary, Dir: dir, Nodes: 3, BasePort: f.basePort, OnExit: func(_ *devcluster.Node, err error) { t.Error(err) },
 		Settings: slices.Concat(timeless, tiering(filepath.Join(dir, "remote")), []string{
-			"transaction.state.log.num.partitions=2", "transaction.max.timeout.ms=2147483647", "super.users=User:ANONYMOUS",
+			"transaction.state.log.num.partitions=2", "transaction.max.timeout.ms=2147483647", "super.users=User:ANONYMOUS;User:viewer",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
 			"listener.security.protocol.map=NATIVE:PLAINTEXT,PEER:PLAINTEXT,ADMIN:PLAINTEXT"}),
-	})
+	}
+	if extended {
+		options.Controllers, options.Place = 1, func(n *devcluster.Node) {
+			if n.ID < devcluster.FirstControllerID {
+				n.DataDir = twoDisks(n.DataDir)
+			}
+		}
+	}
+	cluster, err := devcluster.New(options)
 	must(t, err)
 	t.Cleanup(cluster.Kill)
 	sasl := func(id int32) string { return f.address(4*devcluster.NodesMax + int(id)) }
 	for _, n := range cluster.Nodes {
 		n.Argv = append(n.Argv, "--kafka-addr", "PLAINTEXT://"+n.Kafka+",SASL_PLAINTEXT://"+sasl(n.ID))
 	}
-	c := storedCluster{Cluster: cluster, operator: operate(t, binary, cluster.Nodes[0]), dir: dir, sasl: sasl(1)}
+	c := storedCluster{Cluster: cluster, operator: operate(t, binary, cluster.Nodes[0]), dir: dir, sasl: sasl(1), extended: extended}
+	if extended {
+		c.source = installAt(t, binary, filepath.Join(dir, "source"))
+		c.source.Address, c.source.brokers = f.address(devcluster.Ports-2), f.address(devcluster.Ports-2) // the mirror records it
+	}
 	c.admin = kadm.NewClient(c.connect())
 	return c
 }
@@ -99,13 +114,6 @@ func awaitRemoteOnly(t *testing.T, admin *kadm.Client, offset int64) {
 		}
 		return err
 	})
-}
-
-func (c storedCluster) connect(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond))...)
-	must(c.t, err)
-	c.t.Cleanup(client.Close)
-	return client
 }
 
 func (c storedCluster) start() {
@@ -147,10 +155,9 @@ func (c storedCluster) populate(transactionTimeout time.Duration) {
 
 // contents lists the records, offsets, topics, users, ACLs and quotas that populate wrote.
 func (c storedCluster) contents() (lines []string) {
-	for _, line := range []string{"consume orders -p 0", "consume orders -p 1", "consume orders -p 2", "consume archive", "consume ledger"} {
-		for n, value := range slices.Collect(strings.Lines(c.client("", line+" --until end --json"))) {
-			walkJSON(c.t, value, func(path, value string) { lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, n, path, value)) })
-		}
+	lines = c.records("consume orders -p 0", "consume orders -p 1", "consume orders -p 2", "consume archive", "consume ledger")
+	if c.extended {
+		lines = slices.Concat(lines, c.queueContents(), c.records("consume remote"), c.describe("group describe readers"))
 	}
 	for _, line := range []string{"user list", "acl list", "quota list"} {
 		seen := map[string]int{}
@@ -163,9 +170,7 @@ func (c storedCluster) contents() (lines []string) {
 }
 
 func (c storedCluster) check(listing string) {
-	for _, line := range missing(c.t, listing, c.contents()) {
-		c.t.Errorf("lost: %s", line)
-	}
+	expectContents(c.t, listing, c.contents())
 	secured := operator{t: c.t, binary: c.binary, brokers: c.sasl}
 	const read = "consume orders -p 0 --until end -X "
 	secured.awaitOutput(read+"user=alice -X pass=alice-secret -X sasl.mechanism=SCRAM-SHA-256", true, "1\n2\n3\n")
@@ -201,53 +206,96 @@ func (c storedCluster) expectCommitted(want ...string) {
 func (c storedCluster) names() (names []string) {
 	for _, node := range c.Nodes {
 		o := operate(c.t, c.binary, node)
+		if c.extended {
+			o.admin = "viewer:secret@" + o.admin
+		}
 		names = slices.Concat(names, o.routes(), o.metrics())
+	}
+	for _, node := range c.Controllers {
+		o := operate(c.t, c.binary, node)
+		for _, name := range append(o.routes(), o.metrics()...) {
+			if !strings.HasPrefix(name, "label ") {
+				names = append(names, "controller "+name)
+			}
+		}
 	}
 	return names
 }
 
 func TestReleasedClusterOpensAndFinalizes(t *testing.T) {
 	t.Parallel()
-	for _, release := range slices.DeleteFunc(slices.Clone(guarded()), func(release string) bool { return release != firstClustered }) {
-		for _, f := range clusterFixtures {
-			t.Run(release+"/"+f.name, func(t *testing.T) {
-				f.reserve(t)
-				if *record != "" {
-					f.record(t)
-				}
-				f.open(t, release)
-			})
-		}
+	for _, f := range clusterFixtures {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			f.reserve(t) // the releases share the ports
+			for _, release := range slices.DeleteFunc(slices.Clone(guarded()), func(release string) bool { return !since(firstClustered, release) }) {
+				t.Run(release, func(t *testing.T) {
+					if *record != "" {
+						f.record(t)
+					}
+					f.open(t, release)
+				})
+			}
+		})
 	}
 }
 
 func (f clusterFixture) record(t *testing.T) {
-	c := f.layOut(t)
+	c := f.layOut(t, *record)
+	c.source.Restart()
 	c.start()
+	c.populateQueue()
+	c.populateMirror(c.source.operator)
 	c.populate(f.transactionTimeout)
-	writeBaseline(t, baseline(*record, f.name+".txt"), c.contents())
+	writeBaseline(t, baseline(*record, f.name+".txt"), append(c.contents(), c.recordBackOff()...))
 	c.expectCommitted("committed")
+	c.expectRoles(c.expectLevel(levels[*record], false))
 	must(t, f.end(c.Cluster))
-	output(t, "", "tar", "-czSf", baseline(*record, f.name+".tar.gz"), "--owner=0", "--group=0", "-C", c.dir, "node-1", "node-2", "node-3", "remote")
+	c.source.Stop()
+	pack(t, baseline(*record, f.name+".tar.gz"), c.dir, "node-1", "node-2", "node-3", "node-101", "remote", "source")
+}
+
+// expectRoles checks that the dedicated controller is the only voter, and that each broker has replicas on both disks.
+func (c storedCluster) expectRoles(status clusterstatus.Status) {
+	if status.Controller != devcluster.FirstControllerID || len(status.Brokers) != 3 ||
+		slices.ContainsFunc(status.Brokers, func(b *clusterstatus.Broker) bool { return b.Quorum != "observer" }) {
+		c.t.Errorf("the roles changed: %+v", status)
+	}
+	c.expectDisksInUse(6)
 }
 
 func (f clusterFixture) open(t *testing.T, release string) {
-	c, listing := f.layOut(t), baseline(release, f.name+".txt")
+	c, listing := f.layOut(t, release), baseline(release, f.name+".txt")
 	extract(t, baseline(release, f.name+".tar.gz"), c.dir)
-	c.start()
+	c.start() // without the mirror's source, so that nothing can be copied again
 	c.check(listing)
 	c.abortOpenTransaction()
 	c.expectCommitted("committed", "plain")
-	expectNames(t, clusterSurfaceBaseline, []string{release}, c.names)
+	if c.extended {
+		c.source.Restart()
+		c.awaitMirror(3)
+		c.client("secret", "user create viewer --password-stdin") // with ACLs the console needs a login
+	}
+	if f.name == clusterFixtures[0].name {
+		expectNames(t, clusterSurfaceBaseline, []string{release}, c.names)
+	}
 	if *record != "" {
 		return
 	}
-	c.expectLevel(1, true)
+	c.expectLevel(levels[release], levels[release] < levelMax)
+	if release == firstClustered {
+		expectRefusedController(t, c.binary, c.Nodes[0], "needs feature level 2 and the cluster is at 1")
+	}
 	c.finalize()
 	must(t, f.end(c.Cluster))
 	c.start()
-	c.expectLevel(int16(meta.LevelMax), false)
+	status := c.expectLevel(levelMax, false)
 	c.check(listing)
+	if c.extended {
+		c.expectRoles(status)
+		c.resumeQueue(listing)
+		c.resumeMirror(c.source.operator)
+	}
 
 	must(t, c.beginTransaction("open", time.Minute).EndTransaction(t.Context(), kgo.TryCommit))
 	c.expectCommitted("committed", "plain", "open")

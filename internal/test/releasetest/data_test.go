@@ -3,6 +3,7 @@ package releasetest
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -32,7 +33,13 @@ func (in installation) populate() {
 
 // contents lists every record, committed offset and topic setting, one JSON value a line.
 func (in installation) contents() (lines []string) {
-	for _, line := range []string{"consume orders -p 0", "consume orders -p 1", "consume table"} {
+	lines = in.records("consume orders -p 0", "consume orders -p 1", "consume table")
+	return append(lines, in.describe("group describe billing", "topic describe orders", "topic describe table")...)
+}
+
+// records returns a line for each field of each record that the commands print, and one for their number.
+func (in operator) records(commands ...string) (lines []string) {
+	for _, line := range commands {
 		n := 0
 		for value := range strings.Lines(in.client("", line+" --until end --json")) {
 			walkJSON(in.t, value, func(path, value string) { lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, n, path, value)) })
@@ -40,7 +47,7 @@ func (in installation) contents() (lines []string) {
 		}
 		lines = append(lines, fmt.Sprintf("%s: %d records", line, n))
 	}
-	return append(lines, in.describe("group describe billing", "topic describe orders", "topic describe table")...)
+	return lines
 }
 
 // describe returns one line for each command, with the offsets, ids and settings that it prints.
@@ -61,40 +68,82 @@ func (in operator) describe(commands ...string) (lines []string) {
 func TestReleasedDataOpens(t *testing.T) {
 	t.Parallel()
 	for _, release := range guarded() {
-		if release != firstWithQueues {
-			openReleasedData(t, release)
+		for _, f := range []standaloneFixture{{release, "stopped", installation.Stop}, {release, "killed", installation.Kill}} {
+			t.Run(release+"/"+f.name, func(t *testing.T) {
+				t.Parallel()
+				if *record != "" {
+					f.record(t)
+				}
+				f.open(t)
+			})
 		}
 	}
 }
 
-func openReleasedData(t *testing.T, release string) {
-	for name, end := range map[string]func(installation){"stopped": installation.Stop, "killed": installation.Kill} {
-		t.Run(release+"/"+name, func(t *testing.T) {
-			archive, listing := baseline(release, name+".tar.gz"), baseline(release, name+".txt")
-			if *record != "" {
-				in := install(t)
-				in.Restart()
-				in.populate()
-				writeBaseline(t, listing, in.contents())
-				end(in)
-				output(t, "", "tar", "-czSf", archive, "-C", in.DataDirectory, ".")
-			}
-			in := install(t)
-			extract(t, archive, in.DataDirectory)
-			in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
-			for range 2 { // the second startup reads what the first one migrated
-				in.Kill()
-				in.Restart()
-				for _, line := range missing(t, listing, in.contents()) {
-					t.Errorf("lost: %s", line)
-				}
-			}
-			in.client("appended\n", "produce orders -p 0")
-			if got := in.client("", "consume orders -p 0 --from 9 --until end"); got != "appended\n" {
-				t.Errorf("offset 9 holds %q", got)
-			}
-			in.Stop()
-			in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
-		})
+// standaloneFixture is the data of one broker. From firstWithQueues on it has two disks, an interrupted move, a relaxed
+// topic and a queue.
+type standaloneFixture struct {
+	release, name string
+	end           func(installation)
+}
+
+func (f standaloneFixture) extended() bool  { return since(firstWithQueues, f.release) }
+func (f standaloneFixture) archive() string { return baseline(f.release, f.name+".tar.gz") }
+func (f standaloneFixture) listing() string { return baseline(f.release, f.name+".txt") }
+
+func (f standaloneFixture) install(t *testing.T) (in installation, dir string) {
+	dir = filepath.Join(t.TempDir(), "data")
+	if f.extended() {
+		return installAt(t, binaryUnderTest(t), twoDisks(dir)), dir
+	}
+	return installAt(t, binaryUnderTest(t), dir), dir
+}
+
+func (f standaloneFixture) record(t *testing.T) {
+	in, dir := f.install(t)
+	in.Restart()
+	in.populate()
+	in.populateQueue()
+	lines := slices.Concat(in.contents(), in.queueContents(), in.recordBackOff())
+	writeBaseline(t, f.listing(), append(lines, in.endDuringMove(f)))
+	pack(t, f.archive(), dir, ".")
+}
+
+func (f standaloneFixture) open(t *testing.T) {
+	in, dir := f.install(t)
+	extract(t, f.archive(), dir)
+	in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
+	for range 2 { // the second startup reads what the first one migrated
+		in.Kill()
+		in.Restart()
+		present := in.contents()
+		if f.extended() {
+			present = slices.Concat(present, in.queueContents(), []string{in.relaxedContents()})
+		}
+		expectContents(t, f.listing(), present)
+	}
+	if f.extended() {
+		in.resumeQueue(f.listing())
+		in.repeatMove()
+	}
+	if *record == "" {
+		in.sendRejectedRequests()
+		in.expectLevel(max(levels[f.release], 1), false)
+	}
+	in.client("appended\n", "produce orders -p 0")
+	if got := in.client("", "consume orders -p 0 --from 9 --until end"); got != "appended\n" {
+		t.Errorf("offset 9 holds %q", got)
+	}
+	in.Stop()
+	in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
+}
+
+// expectContents reports each line of a listing that is not present.
+func expectContents(t *testing.T, listing string, present []string) {
+	t.Helper()
+	for _, line := range readBaseline(t, listing) {
+		if !slices.Contains(present, line) && !strings.HasPrefix(line, dueNote) {
+			t.Errorf("lost: %s", line)
+		}
 	}
 }

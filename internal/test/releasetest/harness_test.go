@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/porttest"
@@ -48,6 +50,10 @@ func attempt(t *testing.T, input string, argv ...string) (string, error) {
 func extract(t *testing.T, archive, dir string) {
 	must(t, os.MkdirAll(dir, 0o700))
 	output(t, "", "tar", "-xzof", archive, "-C", dir)
+}
+
+func pack(t *testing.T, archive, dir string, names ...string) {
+	output(t, "", append([]string{"tar", "-I", "gzip -9", "-cSf", archive, "--owner=0", "--group=0", "-C", dir}, names...)...)
 }
 
 // eventually polls until done returns true or the wait times out.
@@ -90,6 +96,20 @@ func (in operator) client(input, line string) string {
 	text, err := in.tryClient(input, line)
 	must(in.t, err)
 	return text
+}
+
+// decode runs a command with --json.
+func decode[T any](in operator, line string) (result T) {
+	in.t.Helper()
+	must(in.t, json.Unmarshal([]byte(in.client("", line+" --json")), &result))
+	return result
+}
+
+func (in operator) connect(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(in.brokers), kgo.MetadataMinAge(50*time.Millisecond))...)
+	must(in.t, err)
+	in.t.Cleanup(client.Close)
+	return client
 }
 
 // awaitOutput repeats a command until it prints want, and succeeds or fails as given.

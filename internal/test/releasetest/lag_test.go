@@ -10,10 +10,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/testkit/ringlogtest"
 )
 
-func TestLagCoversAMixedCluster(t *testing.T) {
-	old, current := binaries(t)
+// The release has no cluster view, so the others fall back to its lag snapshots.
+func TestLagCoversNodesWithoutAClusterView(t *testing.T) {
+	t.Parallel()
+	old, current := releasedBinary(t, firstClustered), ringlogtest.Binary(t)
 	cluster, ctx := layOut(t, old, current, current), t.Context()
 	for _, node := range cluster.Nodes {
 		node.Argv = append(node.Argv, "--set", "offsets.topic.num.partitions=3", "--set", "ringlog.lag.interval.ms=200")

@@ -13,10 +13,10 @@ import (
 	"ringlog/internal/testkit/ringlogtest"
 )
 
-// The rolling upgrade also runs this tree's client against the release's brokers, under load.
-func TestNativeClientAgainstReleasedBroker(t *testing.T) {
+// The rolling upgrade runs this tree's client against brokers of version 2.
+func TestNativeClientAgainstProtocolVersion1(t *testing.T) {
 	t.Parallel()
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, previous), Flags: []string{"--set", "offsets.topic.num.partitions=1"}})
+	_, address := ringlogtest.StartNative(t, ringlogtest.Options{Binary: releasedBinary(t, firstClustered), Flags: []string{"--set", "offsets.topic.num.partitions=1"}})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c, err := client.Dial(ctx, client.Config{Brokers: []string{address}, RetryTimeout: 2 * time.Minute})

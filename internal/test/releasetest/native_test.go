@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
 )
 
 // session plays a transcript of the native protocol. It shares no code with the broker or the client, so a change
@@ -176,12 +175,12 @@ func TestReleasedNativeSessionIsServed(t *testing.T) {
 	}
 }
 
-func TestReleasedNativeClientIsServed(t *testing.T) {
-	t.Parallel()
-	old := releasedBinary(t, previous)
-	in := startNative(t, ringlogtest.Binary(t))
+func TestReleasedNativeClientIsServed(t *testing.T) { forEachUpgrade(t, testReleasedNativeClient) }
+
+func testReleasedNativeClient(t *testing.T, u upgrade) {
+	in := startNative(t, u.current)
 	in.client("", "topic create orders")
-	released := operator{t: t, binary: old}
+	released := operator{t: t, binary: u.old}
 	native := " orders --timeout 3m --protocol native -X user=admin -X pass=secret -X sasl.mechanism=PLAIN --native-addr " + in.native
 	released.run("a\nb\n", "produce -c zstd"+native)
 	for _, want := range []string{"a\n", "b\n"} {

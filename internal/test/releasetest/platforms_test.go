@@ -89,11 +89,25 @@ func (c typeChecker) parse(name string, dependency bool) *ast.File {
 	}
 	file, err := parser.ParseFile(c.files, name, nil, parser.SkipObjectResolution)
 	must(c.t, err)
-	for _, declaration := range file.Decls {
-		if f, is := declaration.(*ast.FuncDecl); is && dependency && f.Body != nil {
-			f.Body.List = nil // most of the heap otherwise
-		}
+	if dependency {
+		ast.Inspect(file, dropContents)
 	}
 	c.parsed[name] = file
 	return file
+}
+
+// dropContents empties the function bodies and tables that no type depends on. They are most of the dependencies' source.
+func dropContents(node ast.Node) bool {
+	switch node := node.(type) {
+	case *ast.BlockStmt:
+		node.List = nil
+	case *ast.CompositeLit:
+		if array, is := node.Type.(*ast.ArrayType); is {
+			if _, counted := array.Len.(*ast.Ellipsis); counted {
+				return true
+			}
+		}
+		node.Elts = nil
+	}
+	return true
 }

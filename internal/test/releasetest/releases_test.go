@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 const (
@@ -19,11 +20,14 @@ const (
 	// firstWithQueues also adds the HTTP frontend, the console, mirrors, several disks, staging and dedicated controllers.
 	firstWithQueues = "6d14751"
 	// previous is the release that clusters upgrade from.
-	previous = firstClustered
+	previous = firstWithQueues
 )
 
 // releases are in the order of their publication.
 var releases = []string{"616ddf1", firstClustered, firstWithQueues}
+
+// levels are the highest feature levels of the releases that have clusters.
+var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 
@@ -32,7 +36,10 @@ const (
 	noHistory  = "UPGRADES ARE NOT TESTED: commit %s is not in the git history; use a full clone (git fetch --unshallow)"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "6") // the tests mostly wait; the command line can still override it
+	ringlogtest.Main(m)
+}
 
 // guarded returns the releases whose baselines are checked or recorded.
 func guarded() []string {
@@ -76,8 +83,11 @@ func checkout(t *testing.T, commit string) string {
 
 var building sync.Mutex
 
-// releasedBinary builds a commit once for each user and platform.
+// releasedBinary builds a commit once for each user and platform. The quick tier has time for only the previous release.
 func releasedBinary(t *testing.T, commit string) string {
+	if commit != previous && commit != *record {
+		testenv.SoakOnly(t)
+	}
 	building.Lock()
 	defer building.Unlock()
 	cache, err := os.UserCacheDir()
@@ -92,7 +102,8 @@ func releasedBinary(t *testing.T, commit string) string {
 	stage, err := os.MkdirTemp(dir, "building-")
 	must(t, err)
 	defer os.RemoveAll(stage)
-	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-ldflags=-w", "-o", stage, "./cmd/ringlog")
+	// The dependencies keep their flags, and so come from the build cache.
+	output(t, "", "env", "GOGC=400", "go", "build", "-C", source, "-buildvcs=false", "-gcflags=ringlog/...=-l -dwarf=false", "-ldflags=-s -w", "-o", stage, "./cmd/ringlog")
 	must(t, os.Rename(filepath.Join(stage, "ringlog"), binary))
 	return binary
 }

@@ -28,6 +28,7 @@ var (
 	samplePattern     = regexp.MustCompile(`(?m)^(ringlog_\w+)\{(.*)\}`)
 	metricRowPattern  = regexp.MustCompile(`(?m)^\| .(ringlog_\w+). \| (counter|gauge|histogram) \|([^|]*)`)
 	labelPattern      = regexp.MustCompile(`(\w+)="`)
+	slowPattern       = regexp.MustCompile(`^field .*\.(partitions|topics)\.(never_drains|stuck)$`) // absent for the first 35 s
 	tagPattern        = regexp.MustCompile(`(?m)^type (\w+)|^func |json:"(\w+)`)
 )
 
@@ -62,6 +63,7 @@ func expectNames(t *testing.T, file string, of []string, present func() []string
 		if len(gone) == 0 || time.Now().After(deadline) {
 			break
 		}
+		t.Logf("waiting for %d names, such as %s", len(gone), slices.Min(slices.Collect(maps.Keys(gone))))
 	}
 	for _, name := range slices.Sorted(maps.Keys(gone)) {
 		t.Errorf("removed since %s: %s", gone[name], name)
@@ -85,7 +87,7 @@ func recordNames(t *testing.T, file string, present func() []string) {
 	<-time.After(time.Minute)
 	late := present()
 	writeBaseline(t, baseline(*record, file), slices.DeleteFunc(early, func(name string) bool {
-		return slices.Contains(known, name) || !slices.Contains(late, name)
+		return slices.Contains(known, name) || !slices.Contains(late, name) || slowPattern.MatchString(name)
 	}))
 }
 
@@ -199,9 +201,4 @@ func readBaseline(t *testing.T, path string) []string {
 	text, err := os.ReadFile(path)
 	must(t, err)
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
-}
-
-// missing returns the lines of a baseline that are not present.
-func missing(t *testing.T, path string, present []string) []string {
-	return slices.DeleteFunc(readBaseline(t, path), func(line string) bool { return slices.Contains(present, line) })
 }

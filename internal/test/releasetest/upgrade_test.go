@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"ringlog/internal/drill"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
@@ -24,12 +22,23 @@ import (
 
 const levelMax = int16(meta.LevelMax)
 
-var small = []string{"ringlog.journal.bytes=4MiB", "transaction.state.log.num.partitions=2"}
+var small = []string{"ringlog.journal.bytes=4MiB", "transaction.state.log.num.partitions=3"}
 
-// binaries returns the previous release and this tree.
-func binaries(t *testing.T) (old, current string) {
+// upgrade is the step from a release to this tree.
+type upgrade struct {
+	release      string
+	level        int16  // the release's highest
+	old, current string // the binaries
+}
+
+// forEachUpgrade runs the test for each release that has clusters.
+func forEachUpgrade(t *testing.T, test func(*testing.T, upgrade)) {
 	t.Parallel()
-	return releasedBinary(t, previous), ringlogtest.Binary(t)
+	for _, release := range releases[slices.Index(releases, firstClustered):] {
+		t.Run(release, func(t *testing.T) {
+			test(t, upgrade{release, levels[release], releasedBinary(t, release), ringlogtest.Binary(t)})
+		})
+	}
 }
 
 // rollingUpgrade changes the binaries of a cluster under a checked load.
@@ -54,11 +63,12 @@ func (u *rollingUpgrade) controller() *devcluster.Node {
 }
 
 // roll restarts each node with the binary. The controller runs the other version after the first restart, and this
-// one after the second.
-func (u *rollingUpgrade) roll(from, to string) {
+// one after the second. The first node to restart is not node 1, which does the work that needs just one broker.
+func (u *rollingUpgrade) roll(from, to string, afterFirst func(restarted *devcluster.Node)) {
 	for step, controllerRuns := range []string{from, to, to} {
 		controller := u.controller()
 		remaining := slices.DeleteFunc(slices.Clone(u.Nodes), func(n *devcluster.Node) bool { return n.Argv[0] == to })
+		slices.Reverse(remaining)
 		node := remaining[max(0, slices.IndexFunc(remaining, func(n *devcluster.Node) bool { return (n == controller) == (step == 1) }))]
 		u.restart(node, to)
 		for tries := 0; u.controller().Argv[0] != controllerRuns; tries++ { // the other two nodes run the wanted version
@@ -67,7 +77,9 @@ func (u *rollingUpgrade) roll(from, to string) {
 			}
 			u.restart(u.controller(), u.controller().Argv[0])
 		}
-		u.work(node)
+		if u.work(node); step == 0 && afterFirst != nil {
+			afterFirst(node)
+		}
 	}
 }
 
@@ -82,29 +94,45 @@ func (u *rollingUpgrade) work(node *devcluster.Node) {
 	awaitRemoteOnly(u.t, u.Admin, int64(len(u.archived)))
 }
 
-func TestRollingUpgradeRollbackAndFinalization(t *testing.T) {
-	old, current := binaries(t)
-	dir := ringlogtest.KeptOnFailure(t)
+func TestRollingUpgradeRollbackAndFinalization(t *testing.T) { forEachUpgrade(t, testRollingUpgrade) }
+
+func testRollingUpgrade(t *testing.T, from upgrade) {
+	old, current := from.old, from.current
+	dir, basePort := ringlogtest.KeptOnFailure(t), ringlogtest.ClusterPorts(t)
 	installed := filepath.Join(dir, "ringlog") // starts the nodes, and reads their files at the end
 	must(t, os.Symlink(old, installed))
-	options := drill.Options{Partitions: 3, Transactions: true, Interval: 50 * time.Millisecond, Log: func(event string) { t.Log(event) },
-		Cluster: devcluster.Options{Binary: installed, Dir: dir, Nodes: 3, Settings: slices.Concat(small, tiering(filepath.Join(dir, "remote")))}}
+	settings := slices.Concat(small, tiering(filepath.Join(dir, "remote")))
+	var callPeers func(*drill.Run, *devcluster.Node)
+	if since(firstWithQueues, from.release) {
+		settings = append(settings, mixedSettings(basePort)...)
+		callPeers = newMixedCluster(t, current, basePort).callPeers
+	}
+	options := drill.Options{Partitions: 3, Transactions: true, Interval: 100 * time.Millisecond, Log: func(event string) { t.Log(event) },
+		Cluster: devcluster.Options{Binary: installed, Dir: dir, Nodes: 3, BasePort: basePort, Settings: settings}}
 	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
 		for _, node := range r.Nodes {
 			node.Argv[0] = old
 		}
+		mixed := func(restarted *devcluster.Node) {
+			if callPeers != nil {
+				callPeers(r, restarted)
+			}
+		}
 		u := &rollingUpgrade{Run: r, operator: operate(t, current, r.Nodes[0])}
 		u.client("", createArchive)
-		u.expectLevel(1, false)
-		u.roll(old, current)
-		u.expectLevel(1, true)
-		u.roll(current, old)
-		u.roll(old, current)
+		u.expectLevel(from.level, false)
+		u.roll(old, current, mixed)
+		u.expectLevel(from.level, true)
+		u.roll(current, old, mixed)
+		u.roll(old, current, nil)
 		u.finalize()
 		u.expectLevel(levelMax, false)
 		u.work(r.Nodes[0])
 		u.awaitOutput("consume archive --until end", true, strings.Join(u.archived, "\n"))
-		return errors.Join(r.AwaitWrites(), os.Remove(installed), os.Symlink(current, installed))
+		last := r.Nodes[2]
+		must(t, last.Stop())
+		from.expectRefusedDirectory(t, last.Argv[1:], last.DataDir)
+		return errors.Join(last.Start(t.Context()), r.AwaitWrites(), os.Remove(installed), os.Symlink(current, installed))
 	})
 	must(t, err)
 	if t.Logf("%+v", report); report.Violated() || report.Failed > 0 || report.Transactions == 0 {
@@ -134,30 +162,34 @@ func replace(t *testing.T, node *devcluster.Node, binary string) {
 	must(t, node.Start(t.Context()))
 }
 
-func TestFinalizationWaitsForEveryMember(t *testing.T) {
-	old, current := binaries(t)
+func TestFinalizationWaitsForEveryMember(t *testing.T) { forEachUpgrade(t, testFinalization) }
+
+func testFinalization(t *testing.T, u upgrade) {
+	old, current := u.old, u.current
 	cluster := layOut(t, current, current, old, old)
 	voter, learner := cluster.Nodes[2], cluster.Nodes[3]
 	learner.Argv = append(learner.Argv, "--set", "process.roles=broker")
 	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
 	must(t, learner.Start(t.Context()))
-	expectRefusedController(t, current, voter, "node 3 at "+voter.Peer+" runs a release without dedicated controllers")
-	expectRefusedController(t, current, cluster.Nodes[0], "needs feature level 2 and the cluster is at 1")
+	if u.release == firstClustered {
+		expectRefusedController(t, current, voter, "node 3 at "+voter.Peer+" runs a release without dedicated controllers")
+	}
 	o := operate(t, current, voter) // the command has to find a node that knows the request
-	if status := o.expectLevel(1, true); status.Brokers[0].SupportedLevel != levelMax || status.Brokers[0].Version == "" || status.Brokers[3].SupportedLevel != 1 || status.Brokers[3].Quorum != "observer" {
+	if status := o.expectLevel(u.level, true); status.Brokers[0].SupportedLevel != levelMax || status.Brokers[0].Version == "" || status.Brokers[3].SupportedLevel != u.level || status.Brokers[3].Quorum != "observer" {
 		t.Errorf("node 1: %+v, node 4: %+v", status.Brokers[0], status.Brokers[3])
 	}
 	o.awaitOutput("cluster status", true, "is pending: upgrade every node, then run ringlog cluster upgrade finalize")
 
 	const finalize = "cluster upgrade finalize"
-	o.awaitOutput(finalize, false, ": node 3 runs an older version (feature level 1); node 4 runs an older version (feature level 1);")
+	older := fmt.Sprintf("runs an older version (feature level %d);", u.level)
+	o.awaitOutput(finalize, false, ": node 3 "+older+" node 4 "+older)
 	must(t, learner.Stop())
-	o.awaitOutput(finalize+" --dry-run", false, ": node 3 runs an older version (feature level 1); node 4 is unreachable at "+learner.Peer)
+	o.awaitOutput(finalize+" --dry-run", false, ": node 3 "+older+" node 4 is unreachable at "+learner.Peer)
 	replace(t, voter, current)
 	o.awaitOutput(finalize, false, ": node 4 is unreachable")
 	replace(t, learner, current)
 	o.awaitOutput(finalize+" --dry-run", true, "nothing was changed")
-	o.expectLevel(1, true)
+	o.expectLevel(u.level, true)
 
 	o.finalize()
 	o.awaitOutput(finalize, true, "already at feature level")
@@ -171,11 +203,11 @@ func TestFinalizationWaitsForEveryMember(t *testing.T) {
 		})
 	}
 	learner.Kill()
-	expectRefusedDirectory(t, old, learner.Argv[1:], learner.DataDir)
+	u.expectRefusedDirectory(t, learner.Argv[1:], learner.DataDir)
 	must(t, voter.Stop())
-	expectRefusedDirectory(t, old, voter.Argv[1:], voter.DataDir)
+	u.expectRefusedDirectory(t, voter.Argv[1:], voter.DataDir)
 	for _, id := range []string{"3", "5"} { // to replace a member, and to join
-		expectRefusedJoin(t, slices.Concat([]string{old}, voter.Argv[1:], []string{"--node-id", id, "--data-dir", t.TempDir()}))
+		u.expectRefusedJoin(t, slices.Concat([]string{old}, voter.Argv[1:], []string{"--node-id", id, "--data-dir", t.TempDir()}))
 	}
 	must(t, cluster.Start(t.Context())) // a replaced node would exit
 	if status := o.expectLevel(levelMax, false); len(status.Brokers) != 4 {
@@ -192,22 +224,29 @@ func expectRefusedController(t *testing.T, current string, through *devcluster.N
 	}
 }
 
-func TestPreviousReleaseRefusesAControllersDirectory(t *testing.T) {
-	old, current := binaries(t)
-	cluster, err := devcluster.New(devcluster.Options{Binary: current, Dir: ringlogtest.KeptOnFailure(t), Nodes: 1, Controllers: 1, BasePort: ringlogtest.ClusterPorts(t)})
+func TestReleaseRefusesANewControllersDirectory(t *testing.T) {
+	forEachUpgrade(t, testControllersDirectory)
+}
+
+func testControllersDirectory(t *testing.T, u upgrade) {
+	cluster, err := devcluster.New(devcluster.Options{Binary: u.current, Dir: ringlogtest.KeptOnFailure(t), Nodes: 1, Controllers: 1, BasePort: ringlogtest.ClusterPorts(t)})
 	must(t, err)
 	t.Cleanup(cluster.Kill)
 	controller := cluster.Controllers[0]
 	must(t, controller.Start(t.Context()))
-	controller.Kill() // its last flag, process.roles, is left out below: that release rejects it
-	expectRefusedDirectory(t, old, slices.Concat(controller.Argv[1:len(controller.Argv)-2], []string{"--kafka-addr", "127.0.0.1:0"}), controller.DataDir)
+	controller.Kill()
+	arguments := controller.Argv[1:]
+	if u.release == firstClustered { // it rejects the last flag, process.roles
+		arguments = append(arguments[:len(arguments)-2], "--kafka-addr", "127.0.0.1:0")
+	}
+	u.expectRefusedDirectory(t, arguments, controller.DataDir)
 }
 
-func expectRefusedDirectory(t *testing.T, old string, arguments []string, dir string) {
+func (u upgrade) expectRefusedDirectory(t *testing.T, arguments []string, dir string) {
 	t.Helper()
-	before := fingerprint(t, dir)
-	if _, err := attempt(t, "", append([]string{old}, arguments...)...); err == nil || !strings.Contains(err.Error(), "this version reads up to 1; upgrade this broker") {
-		t.Errorf("the previous release on a finalized directory: %v", err)
+	before, want := fingerprint(t, dir), fmt.Sprintf("this version reads up to %d; upgrade this broker", u.level)
+	if _, err := attempt(t, "", append([]string{u.old}, arguments...)...); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("the release on a finalized directory: %v", err)
 	}
 	if after := fingerprint(t, dir); !maps.Equal(before, after) {
 		t.Errorf("the directory changed from\n%v to\n%v", before, after)
@@ -231,22 +270,36 @@ func fingerprint(t *testing.T, dir string) map[string]string {
 	return hashes
 }
 
-func expectRefusedJoin(t *testing.T, argv []string) {
+func (u upgrade) expectRefusedJoin(t *testing.T, argv []string) {
 	t.Helper()
 	await(t, "the rejection of an old node", func(context.Context) error { // on a busy machine it can time out unanswered
 		_, err := attempt(t, "", append(argv, "--set", "initial.broker.registration.timeout.ms=500")...)
-		if err != nil && strings.Contains(err.Error(), "supports feature level 1, but the cluster was finalized at level") {
+		if err != nil && strings.Contains(err.Error(), fmt.Sprintf("supports feature level %d, but the cluster was finalized at level", u.level)) {
 			return nil
 		}
 		return fmt.Errorf("it ended with %v", err)
 	})
 }
 
-func TestOldFounderStartsAtTheInitialLevel(t *testing.T) {
-	old, current := binaries(t)
-	cluster := layOut(t, old, current)
-	must(t, cluster.Start(t.Context()))
-	operate(t, current, cluster.Nodes[0]).expectLevel(1, true)
+func TestNewNodesBesideAnOldFounderRollBack(t *testing.T) { forEachUpgrade(t, testOldFounder) }
+
+// Nodes that this tree has created, as a founder and by joining, keep to the level of the oldest founder.
+func testOldFounder(t *testing.T, u upgrade) {
+	cluster := layOut(t, u.old, u.current, u.current, u.current)
+	founder, joiner := cluster.Nodes[1], cluster.Nodes[3]
+	if since(firstWithQueues, u.release) {
+		joiner.Argv = append(joiner.Argv, "--data-dir", twoDisks(joiner.DataDir))
+	}
+	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
+	must(t, joiner.Start(t.Context()))
+	o := operate(t, u.current, cluster.Nodes[0])
+	o.expectLevel(u.level, true)
+	o.client("", "topic create orders --replication-factor 4")
+	o.client("kept\n", "produce orders")
+	replace(t, founder, u.old)
+	replace(t, joiner, u.old)
+	must(t, cluster.AwaitInSync(t.Context()))
+	o.expectLevel(u.level, true)
 }
 
 func TestNewInstallationsNeedNoFinalization(t *testing.T) {
@@ -257,41 +310,11 @@ func TestNewInstallationsNeedNoFinalization(t *testing.T) {
 	standalone.expectLevel(levelMax, false)
 }
 
-func TestStandaloneBrokerRollsBackUntilItIsFinalized(t *testing.T) {
-	old, current := binaries(t)
-	before := installAt(t, old, "", "--set", small[1])
-	after := installAt(t, current, before.DataDirectory, "--set", small[1])
-	var written string
-	for i, in := range []installation{before, after, before, after} {
-		in.Restart()
-		topic := fmt.Sprint("topic-", i)
-		in.client("", "topic create "+topic)
-		in.client("secret", "user create --password-stdin "+topic)
-		client, err := kgo.NewClient(kgo.SeedBrokers(in.Address), kgo.TransactionalID("writer"), kgo.MetadataMinAge(50*time.Millisecond))
-		must(t, err)
-		must(t, client.BeginTransaction())
-		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "topic-0", Value: []byte(topic)}).FirstErr())
-		must(t, client.EndTransaction(t.Context(), kgo.TryCommit))
-		client.Close()
-		written += topic + "\n"
-		in.awaitOutput("consume topic-0 --isolation read_committed --until end", true, written)
-		operator{t: t, binary: current, brokers: in.Address}.expectLevel(1, false)
-		if i == 0 {
-			operator{t: t, binary: current, brokers: in.Address}.awaitOutput("cluster upgrade finalize", false, "node 1 runs an older version")
-		}
-		in.Kill()
-	}
-	after.Restart()
-	after.finalize()
-	after.Stop()
-	expectRefusedDirectory(t, old, []string{"serve", "--data-dir", before.DataDirectory, "--kafka-addr", before.Address, "--admin-addr", "off"}, before.DataDirectory)
-}
-
 // A cluster of one does not raise its level by itself, unlike a standalone broker.
 func TestClusterOfOneShowsPendingFinalization(t *testing.T) {
 	t.Parallel()
 	cluster := layOut(t, ringlogtest.Binary(t))
-	extract(t, baseline(previous, "stopped.tar.gz"), cluster.Nodes[0].DataDir)
+	extract(t, baseline(firstClustered, "stopped.tar.gz"), cluster.Nodes[0].DataDir)
 	must(t, cluster.Start(t.Context()))
 	o := operate(t, ringlogtest.Binary(t), cluster.Nodes[0])
 	o.expectLevel(1, true)
