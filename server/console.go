@@ -9,7 +9,6 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/console"
 	"ringlog/internal/admin/schemas"
-	"ringlog/internal/admin/skew"
 	"ringlog/internal/mirror"
 )
 
@@ -28,7 +27,7 @@ func (s *Server) registerConsoleQueries() {
 	s.console = console.New(console.Options{
 		Broker: func() *broker.Broker { return s.broker }, View: s.view, Registry: s.config.schemas,
 		Mirrors: func(ctx context.Context) []mirror.Status { return s.mirrors.Status(ctx) },
-		Gateway: s.gateway.Load, Advice: skew.Advice,
+		Gateway: s.gateway.Load,
 	})
 }
 

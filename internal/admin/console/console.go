@@ -48,8 +48,6 @@ type Options struct {
 	Registry *schemas.Registry
 	// Gateway makes all changes. Like Broker, it is called only once the broker has started.
 	Gateway func() *gateway.Gateway
-	// Advice says what would serve a busy topic better, or returns "".
-	Advice func(batchesPerSecond, recordsPerBatch float64, busiest int32, busiestRatio float64) string
 }
 
 // Console serves the pages of this node and the queries of the other nodes' consoles.

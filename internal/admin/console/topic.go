@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/skew"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 )
@@ -93,7 +94,7 @@ func (c *Console) topic(r *request) (*topicDetail, error) {
 			rows[i].Load = rows[i].Log.BytesIn / most
 		}
 		if !topic.Internal {
-			d.Advice = c.Advice(d.Summary.BatchesIn, d.RecordsPerBatch(), int32(busiest), most*float64(len(rows))/total)
+			d.Advice = skew.Advice(d.Summary.BatchesIn, d.RecordsPerBatch(), int32(busiest), most*float64(len(rows))/total)
 		}
 	}
 	d.Partitions, d.Listing, err = paginate(r, rows, "partition", partitionOrders)
