@@ -76,7 +76,7 @@ func (g *Gateway) serveReset(ctx context.Context, request resetRequest) (rejecti
 	}
 	err = g.run(ctx, operationTimeout, func(ctx context.Context) error { return g.commit(ctx, image, string(request.Group), topics...) })
 	if errors.Is(err, group.ErrUnknownMember) || errors.Is(err, group.ErrRebalanceInProgress) {
-		return fmt.Sprintf("cannot reset the offsets: %v", offsetreset.ErrActive), nil
+		return fmt.Sprintf("cannot reset the offsets: %v; stop them first", offsetreset.ErrActive), nil
 	}
 	return "", err
 }

@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"ringlog/broker/brokertest"
-	"ringlog/internal/base/apistats"
 )
 
 func TestConsoleOfRelease6d14751CanResetOffsets(t *testing.T) {
 	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
 	brokertest.CreateTopic(t, b, "t", 2, nil)
-	g := New(Options{Broker: b, Stats: new(apistats.Recorder), Logger: slog.New(slog.DiscardHandler)})
+	g := New(Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
 	defer g.Close()
 	if _, err := g.Local().Committed(t.Context(), "g", "t"); err != nil { // loads the coordinator
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 	if err != nil {
 		return nil, invalid("the position %.200v", err)
 	}
-	request := offsetreset.Request{To: &to, AllowActive: true}
+	request := offsetreset.Request{To: &to}
 	if topic := r.text("topic"); topic != "" {
 		request.Rows = []offsetreset.Row{{Topic: topic, Partition: offsetreset.AllPartitions}}
 	}
@@ -86,7 +86,8 @@ func (c *Console) resetOffsets(r *request) (*outcome, error) {
 	})
 }
 
-// planReset leaves out the topics that the user may not describe. Unlike the command, it creates no group.
+// planReset leaves out the topics that the user may not describe. Unlike the command, it creates no group, and it
+// previews an active one, whose coordinator rejects the commit.
 func (c *Console) planReset(r *request, request offsetreset.Request) (plan *offsetreset.Plan, members int, err error) {
 	group := offsetreset.Group{ID: r.form.Get("group"), Exists: true}
 	described, err := c.requireGroup(r, group.ID)
@@ -98,10 +99,7 @@ func (c *Console) planReset(r *request, request offsetreset.Request) (plan *offs
 			group.Add(o.Topic, o.Partition, o.Offset)
 		}
 	}
-	group.Active = len(described.Members) > 0
 	switch plan, err = offsetreset.New(r.ctx, scannedLogs{c, r}, group, request); {
-	case errors.Is(err, offsetreset.ErrActive):
-		err = conflict("%v; stop them first", err)
 	case errors.As(err, new(offsetreset.NoPartition)):
 		err = notFound("%v", err)
 	case errors.Is(err, offsetreset.ErrNoOffsets):

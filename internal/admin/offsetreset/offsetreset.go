@@ -70,8 +70,6 @@ type Request struct {
 	// To is the target. If it is nil, the offsets move by Shift. If that is nil too, each row has its own To.
 	To    *seek.Position
 	Shift *int64
-	// AllowActive also plans for a group with members.
-	AllowActive bool
 }
 
 // Plan is what a reset does to a group, or would do.
@@ -101,7 +99,7 @@ type Row struct {
 
 // New plans a reset. The rows are sorted by topic and partition.
 func New(ctx context.Context, logs Logs, g Group, r Request) (*Plan, error) {
-	if g.Active && !r.AllowActive {
+	if g.Active {
 		return nil, fmt.Errorf("cannot reset offsets of group %q: %w", g.ID, ErrActive)
 	}
 	byTopic := map[string][]Row{}
