@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/meta"
@@ -31,6 +33,19 @@ func newClusterUpgrade(app *application) *cobra.Command {
 	return command
 }
 
+// runsWithStatus is runs for a command that starts from the cluster's status.
+func (app *application) runsWithStatus(run func(context.Context, *kgo.Client, clusterstatus.Status) error) func(*cobra.Command, []string) error {
+	return app.runs(func(ctx context.Context, _ []string) error {
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, _ *kadm.Client) error {
+			status, err := clusterstatus.Fetch(ctx, client, app.timeout/4)
+			if err != nil {
+				return err
+			}
+			return run(ctx, client, status)
+		})
+	})
+}
+
 func newClusterUpgradeStatus(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "status",
@@ -45,16 +60,7 @@ func newClusterUpgradeStatus(app *application) *cobra.Command {
 		Args:    exactly(),
 	}
 	app.clientFlags(command)
-	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		client, err := app.connect(ctx)
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		status, err := clusterstatus.Fetch(ctx, client, app.timeout/4)
-		if err != nil {
-			return err
-		}
+	command.RunE = app.runsWithStatus(func(_ context.Context, _ *kgo.Client, status clusterstatus.Status) error {
 		upgrade, err := status.Upgrade()
 		if err != nil {
 			return err
@@ -112,16 +118,7 @@ func newClusterFinalize(app *application) *cobra.Command {
 	}
 	command.Flags().BoolVar(&report.DryRun, "dry-run", false, "check every node, but change nothing")
 	app.clientFlags(command)
-	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		client, err := app.connect(ctx)
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		status, err := clusterstatus.Fetch(ctx, client, app.timeout/4)
-		if err != nil {
-			return err
-		}
+	command.RunE = app.runsWithStatus(func(ctx context.Context, client *kgo.Client, status clusterstatus.Status) (err error) {
 		report.PreviousLevel = status.FeatureLevel
 		if report.FeatureLevel, err = clusterstatus.Finalize(ctx, client, status, app.timeout/2, report.DryRun); err != nil {
 			return err

@@ -239,7 +239,8 @@ func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
 	b.expect("config set broker all log.cleaner.backoff.ms=1", exitRefused, told(meta.FeatureDynamicSettings))
 	b.expect("mirror create self --topics jobs --source "+b.Addr().String(), exitRefused, told(meta.FeatureMirrors))
 	b.expect("tier take", exitRefused, told(meta.FeatureStoreClaims))
-	b.expectText("the console", b.page("/ui/queue?group=q"), queues)
+	b.expectText("the console", b.page("/ui/queues"), "200 OK", queues)
+	b.expectText("the console", b.page("/ui/queue?group=q"), "409 Conflict", queues)
 	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 3", "queues 2 pending")
 	b.expectLevel("rejections", 1)
 
