@@ -201,6 +201,10 @@ var configResources = map[kmsg.ConfigResourceType]meta.ACLResource{
 }
 
 func (g guard) config(op meta.Operation, kind kmsg.ConfigResourceType, name string) error {
+	if kind == kmsg.ConfigResourceTypeTopic && op == meta.OpAlterConfigs {
+		_, err := g.mutations(0).Admit(op, name)
+		return err
+	}
 	if resource, named := configResources[kind]; named {
 		return g.Check(op, resource, name)
 	}

@@ -73,7 +73,7 @@ func (a *appending) run(ctx context.Context, partition int32) error {
 	if err != nil || len(a.records) == 0 {
 		return err
 	}
-	if err := a.spend(security.ProduceRate, bytes); err != nil {
+	if err := a.security.Spend(security.ProduceRate, a.clientID, bytes); err != nil {
 		return err
 	}
 	a.assign(partition)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"ringlog/broker"
 	"ringlog/buffer"
@@ -65,19 +64,13 @@ func failRecord(index int, code extension.Code, format string, arguments ...any)
 	return &extension.Error{Code: code, Message: fmt.Sprintf("record %d: ", index) + fmt.Sprintf(format, arguments...), Record: index}
 }
 
-func throttled(quota string, pause time.Duration) *extension.Error {
-	err := fail(extension.ErrThrottled, "the %s quota is exceeded; retry in %v", quota, pause.Round(time.Millisecond))
-	err.RetryAfter = pause
-	return err
-}
-
 // translate returns nil for nil.
 func translate(err error) *extension.Error {
 	if known, ok := errors.AsType[*extension.Error](err); ok || err == nil {
 		return known
 	}
-	if pause, ok := errors.AsType[mutation.Throttled](err); ok {
-		return throttled(security.MutationRate, time.Duration(pause))
+	if over, ok := errors.AsType[security.QuotaError](err); ok {
+		return &extension.Error{Code: extension.ErrThrottled, Message: over.Error(), Record: -1, RetryAfter: over.Pause}
 	}
 	for _, row := range codes {
 		for _, target := range row.errs {

@@ -78,7 +78,7 @@ func (l *httpListener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if socket.throttle > 0 {
 		w.Header().Set("Connection", "close")
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(socket.throttle.Seconds()))))
-		http.Error(w, throttled(security.ConnectionRate, socket.throttle).Error(), http.StatusTooManyRequests)
+		http.Error(w, translate(security.QuotaError{Key: security.ConnectionRate, Pause: socket.throttle}).Error(), http.StatusTooManyRequests)
 		return
 	}
 	s := &session{g: l.g, security: l.guard.NewHTTPSession(r.RemoteAddr, r.TLS), conn: evictable{socket}, clientID: l.name, latest: &socket.holding}

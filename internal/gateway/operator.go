@@ -2,9 +2,7 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 
 	"ringlog/broker"
 	"ringlog/extension"
@@ -32,15 +30,7 @@ func (o *Operator) do(ctx context.Context, op func(context.Context) error) error
 
 // authorize decides on a change and waits for its audit entry.
 func (o *Operator) authorize(op meta.Operation, resource meta.ACLResource, name string) error {
-	return o.explain(o.caller.AuthorizeChange(op, resource, name), op, resource, name)
-}
-
-// explain names the missing ACL if err is a denial.
-func (o *Operator) explain(err error, op meta.Operation, resource meta.ACLResource, name string) error {
-	if errors.Is(err, security.ErrTopicDenied) || errors.Is(err, security.ErrGroupDenied) {
-		return fail(extension.ErrDenied, "%s lacks the ACL for %s on %s %.256q", o.caller.Principal(), op, strings.ToLower(resource.String()), name)
-	}
-	return err
+	return o.caller.Explain(o.caller.AuthorizeChange(op, resource, name), op, resource, name)
 }
 
 // topic authorizes a change that needs op on a topic, and then looks the topic up.
@@ -58,7 +48,7 @@ func (o *Operator) CreateTopic(ctx context.Context, spec broker.TopicSpec) (part
 		if created.Err == nil {
 			partitions = len(created.Topic.Partitions)
 		}
-		return o.explain(created.Err, meta.OpCreate, meta.ACLTopic, spec.Name)
+		return o.caller.Explain(created.Err, meta.OpCreate, meta.ACLTopic, spec.Name)
 	})
 	return partitions, err
 }
@@ -69,14 +59,14 @@ func (o *Operator) AlterTopic(ctx context.Context, name string, count int32, set
 	client := o.session.mutations()
 	grow := func(ctx context.Context) error {
 		partitions = int(count)
-		return o.explain(client.AddPartitions(ctx, false, broker.PartitionsSpec{Name: name, Count: count})[0], meta.OpAlter, meta.ACLTopic, name)
+		return o.caller.Explain(client.AddPartitions(ctx, false, broker.PartitionsSpec{Name: name, Count: count})[0], meta.OpAlter, meta.ACLTopic, name)
 	}
 	err = o.do(ctx, func(ctx context.Context) error {
 		if len(settings) == 0 {
 			return grow(ctx)
 		}
 		if _, err := client.Admit(meta.OpAlterConfigs, name); err != nil {
-			return o.explain(err, meta.OpAlterConfigs, meta.ACLTopic, name)
+			return o.caller.Explain(err, meta.OpAlterConfigs, meta.ACLTopic, name)
 		}
 		topic, err := o.g.findTopic(name)
 		if err != nil {
@@ -111,7 +101,7 @@ func (o *Operator) DeleteTopic(ctx context.Context, name string) error {
 	return o.do(ctx, func(ctx context.Context) error {
 		topics := []broker.DeletedTopic{{Name: name}}
 		o.session.mutations().Delete(ctx, topics)
-		return o.explain(topics[0].Err, meta.OpDelete, meta.ACLTopic, name)
+		return o.caller.Explain(topics[0].Err, meta.OpDelete, meta.ACLTopic, name)
 	})
 }
 

@@ -76,7 +76,7 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	if r.Offset < extension.Earliest || r.BytesMax < 0 || r.RecordsMax < 0 {
 		return page, fail(extension.ErrInvalid, "offset %d, size limit %d or record limit %d is negative", r.Offset, r.BytesMax, r.RecordsMax)
 	}
-	if err := cmp.Or(checkPartition(topic, r.Partition), s.spend(security.FetchRate, 0)); err != nil {
+	if err := cmp.Or(checkPartition(topic, r.Partition), s.security.Spend(security.FetchRate, s.clientID, 0)); err != nil {
 		return page, err
 	}
 	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}

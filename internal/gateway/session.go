@@ -44,7 +44,7 @@ func (s *session) do(ctx context.Context, api apistats.API, timeout time.Duratio
 	began := time.Now()
 	err := s.admit()
 	if err == nil {
-		err = s.spend(security.RequestPercent, 0)
+		err = s.security.Spend(security.RequestPercent, s.clientID, 0)
 	}
 	if err == nil {
 		err = s.g.run(ctx, timeout, op)
@@ -63,13 +63,6 @@ func (s *session) admit() error {
 		return fail(extension.ErrUnauthenticated, "the listener requires a login")
 	}
 	return s.security.Admit(false)
-}
-
-func (s *session) spend(quota string, amount int) error {
-	if pause := s.security.Spend(quota, s.clientID, amount); pause > 0 {
-		return throttled(quota, pause)
-	}
-	return nil
 }
 
 // Login implements extension.Session.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -24,7 +25,10 @@ func (l *Listener) NewHTTPSession(remote string, state *tls.ConnectionState) *Se
 
 // ChargeHTTPConnection counts a new connection, and returns a positive pause if it exceeds the connection rate.
 func (l *Listener) ChargeHTTPConnection(remote string) (pause time.Duration) {
-	return l.sessionFrom(remote).Spend(ConnectionRate, "", 1)
+	if pause, err := l.sessionFrom(remote).debit(ConnectionRate, "", 1, true); err != nil {
+		return pause
+	}
+	return 0
 }
 
 // AuditHTTPHandshake records a failed TLS handshake.
@@ -65,14 +69,24 @@ func (s *Session) Login(ctx context.Context, user, password, token string) (err 
 	return s.reject(began, result.user, err)
 }
 
-// Spend is Reserve for frontends that reject a request instead of muting the connection. If the client is over its
-// quota, Spend charges nothing and returns a positive pause.
-func (s *Session) Spend(key, clientID string, amount int) (pause time.Duration) {
-	pause, err := s.debit(key, clientID, float64(amount), true)
-	if err == nil {
-		return 0
+// QuotaError is the ErrQuota of Spend. Pause is the time until the client is within its quota again.
+type QuotaError struct {
+	Key   string
+	Pause time.Duration
+}
+
+func (e QuotaError) Error() string {
+	return fmt.Sprintf("the %s quota is exceeded; retry in %v", e.Key, e.Pause.Round(time.Millisecond))
+}
+
+func (QuotaError) Unwrap() error { return ErrQuota }
+
+// Spend is Reserve for frontends that reject a request instead of muting the connection.
+func (s *Session) Spend(key, clientID string, amount int) error {
+	if pause, err := s.debit(key, clientID, float64(amount), true); err != nil {
+		return QuotaError{key, pause}
 	}
-	return pause
+	return nil
 }
 
 // Owe counts usage that has already happened. A later Spend finds the debt.

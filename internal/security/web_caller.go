@@ -2,7 +2,10 @@ package security
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -73,9 +76,12 @@ func (c *Caller) AuthorizeChange(op meta.Operation, resource meta.ACLResource, n
 	return c.session.auditAuthorized(op, resource, name)
 }
 
-// AuthorizeCluster is Authorize for the cluster.
-func (c *Caller) AuthorizeCluster(op meta.Operation) error {
-	return c.Authorize(op, meta.ACLCluster, meta.ClusterResourceName)
+// Explain makes err name the missing ACL if it is a denial. The caller must already know the resource's name.
+func (c *Caller) Explain(err error, op meta.Operation, resource meta.ACLResource, name string) error {
+	if !errors.Is(err, denials[resource]) {
+		return err
+	}
+	return fmt.Errorf("%s lacks the ACL for %s on %s %.249q%.0w", c.Principal(), op, strings.ToLower(resource.String()), name, err) // wraps err without its text
 }
 
 // Reserve counts usage against a quota, or returns ErrQuota if the caller is already over it.

@@ -274,7 +274,7 @@ func TestExposedPortWithoutLoginIsReadOnly(t *testing.T) {
 		caller, _ := visit(webFor(p, func(o *WebOptions) { o.Exposed, o.AllowAnyone = c.exposed, c.allowed }))
 		for i, err := range []error{
 			caller.Authorize(meta.OpRead, topic, "t"), caller.Authorize(meta.OpWrite, topic, "t"), caller.Session().CheckCreate("t"),
-			caller.AuthorizeChange(meta.OpRead, group, "g"), caller.AuthorizeCluster(meta.OpAlter),
+			caller.AuthorizeChange(meta.OpRead, group, "g"), caller.Session().CheckCluster(meta.OpAlter),
 		} {
 			if err != c.want {
 				t.Errorf("%+v: operation %d: %v", c, i, err)

@@ -107,18 +107,11 @@ func (r *request) seesCluster() bool {
 
 // require authorizes and audits an operation, and names it in the error.
 func (r *request) require(op meta.Operation, resource meta.ACLResource, name string) error {
-	return r.explain(r.Authorize(op, resource, name), op, resource, name)
+	return r.Explain(r.Authorize(op, resource, name), op, resource, name)
 }
 
 func (r *request) requireCluster(op meta.Operation) error {
 	return r.require(op, meta.ACLCluster, meta.ClusterResourceName)
-}
-
-func (r *request) explain(err error, op meta.Operation, resource meta.ACLResource, name string) error {
-	if err == nil || errors.Is(err, security.ErrReadOnly) || security.HTTPStatus(err) != http.StatusForbidden {
-		return err
-	}
-	return &failure{http.StatusForbidden, fmt.Sprintf("%s lacks the ACL for %s on %s %q", r.Principal(), op, strings.ToLower(resource.String()), printable(name))}
 }
 
 func (r *request) topicName() (name string, err error) {

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"ringlog/broker"
 	"ringlog/internal/security"
@@ -20,17 +19,11 @@ import (
 // ErrDeletionDisabled rejects a deletion.
 var ErrDeletionDisabled = errors.New("mutation: topic deletion is disabled by delete.topic.enable")
 
-// Throttled is the security.ErrQuota of Reject, with the time until the client is within its quota again.
-type Throttled time.Duration
-
-func (Throttled) Error() string { return security.ErrQuota.Error() }
-func (Throttled) Unwrap() error { return security.ErrQuota }
-
 // Throttling is what happens to a client that is over its quota.
 type Throttling int
 
 const (
-	// Reject rejects the change with Throttled.
+	// Reject rejects the change with a security.QuotaError.
 	Reject Throttling = iota
 	// RejectAndMute rejects the change and mutes the connection.
 	RejectAndMute
@@ -61,14 +54,11 @@ func (c Client) Admit(op meta.Operation, topic string) (charge func(partitions i
 		switch c.Throttling {
 		case Mute:
 			c.Security.Charge(security.MutationRate, c.ID, partitions)
+			return nil
 		case RejectAndMute:
 			return c.Security.Reserve(security.MutationRate, c.ID, partitions)
-		default:
-			if pause := c.Security.Spend(security.MutationRate, c.ID, partitions); pause > 0 {
-				return Throttled(pause)
-			}
 		}
-		return nil
+		return c.Security.Spend(security.MutationRate, c.ID, partitions)
 	}, err
 }
 
