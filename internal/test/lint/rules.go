@@ -18,6 +18,7 @@ var Rules = []Rule{
 	{"libraries", checkLibraries},
 	{"pure", checkPure},
 	{"levels", checkLevels},
+	{"console", checkConsole},
 	{"unsafe", checkUnsafe},
 	{"format", checkFormat},
 	{"package-comment", checkPackageComment},

@@ -20,17 +20,22 @@ func newTypeReader(tree *Tree) *typeReader {
 	return &typeReader{tree: tree, packages: map[string]*types.Package{}, checked: map[string]*types.Info{}}
 }
 
-// isMap says whether an expression of a file is known to be a map.
-func (r *typeReader) isMap(f *GoFile, expression ast.Expr) bool {
+// typeOf returns the type of an expression of a file, or nil if it is not known.
+func (r *typeReader) typeOf(f *GoFile, expression ast.Expr) types.Type {
 	if r.checked[f.Package] == nil {
 		r.check(f.Package)
 	}
-	value, known := r.checked[f.Package].Types[expression]
-	if !known || value.Type == nil {
+	return r.checked[f.Package].Types[expression].Type
+}
+
+// isMap says whether an expression of a file is known to be a map.
+func (r *typeReader) isMap(f *GoFile, expression ast.Expr) bool {
+	known := r.typeOf(f, expression)
+	if known == nil {
 		return false
 	}
-	_, isMap := value.Type.Underlying().(*types.Map)
-	return isMap || isMapLike(value.Type)
+	_, isMap := known.Underlying().(*types.Map)
+	return isMap || isMapLike(known)
 }
 
 // isMapLike says whether a type is a type parameter that stands for maps.
