@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -15,8 +16,8 @@ import (
 // getJSON decodes a resource of the admin port.
 func getJSON[T any](t *testing.T, s *Server, path string) (value T) {
 	t.Helper()
-	text, _ := get(t, s, path)
-	if err := json.Unmarshal([]byte(text), &value); err != nil {
+	text, status := get(t, s, path)
+	if err := json.Unmarshal([]byte(text), &value); err != nil || status != http.StatusOK {
 		t.Fatalf("%s: %v: %s", path, err, text)
 	}
 	return value

@@ -2,7 +2,10 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -10,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/admin/health"
@@ -61,6 +65,22 @@ func TestEveryKindHasAnAlertOrAReason(t *testing.T) {
 	}
 }
 
+// getAsAlice reads a page of an admin port that requires a login.
+func getAsAlice(t *testing.T, s *Server, path string) string {
+	t.Helper()
+	browser := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := browser.Get(fmt.Sprint("http://alice:secret@", s.AdminAddr(), path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
 // awaitProblems waits until `cluster status`, the console and the metrics all report exactly these kinds.
 func awaitProblems(t *testing.T, s *Server, healthy bool, want ...health.Kind) {
 	t.Helper()
@@ -72,9 +92,13 @@ func awaitProblems(t *testing.T, s *Server, healthy bool, want ...health.Kind) {
 			return err
 		}
 		status.Findings = slices.DeleteFunc(status.Findings, ofHost)
-		console := slices.DeleteFunc(getJSON[struct {
-			Data struct{ Problems []health.Problem }
-		}](t, s, "/v1/console/overview").Data.Problems, ofHost)
+		var overview struct {
+			Data *struct{ Problems []health.Problem }
+		}
+		if text := getAsAlice(t, s, "/v1/console/overview"); json.Unmarshal([]byte(text), &overview) != nil || overview.Data == nil {
+			return fmt.Errorf("the console responds %s", text)
+		}
+		console := slices.DeleteFunc(overview.Data.Problems, ofHost)
 		if status.Healthy != healthy || !slices.EqualFunc(status.Findings, want, func(p health.Problem, kind health.Kind) bool { return p.Kind == kind }) {
 			return fmt.Errorf("cluster status: healthy %t, %+v", status.Healthy, status.Findings)
 		}
@@ -83,7 +107,10 @@ func awaitProblems(t *testing.T, s *Server, healthy bool, want ...health.Kind) {
 		}) {
 			return fmt.Errorf("the console has %+v, and cluster status %+v", console, status.Findings)
 		}
-		metrics, _ := get(t, s, "/metrics")
+		if status.Controller < 0 {
+			return nil // a broker alone does not know which leaders are gone
+		}
+		metrics := getAsAlice(t, s, "/metrics")
 		for _, r := range health.Rules {
 			line := fmt.Sprintf("ringlog_problems{kind=%q,severity=%q} %v\n", r.Kind, r.Severity, truth(slices.Contains(want, r.Kind)))
 			if !ofHost(health.Problem{Kind: r.Kind}) && strings.Contains(metrics, line) == r.Gathered {
@@ -99,32 +126,48 @@ func awaitProblems(t *testing.T, s *Server, healthy bool, want ...health.Kind) {
 
 func TestEverySurfaceReportsTheSameProblems(t *testing.T) {
 	servers, _ := startThreeWith(t, func(i int, config *Config) {
-		if err := applySettings(config, []string{"log.retention.hours=1", "log.retention.ms=3600000", "log.retention.minutes=30"}[i]); err != nil {
+		if err := applySettings(config, []string{"log.retention.hours=1", "log.retention.ms=3600000", "log.retention.minutes=30"}[i]+
+			" authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true"); err != nil {
 			t.Fatal(err)
 		}
 	})
 	ctx, s := t.Context(), servers[0]
+	admin := kadm.NewClient(client(t, s))
+	if _, err := admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}}); err != nil {
+		t.Fatal(err)
+	}
 	awaitProblems(t, s, true, "settings-differ")
-	if page, _ := get(t, s, "/v1/console/broker"); strings.Contains(page, "retention.ms") {
+	if page := getAsAlice(t, s, "/v1/console/broker"); !strings.Contains(page, `"report"`) || strings.Contains(page, "retention.ms") {
 		t.Errorf("the broker's page discloses settings: %s", page)
 	}
-	admin := kadm.NewClient(client(t, s))
-	if _, err := admin.CreateTopic(ctx, 1, 3, map[string]*string{"min.insync.replicas": new("3")}, "orders"); err != nil {
-		t.Fatal(err)
+	create := kmsg.NewPtrCreateTopicsRequest()
+	for topic, replicas := range map[string][]int32{"orders": {1, 2, 3}, "moved": {2}} {
+		create.Topics = append(create.Topics, kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
+			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
+			Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new(fmt.Sprint(len(replicas)))}}})
 	}
-	if _, err := admin.CreateTopic(ctx, 1, 1, nil, "moved"); err != nil {
-		t.Fatal(err)
+	if created, err := create.RequestWith(ctx, client(t, s)); err != nil || created.Topics[0].ErrorCode|created.Topics[1].ErrorCode != 0 {
+		t.Fatal(created, err)
 	}
-	reassign := func(replicas ...int32) {
-		if _, err := admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"moved": {0: replicas}}); err != nil {
+	mayAll := kadm.NewACLs().Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:*").Operations(kadm.OpAll)
+	notSettings := kadm.NewACLs().Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Deny("User:*").Operations(kadm.OpDescribeConfigs)
+	for _, acl := range []*kadm.ACLBuilder{mayAll, notSettings} {
+		if _, err := admin.CreateACLs(ctx, acl); err != nil {
 			t.Fatal(err)
 		}
 	}
-	reassign(1)
-	awaitProblems(t, s, true, "settings-differ")
+	awaitProblems(t, s, true)
 	if err := servers[2].Shutdown(ctx); err != nil {
 		t.Fatal(err)
 	}
-	reassign(1, 3)
+	if _, err := admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"moved": {0: {2, 3}}}); err != nil {
+		t.Fatal(err)
+	}
 	awaitProblems(t, s, false, "broker-down", "partitions-below-min-isr", "partitions-under-replicated", "partitions-reassigning")
+
+	// Without a quorum the metadata still names broker 2 as the leader of "moved".
+	crash, cancel := context.WithCancel(ctx)
+	cancel()
+	_ = servers[1].Shutdown(crash) // it has no time to hand over
+	awaitProblems(t, s, false, "no-controller", "broker-down", "broker-down", "partitions-offline", "partitions-below-min-isr", "partitions-under-replicated")
 }

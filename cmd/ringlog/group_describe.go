@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -127,17 +126,16 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	for _, row := range rows {
 		byGroup[row.Group] = append(byGroup[row.Group], row)
 	}
-	reports := make([]groupReport, len(listed))
+	reports, memberships := make([]groupReport, len(listed)), describeMembers(ctx, sampler.admin, listed)
 	for i, g := range listed {
-		r, total := &reports[i], totals[g.Group]
-		*r = groupReport{groupListing: groupListing{g.Group, g.GroupType, g.State, g.ProtocolType, g.Coordinator}, Partitions: []progressReport{},
-			Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
-		owners, err := r.takeMembers(ctx, sampler.admin)
-		if err != nil {
-			return nil, err
+		r, total, m := &reports[i], totals[g.Group], memberships[g.Group]
+		if m.err != nil {
+			return nil, groupFailure(g.Group, m.err)
 		}
+		*r = groupReport{groupListing: groupListing{g.Group, g.GroupType, m.state, g.ProtocolType, g.Coordinator}, Protocol: m.protocol, Epoch: m.epoch, Members: m.members,
+			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
 		for _, row := range byGroup[g.Group] {
-			owner := owners[row.Topic][row.Partition]
+			owner := m.owners[row.Topic][row.Partition]
 			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, row.lost(), owner.Member, owner.Client, row.Error}
 			r.Partitions, r.Lost = append(r.Partitions, p), r.Lost+p.Lost
 		}
@@ -146,68 +144,6 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 		}
 	}
 	return reports, nil
-}
-
-// takeMembers asks for the members of a group, by the API that its type has, and returns who has which partition.
-func (r *groupReport) takeMembers(ctx context.Context, admin *kadm.Client) (map[string]map[int32]memberReport, error) {
-	r.Members = []memberReport{}
-	owners := map[string]map[int32]memberReport{}
-	own := func(member *memberReport, topic string, partitions []int32) {
-		if owners[topic] == nil {
-			owners[topic] = map[int32]memberReport{}
-		}
-		for _, partition := range partitions {
-			owners[topic][partition] = *member
-			member.Partitions++
-		}
-	}
-	if r.Type == "consumer" {
-		described, err := admin.DescribeConsumerGroups(ctx, r.Group)
-		if err == nil {
-			err = described[r.Group].Err
-		}
-		if err != nil {
-			return nil, groupFailure(r.Group, err)
-		}
-		g := described[r.Group]
-		r.State, r.Protocol, r.Epoch = g.State, g.AssignorName, &g.Epoch
-		for _, m := range g.Members {
-			member := memberReport{Member: m.MemberID, Client: m.ClientID, Host: m.ClientHost}
-			if m.InstanceID != nil {
-				member.Instance = *m.InstanceID
-			}
-			for topic, partitions := range m.Assignment {
-				own(&member, topic, slices.Collect(maps.Keys(partitions)))
-			}
-			r.Members = append(r.Members, member)
-		}
-	} else {
-		described, err := admin.DescribeGroups(ctx, r.Group)
-		if err == nil {
-			err = described[r.Group].Err
-		}
-		if err != nil {
-			return nil, groupFailure(r.Group, err)
-		}
-		g := described[r.Group]
-		r.State, r.Protocol = g.State, g.Protocol
-		for _, m := range g.Members {
-			member := memberReport{Member: m.MemberID, Client: m.ClientID, Host: m.ClientHost}
-			if m.InstanceID != nil {
-				member.Instance = *m.InstanceID
-			}
-			if assignment, ok := m.Assigned.AsConsumer(); ok {
-				for _, topic := range assignment.Topics {
-					own(&member, topic.Topic, topic.Partitions)
-				}
-			}
-			r.Members = append(r.Members, member)
-		}
-	}
-	for i := range r.Members {
-		r.Members[i].Idle = r.State == "Stable" && r.Members[i].Partitions == 0
-	}
-	return owners, nil
 }
 
 func (app *application) printGroup(r *groupReport) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -104,42 +105,10 @@ func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup) (l
 // subscribedTopics are the topics that the members of groups read, whether anything is committed there or not: partition 0 of
 // each stands for it. Who may not ask that still has what is committed.
 func (s *lagSampler) subscribedTopics(ctx context.Context, listed []kadm.ListedGroup) (read []lag.Place) {
-	var classic, consumer []string
-	for _, g := range listed {
-		switch {
-		case !hasMembers(g.State), isQueue(g):
-		case g.GroupType == "consumer":
-			consumer = append(consumer, g.Group)
-		default:
-			classic = append(classic, g.Group)
-		}
-	}
-	if len(classic) > 0 {
-		described, _ := s.admin.DescribeGroups(ctx, classic...)
-		for _, g := range described {
-			for topic := range g.AssignedPartitions() {
-				read = append(read, lag.Place{Group: g.Group, Topic: topic})
-			}
-			for _, member := range g.Members {
-				if joined, ok := member.Join.AsConsumer(); ok {
-					for _, topic := range joined.Topics {
-						read = append(read, lag.Place{Group: g.Group, Topic: topic})
-					}
-				}
-			}
-		}
-	}
-	if len(consumer) > 0 {
-		described, _ := s.admin.DescribeConsumerGroups(ctx, consumer...)
-		for _, g := range described {
-			for topic := range g.AssignedPartitions() { // has those of regular expressions
-				read = append(read, lag.Place{Group: g.Group, Topic: topic})
-			}
-			for _, member := range g.Members {
-				for _, topic := range member.SubscribedTopics {
-					read = append(read, lag.Place{Group: g.Group, Topic: topic})
-				}
-			}
+	active := slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return !hasMembers(g.State) || isQueue(g) })
+	for group, m := range describeMembers(ctx, s.admin, active) {
+		for topic := range m.owners {
+			read = append(read, lag.Place{Group: group, Topic: topic})
 		}
 	}
 	return read

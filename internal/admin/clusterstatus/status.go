@@ -99,11 +99,11 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 		s.describe(b.NodeID, b.Host, b.Port, b.Rack).State = Up
 	}
 	s.probe(ctx, client, timeout)
-	s.addPartitions(metadata.Topics)
 	details, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s.addFenced(details, source)
 	s.addQuorum(details, source)
+	s.addPartitions(metadata.Topics) // needs the quorum's leader
 	s.addLevels()
 	mirrors, _ := mirror.Send(details, source, mirror.Request{Op: mirror.OpStatus}) // fails where the brokers' facts are partial
 	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors)})

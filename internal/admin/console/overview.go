@@ -128,14 +128,18 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 
 // facts returns what the user may know for health.Judge, except mirrors.
 func (o *overview) facts(r *request) health.Facts {
-	f := health.FromImage(r.image, r.seesTopic)
-	f.NoController, f.Controllers = o.Controller < 0, o.Controllers
+	var brokers []health.Broker
+	var stranded []int32
 	for _, b := range o.Brokers {
 		if !r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName) {
 			b.facts.Settings = nil
 		}
-		f.Brokers = append(f.Brokers, b.facts)
+		if brokers = append(brokers, b.facts); b.facts.Down != "" && o.Controller < 0 {
+			stranded = append(stranded, b.Node)
+		}
 	}
+	f := health.FromImage(r.image, r.seesTopic, stranded...)
+	f.NoController, f.Brokers, f.Controllers = o.Controller < 0, brokers, o.Controllers
 	return f
 }
 

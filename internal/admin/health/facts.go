@@ -69,13 +69,15 @@ func DescribePartition(image *meta.Image, p *meta.Partition) Partition {
 }
 
 // FromImage returns the facts that the metadata holds, without the names of the topics that are not visible.
-func FromImage(image *meta.Image, visible func(topic string) bool) Facts {
+// stranded are the brokers that are down while no controller can replace them as leaders.
+func FromImage(image *meta.Image, visible func(topic string) bool, stranded ...int32) Facts {
 	f := Facts{PartitionCount: image.PartitionCount()}
 	if image.Clustered() && image.Level() < meta.LevelMax {
 		f.PendingLevel = int(meta.LevelMax)
 	}
 	for topic, p := range image.Partitions() {
-		if facts := DescribePartition(image, p); facts.Worst() != nil {
+		facts := DescribePartition(image, p)
+		if facts.Offline = facts.Offline || slices.Contains(stranded, p.Leader); facts.Worst() != nil {
 			if visible(topic.Name) {
 				facts.Topic = topic.Name
 			}
