@@ -109,7 +109,7 @@ func TestEveryToolShowsAnOfflineDisk(t *testing.T) {
 	b.expect(exitFailed, "cluster status", "disk "+logs+" of broker 1 is offline", "2 of 6 partitions offline", lost)
 	requireAll(t, b.get("/metrics"), fmt.Sprintf("ringlog_disk_offline{disk=%q} 1", logs), fmt.Sprintf("ringlog_disk_free_bytes{disk=%q} 0", logs))
 	requireAll(t, b.get("/ui/broker"), "Disk "+logs+" of broker 1 is offline", server.LogsDirectory(b.dirs[1]), "</html>")
-	requireAll(t, b.get("/ui/overview"), "1 offline", "2 partitions offline", "</html>")
+	requireAll(t, b.get("/ui/overview"), "1 offline", "2 of 6 partitions offline", "</html>")
 	b.expectDoctor(b.dirs, doctor.Error, b.dirs[2]+" is offline")
 	b.expectDoctor(b.dirs[:2], doctor.Warning, b.dirs[2]+" was a disk")
 
