@@ -42,6 +42,9 @@ GOTEST = $(GO) test
 SKIPS = $(CURDIR)/bin/test/skipped
 # Analysis and compilation spend much of their time collecting garbage. Tests keep Go's defaults.
 ROOMY = GOGC=400 GOMEMLIMIT=3GiB
+# The parts of `make check`, in the order in which they start. Two run at a time, so that one compiles while the tests
+# of another wait. `vet` is last: it reuses what `test` has compiled, and keeps every core busy until the end.
+CHECKS = test race-quick examples-quick giouring-quick vet
 # The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
 CROSS = darwin/arm64 freebsd/amd64 linux/arm64
 
@@ -51,11 +54,23 @@ ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/test/lin
 # Stories of the real binary that `race` leaves out: of many partitions, which `kill` tells, and of bad disks, which
 # `cut` tells. The other kills and the cuts are in `race`, with a binary that looks for races.
 NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk|TestSeveralDisks
-# packages are all but those named.
-packages = $$($(GO) list ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
+# packages are all but those named. A second argument holds build flags.
+packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
 
-.PHONY: cross giouring-quick examples-quick test-binary tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
+# With empty caches, most of `make check` is compilation. Its parts compile without debug information, on one thread
+# for each package, and at a lower priority than the tests. GOFLAGS also reaches the go commands that staticcheck and
+# the tests run, so all of them share one set of compiled packages.
+QUICK_COMPILE = -dwarf=false -c=1
+BACKGROUND = nice -n 5 env $(ROOMY)
+# Large packages off the data path are also compiled without inlining.
+NOT_INLINED = ringlog/cmd ringlog/tools ringlog/internal/admin ringlog/internal/bench ringlog/internal/drill ringlog/internal/mirror \
+  ringlog/internal/test/...test ringlog/internal/test/blackbox ringlog/server/securitytest github.com/bufbuild github.com/minio/minio-go \
+  github.com/nats-io github.com/twmb/franz-go/pkg/kgo github.com/twmb/franz-go/pkg/kadm
+$(CHECKS) lint test-binary test-report: export GOFLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(BACKGROUND)' \
+  '-gcflags=all=$(QUICK_COMPILE)' $(foreach tree,$(NOT_INLINED),'-gcflags=$(tree)/...=$(QUICK_COMPILE) -l')
+
+.PHONY: cross giouring-quick examples-quick test-binary test-report tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -76,7 +91,10 @@ dist: ## archives, Debian packages and checksums in dist/
 	GO=$(GO) tools/packaging/dist.sh
 
 test-binary: # the one that internal/testkit/ringlogtest shares between packages
-	$(ROOMY) $(GO) build -ldflags=-w -o bin/test/ringlog ./cmd/ringlog
+	$(GO) build -ldflags=-w -o bin/test/ringlog ./cmd/ringlog
+
+test-report: test-binary # afterwards, so that the two do not both compile the standard library
+	$(GO) build -o bin/test/testreport ./tools/testreport
 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
 	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
@@ -91,9 +109,9 @@ race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
 
-vet:
-	$(ROOMY) $(GO) vet ./...
-	$(ROOMY) $(GO) tool staticcheck ./...
+vet: # `go tool staticcheck` would ignore GOFLAGS and compile the standard library again
+	$(GO) vet ./...
+	$(BACKGROUND) $(GO) run honnef.co/go/tools/cmd/staticcheck ./...
 
 lint: vet
 	$(GO) test ./internal/test/lint
@@ -116,10 +134,12 @@ giouring: giouring-quick ## the library's ring, which only a build with this tag
 	$(GO) tool staticcheck -tags giouring ./engine/disk/...
 	$(GO) build -tags giouring -ldflags=-checklinkname=0 -o bin/ringlog-giouring ./cmd/ringlog
 
-examples-quick: # SQLite compiles faster without optimization
-	cd examples && $(GOTEST) -vet=off -gcflags='modernc.org/...=-N -l -dwarf=false' -timeout=$(TEST_TIMEOUT) ./...
+examples-quick: # without SQLite, and without the two examples that TestExamples of server/internal/extensiontest runs
+	$(GO) -C examples list -tags nosqlite -test -deps ./... >/dev/null
+	cd examples && $(GOTEST) -vet=off -tags nosqlite -timeout=$(TEST_TIMEOUT) $(call packages,embedded lineprotocol,-tags nosqlite)
 
-examples: examples-quick ## a separate module, because SQLite is slow to compile
+examples: ## a separate module, because SQLite is slow to compile
+	$(GO) -C examples test -timeout=$(TEST_TIMEOUT) ./...
 	$(GO) -C examples vet ./...
 
 cross: ## compiles and links everything for the other platforms
@@ -156,10 +176,10 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
-CHECKS = vet test giouring-quick examples-quick race-quick
-check: tools ## ends with the skipped tests and their reasons
-	$(GO) build -o bin/test/testreport ./tools/testreport
-	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory $(CHECKS) GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
+check: ## ends with the skipped tests and their reasons
+	@$(MAKE) --no-print-directory -j2 tools test-report
+	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
+	  GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
 	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
 
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md

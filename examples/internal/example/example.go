@@ -11,8 +11,6 @@ import (
 	"os/signal"
 	"strings"
 
-	_ "modernc.org/sqlite" // registers the driver
-
 	"ringlog/client"
 )
 

@@ -4,6 +4,7 @@ package exampletest
 import (
 	"database/sql"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"ringlog/client"
@@ -13,6 +14,9 @@ import (
 
 // Start returns an empty database and a client of a new broker.
 func Start(t *testing.T, schema string) (*sql.DB, *client.Client) {
+	if !slices.Contains(sql.Drivers(), "sqlite") {
+		t.Skip("built without SQLite, which is slow to compile: run `make examples`")
+	}
 	t.Chdir("../..") // the broker is built in its own module
 	_, address := ringlogtest.StartNative(t, ringlogtest.Options{})
 	db, err := example.Open(filepath.Join(t.TempDir(), "test.db"), schema)
