@@ -40,7 +40,7 @@ func listProfiles(w http.ResponseWriter, _ *http.Request) {
 	for _, named := range pprof.Profiles() {
 		fmt.Fprintf(w, "<li><a href=\"%[1]s?debug=1\">%[1]s</a> (%[2]d)\n", html.EscapeString(named.Name()), named.Count())
 	}
-	for _, path := range []string{"goroutine?debug=2", "profile?seconds=30", "trace?seconds=1", "cmdline"} {
+	for _, path := range []string{"goroutine?debug=2", "profile?seconds=30", "trace?seconds=1", "cmdline", "symbol"} {
 		fmt.Fprintf(w, "<li><a href=\"%[1]s\">%[1]s</a>\n", path)
 	}
 	fmt.Fprint(w, "</ul>\n")
@@ -95,6 +95,8 @@ func (p profiler) serveNamed(w http.ResponseWriter, r *http.Request) {
 		runtime.GC()
 	}
 	switch debug, _ := strconv.Atoi(r.FormValue("debug")); {
+	case period == 0 && r.FormValue("seconds") != "":
+		failProfile(w, http.StatusBadRequest, "seconds must be positive")
 	case period > 0 && debug != 0:
 		failProfile(w, http.StatusBadRequest, "seconds and debug cannot be combined")
 	case period > 0:

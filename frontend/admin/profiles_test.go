@@ -42,6 +42,7 @@ func TestProfilesAreReadByPprof(t *testing.T) {
 		"":                                   `200 <a href="heap?debug=1">`,
 		"cmdline":                            "200 .test",
 		fmt.Sprintf("symbol?1+%#x", address): fmt.Sprintf("200 num_symbols: 1\n%#x ringlog/frontend/admin.Listen\n", address),
+		"heap?seconds=0":                     "400 must be positive",
 		"missing":                            "404 unknown profile",
 		"heap?seconds=1&debug=1":             "400 cannot be combined",
 	} {
