@@ -217,6 +217,15 @@ groups:
           why: "The broker uploads nothing and keeps its local segments, so disks fill. Remote records may be unreadable."
           action: "`ringlog tier status` gives the cause. Check the mount and ringlog.remote.url; after a restore, see `ringlog tier take --help`."
 
+      - alert: RinglogTierStoreUnclaimed
+        expr: ringlog_problems{kind="tier-store-unclaimed"} > 0
+        for: 6h
+        labels: {severity: hint}
+        annotations:
+          summary: "{{ $labels.instance }} cannot claim its tiered store until the upgrade is finalized"
+          why: "A copy of its data directory that runs with the same store could delete remote records."
+          action: "Once you will not roll back, run `ringlog cluster upgrade finalize`."
+
       - alert: RinglogCompactionFails
         expr: ringlog_engine_uncleanable_logs > 0 or ringlog_engine_compaction_overdue_seconds > 3600
         for: 1h

@@ -110,6 +110,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-backlog"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-backlog"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="tier-store-unclaimed"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="tier-store-unclaimed"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="upgrade-pending"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="upgrade-pending"}', values: '0x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="fraud", kind="not-committing"}', values: '1x600'}
@@ -151,6 +153,7 @@ tests:
           - {labels: '{alertname="RinglogMirrorFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierStoreMismatch", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTierStoreUnclaimed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTransactionStuck", instance="sick"}', value: 1}

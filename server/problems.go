@@ -8,6 +8,7 @@ import (
 
 	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
+	"ringlog/meta"
 )
 
 // healthFacts returns what only this broker knows of itself, without settings. It waits for no disk and no peer.
@@ -27,6 +28,8 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
+		image := s.broker.Image()
+		facts.TierUnclaimed = !image.Finalized(meta.FeatureStoreClaims) && image.UsesRemoteStore()
 	}
 	return facts
 }

@@ -216,6 +216,31 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 	b.expectLevel("finalization", 3)
 }
 
+func TestUnclaimedStoreIsReportedUntilFinalization(t *testing.T) {
+	t.Parallel()
+	b := newUpgradedBroker(t, "ringlog.remote.url=file://"+t.TempDir())
+	expectWarning := func(after string, want bool) {
+		t.Helper()
+		status := b.expect("cluster status", exitOK)
+		for surface, got := range map[string]bool{
+			"cluster status": strings.Contains(status, "cannot claim its tiered store") && strings.Contains(status, "ringlog cluster upgrade finalize"),
+			"the console":    strings.Contains(b.page("/ui/"), "cannot claim its tiered store"),
+			"the metrics":    strings.Contains(b.page("/metrics"), `ringlog_problems{kind="tier-store-unclaimed",severity="warning"} 1`),
+		} {
+			if got != want {
+				t.Errorf("after %s: warning in %s is %t, want %t", after, surface, got, want)
+			}
+		}
+	}
+	b.expectText("without tiered topics", b.page("/metrics"), `ringlog_problems{kind="tier-store-unclaimed",severity="warning"} 0`)
+	b.expect("config set topic jobs remote.storage.enable=true", exitOK)
+	expectWarning("tiering a topic", true)
+	b.expect("cluster upgrade finalize", exitOK)
+	b.stop() // the console caches what brokers report
+	b.start("ringlog.remote.url=file://" + t.TempDir())
+	expectWarning("finalization", false)
+}
+
 func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
 	t.Parallel()
 	b := newUpgradedBroker(t, "")

@@ -21,3 +21,31 @@ func TestStandaloneBrokerClaimsNoStoreUntilFinalized(t *testing.T) {
 		t.Errorf("after finalization: %+v", r.image.RemoteStore())
 	}
 }
+
+// The backup is from before the claim, and the partition has not changed since, so only the claim tells them apart.
+func TestUnfinalizedCopyLeavesAClaimedStoreAlone(t *testing.T) {
+	for name, act := range destructive {
+		t.Run(name, func(t *testing.T) {
+			r := newUnstartedRig(t)
+			r.launch()
+			r.pass(time.Minute)
+			c := r.withRemoteSegment().backUp()
+			r.check(r.apply(meta.RaiseLevel{Level: meta.FeatureStoreClaims.Level()}))
+			r.pass(10 * time.Minute)
+			c.restart(1)
+			act(c)
+			c.expectMismatch(errOtherOwner)
+			c.expectNoChange(errOtherOwner)
+		})
+	}
+}
+
+func TestUnusedStoreIsNotClaimed(t *testing.T) {
+	r := newUnstartedRig(t)
+	r.check(r.apply(meta.DeleteTopics{IDs: []meta.TopicID{topicID}}))
+	r.check(r.apply(meta.RaiseLevel{Level: meta.LevelMax}))
+	r.launch()
+	if r.pass(time.Hour); len(r.objects()) > 0 {
+		t.Errorf("objects %v", r.objects())
+	}
+}

@@ -40,7 +40,7 @@ func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
 
 func (o *owner) step(ctx context.Context, now time.Time) {
 	fresh := o.mayAcceptLoss || o.options.Image().RemoteStore().Takeover != meta.TakeoverAcceptingLoss
-	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
+	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a store is claimed only once it is used
 		return
 	}
 	image, found, err := o.inspect(ctx)

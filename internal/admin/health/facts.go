@@ -41,9 +41,10 @@ type Broker struct {
 	DiskWaitSeconds    int               `json:"disk_wait_seconds,omitempty"`
 	TransactionSeconds int               `json:"transaction_seconds,omitempty"` // for which one has blocked consumers
 	TierMismatch       bool              `json:"tier_mismatch,omitempty"`
-	TierFailing        int64             `json:"tier_failing,omitempty"` // partitions
-	RejectedTLS        []string          `json:"rejected_tls,omitempty"` // ports
-	Settings           map[string]string `json:"settings,omitempty"`     // only for those who may describe them
+	TierUnclaimed      bool              `json:"tier_unclaimed,omitempty"` // the feature level has no claims
+	TierFailing        int64             `json:"tier_failing,omitempty"`   // partitions
+	RejectedTLS        []string          `json:"rejected_tls,omitempty"`   // ports
+	Settings           map[string]string `json:"settings,omitempty"`       // only for those who may describe them
 }
 
 // Disk is one data directory.

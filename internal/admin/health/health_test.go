@@ -39,6 +39,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Backlog: features.Backlog{Logs: 1000}}), "metadata-backlog: broker 2 is behind the metadata: it has yet to create 1000 logs"},
 		{broker(Broker{Backlog: features.Backlog{Seconds: 5}}), "metadata-backlog: broker 2 is behind the metadata: it has been opening logs for 5 s"},
 		{broker(Broker{TierMismatch: true}), "tier-store-mismatch: broker 2 has a tiered store that does not match the metadata"},
+		{broker(Broker{TierUnclaimed: true}), "tier-store-unclaimed: broker 2 cannot claim its tiered store until the upgrade is finalized"},
 		{broker(Broker{TierFailing: 4}), "tier-failing: broker 2 cannot update the tiered storage of 4 partition(s)"},
 		{broker(Broker{UncleanableLogs: 1}), "compaction-failing: broker 2 cannot compact 1 log(s)"},
 		{broker(Broker{RejectedTLS: []string{"kafka"}}), "tls-files-rejected: broker 2 rejected the TLS files on disk for kafka"},

@@ -96,6 +96,11 @@ var Rules = []Rule{
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")
 		},
 		remedy: "It uploads nothing, so its disks fill. `ringlog tier status` gives the cause. After a restore, see `ringlog tier take --help`."},
+	{Kind: "tier-store-unclaimed", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.TierUnclaimed, "cannot claim its tiered store until the upgrade is finalized")
+		},
+		remedy: "A copy of its data directory that runs with the same store could delete remote records. Once you will not roll back, run `ringlog cluster upgrade finalize`."},
 	{Kind: "tier-failing", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierFailing > 0, "cannot update the tiered storage of %d partition(s)", b.TierFailing)
