@@ -2,10 +2,14 @@ package consoletest
 
 import (
 	"os/exec"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/testkit/ringlogtest"
 )
 
@@ -30,4 +34,8 @@ func (s *site) testMirrors(b *browser) {
 	b.sound()
 	source.Kill()
 	b.visit(s.ui("overview"), "Mirror east is not copying")
+	if status, err := clusterstatus.Fetch(s.t.Context(), s.kafka, time.Minute); err != nil ||
+		!slices.ContainsFunc(status.Findings, func(p health.Problem) bool { return p.Kind == health.MirrorFailing }) {
+		s.t.Errorf("cluster status does not report the mirror: %+v, %v", status.Findings, err)
+	}
 }
