@@ -21,7 +21,8 @@ TEST_TIMEOUT ?= 30m
 # Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
 JOBS ?= 5
 # The longest packages start first, so that none of them runs alone at the end.
-LONGEST = ./server/securitytest ./cmd/ringlog ./internal/test/releasetest ./internal/test/killtest ./internal/test/opstest ./internal/test/consoletest ./server ./tools/chaos
+LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest) ./cmd/ringlog ./server/securitytest \
+  ./server/internal/extensiontest ./tools/chaos $(addprefix ./internal/test/,tiertest blackbox consoletest) ./server ./net/...
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
@@ -43,8 +44,9 @@ SKIPS = $(CURDIR)/bin/test/skipped
 # Analysis and compilation spend much of their time collecting garbage. Tests keep Go's defaults.
 ROOMY = GOGC=400 GOMEMLIMIT=3GiB
 # The parts of `make check`, in the order in which they start. Two run at a time, so that one compiles while the tests
-# of another wait. `vet` is last: it reuses what `test` has compiled, and keeps every core busy until the end.
-CHECKS = test race-quick examples-quick giouring-quick vet
+# of another wait. `vet` starts late, because it reuses what `test` has compiled.
+CHECKS = test race-quick vet examples-quick giouring-quick
+STATICCHECK = honnef.co/go/tools/cmd/staticcheck
 # The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
 CROSS = darwin/arm64 freebsd/amd64 linux/arm64
 
@@ -59,18 +61,20 @@ packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1
 space := $(subst ,, )
 
 # With empty caches, most of `make check` is compilation. Its parts compile without debug information, on one thread
-# for each package, and at a lower priority than the tests. GOFLAGS also reaches the go commands that staticcheck and
-# the tests run, so all of them share one set of compiled packages.
+# for each package, with few garbage collections, and at a lower priority than the tests. GOFLAGS also reaches the go
+# commands that staticcheck and the tests run, so all of them share one set of compiled packages.
 QUICK_COMPILE = -dwarf=false -c=1
-BACKGROUND = nice -n 5 env $(ROOMY)
+BACKGROUND = nice -n 5 env
+TOOLEXEC = $(BACKGROUND) GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB
 # Large packages off the data path are also compiled without inlining.
-NOT_INLINED = ringlog/cmd ringlog/tools ringlog/internal/admin ringlog/internal/bench ringlog/internal/drill ringlog/internal/mirror \
-  ringlog/internal/test/...test ringlog/internal/test/blackbox ringlog/server/securitytest github.com/bufbuild github.com/minio/minio-go \
-  github.com/nats-io github.com/twmb/franz-go/pkg/kgo github.com/twmb/franz-go/pkg/kadm
-$(CHECKS) lint test-binary test-report: export GOFLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(BACKGROUND)' \
+NOT_INLINED = $(addprefix ringlog/,cmd doctor dump server tools) go.yaml.in \
+  $(addprefix ringlog/internal/,admin bench drill mirror test/...test test/blackbox) \
+  $(addprefix github.com/,bufbuild go-jose hanwen johannesboyne minio/minio-go nats-io pelletier prometheus/procfs spf13 tinylib) \
+  $(addprefix github.com/twmb/franz-go/pkg/,kadm kgo)
+$(CHECKS) lint test-binary check-programs: export GOFLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(TOOLEXEC)' \
   '-gcflags=all=$(QUICK_COMPILE)' $(foreach tree,$(NOT_INLINED),'-gcflags=$(tree)/...=$(QUICK_COMPILE) -l')
 
-.PHONY: cross giouring-quick examples-quick test-binary test-report tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
+.PHONY: cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -93,8 +97,8 @@ dist: ## archives, Debian packages and checksums in dist/
 test-binary: # the one that internal/testkit/ringlogtest shares between packages
 	$(GO) build -ldflags=-w -o bin/test/ringlog ./cmd/ringlog
 
-test-report: test-binary # afterwards, so that the two do not both compile the standard library
-	$(GO) build -o bin/test/testreport ./tools/testreport
+check-programs: # in one command, which keeps every core busy and compiles each package once
+	$(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
 	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
@@ -111,7 +115,8 @@ race: ## everything in which goroutines meet
 
 vet: # `go tool staticcheck` would ignore GOFLAGS and compile the standard library again
 	$(GO) vet ./...
-	$(BACKGROUND) $(GO) run honnef.co/go/tools/cmd/staticcheck ./...
+	$(GO) build -ldflags=-w -o bin/test/ $(STATICCHECK)
+	$(BACKGROUND) $(ROOMY) bin/test/staticcheck ./...
 
 lint: vet
 	$(GO) test ./internal/test/lint
@@ -177,7 +182,7 @@ tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
 check: ## ends with the skipped tests and their reasons
-	@$(MAKE) --no-print-directory -j2 tools test-report
+	@$(MAKE) --no-print-directory -j2 tools check-programs
 	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
 	  GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
 	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
