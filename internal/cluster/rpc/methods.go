@@ -26,8 +26,8 @@ const (
 	readOnly
 )
 
-// The method table. A new method gets meta.LevelMax's constant. Bodies are exchanged between releases: add optional
-// fields, and change none.
+// The method table. A new method has the number of the level that is not yet released. Bodies are exchanged between
+// releases: add optional fields, and change none.
 var (
 	Heartbeat = define("cluster.heartbeat", meta.LevelInitial, 0, anyNode)
 	Await     = define("cluster.await", meta.LevelInitial, 0, anyNode)
