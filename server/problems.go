@@ -34,11 +34,10 @@ func (s *Server) healthFacts() *health.Broker {
 	return facts
 }
 
-// encodeHealthFacts responds to features.HealthTag.
-func (s *Server) encodeHealthFacts() []byte {
-	encoded, _ := json.Marshal(s.healthFacts()) // plain data
-	return encoded
-}
+// healthEncoder responds to features.HealthTag.
+type healthEncoder struct{ server *Server }
+
+func (e healthEncoder) MarshalJSON() ([]byte, error) { return json.Marshal(e.server.healthFacts()) }
 
 var problemsMetric = prometheus.NewDesc("ringlog_problems",
 	"Problems of this broker and of the cluster's metadata, as in `ringlog cluster status` and the console. Kinds that need facts from other nodes are absent.", []string{"kind", "severity"}, nil)

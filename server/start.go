@@ -398,7 +398,7 @@ func (s *Server) openListener(ctx context.Context) error {
 	s.kafka = kafka.New(kafka.Options{
 		Broker:                s.broker,
 		Mirrors:               s.mirrors,
-		Health:                s.encodeHealthFacts,
+		Health:                healthEncoder{s},
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),

@@ -17,7 +17,9 @@ func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.List
 	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, false)
 	request.UnknownTags.Each(func(tag uint32, _ []byte) {
 		if health := c.session.protocol.health; tag == features.HealthTag && health != nil {
-			response.UnknownTags.Set(tag, health())
+			if encoded, err := health.MarshalJSON(); err == nil {
+				response.UnknownTags.Set(tag, encoded)
+			}
 		}
 	})
 	wanted := make(map[broker.PartitionName]bool)

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -43,8 +44,8 @@ type Options struct {
 	RequestMemoryBytes int64
 	// Mirrors may be nil.
 	Mirrors Mirrors
-	// Health returns the JSON for `ringlog cluster status`. It may be nil.
-	Health func() []byte
+	// Health encodes the broker's facts for `ringlog cluster status`. It may be nil.
+	Health json.Marshaler
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -63,7 +64,7 @@ type Protocol struct {
 	deleteTopics     bool
 	consumerProtocol bool
 	mirrors          Mirrors
-	health           func() []byte
+	health           json.Marshaler
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
 	metrics          Metrics
