@@ -17,7 +17,9 @@ import (
 const apiBaseline = "api.gz"
 
 // allowedChanges are prefixes of apidiff messages that break no user, each with a comment that says why.
-var allowedChanges = []string{}
+var allowedChanges = []string{
+	"./meta.LevelMax: value changed", // it is documented as the highest level of the running version
+}
 
 // expectCompatibleAPI compares the module's importable packages with those of each release.
 func expectCompatibleAPI(t *testing.T, module []*types.Package) {

@@ -99,7 +99,7 @@ func (f clusterFixture) layOut(t *testing.T, release string) storedCluster {
 }
 
 func tiering(dir string) []string {
-	return []string{"ringlog.remote.url=file://" + dir, "remote.log.manager.task.interval.ms=50", "log.retention.check.interval.ms=100"}
+	return []string{"ringlog.remote.url=file://" + dir, "remote.log.manager.task.interval.ms=200", "log.retention.check.interval.ms=200"}
 }
 
 const createArchive = "topic create archive --replication-factor 3 -c remote.storage.enable=true -c segment.ms=100 -c local.retention.ms=100"
@@ -203,17 +203,17 @@ func (c storedCluster) expectCommitted(want ...string) {
 }
 
 // names lists the routes and metrics of all nodes.
-func (c storedCluster) names() (names []string) {
+func (c storedCluster) names(needed func(path string) bool) (names []string) {
 	for _, node := range c.Nodes {
 		o := operate(c.t, c.binary, node)
 		if c.extended {
 			o.admin = "viewer:secret@" + o.admin
 		}
-		names = slices.Concat(names, o.routes(), o.metrics())
+		names = slices.Concat(names, o.routes(needed), o.metrics())
 	}
 	for _, node := range c.Controllers {
 		o := operate(c.t, c.binary, node)
-		for _, name := range append(o.routes(), o.metrics()...) {
+		for _, name := range append(o.routes(needed), o.metrics()...) {
 			if !strings.HasPrefix(name, "label ") {
 				names = append(names, "controller "+name)
 			}

@@ -150,8 +150,8 @@ func (in operator) expectLevel(level int16, pending bool) (status clusterstatus.
 }
 
 // timeless keeps fixtures from expiring with the date, and small.
-var timeless = []string{"log.retention.ms=-1", "offsets.retention.minutes=50000000", "offsets.topic.num.partitions=2", "log.cleaner.backoff.ms=100",
-	"journal-bytes=1MiB", "profiling=true", "metrics-partitions-max=10", "lag-interval-ms=100"}
+var timeless = []string{"log.retention.ms=-1", "offsets.retention.minutes=50000000", "offsets.topic.num.partitions=2", "log.cleaner.backoff.ms=300",
+	"journal-bytes=1MiB", "profiling=true", "metrics-partitions-max=10", "lag-interval-ms=500"}
 
 // installation is a binary and its standalone broker.
 type installation struct {

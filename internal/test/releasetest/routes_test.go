@@ -71,12 +71,15 @@ var routeQueries = map[string]string{
 }
 
 // routes reads all that the index of the admin port lists, and the console's page for each of its routes.
-func (in operator) routes() (names []string) {
+func (in operator) routes(needed func(path string) bool) (names []string) {
 	var index struct{ Paths []string }
 	must(in.t, json.Unmarshal([]byte(in.expect("GET", in.admin+"/v1/", "")), &index))
 	for _, path := range append(index.Paths, "/", "/v1/", "/ui/login", "/v1/lag?group=billing&cluster=true") {
 		path += routeQueries[path]
 		for _, path := range slices.Compact([]string{path, strings.Replace(path, consoleAPI, "/ui/", 1)}) {
+			if !needed(path) {
+				continue
+			}
 			if found := in.route(path, "GET", in.admin+path, ""); strings.HasSuffix(found[0], " 200 OK") {
 				names = append(names, found...)
 			}

@@ -41,12 +41,15 @@ func TestReleasedNamesRemain(t *testing.T) {
 	in.contents()
 	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t),
 		in.frontendRoutes(), in.consoleChanges())
-	expectNames(t, surfaceBaseline, guarded(), func() []string { return slices.Concat(fixed, in.routes(), in.metrics()) })
+	expectNames(t, surfaceBaseline, guarded(), func(needed func(string) bool) []string { return slices.Concat(fixed, in.routes(needed), in.metrics()) })
 }
+
+// nameSource lists the names that are present. It may leave out a route whose path is not needed.
+type nameSource func(needed func(path string) bool) []string
 
 // expectNames waits until each name in the releases' baselines has been present. Some appear only after the next
 // sample of consumer lag or of the history.
-func expectNames(t *testing.T, file string, of []string, present func() []string) {
+func expectNames(t *testing.T, file string, of []string, present nameSource) {
 	if *record != "" {
 		recordNames(t, file, present)
 	}
@@ -56,8 +59,11 @@ func expectNames(t *testing.T, file string, of []string, present func() []string
 			gone[name] = release
 		}
 	}
+	needed := func(path string) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(gone)), func(name string) bool { return strings.Contains(name, " "+path+" ") })
+	}
 	for deadline := time.Now().Add(devcluster.Timeout); ; <-time.After(time.Second) {
-		for _, name := range present() {
+		for _, name := range present(needed) {
 			delete(gone, name)
 		}
 		if len(gone) == 0 || time.Now().After(deadline) {
@@ -72,7 +78,7 @@ func expectNames(t *testing.T, file string, of []string, present func() []string
 
 // recordNames writes the names that no earlier baseline has. It leaves out those that come and go, such as the fields
 // of a rate that is still being measured.
-func recordNames(t *testing.T, file string, present func() []string) {
+func recordNames(t *testing.T, file string, present nameSource) {
 	var known []string
 	for _, release := range releases[:slices.Index(releases, *record)+1] {
 		for _, other := range []string{surfaceBaseline, clusterSurfaceBaseline} {
@@ -83,9 +89,10 @@ func recordNames(t *testing.T, file string, present func() []string) {
 		}
 	}
 	<-time.After(12 * time.Second) // two samples of the history
-	early := present()
+	all := func(string) bool { return true }
+	early := present(all)
 	<-time.After(time.Minute)
-	late := present()
+	late := present(all)
 	writeBaseline(t, baseline(*record, file), slices.DeleteFunc(early, func(name string) bool {
 		return slices.Contains(known, name) || !slices.Contains(late, name) || slowPattern.MatchString(name)
 	}))

@@ -77,7 +77,7 @@ func (u *rollingUpgrade) roll(from, to string, afterFirst func(restarted *devclu
 			}
 			u.restart(u.controller(), u.controller().Argv[0])
 		}
-		if u.work(node); step == 0 && afterFirst != nil {
+		if u.work(node); step == 0 {
 			afterFirst(node)
 		}
 	}
@@ -124,7 +124,9 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		u.roll(old, current, mixed)
 		u.expectLevel(from.level, true)
 		u.roll(current, old, mixed)
-		u.roll(old, current, nil)
+		for _, node := range r.Nodes {
+			u.restart(node, current)
+		}
 		u.finalize()
 		u.expectLevel(levelMax, false)
 		u.work(r.Nodes[0])
