@@ -44,7 +44,7 @@ var featureTable = [featureCount]struct {
 	FeatureBase:              {"base", 1, onDemand, "Everything in the releases without feature levels"},
 	FeatureComparedElections: {"compared-elections", 2, whenFinalized, "Elections that compare logs, and reports of disputed partitions"},
 	FeatureRecovery:          {"recovery", 2, whenFinalized, "Cluster generations and the repair of restored metadata"},
-	FeatureStoreClaims:       {"store-claims", 2, whenFinalized, "Ownership of the remote store, and its takeover"},
+	FeatureStoreClaims:       {"store-claims", 2, onDemand, "Ownership of the remote store, and its takeover"},
 	FeatureRoles:             {"roles", 2, whenFinalized, "Dedicated controllers and brokers without a vote"},
 	FeatureQueues:            {"queues", 2, onDemand, "Share groups and their settings"},
 	FeatureMirrors:           {"mirrors", 2, onDemand, "Mirroring from another cluster"},

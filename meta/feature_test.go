@@ -88,7 +88,7 @@ func TestAllowedIsNotFinalized(t *testing.T) {
 	}{
 		"base":                 {cluster, FeatureBase, true, ""},
 		"standalone on demand": {standalone, FeatureQueues, false, ""},
-		"standalone otherwise": {standalone, FeatureStoreClaims, false, needs + "this broker is at 1; run ringlog cluster upgrade finalize"},
+		"standalone otherwise": {standalone, FeatureStaging, false, needs + "this broker is at 1; run ringlog cluster upgrade finalize"},
 		"cluster":              {cluster, FeatureQueues, false, needs + "the cluster is at 1; upgrade every node, then run ringlog cluster upgrade finalize"},
 		"at its level":         {applyAll(t, cluster, RaiseLevel{Level: 2}), FeatureQueues, true, ""},
 		"above its level":      {applyAll(t, cluster, RaiseLevel{Level: 3}), FeatureQueues, true, ""},

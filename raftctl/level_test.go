@@ -32,7 +32,7 @@ func TestRejectedCommandDoesNotEndRollback(t *testing.T) {
 	}{
 		{meta.PutMirror{}, meta.ErrInvalidRequest},
 		{meta.ReportOfflineLogs{Broker: 7}, meta.ErrStaleBroker},
-		{meta.ChangeRemoteStore{Store: meta.RemoteStore{Version: 1}}, meta.ErrNotFinalized},
+		{meta.SkipProducerIDs{}, meta.ErrNotFinalized},
 	} {
 		if _, err := c.Propose(t.Context(), rejected.command); !errors.Is(err, rejected.want) || c.Image().Index != before || c.Image().Level() != meta.LevelInitial {
 			t.Errorf("%T: %v; the log went from index %d to %d, at level %d", rejected.command, err, before, c.Image().Index, c.Image().Level())

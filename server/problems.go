@@ -29,7 +29,7 @@ func (s *Server) healthFacts() *health.Broker {
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		image := s.broker.Image()
-		facts.TierUnclaimed = !image.Finalized(meta.FeatureStoreClaims) && image.UsesRemoteStore()
+		facts.TierUnclaimed = !image.Allows(meta.FeatureStoreClaims) && image.UsesRemoteStore()
 	}
 	return facts
 }

@@ -150,7 +150,6 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 	b := newUpgradedBroker(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true "+tier)
 	b.expectText("without a coordinator", b.ask(shareHeartbeat("q", "m", 0, "jobs")), errorCode(kerr.NotCoordinator))
 	b.expect("topic create hidden", exitOK)
-	b.expect("config set topic jobs remote.storage.enable=true", exitOK)
 	b.expect("group reset readers --topic jobs --to start --execute", exitOK)
 	b.expect("acl create --deny-principal ANONYMOUS --operation all --group closed --topic hidden", exitOK)
 	b.expectLevel("the setup", 1)
@@ -194,13 +193,11 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 		"config set broker all log.cleaner.backoff.ms=-1":                exitRefused,
 		"mirror create self --topics jobs --source " + b.Addr().String(): exitRefused,
 		"mirror pause none":                                              exitNotFound,
-		"tier take":                                                      exitRefused,
 		"cluster upgrade finalize --dry-run":                             exitOK,
 	} {
 		b.expect(line, code)
 		b.expectLevel(line, 1)
 	}
-	b.expect("tier take", exitRefused, "feature store-claims needs feature level 2 and this broker is at 1; run ringlog cluster upgrade finalize")
 	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 3", "run ringlog cluster upgrade finalize", "base 1 finalized", "queues 2 on-demand", "staging 2 pending")
 	b.stop()
 	b.start(tier) // without an authorizer, the console needs no login
@@ -218,7 +215,10 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 
 func TestUnclaimedStoreIsReportedUntilFinalization(t *testing.T) {
 	t.Parallel()
-	b := newUpgradedBroker(t, "ringlog.remote.url=file://"+t.TempDir())
+	b := newUpgradedBroker(t, "")
+	clustered := fmt.Sprintf("peer-addr=127.0.0.1:%[1]d peers=1@127.0.0.1:%[1]d ringlog.remote.url=file://%s", porttest.Take(t, 1)[0], t.TempDir())
+	b.stop()
+	b.start(clustered)
 	expectWarning := func(after string, want bool) {
 		t.Helper()
 		status := b.expect("cluster status", exitOK)
@@ -237,7 +237,7 @@ func TestUnclaimedStoreIsReportedUntilFinalization(t *testing.T) {
 	expectWarning("tiering a topic", true)
 	b.expect("cluster upgrade finalize", exitOK)
 	b.stop() // the console caches what brokers report
-	b.start("ringlog.remote.url=file://" + t.TempDir())
+	b.start(clustered)
 	expectWarning("finalization", false)
 }
 

@@ -101,7 +101,7 @@ func renewalDue(image *meta.Image, node int32, period, matching, unchanged time.
 	s := image.RemoteStore()
 	ownersPeriod := max(period, time.Duration(s.PeriodMillis)*time.Millisecond)
 	switch {
-	case !image.Finalized(meta.FeatureStoreClaims):
+	case !image.Allows(meta.FeatureStoreClaims):
 		return false
 	case holdsClaim(image, node):
 		return unchanged >= period

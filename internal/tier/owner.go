@@ -40,7 +40,7 @@ func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
 
 func (o *owner) step(ctx context.Context, now time.Time) {
 	fresh := o.mayAcceptLoss || o.options.Image().RemoteStore().Takeover != meta.TakeoverAcceptingLoss
-	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a store is claimed only once it is used
+	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
 		return
 	}
 	image, found, err := o.inspect(ctx)
@@ -217,7 +217,7 @@ func (t *Tier) writable() error {
 	t.mu.Lock()
 	err := t.storeErr
 	t.mu.Unlock()
-	if image := t.options.Image(); err == nil && image.Finalized(meta.FeatureStoreClaims) && !holdsClaim(image, t.options.NodeID) {
+	if image := t.options.Image(); err == nil && image.Allows(meta.FeatureStoreClaims) && !holdsClaim(image, t.options.NodeID) {
 		return ErrWaiting
 	}
 	return err

@@ -60,7 +60,6 @@ var topicID = meta.TopicID{1}
 
 func newRig(t *testing.T) *rig {
 	r := newUnstartedRig(t)
-	r.check(r.apply(meta.RaiseLevel{Level: meta.FeatureStoreClaims.Level()}))
 	r.launch()
 	r.pass(time.Minute)
 	return r
