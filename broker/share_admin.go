@@ -303,7 +303,8 @@ func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition,
 		p.unlock()
 		return result, context.Cause(p.ctx)
 	}
-	result, sequence := p.state.Redrive(redrive, b.LogStart(topic, id.Partition, log.Frontiers().Start))
+	frontiers := log.Frontiers()
+	result, sequence := p.state.Redrive(redrive, b.LogStart(topic, id.Partition, frontiers.Start), frontiers.Next)
 	p.idleChecks = 0
 	p.unlock()
 	return result, p.await(ctx, sequence, nil)

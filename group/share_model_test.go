@@ -175,7 +175,7 @@ func (m *shareModel) disturb(o *modelOwner) {
 		m.start = min(m.start+3, m.end)
 	case n < 13 && r.lettered:
 		r.redriven = true
-		o.Redrive(share.Redrive{Offsets: []int64{offset}}, m.start)
+		o.Redrive(share.Redrive{Offsets: []int64{offset}}, m.start, offset+1)
 	case n == 13 && r.batch > max(m.start, m.initial): // an unclean election
 		m.records, m.end, m.owners = m.records[:r.batch], r.batch, nil
 		m.load()

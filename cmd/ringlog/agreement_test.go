@@ -121,8 +121,8 @@ func (s surfaces) testHotKeys() {
 	var shown struct{ Data skew }
 	s.check(json.Unmarshal([]byte(s.command("", "topic hot keys --json")), &printed))
 	s.check(json.Unmarshal(s.console("GET", "hot-keys", "topic=keys", http.StatusOK), &shown))
-	// Null keys are not listed, and long keys that begin alike are told apart. The command shows three keys.
-	if got := fmt.Sprint(printed, shown.Data); got != "{[{2 8 4 true [{2} {1} {1}]}]} {[{2 8 4 true [{2} {1} {1} {1}]}]}" {
+	// Null keys are not listed, and long keys that begin alike are told apart. The command shows three keys, and idle partitions.
+	if got := fmt.Sprint(printed, shown.Data); got != "{[{2 8 4 true [{2} {1} {1}]} {0 0 0 false []} {1 0 0 false []} {3 0 0 false []}]} {[{2 8 4 true [{2} {1} {1} {1}]}]}" {
 		s.Errorf("the command and the console have %s", got)
 	}
 }

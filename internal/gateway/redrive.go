@@ -17,7 +17,7 @@ import (
 )
 
 // Redrive runs a job on the letters of sources, and fills in its dead-letter topic. It checks every source before it
-// changes anything. Like `ringlog queue redrive`, it needs Read on both groups and on all topics.
+// changes anything. It needs Read on the group and on all topics, and moves the position only with Read on its group.
 func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []share.Source) error {
 	return o.do(ctx, func(ctx context.Context) (err error) {
 		if err := o.authorize(meta.OpRead, meta.ACLGroup, job.Group); err != nil {
@@ -41,9 +41,8 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		if c.letters, err = o.deadLetterTopic(ctx, job.Group); err != nil {
 			return err
 		}
-		if err := o.authorize(meta.OpRead, meta.ACLGroup, redrive.PositionGroup(job.Group)); err != nil {
-			return err
-		}
+		position := redrive.PositionGroup(job.Group)
+		job.KeepPosition = !o.caller.Allows(meta.OpRead, meta.ACLGroup, position) || o.authorize(meta.OpRead, meta.ACLGroup, position) != nil
 		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
 			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}]
 		}

@@ -15,7 +15,7 @@ import (
 	"ringlog/internal/base/share"
 )
 
-func TestRedriveNeedsTheSameACLsInConsoleAndCommand(t *testing.T) {
+func TestRedriveACLsInConsoleAndCommand(t *testing.T) {
 	t.Parallel()
 	f, letters := start(t), "dlq.letters"
 	admin := kadm.NewClient(f.admin)
@@ -32,11 +32,15 @@ func TestRedriveNeedsTheSameACLsInConsoleAndCommand(t *testing.T) {
 	var finished kadm.Offsets
 	finished.AddOffset(name, 0, 1, -1)
 
+	const onPosition, onLetters = 1, 3 // in needed
 	needed := []kmsg.CreateACLsRequestCreation{
 		{ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: name}, {ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: redrive.PositionGroup(name)},
 		{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: name}, {ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: letters},
 	}
 	for lacking := range len(needed) + 1 {
+		if lacking > 0 { // drops the marks
+			must(f.admin.Request(f.ctx, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: name, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: name}}}))
+		}
 		check(must(admin.AlterShareGroupOffsets(f.ctx, name, finished)).Error())
 		f.grant(nil)
 		for i, acl := range needed {
@@ -46,15 +50,27 @@ func TestRedriveNeedsTheSameACLsInConsoleAndCommand(t *testing.T) {
 			}
 			must(f.admin.Request(f.ctx, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{acl}}))
 		}
-		status, text := f.console(consoleClient(t, f.tls()), "alice", "POST", "https://"+f.server.AdminAddr().String()+"/v1/console/redrive", "group=payroll&source=payroll:0:0")
-		job := &redrive.Job{Group: name, DeadLetterTopic: letters, Execute: true, Again: true, Patience: time.Minute}
-		err := queueadmin.Redrive(f.ctx, f.client(f.sasl, f.as("alice")), job, "")
-		if lacking == len(needed) {
-			if status != http.StatusOK || err != nil {
-				t.Errorf("with all ACLs: %d %s, %v", status, text, err)
-			}
-		} else if status != http.StatusForbidden || strings.Contains(text, letters) || err == nil || !strings.Contains(err.Error(), "AUTHORIZATION_FAILED") {
-			t.Errorf("without Read on %v %s: %d %s, %v", needed[lacking].ResourceType, needed[lacking].ResourceName, status, text, err)
+		granted := lacking == len(needed)
+		command := func(execute bool) error {
+			job := &redrive.Job{Group: name, DeadLetterTopic: letters, Execute: execute, Again: true, Patience: time.Minute}
+			return queueadmin.Redrive(f.ctx, f.client(f.sasl, f.as("alice")), job, "")
 		}
+		wantDenial := func(what string, denied bool, err error) {
+			if (err != nil) != denied || denied && !strings.Contains(err.Error(), "AUTHORIZATION_FAILED") {
+				t.Errorf("%s without ACL %d: %v", what, lacking, err)
+			}
+		}
+		wantDenial("a dry run", lacking == onLetters, command(false))
+
+		status, text := f.console(consoleClient(t, f.tls()), "alice", "POST", "https://"+f.server.AdminAddr().String()+"/v1/console/redrive", "group=payroll&source=payroll:0:0")
+		want := http.StatusForbidden
+		if granted || lacking == onPosition {
+			want = http.StatusOK
+		}
+		saved, _ := must(admin.FetchOffsets(f.ctx, redrive.PositionGroup(name))).Lookup(letters, 0)
+		if status != want || strings.Contains(text, letters) || (saved.At == 1) != granted {
+			t.Errorf("the console without ACL %d: %d %s, position %d", lacking, status, text, saved.At)
+		}
+		wantDenial("the command", !granted, command(true))
 	}
 }

@@ -51,7 +51,9 @@ func (c *Console) hotKeys(r *request) (*hotKeys, error) {
 	}
 	scan := scanRequest{Backward: true, Limit: hotSampleRecords, KeyBytes: skew.KeyBytesMax, Budget: scanBytesMax}
 	for _, p := range skew.Rank(weights, hotPartitionsMax) {
-		h.Partitions, scan.Parts = append(h.Partitions, hotPartition{p, []hotKey{}, ""}), append(scan.Parts, scanPart{Partition: p.Partition, At: unplaced})
+		if p.Ratio > 0 {
+			h.Partitions, scan.Parts = append(h.Partitions, hotPartition{p, []hotKey{}, ""}), append(scan.Parts, scanPart{Partition: p.Partition, At: unplaced})
+		}
 	}
 	results, err := c.scan(r, topic.Topic, scan)
 	for i, result := range results {

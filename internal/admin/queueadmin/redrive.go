@@ -151,5 +151,8 @@ func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r s
 			err = cmp.Or(err, brokerError(p.ErrorCode, p.ErrorMessage))
 		}
 	}
+	if errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupIDNotFound) {
+		err = fmt.Errorf("%w: %w", redrive.ErrRejected, err)
+	}
 	return none, kerr.IsRetriable(err), cmp.Or(err, errors.New("the broker does not support re-drive"))
 }

@@ -35,6 +35,10 @@ var (
 	ErrPosition  = errors.New("the saved position is beyond the end of the log, which has lost letters")
 )
 
+// ErrRejected marks an error of [Cluster.Revive] if the user may not re-drive, or the queue has no state for the partition.
+// Neither stops a dry run or the letters whose source has expired.
+var ErrRejected = errors.New("the queue rejects the request")
+
 // PositionGroup names the consumer group that holds a queue's position in its dead-letter topic.
 func PositionGroup(queue string) string { return queue + ".redrive" }
 
@@ -76,6 +80,8 @@ type Job struct {
 	Selects func(share.Source) bool `json:"-"`
 	// Again ignores the position and the marks.
 	Again bool `json:"-"`
+	// KeepPosition makes a selection leave only marks.
+	KeepPosition bool `json:"-"`
 	// SkipExpired passes over the letters whose source has expired and that are not republished.
 	SkipExpired bool `json:"-"`
 	// Patience is how long Run waits without progress.
@@ -133,7 +139,9 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) error {
 		}
 		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, position: wanted.From, saved: -1}
 		if j.Selects != nil {
-			r.saved, r.held = r.position, j.Again || wanted.From > left.From
+			r.saved, r.held = r.position, j.Again || j.KeepPosition || wanted.From > left.From
+		} else if wanted.From >= wanted.Until && positions[partition] <= left.Until {
+			r.saved = r.position // an empty range only repairs a position beyond the log, which would skip future letters
 		}
 		if err := r.handleRange(ctx, wanted); err != nil {
 			return err
@@ -142,10 +150,8 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) error {
 	return nil
 }
 
-func (r *run) handleRange(ctx context.Context, left Range) (err error) {
-	if left.From < left.Until {
-		err = r.save(ctx) // before any change, in case that is not allowed
-	}
+func (r *run) handleRange(ctx context.Context, left Range) error {
+	err := r.save(ctx) // before any change, in case that is not allowed
 	for err == nil && left.From < left.Until {
 		var letters []Letter
 		if letters, left.From, err = r.cluster.Read(ctx, r.partition, left.From); err != nil {
@@ -258,11 +264,11 @@ func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (
 	if !gone { // an interrupt must not hide what was re-driven
 		result, retry, err = r.cluster.Revive(context.WithoutCancel(ctx), batch[0].Source.Topic, batch[0].Source.Partition, request)
 	}
-	switch estimate := gone || err == nil && result.Handled == 0 && !r.Execute; { // an older broker has no dry run
-	case estimate && expired:
-		result = share.Redriven{Handled: len(batch), Expired: offsets}
-	case estimate:
-		result = share.Redriven{Handled: len(batch), Revived: len(batch)}
+	switch unanswered := gone || errors.Is(err, ErrRejected) || err == nil && result.Handled == 0 && !r.Execute; { // an older broker has no dry run
+	case unanswered && expired:
+		return share.Redriven{Handled: len(batch), Expired: offsets}, false, nil
+	case unanswered && !r.Execute:
+		return share.Redriven{Handled: len(batch), Revived: len(batch)}, false, nil
 	}
 	return result, retry, err
 }

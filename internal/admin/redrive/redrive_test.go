@@ -125,7 +125,7 @@ func (w *world) Revive(_ context.Context, _ string, _ int32, r share.Redrive) (r
 		r = share.Redrive{Offsets: r.Offsets}
 	}
 	if err = once(&w.before); err == nil {
-		result, _ = w.queue.Redrive(r, w.logStart)
+		result, _ = w.queue.Redrive(r, w.logStart, w.jobs)
 		err = once(&w.after)
 	}
 	if err != nil {
@@ -187,6 +187,11 @@ func TestEveryJobSucceedsOnce(t *testing.T) {
 				w.Errorf("position %d", w.position)
 			}
 		},
+		"selection that may not move the position": func(w *world) {
+			job := selection(0, 1)
+			job.KeepPosition, w.savingFails = true, true
+			w.run(job, Tally{Redriven: 2})
+		},
 		"bulk, then selection": func(w *world) {
 			w.run(bulk(), Tally{Redriven: jobs})
 			w.work(always)
@@ -240,7 +245,7 @@ func TestEveryJobSucceedsOnce(t *testing.T) {
 			w.failOver()
 		},
 		"progress of an older command": func(w *world) {
-			w.queue.Redrive(share.Redrive{Offsets: []int64{0, 1}}, 0)
+			w.queue.Redrive(share.Redrive{Offsets: []int64{0, 1}}, 0, jobs)
 			w.work(always)
 			w.queue.RestoreMarks([]byte{0, 0}) // an older broker keeps none
 			w.position = 2
@@ -334,4 +339,34 @@ func TestPositionBeyondTheLogIsAnError(t *testing.T) {
 	if job := bulk(); !errors.Is(job.Run(t.Context(), w), ErrPosition) {
 		t.Error("the letters below the position are skipped silently")
 	}
+}
+
+func TestFromRepairsThePositionOfAnEmptyLog(t *testing.T) {
+	w := newWorld(t, 2)
+	letters := w.letters
+	w.letters, w.position = nil, 1 // as on a restored disk
+	job := bulk()
+	job.Again = true
+	w.run(job, Tally{})
+	w.letters = letters
+	w.finish()
+}
+
+func TestFromWithoutLettersKeepsAValidPosition(t *testing.T) {
+	w := newWorld(t, 2)
+	job := bulk()
+	job.Again, job.Ranges = true, map[int32]Range{0: {2, 2}}
+	w.run(job, Tally{})
+	w.finish()
+}
+
+func TestSourceBeyondTheEndOfItsLogIsNotPassedOver(t *testing.T) {
+	w := newWorld(t, 3)
+	w.jobs = 2 // as on a restored disk
+	w.queue.Truncate(w.jobs)
+	if job := bulk(); !errors.Is(job.Run(t.Context(), w), ErrExpired) || w.position != 2 {
+		t.Fatalf("%+v at position %d, want an expired source at 2", job.Tally, w.position)
+	}
+	w.republish = true
+	w.run(bulk(), Tally{Republished: 1})
 }

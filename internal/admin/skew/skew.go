@@ -30,14 +30,14 @@ type Sample struct {
 	counts    map[Key]int
 }
 
-// Rank returns up to top partitions that have traffic, busiest first. weights has the traffic of every partition.
+// Rank returns up to top partitions, busiest first, or none if all are idle. weights has the traffic of every partition.
 func Rank(weights []float64, top int) (ranked []Sample) {
 	total := 0.0
 	for _, weight := range weights {
 		total += weight
 	}
 	for i, weight := range weights {
-		if ratio := weight * float64(len(weights)) / total; weight > 0 {
+		if ratio := weight * float64(len(weights)) / total; total > 0 {
 			ranked = append(ranked, Sample{Partition: int32(i), Ratio: ratio, Hot: ratio >= hotRatio})
 		}
 	}

@@ -31,14 +31,14 @@ type Redriven struct {
 	Handled int
 	// Revived is how many of them were finished and are now available.
 	Revived int
-	// Expired are those below the log start.
+	// Expired are those that the log no longer has.
 	Expired []int64
 }
 
-// Redrive makes finished offsets available with a delivery count of 0. The log starts at start. It stops at an offset
-// whose dead letter is pending, and when Settings.RecordLocks records are waiting. Locked records have as much room
-// again, so that busy workers cannot keep a re-drive out. A dry run does not stop.
-func (p *Partition) Redrive(r Redrive, start int64) (result Redriven, sequence uint64) {
+// Redrive makes finished offsets available with a delivery count of 0. The log holds the offsets from start to end,
+// end excluded. It stops at an offset whose dead letter is pending, and when Settings.RecordLocks records are waiting.
+// Locked records have as much room again, so that busy workers cannot keep a re-drive out. A dry run does not stop.
+func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, sequence uint64) {
 	p.Trim(start)
 	offsets, execute := r.Offsets, len(r.Check) == 0
 	if !execute {
@@ -49,7 +49,7 @@ func (p *Partition) Redrive(r Redrive, start int64) (result Redriven, sequence u
 		i := p.search(offset)
 		unfinished := i < len(p.runs) && p.runs[i].first <= offset
 		dying, repeated := unfinished && p.runs[i].state == archiving, r.Once && p.marks.has(offset)
-		expired := offset < start && !repeated
+		expired := offset < start && !repeated || offset >= end // a restored or truncated log has lost its end
 		revive := !expired && !repeated && (dying || !unfinished && offset < p.next)
 		if execute && revive && (dying || int64(result.Revived) >= room) {
 			break

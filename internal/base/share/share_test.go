@@ -103,11 +103,11 @@ func TestFailingRecordsAreIsolatedAndThenDeadLettered(t *testing.T) {
 	if got := r.Letters(9); !slices.Equal(got, []Letter{{Offset: 0, Count: 5, Cause: Exhausted}}) || r.Start() != 0 {
 		t.Fatalf("letters %v, start %d", got, r.Start())
 	}
-	if got, _ := r.Redrive(Redrive{Offsets: []int64{0}}, 0); got.Handled != 0 {
+	if got, _ := r.Redrive(Redrive{Offsets: []int64{0}}, 0, 1000); got.Handled != 0 {
 		t.Fatalf("a record is re-driven before it is finished: %+v", got)
 	}
 	r.Archived(r.Letters(9))
-	if got, _ := r.Redrive(Redrive{Offsets: []int64{0, 1, 500}}, 0); got.Handled != 3 || got.Revived != 1 {
+	if got, _ := r.Redrive(Redrive{Offsets: []int64{0, 1, 500}}, 0, 1000); got.Handled != 3 || got.Revived != 1 {
 		t.Fatalf("re-drive: %+v", got)
 	}
 	r.expect(Request{Records: 8}) // offset 1 is on its last attempt
@@ -156,7 +156,7 @@ func TestRedriveIsBounded(t *testing.T) {
 	r := newRig(t, func(s *Settings) { s.RecordLocks = 2 })
 	r.fetch(Request{Records: 1})
 	r.ack(0, 9, Accept)
-	if got, _ := r.Redrive(Redrive{Offsets: []int64{0, 1, 2, 3, 4}}, 1); got.Handled != 3 || got.Revived != 2 || !slices.Equal(got.Expired, []int64{0}) {
+	if got, _ := r.Redrive(Redrive{Offsets: []int64{0, 1, 2, 3, 4}}, 1, 1000); got.Handled != 3 || got.Revived != 2 || !slices.Equal(got.Expired, []int64{0}) {
 		t.Fatalf("%+v", got)
 	}
 }

@@ -63,3 +63,13 @@ func (s site) testRedriveSeveralPartitions(t *testing.T) {
 	wantText(t, q.run("queue redrive NAME --execute"), "dlq.spread 3 0 0 0 0")
 	q.wantLines(drain, "a", "b", "c")
 }
+
+func (s site) testRedriveWithoutQueueState(t *testing.T) {
+	q := newQueue(t, "stateless", s.Address, 1)
+	q.produce("a")
+	s.rejectAll(q)
+	q.run("topic trim NAME --to end --yes")
+	q.run("queue delete NAME --yes")
+	q.run("queue reset NAME --topic dlq.NAME --to end --execute") // the queue now reads another topic
+	wantText(t, q.run("queue redrive NAME --dead-letter-topic dlq.NAME --to NAME --execute"), "dlq.stateless 0 1 0 0 0")
+}
