@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/seek"
 )
 
 const readCommitted, readUncommitted = "read_committed", "read_uncommitted"
@@ -76,7 +78,7 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	if err != nil {
 		return err
 	}
-	until := position{kind: positionNever}
+	until := seek.Position{Kind: seek.Never}
 	if f.until != "" {
 		if until, err = app.position("--until", f.until); err != nil {
 			return err

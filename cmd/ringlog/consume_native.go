@@ -25,7 +25,7 @@ type nativeConsume struct {
 	consumer *client.Consumer
 }
 
-func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until position) (err error) {
+func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until seek.Position) (err error) {
 	n := nativeConsume{consumeRun: c, topics: topics}
 	if n.cluster, err = c.app.dialNative(ctx, c.protocolFlags); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 	return cmp.Or(err, ctx.Err())
 }
 
-func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until position) error {
+func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until seek.Position) error {
 	info, err := n.cluster.DescribeTopic(ctx, topic)
 	if err != nil {
 		return err
@@ -62,9 +62,9 @@ func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until 
 	for i := range int32(info.Partitions) {
 		partitions = append(partitions, i)
 	}
-	spans, err := placeSpans(topic, partitions, n.partitions, from, until, func(_ []int32, p position) (map[int32]int64, error) {
-		at := map[seek.Kind]client.Position{positionBeginning: client.Earliest(), positionEnd: client.Latest(), positionTime: client.AtTime(p.at)}
-		offsets, err := n.cluster.Offsets(ctx, topic, at[p.kind])
+	spans, err := placeSpans(topic, partitions, n.partitions, from, until, func(_ []int32, p seek.Position) (map[int32]int64, error) {
+		at := map[seek.Kind]client.Position{seek.Beginning: client.Earliest(), seek.End: client.Latest(), seek.Time: client.AtTime(p.At)}
+		offsets, err := n.cluster.Offsets(ctx, topic, at[p.Kind])
 		byPartition := map[int32]int64{}
 		for i, offset := range offsets {
 			byPartition[int32(i)] = offset

@@ -11,44 +11,21 @@ import (
 	"ringlog/internal/base/seek"
 )
 
-// The kinds of position.
-const (
-	positionBeginning = seek.Beginning
-	positionEnd       = seek.End
-	positionOffset    = seek.Offset
-	positionLast      = seek.Last
-	positionTime      = seek.Time
-	positionNever     = seek.Never
-)
-
-// position is a place in every partition of a topic.
-type position struct {
-	kind   seek.Kind
-	number int64
-	at     time.Time
-}
-
-// parsePosition reads what --from and --until take.
-func parsePosition(flag, text string) (position, error) {
-	p, err := seek.Parse(text, time.Now())
-	if err != nil {
-		return position{}, usageErrorf("%s %w", flag, err)
-	}
-	return position{p.Kind, p.Number, p.At}, nil
-}
-
 const positionHelp = `A position is start, end, an offset, -N (N records before the end), a duration
 ago (90s, 7d), a date or time (2026-05-01, 2026-05-01T12:00:00+02:00; UTC without
 a zone), or @ and an epoch time in seconds or milliseconds.`
 
-// position is parsePosition with a warning for an offset that looks like epoch milliseconds.
-func (app *application) position(flag, text string) (position, error) {
-	p, err := parsePosition(flag, text)
-	if p.kind == positionOffset && seek.IsEpochSeconds(p.number/1000) {
-		fmt.Fprintf(app.errorOutput, "warning: %s %s is read as an offset, but looks like a timestamp\n  for that time, use %[1]s %[3]s or %[1]s @%[2]s\n",
-			flag, text, time.UnixMilli(p.number).UTC().Format(time.RFC3339Nano))
+// position parses the value of a flag. It warns of an offset that looks like epoch milliseconds.
+func (app *application) position(flag, text string) (seek.Position, error) {
+	p, err := seek.Parse(text, time.Now())
+	if err != nil {
+		return p, usageErrorf("%s %w", flag, err)
 	}
-	return p, err
+	if p.Kind == seek.Offset && seek.IsEpochSeconds(p.Number/1000) {
+		fmt.Fprintf(app.errorOutput, "warning: %s %s is read as an offset, but looks like a timestamp\n  for that time, use %[1]s %[3]s or %[1]s @%[2]s\n",
+			flag, text, time.UnixMilli(p.Number).UTC().Format(time.RFC3339Nano))
+	}
+	return p, nil
 }
 
 // span is what is left to print of a partition: offsets next to end, end
@@ -59,30 +36,30 @@ type span struct {
 }
 
 // resolveSpans asks the broker what two positions mean in each partition.
-func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []int32, from, until position, isolation string) (map[int32]*span, error) {
+func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []int32, from, until seek.Position, isolation string) (map[int32]*span, error) {
 	partitions, err := partitionsOf(ctx, admin, topic)
 	if err != nil {
 		return nil, err
 	}
-	return placeSpans(topic, partitions, only, from, until, func(partitions []int32, p position) (map[int32]int64, error) {
-		switch p.kind {
-		case positionBeginning:
+	return placeSpans(topic, partitions, only, from, until, func(partitions []int32, p seek.Position) (map[int32]int64, error) {
+		switch p.Kind {
+		case seek.Beginning:
 			return listed(partitions, topic)(admin.ListStartOffsets(ctx, topic))
-		case positionEnd:
+		case seek.End:
 			if isolation == readCommitted {
 				return listed(partitions, topic)(admin.ListCommittedOffsets(ctx, topic))
 			}
 			return listed(partitions, topic)(admin.ListEndOffsets(ctx, topic))
 		}
-		return listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.at.UnixMilli(), 0), topic))
+		return listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.At.UnixMilli(), 0), topic))
 	})
 }
 
 // offsetLister looks up the beginning, the end or a time in partitions of one topic.
-type offsetLister func(partitions []int32, p position) (map[int32]int64, error)
+type offsetLister func(partitions []int32, p seek.Position) (map[int32]int64, error)
 
 // placeSpans is the part of resolveSpans that does not depend on the protocol.
-func placeSpans(topic string, partitions, only []int32, from, until position, list offsetLister) (map[int32]*span, error) {
+func placeSpans(topic string, partitions, only []int32, from, until seek.Position, list offsetLister) (map[int32]*span, error) {
 	for _, wanted := range only {
 		if !slices.Contains(partitions, wanted) {
 			return nil, noPartition(topic, wanted, partitions)
@@ -91,39 +68,24 @@ func placeSpans(topic string, partitions, only []int32, from, until position, li
 	if len(only) > 0 {
 		partitions = only
 	}
-	starts, err := list(partitions, position{kind: positionBeginning})
-	if err != nil {
-		return nil, err
+	var err error
+	look := func(p seek.Position, needed bool) (offsets map[int32]int64) {
+		if needed && err == nil {
+			offsets, err = list(partitions, p)
+		}
+		return offsets
 	}
-	ends, err := list(partitions, position{kind: positionEnd})
+	starts, ends := look(seek.Position{Kind: seek.Beginning}, true), look(seek.Position{Kind: seek.End}, true)
+	fromTimes, untilTimes := look(from, from.Kind == seek.Time), look(until, until.Kind == seek.Time)
 	if err != nil {
 		return nil, err
 	}
 	spans := map[int32]*span{}
 	for _, partition := range partitions {
-		spans[partition] = &span{logStart: starts[partition], logEnd: ends[partition]}
-	}
-	place := func(p position, set func(s *span, offset int64)) error {
-		var times map[int32]int64
-		if p.kind == positionTime {
-			if times, err = list(partitions, p); err != nil {
-				return err
-			}
-		}
-		for _, partition := range partitions {
-			set(spans[partition], p.offset(starts[partition], ends[partition], times[partition]))
-		}
-		return nil
-	}
-	if err := place(from, func(s *span, offset int64) { s.next = offset }); err != nil {
-		return nil, err
-	}
-	if err := place(until, func(s *span, offset int64) { s.end = offset }); err != nil {
-		return nil, err
-	}
-	for partition, s := range spans {
 		start, end := starts[partition], ends[partition]
-		if from.kind == positionOffset && (s.next < start || s.next > end) {
+		s := &span{from.Offset(start, end, fromTimes[partition]), until.Offset(start, end, untilTimes[partition]), start, end}
+		spans[partition] = s
+		if from.Kind == seek.Offset && (s.next < start || s.next > end) {
 			holds := fmt.Sprintf("it holds %d to %d", start, end-1)
 			if start == end {
 				holds = "it is empty"
@@ -133,12 +95,6 @@ func placeSpans(topic string, partitions, only []int32, from, until position, li
 		}
 	}
 	return spans, nil
-}
-
-// offset returns the offset of a position in a partition that holds start to
-// end, end excluded.
-func (p position) offset(start, end, byTime int64) int64 {
-	return seek.Position{Kind: p.kind, Number: p.number}.Offset(start, end, byTime)
 }
 
 // listed takes the answer of one of kadm's offset listings apart: the offset

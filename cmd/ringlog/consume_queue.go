@@ -16,6 +16,7 @@ import (
 	"ringlog/client"
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/admin/queueadmin"
+	"ringlog/internal/base/seek"
 	"ringlog/meta"
 )
 
@@ -27,14 +28,14 @@ const (
 )
 
 // runQueue is `ringlog consume --queue`. A record is accepted only after it was written to the output.
-func (c *consumeRun) runQueue(ctx context.Context, topics []string, until position) (err error) {
+func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.Position) (err error) {
 	switch {
 	case c.group != "" || len(c.partitions) > 0:
 		return usageErrorf("--queue cannot be used with --group or --partition")
 	case c.positioned:
 		return &failure{exitUsage, errors.New("--from and --isolation do not apply to a queue, whose workers share one position"),
 			"move it with ringlog queue reset, or set share.auto.offset.reset or share.isolation.level with ringlog config set group"}
-	case c.until != "" && (until.kind != positionEnd || !c.useKafka()):
+	case c.until != "" && (until.Kind != seek.End || !c.useKafka()):
 		return usageErrorf("with --queue, --until takes only end, and needs --protocol kafka")
 	case c.useKafka():
 		err = c.workOverKafka(ctx, topics)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/seek"
 )
 
 type topicPartition struct {
@@ -27,7 +29,7 @@ type consumeRun struct {
 }
 
 // run prints the records of topics between two positions.
-func (c *consumeRun) run(ctx context.Context, topics []string, from, until position) (err error) {
+func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.Position) (err error) {
 	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), c.isolationOption(), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
 	if err != nil {
 		return err

@@ -99,9 +99,8 @@ func (app *application) resetRequest(flags resetFlags, hasTarget bool) (r offset
 		}
 	}
 	if hasTarget {
-		var to position
-		to, err = app.position("--to", flags.to)
-		r.To = &seek.Position{Kind: to.kind, Number: to.number, At: to.at}
+		r.To = new(seek.Position)
+		*r.To, err = app.position("--to", flags.to)
 	}
 	return r, err
 }
@@ -175,11 +174,10 @@ func (k kafkaLogs) Partitions(ctx context.Context, topic string) (int, error) {
 }
 
 func (k kafkaLogs) Describe(ctx context.Context, topic string, partitions []int32, to seek.Position) (logs []offsetreset.Log, err error) {
-	var from position
-	if to.Kind == seek.Time {
-		from = position{kind: positionTime, at: to.At}
+	if to.Kind != seek.Time { // the plan places the others, and accepts an offset outside the log
+		to = seek.Position{Kind: seek.Beginning}
 	}
-	spans, err := resolveSpans(ctx, k.admin, topic, partitions, from, position{kind: positionEnd}, readUncommitted)
+	spans, err := resolveSpans(ctx, k.admin, topic, partitions, to, seek.Position{Kind: seek.End}, readUncommitted)
 	for i := 0; err == nil && i < len(partitions); i++ {
 		s := spans[partitions[i]]
 		logs = append(logs, offsetreset.Log{Start: s.logStart, End: s.logEnd, ByTime: s.next})

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/admin/redrive"
+	"ringlog/internal/base/seek"
 )
 
 func newQueueRedrive(app *application) *cobra.Command {
@@ -78,7 +79,7 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, from, to st
 }
 
 // resolveRedrive checks the topics that the flags name, and places --from.
-func resolveRedrive(ctx context.Context, client *kgo.Client, r *redrive.Job, from position, to string) error {
+func resolveRedrive(ctx context.Context, client *kgo.Client, r *redrive.Job, from seek.Position, to string) error {
 	admin := kadm.NewClient(client)
 	queues, err := describeQueues(ctx, client, admin, []string{r.Group})
 	if err != nil {
@@ -94,7 +95,7 @@ func resolveRedrive(ctx context.Context, client *kgo.Client, r *redrive.Job, fro
 			return err
 		}
 	}
-	spans, err := resolveSpans(ctx, admin, r.DeadLetterTopic, nil, from, position{kind: positionEnd}, readUncommitted)
+	spans, err := resolveSpans(ctx, admin, r.DeadLetterTopic, nil, from, seek.Position{Kind: seek.End}, readUncommitted)
 	r.Ranges = map[int32]redrive.Range{}
 	for partition, s := range spans {
 		r.Ranges[partition] = redrive.Range{From: s.next, Until: s.end}

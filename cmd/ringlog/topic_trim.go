@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/base/seek"
 )
 
 type trimFlags struct {
@@ -61,8 +63,8 @@ func newTopicTrim(app *application) *cobra.Command {
 	return command
 }
 
-func (app *application) trim(ctx context.Context, admin *kadm.Client, topic string, to position, f trimFlags) error {
-	spans, err := resolveSpans(ctx, admin, topic, f.partitions, position{kind: positionBeginning}, to, readUncommitted)
+func (app *application) trim(ctx context.Context, admin *kadm.Client, topic string, to seek.Position, f trimFlags) error {
+	spans, err := resolveSpans(ctx, admin, topic, f.partitions, seek.Position{Kind: seek.Beginning}, to, readUncommitted)
 	if err != nil {
 		return err
 	}
@@ -70,7 +72,7 @@ func (app *application) trim(ctx context.Context, admin *kadm.Client, topic stri
 	var records int64
 	for _, partition := range slices.Sorted(maps.Keys(spans)) {
 		s := spans[partition]
-		if to.kind == positionOffset && s.end > s.logEnd {
+		if to.Kind == seek.Offset && s.end > s.logEnd {
 			return &failure{exitNotFound, fmt.Errorf("partition %d of topic %q ends at offset %d, before %d", partition, topic, s.logEnd, s.end),
 				"nothing was deleted; to delete all records: --to end"}
 		}

@@ -69,7 +69,7 @@ func (s site) testRedriveWithoutQueueState(t *testing.T) {
 	q.produce("a")
 	s.rejectAll(q)
 	q.run("topic trim NAME --to end --yes")
-	q.run("queue delete NAME --yes")
+	q.run("group delete NAME")
 	q.run("queue reset NAME --topic dlq.NAME --to end --execute") // the queue now reads another topic
 	wantText(t, q.run("queue redrive NAME --dead-letter-topic dlq.NAME --to NAME --execute"), "dlq.stateless 0 1 0 0 0")
 }
