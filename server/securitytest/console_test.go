@@ -169,6 +169,9 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 	}
 
 	f.grant(readRights)
+	if status, text := f.console(client, "alice", "GET", base+"/v1/console/reset-offsets", "group=payroll&topic=hidden&to=end"); status != http.StatusForbidden {
+		t.Errorf("the preview of a reset without Describe on the topic: %d %s", status, text)
+	}
 	f.setQuota("user", "alice", security.FetchRate, 1)
 	for _, want := range []int{http.StatusOK, http.StatusTooManyRequests} {
 		if status, text := f.console(client, "alice", "GET", base+"/v1/console/records", "topic=payroll"); status != want {
