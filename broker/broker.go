@@ -105,7 +105,7 @@ type Broker struct {
 	recompressors  recompressors
 	producers      producerIDs
 	checkers       checkers
-	creating       autoCreations
+	creating       creations
 	groups         groups
 	shares         shares
 	lag            lagWatch

@@ -26,7 +26,8 @@ type TopicSpec struct {
 	// OnDemand: nobody asked for it but by using it; a name that was misspelt, often.
 	OnDemand bool
 	// Admit, if not nil, is called with the resolved number of partitions once the topic is known to be valid, and can
-	// still reject it. A request that only validates does not call it.
+	// still reject it. A request that only validates does not call it. Requests with Admit for the same name run one
+	// after another, so those that find the topic created do not call it either.
 	Admit func(partitions int) error
 }
 
@@ -56,9 +57,19 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 		return answers, nil
 	}
 	var command meta.CreateTopics
+	var claimed []string
 	named := make(map[string]int, len(specs)) // how often
 	for i := range specs {
-		named[specs[i].Name]++
+		if named[specs[i].Name]++; specs[i].Admit != nil {
+			claimed = append(claimed, specs[i].Name)
+		}
+	}
+	if claimed != nil && !validateOnly {
+		release, err := b.creating.claim(ctx, claimed)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
 	}
 	at := make(map[string]int, len(specs)) // of each topic in command, its place in answers
 	for i := range specs {
@@ -318,16 +329,54 @@ func (b *Broker) DeleteTopics(ctx context.Context, ids []meta.TopicID) ([]Delete
 	return answers, nil
 }
 
-const (
-	// autoCreationsMax bounds the topics that are being created on demand at once.
-	autoCreationsMax = 1000
-)
+// autoCreationsMax bounds the topics that are being created in the background at once.
+const autoCreationsMax = 1000
 
-// autoCreations are the topics that are being created because a client named
-// them: a thousand clients that ask at once make one topic.
-type autoCreations struct {
-	mu      sync.Mutex
-	running map[string]bool
+// creations are the topics that are being created for clients: a thousand clients that ask at once make one topic.
+type creations struct {
+	mu         sync.Mutex
+	running    map[string]chan struct{} // closed when the creation ends
+	background int
+}
+
+// claim waits until none of the names is being created, and marks them as running until release.
+func (c *creations) claim(ctx context.Context, names []string) (release func(), err error) {
+	for {
+		c.mu.Lock()
+		at := slices.IndexFunc(names, func(name string) bool { return c.running[name] != nil })
+		if at < 0 {
+			defer c.mu.Unlock()
+			return c.claimLocked(0, names...), nil
+		}
+		ended := c.running[names[at]]
+		c.mu.Unlock()
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w: another request is creating topic %q: %w", ErrControlPlane, names[at], context.Cause(ctx))
+		}
+	}
+}
+
+// claimLocked also counts background creations until release. REQUIRES: mu is held, and no name is running.
+func (c *creations) claimLocked(background int, names ...string) (release func()) {
+	if c.running == nil {
+		c.running = make(map[string]chan struct{})
+	}
+	ended := make(chan struct{})
+	for _, name := range names {
+		c.running[name] = ended
+	}
+	c.background += background
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for _, name := range names {
+			delete(c.running, name)
+		}
+		c.background -= background
+		close(ended)
+	}
 }
 
 // AutoCreateTopic begins to create a topic with the broker's defaults and does
@@ -347,7 +396,7 @@ func (b *Broker) AutoCreateTopicIf(name string, admit func(partitions int) error
 	c := &b.creating
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.running[name] || len(c.running) >= autoCreationsMax {
+	if c.running[name] != nil || c.background >= autoCreationsMax {
 		return nil
 	}
 	if meta.InternalTopicName(name) {
@@ -379,18 +428,11 @@ func (b *Broker) AutoCreateTopicIf(name string, admit func(partitions int) error
 
 // startCreatingLocked runs create and notes that it does. REQUIRES: creating.mu is held.
 func (b *Broker) startCreatingLocked(name string, create func() error) {
-	c := &b.creating
-	if c.running == nil {
-		c.running = make(map[string]bool)
-	}
-	c.running[name] = true
+	release := b.creating.claimLocked(1, name)
 	go func() {
-		err := create()
-		if err != nil && b.closing.Err() == nil && !errors.Is(err, meta.ErrTopicExists) {
+		defer release()
+		if err := create(); err != nil && b.closing.Err() == nil && !errors.Is(err, meta.ErrTopicExists) {
 			b.limitedLogger.Warn("automatic topic creation failed", "topic", name, "error", err)
 		}
-		c.mu.Lock()
-		delete(c.running, name)
-		c.mu.Unlock()
 	}()
 }

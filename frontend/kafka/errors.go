@@ -29,6 +29,7 @@ var (
 	errFetchSessionEpoch   = errors.New("kafka: superseded by a newer request in the fetch session")
 	errTopicRecreated      = errors.New("kafka: topic was deleted and created again with another id")
 	errOtherBroker         = errors.New("kafka: the client expects another broker or cluster")
+	errCreationDelayed     = errors.New("kafka: creation on demand waits for controller_mutation_rate")
 )
 
 // codes is the one place where errors become Kafka's codes. The first row that
@@ -179,6 +180,8 @@ var codes = []struct {
 	{meta.ErrInvalidRequest, kerr.InvalidRequest},
 	{broker.ErrRecordsKept, kerr.PolicyViolation},
 	{broker.ErrNoRoomForOffsets, kerr.PolicyViolation},
+	// Metadata has no code for the quota, and producers give up on a topic that stays unknown.
+	{errCreationDelayed, kerr.LeaderNotAvailable},
 	{mutation.ErrDeletionDisabled, kerr.TopicDeletionDisabled},
 	{broker.ErrUnknownBroker, kerr.InvalidRequest},
 	{meta.ErrUnknownBroker, kerr.BrokerIDNotRegistered},

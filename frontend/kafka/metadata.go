@@ -17,9 +17,10 @@ package kafka
 //
 // A topic that is created on demand is answered UNKNOWN_TOPIC_OR_PARTITION
 // without partitions the first time, as Kafka's quorum controllers do; the client
-// asks again until it is there.
+// asks again until it is there. A client with a mutation quota gets LEADER_NOT_AVAILABLE instead.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -148,13 +149,13 @@ func (m *metadataAnswer) maybeCreate(name string) error {
 	if m.asked.Version >= 4 && !m.asked.AllowAutoTopicCreation {
 		return broker.ErrUnknownTopic
 	}
-	// Metadata has no error code for the quota, so the client keeps asking. Muting would stall its other topics.
 	client := m.call.mutations(0)
-	client.Throttling = mutation.Reject
-	if err := client.AutoCreate(name); err != nil && !errors.Is(err, security.ErrQuota) {
-		return err
+	client.Throttling = mutation.Reject // muting would stall the client's other topics
+	err := client.AutoCreate(name)
+	if errors.Is(err, security.ErrQuota) || err == nil && client.Security.HasQuota(security.MutationRate, client.ID) {
+		return errCreationDelayed // also once it has started, since librdkafka accepts an unknown topic only at first
 	}
-	return broker.ErrUnknownTopic
+	return cmp.Or(err, broker.ErrUnknownTopic)
 }
 
 func (m *metadataAnswer) refuse(asked *kmsg.MetadataRequestTopic, err error) kmsg.MetadataResponseTopic {

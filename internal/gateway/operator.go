@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"ringlog/broker"
@@ -11,7 +12,7 @@ import (
 )
 
 // Operator makes the changes of one console request. Unlike a frontend's session, it audits every change, creates no
-// topic on demand and is exempt from request_percentage. Its errors are an *extension.Error or that of the context.
+// topic on demand and is exempt from request_percentage. Its errors are an *extension.Error.
 type Operator struct {
 	session *session
 	g       *Gateway
@@ -23,9 +24,10 @@ func (g *Gateway) Operator(caller *security.Caller) *Operator {
 	return &Operator{&session{g: g, security: caller.Session(), clientID: security.ConsoleClientID}, g, caller}
 }
 
-// do is the entry of every operation. op must check the ACLs before it looks up anything.
+// do is the entry of every operation. op must check the ACLs before it looks up anything. After a timeout the error
+// is still that of op, which has the cause and what was changed.
 func (o *Operator) do(ctx context.Context, op func(context.Context) error) error {
-	return public(ctx, o.g.run(ctx, operationTimeout, op))
+	return public(context.WithoutCancel(ctx), o.g.run(ctx, operationTimeout, op))
 }
 
 // authorize decides on a change and waits for its audit entry.
@@ -59,7 +61,11 @@ func (o *Operator) AlterTopic(ctx context.Context, name string, count int32, set
 	client := o.session.mutations()
 	grow := func(ctx context.Context) error {
 		partitions = int(count)
-		return o.caller.Explain(client.AddPartitions(ctx, false, broker.PartitionsSpec{Name: name, Count: count})[0], meta.OpAlter, meta.ACLTopic, name)
+		err := client.AddPartitions(ctx, false, broker.PartitionsSpec{Name: name, Count: count})[0]
+		if errors.Is(err, meta.ErrMirrored) { // a conflict only for a write
+			return fail(extension.ErrInvalid, "%v", err)
+		}
+		return o.caller.Explain(err, meta.OpAlter, meta.ACLTopic, name)
 	}
 	err = o.do(ctx, func(ctx context.Context) error {
 		if len(settings) == 0 {

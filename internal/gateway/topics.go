@@ -20,15 +20,17 @@ func (s *session) topic(op meta.Operation, name string) (*broker.Topic, error) {
 	if err := s.security.Check(op, meta.ACLTopic, name); err != nil {
 		return nil, fail(extension.ErrDenied, "%v on topic %.249q is not allowed", op, name)
 	}
-	return s.g.findTopic(name)
+	topic, err := s.g.findTopic(name)
+	if err != nil {
+		return nil, cmp.Or(meta.CheckTopicName(name), err)
+	}
+	return topic, nil
 }
 
 func (g *Gateway) findTopic(name string) (*broker.Topic, error) {
 	topic, err := g.Broker.Topic([]byte(name))
 	if errors.Is(err, broker.ErrUnknownTopic) {
-		if err = meta.CheckTopicName(name); err == nil {
-			err = fail(extension.ErrNotFound, "topic %s does not exist", name)
-		}
+		err = fail(extension.ErrNotFound, "topic %.249s does not exist", name)
 	}
 	return topic, err
 }
@@ -73,15 +75,14 @@ func (s *session) writableTopic(ctx context.Context, name string) (topic *broker
 	if !errors.Is(err, extension.ErrNotFound) {
 		return topic, err
 	}
-	if meta.InternalTopicName(name) {
-		return nil, broker.ErrInternalTopic
-	}
-	if failure := s.mutations().AutoCreate(name); errors.Is(failure, security.ErrTopicDenied) || errors.Is(failure, broker.ErrUnknownTopic) {
+	spec := broker.TopicSpec{Name: name, Partitions: -1, ReplicationFactor: -1, OnDemand: true}
+	switch failure := s.mutations().Create(ctx, false, spec)[0].Err; {
+	case errors.Is(failure, security.ErrTopicDenied), errors.Is(failure, broker.ErrUnknownTopic):
 		return nil, err
-	} else if failure != nil {
+	case failure != nil && !errors.Is(failure, meta.ErrTopicExists):
 		return nil, failure
 	}
-	err = s.g.retry(ctx, func() (err error) {
+	err = s.g.retry(ctx, func() (err error) { // another node may have been faster
 		if topic, err = s.g.Broker.Topic([]byte(name)); err != nil {
 			return fail(extension.ErrUnavailable, "topic %s is being created", name)
 		}

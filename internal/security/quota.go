@@ -63,6 +63,9 @@ func (b *buckets) charge(quota meta.Quota, amount float64, strict bool, now time
 // HasQuotas reports whether the cluster has any quota.
 func (s *Session) HasQuotas() bool { return s != nil && len(s.access().Quotas) > 0 }
 
+// HasQuota reports whether a limit applies to the client.
+func (s *Session) HasQuota(key, clientID string) bool { return s.quota(key, clientID).Value > 0 }
+
 // quota returns the most specific limit in Kafka's order, with the entity that shares it. Value is 0 if there is none.
 func (s *Session) quota(key, clientID string) meta.Quota {
 	const clientIDBytesMax = 1024

@@ -91,7 +91,7 @@ func (f *fixture) changeByKafka(c change) verdict {
 			Topic: c.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: c.batch()}}}}},
 	}[c.op])
 	if code := errorCode.FindStringSubmatch(text); code != nil {
-		return cmp.Or(map[string]verdict{"3": missing, "29": denied, "89": throttled}[code[1]], rejected)
+		return cmp.Or(map[string]verdict{"3": missing, "5": missing, "29": denied, "89": throttled}[code[1]], rejected)
 	}
 	return accepted
 }

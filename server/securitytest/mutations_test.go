@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/extension"
@@ -257,11 +260,31 @@ func (c *changes) testOverQuota() {
 	c.limit(defaultPartitions + 0.5)
 	topic, before := c.newTopic(0), c.metric("throttles")
 	var writers sync.WaitGroup
-	for _, frontend := range []string{"kafka", "kafka", "http", "http", "plugged", "plugged"} {
+	for _, frontend := range []string{"kafka", "kafka", "native", "native", "native", "http", "http", "plugged", "plugged"} {
 		writers.Go(func() { changeDrivers[frontend](c.fixture, change{op: opUse, topic: topic}) })
 	}
 	if writers.Wait(); c.metric("throttles") != before {
 		c.Error("one topic was charged several times")
+	}
+
+	// A producer gives up on a topic that stays unknown, so it must be told to wait for the quota.
+	c.limit(1e-3)
+	c.changeByHTTP(change{opCreate, c.newTopic(0), 1})
+	producer := c.client(c.sasl, c.as("alice"), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }))
+	produced, before := make(chan error, 1), c.metric("throttles")
+	producer.Produce(c.ctx, &kgo.Record{Topic: c.newTopic(0)}, func(_ *kgo.Record, err error) { produced <- err })
+	check(devcluster.Await(c.ctx, "the producer's retries", func(context.Context) error {
+		if producer.ForceMetadataRefresh(); len(produced) == 0 && c.metric("throttles") < before+6 { // it accepts four unknown topics
+			return errors.New("too few")
+		}
+		return nil
+	}))
+	c.limit(1e9)
+	if err := <-produced; err != nil {
+		c.Errorf("a producer whose topic waited for the quota: %v", err)
+	}
+	if text := c.kafkaAsAlice(&kmsg.MetadataRequest{Version: 1, Topics: []kmsg.MetadataRequestTopic{{Topic: new(c.newTopic(0))}}}); !strings.Contains(text, `"ErrorCode":5`) {
+		c.Errorf("librdkafka would give up on a topic that has waited for the quota: %s", text)
 	}
 
 	c.limit(1e-3)
@@ -306,6 +329,11 @@ func (c *changes) testMirror(source *changes) {
 	c.awaitTopic("copied")
 	c.costs(changeRow{change{opProduce, "copied", 0}, 1, rejected, 1}, 0)
 	c.costs(changeRow{change{opGrow, "copied", 3}, 1, rejected, 1}, 0)
+	for page, want := range map[string]int{"alter-topic": http.StatusBadRequest, "produce": http.StatusConflict} {
+		if status, text := c.console(consoleClient(c.fixture, c.tls()), "alice", "POST", "https://"+c.server.AdminAddr().String()+"/v1/console/"+page, "topic=copied&partitions=3"); status != want {
+			c.Errorf("%s on a mirror's copy: %d %s, want %d", page, status, text, want)
+		}
+	}
 }
 
 func (c *changes) testProduce() {

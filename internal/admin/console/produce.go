@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -38,7 +37,7 @@ func (c *Console) produce(r *request) (*outcome, error) {
 		headers = append(headers, record.Header{Key: []byte(pair[0]), Value: []byte(pair[1])})
 	}
 	at, err := c.operator(r).Produce(r.ctx, name, int32(partition), extension.Record{Key: key, Value: value, Headers: headers})
-	if errors.Is(err, extension.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, extension.ErrUnavailable) || errors.Is(err, extension.ErrStorage) {
 		return nil, fmt.Errorf("the record was not acknowledged, and may or may not be stored: %w", err)
 	}
 	next := link("produce", "topic", name)
