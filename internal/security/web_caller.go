@@ -86,14 +86,11 @@ func (c *Caller) Explain(err error, op meta.Operation, resource meta.ACLResource
 
 // Reserve counts usage against a quota, or returns ErrQuota if the caller is already over it.
 func (c *Caller) Reserve(key string, amount int) error {
-	_, err := c.session.debit(key, ConsoleClientID, float64(amount), true)
-	return err
+	return c.session.Spend(key, ConsoleClientID, amount)
 }
 
 // Charge counts usage that has already happened.
-func (c *Caller) Charge(key string, amount int) {
-	_, _ = c.session.debit(key, ConsoleClientID, float64(amount), false)
-}
+func (c *Caller) Charge(key string, amount int) { c.session.Owe(key, ConsoleClientID, float64(amount)) }
 
 func (c *Caller) auditRead(detail string) {
 	if c.session.listener.authority.Audit == nil {

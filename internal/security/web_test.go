@@ -312,7 +312,7 @@ func TestCallerIsAuthorizedAuditedAndCharged(t *testing.T) {
 			}
 		}
 		p.alter(meta.AlterAccess{Quotas: []meta.Quota{{QuotaEntity: meta.QuotaEntity{User: "alice"}, Key: FetchRate, Value: 1000}}})
-		if caller.Charge(FetchRate, 2000); caller.Reserve(FetchRate, 0) != ErrQuota {
+		if caller.Charge(FetchRate, 2000); !errors.Is(caller.Reserve(FetchRate, 0), ErrQuota) {
 			t.Error("a caller over its quota is admitted")
 		}
 		if advance(2 * time.Second); caller.Reserve(FetchRate, 0) != nil {

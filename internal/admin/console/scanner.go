@@ -2,6 +2,7 @@ package console
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -143,19 +144,6 @@ func (r *scannedRecord) bytes() int {
 	return size
 }
 
-// plainBytes is the least that a record takes without compression.
-func plainBytes(r *record.Record) int {
-	const perRecord, perHeader = 7, 2
-	size := perRecord + len(r.Key) + len(r.Value)
-	for headers := r.Headers(); ; {
-		h, more := headers.Next()
-		if !more {
-			return size
-		}
-		size += perHeader + len(h.Key) + len(h.Value)
-	}
-}
-
 // walk visits the matching records of a batch with offsets in [from, to).
 func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit func(scannedRecord) bool) {
 	s.result.Bytes += len(batch)
@@ -165,9 +153,13 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 	facts := batchFacts{batch.RecordCount(), len(batch), batch.Codec().String(), batch.ProducerID(), batch.LeaderEpoch(), batch.Transactional(), batch.LogAppendTime()}
 	plain, next := 0, max(from, batch.BaseOffset())
 	defer func() { s.result.Bytes += max(0, plain-len(batch)) }() // decompression counts too
-	for s.reader.Reset(batch); s.reader.Next(); {
+	for s.reader.Reset(batch); ; {
+		size, more := s.reader.NextWithin(math.MaxInt)
+		if !more {
+			break
+		}
 		r := s.reader.Record()
-		if plain += plainBytes(r); r.Offset >= to {
+		if plain += size; r.Offset >= to {
 			return
 		}
 		if next = max(next, r.Offset+1); r.Offset >= from && s.Filter.matches(r) && !visit(s.copyOf(r, facts)) {
