@@ -7,8 +7,17 @@ import (
 	"ringlog/meta"
 )
 
-func TestRedriveMarksOutlastFailovers(t *testing.T) {
+func TestRedriveMarksOutlastFailovers(t *testing.T) { failOverWithMarks(t, true, 1, "1-1#1") }
+
+func TestRedriveMarksAreNotStoredUntilFinalized(t *testing.T) {
+	failOverWithMarks(t, false, 2, "0-1#1")
+}
+
+func failOverWithMarks(t *testing.T, finalized bool, revived int, delivered string) {
 	withQueue(t, nil, func(q queueRig) {
+		if finalized {
+			q.commit(meta.RaiseLevel{Level: meta.FeatureRedriveMarks.Level()})
+		}
 		redrive := func(want int) {
 			q.Helper()
 			done, err := q.nodes[3].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 1}, Once: true})
@@ -23,10 +32,11 @@ func TestRedriveMarksOutlastFailovers(t *testing.T) {
 		redrive(2)
 		w.expect(0, "0-1#1")
 		w.ack(0, 0, share.Accept)
+		redrive(0) // the leader remembers at any level
 		w.ack(1, 1, share.Reject)
 		q.elect(meta.OffsetsTopic, 3) // which replays the stored records
 		q.elect("orders", 2)
-		redrive(1)
-		q.worker(2).expect(0, "1-1#1")
+		redrive(revived)
+		q.worker(2).expect(0, delivered)
 	})
 }

@@ -250,7 +250,10 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
 		p := batch[0]
 		if p.mu.Lock(); p.ctx.Err() == nil {
-			s := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Marks: p.state.Marks()}
+			s := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token}
+			if b.Image().Finalized(meta.FeatureRedriveMarks) {
+				s.Marks = p.state.Marks()
+			}
 			s.Snapshot, s.Sequence = p.state.Snapshot()
 			request.States, sent, bytes = append(request.States, s), append(sent, p), bytes+stateBytes+len(g.id)+len(s.Snapshot)+len(s.Marks)
 		}

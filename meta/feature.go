@@ -20,6 +20,7 @@ const (
 	FeatureLargeBatches
 	FeatureDynamicSettings
 	FeatureForwarding
+	FeatureRedriveMarks
 	featureCount
 )
 
@@ -53,6 +54,7 @@ var featureTable = [featureCount]struct {
 	FeatureLargeBatches:      {"large-batches", 2, whenFinalized, "Batches that decompress to more than 64 MiB"},
 	FeatureDynamicSettings:   {"dynamic-settings", 2, onDemand, "Changes of cleaner, producer expiry, per-address and assignment settings without a restart"},
 	FeatureForwarding:        {"forwarding", 2, onDemand, "Every broker takes writes that other brokers forward from HTTP and custom frontends"},
+	FeatureRedriveMarks:      {"redrive-marks", 3, whenFinalized, "Queues remember across restarts and failovers which dead letters were re-driven out of order"},
 }
 
 // Features returns all features in the order of their levels.

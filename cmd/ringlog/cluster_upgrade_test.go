@@ -208,7 +208,7 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 	b.expect("group describe readers", exitOK) // waits for the coordinator
 	b.expectText("a worker", b.ask(shareHeartbeat("q", "m", 0, "jobs")), noErrorCode, `"MemberEpoch":1`)
 	b.expectLevel("the first worker", 2)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 2 of 3", "To use level 3 and end rollback, run ringlog cluster upgrade finalize", "staging 2 finalized")
+	b.expect("cluster upgrade status", exitOK, "Feature level: 2 of 3", "To use level 3 and end rollback, run ringlog cluster upgrade finalize", "staging 2 finalized", "redrive-marks 3 pending")
 	b.expect("cluster upgrade finalize", exitOK, "Finalized at feature level 3.")
 	b.expectLevel("finalization", 3)
 }
