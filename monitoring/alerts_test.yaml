@@ -1,6 +1,6 @@
 # A broker with everything wrong sets off every alert, and one that is well none: `promtool test rules`.
 rule_files: [alerts.yaml]
-evaluation_interval: 1m
+evaluation_interval: 10m
 tests:
   - interval: 1m
     input_series:
