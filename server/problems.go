@@ -13,9 +13,9 @@ import (
 
 // healthFacts returns what only this broker knows of itself, without settings. It waits for no disk and no peer.
 func (s *Server) healthFacts() *health.Broker {
-	logs, backlog := s.engine.Metrics(), s.broker.Backlog()
+	logs, backlog, image := s.engine.Metrics(), s.broker.Backlog(), s.broker.Image()
 	facts := &health.Broker{
-		ID: s.config.nodeID, Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
+		ID: s.config.nodeID, PartitionCount: image.PartitionCount(), Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
 		FailedLogs: logs.PoisonedLogs + int64(s.broker.OfflineLogs()), CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
 		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
@@ -28,7 +28,6 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
-		image := s.broker.Image()
 		facts.TierUnclaimed = !image.Allows(meta.FeatureStoreClaims) && image.UsesRemoteStore()
 	}
 	return facts

@@ -165,6 +165,29 @@ func TestEverySurfaceReportsTheSameProblems(t *testing.T) {
 	}
 	awaitProblems(t, s, false, "broker-down", "partitions-below-min-isr", "partitions-under-replicated", "partitions-reassigning")
 
+	// Metadata hides a topic from this user, and with it the partition below min.insync.replicas.
+	hide := kadm.NewACLs().Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).Deny("User:*").DenyHosts("*").Operations(kadm.OpAll)
+	if _, err := admin.CreateACLs(ctx, hide); err != nil {
+		t.Fatal(err)
+	}
+	awaitUnchecked := func(want bool) {
+		kafka := client(t, s)
+		if err := devcluster.Await(ctx, "the ACL", func(ctx context.Context) error {
+			status, err := clusterstatus.Fetch(ctx, kafka, patience)
+			if slices.ContainsFunc(status.Findings, func(p health.Problem) bool { return p.Summary == "1 more partitions were not checked" }) != want {
+				return fmt.Errorf("%+v: %w", status.Findings, err)
+			}
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitUnchecked(true)
+	if _, err := admin.DeleteACLs(ctx, hide); err != nil {
+		t.Fatal(err)
+	}
+	awaitUnchecked(false)
+
 	// Without a quorum the metadata still names broker 2 as the leader of "moved".
 	crash, cancel := context.WithCancel(ctx)
 	cancel()

@@ -65,6 +65,7 @@ func metadata(_ context.Context, c *call, asked *kmsg.MetadataRequest, answer *k
 		answer.AuthorizedOperations = clusterOperations
 	}
 	m := metadataAnswer{call: c, asked: asked, image: image}
+	asked.UnknownTags.Each(func(tag uint32, _ []byte) { m.withReplication = m.withReplication || tag == features.DisputeTag })
 	if asked.Topics == nil || asked.Version == 0 && len(asked.Topics) == 0 {
 		answer.Topics = make([]kmsg.MetadataResponseTopic, 0, image.TopicCount())
 		for topic := range image.Topics() {
@@ -121,6 +122,8 @@ type metadataAnswer struct {
 	call  *call
 	asked *kmsg.MetadataRequest
 	image *meta.Image
+	// withReplication says that the request has features.DisputeTag.
+	withReplication bool
 }
 
 // find answers one topic that was asked for, by id if there is one.
@@ -180,12 +183,8 @@ func (m *metadataAnswer) describe(topic *meta.Topic) kmsg.MetadataResponseTopic 
 		to.Partition, to.LeaderEpoch = from.ID, from.LeaderEpoch
 		to.Replicas, to.ISR = from.Replicas, from.ISR
 		to.Leader, to.OfflineReplicas, to.ErrorCode = reachable(m.image, from)
-		if from.Disputed() || len(from.ISR) < len(from.Replicas) {
-			m.asked.UnknownTags.Each(func(tag uint32, _ []byte) {
-				if tag == features.DisputeTag {
-					describeReplication(from, &to.UnknownTags)
-				}
-			})
+		if m.withReplication && (from.Disputed() || len(from.ISR) < len(from.Replicas)) {
+			describeReplication(from, &to.UnknownTags)
 		}
 	}
 	return t
@@ -202,7 +201,7 @@ func describeReplication(from *meta.Partition, to *kmsg.Tags) {
 	if encoded, err := json.Marshal(disputes); err == nil && disputes != nil {
 		to.Set(features.DisputeTag, encoded)
 	}
-	if encoded, err := json.Marshal(features.Replication{MinInSync: int(from.MinISR), Established: len(from.Established())}); err == nil {
+	if encoded, err := json.Marshal(features.Replication{BelowMinISR: len(from.ISR) < int(from.MinISR), Established: len(from.Established())}); err == nil {
 		to.Set(features.ReplicationTag, encoded)
 	}
 }

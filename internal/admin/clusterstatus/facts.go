@@ -21,12 +21,6 @@ func readTag[T any](tags *kmsg.Tags, wanted uint32, value *T) (ok bool) {
 	return ok
 }
 
-func (b *Broker) readBacklog(encoded []byte) {
-	if json.Unmarshal(encoded, &b.facts.Backlog) == nil {
-		b.Backlog = new(b.facts.Backlog)
-	}
-}
-
 // readFacts asks a broker about itself. Kafka and older releases disclose only their disks.
 func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
@@ -34,12 +28,13 @@ func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
 	request.UnknownTags.Set(features.HealthTag, []byte{1})
 	response, err := request.RequestWith(ctx, broker)
 	complete := err == nil && readTag(&response.UnknownTags, features.HealthTag, &b.facts)
-	b.facts.Partial = !complete && b.Version != ""
+	kafka := b.SupportedLevel == 1 && b.Version == "" // or a release without feature levels; level 0 is no response
+	b.facts.Partial = !complete && !kafka
 	if b.Disks, _ = disks.Describe(ctx, broker, b.ID, false); complete {
 		return
 	}
 	for _, d := range b.Disks {
-		b.facts.Disks = append(b.facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: 1 - float64(max(d.UsableBytes, 0)+1)/float64(max(d.TotalBytes, 0)+1)})
+		b.facts.Disks = append(b.facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: health.UsedShare(d.UsableBytes, d.TotalBytes)})
 	}
 }
 
@@ -49,18 +44,28 @@ func (s *Status) judge(f health.Facts) {
 	if s.FinalizationPending {
 		f.PendingLevel = int(s.AvailableLevel)
 	}
+	var counts []int
 	for _, b := range s.Brokers {
+		if b.facts.PartitionCount > 0 {
+			counts = append(counts, b.facts.PartitionCount)
+		}
 		if b.facts.ID = b.ID; b.State != Up {
 			b.facts.Down = string(b.State)
 		}
 		f.Brokers = append(f.Brokers, b.facts)
 	}
+	if len(counts) > 0 { // Metadata omits the topics that the user may not describe
+		f.Unchecked = max(slices.Min(counts)-s.Partitions, 0)
+	}
 	for i, p := range slices.Concat(s.Offline, s.UnderReplicated) {
 		f.Partitions = append(f.Partitions, health.Partition{Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
-			InSync: len(p.InSync), MinInSync: p.replication.MinInSync, Established: p.replication.Established, Replicas: len(p.Replicas)})
+			InSync: len(p.InSync), BelowMinISR: p.replication.BelowMinISR, Established: p.replication.Established, Replicas: len(p.Replicas)})
 	}
 	s.Findings, s.DifferingSettings = health.Judge(f), f.DifferingSettings()
 	for _, p := range s.Findings {
+		if p.Kind == health.PartitionsDisputed { // programs find the command to run in this text
+			p.Summary += " (" + p.Remedy + ")"
+		}
 		if p.Unhealthy {
 			s.Problems = append(s.Problems, p.Summary)
 		}

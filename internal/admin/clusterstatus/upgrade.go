@@ -48,10 +48,11 @@ func (b *Broker) describe(ctx context.Context, broker kmsg.Requestor) {
 				b.Version = string(value)
 			case features.StandaloneTag:
 				b.standalone = true
-			case features.BacklogTag:
-				b.readBacklog(value)
 			}
 		})
+		if readTag(&response.UnknownTags, features.BacklogTag, &b.facts.Backlog) {
+			b.Backlog = new(b.facts.Backlog)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package clusterview
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 
 	"ringlog/internal/admin/health"
@@ -27,5 +28,12 @@ func TestReportOfAnOlderReleaseIsPartial(t *testing.T) {
 		if fmt.Sprint(kinds) != want {
 			t.Errorf("%s: %v, want %s", report, kinds, want)
 		}
+	}
+}
+
+func TestWarningOfAnOlderReleaseIsKept(t *testing.T) {
+	b := Broker{Healthy: true, Health: "serving; 2 stored range(s) are damaged and not served"}
+	if found := health.Judge(health.Facts{Brokers: []health.Broker{b.HealthFacts()}}); len(found) != 1 || !strings.HasSuffix(found[0].Summary, b.Health) {
+		t.Errorf("%+v", found)
 	}
 }

@@ -131,6 +131,8 @@ func (b *Broker) HealthFacts() health.Broker {
 	facts := health.Broker{Partial: true, FailedLogs: int64(b.OfflineLogs) + b.PoisonedLogs}
 	if !b.Healthy {
 		facts.Failure = b.Health
+	} else if b.Health != "serving" {
+		facts.Notice = b.Health
 	}
 	for _, d := range b.Disks {
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})
@@ -149,7 +151,7 @@ type Disk struct {
 }
 
 // UsedShare is how full the disk's file system is.
-func (d Disk) UsedShare() float64 { return 1 - float64(d.FreeBytes+1)/float64(d.Bytes+1) }
+func (d Disk) UsedShare() float64 { return health.UsedShare(d.FreeBytes, d.Bytes) }
 
 // Brokers returns the brokers that responded, by id.
 func (v *View) Brokers(ctx context.Context) (brokers []Broker, missing []Missing) {

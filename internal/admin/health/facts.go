@@ -18,6 +18,8 @@ type Facts struct {
 	// Partitions may omit those with all replicas in sync. PartitionCount includes them.
 	Partitions     []Partition
 	PartitionCount int
+	// Unchecked counts further partitions, which the user may not describe.
+	Unchecked int
 	// PendingLevel is the feature level that awaits finalization, or 0.
 	PendingLevel int
 	// FailingMirrors has the state of each mirror that has stopped copying, by name.
@@ -31,6 +33,10 @@ type Broker struct {
 	Down string `json:"-"`
 	// Partial says that the broker did not send this structure, so that a zero field may mean unknown.
 	Partial bool `json:"-"`
+	// Notice is a warning in the /healthz of such a broker.
+	Notice string `json:"-"`
+	// PartitionCount is that of the whole cluster.
+	PartitionCount int `json:"partition_count,omitempty"`
 	// Failure is why /healthz fails.
 	Failure            string            `json:"failure,omitempty"`
 	Disks              []Disk            `json:"disks,omitempty"`
@@ -54,19 +60,24 @@ type Disk struct {
 	UsedShare float64            `json:"used_share"`
 }
 
+// UsedShare is how full a file system is, and 0 if its size is unknown.
+func UsedShare(freeBytes, totalBytes int64) float64 {
+	return 1 - float64(max(freeBytes, 0)+1)/float64(max(totalBytes, 0)+1)
+}
+
 // Partition is the replication state of one partition.
 type Partition struct {
-	Topic             string // empty if the user may not see it
-	ID                int32
-	Offline, Disputed bool
+	Topic                          string // empty if the user may not see it
+	ID                             int32
+	Offline, Disputed, BelowMinISR bool
 	// Replicas includes those that a reassignment is adding, and Established does not.
-	InSync, MinInSync, Established, Replicas int
+	InSync, Established, Replicas int
 }
 
 // DescribePartition reads a partition's facts from the metadata.
 func DescribePartition(image *meta.Image, p *meta.Partition) Partition {
-	return Partition{ID: p.ID, Offline: image.Leaderless(p), Disputed: p.Disputed(),
-		InSync: len(p.ISR), MinInSync: int(p.MinISR), Established: len(p.Established()), Replicas: len(p.Replicas)}
+	return Partition{ID: p.ID, Offline: image.Leaderless(p), Disputed: p.Disputed(), BelowMinISR: len(p.ISR) < int(p.MinISR),
+		InSync: len(p.ISR), Established: len(p.Established()), Replicas: len(p.Replicas)}
 }
 
 // FromImage returns the facts that the metadata holds, without the names of the topics that are not visible.

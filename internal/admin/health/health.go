@@ -36,7 +36,7 @@ type Problem struct {
 	Example string `json:"example,omitempty"`
 }
 
-// Rule finds one kind of problem. It has one of the four functions, of which an empty text means no problem.
+// Rule finds one kind of problem. It has at least one of the four functions, of which an empty text means no problem.
 type Rule struct {
 	Kind      Kind
 	Severity  Severity

@@ -20,8 +20,11 @@ const (
 	spaceRemedy = "Add space, shorten the retention of the largest topics, or move replicas with `ringlog cluster balance` or `ringlog disk move`."
 )
 
-// MirrorFailing is the kind of a mirror that has stopped copying.
-const MirrorFailing Kind = "mirror-failing"
+// The kinds that other packages name.
+const (
+	MirrorFailing      Kind = "mirror-failing"
+	PartitionsDisputed Kind = "partitions-disputed"
+)
 
 // Rules has every kind of problem, the critical ones first.
 var Rules = []Rule{
@@ -49,11 +52,11 @@ var Rules = []Rule{
 	{Kind: "partitions-offline", Severity: Critical, Unhealthy: true, Condition: "offline", summary: "%d of %d partitions offline",
 		partition: func(p Partition) bool { return p.Offline },
 		remedy:    "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records."},
-	{Kind: "partitions-disputed", Severity: Critical, Unhealthy: true, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
+	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
 		remedy:    "That follower stays out of sync until you act. `ringlog cluster status` lists the offsets. Export them on its host with `ringlog dump`, then discard them with `ringlog cluster elect --unclean {topics}`."},
 	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
-		partition: func(p Partition) bool { return !p.Offline && p.InSync < min(p.MinInSync, p.Established) },
+		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
 		remedy:    "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync."},
 	{Kind: "disk-full", Severity: Critical, summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical,
@@ -124,10 +127,13 @@ var Rules = []Rule{
 		},
 		remedy: "Until then any node can roll back, and the features of that level are rejected."},
 	{Kind: "health-unknown", Severity: Warning, Gathered: true,
-		broker: func(_ *Facts, b *Broker) string {
-			return when(b.Partial && b.Down == "", "reports only part of its health")
+		cluster: func(f *Facts) []string {
+			return []string{when(f.Unchecked > 0, "%d more partitions were not checked", f.Unchecked)}
 		},
-		remedy: "It runs an older release, or you lack Describe on the cluster. Query its `/healthz`, and finish the rolling upgrade."},
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.Partial && b.Down == "", "reports only part of its health%s", when(b.Notice != "", ": %s", b.Notice))
+		},
+		remedy: "You lack Describe on the cluster or on some topics, or the broker runs an older release or is slow. Query its `/healthz`, and finish any rolling upgrade."},
 }
 
 // when returns the formatted text if the condition holds, else "".

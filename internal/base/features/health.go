@@ -9,7 +9,8 @@ const ReplicationTag = 0x5281
 
 // Replication is what Metadata has no field for.
 type Replication struct {
-	MinInSync int `json:"min_in_sync"`
+	// BelowMinISR stands for min.insync.replicas, whose value needs DescribeConfigs.
+	BelowMinISR bool `json:"below_min_isr"`
 	// Established counts the replicas without those that a reassignment is adding.
 	Established int `json:"established"`
 }
