@@ -52,6 +52,15 @@ func TestGroupWithoutCommitsInAGrowingPartitionIsReportedEverywhere(t *testing.T
 	}
 	join("idle", "archive")
 	member := join("fraud", "payments")
+	awaitLag(t, d.server, "fraud", func(s *lag.TopicStanding) bool { return s.Uncommitted > 0 })
+	type overview struct {
+		Problems   []any
+		LagUnknown bool `json:"lag_unknown"`
+	}
+	first := getJSON[struct{ Data overview }](t, d.server, "/v1/console/overview").Data
+	if page, _ := get(t, d.server, "/ui/overview"); !first.LagUnknown || strings.Contains(page, "No problems") || len(first.Problems) == 0 && !strings.Contains(page, "not fully known") {
+		t.Errorf("before any trend is known, the overview has %+v: %s", first, page)
+	}
 	for step := int64(1); step <= 5; step++ {
 		d.pass(10)
 		produce("payments", 1, 100)
@@ -98,6 +107,25 @@ func TestGroupWithoutCommitsInAGrowingPartitionIsReportedEverywhere(t *testing.T
 		}
 		if strings.Contains(text, "No problems") || strings.Contains(text, "Group idle") {
 			t.Errorf("%s reports no problem, or the idle group", path)
+		}
+	}
+}
+
+func TestGroupThatIsNotSampledIsNotCalledConsuming(t *testing.T) {
+	config := testConfig(t, t.TempDir())
+	config.LagInterval, config.Broker = time.Hour, map[string]string{"group.initial.rebalance.delay.ms": "0"}
+	s := start(t, config)
+	member := client(t, s, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.AllowAutoTopicCreation())
+	if err := member.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	member.ForceMetadataRefresh()
+	if err := member.PollRecords(t.Context(), 1).Err(); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{"/ui/groups", "/ui/group?group=billing"} {
+		if page, _ := get(t, s, path); !strings.Contains(page, ">not sampled<") {
+			t.Errorf("%s: %s", path, page)
 		}
 	}
 }

@@ -23,7 +23,7 @@ var lagMetrics = []lagMetric{
 	lagDescription("lag", "Consumer lag in records, summed over the topic's partitions with a committed offset; absent if there are none.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return knownFigure(t.Lag) }),
 	lagDescription("uncommitted_records", "Records in partitions of a consumed topic for which the group has no committed offset.",
-		func(t *lag.TopicStanding, _ time.Time) *float64 { return figure(float64(t.Uncommitted)) }),
+		func(t *lag.TopicStanding, _ time.Time) *float64 { return new(float64(t.Uncommitted)) }),
 	lagDescription("lag_max", "Largest consumer lag of any partition, in records (Kafka: records-lag-max).",
 		func(t *lag.TopicStanding, _ time.Time) *float64 { return knownFigure(t.LagMax) }),
 	lagDescription("lag_seconds", "Age of the oldest record that a group has not committed, by its timestamp.",
@@ -33,7 +33,7 @@ var lagMetrics = []lagMetric{
 	lagDescription("drain_seconds", "Time to catch up at the current rate; 0 if each commit catches up, +Inf means never, absent until the rate is known and while partitions with records have no commit.",
 		func(t *lag.TopicStanding, _ time.Time) *float64 {
 			if t.NeverDrains {
-				return figure(math.Inf(1))
+				return new(math.Inf(1))
 			}
 			return t.Drain
 		}),
@@ -44,12 +44,12 @@ var lagMetrics = []lagMetric{
 			if t.LossAt == nil {
 				return nil
 			}
-			return figure(max(t.LossAt.Sub(now).Seconds(), 0))
+			return new(max(t.LossAt.Sub(now).Seconds(), 0))
 		}),
 	lagDescription("lost_records_last_hour", "Records deleted before the group committed them, detected in the last hour; the broker logs the offsets.",
-		func(t *lag.TopicStanding, _ time.Time) *float64 { return figure(float64(t.Lost)) }),
+		func(t *lag.TopicStanding, _ time.Time) *float64 { return new(float64(t.Lost)) }),
 	lagDescription("partitions_from_disk", "Partitions that the group reads from disk.",
-		func(t *lag.TopicStanding, _ time.Time) *float64 { return figure(float64(t.FromDisk)) }),
+		func(t *lag.TopicStanding, _ time.Time) *float64 { return new(float64(t.FromDisk)) }),
 }
 
 // lagGroupMetrics have the label group.
@@ -114,14 +114,12 @@ func lagDescription(name, help string, value func(*lag.TopicStanding, time.Time)
 	return lagMetric{prometheus.NewDesc(metricNamePrefix+"group_"+name, help, []string{"group", "topic"}, nil), value}
 }
 
-func figure(value float64) *float64 { return &value }
-
 // knownFigure is nil where the number is.
 func knownFigure(number *int64) *float64 {
 	if number == nil {
 		return nil
 	}
-	return figure(float64(*number))
+	return new(float64(*number))
 }
 
 // lagCollector shows to Prometheus how far groups are behind.

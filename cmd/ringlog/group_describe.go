@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
@@ -35,8 +36,8 @@ type groupReport struct {
 	// Verdict is absent for a group without partitions.
 	Verdict lagverdict.Verdict `json:"verdict,omitzero"`
 	// Watched is what only the broker knows, if it was asked. It is as old as its seen_at says, and all else is of now.
-	Watched    *lag.GroupStanding `json:"watched,omitempty"`
-	Rebalances []rebalanceReport  `json:"rebalances,omitempty"`
+	Watched    *lag.GroupStanding      `json:"watched,omitempty"`
+	Rebalances []clusterview.Rebalance `json:"rebalances,omitempty"`
 }
 
 // memberReport is one member of a group.
@@ -114,11 +115,13 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	if err != nil {
 		return nil, err
 	}
-	sample, err := sampler.sampleOf(ctx, listed)
+	memberships := describeMembers(ctx, sampler.admin, listed)
+	sample, err := sampler.sampleOf(ctx, listed, memberships)
 	if err != nil {
 		return nil, err
 	}
-	watched, rows, byGroup := app.watchedGroups(ctx, sampler.admin), sample.reports(), map[string][]lagReport{}
+	watched, rows, byGroup := app.fetchWatchedGroups(ctx, sampler.admin), sample.reports(), map[string][]lagReport{}
+	app.warnOfMissing(&watched)
 	totals := judgeLag(rows, &watched)
 	slices.SortFunc(rows, func(a, b lagReport) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
@@ -126,7 +129,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	for _, row := range rows {
 		byGroup[row.Group] = append(byGroup[row.Group], row)
 	}
-	reports, memberships := make([]groupReport, len(listed)), describeMembers(ctx, sampler.admin, listed)
+	reports := make([]groupReport, len(listed))
 	for i, g := range listed {
 		r, total, m := &reports[i], totals[g.Group], memberships[g.Group]
 		if m.err != nil {
@@ -136,7 +139,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
 		for _, row := range byGroup[g.Group] {
 			owner := m.owners[row.Topic][row.Partition]
-			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, row.lost(), owner.Member, owner.Client, row.Error}
+			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, lagverdict.Lost(&row.Standing), owner.Member, owner.Client, row.Error}
 			r.Partitions, r.Lost = append(r.Partitions, p), r.Lost+p.Lost
 		}
 		if r.Watched != nil {

@@ -165,11 +165,19 @@ func (app *application) reportLag(sampler *lagSampler, reports []lagReport, watc
 	for i := range reports {
 		reports[i].GroupState, reports[i].Verdict = states[reports[i].Group], verdicts[reports[i].Group].Status
 	}
-	complete := append(slices.Clip(reports), placeless(sampler.listed, reports, byName)...)
+	complete, rowless := slices.Clip(reports), unreported(sampler.listed, verdicts, byName)
+	for _, g := range rowless {
+		complete = append(complete, lagReport{GroupState: g.State, Standing: lag.Standing{
+			Place: lag.Place{Group: g.Group, Partition: -1}, Level: lag.LevelNone.String(), NoMembers: !hasMembers(g.State),
+		}})
+	}
 	return app.print(complete, func() {
 		app.printLag(reports, watched, watch)
-		for _, sentence := range withoutLag(sampler.listed, reports, byName) {
-			fmt.Fprintln(app.errorOutput, sentence)
+		for _, g := range rowless {
+			fmt.Fprintf(app.errorOutput, "group %s has committed nothing%s\n", printable(g.Group), whyNoLag(g.State))
+		}
+		if len(complete) == 0 {
+			fmt.Fprintln(app.errorOutput, "no group has committed anything, and none has members that are subscribed to a topic: there is no lag to know")
 		}
 		if !watch && slices.ContainsFunc(reports, func(r lagReport) bool { return r.Measuring }) {
 			fmt.Fprintln(app.errorOutput, "too few commits were seen for a rate: use --interval 40s or --watch, or the history of a Ringlog broker (--admin)")
@@ -235,39 +243,18 @@ func sortLagReports(reports []lagReport) {
 	})
 }
 
-// judgeLag gives the verdict on each group. It takes the figures from the reports, and from the broker what those lack.
+// judgeLag adds what the brokers know to the reports, and gives the verdict on each group.
 func judgeLag(reports []lagReport, watched *watchedGroups) map[string]lagverdict.Report {
-	groups, verdicts := map[string]*lag.GroupStanding{}, map[string]lagverdict.Report{}
+	groups, verdicts := map[string][]lag.Standing{}, map[string]lagverdict.Report{}
 	for i := range reports {
 		r := &reports[i]
 		r.add(watched)
-		if groups[r.Group] == nil {
-			groups[r.Group] = &lag.GroupStanding{Group: r.Group, Storm: r.Storm, Topics: make([]lag.TopicStanding, 1)} // one sum for all topics
-		}
-		g, total := groups[r.Group], &groups[r.Group].Topics[0]
-		switch total.Add(&r.Standing); {
-		case r.Error != "":
-			total.Unobserved++
-		case !r.NoMembers:
-			g.Members = 1 // at least
-		}
-		total.Lost += r.lost()
+		groups[r.Group] = append(groups[r.Group], r.Standing)
 	}
-	for id, g := range groups {
-		if seen := watched.byID[id]; seen != nil {
-			g.Topics[0].Lost = max(g.Topics[0].Lost, lagverdict.Judge(seen, nil).Lost)
-		}
-		verdicts[id] = lagverdict.Judge(g, nil)
+	for id, partitions := range groups {
+		verdicts[id] = lagverdict.JudgePartitions(partitions, watched.byID[id])
 	}
 	return verdicts
-}
-
-// lost counts the records that retention has deleted after the committed offset.
-func (r *lagReport) lost() int64 {
-	if r.LostFrom == nil {
-		return 0
-	}
-	return *r.LostUntil - *r.LostFrom
 }
 
 func (app *application) printVerdict(group string, v lagverdict.Verdict) {
@@ -301,46 +288,23 @@ func (app *application) printLag(reports []lagReport, watched *watchedGroups, wa
 	}
 }
 
-// unreported returns the listed groups that have no report.
-func unreported(listed []kadm.ListedGroup, reports []lagReport) []kadm.ListedGroup {
-	reported := map[string]bool{}
-	for i := range reports {
-		reported[reports[i].Group] = true
-	}
-	return slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return reported[g.Group] })
+// unreported returns the groups without a row that were asked for by name, or that will have one in a moment.
+func unreported(listed []kadm.ListedGroup, reported map[string]lagverdict.Report, byName bool) []kadm.ListedGroup {
+	return slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool {
+		_, hasRow := reported[g.Group]
+		return hasRow || !byName && !isJoining(g.State)
+	})
 }
 
-// placeless are the groups for which withoutLag has a sentence, as programs read it: their state, and no topic.
-func placeless(listed []kadm.ListedGroup, reports []lagReport, byName bool) (others []lagReport) {
-	for _, g := range unreported(listed, reports) {
-		if !byName && !isJoining(g.State) {
-			continue
-		}
-		others = append(others, lagReport{GroupState: g.State, Standing: lag.Standing{
-			Place: lag.Place{Group: g.Group, Partition: -1}, Level: lag.LevelNone.String(), NoMembers: !hasMembers(g.State),
-		}})
+// whyNoLag ends the sentence on a group that has committed nothing.
+func whyNoLag(state string) string {
+	switch {
+	case isJoining(state):
+		return ", and its members are still joining: what they read, and so its lag, is known once they have"
+	case hasMembers(state):
+		return ", and its members read no topic that is there: it has no lag"
 	}
-	return others
-}
-
-// withoutLag says in sentences why listed groups have no row: of each that was asked for by name, else of those alone that
-// will have one in a moment.
-func withoutLag(listed []kadm.ListedGroup, reports []lagReport, byName bool) (sentences []string) {
-	for _, g := range unreported(listed, reports) {
-		switch name := printable(g.Group); {
-		case isJoining(g.State):
-			sentences = append(sentences, fmt.Sprintf("group %s has committed nothing, and its members are still joining: what they read, and so its lag, is known once they have", name))
-		case !byName:
-		case hasMembers(g.State):
-			sentences = append(sentences, fmt.Sprintf("group %s has committed nothing, and its members read no topic that is there: it has no lag", name))
-		default:
-			sentences = append(sentences, fmt.Sprintf("group %s has committed nothing and has no members: it has no lag", name))
-		}
-	}
-	if len(reports)+len(sentences) == 0 {
-		sentences = append(sentences, "no group has committed anything, and none has members that are subscribed to a topic: there is no lag to know")
-	}
-	return sentences
+	return " and has no members: it has no lag"
 }
 
 func (r *lagReport) row() []string {

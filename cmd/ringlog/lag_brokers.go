@@ -34,7 +34,7 @@ func (app *application) lagFromBrokers(ctx context.Context, sampler *lagSampler,
 	}
 	truncated := map[string]bool{}
 	if watched.leftOut > 0 { // a broker at its limit omits the topics in which a group has no commit
-		for _, read := range sampler.subscribedTopics(ctx, listed) {
+		for _, read := range subscribedTopics(sampler.activeMembers(ctx, listed)) {
 			truncated[read.Group] = truncated[read.Group] || watched.byPlace[read] == nil && topics.Has(read.Topic)
 		}
 	}

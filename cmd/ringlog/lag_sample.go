@@ -6,20 +6,24 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"ringlog/internal/base/retentiontag"
 	"ringlog/lag"
 )
 
-// lagFetchesMax is how many records are fetched at a time for their timestamps.
-const lagFetchesMax = 8
+const (
+	// lagFetchesMax is how many records are fetched at a time for their timestamps.
+	lagFetchesMax = 8
+	// briefRowsMax is the size up to which a brief sample has all ages.
+	briefRowsMax = 8
+)
 
 // lagSeen is what was seen there, or why nothing was. It keeps the commit either way; -1 is none.
 type lagSeen struct {
@@ -41,7 +45,7 @@ type lagSampler struct {
 	listed []kadm.ListedGroup
 
 	// timestamps are those that the sample before needed. Records do not change, so what stands still costs one fetch in all.
-	timestamps map[lagRecord]lagTimes
+	timestamps map[lagRecord]*lagTimes
 }
 
 // lagRecord is a record whose timestamp matters: the first from an offset on.
@@ -57,10 +61,10 @@ func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	if s.listed = listed; err != nil {
 		return lagSample{}, err
 	}
-	return s.sampleOf(ctx, listed)
+	return s.sampleOf(ctx, listed, s.activeMembers(ctx, listed))
 }
 
-func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup) (lagSample, error) {
+func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup, members map[string]*membership) (lagSample, error) {
 	var names []string
 	isEmpty := map[string]bool{}
 	for _, group := range listed {
@@ -68,7 +72,7 @@ func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup) (l
 			names = append(names, group.Group)
 		}
 	}
-	sample, topics, read := lagSample{}, kadm.TopicsSet{}, s.subscribedTopics(ctx, listed)
+	sample, topics, read := lagSample{}, kadm.TopicsSet{}, subscribedTopics(members)
 	for _, place := range read {
 		topics.Add(place.Topic)
 	}
@@ -102,11 +106,15 @@ func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup) (l
 	return sample, ctx.Err()
 }
 
+// activeMembers describes the consumer groups that have members. Who may not ask that still has what is committed.
+func (s *lagSampler) activeMembers(ctx context.Context, listed []kadm.ListedGroup) map[string]*membership {
+	return describeMembers(ctx, s.admin, slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return !hasMembers(g.State) || isQueue(g) }))
+}
+
 // subscribedTopics are the topics that the members of groups read, whether anything is committed there or not: partition 0 of
-// each stands for it. Who may not ask that still has what is committed.
-func (s *lagSampler) subscribedTopics(ctx context.Context, listed []kadm.ListedGroup) (read []lag.Place) {
-	active := slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return !hasMembers(g.State) || isQueue(g) })
-	for group, m := range describeMembers(ctx, s.admin, active) {
+// each stands for it.
+func subscribedTopics(members map[string]*membership) (read []lag.Place) {
+	for group, m := range members {
 		for topic := range m.owners {
 			read = append(read, lag.Place{Group: group, Topic: topic})
 		}
@@ -192,46 +200,31 @@ func retentionOf(resource kadm.ResourceConfig) (limits lag.Observation) {
 // takeTimestamps fetches the record that comes next wherever there is one, a few at a time. What fails leaves the
 // seconds unknown.
 func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, details kadm.TopicDetails) {
-	wanted := map[lagRecord][]*lag.Observation{}
-	fetched := map[lagRecord]lagTimes{}
-	var fetching sync.WaitGroup
-	var mu sync.Mutex // guards fetched
-	room := make(chan struct{}, lagFetchesMax)
+	wanted, fetched := map[*lag.Observation]*lagTimes{}, map[lagRecord]*lagTimes{}
+	var fetching errgroup.Group
+	fetching.SetLimit(lagFetchesMax)
 	for place, seen := range sample {
 		o := &seen.observation
 		record := lagRecord{details[place.Topic].ID, place.Partition, max(o.Committed, o.Start)}
-		if seen.err != nil || o.Committed < 0 || record.offset >= o.End || s.brief && len(sample) >= brokerLagRowsMin && o.End-record.offset > lag.MarkersMax {
+		if seen.err != nil || o.Committed < 0 || record.offset >= o.End || s.brief && len(sample) > briefRowsMax && o.End-record.offset > lag.MarkersMax {
 			continue
 		}
-		wanted[record] = append(wanted[record], o)
-		if len(wanted[record]) > 1 {
-			continue // another group stands there too
+		times := fetched[record] // another group may stand there too
+		if earlier := s.timestamps[record]; earlier != nil && !earlier.stamped.IsZero() {
+			times = earlier
+		} else if times == nil {
+			times = new(lagTimes)
+			fetching.Go(func() error {
+				leader := details[place.Topic].Partitions[place.Partition].Leader
+				*times = fetchTimes(ctx, s.client.Broker(int(leader)), place.Topic, record, o.End)
+				return nil
+			})
 		}
-		mu.Lock()
-		timestamp, ok := s.timestamps[record]
-		if ok = ok && !timestamp.stamped.IsZero(); ok {
-			fetched[record] = timestamp
-		}
-		mu.Unlock()
-		if ok {
-			continue
-		}
-		room <- struct{}{}
-		fetching.Go(func() {
-			defer func() { <-room }()
-			leader := details[place.Topic].Partitions[place.Partition].Leader
-			times := fetchTimes(ctx, s.client.Broker(int(leader)), place.Topic, record, o.End)
-			mu.Lock()
-			defer mu.Unlock()
-			fetched[record] = times
-		})
+		wanted[o], fetched[record] = times, times
 	}
-	fetching.Wait()
-	for record, observations := range wanted {
-		for _, o := range observations {
-			o.NextTimestamp, o.NextAppended = fetched[record].stamped, fetched[record].retainedSince
-			o.Markers = fetched[record].markers
-		}
+	_ = fetching.Wait()
+	for o, times := range wanted {
+		o.NextTimestamp, o.NextAppended, o.Markers = times.stamped, times.retainedSince, times.markers
 	}
 	s.timestamps = fetched
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/lagverdict"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/lag"
@@ -384,20 +385,20 @@ commits every 5s: when a member dies, up to 500 records are read twice; member f
 // The broker looks at its groups every few seconds, and the history under its notes is of now: both tell the same.
 func TestNotesOnAGroupKnowTheRebalancesBelowThem(t *testing.T) {
 	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
-	left := rebalanceReport{At: now.Add(-time.Second), Cause: "member left", Generation: 2}
-	joined := rebalanceReport{At: now.Add(-5 * time.Second), Cause: "member joined", Generation: 1}
-	yesterday := rebalanceReport{At: now.Add(-24 * time.Hour), Cause: "member joined", Generation: 1}
+	left := clusterview.Rebalance{At: now.Add(-time.Second), Cause: "member left", Generation: 2}
+	joined := clusterview.Rebalance{At: now.Add(-5 * time.Second), Cause: "member joined", Generation: 1}
+	yesterday := clusterview.Rebalance{At: now.Add(-24 * time.Hour), Cause: "member joined", Generation: 1}
 	while := &lag.GroupStanding{RebalancesLastHour: []lag.CauseCount{{Cause: "member joined", Count: 1}}}
 	busy := &lag.GroupStanding{Generation: 90, RebalancesLastHour: []lag.CauseCount{{Cause: "poll overrun", Count: 90}}}
 	for _, c := range []struct {
 		seen       *lag.GroupStanding
-		rebalances []rebalanceReport
+		rebalances []clusterview.Rebalance
 		want       string
 	}{
-		{while, []rebalanceReport{left, joined}, "generation 2, 2 rebalances in the last hour: member joined 1, member left 1"},
-		{while, []rebalanceReport{joined}, "generation 1, 1 rebalance in the last hour: member joined 1"},
-		{&lag.GroupStanding{}, []rebalanceReport{yesterday}, ""},
-		{busy, []rebalanceReport{left, joined}, "generation 90, 90 rebalances in the last hour: poll overrun 90"},
+		{while, []clusterview.Rebalance{left, joined}, "generation 2, 2 rebalances in the last hour: member joined 1, member left 1"},
+		{while, []clusterview.Rebalance{joined}, "generation 1, 1 rebalance in the last hour: member joined 1"},
+		{&lag.GroupStanding{}, []clusterview.Rebalance{yesterday}, ""},
+		{busy, []clusterview.Rebalance{left, joined}, "generation 90, 90 rebalances in the last hour: poll overrun 90"},
 		{nil, nil, ""},
 	} {
 		if got := strings.Join(groupNotes(caughtUp(c.seen, c.rebalances, now), now), "\n"); got != c.want {

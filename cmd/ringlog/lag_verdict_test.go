@@ -1,10 +1,17 @@
 package main
 
 import (
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/lag"
 )
 
@@ -33,5 +40,41 @@ func TestLagGivesTheVerdictOnPartitionsWithoutACommit(t *testing.T) {
 		if err := app.reportLag(&lagSampler{}, c.reports, &c.watched, false); err != nil || !strings.Contains(screen.String(), c.want) {
 			t.Errorf("want %q: %v\n%s", c.want, err, &screen)
 		}
+	}
+}
+
+// requestCounter counts a client's requests by key.
+type requestCounter [kmsg.MaxKey + 1]atomic.Int32
+
+func (c *requestCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	c[key].Add(1)
+}
+
+func TestGroupDescribeReadsNoRecordsOfALargeGroup(t *testing.T) {
+	const partitions, records = briefRowsMax + 1, lag.MarkersMax + 1
+	broker, ctx, requests := ringlogtest.Start(t, ringlogtest.Options{}), t.Context(), new(requestCounter)
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.WithHooks(requests))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	admin, offsets := kadm.NewClient(client), kadm.Offsets{}
+	if _, err := admin.CreateTopic(ctx, partitions, 1, nil, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	var backlog []*kgo.Record
+	for i := range int32(partitions * records) {
+		backlog = append(backlog, &kgo.Record{Topic: "orders", Partition: i % partitions})
+		offsets.AddOffset("orders", i%partitions, 0, -1)
+	}
+	if err := errors.Join(client.ProduceSync(ctx, backlog...).FirstErr(), admin.CommitAllOffsets(ctx, "billing", offsets)); err != nil {
+		t.Fatal(err)
+	}
+	reports, err := new(application).describeGroups(ctx, &lagSampler{client: client, admin: admin, brief: true})
+	if err != nil || *reports[0].Lag != partitions*records {
+		t.Fatal(reports, err)
+	}
+	if fetches, described := requests[kmsg.Fetch].Load(), requests[kmsg.DescribeGroups].Load(); fetches != 0 || described != 1 {
+		t.Errorf("%d Fetch and %d DescribeGroups requests", fetches, described)
 	}
 }

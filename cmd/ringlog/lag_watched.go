@@ -38,13 +38,6 @@ const (
 	watchedBytesMax = 64 << 20
 )
 
-// watchedGroups is fetchWatchedGroups with a warning for each broker that did not report.
-func (app *application) watchedGroups(ctx context.Context, client *kadm.Client) watchedGroups {
-	watched := app.fetchWatchedGroups(ctx, client)
-	app.warnOfMissing(&watched)
-	return watched
-}
-
 func (app *application) warnOfMissing(watched *watchedGroups) {
 	for _, missing := range watched.missing {
 		fmt.Fprintf(app.errorOutput, "some rates and details may be missing: %s\n", printable(missing.String()))
@@ -185,24 +178,12 @@ const (
 	recordsPerRestartShownMin = 0.5
 )
 
-// rebalanceReport is one rebalance of a group, as the broker's JSON API tells it.
-type rebalanceReport struct {
-	At         time.Time `json:"at"`
-	Seconds    *float64  `json:"seconds"` // null while members join
-	Cause      string    `json:"cause"`
-	Client     string    `json:"client,omitempty"`
-	Reason     string    `json:"reason,omitempty"`
-	Generation int32     `json:"generation"`
-	Members    int       `json:"members"`
-	Overrun    int       `json:"overrun,omitempty"` // did not join again in time
-}
-
 // rebalances asks the broker at --admin for the last rebalances of a group, the newest first; nil is not known.
-func (app *application) rebalances(ctx context.Context, group string) []rebalanceReport {
+func (app *application) rebalances(ctx context.Context, group string) []clusterview.Rebalance {
 	ctx, cancel := context.WithTimeout(ctx, watchedTimeout)
 	defer cancel()
 	var history struct {
-		Rebalances []rebalanceReport `json:"rebalances"`
+		Rebalances []clusterview.Rebalance `json:"rebalances"`
 	}
 	if err := app.askAdmin(ctx, "rebalances", url.Values{"group": {group}}, &history); err != nil {
 		return nil
@@ -213,7 +194,7 @@ func (app *application) rebalances(ctx context.Context, group string) []rebalanc
 // caughtUp returns what the broker saw of a group when it last looked, which may be seconds ago, with the rebalances that its
 // coordinator has counted since: people see both, one above the other. Of a group with more than a history holds, what the
 // broker saw is the better count, and stays.
-func caughtUp(seen *lag.GroupStanding, rebalances []rebalanceReport, now time.Time) *lag.GroupStanding {
+func caughtUp(seen *lag.GroupStanding, rebalances []clusterview.Rebalance, now time.Time) *lag.GroupStanding {
 	if seen == nil {
 		return nil
 	}
@@ -244,7 +225,7 @@ func caughtUp(seen *lag.GroupStanding, rebalances []rebalanceReport, now time.Ti
 // rebalancesShown is how many people see; --json has all that the broker remembers.
 const rebalancesShown = 5
 
-func (app *application) printRebalances(rebalances []rebalanceReport) {
+func (app *application) printRebalances(rebalances []clusterview.Rebalance) {
 	if len(rebalances) == 0 {
 		return
 	}

@@ -15,6 +15,7 @@ import (
 	"ringlog/broker"
 	"ringlog/group"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 	"ringlog/meta"
 )
@@ -86,7 +87,9 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 	sampled := *cmp.Or(standing, &lag.GroupStanding{Group: id})
 	sampled.Members = len(described.Members)
 	d.Summary, d.SafePoll = newGroupRow(&sampled, r.seesTopic), sampled.RecordsPerPollMax
-	d.Summary.State = described.State
+	if d.Summary.State = described.State; standing == nil {
+		d.Summary.Status = lagverdict.NotSampled
+	}
 	if verdict := d.Summary.Status; verdict.Summary != "" {
 		d.Remedy = "This group " + verdict.Summary + ". " + verdict.Remedy
 	}

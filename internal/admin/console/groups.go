@@ -94,7 +94,7 @@ func (c *Console) groups(r *request) (list *groupList, err error) {
 	}
 	for id, state := range states {
 		if r.seesGroup(id) {
-			rows = append(rows, groupRow{lagverdict.Report{Group: id, Status: lagverdict.Verdict{Kind: "not-sampled", Text: "not sampled", Severity: neutral}, Topics: []string{}}, state})
+			rows = append(rows, groupRow{lagverdict.Report{Group: id, Status: lagverdict.NotSampled, Topics: []string{}}, state})
 		}
 	}
 	matches := r.matcher()

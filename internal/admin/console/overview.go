@@ -36,6 +36,8 @@ type overview struct {
 	History    []clusterview.Point `json:"history"`
 	// Controllers are the nodes with process.roles=controller.
 	Controllers []features.Controller `json:"controllers,omitempty"`
+	// LagUnknown says that Problems may lack a group that is behind.
+	LagUnknown bool `json:"lag_unknown,omitempty"`
 }
 
 type brokerRow struct {
@@ -52,7 +54,7 @@ type brokerRow struct {
 
 // DiskShare is how full the broker's disks are together.
 func (b brokerRow) DiskShare() float64 {
-	return 1 - float64(b.Report.DiskFreeBytes+1)/float64(b.Report.DiskBytes+1)
+	return health.UsedShare(b.Report.DiskFreeBytes, b.Report.DiskBytes)
 }
 
 func (c *Console) overview(r *request) (*overview, error) {
@@ -64,6 +66,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 		reports []clusterview.Broker
 		topics  []topicRow
 		groups  []groupRow
+		leftOut int
 		mirrors map[string]string
 		history clusterview.History
 		quorum  broker.QuorumStatus
@@ -75,7 +78,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 		calls.Go(func() { mirrors = mirror.Failing(c.Mirrors(r.ctx)) })
 	}
 	calls.Go(func() { topics = c.topicRows(r) })
-	calls.Go(func() { groups, _ = c.groupRows(r) })
+	calls.Go(func() { groups, leftOut = c.groupRows(r) })
 	gather(&calls, r, &reports, c.View.Brokers)
 	window, err := c.window(r)
 	if err == nil {
@@ -92,6 +95,7 @@ func (c *Console) overview(r *request) (*overview, error) {
 	facts := o.facts(r)
 	facts.FailingMirrors = mirrors
 	o.Problems = findProblems(facts, groups)
+	o.LagUnknown = leftOut > 0 || len(r.missing) > 0 || slices.ContainsFunc(groups, func(g groupRow) bool { return g.Status.Summary != "" && !g.Status.IsProblem() })
 	topics = slices.DeleteFunc(topics, func(t topicRow) bool { return t.Internal })
 	slices.SortStableFunc(topics, func(a, b topicRow) int { return cmp.Compare(b.BytesIn, a.BytesIn) })
 	slices.SortStableFunc(groups, func(a, b groupRow) int { return cmp.Compare(orElse(b.Seconds, -1), orElse(a.Seconds, -1)) })

@@ -86,7 +86,7 @@ var Rules = []Rule{
 		"Lower `max.poll.records` or raise `max.poll.interval.ms`."},
 	{"near-retention", health.Warning, func(g *Report) bool { return lag.LevelOf(g.Share) == lag.LevelWarning }, retentionSummary, retentionRemedy},
 	{"not-committing", health.Warning, func(g *Report) bool {
-		return g.notCommitting > 0 || g.Uncommitted > 0 && g.behind() && (g.NeverDrains || g.Change != nil && *g.Change < 0)
+		return g.notCommitting > 0 || g.Uncommitted > 0 && g.behind() && (g.NeverDrains || g.Measuring || g.Change != nil && *g.Change < 0)
 	},
 		func(g *Report) string { return "is behind, and " + uncommittedSummary(g) },
 		"Its members have not reached those partitions, or do not commit. Add consumers, up to one per partition, or look for a stuck member. If it keeps its offsets elsewhere, its lag is unknown here."},
@@ -101,6 +101,8 @@ var Rules = []Rule{
 	{"no-members", Neutral, func(g *Report) bool { return g.Members == 0 }, nil, ""},
 	{"no-commit", Neutral, func(g *Report) bool { return g.Uncommitted > 0 }, uncommittedSummary,
 		"With `auto.offset.reset=earliest` its members have yet to read or commit them. With `latest` they skip the older ones."},
+	{"measuring", Neutral, func(g *Report) bool { return g.Measuring && (g.behind() || g.Seconds == nil) },
+		func(*Report) string { return "has a lag whose trend is not known yet" }, "`ringlog lag --interval 40s` measures it."},
 	{"consuming", Good, func(*Report) bool { return true }, nil, ""},
 }
 
@@ -147,6 +149,42 @@ func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report 
 	return g
 }
 
+// NotSampled is the verdict on a group that the lag monitor has no figures for.
+var NotSampled = Verdict{Kind: "not-sampled", Text: "not sampled", Severity: Neutral}
+
+// JudgePartitions is Judge for a client's own measurements of one group. It takes what those lack from a broker's
+// sample, which may be nil.
+func JudgePartitions(partitions []lag.Standing, sampled *lag.GroupStanding) Report {
+	known := Judge(cmp.Or(sampled, &lag.GroupStanding{}), nil)
+	total, members, ageless := lag.TopicStanding{}, 0, false // one sum for all topics
+	for i := range partitions {
+		p := &partitions[i]
+		switch total.Add(p); {
+		case p.Error != "":
+			total.Unobserved++
+		case !p.NoMembers:
+			members = 1 // at least
+		}
+		total.Lost, ageless = total.Lost+Lost(p), ageless || p.Records() > 0 && p.Seconds == nil
+	}
+	if ageless {
+		if known.Seconds == nil && total.Seconds != nil && *total.Seconds < behindSeconds {
+			total.Seconds = nil // the other partitions may be far older
+		}
+		total.Seconds, total.Share = Greater(total.Seconds, known.Seconds), Greater(total.Share, known.Share)
+	}
+	total.Lost = max(total.Lost, known.Lost)
+	return Judge(&lag.GroupStanding{Members: members, Storm: known.Storm, Topics: []lag.TopicStanding{total}}, nil)
+}
+
+// Lost counts the records that retention has deleted after the committed offset.
+func Lost(p *lag.Standing) int64 {
+	if p.LostFrom == nil {
+		return 0
+	}
+	return *p.LostUntil - *p.LostFrom
+}
+
 func sum[T int64 | float64](a, b *T) *T {
 	if a == nil || b == nil {
 		return cmp.Or(a, b)
@@ -176,7 +214,7 @@ func Partition(p *lag.Standing) string {
 	case p.Committed == nil:
 		return fmt.Sprintf("no commit: auto.offset.reset=earliest reads %d, latest none", p.Uncommitted())
 	case p.LostFrom != nil:
-		words = append(words, fmt.Sprintf("lost %d: offsets %d to %d", *p.LostUntil-*p.LostFrom, *p.LostFrom, *p.LostUntil-1))
+		words = append(words, fmt.Sprintf("lost %d: offsets %d to %d", Lost(p), *p.LostFrom, *p.LostUntil-1))
 	case lag.ParseLevel(p.Level) > lag.LevelNone:
 		words = append(words, p.Level)
 	}

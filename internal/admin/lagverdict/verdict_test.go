@@ -67,3 +67,33 @@ func TestTotalsOfAnOlderRelease(t *testing.T) {
 		}
 	}
 }
+
+// One observation has no rates, and a client may have no ages either. Neither may read as "consuming".
+func TestFirstObservation(t *testing.T) {
+	now := time.Now()
+	observe := func(committed, end int64, age time.Duration) lag.Standing {
+		o, h := lag.Observation{At: now, Committed: committed, End: end}, lag.History{}
+		if age > 0 {
+			o.NextTimestamp = now.Add(-age)
+		}
+		h.Add(&o)
+		return h.Standing(lag.Place{})
+	}
+	caughtUp, open := observe(5, 5, 0), observe(lag.None, 19_393, 0)
+	for _, c := range []struct {
+		partitions []lag.Standing
+		sampled    *lag.GroupStanding
+		want       health.Kind
+	}{
+		{[]lag.Standing{observe(150, 2157, time.Hour), open}, nil, "not-committing"},
+		{[]lag.Standing{observe(150, 2157, time.Second), open}, nil, "no-commit"},
+		{[]lag.Standing{observe(150, 2157, time.Hour), caughtUp}, nil, "measuring"},
+		{[]lag.Standing{observe(150, 2157, 0), caughtUp}, nil, "measuring"},
+		{[]lag.Standing{observe(150, 2157, 0), caughtUp}, &lag.GroupStanding{Topics: []lag.TopicStanding{{Seconds: new(3000.0), Share: new(0.9)}}}, "loss-imminent"},
+		{[]lag.Standing{observe(150, 2157, time.Second), caughtUp}, nil, "consuming"},
+	} {
+		if g := JudgePartitions(c.partitions, c.sampled); g.Status.Kind != c.want {
+			t.Errorf("want %s: %+v", c.want, g)
+		}
+	}
+}

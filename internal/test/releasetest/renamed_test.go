@@ -9,5 +9,5 @@ var formerTypeNames = map[string]string{
 	"offsetreset.Row":       "resetOffset resetRow",
 	"redrive.Job":           "Redrive",
 	"skew.Sample":           "Partition hotPartition",
-	"clusterview.Rebalance": "rebalanceShape",
+	"clusterview.Rebalance": "rebalanceShape rebalanceReport",
 }
