@@ -72,12 +72,7 @@ type Rates struct {
 func (r *Report) Lost() int64 { return r.LostUntil - r.LostFrom }
 
 // Share is the larger of the known shares of retention, nil when none is known.
-func (r *Report) Share() *float64 {
-	if r.TimeShare == nil || r.BytesShare != nil && *r.BytesShare > *r.TimeShare {
-		return r.BytesShare
-	}
-	return r.TimeShare
-}
+func (r *Report) Share() *float64 { return larger(r.TimeShare, r.BytesShare) }
 
 // trend is how a group moves.
 type trend struct {

@@ -1,6 +1,9 @@
 package lag
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Snapshot is what a broker knows of the groups that it watches, as programs read it.
 type Snapshot struct {
@@ -97,43 +100,43 @@ func (t *watchedTopic) standing(group string, a *Activity) TopicStanding {
 
 // Add includes a partition in the totals. It does not change Partitions.
 func (t *TopicStanding) Add(one *Standing) {
-	if one.Lag != nil {
-		sum, most := *one.Lag, *one.Lag
-		if t.Lag != nil {
-			sum, most = sum+*t.Lag, max(most, *t.LagMax)
-		}
-		t.Lag, t.LagMax = &sum, &most
-	}
-	t.Uncommitted += one.Uncommitted()
+	alone := TopicStanding{Lag: one.Lag, LagMax: one.Lag, Uncommitted: one.Uncommitted(), Seconds: one.Seconds, Change: one.Change,
+		Share: larger(one.TimeShare, one.BytesShare), LossAt: one.LossAt, Drain: one.Drain, NeverDrains: one.NeverDrains, Measuring: one.Measuring}
 	if one.Committed == nil && one.Stuck {
-		t.NotCommitting++
+		alone.NotCommitting = 1
 	}
-	t.Seconds = larger(t.Seconds, one.Seconds)
-	t.Drain = larger(t.Drain, one.Drain)
-	t.NeverDrains, t.Measuring = t.NeverDrains || one.NeverDrains, t.Measuring || one.Measuring
+	if one.FromDisk != nil && *one.FromDisk {
+		alone.FromDisk = 1
+	}
+	t.Merge(&alone)
+}
+
+// Merge includes other totals. It does not change Topic or Partitions.
+func (t *TopicStanding) Merge(other *TopicStanding) {
+	t.Lag, t.Change = sum(t.Lag, other.Lag), sum(t.Change, other.Change)
+	t.Uncommitted, t.Lost, t.FromDisk = t.Uncommitted+other.Uncommitted, t.Lost+other.Lost, t.FromDisk+other.FromDisk
+	t.Unobserved, t.NotCommitting = t.Unobserved+other.Unobserved, t.NotCommitting+other.NotCommitting
+	t.LagMax, t.Seconds = larger(t.LagMax, other.LagMax), larger(t.Seconds, other.Seconds)
+	t.Share, t.Drain = larger(t.Share, other.Share), larger(t.Drain, other.Drain)
+	t.NeverDrains, t.Measuring = t.NeverDrains || other.NeverDrains, t.Measuring || other.Measuring
 	if t.NeverDrains || t.Measuring || t.Uncommitted > 0 || t.Unobserved > 0 {
 		t.Drain = nil
 	}
-	if share := one.Share(); share >= 0 {
-		t.Share = larger(t.Share, &share)
-	}
-	if one.Change != nil {
-		change := *one.Change
-		if t.Change != nil {
-			change += *t.Change
-		}
-		t.Change = &change
-	}
-	if one.LossAt != nil && (t.LossAt == nil || one.LossAt.Before(*t.LossAt)) {
-		t.LossAt = one.LossAt
-	}
-	if one.FromDisk != nil && *one.FromDisk {
-		t.FromDisk++
+	if other.LossAt != nil && (t.LossAt == nil || other.LossAt.Before(*t.LossAt)) {
+		t.LossAt = other.LossAt
 	}
 }
 
+// sum adds two figures of which nil is not known.
+func sum[T int64 | float64](a, b *T) *T {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	return new(*a + *b)
+}
+
 // larger is the larger of two figures of which nil is not known.
-func larger(a, b *float64) *float64 {
+func larger[T int64 | float64](a, b *T) *T {
 	if a == nil || b != nil && *b > *a {
 		return b
 	}

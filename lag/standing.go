@@ -94,13 +94,10 @@ func (s *Standing) Uncommitted() int64 {
 
 // Share is the larger share of retention that is used up; -1 is not known.
 func (s *Standing) Share() float64 {
-	share := -1.0
-	for _, known := range []*float64{s.TimeShare, s.BytesShare} {
-		if known != nil {
-			share = max(share, *known)
-		}
+	if share := larger(s.TimeShare, s.BytesShare); share != nil {
+		return *share
 	}
-	return share
+	return -1
 }
 
 // inSeconds writes a duration as JSON has it.

@@ -16,7 +16,8 @@ type Rates struct {
 	BytesOut  float64 `json:"bytes_out_per_second"`
 }
 
-func (r *Rates) add(other Rates, factor float64) {
+// Add includes other rates, multiplied by factor.
+func (r *Rates) Add(other Rates, factor float64) {
 	r.BytesIn += other.BytesIn * factor
 	r.RecordsIn += other.RecordsIn * factor
 	r.BatchesIn += other.BatchesIn * factor
@@ -81,7 +82,7 @@ func (ms *meters) advance(b *broker.Broker, now time.Time, visit func(topic stri
 			}
 			if local {
 				partitions[i].advance(&usage, seconds)
-				rates.add(partitions[i].rates.expand(), 1)
+				rates.Add(partitions[i].rates.expand(), 1)
 			} else if i < len(partitions) {
 				partitions[i] = meter{}
 			}
@@ -90,7 +91,7 @@ func (ms *meters) advance(b *broker.Broker, now time.Time, visit func(topic stri
 			topics[topic.ID] = partitions
 		}
 		if visit(topic.Name, rates); !topic.Internal {
-			total.add(rates, 1)
+			total.Add(rates, 1)
 		}
 	}
 	ms.at, ms.topics, ms.total = now, topics, total

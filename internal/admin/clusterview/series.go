@@ -55,7 +55,7 @@ func mergeIntervals(window time.Duration, reports map[int32][]interval) History 
 		}
 	}
 	sums := mergeByTime(reports, func(i *interval) time.Time { return i.At }, func(sum, i *interval) {
-		sum.Rates.add(i.Rates, 1)
+		sum.Rates.Add(i.Rates, 1)
 		sum.DiskUsedBytes += i.DiskUsedBytes
 		sum.DiskBytes += i.DiskBytes
 		sum.Produces += i.Produces
@@ -119,12 +119,12 @@ func averageRates(samples []*sample, of func(*sample) (Rates, bool)) (average Ra
 	var sum Rates
 	for _, s := range samples {
 		if rates, known := of(s); known {
-			sum.add(rates, s.seconds)
+			sum.Add(rates, s.seconds)
 			seconds += s.seconds
 		}
 	}
 	if seconds > 0 {
-		average.add(sum, 1/seconds)
+		average.Add(sum, 1/seconds)
 	}
 	return average, seconds
 }
@@ -195,7 +195,7 @@ type TopicPoint struct {
 // broker's 100 busiest.
 func (v *View) TopicHistory(ctx context.Context, topic string, window time.Duration) ([]TopicPoint, []Missing) {
 	return merged(ctx, v.topicHistory, seriesRequest{[]byte(topic), clampWindow(window)}, func(reports map[int32][]TopicPoint) []TopicPoint {
-		return mergeByTime(reports, func(p *TopicPoint) time.Time { return p.At }, func(sum, p *TopicPoint) { sum.add(p.Rates, 1) })
+		return mergeByTime(reports, func(p *TopicPoint) time.Time { return p.At }, func(sum, p *TopicPoint) { sum.Add(p.Rates, 1) })
 	})
 }
 

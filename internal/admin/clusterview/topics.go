@@ -65,7 +65,7 @@ func (v *View) Topics(ctx context.Context) (map[string]Topic, []Missing) {
 }
 
 func (t *Topic) add(other Topic) {
-	t.Rates.add(other.Rates, 1)
+	t.Rates.Add(other.Rates, 1)
 	t.StoredBytes += other.StoredBytes
 	t.LeaderBytes += other.LeaderBytes
 	t.Records += other.Records
@@ -109,7 +109,7 @@ func (v *View) Partitions(ctx context.Context, topic string) ([]Partition, []Mis
 			}
 			p := &partitions[report.Partition]
 			p.Replicas = append(p.Replicas, report.Replica)
-			p.Rates.add(report.Rates, 1)
+			p.Rates.Add(report.Rates, 1)
 			if report.Leads && (!p.Known || found.Partitions[report.Partition].Leader == node) {
 				p.Known, p.Start, p.End, p.StoredBytes = true, report.Start, report.HighWatermark, report.StoredBytes
 			}

@@ -23,8 +23,6 @@ func newGroupRow(g *lag.GroupStanding, include func(topic string) bool) groupRow
 	return groupRow{Report: lagverdict.Judge(g, include)}
 }
 
-var greater = lagverdict.Greater
-
 // groupRows returns the monitored groups that the user may describe, and how many offsets are not monitored.
 func (c *Console) groupRows(r *request) (rows []groupRow, leftOut int) {
 	snapshot, missing := c.View.Lag(r.ctx)

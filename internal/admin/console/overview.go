@@ -117,7 +117,7 @@ func (o *overview) addBrokers(r *request, self int32, reports []clusterview.Brok
 			if b.ID == self {
 				o.Controller = row.Report.Controller
 			}
-			addRates(&o.Rates, row.Report.Rates)
+			o.Rates.Add(row.Report.Rates, 1)
 		} else if i := slices.IndexFunc(r.missing, func(m clusterview.Missing) bool { return m.Node == b.ID }); i >= 0 {
 			row.State = string(r.missing[i].Reason)
 		}
@@ -162,13 +162,6 @@ func oneIf(condition bool) int {
 		return 1
 	}
 	return 0
-}
-
-func addRates(sum *clusterview.Rates, more clusterview.Rates) {
-	sum.BytesIn += more.BytesIn
-	sum.RecordsIn += more.RecordsIn
-	sum.BatchesIn += more.BatchesIn
-	sum.BytesOut += more.BytesOut
 }
 
 // Latest is the newest point of the history.

@@ -62,9 +62,12 @@ func newQueueRow(q *broker.Queue, seesTopic func(string) bool) (row queueRow, pa
 		if p.OldestMillis >= 0 {
 			counts.Oldest = new(max(0, time.Since(time.UnixMilli(p.OldestMillis)).Seconds()))
 		}
+		if orElse(counts.Oldest, -1) > orElse(row.Oldest, -1) {
+			row.Oldest = counts.Oldest
+		}
 		partitions = append(partitions, queuePartitionRow{p.Topic, p.Partition, counts})
 		row.queueCounts = queueCounts{row.Waiting + p.Waiting, row.InFlight + p.InFlight, row.BackedOff + p.BackedOff, row.Dead + p.Dead, row.Lost + p.Lost,
-			greater(row.Oldest, counts.Oldest), cmp.Or(row.Error, counts.Error)}
+			row.Oldest, cmp.Or(row.Error, counts.Error)}
 	}
 	return row, partitions
 }

@@ -121,23 +121,17 @@ func (g *Report) behind() bool {
 
 // Judge sums the topics of a group for which include is true, or all if it is nil, and gives the verdict.
 func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report {
-	g := Report{Group: standing.Group, Members: standing.Members, Storm: standing.Storm, Topics: []string{}}
+	topics, total := []string{}, lag.TopicStanding{}
 	for i := range standing.Topics {
-		t := &standing.Topics[i]
-		if include != nil && !include(t.Topic) {
-			continue
-		}
-		g.Topics, g.Unobserved, g.Uncommitted = append(g.Topics, t.Topic), g.Unobserved+t.Unobserved, g.Uncommitted+t.Uncommitted
-		g.Lag, g.Change, g.Lost, g.notCommitting = sum(g.Lag, t.Lag), sum(g.Change, t.Change), g.Lost+t.Lost, g.notCommitting+t.NotCommitting
-		g.Seconds, g.Drain, g.Share = Greater(g.Seconds, t.Seconds), Greater(g.Drain, t.Drain), Greater(g.Share, t.Share)
-		g.NeverDrains, g.Measuring = g.NeverDrains || t.NeverDrains, g.Measuring || t.Measuring
-		if t.LossAt != nil && (g.LossAt == nil || t.LossAt.Before(*g.LossAt)) {
-			g.LossAt = t.LossAt
+		if t := &standing.Topics[i]; include == nil || include(t.Topic) {
+			topics = append(topics, t.Topic)
+			total.Merge(t)
 		}
 	}
-	if g.NeverDrains || g.Measuring || g.Uncommitted > 0 || g.Unobserved > 0 {
-		g.Drain = nil
-	}
+	g := Report{Group: standing.Group, Members: standing.Members, Storm: standing.Storm, Topics: topics,
+		Lag: total.Lag, Uncommitted: total.Uncommitted, Seconds: total.Seconds, Change: total.Change,
+		Drain: total.Drain, NeverDrains: total.NeverDrains, Measuring: total.Measuring,
+		Share: total.Share, LossAt: total.LossAt, Lost: total.Lost, Unobserved: total.Unobserved, notCommitting: total.NotCommitting}
 	for i := 0; g.Status.Kind == ""; i++ {
 		if r := &Rules[i]; r.applies(&g) {
 			g.Status = Verdict{r.Kind, strings.ReplaceAll(string(r.Kind), "-", " "), r.Severity, "", r.remedy}
@@ -171,7 +165,7 @@ func JudgePartitions(partitions []lag.Standing, sampled *lag.GroupStanding) Repo
 		if known.Seconds == nil && total.Seconds != nil && *total.Seconds < behindSeconds {
 			total.Seconds = nil // the other partitions may be far older
 		}
-		total.Seconds, total.Share = Greater(total.Seconds, known.Seconds), Greater(total.Share, known.Share)
+		total.Merge(&lag.TopicStanding{Seconds: known.Seconds, Share: known.Share})
 	}
 	total.Lost = max(total.Lost, known.Lost)
 	return Judge(&lag.GroupStanding{Members: members, Storm: known.Storm, Topics: []lag.TopicStanding{total}}, nil)
@@ -183,21 +177,6 @@ func Lost(p *lag.Standing) int64 {
 		return 0
 	}
 	return *p.LostUntil - *p.LostFrom
-}
-
-func sum[T int64 | float64](a, b *T) *T {
-	if a == nil || b == nil {
-		return cmp.Or(a, b)
-	}
-	return new(*a + *b)
-}
-
-// Greater returns the greater of two figures of which nil is unknown.
-func Greater(a, b *float64) *float64 {
-	if a == nil || b != nil && *b > *a {
-		return b
-	}
-	return a
 }
 
 // Partition says in words how a group stands in one partition.
