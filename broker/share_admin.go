@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/group"
@@ -249,7 +250,7 @@ func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition,
 
 // RedriveWith is Redrive with options. With Once it is safe to repeat.
 func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
-	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > RedriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 {
+	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > RedriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 || len(redrive.Checksums) > len(offsets) {
 		return share.Redriven{}, fmt.Errorf("%w: a re-drive takes up to %d offsets in ascending order", group.ErrInvalidRequest, RedriveOffsetsMax)
 	}
 	topic, err := b.TopicByID(id.Topic)
@@ -299,13 +300,32 @@ func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition,
 	if err != nil {
 		return result, err
 	}
+	end := log.Frontiers().Next
+	if err := p.findSources(topic, &redrive, end); err != nil {
+		return result, err
+	}
 	if !p.lock() {
 		p.unlock()
 		return result, context.Cause(p.ctx)
 	}
-	frontiers := log.Frontiers()
-	result, sequence := p.state.Redrive(redrive, b.LogStart(topic, id.Partition, frontiers.Start), frontiers.Next)
+	result, sequence := p.state.Redrive(redrive, b.LogStart(topic, id.Partition, log.Frontiers().Start), end)
 	p.idleChecks = 0
 	p.unlock()
 	return result, p.await(ctx, sequence, nil)
+}
+
+// findSources sets r.Found. If reads are slow, as from a remote store, it shortens r so that the call ends in time.
+func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) error {
+	unread := slices.DeleteFunc(slices.Concat(r.Offsets, r.Check), func(offset int64) bool { return r.Checksums[offset] == 0 || offset >= end })
+	r.Found = map[int64]uint32{}
+	began := time.Now()
+	err := p.visitSources(topic, unread, func(source *record.Record) bool {
+		r.Found[unread[0]], unread = sourceChecksum(source), unread[1:]
+		return time.Since(began) < time.Second
+	})
+	if len(unread) > 0 {
+		later := func(offset int64) bool { return offset >= unread[0] }
+		r.Offsets, r.Check = slices.DeleteFunc(slices.Clone(r.Offsets), later), slices.DeleteFunc(slices.Clone(r.Check), later)
+	}
+	return err
 }

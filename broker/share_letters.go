@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,7 +74,11 @@ func (p *sharePartition) sendLetters(letters []share.Letter, config *meta.ShareG
 	}
 	w := letterWriter{partition: p, source: source, target: target, copies: config.DeadLetterCopy, letters: letters}
 	w.builder.Reset(record.BuilderOptions{})
-	if err := w.build(); w.done == 0 {
+	offsets := make([]int64, len(letters))
+	for i, l := range letters {
+		offsets[i] = l.Offset
+	}
+	if err := p.visitSources(source, offsets, w.add); w.done == 0 {
 		return nil, err
 	}
 	if count := w.builder.Count(); count > 0 {
@@ -123,76 +129,85 @@ type letterWriter struct {
 	letters        []share.Letter
 	// done is how many letters are in the batch or need none.
 	done    int
-	full    bool
 	builder record.Builder
 }
 
-func (w *letterWriter) more() bool { return !w.full && w.done < len(w.letters) }
-
-// addThrough adds the letters up to offset without their records.
-func (w *letterWriter) addThrough(offset int64) {
-	for w.more() && w.letters[w.done].Offset <= offset {
-		w.add(nil)
-	}
-}
-
-func (w *letterWriter) build() error {
-	p := w.partition
-	for w.more() {
-		offset, before := w.letters[w.done].Offset, w.done
-		if !w.copies && !w.source.TakesDeadLetters() {
-			w.add(nil)
-			continue
+// visitSources calls visit for each of the ascending offsets until it returns false. The record is nil if it was
+// removed or is unreadable.
+func (p *sharePartition) visitSources(topic *Topic, offsets []int64, visit func(*record.Record) bool) error {
+	through := func(offset int64, r *record.Record) {
+		for len(offsets) > 0 && offsets[0] <= offset {
+			if offsets = offsets[1:]; !visit(r) {
+				offsets = nil
+			}
 		}
-		f := p.broker.fetchNow(p.ctx, w.source, p.id.Partition, offset, shareSmallReadBytes, false)
+	}
+	var reader record.Reader
+	defer reader.Close()
+	visitBatch := func(batch record.Batch) (more bool, err error) {
+		if offsets[0] > batch.LastOffset() {
+			return true, nil
+		}
+		for reader.Reset(batch); len(offsets) > 0 && reader.Next(); {
+			r := reader.Record()
+			through(r.Offset-1, nil)
+			through(r.Offset, r)
+		}
+		through(batch.LastOffset(), nil)
+		return len(offsets) > 0, nil
+	}
+	for len(offsets) > 0 {
+		offset, before := offsets[0], len(offsets)
+		f := p.broker.fetchNow(p.ctx, topic, p.id.Partition, offset, shareSmallReadBytes, false)
 		err := f.Parts[0].Err
 		if err == nil {
-			_, _, err = visitAll(f.Parts[0].Batches, offset, w.addFrom)
+			_, _, err = visitAll(f.Parts[0].Batches, offset, visitBatch)
 		}
 		f.Release()
 		switch {
 		case errors.Is(err, ErrOffsetOutOfRange), errors.Is(err, ErrCorruptLog), errors.Is(err, record.ErrCorrupt):
-			w.addThrough(offset)
+			through(offset, nil)
 		case err != nil:
 			return err
-		case w.done == before && !w.full:
-			return fmt.Errorf("broker: offset %d of %s-%d cannot be read yet", offset, w.source.Name, p.id.Partition)
+		case len(offsets) == before:
+			return fmt.Errorf("broker: offset %d of %s-%d cannot be read yet", offset, topic.Name, p.id.Partition)
 		}
 	}
 	return nil
 }
 
-// addFrom adds the letters up to the end of batch.
-func (w *letterWriter) addFrom(batch record.Batch) (more bool, err error) {
-	var reader record.Reader
-	defer reader.Close()
-	if w.letters[w.done].Offset > batch.LastOffset() {
-		return true, nil
+// sourceChecksum computes share.Source.Checksum, which is 0 only for nil. Letters store it, so it must not change.
+func sourceChecksum(r *record.Record) uint32 {
+	if r == nil {
+		return 0
 	}
-	for reader.Reset(batch); w.more() && reader.Next(); {
-		r := reader.Record()
-		if w.addThrough(r.Offset - 1); w.more() && w.letters[w.done].Offset == r.Offset {
-			w.add(r)
-		}
+	sum := crc32.NewIEEE()
+	sum.Write(binary.BigEndian.AppendUint64(nil, uint64(r.Timestamp)))
+	sum.Write(r.Key)
+	sum.Write(r.Value)
+	headers := r.Headers()
+	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
+		sum.Write(h.Key)
+		sum.Write(h.Value)
 	}
-	w.addThrough(batch.LastOffset()) // compacted away or unreadable
-	return w.more(), nil
+	return max(sum.Sum32(), 1)
 }
 
 var letterHeaders = []string{share.HeaderTopic, share.HeaderPartition, share.HeaderOffset, share.HeaderGroup, share.HeaderCount,
-	share.HeaderMessage, share.HeaderCause, share.HeaderTopicID, share.HeaderPath, share.HeaderCopied}
+	share.HeaderMessage, share.HeaderCause, share.HeaderTopicID, share.HeaderPath, share.HeaderChecksum, share.HeaderCopied}
 
 // add adds the next letter, unless the batch is full. r is its record, or nil.
-func (w *letterWriter) add(r *record.Record) {
+func (w *letterWriter) add(r *record.Record) (added bool) {
 	original, path := w.inspect(r)
 	if slices.Contains(path, w.target.Name) {
 		w.done++ // the target has had this record
-		return
+		return true
 	}
 	l, p := w.letters[w.done], w.partition
 	var headers []record.Header
 	for i, value := range []string{w.source.Name, strconv.Itoa(int(p.id.Partition)), strconv.FormatInt(l.Offset, 10), p.group.id,
-		strconv.Itoa(int(l.Count)), l.Message(), l.Cause.String(), w.source.ID.String(), strings.Join(path, ",")} {
+		strconv.Itoa(int(l.Count)), l.Message(), l.Cause.String(), w.source.ID.String(), strings.Join(path, ","),
+		strconv.FormatUint(uint64(sourceChecksum(r)), 16)} {
 		if value != "" {
 			headers = append(headers, record.Header{Key: []byte(letterHeaders[i]), Value: []byte(value)})
 		}
@@ -205,10 +220,12 @@ func (w *letterWriter) add(r *record.Record) {
 			key, value, headers = r.Key, r.Value, all
 		}
 	}
-	if w.full = w.builder.Count() > 0 && w.builder.PlainBytes()+letterBytes(key, value, headers) > min(limit, lettersBytesMax); !w.full {
-		w.builder.Append(p.broker.Now(), key, value, headers...)
-		w.done++
+	if w.builder.Count() > 0 && w.builder.PlainBytes()+letterBytes(key, value, headers) > min(limit, lettersBytesMax) {
+		return false
 	}
+	w.builder.Append(p.broker.Now(), key, value, headers...)
+	w.done++
+	return true
 }
 
 // inspect returns the headers of r that a copy keeps, and the dead-letter topics that r has been in.

@@ -1,10 +1,16 @@
 package broker_test
 
 import (
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
 	"testing"
+	"time"
 
+	"ringlog/broker"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 func TestRedriveMarksOutlastFailovers(t *testing.T) { failOverWithMarks(t, true, 1, "1-1#1") }
@@ -38,5 +44,64 @@ func failOverWithMarks(t *testing.T, finalized bool, revived int, delivered stri
 		q.elect("orders", 2)
 		redrive(revived)
 		q.worker(2).expect(0, delivered)
+	})
+}
+
+func TestLetterDoesNotRedriveAnotherRecordAtItsOffset(t *testing.T) {
+	withQueue(t, []string{"errors.deadletterqueue.topic.name=dlq.orders"}, func(q queueRig) {
+		q.createDeadLetterTopic("dlq.orders", "min.insync.replicas=1")
+		q.setTopic("orders", "min.insync.replicas=1")
+		q.setTopic(meta.OffsetsTopic, "min.insync.replicas=1")
+		n, w := q.nodes[3], q.worker(1)
+		produced := binary.BigEndian.AppendUint64(nil, uint64(time.Now().UnixMilli()))
+		q.produce("a", "b", "c")
+		w.expect(0, "0-2#1")
+		w.ack(0, 2, share.Reject)
+		settle()
+
+		n.frames.shut()
+		q.loseLog(n, "orders")
+		q.fence(2)
+		q.fence(1)
+		q.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: q.orders.Topic, Leader: 3, Unclean: true}}})
+		q.heal()
+		q.check(n.send(keyed("x", "y", "z")).result())
+		w = q.worker(3)
+		w.expect(time.Minute, "0-2#1")
+		w.ack(0, 0, share.Accept)
+		w.ack(1, 1, share.Reject)
+		settle()
+
+		var letters []share.Source
+		f, done := n.NewFetch(), make(chan struct{})
+		defer f.Release()
+		part := f.Add()
+		part.Topic, part.BytesMax, f.BytesMax, f.Done = n.topic("dlq.orders"), 1<<20, 1<<20, func(*broker.Fetch) { close(done) }
+		f.Start(q.Context())
+		<-done
+		eachRecord(f.Parts[0].Batches, func(r *record.Record) {
+			var all []record.Header
+			headers := r.Headers()
+			for h, ok := headers.Next(); ok; h, ok = headers.Next() {
+				all = append(all, h)
+			}
+			letters = append(letters, share.SourceOf(all, func(h record.Header) (string, []byte) { return string(h.Key), h.Value }))
+		})
+		redrive := func(letters []share.Source, revived int, expired ...int64) {
+			q.Helper()
+			request := share.Redrive{Once: true, Checksums: map[int64]uint32{}}
+			for _, l := range letters {
+				request.Offsets, request.Checksums[l.Offset] = append(request.Offsets, l.Offset), l.Checksum
+			}
+			done, err := n.RedriveWith(q.Context(), queueID, q.orders, request)
+			if q.check(err); done.Revived != revived || !slices.Equal(done.Expired, expired) {
+				q.Errorf("%+v, want %d revived and %v expired", done, revived, expired)
+			}
+		}
+		redrive(letters[3:], 1)          // y
+		redrive(letters[:3], 0, 0, 1, 2) // x is finished, y has a mark and z is in flight
+		if want := crc32.ChecksumIEEE(append(produced, "avha"...)); letters[0].Checksum != want {
+			q.Errorf("checksum %#x, but stored letters have %#x", letters[0].Checksum, want)
+		}
 	})
 }

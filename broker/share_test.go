@@ -352,7 +352,7 @@ func (q queueRig) letters(name string) (letters []string) {
 	eachRecord(f.Parts[0].Batches, func(r *record.Record) {
 		text, headers := fmt.Sprintf("%s=%s", r.Key, r.Value), r.Headers()
 		for h, ok := headers.Next(); ok; h, ok = headers.Next() {
-			if name := string(h.Key); name != share.HeaderTopicID && name != share.HeaderGroup {
+			if name := string(h.Key); name != share.HeaderTopicID && name != share.HeaderGroup && name != share.HeaderChecksum {
 				text += fmt.Sprintf(" %s=%s", name[strings.LastIndexByte(name, '.')+1:], h.Value)
 			}
 		}

@@ -37,7 +37,7 @@ func (c *call) redrive(ctx context.Context, asked *kmsg.AlterShareGroupOffsetsRe
 	err := fmt.Errorf("%w: %s", group.ErrUnknownTopic, clip(t.Topic))
 	if topic, ok := b.Image().Topic(t.Topic); ok {
 		done, failure := b.RedriveWith(ctx, asked.GroupID, broker.SharePartition{Topic: topic.ID, Partition: request.Partition},
-			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin})
+			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin, Checksums: request.Checksums})
 		if err = failure; err == nil {
 			queuetag.Set(&result.UnknownTags, queuetag.Redriven(done))
 		}

@@ -19,6 +19,9 @@ type groupOffsets struct {
 	Group     string
 	Topic     topicID
 	Positions []extension.Position
+	// Metadata is by partition. A response has it only if the request has WithMetadata. Release 6d14751 ignores both.
+	Metadata     map[int32]string `json:",omitempty"`
+	WithMetadata bool             `json:",omitempty"`
 }
 
 // Commit implements extension.Log.
@@ -38,7 +41,7 @@ func (s *session) Commit(ctx context.Context, groupID, name string, positions ..
 			}
 			seen[p.Partition] = true
 		}
-		_, err = s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{groupID, topic.ID, positions})
+		_, err = s.g.atCoordinator(ctx, topic, s.g.calls.commit, groupOffsets{Group: groupID, Topic: topic.ID, Positions: positions})
 		if err != nil && errors.Is(translate(err), extension.ErrConflict) {
 			return fail(extension.ErrConflict, "cannot commit for group %.256q, which has active members or is of another type: %s", groupID, translate(err).Message)
 		}
@@ -50,9 +53,11 @@ func (s *session) Commit(ctx context.Context, groupID, name string, positions ..
 func (s *session) Committed(ctx context.Context, groupID, name string) (positions []extension.Position, err error) {
 	err = s.do(ctx, apistats.OffsetFetch, operationTimeout, func(ctx context.Context) error {
 		topic, err := s.groupTopic(meta.OpDescribe, groupID, name)
-		if err == nil {
-			positions, err = s.g.atCoordinator(ctx, topic, s.g.calls.committed, groupOffsets{Group: groupID, Topic: topic.ID})
+		if err != nil {
+			return err
 		}
+		committed, err := s.g.atCoordinator(ctx, topic, s.g.calls.committed, groupOffsets{Group: groupID, Topic: topic.ID})
+		positions = committed.Positions
 		return err
 	})
 	return positions, err
@@ -69,7 +74,7 @@ func (s *session) groupTopic(op meta.Operation, groupID, name string) (*broker.T
 	return s.topic(op, name)
 }
 
-func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, op operation[groupOffsets, groupOffsets], request groupOffsets) ([]extension.Position, error) {
+func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, op operation[groupOffsets, groupOffsets], request groupOffsets) (groupOffsets, error) {
 	var response message[groupOffsets]
 	err := g.retry(ctx, func() error {
 		if _, err := g.current(topic); err != nil {
@@ -81,7 +86,7 @@ func (g *Gateway) atCoordinator(ctx context.Context, topic *broker.Topic, op ope
 		}
 		return err
 	})
-	return response.Body.Positions, err
+	return response.Body, err
 }
 
 func (g *Gateway) serveCommit(ctx context.Context, request message[groupOffsets]) (response message[groupOffsets], err error) {
@@ -92,7 +97,7 @@ func (g *Gateway) serveCommit(ctx context.Context, request message[groupOffsets]
 	}
 	offsets := group.OffsetCommitTopic{Topic: topic.Name, ID: topic.ID}
 	for _, p := range request.Body.Positions {
-		offsets.Partitions = append(offsets.Partitions, group.OffsetCommitPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1})
+		offsets.Partitions = append(offsets.Partitions, group.OffsetCommitPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1, Metadata: request.Body.Metadata[p.Partition]})
 	}
 	return response, g.commit(ctx, image, request.Body.Group, offsets)
 }
@@ -132,9 +137,13 @@ func (g *Gateway) serveCommitted(ctx context.Context, request message[groupOffse
 	if result.Err != nil {
 		return response, result.Err
 	}
+	response.Body.Metadata = map[int32]string{}
 	for _, p := range result.Topics[0].Partitions {
 		if err = cmp.Or(err, p.Err); p.Err == nil && p.Offset >= 0 {
 			response.Body.Positions = append(response.Body.Positions, extension.Position{Partition: p.Partition, Offset: p.Offset})
+			if request.Body.WithMetadata {
+				response.Body.Metadata[p.Partition] = p.Metadata
+			}
 		}
 	}
 	return response, err

@@ -44,10 +44,12 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		position := redrive.PositionGroup(job.Group)
 		job.KeepPosition = !o.caller.Allows(meta.OpRead, meta.ACLGroup, position) || o.authorize(meta.OpRead, meta.ACLGroup, position) != nil
 		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
-			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}]
+			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] && (s.TopicID == "" || s.TopicID == c.sources[s.Topic].ID.String())
 		}
 		switch err = job.Run(ctx, c); {
-		case errors.Is(err, redrive.ErrQueueFull), errors.Is(err, redrive.ErrPosition):
+		case errors.Is(err, redrive.ErrPosition):
+			return fail(extension.ErrConflict, "%d re-driven, then: %v; say where to continue with ringlog queue redrive --from", job.Redriven, err)
+		case errors.Is(err, redrive.ErrQueueFull):
 			return fail(extension.ErrConflict, "%d re-driven, then: %v", job.Redriven, err)
 		case errors.Is(err, group.ErrGroupNotFound):
 			return fail(extension.ErrNotFound, "%d re-driven, then: %v", job.Redriven, err)
@@ -109,28 +111,29 @@ func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) (
 	page, size, err := decodePage(response, pageLimits{bytesMax: pageBytesMax, recordsMax: redrive.PageLetters, inflatedMax: math.MaxInt})
 	c.caller.Charge(security.FetchRate, size.payload)
 	for _, r := range page.Records {
-		letters = append(letters, redrive.Letter{Offset: r.Offset, Source: share.SourceOf(r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
+		letters = append(letters, redrive.Letter{Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Source: share.SourceOf(r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
 	}
 	return letters, page.Next, err
 }
 
-func (c *letterCluster) atPosition(ctx context.Context, op operation[groupOffsets, groupOffsets], positions ...extension.Position) ([]extension.Position, error) {
+func (c *letterCluster) atPosition(ctx context.Context, op operation[groupOffsets, groupOffsets], request groupOffsets) (groupOffsets, error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
-	return c.g.atCoordinator(ctx, c.letters, op, groupOffsets{redrive.PositionGroup(c.job.Group), c.letters.ID, positions})
+	request.Group, request.Topic = redrive.PositionGroup(c.job.Group), c.letters.ID
+	return c.g.atCoordinator(ctx, c.letters, op, request)
 }
 
-func (c *letterCluster) Positions(ctx context.Context) (map[int32]int64, error) {
-	committed, err := c.atPosition(ctx, c.g.calls.committed)
-	positions := map[int32]int64{}
-	for _, p := range committed {
-		positions[p.Partition] = p.Offset
+func (c *letterCluster) Positions(ctx context.Context) (map[int32]redrive.Position, error) {
+	committed, err := c.atPosition(ctx, c.g.calls.committed, groupOffsets{WithMetadata: true})
+	positions := map[int32]redrive.Position{}
+	for _, p := range committed.Positions {
+		positions[p.Partition] = redrive.Position{Next: p.Offset, Last: committed.Metadata[p.Partition]}
 	}
 	return positions, err
 }
 
-func (c *letterCluster) SavePosition(ctx context.Context, partition int32, next int64) error {
-	_, err := c.atPosition(ctx, c.g.calls.commit, extension.Position{Partition: partition, Offset: next})
+func (c *letterCluster) SavePosition(ctx context.Context, partition int32, p redrive.Position) error {
+	_, err := c.atPosition(ctx, c.g.calls.commit, groupOffsets{Positions: []extension.Position{{Partition: partition, Offset: p.Next}}, Metadata: map[int32]string{partition: p.Last}})
 	return err
 }
 

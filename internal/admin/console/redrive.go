@@ -108,9 +108,9 @@ func (c *Console) redrive(r *request) (*outcome, error) {
 	if err := c.operator(r).Redrive(r.ctx, job, sources); err != nil {
 		return nil, err
 	}
-	if rest := int64(len(selected)) - job.Redriven; rest > 0 {
-		expired := min(job.Expired, rest)
-		return nil, conflict("%d re-driven; %d removed by retention; %d already re-driven, passed over by --from or without a letter", job.Redriven, expired, rest-expired)
+	if rest := int64(len(selected)) - job.Redriven; rest > 0 || job.Expired > 0 { // two letters may name different records at one offset
+		return nil, conflict("%d re-driven; %d removed by retention or otherwise no longer in the log; %d already re-driven, passed over by --from or without a letter",
+			job.Redriven, job.Expired, max(rest-job.Expired, 0))
 	}
 	return &outcome{Group: job.Group, Records: new(int(job.Redriven)), next: link("queue", "group", job.Group)}, nil
 }

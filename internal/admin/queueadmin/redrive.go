@@ -22,7 +22,7 @@ import (
 // Redrive runs a job. republishTo, unless empty, receives copies of the records whose source has expired.
 // The client must keep control records and consume nothing else.
 func Redrive(ctx context.Context, client *kgo.Client, job *redrive.Job, republishTo string) error {
-	return job.Run(ctx, &cluster{job, client, kadm.NewClient(client), republishTo, -1, map[string]sourceTopic{}})
+	return job.Run(ctx, &cluster{job, client, kadm.NewClient(client), republishTo, -1, 0, map[string]sourceTopic{}})
 }
 
 // cluster implements redrive.Cluster.
@@ -32,6 +32,7 @@ type cluster struct {
 	admin       *kadm.Client
 	republishTo string
 	reading     int32 // the partition that the client consumes
+	next        int64 // the offset that it returns next
 	sources     map[string]sourceTopic
 }
 
@@ -52,7 +53,7 @@ func (c *cluster) Logs(ctx context.Context) (map[int32]redrive.Range, error) {
 }
 
 func (c *cluster) Read(ctx context.Context, partition int32, from int64) (letters []redrive.Letter, next int64, err error) {
-	if partition != c.reading {
+	if partition != c.reading || from != c.next {
 		c.client.RemoveConsumePartitions(map[string][]int32{c.DeadLetterTopic: {c.reading}})
 		c.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{c.DeadLetterTopic: {partition: kgo.NewOffset().At(from)}})
 		c.reading = partition
@@ -65,11 +66,12 @@ func (c *cluster) Read(ctx context.Context, partition int32, from int64) (letter
 			letters, from = append(letters, c.letter(record)), record.Offset+1
 		}
 	}
+	c.next = from
 	return letters, from, fetches.Err()
 }
 
 func (c *cluster) letter(record *kgo.Record) redrive.Letter {
-	l := redrive.Letter{Offset: record.Offset, Source: share.SourceOf(record.Headers, func(h kgo.RecordHeader) (string, []byte) { return h.Key, h.Value })}
+	l := redrive.Letter{Offset: record.Offset, Millis: record.Timestamp.UnixMilli(), Source: share.SourceOf(record.Headers, func(h kgo.RecordHeader) (string, []byte) { return h.Key, h.Value })}
 	if c.republishTo == "" || !l.Source.Copied {
 		return l
 	}
@@ -90,25 +92,25 @@ func (c *cluster) letter(record *kgo.Record) redrive.Letter {
 	return l
 }
 
-func (c *cluster) Positions(ctx context.Context) (map[int32]int64, error) {
+func (c *cluster) Positions(ctx context.Context) (map[int32]redrive.Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
 	commits, err := c.admin.FetchOffsets(ctx, redrive.PositionGroup(c.Group))
 	if err = cmp.Or(err, commits.Error()); err != nil {
 		return nil, fmt.Errorf("group %q: %w", redrive.PositionGroup(c.Group), err)
 	}
-	positions := map[int32]int64{}
+	positions := map[int32]redrive.Position{}
 	for partition, commit := range commits[c.DeadLetterTopic] {
-		positions[partition] = commit.At
+		positions[partition] = redrive.Position{Next: commit.At, Last: commit.Metadata}
 	}
 	return positions, nil
 }
 
-func (c *cluster) SavePosition(ctx context.Context, partition int32, next int64) error {
+func (c *cluster) SavePosition(ctx context.Context, partition int32, p redrive.Position) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
 	var offsets kadm.Offsets
-	offsets.AddOffset(c.DeadLetterTopic, partition, next, -1)
+	offsets.Add(kadm.Offset{Topic: c.DeadLetterTopic, Partition: partition, At: p.Next, LeaderEpoch: -1, Metadata: p.Last})
 	return c.admin.CommitAllOffsets(ctx, redrive.PositionGroup(c.Group), offsets)
 }
 
@@ -136,7 +138,7 @@ func (c *cluster) Source(ctx context.Context, name string, partition int32) (id 
 
 func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r share.Redrive) (none share.Redriven, retry bool, _ error) {
 	carrier := []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: queuetag.RedrivePartition}}
-	queuetag.Set(&carrier[0].UnknownTags, queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Pin: r.Pin})
+	queuetag.Set(&carrier[0].UnknownTags, queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Pin: r.Pin, Checksums: r.Checksums})
 	request := kmsg.AlterShareGroupOffsetsRequest{GroupID: c.Group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: topic, Partitions: carrier}}}
 	response, err := request.RequestWith(ctx, c.client)
 	if err != nil {

@@ -5,7 +5,8 @@
 //   - The marks of package share cover the letters after it: those selected out of order, and those of a run that has
 //     not saved its position yet. With meta.FeatureRedriveMarks a leader stores them in the same write as the re-drive.
 //
-// The position moves only after a re-drive is durable, so no failure skips a letter.
+// The position moves only after a re-drive is durable, so no failure skips a letter. A log that has lost its end uses
+// offsets again, so a position also identifies the letter before it, and a letter has a checksum of its source.
 package redrive
 
 import (
@@ -15,6 +16,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"ringlog/internal/base/share"
@@ -32,7 +34,7 @@ const (
 var (
 	ErrExpired   = errors.New("the source record is no longer in the log")
 	ErrQueueFull = errors.New("the queue has too many unfinished records to take more")
-	ErrPosition  = errors.New("the saved position is beyond the end of the log, which has lost letters")
+	ErrPosition  = errors.New("the log has lost the letters before the saved position")
 )
 
 // ErrRejected marks an error of [Cluster.Revive] if the user may not re-drive, or the queue has no state for the partition.
@@ -45,13 +47,25 @@ func PositionGroup(queue string) string { return queue + ".redrive" }
 // Range is the offsets from From up to, but excluding, Until.
 type Range struct{ From, Until int64 }
 
+// Position is a commit of [PositionGroup].
+type Position struct {
+	Next int64
+	// Last, the commit's metadata, identifies the record before Next. Other tools write none, or keep an outdated one.
+	Last string
+}
+
 // Letter is a record of the dead-letter topic.
 type Letter struct {
-	Offset int64
+	Offset, Millis int64
 	// Source is zero for a record that is no dead letter.
 	Source share.Source
 	// Republish produces the letter's copy of an expired source. It may be nil.
 	Republish func(context.Context) error
+}
+
+// after returns the position after l. Last is stored, so its form must not change.
+func (l Letter) after() Position {
+	return Position{l.Offset + 1, fmt.Sprintf("%d:%d:%d:%d:%x", l.Offset+1, l.Millis, l.Source.Partition, l.Source.Offset, l.Source.Checksum)}
 }
 
 // Cluster gives a Job access to its queue and dead-letter topic. Each call has its own timeout.
@@ -60,8 +74,8 @@ type Cluster interface {
 	Logs(context.Context) (map[int32]Range, error)
 	// Read returns up to PageLetters records, and the offset after them.
 	Read(ctx context.Context, partition int32, from int64) (letters []Letter, next int64, err error)
-	Positions(context.Context) (map[int32]int64, error)
-	SavePosition(ctx context.Context, partition int32, next int64) error
+	Positions(context.Context) (map[int32]Position, error)
+	SavePosition(ctx context.Context, partition int32, position Position) error
 	// Source returns the id of a topic and the log start of a partition. The id is "" if either is gone.
 	Source(ctx context.Context, topic string, partition int32) (id string, start int64, err error)
 	// Revive sends a request to the queue. After an error, retry says that it may succeed later.
@@ -108,7 +122,7 @@ type run struct {
 	seen      map[share.Source]bool
 	partition int32
 	// position follows the letters until one is left for a later run, which sets held.
-	position int64
+	position Position
 	held     bool
 	// saved is the position when this run last saved it, and stored the latest one that was read back.
 	saved, stored int64
@@ -126,28 +140,59 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) error {
 	}
 	seen := map[share.Source]bool{}
 	for _, partition := range slices.Sorted(maps.Keys(logs)) {
-		left := logs[partition]
-		if !j.Again {
-			left.From = max(left.From, positions[partition])
-		}
-		if left.From > left.Until {
-			return fmt.Errorf("partition %d of %s: %w", partition, j.DeadLetterTopic, ErrPosition)
-		}
-		wanted := left
-		if j.Ranges != nil {
-			wanted = Range{max(left.From, j.Ranges[partition].From), min(left.Until, j.Ranges[partition].Until)}
-		}
-		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, position: wanted.From, saved: -1}
-		if j.Selects != nil {
-			r.saved, r.held = r.position, j.Again || j.KeepPosition || wanted.From > left.From
-		} else if wanted.From >= wanted.Until && positions[partition] <= left.Until {
-			r.saved = r.position // an empty range only repairs a position beyond the log, which would skip future letters
+		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, saved: -1}
+		wanted, err := r.start(ctx, logs[partition], positions[partition])
+		if err != nil {
+			return fmt.Errorf("partition %d of %s: %w", partition, j.DeadLetterTopic, err)
 		}
 		if err := r.handleRange(ctx, wanted); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// start checks the stored position and returns the letters to read.
+func (r *run) start(ctx context.Context, log Range, stored Position) (wanted Range, err error) {
+	found, err := r.positionAt(ctx, log, stored.Next)
+	lost := stored.Next > log.Until || found.Last != "" && found != stored && strings.HasPrefix(stored.Last, fmt.Sprint(stored.Next, ":"))
+	first := log.From
+	if !r.Again {
+		if first = max(first, stored.Next); lost {
+			err = ErrPosition
+		}
+		if err != nil {
+			return wanted, err
+		}
+	}
+	if wanted = (Range{first, log.Until}); r.Ranges != nil {
+		wanted = Range{max(first, r.Ranges[r.partition].From), min(log.Until, r.Ranges[r.partition].Until)}
+	}
+	r.position, r.held = found, r.Selects != nil && (r.Again || r.KeepPosition || wanted.From > first)
+	if r.Selects != nil || wanted.From >= wanted.Until && !lost { // an empty range only repairs a position that would skip letters
+		r.saved = wanted.From
+	}
+	if wanted.From != found.Next {
+		if r.position.Next = wanted.From; r.saved < 0 {
+			r.position, _ = r.positionAt(ctx, log, wanted.From) // --from must get past an unreadable letter
+		}
+	}
+	return wanted, nil
+}
+
+// positionAt leaves Last empty if the log has no record just before next.
+func (r *run) positionAt(ctx context.Context, log Range, next int64) (Position, error) {
+	if next <= log.From || next > log.Until {
+		return Position{Next: next}, nil
+	}
+	letters, reached, err := r.cluster.Read(ctx, r.partition, next-1)
+	if len(letters) > 0 && letters[0].Offset == next-1 {
+		return letters[0].after(), nil
+	}
+	if err == nil && reached < next {
+		err = fmt.Errorf("offset %d cannot be read yet", next-1)
+	}
+	return Position{Next: next}, err
 }
 
 func (r *run) handleRange(ctx context.Context, left Range) error {
@@ -205,7 +250,7 @@ func follows(s, before share.Source) bool {
 
 func (r *run) pass(l Letter) {
 	if !r.held {
-		r.position = l.Offset + 1
+		r.position = l.after()
 	}
 }
 
@@ -254,10 +299,11 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 // request also sends expired records, because the queue knows which of them were re-driven in time.
 func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (result share.Redriven, retry bool, err error) {
 	var offsets []int64
+	checksums := map[int64]uint32{}
 	for _, l := range batch {
-		offsets = append(offsets, l.Source.Offset)
+		offsets, checksums[l.Source.Offset] = append(offsets, l.Source.Offset), l.Source.Checksum
 	}
-	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held}
+	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held, Checksums: checksums}
 	if !r.Execute {
 		request.Offsets, request.Check = nil, offsets
 	}
@@ -296,18 +342,18 @@ func (r *run) readPosition(ctx context.Context) error {
 		return nil
 	}
 	positions, err := r.cluster.Positions(ctx)
-	r.stored = positions[r.partition]
+	r.stored = positions[r.partition].Next
 	return err
 }
 
 // save also runs after an interrupt. It does not take back the progress of a concurrent run.
 func (r *run) save(ctx context.Context) error {
-	if !r.Execute || r.position == r.saved {
+	if !r.Execute || r.position.Next == r.saved {
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx)
 	err := r.readPosition(ctx)
-	if r.saved = r.position; err == nil && r.position >= r.stored {
+	if r.saved = r.position.Next; err == nil && r.saved >= r.stored {
 		err = r.cluster.SavePosition(ctx, r.partition, r.position)
 	}
 	if err != nil {

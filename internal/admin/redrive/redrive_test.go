@@ -19,7 +19,10 @@ type world struct {
 	queue          *share.Partition
 	jobs, logStart int64
 	letters        []Letter
+	lettersStart   int64
+	compacted      func(Letter) bool
 	position       int64
+	last           string        // Position.Last
 	accepted       map[int64]int // how often each job has succeeded
 	copies         []int64
 	republish      bool
@@ -84,7 +87,7 @@ func (w *world) addLetter(job int64) {
 func always(int64) bool { return true }
 
 func (w *world) Logs(context.Context) (map[int32]Range, error) {
-	return map[int32]Range{0: {0, int64(len(w.letters))}}, nil
+	return map[int32]Range{0: {w.lettersStart, int64(len(w.letters))}}, nil
 }
 
 func (w *world) Read(_ context.Context, _ int32, from int64) ([]Letter, int64, error) {
@@ -94,18 +97,22 @@ func (w *world) Read(_ context.Context, _ int32, from int64) ([]Letter, int64, e
 			page[i].Republish = func(context.Context) error { w.copies = append(w.copies, l.Source.Offset); return nil }
 		}
 	}
-	return page, from + int64(len(page)), nil
+	next := from + int64(len(page))
+	if w.compacted != nil {
+		page = slices.DeleteFunc(page, w.compacted)
+	}
+	return page, next, nil
 }
 
-func (w *world) Positions(context.Context) (map[int32]int64, error) {
-	return map[int32]int64{0: w.position}, nil
+func (w *world) Positions(context.Context) (map[int32]Position, error) {
+	return map[int32]Position{0: {w.position, w.last}}, nil
 }
 
-func (w *world) SavePosition(_ context.Context, _ int32, next int64) error {
+func (w *world) SavePosition(_ context.Context, _ int32, p Position) error {
 	if w.savingFails {
 		return errLost
 	}
-	w.position = next
+	w.position, w.last = p.Next, p.Last
 	return nil
 }
 
@@ -369,4 +376,70 @@ func TestSourceBeyondTheEndOfItsLogIsNotPassedOver(t *testing.T) {
 	}
 	w.republish = true
 	w.run(bulk(), Tally{Republished: 1})
+}
+
+// regrownWorld has lost the letters of jobs 0 and 1 after their re-drive. Those of jobs 2 and 3 have their offsets.
+func regrownWorld(t *testing.T) *world {
+	w := newWorld(t, 4)
+	w.letters = w.letters[:2]
+	w.run(bulk(), Tally{Redriven: 2})
+	w.letters = nil
+	w.addLetter(2)
+	w.addLetter(3)
+	return w
+}
+
+func TestPositionAfterAnotherLetterIsAnError(t *testing.T) {
+	w, dry, from := regrownWorld(t), bulk(), bulk()
+	dry.Execute, from.Again = false, true
+	for _, job := range []Job{bulk(), dry, selection(3)} {
+		if err := job.Run(t.Context(), w); !errors.Is(err, ErrPosition) {
+			t.Errorf("%+v, %v: the new letters are skipped silently", job.Tally, err)
+		}
+	}
+	w.run(from, Tally{Redriven: 2})
+	w.finish()
+
+	w, from.Tally, from.Ranges = regrownWorld(t), Tally{}, map[int32]Range{0: {2, 2}}
+	w.run(from, Tally{}) // --from end gives them up
+	w.run(bulk(), Tally{})
+	w.letters[1].Millis++
+	if job := bulk(); !errors.Is(job.Run(t.Context(), w), ErrPosition) {
+		t.Error("the position from --from identifies no letter")
+	}
+}
+
+func TestPositionThatCannotBeCheckedIsUsed(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"release 6d14751": func(w *world) { w.last = "" },
+		"moved by a tool": func(w *world) { w.last = w.letters[0].after().Last },
+		"retention":       func(w *world) { w.lettersStart = 2 },
+		"compaction":      func(w *world) { w.compacted = func(l Letter) bool { return l.Offset == 1 } },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := regrownWorld(t)
+			w.addLetter(3)
+			change(w)
+			w.run(bulk(), Tally{Redriven: 1})
+		})
+	}
+}
+
+// laggingWorld is a new leader that does not serve the last letters yet.
+type laggingWorld struct{ *world }
+
+func (laggingWorld) Read(_ context.Context, _ int32, from int64) ([]Letter, int64, error) {
+	return nil, from, nil
+}
+
+func TestEmptyReadDoesNotConfirmThePosition(t *testing.T) {
+	if job := bulk(); job.Run(t.Context(), laggingWorld{regrownWorld(t)}) == nil {
+		t.Error("the new letters are skipped silently")
+	}
+}
+
+func TestPositionFormat(t *testing.T) {
+	if got := (Letter{Offset: 6, Millis: 99, Source: share.Source{Partition: 2, Offset: 40, Checksum: 0xabc}}).after(); got != (Position{7, "7:99:2:40:abc"}) {
+		t.Errorf("%+v would not match the stored positions", got)
+	}
 }

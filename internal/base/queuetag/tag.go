@@ -55,11 +55,12 @@ type Partition struct {
 
 // Redrive makes finished records available again. The fields after Partition are those of share.Redrive.
 type Redrive struct {
-	Partition int32   `json:"partition"`
-	Offsets   []int64 `json:"offsets"`
-	Check     []int64 `json:"check,omitempty"`
-	Once      bool    `json:"once,omitempty"`
-	Pin       bool    `json:"pin,omitempty"`
+	Partition int32            `json:"partition"`
+	Offsets   []int64          `json:"offsets"`
+	Check     []int64          `json:"check,omitempty"`
+	Once      bool             `json:"once,omitempty"`
+	Pin       bool             `json:"pin,omitempty"`
+	Checksums map[int64]uint32 `json:"checksums,omitempty"`
 }
 
 // Redriven is the result of a Redrive.

@@ -12,6 +12,8 @@ const (
 	HeaderCause = "ringlog.dlq.cause"
 	// HeaderTopicID is the id of the source topic.
 	HeaderTopicID = "ringlog.dlq.topic.id"
+	// HeaderChecksum is Source.Checksum in hexadecimal.
+	HeaderChecksum = "ringlog.dlq.checksum"
 	// HeaderCopied is "true" if the letter has the key, value and headers of the source record.
 	HeaderCopied = "ringlog.dlq.copied"
 	// HeaderPath lists the dead-letter topics that the record has passed through before, separated by commas.

@@ -152,6 +152,7 @@ func (p *Partition) Truncate(end int64) {
 	if end >= p.next || planted.KeepDivergedState.On() {
 		return
 	}
+	p.marks.remove(end, math.MaxInt64)
 	at := p.split(end)
 	p.runs, p.next = p.runs[:at], end // epoch stays: it still ends here, and reveals a further loss
 	p.compact()

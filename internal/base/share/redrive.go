@@ -23,6 +23,10 @@ type Redrive struct {
 	Once bool `json:",omitempty"`
 	// Pin remembers the offsets until a request without Pin names them.
 	Pin bool `json:",omitempty"`
+	// Checksums has each Source.Checksum that is known, by offset. A record that does not match has expired.
+	Checksums map[int64]uint32 `json:",omitempty"`
+	// Found is set by the leader: the checksums of the records that its log has at those offsets.
+	Found map[int64]uint32 `json:"-"`
 }
 
 // Redriven is the result of Redrive.
@@ -48,8 +52,10 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	for _, offset := range offsets {
 		i := p.search(offset)
 		unfinished := i < len(p.runs) && p.runs[i].first <= offset
-		dying, repeated := unfinished && p.runs[i].state == archiving, r.Once && p.marks.has(offset)
-		expired := offset < start && !repeated || offset >= end // a restored or truncated log has lost its end
+		missing := r.Found[offset] != r.Checksums[offset]
+		replaced := missing && r.Found[offset] != 0 // then a mark is about the other record
+		dying, repeated := unfinished && p.runs[i].state == archiving, r.Once && p.marks.has(offset) && !replaced
+		expired := (offset < start || missing) && !repeated || offset >= end // a restored or truncated log has lost its end
 		revive := !expired && !repeated && (dying || !unfinished && offset < p.next)
 		if execute && revive && (dying || int64(result.Revived) >= room) {
 			break

@@ -33,3 +33,22 @@ func TestMarksAreBounded(t *testing.T) {
 		t.Errorf("%d recent and %d pinned marks", len(m.recent), len(m.pinned))
 	}
 }
+
+func TestRedriveOfASourceThatIsMissing(t *testing.T) {
+	p := New(4, -1)
+	p.Configure(1, Settings{RecordLocks: 10})
+	p.marks.recent = []int64{1, 3}
+	p.Truncate(3) // whose record may not have run again
+	got, _ := p.Redrive(Redrive{Offsets: []int64{0, 1, 2, 3}, Once: true, Checksums: map[int64]uint32{0: 7, 1: 7, 3: 7}}, 0, 4)
+	if want := (Redriven{Handled: 4, Revived: 1, Expired: []int64{0, 3}}); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, want %+v: 1 was re-driven before compaction, and 2 has no checksum", got, want)
+	}
+}
+
+func TestChecksumOfAnEarlierLetterIsIgnored(t *testing.T) {
+	headers := [][2]string{{HeaderChecksum, "a"}, {HeaderTopic, "t"}, {HeaderPartition, "0"}, {HeaderOffset, "1"}, {HeaderGroup, "g"}, {HeaderChecksum, "b"}}
+	split := func(h [2]string) (string, []byte) { return h[0], []byte(h[1]) }
+	if copied, own := SourceOf(headers[:5], split), SourceOf(headers, split); copied.Checksum != 0 || own.Checksum != 0xb {
+		t.Errorf("%+v, %+v", copied, own)
+	}
+}

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/internal/base/share"
 )
 
 // redriveInConsole submits the console's form.
@@ -72,4 +74,45 @@ func (s site) testRedriveWithoutQueueState(t *testing.T) {
 	q.run("group delete NAME")
 	q.run("queue reset NAME --topic dlq.NAME --to end --execute") // the queue now reads another topic
 	wantText(t, q.run("queue redrive NAME --dead-letter-topic dlq.NAME --to NAME --execute"), "dlq.stateless 0 1 0 0 0")
+}
+
+// testRedriveAfterLostLetters puts new letters at the offsets of earlier ones, under the position from before.
+func (s site) testRedriveAfterLostLetters(t *testing.T) {
+	q := newQueue(t, "regrown", s.Address, 1)
+	admin := kadm.NewClient(q.kafka)
+	regrow := func(value string) {
+		position, err := admin.FetchOffsets(t.Context(), "regrown.redrive")
+		check(t, err)
+		q.run("topic delete dlq.NAME --yes")
+		q.run("topic create dlq.NAME --partitions 1 --config errors.deadletterqueue.group.enable=true")
+		q.produce(value)
+		s.rejectAll(q)
+		check(t, admin.CommitAllOffsets(t.Context(), "regrown.redrive", position.Offsets()))
+	}
+	q.produce("a")
+	s.rejectAll(q)
+	s.redriveInConsole(q, "source=NAME:0:0", http.StatusOK)
+	q.wantLines(drain, "a")
+	regrow("b")
+	q.wantFailure("queue redrive NAME --execute", 5, "has lost the letters", "--from")
+	wantText(t, q.run("queue redrive NAME --from start --execute"), "dlq.regrown 1 0 0 0 0")
+	q.wantLines(drain, "b")
+	regrow("c")
+	s.redriveInConsole(q, "source=NAME:0:2", http.StatusConflict, "has lost the letters", "--from")
+}
+
+// testRedriveOfReplacedSource adds the letter of a record that was at the offset before the log lost its end.
+func (s site) testRedriveOfReplacedSource(t *testing.T) {
+	q := newQueue(t, "replaced", s.Address, 1)
+	q.produce("new")
+	s.rejectAll(q)
+	letter := &kgo.Record{Topic: "dlq.replaced", Value: []byte("lost")}
+	for _, h := range [][2]string{{share.HeaderTopic, q.name}, {share.HeaderPartition, "0"}, {share.HeaderOffset, "0"}, {share.HeaderGroup, q.name}, {share.HeaderChecksum, "7"}, {share.HeaderCopied, "true"}} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	check(t, q.kafka.ProduceSync(t.Context(), letter).FirstErr())
+	s.redriveInConsole(q, "source=NAME:0:0", http.StatusConflict, "1 re-driven", "1 removed")
+	q.wantFailure("queue redrive NAME --execute", 4, "no longer in the log")
+	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.replaced 0 1 0 0 0")
+	q.wantLines(drain, "lost", "new")
 }

@@ -35,7 +35,7 @@ func TestOneBroker(t *testing.T) {
 		"verdicts": s.testVerdicts, "renewal": s.testRenewal, "lost lock": s.testLostLock, "stop": s.testStop, "refusals": s.testRefusals,
 		"redrive": s.testRedrive, "expired sources": s.testExpiredSources, "full queue": s.testRedriveIntoFullQueue,
 		"console": s.testRedriveInConsole, "spread": s.testRedriveSeveralPartitions, "consume": s.testConsume, "mistakes": s.testCommandMistakes,
-		"no state": s.testRedriveWithoutQueueState,
+		"no state": s.testRedriveWithoutQueueState, "regrown": s.testRedriveAfterLostLetters, "replaced": s.testRedriveOfReplacedSource,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
