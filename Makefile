@@ -64,15 +64,18 @@ space := $(subst ,, )
 # for each package, with few garbage collections, and at a lower priority than the tests. GOFLAGS also reaches the go
 # commands that staticcheck and the tests run, so all of them share one set of compiled packages.
 QUICK_COMPILE = -dwarf=false -c=1
-BACKGROUND = nice -n 5 env
+BACKGROUND = nice -n 10 env
 TOOLEXEC = $(BACKGROUND) GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB
 # Large packages off the data path are also compiled without inlining.
 NOT_INLINED = $(addprefix ringlog/,cmd doctor dump server tools) go.yaml.in \
   $(addprefix ringlog/internal/,admin bench drill mirror test/...test test/blackbox) \
   $(addprefix github.com/,bufbuild go-jose hanwen johannesboyne minio/minio-go nats-io pelletier prometheus/procfs spf13 tinylib) \
   $(addprefix github.com/twmb/franz-go/pkg/,kadm kgo)
-$(CHECKS) lint test-binary check-programs: export GOFLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(TOOLEXEC)' \
+QUICK_FLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(TOOLEXEC)'
+$(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLAGS := $(QUICK_FLAGS) \
   '-gcflags=all=$(QUICK_COMPILE)' $(foreach tree,$(NOT_INLINED),'-gcflags=$(tree)/...=$(QUICK_COMPILE) -l')
+# The race detector needs its own copy of every package, and finds the same races without inlining.
+race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
 
 .PHONY: cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
 
