@@ -41,7 +41,7 @@ RACE_TESTS = \
 # `make check` sets this to collect the skipped tests.
 GOTEST = $(GO) test
 SKIPS = $(CURDIR)/bin/test/skipped
-# Analysis, compilation and simulations spend much of their time collecting garbage. The binary under test keeps Go's defaults.
+# Analysis and compilation spend much of their time collecting garbage. Tests keep Go's defaults.
 ROOMY = GOGC=400 GOMEMLIMIT=3GiB
 # The parts of `make check`, in the order in which they start. Two run at a time, so that one compiles while the tests
 # of another wait. `vet` starts late, because it reuses what `test` has compiled.
@@ -104,7 +104,7 @@ check-programs: # in one command, which keeps every core busy and compiles each 
 	$(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
-	$(ROOMY) $(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
+	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
 
 race-quick: test-binary # the client runs against the ordinary binary, which saves building a second one
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done

@@ -23,8 +23,6 @@ var binary struct {
 
 // Main runs the tests of a package and removes what was built for them.
 func Main(m *testing.M) {
-	// `make test` sets these for the test process, which has read them. The program runs as it does for a user.
-	_, _ = os.Unsetenv("GOGC"), os.Unsetenv("GOMEMLIMIT")
 	code := m.Run()
 	if binary.directory != "" {
 		os.RemoveAll(binary.directory)
