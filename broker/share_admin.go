@@ -316,7 +316,7 @@ func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition,
 
 // findSources sets r.Found. If reads are slow, as from a remote store, it shortens r so that the call ends in time.
 func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) error {
-	unread := slices.DeleteFunc(slices.Concat(r.Offsets, r.Check), func(offset int64) bool { return r.Checksums[offset] == 0 || offset >= end })
+	unread := slices.DeleteFunc(slices.Concat(r.Offsets, r.Check), func(offset int64) bool { return offset >= end })
 	r.Found = map[int64]uint32{}
 	began := time.Now()
 	err := p.visitSources(topic, unread, func(source *record.Record) bool {

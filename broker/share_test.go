@@ -513,4 +513,7 @@ func TestShareGroupSkipsCompactedRecords(t *testing.T) {
 	if described := q.describe(); !strings.HasPrefix(got, "0-0#2 2-2#2 3-3#1 5-") || described.InFlight != end-2 || described.Lost != 0 {
 		t.Fatalf("fetched %s of %d offsets: %+v", got, end, described)
 	}
+	if done, err := b.Redrive(t.Context(), queueID, q.orders, []int64{4}); err != nil || done.Revived != 0 || len(done.Expired) != 1 {
+		t.Fatalf("re-drive of a compacted record: %+v, %v", done, err)
+	}
 }

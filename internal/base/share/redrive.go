@@ -25,7 +25,7 @@ type Redrive struct {
 	Pin bool `json:",omitempty"`
 	// Checksums has each Source.Checksum that is known, by offset. A record that does not match has expired.
 	Checksums map[int64]uint32 `json:",omitempty"`
-	// Found is set by the leader: the checksums of the records that its log has at those offsets.
+	// Found is set by the leader: the checksums of the records that its log has at the offsets, or 0 where it has none.
 	Found map[int64]uint32 `json:"-"`
 }
 
@@ -52,8 +52,9 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	for _, offset := range offsets {
 		i := p.search(offset)
 		unfinished := i < len(p.runs) && p.runs[i].first <= offset
-		missing := r.Found[offset] != r.Checksums[offset]
-		replaced := missing && r.Found[offset] != 0 // then a mark is about the other record
+		found, read := r.Found[offset]
+		differs := r.Checksums[offset] != 0 && found != r.Checksums[offset]
+		missing, replaced := differs || read && found == 0, differs && found != 0 // if replaced, a mark is about the other record
 		dying, repeated := unfinished && p.runs[i].state == archiving, r.Once && p.marks.has(offset) && !replaced
 		expired := (offset < start || missing) && !repeated || offset >= end // a restored or truncated log has lost its end
 		revive := !expired && !repeated && (dying || !unfinished && offset < p.next)

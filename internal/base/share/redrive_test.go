@@ -52,3 +52,12 @@ func TestChecksumOfAnEarlierLetterIsIgnored(t *testing.T) {
 		t.Errorf("%+v, %+v", copied, own)
 	}
 }
+
+func TestLetterWithoutAChecksumNeedsItsSource(t *testing.T) {
+	p := New(2, -1)
+	p.Configure(1, Settings{RecordLocks: 10})
+	got, _ := p.Redrive(Redrive{Offsets: []int64{0, 1}, Found: map[int64]uint32{0: 0, 1: 7}}, 0, 2)
+	if want := (Redriven{Handled: 2, Revived: 1, Expired: []int64{0}}); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, want %+v: compaction has removed offset 0", got, want)
+	}
+}
