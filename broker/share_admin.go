@@ -320,7 +320,7 @@ func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) 
 	r.Found = map[int64]uint32{}
 	began := time.Now()
 	err := p.visitSources(topic, unread, func(source *record.Record) bool {
-		r.Found[unread[0]], unread = sourceChecksum(source), unread[1:]
+		r.Found[unread[0]], unread = matchingChecksum(source, r.Checksums[unread[0]]), unread[1:]
 		return time.Since(began) < time.Second
 	})
 	if len(unread) > 0 {
@@ -328,4 +328,21 @@ func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) 
 		r.Offsets, r.Check = slices.DeleteFunc(slices.Clone(r.Offsets), later), slices.DeleteFunc(slices.Clone(r.Check), later)
 	}
 	return err
+}
+
+// matchingChecksum returns the sourceChecksum of r, or wanted if that is the checksum of a copy of r.
+func matchingChecksum(r *record.Record, wanted uint32) uint32 {
+	sum := sourceChecksum(r)
+	if r == nil || wanted == 0 || sum == wanted {
+		return sum
+	}
+	var all []record.Header
+	headers := r.Headers()
+	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
+		all = append(all, h)
+	}
+	if share.CopyChecksum(r.Key, r.Value, all, func(h record.Header) (string, []byte) { return string(h.Key), h.Value }) == wanted {
+		return wanted
+	}
+	return sum
 }

@@ -33,6 +33,8 @@ type OffsetFetchPartition struct {
 	Offset      int64
 	LeaderEpoch int32
 	Metadata    string
+	// CommitMillis is the time of the commit.
+	CommitMillis int64
 }
 
 // OffsetsFetched answers OffsetFetchGroup.
@@ -69,9 +71,9 @@ func (r *OffsetFetchGroup) step(m *Machine, c call) {
 		}
 		for j := range topic.Partitions {
 			p := &topic.Partitions[j]
-			p.Offset, p.LeaderEpoch, p.Metadata = NoOffset, -1, ""
+			p.Offset, p.LeaderEpoch, p.Metadata, p.CommitMillis = NoOffset, -1, "", 0
 			if at := from.get(p.Partition); at != nil && p.Err == nil {
-				p.Offset, p.LeaderEpoch, p.Metadata = at.offset, at.visibleEpoch(), at.metadata
+				p.Offset, p.LeaderEpoch, p.Metadata, p.CommitMillis = at.offset, at.visibleEpoch(), at.metadata, at.commitMillis
 			}
 		}
 	}
@@ -88,7 +90,7 @@ func (g *group) allOffsets() []OffsetFetchTopic {
 		partitions := make([]OffsetFetchPartition, len(from.partitions))
 		for j := range from.partitions {
 			at := &from.partitions[j]
-			partitions[j] = OffsetFetchPartition{Partition: at.partition, Offset: at.offset, LeaderEpoch: at.visibleEpoch(), Metadata: at.metadata}
+			partitions[j] = OffsetFetchPartition{Partition: at.partition, Offset: at.offset, LeaderEpoch: at.visibleEpoch(), Metadata: at.metadata, CommitMillis: at.commitMillis}
 		}
 		topics[i] = OffsetFetchTopic{Topic: from.topic, ID: from.id, Partitions: partitions}
 	}

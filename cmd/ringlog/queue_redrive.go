@@ -108,6 +108,9 @@ func (app *application) printRedrive(r *redrive.Job) {
 		{"DEAD-LETTER TOPIC", "REDRIVEN", "REPUBLISHED", "EXPIRED", "DUPLICATES", "FOREIGN"},
 		{r.DeadLetterTopic, known(&r.Redriven), known(&r.Republished), known(&r.Expired), known(&r.Duplicates), known(&r.Foreign)},
 	})
+	if r.Unverified > 0 {
+		fmt.Fprintf(app.errorOutput, "warning: %d letters have neither a checksum nor a copy and are matched by offset alone; if the source log has lost its end since, their jobs were lost with it\n", r.Unverified)
+	}
 	if !r.Execute {
 		fmt.Fprintln(app.errorOutput, "nothing was changed: to re-drive, add --execute")
 	}

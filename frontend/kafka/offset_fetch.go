@@ -21,11 +21,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/base/queuetag"
 	"ringlog/meta"
 )
 
@@ -82,7 +84,7 @@ func (c *call) fetchGroups(ctx context.Context, image *meta.Image, requests []*g
 		answered := kmsg.NewOffsetFetchResponseGroup()
 		answered.Group = request.GroupID
 		if answered.ErrorCode = c.failed(lookedForAgain(err)); err == nil {
-			answered.Topics = c.offsetsOfGroup(image, answer.Version, fetched.Topics)
+			answered.Topics = c.offsetsOfGroup(image, answer.Version, request.GroupID, fetched.Topics)
 		}
 		answer.Groups = append(answer.Groups, answered)
 	}
@@ -98,7 +100,7 @@ func lookedForAgain(err error) error {
 }
 
 // offsetsOfGroup is what a group has committed, as versions from 8 on have it.
-func (c *call) offsetsOfGroup(image *meta.Image, version int16, fetched []group.OffsetFetchTopic) []kmsg.OffsetFetchResponseGroupTopic {
+func (c *call) offsetsOfGroup(image *meta.Image, version int16, groupID string, fetched []group.OffsetFetchTopic) []kmsg.OffsetFetchResponseGroupTopic {
 	var topics []kmsg.OffsetFetchResponseGroupTopic
 	for i := range fetched {
 		topic := kmsg.NewOffsetFetchResponseGroupTopic()
@@ -115,6 +117,9 @@ func (c *call) offsetsOfGroup(image *meta.Image, version int16, fetched []group.
 			from, to := &fetched[i].Partitions[j], &topic.Partitions[j]
 			to.Partition, to.Offset, to.LeaderEpoch, to.Metadata = from.Partition, from.Offset, from.LeaderEpoch, &from.Metadata
 			to.ErrorCode = c.failed(from.Err)
+			if from.Offset >= 0 && strings.HasSuffix(groupID, queuetag.PositionSuffix) {
+				queuetag.Set(&to.UnknownTags, queuetag.Commit{Millis: from.CommitMillis})
+			}
 		}
 		topics = append(topics, topic)
 	}

@@ -19,8 +19,10 @@ type groupOffsets struct {
 	Group     string
 	Topic     topicID
 	Positions []extension.Position
-	// Metadata is by partition. A response has it only if the request has WithMetadata. Release 6d14751 ignores both.
+	// Metadata and CommitMillis are by partition. A response has them only if the request has WithMetadata.
+	// Release 6d14751 ignores all three.
 	Metadata     map[int32]string `json:",omitempty"`
+	CommitMillis map[int32]int64  `json:",omitempty"`
 	WithMetadata bool             `json:",omitempty"`
 }
 
@@ -137,12 +139,12 @@ func (g *Gateway) serveCommitted(ctx context.Context, request message[groupOffse
 	if result.Err != nil {
 		return response, result.Err
 	}
-	response.Body.Metadata = map[int32]string{}
+	response.Body.Metadata, response.Body.CommitMillis = map[int32]string{}, map[int32]int64{}
 	for _, p := range result.Topics[0].Partitions {
 		if err = cmp.Or(err, p.Err); p.Err == nil && p.Offset >= 0 {
 			response.Body.Positions = append(response.Body.Positions, extension.Position{Partition: p.Partition, Offset: p.Offset})
 			if request.Body.WithMetadata {
-				response.Body.Metadata[p.Partition] = p.Metadata
+				response.Body.Metadata[p.Partition], response.Body.CommitMillis[p.Partition] = p.Metadata, p.CommitMillis
 			}
 		}
 	}

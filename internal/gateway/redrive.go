@@ -111,7 +111,7 @@ func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) (
 	page, size, err := decodePage(response, pageLimits{bytesMax: pageBytesMax, recordsMax: redrive.PageLetters, inflatedMax: math.MaxInt})
 	c.caller.Charge(security.FetchRate, size.payload)
 	for _, r := range page.Records {
-		letters = append(letters, redrive.Letter{Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Source: share.SourceOf(r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
+		letters = append(letters, redrive.Letter{Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Source: share.SourceOfLetter(r.Key, r.Value, r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
 	}
 	return letters, page.Next, err
 }
@@ -127,7 +127,7 @@ func (c *letterCluster) Positions(ctx context.Context) (map[int32]redrive.Positi
 	committed, err := c.atPosition(ctx, c.g.calls.committed, groupOffsets{WithMetadata: true})
 	positions := map[int32]redrive.Position{}
 	for _, p := range committed.Positions {
-		positions[p.Partition] = redrive.Position{Next: p.Offset, Last: committed.Metadata[p.Partition]}
+		positions[p.Partition] = redrive.Position{Next: p.Offset, Last: committed.Metadata[p.Partition], CommitMillis: committed.CommitMillis[p.Partition]}
 	}
 	return positions, err
 }

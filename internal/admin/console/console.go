@@ -181,6 +181,8 @@ type outcome struct {
 	Partition  *int32 `json:"partition,omitempty"`
 	Offset     *int64 `json:"offset,omitempty"`
 	Records    *int   `json:"records,omitempty"`
+	// Unverified is redrive.Job.Unverified.
+	Unverified int64 `json:"unverified,omitempty"`
 	// next is the page that shows it.
 	next string
 }

@@ -112,5 +112,9 @@ func (c *Console) redrive(r *request) (*outcome, error) {
 		return nil, conflict("%d re-driven; %d removed by retention or otherwise no longer in the log; %d already re-driven, passed over by --from or without a letter",
 			job.Redriven, job.Expired, max(rest-job.Expired, 0))
 	}
-	return &outcome{Group: job.Group, Records: new(int(job.Redriven)), next: link("queue", "group", job.Group)}, nil
+	next := link("queue", "group", job.Group)
+	if job.Unverified > 0 {
+		next += "&unverified=true"
+	}
+	return &outcome{Group: job.Group, Records: new(int(job.Redriven)), Unverified: job.Unverified, next: next}, nil
 }

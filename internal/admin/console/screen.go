@@ -107,7 +107,7 @@ func (s *screen) Param(name string) string { return s.form.Get(name) }
 func (s *screen) With(pairs ...any) string {
 	values := url.Values{}
 	maps.Copy(values, s.form)
-	maps.DeleteFunc(values, func(name string, value []string) bool { return name == "done" || value[0] == "" })
+	maps.DeleteFunc(values, func(name string, value []string) bool { return name == "done" || name == "unverified" || value[0] == "" })
 	return withParameters(uiPrefix+s.Page.Name, values, pairs...)
 }
 
@@ -123,6 +123,9 @@ func (s *screen) JSON() string {
 func (s *screen) Done() string {
 	for _, p := range pages {
 		if p.Name == s.Param("done") {
+			if s.Param("unverified") != "" {
+				return p.done + " Some letters have neither a checksum nor a copy and were matched by offset alone."
+			}
 			return p.done
 		}
 	}

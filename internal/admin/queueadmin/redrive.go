@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,7 +52,9 @@ func (c *cluster) Logs(ctx context.Context) (map[int32]redrive.Range, error) {
 }
 
 func (c *cluster) Read(ctx context.Context, partition int32, from int64) (letters []redrive.Letter, next int64, err error) {
-	if partition != c.reading || from != c.next {
+	if partition == c.reading && from != c.next {
+		c.client.SetOffsets(map[string]map[int32]kgo.EpochOffset{c.DeadLetterTopic: {partition: {Epoch: -1, Offset: from}}})
+	} else if partition != c.reading {
 		c.client.RemoveConsumePartitions(map[string][]int32{c.DeadLetterTopic: {c.reading}})
 		c.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{c.DeadLetterTopic: {partition: kgo.NewOffset().At(from)}})
 		c.reading = partition
@@ -71,14 +72,12 @@ func (c *cluster) Read(ctx context.Context, partition int32, from int64) (letter
 }
 
 func (c *cluster) letter(record *kgo.Record) redrive.Letter {
-	l := redrive.Letter{Offset: record.Offset, Millis: record.Timestamp.UnixMilli(), Source: share.SourceOf(record.Headers, func(h kgo.RecordHeader) (string, []byte) { return h.Key, h.Value })}
+	l := redrive.Letter{Offset: record.Offset, Millis: record.Timestamp.UnixMilli(), Source: share.SourceOfLetter(record.Key, record.Value, record.Headers, func(h kgo.RecordHeader) (string, []byte) { return h.Key, h.Value })}
 	if c.republishTo == "" || !l.Source.Copied {
 		return l
 	}
 	l.Republish = func(ctx context.Context) error {
-		headers := slices.DeleteFunc(slices.Clone(record.Headers), func(h kgo.RecordHeader) bool {
-			return strings.HasPrefix(h.Key, "__dlq.errors.") || strings.HasPrefix(h.Key, "ringlog.dlq.")
-		})
+		headers := slices.DeleteFunc(slices.Clone(record.Headers), func(h kgo.RecordHeader) bool { return share.IsLetterHeader(h.Key) })
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -95,13 +94,26 @@ func (c *cluster) letter(record *kgo.Record) redrive.Letter {
 func (c *cluster) Positions(ctx context.Context) (map[int32]redrive.Position, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
-	commits, err := c.admin.FetchOffsets(ctx, redrive.PositionGroup(c.Group))
-	if err = cmp.Or(err, commits.Error()); err != nil {
-		return nil, fmt.Errorf("group %q: %w", redrive.PositionGroup(c.Group), err)
+	request := kmsg.NewOffsetFetchRequest()
+	request.Group = redrive.PositionGroup(c.Group)
+	response, err := request.RequestWith(ctx, c.client)
+	if err == nil && len(response.Groups) != 1 {
+		err = errors.New("the response does not describe it")
 	}
-	positions := map[int32]redrive.Position{}
-	for partition, commit := range commits[c.DeadLetterTopic] {
-		positions[partition] = redrive.Position{Next: commit.At, Last: commit.Metadata}
+	if err != nil {
+		return nil, fmt.Errorf("group %q: %w", request.Group, err)
+	}
+	positions, err := map[int32]redrive.Position{}, kerr.ErrorForCode(response.Groups[0].ErrorCode)
+	for _, topic := range response.Groups[0].Topics {
+		for _, p := range topic.Partitions {
+			if err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode)); topic.Topic == c.DeadLetterTopic {
+				commit, _ := queuetag.Get[queuetag.Commit](&p.UnknownTags)
+				positions[p.Partition] = redrive.Position{Next: p.Offset, Last: *cmp.Or(p.Metadata, new("")), CommitMillis: commit.Millis}
+			}
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("group %q: %w", request.Group, err)
 	}
 	return positions, nil
 }

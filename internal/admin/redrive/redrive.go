@@ -16,7 +16,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"ringlog/internal/base/share"
@@ -41,18 +40,8 @@ var (
 // Neither stops a dry run or the letters whose source has expired.
 var ErrRejected = errors.New("the queue rejects the request")
 
-// PositionGroup names the consumer group that holds a queue's position in its dead-letter topic.
-func PositionGroup(queue string) string { return queue + ".redrive" }
-
 // Range is the offsets from From up to, but excluding, Until.
 type Range struct{ From, Until int64 }
-
-// Position is a commit of [PositionGroup].
-type Position struct {
-	Next int64
-	// Last, the commit's metadata, identifies the record before Next. Other tools write none, or keep an outdated one.
-	Last string
-}
 
 // Letter is a record of the dead-letter topic.
 type Letter struct {
@@ -61,11 +50,6 @@ type Letter struct {
 	Source share.Source
 	// Republish produces the letter's copy of an expired source. It may be nil.
 	Republish func(context.Context) error
-}
-
-// after returns the position after l. Last is stored, so its form must not change.
-func (l Letter) after() Position {
-	return Position{l.Offset + 1, fmt.Sprintf("%d:%d:%d:%d:%x", l.Offset+1, l.Millis, l.Source.Partition, l.Source.Offset, l.Source.Checksum)}
 }
 
 // Cluster gives a Job access to its queue and dead-letter topic. Each call has its own timeout.
@@ -101,6 +85,8 @@ type Job struct {
 	// Patience is how long Run waits without progress.
 	Patience time.Duration `json:"-"`
 	Tally
+	// Unverified counts the letters that were matched to their source by offset alone, for lack of a checksum and a copy.
+	Unverified int64 `json:"unverified,omitempty"`
 }
 
 // Tally counts what happened, or would happen, to the records of a dead-letter topic.
@@ -121,6 +107,9 @@ type run struct {
 	cluster   Cluster
 	seen      map[share.Source]bool
 	partition int32
+	log       Range
+	// previous is the position that the next page must continue.
+	previous Position
 	// position follows the letters until one is left for a later run, which sets held.
 	position Position
 	held     bool
@@ -140,8 +129,8 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) error {
 	}
 	seen := map[share.Source]bool{}
 	for _, partition := range slices.Sorted(maps.Keys(logs)) {
-		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, saved: -1}
-		wanted, err := r.start(ctx, logs[partition], positions[partition])
+		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, log: logs[partition], saved: -1}
+		wanted, err := r.start(ctx, positions[partition])
 		if err != nil {
 			return fmt.Errorf("partition %d of %s: %w", partition, j.DeadLetterTopic, err)
 		}
@@ -153,9 +142,9 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) error {
 }
 
 // start checks the stored position and returns the letters to read.
-func (r *run) start(ctx context.Context, log Range, stored Position) (wanted Range, err error) {
-	found, err := r.positionAt(ctx, log, stored.Next)
-	lost := stored.Next > log.Until || found.Last != "" && found != stored && strings.HasPrefix(stored.Last, fmt.Sprint(stored.Next, ":"))
+func (r *run) start(ctx context.Context, stored Position) (wanted Range, err error) {
+	found, lost, err := r.verify(ctx, stored)
+	log := r.log
 	first := log.From
 	if !r.Again {
 		if first = max(first, stored.Next); lost {
@@ -164,6 +153,7 @@ func (r *run) start(ctx context.Context, log Range, stored Position) (wanted Ran
 		if err != nil {
 			return wanted, err
 		}
+		r.previous = stored
 	}
 	if wanted = (Range{first, log.Until}); r.Ranges != nil {
 		wanted = Range{max(first, r.Ranges[r.partition].From), min(log.Until, r.Ranges[r.partition].Until)}
@@ -174,38 +164,39 @@ func (r *run) start(ctx context.Context, log Range, stored Position) (wanted Ran
 	}
 	if wanted.From != found.Next {
 		if r.position.Next = wanted.From; r.saved < 0 {
-			r.position, _ = r.positionAt(ctx, log, wanted.From) // --from must get past an unreadable letter
+			r.position, _ = r.positionAt(ctx, wanted.From) // --from must get past an unreadable letter
 		}
 	}
 	return wanted, nil
-}
-
-// positionAt leaves Last empty if the log has no record just before next.
-func (r *run) positionAt(ctx context.Context, log Range, next int64) (Position, error) {
-	if next <= log.From || next > log.Until {
-		return Position{Next: next}, nil
-	}
-	letters, reached, err := r.cluster.Read(ctx, r.partition, next-1)
-	if len(letters) > 0 && letters[0].Offset == next-1 {
-		return letters[0].after(), nil
-	}
-	if err == nil && reached < next {
-		err = fmt.Errorf("offset %d cannot be read yet", next-1)
-	}
-	return Position{Next: next}, err
 }
 
 func (r *run) handleRange(ctx context.Context, left Range) error {
 	err := r.save(ctx) // before any change, in case that is not allowed
 	for err == nil && left.From < left.Until {
 		var letters []Letter
-		if letters, left.From, err = r.cluster.Read(ctx, r.partition, left.From); err != nil {
-			return fmt.Errorf("reading %s: %w", r.DeadLetterTopic, err)
+		if letters, left.From, err = r.readPage(ctx, left); err != nil {
+			return fmt.Errorf("reading partition %d of %s: %w", r.partition, r.DeadLetterTopic, err)
 		}
-		err = r.handle(ctx, slices.DeleteFunc(letters, func(l Letter) bool { return l.Offset >= left.Until }))
+		err = r.handle(ctx, letters)
 		err = errors.Join(err, r.save(ctx))
 	}
 	return err
+}
+
+// readPage checks afterwards that the page continues the letters before it: the log can lose its end during a run.
+func (r *run) readPage(ctx context.Context, left Range) (letters []Letter, next int64, err error) {
+	if letters, next, err = r.cluster.Read(ctx, r.partition, left.From); err != nil {
+		return nil, 0, err
+	}
+	if r.previous.Last != "" || r.previous.CommitMillis != 0 {
+		if _, lost, err := r.verify(ctx, r.previous); lost || err != nil {
+			return nil, 0, cmp.Or(err, ErrPosition)
+		}
+	}
+	if letters = slices.DeleteFunc(letters, func(l Letter) bool { return l.Offset >= left.Until }); len(letters) > 0 {
+		r.previous = letters[len(letters)-1].after()
+	}
+	return letters, next, nil
 }
 
 // handle works strictly in the order of the letters, so that one offset records its progress.
@@ -283,6 +274,8 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 				if err := r.republish(ctx, l); err != nil {
 					return err
 				}
+			} else if l.Source.Checksum == 0 {
+				r.Unverified++
 			}
 			if len(r.seen) == rememberedMax {
 				clear(r.seen)

@@ -22,7 +22,8 @@ type world struct {
 	lettersStart   int64
 	compacted      func(Letter) bool
 	position       int64
-	last           string        // Position.Last
+	last           string // Position.Last
+	now, committed int64
 	accepted       map[int64]int // how often each job has succeeded
 	copies         []int64
 	republish      bool
@@ -81,7 +82,8 @@ func (w *world) work(succeeds func(job int64) bool) {
 }
 
 func (w *world) addLetter(job int64) {
-	w.letters = append(w.letters, Letter{Offset: int64(len(w.letters)), Source: share.Source{Group: "g", Topic: "t", Offset: job}})
+	w.now++
+	w.letters = append(w.letters, Letter{Offset: int64(len(w.letters)), Millis: w.now, Source: share.Source{Group: "g", Topic: "t", Offset: job}})
 }
 
 func always(int64) bool { return true }
@@ -105,14 +107,14 @@ func (w *world) Read(_ context.Context, _ int32, from int64) ([]Letter, int64, e
 }
 
 func (w *world) Positions(context.Context) (map[int32]Position, error) {
-	return map[int32]Position{0: {w.position, w.last}}, nil
+	return map[int32]Position{0: {w.position, w.last, w.committed}}, nil
 }
 
 func (w *world) SavePosition(_ context.Context, _ int32, p Position) error {
 	if w.savingFails {
 		return errLost
 	}
-	w.position, w.last = p.Next, p.Last
+	w.position, w.last, w.committed = p.Next, p.Last, w.now
 	return nil
 }
 
@@ -255,7 +257,7 @@ func TestEveryJobSucceedsOnce(t *testing.T) {
 			w.queue.Redrive(share.Redrive{Offsets: []int64{0, 1}}, 0, jobs)
 			w.work(always)
 			w.queue.RestoreMarks([]byte{0, 0}) // an older broker keeps none
-			w.position = 2
+			w.position, w.committed = 2, w.now
 			w.run(selection(1), Tally{})
 		},
 		"older broker": func(w *world) {
@@ -409,19 +411,58 @@ func TestPositionAfterAnotherLetterIsAnError(t *testing.T) {
 	}
 }
 
-func TestPositionThatCannotBeCheckedIsUsed(t *testing.T) {
+func TestPositionWithoutItsLetterIsCheckedByTime(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"release 6d14751": func(w *world) { w.last = "" },
 		"moved by a tool": func(w *world) { w.last = w.letters[0].after().Last },
-		"retention":       func(w *world) { w.lettersStart = 2 },
 		"compaction":      func(w *world) { w.compacted = func(l Letter) bool { return l.Offset == 1 } },
+		"saved late":      func(w *world) { w.compacted, w.committed = func(l Letter) bool { return l.Offset == 1 }, w.now },
+		"foreign record":  func(w *world) { w.last, w.letters[1] = "", Letter{Offset: 1, Millis: 1} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := regrownWorld(t)
-			w.addLetter(3)
 			change(w)
-			w.run(bulk(), Tally{Redriven: 1})
+			if job := bulk(); !errors.Is(job.Run(t.Context(), w), ErrPosition) {
+				t.Error("the new letters are skipped silently")
+			}
+
+			w = newWorld(t, 2)
+			w.run(bulk(), Tally{Redriven: 2})
+			w.work(func(job int64) bool { return job == 0 })
+			change(w)
+			w.run(bulk(), Tally{Redriven: 1}) // an intact log is not rejected
 		})
+	}
+}
+
+func TestPositionAtTheLogStartSkipsNothing(t *testing.T) {
+	w := regrownWorld(t)
+	w.addLetter(3)
+	w.lettersStart = 2
+	w.run(bulk(), Tally{Redriven: 1})
+}
+
+func TestLogThatLosesItsEndDuringARun(t *testing.T) {
+	w := newWorld(t, 2*PageLetters)
+	w.after = func() error {
+		w.letters = w.letters[:PageLetters-1]
+		for job := range int64(PageLetters + 1) {
+			w.addLetter(PageLetters + job%PageLetters)
+		}
+		return nil
+	}
+	for range 2 {
+		if job := bulk(); !errors.Is(job.Run(t.Context(), w), ErrPosition) || w.position != PageLetters {
+			t.Fatalf("position %d: the new letter before the second page is skipped silently", w.position)
+		}
+	}
+}
+
+func TestLettersWithoutIdentityAreReported(t *testing.T) {
+	w, job := newWorld(t, 3), bulk()
+	w.logStart, job.SkipExpired = 1, true
+	if err := job.Run(t.Context(), w); err != nil || job.Unverified != 2 {
+		t.Errorf("%d unverified, %v; want 2", job.Unverified, err)
 	}
 }
 
@@ -439,7 +480,7 @@ func TestEmptyReadDoesNotConfirmThePosition(t *testing.T) {
 }
 
 func TestPositionFormat(t *testing.T) {
-	if got := (Letter{Offset: 6, Millis: 99, Source: share.Source{Partition: 2, Offset: 40, Checksum: 0xabc}}).after(); got != (Position{7, "7:99:2:40:abc"}) {
+	if got := (Letter{Offset: 6, Millis: 99, Source: share.Source{Partition: 2, Offset: 40, Checksum: 0xabc}}).after(); got != (Position{Next: 7, Last: "7:99:2:40:abc"}) {
 		t.Errorf("%+v would not match the stored positions", got)
 	}
 }

@@ -3,6 +3,7 @@
 //
 //	DescribeShareGroupOffsets response   group: Queue; partition: Partition
 //	AlterShareGroupOffsets               partition RedrivePartition: Redrive in the request, Redriven in the response
+//	OffsetFetch response, version 8+     partition of a group with PositionSuffix: Commit
 package queuetag
 
 import (
@@ -17,6 +18,15 @@ const tag = 0x5251
 // RedrivePartition is the partition number that carries a Redrive. No topic has it, so a broker that ignores
 // the tag moves no offset.
 const RedrivePartition = -1
+
+// PositionSuffix ends the name of the consumer group that holds a queue's position in its dead-letter topic.
+const PositionSuffix = ".redrive"
+
+// Commit describes a committed offset.
+type Commit struct {
+	// Millis is the coordinator's time of the commit.
+	Millis int64 `json:"ms"`
+}
 
 // Queue describes a share group.
 type Queue struct {
@@ -74,7 +84,7 @@ type Redriven struct {
 
 // Value is what a tag can hold.
 type Value interface {
-	Queue | Partition | Redrive | Redriven
+	Queue | Partition | Redrive | Redriven | Commit
 }
 
 // Set writes value into tags.

@@ -1,6 +1,11 @@
 package share
 
-import "strconv"
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"strconv"
+	"strings"
+)
 
 // Source is the record that a dead letter stands for.
 type Source struct {
@@ -31,4 +36,35 @@ func SourceOf[H any](headers []H, split func(H) (name string, value []byte)) Sou
 		return Source{}
 	}
 	return Source{header(HeaderGroup), header(HeaderTopic), header(HeaderTopicID), int32(partition), int64(offset), uint32(checksum), header(HeaderCopied) == "true"}
+}
+
+// SourceOfLetter is SourceOf for a whole letter. One without a checksum gets that of its copy, if it has a copy.
+func SourceOfLetter[H any](key, value []byte, headers []H, split func(H) (name string, value []byte)) Source {
+	source := SourceOf(headers, split)
+	if source.Checksum == 0 && source.Copied {
+		source.Checksum = CopyChecksum(key, value, headers, split)
+	}
+	return source
+}
+
+// CopyChecksum covers what a record and the copy in its dead letter have in common. It is never 0.
+func CopyChecksum[H any](key, value []byte, headers []H, split func(H) (name string, value []byte)) uint32 {
+	sum := crc32.NewIEEE()
+	add := func(name, value []byte) {
+		sum.Write(binary.BigEndian.AppendUint64(nil, uint64(len(name))<<32|uint64(len(value))))
+		sum.Write(name)
+		sum.Write(value)
+	}
+	add(key, value)
+	for _, h := range headers {
+		if name, value := split(h); !IsLetterHeader(name) {
+			add([]byte(name), value)
+		}
+	}
+	return max(sum.Sum32(), 1)
+}
+
+// IsLetterHeader reports whether a header belongs to a dead letter rather than to the record that it copies.
+func IsLetterHeader(name string) bool {
+	return strings.HasPrefix(name, "__dlq.errors.") || strings.HasPrefix(name, "ringlog.dlq.")
 }

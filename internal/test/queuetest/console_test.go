@@ -6,8 +6,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -115,4 +117,31 @@ func (s site) testRedriveOfReplacedSource(t *testing.T) {
 	q.wantFailure("queue redrive NAME --execute", 4, "no longer in the log")
 	wantText(t, q.run("queue redrive NAME --to NAME --execute"), "dlq.replaced 0 1 0 0 0")
 	q.wantLines(drain, "lost", "new")
+}
+
+// testRedriveWithoutIdentities has a position and letters as release 6d14751 writes them.
+func (s site) testRedriveWithoutIdentities(t *testing.T) {
+	q := newQueue(t, "legacy", s.Address, 1)
+	q.produce("a", "b", "c")
+	s.rejectAll(q)
+	q.run("queue redrive NAME --execute")
+	q.wantLines(drain, "a", "b", "c")
+	addLetter := func(offset, value string, at time.Time) {
+		letter := &kgo.Record{Topic: "dlq.legacy", Value: []byte(value), Timestamp: at}
+		for _, h := range [][2]string{{share.HeaderTopic, q.name}, {share.HeaderPartition, "0"}, {share.HeaderOffset, offset}, {share.HeaderGroup, q.name}, {share.HeaderCopied, strconv.FormatBool(value != "")}} {
+			letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+		}
+		check(t, q.kafka.ProduceSync(t.Context(), letter).FirstErr())
+	}
+	addLetter("0", "a", time.Time{})
+	addLetter("1", "lost", time.Time{})
+	addLetter("2", "", time.Now().Add(time.Hour)) // newer than the commit below
+	var position kadm.Offsets
+	position.AddOffset("dlq.legacy", 0, 6, -1)
+	check(t, kadm.NewClient(q.kafka).CommitAllOffsets(t.Context(), "legacy.redrive", position))
+	q.wantFailure("queue redrive NAME --execute", 5, "has lost the letters", "--from")
+	s.redriveInConsole(q, "source=NAME:0:2", http.StatusConflict, "has lost the letters", "--from")
+	s.redriveInConsole(q, "source=NAME:0:1&letter=dlq.NAME:0:4&again=true", http.StatusConflict, "0 re-driven", "1 removed")
+	wantText(t, q.run("queue redrive NAME --from 3 --to NAME --execute --json"), `"redriven": 2`, `"republished": 1`, `"unverified": 1`)
+	q.wantLines(drain, "a", "c", "lost")
 }

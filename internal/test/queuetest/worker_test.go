@@ -36,6 +36,7 @@ func TestOneBroker(t *testing.T) {
 		"redrive": s.testRedrive, "expired sources": s.testExpiredSources, "full queue": s.testRedriveIntoFullQueue,
 		"console": s.testRedriveInConsole, "spread": s.testRedriveSeveralPartitions, "consume": s.testConsume, "mistakes": s.testCommandMistakes,
 		"no state": s.testRedriveWithoutQueueState, "regrown": s.testRedriveAfterLostLetters, "replaced": s.testRedriveOfReplacedSource,
+		"legacy": s.testRedriveWithoutIdentities,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
