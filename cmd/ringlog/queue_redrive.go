@@ -109,7 +109,7 @@ func (app *application) printRedrive(r *redrive.Job) {
 		{r.DeadLetterTopic, known(&r.Redriven), known(&r.Republished), known(&r.Expired), known(&r.Duplicates), known(&r.Foreign)},
 	})
 	if r.Unverified > 0 {
-		fmt.Fprintf(app.errorOutput, "warning: %d letters have neither a checksum nor a copy and are matched by offset alone; if the source log has lost its end since, their jobs were lost with it\n", r.Unverified)
+		fmt.Fprintf(app.errorOutput, "warning: %d letters could be matched only by offset; if the source or the dead-letter topic has lost its end since they were written, check their jobs\n", r.Unverified)
 	}
 	if !r.Execute {
 		fmt.Fprintln(app.errorOutput, "nothing was changed: to re-drive, add --execute")

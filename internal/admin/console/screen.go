@@ -124,7 +124,7 @@ func (s *screen) Done() string {
 	for _, p := range pages {
 		if p.Name == s.Param("done") {
 			if s.Param("unverified") != "" {
-				return p.done + " Some letters have neither a checksum nor a copy and were matched by offset alone."
+				return p.done + " Some letters could be matched only by offset. If a log has lost its end since they were written, check their jobs."
 			}
 			return p.done
 		}

@@ -61,7 +61,7 @@ func (c *cluster) Read(ctx context.Context, partition int32, from int64) (letter
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Patience)
 	defer cancel()
-	fetches := c.client.PollRecords(ctx, redrive.PageLetters)
+	fetches := c.client.PollFetches(ctx)
 	for record := range fetches.RecordsAll() {
 		if record.Partition == partition && record.Offset >= from {
 			letters, from = append(letters, c.letter(record)), record.Offset+1

@@ -56,7 +56,7 @@ type Letter struct {
 type Cluster interface {
 	// Logs returns the offsets that the dead-letter topic holds, by partition.
 	Logs(context.Context) (map[int32]Range, error)
-	// Read returns up to PageLetters records, and the offset after them.
+	// Read returns the records of one fetch, and the offset after them.
 	Read(ctx context.Context, partition int32, from int64) (letters []Letter, next int64, err error)
 	Positions(context.Context) (map[int32]Position, error)
 	SavePosition(ctx context.Context, partition int32, position Position) error
@@ -85,7 +85,8 @@ type Job struct {
 	// Patience is how long Run waits without progress.
 	Patience time.Duration `json:"-"`
 	Tally
-	// Unverified counts the letters that were matched to their source by offset alone, for lack of a checksum and a copy.
+	// Unverified counts the letters that were matched to their source, or to the position, by offset alone: they have
+	// neither a checksum nor a copy, or the broker that would check them runs release 6d14751.
 	Unverified int64 `json:"unverified,omitempty"`
 }
 
@@ -108,7 +109,7 @@ type run struct {
 	seen      map[share.Source]bool
 	partition int32
 	log       Range
-	// previous is the position that the next page must continue.
+	// previous is the position that the next read must continue.
 	previous Position
 	// position follows the letters until one is left for a later run, which sets held.
 	position Position
@@ -153,6 +154,9 @@ func (r *run) start(ctx context.Context, stored Position) (wanted Range, err err
 		if err != nil {
 			return wanted, err
 		}
+		if newest, identified := stored.newest(); !identified && newest == 0 {
+			r.Unverified += max(stored.Next-log.From, 0)
+		}
 		r.previous = stored
 	}
 	if wanted = (Range{first, log.Until}); r.Ranges != nil {
@@ -174,17 +178,21 @@ func (r *run) handleRange(ctx context.Context, left Range) error {
 	err := r.save(ctx) // before any change, in case that is not allowed
 	for err == nil && left.From < left.Until {
 		var letters []Letter
-		if letters, left.From, err = r.readPage(ctx, left); err != nil {
+		if letters, left.From, err = r.readVerified(ctx, left); err != nil {
 			return fmt.Errorf("reading partition %d of %s: %w", r.partition, r.DeadLetterTopic, err)
 		}
-		err = r.handle(ctx, letters)
-		err = errors.Join(err, r.save(ctx))
+		for page := range slices.Chunk(letters, PageLetters) {
+			err = r.handle(ctx, page)
+			if err = errors.Join(err, r.save(ctx)); err != nil {
+				break
+			}
+		}
 	}
 	return err
 }
 
-// readPage checks afterwards that the page continues the letters before it: the log can lose its end during a run.
-func (r *run) readPage(ctx context.Context, left Range) (letters []Letter, next int64, err error) {
+// readVerified checks afterwards that the letters continue those before them: the log can lose its end during a run.
+func (r *run) readVerified(ctx context.Context, left Range) (letters []Letter, next int64, err error) {
 	if letters, next, err = r.cluster.Read(ctx, r.partition, left.From); err != nil {
 		return nil, 0, err
 	}
@@ -274,7 +282,7 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 				if err := r.republish(ctx, l); err != nil {
 					return err
 				}
-			} else if l.Source.Checksum == 0 {
+			} else if l.Source.Checksum == 0 || !result.Checked {
 				r.Unverified++
 			}
 			if len(r.seen) == rememberedMax {

@@ -458,6 +458,32 @@ func TestLogThatLosesItsEndDuringARun(t *testing.T) {
 	}
 }
 
+// truncatedWorld loses its letters between the check of the position and the first read of a run.
+type truncatedWorld struct{ *world }
+
+func (w truncatedWorld) Read(ctx context.Context, partition int32, from int64) ([]Letter, int64, error) {
+	if from == w.position {
+		w.letters[from-1].Millis = w.now + 1
+	}
+	return w.world.Read(ctx, partition, from)
+}
+
+func TestLogThatLosesItsEndBeforeTheFirstRead(t *testing.T) {
+	w := newWorld(t, 2)
+	w.run(selection(0), Tally{Redriven: 1})
+	if job := bulk(); !errors.Is(job.Run(t.Context(), truncatedWorld{w}), ErrPosition) {
+		t.Error("the new letter is skipped silently")
+	}
+}
+
+func TestOlderBrokerLeavesLettersUnverified(t *testing.T) {
+	w, job := newWorld(t, 3), bulk()
+	w.oldBroker, w.position, w.letters[1].Source.Checksum, w.letters[2].Source.Checksum = true, 1, 7, 7
+	if err := job.Run(t.Context(), w); err != nil || job.Unverified != 3 {
+		t.Errorf("%d unverified, %v; want one before the position and two after it", job.Unverified, err)
+	}
+}
+
 func TestLettersWithoutIdentityAreReported(t *testing.T) {
 	w, job := newWorld(t, 3), bulk()
 	w.logStart, job.SkipExpired = 1, true

@@ -80,6 +80,8 @@ type Redriven struct {
 	Revived int `json:"revived"`
 	// Expired are the handled offsets that are no longer in the log.
 	Expired []int64 `json:"expired,omitempty"`
+	// Checked says that the records were compared with the checksums.
+	Checked bool `json:"checked,omitempty"`
 }
 
 // Value is what a tag can hold.

@@ -37,6 +37,8 @@ type Redriven struct {
 	Revived int
 	// Expired are those that the log no longer has.
 	Expired []int64
+	// Checked says that the records were compared with Redrive.Checksums.
+	Checked bool `json:",omitempty"`
 }
 
 // Redrive makes finished offsets available with a delivery count of 0. The log holds the offsets from start to end,
@@ -44,6 +46,7 @@ type Redriven struct {
 // Locked records have as much room again, so that busy workers cannot keep a re-drive out. A dry run does not stop.
 func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, sequence uint64) {
 	p.Trim(start)
+	result.Checked = r.Found != nil && len(r.Checksums) > 0
 	offsets, execute := r.Offsets, len(r.Check) == 0
 	if !execute {
 		offsets = r.Check
