@@ -77,6 +77,8 @@ type Options struct {
 	// NowMillis is wall-clock time in Unix milliseconds; nil is the system's. Coordinators measure sessions by it when it is given, and
 	// else by a clock that does not jump.
 	NowMillis func() int64
+	// WallMillis replaces the system's clock if NowMillis is nil. It may jump: coordinators do not measure sessions by it.
+	WallMillis func() int64
 	// Logger gets what operators should know; the default discards it.
 	Logger *slog.Logger
 }
@@ -140,8 +142,11 @@ func New(o Options) *Broker {
 		o.LagInterval = 5 * time.Second
 	}
 	givenNow := o.NowMillis
+	if o.WallMillis == nil {
+		o.WallMillis = func() int64 { return time.Now().UnixMilli() }
+	}
 	if o.NowMillis == nil {
-		o.NowMillis = func() int64 { return time.Now().UnixMilli() }
+		o.NowMillis = o.WallMillis
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -89,6 +89,7 @@ func (g *groups) start() {
 			return group.New(groupConfig(g.broker.Defaults()), g.newestImage())
 		},
 		NowMillis:    g.nowMillis,
+		WallMillis:   g.broker.Now,
 		HeldBytesMax: g.broker.options.GroupsBytesMax,
 		Logger:       g.broker.log,
 	})

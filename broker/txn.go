@@ -36,6 +36,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 		Log:          coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
 		NewMachine:   func(int32) coord.Machine { return txn.New(config) },
 		NowMillis:    b.groups.nowMillis,
+		WallMillis:   b.Now,
 		HeldBytesMax: configInteger(d, "ringlog.transactions.max.bytes"),
 		Logger:       b.log.With("topic", meta.TransactionsTopic),
 	})

@@ -77,11 +77,11 @@ func New(o Options) *Runtime {
 		o.HeldBytesMax = math.MaxInt64
 	}
 	if o.NowMillis == nil {
-		start := time.Now()
-		o.NowMillis = func() int64 { return start.UnixMilli() + time.Since(start).Milliseconds() }
 		if o.WallMillis == nil {
 			o.WallMillis = func() int64 { return time.Now().UnixMilli() }
 		}
+		start, startMillis := time.Now(), o.WallMillis()
+		o.NowMillis = func() int64 { return startMillis + time.Since(start).Milliseconds() }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

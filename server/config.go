@@ -146,6 +146,8 @@ type Config struct {
 
 	// nowMillis is wall-clock time in Unix milliseconds for records and their retention; nil is the system's. A test may set it.
 	nowMillis func() int64
+	// clockFile is the value of wallclock.Variable.
+	clockFile string
 
 	bootstrapServers string // controller.quorum.bootstrap.servers
 	bootstrapping    bool   // set by resolveBootstrap

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/base/wallclock"
 	"ringlog/internal/security"
 	"ringlog/meta"
 )
@@ -31,6 +32,9 @@ type variable struct {
 func readVariables(environment []string) (variables []variable) {
 	for _, entry := range slices.Sorted(slices.Values(environment)) { // LOG_DIR before LOG_DIRS
 		name, value, _ := strings.Cut(entry, "=")
+		if name == wallclock.Variable {
+			continue
+		}
 		for rank, prefix := range slices.Backward(variablePrefixes) {
 			if rest, found := strings.CutPrefix(name, prefix); found {
 				variables = append(variables, variable{name, strings.TrimSpace(value), rank, settingOfVariable(prefix, rest)})

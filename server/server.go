@@ -50,6 +50,8 @@ type Server struct {
 	state    atomic.Int32 // a state
 	started  atomic.Bool  // Start has succeeded: every part is there
 
+	wallMillis func() int64 // this node's own clock
+
 	// The parts, in the order in which they were started.
 	lock       *directoryLock
 	disks      *diskSet // nil if the data directory is the only one

@@ -31,7 +31,7 @@ func (s Sources) Load() (Config, error) {
 		text, fileErr = readConfigFile(s.File) // once, because it may be a pipe
 	}
 	variables := readVariables(s.Environment)
-	file := Config{providers: s.findProviders(text, variables)}
+	file := Config{providers: s.findProviders(text, variables), clockFile: clockFileOf(s.Environment)}
 	file.loginFile, file.notes.loginFileErr = jaas.ReadFile(s.Environment)
 	if fileErr == nil {
 		fileErr = file.applyFile(s.File, text)

@@ -57,6 +57,9 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 		config: resolved, registry: prometheus.NewRegistry(), stopping: make(chan struct{}), failed: make(chan error, 1),
 		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin), rejoining: rejoin,
 	}
+	if err := s.openWallClock(); err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
 	config.notes.log(config.Logger)
 	s.logWarnings(ctx)
 	if resolved.isController() {
@@ -224,7 +227,7 @@ func (s *Server) openEngine(context.Context) error {
 		ScrubBytesPerSecond: max(s.config.ScrubBytesPerSecond, 0), // ScrubOff is never
 		ScrubInterval:       s.config.ScrubInterval,
 
-		NowMillis: s.config.nowMillis,
+		NowMillis: s.wallMillis,
 
 		CleanOff: !s.config.boolean("log.cleaner.enable"),
 	})
@@ -347,6 +350,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		GroupsBytesMax:    s.config.GroupsBytes,
 		LagInterval:       s.config.LagInterval,
 		NowMillis:         s.config.nowMillis,
+		WallMillis:        s.wallMillis,
 		Logger:            s.config.Logger,
 	}))
 	began := time.Now()

@@ -265,7 +265,7 @@ func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition
 		c.err = nil
 	}
 	f.mu.Unlock()
-	if state, changed := c.plan.stateAfter(state, &topic.Config, c.next, syncedAt.UnixMilli(), now.UnixMilli()); changed {
+	if state, changed := c.plan.stateAfter(state, &topic.Config, c.next, f.stamp(syncedAt), f.stamp(now)); changed {
 		c.report = &state
 	}
 	return nil

@@ -3,7 +3,6 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -106,7 +105,7 @@ func (f *fetcher) judge(ctx context.Context, c *claim, h history) error {
 			return err
 		}
 	}
-	if state, changed := verifyHistory(state, c.next, inTransaction, h, time.Now().UnixMilli()); changed {
+	if state, changed := verifyHistory(state, c.next, inTransaction, h, f.broker.Now()); changed {
 		c.report = &state
 	}
 	c.position, c.ready = max(c.next, h.start), true

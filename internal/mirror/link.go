@@ -291,3 +291,11 @@ func (p *partition) fetchOffset() int64 {
 	}
 	return p.position
 }
+
+// stamp returns the broker's time at an earlier moment, in Unix milliseconds, or 0 for the zero time.
+func (l *link) stamp(at time.Time) int64 {
+	if at.IsZero() {
+		return 0
+	}
+	return l.broker.Now() - time.Since(at).Milliseconds()
+}

@@ -1,0 +1,85 @@
+// Package wallclock is the one source of a node's wall clock. Tests can offset it in a running process, so that they
+// never set the clock of the machine.
+package wallclock
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// Variable is the environment variable that names an offset file. The file holds a duration such as "192h" or "-30m".
+// A missing or empty file is no offset.
+const Variable = "RINGLOG_TEST_CLOCK_FILE"
+
+// pollInterval is how often Follow reads the offset file.
+const pollInterval = 50 * time.Millisecond
+
+// Clock is the system's wall clock plus an offset for tests. The zero value has no offset.
+type Clock struct {
+	path   string
+	log    *slog.Logger
+	offset atomic.Int64 // a time.Duration
+}
+
+// Open returns a clock with the offset in the file at path, or the system's clock if path is empty.
+func Open(path string, log *slog.Logger) (*Clock, error) {
+	c := &Clock{path: path, log: log}
+	if path == "" {
+		return c, nil
+	}
+	log.Warn("a test file controls this node's clock: never use this in production", "variable", Variable, "file", path)
+	return c, c.read()
+}
+
+// NowMillis returns the time in Unix milliseconds. It jumps when the clock is set.
+func (c *Clock) NowMillis() int64 {
+	return time.Now().UnixMilli() + time.Duration(c.offset.Load()).Milliseconds()
+}
+
+// Follow applies changes of the offset file until stop is closed. Without a file it returns at once.
+func (c *Clock) Follow(stop <-chan struct{}) {
+	if c.path == "" {
+		return
+	}
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-stop:
+			return
+		case <-ticker.C:
+			_ = c.read() // an unreadable file leaves the offset as it is
+		}
+	}
+}
+
+func (c *Clock) read() error {
+	content, err := os.ReadFile(c.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: %w", Variable, err)
+	}
+	var offset time.Duration
+	if text := strings.TrimSpace(string(content)); text != "" {
+		if offset, err = time.ParseDuration(text); err != nil {
+			return fmt.Errorf("%s: %s: %w", Variable, c.path, err)
+		}
+	}
+	if c.offset.Swap(int64(offset)) != int64(offset) {
+		c.log.Warn("this node's clock is offset for a test", "offset", offset, "file", c.path)
+	}
+	return nil
+}
+
+// WriteOffset replaces the offset file atomically.
+func WriteOffset(path string, offset time.Duration) error {
+	if err := os.WriteFile(path+".new", []byte(offset.String()), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}
