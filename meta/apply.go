@@ -29,6 +29,7 @@ func Apply(image *Image, index uint64, command Command) (*Image, Delta, Result, 
 		refused.Index = index
 		return &refused, Delta{Index: index}, nil, err
 	}
+	c.recordRevision(image, command)
 	return &next, c.delta, result, nil
 }
 

@@ -44,6 +44,7 @@ var commandTypes = map[commandKind]commandType{
 	kindStartController:     {FeatureRoles, frameVersionLevels, decodeStartController},
 	kindMarkLogsMade:        {FeatureDisks, frameVersionLevels, decodeMarkLogsMade},
 	kindReportOfflineLogs:   {FeatureDisks, frameVersionLevels, decodeReportOfflineLogs},
+	kindAdoptLogs:           {FeatureAdoption, FeatureAdoption.Level().frameVersion(), decodeAdoptLogs},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

@@ -21,6 +21,8 @@ const (
 	FeatureDynamicSettings
 	FeatureForwarding
 	FeatureRedriveMarks
+	FeatureRevisions
+	FeatureAdoption
 	featureCount
 )
 
@@ -55,6 +57,8 @@ var featureTable = [featureCount]struct {
 	FeatureDynamicSettings:   {"dynamic-settings", 2, onDemand, "Changes of cleaner, producer expiry, per-address and assignment settings without a restart"},
 	FeatureForwarding:        {"forwarding", 2, onDemand, "Every broker takes writes that other brokers forward from HTTP and custom frontends"},
 	FeatureRedriveMarks:      {"redrive-marks", 3, whenFinalized, "Queues remember across restarts and failovers which dead letters were re-driven out of order"},
+	FeatureRevisions:         {"revisions", 3, whenFinalized, "Nodes recognize every metadata change that a restored quorum has lost"},
+	FeatureAdoption:          {"adoption", 3, onDemand, "Logs that no metadata lists can become a topic"},
 }
 
 // Features returns all features in the order of their levels.

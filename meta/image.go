@@ -39,7 +39,8 @@ type Image struct {
 	incarnations   uint32           // the last one given to a member
 	level          FeatureLevel     // 0 until the first RaiseLevel
 	generation     [16]byte
-	recoveredIDs   int64 // see ProducerIDFloor
+	recoveredIDs   int64      // see ProducerIDFloor
+	revisions      []Revision // oldest first
 }
 
 // Tombstone remembers the log of a deleted partition until every broker that
