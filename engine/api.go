@@ -99,6 +99,9 @@ type Options struct {
 	DiskTimeout time.Duration
 	// DiskFailed, if set, is called once for each disk that goes offline, also during New. It must not block.
 	DiskFailed func(index int, cause error)
+	// RecordDisk, if set, is told that a log is about to leave the disk with the index from for the one with the index to.
+	// An error ends the move. If the log then stays, it is called again with from as both. It may block for a bounded time.
+	RecordDisk func(id LogID, from, to int) error
 	// Tail holds appended bytes until they are durable and, after that, as
 	// evictable cache for readers at the tail.
 	Tail *buffer.Pool

@@ -229,7 +229,7 @@ func (e *Engine) CreateOn(ctx context.Context, spec LogSpec, index int) (*Log, e
 
 // createLog makes a log's place durable before the log is made.
 func (e *Engine) createLog(ctx context.Context, spec LogSpec, wanted *volume) (*Log, error) {
-	if err := e.interruptedMove(spec); err != nil {
+	if err := e.unavailable(spec); err != nil {
 		return nil, err
 	}
 	claimed := e.claim(spec.ID, wanted)

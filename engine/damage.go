@@ -73,6 +73,7 @@ func (l *Log) noteDamages() {
 	}
 	l.shard.counters.damages.Add(n - l.damagesCounted)
 	l.damagesCounted = n
+	l.publishQuarantined()
 	l.restate()
 }
 
@@ -110,7 +111,10 @@ func (l *Log) damageAt(offset int64) *damage {
 // openToRead opens the file of a segment that the log has. One that is not there is damage: all of it,
 // unless an interrupted move may have renamed the directory.
 func (l *Log) openToRead(j *job, f *segmentFile) error {
-	err := j.shard.files.open(j, f)
+	err := fs.ErrNotExist
+	if !f.absent {
+		err = j.shard.files.open(j, f)
+	}
 	if errors.Is(err, fs.ErrNotExist) && !f.gone && l.closed == nil && f.named && len(j.shard.engine.mover.undecided(l.id)) == 0 {
 		return l.noteDamage(f, f.begin(), f.end(), errVanished)
 	}

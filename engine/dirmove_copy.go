@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -11,6 +12,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/record"
 )
 
 // errCopyOutdated ends a round because a file changed under it.
@@ -218,7 +220,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 			return err
 		}
 		if c.records && !c.corrupt && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
-			if !c.damaged {
+			if !c.damaged || m.detached { // a paused log cannot quarantine
 				j.shard.counters.rereads.Add(1)
 				m.recheck = true
 				*c = fileCopy{fileVersion: c.fileVersion, damaged: true}
@@ -246,21 +248,48 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 	return nil
 }
 
-// reportCorruption logs a stored batch that fails its checksum, and has the log quarantine it. A paused log does that
-// at the next read or scrub.
+// reportCorruption logs a stored batch that fails its checksum, and has the log quarantine it and all further
+// ones in the segment. The log is not paused before that is done.
 func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 	l := m.log
 	j.shard.logger.Error("a log that is being moved has corrupt batches, which are copied as they are", "log", l.label, "file", f.path(), "offset", offset)
-	if m.detached {
-		return
-	}
 	l.jobs++
 	j.shard.start("check "+l.label, func(j *job) {
 		if !l.ended(f) {
 			_ = l.findDamage(j, f, offset) // it logs and counts what it finds
+			l.findFurtherDamage(j, f, offset)
 		}
 		l.jobs--
 	})
+}
+
+// findFurtherDamage follows the batches of f from the end of the quarantined range at offset, and quarantines each further one.
+func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset int64) {
+	f.pins++
+	defer func() { f.pins-- }()
+	gen, limit, index := l.gen, l.storedEnd(f), f.index
+	if index == nil {
+		index = l.loadIndex(j, f)
+	}
+	for d := l.damageAt(offset); d != nil && d.file == f && d.to.position < limit; d = l.damageAt(offset) {
+		var w walker
+		offset = d.to.offset
+		end, reason, err := w.walk(j, f, d.to.position, limit, func(batch record.Batch, _ int64) bool {
+			follows := l.follows(batch, offset) == nil
+			if follows {
+				offset = batch.LastOffset() + 1
+			}
+			return follows
+		})
+		if err != nil || end >= limit {
+			return
+		}
+		to, err := l.resume(j, f, &chain{index: &segment.Index{Position: end}, known: index, agrees: index != nil}, limit)
+		if err != nil || l.ended(f) || l.gen != gen {
+			return
+		}
+		_ = l.noteDamage(f, mark{position: end, offset: offset}, to, cmp.Or(reason, errMisplaced))
+	}
 }
 
 // readChunk fills data with the bytes from from to to, followed by zeros: a recycled file has old batches there.

@@ -37,6 +37,7 @@ type dirMove struct {
 	buffers        [2][]byte
 	writing        *call // uses buffers[1]
 	flushing       bool
+	recorded       bool // Options.RecordDisk has been called
 	recheck        bool // a file has failed its check in this round, and is copied again before any pause
 
 	held       *moving // the requests that wait, while the log is paused
@@ -83,7 +84,19 @@ func (m *dirMove) run(j *job) error {
 	if err != nil {
 		m.abort()
 	}
+	if err != nil && m.recorded && !m.keepCopy {
+		_ = m.recordDisk(j, m.from) // otherwise the log waits for both disks at the next startup
+	}
 	return err
+}
+
+// recordDisk calls Options.RecordDisk.
+func (m *dirMove) recordDisk(j *job, to *volume) error {
+	record := j.shard.engine.options.RecordDisk
+	if m.recorded = record != nil; !m.recorded {
+		return nil
+	}
+	return j.offload(func() error { return record(m.log.id, m.from.index, to.index) })
 }
 
 func (m *dirMove) copyAndSwitch(j *job) error {
@@ -104,6 +117,11 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 		}
 		if left := m.remaining(); m.recheck || left > pauseBytesMax || left > pauseBytes && left < before-before/8 {
 			continue
+		}
+		if !m.recorded {
+			if err := cmp.Or(m.recordDisk(j, m.to), m.obstacle()); err != nil {
+				return err
+			}
 		}
 		if switched, err := m.trySwitch(j, limit); switched || err != nil {
 			return err

@@ -20,6 +20,7 @@ type Engine struct {
 	registry  registry
 	assigned  assignments
 	mover     mover
+	withheld  sync.Map     // LogID to *offlineError
 	phases    []StartPhase // of New
 	recovered Recovered    // by New
 
@@ -260,7 +261,7 @@ func (e *Engine) Log(id LogID) (*Log, bool) { return e.registry.get(id) }
 
 // Open implements API.
 func (e *Engine) Open(ctx context.Context, spec LogSpec) (*Log, error) {
-	if err := e.interruptedMove(spec); err != nil {
+	if err := e.unavailable(spec); err != nil {
 		return nil, err
 	}
 	v, err := e.locate(spec.ID)

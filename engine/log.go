@@ -28,6 +28,7 @@ type Log struct {
 		start, stable, highWatermark, durable, written, next atomic.Int64
 		unstableMillis                                       atomic.Int64 // when unstable got its value
 		transactions                                         atomic.Pointer[TransactionView]
+		quarantined                                          atomic.Pointer[[]OffsetRange]
 	}
 	usage usage // see Usage
 
@@ -125,6 +126,7 @@ type segmentFile struct {
 	prepared int64 // bytes reserved in the file
 	limit    int64 // no write may pass it before a checkpoint with a higher one is durable
 	recycled bool  // the file holds older batches behind the end
+	absent   bool  // the file was missing or empty when the log was opened
 
 	appendedAt time.Duration // on the shard's clock: the last append, if it was witnessed; else when the file became known
 	witnessed  bool          // by this life of the broker

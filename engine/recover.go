@@ -83,6 +83,7 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	if !l.active.Sealed {
 		l.active.AppendedMillis = r.lastAppend()
 	}
+	l.quarantineAbsent()
 	if err := l.loadTail(j, &r.walker); err != nil {
 		return err
 	}
@@ -113,7 +114,8 @@ type recovery struct {
 	checkpoint    segment.CheckpointLog
 	hasCheckpoint bool
 	snapshots     []int64 // offsets of the snapshot files, ascending
-	missing       error   // a sealed segment is not there, or is short
+	missing       error   // a segment that the log cannot do without is not there, or is short
+	tolerant      bool    // toleratesAbsent has returned true
 	indexed       mark    // what the stored index of the last segment read covers
 	refuted       mark    // the same of one whose segment is not what it says
 	stopped       error   // why the last scan ended where it did, as walk has it
@@ -147,9 +149,11 @@ func (r *recovery) takeFiles(j *job) error {
 		f.Summary = r.manifest.Segments[i]
 		f.renamed, f.named = true, true
 		size, there := sizes[f.name]
-		if !there {
+		switch emptied := f.Sealed && size == 0 && f.Bytes > 0; {
+		case (!there || emptied) && r.takeAbsent(f, i):
+		case !there:
 			r.miss(f, "is missing")
-		} else if f.Sealed && size < f.Bytes {
+		case f.Sealed && size < f.Bytes:
 			r.miss(f, fmt.Sprintf("has %d bytes instead of %d", size, f.Bytes))
 		}
 		f.prepared = plan.RoundDown(size)

@@ -143,6 +143,10 @@ func (r *recovery) replayFrom(j *job, from int64) error {
 		if limit == 0 || f.NextOffset <= from {
 			continue
 		}
+		if f.absent {
+			l.replica.Missed()
+			continue
+		}
 		position, next := int64(0), f.BaseOffset
 		if from > f.BaseOffset {
 			x, err := l.indexOf(j, f)

@@ -232,6 +232,9 @@ func (l *Log) recycle(j *job, f *segmentFile) error {
 	spare := l.newFile(segment.PreparedName(l.number))
 	spare.prepared, spare.recycled = f.prepared, true
 	renamed := j.rename(f.path(), spare.path())
+	if errors.Is(renamed, fs.ErrNotExist) { // somebody has removed it
+		return l.shard.files.close(j, f)
+	}
 	if renamed != nil && !isShortage(renamed) {
 		return renamed
 	}

@@ -78,6 +78,8 @@ type LogState struct {
 	Err error
 	// Damage describes a range that is corrupt or repeatedly unreadable. The rest of the log still works.
 	Damage error
+	// Unreadable counts the offsets that are quarantined.
+	Unreadable int64
 	// NoSpace counts the appends that were rejected for lack of space.
 	NoSpace int64
 }
@@ -185,6 +187,9 @@ func (l *Log) publishState() {
 	}
 	if len(l.damages) > 0 {
 		state.Damage = l.damages[0].err
+		for _, r := range l.Quarantined() {
+			state.Unreadable += r.To - r.From
+		}
 	}
 	if !slices.Equal(state.Epochs, l.epochs) {
 		state.Epochs = slices.Clone(l.epochs)

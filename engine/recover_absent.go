@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+
+	"ringlog/engine/segment"
+)
+
+// A log opens although files of segments before its last one were removed or emptied: the manifest says which offsets
+// they held, and the log end does not depend on them. These offsets are quarantined. The start offset and the manifest
+// stay as they are, so no other replica deletes anything, and a file that is put back is used at the next startup.
+
+// toleratesAbsent reports whether the manifest is known to be the current one. A segment file that it does not name
+// may mean that it is older than the files, and that the absent segments were replaced by those.
+func (r *recovery) toleratesAbsent() bool {
+	m := r.manifest
+	if m.State == segment.Cutting {
+		return false
+	}
+	first, last := m.Segments[0].BaseOffset, m.Segments[len(m.Segments)-1].BaseOffset
+	checkpoint, known := r.log.shard.keeper.checkpointOf(r.log, m)
+	if known && checkpoint.Segment > last {
+		return false
+	}
+	named := make(map[string]bool, len(m.Segments))
+	for i := range m.Segments {
+		named[m.Segments[i].Name(segment.LogSuffix)] = true
+	}
+	for _, entry := range r.entries {
+		offset, _, suffix, ok := segment.ParsePassName(entry.Name)
+		deleted, unfinishedRoll := offset < first, offset > last && known
+		if ok && suffix == segment.LogSuffix && !named[entry.Name] && !deleted && !unfinishedRoll {
+			return false
+		}
+	}
+	return true
+}
+
+// takeAbsent accepts f, the ith segment of the manifest, without its file. It reports whether that is possible.
+func (r *recovery) takeAbsent(f *segmentFile, i int) bool {
+	segments := r.log.segments
+	if r.missing != nil || i == len(r.manifest.Segments)-1 || i > 0 && !segments[i-1].Sealed {
+		return false
+	}
+	if r.tolerant = r.tolerant || r.toleratesAbsent(); !r.tolerant {
+		return false
+	}
+	if !f.Sealed { // a crash came between its roll and its seal
+		f.Sealed, f.NextOffset = true, r.manifest.Segments[i+1].BaseOffset
+	}
+	f.absent = true
+	return true
+}
+
+// quarantineAbsent reports the offsets of the segments that have no file.
+func (l *Log) quarantineAbsent() {
+	for _, f := range l.segments {
+		if f.absent && f.NextOffset > l.start {
+			_ = l.noteDamage(f, f.begin(), f.end(), errVanished)
+		}
+	}
+}
+
+// OffsetRange is the offsets from From up to, but not including, To.
+type OffsetRange struct{ From, To int64 }
+
+// Quarantined returns the offsets that are known to be corrupt or missing, in ascending order and with adjacent ranges
+// joined. The result must not be modified. It is safe for concurrent use.
+func (l *Log) Quarantined() []OffsetRange {
+	if ranges := l.published.quarantined.Load(); ranges != nil {
+		return *ranges
+	}
+	return nil
+}
+
+func (l *Log) publishQuarantined() {
+	if len(l.damages) == 0 {
+		l.published.quarantined.Store(nil)
+		return
+	}
+	var all, joined []OffsetRange
+	for _, d := range l.damages {
+		if from := max(d.from.offset, l.start); from < d.to.offset {
+			all = append(all, OffsetRange{from, d.to.offset})
+		}
+	}
+	slices.SortFunc(all, func(a, b OffsetRange) int { return cmp.Compare(a.From, b.From) })
+	for _, r := range all {
+		if n := len(joined) - 1; n >= 0 && r.From <= joined[n].To {
+			joined[n].To = max(joined[n].To, r.To)
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	l.published.quarantined.Store(&joined)
+}
