@@ -112,6 +112,7 @@ type Broker struct {
 	shares         shares
 	lag            lagWatch
 	txns           transactions
+	salvage        salvager
 	drains         drains
 	preferredDisks diskPreferences
 	produceStages  stages.Recorder
@@ -164,6 +165,7 @@ func New(o Options) *Broker {
 	b.shares.broker, b.shares.groups = b, map[string]*shareGroup{}
 	b.lag.init(b, givenNow)
 	b.calls.init(b)
+	b.salvage.init(b)
 	return b
 }
 
@@ -186,6 +188,7 @@ func (b *Broker) Close() {
 		service.Close()
 	}
 	b.reconciler.retry.Wait()
+	b.salvage.running.Wait()
 	b.checkers.wait()
 	b.txns.stop()
 }

@@ -81,6 +81,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	go r.retryOffline()
 	r.retry.Go(r.createDeferred)
 	r.retry.Go(r.remover.run)
+	r.retry.Go(b.salvage.run)
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.reportCreatedLogs)

@@ -28,7 +28,8 @@ type Engine struct {
 	// it does a turn of all itself (Stepper).
 	drive func() error
 
-	staging atomic.Bool // see EnableStaging
+	staging   atomic.Bool // see EnableStaging
+	reclaimer atomic.Pointer[Reclaimer]
 
 	spare spareReads // answers that wait for their consumers
 

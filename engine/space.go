@@ -294,6 +294,10 @@ func extend(j *job, f *segmentFile, to int64) error {
 	defer j.shard.space.give(bytes)
 	op := disk.Operation{Kind: disk.Preallocate, File: f.file, Offset: f.prepared, Length: to - f.prepared}
 	err := j.do(&op)
+	if isFull(err) && j.shard.space.reclaim(j, bytes) {
+		op = disk.Operation{Kind: disk.Preallocate, File: f.file, Offset: op.Offset, Length: op.Length}
+		err = j.do(&op)
+	}
 	if err == nil && j.shard.options.Prewrite {
 		err = prewrite(j, f, to)
 	}

@@ -23,6 +23,7 @@ const (
 	FeatureRedriveMarks
 	FeatureRevisions
 	FeatureAdoption
+	FeatureSalvage
 	featureCount
 )
 
@@ -59,6 +60,7 @@ var featureTable = [featureCount]struct {
 	FeatureRedriveMarks:      {"redrive-marks", 3, whenFinalized, "Queues remember across restarts and failovers which dead letters were re-driven out of order"},
 	FeatureRevisions:         {"revisions", 3, whenFinalized, "Nodes recognize every metadata change that a restored quorum has lost"},
 	FeatureAdoption:          {"adoption", 3, onDemand, "Logs that no metadata lists can become a topic"},
+	FeatureSalvage:           {"salvage", 3, whenFinalized, "Records that a replica has to give up are set aside instead of deleted"},
 }
 
 // Features returns all features in the order of their levels.

@@ -16,6 +16,11 @@ func (id TopicID) String() string { return base64.RawURLEncoding.EncodeToString(
 // MarshalText writes the id as String does, so that JSON for people has it so.
 func (id TopicID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
+// UnmarshalText reads what MarshalText wrote.
+func (id *TopicID) UnmarshalText(text []byte) error {
+	return unmarshalID(id[:], text, base64.RawURLEncoding.DecodeString)
+}
+
 // IsZero reports whether id is "no topic".
 func (id TopicID) IsZero() bool { return id == TopicID{} }
 
@@ -29,6 +34,18 @@ func (id LogID) String() string { return hex.EncodeToString(id[:]) }
 
 // MarshalText writes the id as String does.
 func (id LogID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
+
+// UnmarshalText reads what MarshalText wrote.
+func (id *LogID) UnmarshalText(text []byte) error { return unmarshalID(id[:], text, hex.DecodeString) }
+
+func unmarshalID(id, text []byte, decode func(string) ([]byte, error)) error {
+	decoded, err := decode(string(text))
+	if err != nil || len(decoded) != len(id) {
+		return fmt.Errorf("meta: invalid id %q", text)
+	}
+	copy(id, decoded)
+	return nil
+}
 
 // DrawTopicID draws a random (version 4) topic id. Like Kafka it never returns
 // a reserved one, nor one whose text begins with '-', which tools would take

@@ -46,6 +46,8 @@ type Options struct {
 	// DeleteLimit, if set, returns how far a follower may now delete the offsets [from, to) that its leader has deleted.
 	// It must not block. The follower asks again at every tick.
 	DeleteLimit func(topic meta.TopicID, partition int32, from, to int64) int64
+	// SetAside, if set, stores records before a follower truncates them.
+	SetAside SetAside
 	// Stored, if set, is the metadata that was on this broker's disk at startup, including uncommitted entries.
 	Stored *meta.Image
 	// Wake asks for a call of Step. It is called from any goroutine.

@@ -1,0 +1,174 @@
+package broker
+
+import (
+	"context"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/salvage"
+	"ringlog/record"
+)
+
+const (
+	// salvageInterval is how often salvage is checked against its limits, deleted topics and cordoned disks.
+	salvageInterval = time.Second
+	// salvageReadBytes is the size of one read of a log that is being set aside.
+	salvageReadBytes = 1 << 20
+)
+
+// salvager connects the salvage store to the engine, the metadata and replication.
+type salvager struct {
+	broker *Broker
+	store  *salvage.Store
+	// running counts the goroutines that replication has started.
+	running sync.WaitGroup
+}
+
+func (s *salvager) init(b *Broker) {
+	s.broker = b
+	s.store = salvage.NewStore(salvage.Options{
+		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: func() (int64, bool) { return 0, false }, Logger: b.log,
+		Limits: func() salvage.Limits {
+			d := b.Defaults()
+			return salvage.Limits{Bytes: configInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: configInteger(d, "ringlog.salvage.retention.ms")}
+		},
+	})
+	if store, isEngine := b.engine.(*engine.Engine); isEngine {
+		store.SetReclaimer(s)
+	}
+}
+
+func (s *salvager) disks() (disks []salvage.Disk) {
+	store, isEngine := s.broker.engine.(*engine.Engine)
+	for _, d := range s.broker.disks() {
+		disk := salvage.Disk{Directory: d.Directory, Offline: d.Err != nil, Cordoned: d.Cordoned}
+		if isEngine {
+			disk.FreeBytesMin = store.FreeBytesMin(d.Index)
+		}
+		disks = append(disks, disk)
+	}
+	return disks
+}
+
+// Reclaimable implements engine.Reclaimer.
+func (s *salvager) Reclaimable(disk int) bool { return s.store.Reclaimable(disk) }
+
+// Reclaim implements engine.Reclaimer.
+func (s *salvager) Reclaim(disk int, freeBytes int64) {
+	directory := s.broker.disks()[disk].Directory
+	s.store.Reclaim(disk, func() int64 {
+		info, err := fsinfo.Of(directory)
+		if err != nil || info.TotalBytes == 0 {
+			return freeBytes
+		}
+		return freeBytes - info.FreeBytes
+	})
+}
+
+// run maintains the store until the broker closes. Moves have their own goroutine, because they can take long.
+func (s *salvager) run() {
+	b := s.broker
+	if store, isEngine := b.engine.(*engine.Engine); isEngine && len(b.disks()) > 1 {
+		b.reconciler.retry.Go(func() {
+			for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
+				s.store.LeaveCordonedDisks(b.closing, store.PickDisk)
+			}
+		})
+	}
+	for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
+		s.store.Expire()
+	}
+}
+
+// setAside implements replication.SetAside.
+func (s *salvager) setAside(log *engine.Log, request salvage.Request, done func(undo func(), err error)) {
+	b := s.broker
+	s.running.Go(func() {
+		disk, id := log.Disk(), ""
+		source, err := salvage.NewSource(b.logDirectory(disk, log.ID().String()), b.openForSalvage(log))
+		if err == nil {
+			id, err = s.store.Add(b.closing, disk, request, source)
+		}
+		done(func() { s.withdraw(id) }, err)
+	})
+}
+
+// withdraw drops an entry whose records have stayed in their log.
+func (s *salvager) withdraw(id string) {
+	if id == "" {
+		return
+	}
+	s.running.Go(func() {
+		if err := s.store.Drop(id); err == nil {
+			s.broker.log.Info("salvage dropped: the leader changed and the log keeps its records", "id", id)
+		}
+	})
+}
+
+// logDirectory returns the path of a directory on a disk, or "" if the disk has no real files.
+func (b *Broker) logDirectory(disk int, name string) string {
+	root := b.disks()[disk].Directory
+	if root == "" {
+		return ""
+	}
+	return filepath.Join(root, name)
+}
+
+func (b *Broker) openForSalvage(log *engine.Log) *salvage.OpenLog {
+	return &salvage.OpenLog{State: log.State(), Read: func(ctx context.Context, offset int64, visit func(record.Batch) error) error {
+		for {
+			part := engine.ReadPart{Log: log, Offset: offset, BytesMax: salvageReadBytes, Bound: engine.BoundNext}
+			read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: salvageReadBytes, Aside: true}
+			if err := b.awaitRead(ctx, read); err != nil {
+				return err
+			}
+			var batches []byte // a copy, so that a slow disk pins none of the engine's memory
+			for _, piece := range read.Parts[0].Batches {
+				batches = append(batches, piece...)
+			}
+			final := len(batches) > 0 || offset >= read.Parts[0].Frontiers.Next
+			if read.Release(); final {
+				_, _, err := visitAll([][]byte{batches}, offset, func(batch record.Batch) (bool, error) { return true, visit(batch) })
+				return err
+			}
+			sleep(ctx, emptyAnswerPause)
+		}
+	}}
+}
+
+// Salvage lists what this broker has set aside, evicted, or failed to set aside. It waits for no disk.
+func (b *Broker) Salvage() salvage.Report {
+	report, image := b.salvage.store.Report(), b.Image()
+	name := func(e *salvage.Entry) {
+		if topic, ok := image.TopicByID(e.TopicID); ok {
+			e.Topic = topic.Name // a corrupt header has none
+		}
+	}
+	for i := range report.Entries {
+		name(&report.Entries[i])
+	}
+	for i := range report.Evictions {
+		name(&report.Evictions[i].Entry)
+	}
+	return report
+}
+
+// ReadSalvage returns about bytesMax of an entry's batches from offset on, and at least one unless the entry ends.
+func (b *Broker) ReadSalvage(id string, offset int64, bytesMax int) (salvage.Page, error) {
+	return b.salvage.store.Read(id, offset, bytesMax)
+}
+
+// MarkSalvageReplayed durably notes that an entry's records were written to a topic again. It is then evicted first.
+func (b *Broker) MarkSalvageReplayed(id string) error { return b.salvage.store.MarkReplayed(id) }
+
+// DropSalvage deletes an entry or acknowledges its eviction. Given the id of a salvage.Held log, it deletes that log.
+func (b *Broker) DropSalvage(id string) error {
+	if err := b.salvage.store.Drop(id); err != nil {
+		return err
+	}
+	b.log.Warn("salvage dropped on request", "id", id)
+	return nil
+}

@@ -1,0 +1,140 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// Request asks to set aside the records of a log from an offset on.
+type Request struct {
+	Topic     string
+	TopicID   meta.TopicID
+	Partition int32
+	Log       meta.LogID
+	From      int64
+	Reason    Reason
+	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted.
+	Accepted bool
+}
+
+// Add durably stores the records of source on the disk with that index. Only if it succeeds may the log lose them.
+// It returns the id of the entry, or "" if there are no records or an earlier attempt has stored them.
+func (s *Store) Add(ctx context.Context, disk int, request Request, source *Source) (id string, err error) {
+	from := max(request.From, source.start)
+	h := &header{disk: disk}
+	h.Entry = Entry{
+		Broker: s.options.Broker, Topic: request.Topic, TopicID: request.TopicID, Partition: request.Partition, Log: request.Log,
+		From: from, Millis: s.options.Now(), Reason: request.Reason, Accepted: request.Accepted,
+	}
+	if agreed, ok := s.options.AgreedTime(); ok {
+		h.Millis, h.AgedFrom = agreed, agreed
+	}
+	publish := func(w *staging, summary *summary) (err error) {
+		h.ID = summary.finish(source.end)
+		id, err = s.publish(h, w.directory)
+		return err
+	}
+	err = s.stage(ctx, disk, func(ctx context.Context, w *staging) error {
+		if err := w.copy(ctx, source, from, request.Reason == ReasonRefill || request.Reason == ReasonRemovedReplica); err != nil {
+			return err
+		}
+		summary := newSummary(h)
+		if err := summary.addFiles(ctx, w.directory); err != nil {
+			return err
+		}
+		return publish(w, summary)
+	})
+	if request.Accepted && errors.Is(err, ErrNoRoom) {
+		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
+			h.Cause = CauseSize
+		}
+		err = s.stage(ctx, disk, func(_ context.Context, w *staging) error {
+			summary := newSummary(h)
+			err := source.each(ctx, from, source.limit, func(batch record.Batch) error {
+				summary.add(batch)
+				h.Bytes += int64(len(batch))
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			return publish(w, summary)
+		})
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot set aside %s-%d from offset %d: %w", request.Topic, request.Partition, from, err)
+	}
+	if id != "" {
+		s.finishAdd(h)
+	}
+	return id, nil
+}
+
+// publish makes a staged entry durable and lists it, unless it is empty or a duplicate.
+func (s *Store) publish(h *header, staged string) (id string, err error) {
+	d := s.disks[h.disk]
+	if h.From == h.To {
+		return "", nil
+	}
+	for _, other := range s.list() {
+		if other.ID != h.ID && !other.contains(h) {
+			continue
+		}
+		_, err := s.find(other.ID)
+		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && other.intact()) {
+			// A process that was killed may have renamed it without an fsync.
+			return "", syncDirectory(filepath.Dir(other.Directory))
+		}
+		if err == nil && other.ID == h.ID {
+			if err := s.Drop(other.ID); err != nil {
+				return "", err
+			}
+		}
+	}
+	s.mu.Lock()
+	s.sequence++
+	h.Sequence = s.sequence
+	s.mu.Unlock()
+	if h.Directory = filepath.Join(d.directory, h.directoryName()); h.evicted() {
+		h.Index, h.Uncommitted = nil, nil
+	}
+	if err := h.write(staged); err != nil {
+		return "", err
+	}
+	if err := discard(h.Directory); err != nil { // left by an attempt whose fsync failed
+		return "", err
+	}
+	if err := renameDurably(staged, h.Directory); err != nil {
+		return "", err
+	}
+	s.put(h)
+	return h.ID, nil
+}
+
+// contains reports whether h has all the records of other. That happens when a truncation is interrupted, and repeated
+// at another offset for a new leader.
+func (h *header) contains(other *header) bool {
+	return h.Log == other.Log && h.To == other.To && h.LastEpoch == other.LastEpoch && h.LastCRC == other.LastCRC &&
+		h.From <= other.From && len(h.Gaps) == 0 && !h.evicted()
+}
+
+// finishAdd reports a new entry, and drops the entries that it contains.
+func (s *Store) finishAdd(h *header) {
+	if h.evicted() {
+		s.reportEviction(h)
+		return
+	}
+	s.options.Logger.Warn("records set aside as salvage", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
+		"records", h.Records, "bytes", h.Bytes, "reason", h.Reason, "accepted", h.Accepted, "remedy", "run ringlog salvage list")
+	for _, other := range s.list() {
+		if other.ID != h.ID && !other.evicted() && h.contains(other) {
+			s.logFailure(s.Drop(other.ID))
+		}
+	}
+	s.evictBySize()
+}

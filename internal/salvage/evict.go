@@ -1,0 +1,159 @@
+package salvage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+const (
+	// entriesMax bounds the number of entries, and that of evictions.
+	entriesMax = 20_000
+	// abandonWait bounds how long Reclaim waits for unfinished entries to release their space.
+	abandonWait = 5 * time.Second
+)
+
+// evictable returns the entries on online disks in the order of eviction: replayed ones, then the oldest.
+func (s *Store) evictable() []*header {
+	var replayed, others []*header
+	disks := s.options.Disks()
+	for _, h := range s.list() {
+		switch {
+		case h.evicted() || disks[h.disk].Offline:
+		case h.Replayed:
+			replayed = append(replayed, h)
+		default:
+			others = append(others, h)
+		}
+	}
+	return append(replayed, others...)
+}
+
+// evict removes the records of an entry and keeps its header. The rename records the eviction, and works on a full disk.
+func (s *Store) evict(id string, cause Cause) error {
+	return s.change(id, func(h *header) error {
+		if h.evicted() {
+			return nil
+		}
+		if h.Replayed { // nothing is lost
+			s.options.Logger.Info("replayed salvage evicted", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "cause", cause)
+			s.evicted.Add(1)
+			return s.remove(h)
+		}
+		from := h.Directory
+		h.Cause, h.EvictedMillis, h.AgedFrom, h.Index, h.Uncommitted = cause, s.options.Now(), 0, nil, nil
+		if agreed, ok := s.options.AgreedTime(); ok {
+			h.EvictedMillis, h.AgedFrom = agreed, agreed
+		}
+		h.Directory = filepath.Join(filepath.Dir(from), h.directoryName())
+		if err := os.Rename(from, h.Directory); err != nil {
+			return fmt.Errorf("salvage: evict entry %s: %w", id, err)
+		}
+		s.put(h)
+		s.reportEviction(h)
+		return errors.Join(syncDirectory(filepath.Dir(from)), removeBatches(h.Directory), h.write(h.Directory))
+	})
+}
+
+func (s *Store) reportEviction(h *header) {
+	s.evicted.Add(1)
+	s.options.Logger.Warn("salvage evicted: its records are deleted", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
+		"records", h.Records, "bytes", h.Bytes, "cause", h.Cause, "accepted", h.Accepted)
+}
+
+func (s *Store) evictBySize() {
+	entries, excess := s.evictable(), -s.options.Limits().Bytes
+	for _, h := range entries {
+		excess += h.Bytes
+	}
+	for ; len(entries) > 0 && (excess > 0 || len(entries) > entriesMax); entries = entries[1:] {
+		s.logFailure(s.evict(entries[0].ID, CauseSize))
+		excess -= entries[0].Bytes
+	}
+}
+
+// Expire applies the limits. Without an agreed time nothing ages.
+func (s *Store) Expire() {
+	s.evictBySize()
+	now, agreed := s.options.AgreedTime()
+	ageMax, evictions := s.options.Limits().AgeMillis, 0
+	for _, h := range slices.Backward(s.list()) {
+		if h.evicted() {
+			evictions++
+		}
+		old := agreed && h.AgedFrom != 0 && now-h.AgedFrom > ageMax
+		switch {
+		case h.evicted() && (evictions > entriesMax || old && now-h.AgedFrom > evictionMillisMin):
+			s.logFailure(s.Drop(h.ID))
+		case old && !h.evicted():
+			s.logFailure(s.evict(h.ID, CauseAge))
+		case agreed && h.AgedFrom == 0:
+			s.logFailure(s.update(h.ID, func(h *header) { h.AgedFrom = now }))
+		}
+	}
+}
+
+// evictionMillisMin is how long an eviction stays listed even if entries expire sooner.
+const evictionMillisMin = 7 * 24 * 60 * 60 * 1000
+
+// DropTopics drops the entries and evictions of the topics that deleted accepts.
+func (s *Store) DropTopics(deleted func(meta.TopicID) bool) {
+	for _, h := range s.list() {
+		if !deleted(h.TopicID) {
+			continue
+		}
+		err := s.Drop(h.ID)
+		if s.logFailure(err); err == nil {
+			s.options.Logger.Info("salvage of a deleted topic dropped", "id", h.ID, "topic", h.Topic, "partition", h.Partition)
+		}
+	}
+}
+
+// Reclaimable reports, without blocking, whether Reclaim may help a disk. It stays true after the last eviction, because
+// another shard may not have seen the freed space yet.
+func (s *Store) Reclaimable(disk int) bool { return s.disks[disk].used.Load() }
+
+// Reclaim frees space on a disk until short, which returns the bytes that are missing, is satisfied. It first abandons
+// the entries that are being written, because their records are still in their logs.
+func (s *Store) Reclaim(disk int, short func() int64) {
+	if short() <= 0 {
+		return
+	}
+	s.mu.Lock()
+	unfinished := slices.Clone(s.disks[disk].staging)
+	s.mu.Unlock()
+	for _, w := range unfinished {
+		w.cancel(errDiskFull)
+	}
+	deadline := time.Now().Add(abandonWait)
+	for _, w := range unfinished {
+		select {
+		case <-w.done:
+		case <-time.After(time.Until(deadline)):
+		}
+	}
+	// Some file systems show freed space only later, so an entry counts with its size.
+	missing := short()
+	for _, h := range s.evictable() {
+		if h.disk != disk {
+			continue
+		}
+		if missing <= 0 || short() <= 0 {
+			return
+		}
+		s.logFailure(s.evict(h.ID, CauseSpace))
+		missing -= h.Bytes
+	}
+}
+
+// logFailure logs the failure of background work, which is repeated later.
+func (s *Store) logFailure(err error) {
+	if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrUnavailable) {
+		s.failures.Warn("cannot update salvage; retrying", "error", err)
+	}
+}

@@ -1,0 +1,200 @@
+package salvage
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/engine/segment"
+	"ringlog/record"
+)
+
+// OpenLog is a log that the engine has open. Only the engine has its newest records, which may be in no segment yet.
+type OpenLog struct {
+	State engine.LogState
+	// Read visits some batches from offset on, at least one if offset is below the log's end.
+	Read func(ctx context.Context, offset int64, visit func(record.Batch) error) error
+}
+
+// Source reads a log that nothing is appended to. It reads the segment files itself where the engine cannot, so it also
+// finds the records after corruption or a missing segment, and those of a log without a manifest.
+type Source struct {
+	directory string
+	open      *OpenLog
+	segments  []sourceSegment
+	// Offsets below start were deleted, and those from limit on do not belong to the log. It had all those below end.
+	start, end, limit int64
+}
+
+type sourceSegment struct {
+	name string
+	base int64
+	// sealedEnd is the end offset of a segment that is complete and durable, else 0.
+	sealedEnd int64
+}
+
+// NewSource reads the manifest in a log's directory. open is nil unless the engine has the log open. directory is empty
+// for a log without real files.
+func NewSource(directory string, open *OpenLog) (*Source, error) {
+	s := &Source{directory: directory, open: open, limit: math.MaxInt64}
+	if directory != "" {
+		if err := s.findSegments(); err != nil {
+			return nil, err
+		}
+	}
+	if open != nil {
+		s.start, s.end = max(s.start, open.State.Start), max(s.end, open.State.Next)
+		if open.State.Err == nil {
+			s.limit = open.State.Next
+		}
+	}
+	s.end = min(s.end, s.limit)
+	return s, nil
+}
+
+func (s *Source) findSegments() error {
+	var manifest *segment.Manifest
+	content, err := os.ReadFile(filepath.Join(s.directory, segment.ManifestName))
+	if err == nil {
+		manifest, err = segment.DecodeManifest(content)
+	}
+	if errors.Is(err, segment.ErrNewerFormat) {
+		return err
+	} else if err != nil {
+		s.segments, err = listSegments(s.directory)
+		return err
+	}
+	if s.start = manifest.Start; manifest.State == segment.Cutting {
+		s.limit = manifest.Cut
+	}
+	for _, summary := range manifest.Segments {
+		found := sourceSegment{name: summary.Name(segment.LogSuffix), base: summary.BaseOffset}
+		if summary.Sealed {
+			found.sealedEnd = summary.NextOffset
+		}
+		s.segments, s.end = append(s.segments, found), summary.BaseOffset
+	}
+	return nil
+}
+
+// listSegments returns the segment files in a directory, which may be missing, in offset order.
+func listSegments(directory string) (segments []sourceSegment, err error) {
+	entries, err := os.ReadDir(directory) // names begin with the zero-padded offset
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, entry := range entries {
+		if base, _, suffix, ok := segment.ParsePassName(entry.Name()); ok && suffix == segment.LogSuffix {
+			segments = append(segments, sourceSegment{name: entry.Name(), base: base})
+		}
+	}
+	return segments, err
+}
+
+// each visits the intact batches that overlap the offsets [from, to), in order.
+func (s *Source) each(ctx context.Context, from, to int64, visit func(record.Batch) error) error {
+	next, to := max(from, s.start), min(to, s.limit)
+	take := func(batch record.Batch) error {
+		if batch.LastOffset() < next || batch.BaseOffset() >= to {
+			return context.Cause(ctx)
+		}
+		next = batch.LastOffset() + 1
+		if err := visit(batch); err != nil {
+			return err
+		}
+		return context.Cause(ctx)
+	}
+	askEngine := func() error {
+		for s.open != nil && next < min(to, s.open.State.Next) {
+			before := next
+			err := s.open.Read(ctx, next, take)
+			if errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrUnreadable) || errors.Is(err, engine.ErrOffsetOutOfRange) || err == nil && next == before {
+				break
+			} else if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := askEngine(); err != nil {
+		return err
+	}
+	for i, f := range s.segments {
+		limit := to
+		if i+1 < len(s.segments) && s.segments[i+1].base > f.base {
+			limit = min(to, s.segments[i+1].base)
+		}
+		if next >= limit || f.base >= limit {
+			continue
+		}
+		err := scanFile(filepath.Join(s.directory, f.name), place{Offset: f.base}, limit, func(batch record.Batch, _ int64) error { return take(batch) })
+		if err != nil {
+			return err
+		}
+	}
+	if s.open != nil {
+		next = max(next, s.open.State.TailStart)
+	}
+	return askEngine()
+}
+
+// History describes the log that takes the place of a Source.
+type History struct {
+	Epochs     engine.Epochs
+	Start, End int64
+}
+
+// accountsFor reports whether the log has the offset under that leader epoch, or has deleted it.
+func (h History) accountsFor(offset int64, epoch int32) bool {
+	if offset < h.Start || offset >= h.End {
+		return offset < h.Start
+	}
+	for _, e := range slices.Backward(h.Epochs) {
+		if e.Start <= offset {
+			return e.Epoch == epoch
+		}
+	}
+	return false
+}
+
+// Divergence is the suffix of a Source that another log lacks, or holds under other leader epochs.
+type Divergence struct {
+	From      int64
+	LastEpoch int32
+}
+
+// Diverges compares the log with its successor. Logs that agree on the epoch of an offset agree on everything below it,
+// so it searches from the end, and usually reads one segment at most.
+func (s *Source) Diverges(ctx context.Context, current History) (d Divergence, found bool, err error) {
+	if o := s.open; o != nil && o.State.Err == nil && current.accountsFor(o.State.Next-1, o.State.Epochs.Last()) {
+		return d, false, nil
+	}
+	d.From = s.start
+	to, last, agreed := s.limit, int64(-1), false
+	for i := len(s.segments) - 1; !agreed && to > s.start; i-- {
+		from := s.start
+		if i >= 0 {
+			from = s.segments[i].base
+		}
+		err := s.each(ctx, from, to, func(batch record.Batch) error {
+			switch {
+			case current.accountsFor(batch.LastOffset(), batch.LeaderEpoch()):
+				d.From, agreed = batch.LastOffset()+1, true
+			case batch.RecordCount() > 0 && batch.LastOffset() > last:
+				last, d.LastEpoch = batch.LastOffset(), batch.LeaderEpoch()
+			}
+			return nil
+		})
+		if err != nil {
+			return d, false, err
+		}
+		to = from
+	}
+	d.From = max(d.From, current.Start)
+	return d, last >= d.From, nil
+}

@@ -1,0 +1,141 @@
+package salvage
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"ringlog/engine/plan"
+	"ringlog/engine/segment"
+	"ringlog/internal/base/fsinfo"
+	"ringlog/record"
+)
+
+// stagingMax is how many entries are written to one disk at a time.
+const stagingMax = 4
+
+var (
+	errTooLarge = fmt.Errorf("%w: they exceed ringlog.salvage.max.bytes", ErrNoRoom)
+	errDiskFull = fmt.Errorf("%w: the disk is nearly full", ErrNoRoom)
+)
+
+// staging is the directory of an entry that is being written.
+type staging struct {
+	directory    string
+	bytesMax     int64
+	freeBytesMin int64
+	// cancel abandons it. done is closed once it is published or removed.
+	cancel context.CancelCauseFunc
+	done   chan struct{}
+
+	bytes, checkAt int64
+	file           *os.File
+	out            *bufio.Writer
+	next           int64 // the offset that continues file
+}
+
+// stage calls fill with a new directory on a disk, and removes the directory unless fill has renamed it.
+func (s *Store) stage(ctx context.Context, disk int, fill func(context.Context, *staging) error) error {
+	d, condition := s.disks[disk], s.options.Disks()[disk]
+	if condition.Offline || !d.listed {
+		return fmt.Errorf("%w: %s", ErrUnavailable, d.directory)
+	}
+	select {
+	case d.slots <- struct{}{}:
+		defer func() { <-d.slots }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	w := &staging{bytesMax: s.options.Limits().Bytes, freeBytesMin: condition.FreeBytesMin, cancel: cancel, done: make(chan struct{})}
+	d.used.Store(true)
+	s.mu.Lock()
+	d.staging = append(d.staging, w)
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		d.staging = slices.DeleteFunc(d.staging, func(other *staging) bool { return other == w })
+		cancel(nil)
+		close(w.done)
+	}()
+	var err error
+	if w.directory, err = os.MkdirTemp(d.directory, "*"+stagingSuffix); err == nil {
+		err = fill(ctx, w)
+		if w.file != nil {
+			_ = w.file.Close() // fill has failed
+		}
+		_ = os.RemoveAll(w.directory) // else the next startup does
+	}
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return errDiskFull
+	}
+	return err
+}
+
+// copy stores the batches of source from offset from on. With link set, sealed segments become hard links, which need
+// no space. That is safe only if the log is deleted next: the engine overwrites the segments that it recycles.
+func (w *staging) copy(ctx context.Context, source *Source, from int64, link bool) error {
+	for _, f := range source.segments {
+		if !link || f.sealedEnd == 0 || f.base < from || f.sealedEnd > source.limit {
+			continue
+		}
+		if err := source.each(ctx, from, f.base, w.write); err != nil {
+			return err
+		}
+		from = f.base
+		path := filepath.Join(source.directory, f.name)
+		if info, err := os.Stat(path); err == nil && os.Link(path, w.path(f.base)) == nil { // else the next round copies it
+			if from, w.bytes = f.sealedEnd, w.bytes+info.Size(); w.bytes > w.bytesMax {
+				return errTooLarge
+			}
+		}
+	}
+	if err := source.each(ctx, from, source.limit, w.write); err != nil {
+		return err
+	}
+	return w.closeFile()
+}
+
+func (w *staging) path(base int64) string {
+	return filepath.Join(w.directory, segment.FileName(base, segment.LogSuffix))
+}
+
+// write appends a batch. Offsets within a file are contiguous, so a gap starts a new one.
+func (w *staging) write(batch record.Batch) (err error) {
+	if w.bytes += int64(len(batch)); w.bytes > w.bytesMax {
+		return errTooLarge
+	}
+	if w.bytes >= w.checkAt {
+		w.checkAt = w.bytes + readBytes
+		need := w.freeBytesMin + plan.PrepareStepMin + readBytes + int64(len(batch))
+		if info, err := fsinfo.Of(w.directory); err == nil && info.TotalBytes > 0 && info.FreeBytes < need {
+			return errDiskFull
+		}
+	}
+	if w.file == nil || batch.BaseOffset() != w.next {
+		if err := w.closeFile(); err != nil {
+			return err
+		}
+		if w.file, err = os.OpenFile(w.path(batch.BaseOffset()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644); err != nil {
+			return err
+		}
+		w.out = bufio.NewWriterSize(w.file, readBytes)
+	}
+	w.next = batch.LastOffset() + 1
+	_, err = w.out.Write(batch)
+	return err
+}
+
+func (w *staging) closeFile() error {
+	file := w.file
+	if w.file = nil; file == nil {
+		return nil
+	}
+	return syncAndClose(file, w.out.Flush())
+}
