@@ -36,7 +36,7 @@ func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []er
 			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: p.Replicas[0]})
 		}
 	}
-	b.proposeRemaining(ctx, command, errs)
+	b.electPreferred(ctx, image, command, errs)
 	return errs
 }
 

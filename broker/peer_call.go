@@ -16,6 +16,7 @@ import (
 type peerCalls struct {
 	endpoint       rpc.Endpoint
 	drain          rpc.Stub[drainNotice, struct{}]
+	handover       rpc.HandoverStub
 	survivors      rpc.Stub[[]PartitionName, []survivor]
 	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
@@ -40,6 +41,7 @@ func (c *peerCalls) init(b *Broker) {
 		e.Send = b.options.Cluster.Call
 	}
 	c.drain = rpc.Handle(e, rpc.Drain, b.serveDrain)
+	c.handover = rpc.Handle(e, rpc.Handover, b.serveHandover)
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)

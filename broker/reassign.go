@@ -28,7 +28,7 @@ func (b *Broker) Reassign(ctx context.Context, moves []Move, allowFactorChange b
 		}
 	}
 	if image.Clustered() {
-		b.proposeRemaining(ctx, command, errs)
+		b.proposeRemaining(ctx, b.handOverBeforeReassigning(ctx, image, command, errs), errs)
 	}
 	return errs
 }

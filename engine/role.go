@@ -36,6 +36,8 @@ type Role struct {
 	Cleaned int64
 	// Cursor identifies the stream that a follower copies from; 0 is none.
 	Cursor uint64
+	// Yield, if not 0, identifies a handover of the leadership, during which Append.LeaderOnly is ignored.
+	Yield uint64
 }
 
 // Epochs lists where each leader epoch begins in a log, in ascending order.

@@ -176,6 +176,9 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		return append(effects, refusal(request, ErrNotEnoughReplicas))
 	}
 	p.noteDeadline(request)
+	if p.role.Yield != 0 {
+		request.LeaderOnly = false
+	}
 	if request.Mirrored || p.mirrored(p.epoch) {
 		return p.produceMirrored(nowMillis, request, effects)
 	}

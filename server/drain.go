@@ -19,7 +19,12 @@ const (
 // answers NOT_COORDINATOR for a while. librdkafka forgets a coordinator only on that error, and waits forever for
 // one that has left Metadata.
 func (s *Server) handOver(ctx context.Context) {
-	if !s.started.Load() || s.config.isController() || !s.broker.Coordinates(s.controller.Image()) || !s.clientsCanMove() {
+	if !s.started.Load() || s.config.isController() {
+		s.cluster.HandOver(ctx)
+		return
+	}
+	coordinates := s.broker.Coordinates(s.controller.Image())
+	if s.broker.PrepareShutdown(ctx); !coordinates || !s.clientsCanMove() {
 		s.cluster.HandOver(ctx)
 		return
 	}

@@ -106,6 +106,10 @@ func (n *Node) control() {
 		if !decided {
 			continue
 		}
+		if elections, ok := decision.Command.(meta.ElectLeaders); ok {
+			n.returnLeaderships(elections)
+			continue
+		}
 		if _, err := n.attempt(n.ctx, decision.Command); err != nil {
 			sleep(n.ctx, retryInterval)
 			continue
@@ -119,8 +123,6 @@ func (n *Node) control() {
 			n.log.Info("metadata quorum changed", "node", command.ID, "reason", decision.Reason)
 		case meta.NominateVoters:
 			n.log.Info("a broker gives up its vote", "voters", fmt.Sprint(command.IDs))
-		case meta.ElectLeaders:
-			n.log.Info("preferred leaders elected", "partitions", len(command.Elections))
 		}
 	}
 }

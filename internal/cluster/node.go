@@ -73,12 +73,13 @@ type Node struct {
 	calls     peerCalls
 	began     time.Time
 
-	self     atomic.Pointer[peer.Identity]
-	quorum   atomic.Pointer[raftctl.Controller]
-	services atomic.Pointer[Services]
-	epoch    atomic.Int64 // broker epoch, 0 before Register
-	lease    atomic.Int64 // time since began at which it expires
-	beat     signal       // asks for a heartbeat now
+	self      atomic.Pointer[peer.Identity]
+	quorum    atomic.Pointer[raftctl.Controller]
+	services  atomic.Pointer[Services]
+	returning atomic.Bool  // preferred elections are in progress
+	epoch     atomic.Int64 // broker epoch, 0 before Register
+	lease     atomic.Int64 // time since began at which it expires
+	beat      signal       // asks for a heartbeat now
 
 	mu        sync.Mutex
 	links     map[int32]*link

@@ -72,11 +72,13 @@ func (l *leader) inSync(r *remote) bool {
 func (l *leader) reviseISR() {
 	n := l.p.node
 	if l.proposal == nil {
-		if !slices.ContainsFunc(l.remotes, func(r *remote) bool { return l.inSync(r) != r.inISR }) {
+		joining := l.mayJoin()
+		member := func(r *remote) bool { return (r.inISR || joining) && l.inSync(r) }
+		if !slices.ContainsFunc(l.remotes, func(r *remote) bool { return member(r) != r.inISR }) {
 			return
 		}
 		l.proposal = new(proposal)
-		l.fillProposal(l.inSync)
+		l.fillProposal(member)
 	}
 	l.p.later()
 	if q := l.proposal; !q.sending && n.now >= q.retryAt {

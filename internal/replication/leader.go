@@ -20,6 +20,7 @@ type leader struct {
 	limit    int64
 	remotes  []*remote
 	proposal *proposal // at most one ISR change is outstanding
+	yield    yield
 }
 
 // remote is another replica, as the leader sees it.
@@ -59,7 +60,7 @@ func (p *partition) lead() {
 		l.reviseISR()
 		l.raiseLimit()
 	}
-	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Cleaned: l.cleaned()})
+	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Cleaned: l.cleaned(), Yield: l.stepYield()})
 	if p.state.HighWatermark < p.state.Next {
 		if p.later(); p.ticked {
 			p.node.options.Engine.SetRole(p.log, p.role) // expires produces

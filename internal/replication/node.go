@@ -106,6 +106,7 @@ type Node struct {
 	reporting      bool // a ReportLogs command is in flight
 	disputes       []meta.DisputeReport
 	disputing      bool // a ReportDisputes command is in flight
+	leaving        bool // the broker is shutting down
 	metrics        Metrics
 
 	mu             sync.Mutex // guards events

@@ -35,7 +35,8 @@ var (
 	Digest    = define("cluster.digest", meta.LevelRecovery, 0, anyNode)
 	History   = define("cluster.history", meta.LevelRecovery, 0, anyNode)
 
-	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0) // an unreachable peer delays a shutdown this long
+	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0)     // an unreachable peer delays a shutdown this long
+	Handover    = define("broker.handover", meta.LevelMax, 8*time.Second, anyNode) // a dedicated controller calls it too
 	Survivors   = define("broker.survey", meta.LevelInitial, 3*time.Second, readOnly)
 	LogSurvey   = define("broker.logs", meta.LevelRecovery, 3*time.Second, readOnly)
 	TxnVerify   = define("txn.verify", meta.LevelInitial, 3*time.Second, 0)

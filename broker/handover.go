@@ -1,0 +1,208 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/replication"
+	"ringlog/meta"
+)
+
+const (
+	// successorWait is how long a leader waits for a replica to copy the acknowledged records.
+	successorWait = 3 * time.Second
+	// The pause between two checks of the successors doubles within these limits.
+	successorPollMin, successorPollMax = time.Millisecond, 50 * time.Millisecond
+)
+
+var errNoSuccessor = fmt.Errorf("%w: it has not copied all acknowledged records yet; try again", meta.ErrIneligibleReplica)
+
+// PrepareShutdown passes each partition that this broker leads to its most complete in-sync replica, unless fencing this
+// broker would elect that one anyway. From now on acks=1 waits for the commit.
+func (b *Broker) PrepareShutdown(ctx context.Context) {
+	service := b.replication.Load()
+	if service == nil || !service.Do((*replication.Node).Leave) {
+		return
+	}
+	wait := successorWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/4)
+	}
+	pollSuccessors(ctx, wait, func(last bool) (finished bool) {
+		var command meta.ElectLeaders
+		var lacking, missing int64
+		image := b.Image()
+		service.Do(func(n *replication.Node) {
+			for topic, p := range image.Partitions() {
+				if p.Leader != b.options.NodeID || len(p.ISR) < 2 {
+					continue
+				}
+				s := n.Successor(topic.ID, p, p.Replicas)
+				if !s.Ready && !s.Unused {
+					if lacking, missing = lacking+1, missing+s.Missing; !last {
+						continue
+					}
+				}
+				if first := slices.IndexFunc(p.Replicas, func(id int32) bool { return id != p.Leader && slices.Contains(p.ISR, id) }); p.Replicas[first] != s.Broker {
+					command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: s.Broker})
+				}
+			}
+		})
+		if last && missing > 0 {
+			b.log.Warn("no follower has copied all records before the shutdown; those written with acks=1 may be lost", "partitions", lacking, "offsets", missing)
+		}
+		return b.electSuccessors(ctx, command) != nil || lacking == 0
+	})
+}
+
+// pollSuccessors calls check until it has finished, for the last time when wait is over.
+func pollSuccessors(ctx context.Context, wait time.Duration, check func(last bool) (finished bool)) {
+	deadline := time.Now().Add(wait)
+	for pause := successorPollMin; ctx.Err() == nil; pause = min(2*pause, successorPollMax) {
+		if last := !time.Now().Before(deadline); check(last) || last {
+			return
+		}
+		sleep(ctx, pause)
+	}
+}
+
+func (b *Broker) electSuccessors(ctx context.Context, command meta.ElectLeaders) error {
+	if len(command.Elections) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	defer cancel()
+	_, err := b.proposeChange(ctx, command)
+	return err
+}
+
+// serveHandover passes partitions that this broker leads to candidates that hold all acknowledged records.
+func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
+	service := b.replication.Load()
+	if service == nil {
+		return nil, rpc.ErrStarting
+	}
+	resumes := make([]func(), len(items))
+	defer service.Do(func(*replication.Node) {
+		for _, resume := range resumes {
+			if resume != nil {
+				resume()
+			}
+		}
+	})
+	pollSuccessors(ctx, successorWait, func(bool) (finished bool) {
+		var command meta.ElectLeaders
+		image, waiting := b.Image(), false
+		service.Do(func(n *replication.Node) {
+			for i, item := range items {
+				p := item.PartitionIn(image)
+				if p == nil || p.LeaderEpoch != item.LeaderEpoch || p.Leader != b.options.NodeID {
+					waiting = waiting || p == nil || p.LeaderEpoch < item.LeaderEpoch // the caller's metadata is newer
+					continue
+				}
+				s := n.Successor(item.Topic, p, item.Candidates)
+				if resumes[i] == nil && s.Broker != meta.NoLeader {
+					resumes[i] = n.Yield(item.Topic, item.Partition)
+				}
+				if s.Ready {
+					command.Elections = append(command.Elections, meta.Election{Topic: item.Topic, Partition: item.Partition, Leader: s.Broker})
+				}
+				waiting = waiting || !s.Ready && s.Broker != meta.NoLeader
+			}
+		})
+		return b.electSuccessors(ctx, command) != nil || !waiting
+	})
+	image, moved := b.Image(), make([]bool, len(items))
+	for i := range items {
+		moved[i] = handedOver(image, &items[i])
+	}
+	return moved, nil
+}
+
+func handedOver(image *meta.Image, item *rpc.HandoverItem) bool {
+	p := item.PartitionIn(image)
+	return p != nil && slices.Contains(item.Candidates, p.Leader)
+}
+
+// handOver has the leaders of partitions pass them on, and returns one error per item.
+func (b *Broker) handOver(ctx context.Context, image *meta.Image, items []rpc.HandoverItem) []error {
+	ctx, cancel := b.withClosing(ctx)
+	defer cancel()
+	done, rest := rpc.RequestHandovers(ctx, b.calls.handover, image, items)
+	err := b.electSuccessors(ctx, rest)
+	if err == nil {
+		err = errNoSuccessor
+	}
+	failed := func(image *meta.Image) (errs []error, count int) {
+		errs = make([]error, len(items))
+		for i := range items {
+			if !handedOver(image, &items[i]) {
+				errs[i], count = err, count+1
+			}
+		}
+		return errs, count
+	}
+	b.awaitFor(ctx, replicationProposalTimeout, func(image *meta.Image) bool {
+		_, count := failed(image)
+		return count <= len(items)-done-len(rest.Elections)
+	})
+	errs, _ := failed(b.Image())
+	return errs
+}
+
+// electPreferred carries out a command that has one election for each nil in errs, and stores their outcomes there.
+func (b *Broker) electPreferred(ctx context.Context, image *meta.Image, command meta.ElectLeaders, errs []error) {
+	var items []rpc.HandoverItem
+	var places []int
+	for i := range errs {
+		if errs[i] != nil {
+			continue
+		}
+		e := command.Elections[0]
+		command.Elections = command.Elections[1:]
+		item := rpc.HandoverItem{Topic: e.Topic, Partition: e.Partition, Candidates: []int32{e.Leader}}
+		if p := item.PartitionIn(image); slices.Contains(p.ISR, e.Leader) {
+			item.LeaderEpoch = p.LeaderEpoch
+			items, places = append(items, item), append(places, i)
+		} else {
+			errs[i] = fmt.Errorf("%w: broker %d is down or not in sync", meta.ErrIneligibleReplica, e.Leader)
+		}
+	}
+	for n, err := range b.handOver(ctx, image, items) {
+		errs[places[n]] = err
+	}
+}
+
+// handOverBeforeReassigning moves the leaderships that a command would take away at once, because it adds no replica
+// that must catch up. The command has one item for each nil in errs; those whose handover fails are removed.
+func (b *Broker) handOverBeforeReassigning(ctx context.Context, image *meta.Image, command meta.ReassignPartitions, errs []error) (rest meta.ReassignPartitions) {
+	after, _, _, err := meta.Apply(image, image.Index+1, command)
+	if err != nil {
+		return command
+	}
+	var items []rpc.HandoverItem
+	itemOf := map[int]int{}
+	for n, r := range command.Partitions {
+		item := rpc.HandoverItem{Topic: r.Topic, Partition: r.Partition}
+		if old, next := item.PartitionIn(image), item.PartitionIn(after); old.Leader != meta.NoLeader && old.Leader != next.Leader {
+			item.LeaderEpoch, item.Candidates = old.LeaderEpoch, next.Replicas
+			itemOf[n], items = len(items), append(items, item)
+		}
+	}
+	failures, n := b.handOver(ctx, image, items), 0
+	for i := range errs {
+		if errs[i] != nil {
+			continue
+		}
+		if at, moves := itemOf[n]; moves && failures[at] != nil {
+			errs[i] = fmt.Errorf("no remaining replica can take over from the leader: %w", failures[at])
+		} else {
+			rest.Partitions = append(rest.Partitions, command.Partitions[n])
+		}
+		n++
+	}
+	return rest
+}

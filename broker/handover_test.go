@@ -1,0 +1,121 @@
+package broker_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/meta"
+)
+
+var firstOfOrders = broker.PartitionName{Topic: "orders"}
+
+func (c *clusterRig) orders() *meta.Partition { return &c.nodes[3].topic("orders").Partitions[0] }
+
+// acknowledgeWithout has broker 1 acknowledge a record with acks=1 that the slow brokers do not get.
+func (c *clusterRig) acknowledgeWithout(slow ...int32) {
+	for _, id := range slow {
+		c.nodes[id].frames.shut()
+	}
+	c.check(c.nodes[1].send(plainRecord(), acks(broker.AcksLeader)).result())
+	settle()
+}
+
+func (c *clusterRig) expectLeader(want int32) {
+	c.Helper()
+	if got := c.orders().Leader; got != want {
+		c.Fatalf("broker %d leads, want %d", got, want)
+	}
+}
+
+func (c *clusterRig) reassign(replicas ...int32) error {
+	return c.nodes[3].Reassign(c.Context(), []broker.Move{{PartitionName: firstOfOrders, Replicas: replicas}}, true)[0]
+}
+
+func TestShutdownHandsOverToTheMostCompleteReplica(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.acknowledgeWithout(2)
+		c.nodes[1].PrepareShutdown(c.Context())
+		c.fence(1)
+		c.expectLeader(3)
+		c.heal()
+		c.expectBatches(c.nodes[3].fetch(0), 0)
+	})
+}
+
+func TestShutdownWaitsForASuccessorAndAcknowledgesOnlyCommittedRecords(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.acknowledgeWithout(2, 3)
+		go c.nodes[1].PrepareShutdown(c.Context())
+		settle()
+		late := c.nodes[1].send(plainRecord(), acks(broker.AcksLeader))
+		if !late.waiting() {
+			c.Fatal("a record that only the departing leader has was acknowledged")
+		}
+		c.expectLeader(1)
+		c.nodes[3].frames.open()
+		settle()
+		c.expectLeader(3)
+	})
+}
+
+func TestShutdownPassesOverAReplicaWithoutALog(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.nodes[2].metadata.shut()
+		topic := meta.NewTopic{Name: "new", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, Replicas: [][]int32{{1, 2, 3}}}
+		c.commit(meta.CreateTopics{Topics: []meta.NewTopic{topic}})
+		c.nodes[1].PrepareShutdown(c.Context())
+		if settle(); c.nodes[3].topic("new").Partitions[0].Leader != 3 {
+			c.Fatalf("%+v", c.nodes[3].topic("new").Partitions[0])
+		}
+	})
+}
+
+func TestPlannedLeaderChangesKeepAcknowledgedRecords(t *testing.T) {
+	for name, change := range map[string]func(c *clusterRig) error{
+		"preferred election": func(c *clusterRig) error {
+			c.check(c.reassign(2, 1, 3))
+			return c.nodes[3].ElectPreferred(c.Context(), []broker.PartitionName{firstOfOrders})[0]
+		},
+		"removal of the leader": func(c *clusterRig) error { return c.reassign(2) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(c *clusterRig) {
+				c.acknowledgeWithout(2)
+				c.expectError(change(c), meta.ErrIneligibleReplica)
+				c.expectLeader(1)
+				c.acknowledgeWithout(2) // the leader no longer yields
+				c.heal()
+				c.check(change(c))
+				settle()
+				c.expectLeader(2)
+				c.expectBatches(c.nodes[2].fetch(0), 0, 1)
+			})
+		})
+	}
+}
+
+func TestReassignmentCompletesWhenTheNextLeaderHasAllAcknowledgedRecords(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.check(c.reassign(1, 2))
+		c.acknowledgeWithout(2)
+		c.check(c.reassign(2, 3))
+		pass(2 * time.Second)
+		c.expectLeader(1)
+		c.heal()
+		if settle(); !slices.Equal(c.orders().Replicas, []int32{2, 3}) {
+			c.Fatalf("%+v", c.orders())
+		}
+		c.expectBatches(c.nodes[2].fetch(0), 0)
+	})
+}
+
+func TestPreferredElectionWithALeaderOfAnOlderRelease(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.nodes[1].older.Store(true)
+		c.check(c.reassign(2, 1, 3))
+		c.check(c.nodes[3].ElectPreferred(c.Context(), []broker.PartitionName{firstOfOrders})[0])
+		c.expectLeader(2)
+	})
+}
