@@ -2,7 +2,9 @@ package opstest
 
 import (
 	"context"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,15 +19,20 @@ func TestShutdownDuringCreationKeepsAcknowledgedRecords(t *testing.T) {
 	must(t, slow.Start(t.Context()))
 	slow.Pause()
 
-	client := s.client(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	avoidSlow := kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == slow.Kafka {
+			return nil, syscall.ECONNREFUSED
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	})
+	client := s.client(avoidSlow, kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	topic := kmsg.CreateTopicsRequestTopic{Topic: "orders", NumPartitions: -1, ReplicationFactor: -1}
 	for partition := range int32(4) {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: partition, Replicas: []int32{1, 4, 2}})
 	}
 	creating, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go s.client().Broker(1).Request(creating, &kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
-	s.eventually("topic list", "orders")
+	go s.client(avoidSlow).Broker(1).Request(creating, &kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
 	records := make([]*kgo.Record, 100)
 	for i := range records {
 		records[i] = kgo.StringRecord("acknowledged")
