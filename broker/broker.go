@@ -95,8 +95,9 @@ type Broker struct {
 	fetchBytesMax int
 
 	// view is what requests see. Owner of the writes: the reconciler.
-	view  atomic.Pointer[view]
-	calls peerCalls
+	view   atomic.Pointer[view]
+	calls  peerCalls
+	damage damageWatch
 	// replication is set by Start on a cluster member.
 	replication   atomic.Pointer[replication.Service]
 	followerReads bool

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/engine"
+	"ringlog/internal/base/features"
 )
 
 // LogDir is one disk of this broker, and what its logs take.
@@ -25,9 +25,11 @@ type LogDir struct {
 	Full bool
 	// Cordoned is set if cordoned.log.dirs names the disk.
 	Cordoned bool
-	// Held lists the logs that have data on a cordoned disk, except orphans. Unlike Logs it includes duplicates, logs
+	// Held lists the logs that have data on a cordoned disk. Unlike Logs it includes orphans, duplicates, logs
 	// that are being created, and what interrupted moves have left. It is set only if all partitions are described.
 	Held []engine.LogID
+	// Damage lists the replicas with corrupt or missing records. It is set only if all partitions are described.
+	Damage []features.Damage
 }
 
 // LogSize is what one log takes.
@@ -125,6 +127,9 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 			dirs[i].Held = b.heldOn(i)
 		}
 	}
+	if all {
+		b.placeDamage(dirs)
+	}
 	for _, size := range sizes {
 		if size == nil {
 			continue
@@ -145,14 +150,23 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 	return dirs, nil
 }
 
+// placeDamage sets LogDir.Damage. A replacement that has no log yet is listed with the first disk.
+func (b *Broker) placeDamage(dirs []LogDir) {
+	for _, d := range b.Damage() {
+		if _, p, err := findPartition(b.Image(), PartitionName{d.Topic, d.Partition}); err == nil {
+			dir := &dirs[b.diskOf(b.logID(p))]
+			dir.Damage = append(dir.Damage, d)
+		}
+	}
+}
+
 // heldOn returns LogDir.Held for the disk with that index.
 func (b *Broker) heldOn(index int) []engine.LogID {
 	store, isEngine := b.engine.(*engine.Engine)
 	if !isEngine {
 		return nil
 	}
-	orphans := b.orphans(b.Image())
-	return slices.DeleteFunc(store.LogsOn(index), func(id engine.LogID) bool { return orphans[id] })
+	return store.LogsOn(index)
 }
 
 // placedLog is a LogSize with the id that finds its disk.

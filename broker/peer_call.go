@@ -19,6 +19,7 @@ type peerCalls struct {
 	handover       rpc.HandoverStub
 	survivors      rpc.Stub[[]PartitionName, []survivor]
 	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
+	readable       rpc.Stub[[]readableQuery, []*readableLog]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
 	tierStatus     rpc.Stub[rpc.Raw, []tier.Status]
@@ -44,6 +45,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.handover = rpc.Handle(e, rpc.Handover, b.serveHandover)
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
+	c.readable = rpc.Handle(e, rpc.Readable, b.serveReadable)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
 	c.tierStatus = rpc.Handle(e, rpc.TierStatus, func(_ context.Context, topic rpc.Raw) ([]tier.Status, error) { return b.localTierStatus(topic), nil })

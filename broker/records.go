@@ -12,7 +12,7 @@ import (
 const DeleteToHighWatermark int64 = -1
 
 // ErrRecordsKept is returned by DeleteRecords for a topic whose cleanup.policy
-// does not contain delete.
+// does not contain delete, unless the request removes quarantined records and nothing after them.
 var ErrRecordsKept = errors.New("broker: records of the topic are not deleted")
 
 // DeleteRecords makes everything below offset unreadable, durably, and returns the
@@ -23,10 +23,11 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if err != nil {
 		return -1, err
 	}
-	if err := topic.CheckWritable(); err != nil {
+	repairs := endsQuarantine(log, offset) // otherwise readers could never pass the range
+	if err := topic.CheckWritable(); err != nil && !repairs {
 		return -1, err
 	}
-	if !topic.Config.Delete {
+	if !topic.Config.Delete && !repairs {
 		return -1, fmt.Errorf("%w: cleanup.policy of %s does not contain delete", ErrRecordsKept, topic.Name)
 	}
 	if err := b.confirmLeader(ctx, topic.Topic, partition); err != nil {

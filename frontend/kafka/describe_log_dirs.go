@@ -51,6 +51,7 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 		asked.UnknownTags.Each(func(tag uint32, _ []byte) {
 			if tag == features.DiskTag {
 				state := features.DescribeDisk(disks[i].Err, disks[i].Full)
+				state.Damage = disks[i].Damage
 				if held := disks[i].Held; len(held) > 0 {
 					state.Held, state.FirstHeld = len(held), held[0].String()
 				}

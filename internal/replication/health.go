@@ -123,6 +123,9 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
 	// A replacement that fails too points to a bad disk, so it is not replaced again at once.
 	mayReplace := p.replica.Previous == (meta.LogID{}) || settled
+	if broken && usable && n.options.Repairable != nil {
+		mayReplace = mayReplace && n.options.Repairable(p.log)
+	}
 	switch {
 	case p.removed || errors.Is(fault, engine.ErrClosed):
 		return 0, false

@@ -48,6 +48,9 @@ type Options struct {
 	DeleteLimit func(topic meta.TopicID, partition int32, from, to int64) int64
 	// SetAside, if set, stores records before a follower truncates them.
 	SetAside SetAside
+	// Repairable, if set, reports whether an intact replica can refill a log that works but has damaged ranges. If not,
+	// the log is kept. It must not block, and is asked again at every tick.
+	Repairable func(*engine.Log) bool
 	// Stored, if set, is the metadata that was on this broker's disk at startup, including uncommitted entries.
 	Stored *meta.Image
 	// Wake asks for a call of Step. It is called from any goroutine.

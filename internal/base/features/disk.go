@@ -24,6 +24,8 @@ type Disk struct {
 	// Held counts the logs that have data on a cordoned disk, also those that no replica lists. FirstHeld is the id of one.
 	Held      int    `json:"held,omitempty"`
 	FirstHeld string `json:"first_held,omitempty"`
+	// Damage lists the replicas with corrupt or missing records.
+	Damage []Damage `json:"damage,omitempty"`
 }
 
 // DescribeDisk returns the state of a disk. offline is nil unless it has failed or is missing.

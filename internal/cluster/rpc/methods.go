@@ -39,6 +39,7 @@ var (
 	Handover    = define("broker.handover", meta.LevelMax, 8*time.Second, anyNode) // a dedicated controller calls it too
 	Survivors   = define("broker.survey", meta.LevelInitial, 3*time.Second, readOnly)
 	LogSurvey   = define("broker.logs", meta.LevelRecovery, 3*time.Second, readOnly)
+	Readable    = define("broker.readable", meta.LevelMax, 3*time.Second, readOnly)
 	TxnVerify   = define("txn.verify", meta.LevelInitial, 3*time.Second, 0)
 	TxnMarkers  = define("txn.markers", meta.LevelInitial, 3*time.Second, 0)
 	TierStatus  = define("tier-status", meta.LevelInitial, 2*time.Second, readOnly)

@@ -1,0 +1,40 @@
+package broker
+
+import (
+	"testing"
+
+	"ringlog/engine"
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+func TestDamagedReplicaIsReplacedOnlyFromAnIntactOne(t *testing.T) {
+	lacks := func(from, to int64) readableLog {
+		return readableLog{End: 400, Quarantined: []engine.OffsetRange{{From: from, To: to}}}
+	}
+	type logs = map[int32]readableLog
+	intact, empty := readableLog{End: 400}, readableLog{}
+	for name, c := range map[string]struct {
+		leader           int32
+		others           logs
+		state            features.DamageState
+		trimTo           int64
+		deletes, replace bool
+	}{
+		"the leader is intact":          {2, logs{2: intact}, features.DamageRepairing, 0, false, true},
+		"an in-sync follower is intact": {1, logs{2: intact}, features.DamageRepairing, 0, false, true},
+		"the intact one is not in sync": {1, logs{3: intact}, features.DamageRepairing, 0, false, false},
+		"the leader is damaged too":     {2, logs{2: lacks(0, 100), 3: intact}, features.DamageRepairing, 0, false, false},
+		"the leader is empty":           {2, logs{2: empty, 3: empty}, features.DamageLost, 200, false, false},
+		"a broker is down":              {1, logs{2: lacks(0, 200)}, features.DamageWaiting, 200, false, false},
+		"another lacks less":            {1, logs{2: lacks(0, 300), 3: lacks(0, 100)}, features.DamageLost, 100, false, false},
+		"another has older records":     {1, logs{2: lacks(200, 300), 3: empty}, features.DamageLost, 200, true, false},
+		"a short log has a part":        {1, logs{2: {End: 50}, 3: empty}, features.DamageLost, 200, true, false},
+	} {
+		c.others[1] = lacks(0, 200)
+		d, replace := judgeDamage(PartitionName{}, &meta.Partition{Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}}, 1, c.others)
+		if d.State != c.state || d.TrimTo != c.trimTo || d.TrimDeletes != c.deletes || replace != c.replace {
+			t.Errorf("%s: %+v, replace %t", name, d, replace)
+		}
+	}
+}
