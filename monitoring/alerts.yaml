@@ -74,6 +74,15 @@ groups:
           why: "It is fenced, its disk hangs, or it cannot change metadata."
           action: "`ringlog cluster status` or /healthz gives the reason."
 
+      - alert: RinglogPartitionsBelowFactor
+        expr: ringlog_problems{kind="partitions-below-factor"} > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Partitions have fewer replicas than their topic's replication factor"
+          why: "They were created while brokers were missing, and the other replicas are not copied yet."
+          action: "`ringlog cluster status` counts them. If the count does not fall, check the new brokers' disks and network."
+
       - alert: RinglogMetadataBacklog
         expr: ringlog_problems{kind="metadata-backlog"} > 0
         for: 15m
@@ -216,6 +225,24 @@ groups:
           summary: "The tiered store of {{ $labels.instance }} does not match the cluster's metadata"
           why: "The broker uploads nothing and keeps its local segments, so disks fill. Remote records may be unreadable."
           action: "`ringlog tier status` gives the cause. Check the mount and ringlog.remote.url; after a restore, see `ringlog tier take --help`."
+
+      - alert: RinglogTierRecordsSetAside
+        expr: ringlog_problems{kind="tier-records-set-aside"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The tiered store of {{ $labels.instance }} has records that no topic serves"
+          why: "They were uploaded after a restored backup, by another copy of the cluster, or before an unclean election."
+          action: "List them with `ringlog tier held`, get them back with `ringlog tier export`, then run `ringlog tier release`."
+
+      - alert: RinglogTierObjectsHeld
+        expr: ringlog_problems{kind="tier-objects-held"} > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} keeps objects in its tiered store for another copy of the cluster"
+          why: "Retention and topic deletion do not erase them."
+          action: "If no other copy of the cluster needs the store, run `ringlog tier release`."
 
       - alert: RinglogTierStoreUnclaimed
         expr: ringlog_problems{kind="tier-store-unclaimed"} > 0

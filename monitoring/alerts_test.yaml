@@ -110,6 +110,12 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-backlog"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-backlog"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="partitions-below-factor"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="partitions-below-factor"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="tier-records-set-aside"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="tier-records-set-aside"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="tier-objects-held"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="tier-objects-held"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-store-unclaimed"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="tier-store-unclaimed"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="upgrade-pending"}', values: '1x600'}
@@ -153,6 +159,9 @@ tests:
           - {labels: '{alertname="RinglogMirrorFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierStoreMismatch", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogPartitionsBelowFactor", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTierRecordsSetAside", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTierObjectsHeld", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierStoreUnclaimed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderMinIsr", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUnderReplicated", instance="sick"}', value: 1}

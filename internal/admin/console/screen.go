@@ -107,7 +107,9 @@ func (s *screen) Param(name string) string { return s.form.Get(name) }
 func (s *screen) With(pairs ...any) string {
 	values := url.Values{}
 	maps.Copy(values, s.form)
-	maps.DeleteFunc(values, func(name string, value []string) bool { return name == "done" || name == "unverified" || value[0] == "" })
+	maps.DeleteFunc(values, func(name string, value []string) bool {
+		return name == "done" || name == "unverified" || value[0] == ""
+	})
 	return withParameters(uiPrefix+s.Page.Name, values, pairs...)
 }
 

@@ -49,6 +49,9 @@ type Broker struct {
 	TierMismatch       bool              `json:"tier_mismatch,omitempty"`
 	TierUnclaimed      bool              `json:"tier_unclaimed,omitempty"` // the feature level has no claims
 	TierFailing        int64             `json:"tier_failing,omitempty"`   // partitions
+	BelowFactor        int               `json:"below_factor,omitempty"`   // partitions of the whole cluster that await an intended replica
+	TierHeld           bool              `json:"tier_held,omitempty"`      // some objects are exempt from deletion
+	TierSetAside       int               `json:"tier_set_aside,omitempty"` // held segments that no topic serves, without the operator's consent
 	RejectedTLS        []string          `json:"rejected_tls,omitempty"`   // ports
 	Settings           map[string]string `json:"settings,omitempty"`       // only for those who may describe them
 }

@@ -84,6 +84,8 @@ var Rules = []Rule{
 			return !p.Offline && !p.Disputed && p.InSync >= p.Established && p.InSync < p.Replicas
 		},
 		remedy: "A reassignment is copying them. Wait for it before you stop a broker."},
+	{Kind: "partitions-below-factor", Severity: Warning, Unhealthy: true, cluster: belowFactor,
+		remedy: "They were created while brokers were missing, and get their other replicas by themselves, a few at a time. Wait for that before you stop a broker, or choose a factor with `ringlog cluster balance --replication-factor`."},
 	{Kind: "metadata-backlog", Severity: Warning, Unhealthy: true,
 		broker: func(_ *Facts, b *Broker) string {
 			if b.Backlog.Logs >= backlogLogsMax {
@@ -99,6 +101,10 @@ var Rules = []Rule{
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")
 		},
 		remedy: "It uploads nothing, so its disks fill. `ringlog tier status` gives the cause. After a restore, see `ringlog tier take --help`."},
+	{Kind: "tier-records-set-aside", Severity: Warning, Unhealthy: true, cluster: tierSetAside,
+		remedy: "They may be the only copy of committed records. List them with `ringlog tier held`, get them back with `ringlog tier export`, then delete them with `ringlog tier release --execute`."},
+	{Kind: "tier-objects-held", Severity: Warning, cluster: tierHeld,
+		remedy: "Retention and topic deletion do not erase them. `ringlog tier held` says why. If no other copy of the cluster needs the store, run `ringlog tier release --execute`."},
 	{Kind: "tier-store-unclaimed", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierUnclaimed, "cannot claim its tiered store until the upgrade is finalized")
@@ -145,6 +151,27 @@ func when(condition bool, format string, arguments ...any) string {
 }
 
 func isOffline(d Disk) bool { return d.State == features.DiskOffline }
+
+func belowFactor(f *Facts) []string {
+	count := 0
+	for _, b := range f.Brokers {
+		count = max(count, b.BelowFactor)
+	}
+	return []string{when(count > 0, "%d partitions have fewer replicas than their topic's replication factor", count)}
+}
+
+func tierSetAside(f *Facts) []string {
+	count := 0
+	for _, b := range f.Brokers {
+		count = max(count, b.TierSetAside)
+	}
+	return []string{when(count > 0, "tiered storage has %d segment(s) with records that no topic serves", count)}
+}
+
+func tierHeld(f *Facts) []string {
+	held := slices.ContainsFunc(f.Brokers, func(b Broker) bool { return b.TierHeld && b.TierSetAside == 0 })
+	return []string{when(held, "tiered storage keeps objects that another copy of this cluster may need")}
+}
 
 func controllersDown(f *Facts) (summaries []string) {
 	for _, c := range f.Controllers {

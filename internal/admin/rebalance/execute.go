@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -31,7 +30,7 @@ func (c *Cluster) Execute(ctx context.Context, plan *Plan, progress func(remaini
 	if err := c.throttle(ctx, plan); err != nil {
 		return fmt.Errorf("setting the throttle: %w", err)
 	}
-	if err := c.reassign(ctx, plan.Moves, func(p *Partition) []int32 { return p.To }); err != nil {
+	if err := c.reassign(ctx, plan.Moves, !plan.keepsFactor, func(p *Partition) []int32 { return p.To }); err != nil {
 		return err
 	}
 	if err := c.await(ctx, *plan, progress); err != nil {
@@ -51,24 +50,43 @@ func (c *Cluster) Cancel(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	moves := moving(partitions)
-	if err := c.reassign(ctx, moves, func(*Partition) []int32 { return nil }); err != nil {
+	if err := c.reassign(ctx, moves, true, func(*Partition) []int32 { return nil }); err != nil {
 		return 0, err // moves that continue keep their throttle
 	}
 	return len(moves), c.unthrottle(ctx)
 }
 
-func (c *Cluster) reassign(ctx context.Context, moves []*Partition, target func(*Partition) []int32) error {
-	var request kadm.AlterPartitionAssignmentsReq
-	for _, p := range moves {
-		request.Assign(p.Topic, p.Partition, target(p))
+// reassign without changesFactor fails for a partition that has gained a replica since the plan was made.
+func (c *Cluster) reassign(ctx context.Context, moves []*Partition, changesFactor bool, target func(*Partition) []int32) error {
+	if len(moves) == 0 {
+		return nil
 	}
-	responses, err := c.admin.AlterPartitionAssignments(ctx, request)
-	for _, r := range responses.Sorted() {
-		if r.Err != nil && r.Err != kerr.NoReassignmentInProgress && r.Err != kerr.UnknownTopicOrPartition { // unless finished or deleted meanwhile
-			return fmt.Errorf("reassigning %s-%d: %s", r.Topic, r.Partition, cmp.Or(r.ErrMessage, r.Err.Error()))
+	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	request.AllowReplicationFactorChange = changesFactor
+	places := map[string]int{}
+	for _, p := range moves {
+		if _, listed := places[p.Topic]; !listed {
+			places[p.Topic], request.Topics = len(request.Topics), append(request.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: p.Topic})
+		}
+		topic := &request.Topics[places[p.Topic]]
+		topic.Partitions = append(topic.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.Partition, Replicas: target(p)})
+	}
+	response, err := request.RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil && err != kerr.NoReassignmentInProgress && err != kerr.UnknownTopicOrPartition { // unless finished or deleted meanwhile
+				reason := *cmp.Or(p.ErrorMessage, new(err.Error()))
+				if err == kerr.InvalidReplicationFactor {
+					reason += "; its replicas changed after the plan was made, so run the command again"
+				}
+				return fmt.Errorf("reassigning %s-%d: %s", topic.Topic, p.Partition, reason)
+			}
 		}
 	}
-	return err
+	return kerr.ErrorForCode(response.ErrorCode)
 }
 
 func (c *Cluster) await(ctx context.Context, plan Plan, progress func(*Plan)) error {
@@ -100,6 +118,7 @@ func unfinished(moves, current []*Partition) (left []*Partition, err error) {
 	for _, p := range current {
 		switch move := planned[p.String()]; {
 		case move == nil:
+		case len(p.To) > len(move.To) && slices.Equal(p.To[:len(move.To)], move.To): // done, and growing to its intended factor
 		case !slices.Equal(p.To, move.To):
 			return nil, fmt.Errorf("the move of %s was canceled or replaced", p)
 		case !slices.Equal(p.From, p.To):

@@ -39,6 +39,8 @@ type Plan struct {
 	WaitingFor []int32 `json:"waiting_for_brokers,omitempty"`
 	// ETASeconds is nil without a throttle, if producers outpace it, and while waiting for a broker.
 	ETASeconds *float64 `json:"eta_seconds"`
+
+	keepsFactor bool
 }
 
 // Plan works out the moves that reach goal. It changes nothing.
@@ -54,7 +56,7 @@ func (c *Cluster) Plan(ctx context.Context, goal Goal, throttle int64) (*Plan, e
 	if err := cmp.Or(goal.check(brokers, partitions), place(brokers, partitions, goal), c.checkRemoval(ctx, brokers, goal.Evacuate)); err != nil {
 		return nil, err
 	}
-	plan := &Plan{Throttle: throttle, Moves: moving(partitions)}
+	plan := &Plan{Throttle: throttle, Moves: moving(partitions), keepsFactor: goal.Replicas <= 0}
 	sizes, began := c.sizes(ctx), time.Now()
 	if plan.measure(sizes); plan.Bytes == 0 {
 		return plan, nil
