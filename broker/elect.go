@@ -40,7 +40,7 @@ func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []er
 	return errs
 }
 
-// ElectUnclean gives each leaderless partition to the live replica with the most recent log, and keeps the leader
+// ElectUnclean gives each leaderless partition to the live replica with the most complete log, and keeps the leader
 // of a disputed one. For each partition it returns an error, or a sentence on what may have been lost.
 func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losses []string, errs []error) {
 	image := b.Image()
@@ -72,7 +72,7 @@ func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losse
 	for i, name := range names {
 		if s := survivors[name]; errs[i] == nil {
 			slices.Sort(s.Groups)
-			losses[i] = fmt.Sprintf("broker %d leads; records from offset %d on may be lost; affected groups: %q", s.Broker, s.Committed, s.Groups)
+			losses[i] = s.loss()
 			b.log.Error("unclean leader election: acknowledged records may be lost", "topic", name.Topic, "partition", name.Partition,
 				"leader", s.Broker, "from", s.Committed, "end", s.End, "groups", fmt.Sprintf("%q", s.Groups))
 		}
@@ -80,7 +80,7 @@ func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losse
 	return losses, errs
 }
 
-// disputedLoss describes what the disputing followers of a partition will truncate.
+// disputedLoss describes what the disputing followers of a partition will give up.
 func disputedLoss(p *meta.Partition, groups []string) survivor {
 	s := survivor{Broker: p.Leader, Committed: math.MaxInt64, Groups: groups}
 	for _, d := range p.Disputes {
@@ -98,6 +98,36 @@ type survivor struct {
 	// Records between Committed and End may differ from those that the lost leader committed.
 	Committed, End int64
 	Groups         []string // with a committed offset in the partition
+	// Empty marks a log that has never had records, or replaces a lost one and has none yet.
+	Empty bool `json:",omitempty"`
+	// Unreadable counts the quarantined offsets.
+	Unreadable int64 `json:",omitempty"`
+	// Unusable lists the brokers whose log was created but cannot be used.
+	Unusable []int32 `json:",omitempty"`
+}
+
+// moreComplete reports whether electing s loses less than electing other. A higher epoch does not make up for
+// committed records, because its leader may have come from an older copy.
+func (s survivor) moreComplete(other survivor) bool {
+	switch ahead, behind := s.Committed > other.End, other.Committed > s.End; {
+	case s.Empty != other.Empty:
+		return other.Empty
+	case ahead != behind:
+		return ahead
+	}
+	return cmp.Or(cmp.Compare(s.Epoch, other.Epoch), cmp.Compare(s.End, other.End), cmp.Compare(other.Unreadable, s.Unreadable)) > 0
+}
+
+// loss describes the outcome of electing s.
+func (s survivor) loss() string {
+	text := fmt.Sprintf("broker %d leads; records from offset %d on may be lost; affected groups: %q", s.Broker, s.Committed, s.Groups)
+	if s.Empty {
+		text += "; its log is empty"
+	}
+	if len(s.Unusable) > 0 {
+		text += fmt.Sprintf("; the logs on brokers %v cannot be opened and were not considered", s.Unusable)
+	}
+	return text
 }
 
 // survey asks all live brokers, and returns each partition's best replica together with all its groups.
@@ -121,11 +151,11 @@ func bestSurvivors(all []survivor) map[PartitionName]survivor {
 	bests := make(map[PartitionName]survivor)
 	for _, s := range all {
 		best := bests[s.PartitionName]
-		groups := append(best.Groups, s.Groups...)
-		if s.HasLog && (!best.HasLog || cmp.Or(cmp.Compare(s.Epoch, best.Epoch), cmp.Compare(s.End, best.End)) > 0) {
+		groups, unusable := append(best.Groups, s.Groups...), append(best.Unusable, s.Unusable...)
+		if s.HasLog && (!best.HasLog || s.moreComplete(best)) {
 			best = s
 		}
-		best.Groups = groups
+		best.Groups, best.Unusable = groups, unusable
 		bests[s.PartitionName] = best
 	}
 	return bests
@@ -135,16 +165,33 @@ func (b *Broker) serveSurvey(ctx context.Context, names []PartitionName) ([]surv
 	groups, found := b.groupsByPartition(ctx), make([]survivor, len(names))
 	for i, name := range names {
 		s := survivor{PartitionName: name, Broker: b.options.NodeID, Groups: groups[name]}
-		if topic, err := b.Topic([]byte(name.Topic)); err == nil && topic.localLog(name.Partition) != nil {
-			s.Epoch, s.End, s.HasLog = b.LogEnd(topic.ID, name.Partition)
-			s.Committed = topic.localLog(name.Partition).Frontiers().HighWatermark
-			if end := b.Image().RemoteEnd(topic.Topic, name.Partition); end > s.End {
-				s.Committed = end // it would continue there
-			}
+		if topic, err := b.Topic([]byte(name.Topic)); err == nil {
+			b.describeLog(&s, topic)
 		}
 		found[i] = s
 	}
 	return found, nil
+}
+
+// describeLog fills in what s says about the local log.
+func (b *Broker) describeLog(s *survivor, topic *Topic) {
+	p, exists := topic.Topic.Partition(s.Partition)
+	if !exists {
+		return
+	}
+	replica, _ := p.Log(s.Broker)
+	if s.Epoch, s.End, s.HasLog = b.LogEnd(topic.ID, s.Partition); !s.HasLog {
+		if replica.Made {
+			s.Unusable = []int32{s.Broker}
+		}
+		return
+	}
+	state := topic.localLog(s.Partition).State()
+	s.Committed, s.Unreadable = state.HighWatermark, state.Unreadable
+	if end := b.Image().RemoteEnd(topic.Topic, s.Partition); end > s.End {
+		s.Committed = end // it would continue there
+	}
+	s.Empty = s.End == state.Start && (s.End == 0 || replica.Previous != meta.LogID{})
 }
 
 // groupsByPartition lists the groups of this broker's loaded coordinators by the partitions they have committed in.

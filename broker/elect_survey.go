@@ -55,7 +55,7 @@ func (b *Broker) serveLogSurvey(_ context.Context, items []replication.SurveyIte
 func (b *Broker) applySurvey(image *meta.Image, command meta.ApplySurvey) {
 	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
 	defer cancel()
-	applied, err := b.proposeChange(ctx, command)
+	applied, err := b.proposeChange(ctx, command.At(image))
 	if err != nil {
 		return
 	}
@@ -66,7 +66,7 @@ func (b *Broker) applySurvey(image *meta.Image, command meta.ApplySurvey) {
 		case v.Op == meta.VerdictWithdraw:
 			b.log.Warn("a follower has records that the leader lacks; electing again", "topic", topic.Name, "partition", v.Partition, "broker", v.Broker)
 		case v.Op == meta.VerdictElect:
-			if elected++; len(v.Uncompared) > 0 {
+			if elected++; len(v.Uncompared)+len(v.Reviews) > 0 {
 				incomplete++
 			}
 			for _, broker := range v.Stale {

@@ -45,6 +45,7 @@ var commandTypes = map[commandKind]commandType{
 	kindMarkLogsMade:        {FeatureDisks, frameVersionLevels, decodeMarkLogsMade},
 	kindReportOfflineLogs:   {FeatureDisks, frameVersionLevels, decodeReportOfflineLogs},
 	kindAdoptLogs:           {FeatureAdoption, FeatureAdoption.Level().frameVersion(), decodeAdoptLogs},
+	kindApplyReviews:        {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeApplyReviews},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

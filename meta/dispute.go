@@ -78,34 +78,35 @@ type Verdict struct {
 	Broker         int32
 	BrokerEpoch    int64
 
-	// The remaining fields are for VerdictElect.
+	// The next fields are for VerdictElect.
 
 	// LeaderEpoch is the new epoch.
 	LeaderEpoch int32
 	// Stale replicas lack committed records. Uncompared ones did not respond.
 	Stale, Uncompared []int32
+
+	// The remaining fields are for ApplyReviews, in which VerdictDismiss names the leader and only stores them.
+
+	// Reviews and Deleted replace those of the partition.
+	Reviews []Review `json:",omitempty"`
+	Deleted Deletion `json:",omitzero"`
+	// Foreign says that the winner has batches from a history that the metadata has lost.
+	Foreign bool `json:",omitempty"`
 }
 
 func (v Verdict) partition() (TopicID, int32) { return v.Topic, v.Partition }
 
 func (command ApplySurvey) apply(c *change) (Result, error) {
 	return updateEach(c, command.Verdicts, func(v Verdict, p *Partition) error {
-		if _, err := c.next.brokerAt(v.Broker, v.BrokerEpoch); err != nil {
+		switch err := c.next.checkVerdict(v, p); {
+		case err != nil:
 			return err
-		}
-		switch {
-		case p.PartitionEpoch != v.PartitionEpoch || (v.Op == VerdictElect) != (p.Leader == NoLeader):
+		case c.next.Finalized(FeatureReviewedReplicas): // it was decided before the finalization
 			return ErrStalePartition
-		case !c.next.available(p, v.Broker) || !slices.Contains(p.Replicas, v.Broker):
-			return fmt.Errorf("%w: broker %d is down", ErrIneligibleReplica, v.Broker)
 		case v.Op == VerdictElect:
-			p.setISR([]int32{v.Broker})
-			p.raiseEpoch(v.LeaderEpoch - 1)
-			p.lead(v.Broker)
-			p.ELR, p.Uncompared, p.Disputes = except(p.ELR, v.Stale...), v.Uncompared, nil
+			p.electCompared(v)
 		case v.Op == VerdictWithdraw:
-			p.setISR(nil)
-			p.Unverified = p.ELR
+			p.withdrawLeader()
 		default:
 			p.Uncompared = except(p.Uncompared, v.Broker)
 			p.Disputes = keep(p.Disputes, func(d Dispute) bool { return d.Broker != v.Broker || d.Committed() })
@@ -114,15 +115,47 @@ func (command ApplySurvey) apply(c *change) (Result, error) {
 	})
 }
 
+func (i *Image) checkVerdict(v Verdict, p *Partition) error {
+	switch _, err := i.brokerAt(v.Broker, v.BrokerEpoch); {
+	case err != nil:
+		return err
+	case p.PartitionEpoch != v.PartitionEpoch || (v.Op == VerdictElect) != (p.Leader == NoLeader):
+		return ErrStalePartition
+	case !i.available(p, v.Broker) || !slices.Contains(p.Replicas, v.Broker):
+		return fmt.Errorf("%w: broker %d is down", ErrIneligibleReplica, v.Broker)
+	}
+	return nil
+}
+
+func (p *Partition) electCompared(v Verdict) {
+	p.setISR([]int32{v.Broker})
+	p.raiseEpoch(v.LeaderEpoch - 1)
+	p.lead(v.Broker)
+	p.ELR, p.Uncompared, p.Disputes = except(p.ELR, v.Stale...), v.Uncompared, nil
+}
+
+func (p *Partition) withdrawLeader() {
+	p.setISR(nil)
+	p.Unverified = p.ELR
+}
+
 // raiseEpoch makes the next leader epoch higher than one that a log may already contain.
 func (p *Partition) raiseEpoch(used int32) { p.LeaderEpoch = max(p.LeaderEpoch, min(used, epochMax)) }
 
-// overruleDisputes starts an unclean epoch, which permits every follower to truncate committed records.
-func (p *Partition) overruleDisputes(leader int32) {
+// overruleDisputes starts an unclean epoch. It gives up the records of the disputing followers if the leader stays,
+// and otherwise those of all other replicas.
+func (i *Image) overruleDisputes(p *Partition, leader int32) {
+	var losers []int32
 	for _, d := range p.Disputes {
 		p.raiseEpoch(d.LastEpoch)
+		losers = append(losers, d.Broker)
 	}
-	p.lead(leader)
+	if p.Leader != leader {
+		losers = except(p.Replicas, leader)
+	}
+	if p.lead(leader); i.Finalized(FeatureReviewedReplicas) {
+		p.acceptLoss(losers)
+	}
 	p.UncleanEpoch, p.Resynced, p.Disputes, p.Uncompared = p.LeaderEpoch, false, nil, nil
 }
 

@@ -25,13 +25,13 @@ func (command ElectLeaders) apply(c *change) (Result, error) {
 	return updateEach(c, command.Elections, func(e Election, p *Partition) error {
 		switch {
 		case e.Unclean && p.Leader == e.Leader && p.Leader != NoLeader && p.Disputed():
-			p.overruleDisputes(p.Leader)
+			c.next.overruleDisputes(p, p.Leader)
 		case p.Leader != NoLeader && (e.Unclean || p.Leader == e.Leader):
 			return ErrElectionNotNeeded
 		case slices.Contains(p.ISR, e.Leader):
 			p.lead(e.Leader)
 		case e.Unclean && c.next.available(p, e.Leader) && slices.Contains(p.Replicas, e.Leader):
-			p.electUnclean(e.Leader)
+			c.next.electUnclean(p, e.Leader)
 		default:
 			return fmt.Errorf("%w: broker %d is down or not in sync", ErrIneligibleReplica, e.Leader)
 		}
@@ -44,8 +44,8 @@ func (p *Partition) lead(broker int32) {
 	p.LeaderEpoch++
 }
 
-func (p *Partition) electUnclean(broker int32) {
-	p.overruleDisputes(broker)
+func (i *Image) electUnclean(p *Partition, broker int32) {
+	i.overruleDisputes(p, broker)
 	p.ISR, p.ELR = []int32{broker}, nil
 }
 
@@ -61,12 +61,12 @@ func (i *Image) elect(p *Partition) {
 	if slices.Contains(p.ISR, p.Leader) {
 		return
 	}
-	for _, broker := range p.ELR { // in the order of leaving, so a leader that has just restarted comes last
+	for _, broker := range i.withLogsFirst(p, p.ELR) { // in the order of leaving, so a leader that has just restarted comes last
 		if len(p.ISR) == 0 && i.available(p, broker) && !slices.Contains(p.Unverified, broker) {
 			p.setISR([]int32{broker})
 		}
 	}
-	for _, broker := range p.Replicas {
+	for _, broker := range i.withLogsFirst(p, p.Replicas) {
 		if slices.Contains(p.ISR, broker) {
 			p.lead(broker)
 			return
@@ -75,4 +75,14 @@ func (i *Image) elect(p *Partition) {
 	if p.Leader != NoLeader {
 		p.lead(NoLeader)
 	}
+}
+
+// withLogsFirst orders candidates so that those who have not created their log come last. They hold all committed
+// records, because there are none, but lack what the leader has acknowledged with acks=1.
+func (i *Image) withLogsFirst(p *Partition, brokers []int32) []int32 {
+	if !i.Finalized(FeatureReviewedReplicas) || !slices.ContainsFunc(p.Logs, func(log ReplicaLog) bool { return !log.Made }) {
+		return brokers
+	}
+	made := keep(brokers, func(broker int32) bool { log, _ := p.Log(broker); return log.Made })
+	return append(made, except(brokers, made...)...)
 }

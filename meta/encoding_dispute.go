@@ -37,28 +37,28 @@ func decodeReportDisputes(d *decoder) Command {
 	})}
 }
 
-func (command ApplySurvey) encode(e *encoder) {
-	encodeList(e, command.Verdicts, func(v Verdict) {
-		e.id(v.Topic)
-		e.signed(int64(v.Partition))
-		e.signed(int64(v.PartitionEpoch))
-		e.unsigned(uint64(v.Op))
-		e.signed(int64(v.Broker))
-		e.signed(v.BrokerEpoch)
-		e.signed(int64(v.LeaderEpoch))
-		e.int32s(v.Stale)
-		e.int32s(v.Uncompared)
-	})
+func (e *encoder) verdict(v Verdict) {
+	e.id(v.Topic)
+	e.signed(int64(v.Partition))
+	e.signed(int64(v.PartitionEpoch))
+	e.unsigned(uint64(v.Op))
+	e.signed(int64(v.Broker))
+	e.signed(v.BrokerEpoch)
+	e.signed(int64(v.LeaderEpoch))
+	e.int32s(v.Stale)
+	e.int32s(v.Uncompared)
 }
 
-func decodeApplySurvey(d *decoder) Command {
-	return ApplySurvey{Verdicts: decodeList(d, func() Verdict {
-		return Verdict{
-			Topic: d.id(), Partition: d.int32(), PartitionEpoch: d.int32(), Op: VerdictOp(d.enum("operation", uint64(VerdictDismiss))),
-			Broker: d.int32(), BrokerEpoch: d.signed(), LeaderEpoch: d.int32(), Stale: d.int32s(), Uncompared: d.int32s(),
-		}
-	})}
+func (d *decoder) verdict() Verdict {
+	return Verdict{
+		Topic: d.id(), Partition: d.int32(), PartitionEpoch: d.int32(), Op: VerdictOp(d.enum("operation", uint64(VerdictDismiss))),
+		Broker: d.int32(), BrokerEpoch: d.signed(), LeaderEpoch: d.int32(), Stale: d.int32s(), Uncompared: d.int32s(),
+	}
 }
+
+func (command ApplySurvey) encode(e *encoder) { encodeList(e, command.Verdicts, e.verdict) }
+
+func decodeApplySurvey(d *decoder) Command { return ApplySurvey{Verdicts: decodeList(d, d.verdict)} }
 
 func (command SkipProducerIDs) encode(e *encoder) { e.unsigned(uint64(command.Count)) }
 

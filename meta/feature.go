@@ -24,6 +24,7 @@ const (
 	FeatureRevisions
 	FeatureAdoption
 	FeatureSalvage
+	FeatureReviewedReplicas
 	featureCount
 )
 
@@ -61,6 +62,7 @@ var featureTable = [featureCount]struct {
 	FeatureRevisions:         {"revisions", 3, whenFinalized, "Nodes recognize every metadata change that a restored quorum has lost"},
 	FeatureAdoption:          {"adoption", 3, onDemand, "Logs that no metadata lists can become a topic"},
 	FeatureSalvage:           {"salvage", 3, whenFinalized, "Records that a replica has to give up are set aside instead of deleted"},
+	FeatureReviewedReplicas:  {"reviewed-replicas", 3, whenFinalized, "A replica that missed an election is compared with the leader before it truncates"},
 }
 
 // Features returns all features in the order of their levels.

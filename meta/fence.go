@@ -50,8 +50,9 @@ func (c *change) registerBroker(command StartBroker) (Result, error) {
 		}
 		switch {
 		case !unsynced[t.ID] || !slices.Contains(p.ELR, broker.ID):
+		case len(p.Replicas) > 1 && c.next.Finalized(FeatureReviewedReplicas): // it is unverified, so the logs are compared
 		case p.lastCopy(broker.ID):
-			p.electUnclean(broker.ID)
+			c.next.electUnclean(p, broker.ID)
 		default:
 			p.ELR = except(p.ELR, broker.ID)
 		}

@@ -106,6 +106,9 @@ func (i *Image) settle(p *Partition, minISR int32) {
 	if i.Finalized(FeatureComparedElections) {
 		p.forgetSettled()
 	}
+	if i.Finalized(FeatureReviewedReplicas) {
+		p.settleReviews()
+	}
 	for n, log := range p.Logs {
 		if log.Previous != (LogID{}) && slices.Contains(p.ISR, p.Replicas[n]) {
 			p.setLog(p.Replicas[n], ReplicaLog{ID: log.ID, Made: log.Made})

@@ -63,6 +63,7 @@ func (p *Partition) replaceLog(broker int32, index uint64) {
 	p.setLog(broker, log)
 	p.ISR, p.ELR = except(p.ISR, broker), except(p.ELR, broker)
 	p.Disputes = keep(p.Disputes, func(d Dispute) bool { return d.Broker != broker })
+	p.Reviews = keep(p.Reviews, func(r Review) bool { return r.Broker != broker })
 }
 
 // droppedLogs returns tombstones for the logs that old has and now does not.

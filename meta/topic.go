@@ -60,7 +60,7 @@ type Partition struct {
 	// Original and Target are the replicas before and after the reassignment in progress. Replicas includes both.
 	Original, Target []int32 `json:",omitempty"`
 
-	// The remaining fields need FeatureComparedElections.
+	// The next fields need FeatureComparedElections.
 
 	// Unverified are members of the ELR that lead only after a comparison of the logs, usually because they restarted.
 	Unverified []int32 `json:",omitempty"`
@@ -70,6 +70,18 @@ type Partition struct {
 	Resynced bool `json:",omitempty"`
 	// Disputes has at most one entry for each replica outside the ISR.
 	Disputes []Dispute `json:",omitempty"`
+
+	// The remaining fields need FeatureReviewedReplicas, with which Reviews replaces Uncompared.
+
+	// Reviews has at most one entry for each replica outside the ISR.
+	Reviews []Review `json:",omitempty"`
+	// UnprovenEpoch is the last leader epoch whose leader was not known to hold all that the other replicas had committed.
+	UnprovenEpoch int32 `json:",omitempty"`
+	// UncommittedEpoch, unless 0, began with a compared election after which the ISR has never reached MinISR. No batch
+	// of this or a later epoch is committed.
+	UncommittedEpoch int32 `json:",omitempty"`
+	// Deleted is what a leader must delete because other replicas have.
+	Deleted Deletion `json:",omitzero"`
 }
 
 // MinInSync is how many replicas have to be in sync for acks=all, where min.insync.replicas is minimum.

@@ -151,7 +151,8 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 	image := s.controller.Image()
 	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
 	for topic := range image.Topics() {
-		if s.lock.interrupted && defaults.Topic(topic).FlushMessages > 1 {
+		compared := topic.ReplicationFactor() > 1 && image.Finalized(meta.FeatureComparedElections) // the longest log will lead
+		if s.lock.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
 	}

@@ -1,39 +1,58 @@
 package replication
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"ringlog/meta"
 )
+
+// insistAfter is how long an uncompared follower waits to be dismissed before it disputes its whole suffix.
+const insistAfter = 5 * time.Second
 
 // disputeTruncation reports whether the log must keep its records from offset on although the leader lacks them:
 // they are committed, or this log was not compared when the leader was elected. The checkpointed high watermark
 // trails the real one, so only the comparison protects the newest acknowledged records.
 func (p *partition) disputeTruncation(offset int64) bool {
 	n, s := p.node, &p.state
-	if p.relaxed || p.meta.Overrules(s.Epochs.Last()) {
+	compared, reviewing := n.image.Finalized(meta.FeatureComparedElections), n.image.Finalized(meta.FeatureReviewedReplicas)
+	if p.relaxed && !compared || !reviewing && p.meta.Overrules(s.Epochs.Last()) {
 		return false
 	}
-	dispute := meta.Dispute{Broker: n.options.NodeID, From: offset, To: max(offset, s.HighWatermark), LastEpoch: s.Epochs.Last()}
-	if !dispute.Committed() && !slices.Contains(p.meta.Uncompared, dispute.Broker) {
+	end, uncompared := max(offset, s.HighWatermark), slices.Contains(p.meta.Uncompared, n.options.NodeID)
+	if end == offset && !uncompared {
 		return false
 	}
-	finalized := n.image.Finalized(meta.FeatureComparedElections)
-	if dispute.Committed() && n.now >= p.complainAt {
+	if uncompared && slices.ContainsFunc(p.meta.Disputes, func(d meta.Dispute) bool { return d.Broker == n.options.NodeID }) {
+		if p.insistAt = cmp.Or(p.insistAt, n.now+insistAfter); n.now >= p.insistAt {
+			end = s.Next
+		}
+	}
+	if end > offset && n.now >= p.complainAt && !reviewing {
 		p.complainAt = n.now + faultRetry
 		remedy := "run ringlog cluster status"
-		if !finalized {
+		if !compared {
 			remedy = "run ringlog cluster upgrade finalize, then ringlog cluster status"
 		}
 		n.options.Logger.Error("the leader lacks committed records that this replica holds; not truncating", "topic", p.topic,
-			"partition", p.key.id, "broker", p.meta.Leader, "from", dispute.From, "to", dispute.To-1, "remedy", remedy)
+			"partition", p.key.id, "broker", p.meta.Leader, "from", offset, "to", end-1, "remedy", remedy)
 	}
-	if finalized && !slices.Contains(p.meta.Disputes, dispute) && len(n.disputes) < commandItemsMax {
-		n.disputes = append(n.disputes, meta.DisputeReport{Topic: p.key.topic, Partition: p.key.id, LeaderEpoch: p.meta.LeaderEpoch, Dispute: dispute})
+	if compared {
+		p.dispute(offset, end)
 	}
 	p.backoff = retryMax
 	p.retry() // the next attempt repeats a report that was lost
 	return true
+}
+
+// dispute reports that the log keeps the offsets [from, to), unless the metadata says so already.
+func (p *partition) dispute(from, to int64) {
+	n := p.node
+	dispute := meta.Dispute{Broker: n.options.NodeID, From: from, To: to, LastEpoch: p.state.Epochs.Last()}
+	if !slices.Contains(p.meta.Disputes, dispute) && len(n.disputes) < commandItemsMax {
+		n.disputes = append(n.disputes, meta.DisputeReport{Topic: p.key.topic, Partition: p.key.id, LeaderEpoch: p.meta.LeaderEpoch, Dispute: dispute})
+	}
 }
 
 // reportDisputes sends the queued reports in one command.

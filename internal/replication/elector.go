@@ -5,15 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/base/planted"
 	"ringlog/meta"
 )
 
 const (
-	// witnessesMin is how many logs an election compares without waiting.
+	// witnessesMin is how many logs an election needs before it is overdue.
 	witnessesMin = 2
 	// An election skips epochSkipMin to epochSkipMax leader epochs at random. If the metadata was restored from an
-	// older copy, an absent replica may hold other records under the next ones. One draw serves all partitions, because
+	// older copy, clients and absent replicas may know the next ones. One draw serves all partitions, because
 	// each draw is another chance to repeat the lost history.
 	epochSkipMin, epochSkipMax = 100, 20_000
 	// surveyItemsMax bounds one survey and its command.
@@ -25,8 +24,8 @@ const (
 // broker with the lowest id. Call Plan, survey the brokers, and propose what Decide returns.
 type Elector struct {
 	self int32
-	// patience is how long an election waits for absent replicas.
-	patience  time.Duration
+	// session is broker.session.timeout.ms, which sets how long an election waits for absent replicas.
+	session   time.Duration
 	epochSkip int32
 	next      int // where the next survey begins, if it cannot cover all partitions
 	since     map[SurveyItem]time.Duration
@@ -35,7 +34,7 @@ type Elector struct {
 
 // NewElector returns the Elector of a broker with the given broker.session.timeout.ms.
 func NewElector(self int32, sessionTimeout time.Duration, random *rand.Rand) *Elector {
-	return &Elector{self: self, patience: 2 * sessionTimeout, epochSkip: epochSkipMin + random.Int32N(epochSkipMax-epochSkipMin)}
+	return &Elector{self: self, session: sessionTimeout, epochSkip: epochSkipMin + random.Int32N(epochSkipMax-epochSkipMin)}
 }
 
 // Plan returns the partitions to survey and the live brokers that host them.
@@ -47,7 +46,7 @@ func (e *Elector) Plan(now time.Duration, image *meta.Image) (items []SurveyItem
 	}
 	e.since = make(map[SurveyItem]time.Duration)
 	for topic, p := range e.troubled.partitions(image) {
-		if !image.AwaitsSurvey(p) && (p.Leader == meta.NoLeader || !slices.ContainsFunc(p.Disputes, func(d meta.Dispute) bool { return image.Alive(d.Broker) })) {
+		if !image.AwaitsSurvey(p) && !awaitsJudgement(image, p) {
 			continue
 		}
 		item := SurveyItem{topic.ID, p.ID, p.LeaderEpoch}
@@ -86,10 +85,14 @@ func (e *Elector) Decide(now time.Duration, image *meta.Image, items []SurveyIte
 				s.Start = 0 // the records below the local start are not deleted, but remote
 			}
 		}
-		verdict, decided := c.judgeDisputes()
-		if c.p.Leader == meta.NoLeader {
-			verdict, decided = c.elect(now-e.since[item] >= e.patience)
+		verdict, decided := c.decide(e.waited(now - e.since[item]))
+		if verdict.Op == meta.VerdictElect {
 			verdict.LeaderEpoch += e.epochSkip
+			for i := range verdict.Reviews {
+				if r := &verdict.Reviews[i]; r.Since == sinceElection {
+					r.Since = verdict.LeaderEpoch
+				}
+			}
 		}
 		if decided {
 			verdict.Topic, verdict.Partition, verdict.PartitionEpoch = item.Topic, item.Partition, c.p.PartitionEpoch
@@ -99,103 +102,29 @@ func (e *Elector) Decide(now time.Duration, image *meta.Image, items []SurveyIte
 	return command
 }
 
-// comparison is one partition and what its replicas responded.
-type comparison struct {
-	image     *meta.Image
-	p         *meta.Partition
-	responses []*LogSummary
+// awaitsJudgement reports whether a running replica waits for a comparison with the partition's leader.
+func awaitsJudgement(image *meta.Image, p *meta.Partition) bool {
+	return p.Leader != meta.NoLeader && (slices.ContainsFunc(p.Disputes, func(d meta.Dispute) bool { return image.Alive(d.Broker) }) ||
+		slices.ContainsFunc(p.Reviews, func(r meta.Review) bool { return image.Alive(r.Broker) }))
 }
 
-func (c comparison) response(broker int32) *LogSummary {
-	for _, s := range c.responses {
-		if s.Broker == broker {
-			return s
-		}
-	}
-	return nil
-}
+// patience is how long a comparison has waited for absent replicas.
+type patience uint8
 
-// log returns a replica's summary, or nil if it did not respond or is unusable.
-func (c comparison) log(broker int32) *LogSummary {
-	if s := c.response(broker); s != nil && !s.Failed {
-		return s
-	}
-	return nil
-}
+const (
+	// waitForAll lets brokers that restart together all take part. A late one may have to set records aside.
+	waitForAll patience = iota
+	// waitForWitness still waits for live replicas, and for a second log.
+	waitForWitness
+	overdue
+)
 
-// supersedes is LogSummary.supersedes, unless an unclean election has given up the additional records.
-func (c comparison) supersedes(s, other *LogSummary) bool {
-	return !c.p.Overrules(s.Epochs.Last()) && s.supersedes(other) && !planted.ElectWithoutComparing.On()
-}
-
-// mayHoldRecords reports whether the nth replica has ever been complete, so that its log can expose a stale one.
-func (c comparison) mayHoldRecords(n int) bool {
-	log, broker := c.p.Logs[n], c.p.Replicas[n]
-	return log.Made && log.Previous == (meta.LogID{}) && (slices.Contains(c.p.Established(), broker) || slices.Contains(c.p.ELR, broker))
-}
-
-// elect picks the most recent log of the eligible replicas, each of which is complete unless it is stale. Another
-// replica wins only if that cannot lose a committed record.
-func (c comparison) elect(overdue bool) (v meta.Verdict, decided bool) {
-	var best *LogSummary
-	for _, broker := range c.p.Replicas {
-		if s := c.log(broker); s != nil && slices.Contains(c.p.ELR, broker) && (best == nil || compareLogs(s, best) > 0) {
-			best = s
-		}
+func (e *Elector) waited(d time.Duration) patience {
+	switch {
+	case d < e.session/3:
+		return waitForAll
+	case d < 2*e.session:
+		return waitForWitness
 	}
-	if best == nil {
-		return v, false
-	}
-	var possible, heard int
-	var pending, ambiguous bool
-	v.LeaderEpoch = c.p.LeaderEpoch
-	for n, broker := range c.p.Replicas {
-		s := c.log(broker)
-		witness := c.mayHoldRecords(n) && (s != nil || c.response(broker) == nil)
-		if witness {
-			possible++
-		}
-		if s == nil {
-			v.Uncompared = append(v.Uncompared, broker)
-			pending = pending || c.response(broker) == nil && c.image.Alive(broker)
-			continue
-		}
-		if v.LeaderEpoch = max(v.LeaderEpoch, s.Epochs.Last()); witness {
-			heard++
-		}
-		switch {
-		case c.supersedes(s, best):
-			next := *s // it must also be defended on behalf of the log that it replaces
-			next.HighWatermark, next.KnownEpoch = max(s.HighWatermark, best.HighWatermark), max(s.KnownEpoch, best.KnownEpoch)
-			best = &next
-		case s.Epochs.Last() > best.Epochs.Last():
-			ambiguous = true
-		}
-	}
-	if !overdue && (pending || heard < min(possible, witnessesMin) || ambiguous && heard < possible) {
-		return v, false
-	}
-	for _, broker := range c.p.ELR {
-		if s := c.log(broker); s != nil && commonEnd(s, best) < best.HighWatermark {
-			v.Stale = append(v.Stale, broker)
-		}
-	}
-	v.Op, v.Broker, v.BrokerEpoch = meta.VerdictElect, best.Broker, best.BrokerEpoch
-	return v, true
-}
-
-// judgeDisputes replaces a leader whose log a disputing follower's supersedes. A dispute
-// over committed records that conflict with newer ones stays, for the operator.
-func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
-	leader := c.log(c.p.Leader)
-	for _, d := range c.p.Disputes {
-		switch s := c.log(d.Broker); {
-		case s == nil || leader == nil:
-		case c.supersedes(s, leader):
-			return meta.Verdict{Op: meta.VerdictWithdraw, Broker: s.Broker, BrokerEpoch: s.BrokerEpoch}, true
-		case !d.Committed() || slices.Contains(c.p.Uncompared, d.Broker):
-			v, decided = meta.Verdict{Op: meta.VerdictDismiss, Broker: s.Broker, BrokerEpoch: s.BrokerEpoch}, true
-		}
-	}
-	return v, decided
+	return overdue
 }

@@ -82,17 +82,17 @@ func TestElectionComparesLogs(t *testing.T) {
 					r.commit(meta.StartBroker{ID: id})
 				}
 			}
-			for overdue, want := range map[bool]int32{false: c.want, true: c.overdue} {
-				v, decided := comparison{r.image, p, c.logs}.elect(overdue)
+			for waited, want := range map[patience]int32{waitForWitness: c.want, overdue: c.overdue} {
+				v, decided := comparison{r.image, p, c.logs}.elect(waited)
 				if decided != (want != wait) || v.Broker != want || decided && !slices.Equal(v.Stale, c.stale) {
-					t.Errorf("overdue %t: decided %t, %+v; want broker %d", overdue, decided, v, want)
+					t.Errorf("patience %d: decided %t, %+v; want broker %d", waited, decided, v, want)
 				}
 			}
 		})
 	}
 }
 
-// restoreRig is a rig at the newest feature level, with an Elector on each broker.
+// restoreRig is a rig with an Elector on each broker.
 type restoreRig struct {
 	*rig
 	electors []*Elector
@@ -101,8 +101,12 @@ type restoreRig struct {
 const restoreSession = time.Second
 
 func newRestoreRig(t *testing.T) restoreRig {
-	r := restoreRig{rig: newRig(t, engine.LogConfig{}, nil)}
-	r.commit(meta.RaiseLevel{Level: meta.LevelRecovery})
+	return withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelRecovery)
+}
+
+func withElectors(base *rig, level meta.FeatureLevel) restoreRig {
+	r := restoreRig{rig: base}
+	r.commit(meta.RaiseLevel{Level: level})
 	for id := int32(1); id <= 3; id++ {
 		r.electors = append(r.electors, NewElector(id, restoreSession, rand.New(rand.NewPCG(1, uint64(id)))))
 	}
@@ -117,7 +121,7 @@ func (r restoreRig) survey() {
 			summaries = append(summaries, r.hosts[id].node.Survey(items)...)
 		}
 		if command := elector.Decide(r.now, r.image, items, summaries); len(command.Verdicts) > 0 {
-			r.commit(command)
+			r.commit(command.At(r.image))
 		}
 	}
 }
@@ -197,22 +201,6 @@ func TestConflictingCommittedRecordsNeedAnUncleanElection(t *testing.T) {
 	r.expect("a=1", "c=3")
 }
 
-func TestUncommittedTailOfALateReplicaIsTruncated(t *testing.T) {
-	r := newRestoreRig(t)
-	r.produce(plain("a", "1"))
-	r.hosts[1].isolated = true
-	r.hosts[1].submit(engine.Append{Batch: plain("never", "acknowledged")})
-	r.pass(100 * time.Millisecond)
-	r.cut(1, 2, 3)
-	r.start(2)
-	r.start(3)
-	r.electUntil("two replicas", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
-	r.produce(plain("c", "3"))
-	r.start(1)
-	r.electUntil("all replicas", allInSync)
-	r.expect("a=1", "c=3")
-}
-
 func TestSurveyOmitsLogsThatAreNotAtRest(t *testing.T) {
 	r := newRestoreRig(t)
 	r.produce(plain("a", "1"))
@@ -236,10 +224,10 @@ func TestCommittedRecordsBeatWritesToALoneStaleLeader(t *testing.T) {
 	r.electUntil("a leader", hasLeader)
 	r.pass(100 * time.Millisecond)
 	r.check(r.result(r.hosts[2].submit(engine.Append{Batch: plain("acks", "1"), LeaderOnly: true})))
-	r.start(1)
-	r.start(3)
-	r.electUntil("all replicas", allInSync)
-	r.expect("a=1", "b=2")
+	r.startUntil(func(p *meta.Partition) bool { return twoInSync(p) && p.Disputed() }, 1, 3) // the write cannot be set aside yet
+	if got := r.records(r.leader()); !slices.Equal(got, []string{"a=1", "b=2"}) {
+		t.Fatalf("%q", got)
+	}
 }
 
 // The snapshot has a tail that was truncated later, and no high watermark covers what replaced it.
@@ -267,7 +255,7 @@ func TestStaleReplicaWithADivergentTailDoesNotLead(t *testing.T) {
 
 // Broker 1 commits its old tail in a later epoch, without writing to that epoch. Broker 2 has other records there.
 func TestLaterCommitBeatsAHigherEpoch(t *testing.T) {
-	r := newRestoreRig(t)
+	r := newReviewRig(t, "2")
 	r.produce(plain("a", "1"))
 	r.converge()
 	r.hosts[2].isolated, r.hosts[3].isolated = true, true
@@ -286,7 +274,7 @@ func TestLaterCommitBeatsAHigherEpoch(t *testing.T) {
 	r.start(1)
 	r.start(2)
 	r.electUntil("two replicas", twoInSync)
-	r.start(3)
+	r.startUntil(allInSync, 3)
 	r.expect("a=1", "x=1")
 }
 
@@ -324,7 +312,7 @@ func TestLocalStartOfATieredLogDoesNotDecide(t *testing.T) {
 	for i := range summaries {
 		summaries[i].SurveyItem, summaries[i].BrokerEpoch = items[0], r.epochOf(summaries[i].Broker)
 	}
-	if verdicts := elector.Decide(r.now, r.image, items, summaries).Verdicts; len(verdicts) != 1 || verdicts[0].Broker != 1 {
+	if verdicts := elector.Decide(r.now+restoreSession, r.image, items, summaries).Verdicts; len(verdicts) != 1 || verdicts[0].Broker != 1 {
 		t.Errorf("%+v", verdicts)
 	}
 }

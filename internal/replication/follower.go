@@ -30,10 +30,13 @@ type follower struct {
 
 func (p *partition) follow() {
 	n := p.node
-	switch {
+	switch review, reviewed := p.meta.Review(n.options.NodeID); {
 	case p.meta.Leader == meta.NoLeader || p.state.Err != nil:
 		p.stopFollowing()
 		p.standBy()
+		return
+	case reviewed:
+		p.awaitReview(review)
 		return
 	case p.follower == nil && !p.leaderHasLog(): // it would reject the cursor; an image will end the wait
 		p.standBy()

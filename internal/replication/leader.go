@@ -50,7 +50,7 @@ func (p *partition) lead() {
 	}
 	l := p.leader
 	if !l.ready && p.state.Role.Cursor == l.cursor {
-		l.ready, l.limit = true, p.state.HighWatermark
+		l.ready, l.limit, p.ledEpoch = true, p.state.HighWatermark, p.meta.LeaderEpoch
 		_, l.epochStart = p.state.Epochs.End(p.meta.LeaderEpoch-1, p.state.Next)
 	}
 	if l.ready && p.replica.Made && p.state.Err == nil {
@@ -59,6 +59,7 @@ func (p *partition) lead() {
 		}
 		l.reviseISR()
 		l.raiseLimit()
+		p.repeatDeletion()
 	}
 	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Cleaned: l.cleaned(), Yield: l.stepYield()})
 	if p.state.HighWatermark < p.state.Next {

@@ -35,12 +35,14 @@ type partition struct {
 	health   health
 	// knownEpoch is at least the last leader epoch in which this log led or followed.
 	knownEpoch int32
+	ledEpoch   int32 // the last one in which this process led, or 0
 
 	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies
 	advancing  bool // the start offset is being raised
 	retryAt    time.Duration
 	backoff    time.Duration
 	complainAt time.Duration // when a dispute may be logged again
+	insistAt   time.Duration // when an unanswered request for a comparison becomes a dispute, or 0
 
 	dirty, timed, confirming bool // membership in the Node's lists
 	ticked                   bool // this step follows a tick
@@ -71,7 +73,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
 		p.resign()
-		p.retryAt, p.backoff = 0, 0
+		p.retryAt, p.backoff, p.insistAt = 0, 0, 0
 	} else if p.leader != nil {
 		p.noteISR(m)
 	}

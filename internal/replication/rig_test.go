@@ -40,6 +40,8 @@ type host struct {
 	log       *engine.Log
 	health    DiskHealth
 	stored    *meta.Image // on its disk at the last start, if a test sets it
+	salvaged  []string    // "key=value", with " accepted" if the loss was
+	noRoom    bool        // nothing can be set aside
 	leaseLost bool
 	isolated  bool // its frames wait, and it gets no images
 	deaf      bool // frames to it wait
@@ -124,7 +126,7 @@ func (r *rig) start(id int32) {
 	h.engine, h.isolated = stepper, false
 	h.node = NewNode(Options{
 		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Stored: h.stored, Logger: logger, Wake: func() {},
-		LeaseValid: func() bool { return !h.leaseLost }, Disk: func() DiskHealth { return h.health },
+		SetAside: r.setAside(h), LeaseValid: func() bool { return !h.leaseLost }, Disk: func() DiskHealth { return h.health },
 		Dial: func(link *Link) Conn {
 			out := &pipe{from: h, to: r.hosts[link.Broker]}
 			out.back = &pipe{from: out.to, to: h, back: out, link: link}

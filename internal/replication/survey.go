@@ -25,6 +25,10 @@ type LogSummary struct {
 	Start, HighWatermark, End int64
 	// KnownEpoch is at least the last leader epoch in which the log took part, even if it got no records then.
 	KnownEpoch int32
+	// Led is the last epoch in which this process was the leader, or 0. HighWatermark is exact for that epoch.
+	Led int32 `json:",omitempty"`
+	// Unreadable counts the quarantined offsets.
+	Unreadable int64 `json:",omitempty"`
 }
 
 // Survey summarizes the local logs. It omits those that are not yet at the requested epoch or, in a leaderless
@@ -42,7 +46,7 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 				continue
 			}
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
-			summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
+			summary.KnownEpoch, summary.Led, summary.Unreadable = max(p.knownEpoch, s.Epochs.Last()), p.ledEpoch, s.Unreadable
 		}
 		summaries = append(summaries, summary)
 	}
@@ -60,12 +64,27 @@ func (n *Node) storedEpoch(id meta.TopicID, current *meta.Partition) int32 {
 	return current.LeaderEpoch
 }
 
-// compareLogs orders logs by last epoch, end offset and start offset.
-func compareLogs(a, b *LogSummary) int {
-	return cmp.Or(cmp.Compare(a.Epochs.Last(), b.Epochs.Last()), cmp.Compare(a.End, b.End), cmp.Compare(a.Start, b.Start))
+// compareEnds orders logs by last epoch and end offset.
+func compareEnds(a, b *LogSummary) int {
+	return cmp.Or(cmp.Compare(a.Epochs.Last(), b.Epochs.Last()), cmp.Compare(a.End, b.End))
 }
 
-// commonEnd returns the offset below which two logs have the same records.
+// startOf returns where the batches of epoch and all later epochs begin.
+func (s *LogSummary) startOf(epoch int32) int64 {
+	_, start := s.Epochs.End(epoch-1, s.End)
+	return start
+}
+
+// below returns the summary of the log without the offsets from end on.
+func (s *LogSummary) below(end int64) *LogSummary {
+	prefix := *s
+	for prefix.End = min(end, s.End); len(prefix.Epochs) > 0 && prefix.Epochs[len(prefix.Epochs)-1].Start >= end; {
+		prefix.Epochs = prefix.Epochs[:len(prefix.Epochs)-1]
+	}
+	return &prefix
+}
+
+// commonEnd returns the offset below which two logs of one history have the same records.
 func commonEnd(a, b *LogSummary) int64 {
 	for epoch := min(a.Epochs.Last(), b.Epochs.Last()); epoch >= 0; {
 		epochA, endA := a.Epochs.End(epoch, a.End)
@@ -76,22 +95,4 @@ func commonEnd(a, b *LogSummary) int64 {
 		epoch = min(epochA, epochB)
 	}
 	return min(a.End, b.End) // one log has no batches
-}
-
-// supersedes reports whether s can lead instead of other without losing a record that other knows to be committed or
-// may have helped to commit.
-func (s *LogSummary) supersedes(other *LogSummary) bool {
-	common := commonEnd(s, other)
-	switch {
-	case other.HighWatermark > common:
-		return false
-	case s.HighWatermark > common:
-		return true
-	case s.Start < other.Start:
-		return false // s is the older log, and has records that were deleted since
-	case common == other.End:
-		return s.End > other.End
-	}
-	// The logs diverge. A higher last epoch is not enough: a still later leader may have committed the records of other.
-	return s.Epochs.Last() > other.Epochs.Last() && s.Epochs.Last() >= other.KnownEpoch
 }

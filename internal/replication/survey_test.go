@@ -81,11 +81,11 @@ func TestElectorUsesCurrentSummariesAndExceedsTheirEpochs(t *testing.T) {
 	for i := range summaries {
 		summaries[i].SurveyItem, summaries[i].BrokerEpoch = items[0], r.epochOf(summaries[i].Broker)
 	}
-	if got := elector.Decide(r.now, r.image, items, summaries).Verdicts; len(got) != 1 || got[0].LeaderEpoch <= 1_000_000 {
+	if got := elector.Decide(r.now+restoreSession, r.image, items, summaries).Verdicts; len(got) != 1 || got[0].LeaderEpoch <= 1_000_000 {
 		t.Errorf("%+v", got)
 	}
 	summaries[0].BrokerEpoch--
-	if got := elector.Decide(r.now, r.image, items, summaries).Verdicts; len(got) != 0 {
+	if got := elector.Decide(r.now+restoreSession, r.image, items, summaries).Verdicts; len(got) != 0 {
 		t.Errorf("the summary of an earlier process counts: %+v", got)
 	}
 }

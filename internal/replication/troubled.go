@@ -8,7 +8,7 @@ import (
 	"ringlog/meta"
 )
 
-// troubledTopics tracks the topics that have a leaderless or disputed partition. It examines only the topics that
+// troubledTopics tracks the topics that have a leaderless, disputed or reviewed partition. It examines only the topics that
 // changed since the previous image.
 type troubledTopics struct {
 	image *meta.Image
@@ -28,7 +28,7 @@ func (t *troubledTopics) partitions(image *meta.Image) iter.Seq2[*meta.Topic, *m
 	for _, topic := range slices.Concat(delta.TopicsCreated, delta.TopicsChanged) {
 		delete(t.names, topic.Name)
 		for i := range topic.Partitions {
-			if p := &topic.Partitions[i]; p.Leader == meta.NoLeader || len(p.Disputes) > 0 {
+			if p := &topic.Partitions[i]; p.Leader == meta.NoLeader || len(p.Disputes)+len(p.Reviews) > 0 {
 				t.names[topic.Name] = true
 				break
 			}

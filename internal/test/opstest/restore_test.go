@@ -21,9 +21,9 @@ type restoreSite struct {
 	written []string
 }
 
-func startRestoreSite(t *testing.T) *restoreSite {
+func startRestoreSite(t *testing.T, settings ...string) *restoreSite {
 	t.Parallel()
-	s := &restoreSite{site: startSite(t)}
+	s := &restoreSite{site: startSite(t, settings...)}
 	s.run("topic create orders -p 3", "")
 	s.write()
 	s.eventually("cluster status", "is healthy")
@@ -138,7 +138,7 @@ func TestNewestSnapshotStartsLast(t *testing.T) {
 }
 
 func TestSnapshotsConflictWithNewRecords(t *testing.T) {
-	s := startRestoreSite(t)
+	s := startRestoreSite(t, "ringlog.salvage.max.bytes=1") // nothing can be set aside
 	lostProducer := s.restoreAll()
 	if producer := s.write(); producer < lostProducer+1000 && producer > lostProducer-1000 {
 		t.Errorf("producer %d is in the block of %d, which was in use before the restore", producer, lostProducer)

@@ -37,8 +37,9 @@ func (p *process) serve(epoch int64) {
 	p.engine, p.coordinators = stepper, make(map[*history]*coordinator)
 	p.node = replication.NewNode(replication.Options{
 		NodeID: p.id, BrokerEpoch: epoch, Engine: stepper.Engine, Stored: p.stored, Logger: p.logger, Dial: p.dial, Propose: p.propose, LeaseValid: p.leaseValid,
-		Wake: func() {}, // every input is followed by a step
-		Disk: func() replication.DiskHealth { return replication.DiskHealth{Stalled: w.now < p.diskStall} },
+		SetAside: p.setAside,
+		Wake:     func() {}, // every input is followed by a step
+		Disk:     func() replication.DiskHealth { return replication.DiskHealth{Stalled: w.now < p.diskStall} },
 	})
 	p.node.Step(w.now)
 	p.applyImage()

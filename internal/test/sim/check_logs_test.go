@@ -31,6 +31,7 @@ type history struct {
 	committed    batches
 	commitEpochs []int32 // the leader epoch under which each offset was committed
 	acknowledged int64   // the end of what was acknowledged with acks=all
+	interrupted  bool    // it has been without a leader
 	leaders      map[int32]*observer
 	sequences    map[producerEpoch]int32          // the next to commit
 	newMachine   func(*coordinator) coord.Machine // nil unless the partition has a coordinator
@@ -131,7 +132,7 @@ func (o *observer) observe(event *engine.Event) {
 		o.durable = event.Frontiers.Durable
 	case engine.EventRole:
 		o.role = *event.Role
-		o.expect(o.role.Kind == engine.RoleFollower || o.agree(h.committed, h.committedBy(o.role.Epoch)), acknowledged, "leads without all committed records")
+		o.expect(o.role.Kind == engine.RoleFollower || o.process.stale && o.role.BelowMinISR || o.agree(h.committed, h.committedBy(o.role.Epoch)), acknowledged, "leads without all committed records")
 	case engine.EventCopy:
 		o.expect(event.Append.Cursor == o.role.Cursor, fencing, "copied a batch from an old cursor")
 		o.add(event.Append.Batch, event.Append.Batch.LeaderEpoch())

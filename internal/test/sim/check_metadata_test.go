@@ -76,6 +76,7 @@ func (h *history) checkAssignment(before *meta.Image) {
 	if m != h.in(before) {
 		w.trace("%s: leader %d, epoch %d, replicas %v, ISR %v, ELR %v", h.name, m.Leader, m.LeaderEpoch, m.Replicas, m.ISR, m.ELR)
 	}
+	h.interrupted = h.interrupted || m.Leader == meta.NoLeader
 	for _, log := range m.Logs {
 		if index, ok := w.logIDs[log.ID]; ok && index != before.Index {
 			w.violate(metadata, "log id %s is reused", log.ID)
@@ -111,6 +112,8 @@ func (h *history) mayChange(command meta.Command) bool {
 		return c.Epoch == brokerEpoch(image, c.ID)
 	case meta.AlterPartitions:
 		return slices.ContainsFunc(c.Changes, func(a meta.ISRChange) bool { return a.Topic == h.topic && a.PartitionEpoch == m.PartitionEpoch })
+	case meta.ApplyReviews:
+		return h.mayChange(meta.ApplySurvey(c))
 	case meta.ApplySurvey:
 		return slices.ContainsFunc(c.Verdicts, func(v meta.Verdict) bool { return v.Topic == h.topic && v.PartitionEpoch == m.PartitionEpoch })
 	case meta.ReportDisputes:

@@ -7,9 +7,11 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"ringlog/engine"
 	"ringlog/engine/disk/crash"
 	"ringlog/internal/cluster/raftnode"
 	"ringlog/internal/replication"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -28,10 +30,21 @@ func (p *process) runElector(elector *replication.Elector) {
 	}
 	p.after(20*ms+w.upTo(200*ms), func() {
 		if command := elector.Decide(asked, image, items, summaries); len(command.Verdicts) > 0 {
-			p.propose(command, ignoreOutcome)
+			p.propose(command.At(image), ignoreOutcome)
 		}
 		p.runElector(elector)
 	})
+}
+
+// setAside stands in for the salvage store, which is slow and sometimes full. A partition that has always had a
+// leader must not need it.
+func (p *process) setAside(_ *engine.Log, request salvage.Request, done func(undo func(), err error)) {
+	w := p.world
+	w.trace("%d sets aside %s from %d", p.id, request.Topic, request.From)
+	if slices.ContainsFunc(w.histories, func(h *history) bool { return h.topic == request.TopicID && !h.interrupted }) {
+		w.violate(deletion, "broker %d sets aside records of %s after ordinary failovers", p.id, request.Topic)
+	}
+	p.after(w.upTo(300*ms), func() { done(func() {}, pick(w, nil, nil, nil, salvage.ErrUnavailable)) })
 }
 
 // replay applies all stored entries after an image.
@@ -137,6 +150,46 @@ func runStaleRestore(t *testing.T, seed uint64, hunted invariant) *world {
 }
 
 func TestStaleRestore(t *testing.T) { runSeeds(t, runStaleRestore, scriptedSeeds) }
+
+// runLoneStaleLeader kills all replicas of a partition, whose brokers do not vote. One returns from an older copy, leads
+// alone, takes acks=1 writes and may restart. The others return in any order, and every committed record must survive.
+func runLoneStaleLeader(t *testing.T, seed uint64, hunted invariant) *world {
+	replicas := [][]int32{{1, 2}, {1, 2, 3}, {1, 2, 3, 4, 5}}[seed%3]
+	w := newWorld(t, seed, int32(len(replicas))+1, 1, []meta.NewTopic{{Name: "a", Replicas: [][]int32{replicas}}})
+	w.hunted = hunted
+	history := w.watch("a")
+	w.startAll()
+	acked := history.startClients()
+	w.until(func() bool {
+		w.hosts[0].process.finalize()
+		return w.image.Level() == meta.LevelMax
+	})
+	w.pass(2*time.Second + w.upTo(time.Second))
+	victim := pick(w, w.hosts[1:]...)
+	saved := w.backUp(victim)
+	w.pass(time.Second + w.upTo(pick(w, time.Second, 6*time.Second)))
+	for _, h := range w.hosts[1:] {
+		h.process.stop(w.oneIn(2))
+	}
+	w.restore(victim, saved)
+	w.start(victim)
+	for range 1 + w.random.IntN(2) {
+		if w.pass(4*sessionTimeout + w.upTo(2*time.Second)); w.oneIn(2) {
+			victim.process.restart(w.oneIn(2))
+		}
+	}
+	for _, h := range w.hosts[1:] {
+		if h != victim {
+			w.after(w.upTo(pick(w, 100*ms, 5*time.Second)), func() { w.start(h) })
+		}
+	}
+	w.pass(outageMax)
+	w.heal(acked)
+	w.checkReplicas()
+	return w
+}
+
+func TestLoneStaleLeader(t *testing.T) { runSeeds(t, runLoneStaleLeader, scriptedSeeds) }
 
 // A node that starts without its mount must not replace itself while the disk has the last complete copy.
 func TestUnmountedDiskKeepsTheLastCopy(t *testing.T) {

@@ -1,0 +1,168 @@
+package replication
+
+import (
+	"cmp"
+	"slices"
+
+	"ringlog/internal/base/planted"
+	"ringlog/meta"
+)
+
+// comparison is one partition and what its replicas responded. This file has the rules for pairs of logs, and
+// verdict.go the decisions that follow from them.
+type comparison struct {
+	image     *meta.Image
+	p         *meta.Partition
+	responses []*LogSummary
+}
+
+func (c comparison) reviewing() bool { return c.image.Finalized(meta.FeatureReviewedReplicas) }
+
+func (c comparison) response(broker int32) *LogSummary {
+	for _, s := range c.responses {
+		if s.Broker == broker {
+			return s
+		}
+	}
+	return nil
+}
+
+// log returns a replica's summary, or nil if it did not respond or is unusable.
+func (c comparison) log(broker int32) *LogSummary {
+	if s := c.response(broker); s != nil && !s.Failed {
+		return s
+	}
+	return nil
+}
+
+// silent reports whether a running replica has yet to respond.
+func (c comparison) silent(broker int32) bool {
+	return c.response(broker) == nil && c.image.Alive(broker)
+}
+
+// missed reports whether a replica has not been compared since an earlier election.
+func (c comparison) missed(broker int32) bool {
+	_, reviewed := c.p.Review(broker)
+	return reviewed || slices.Contains(c.p.Uncompared, broker)
+}
+
+// givenUp reports whether an unclean election has given up what only s holds.
+func (c comparison) givenUp(s *LogSummary) bool {
+	if review, _ := c.p.Review(s.Broker); c.reviewing() {
+		return review.Accepted
+	}
+	return c.p.Overrules(s.Epochs.Last())
+}
+
+// foreignFrom returns where the batches begin that s cannot have received in the history that the metadata knows,
+// because it has copied nothing in their epochs. That is s.End if there are none.
+func (c comparison) foreignFrom(s *LogSummary) int64 {
+	if review, _ := c.p.Review(s.Broker); review.Since > 0 {
+		return s.startOf(review.Since)
+	}
+	return s.End
+}
+
+func (c comparison) foreign(s *LogSummary) bool { return c.foreignFrom(s) < s.End }
+
+// commonEnd returns the offset below which two logs have the same records, even if an epoch was issued twice.
+func (c comparison) commonEnd(a, b *LogSummary) int64 {
+	reviewA, _ := c.p.Review(a.Broker)
+	reviewB, _ := c.p.Review(b.Broker)
+	if reviewA.Since == reviewB.Since { // they missed the same epochs, so they have the same history
+		return commonEnd(a, b)
+	}
+	return min(commonEnd(a, b), c.foreignFrom(a), c.foreignFrom(b))
+}
+
+// contested reports whether a replica that missed an election is back and may still win.
+func (c comparison) contested() bool {
+	return slices.ContainsFunc(c.p.Reviews, func(r meta.Review) bool { return c.log(r.Broker) != nil && !r.Accepted && !r.SetAside })
+}
+
+// weighed returns the part of s that counts in an election. Records that an unproven leader wrote and certainly did
+// not commit must not outweigh those of a replica that missed its election.
+func (c comparison) weighed(s *LogSummary) *LogSummary {
+	if !c.contested() || c.foreign(s) {
+		return s
+	}
+	end := s.End
+	if c.p.UncommittedEpoch > 0 {
+		end = s.startOf(c.p.UncommittedEpoch)
+	}
+	lastLed := c.p.LeaderEpoch
+	if c.p.Leader == meta.NoLeader {
+		lastLed--
+	}
+	for _, leader := range c.responses {
+		if leader.Led == lastLed && lastLed > 0 {
+			end = min(end, max(s.startOf(lastLed), leader.HighWatermark))
+		}
+	}
+	return s.below(max(end, s.HighWatermark))
+}
+
+// rank orders the logs of eligible replicas.
+func (c comparison) rank(a, b *LogSummary) int {
+	return cmp.Or(compareEnds(c.weighed(a), c.weighed(b)), compareEnds(a, b), cmp.Compare(b.Unreadable, a.Unreadable), cmp.Compare(a.Start, b.Start))
+}
+
+// supersedes reports whether s can lead instead of other without losing a record that other knows to be committed or
+// may have helped to commit.
+func (c comparison) supersedes(s, other *LogSummary) bool {
+	s, other = c.weighed(s), c.weighed(other)
+	switch common := c.commonEnd(s, other); {
+	case c.givenUp(s) || planted.ElectWithoutComparing.On() || other.HighWatermark > common:
+		return false
+	case s.HighWatermark > common:
+		return true
+	case s.Start < other.Start && !c.reviewing():
+		return false // s has records that were deleted since, and the verdict cannot say so
+	case common == other.End:
+		return s.End > other.End
+	}
+	// The logs diverge. A higher last epoch is not enough: a still later leader may have committed the records of other.
+	return s.Epochs.Last() > other.Epochs.Last() && s.Epochs.Last() >= other.KnownEpoch
+}
+
+// moreReadable reports whether s has the same records as other, and can read more of them.
+func (c comparison) moreReadable(s, other *LogSummary) bool {
+	return s.Unreadable < other.Unreadable && s.End == other.End && c.commonEnd(s, other) == s.End && (s.Start >= other.Start || c.reviewing())
+}
+
+// disposable reports whether what s has beyond the leader's log was provably never committed: a proven leader wrote
+// other records at those offsets, and no later one can have preferred those of s.
+func (c comparison) disposable(s, leader *LogSummary) bool {
+	common := c.commonEnd(s, leader)
+	if common == s.End {
+		return true
+	}
+	proven := leader
+	if review, _ := c.p.Review(s.Broker); review.Since > 0 {
+		proven = leader.below(leader.startOf(review.Since))
+	} else if c.missed(s.Broker) { // the election that it missed skipped at least this far
+		proven = leader.below(leader.startOf(s.Epochs.Last() + epochSkipMin))
+	} else if leader.HighWatermark > common && s.HighWatermark <= common {
+		return leader.below(common+1).Epochs.Last() > s.Epochs.Last()
+	}
+	return s.HighWatermark <= common && proven.End > common && proven.below(common+1).Epochs.Last() > s.Epochs.Last() && proven.Epochs.Last() >= s.KnownEpoch
+}
+
+// deletion returns what leader must delete because an eligible replica, or two others, did. A leader from an older
+// copy would otherwise serve deleted records again.
+func (c comparison) deletion(leader *LogSummary) meta.Deletion {
+	var agreed, highest int64
+	for _, s := range c.responses {
+		if s.Failed || c.givenUp(s) {
+			continue
+		}
+		start := min(s.Start, c.commonEnd(s, leader))
+		if agreed, highest = max(agreed, min(start, highest)), max(highest, start); slices.Contains(c.p.ELR, s.Broker) {
+			agreed = max(agreed, start)
+		}
+	}
+	if agreed <= max(leader.Start, c.p.Deleted.Offset) {
+		return c.p.Deleted
+	}
+	return meta.Deletion{Offset: agreed, Epoch: leader.Epochs.Last()}
+}

@@ -1,0 +1,41 @@
+package replication
+
+import (
+	"ringlog/internal/salvage"
+	"ringlog/meta"
+)
+
+// awaitReview keeps a follower at rest until the Elector releases it, and carries out an order to set records aside.
+// If that fails, the log keeps them and the partition is disputed.
+func (p *partition) awaitReview(review meta.Review) {
+	p.stopFollowing()
+	p.standBy()
+	switch {
+	case !review.SetAside || p.state.Next <= review.From:
+	case p.node.now < p.retryAt:
+		p.later()
+	default:
+		reason := salvage.ReasonDivergence
+		if review.Accepted {
+			reason = salvage.ReasonUncleanElection
+		}
+		p.setAsideAndRewind(review.From, reason, review.Accepted, func(error) { p.dispute(review.From, p.state.Next) })
+	}
+}
+
+// repeatDeletion makes a leader delete what other replicas had deleted before it was elected.
+func (p *partition) repeatDeletion() {
+	s, deleted := &p.state, p.meta.Deleted
+	if p.advancing || deleted.Offset <= s.Start {
+		return
+	}
+	_, end := s.Epochs.End(deleted.Epoch, s.Next)
+	switch start := min(deleted.Offset, end, s.HighWatermark); {
+	case start <= s.Start:
+	case p.node.now < p.retryAt:
+		p.later()
+	default:
+		p.advancing = true
+		p.node.options.Engine.StartAdvance(p.log, start, p.whenDone(&p.advancing))
+	}
+}

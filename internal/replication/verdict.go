@@ -1,0 +1,182 @@
+package replication
+
+import (
+	"slices"
+
+	"ringlog/meta"
+)
+
+// sinceElection stands for the new leader epoch in the reviews of an election, until the Elector has chosen it.
+const sinceElection = -1
+
+func (c comparison) decide(waited patience) (v meta.Verdict, decided bool) {
+	switch {
+	case c.p.Leader == meta.NoLeader:
+		return c.elect(waited)
+	case c.reviewing():
+		return c.judgeReviews(waited)
+	}
+	return c.judgeDisputes()
+}
+
+func verdictFor(op meta.VerdictOp, s *LogSummary) meta.Verdict {
+	return meta.Verdict{Op: op, Broker: s.Broker, BrokerEpoch: s.BrokerEpoch}
+}
+
+// mayHoldRecords reports whether the nth replica has ever been complete, so that its log can expose a stale one.
+func (c comparison) mayHoldRecords(n int) bool {
+	log, broker := c.p.Logs[n], c.p.Replicas[n]
+	return log.Made && log.Previous == (meta.LogID{}) && (slices.Contains(c.p.Established(), broker) || slices.Contains(c.p.ELR, broker))
+}
+
+// best picks the most recent log of the eligible replicas, each of which is complete unless it is stale. Another
+// replica wins only if that cannot lose a committed record. ambiguous says that one with a higher epoch did not.
+func (c comparison) best() (best *LogSummary, ambiguous bool) {
+	for _, broker := range c.p.Replicas {
+		if s := c.log(broker); s != nil && slices.Contains(c.p.ELR, broker) && (best == nil || c.rank(s, best) > 0) {
+			best = s
+		}
+	}
+	for _, broker := range c.p.Replicas {
+		switch s := c.log(broker); {
+		case s == nil || best == nil:
+		case c.supersedes(s, best) || c.moreReadable(s, best):
+			next := *s // it must also be defended on behalf of the log that it replaces
+			next.HighWatermark, next.KnownEpoch = max(s.HighWatermark, best.HighWatermark), max(s.KnownEpoch, best.KnownEpoch)
+			best = &next
+		case c.weighed(s).Epochs.Last() > best.Epochs.Last():
+			ambiguous = true
+		}
+	}
+	return best, ambiguous
+}
+
+// ready reports whether enough replicas have responded for an election.
+func (c comparison) ready(waited patience, ambiguous bool) bool {
+	var possible, heard int
+	for n, broker := range c.p.Replicas {
+		switch {
+		case c.silent(broker):
+			return waited == overdue
+		case !c.mayHoldRecords(n):
+		case c.log(broker) != nil:
+			possible, heard = possible+1, heard+1
+		case c.response(broker) != nil: // it has failed
+		case waited == waitForAll && !c.missed(broker):
+			return false
+		default:
+			possible++
+		}
+	}
+	return waited == overdue || heard == possible || heard >= witnessesMin && !ambiguous
+}
+
+// elect chooses the leader of a leaderless partition, and says which replicas may not simply follow it.
+func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
+	best, ambiguous := c.best()
+	if best == nil || !c.ready(waited, ambiguous) {
+		return v, false
+	}
+	v = verdictFor(meta.VerdictElect, best)
+	v.LeaderEpoch = c.p.LeaderEpoch
+	for _, broker := range c.p.Replicas {
+		s := c.log(broker)
+		if s != nil {
+			v.LeaderEpoch = max(v.LeaderEpoch, s.Epochs.Last())
+			if slices.Contains(c.p.ELR, broker) && c.commonEnd(s, best) < best.HighWatermark {
+				v.Stale = append(v.Stale, broker)
+			}
+		}
+		switch {
+		case s != nil && c.disposable(s, best):
+		case c.reviewing():
+			v.Reviews = append(v.Reviews, c.reviewAfterElection(broker, best))
+		default:
+			v.Uncompared = append(v.Uncompared, broker)
+		}
+	}
+	if c.reviewing() {
+		v.Deleted, v.Foreign = c.deletion(best), c.foreign(best)
+	}
+	return v, true
+}
+
+// reviewAfterElection returns the review of a replica that was absent, or has records that the winner lacks.
+func (c comparison) reviewAfterElection(broker int32, winner *LogSummary) meta.Review {
+	review, found := c.p.Review(broker)
+	if review.SetAside, review.From = false, 0; !found {
+		review.Since = sinceElection
+	}
+	if s := c.log(broker); s != nil {
+		review.SetAside, review.From = true, c.commonEnd(s, winner)
+	}
+	// A foreign winner exchanges the histories: what the others received since it left is now the lost one.
+	switch left, _ := c.p.Review(winner.Broker); {
+	case !c.foreign(winner):
+	case review.Since == left.Since:
+		review.Since = sinceElection
+	case !found || review.Since > left.Since:
+		review.Since = left.Since
+	}
+	return review
+}
+
+// challenges reports whether s would win if the leader's election were repeated.
+func (c comparison) challenges(s, leader *LogSummary) bool {
+	return c.supersedes(s, leader) || c.reviewing() && slices.Contains(c.p.ELR, s.Broker) && !c.supersedes(leader, s) &&
+		compareEnds(c.weighed(s), c.weighed(leader)) > 0
+}
+
+// judgeReviews compares the replicas under review with the leader. A better log replaces the leader. Any other is
+// released, after it has set aside what the leader lacks and may have been committed.
+func (c comparison) judgeReviews(waited patience) (v meta.Verdict, decided bool) {
+	leader := c.log(c.p.Leader)
+	if leader == nil {
+		return v, false
+	}
+	v = verdictFor(meta.VerdictDismiss, leader)
+	for _, review := range c.p.Reviews {
+		switch s := c.log(review.Broker); {
+		case s == nil || review.SetAside && s.End > review.From:
+		case c.challenges(s, leader):
+			return verdictFor(meta.VerdictWithdraw, s), true
+		case c.disposable(s, leader) && c.disputedFrom(s) == s.End:
+			continue
+		default:
+			review.SetAside, review.From = true, min(c.commonEnd(s, leader), c.disputedFrom(s))
+		}
+		v.Reviews = append(v.Reviews, review)
+	}
+	// A released replica would let the leader commit, and the silent one could then no longer replace it.
+	if waited != overdue && c.p.UncommittedEpoch > 0 && slices.ContainsFunc(c.p.Reviews, func(r meta.Review) bool { return c.silent(r.Broker) }) {
+		return v, false
+	}
+	v.Deleted = c.deletion(leader)
+	return v, !slices.Equal(v.Reviews, c.p.Reviews)
+}
+
+// disputedFrom returns the first committed offset that s has refused to truncate and still holds, or s.End.
+func (c comparison) disputedFrom(s *LogSummary) int64 {
+	for _, d := range c.p.Disputes {
+		if d.Broker == s.Broker && d.Committed() {
+			return min(d.From, s.End)
+		}
+	}
+	return s.End
+}
+
+// judgeDisputes stands in for judgeReviews while nothing can be set aside. A dispute over records that may have been
+// committed then stays, for the operator.
+func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
+	leader := c.log(c.p.Leader)
+	for _, d := range c.p.Disputes {
+		switch s := c.log(d.Broker); {
+		case s == nil || leader == nil:
+		case c.challenges(s, leader):
+			return verdictFor(meta.VerdictWithdraw, s), true
+		case (!d.Committed() || c.missed(d.Broker)) && (c.disposable(s, leader) || c.givenUp(s)):
+			v, decided = verdictFor(meta.VerdictDismiss, s), true
+		}
+	}
+	return v, decided
+}
