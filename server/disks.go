@@ -33,6 +33,7 @@ type diskSet struct {
 	diskPlan
 	locks           []*directoryLock // nil for the metadata directory and for disks that were offline at startup
 	metadataFailure atomic.Pointer[error]
+	locations       locationTable
 }
 
 // findDisks matches the directories with the disks on record, and writes nothing.

@@ -214,6 +214,7 @@ func (s *Server) openEngine(context.Context) error {
 		Disks:             disks,
 		DiskTimeout:       diskFailedAfter,
 		DiskFailed:        s.diskFailed,
+		RecordDisk:        s.recordDisk,
 		Tail:              s.pools.tail,
 		Cold:              s.pools.cold,
 		FilesOpenMax:      s.segmentFiles(),
@@ -326,6 +327,9 @@ func (s *Server) openController(ctx context.Context) error {
 // openBroker opens the logs, has this start granted a leader epoch above all that is in
 // them (architecture rule 11), and carries the metadata out.
 func (s *Server) openBroker(ctx context.Context) error {
+	if err := s.withholdOutdatedLogs(s.controller.Image()); err != nil {
+		return err
+	}
 	s.applyStorageSettings(s.controller.Image())
 	producers := replica.Options{
 		ExpirationMillis: s.storage.producerExpirationMillis.Load,

@@ -24,7 +24,7 @@ func newDisk(app *application) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newDiskList(app), newDiskMove(app), newDiskDrain(app), newDiskReplace(app))
+	command.AddCommand(newDiskList(app), newDiskMove(app), newDiskDrain(app), newDiskReplace(app), newDiskAccept(app))
 	return command
 }
 
@@ -126,6 +126,9 @@ func (app *application) printDisks(found []disks.Disk, withReplicas bool) {
 		rows = append(rows, []string{broker, path, printable(string(d.State)), fmt.Sprint(len(d.Replicas)), fmt.Sprint(d.LogBytes()), bytesIfKnown(d.UsableBytes), bytesIfKnown(d.TotalBytes)})
 		if d.Cordoned {
 			fmt.Fprintf(&notes, "%s on broker %d is cordoned: it takes no new replicas\n", path, d.Broker)
+		}
+		for _, x := range d.Damage {
+			fmt.Fprintf(&notes, "%s-%d on broker %d has corrupt or missing records (%s): %s\n", printable(x.Topic), x.Partition, d.Broker, printable(string(x.State)), x.Offsets())
 		}
 		for _, r := range d.Replicas {
 			state := "ok"

@@ -34,6 +34,8 @@ type Disk struct {
 	Replicas []Replica `json:"replicas,omitempty"`
 	// Cordoned marks a disk that takes no new replicas.
 	Cordoned bool `json:"cordoned,omitempty"`
+	// Damage lists the replicas with corrupt or missing records, and those that were just repaired.
+	Damage []features.Damage `json:"damage,omitempty"`
 
 	held      int // see features.Disk
 	firstHeld string
@@ -106,7 +108,7 @@ func fromResponse(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) (disks [
 				_ = json.Unmarshal(value, &detail) // the error code has told the essentials
 			}
 		})
-		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir), dir.IsCordoned, detail.Held, detail.FirstHeld})
+		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir), dir.IsCordoned, detail.Damage, detail.Held, detail.FirstHeld})
 	}
 	for _, d := range disks {
 		slices.SortFunc(d.Replicas, func(a, b Replica) int {

@@ -23,9 +23,9 @@ func TestFailedLogIsNotTakenForADisk(t *testing.T) {
 	dirs[1].UnknownTags.Set(features.DiskTag, []byte(`{"state":"full"}`))
 	dirs[1].IsCordoned = true
 	want := []Disk{
-		{2, "/a/logs", features.DiskOnline, "", 100, 40, []Replica{{"orders", 0, 5, 0, false, true}, {"orders", 1, 7, 3, true, false}}, false, 0, ""},
-		{2, "/b/logs", features.DiskFull, "", 100, 1, nil, true, 0, ""},
-		{2, "/c/logs", features.DiskOffline, "disk /c/logs is offline: KAFKA_STORAGE_ERROR", -1, -1, nil, false, 0, ""},
+		{2, "/a/logs", features.DiskOnline, "", 100, 40, []Replica{{"orders", 0, 5, 0, false, true}, {"orders", 1, 7, 3, true, false}}, false, nil, 0, ""},
+		{2, "/b/logs", features.DiskFull, "", 100, 1, nil, true, nil, 0, ""},
+		{2, "/c/logs", features.DiskOffline, "disk /c/logs is offline: KAFKA_STORAGE_ERROR", -1, -1, nil, false, nil, 0, ""},
 	}
 	if got := fromResponse(2, dirs); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -52,8 +52,10 @@ type Broker struct {
 	BelowFactor        int               `json:"below_factor,omitempty"`   // partitions of the whole cluster that await an intended replica
 	TierHeld           bool              `json:"tier_held,omitempty"`      // some objects are exempt from deletion
 	TierSetAside       int               `json:"tier_set_aside,omitempty"` // held segments that no topic serves, without the operator's consent
-	RejectedTLS        []string          `json:"rejected_tls,omitempty"`   // ports
-	Settings           map[string]string `json:"settings,omitempty"`       // only for those who may describe them
+	Damage             []features.Damage `json:"damage,omitempty"`
+	Withheld           []Withheld        `json:"withheld,omitempty"`
+	RejectedTLS        []string          `json:"rejected_tls,omitempty"` // ports
+	Settings           map[string]string `json:"settings,omitempty"`     // only for those who may describe them
 }
 
 // Disk is one data directory.

@@ -36,7 +36,7 @@ type Problem struct {
 	Example string `json:"example,omitempty"`
 }
 
-// Rule finds one kind of problem. It has at least one of the four functions, of which an empty text means no problem.
+// Rule finds one kind of problem. It has at least one of the functions, of which an empty text means no problem.
 type Rule struct {
 	Kind      Kind
 	Severity  Severity
@@ -51,6 +51,7 @@ type Rule struct {
 
 	cluster   func(*Facts) (summaries []string)
 	broker    func(*Facts, *Broker) (predicate string)
+	findings  func(*Broker) []finding
 	disk      func(Disk) bool
 	partition func(Partition) bool
 }
@@ -79,6 +80,12 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 	for _, b := range f.Brokers {
 		if r.broker != nil && r.broker(f, &b) != "" {
 			add(fmt.Sprintf("broker %d %s", b.ID, r.broker(f, &b)), "{broker}", fmt.Sprint(b.ID)).Broker = &b.ID
+		}
+		if r.findings != nil {
+			for _, x := range r.findings(&b) {
+				p := add(fmt.Sprintf("broker %d %s", b.ID, x.predicate), "", "")
+				p.Broker, p.Remedy = &b.ID, x.remedy
+			}
 		}
 		for _, d := range b.Disks {
 			if r.disk != nil && r.disk(d) {

@@ -38,9 +38,11 @@ var Rules = []Rule{
 		remedy: "Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory."},
 	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, summary: "is offline", disk: isOffline,
 		remedy: "Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there."},
+	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, findings: withheldLogs},
+	{Kind: "records-unreadable", Severity: Critical, Unhealthy: true, findings: unreadableRecords},
 	{Kind: "logs-failed", Severity: Critical, Unhealthy: true,
 		broker: func(_ *Facts, b *Broker) string {
-			return when(b.FailedLogs > 0 && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
+			return when(b.FailedLogs > withheldCount(b) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
 		},
 		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker."},
 	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true,

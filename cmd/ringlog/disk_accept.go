@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ringlog/server"
+)
+
+func newDiskAccept(app *application) *cobra.Command {
+	return &cobra.Command{
+		Use:   "accept DIRECTORY",
+		Short: "Serve a restored disk's outdated copies of moved logs",
+		Long: `Run this on the broker's host if cluster status reports logs that stay offline
+because they last lived on a disk that was given up.
+
+From its next startup the broker serves the older copies in DIRECTORY. Records
+that were appended after those copies were made are lost, and their offsets are
+used again. To cancel, delete the file ringlog.accept in the directory.`,
+		Example:           "  ringlog disk accept /mnt/disk1",
+		Args:              exactly("DIRECTORY"),
+		ValidArgsFunction: completeDirectories,
+		RunE: app.runs(func(_ context.Context, arguments []string) error {
+			if err := server.AcceptDiskCopies(arguments[0]); err != nil {
+				return err
+			}
+			return app.print(map[string]string{"marked": arguments[0]}, func() {
+				fmt.Fprintf(app.output, "From its next startup the broker serves the copies in %s. Newer records on a disk that was given up are lost.\n", arguments[0])
+			})
+		}),
+	}
+}

@@ -1,0 +1,49 @@
+package health
+
+import (
+	"fmt"
+
+	"ringlog/internal/base/features"
+)
+
+// damagesNamedMax bounds the damaged replicas that are named for one broker. The rest appear as those are settled.
+const damagesNamedMax = 20
+
+// finding is a problem of a broker that has a remedy of its own.
+type finding struct{ predicate, remedy string }
+
+func unreadableRecords(b *Broker) (found []finding) {
+	for i := range b.Damage {
+		if d := &b.Damage[i]; d.State != features.DamageRepaired && len(found) < damagesNamedMax {
+			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d", d.Offsets(), d.Topic, d.Partition), d.Remedy()})
+		}
+	}
+	return found
+}
+
+// Withheld describes the logs on one disk that stay offline because a newer copy may be on another.
+type Withheld struct {
+	Path string `json:"path"`
+	Logs int    `json:"logs"`
+	// Missing names the offline disks. It is empty if the logs last lived on a disk that was given up.
+	Missing string `json:"missing,omitempty"`
+}
+
+func withheldCount(b *Broker) (logs int64) {
+	for _, w := range b.Withheld {
+		logs += int64(w.Logs)
+	}
+	return logs
+}
+
+func withheldLogs(b *Broker) (found []finding) {
+	for _, w := range b.Withheld {
+		remedy := fmt.Sprintf("They last lived on a disk that was given up. List that disk again and restart. To serve these copies without the newer records, "+
+			"run `ringlog disk accept %s` on the broker's host and restart.", w.Path)
+		if w.Missing != "" {
+			remedy = fmt.Sprintf("Mount %s and restart the broker. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing)
+		}
+		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy})
+	}
+	return found
+}

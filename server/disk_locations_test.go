@@ -1,0 +1,59 @@
+package server
+
+import (
+	"maps"
+	"os"
+	"testing"
+
+	"ringlog/engine"
+)
+
+func TestLocationsMatchTheFixture(t *testing.T) {
+	text, err := os.ReadFile("testdata/disks/b/" + locationsName)
+	mustSucceed(t, err)
+	all, moved := locations{}, engine.LogID{0xab, 1}
+	if all.merge(string(text)); len(all) != 2 || all.text() != string(text) {
+		t.Fatalf("written again:\n%s", all.text())
+	}
+	want := maps.Clone(all)
+	want[moved] = location{disk: engine.DiskID{7}, sequence: 3}
+	torn := location{sequence: 9}.line(moved)
+	all.merge(torn[:len(torn)-2] + want[moved].line(moved) + location{sequence: 1}.line(moved))
+	if !maps.Equal(all, want) {
+		t.Errorf("after a torn, a newer and an older line: %v", all)
+	}
+	if all.merge(location{disk: engine.DiskID{8}, sequence: 3}.line(moved)); !all[moved].doubted {
+		t.Error("two histories leave no doubt")
+	}
+}
+
+func TestWhichLogsAreWithheld(t *testing.T) {
+	a, b, gone := engine.DiskID{1}, engine.DiskID{2}, engine.DiskID{3}
+	at := func(disk engine.DiskID) location { return location{disk: disk, sequence: 1} }
+	doubted := location{disk: a, sequence: 1, doubted: true}
+	for name, c := range map[string]struct {
+		found             foundLog
+		last              location
+		missing, withhold bool
+	}{
+		"at its place":                    {foundLog{restored: true}, at(a), true, false},
+		"never recorded":                  {foundLog{}, location{}, true, false},
+		"never recorded, and restored":    {foundLog{restored: true}, location{}, true, true},
+		"moved to a missing disk":         {foundLog{replicated: true, accepted: true}, at(b), true, true},
+		"its move did not commit":         {foundLog{}, at(b), false, false},
+		"moved to a disk given up":        {foundLog{}, at(gone), false, true},
+		"the same, accepted":              {foundLog{accepted: true}, at(gone), false, false},
+		"the same, replicated":            {foundLog{replicated: true}, at(gone), false, false},
+		"without a witness":               {foundLog{unwitnessed: true}, at(a), true, true},
+		"without a witness, replicated":   {foundLog{unwitnessed: true, replicated: true}, at(a), true, false},
+		"doubted, and a disk is missing":  {foundLog{}, doubted, true, true},
+		"doubted, and no disk is missing": {foundLog{}, doubted, false, false},
+	} {
+		c.found.disk = a
+		now, withhold := c.found.settle(c.last, []engine.DiskID{a, b}, c.missing)
+		_, again := foundLog{disk: a}.settle(now, []engine.DiskID{a, b}, true)
+		if withhold != c.withhold || again != c.withhold {
+			t.Errorf("%s: withheld %t, and %t at the next startup without a disk", name, withhold, again)
+		}
+	}
+}

@@ -1,0 +1,224 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"ringlog/engine"
+	"ringlog/internal/admin/health"
+	"ringlog/meta"
+)
+
+// The files that say where logs live. See docs/format/disks.md.
+const (
+	locationsName = "ringlog.locations"
+	// sealName has the fileIdentity of the metadata directory's ringlog.locations.
+	sealName = "ringlog.seal"
+	// acceptName is an empty file by which the operator accepts the outdated copies on a disk.
+	acceptName = "ringlog.accept"
+)
+
+// locationTable is the content of the ringlog.locations files.
+type locationTable struct {
+	mu  sync.Mutex
+	all locations
+	// incomplete says that the metadata directory's file lacks an entry, so that it must not be sealed.
+	incomplete bool
+	// withheld has the index of the disk of each log that stays offline. It does not change after startup.
+	withheld map[engine.LogID]int
+}
+
+// AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given up.
+func AcceptDiskCopies(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, labelName)); err != nil {
+		return fmt.Errorf("server: %s is not a disk of a broker with several: %w", dir, err)
+	}
+	return replaceFile(dir, acceptName, "")
+}
+
+// witnesses returns the directories that are online, with the metadata directory first.
+func (s *Server) witnesses() []string {
+	dirs := []string{s.config.DataDir}
+	for i, status := range s.engine.Disks() {
+		if d := &s.disks.disks[i]; status.Err == nil && !d.metadata {
+			dirs = append(dirs, d.path)
+		}
+	}
+	return dirs
+}
+
+// withholdOutdatedLogs keeps the logs offline that may have a newer copy on a disk that is missing, and records where
+// all others are. It runs before any log is opened.
+func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
+	if s.disks == nil {
+		return nil
+	}
+	t, dirs, offline := &s.disks.locations, s.witnesses(), s.offlineDisks()
+	t.all, t.withheld = locations{}, make(map[engine.LogID]int)
+	stored := make([]string, len(dirs))
+	for i, dir := range dirs {
+		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, locationsName)) })
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("server: cannot tell where the logs last lived; repair or unmount %s: %w", dir, err)
+		}
+		stored[i] = string(text)
+		t.all.merge(stored[i])
+	}
+	replicas := s.replicaCounts(image)
+	if len(offline) == 0 {
+		maps.DeleteFunc(t.all, func(id engine.LogID, _ location) bool { return replicas[id] == 0 })
+	}
+	s.settleLocations(replicas, offline, len(dirs) == 1 && !sealed(dirs[0]))
+	text := t.all.text()
+	for i, dir := range dirs {
+		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {
+			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
+			t.incomplete = t.incomplete || i == 0
+		}
+	}
+	t.seal(dirs[0])
+	return nil
+}
+
+// replicaCounts returns the number of replicas of the partition of each log of this broker.
+func (s *Server) replicaCounts(image *meta.Image) map[engine.LogID]int {
+	counts := make(map[engine.LogID]int)
+	for _, p := range image.Partitions() {
+		if log, hosted := p.Log(s.config.nodeID); hosted {
+			counts[engine.LogID(log.ID)] = len(p.Replicas)
+		}
+	}
+	return counts
+}
+
+// settleLocations compares the logs on the online disks with their recorded locations.
+func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string, unwitnessed bool) {
+	t, held, copies := &s.disks.locations, make([][]engine.LogID, len(s.disks.disks)), make(map[engine.LogID]int)
+	var ids []engine.DiskID
+	for i, status := range s.engine.Disks() {
+		if ids = append(ids, status.ID); status.Err == nil {
+			held[i] = s.engine.LogsOn(i)
+		}
+		for _, id := range held[i] {
+			copies[id]++
+		}
+	}
+	anyAhead := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.ahead })
+	for i, d := range s.disks.disks {
+		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored || d.metadata && anyAhead}
+		if len(held[i]) > 0 {
+			_, err := os.Stat(filepath.Join(d.path, acceptName))
+			found.accepted = err == nil
+		}
+		for _, id := range held[i] {
+			at, _ := s.engine.DiskOf(id)
+			if replicas[id] == 0 || at != i { // the engine opens neither a duplicate nor what a move has left
+				continue
+			}
+			found.replicated = replicas[id] > 1
+			last := t.all[id]
+			now, withhold := found.settle(last, ids, len(offline) > 0)
+			if withhold && copies[id] > 1 && len(offline) == 0 {
+				continue
+			}
+			if t.all[id] = now; withhold {
+				t.withheld[id] = i
+				s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
+			} else if last.sequence > 0 && !slices.Contains(ids, last.disk) {
+				s.config.Logger.Warn("using an older copy of a log that last lived on a disk that was given up", "id", id, "directory", d.path)
+			}
+		}
+	}
+	if len(t.withheld) > 0 {
+		s.config.Logger.Error("logs stay offline because a missing disk may have newer copies", "logs", len(t.withheld), "remedy", "run ringlog cluster status")
+	}
+}
+
+// rewriteLocations also uses up the operator's mark, which must not apply to a later restore.
+func rewriteLocations(dir, text, stored string) error {
+	if text != stored {
+		if err := replaceFile(dir, locationsName, text); err != nil {
+			return err
+		}
+	}
+	if err := os.Remove(filepath.Join(dir, acceptName)); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(err, syncDirectory(dir))
+	}
+	return nil
+}
+
+// sealed reports whether the directory's ringlog.locations is the very file that a broker last wrote, and not a restored one.
+func sealed(dir string) bool {
+	seal, _ := os.ReadFile(filepath.Join(dir, sealName))
+	return len(seal) > 0 && string(seal) == fileIdentity(filepath.Join(dir, locationsName))
+}
+
+// seal needs no fsync, because a seal is void after a reboot. Without one, a startup is only more careful.
+func (t *locationTable) seal(dir string) {
+	path := filepath.Join(dir, sealName)
+	if t.incomplete || os.WriteFile(path, []byte(fileIdentity(filepath.Join(dir, locationsName))), 0o600) != nil {
+		_ = os.Remove(path)
+	}
+}
+
+// recordDisk implements engine.Options.RecordDisk. Only the disk that the log leaves may fail to record it: it may be
+// full or failing, and a restore of it loses the entry anyway.
+func (s *Server) recordDisk(id engine.LogID, from, to int) error {
+	if s.disks == nil {
+		return nil
+	}
+	t, source := &s.disks.locations, &s.disks.disks[from]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := location{disk: s.disks.disks[to].id, sequence: t.all[id].sequence + 1}
+	t.all[id] = now
+	var errs []error
+	for i, dir := range s.witnesses() {
+		_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, appendLocation(dir, now.line(id)) })
+		if t.incomplete = t.incomplete || i == 0 && err != nil; err != nil && dir != source.path && (i > 0 || !source.metadata) {
+			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
+		}
+	}
+	t.seal(s.config.DataDir)
+	return errors.Join(errs...)
+}
+
+func appendLocation(dir, line string) error {
+	file, err := os.OpenFile(filepath.Join(dir, locationsName), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	size, _ := file.Seek(0, io.SeekEnd)
+	_, err = file.WriteString(line)
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil || size > 0 {
+		return err
+	}
+	return syncDirectory(dir)
+}
+
+// withheldLogs describes the logs that stay offline and whose topics still exist.
+func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
+	if s.disks == nil || len(s.disks.locations.withheld) == 0 {
+		return nil
+	}
+	counts := make([]int, len(s.disks.disks))
+	for id := range s.replicaCounts(image) {
+		if i, ok := s.disks.locations.withheld[id]; ok {
+			counts[i]++
+		}
+	}
+	for i, logs := range counts {
+		if logs > 0 {
+			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(s.offlineDisks(), ", ")})
+		}
+	}
+	return all
+}
