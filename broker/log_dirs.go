@@ -25,8 +25,8 @@ type LogDir struct {
 	Full bool
 	// Cordoned is set if cordoned.log.dirs names the disk.
 	Cordoned bool
-	// Held lists the logs that have data on a cordoned disk. Unlike Logs it includes orphans, duplicates, logs
-	// that are being created, and what interrupted moves have left. It is set only if all partitions are described.
+	// Held lists the logs that have data on a cordoned disk. Unlike Logs it includes orphans, duplicates, salvage,
+	// logs that are being created, and what interrupted moves have left. It is set only if all partitions are described.
 	Held []engine.LogID
 	// Damage lists the replicas with corrupt or missing records. It is set only if all partitions are described.
 	Damage []features.Damage
@@ -166,7 +166,11 @@ func (b *Broker) heldOn(index int) []engine.LogID {
 	if !isEngine {
 		return nil
 	}
-	return store.LogsOn(index)
+	held := store.LogsOn(index)
+	for _, id := range b.salvage.store.LogsOn(index) {
+		held = append(held, engine.LogID(id))
+	}
+	return held
 }
 
 // placedLog is a LogSize with the id that finds its disk.

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"ringlog/engine"
 	"ringlog/internal/replication"
+	"ringlog/internal/salvage"
+	"ringlog/meta"
 )
 
 // DeleteToHighWatermark as an offset of DeleteRecords is the high watermark.
@@ -40,6 +43,11 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if offset < 0 || offset > frontiers.HighWatermark {
 		return -1, fmt.Errorf("%w: %d, the high watermark of %s-%d is %d", ErrOffsetOutOfRange, offset, topic.Name, partition, frontiers.HighWatermark)
 	}
+	if repairs {
+		if err := b.setAsideBelow(topic, partition, log, offset); err != nil {
+			return -1, err
+		}
+	}
 	if err := b.trimRemote(ctx, topic, partition, offset); err != nil {
 		return -1, err
 	}
@@ -52,4 +60,21 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, err
 	}
 	return b.LogStart(topic, partition, log.Frontiers().Start), nil
+}
+
+// setAsideBelow stores the intact records that a trim past a quarantined range deletes only because they precede it.
+// It goes on if the request is canceled, so that a repeated one finds the copy made.
+func (b *Broker) setAsideBelow(topic *Topic, partition int32, log *engine.Log, offset int64) error {
+	local := readable(log)
+	if !local.readsBelow(offset) || !b.Image().Finalized(meta.FeatureSalvage) {
+		return nil
+	}
+	open := b.openForSalvage(log)
+	open.State = engine.LogState{Frontiers: engine.Frontiers{Start: local.Start, Next: offset}}
+	source, err := salvage.NewSource(b.logDirectory(log.Disk(), log.ID().String()), open)
+	if err == nil {
+		_, err = b.salvage.store.Add(b.closing, log.Disk(), salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
+			Log: meta.LogID(log.ID()), From: local.Start, Reason: salvage.ReasonTrim, Accepted: true}, source)
+	}
+	return err
 }

@@ -18,7 +18,10 @@ const replicaWeight = 4 << 20
 const diskMoveHelp = `The replicas stay online, and requests wait briefly at the switch. The broker
 setting replica.alter.log.dirs.io.max.bytes.per.second limits the rate. If the
 command is interrupted the moves continue; a restart of the broker ends them.
-In both cases, run it again.`
+In both cases, run it again.
+
+The copy is verified. A replica with corrupt records is copied again from
+another broker; if none has them, the command names the offsets and fails.`
 
 func newDiskMove(app *application) *cobra.Command {
 	command := &cobra.Command{
@@ -156,6 +159,7 @@ func totalBytes(moves []disks.Move) (bytes int64) {
 func (app *application) reportDiskMoves(broker int32, moves []disks.Move, result, sentence string) error {
 	good := slices.DeleteFunc(slices.Clone(moves), hasFailed)
 	failed := slices.DeleteFunc(slices.Clone(moves), func(m disks.Move) bool { return !hasFailed(m) })
+	slices.SortStableFunc(good, func(a, b disks.Move) int { return min(len(b.Repaired), 1) - min(len(a.Repaired), 1) })
 	moves = append(append([]disks.Move{}, failed...), good...)
 	err := app.print(struct {
 		Broker int32        `json:"broker"`
@@ -167,6 +171,8 @@ func (app *application) reportDiskMoves(broker int32, moves []disks.Move, result
 			row := []string{printable(m.Name()), printable(m.From), printable(m.To), fmt.Sprintf("%.1f MiB", float64(m.Bytes)/(1<<20)), result}
 			if hasFailed(m) {
 				row[len(row)-1] = printable(m.Error)
+			} else if m.Repaired != "" {
+				row[len(row)-1] += "; corrupt " + printable(m.Repaired) + " repaired from another broker"
 			}
 			rows = append(rows, row)
 		}
@@ -182,7 +188,7 @@ func (app *application) reportDiskMoves(broker int32, moves []disks.Move, result
 		}
 	})
 	if err == nil && len(failed) > 0 {
-		err = fmt.Errorf("cannot move %s", count(len(failed), "replica"))
+		err = fmt.Errorf("cannot move %s intact", count(len(failed), "replica"))
 	}
 	return err
 }

@@ -55,9 +55,10 @@ func (m Move) cancels() bool { return m.From == m.To }
 
 // Execute requests moves until the goal is reached, or only replicas are left that cannot be moved. It returns the
 // moves that it saw, and those that failed have an Error. A drain fails if the disk keeps data that no replica lists.
+// It waits for the repair of replicas with corrupt records, and counts those without a repair as failed.
 func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) ([]Move, error) {
 	seen, tried := make(map[string]Move), make(map[string][]string)
-	lastBusy := time.Now()
+	lastBusy, lastRepair, repairs := time.Now(), time.Now(), map[string]int64{}
 	for {
 		var source *Disk
 		began := time.Now()
@@ -70,8 +71,18 @@ func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) 
 		}
 		var left Progress
 		var requests []Move
+		damaged := goal.damaged(disks)
+		if now := repairing(damaged); !maps.Equal(now, repairs) {
+			repairs, lastRepair = now, time.Now()
+		}
+		if time.Since(lastRepair) < repairPatience*m.Timeout {
+			left.Replicas = len(repairs)
+		}
 		for _, move := range goal.plan(disks, tried) {
 			name := move.Name()
+			if _, waits := repairs[name]; waits { // its replacement may need no move
+				continue
+			}
 			if failed := seen[name].Error; failed != "" && !move.running {
 				continue
 			}
@@ -89,11 +100,11 @@ func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) 
 		if left.Replicas > 0 {
 			lastBusy = time.Now()
 			progress(left)
-		} else if moves := outcome(seen, disks); source == nil || source.held == 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.Error != "" }) {
+		} else if moves := withDamage(outcome(seen, disks), damaged); source == nil || source.held == 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.Error != "" }) {
 			return moves, nil
 		} else if time.Since(lastBusy) > m.Timeout { // logs that are being created or deleted have had their time
 			return nil, fmt.Errorf("%s is not drained: it still has data of %d log(s), such as %s, that cannot be moved now. "+
-				"They are being created or deleted, exist twice, or are left from an interrupted move; see the broker's log", source.Path, source.held, source.firstHeld)
+				"They are being created or deleted, exist twice, belong to no topic, are salvage, or are left from an interrupted move; see ringlog cluster status and the broker's log", source.Path, source.held, source.firstHeld)
 		}
 		if err := m.request(ctx, requests); err != nil {
 			return nil, err

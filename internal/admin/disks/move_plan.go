@@ -33,6 +33,8 @@ type Move struct {
 	Bytes     int64  `json:"bytes"`
 	// Error says why the move failed.
 	Error string `json:"error,omitempty"`
+	// Repaired names the corrupt offsets that were copied again from another broker.
+	Repaired string `json:"repaired,omitempty"`
 
 	running bool
 	copied  int64

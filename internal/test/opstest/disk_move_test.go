@@ -29,16 +29,22 @@ func setDisks(n *devcluster.Node, dirs ...string) {
 
 // startBrokerWithDisks starts a standalone broker. The first directory has the metadata.
 func startBrokerWithDisks(t *testing.T) (s *site, n *devcluster.Node, dirs []string) {
+	return newBrokerWithDisks(t, 3, false)
+}
+
+// newBrokerWithDisks starts a broker with up to three disks, standalone or as a cluster of one.
+func newBrokerWithDisks(t *testing.T, disks int, cluster bool) (s *site, n *devcluster.Node, dirs []string) {
 	c, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 1,
 		BasePort: ringlogtest.ClusterPorts(t), Settings: []string{"ringlog.journal.bytes=4MiB", "ringlog.disk.free.min.bytes=0"}})
 	must(t, err)
 	t.Cleanup(c.Kill)
 	n = c.Nodes[0]
 	for _, flag := range []string{"--peer-addr", "--peers"} {
-		at := slices.Index(n.Argv, flag)
-		n.Argv = slices.Delete(n.Argv, at, at+2)
+		if at := slices.Index(n.Argv, flag); !cluster {
+			n.Argv = slices.Delete(n.Argv, at, at+2)
+		}
 	}
-	dirs = []string{n.DataDir, n.DataDir + "b", n.DataDir + "c"}
+	dirs = []string{n.DataDir, n.DataDir + "b", n.DataDir + "c"}[:disks]
 	setDisks(n, dirs...)
 	must(t, c.Start(t.Context()))
 	return &site{Cluster: c, t: t}, n, dirs
