@@ -22,7 +22,7 @@ TEST_TIMEOUT ?= 30m
 JOBS ?= 5
 # The longest packages start first, so that none of them runs alone at the end.
 LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest) ./cmd/ringlog ./server/securitytest \
-  ./server/internal/extensiontest ./tools/chaos $(addprefix ./internal/test/,tiertest blackbox consoletest) ./server ./net/...
+  ./server/internal/extensiontest ./tools/chaos ./tools/explorer $(addprefix ./internal/test/,tiertest blackbox consoletest) ./server ./net/...
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
@@ -77,7 +77,7 @@ $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLA
 # The race detector needs its own copy of every package, and finds the same races without inlining.
 race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
 
-.PHONY: cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos accept clients check tools bench benchmarks soak clean
+.PHONY: cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -169,6 +169,9 @@ cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
 	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))
 
+explore: build ## random histories of operator events on real clusters; EXPLORE holds flags, see docs/internals/testing.md
+	$(GO) run ./tools/explorer -binary bin/ringlog -seed 0 -duration 20m $(EXPLORE)
+
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
 	$(GO) test -count=1 ./cmd/ringlog ./internal/test/blackbox ./internal/test/killtest
 
@@ -200,7 +203,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race giouring fuzz clients tier cut ## hours; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race giouring fuzz clients tier cut explore ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

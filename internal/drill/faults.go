@@ -21,8 +21,11 @@ var (
 	Terminate = Fault{"SIGTERM", func(_ *Run, n *devcluster.Node) error { return n.Stop() }, restart}
 	// Isolate cuts a node off from its peers while clients still reach it. It needs Options.Proxy.
 	Isolate = Fault{"network partition",
-		func(r *Run, n *devcluster.Node) error { r.network.isolated.Store(n.ID); return nil },
-		func(r *Run, _ *devcluster.Node) error { r.network.isolated.Store(0); return nil }}
+		func(r *Run, n *devcluster.Node) error {
+			r.network.Cut(func(from, to int32) bool { return from == n.ID || to == n.ID })
+			return nil
+		},
+		func(r *Run, _ *devcluster.Node) error { r.network.Cut(nil); return nil }}
 )
 
 func signal(send func(*devcluster.Node)) func(*Run, *devcluster.Node) error {

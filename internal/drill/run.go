@@ -19,6 +19,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/drill/history"
+	"ringlog/internal/drill/peerproxy"
 )
 
 // The workload's topic and its replication factor.
@@ -58,7 +59,7 @@ type Run struct {
 	began           time.Time
 	history         *history.History
 	client          *kgo.Client
-	network         network
+	network         peerproxy.Network
 	producers       []string
 	failed, commits atomic.Int64
 	transactions    atomic.Int64
@@ -99,6 +100,7 @@ func (r *Run) close() {
 	if r.Cluster != nil {
 		r.Kill()
 	}
+	r.network.Wait()
 	r.background.Wait()
 	r.writers.Wait()
 }
@@ -124,7 +126,11 @@ func (r *Run) startCluster() (err error) {
 		"group.consumer.min.session.timeout.ms=10000", "group.consumer.session.timeout.ms=10000"}, o.Settings...)
 	o.OnExit = func(_ *devcluster.Node, err error) { r.abort(err) }
 	if r.options.Proxy {
-		o.Place = r.proxy
+		o.Place = func(node *devcluster.Node) {
+			if err := r.network.Add(r.ctx, node, o.ProxyAddress(node)); err != nil {
+				r.abort(err)
+			}
+		}
 	}
 	if r.Cluster, err = devcluster.New(o); err != nil {
 		return err

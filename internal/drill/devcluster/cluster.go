@@ -71,7 +71,11 @@ func (o Options) Validate() error {
 
 // ProxyAddress returns an unused address in the cluster's range for a proxy in front of a node.
 func (o Options) ProxyAddress(n *Node) string {
-	return loopback(o.BasePort + 4*NodesMax + int(n.ID) - 1)
+	offset := int(n.ID) - 1
+	if n.ID >= FirstControllerID { // the last port of the range is its reservation
+		offset = NodesMax - 2 - int(n.ID-FirstControllerID)
+	}
+	return loopback(o.BasePort + 4*NodesMax + offset)
 }
 
 // Cluster is a set of nodes. Nodes[i] has id i+1.
@@ -125,7 +129,7 @@ func New(o Options) (*Cluster, error) {
 func (o Options) node(dir string, id, offset int) *Node {
 	address := func(kind int) string { return loopback(o.BasePort + kind*NodesMax + offset) }
 	path := filepath.Join(dir, fmt.Sprint("node-", id))
-	return &Node{ID: int32(id), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", env: o.environment(), onExit: o.OnExit}
+	return &Node{ID: int32(id), Kafka: address(0), Admin: address(1), Peer: address(2), Native: address(3), DataDir: path, Log: path + ".log", Env: o.environment(), onExit: o.OnExit}
 }
 
 func (c *Cluster) all() []*Node { return slices.Concat(c.Nodes, c.Controllers) }

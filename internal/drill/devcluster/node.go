@@ -26,8 +26,8 @@ type Node struct {
 	DataDir        string   `json:"data_dir"`
 	Log            string   `json:"log"`
 	Argv           []string `json:"argv"`
+	Env            []string `json:"-"`
 
-	env     []string
 	onExit  func(*Node, error)
 	process *process
 }
@@ -55,7 +55,7 @@ func (n *Node) Launch() error {
 	}
 	defer log.Close()
 	p := &process{Cmd: exec.Command(n.Argv[0], n.Argv[1:]...)}
-	p.Stdout, p.Stderr, p.Env, p.SysProcAttr = log, log, n.env, processAttributes()
+	p.Stdout, p.Stderr, p.Env, p.SysProcAttr = log, log, n.Env, processAttributes()
 	if err := p.Start(); err != nil {
 		return fmt.Errorf("starting node %d: %w", n.ID, err)
 	}

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/drill/devcluster"
+)
+
+// Patience is counted in rounds, each of which runs the CLI and then pauses in proportion to the time that took. A slow
+// machine therefore gets more time, and no verdict follows from a clock alone.
+const (
+	roundPause = 200 * time.Millisecond
+	// remedyRounds without a change pass before the operator acts, and stuckRounds before giving up.
+	remedyRounds, stuckRounds = 16, 40
+	// A finding must repeat in this many rounds. A defect may be a failover, so it gets more.
+	lossRounds, defectRounds = 8, 40
+	checkTimeout             = 10 * time.Second
+)
+
+// conclude ends the faults, acts as the operator until status succeeds, and asks the oracle.
+func (r *run) conclude() error {
+	r.logf("ending all faults")
+	if err := r.heal(); err != nil {
+		return err
+	}
+	o := operator{run: r, tried: map[string]int{}}
+	var previous string
+	var suspected []Finding
+	for unchanged, repeated := 0, 0; ; unchanged++ {
+		began := time.Now()
+		s := r.status()
+		pause := roundPause + min(2*time.Since(began), 5*roundPause)
+		if state := r.describe(s); digitless(state) != previous {
+			previous, unchanged = digitless(state), 0
+			r.logf("status: healthy=%t %s", s.Healthy, state)
+		}
+		switch acted, err := o.act(s, unchanged); {
+		case err != nil:
+			return err
+		case acted:
+			unchanged, repeated = 0, 0
+		case s.Healthy:
+			end := r.inspect(s)
+			findings := r.ledger.judge(end)
+			if len(findings) == 0 {
+				return r.ctx.Err()
+			}
+			if repeated++; !slices.Equal(classes(findings), classes(suspected)) {
+				repeated = 1
+				r.logf("suspected: %v", findings)
+			}
+			suspected = findings
+			if (repeated >= defectRounds || repeated >= lossRounds && len(end.defects) == 0) && r.status().Healthy {
+				r.findings = append(r.findings, findings...)
+				return nil
+			}
+		case unchanged >= stuckRounds:
+			r.giveUp(s)
+			return nil
+		default:
+			repeated = 0
+		}
+		if err := devcluster.Sleep(r.ctx, pause); err != nil {
+			return fmt.Errorf("%w; last status: %s", err, r.describe(s))
+		}
+	}
+}
+
+// digitless hides the counters and times in a status, which change without any progress.
+func digitless(text string) string {
+	return strings.Map(func(c rune) rune {
+		if c >= '0' && c <= '9' {
+			return -1
+		}
+		return c
+	}, text)
+}
+
+func classes(findings []Finding) (list []Class) {
+	for _, f := range findings {
+		list = append(list, f.Class)
+	}
+	return list
+}
+
+// giveUp judges a cluster that stays unhealthy. It is stuck if nothing is lost.
+func (r *run) giveUp(s status) {
+	findings := r.ledger.judge(r.inspect(s))
+	if r.ctx.Err() != nil {
+		findings = []Finding{{Inconclusive, r.ctx.Err().Error()}}
+	}
+	r.findings = append(append(r.findings, findings...), Finding{Stuck, r.describe(s)})
+}
+
+// heal repairs the hardware and the configuration, and starts every node. Destroyed data stays destroyed.
+func (r *run) heal() (err error) {
+	r.cuts = nil
+	r.network.Cut(nil)
+	for _, n := range r.members() {
+		n.thaw()
+		err = errors.Join(err, os.RemoveAll(n.clockFile()))
+		if len(n.settings) > 0 || n.previous {
+			n.stop()
+			n.settings, n.previous = nil, false
+		}
+	}
+	unmounted := r.filter(func(n *node) bool { return len(glob(n.dir, "*"+unmountedSuffix)) > 0 })
+	return errors.Join(err, r.changeDisks(unmounted, "", mount), r.start(r.members()))
+}
+
+// inspect reads everything as a client. If status succeeds it also writes everywhere.
+func (r *run) inspect(s status) ending {
+	r.noteSalvage(s)
+	end := ending{healthy: s.Healthy, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{}, hidden: map[partition]bool{}}
+	defect := func(p partition, what string, err error) {
+		if err != nil {
+			end.defects, end.hidden[p] = append(end.defects, fmt.Sprintf("%v is %s: %s", p, what, oneLine(err.Error()))), true
+		}
+	}
+	defect(metadataLog, "unreadable", r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) (err error) {
+		end.exists, err = agreedSubjects(ctx, client)
+		return err
+	}))
+	v := r.view()
+	if v.MetadataResponse == nil {
+		end.defects = append(end.defects, "no broker returns metadata")
+		for _, e := range r.ledger.entries {
+			end.hidden[e.partition] = true
+		}
+	}
+	for _, p := range r.used(v) {
+		var probe int64
+		if s.Healthy {
+			defect(p, "unwritable", r.probe(p, &probe))
+		}
+		defect(p, "unreadable", r.readAll(p, probe, &end))
+		if count := len(v.partitions[p].Replicas); r.plan.topic(p.topic).Factor < 0 && !r.reassigned[p.topic] && count < min(3, len(s.Brokers)) {
+			end.defects = append(end.defects, fmt.Sprintf("%v has %d replica(s) on %d brokers", p, count, len(s.Brokers)))
+		}
+	}
+	if _, found := v.topicIDs[r.plan.Topics[0].Name]; found && r.plan.has(Commit) {
+		defect(offsetsLog, "unreadable", r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error { return r.readOffsets(ctx, client, &end) }))
+	}
+	end.stored = r.copies(r.members())
+	end.stored.addTree(r.dir, "remote")
+	return end
+}
+
+// agreedSubjects returns the topics, users and ACLs, if all brokers have the same.
+func agreedSubjects(ctx context.Context, client *kgo.Client) (agreed map[string]bool, err error) {
+	for _, broker := range client.SeedBrokers() {
+		subjects, err := subjectsOf(ctx, broker)
+		if err != nil {
+			return nil, err
+		}
+		if agreed != nil && !maps.Equal(agreed, subjects) {
+			return nil, errors.New("the brokers have different topics, users or ACLs")
+		}
+		agreed = subjects
+	}
+	return agreed, nil
+}
+
+// probe writes a record with acks=all. A consumer that reaches its offset has seen everything that is committed.
+func (r *run) probe(p partition, offset *int64) error {
+	return r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error {
+		defer context.AfterFunc(ctx, client.Close)()
+		record, err := client.ProduceSync(ctx, &kgo.Record{Topic: p.topic, Partition: p.index, Key: []byte("probe"), Value: []byte("probe")}).First()
+		if err == nil {
+			*offset = record.Offset
+		}
+		return err
+	}, append(producerOptions(acksAll), kgo.RecordRetries(2))...)
+}
+
+func (r *run) readAll(p partition, atLeast int64, end *ending) error {
+	return r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error {
+		v, err := viewOf(ctx, client)
+		if err != nil {
+			return err
+		}
+		start, err := startOffset(ctx, client, v, p)
+		if err != nil {
+			return err
+		}
+		end.starts[p] = start
+		next, err := r.fetch(ctx, client, v, p, start, func(at position, m mark) { end.served[at] = m })
+		if err == nil && next < atLeast {
+			return fmt.Errorf("it ends at offset %d, but offset %d is committed", next, atLeast)
+		}
+		return err
+	})
+}
+
+func (r *run) readOffsets(ctx context.Context, client *kgo.Client, end *ending) error {
+	for _, group := range groups {
+		offsets, err := kadm.NewClient(client).FetchOffsets(ctx, group)
+		if err = errors.Join(err, offsets.Error()); err != nil {
+			return err
+		}
+		offsets.Each(func(o kadm.OffsetResponse) {
+			eachMark([]byte(o.Metadata), func(m mark, _ int) {
+				end.state[group] = m
+				r.ledger.commit(m, -1)
+			})
+		})
+	}
+	return nil
+}

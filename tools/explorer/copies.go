@@ -1,0 +1,137 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The explorer finds the copies of an entry by searching the nodes' files for its mark. It does not ask the broker.
+
+const markPrefix, markSuffix = "~mark", "~"
+
+func (m mark) String() string { return fmt.Sprint(markPrefix, int(m), markSuffix) }
+
+// eachMark calls found with every mark in data and the position that follows it.
+func eachMark(data []byte, found func(m mark, end int)) {
+	for at := 0; ; {
+		i := bytes.Index(data[at:], []byte(markPrefix))
+		if i < 0 {
+			return
+		}
+		at += i + len(markPrefix)
+		digits, _, complete := bytes.Cut(data[at:min(at+8, len(data))], []byte(markSuffix))
+		if number, err := strconv.ParseUint(string(digits), 10, 31); complete && err == nil {
+			found(mark(number), at+len(digits)+len(markSuffix))
+		}
+	}
+}
+
+func (set marks) addAll(data []byte) { eachMark(data, func(m mark, _ int) { set[m] = true }) }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// eachBatch walks a segment file. It ends at unused space, or at the older batches of a recycled file.
+func eachBatch(path string, visit func(batch []byte, position int, intact bool)) {
+	const headerBytes, lengthEnd, crcEnd = 61, 12, 21
+	data, _ := os.ReadFile(path) // a running broker may have removed it
+	name, _, _ := strings.Cut(filepath.Base(path), ".")
+	next, _ := strconv.ParseUint(name, 10, 64)
+	for at := 0; at+headerBytes <= len(data); {
+		base, size := binary.BigEndian.Uint64(data[at:]), lengthEnd+int(binary.BigEndian.Uint32(data[at+8:]))
+		if base < next || size < headerBytes || at+size > len(data) {
+			return
+		}
+		batch := data[at : at+size]
+		visit(batch, at, crc32.Checksum(batch[crcEnd:], castagnoli) == binary.BigEndian.Uint32(batch[crcEnd-4:]))
+		at, next = at+size, base+1
+	}
+}
+
+func glob(elements ...string) []string {
+	paths, _ := filepath.Glob(filepath.Join(elements...)) // the patterns are valid
+	return paths
+}
+
+// logsOf returns the directories on a disk that hold a replica of the partition, or of any partition of the offsets topic.
+func logsOf(disk string, p partition) []string {
+	label := []byte(p.topic + "-")
+	if p != offsetsLog {
+		label = []byte(p.String())
+	}
+	return slices.DeleteFunc(glob(disk, "logs", strings.Repeat("?", 32)), func(dir string) bool {
+		manifest, _ := os.ReadFile(filepath.Join(dir, manifestFile))
+		return !bytes.Contains(manifest, label)
+	})
+}
+
+// corruptOn returns the marks in the corrupt batches of a disk's replicas.
+func corruptOn(disk string) marks {
+	corrupt := marks{}
+	for _, path := range glob(disk, "logs", strings.Repeat("?", 32), "*.log") {
+		eachBatch(path, func(batch []byte, _ int, intact bool) {
+			if !intact {
+				corrupt.addAll(batch)
+			}
+		})
+	}
+	return corrupt
+}
+
+// copiesOn returns what a disk holds. A journal keeps stale bytes, so it counts only for the marks that journaled accepts.
+func copiesOn(disk string, journaled func(mark) bool) marks {
+	found, journal := marks{}, marks{}
+	for _, path := range slices.Concat(glob(disk, "logs", strings.Repeat("?", 32), "*.log"), glob(disk, "logs", "*.salvage*", "*.log")) {
+		eachBatch(path, func(batch []byte, _ int, intact bool) {
+			if intact {
+				found.addAll(batch)
+			}
+		})
+	}
+	for _, path := range slices.Concat(glob(disk, "logs", "*.journal"), glob(disk, "logs", "*.stage"), glob(disk, "logs", "*.spill")) {
+		journal.addAll(usedPart(path))
+	}
+	maps.DeleteFunc(journal, func(m mark, _ bool) bool { return found[m] || !journaled(m) })
+	maps.Copy(found, journal)
+	found.addAll(usedPart(filepath.Join(disk, metadataFile)))
+	return found
+}
+
+// copies returns what the nodes hold, also on their unmounted disks. Snapshots do not count.
+func (r *run) copies(nodes []*node) marks {
+	all := marks{}
+	for _, n := range nodes {
+		for _, disk := range slices.Concat(n.paths(""), glob(n.dir, "*"+unmountedSuffix)) {
+			present := map[partition]bool{}
+			maps.Copy(all, copiesOn(disk, func(m mark) bool {
+				if int(m) >= len(r.ledger.entries) || n.spoiled[m] {
+					return false
+				}
+				p := r.ledger.entries[m].partition
+				if _, known := present[p]; !known {
+					present[p] = len(logsOf(disk, p)) > 0
+				}
+				return present[p]
+			}))
+		}
+	}
+	return all
+}
+
+// addTree adds the marks in all files below a directory.
+func (set marks) addTree(elements ...string) {
+	_ = filepath.WalkDir(filepath.Join(elements...), func(path string, file fs.DirEntry, err error) error {
+		if err == nil && !file.IsDir() {
+			set.addAll(usedPart(path))
+		}
+		return nil
+	})
+}

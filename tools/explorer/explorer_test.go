@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestMain(m *testing.M) { ringlogtest.Main(m) }
+
+func execute(t *testing.T, plan Plan) (findings []Finding, report string) {
+	dir := filepath.Join(ringlogtest.KeptOnFailure(t), "history")
+	findings = Execute(t.Context(), plan, Binaries{Current: ringlogtest.Binary(t)}, dir)
+	trace, _ := os.ReadFile(filepath.Join(dir, "trace.txt"))
+	return findings, fmt.Sprintf("%v\n%v\n%s", findings, plan, trace)
+}
+
+// `make explore` runs many more.
+func TestFixedSeeds(t *testing.T) {
+	for _, seed := range []uint64{4, 5} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			if findings, report := execute(t, Generate(seed, false)); len(findings) > 0 {
+				t.Error(report)
+			}
+		})
+	}
+}
+
+// The search for marks must tell real files with and without a record apart: it decides what is excused.
+func TestCopiesOnRealDisks(t *testing.T) {
+	t.Parallel()
+	r := &run{ctx: t.Context(), binaries: Binaries{Current: ringlogtest.Binary(t)}, dir: filepath.Join(t.TempDir(), "history"), ledger: newLedger(), unread: map[partition]int64{}}
+	one, write := []int32{1}, Step{Action: Write, What: acksAll}
+	r.plan = Plan{Deployment: Deployment{Brokers: 1, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 1}}}
+	r.plan.Steps = []Step{{Action: CreateTopic, Topic: "topic1"}, write, {Action: Snapshot, Nodes: one, What: "old"}, write, {Action: Deny, What: "deny1"},
+		{Action: Restore, Nodes: one, What: "old"}}
+	if err := r.execute(); err != nil || len(r.findings) > 0 {
+		t.Fatal(err, r.findings)
+	}
+	for m, e := range r.ledger.entries {
+		if want := m > recordsPerWrite; e.acknowledged && e.excused != want {
+			t.Errorf("entry %d, %+v: want excused=%t", m, e, want)
+		}
+		r.ledger.entries[m].excused = false
+	}
+	acknowledged := slices.ContainsFunc(r.ledger.entries[1+recordsPerWrite:], func(e entry) bool { return e.acknowledged })
+	if findings := r.ledger.judge(ending{stored: r.copies(r.nodes)}); acknowledged == (len(findings) == 0) {
+		t.Errorf("without the excuses: %v", findings)
+	}
+}

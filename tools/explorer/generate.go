@@ -1,0 +1,377 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const eventsMin, eventsMax = 3, 8
+
+// production is one rule of the grammar: a kind of event, where it applies, and the steps that it expands to.
+type production struct {
+	weight  int
+	applies func(Deployment) bool
+	expand  func(*generator)
+}
+
+func anywhere(Deployment) bool       { return true }
+func twoDisks(d Deployment) bool     { return d.Disks > 1 }
+func manyBrokers(d Deployment) bool  { return d.Brokers > 1 }
+func spareBroker(d Deployment) bool  { return d.Brokers > 3 }
+func mixedRelease(d Deployment) bool { return len(d.Previous) > 0 }
+
+var grammar = []production{
+	{10, anywhere, func(g *generator) { g.halt(Kill, g.targets()) }},
+	{6, anywhere, func(g *generator) { g.halt(Stop, g.targets()) }},
+	{4, Deployment.clustered, func(g *generator) { g.impair(Freeze) }},
+	{3, manyBrokers, func(g *generator) { g.impair(Slow) }},
+	{6, anywhere, (*generator).clock},
+	{4, anywhere, (*generator).setting},
+	{20, anywhere, (*generator).restore},
+	{5, anywhere, func(g *generator) { g.offline(Step{Action: Wipe, Nodes: g.targets(), Disk: g.disk()}) }},
+	{2, anywhere, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.targets(), Disk: g.disk()}) }},
+	{14, twoDisks, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.broker(), Disk: g.logDisk()}) }},
+	{2, twoDisks, func(g *generator) { g.offline(Step{Action: Swap, Nodes: g.broker()}) }},
+	{6, anywhere, func(g *generator) {
+		g.damage(Remove, oldestSegment, oldestSegment, oldestSegment, newestSegment, indexFile, manifestFile, logDirectory, checkpoint, journalFile, metadataFile)
+	}},
+	{8, anywhere, func(g *generator) {
+		g.damage(Flip, oldestSegment, oldestSegment, oldestSegment, newestSegment, newestSegment, indexFile, manifestFile, checkpoint)
+	}},
+	{5, Deployment.clustered, (*generator).cut},
+	{3, manyBrokers, func(g *generator) { g.command(Step{Action: Elect}) }},
+	{2, manyBrokers, func(g *generator) { g.command(Step{Action: ElectUnclean, Topic: g.topic()}) }},
+	{14, twoDisks, func(g *generator) { g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.logDisk()}) }},
+	{10, twoDisks, func(g *generator) {
+		g.command(Step{Action: Move, Nodes: g.broker(), Disk: g.logDisk(), Topic: g.topic()})
+	}},
+	{3, manyBrokers, func(g *generator) { g.add(Step{Action: Reassign, Topic: g.topic(), Pick: g.IntN(8)}) }},
+	{1, manyBrokers, func(g *generator) { g.command(Step{Action: Balance}) }},
+	{8, spareBroker, func(g *generator) { g.command(Step{Action: Decommission, Nodes: g.broker()}) }},
+	{2, Deployment.clustered, (*generator).recover},
+	{1, anywhere, func(g *generator) { g.command(Step{Action: Trim, Topic: g.topic(), Pick: g.IntN(8)}) }},
+	{3, manyBrokers, func(g *generator) { g.createTopic(bulkPartitions); g.write() }},
+	{25, mixedRelease, func(g *generator) { g.offline(Step{Action: Upgrade, Nodes: g.targets()}) }},
+	{15, mixedRelease, (*generator).finalize},
+}
+
+// bulkPartitions exceeds what a broker creates for one metadata image.
+const bulkPartitions = 400
+
+// generator tracks just enough state to draw steps that are likely to have an effect.
+type generator struct {
+	*rand.Rand
+	plan Plan
+	// suspect is the broker that most single-node events hit, so that they combine.
+	suspect int32
+	// The next four are this history's habits, in percent.
+	wide, hasty, lingering, interrupted int
+	writes                              []string
+	commits, changes                    bool
+
+	down    []int32
+	undo    []Step // what ends the faults that are in effect
+	granted []string
+	names   int
+}
+
+// Generate composes the history of a seed. It is pure. With mixed, some histories have nodes of the previous release.
+func Generate(seed uint64, mixed bool) Plan {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), plan: Plan{Seed: seed}}
+	g.deploy(mixed)
+	g.suspect = oneOf(g, g.plan.Deployment.brokers()...)
+	g.wide, g.hasty, g.lingering, g.interrupted = oneOf(g, 10, 40, 70), oneOf(g, 10, 50), oneOf(g, 20, 50, 80), oneOf(g, 0, 50)
+	g.writes = oneOf(g, []string{acksAll}, []string{idempotent}, []string{idempotent, acksOne}, []string{acksAll, acksOne}, []string{acksOne}, []string{transaction, idempotent, acksOne})
+	g.commits, g.changes, g.plan.Discard = g.chance(35), g.chance(50), g.chance(30)
+	for range 1 + g.IntN(2) {
+		g.createTopic(oneOf[int32](g, 1, 3, 3))
+	}
+	g.work()
+	g.work()
+	enabled := g.swarm()
+	for range eventsMin + g.IntN(eventsMax-eventsMin+1) {
+		oneOf(g, enabled...).expand(g)
+		g.interlude()
+		for len(g.down)+len(g.undo) > 0 && !g.chance(g.lingering) {
+			g.relieve()
+			g.interlude()
+		}
+	}
+	for len(g.down) > 0 && g.chance(75) {
+		g.relieve()
+		g.interlude()
+	}
+	return g.plan
+}
+
+func oneOf[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
+
+func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
+
+func (g *generator) add(s Step) { g.plan.Steps = append(g.plan.Steps, s) }
+
+func (g *generator) name(prefix string) string {
+	g.names++
+	return fmt.Sprint(prefix, g.names)
+}
+
+// subset returns at least one of the ids, in random order.
+func (g *generator) subset(ids []int32) []int32 {
+	ids = slices.Clone(ids)
+	g.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	return ids[:1+g.IntN(len(ids))]
+}
+
+func (g *generator) deploy(mixed bool) {
+	d := Deployment{Brokers: oneOf(g, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5), Disks: 1, Shards: oneOf(g, 1, 1, 1, 1, 1, 1, 1, 2, 2, 8), NoJournal: g.chance(20), Rebalance: g.chance(40)}
+	if d.Brokers > 1 && g.chance(45) {
+		d.Controllers = oneOf(g, 1, 1, 3)
+	}
+	if g.chance(25) || d.Brokers == 1 && g.chance(70) {
+		d.Disks, d.MetadataDir = 2, g.chance(50)
+	}
+	if d.Controllers > 0 && g.chance(15) {
+		d.Late = g.subset(d.brokers()[1:])
+	}
+	// The draws do not depend on mixed, so that the other histories keep their seeds.
+	if previous := g.subset(d.nodes()); g.chance(12) && mixed {
+		d.Previous = previous
+	}
+	g.plan.Deployment, g.down = d, slices.Clone(d.Late)
+}
+
+// swarm enables a few kinds of event. A history with few kinds repeats and combines them.
+func (g *generator) swarm() (enabled []production) {
+	var urn []int
+	for i, p := range grammar {
+		if p.applies(g.plan.Deployment) {
+			urn = append(urn, slices.Repeat([]int{i}, p.weight)...)
+		}
+	}
+	for range 2 + g.IntN(3) {
+		drawn := oneOf(g, urn...)
+		enabled = append(enabled, grammar[drawn])
+		urn = slices.DeleteFunc(urn, func(i int) bool { return i == drawn })
+	}
+	return enabled
+}
+
+func (g *generator) broker() []int32 {
+	if g.chance(70) {
+		return []int32{g.suspect}
+	}
+	return []int32{oneOf(g, g.plan.Deployment.brokers()...)}
+}
+
+// targets picks one, several or all nodes.
+func (g *generator) targets() []int32 {
+	d := g.plan.Deployment
+	switch {
+	case g.chance(g.wide) && d.Controllers > 0:
+		return oneOf(g, d.brokers(), d.brokers(), d.controllers(), d.nodes(), g.subset(d.nodes()))
+	case g.chance(g.wide) && d.Controllers == 0:
+		return oneOf(g, d.nodes(), g.subset(d.nodes()))
+	case d.Controllers > 0 && g.chance(15):
+		return []int32{oneOf(g, d.controllers()...)}
+	}
+	return g.broker()
+}
+
+func (g *generator) logDisk() string { return oneOf(g, g.plan.Deployment.logDisks()...) }
+
+// disk picks one disk or all.
+func (g *generator) disk() string {
+	if g.plan.Deployment.Disks == 1 || g.chance(25) {
+		return ""
+	}
+	return oneOf(g, g.logDisk(), g.logDisk(), oneOf(g, g.plan.Deployment.disks(1)...))
+}
+
+func (g *generator) topic() string { return oneOf(g, g.plan.Topics...).Name }
+
+func (g *generator) createTopic(partitions int32) {
+	t := Topic{Name: g.name("topic"), Partitions: partitions, Factor: -1, Relaxed: g.chance(30), Rolling: g.chance(60), Large: g.chance(10)}
+	if g.plan.Deployment.Brokers > 1 && g.chance(15) {
+		t.Factor = oneOf[int16](g, 1, 2, 3)
+	}
+	if t.Compacted = g.chance(20); !t.Compacted && g.chance(10) {
+		t.Tiered, t.Rolling = true, true
+	}
+	g.plan.Topics = append(g.plan.Topics, t)
+	g.add(Step{Action: CreateTopic, Topic: t.Name})
+}
+
+func (g *generator) write() { g.add(Step{Action: Write, What: oneOf(g, g.writes...)}) }
+
+// work adds client activity. It often ends with an acknowledgement, which the next event then follows at once.
+func (g *generator) work() {
+	if g.changes && g.chance(50) {
+		g.change()
+	}
+	g.write()
+	if g.commits && g.chance(60) {
+		g.add(Step{Action: Commit})
+	}
+	if !g.chance(g.hasty) {
+		g.add(Step{Action: Read})
+	}
+}
+
+func (g *generator) change() {
+	switch draw := g.IntN(10); {
+	case draw < 3:
+		g.createTopic(1)
+	case draw < 4 && len(g.plan.Topics) > 1:
+		g.add(Step{Action: DeleteTopic, Topic: oneOf(g, g.plan.Topics[1:]...).Name})
+	case draw < 6:
+		g.add(Step{Action: Deny, What: g.name(denyPrefix)})
+	case len(g.granted) > 0:
+		g.add(Step{Action: Revoke, What: g.granted[0]})
+		g.granted = g.granted[1:]
+	default:
+		g.granted = append(g.granted, g.name(oneOf(g, userPrefix, allowPrefix)))
+		g.add(Step{Action: Grant, What: g.granted[0]})
+	}
+}
+
+// interlude separates two events. Without one, the second hits the recovery from the first.
+func (g *generator) interlude() {
+	if g.chance(g.hasty) {
+		if g.chance(40) {
+			g.add(Step{Action: Wait, Duration: time.Duration(1+g.IntN(30)) * 10 * time.Millisecond})
+		}
+		return
+	}
+	if !slices.ContainsFunc(g.plan.Deployment.brokers(), func(id int32) bool { return !slices.Contains(g.down, id) }) {
+		return
+	}
+	g.add(Step{Action: Settle})
+	if g.chance(4) { // long enough for a checkpoint
+		g.add(Step{Action: Wait, Duration: 6 * time.Second})
+	}
+	if g.chance(80) {
+		g.work()
+	}
+}
+
+func (g *generator) halt(how Action, nodes []int32) {
+	if nodes = without(nodes, g.down); len(nodes) > 0 {
+		g.add(Step{Action: how, Nodes: nodes})
+		g.down = append(g.down, nodes...)
+	}
+}
+
+func (g *generator) start(nodes []int32) {
+	g.add(Step{Action: Start, Nodes: nodes})
+	g.down = without(g.down, nodes)
+}
+
+func without(ids, excluded []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(excluded, id) })
+}
+
+// relieve starts some nodes or ends a fault.
+func (g *generator) relieve() {
+	if len(g.down) > 0 && (len(g.undo) == 0 || g.chance(70)) {
+		g.start(g.subset(g.down))
+		return
+	}
+	step := g.undo[0]
+	if g.undo = g.undo[1:]; step.Action == Mount {
+		g.offline(step)
+	} else {
+		g.add(step)
+	}
+}
+
+// offline adds a step that needs its nodes stopped. The outage may take other nodes down too, which return later.
+func (g *generator) offline(s Step) {
+	how := oneOf(g, Kill, Kill, Stop)
+	if d := g.plan.Deployment; g.chance(g.wide / 2) {
+		g.halt(how, oneOf(g, d.brokers(), d.nodes()))
+	}
+	g.halt(how, s.Nodes)
+	g.add(s)
+	if s.Action == Unmount {
+		g.undo = append(g.undo, Step{Action: Mount, Nodes: s.Nodes, Disk: s.Disk})
+	}
+	if g.chance(70) {
+		g.start(s.Nodes)
+	}
+}
+
+func (g *generator) impair(how Action) {
+	nodes := oneOf(g, g.broker(), g.targets())
+	g.add(Step{Action: how, Nodes: nodes})
+	g.undo = append(g.undo, Step{Action: Thaw, Nodes: nodes})
+}
+
+func (g *generator) clock() {
+	const day = 24 * time.Hour
+	s := Step{Action: Clock, Nodes: oneOf(g, g.broker(), g.broker(), g.targets()), Duration: oneOf(g, 8*day, 8*day, 400*day, -8*day, 2*time.Hour)}
+	if g.chance(50) {
+		g.offline(s)
+	} else {
+		g.add(s)
+	}
+}
+
+func (g *generator) setting() {
+	g.offline(Step{Action: Setting, Nodes: g.broker(), What: oneOf(g, "log.retention.ms=1", "log.retention.ms=1", "log.retention.bytes=1", "shards=4",
+		"ringlog.journal.bytes=0", "log.flush.interval.messages=1000", "min.insync.replicas=1", fullDisk)})
+}
+
+// restore also inserts the snapshot, at any earlier point.
+func (g *generator) restore() {
+	s := Step{Action: Snapshot, Nodes: g.targets(), Disk: g.disk(), What: g.name("snapshot")}
+	g.plan.Steps = slices.Insert(g.plan.Steps, 1+g.IntN(len(g.plan.Steps)), s)
+	s.Action = Restore
+	g.offline(s)
+}
+
+func (g *generator) damage(how Action, files ...string) {
+	s := Step{Action: how, Nodes: g.targets(), What: oneOf(g, files...), Topic: g.topic(), Pick: g.IntN(8)}
+	if how == Flip && g.chance(50) {
+		g.add(s)
+	} else {
+		g.offline(s)
+	}
+}
+
+// The values of Step.What for Cut.
+const bothWays, outbound, inbound = "both-ways", "outbound", "inbound"
+
+func (g *generator) cut() {
+	d := g.plan.Deployment
+	nodes := oneOf(g, g.broker(), []int32{oneOf(g, d.nodes()...)})
+	others := without(d.nodes(), nodes)
+	to := oneOf(g, others, g.subset(others)[:1], without(others, d.controllers()), without(others, d.brokers()))
+	if len(to) == 0 {
+		to = others
+	}
+	g.add(Step{Action: Cut, Nodes: nodes, To: to, What: oneOf(g, bothWays, bothWays, outbound, inbound)})
+	g.undo = append(g.undo, Step{Action: Reconnect})
+}
+
+func (g *generator) command(s Step) {
+	if g.chance(g.interrupted) {
+		s.Duration = time.Duration(10+g.IntN(90)) * time.Millisecond
+	}
+	g.add(s)
+}
+
+func (g *generator) recover() {
+	g.halt(oneOf(g, Kill, Stop), g.plan.Deployment.nodes())
+	g.command(Step{Action: Recover})
+	g.start(g.plan.Deployment.nodes())
+}
+
+func (g *generator) finalize() {
+	if g.chance(70) {
+		g.offline(Step{Action: Upgrade, Nodes: g.plan.Deployment.Previous, What: forwardOnly})
+		g.add(Step{Action: Settle})
+	}
+	g.command(Step{Action: Finalize})
+}

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ringlog/internal/drill/devcluster"
+)
+
+// node is a process with its disks and the faults that are in effect on it.
+type node struct {
+	*devcluster.Node
+	dir   string
+	disks []string
+	argv  []string // without the settings of steps
+
+	settings []string
+	previous bool // runs the previous release
+	frozen   bool
+	endSlow  func()
+	removed  bool  // decommissioned
+	spoiled  marks // no longer count as copies in its journals
+	logStart int   // where the current process began in the log
+}
+
+func (n *node) isBroker() bool { return n.Kafka != "" }
+
+// paths returns the mount point of a disk, if the node has it, or those of all disks.
+func (n *node) paths(disk string) (paths []string) {
+	for _, name := range n.disks {
+		if disk == "" || disk == name {
+			paths = append(paths, filepath.Join(n.dir, name))
+		}
+	}
+	return paths
+}
+
+// dataDirs is the --data-dir of the commands that work on a stopped node.
+func (n *node) dataDirs() string { return strings.Join(n.paths(""), ",") }
+
+func (n *node) clockFile() string { return filepath.Join(n.dir, "clock") }
+
+func (n *node) launch(binary string) error {
+	if n.Running() || n.removed {
+		return nil
+	}
+	n.Argv = append([]string{binary}, n.argv[1:]...)
+	for _, setting := range n.settings {
+		n.Argv = append(n.Argv, "--set", setting)
+	}
+	n.frozen, n.logStart = false, len(n.log())
+	return n.Launch()
+}
+
+func (n *node) log() []byte {
+	text, _ := os.ReadFile(n.Log) // missing until the first launch
+	return text
+}
+
+// lastWords returns the final lines of the latest process.
+func (n *node) lastWords() string {
+	lines := strings.Split(strings.TrimSpace(string(n.log()[n.logStart:])), "\n")
+	last := len(lines) - 1
+	for last > 0 && !strings.HasPrefix(lines[last], "ringlog:") && !strings.HasPrefix(lines[last], "time=") {
+		last--
+	}
+	return strings.Join(lines[last:], " ")
+}
+
+// panicLine returns the first line of a panic in the node's log, or "".
+func (n *node) panicLine() string {
+	for line := range bytes.Lines(n.log()) {
+		if bytes.HasPrefix(line, []byte("panic: ")) || bytes.HasPrefix(line, []byte("fatal error: ")) {
+			return string(bytes.TrimSpace(line))
+		}
+	}
+	return ""
+}
+
+func (n *node) kill() {
+	n.stopSlowing()
+	n.Kill()
+}
+
+// stop ignores the exit code: a node without a quorum or a disk may fail to shut down cleanly.
+func (n *node) stop() {
+	n.stopSlowing()
+	_ = n.Stop()
+}
+
+func (n *node) freeze() {
+	n.stopSlowing()
+	n.frozen = true
+	n.Pause()
+}
+
+func (n *node) thaw() {
+	n.stopSlowing()
+	n.frozen = false
+	n.Resume()
+}
+
+// slow lets the process run for a small share of the time, often enough to keep its session.
+func (n *node) slow(ctx context.Context) {
+	n.thaw()
+	if !n.Running() {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	process := *n.Node // a restart must not change which process is signalled
+	running.Go(func() {
+		for ctx.Err() == nil {
+			process.Pause()
+			_ = devcluster.Sleep(ctx, sessionTimeout/6)
+			process.Resume()
+			_ = devcluster.Sleep(ctx, 15*time.Millisecond)
+		}
+	})
+	n.endSlow = func() { cancel(); running.Wait() }
+}
+
+func (n *node) stopSlowing() {
+	if n.endSlow != nil {
+		n.endSlow()
+		n.endSlow = nil
+	}
+}
+
+// suspend freezes the node, waits until all its threads have stopped, and returns what undoes that.
+func (n *node) suspend(ctx context.Context) (resume func()) {
+	frozen, slow := n.frozen, n.endSlow != nil
+	n.freeze()
+	for n.Running() && slices.ContainsFunc(glob(fmt.Sprint("/proc/", n.PID), "task", "*", "stat"), threadRuns) && ctx.Err() == nil {
+		_ = devcluster.Sleep(ctx, time.Millisecond)
+	}
+	return func() {
+		if slow {
+			n.slow(ctx)
+		} else if !frozen {
+			n.thaw()
+		}
+	}
+}
+
+func threadRuns(statFile string) bool {
+	stat, _ := os.ReadFile(statFile) // the thread may have ended
+	return bytes.Contains(stat, []byte(") R ")) || bytes.Contains(stat, []byte(") D ")) || bytes.Contains(stat, []byte(") S ")) && !bytes.Contains(stat, []byte("(iou-"))
+}

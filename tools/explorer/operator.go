@@ -1,0 +1,253 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// operator applies the remedies that status and the nodes' errors name, the least destructive first.
+type operator struct {
+	*run
+	tried map[string]int
+}
+
+// may reports whether a remedy has attempts left, and uses one.
+func (o *operator) may(attempts int, format string, arguments ...any) bool {
+	remedy := fmt.Sprintf(format, arguments...)
+	if o.tried[remedy]++; o.tried[remedy] > attempts {
+		return false
+	}
+	o.logf("remedy: %s", remedy)
+	return true
+}
+
+// act applies one remedy, if it is time for one. unchanged is the number of rounds since the last sign of progress.
+func (o *operator) act(s status, unchanged int) (acted bool, err error) {
+	for _, n := range o.filter(func(n *node) bool { return !n.Running() }) {
+		if o.revive(n) {
+			return true, o.start([]*node{n})
+		}
+	}
+	if s.Healthy || unchanged < remedyRounds/4 {
+		return false, nil
+	}
+	o.noteSalvage(s)
+	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.runPrinted(s, false)
+	if !acted && unchanged >= remedyRounds {
+		acted = o.restartBroker(s) || o.runPrinted(s, true) || o.electUnlisted(s)
+	}
+	if !acted && unchanged >= 2*remedyRounds {
+		acted, err = o.lastResort(s)
+	}
+	if acted {
+		err = errors.Join(err, o.start(o.members()))
+	}
+	return acted, err
+}
+
+// revive handles a node that has exited: first as a service manager would, then as its error says.
+func (o *operator) revive(n *node) bool {
+	words := n.lastWords()
+	switch {
+	case o.plan.has(Decommission) && strings.Contains(words, "removed from") && o.may(1, "switch off node %d, which is decommissioned", n.ID):
+		o.retire(n)
+	case o.may(2, "start node %d again", n.ID):
+	case strings.Contains(words, "discard.last.copies") && o.may(1, "let node %d discard its last copies", n.ID):
+		n.settings = []string{"ringlog.discard.last.copies=true"}
+	case strings.Contains(words, "--join") && o.may(1, "make node %d join", n.ID):
+		o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
+	case strings.Contains(words, "no disk is online") && o.may(1, "replace the disks of node %d", n.ID):
+		o.replaceEmptyDisks(n)
+	default:
+		return false
+	}
+	return true
+}
+
+// resolveConflict keeps or discards the metadata of a node that knows more than the quorum.
+func (o *operator) resolveConflict(s status) bool {
+	for _, p := range s.Findings {
+		if p.Kind != "metadata-conflict" || p.Broker == nil {
+			continue
+		}
+		for _, n := range o.selected([]int32{*p.Broker}) {
+			if !o.plan.Discard && o.may(1, "keep the newer metadata") {
+				named := o.filter(func(n *node) bool { return strings.Contains(p.Remedy, "recover --data-dir "+n.dir+"/") })
+				o.recoverCluster(Step{}, append(named, n)[0])
+				return true
+			}
+			if o.may(2, "discard the metadata of node %d", n.ID) {
+				o.discardMetadata(n)
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// discardMetadata excuses the differences that the command lists before it is confirmed.
+func (o *operator) discardMetadata(n *node) {
+	arguments := []string{"cluster", "metadata", "discard", "--data-dir", n.dataDirs(), "--json"}
+	stated := string(o.query(remedyTimeout, arguments...).output)
+	named := func(_ mark, e entry) bool {
+		return e.partition == metadataLog && regexp.MustCompile(`\b`+e.key+`\b`).MatchString(stated)
+	}
+	o.ledger.excuse(named)
+	o.excuseOrphans(named)
+	o.command(remedyTimeout, append(arguments, "--yes")...)
+}
+
+// replaceDisks declares wiped disks as replaced, once status reports them offline.
+func (o *operator) replaceDisks(s status) bool {
+	for _, b := range s.Brokers {
+		offline := slices.ContainsFunc(b.Disks, func(d struct{ Path, State string }) bool { return d.State == "offline" })
+		for _, n := range o.selected([]int32{b.ID}) {
+			if offline && o.may(2, "replace the empty disks of node %d and restart it", n.ID) {
+				n.stop()
+				o.replaceEmptyDisks(n)
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (o *operator) replaceEmptyDisks(n *node) {
+	for _, path := range n.paths("") {
+		if len(glob(path, "*")) == 0 {
+			o.command(remedyTimeout, "disk", "replace", path)
+		}
+	}
+}
+
+func (o *operator) restartBroker(s status) bool {
+	for _, p := range s.Findings {
+		if p.Unhealthy && p.Broker != nil && strings.Contains(p.Remedy, "restart") && o.may(1, "restart node %d", *p.Broker) {
+			o.halt(o.selected([]int32{*p.Broker}), (*node).stop)
+			return true
+		}
+	}
+	return false
+}
+
+var (
+	printedCommand = regexp.MustCompile("`ringlog ([^`]+)`")
+	placeholder    = regexp.MustCompile(`\b[A-Z]{3,}\b|--help|\.\.\.`)
+)
+
+// printedRemedies are the commands that the operator runs when status prints them, in the order of preference. The others
+// only show something, or are for hardware that is gone.
+var printedRemedies = []struct {
+	prefix, confirm string
+	lossy           bool
+}{
+	{"cluster logs adopt", "", false},
+	{"salvage replay", "--execute", false},
+	{"salvage drop", "--execute", false},
+	{"cluster upgrade finalize", "", false},
+	{"tier take", "", true},
+	{"topic trim", "--yes", true},
+	{"cluster elect", "", true},
+}
+
+func (o *operator) runPrinted(s status, lossy bool) bool {
+	for _, remedy := range printedRemedies {
+		for _, p := range s.Findings {
+			for _, match := range printedCommand.FindAllStringSubmatch(p.Remedy, -1) {
+				if !p.Unhealthy || remedy.lossy != lossy || !strings.HasPrefix(match[1], remedy.prefix) {
+					continue
+				}
+				if o.runRemedy(s, match[1], remedy.confirm) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+func (o *operator) runRemedy(s status, line, confirm string) bool {
+	arguments := strings.Fields(line)
+	switch {
+	case arguments[0] == "salvage" && (len(arguments) == 2 || placeholder.MatchString(line)):
+		arguments = []string{"salvage", arguments[1], "--all"}
+	case line == "cluster elect --unclean":
+		return o.electListed(s)
+	case placeholder.MatchString(line):
+		return false
+	case arguments[0] == "tier":
+		arguments = append(arguments, "--admin", o.nodes[0].Admin)
+	}
+	if confirm != "" && !slices.Contains(arguments, confirm) {
+		arguments = append(arguments, confirm)
+	}
+	if !o.may(2, "%s", line) {
+		return false
+	}
+	if slices.Contains(arguments, "--unclean") {
+		o.acceptDisputes(s)
+	}
+	if strings.HasPrefix(line, "topic trim") {
+		o.trimmed(arguments[2], int32(numberAfter(arguments, "--partition", "-p")), numberAfter(arguments, "--to"))
+	}
+	o.command(remedyTimeout, arguments...)
+	return true
+}
+
+// numberAfter returns the value of a flag, or -1.
+func numberAfter(arguments []string, names ...string) int64 {
+	for i, argument := range arguments[:len(arguments)-1] {
+		if number, err := strconv.ParseInt(arguments[i+1], 10, 64); err == nil && slices.Contains(names, argument) {
+			return number
+		}
+	}
+	return -1
+}
+
+// electUnlisted stands in for the remedy of releases whose status prints none.
+func (o *operator) electUnlisted(s status) bool { return s.Findings == nil && o.electListed(s) }
+
+// electListed runs an unclean election for the offline and disputed partitions. All disks are present by now, so only
+// the offsets that status has listed are excused.
+func (o *operator) electListed(s status) bool {
+	var topics []string
+	for _, p := range slices.Concat(s.Offline, slices.DeleteFunc(slices.Clone(s.UnderReplicated), func(p statusPartition) bool { return len(p.Disputes) == 0 })) {
+		topics = append(topics, p.Topic)
+	}
+	slices.Sort(topics)
+	return len(topics) > 0 && o.runRemedy(s, "cluster elect --unclean "+strings.Join(slices.Compact(topics), " "), "")
+}
+
+// lastResort follows the runbooks for nodes that do not start: recover a lost quorum, or empty a node's disks.
+func (o *operator) lastResort(s status) (bool, error) {
+	if !o.plan.Deployment.clustered() {
+		return false, nil
+	}
+	noQuorum := len(s.Brokers) == 0 || slices.Contains(s.Problems, "no controller")
+	if noQuorum && o.may(1, "recover the cluster") {
+		o.recoverCluster(Step{}, nil)
+		o.forgetRestarts()
+		return true, nil
+	}
+	for _, n := range o.filter(func(n *node) bool { return !n.Running() }) {
+		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) || noQuorum && !exists(filepath.Join(n.paths("")[0], metadataFile)) && o.may(1, "empty node %d, which has no metadata", n.ID) {
+			o.forgetRestarts()
+			return true, o.changeDisks([]*node{n}, "", wipe)
+		}
+	}
+	return false, nil
+}
+
+// forgetRestarts gives every node new attempts to start.
+func (o *operator) forgetRestarts() {
+	for remedy := range o.tried {
+		if strings.HasPrefix(remedy, "start node") {
+			delete(o.tried, remedy)
+		}
+	}
+}

@@ -1,0 +1,257 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Class is the stable name of a kind of finding.
+type Class string
+
+// The classes. All but the last two fail a run.
+const (
+	Lost         Class = "lost"          // an acknowledged record, offset or change is gone without an excuse
+	Diverged     Class = "diverged"      // one offset had two committed records, and nothing reported it
+	Admitted     Class = "admitted"      // a deleted user or Allow ACL is back, or a Deny ACL is gone
+	FalseHealth  Class = "false-health"  // status succeeds, but something is unreadable, unwritable or under-replicated
+	FalseSuccess Class = "false-success" // a command succeeded without doing what it says
+	Crashed      Class = "crashed"       // a node panicked
+	Stuck        Class = "stuck"         // status fails, and no remedy helps
+	Inconclusive Class = "inconclusive"  // the explorer could not finish the history
+)
+
+func (c Class) fails() bool { return c != Stuck && c != Inconclusive }
+
+// Finding is a violation of the oracle.
+type Finding struct {
+	Class  Class
+	Detail string
+}
+
+func (f Finding) String() string { return string(f.Class) + ": " + f.Detail }
+
+// mark identifies a record, an offset commit or a metadata change. Its text is stored with what it identifies.
+type mark int
+
+type marks map[mark]bool
+
+type partition struct {
+	topic string
+	index int32
+}
+
+func (p partition) String() string { return fmt.Sprintf("%s-%d", p.topic, p.index) }
+
+// Offset commits and metadata changes are entries of these two, without offsets.
+var offsetsLog, metadataLog = partition{topic: "__consumer_offsets"}, partition{topic: "metadata"}
+
+// entry is one thing that a client asked for.
+type entry struct {
+	partition
+	// key, if set, says that later entries with this key replace this one. It is the name of a group or subject, or a
+	// record's key in a compacted topic.
+	key     string
+	deletes bool // a tombstone, or the deletion of a subject
+
+	offset       int64 // -1 if unknown
+	acknowledged bool
+	committed    bool // acknowledged with acks=all, or served to a consumer
+	handedOver   bool // an in-sync replica had it when its leader shut down and chose a successor without it
+	replicas     int
+	excused      bool // the explorer destroyed every copy, or a command stated the loss
+	salvaged     bool // `ringlog salvage` exported it
+}
+
+type position struct {
+	partition
+	offset int64
+}
+
+// ledger is the explorer's own account of a history, and the oracle. It is pure.
+type ledger struct {
+	entries []entry // by mark
+	held    map[position][]mark
+	// reported has the partitions for which status or salvage named a divergence.
+	reported map[partition]bool
+	// faulty nodes had a storage fault or a wrong clock or setting.
+	faulty, wrongClock, shortRetention map[int32]bool
+	// loneClock is set if a standalone broker had a wrong clock.
+	loneClock bool
+}
+
+func newLedger() *ledger {
+	return &ledger{held: map[position][]mark{}, reported: map[partition]bool{}, faulty: map[int32]bool{}, wrongClock: map[int32]bool{}, shortRetention: map[int32]bool{}}
+}
+
+func (l *ledger) send(e entry) mark {
+	e.offset = -1
+	l.entries = append(l.entries, e)
+	return mark(len(l.entries) - 1)
+}
+
+func (l *ledger) acknowledge(m mark, offset int64, committed bool) {
+	l.entries[m].acknowledged, l.entries[m].offset = true, offset
+	if committed {
+		l.commit(m, offset)
+	}
+}
+
+// commit records that an offset was served, or acknowledged with acks=all. A retry can store a record twice.
+func (l *ledger) commit(m mark, offset int64) {
+	e := &l.entries[m]
+	if e.offset < 0 {
+		e.offset = offset
+	}
+	e.committed = e.committed || e.offset == offset
+	if at := (position{e.partition, offset}); offset >= 0 && !slices.Contains(l.held[at], m) {
+		l.held[at] = append(l.held[at], m)
+	}
+}
+
+// excuse accepts the loss of the entries so far that match.
+func (l *ledger) excuse(match func(mark, entry) bool) {
+	for m, e := range l.entries {
+		l.entries[m].excused = e.excused || match(mark(m), e)
+	}
+}
+
+// destroyed excuses what had a copy before a storage event and has none after it.
+func (l *ledger) destroyed(before, after marks) {
+	l.excuse(func(m mark, _ entry) bool { return before[m] && !after[m] })
+}
+
+// stated excuses offsets from first to last. Commits have no known offsets, so a loss in their topic excuses all.
+func (l *ledger) stated(p partition, first, last int64) {
+	l.excuse(func(_ mark, e entry) bool {
+		return e.topic == p.topic && (e.partition == offsetsLog || e.index == p.index && e.offset >= first && e.offset <= last)
+	})
+}
+
+// ending is what clients and the explorer see at the end of a history.
+type ending struct {
+	healthy bool
+	served  map[position]mark
+	starts  map[partition]int64
+	// state has the current commit of each group, and exists the topics, users and ACLs.
+	state  map[string]mark
+	exists map[string]bool
+	// stored has what is still on some disk. It decides while status fails, because a remedy may yet bring that back.
+	stored marks
+	// defects are what cannot be read or written, or lacks replicas. What they hide is not known to be lost.
+	defects []string
+	hidden  map[partition]bool
+}
+
+// judge returns at most one finding of each class.
+func (l *ledger) judge(end ending) (findings []Finding) {
+	for at, m := range end.served {
+		l.commit(m, at.offset)
+	}
+	details := map[Class][]string{Diverged: l.divergences()}
+	missing := map[partition][]int64{}
+	for i, e := range l.entries {
+		m := mark(i)
+		switch {
+		case !e.acknowledged || !e.committed && !e.handedOver || l.isExcused(m, end) || l.inEffect(m, end):
+		case e.salvaged && !l.mustBeServed(m):
+		case !e.salvaged && end.stored[m] && (!end.healthy || end.hidden[e.partition]):
+		case e.partition == metadataLog:
+			class := Lost
+			if grantsAccess(e.key) == e.deletes && !strings.HasPrefix(e.key, "topic") {
+				class = Admitted
+			}
+			details[class] = append(details[class], fmt.Sprintf("the %s of %s is undone", map[bool]string{false: "creation", true: "deletion"}[e.deletes], e.key))
+		case e.partition == offsetsLog:
+			details[Lost] = append(details[Lost], "the last commit of "+e.key)
+		default:
+			missing[e.partition] = append(missing[e.partition], e.offset)
+		}
+	}
+	for p, offsets := range missing {
+		details[Lost] = append(details[Lost], fmt.Sprintf("%d record(s) of %v at offsets %d to %d", len(offsets), p, slices.Min(offsets), slices.Max(offsets)))
+	}
+	if end.healthy {
+		details[FalseHealth] = slices.Clone(end.defects)
+	}
+	for _, class := range slices.Sorted(maps.Keys(details)) {
+		if len(details[class]) > 0 {
+			slices.Sort(details[class])
+			findings = append(findings, Finding{class, strings.Join(details[class], "; ")})
+		}
+	}
+	return findings
+}
+
+func grantsAccess(subject string) bool { return !strings.HasPrefix(subject, denyPrefix) }
+
+func (l *ledger) inEffect(m mark, end ending) bool {
+	switch e := l.entries[m]; {
+	case e.partition == metadataLog:
+		return end.exists != nil && end.exists[e.key] != e.deletes
+	case e.partition == offsetsLog:
+		current, found := end.state[e.key]
+		return found && current == m
+	case e.deletes: // compaction removes a tombstone, but only with the records before it
+		for _, other := range end.served {
+			if other < m && l.entries[other].partition == e.partition && l.entries[other].key == e.key {
+				return end.served[position{e.partition, e.offset}] == m
+			}
+		}
+		return true
+	default:
+		served, found := end.served[position{e.partition, e.offset}]
+		return found && served == m
+	}
+}
+
+func (l *ledger) isExcused(m mark, end ending) bool {
+	e := l.entries[m]
+	expired := len(l.wrongClock) > 1 || l.loneClock || len(l.shortRetention) > 1 || len(l.shortRetention) == 1 && e.replicas < 3
+	switch {
+	case e.excused || l.replaced(m):
+		return true
+	case e.partition == metadataLog:
+		return false
+	case e.partition == offsetsLog:
+		return len(l.wrongClock) > 1 || l.loneClock
+	}
+	start, known := end.starts[e.partition]
+	return expired && (!known || e.offset < start)
+}
+
+// replaced reports whether a later entry may have taken the place of this one. Only a committed record compacts another.
+func (l *ledger) replaced(m mark) bool {
+	e := l.entries[m]
+	return slices.ContainsFunc(l.entries[m+1:], func(later entry) bool {
+		if later.partition == metadataLog && later.deletes && later.key == e.topic {
+			return true
+		}
+		return e.key != "" && later.key == e.key && later.partition == e.partition && (later.committed || later.acknowledged || e.partition == metadataLog)
+	})
+}
+
+// mustBeServed reports whether salvage does not count: one node was faulty, and no divergent write was committed.
+func (l *ledger) mustBeServed(m mark) bool {
+	e := l.entries[m]
+	return e.committed && len(l.faulty) <= 1 && !slices.ContainsFunc(l.entries[m+1:], func(later entry) bool {
+		return later.partition == e.partition && (e.partition == offsetsLog || later.committed && later.offset <= e.offset)
+	})
+}
+
+func (l *ledger) divergences() (details []string) {
+	first := map[partition]int64{}
+	for at, held := range l.held {
+		// The broker cannot report a difference from a record of which nothing is left.
+		held = slices.DeleteFunc(slices.Clone(held), func(m mark) bool { return l.isExcused(m, ending{}) })
+		if lowest, found := first[at.partition]; len(held) > 1 && !l.reported[at.partition] && (!found || at.offset < lowest) {
+			first[at.partition] = at.offset
+		}
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(first), func(a, b partition) int { return cmp.Compare(a.String(), b.String()) }) {
+		details = append(details, fmt.Sprintf("%v had two records at offset %d", p, first[p]))
+	}
+	return details
+}

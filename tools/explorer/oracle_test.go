@@ -1,0 +1,123 @@
+package main
+
+import (
+	"math"
+	"slices"
+	"testing"
+)
+
+var orders = partition{"topic1", 0}
+
+// scene is a ledger with a healthy ending in which nothing is served yet.
+type scene struct {
+	*ledger
+	end ending
+}
+
+func (s *scene) write(offset int64, committed bool) mark {
+	return s.acknowledged(entry{partition: orders, replicas: 3}, offset, committed)
+}
+
+func (s *scene) acknowledged(e entry, offset int64, committed bool) mark {
+	m := s.send(e)
+	s.acknowledge(m, offset, committed)
+	return m
+}
+
+func (s *scene) keyed(offset int64, deletes bool) mark {
+	return s.acknowledged(entry{partition: orders, key: "key", deletes: deletes}, offset, true)
+}
+
+func (s *scene) change(subject string, deletes bool) mark {
+	return s.acknowledged(entry{partition: metadataLog, key: subject, deletes: deletes}, -1, true)
+}
+
+func (s *scene) commitOffset() mark {
+	return s.acknowledged(entry{partition: offsetsLog, key: "group1"}, -1, true)
+}
+
+func (s *scene) serve(m mark) { s.end.served[position{orders, s.entries[m].offset}] = m }
+
+func TestOracle(t *testing.T) {
+	lost, fine := []Class{Lost}, []Class(nil)
+	for name, c := range map[string]struct {
+		want    []Class
+		history func(*scene)
+	}{
+		"served":                   {fine, func(s *scene) { s.serve(s.write(0, true)) }},
+		"missing":                  {lost, func(s *scene) { s.write(0, true) }},
+		"served at another offset": {lost, func(s *scene) { s.end.served[position{orders, 9}] = s.write(0, true) }},
+		"unknown outcome":          {fine, func(s *scene) { s.send(entry{partition: orders}) }},
+		"acks=1":                   {fine, func(s *scene) { s.write(0, false) }},
+		"acks=1, consumed":         {lost, func(s *scene) { s.commit(s.write(0, false), 0) }},
+		"acks=1, handed over":      {lost, func(s *scene) { s.entries[s.write(0, false)].handedOver = true }},
+
+		"last copy destroyed": {fine, func(s *scene) { s.destroyed(marks{s.write(0, true): true}, nil) }},
+		"one copy left": {lost, func(s *scene) {
+			held := marks{s.write(0, true): true}
+			s.destroyed(held, held)
+		}},
+		"gone before the fault":   {lost, func(s *scene) { s.write(0, true); s.destroyed(nil, nil) }},
+		"loss stated":             {fine, func(s *scene) { s.write(5, true); s.stated(orders, 5, 5) }},
+		"other offsets stated":    {lost, func(s *scene) { s.write(4, true); s.stated(orders, 5, math.MaxInt64) }},
+		"written after statement": {lost, func(s *scene) { s.stated(orders, 0, math.MaxInt64); s.write(0, true) }},
+		"topic deleted":           {fine, func(s *scene) { s.write(0, true); s.change(orders.topic, true) }},
+
+		"one wrong clock": {lost, func(s *scene) { s.write(0, true); s.wrongClock[1], s.end.starts[orders] = true, 1 }},
+		"two wrong clocks": {fine, func(s *scene) {
+			s.write(0, true)
+			s.wrongClock[1], s.wrongClock[2], s.end.starts[orders] = true, true, 1
+		}},
+		"two wrong clocks, not expired": {lost, func(s *scene) {
+			s.write(1, true)
+			s.wrongClock[1], s.wrongClock[2], s.end.starts[orders] = true, true, 1
+		}},
+		"one short retention": {lost, func(s *scene) { s.write(0, true); s.shortRetention[1], s.end.starts[orders] = true, 1 }},
+
+		"compacted":         {fine, func(s *scene) { s.keyed(0, false); s.serve(s.keyed(1, false)) }},
+		"newest value gone": {lost, func(s *scene) { s.serve(s.keyed(0, false)); s.keyed(1, false) }},
+		"tombstone expired": {fine, func(s *scene) { s.keyed(0, false); s.keyed(1, true) }},
+		"key revived":       {lost, func(s *scene) { s.serve(s.keyed(0, false)); s.keyed(1, true) }},
+		"last commit":       {fine, func(s *scene) { s.commitOffset(); s.end.state["group1"] = s.commitOffset() }},
+		"older commit":      {lost, func(s *scene) { s.end.state["group1"] = s.commitOffset(); s.commitOffset() }},
+
+		"salvaged after one fault": {lost, func(s *scene) { s.entries[s.write(0, true)].salvaged, s.faulty[1] = true, true }},
+		"salvaged after two faults": {fine, func(s *scene) {
+			s.entries[s.write(0, true)].salvaged, s.faulty[1], s.faulty[2] = true, true, true
+		}},
+		"salvaged after a divergent write": {fine, func(s *scene) {
+			s.entries[s.write(0, true)].salvaged, s.reported[orders] = true, true
+			s.serve(s.write(0, true))
+		}},
+		"offset reused": {[]Class{Diverged, Lost}, func(s *scene) { s.write(0, true); s.serve(s.write(0, false)) }},
+		"offset reused after destruction": {fine, func(s *scene) {
+			s.destroyed(marks{s.write(0, true): true}, nil)
+			s.serve(s.write(0, true))
+		}},
+
+		"on disk while status fails":    {fine, func(s *scene) { s.end.stored[s.write(0, true)], s.end.healthy = true, false }},
+		"on disk while status succeeds": {lost, func(s *scene) { s.end.stored[s.write(0, true)] = true }},
+		"on no disk while status fails": {lost, func(s *scene) { s.write(0, true); s.end.healthy = false }},
+		"unreadable while status succeeds": {[]Class{FalseHealth}, func(s *scene) {
+			s.end.stored[s.write(0, true)], s.end.hidden[orders], s.end.defects = true, true, []string{"unreadable"}
+		}},
+		"unreadable while status fails": {fine, func(s *scene) { s.end.healthy, s.end.defects = false, []string{"unreadable"} }},
+
+		"topic gone":    {lost, func(s *scene) { s.change("topic2", false) }},
+		"topic back":    {lost, func(s *scene) { s.change("topic2", true); s.end.exists["topic2"] = true }},
+		"user gone":     {lost, func(s *scene) { s.change("user1", false) }},
+		"user back":     {[]Class{Admitted}, func(s *scene) { s.change("user1", true); s.end.exists["user1"] = true }},
+		"Deny ACL gone": {[]Class{Admitted}, func(s *scene) { s.change("deny1", false) }},
+		"deletion of unknown outcome": {fine, func(s *scene) {
+			s.change("user1", false)
+			s.send(entry{partition: metadataLog, key: "user1", deletes: true})
+		}},
+	} {
+		s := &scene{newLedger(), ending{healthy: true, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{},
+			exists: map[string]bool{}, stored: marks{}, hidden: map[partition]bool{}}}
+		c.history(s)
+		if findings := s.judge(s.end); !slices.Equal(classes(findings), c.want) {
+			t.Errorf("%s: got %v, want %v", name, findings, c.want)
+		}
+	}
+}

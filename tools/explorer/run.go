@@ -1,0 +1,278 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ringlog/internal/base/wallclock"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/peerproxy"
+)
+
+const (
+	sessionTimeout = 1500 * time.Millisecond
+	// historyTimeout ends a history as inconclusive.
+	historyTimeout = 6 * time.Minute
+	// fullDisk makes a node treat its disks as full.
+	fullDisk = "ringlog.disk.free.min.bytes=1000000GiB"
+	// forwardOnly, as Step.What of Upgrade, rolls no node back.
+	forwardOnly = "to-current"
+)
+
+// settings shorten every interval that a history would otherwise wait for.
+var settings = []string{
+	fmt.Sprint("broker.session.timeout.ms=", sessionTimeout.Milliseconds()), fmt.Sprint("replica.lag.time.max.ms=", sessionTimeout.Milliseconds()),
+	"shutdown-timeout=3s", "leader.imbalance.check.interval.seconds=1", "auto.create.topics.enable=false",
+	"log.retention.check.interval.ms=250", "log.cleaner.backoff.ms=250", "log.segment.delete.delay.ms=100", "offsets.retention.check.interval.ms=250",
+	"remote.log.manager.task.interval.ms=250", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=1",
+	"ringlog.disk.free.min.bytes=0", "ringlog.network.zero.copy=false", "log.cleaner.dedupe.buffer.size=1048576",
+	"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
+}
+
+// Binaries are the programs under test. Previous may be empty.
+type Binaries struct{ Current, Previous string }
+
+// run executes one plan. Only its own goroutine uses it.
+type run struct {
+	ctx      context.Context
+	plan     Plan
+	binaries Binaries
+	dir      string
+	trace    io.Writer
+	began    time.Time
+
+	nodes    []*node
+	network  peerproxy.Network
+	cuts     []Step
+	ledger   *ledger
+	findings []Finding
+	// reassigned topics have the replicas that a user chose.
+	reassigned map[string]bool
+	// unread is the first offset of each partition that no Read step has asked for.
+	unread map[partition]int64
+}
+
+// Execute runs a plan in dir, which afterwards holds the nodes' logs and disks and the file trace.txt.
+func Execute(ctx context.Context, plan Plan, binaries Binaries, dir string) []Finding {
+	r := &run{ctx: ctx, plan: plan, binaries: binaries, dir: dir, began: time.Now(), ledger: newLedger(), reassigned: map[string]bool{}, unread: map[partition]int64{}}
+	if err := r.execute(); err != nil {
+		r.findings = append(r.findings, Finding{Inconclusive, err.Error()})
+	}
+	for _, n := range r.nodes {
+		if line := n.panicLine(); line != "" {
+			return append(r.findings, Finding{Crashed, fmt.Sprintf("node %d: %s", n.ID, line)})
+		}
+	}
+	return r.findings
+}
+
+func (r *run) execute() error {
+	ctx, cancel := context.WithTimeout(r.ctx, historyTimeout)
+	defer cancel()
+	r.ctx = ctx
+	if err := emptyDir(r.dir); err != nil {
+		return err
+	}
+	trace, err := os.Create(filepath.Join(r.dir, "trace.txt"))
+	if err != nil {
+		return err
+	}
+	defer trace.Close()
+	r.trace = trace
+	base, reservation, err := devcluster.ReservePorts()
+	if err != nil {
+		return err
+	}
+	defer func() {
+		r.halt(r.nodes, (*node).kill)
+		cancel()
+		r.network.Wait()
+		reservation.Close()
+	}()
+	if err := r.deploy(base); err != nil {
+		return err
+	}
+	for i, s := range r.plan.Steps {
+		r.logf("step %d: %v", i+1, s)
+		if err := errors.Join(r.step(s), r.ctx.Err()); err != nil {
+			return fmt.Errorf("step %d (%v): %w", i+1, s, err)
+		}
+	}
+	return r.conclude()
+}
+
+func (r *run) logf(format string, arguments ...any) {
+	fmt.Fprintf(r.trace, "%s %6.2fs %s\n", time.Now().UTC().Format("15:04:05.000"), time.Since(r.began).Seconds(), fmt.Sprintf(format, arguments...))
+}
+
+func (r *run) deploy(basePort int) (err error) {
+	d := r.plan.Deployment
+	if len(d.Previous) > 0 && r.binaries.Previous == "" {
+		return errors.New("the history needs -previous")
+	}
+	options := devcluster.Options{Binary: r.binaries.Current, Dir: r.dir, Nodes: d.Brokers, Controllers: d.Controllers, BasePort: basePort,
+		MemoryBytes: int64(d.Brokers*max(2, d.Shards)) * devcluster.NodeMemoryMin,
+		Settings: slices.Concat(settings, []string{fmt.Sprint("shards=", d.Shards), fmt.Sprint("auto.leader.rebalance.enable=", d.Rebalance),
+			"ringlog.journal.bytes=" + map[bool]string{false: "1MiB", true: "0"}[d.NoJournal]})}
+	if slices.ContainsFunc(r.plan.Topics, func(t Topic) bool { return t.Tiered }) {
+		options.Settings = append(options.Settings, "ringlog.remote.url=file://"+filepath.Join(r.dir, "remote"))
+	}
+	options.Place = func(process *devcluster.Node) {
+		n := &node{Node: process, dir: process.DataDir, disks: d.disks(process.ID), previous: slices.Contains(d.Previous, process.ID), spoiled: marks{}}
+		r.nodes = append(r.nodes, n)
+		n.Env = append(n.Env, wallclock.Variable+"="+n.clockFile())
+		if n.DataDir = n.dataDirs(); n.disks[0] == "m" {
+			n.DataDir = strings.Join(n.paths("")[1:], ",")
+		}
+		for _, path := range n.paths("") {
+			err = errors.Join(err, emptyDir(path))
+		}
+		if r.plan.has(Cut) { // a proxy hides refused connections, so the other histories have none
+			err = errors.Join(err, r.network.Add(r.ctx, process, options.ProxyAddress(process)))
+		}
+	}
+	if _, layoutErr := devcluster.New(options); layoutErr != nil || err != nil {
+		return errors.Join(layoutErr, err)
+	}
+	for _, n := range r.nodes {
+		if n.argv = n.Argv; n.disks[0] == "m" {
+			n.argv = append(n.argv, "--set", "metadata.log.dir="+n.paths("m")[0])
+		}
+	}
+	first := r.selected(without(d.nodes(), d.Late))
+	err = r.start(first)
+	for _, n := range first {
+		if err == nil {
+			err = n.Start(r.ctx) // waits until it is ready
+		}
+	}
+	r.settle()
+	return err
+}
+
+func (r *run) filter(keep func(*node) bool) []*node {
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return n.removed || !keep(n) })
+}
+
+func (r *run) members() []*node { return r.filter(func(*node) bool { return true }) }
+
+func (r *run) selected(ids []int32) []*node {
+	return r.filter(func(n *node) bool { return slices.Contains(ids, n.ID) })
+}
+
+// serving returns the brokers that may respond.
+func (r *run) serving() []*node {
+	return r.filter(func(n *node) bool { return n.isBroker() && n.Running() && !n.frozen })
+}
+
+func (r *run) binaryOf(n *node) string {
+	if n.previous {
+		return r.binaries.Previous
+	}
+	return r.binaries.Current
+}
+
+func (r *run) start(nodes []*node) (err error) {
+	for _, n := range nodes {
+		err = errors.Join(err, n.launch(r.binaryOf(n)))
+	}
+	return err
+}
+
+// halt ends the nodes at the same time.
+func (r *run) halt(nodes []*node, how func(*node)) {
+	var halting sync.WaitGroup
+	for _, n := range nodes {
+		halting.Go(func() { how(n) })
+	}
+	halting.Wait()
+}
+
+func (r *run) step(s Step) error {
+	nodes := r.selected(s.Nodes)
+	switch s.Action {
+	case Kill:
+		r.halt(nodes, (*node).kill)
+	case Stop:
+		r.shutDown(nodes)
+	case Start:
+		return r.start(nodes)
+	case Freeze, Slow, Thaw, Clock, Setting, Upgrade:
+		for _, n := range nodes {
+			if err := r.alter(n, s); err != nil {
+				return err
+			}
+		}
+	case Snapshot:
+		return r.snapshot(nodes, s)
+	case Restore:
+		return r.changeDisks(nodes, s.Disk, func(_ *node, path string) error { return restore(path, s.What) })
+	case Wipe:
+		return r.changeDisks(nodes, s.Disk, wipe)
+	case Unmount:
+		return r.changeDisks(nodes, s.Disk, unmount)
+	case Mount:
+		return r.changeDisks(nodes, s.Disk, mount)
+	case Swap:
+		return r.changeDisks(nodes, "a", swap)
+	case Remove, Flip:
+		return r.destroy(nodes, func(n *node) error { return r.damage(n, s) })
+	case Cut:
+		r.cuts = append(r.cuts, s)
+		r.network.Cut(cutRule(slices.Clone(r.cuts)))
+	case Reconnect:
+		r.cuts = nil
+		r.network.Cut(nil)
+	case Wait:
+		return devcluster.Sleep(r.ctx, s.Duration)
+	case Settle:
+		r.settle()
+	case CreateTopic, DeleteTopic, Grant, Revoke, Deny, Write, Read, Commit, Reassign:
+		r.work(s)
+	default:
+		return r.operate(s)
+	}
+	return nil
+}
+
+// alter changes how a node runs. A setting or release takes effect at its next startup.
+func (r *run) alter(n *node, s Step) error {
+	switch s.Action {
+	case Freeze:
+		n.freeze()
+	case Slow:
+		n.slow(r.ctx)
+	case Thaw:
+		n.thaw()
+	case Upgrade:
+		n.previous = !n.previous && s.What != forwardOnly && r.binaries.Previous != ""
+	case Setting:
+		n.settings, r.ledger.faulty[n.ID] = append(n.settings, s.What), true
+		if strings.HasPrefix(s.What, "log.retention.") {
+			r.ledger.shortRetention[n.ID] = true
+		}
+	case Clock:
+		d := r.plan.Deployment
+		r.ledger.faulty[n.ID], r.ledger.wrongClock[n.ID] = true, true
+		r.ledger.loneClock = r.ledger.loneClock || !d.clustered()
+		return wallclock.WriteOffset(n.clockFile(), s.Duration)
+	}
+	return nil
+}
+
+func cutRule(cuts []Step) peerproxy.Rule {
+	return func(from, to int32) bool {
+		return slices.ContainsFunc(cuts, func(s Step) bool {
+			return s.What != inbound && slices.Contains(s.Nodes, from) && slices.Contains(s.To, to) ||
+				s.What != outbound && slices.Contains(s.Nodes, to) && slices.Contains(s.To, from)
+		})
+	}
+}

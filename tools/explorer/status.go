@@ -1,0 +1,98 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// status is the output of `ringlog cluster status --json`. Older releases have no findings.
+type status struct {
+	Healthy  bool
+	Problems []string
+	Brokers  []struct {
+		ID    int32
+		State string
+		Disks []struct{ Path, State string }
+	}
+	Offline         []statusPartition `json:"offline_partitions"`
+	UnderReplicated []statusPartition `json:"under_replicated_partitions"`
+	Findings        []problem
+}
+
+type statusPartition struct {
+	Topic     string
+	Partition int32
+	Disputes  []struct{ From, To int64 }
+}
+
+type problem struct {
+	Kind, Summary, Remedy string
+	Unhealthy             bool
+	Broker                *int32
+}
+
+func (r *run) status() (s status) {
+	if c := r.query(remedyTimeout, "cluster", "status", "--json"); !c.decode(&s) || !s.Healthy && len(s.Problems) == 0 {
+		s = status{Problems: []string{"no broker responds"}}
+	}
+	for _, p := range slices.Concat(s.Offline, s.UnderReplicated) {
+		if len(p.Disputes) > 0 {
+			r.ledger.reported[partition{p.Topic, p.Partition}] = true
+		}
+	}
+	return s
+}
+
+// acceptDisputes excuses the offsets that status says an unclean election will discard.
+func (r *run) acceptDisputes(s status) {
+	for _, p := range slices.Concat(s.Offline, s.UnderReplicated) {
+		for _, dispute := range p.Disputes {
+			r.ledger.stated(partition{p.Topic, p.Partition}, dispute.From, dispute.To)
+		}
+	}
+}
+
+// noteSalvage records what the cluster has set aside or evicted, if status reports it.
+func (r *run) noteSalvage(s status) {
+	if !slices.ContainsFunc(s.Findings, func(p problem) bool { return strings.Contains(p.Kind, "salvage") }) {
+		return
+	}
+	var list struct {
+		Entries, Evicted []struct {
+			Topic     string
+			Partition int32
+			From, To  int64
+		}
+	}
+	r.query(remedyTimeout, "salvage", "list", "--json").decode(&list)
+	for _, e := range slices.Concat(list.Entries, list.Evicted) {
+		r.ledger.reported[partition{e.Topic, e.Partition}] = true
+	}
+	for _, e := range list.Evicted {
+		r.ledger.stated(partition{e.Topic, e.Partition}, e.From, e.To)
+	}
+	exported := marks{}
+	for line := range bytes.Lines(r.query(remedyTimeout, "salvage", "export", "--all").output) {
+		var binary struct {
+			Value []byte `json:"value_base64"`
+		}
+		if exported.addAll(line); json.Unmarshal(line, &binary) == nil {
+			exported.addAll(binary.Value)
+		}
+	}
+	for m := range exported {
+		r.ledger.entries[m].salvaged = true
+	}
+}
+
+// describe summarizes why a cluster is not healthy.
+func (r *run) describe(s status) string {
+	reasons := slices.Clone(s.Problems)
+	for _, n := range r.filter(func(n *node) bool { return !n.Running() }) {
+		reasons = append(reasons, fmt.Sprintf("node %d exits with %q", n.ID, oneLine(n.lastWords())))
+	}
+	return strings.ReplaceAll(strings.Join(reasons, "; "), r.dir+"/", "")
+}
