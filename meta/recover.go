@@ -222,3 +222,7 @@ func (i *Image) ProducerIDFloor() int64 { return i.recoveredIDs }
 func hasRecovery(image *Image) bool           { return image.recoveredIDs > 0 }
 func encodeRecovery(e *encoder, image *Image) { e.signed(image.recoveredIDs) }
 func decodeRecovery(d *decoder, image *Image) { image.recoveredIDs = d.signed() }
+
+// BrokersWithConfigs returns all dynamic broker settings, also those of brokers that are not registered. They must not
+// be modified.
+func (i *Image) BrokersWithConfigs() []*BrokerConfigs { return i.brokerConfigs }

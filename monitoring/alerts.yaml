@@ -83,6 +83,24 @@ groups:
           why: "They were created while brokers were missing, and the other replicas are not copied yet."
           action: "`ringlog cluster status` counts them. If the count does not fall, check the new brokers' disks and network."
 
+      - alert: RinglogMetadataConflict
+        expr: ringlog_problems{kind="metadata-conflict"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} reports a node with metadata changes that the quorum lacks"
+          why: "That node serves nothing, and the quorum does not enforce its users, ACLs and settings."
+          action: "`ringlog cluster status` names the commands that keep the changes or give them up."
+
+      - alert: RinglogLogsUnlisted
+        expr: ringlog_problems{kind=~"logs-unlisted|logs-left-over"} > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has logs that no metadata lists"
+          why: "Their records are not served, and take space."
+          action: "`ringlog cluster logs list` shows them. Adopt or drop them."
+
       - alert: RinglogMetadataBacklog
         expr: ringlog_problems{kind="metadata-backlog"} > 0
         for: 15m

@@ -108,6 +108,10 @@ tests:
       - {series: 'ringlog_cluster_disputed_partitions{instance="well"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="sick", kind="broker-unhealthy"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="metadata-conflict"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="metadata-conflict"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="logs-unlisted"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="logs-unlisted"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-backlog"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-backlog"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="partitions-below-factor"}', values: '1x600'}
@@ -169,6 +173,8 @@ tests:
           - {labels: '{alertname="RinglogTLSFilesRejected", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogPartitionsDisputed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerUnhealthy", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogLogsUnlisted", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogMetadataConflict", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataBacklog", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUpgradePending", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupNotCommitting", instance="sick"}', value: 1}

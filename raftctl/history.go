@@ -15,6 +15,9 @@ import (
 // Options.Replace.
 var ErrDiverged = raftnode.ErrDiverged
 
+// ErrBehind accompanies ErrDiverged if the log has only lost its end.
+var ErrBehind = raftnode.ErrBehind
+
 // History is how far a node's log reaches.
 type History = raftnode.History
 
@@ -54,6 +57,9 @@ func nextDiscardedPath(dir string) string {
 	}
 	return path
 }
+
+// KeepCopy makes a durable copy of the closed store in dir.
+func KeepCopy(dir, copyPath string) error { return keepCopy(Path(dir), copyPath) }
 
 // keepCopy makes a durable copy of a file, if it exists.
 func keepCopy(path, copyPath string) error {

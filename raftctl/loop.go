@@ -171,6 +171,12 @@ func (c *Controller) forgetAbandoned() {
 // advance carries out one step of the node.
 func (c *Controller) advance() error {
 	messages, outcomes, err := c.loop.node.Advance()
+	// After a crash, only the stored commit index tells a revision that a restored quorum has lost from one that was never committed.
+	if err == nil && c.loop.node.Image().Revision() != c.Image().Revision() {
+		if err := c.loop.store.saveCommit(); err != nil {
+			return err
+		}
+	}
 	c.publish(c.loop.node.Image())
 	c.publishStatus()
 	for _, outcome := range outcomes { // only now: Image shows their effect

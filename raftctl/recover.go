@@ -15,6 +15,9 @@ type Survivor struct {
 	*meta.SurvivorHistory
 	// LastTerm is the term of the last entry, whose index is that of Image.
 	LastTerm uint64
+	// Committed is the metadata after the last entry that is known to be committed. It has every meta.Revision that the
+	// node has shown to anyone.
+	Committed *meta.Image
 
 	dir  string
 	who  identity
@@ -48,6 +51,7 @@ func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
 		return fmt.Errorf("%s: %w", s.path, asCorrupt(err))
 	}
 	v.SurvivorHistory, v.LastTerm = meta.NewSurvivorHistory(v.who.nodeID, image), stored.at.term
+	v.Committed = image
 	for index := stored.at.index + 1; index <= s.last; index++ {
 		key := entryKey(index)
 		entry, err := openEntry(key, tx.Bucket(bucketLog).Get(key))
@@ -60,6 +64,9 @@ func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
 		}
 		v.Append(index, content.Command)
 		v.LastTerm = entry.GetTerm()
+		if index <= s.hard.GetCommit() {
+			v.Committed = v.Image
+		}
 	}
 	return nil
 }

@@ -328,13 +328,15 @@ func (s *store) corrupt(cause string) error {
 
 func (s *store) corruptPanic(cause any) error { return s.corrupt(fmt.Sprint(cause)) }
 
-func (s *store) close() error {
-	var err error
-	if s.hardPending {
-		err = s.update(func(*bbolt.Tx) error { return nil })
+// saveCommit makes the commit index durable.
+func (s *store) saveCommit() error {
+	if !s.hardPending {
+		return nil
 	}
-	return errors.Join(err, s.db.Close())
+	return s.update(func(*bbolt.Tx) error { return nil })
 }
+
+func (s *store) close() error { return errors.Join(s.saveCommit(), s.db.Close()) }
 
 // guard runs f and turns a panic, and a fault on memory mapped from a damaged file, into
 // an error.

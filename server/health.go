@@ -14,6 +14,9 @@ import (
 func (s *Server) health(context.Context) admin.Health {
 	switch state(s.state.Load()) {
 	case stateStarting:
+		if held := s.hold.current.Load(); held != nil {
+			return admin.Health{Alive: true, Sentence: held.describe()}
+		}
 		if s.config.isController() {
 			return admin.Health{Alive: true, Sentence: "starting: joining the cluster"}
 		}

@@ -23,6 +23,9 @@ func (s *Server) healthFacts() *health.Broker {
 	if probe := s.health(context.Background()); !probe.Healthy {
 		facts.Failure = probe.Sentence
 	}
+	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
+		facts.MetadataConflicts = s.cluster.Conflicts()
+	}
 	disks, _ := s.describeDisks()
 	for _, d := range disks {
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})

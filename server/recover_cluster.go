@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -62,6 +61,8 @@ type RecoverReport struct {
 	Refusal string `json:"refusal,omitempty"`
 	// OldMetadata is the path of the copy of the previous metadata.db.
 	OldMetadata string `json:"old_metadata,omitempty"`
+	// Conflict is set if the survivor was waiting with changes that its quorum lacks. The recovery keeps its side.
+	Conflict *MetadataConflict `json:"conflict,omitempty"`
 }
 
 // RecoveredPartition is what a survivor has of one partition.
@@ -135,10 +136,13 @@ func checkMayRejoin(dir string, owner Owner) error {
 	if err != nil {
 		return err
 	}
+	// A sole voter may have been restored, and another member recovered in its place.
+	self, _ := survivor.Image.Member(owner.NodeID)
+	replaceable := len(survivor.Image.Members()) > 1 && self.PeerAddress != ""
 	switch voters, _ := survivor.Image.Voters(); {
 	case !survivor.Image.Clustered():
 		return meta.ErrNotClustered
-	case slices.Equal(voters, []int32{owner.NodeID}):
+	case slices.Equal(voters, []int32{owner.NodeID}) && !replaceable:
 		return fmt.Errorf("%w: node %d is its only voter and cannot discard the metadata", ErrQuorumIntact, owner.NodeID)
 	}
 	return nil
@@ -206,6 +210,9 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 		return nil, err
 	}
 	r.describe(options)
+	if conflict, err := ReadMetadataConflict(dir); err == nil {
+		r.report.Conflict = &conflict
+	}
 	for _, d := range layout.Disks {
 		if d.Restored {
 			r.report.RestoredDisks = append(r.report.RestoredDisks, d.Path)
@@ -296,15 +303,7 @@ func (r *recoveryPlan) steps() []func() error {
 		r.survivor.KeepOld,
 		func() error { return r.survivor.Stage(r.recovery, r.image) },
 		func() error { return raised.write(r.dir) },
-		r.cancelRejoin,
+		func() error { return clearRejoin(r.dir) }, // the only voter would wait for a cluster to join
 		r.survivor.Commit,
 	}
-}
-
-// cancelRejoin removes the mark of MarkForRejoin, with which the only voter would wait for a cluster to join.
-func (r *recoveryPlan) cancelRejoin() error {
-	if err := os.Remove(filepath.Join(r.dir, rejoinName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(r.dir)
 }

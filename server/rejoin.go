@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"ringlog/internal/cluster"
+	"ringlog/internal/cluster/metadiff"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -15,8 +18,8 @@ import (
 // rejoinName is an empty file that makes the next startup replace the metadata by the cluster's.
 const rejoinName = "rejoin"
 
-// MarkForRejoin makes the stopped node in dir discard its metadata at the next startup and fetch the cluster's. It
-// keeps its identity and its logs.
+// MarkForRejoin makes the stopped node in dir replace its metadata by the cluster's at the next startup. It keeps its
+// identity and its logs, and waits with a MetadataConflict if it has changes that the cluster lacks.
 func MarkForRejoin(dir string) error {
 	if _, err := ReadOwner(dir); err != nil {
 		return err
@@ -37,15 +40,71 @@ func markedForRejoin(dir string) bool {
 	return err == nil
 }
 
-// rejoinCluster fetches the metadata that openController installs.
-func (s *Server) rejoinCluster(ctx context.Context) (err error) {
+// rejoinCluster fetches the metadata that openController installs. If that would lose changes, it waits until the
+// operator gives them up or the quorum has them again.
+func (s *Server) rejoinCluster(ctx context.Context) error {
+	dir := s.config.DataDir
+	stored, err := raftctl.ReadSurvivor(dir, s.config.nodeID, s.identity.clusterID)
+	if errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) { // there is nothing to lose
+		s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{})
+		return err
+	} else if err != nil {
+		return err
+	}
+	defer s.hold.release()
+	var quorum *meta.Image
+	for preview := true; ; {
+		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview})
+		if err == nil {
+			quorum, err = meta.DecodeImage(snapshot.Image)
+		} else if s.hold.current.Load() != nil { // the last comparison stands while the quorum is down
+			err = nil
+		}
+		if err != nil {
+			return err
+		}
+		own, conflict := findConflict(s.config.nodeID, stored, quorum, s.forked)
+		free := snapshot != nil && (conflict == nil || conflict.hasConsent(dir))
+		if free && !preview {
+			s.joined = snapshot
+			return s.keepDiscarded(conflict)
+		}
+		if preview = !free; free {
+			continue
+		}
+		if conflict != nil {
+			err = s.announceConflict(ctx, own, quorum, conflict)
+		}
+		if err = cmp.Or(err, ctx.Err()); err == nil {
+			err = s.awaitConsent(ctx, s.hold.written)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOptions) (*raftctl.Snapshot, error) {
 	const setting = "initial.broker.registration.timeout.ms"
 	timeout := s.config.millis(setting)
+	if s.hold.current.Load() != nil && options.Preview {
+		timeout = holdInterval
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
 		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, setting))
 	defer cancel()
-	s.joined, err = s.cluster.Rejoin(ctx, markedForRejoin(s.config.DataDir))
-	return err
+	options.AnyGeneration = markedForRejoin(s.config.DataDir)
+	return s.cluster.Rejoin(ctx, options)
+}
+
+// keepDiscarded saves metadata that the operator has given up, under a name that no later rejoin reuses.
+func (s *Server) keepDiscarded(c *MetadataConflict) error {
+	if c == nil {
+		return nil
+	}
+	path := raftctl.Path(s.config.DataDir) + ".discarded-" + c.State
+	s.config.Logger.Warn("discarding metadata changes as the operator asked", "differences", metadiff.Summarize(c.Differences), "copy", path)
+	return raftctl.KeepCopy(s.config.DataDir, path)
 }
 
 // finishRejoin runs once the new metadata is durable.
@@ -53,12 +112,8 @@ func (s *Server) finishRejoin() error {
 	if !s.rejoining {
 		return nil
 	}
-	dir := s.config.DataDir
-	s.config.Logger.Warn("metadata replaced by the quorum's", "previous", raftctl.DiscardedPath(dir))
-	if err := os.Remove(filepath.Join(dir, rejoinName)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(dir)
+	s.config.Logger.Warn("metadata replaced by the quorum's", "previous", raftctl.DiscardedPath(s.config.DataDir))
+	return clearRejoin(s.config.DataDir)
 }
 
 // skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another

@@ -145,7 +145,12 @@ func (r *resolved) resolvePeerSecurity() (err error) {
 // openSecurity opens the audit log and fetches token keys, before any port is open.
 func (s *Server) openSecurity(ctx context.Context) (err error) {
 	c := s.config
-	c.authority.Image = func() *meta.Image { return s.broker.Image() }
+	c.authority.Image = func() *meta.Image {
+		if held := s.hold.current.Load(); held != nil {
+			return held.image
+		}
+		return s.broker.Image()
+	}
 	brokerLogger := ratelog.New(c.Logger, ratelog.Interval)
 	if path := c.security[security.AuditFile]; path != "" {
 		if c.auditFile, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {

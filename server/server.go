@@ -62,6 +62,9 @@ type Server struct {
 	joined     *raftctl.Snapshot // what an empty directory received from the cluster
 	stored     *meta.Image       // the metadata on disk at startup, until the broker has it
 	rejoining  bool              // the stored metadata is replaced by joined
+	forked     bool              // raft has found that the stored metadata is not merely behind
+	hold       hold
+	leftOver   map[meta.LogID]bool // see leftOverName; not written once started is set
 	controller *raftctl.Controller
 	engine     *engine.Engine
 	phases     []engine.StartPhase // of the start; not written any more once started is set

@@ -37,15 +37,16 @@ const quorumTimeout = 30 * time.Second
 // running. ctx bounds the start alone.
 func Start(ctx context.Context, config Config) (*Server, error) {
 	config.EnsureDefaults()
-	s, err := startOnce(ctx, config, false)
+	s, err := startOnce(ctx, config, nil)
 	if !errors.Is(err, raftctl.ErrDiverged) || ctx.Err() != nil {
 		return s, err
 	}
-	config.Logger.Warn("this node's metadata does not match the quorum's; fetching the quorum's and keeping the logs", "error", err)
-	return startOnce(ctx, config, true)
+	config.Logger.Warn("this node's metadata does not match the quorum's; comparing them before it rejoins", "error", err)
+	return startOnce(ctx, config, err)
 }
 
-func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error) {
+// startOnce rejoins the cluster if an earlier attempt has found the metadata diverged.
+func startOnce(ctx context.Context, config Config, diverged error) (*Server, error) {
 	resolved, err := config.resolve()
 	if err == nil {
 		resolved, err = resolved.resolveBootstrap()
@@ -55,7 +56,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	}
 	s := &Server{
 		config: resolved, registry: prometheus.NewRegistry(), stopping: make(chan struct{}), failed: make(chan error, 1),
-		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin), rejoining: rejoin,
+		settleTimeout: max(resolved.ShutdownTimeout, settleTimeoutMin), rejoining: diverged != nil, forked: diverged != nil && !errors.Is(diverged, raftctl.ErrBehind),
 	}
 	if err := s.openWallClock(); err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -76,7 +77,7 @@ func startOnce(ctx context.Context, config Config, rejoin bool) (*Server, error)
 	for _, step := range []func(context.Context) error{
 		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
-		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
+		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.findLeftOverLogs, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)
@@ -320,6 +321,9 @@ func (s *Server) openController(ctx context.Context) error {
 	}
 	s.recordedLevel = max(s.identity.level, meta.LevelInitial)
 	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
+	if err == nil && s.cluster != nil {
+		err = clearRejoin(dir) // an earlier conflict has ended
+	}
 	s.phases = append(s.phases, engine.StartPhase{Name: "quorum", Took: time.Since(began)})
 	return err
 }
@@ -406,6 +410,7 @@ func (s *Server) openListener(ctx context.Context) error {
 	s.kafka = kafka.New(kafka.Options{
 		Broker:                s.broker,
 		Mirrors:               s.mirrors,
+		UnlistedLogs:          s.serveUnlistedLogs(),
 		Health:                healthEncoder{s},
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),

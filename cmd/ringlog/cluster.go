@@ -20,6 +20,8 @@ func newCluster(app *application) *cobra.Command {
 		newClusterElect(app),
 		newClusterUpgrade(app),
 		newClusterRecover(app),
+		newClusterMetadata(app),
+		newClusterLogs(app),
 	)
 	return command
 }

@@ -37,7 +37,7 @@ If several nodes kept their data, recover the one with the highest term and inde
 	flags.BoolVar(&options.DryRun, "dry-run", false, "show the last metadata term and index and the partitions, but change nothing")
 	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")
 	flags.BoolVar(&options.TakeStore, "take-store", false, "write to and delete from the remote store of tiered storage (default true, or false with --copy)")
-	join := flags.Bool("join", false, "on another survivor: discard its metadata at the next startup, and keep its logs")
+	join := flags.Bool("join", false, "on another survivor: take the recovered metadata at the next startup, and keep its logs")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		switch {
 		case *dir == "":
@@ -71,7 +71,7 @@ func (app *application) joinRecovered(dir string) error {
 		return explainRecover(err)
 	}
 	return app.print(joinReport{owner.ClusterID, owner.NodeID, true}, func() {
-		fmt.Fprintf(app.output, "At its next startup node %d fetches the recovered cluster's metadata. It keeps its logs.\n", owner.NodeID)
+		fmt.Fprintf(app.output, "At its next startup node %d fetches the recovered cluster's metadata. It keeps its logs, and waits for you if it has changes that the cluster lacks.\n", owner.NodeID)
 	})
 }
 
@@ -118,6 +118,10 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		app.printPartitions(r, s.text, s.state != meta.SurvivorInSync && s.state != meta.SurvivorOnBrokers, func(p server.RecoveredPartition) bool { return p.State == s.state })
 	}
 	app.printPartitions(r, "being reassigned; the moves resume", true, func(p server.RecoveredPartition) bool { return p.Reassigning })
+	if r.Conflict != nil {
+		fmt.Fprintln(out, "This node's metadata takes the place of the quorum's:")
+		app.printDifferences(*r.Conflict)
+	}
 	for _, path := range r.RestoredDisks {
 		fmt.Fprintf(out, "The disk %s is older than the metadata: its replicas may lack records even if they are listed as in sync.\n", printable(path))
 	}

@@ -27,12 +27,15 @@ func newClusterStatus(app *application) *cobra.Command {
 	}
 	app.clientFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
+		var status clusterstatus.Status
 		client, err := app.connect(ctx)
-		if err != nil {
-			return err
+		if err == nil {
+			defer client.Close()
+			status, err = clusterstatus.Fetch(ctx, client, app.timeout/2)
 		}
-		defer client.Close()
-		status, err := clusterstatus.Fetch(ctx, client, app.timeout/2)
+		if err != nil {
+			status, err = app.heldStatus(ctx, err)
+		}
 		if err != nil {
 			return err
 		}
@@ -45,6 +48,13 @@ func newClusterStatus(app *application) *cobra.Command {
 }
 
 func (app *application) printClusterStatus(s clusterstatus.Status) {
+	if len(s.Brokers) == 0 && len(s.Findings) > 0 {
+		fmt.Fprintln(app.output, "The cluster is unhealthy: none of the given brokers serves clients")
+		for _, p := range s.Findings {
+			app.printProblem(p.Severity, p.Summary, p.Remedy)
+		}
+		return
+	}
 	verdict := "healthy"
 	if !s.Healthy {
 		verdict = "unhealthy"

@@ -37,7 +37,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 		}
 		c.session.software.Store(&software{name: asked.ClientSoftwareName, version: asked.ClientSoftwareVersion})
 	}
-	if asked.Version >= 5 {
+	if asked.Version >= 5 && !c.session.protocol.statusOnly {
 		if err := checkIdentity(c, asked); err != nil {
 			answer.ErrorCode = c.failed(err)
 			return
@@ -51,7 +51,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 		key.ApiKey, key.MinVersion, key.MaxVersion = int16(row.key), row.min, row.max
 		answer.ApiKeys = append(answer.ApiKeys, key)
 	}
-	if asked.Version >= 3 {
+	if asked.Version >= 3 && !c.session.protocol.statusOnly {
 		nameFeature(c, "group.version", groupVersionMax, answer)
 		nameFeature(c, "transaction.version", transactionVersionMax, answer)
 		if c.session.protocol.broker.Image().Allows(meta.FeatureQueues) {

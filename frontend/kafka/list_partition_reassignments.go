@@ -13,6 +13,11 @@ import (
 	"ringlog/internal/base/features"
 )
 
+// servesStatus reports whether Options.StatusOnly leaves an API available.
+func servesStatus(key kmsg.Key) bool {
+	return allowedBeforeAuthentication(key) || key == kmsg.ListPartitionReassignments
+}
+
 func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.ListPartitionReassignmentsRequest, response *kmsg.ListPartitionReassignmentsResponse) {
 	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, false)
 	request.UnknownTags.Each(func(tag uint32, _ []byte) {
@@ -22,6 +27,9 @@ func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.List
 			}
 		}
 	})
+	if c.session.protocol.statusOnly {
+		return
+	}
 	wanted := make(map[broker.PartitionName]bool)
 	for _, topic := range request.Topics {
 		for _, number := range topic.Partitions {

@@ -23,7 +23,7 @@ const clockLogInterval = time.Minute
 
 // Options configures a Protocol. Zero values are replaced by the defaults.
 type Options struct {
-	// Broker does what requests ask for. Required.
+	// Broker does what requests ask for. Required unless StatusOnly is set.
 	Broker *broker.Broker
 	// FrameBytesMax is socket.request.max.bytes: a larger frame closes its
 	// connection before memory is taken for it. The default is 100 MiB.
@@ -44,6 +44,10 @@ type Options struct {
 	RequestMemoryBytes int64
 	// Mirrors may be nil.
 	Mirrors Mirrors
+	// UnlistedLogs may be nil.
+	UnlistedLogs UnlistedLogs
+	// StatusOnly serves only logins and Health. Any other request closes its connection, so that clients try another broker.
+	StatusOnly bool
 	// Health encodes the broker's facts for `ringlog cluster status`. It may be nil.
 	Health json.Marshaler
 	// Logger gets rate-limited warnings about refused requests and caught
@@ -64,6 +68,8 @@ type Protocol struct {
 	deleteTopics     bool
 	consumerProtocol bool
 	mirrors          Mirrors
+	unlistedLogs     UnlistedLogs
+	statusOnly       bool
 	health           json.Marshaler
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
@@ -76,7 +82,7 @@ type Protocol struct {
 
 // New returns the protocol.
 func New(o Options) *Protocol {
-	if o.Broker == nil {
+	if o.Broker == nil && !o.StatusOnly {
 		panic("kafka: Options.Broker is nil")
 	}
 	if o.FrameBytesMax == 0 {
@@ -100,6 +106,8 @@ func New(o Options) *Protocol {
 		deleteTopics:     !o.TopicDeletionDisabled,
 		consumerProtocol: !o.ConsumerProtocolDisabled,
 		mirrors:          o.Mirrors,
+		unlistedLogs:     o.UnlistedLogs,
+		statusOnly:       o.StatusOnly,
 		health:           o.Health,
 		log:              ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:      ratelog.New(o.Logger, clockLogInterval),

@@ -27,6 +27,7 @@ func updateFeatures(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRe
 		return
 	}
 	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, !request.ValidateOnly)
+	serveUnlistedLogsTag(ctx, c, request, &response.UnknownTags)
 	for _, update := range request.FeatureUpdates {
 		response.Results = append(response.Results, kmsg.UpdateFeaturesResponseResult{Feature: update.Feature})
 	}

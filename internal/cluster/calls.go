@@ -7,6 +7,7 @@ import (
 
 	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/meta"
 	"ringlog/raftctl"
 )
 
@@ -17,6 +18,7 @@ type peerCalls struct {
 	await     rpc.Stub[uint64, struct{}]
 	progress  rpc.Stub[struct{}, raftctl.Status]
 	digest    rpc.Stub[struct{}, digest]
+	revision  rpc.Stub[meta.Revision, bool]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -31,6 +33,7 @@ func (c *peerCalls) init(n *Node) {
 		}
 		return struct{}{}, errStarting
 	})
+	c.revision = rpc.Handle(e, rpc.Revision, n.serveRevision)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -19,6 +20,10 @@ type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
 	Role              Role
+	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
+	Preview bool `json:",omitempty"`
+	// Conflict makes the request a report, which gets no response.
+	Conflict *features.MetadataConflict `json:",omitempty"`
 }
 
 type joinResponse struct {
@@ -85,7 +90,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot
-		if snapshot, err = n.join(ctx, member.dialed); final(err) {
+		if snapshot, err = n.join(ctx, member.dialed, false); final(err) {
 			return snapshot, err
 		}
 	}
@@ -123,7 +128,7 @@ func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (membe
 	return members, nil
 }
 
-func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, error) {
+func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	conn, _, err := n.transport.Connect(ctx, address, channelJoin)
@@ -131,7 +136,7 @@ func (n *Node) join(ctx context.Context, address string) (*raftctl.Snapshot, err
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	if err := peer.WriteJSON(conn, joinRequest{n.options.Voters, n.options.DiscardLastCopies, n.options.Role}); err != nil {
+	if err := peer.WriteJSON(conn, joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview}); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -158,6 +163,10 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 	if err != nil {
 		return err
 	}
+	if request.Conflict != nil {
+		n.noteConflict(from, *request.Conflict)
+		return nil
+	}
 	var response joinResponse
 	if old, found := n.rival(ctx, from, attemptTimeout); found {
 		response.Duplicate, response.Rejection = true, peer.Rejection(fmt.Sprintf("node %d is already running at %s", old.NodeID, old.Address))
@@ -180,6 +189,12 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	if err != nil {
 		return raftctl.Snapshot{}, fmt.Errorf("the advertised peer address %s is unreachable from node %d: %w", node.Address, n.id(), err)
+	}
+	if request.Preview {
+		if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
+			return raftctl.Snapshot{}, err
+		}
+		return n.quorum.Load().Snapshot(ctx)
 	}
 	n.admitting.Lock()
 	defer n.admitting.Unlock()

@@ -93,6 +93,7 @@ type Node struct {
 	foundingLevel meta.FeatureLevel // set by Discover
 
 	leading   leading
+	conflicts conflicts
 	admitting sync.Mutex // raft takes one membership change at a time
 
 	ctx     context.Context
@@ -118,6 +119,7 @@ func New(options Options) *Node {
 	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, TLS: options.TLS, Logger: n.warn})
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
+	n.running.Go(n.watchRevision)
 	return n
 }
 

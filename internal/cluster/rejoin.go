@@ -100,22 +100,35 @@ func (n *Node) checkDigest(ctx context.Context) error {
 	return nil
 }
 
-// Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster, and
-// changes its generation only if anyGeneration is set: see rejoinable.
+// RejoinOptions configures Rejoin.
+type RejoinOptions struct {
+	// AnyGeneration permits joining a recovered cluster: see rejoinable.
+	AnyGeneration bool
+	// Preview only fetches the metadata, for a comparison. It must not be installed.
+	Preview bool
+}
+
+// Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster.
 //
 // The node may keep its raft id. The other voters commit its join without it, so the snapshot holds every entry that
 // it ever acknowledged and that counts, and starts in a term in which no election is left to decide.
-func (n *Node) Rejoin(ctx context.Context, anyGeneration bool) (*raftctl.Snapshot, error) {
+func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snapshot, error) {
+	addresses := n.knownAddresses()
+	if options.AnyGeneration && !moved(n.options.Stored, n.identity()) { // the recovered node need not have been a voter
+		for _, m := range n.options.Stored.Members() {
+			addresses = append(addresses, m.PeerAddress)
+		}
+	}
 	for self := n.identity(); ; {
-		seen, cause := n.survey(ctx, n.knownAddresses()...)
-		seen, refounded := view{self, n.options.Stored, seen}.rejoinable(anyGeneration)
+		seen, cause := n.survey(ctx, addresses...)
+		seen, refounded := view{self, n.options.Stored, seen}.rejoinable(options.AnyGeneration)
 		cause = errors.Join(refounded, cause)
 		members, err := chooseMembers(self, self.ClusterID, seen)
 		if err != nil {
 			return nil, err
 		}
 		for _, member := range members {
-			snapshot, err := n.join(ctx, member.dialed)
+			snapshot, err := n.join(ctx, member.dialed, options.Preview)
 			if final(err) {
 				n.verified = members
 				return snapshot, err
@@ -142,7 +155,7 @@ func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error)
 		case s.ClusterID != v.self.ClusterID:
 		case s.Generation == v.self.Generation:
 			nodes = append(nodes, s)
-		case !anyGeneration || !s.listed:
+		case !anyGeneration || !s.listed && !v.recoveredInPlace(s):
 		case s.Recovered || !v.image.Clustered():
 			nodes = append(nodes, s)
 		default:
@@ -151,6 +164,12 @@ func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error)
 		}
 	}
 	return nodes, refounded
+}
+
+// recoveredInPlace reports whether a member was recovered at its recorded address, and this node is not a copy elsewhere.
+func (v view) recoveredInPlace(s sighting) bool {
+	m, known := v.image.Member(s.NodeID)
+	return s.Recovered && known && m.DirectoryID == s.DirectoryID && m.PeerAddress == s.Address && !moved(v.image, v.self)
 }
 
 // knownAddresses returns the seeds and the recorded addresses of the other voters, except those that may be the originals of a copy.

@@ -21,13 +21,18 @@ func readTag[T any](tags *kmsg.Tags, wanted uint32, value *T) (ok bool) {
 	return ok
 }
 
-// readFacts asks a broker about itself. Kafka and older releases disclose only their disks.
-func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
+// askFacts reports whether a broker has sent its facts.
+func askFacts(ctx context.Context, broker *kgo.Broker, facts *health.Broker) bool {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
 	request.UnknownTags.Set(features.HealthTag, []byte{1})
 	response, err := request.RequestWith(ctx, broker)
-	complete := err == nil && readTag(&response.UnknownTags, features.HealthTag, &b.facts)
+	return err == nil && readTag(&response.UnknownTags, features.HealthTag, facts)
+}
+
+// readFacts asks a broker about itself. Kafka and older releases disclose only their disks.
+func (b *Broker) readFacts(ctx context.Context, broker *kgo.Broker) {
+	complete := askFacts(ctx, broker, &b.facts)
 	kafka := b.SupportedLevel == 1 && b.Version == "" // or a release without feature levels; level 0 is no response
 	b.facts.Partial = !complete && !kafka
 	if b.Disks, _ = disks.Describe(ctx, broker, b.ID, false); complete {

@@ -56,6 +56,12 @@ type Broker struct {
 	Withheld           []Withheld        `json:"withheld,omitempty"`
 	RejectedTLS        []string          `json:"rejected_tls,omitempty"` // ports
 	Settings           map[string]string `json:"settings,omitempty"`     // only for those who may describe them
+
+	// UnlistedLogs are in no metadata for an unknown reason, and LeftOverLogs for a known one.
+	UnlistedLogs int `json:"unlisted_logs,omitempty"`
+	LeftOverLogs int `json:"left_over_logs,omitempty"`
+	// MetadataConflicts are those that nodes have reported to this broker, or its own.
+	MetadataConflicts []features.MetadataConflict `json:"metadata_conflicts,omitempty"`
 }
 
 // Disk is one data directory.

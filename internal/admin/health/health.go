@@ -54,6 +54,8 @@ type Rule struct {
 	findings  func(*Broker) []finding
 	disk      func(Disk) bool
 	partition func(Partition) bool
+	// problems is for a kind whose remedy depends on the facts.
+	problems func(*Facts) []Problem
 }
 
 // Judge returns the problems of a cluster, the critical ones first.
@@ -69,6 +71,12 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 	add := func(summary, placeholder, value string) *Problem {
 		found = append(found, Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: strings.ReplaceAll(r.remedy, placeholder, value)})
 		return &found[len(found)-1]
+	}
+	if r.problems != nil {
+		for _, p := range r.problems(f) {
+			p.Kind, p.Severity, p.Unhealthy = r.Kind, r.Severity, r.Unhealthy
+			found = append(found, p)
+		}
 	}
 	if r.cluster != nil {
 		for _, summary := range r.cluster(f) {

@@ -51,6 +51,9 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{RejectedTLS: []string{"kafka"}}), "tls-files-rejected: broker 2 rejected the TLS files on disk for kafka"},
 		{Facts{Brokers: []Broker{{ID: 1, Settings: map[string]string{"a": "1", "b": "1"}}, {ID: 2, Settings: map[string]string{"a": "2"}}}},
 			"settings-differ: brokers differ: a is 1 on broker 1, 2 on broker 2"},
+		{broker(Broker{UnlistedLogs: 2, LeftOverLogs: 1}), "logs-unlisted: broker 2 has 2 log(s) that no metadata lists; logs-left-over: broker 2 has 1 left-over log(s)"},
+		{broker(Broker{MetadataConflicts: []features.MetadataConflict{{NodeID: 3, Summary: "user: 1"}, {NodeID: 3}}}),
+			"metadata-conflict: node 3 holds metadata changes that the quorum lacks (user: 1), and serves nothing"},
 		{Facts{PendingLevel: 3}, "upgrade-pending: finalization of level 3 is pending: upgrade every node, then run ringlog cluster upgrade finalize"},
 		{broker(Broker{Partial: true}), "health-unknown: broker 2 reports only part of its health"},
 	} {

@@ -28,6 +28,7 @@ const (
 
 // Rules has every kind of problem, the critical ones first.
 var Rules = []Rule{
+	{Kind: MetadataConflict, Severity: Critical, Unhealthy: true, problems: metadataConflicts},
 	{Kind: "no-controller", Severity: Critical, Unhealthy: true,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
 		remedy:  "The metadata quorum has no leader, so topics and leaders cannot change. Bring a majority of the voters back. If their disks are lost, see `ringlog cluster recover --help`."},
@@ -60,6 +61,11 @@ var Rules = []Rule{
 	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
 		remedy:    "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync."},
+	{Kind: "logs-unlisted", Severity: Critical, Unhealthy: true,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.UnlistedLogs > 0, "has %d log(s) that no metadata lists", b.UnlistedLogs)
+		},
+		remedy: "Its metadata is probably older than its logs, which are kept but not served. " + unlistedRemedy},
 	{Kind: "disk-full", Severity: Critical, summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical,
 		broker: func(_ *Facts, b *Broker) string {
@@ -98,6 +104,11 @@ var Rules = []Rule{
 		remedy: "Wait for it before you stop a broker. If the backlog does not shrink, check its disk."},
 	{Kind: "disk-nearly-full", Severity: Warning, summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
 		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
+	{Kind: "logs-left-over", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.LeftOverLogs > 0, "has %d left-over log(s)", b.LeftOverLogs)
+		},
+		remedy: "They come from a restored disk or from metadata that was given up, and take space. " + unlistedRemedy},
 	{Kind: "tier-store-mismatch", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")

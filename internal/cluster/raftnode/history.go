@@ -7,11 +7,16 @@ import (
 	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"ringlog/meta"
 )
 
 // ErrDiverged stops a node whose log cannot be reconciled with the quorum's by raft, which assumes that no disk
 // returns to an earlier state. The node has to rejoin from a snapshot.
 var ErrDiverged = errors.New("raftctl: the metadata log does not match the quorum's; a data directory was probably restored from a copy")
+
+// ErrBehind accompanies ErrDiverged if the log has only lost its end.
+var ErrBehind = errors.New("the log has lost entries")
 
 // Mark identifies an entry of the log. Sum is 0 if the entry is empty or compacted.
 type Mark struct {
@@ -68,16 +73,28 @@ func (n *Node) checkMessage(m *raftpb.Message) error {
 	switch m.GetType() {
 	case raftpb.MessageType_MsgHeartbeat:
 		if last, _ := n.storage.LastIndex(); m.GetCommit() > last {
-			return fmt.Errorf("%w: this node had acknowledged entry %d, but its log ends at %d", ErrDiverged, m.GetCommit(), last)
+			return fmt.Errorf("%w: %w: this node had acknowledged entry %d, but its log ends at %d", ErrDiverged, ErrBehind, m.GetCommit(), last)
 		}
 	case raftpb.MessageType_MsgSnap:
-		return n.checkEntry(m.GetSnapshot().GetMetadata().GetIndex(), m.GetSnapshot().GetMetadata().GetTerm())
+		return n.checkSnapshot(m.GetSnapshot())
 	case raftpb.MessageType_MsgApp:
 		err := n.checkEntry(m.GetIndex(), m.GetLogTerm())
 		for i := 0; err == nil && i < len(m.Entries); i++ {
 			err = n.checkEntry(m.Entries[i].GetIndex(), m.Entries[i].GetTerm())
 		}
 		return err
+	}
+	return nil
+}
+
+// checkSnapshot also keeps a restored quorum that has grown past this log from replacing it unnoticed.
+func (n *Node) checkSnapshot(snapshot *raftpb.Snapshot) error {
+	at := snapshot.GetMetadata()
+	if at.GetIndex() <= n.committed() {
+		return n.checkEntry(at.GetIndex(), at.GetTerm())
+	}
+	if image, err := meta.DecodeImage(snapshot.GetData()); err == nil && image.LacksChangesOf(n.image) { // Advance reports errors
+		return fmt.Errorf("%w: the leader's snapshot lacks changes that are committed here", ErrDiverged)
 	}
 	return nil
 }

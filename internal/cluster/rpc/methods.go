@@ -34,6 +34,10 @@ var (
 	Progress  = define("cluster.progress", meta.LevelInitial, 0, anyNode)
 	Digest    = define("cluster.digest", meta.LevelRecovery, 0, anyNode)
 	History   = define("cluster.history", meta.LevelRecovery, 0, anyNode)
+	Revision  = define("cluster.revision", meta.FeatureRevisions.Level(), 3*time.Second, anyNode)
+
+	UnlistedLogs     = define("logs.unlisted", meta.FeatureAdoption.Level(), 0, readOnly)
+	DropUnlistedLogs = define("logs.drop", meta.FeatureAdoption.Level(), 0, 0)
 
 	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0)     // an unreachable peer delays a shutdown this long
 	Handover    = define("broker.handover", meta.LevelMax, 8*time.Second, anyNode) // a dedicated controller calls it too

@@ -130,7 +130,7 @@ func (s *restoreSite) restoreAll() (lostProducer int64) {
 func TestNewestSnapshotStartsLast(t *testing.T) {
 	s := startRestoreSite(t)
 	s.restoreAll()
-	must(t, s.Nodes[2].Start(t.Context()))
+	s.startAndDiscard(s.Nodes[2])
 	s.expect(s.written)
 	if _, err := os.Stat(raftctl.DiscardedPath(s.Nodes[2].DataDir)); err != nil {
 		t.Errorf("the replaced metadata was not kept: %v", err)
@@ -143,7 +143,7 @@ func TestSnapshotsConflictWithNewRecords(t *testing.T) {
 	if producer := s.write(); producer < lostProducer+1000 && producer > lostProducer-1000 {
 		t.Errorf("producer %d is in the block of %d, which was in use before the restore", producer, lostProducer)
 	}
-	must(t, s.Nodes[2].Start(t.Context()))
+	s.startAndDiscard(s.Nodes[2])
 	s.eventually("cluster status", "3 partitions have a follower with committed records that the leader lacks")
 	s.eventually("cluster status", "1 to 1")
 	s.expectDisputesEverywhere(3)

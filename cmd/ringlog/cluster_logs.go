@@ -1,0 +1,156 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/unlisted"
+)
+
+func newClusterLogs(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:     "logs",
+		Short:   "List, adopt or drop logs that no metadata lists",
+		Long:    `Brokers keep the logs that their metadata does not list, as after a restore, and do not serve them. These commands need Alter on the cluster.`,
+		Example: "  ringlog cluster logs list",
+		Args:    cobra.NoArgs,
+		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
+	}
+	list := &cobra.Command{Use: "list", Short: "List the logs that no metadata lists", Example: "  ringlog cluster logs list", Args: exactly()}
+	app.runsOnUnlistedLogs(list, func(send sendUnlisted, _ []string) error {
+		r, err := send(unlisted.Request{Op: unlisted.OpList})
+		if err != nil {
+			return err
+		}
+		return errors.Join(app.print(r, func() { app.printUnlisted(r.Logs) }), missingBrokers(r))
+	})
+	command.AddCommand(list, newClusterLogsAdopt(app), newClusterLogsDrop(app))
+	return command
+}
+
+type sendUnlisted func(unlisted.Request) (unlisted.Response, error)
+
+func (app *application) runsOnUnlistedLogs(command *cobra.Command, run func(send sendUnlisted, arguments []string) error) {
+	app.clientFlags(command)
+	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		client, err := app.connect(ctx, kgo.RequestRetries(0))
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return run(func(request unlisted.Request) (unlisted.Response, error) {
+			r, err := unlisted.Send(ctx, client, request, app.timeout)
+			if err == nil && r.Error != "" {
+				err = &failure{code: exitRefused, cause: errors.New(r.Error)}
+			}
+			return r, err
+		}, arguments)
+	})
+}
+
+func missingBrokers(r unlisted.Response) error {
+	if len(r.Missing) == 0 {
+		return nil
+	}
+	return &failure{exitUnreachable, fmt.Errorf("brokers %v did not respond, and may have further logs", r.Missing), "start or upgrade them, and repeat the command"}
+}
+
+func newClusterLogsAdopt(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:   "adopt TOPIC",
+		Short: "Make the unlisted logs of a former topic a topic again",
+		Long:  `Create a topic from the most complete unlisted log of each partition. Records keep their offsets, and other brokers copy them. The topic has unlimited retention and no compaction until you change that. The other unlisted logs stay.`,
+		Example: `  ringlog cluster logs adopt orders
+  ringlog cluster logs adopt orders --as orders-recovered --dry-run`,
+		Args: exactly("TOPIC"),
+	}
+	request, flags := unlisted.Request{Op: unlisted.OpAdopt}, command.Flags()
+	flags.StringVar(&request.As, "as", "", "`name` of the new topic, if the former one is taken")
+	flags.StringSliceVar(&request.IDs, "log", nil, "`id` of a log to adopt in place of the most complete one (repeatable)")
+	flags.BoolVar(&request.Partial, "partial", false, "go on although some brokers do not respond")
+	flags.BoolVar(&request.DryRun, "dry-run", false, "show the chosen logs, but change nothing")
+	app.runsOnUnlistedLogs(command, func(send sendUnlisted, arguments []string) error {
+		request.Topic = arguments[0]
+		r, err := send(request)
+		if err != nil {
+			return err
+		}
+		return app.print(r, func() { app.printAdoption(r, request) })
+	})
+	return command
+}
+
+func (app *application) printAdoption(r unlisted.Response, request unlisted.Request) {
+	app.printUnlisted(r.Logs)
+	if len(r.EmptyPartitions) > 0 {
+		fmt.Fprintf(app.output, "No log was found for partitions %s, which start empty.\n", joinNumbers(r.EmptyPartitions))
+	}
+	if request.DryRun {
+		fmt.Fprintln(app.output, "Nothing was changed.")
+		return
+	}
+	fmt.Fprintf(app.output, "Adopted as topic %s, with unlimited retention and no compaction.\n", r.Topic)
+	if len(r.Remaining) > 0 {
+		fmt.Fprintf(app.output, "Still unlisted: %s. Once the topic is in sync and you have checked it, run ringlog cluster logs drop %s\n", count(len(r.Remaining), "other log"), request.Topic)
+	}
+}
+
+func newClusterLogsDrop(app *application) *cobra.Command {
+	command := &cobra.Command{
+		Use:     "drop TOPIC|ID...",
+		Short:   "Delete unlisted logs",
+		Long:    `Delete the unlisted logs with these former topics or log ids, after listing them. The logs of existing topics are not affected.`,
+		Example: "  ringlog cluster logs drop orders",
+		Args:    atLeastOne("TOPIC"),
+	}
+	yes := command.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
+	app.runsOnUnlistedLogs(command, func(send sendUnlisted, names []string) error {
+		all, err := send(unlisted.Request{Op: unlisted.OpList})
+		if err != nil {
+			return err
+		}
+		if unknown := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return len(unlisted.Select(all.Logs, name)) > 0 }); len(unknown) > 0 {
+			return errors.Join(&failure{exitNotFound, fmt.Errorf("no unlisted log matches %s", strings.Join(unknown, ", ")), "see ringlog cluster logs list"}, missingBrokers(all))
+		}
+		selected, request := unlisted.Select(all.Logs, names...), unlisted.Request{Op: unlisted.OpDrop}
+		for _, l := range selected {
+			request.IDs = append(request.IDs, l.ID)
+		}
+		if !app.json {
+			app.printUnlisted(selected)
+		}
+		if err := app.confirmLoss(command.Context(), *yes, "Deletion cannot be undone.", "nothing was deleted"); err != nil {
+			return err
+		}
+		r, err := send(request)
+		if err != nil {
+			return err
+		}
+		return errors.Join(app.print(r, func() { fmt.Fprintf(app.output, "Deleted %s.\n", count(len(r.Logs), "log")) }), missingBrokers(r))
+	})
+	return command
+}
+
+func (app *application) printUnlisted(logs []unlisted.Log) {
+	if len(logs) == 0 {
+		fmt.Fprintln(app.output, "No unlisted logs.")
+		return
+	}
+	rows := [][]string{{"TOPIC", "PARTITION", "BROKER", "START", "END", "EPOCH", "BYTES", "LAST TIMESTAMP", "ID", "ERROR"}}
+	for _, l := range logs {
+		last := ""
+		if !l.LastTimestamp.IsZero() {
+			last = l.LastTimestamp.Format(time.RFC3339)
+		}
+		rows = append(rows, []string{l.Topic, fmt.Sprint(l.Partition), fmt.Sprint(l.Broker), fmt.Sprint(l.StartOffset), fmt.Sprint(l.EndOffset),
+			fmt.Sprint(l.LastEpoch), fmt.Sprint(l.Bytes), last, l.ID, l.Error})
+	}
+	table(app.output, rows)
+}

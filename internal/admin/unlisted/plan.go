@@ -1,0 +1,103 @@
+package unlisted
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// AdoptedConfigs keep the cluster's defaults from deleting or compacting adopted records.
+func AdoptedConfigs() map[string]string {
+	return map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
+}
+
+// Plan chooses one log for each partition of the topic to adopt. The others stay unlisted: a log does not name the id of
+// its topic, so they may be those of an earlier topic with the same name.
+func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
+	plan.Topic = cmp.Or(r.As, r.Topic)
+	candidates := slices.DeleteFunc(slices.Clone(all), func(l Log) bool { return l.Topic != r.Topic || l.Topic == "" })
+	if len(candidates) == 0 {
+		return plan, fmt.Errorf("no broker has an unlisted log of topic %q", r.Topic)
+	}
+	if _, taken := image.Topic(plan.Topic); taken || meta.InternalTopicName(plan.Topic) {
+		return plan, fmt.Errorf("the topic name %s is taken; choose another with --as", plan.Topic)
+	}
+	if err := checkAccess(image.Access(), r.Topic, plan.Topic); err != nil {
+		return plan, err
+	}
+	chosen := map[int32]Log{}
+	for _, l := range candidates {
+		if best, ok := chosen[l.Partition]; !ok || compareCompleteness(l, best) > 0 {
+			chosen[l.Partition] = l
+		}
+	}
+	named := map[int32]bool{}
+	for _, id := range r.IDs {
+		at := slices.IndexFunc(candidates, func(l Log) bool { return l.ID == id })
+		if at < 0 || named[candidates[at].Partition] {
+			return plan, fmt.Errorf("log %s is not an unlisted log of topic %s, or is the second one named for its partition", id, r.Topic)
+		}
+		chosen[candidates[at].Partition], named[candidates[at].Partition] = candidates[at], true
+	}
+	last := slices.Max(slices.Collect(maps.Keys(chosen)))
+	if err := meta.CheckPartitionTotal(int(last) + 1); err != nil {
+		return plan, err
+	}
+	for partition := range last + 1 {
+		if l, ok := chosen[partition]; ok {
+			plan.Logs = append(plan.Logs, l)
+		} else {
+			plan.EmptyPartitions = append(plan.EmptyPartitions, partition)
+		}
+	}
+	plan.Remaining = slices.DeleteFunc(candidates, func(l Log) bool { return l == chosen[l.Partition] })
+	return plan, nil
+}
+
+// compareCompleteness ranks replicas as an election does, after preferring those that have records and can be read.
+func compareCompleteness(a, b Log) int {
+	rank := map[bool]int{true: 1}
+	return cmp.Or(rank[a.EndOffset > a.StartOffset]-rank[b.EndOffset > b.StartOffset], rank[a.Error == ""]-rank[b.Error == ""],
+		cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.EndOffset, b.EndOffset), cmp.Compare(b.StartOffset, a.StartOffset))
+}
+
+// readRule is an ACL on reading, without its resource.
+type readRule struct {
+	principal, host string
+	deny            bool
+}
+
+// readRules returns who may and may not read a topic, in a fixed order, and whether any ACL applies to it.
+func readRules(access *meta.Access, topic string) (rules []readRule, guarded bool) {
+	access.VisitACLs(meta.ACLTopic, topic, func(acls []meta.ACL) {
+		for _, a := range acls {
+			if guarded = true; a.Operation == meta.OpRead || a.Operation == meta.OpAll {
+				rules = append(rules, readRule{a.Principal, a.Host, a.Deny})
+			}
+		}
+	})
+	return rules, guarded
+}
+
+// checkAccess rejects a new name under which somebody could read records that the ACLs of the former name deny them.
+func checkAccess(access *meta.Access, former, name string) error {
+	before, wasGuarded := readRules(access, former)
+	after, guarded := readRules(access, name)
+	for _, r := range before {
+		if r.deny && !slices.Contains(after, r) {
+			return fmt.Errorf("%s is denied reading %s but not %s; add that Deny ACL first, or choose another name", r.principal, former, name)
+		}
+	}
+	for _, r := range after {
+		if !r.deny && !slices.Contains(before, r) {
+			return fmt.Errorf("%s may read %s but has no such ACL for %s; add that ACL first, or choose another name", r.principal, name, former)
+		}
+	}
+	if wasGuarded && !guarded { // allow.everyone.if.no.acl.found may differ between brokers
+		return fmt.Errorf("%s has ACLs and %s has none, which may open it to everyone; add an ACL for %[2]s first", former, name)
+	}
+	return nil
+}

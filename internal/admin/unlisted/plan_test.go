@@ -1,0 +1,82 @@
+package unlisted
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"ringlog/meta"
+)
+
+func imageWith(t *testing.T, acls ...meta.ACL) *meta.Image {
+	image := meta.NewImage()
+	for _, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.StartBroker{ID: 1}, meta.AlterAccess{AddACLs: acls},
+		meta.CreateTopics{Topics: []meta.NewTopic{{Name: "taken", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 1}}}} {
+		var err error
+		if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return image
+}
+
+var found = []Log{
+	{ID: "short", Topic: "a", EndOffset: 5, LastEpoch: 2},
+	{ID: "trimmed", Topic: "a", StartOffset: 4, EndOffset: 9, LastEpoch: 2},
+	{ID: "complete", Topic: "a", EndOffset: 9, LastEpoch: 2},
+	{ID: "deposed", Topic: "a", EndOffset: 20, LastEpoch: 1},
+	{ID: "corrupt", Topic: "a", EndOffset: 10, LastEpoch: 2, Error: "x"},
+	{ID: "empty", Topic: "a", Partition: 2, LastEpoch: 7},
+	{ID: "only", Topic: "a", Partition: 2, EndOffset: 1},
+	{ID: "other", Topic: "taken", EndOffset: 99},
+	{ID: "unreadable", Error: "x"},
+}
+
+func describe(plan Response, err error) string {
+	if err != nil {
+		return err.Error()
+	}
+	var ids []string
+	for _, l := range plan.Logs {
+		ids = append(ids, l.ID)
+	}
+	return fmt.Sprint(plan.Topic, ids, plan.EmptyPartitions, len(plan.Remaining))
+}
+
+func TestPlanChoosesTheMostCompleteLogs(t *testing.T) {
+	for want, r := range map[string]Request{
+		"a[complete only] [1] 5":      {Topic: "a"},
+		"b[deposed only] [1] 5":       {Topic: "a", As: "b", IDs: []string{"deposed"}},
+		"log other is not":            {Topic: "a", IDs: []string{"other"}},
+		"log short is not":            {Topic: "a", IDs: []string{"deposed", "short"}},
+		"taken is taken":              {Topic: "taken"},
+		"__consumer_offsets is taken": {Topic: "a", As: meta.OffsetsTopic},
+		"no broker has":               {As: "b"},
+	} {
+		if got := describe(Plan(imageWith(t), found, r)); !strings.Contains(got, want) {
+			t.Errorf("%+v: %s, want %s", r, got, want)
+		}
+	}
+}
+
+func TestANewNameGivesNobodyAccess(t *testing.T) {
+	acl := func(topic string, op meta.Operation, deny bool) meta.ACL {
+		return meta.ACL{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: topic, Prefixed: topic != "*"}, Principal: "User:eve", Host: "*", Operation: op, Deny: deny}
+	}
+	everything := acl("*", meta.OpRead, false)
+	for _, c := range []struct {
+		as   string
+		acls []meta.ACL
+		want string
+	}{
+		{"b", []meta.ACL{everything, acl("a", meta.OpAll, true)}, "is denied reading a but not b"},
+		{"b", []meta.ACL{acl("b", meta.OpRead, false)}, "may read b but has no such ACL for a"},
+		{"b", []meta.ACL{acl("a", meta.OpWrite, false)}, "may open it to everyone"},
+		{"a2", []meta.ACL{everything, acl("a", meta.OpRead, true)}, "[complete only]"},
+		{"", []meta.ACL{acl("a", meta.OpRead, true)}, "[complete only]"},
+	} {
+		if got := describe(Plan(imageWith(t, c.acls...), found, Request{Topic: "a", As: c.as})); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}

@@ -1,0 +1,18 @@
+package features
+
+// UnlistedLogsTag is a tagged field of an empty UpdateFeatures request, which needs Alter on the cluster. It holds a
+// JSON request about logs that no metadata lists, and the response has it too.
+const UnlistedLogsTag = 0x52a0
+
+// MetadataConflict describes a node that stays out of its cluster because it has metadata changes that the quorum
+// lacks. Nodes exchange it as JSON between releases.
+type MetadataConflict struct {
+	NodeID int32 `json:"node_id"`
+	// Directory holds the node's metadata.
+	Directory string `json:"directory"`
+	// Revision and Index say how far the node's metadata reaches.
+	Revision uint64 `json:"revision"`
+	Index    uint64 `json:"index"`
+	// Summary counts the differences by kind.
+	Summary string `json:"summary"`
+}

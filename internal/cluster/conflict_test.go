@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// revisedNode is the only voter of a cluster in which key was stored.
+func revisedNode(t *testing.T, key meta.Secret) *Node {
+	n := offlineNode(t, raftctl.Options{NodeID: 1, Level: 3, Transport: discardingTransport{}})
+	n.self.Store(&peer.Identity{ClusterID: "c"})
+	mustPropose(t, n, meta.JoinCluster{ID: 1, PeerAddress: "a"})
+	mustPropose(t, n, meta.AlterAccess{DecoyKey: key})
+	return n
+}
+
+func TestRunningNodeStopsWhenTheQuorumLacksItsRevision(t *testing.T) {
+	for key, want := range map[meta.Secret]error{"own": nil, "other": raftctl.ErrDiverged} {
+		synctest.Test(t, func(t *testing.T) {
+			n, quorum := revisedNode(t, "own"), revisedNode(t, key)
+			n.options.Self.NodeID, n.calls.endpoint.NodeID = 2, 2
+			n.calls.endpoint.Send = func(ctx context.Context, _ int32, method string, body []byte) ([]byte, error) {
+				return quorum.calls.endpoint.Serve(ctx, 2, method, body)
+			}
+			var failure error
+			n.options.Fatal = func(err error) { failure = err }
+			n.ctx, n.cancel = context.WithCancelCause(t.Context())
+			n.epoch.Store(1)
+			time.AfterFunc(2*revisionCheckInterval, func() { n.cancel(nil) })
+			if n.watchRevision(); !errors.Is(failure, want) {
+				t.Errorf("got %v, want %v", failure, want)
+			}
+		})
+	}
+}
+
+func TestConflictIsReportedUntilTheNodeRegistersOrFallsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := revisedNode(t, "k")
+		for id, cluster := range map[int32]string{1: "c", 2: "c", 3: "another"} {
+			n.noteConflict(peer.Identity{ClusterID: cluster, NodeID: id}, features.MetadataConflict{})
+		}
+		for want, step := 2, 0; want >= 0; want, step = want-1, step+1 {
+			if got := n.Conflicts(); len(got) != want {
+				t.Errorf("step %d: %+v", step, got)
+			}
+			if step == 0 {
+				mustPropose(t, n, meta.StartBroker{ID: 1})
+			} else {
+				time.Sleep(conflictLifetime + 1)
+			}
+		}
+	})
+}

@@ -1,0 +1,38 @@
+package raftnode
+
+import (
+	"errors"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"ringlog/meta"
+)
+
+func TestSnapshotOfARestoredQuorumIsNotInstalled(t *testing.T) {
+	apply := func(image *meta.Image, commands ...meta.Command) *meta.Image {
+		for _, command := range commands {
+			image, _, _, _ = meta.Apply(image, image.Index+1, command)
+		}
+		return image
+	}
+	base := apply(meta.NewImage(), meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: 3})
+	own := apply(base, meta.AlterAccess{DecoyKey: "own"})
+	for name, c := range map[string]struct {
+		snapshot *meta.Image
+		diverged bool
+	}{
+		"a later state":                {apply(own, meta.AlterAccess{}).WithIndex(9000), false},
+		"a delayed earlier state":      {base.WithIndex(11), false},
+		"restored, then only restarts": {base.WithIndex(9000), true},
+		"restored, then changed":       {apply(base, meta.AlterAccess{}, meta.AlterAccess{}).WithIndex(9000), true},
+	} {
+		n := nodeWithLog(t, "x", 12, 3, 3, 3)
+		n.image = own.WithIndex(12)
+		at := &raftpb.SnapshotMetadata{Index: &c.snapshot.Index, Term: new(uint64(3))}
+		err := n.checkMessage(&raftpb.Message{Type: raftpb.MessageType_MsgSnap.Enum(), Term: new(uint64(4)), Snapshot: &raftpb.Snapshot{Metadata: at, Data: meta.AppendImage(nil, c.snapshot)}})
+		if errors.Is(err, ErrDiverged) != c.diverged {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

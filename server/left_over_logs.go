@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"ringlog/meta"
+)
+
+// leftOverName is the file with the ids of the left-over logs. Those are unlisted logs that this node's earlier metadata
+// listed, so that it is known why they left: the quorum deleted or moved them while the disk was a backup, or the operator
+// discarded that metadata. Any other unlisted log means that metadata was lost unnoticed.
+const leftOverName = "left-over-logs"
+
+// findLeftOverLogs runs when the metadata is current and no log is open.
+func (s *Server) findLeftOverLogs(context.Context) error {
+	dir := s.config.DataDir
+	text, _ := os.ReadFile(filepath.Join(dir, leftOverName)) // without it, the logs are reported more urgently
+	s.leftOver = map[meta.LogID]bool{}
+	for id := range strings.FieldsSeq(string(text)) {
+		s.leftOver[parseLogID(id)] = true
+	}
+	if s.stored == nil {
+		return nil
+	}
+	before, now, added := s.stored.ListedLogs(), s.controller.Image().ListedLogs(), false
+	var lines strings.Builder
+	for _, found := range s.engine.Unknown() {
+		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver[id]) {
+			added, s.leftOver[id] = added || !s.leftOver[id], true
+			lines.WriteString(id.String() + "\n")
+		}
+	}
+	if added {
+		if err := replaceFile(dir, leftOverName, lines.String()); err != nil {
+			s.config.Logger.Warn("cannot record the left-over logs", "error", err)
+		}
+	}
+	return nil
+}
+
+// countUnlistedLogs returns how many unlisted logs are unexplained, and how many are left over.
+func (s *Server) countUnlistedLogs() (unexplained, leftOver int) {
+	for _, id := range s.broker.UnlistedLogs() {
+		if s.leftOver[id] {
+			leftOver++
+		} else {
+			unexplained++
+		}
+	}
+	return unexplained, leftOver
+}

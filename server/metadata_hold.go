@@ -1,0 +1,132 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"ringlog/buffer"
+	"ringlog/frontend/kafka"
+	"ringlog/internal/admin/health"
+	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/metadiff"
+	"ringlog/meta"
+	"ringlog/net/stream"
+)
+
+const (
+	// holdInterval is the pause between a held node's comparisons with the quorum, and consentInterval that between its
+	// checks for the operator's consent.
+	holdInterval, consentInterval = 5 * time.Second, 100 * time.Millisecond
+	holdRequestBytesMax           = 1 << 20
+)
+
+// hold is the state of a node whose startup waits for the operator, because rejoining would lose metadata. The node opens
+// no log and does not vote. Its Kafka listeners only report the conflict, since no other broker may be running.
+type hold struct {
+	current   atomic.Pointer[heldMetadata] // nil unless the node is held
+	written   *MetadataConflict
+	listeners listenerGroup
+}
+
+type heldMetadata struct {
+	image  *meta.Image // the node's own, which decides who may ask
+	report features.MetadataConflict
+}
+
+func (m *heldMetadata) facts() health.Broker {
+	return health.Broker{MetadataConflicts: []features.MetadataConflict{m.report}}
+}
+
+// describe is the problem and its remedy in one text.
+func (m *heldMetadata) describe() string {
+	p := health.Judge(health.Facts{Brokers: []health.Broker{m.facts()}})[0]
+	return p.Summary + ". " + p.Remedy
+}
+
+// MarshalJSON responds to features.HealthTag.
+func (h *hold) MarshalJSON() ([]byte, error) {
+	if held := h.current.Load(); held != nil {
+		return json.Marshal(held.facts())
+	}
+	return nil, ErrNoConflict
+}
+
+// Describe implements prometheus.Collector. It names nothing, because the broker's collector owns the metric.
+func (h *hold) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (h *hold) Collect(out chan<- prometheus.Metric) {
+	if h.current.Load() != nil {
+		out <- prometheus.MustNewConstMetric(problemsMetric, gauge, 1, string(health.MetadataConflict), string(health.Critical))
+	}
+}
+
+// announceConflict makes a conflict known to the commands, the probes, clients and the quorum.
+func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, c *MetadataConflict) error {
+	h := &s.hold
+	dir, err := filepath.Abs(s.config.DataDir)
+	if err == nil && !reflect.DeepEqual(c, h.written) {
+		err = c.write(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("server: this node has metadata changes that the quorum lacks, and cannot record that: %w", err)
+	}
+	held := &heldMetadata{own, features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Revision: own.Revision().Number, Index: own.Index, Summary: metadiff.Summarize(c.Differences)}}
+	h.current.Store(held)
+	if h.written == nil {
+		s.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
+		s.registry.MustRegister(h)
+		err = s.listenWhileHeld(ctx)
+	}
+	h.written = c
+	s.cluster.ReportConflict(ctx, quorum, held.report)
+	return err
+}
+
+func (s *Server) listenWhileHeld(ctx context.Context) error {
+	if s.config.isController() {
+		return nil
+	}
+	protocol := kafka.New(kafka.Options{StatusOnly: true, Health: &s.hold, FrameBytesMax: holdRequestBytesMax})
+	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true}
+	for _, e := range s.config.listeners {
+		options.Protocol, options.TLS = protocol.ForListener(kafka.Listener{Name: e.name, Security: e.guard}), e.guard.TLS
+		l, err := stream.Listen(ctx, e.listen.String(), options)
+		if err != nil {
+			return inSetting("listener "+e.name, err)
+		}
+		s.hold.listeners = append(s.hold.listeners, l)
+	}
+	return nil
+}
+
+// release frees the ports for the broker.
+func (h *hold) release() {
+	ctx, cancel := context.WithTimeout(context.Background(), adminStopTimeout)
+	defer cancel()
+	_ = h.listeners.Shutdown(ctx) // an aborted status request does no harm
+	h.current.Store(nil)
+}
+
+// awaitConsent returns when the operator has discarded the conflict, or it is time to compare again.
+func (s *Server) awaitConsent(ctx context.Context, c *MetadataConflict) error {
+	for waited := time.Duration(0); waited < holdInterval; waited += consentInterval {
+		select {
+		case <-ctx.Done():
+			return errors.Join(context.Cause(ctx), errors.New("server: stopped with a metadata conflict; nothing was discarded"))
+		case <-time.After(consentInterval):
+		}
+		if c.hasConsent(s.config.DataDir) {
+			break
+		}
+	}
+	return nil
+}

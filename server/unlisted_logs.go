@@ -1,0 +1,167 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/dump"
+	"ringlog/engine"
+	"ringlog/internal/admin/unlisted"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/meta"
+)
+
+// unlistedLogs serves `ringlog cluster logs`.
+type unlistedLogs struct {
+	server *Server
+	list   rpc.Stub[struct{}, []unlisted.Log]
+	drop   rpc.Stub[[]string, []string]
+
+	mu        sync.Mutex
+	described map[meta.LogID]unlisted.Log // an unlisted log does not change
+}
+
+func (s *Server) serveUnlistedLogs() *unlistedLogs {
+	u := &unlistedLogs{server: s}
+	u.list = rpc.Handle(s.broker.Peers(), rpc.UnlistedLogs, u.listLocal)
+	u.drop = rpc.Handle(s.broker.Peers(), rpc.DropUnlistedLogs, u.dropLocal)
+	return u
+}
+
+func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (logs []unlisted.Log, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	s, stores, described := u.server, map[int]*dump.Store{}, map[meta.LogID]unlisted.Log{}
+	for _, id := range s.broker.UnlistedLogs() {
+		log, known := u.described[id]
+		if disk, _ := s.engine.DiskOf(engine.LogID(id)); !known || log.Error != "" {
+			if ctx.Err() != nil {
+				maps.Copy(described, u.described) // a repeated request goes on from here
+				break
+			}
+			log = unlisted.Log{Broker: s.config.nodeID, ID: id.String()}
+			var err error
+			if stores[disk] == nil {
+				stores[disk], err = dump.Open(os.DirFS(s.engine.Disks()[disk].Directory))
+			}
+			if err == nil {
+				err = describeUnlisted(stores[disk], id, &log)
+			}
+			if err != nil {
+				log.Error = err.Error()
+			}
+		}
+		described[id], logs = log, append(logs, log)
+	}
+	u.described = described
+	return logs, ctx.Err()
+}
+
+// describeUnlisted reads a log's files, into which startup has replayed the journal.
+func describeUnlisted(store *dump.Store, id meta.LogID, log *unlisted.Log) error {
+	stored, err := store.Log(id)
+	if err != nil {
+		return err
+	}
+	summary := stored.Summary(nil)
+	log.SetLabel(summary.Label)
+	log.StartOffset, log.EndOffset, log.Bytes = summary.StartOffset, summary.EndOffset, summary.Bytes
+	for _, epoch := range stored.Manifest.Epochs {
+		log.LastEpoch = max(log.LastEpoch, epoch.Epoch)
+	}
+	_, err = stored.Batches(nil, max(summary.EndOffset-1, 0), math.MaxInt64, func(at dump.Located) bool { // the manifest may lag after a crash
+		log.LastEpoch, log.LastTimestamp = max(log.LastEpoch, at.Batch.LeaderEpoch()), time.UnixMilli(at.Batch.MaxTimestamp()).UTC()
+		return true
+	})
+	if log.LastTimestamp.Year() > 9999 || log.LastTimestamp.Year() < 1970 { // producers choose it, and JSON has no such years
+		log.LastTimestamp = time.Time{}
+	}
+	if summary.Error != "" {
+		return errors.New(summary.Error)
+	}
+	return err
+}
+
+func parseLogID(text string) (id meta.LogID) {
+	if raw, err := hex.DecodeString(text); err == nil && len(raw) == len(id) {
+		id = meta.LogID(raw)
+	}
+	return id
+}
+
+func (u *unlistedLogs) dropLocal(ctx context.Context, texts []string) (dropped []string, err error) {
+	var ids []meta.LogID
+	for _, text := range texts {
+		ids = append(ids, parseLogID(text))
+	}
+	removed, err := u.server.broker.RemoveUnlistedLogs(ctx, ids)
+	for _, id := range removed {
+		dropped = append(dropped, id.String())
+	}
+	return dropped, err
+}
+
+// Serve implements kafka.UnlistedLogs.
+func (u *unlistedLogs) Serve(ctx context.Context, body []byte) []byte {
+	var request unlisted.Request
+	var response unlisted.Response
+	err := json.Unmarshal(body, &request)
+	if err == nil {
+		response, err = u.serve(ctx, request)
+	}
+	if err != nil {
+		response.Error = err.Error()
+	}
+	response.Logs = append([]unlisted.Log{}, response.Logs...)
+	encoded, _ := json.Marshal(response) // every field has a JSON form
+	return encoded
+}
+
+func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.Response, error) {
+	var brokers []int32
+	for _, b := range u.server.broker.Image().Brokers() {
+		brokers = append(brokers, b.ID)
+	}
+	listed, failures := u.list.CallEach(ctx, brokers, struct{}{})
+	all := unlisted.Response{Logs: slices.Concat(slices.Collect(maps.Values(listed))...), Missing: slices.Sorted(maps.Keys(failures))}
+	slices.SortFunc(all.Logs, func(a, b unlisted.Log) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.ID, b.ID))
+	})
+	switch r.Op {
+	case unlisted.OpList:
+		return all, nil
+	case unlisted.OpAdopt:
+		return u.adopt(ctx, r, all)
+	case unlisted.OpDrop:
+		dropped, failures := u.drop.CallEach(ctx, slices.Collect(maps.Keys(listed)), r.IDs)
+		all.Logs = slices.DeleteFunc(all.Logs, func(l unlisted.Log) bool { return !slices.Contains(dropped[l.Broker], l.ID) })
+		return all, errors.Join(slices.Collect(maps.Values(failures))...)
+	}
+	return unlisted.Response{}, fmt.Errorf("unknown operation %.20q", r.Op)
+}
+
+func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlisted.Response) (unlisted.Response, error) {
+	if len(all.Missing) > 0 && !r.Partial {
+		return unlisted.Response{Missing: all.Missing}, fmt.Errorf("brokers %v did not respond and may have more complete logs; start them, or add --partial", all.Missing)
+	}
+	plan, err := unlisted.Plan(u.server.broker.Image(), all.Logs, r)
+	if plan.Missing = all.Missing; err != nil || r.DryRun {
+		return plan, err
+	}
+	logs := map[int32]broker.AdoptedLog{}
+	for _, l := range plan.Logs {
+		logs[l.Partition] = broker.AdoptedLog{Broker: l.Broker, ID: parseLogID(l.ID), LastEpoch: l.LastEpoch}
+	}
+	return plan, u.server.broker.AdoptLogs(ctx, plan.Topic, int32(len(plan.Logs)+len(plan.EmptyPartitions)), logs, unlisted.AdoptedConfigs())
+}
