@@ -19,34 +19,46 @@ const (
 	logRemovalsParallel, removalsPerReport = 16, 1024
 	// tombstoneProposalTimeout bounds one report of removed logs.
 	tombstoneProposalTimeout = 30 * time.Second
+	// removalRetryMin is the first pause after a round that left logs behind, often only because a leader was changing.
+	removalRetryMin = 250 * time.Millisecond
 )
 
 // remover removes the logs of deleted topics and reports them gone, concurrently with later metadata changes: the id of
 // a log with a tombstone is never used again. It goes by the image's tombstones, not by a delta, so it also finds what
 // this broker slept through or failed to remove before. A log without a tombstone is kept, because metadata may be
-// what is missing.
+// what is missing. A log whose topic still exists goes only when the guard has cleared it.
 type remover struct {
 	broker *Broker
 	image  atomic.Pointer[meta.Image] // the last one that was carried out
 	wake   chan struct{}
+	guard  removalGuard
 	// reported belongs to run. It has the logs that were removed and reported, until their tombstones are gone.
 	reported map[meta.LogID]bool
 }
 
 func (m *remover) init(b *Broker) {
 	m.broker, m.wake, m.reported = b, make(chan struct{}, 1), make(map[meta.LogID]bool)
+	m.guard.init(b)
 }
 
 // take hands over an image once no request finds the logs that it has deleted. Images share an unchanged list of
 // tombstones, so other changes cost nothing here.
 func (m *remover) take(image *meta.Image) {
 	var before []*meta.Tombstone
-	if old := m.image.Swap(image); old != nil {
+	old := m.image.Load()
+	if old != nil {
 		before = old.Tombstones()
 	}
 	if now := image.Tombstones(); len(now) == len(before) && (len(now) == 0 || &now[0] == &before[0]) {
+		m.image.Store(image)
 		return
 	}
+	m.guard.observe(old, image)
+	m.image.Store(image)
+	m.wakeUp()
+}
+
+func (m *remover) wakeUp() {
 	select {
 	case m.wake <- struct{}{}:
 	default:
@@ -55,6 +67,7 @@ func (m *remover) take(image *meta.Image) {
 
 func (m *remover) run() {
 	var again <-chan time.Time
+	pause := removalRetryMin
 	for {
 		select {
 		case <-m.broker.closing.Done():
@@ -62,8 +75,10 @@ func (m *remover) run() {
 		case <-m.wake:
 		case <-again:
 		}
-		if again = nil; !m.removeAll(m.image.Load()) {
-			again = time.After(m.broker.options.OfflineRetryInterval)
+		if again = nil; m.removeAll(m.image.Load()) {
+			pause = removalRetryMin
+		} else {
+			again, pause = time.After(min(pause, m.broker.options.OfflineRetryInterval)), min(2*pause, time.Hour)
 		}
 	}
 }
@@ -79,7 +94,7 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 	}
 	complete = true
 	for chunk := range slices.Chunk(own, removalsPerReport) {
-		removed := m.remove(chunk)
+		removed := m.remove(image, chunk)
 		if m.broker.closing.Err() != nil {
 			return false
 		}
@@ -89,13 +104,18 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 }
 
 // remove returns the logs that are gone. One that fails keeps its tombstone.
-func (m *remover) remove(tombstones []*meta.Tombstone) (removed []meta.LogID) {
+func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (removed []meta.LogID) {
 	b, errs := m.broker, make([]error, len(tombstones))
+	suspects, kept := m.guard.suspects(image, tombstones), make([]bool, len(tombstones))
 	var group errgroup.Group
 	group.SetLimit(logRemovalsParallel)
 	for i, tombstone := range tombstones {
 		group.Go(func() error {
-			if errs[i] = b.closing.Err(); errs[i] == nil {
+			if errs[i] = b.closing.Err(); errs[i] == nil && suspects[i] != nil {
+				errs[i] = m.guard.clear(b.closing, image, suspects[i])
+				kept[i] = errs[i] != nil
+			}
+			if errs[i] == nil {
 				errs[i] = b.removeLog(b.closing, engine.LogID(tombstone.LogID))
 			}
 			return nil
@@ -105,7 +125,7 @@ func (m *remover) remove(tombstones []*meta.Tombstone) (removed []meta.LogID) {
 	for i, tombstone := range tombstones {
 		if errs[i] == nil {
 			removed = append(removed, tombstone.LogID)
-		} else if b.closing.Err() == nil && !errors.Is(errs[i], engine.ErrDiskOffline) { // the engine has logged the disk
+		} else if b.closing.Err() == nil && !kept[i] && !errors.Is(errs[i], engine.ErrDiskOffline) { // the guard or the engine has logged it
 			b.limitedLogger.Error("cannot remove the log of a deleted topic", "log", tombstone.Label, "id", tombstone.LogID, "error", errs[i])
 		}
 	}

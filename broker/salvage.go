@@ -3,12 +3,14 @@ package broker
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/salvage"
+	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -79,8 +81,16 @@ func (s *salvager) run() {
 		})
 	}
 	for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
+		s.store.DropTopics(b.topicDeleted)
 		s.store.Expire()
 	}
+}
+
+// topicDeleted reports whether the metadata proves that a topic was deleted.
+func (b *Broker) topicDeleted(id meta.TopicID) bool {
+	image := b.Image()
+	_, exists := image.TopicByID(id)
+	return !exists && slices.Contains(image.DeletedTopics(), id)
 }
 
 // setAside implements replication.SetAside.
@@ -142,6 +152,10 @@ func (b *Broker) openForSalvage(log *engine.Log) *salvage.OpenLog {
 // Salvage lists what this broker has set aside, evicted, or failed to set aside. It waits for no disk.
 func (b *Broker) Salvage() salvage.Report {
 	report, image := b.salvage.store.Report(), b.Image()
+	report.Held = b.reconciler.remover.guard.listHeld()
+	// A new topic of the same name must not show what is still to be dropped, or is on an offline disk.
+	report.Entries = slices.DeleteFunc(report.Entries, func(e salvage.Entry) bool { return b.topicDeleted(e.TopicID) })
+	report.Evictions = slices.DeleteFunc(report.Evictions, func(e salvage.Eviction) bool { return b.topicDeleted(e.TopicID) })
 	name := func(e *salvage.Entry) {
 		if topic, ok := image.TopicByID(e.TopicID); ok {
 			e.Topic = topic.Name // a corrupt header has none
@@ -166,7 +180,11 @@ func (b *Broker) MarkSalvageReplayed(id string) error { return b.salvage.store.M
 
 // DropSalvage deletes an entry or acknowledges its eviction. Given the id of a salvage.Held log, it deletes that log.
 func (b *Broker) DropSalvage(id string) error {
-	if err := b.salvage.store.Drop(id); err != nil {
+	held, err := b.reconciler.remover.guard.dropHeld(id)
+	if !held {
+		err = b.salvage.store.Drop(id)
+	}
+	if err != nil {
 		return err
 	}
 	b.log.Warn("salvage dropped on request", "id", id)

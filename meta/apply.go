@@ -30,6 +30,7 @@ func Apply(image *Image, index uint64, command Command) (*Image, Delta, Result, 
 		return &refused, Delta{Index: index}, nil, err
 	}
 	c.recordRevision(image, command)
+	c.recordOrigins(image)
 	return &next, c.delta, result, nil
 }
 

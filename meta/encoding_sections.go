@@ -30,6 +30,7 @@ var sections = []section{
 	{15, FeatureMirrors, hasMirrors, encodeMirrors, decodeMirrors},
 	{17, FeatureRoles, hasRoles, encodeRoles, decodeRoles},
 	{23, FeatureDisks, hasOfflineLogs, encodeOfflineLogs, decodeOfflineLogs},
+	{24, FeatureSalvage, hasOrigins, encodeOrigins, decodeOrigins},
 	{26, FeatureReviewedReplicas, hasReviewState, encodeReviewState, decodeReviewState},
 	{30, FeatureRevisions, hasRevisions, encodeRevisions, decodeRevisions},
 }

@@ -23,6 +23,7 @@ type Image struct {
 	collisions     *index[string]   // topic name by its name with '.' replaced by '_'
 	brokers        []*Broker        // in id order
 	tombstones     []*Tombstone     // in log id order
+	deletedTopics  []TopicID        // see DeletedTopics
 	brokerConfigs  []*BrokerConfigs // in id order, EveryBroker first
 	groupConfigs   []*GroupConfigs  // in the order of the groups' ids
 	growths        []*Growth        // in the order of topic ids
@@ -51,6 +52,8 @@ type Tombstone struct {
 	Label string // "orders-3", for people
 	// Brokers still have to remove their files; in id order, never empty.
 	Brokers []int32
+	// Origin is set in a cluster from FeatureSalvage on.
+	Origin LogOrigin
 }
 
 // NewImage returns the image before the first command.

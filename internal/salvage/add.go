@@ -20,6 +20,8 @@ type Request struct {
 	Reason    Reason
 	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted.
 	Accepted bool
+	// Final says that the whole log is deleted next, so that the entry can share its files.
+	Final bool
 }
 
 // Add durably stores the records of source on the disk with that index. Only if it succeeds may the log lose them.
@@ -40,7 +42,7 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 		return err
 	}
 	err = s.stage(ctx, disk, func(ctx context.Context, w *staging) error {
-		if err := w.copy(ctx, source, from, request.Reason == ReasonRefill || request.Reason == ReasonRemovedReplica); err != nil {
+		if err := w.copy(ctx, source, from, request.Final); err != nil {
 			return err
 		}
 		summary := newSummary(h)

@@ -30,6 +30,7 @@ const (
 	ReasonDivergence      Reason = "divergence"       // a follower truncated records that its leader lacks
 	ReasonUncleanElection Reason = "unclean-election" // the same, after an unclean election
 	ReasonRefill          Reason = "refill"           // the log that replaced a failed one lacks them
+	ReasonUncommitted     Reason = "uncommitted"      // the same, but they were never committed; always Accepted
 	ReasonRemovedReplica  Reason = "removed-replica"  // the replica was reassigned while it was out of sync
 	ReasonUnknown         Reason = "unknown"          // the entry's header was corrupt
 )

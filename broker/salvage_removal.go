@@ -1,0 +1,276 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"ringlog/engine"
+	"ringlog/engine/segment"
+	"ringlog/internal/replication"
+	"ringlog/internal/salvage"
+	"ringlog/meta"
+)
+
+// errNotCompared postpones the removal of a log until its partition's leader responds.
+var errNotCompared = errors.New("broker: the log has not been compared with the leader's yet")
+
+// removalGuard keeps the remover from destroying records that exist nowhere else. A log also gets a tombstone when it
+// is replaced or reassigned, and what the partition's leader lacks of such a log is set aside first.
+type removalGuard struct {
+	broker *Broker
+
+	mu sync.Mutex
+	// origins stands in for Tombstone.Origin below meta.FeatureSalvage.
+	origins map[meta.LogID]meta.LogOrigin
+	held    map[meta.LogID]salvage.Held
+}
+
+// suspect is a log with a tombstone whose partition still exists.
+type suspect struct {
+	log       meta.LogID
+	topic     *meta.Topic
+	partition *meta.Partition
+	standing  meta.Standing
+	// leader is nil if it has not responded.
+	leader *replication.LogSummary
+	// moves lists the directories of interrupted moves between disks.
+	moves func() []logCopy
+}
+
+// logCopy is a directory of a log.
+type logCopy struct {
+	log  meta.LogID
+	disk int
+	path string
+}
+
+func (g *removalGuard) init(b *Broker) {
+	g.broker, g.origins, g.held = b, make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
+}
+
+// observe follows a change of the tombstones. before is nil at startup.
+func (g *removalGuard) observe(before, image *meta.Image) {
+	if before == nil {
+		before = g.broker.options.StoredMetadata
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.origins, func(id meta.LogID, _ meta.LogOrigin) bool { return !image.Tombstoned(id) })
+	maps.DeleteFunc(g.held, func(id meta.LogID, _ salvage.Held) bool { return !image.Tombstoned(id) })
+	if before == nil || !image.Clustered() {
+		return
+	}
+	for _, t := range image.Tombstones() {
+		if t.Origin != (meta.LogOrigin{}) || !slices.Contains(t.Brokers, g.broker.options.NodeID) {
+			continue
+		}
+		if origin, found := before.OriginOf(t); found {
+			g.origins[t.LogID] = origin
+		}
+	}
+}
+
+// origin guesses by the topic's name if the tombstone is older than both the feature and this process.
+func (g *removalGuard) origin(image *meta.Image, t *meta.Tombstone) meta.LogOrigin {
+	if t.Origin != (meta.LogOrigin{}) {
+		return t.Origin
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	origin, known := g.origins[t.LogID]
+	name, _ := t.Partition()
+	if topic, ok := image.Topic(name); ok && !known {
+		return meta.LogOrigin{Topic: topic.ID, Standing: meta.StandingDisputed}
+	}
+	return origin
+}
+
+// suspects returns one element for each tombstone, which is nil if the topic was deleted. It asks each leader once.
+func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone) []*suspect {
+	b, suspects := g.broker, make([]*suspect, len(tombstones))
+	if b.options.Cluster == nil {
+		return suspects
+	}
+	asked, moves := make(map[replication.SurveyItem][]*suspect), sync.OnceValue(b.interruptedMoves)
+	var items []replication.SurveyItem
+	var leaders []int32
+	for i, t := range tombstones {
+		origin := g.origin(image, t)
+		topic, ok := image.TopicByID(origin.Topic)
+		if !ok {
+			continue
+		}
+		_, number := t.Partition()
+		p, ok := topic.Partition(number)
+		if !ok {
+			continue
+		}
+		suspects[i] = &suspect{log: t.LogID, topic: topic, partition: p, standing: origin.Standing, moves: moves}
+		if item := (replication.SurveyItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch}); p.Leader != meta.NoLeader {
+			asked[item], items, leaders = append(asked[item], suspects[i]), append(items, item), append(leaders, p.Leader)
+		}
+	}
+	if len(items) == 0 {
+		return suspects
+	}
+	slices.Sort(leaders)
+	for _, summary := range b.surveyLogs(items, slices.Compact(leaders)) {
+		for _, s := range asked[summary.SurveyItem] {
+			if summary.Broker == s.partition.Leader && !summary.Failed {
+				s.leader = &summary
+			}
+		}
+	}
+	return suspects
+}
+
+// clear returns nil once the log may be removed. Any other failure than a missing leader or disk is reported as held.
+func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect) error {
+	err := g.setAside(ctx, image, s)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case err == nil:
+		delete(g.held, s.log)
+	case ctx.Err() != nil || errors.Is(err, errNotCompared) || errors.Is(err, engine.ErrDiskOffline):
+	default:
+		if _, known := g.held[s.log]; !known {
+			g.broker.log.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
+				"partition", s.partition.ID, "id", s.log, "error", err)
+		}
+		g.held[s.log] = salvage.Held{Topic: s.topic.Name, Partition: s.partition.ID, Log: s.log, Error: err.Error()}
+	}
+	return err
+}
+
+func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
+	b := g.broker
+	if s.standing == meta.StandingInSync {
+		return nil
+	}
+	copies, err := b.copiesOf(s)
+	if err != nil || len(copies) == 0 {
+		return err
+	}
+	if s.leader == nil {
+		return errNotCompared
+	}
+	for _, c := range copies {
+		var open *salvage.OpenLog
+		if log, ok := b.engine.Log(engine.LogID(s.log)); ok && log.Disk() == c.disk {
+			open = b.openForSalvage(log)
+		}
+		source, err := salvage.NewSource(c.path, open)
+		if err != nil {
+			return err
+		}
+		d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End})
+		if err != nil {
+			return err
+		}
+		request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
+		if !diverges || !needed {
+			continue
+		}
+		if !image.Finalized(meta.FeatureSalvage) {
+			return fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
+		}
+		if _, err := b.salvage.store.Add(ctx, c.disk, request, source); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// request decides about records that the leader lacks. Those that an ordinary failover would have truncated raise no
+// alarm: a reassigned replica drops them, and a refill keeps them as an accepted loss.
+func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed bool) (r salvage.Request, needed bool) {
+	p := s.partition
+	r = salvage.Request{
+		Topic: s.topic.Name, TopicID: s.topic.ID, Partition: p.ID, Log: s.log, From: d.From, Final: true,
+		Reason: salvage.ReasonRemovedReplica, Accepted: p.AcceptedLossOf(d.LastEpoch),
+	}
+	mayBeCommitted := committed || p.MayLackRecordsOf(d.LastEpoch)
+	if s.standing != meta.StandingReplaced {
+		return r, mayBeCommitted || s.standing == meta.StandingDisputed
+	}
+	if r.Reason = salvage.ReasonRefill; !mayBeCommitted && image.Finalized(meta.FeatureSalvage) {
+		r.Reason, r.Accepted = salvage.ReasonUncommitted, true
+	}
+	return r, true
+}
+
+// copiesOf returns the directories of a log. A restored disk can leave it with several.
+func (b *Broker) copiesOf(s *suspect) (copies []logCopy, err error) {
+	log, open := b.engine.Log(engine.LogID(s.log))
+	for _, disk := range b.disks() {
+		if disk.Err != nil {
+			if store, isEngine := b.engine.(*engine.Engine); isEngine && slices.Contains(store.LogsOn(disk.Index), engine.LogID(s.log)) {
+				return nil, disk.Err
+			}
+			continue
+		}
+		path := b.logDirectory(disk.Index, s.log.String())
+		if _, err := os.Stat(path); err == nil || open && log.Disk() == disk.Index {
+			copies = append(copies, logCopy{s.log, disk.Index, path})
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	if len(copies) == 0 && len(b.disks()) > 1 {
+		copies = slices.DeleteFunc(slices.Clone(s.moves()), func(c logCopy) bool { return c.log != s.log })
+	}
+	return copies, nil
+}
+
+// interruptedMoves returns the directories of moves between disks that hold a whole log.
+func (b *Broker) interruptedMoves() (moves []logCopy) {
+	for _, disk := range b.disks() {
+		if disk.Err != nil {
+			continue
+		}
+		entries, _ := os.ReadDir(disk.Directory) // the engine could not remove anything there either
+		for _, entry := range entries {
+			if name, ok := segment.ParseMoveName(entry.Name()); ok && name.State != segment.MoveStale {
+				path := filepath.Join(disk.Directory, entry.Name())
+				if _, err := os.Stat(filepath.Join(path, segment.ManifestName)); err == nil {
+					moves = append(moves, logCopy{name.LogID, disk.Index, path})
+				}
+			}
+		}
+	}
+	return moves
+}
+
+// listHeld returns the held logs in the order of their ids.
+func (g *removalGuard) listHeld() []salvage.Held {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.SortedFunc(maps.Values(g.held), func(a, b salvage.Held) int { return strings.Compare(a.Log.String(), b.Log.String()) })
+}
+
+// dropHeld deletes a held log with its records. It reports false if id names none.
+func (g *removalGuard) dropHeld(id string) (found bool, err error) {
+	held := g.listHeld()
+	at := slices.IndexFunc(held, func(h salvage.Held) bool { return h.Log.String() == id })
+	if at < 0 {
+		return false, nil
+	}
+	b, log := g.broker, held[at].Log
+	if err := b.removeLog(b.closing, engine.LogID(log)); err != nil {
+		return true, err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.held, log)
+	b.reconciler.remover.wakeUp()
+	return true, nil
+}

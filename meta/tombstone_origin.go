@@ -1,0 +1,108 @@
+package meta
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// deletedTopicsMax is how many deleted topics an image remembers.
+const deletedTopicsMax = 16384
+
+// LogOrigin says where a log with a tombstone came from, so that its broker can tell whether it may hold records that
+// exist nowhere else. The zero value is unknown.
+type LogOrigin struct {
+	Topic    TopicID
+	Standing Standing
+}
+
+// Standing is what a log was to its partition when it got its tombstone. The numbers are stored.
+type Standing uint8
+
+// The standings of a LogOrigin.
+const (
+	StandingInSync   Standing = iota
+	StandingBehind            // outside the ISR
+	StandingDisputed          // outside the ISR, and in a dispute or not compared with the leader
+	StandingReplaced          // the ReplicaLog.Previous of a refill
+)
+
+// Partition returns the name of the log's topic and its partition, or -1 if the label is malformed.
+func (t *Tombstone) Partition() (topic string, partition int32) {
+	at := strings.LastIndexByte(t.Label, '-')
+	number, err := strconv.ParseInt(t.Label[at+1:], 10, 32)
+	if at < 0 || err != nil {
+		return t.Label, -1
+	}
+	return t.Label[:at], int32(number)
+}
+
+// OriginOf finds the log of a later image's tombstone in this image.
+func (i *Image) OriginOf(t *Tombstone) (origin LogOrigin, found bool) {
+	name, number := t.Partition()
+	topic, ok := i.Topic(name)
+	if !ok {
+		return origin, false
+	}
+	p, ok := topic.Partition(number)
+	if !ok {
+		return origin, false
+	}
+	broker := t.Brokers[0] // in a cluster, each replica has a log id of its own
+	switch log, _ := p.Log(broker); {
+	case log.Previous == t.LogID:
+		origin.Standing = StandingReplaced
+	case log.ID != t.LogID:
+		return origin, false
+	case slices.Contains(p.ISR, broker):
+		origin.Standing = StandingInSync
+	case slices.Contains(p.Uncompared, broker) || slices.ContainsFunc(p.Disputes, func(d Dispute) bool { return d.Broker == broker }):
+		origin.Standing = StandingDisputed
+	default:
+		origin.Standing = StandingBehind
+	}
+	origin.Topic = topic.ID
+	return origin, true
+}
+
+// DeletedTopics returns the topics that were deleted last, oldest first. Unlike a topic's absence, this proves a
+// deletion: restored metadata also lacks topics. It is empty below FeatureSalvage. The slice must not be changed.
+func (i *Image) DeletedTopics() []TopicID { return i.deletedTopics }
+
+// recordOrigins completes the tombstones that the command has added, and remembers the topics that it has deleted.
+func (c *change) recordOrigins(before *Image) {
+	if len(c.next.tombstones) <= len(before.tombstones) || !before.Clustered() || !before.Finalized(FeatureSalvage) {
+		return
+	}
+	for _, t := range c.next.tombstones {
+		if t.Origin == (LogOrigin{}) && !before.Tombstoned(t.LogID) { // so no other image has t
+			t.Origin, _ = before.OriginOf(t)
+		}
+	}
+	if len(c.delta.TopicsDeleted) > 0 {
+		deleted := slices.Clone(before.deletedTopics)
+		for _, topic := range c.delta.TopicsDeleted {
+			deleted = append(deleted, topic.ID)
+		}
+		c.next.deletedTopics = deleted[max(len(deleted)-deletedTopicsMax, 0):]
+	}
+}
+
+func hasOrigins(image *Image) bool {
+	return len(image.deletedTopics) > 0 || slices.ContainsFunc(image.tombstones, func(t *Tombstone) bool { return t.Origin != LogOrigin{} })
+}
+
+func encodeOrigins(e *encoder, image *Image) {
+	encodeList(e, image.deletedTopics, e.topicID)
+	for _, t := range image.tombstones {
+		e.topicID(t.Origin.Topic)
+		e.unsigned(uint64(t.Origin.Standing))
+	}
+}
+
+func decodeOrigins(d *decoder, image *Image) {
+	image.deletedTopics = decodeList(d, d.topicID)
+	for _, t := range image.tombstones {
+		t.Origin = LogOrigin{Topic: d.topicID(), Standing: Standing(d.enum("standing", uint64(StandingReplaced)))}
+	}
+}
