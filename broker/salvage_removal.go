@@ -219,7 +219,11 @@ func (b *Broker) copiesOf(s *suspect) (copies []logCopy, err error) {
 			continue
 		}
 		path := b.logDirectory(disk.Index, s.log.String())
-		if _, err := os.Stat(path); err == nil || open && log.Disk() == disk.Index {
+		_, err := os.Stat(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			_, err = os.Stat(path + salvage.SpillSuffix)
+		}
+		if err == nil || open && log.Disk() == disk.Index {
 			copies = append(copies, logCopy{s.log, disk.Index, path})
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -39,6 +40,8 @@ type Store struct {
 	Spills []meta.LogID
 	// Deleted are directories of deleted logs whose files go.
 	Deleted []string
+	// Salvage are the directories of records that were set aside.
+	Salvage []string
 	// Moves are directories of moves between disks.
 	Moves []segment.MoveName
 	// Placement: there is a placement table.
@@ -75,6 +78,8 @@ func (s *Store) sort(name string, directory bool) {
 		s.LogIDs = append(s.LogIDs, id)
 	case directory && strings.HasSuffix(name, deletedSuffix):
 		s.Deleted = append(s.Deleted, name)
+	case directory && salvage.Owns(name):
+		s.Salvage = append(s.Salvage, name)
 	case directory:
 		s.Strangers = append(s.Strangers, name)
 	case isSpill && isSpillOfLog:

@@ -26,6 +26,7 @@ type storeReport struct {
 	Journals  []ringReport `json:"journals"`
 	Spills    []string     `json:"spills,omitempty"`
 	Deleted   []string     `json:"deleted,omitempty"`
+	Salvage   []string     `json:"salvage,omitempty"`
 	Unknown   []string     `json:"unknown,omitempty"` // names that the engine does not give
 }
 
@@ -122,6 +123,9 @@ func (report *storeReport) add(disk dump.Disk) error {
 	for _, name := range disk.Store.Deleted {
 		report.Deleted = append(report.Deleted, filepath.Join(disk.Path, name))
 	}
+	for _, name := range disk.Store.Salvage {
+		report.Salvage = append(report.Salvage, filepath.Join(disk.Path, name))
+	}
 	for _, name := range disk.Store.Strangers {
 		report.Unknown = append(report.Unknown, filepath.Join(disk.Path, name))
 	}
@@ -171,6 +175,9 @@ func (d *dumper) printStore(report *storeReport) {
 	}
 	for _, id := range report.Spills {
 		fmt.Fprintf(d.output, "%s.spill: journal entries saved from a failed log\n", id)
+	}
+	for _, name := range report.Salvage {
+		fmt.Fprintf(d.output, "%s: salvage; dump its *.log files to see the records\n", name)
 	}
 	for _, name := range report.Unknown {
 		fmt.Fprintf(d.output, "%s: unrecognized file name\n", name)

@@ -22,11 +22,12 @@ type OpenLog struct {
 }
 
 // Source reads a log that nothing is appended to. It reads the segment files itself where the engine cannot, so it also
-// finds the records after corruption or a missing segment, and those of a log without a manifest.
+// finds the records after corruption or a missing segment, and those of a log without a manifest or a directory.
 type Source struct {
 	directory string
 	open      *OpenLog
 	segments  []sourceSegment
+	spilled   []record.Batch
 	// Offsets below start were deleted, and those from limit on do not belong to the log. It had all those below end.
 	start, end, limit int64
 }
@@ -43,7 +44,11 @@ type sourceSegment struct {
 func NewSource(directory string, open *OpenLog) (*Source, error) {
 	s := &Source{directory: directory, open: open, limit: math.MaxInt64}
 	if directory != "" {
-		if err := s.findSegments(); err != nil {
+		generation, err := s.findSegments()
+		if err == nil {
+			s.spilled, err = readSpill(directory+SpillSuffix, generation)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -57,17 +62,18 @@ func NewSource(directory string, open *OpenLog) (*Source, error) {
 	return s, nil
 }
 
-func (s *Source) findSegments() error {
+// findSegments returns the generation of the log, or 0 without a manifest.
+func (s *Source) findSegments() (generation uint64, err error) {
 	var manifest *segment.Manifest
 	content, err := os.ReadFile(filepath.Join(s.directory, segment.ManifestName))
 	if err == nil {
 		manifest, err = segment.DecodeManifest(content)
 	}
 	if errors.Is(err, segment.ErrNewerFormat) {
-		return err
+		return 0, err
 	} else if err != nil {
 		s.segments, err = listSegments(s.directory)
-		return err
+		return 0, err
 	}
 	if s.start = manifest.Start; manifest.State == segment.Cutting {
 		s.limit = manifest.Cut
@@ -79,7 +85,7 @@ func (s *Source) findSegments() error {
 		}
 		s.segments, s.end = append(s.segments, found), summary.BaseOffset
 	}
-	return nil
+	return manifest.Gen, nil
 }
 
 // listSegments returns the segment files in a directory, which may be missing, in offset order.
@@ -109,6 +115,15 @@ func (s *Source) each(ctx context.Context, from, to int64, visit func(record.Bat
 		}
 		return context.Cause(ctx)
 	}
+	spilled := s.spilled
+	takeSpilled := func(below int64) error {
+		for ; len(spilled) > 0 && spilled[0].LastOffset() < below; spilled = spilled[1:] {
+			if err := take(spilled[0]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 	askEngine := func() error {
 		for s.open != nil && next < min(to, s.open.State.Next) {
 			before := next
@@ -132,10 +147,18 @@ func (s *Source) each(ctx context.Context, from, to int64, visit func(record.Bat
 		if next >= limit || f.base >= limit {
 			continue
 		}
-		err := scanFile(filepath.Join(s.directory, f.name), place{Offset: f.base}, limit, func(batch record.Batch, _ int64) error { return take(batch) })
+		err := scanFile(filepath.Join(s.directory, f.name), place{Offset: f.base}, limit, func(batch record.Batch, _ int64) error {
+			if err := takeSpilled(batch.BaseOffset()); err != nil {
+				return err
+			}
+			return take(batch)
+		})
 		if err != nil {
 			return err
 		}
+	}
+	if err := takeSpilled(math.MaxInt64); err != nil {
+		return err
 	}
 	if s.open != nil {
 		next = max(next, s.open.State.TailStart)
