@@ -19,7 +19,8 @@ func TestTombstoneOrigins(t *testing.T) {
 			}
 		}
 		expect(1, StandingReplaced)
-		s.accepts(s.report(0, LogMade), s.report(1, LogLost), s.report(1, LogMade))
+		s.accepts(s.report(0, LogMade), s.report(1, LogLost))
+		s.accepts(s.report(1, LogMade))
 		s.accepts(s.alter(0, 1, 2))
 		expect(2, StandingBehind)
 		s.accepts(s.fence(2), s.reassign(0, 1))
