@@ -19,8 +19,11 @@ import (
 	"ringlog/meta"
 )
 
-// errNotCompared postpones the removal of a log until its partition's leader responds.
-var errNotCompared = errors.New("broker: the log has not been compared with the leader's yet")
+var (
+	// errNotCompared postpones the removal of a log until its partition's leader responds.
+	errNotCompared   = errors.New("broker: the log has not been compared with the leader's yet")
+	errLeaderDamaged = errors.New("the leader has corrupt records, and this log may have the only intact copy; read it with ringlog dump LOG-ID --records --live")
+)
 
 // removalGuard keeps the remover from destroying records that exist nowhere else. A log also gets a tombstone when it
 // is replaced or reassigned, and what the partition's leader lacks of such a log is set aside first.
@@ -38,7 +41,7 @@ type suspect struct {
 	log       meta.LogID
 	topic     *meta.Topic
 	partition *meta.Partition
-	standing  meta.Standing
+	origin    meta.LogOrigin
 	// leader is nil if it has not responded.
 	leader *replication.LogSummary
 	// moves lists the directories of interrupted moves between disks.
@@ -113,7 +116,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 		if !ok {
 			continue
 		}
-		suspects[i] = &suspect{log: t.LogID, topic: topic, partition: p, standing: origin.Standing, moves: moves}
+		suspects[i] = &suspect{log: t.LogID, topic: topic, partition: p, origin: origin, moves: moves}
 		if item := (replication.SurveyItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch}); p.Leader != meta.NoLeader {
 			asked[item], items, leaders = append(asked[item], suspects[i]), append(items, item), append(leaders, p.Leader)
 		}
@@ -153,7 +156,9 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 
 func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
 	b := g.broker
-	if s.standing == meta.StandingInSync {
+	// A refill is complete, so only a replica that has left can have the last copy of what is corrupt at the leader.
+	damaged := s.leader != nil && s.leader.Unreadable > 0 && !b.hosts(s.partition)
+	if s.origin.Standing == meta.StandingInSync && !damaged {
 		return nil
 	}
 	copies, err := b.copiesOf(s)
@@ -162,6 +167,9 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 	}
 	if s.leader == nil {
 		return errNotCompared
+	}
+	if damaged {
+		return errLeaderDamaged
 	}
 	for _, c := range copies {
 		var open *salvage.OpenLog
@@ -172,7 +180,7 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err != nil {
 			return err
 		}
-		d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End})
+		d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
 		if err != nil {
 			return err
 		}
@@ -199,8 +207,8 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 		Reason: salvage.ReasonRemovedReplica, Accepted: p.AcceptedLossOf(d.LastEpoch),
 	}
 	mayBeCommitted := committed || p.MayLackRecordsOf(d.LastEpoch)
-	if s.standing != meta.StandingReplaced {
-		return r, mayBeCommitted || s.standing == meta.StandingDisputed
+	if s.origin.Standing != meta.StandingReplaced {
+		return r, mayBeCommitted || s.origin.Standing == meta.StandingDisputed
 	}
 	if r.Reason = salvage.ReasonRefill; !mayBeCommitted && image.Finalized(meta.FeatureSalvage) {
 		r.Reason, r.Accepted = salvage.ReasonUncommitted, true

@@ -14,6 +14,8 @@ const deletedTopicsMax = 16384
 type LogOrigin struct {
 	Topic    TopicID
 	Standing Standing
+	// Since is that of the replica's Review, or 0.
+	Since int32
 }
 
 // Standing is what a log was to its partition when it got its tombstone. The numbers are stored.
@@ -49,6 +51,7 @@ func (i *Image) OriginOf(t *Tombstone) (origin LogOrigin, found bool) {
 		return origin, false
 	}
 	broker := t.Brokers[0] // in a cluster, each replica has a log id of its own
+	review, reviewed := p.Review(broker)
 	switch log, _ := p.Log(broker); {
 	case log.Previous == t.LogID:
 		origin.Standing = StandingReplaced
@@ -56,8 +59,8 @@ func (i *Image) OriginOf(t *Tombstone) (origin LogOrigin, found bool) {
 		return origin, false
 	case slices.Contains(p.ISR, broker):
 		origin.Standing = StandingInSync
-	case slices.Contains(p.Uncompared, broker) || slices.ContainsFunc(p.Disputes, func(d Dispute) bool { return d.Broker == broker }):
-		origin.Standing = StandingDisputed
+	case reviewed || slices.Contains(p.Uncompared, broker) || slices.ContainsFunc(p.Disputes, func(d Dispute) bool { return d.Broker == broker }):
+		origin.Standing, origin.Since = StandingDisputed, review.Since
 	default:
 		origin.Standing = StandingBehind
 	}
@@ -97,12 +100,13 @@ func encodeOrigins(e *encoder, image *Image) {
 	for _, t := range image.tombstones {
 		e.topicID(t.Origin.Topic)
 		e.unsigned(uint64(t.Origin.Standing))
+		e.signed(int64(t.Origin.Since))
 	}
 }
 
 func decodeOrigins(d *decoder, image *Image) {
 	image.deletedTopics = decodeList(d, d.topicID)
 	for _, t := range image.tombstones {
-		t.Origin = LogOrigin{Topic: d.topicID(), Standing: Standing(d.enum("standing", uint64(StandingReplaced)))}
+		t.Origin = LogOrigin{Topic: d.topicID(), Standing: Standing(d.enum("standing", uint64(StandingReplaced))), Since: d.int32()}
 	}
 }

@@ -15,7 +15,7 @@ func TestTombstoneOrigins(t *testing.T) {
 		expect := func(broker int32, standing Standing) {
 			log, _ := s.partition().Log(broker)
 			if want[log.ID] = (LogOrigin{}); level.Has(FeatureSalvage) {
-				want[log.ID] = LogOrigin{id, standing}
+				want[log.ID] = LogOrigin{Topic: id, Standing: standing}
 			}
 		}
 		expect(1, StandingReplaced)
@@ -45,7 +45,7 @@ func TestTombstoneOrigins(t *testing.T) {
 func TestOriginsFixture(t *testing.T) {
 	image := applyAll(t, NewImage(), FormatCluster{ClusterID: "c"}, RaiseLevel{Level: FeatureSalvage.Level()})
 	image.deletedTopics = []TopicID{{7}}
-	image.tombstones = []*Tombstone{{LogID: LogID{1}, Label: "a-b-0", Brokers: []int32{3}, Origin: LogOrigin{TopicID{8}, StandingReplaced}}}
+	image.tombstones = []*Tombstone{{LogID: LogID{1}, Label: "a-b-0", Brokers: []int32{3}, Origin: LogOrigin{TopicID{8}, StandingDisputed, 5}}}
 	got := fmt.Sprintf("%x\n", AppendImage(nil, image))
 	if want, err := os.ReadFile("testdata/origins-8.hex"); err != nil || got != string(want) {
 		t.Errorf("the stored format changed (%v):\n%s", err, got)

@@ -170,6 +170,8 @@ func (s *Source) each(ctx context.Context, from, to int64, visit func(record.Bat
 type History struct {
 	Epochs     engine.Epochs
 	Start, End int64
+	// ReusedFrom, if positive, is the first leader epoch that may have been issued twice, and so identifies no records.
+	ReusedFrom int32
 }
 
 // accountsFor reports whether the log has the offset under that leader epoch, or has deleted it.
@@ -179,7 +181,7 @@ func (h History) accountsFor(offset int64, epoch int32) bool {
 	}
 	for _, e := range slices.Backward(h.Epochs) {
 		if e.Start <= offset {
-			return e.Epoch == epoch
+			return e.Epoch == epoch && (h.ReusedFrom <= 0 || epoch < h.ReusedFrom)
 		}
 	}
 	return false

@@ -303,14 +303,15 @@ func TestDiverges(t *testing.T) {
 		history   History
 		from      int64 // -1 is none
 	}{
-		{"equal", "11 11 33", History{epochs, 0, 6}, -1},
-		{"prefix", "11 1", History{epochs, 0, 6}, -1},
-		{"longer", "11 11 333", History{epochs, 0, 6}, 6},
-		{"other epoch", "11 12 22", History{epochs, 0, 9}, 3},
-		{"same epoch for longer", "11 11 11", History{epochs, 0, 9}, 4},
+		{"equal", "11 11 33", History{epochs, 0, 6, 0}, -1},
+		{"prefix", "11 1", History{epochs, 0, 6, 0}, -1},
+		{"longer", "11 11 333", History{epochs, 0, 6, 0}, 6},
+		{"other epoch", "11 12 22", History{epochs, 0, 9, 0}, 3},
+		{"same epoch for longer", "11 11 11", History{epochs, 0, 9, 0}, 4},
+		{"reused epoch", "11 11 33", History{epochs, 0, 6, 3}, 4},
 		{"empty successor", "11 11", History{}, 0},
-		{"deleted by retention", "11 22", History{epochs[1:], 4, 9}, -1},
-		{"partly deleted", "11 22 22", History{epochs[1:], 5, 9}, 5},
+		{"deleted by retention", "11 22", History{epochs[1:], 4, 9, 0}, -1},
+		{"partly deleted", "11 22 22", History{epochs[1:], 5, 9, 0}, 5},
 	} {
 		d, found, err := r.newLog(1, c.log).source().Diverges(t.Context(), c.history)
 		if err != nil || found != (c.from >= 0) || found && d.From != c.from {
@@ -320,7 +321,7 @@ func TestDiverges(t *testing.T) {
 	for _, at := range []int{inBaseOffset, inEpoch, inRecords} { // the usual reason for a refill
 		l := r.newLog(1, "1111")
 		l.corrupt(l.directory, 0, 2, at)
-		if d, found, err := l.source().Diverges(t.Context(), History{epochs, 0, 6}); found || err != nil {
+		if d, found, err := l.source().Diverges(t.Context(), History{epochs, 0, 6, 0}); found || err != nil {
 			t.Errorf("corruption at byte %d: %+v, %v", at, d, err)
 		}
 	}
