@@ -219,9 +219,7 @@ func recordToJSON(label string, batch record.Batch, r *record.Record) jsonRecord
 	line.Value, line.ValueBase64 = splitText(r.Value)
 	headers := r.Headers()
 	for header, ok := headers.Next(); ok; header, ok = headers.Next() {
-		h := jsonHeader{Name: string(header.Key)}
-		h.Value, h.ValueBase64 = splitText(header.Value)
-		line.Headers = append(line.Headers, h)
+		line.Headers = append(line.Headers, headerToJSON(header.Key, header.Value))
 	}
 	return line
 }

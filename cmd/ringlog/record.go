@@ -31,6 +31,7 @@ type jsonRecord struct {
 
 type jsonHeader struct {
 	Name        string  `json:"name"`
+	NameBase64  []byte  `json:"name_base64,omitempty"` // replaces Name, which JSON cannot hold exactly
 	Value       *string `json:"value"`
 	ValueBase64 []byte  `json:"value_base64,omitempty"`
 }
@@ -48,11 +49,16 @@ func toJSON(record *kgo.Record) jsonRecord {
 	line.Key, line.KeyBase64 = splitText(record.Key)
 	line.Value, line.ValueBase64 = splitText(record.Value)
 	for _, header := range record.Headers {
-		h := jsonHeader{Name: header.Key}
-		h.Value, h.ValueBase64 = splitText(header.Value)
-		line.Headers = append(line.Headers, h)
+		line.Headers = append(line.Headers, headerToJSON([]byte(header.Key), header.Value))
 	}
 	return line
+}
+
+func headerToJSON(name, value []byte) jsonHeader {
+	h := jsonHeader{Name: string(name)}
+	_, h.NameBase64 = splitText(name)
+	h.Value, h.ValueBase64 = splitText(value)
+	return h
 }
 
 // isText says whether a line of JSON is what it seems: the decoder puts U+FFFD in the place of bytes that are no UTF-8, and of half a pair of

@@ -224,7 +224,7 @@ func (h *jsonHeaders) UnmarshalJSON(data []byte) (err error) {
 				return err
 			}
 			err = cmp.Or(err, checkRepeatedFields(object))
-			add(cmp.Or(header.Name, header.Key), (*string)(header.Value), header.ValueBase64)
+			add(cmp.Or(string(header.NameBase64), header.Name, header.Key), (*string)(header.Value), header.ValueBase64)
 		}
 	}
 	return err

@@ -47,6 +47,9 @@ var answerBytes = map[kmsg.Key]func(c *call) int64{
 	kmsg.DescribeLogDirs: func(c *call) int64 {
 		return int64(c.session.protocol.broker.Image().PartitionCount()) * logDirAnswerBytes
 	},
+	kmsg.DescribeProducers: func(c *call) int64 {
+		return salvageResponseBytes(&c.body.(*kmsg.DescribeProducersRequest).UnknownTags)
+	},
 	kmsg.ListConfigResources: func(c *call) int64 {
 		return int64(c.session.protocol.broker.Image().TopicCount()) * resourceAnswerBytes
 	},

@@ -19,6 +19,7 @@ import (
 )
 
 func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsRequest, answer *kmsg.DeleteRecordsResponse) {
+	serveSalvageTag(c, &asked.UnknownTags, &answer.UnknownTags, true)
 	ctx, cancel := within(ctx, asked.TimeoutMillis)
 	defer cancel()
 	last := make(map[broker.PartitionName]*kmsg.DeleteRecordsRequestTopicPartition) // of duplicates the last applies

@@ -17,6 +17,7 @@ import (
 )
 
 func describeProducers(ctx context.Context, c *call, asked *kmsg.DescribeProducersRequest, answer *kmsg.DescribeProducersResponse) {
+	serveSalvageTag(c, &asked.UnknownTags, &answer.UnknownTags, false)
 	seen := make(map[broker.PartitionName]bool)
 	for i := range asked.Topics {
 		described := kmsg.NewDescribeProducersResponseTopic()

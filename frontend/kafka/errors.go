@@ -13,6 +13,7 @@ import (
 	"ringlog/group"
 	"ringlog/internal/base/share"
 	"ringlog/internal/gateway/mutation"
+	"ringlog/internal/salvage"
 	"ringlog/internal/security"
 	"ringlog/internal/txn"
 	"ringlog/meta"
@@ -154,6 +155,8 @@ var codes = []struct {
 	{broker.ErrUnreadable, kerr.KafkaStorageError},
 	{broker.ErrUnknownLogDir, kerr.LogDirNotFound},
 	{broker.ErrNoReplica, kerr.ReplicaNotAvailable},
+	{salvage.ErrNotFound, kerr.ResourceNotFound},
+	{salvage.ErrUnavailable, kerr.KafkaStorageError},
 	{meta.ErrStaleRemoteLog, kerr.NotLeaderForPartition},
 
 	// Fetch and offsets.
