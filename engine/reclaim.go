@@ -1,6 +1,10 @@
 package engine
 
-import "slices"
+import (
+	"slices"
+
+	"ringlog/engine/plan"
+)
 
 // Reclaimer owns files next to the logs that it gives up so that no append is rejected for lack of space.
 // Disks are indexes into Options.Disks.
@@ -22,26 +26,32 @@ func (e *Engine) FreeBytesMin(disk int) (bytes int64) {
 	return bytes
 }
 
-// reclaim asks for bytes above the free-space minimum, from all disks on the shard's file system. It reports whether
-// another attempt may succeed.
-func (w *watermark) reclaim(j *job, bytes int64) bool {
-	e, own := w.shard.engine, w.shard.volume
-	r := e.reclaimer.Load()
+// reclaimMargin is what reclaim asks for beyond an append, so that the next ones find space too.
+const reclaimMargin = 4 * plan.PrepareStepMin
+
+// reclaim asks for the space of an append from all disks on the shard's file system, after even the smallest
+// reservation has failed. It reports whether another attempt may succeed.
+func (s *shard) reclaim(j *job, bytes int64) bool {
+	r := s.engine.reclaimer.Load()
 	if r == nil {
 		return false
 	}
-	volumes := slices.DeleteFunc(slices.Clone(e.volumes), func(v *volume) bool {
-		return v.syncFailed != own.syncFailed || v.err() != nil || !(*r).Reclaimable(v.index)
+	volumes := slices.DeleteFunc(slices.Clone(s.engine.volumes), func(v *volume) bool {
+		return v.syncFailed != s.volume.syncFailed || v.err() != nil || !(*r).Reclaimable(v.index)
 	})
 	if len(volumes) == 0 {
 		return false
 	}
-	free := w.min + w.taken + bytes
+	free := s.space.min + s.space.taken + s.reserve.want() + bytes + reclaimMargin
 	err := j.offload(func() error {
 		for _, v := range volumes {
 			(*r).Reclaim(v.index, free)
 		}
 		return nil
 	})
-	return err == nil && (!w.enabled() || !isClosed(w.look(j)))
+	if err == nil && s.reserve.full { // no log gets space until it is back
+		s.reserve.keep()
+		err = j.until(func() bool { return !s.reserve.making })
+	}
+	return err == nil && (!s.space.enabled() || !isClosed(s.space.look(j)))
 }

@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"syscall"
 	"testing"
+	"time"
 
+	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 )
 
@@ -39,3 +42,19 @@ func TestSpaceIsReclaimedBeforeAnAppendIsRejected(t *testing.T) {
 		r.close()
 	}
 }
+
+func TestReclaimedSpaceRestoresTheReserve(t *testing.T) {
+	r, d := crashRig(t, LogConfig{}, nil)
+	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: syscall.ENOSPC})
+	r.pass(time.Second)
+	r.step.shards[0].reserve.bytes, r.step.shards[0].reserve.full = 0, true
+	r.step.SetReclaimer(faultClearer{d})
+	r.fill(3, 100<<10)
+	r.close()
+}
+
+type faultClearer struct{ *crash.Disk }
+
+func (faultClearer) Reclaimable(int) bool { return true }
+
+func (c faultClearer) Reclaim(int, int64) { c.ClearFaults() }

@@ -149,6 +149,7 @@ func (l *Log) runPrepare(j *job) error {
 		}
 		defer s.firstSteps.release(s)
 	}
+	reclaimed := false
 	small := false // the step is to be as small as can be: a larger one found no space
 	for l.usable() == nil {
 		if !l.active.isOpen {
@@ -187,18 +188,22 @@ func (l *Log) runPrepare(j *job) error {
 				continue
 			}
 		}
-		if err := l.shard.reserve.refuse(); err != nil {
-			return err
-		}
-		l.space.stepAt = l.shard.now
-		if err := l.reserveSpace(j, active, space); err != nil {
-			if isFull(err) && !small {
+		err := l.shard.reserve.refuse()
+		if err == nil {
+			l.space.stepAt = l.shard.now
+			if err = l.reserveSpace(j, active, space); isFull(err) && !small {
 				small = true
+				continue
+			}
+		}
+		if err != nil {
+			if isFull(err) && !reclaimed && l.shard.reclaim(j, l.space.needBytes) {
+				reclaimed = true
 				continue
 			}
 			return err
 		}
-		l.space.needBytes, l.space.needsRoll = 0, false
+		l.space.needBytes, l.space.needsRoll, reclaimed = 0, false, false
 		l.retryWaiting()
 	}
 	return nil
@@ -294,10 +299,6 @@ func extend(j *job, f *segmentFile, to int64) error {
 	defer j.shard.space.give(bytes)
 	op := disk.Operation{Kind: disk.Preallocate, File: f.file, Offset: f.prepared, Length: to - f.prepared}
 	err := j.do(&op)
-	if isFull(err) && j.shard.space.reclaim(j, bytes) {
-		op = disk.Operation{Kind: disk.Preallocate, File: f.file, Offset: op.Offset, Length: op.Length}
-		err = j.do(&op)
-	}
 	if err == nil && j.shard.options.Prewrite {
 		err = prewrite(j, f, to)
 	}

@@ -139,9 +139,6 @@ func (w *watermark) takeOf(j *job, bytes, divisor int64) error {
 	if err := w.refresh(j); isClosed(err) {
 		return err
 	}
-	if divisor == 1 && w.known && w.free-bytes < w.min {
-		w.reclaim(j, bytes)
-	}
 	if kept := w.min / divisor; w.known && w.free-bytes < kept {
 		w.judge()
 		return fmt.Errorf("%d bytes of %s are free, %d of them are kept: %w", max(w.free, 0), w.shard.options.Directory, kept, errWatermark)
