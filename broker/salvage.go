@@ -102,19 +102,7 @@ func (s *salvager) setAside(log *engine.Log, request salvage.Request, done func(
 		if err == nil {
 			id, err = s.store.Add(b.closing, disk, request, source)
 		}
-		done(func() { s.withdraw(id) }, err)
-	})
-}
-
-// withdraw drops an entry whose records have stayed in their log.
-func (s *salvager) withdraw(id string) {
-	if id == "" {
-		return
-	}
-	s.running.Go(func() {
-		if err := s.store.Drop(id); err == nil {
-			s.broker.log.Info("salvage dropped: the leader changed and the log keeps its records", "id", id)
-		}
+		done(func() { s.running.Go(func() { s.store.Withdraw(id) }) }, err)
 	})
 }
 

@@ -83,17 +83,20 @@ func (s *Store) publish(h *header, staged string) (id string, err error) {
 	if h.From == h.To {
 		return "", nil
 	}
+	d.publishing.Lock()
+	defer d.publishing.Unlock()
 	for _, other := range s.list() {
 		if other.ID != h.ID && !other.contains(h) {
 			continue
 		}
 		_, err := s.find(other.ID)
-		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && other.intact()) {
+		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && other.intact()) && s.pin(other.ID) {
 			// A process that was killed may have renamed it without an fsync.
 			return "", syncDirectory(filepath.Dir(other.Directory))
 		}
 		if err == nil && other.ID == h.ID {
-			if err := s.Drop(other.ID); err != nil {
+			h.pinned = true
+			if err := s.Drop(other.ID); err != nil && !errors.Is(err, ErrNotFound) {
 				return "", err
 			}
 		}
@@ -134,9 +137,29 @@ func (s *Store) finishAdd(h *header) {
 	s.options.Logger.Warn("records set aside as salvage", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
 		"records", h.Records, "bytes", h.Bytes, "reason", h.Reason, "accepted", h.Accepted, "remedy", "run ringlog salvage list")
 	for _, other := range s.list() {
-		if other.ID != h.ID && !other.evicted() && h.contains(other) {
+		if other.ID != h.ID && !other.evicted() && h.contains(other) && s.pin(h.ID) {
 			s.logFailure(s.Drop(other.ID))
 		}
 	}
 	s.evictBySize()
+}
+
+// pin keeps Withdraw from dropping an entry that another Add relies on. It reports whether the entry still exists.
+func (s *Store) pin(id string) bool {
+	return s.change(id, func(h *header) error {
+		h.pinned = true
+		s.put(h)
+		return nil
+	}) == nil
+}
+
+// Withdraw drops an entry that Add has returned, because its log keeps the records after all.
+func (s *Store) Withdraw(id string) {
+	s.logFailure(s.change(id, func(h *header) error {
+		if h.pinned {
+			return nil
+		}
+		s.options.Logger.Info("salvage withdrawn: the leader changed and the log keeps its records", "id", id, "topic", h.Topic, "partition", h.Partition)
+		return s.remove(h)
+	}))
 }

@@ -39,7 +39,8 @@ type header struct {
 	// Uncommitted lists the aborted and open transactions, ordered by producer and offset.
 	Uncommitted []transaction `json:"uncommitted,omitempty"`
 
-	disk int
+	disk   int
+	pinned bool // see Store.pin
 }
 
 type indexEntry struct {

@@ -61,6 +61,8 @@ type storeDisk struct {
 	listed    bool // NewStore could read it
 	// changing is held while a published directory changes. One lock per disk keeps a hung disk from stopping the others.
 	changing sync.Mutex
+	// publishing is held from the search for a duplicate until the entry is listed. It is taken before changing.
+	publishing sync.Mutex
 	// slots bounds the directories that are being filled. staging lists them, under Store.mu.
 	slots   chan struct{}
 	staging []*staging

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/engine/journal"
 	"ringlog/engine/segment"
 	"ringlog/meta"
 	"ringlog/record"
@@ -224,6 +225,39 @@ func TestRepeatAfterACrashMakesNoDuplicate(t *testing.T) {
 	r.equal("directories", len(r.names(0)), 1)
 	r.newLog(1, "11222").add(2)
 	r.equal("other records at the same offsets", r.state(), "1 1")
+}
+
+func TestWithdrawSparesWhatAnotherAddReliesOn(t *testing.T) {
+	r := newRig(t)
+	l := r.newLog(1, "111")
+	r.Withdraw(l.add(1))
+	r.equal("after a withdrawal", r.state(), "")
+	id := l.add(1)
+	r.Withdraw(l.add(2))
+	r.Withdraw(id)
+	r.equal("after a repeat", r.content(id), "1 2")
+	id = l.add(0)
+	r.Withdraw(id)
+	r.equal("after it has replaced an entry", r.content(id), "0 1 2")
+}
+
+func TestSpillFillsWhatTheSegmentsLack(t *testing.T) {
+	r := newRig(t)
+	l := r.newLog(1, "11 11 11 11")
+	var spill []byte
+	for _, e := range []struct{ generation, offset int64 }{{0, 7}, {1, 2}, {1, 3}, {1, 6}, {0, 7}} {
+		var b journal.Builder
+		b.Begin(make([]byte, 2*blockBytes))
+		b.Entry(journal.Entry{LogID: l.id, Gen: uint64(e.generation), PreviousEnd: e.offset, FirstOffset: e.offset, LastOffset: e.offset, Epoch: 1})
+		b.Append(l.batches[e.offset])
+		spill = append(spill, b.Finish(journal.Header{Store: [16]byte{1}, Run: 1, Sequence: 1, From: 1})...)
+	}
+	spill[blockBytes+20] ^= 1
+	r.check(os.WriteFile(l.directory+SpillSuffix, spill, 0o644))
+	r.check(errors.Join(os.Remove(segmentPath(l.directory, 2)), os.Remove(segmentPath(l.directory, 6))))
+	r.equal("content", r.content(l.add(0)), "0 1 [2,3) 3 4 5 6")
+	r.check(os.RemoveAll(l.directory))
+	r.equal("without a directory", r.content(l.add(3)), "3 [4,6) 6")
 }
 
 func TestTransactionOutcomes(t *testing.T) {

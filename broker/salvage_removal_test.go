@@ -1,0 +1,78 @@
+package broker_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/meta"
+)
+
+func (c *clusterRig) reassignOrders(replicas ...int32) {
+	c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: c.nodes[3].topic("orders").ID, Replicas: replicas}}})
+}
+
+// expectHeld checks how many logs have a tombstone, and how many of them brokers 1 and 2 report as held.
+func (c *clusterRig) expectHeld(tombstones, held int) {
+	c.Helper()
+	pass(time.Minute)
+	reported := append(c.nodes[1].Salvage().Held, c.nodes[2].Salvage().Held...)
+	if got := len(c.nodes[3].Image().Tombstones()); got != tombstones || len(reported) != held {
+		c.Fatalf("%d tombstones, want %d; held %+v, want %d", got, tombstones, reported, held)
+	}
+}
+
+// The rig's logs have no real files, so nothing can be set aside at any level.
+func TestRemovedReplicaWithTheOnlyCopyIsHeld(t *testing.T) {
+	for level, reason := range map[meta.FeatureLevel]string{meta.LevelRecovery: "upgrade finalize", meta.LevelMax: "cannot set aside"} {
+		withCluster(t, func(c *clusterRig) {
+			c.commit(meta.RaiseLevel{Level: level})
+			id := c.nodes[1].topic("orders").ID
+			c.fence(3)
+			c.nodes[3].frames.shut()
+			c.check(c.nodes[1].send(plainRecord()).result())
+			c.nodes[1].frames.shut()
+			c.nodes[2].frames.shut()
+			c.fence(2)
+			c.fence(1)
+			third, _ := c.nodes[3].Image().Broker(3)
+			c.commit(meta.UnfenceBroker{ID: 3, Epoch: third.Epoch})
+			c.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: id, Leader: 3, Unclean: true}}})
+
+			c.nodes[3].calls.shut()
+			c.nodes[3].metadata.shut()
+			c.reassignOrders(3)
+			c.expectHeld(0, 0) // broker 3 has not seen the tombstones
+			if kept := c.nodes[1].Image().Tombstones(); len(kept) != 2 {
+				c.Fatalf("without a response from the leader, the tombstones are %v", kept)
+			}
+			c.heal()
+			c.expectHeld(2, 2)
+			held := c.nodes[1].Salvage().Held[0]
+			if held.Topic != "orders" || !strings.Contains(held.Error, reason) {
+				c.Errorf("level %d: %+v", level, held)
+			}
+			c.check(c.nodes[1].DropSalvage(held.Log.String()))
+			c.expectHeld(1, 1)
+			c.commit(meta.DeleteTopics{IDs: []meta.TopicID{id}})
+			c.createTopic(c.nodes[3], "orders", 3)
+			c.expectHeld(0, 0)
+		})
+	}
+}
+
+func TestRemovedReplicaDropsAnUncommittedTail(t *testing.T) {
+	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
+		withCluster(t, func(c *clusterRig) {
+			c.commit(meta.RaiseLevel{Level: level})
+			c.check(c.nodes[1].send(plainRecord()).result())
+			c.depose(c.nodes[1])
+			c.check(c.nodes[1].send(plainRecord(), acks(broker.AcksLeader)).result())
+			c.check(c.nodes[1].send(plainRecord(), acks(broker.AcksLeader)).result())
+			c.reassignOrders(2, 3)
+			c.nodes[1].metadata.open()
+			c.expectHeld(0, 0)
+		})
+	}
+}
