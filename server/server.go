@@ -116,25 +116,38 @@ type pools struct{ frames, tail, cold *buffer.Pool }
 // live without fails. It then stops in order: requests in flight have
 // Config.ShutdownTimeout to be answered, and the disk has as long again, 10 seconds at
 // least, to take what is not flushed. The error is ErrStillStopping if it does not.
+//
+// A node that finds its metadata diverged from the quorum's starts again, to repair or report that.
 func Run(ctx context.Context, config Config) error {
 	config.EnsureDefaults()
-	s, err := Start(ctx, config)
-	if err != nil {
-		return err
+	for {
+		s, err := Start(ctx, config)
+		if err != nil {
+			return err
+		}
+		failure, err := s.run(ctx, config)
+		if err != nil || ctx.Err() != nil || !errors.Is(failure, raftctl.ErrDiverged) {
+			return errors.Join(failure, err)
+		}
+		config.Logger.Warn("starting again to compare the metadata with the quorum's")
 	}
+}
+
+// run returns why the broker stopped by itself, if it did, and the result of the shutdown.
+func (s *Server) run(ctx context.Context, config Config) (failure, err error) {
 	select {
 	case <-ctx.Done():
 		config.Logger.Info("stopping", "timeout", config.ShutdownTimeout)
-	case err = <-s.failed:
-		config.Logger.Error("stopping: a broker component has failed", "error", err)
+	case failure = <-s.failed:
+		config.Logger.Error("stopping: a broker component has failed", "error", failure)
 	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), config.ShutdownTimeout)
 	defer cancel()
 	began := time.Now()
-	if err = errors.Join(err, s.Shutdown(stopCtx)); err == nil {
+	if err = s.Shutdown(stopCtx); err == nil && failure == nil {
 		config.Logger.Info("stopped", "took", time.Since(began))
 	}
-	return err
+	return failure, err
 }
 
 // Addr is where Kafka clients are served; nil on a dedicated controller.

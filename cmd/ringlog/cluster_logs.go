@@ -92,6 +92,13 @@ func (app *application) printAdoption(r unlisted.Response, request unlisted.Requ
 	if len(r.EmptyPartitions) > 0 {
 		fmt.Fprintf(app.output, "No log was found for partitions %s, which start empty.\n", joinNumbers(r.EmptyPartitions))
 	}
+	for _, other := range r.Remaining {
+		if slices.ContainsFunc(r.Logs, func(l unlisted.Log) bool {
+			return l.Partition == other.Partition && (other.EndOffset > l.EndOffset || other.StartOffset < l.StartOffset)
+		}) {
+			fmt.Fprintf(app.output, "Log %s on broker %d has offsets that the chosen log of partition %d lacks. To read them, adopt it under another name.\n", other.ID, other.Broker, other.Partition)
+		}
+	}
 	if request.DryRun {
 		fmt.Fprintln(app.output, "Nothing was changed.")
 		return

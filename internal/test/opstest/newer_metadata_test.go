@@ -1,8 +1,6 @@
 package opstest
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -140,6 +138,8 @@ func TestControllersReturnFromSnapshots(t *testing.T) {
 	if status := s.run("cluster status", ""); strings.Contains(status, "left-over") {
 		t.Error(status)
 	}
+	s.run("acl create --allow-principal ANONYMOUS --cluster --operation describe", "")
+	s.fails(s.argv("cluster logs adopt later"), "CLUSTER_AUTHORIZATION_FAILED")
 }
 
 func TestStandaloneBrokerAdoptsLogsAfterItsMetadataWasRestored(t *testing.T) {
@@ -231,17 +231,44 @@ func TestSoleControllerReturnsFromASnapshotUnderARunningBroker(t *testing.T) {
 	controller.Kill()
 	restore()
 	must(t, controller.Launch())
-	must(t, devcluster.Await(t.Context(), "the broker to notice", func(context.Context) error {
-		if broker.Running() {
-			return errors.New(broker.LogTail(1))
-		}
-		return nil
-	}))
-	must(t, broker.Launch())
 	commands := s.awaitConflict(broker)
 	s.Kill()
 	s.remedy(commands, "cluster recover --data-dir")
 	s.recover(controller, "--join")
 	must(t, s.Start(t.Context()))
 	s.expect(s.written)
+}
+
+func TestOneRestoredNodeRepairsItselfAndReportsLeftOverLogs(t *testing.T) {
+	testenv.SoakOnly(t)
+	s := startRestoreSite(t)
+	node := s.Nodes[2]
+	s.run("topic create brief", "")
+	restore := s.snapshot(node)
+	s.run("topic delete brief", "")
+	s.write()
+	s.eventually("cluster status", "is healthy")
+	for _, prepare := range []func(){restore, func() {}} { // the second startup has no earlier metadata to go by
+		node.Kill()
+		prepare()
+		must(t, node.Start(t.Context()))
+		s.expect(s.written)
+		s.run("cluster status", "broker 3 has 1 left-over log(s)")
+	}
+}
+
+func TestHeldBrokerOfASecuredClusterRequiresALogin(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 1, Controllers: 1,
+		BasePort: ringlogtest.ClusterPorts(t), Secure: true, Settings: []string{"ringlog.journal.bytes=4MiB"}})
+	must(t, err)
+	t.Cleanup(cluster.Kill)
+	s, login := &restoreSite{site: &site{Cluster: cluster, t: t}}, " --command-config "+cluster.ClientConfig
+	must(t, s.Start(t.Context()))
+	s.restoreControllers(func() { s.eventually("topic create orders --if-not-exists"+login, "orders") })
+	s.eventually("cluster status"+login, heldSummary)
+	if output, err := s.exec(s.argv("cluster status")); err == nil || strings.Contains(output, heldSummary) {
+		t.Errorf("without a login: %v\n%s", err, output)
+	}
 }
