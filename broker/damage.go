@@ -43,7 +43,7 @@ func (w *damageWatch) load() map[engine.LogID]damageVerdict {
 
 // mayReplace implements replication.Options.Repairable.
 func (w *damageWatch) mayReplace(log *engine.Log) bool {
-	return len(log.Quarantined()) == 0 || w.load()[log.ID()].replace
+	return w.load()[log.ID()].replace
 }
 
 // readableQuery names a replica's partition to another broker.

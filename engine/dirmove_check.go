@@ -3,17 +3,22 @@ package engine
 import (
 	"hash/crc32"
 
+	"ringlog/engine/segment"
 	"ringlog/record"
 )
 
 // checksumFrom is the position in a batch where its checksum begins to cover it.
 const checksumFrom = 21
 
+// The checksum does not cover the format version either.
+const magicAt, magic = 16, 2
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// batchCheck verifies the checksums and offsets of consecutive batches that arrive in pieces of any size.
+// batchCheck verifies the checksums, offsets and leader epochs of consecutive batches that arrive in pieces of any size.
 type batchCheck struct {
-	next   int64 // offset after the last verified batch
+	next   int64           // offset after the last verified batch
+	epochs []segment.Epoch // of the log, or nil
 	header [record.HeaderBytes]byte
 	seen   int // bytes of the current batch
 	sum    uint32
@@ -28,7 +33,8 @@ func (c *batchCheck) add(data []byte) bool {
 			if c.seen, data = c.seen+n, data[n:]; c.seen < len(header) {
 				break
 			}
-			if header.BaseOffset() != c.next || header.SizeBytes() < len(header) {
+			epoch := epochAt(c.epochs, c.next+1)
+			if header.BaseOffset() != c.next || header.SizeBytes() < len(header) || header[magicAt] != magic || epoch >= 0 && epoch != header.LeaderEpoch() {
 				return false
 			}
 			c.sum = crc32.Checksum(header[checksumFrom:], castagnoli)

@@ -219,7 +219,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		if err := m.readChunk(j, c, data, from, to); err != nil {
 			return err
 		}
-		if c.records && !c.corrupt && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
+		if c.check.epochs = m.log.epochs; c.records && !c.corrupt && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
 			if !c.damaged || m.detached { // a paused log cannot quarantine
 				j.shard.counters.rereads.Add(1)
 				m.recheck = true

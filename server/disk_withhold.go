@@ -34,6 +34,8 @@ type locationTable struct {
 	incomplete bool
 	// withheld has the index of the disk of each log that stays offline. It does not change after startup.
 	withheld map[engine.LogID]int
+	// duplicates has, for each log on several disks, the indexes of those on which it did not live last.
+	duplicates map[engine.LogID][]int
 }
 
 // AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given up.
@@ -62,7 +64,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		return nil
 	}
 	t, dirs, offline := &s.disks.locations, s.witnesses(), s.offlineDisks()
-	t.all, t.withheld = locations{}, make(map[engine.LogID]int)
+	t.all, t.withheld, t.duplicates = locations{}, make(map[engine.LogID]int), make(map[engine.LogID][]int)
 	stored := make([]string, len(dirs))
 	for i, dir := range dirs {
 		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, locationsName)) })
@@ -101,14 +103,14 @@ func (s *Server) replicaCounts(image *meta.Image) map[engine.LogID]int {
 
 // settleLocations compares the logs on the online disks with their recorded locations.
 func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string, unwitnessed bool) {
-	t, held, copies := &s.disks.locations, make([][]engine.LogID, len(s.disks.disks)), make(map[engine.LogID]int)
+	t, held, copies := &s.disks.locations, make([][]engine.LogID, len(s.disks.disks)), make(map[engine.LogID][]int)
 	var ids []engine.DiskID
 	for i, status := range s.engine.Disks() {
 		if ids = append(ids, status.ID); status.Err == nil {
 			held[i] = s.engine.LogsOn(i)
 		}
 		for _, id := range held[i] {
-			copies[id]++
+			copies[id] = append(copies[id], i)
 		}
 	}
 	anyAhead := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.ahead })
@@ -120,15 +122,12 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 		}
 		for _, id := range held[i] {
 			at, _ := s.engine.DiskOf(id)
-			if replicas[id] == 0 || at != i { // the engine opens neither a duplicate nor what a move has left
+			if replicas[id] == 0 || at != i || s.noteDuplicate(id, copies[id]) { // the engine opens neither a duplicate nor what a move has left
 				continue
 			}
 			found.replicated = replicas[id] > 1
 			last := t.all[id]
 			now, withhold := found.settle(last, ids, len(offline) > 0)
-			if withhold && copies[id] > 1 && len(offline) == 0 {
-				continue
-			}
 			if t.all[id] = now; withhold {
 				t.withheld[id] = i
 				s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
@@ -140,6 +139,26 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 	if len(t.withheld) > 0 {
 		s.config.Logger.Error("logs stay offline because a missing disk may have newer copies", "logs", len(t.withheld), "remedy", "run ringlog cluster status")
 	}
+}
+
+// noteDuplicate reports whether more than one of the disks with these indexes has a directory of the log.
+func (s *Server) noteDuplicate(id engine.LogID, disks []int) bool {
+	if len(disks) > 1 {
+		disks = slices.DeleteFunc(slices.Clone(disks), func(i int) bool {
+			_, err := os.Stat(s.logPath(i, id))
+			return err != nil
+		})
+	}
+	if len(disks) <= 1 {
+		return false
+	}
+	t := &s.disks.locations
+	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return s.disks.disks[i].id == t.all[id].disk })
+	return true
+}
+
+func (s *Server) logPath(disk int, id engine.LogID) string {
+	return filepath.Join(LogsDirectory(s.disks.disks[disk].path), id.String())
 }
 
 // rewriteLocations also uses up the operator's mark, which must not apply to a later restore.
@@ -206,7 +225,7 @@ func appendLocation(dir, line string) error {
 
 // withheldLogs describes the logs that stay offline and whose topics still exist.
 func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
-	if s.disks == nil || len(s.disks.locations.withheld) == 0 {
+	if s.disks == nil || len(s.disks.locations.withheld)+len(s.disks.locations.duplicates) == 0 {
 		return nil
 	}
 	counts := make([]int, len(s.disks.disks))
@@ -214,7 +233,15 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 		if i, ok := s.disks.locations.withheld[id]; ok {
 			counts[i]++
 		}
+		if disks, ok := s.disks.locations.duplicates[id]; ok {
+			w := health.Withheld{Logs: 1}
+			for _, i := range disks {
+				w.Copies = append(w.Copies, s.logPath(i, id))
+			}
+			all = append(all, w)
+		}
 	}
+	slices.SortFunc(all, func(a, b health.Withheld) int { return slices.Compare(a.Copies, b.Copies) })
 	for i, logs := range counts {
 		if logs > 0 {
 			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(s.offlineDisks(), ", ")})

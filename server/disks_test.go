@@ -147,7 +147,9 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 }
 
 func TestUnmountedDiskIsNotEmpty(t *testing.T) {
-	t.Chdir(t.TempDir())
+	if t.Chdir(t.TempDir()); fileIdentity(".") == "" {
+		t.Skip("this system cannot prove that the remaining disk was not restored")
+	}
 	config := disksConfig(t, "log.dirs=a,b")
 	s := start(t, config)
 	fillTopic(t, s, "kept", 4, 1)

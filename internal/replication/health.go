@@ -123,7 +123,7 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
 	// A replacement that fails too points to a bad disk, so it is not replaced again at once.
 	mayReplace := p.replica.Previous == (meta.LogID{}) || settled
-	if broken && usable && n.options.Repairable != nil {
+	if incomplete && usable && n.options.Repairable != nil {
 		mayReplace = mayReplace && n.options.Repairable(p.log)
 	}
 	switch {

@@ -2,11 +2,13 @@ package health
 
 import (
 	"fmt"
+	"path"
+	"strings"
 
 	"ringlog/internal/base/features"
 )
 
-// damagesNamedMax bounds the damaged replicas that are named for one broker. The rest appear as those are settled.
+// damagesNamedMax bounds the damaged or duplicate replicas that are named for one broker. The rest appear as those are settled.
 const damagesNamedMax = 20
 
 // finding is a problem of a broker that has a remedy of its own.
@@ -27,6 +29,9 @@ type Withheld struct {
 	Logs int    `json:"logs"`
 	// Missing names the offline disks. It is empty if the logs last lived on a disk that was given up.
 	Missing string `json:"missing,omitempty"`
+	// Copies is set instead of Path for one log that is on several disks. It has the directories other than the one that
+	// was last in use, or all if that is not recorded.
+	Copies []string `json:"copies,omitempty"`
 }
 
 func withheldCount(b *Broker) (logs int64) {
@@ -38,6 +43,12 @@ func withheldCount(b *Broker) (logs int64) {
 
 func withheldLogs(b *Broker) (found []finding) {
 	for _, w := range b.Withheld {
+		if len(w.Copies) > 0 {
+			if len(found) < damagesNamedMax {
+				found = append(found, duplicateLog(w.Copies))
+			}
+			continue
+		}
 		remedy := fmt.Sprintf("They last lived on a disk that was given up. List that disk again and restart. To serve these copies without the newer records, "+
 			"run `ringlog disk accept %s` on the broker's host and restart.", w.Path)
 		if w.Missing != "" {
@@ -46,4 +57,13 @@ func withheldLogs(b *Broker) (found []finding) {
 		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy})
 	}
 	return found
+}
+
+func duplicateLog(copies []string) finding {
+	which := copies[0] + ", which was not the last in use,"
+	if len(copies) > 1 {
+		which = "the outdated ones of " + strings.Join(copies, " and ")
+	}
+	return finding{"keeps log " + path.Base(copies[0]) + " offline, because it is on several disks",
+		"Stop the broker, move " + which + " out of the logs directory, and start it. Keep what you move: it may have records that the remaining copy lacks."}
 }

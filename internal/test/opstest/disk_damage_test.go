@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// corrupt overwrites one byte of a record in a file at each position.
+// corrupt overwrites one byte of a file at each position.
 func corrupt(t testing.TB, path string, positions ...int64) {
 	t.Helper()
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -54,7 +54,7 @@ func TestDrainRepairsFromAReplica(t *testing.T) {
 	s.fillSegments("orders", "")
 	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", second, n.ID), "")
 	must(t, n.Stop())
-	corrupt(t, segmentFiles(t, "orders", second)[0], 5_000)
+	corrupt(t, segmentFiles(t, "orders", second)[0], 12) // the leader epoch, which no checksum covers
 	must(t, n.Start(t.Context()))
 	must(t, s.AwaitInSync(t.Context()))
 
@@ -121,10 +121,14 @@ func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 			must(t, errors.Join(os.Remove(current), os.Rename(current+".unmounted", current)))
 			setDisks(n, dirs...)
 			restart()
-			s.awaitRemedy("logs-failed", "")
+			s.awaitRemedy("logs-withheld", "move "+current)
 			if len(segmentFiles(t, "orders", restored)) == 0 || len(segmentFiles(t, "orders", current)) == 0 {
-				t.Error("one of the copies was deleted")
+				t.Fatal("one of the copies was deleted")
 			}
+			must(t, n.Stop())
+			must(t, os.Rename(filepath.Dir(segmentFiles(t, "orders", current)[0]), current+".kept"))
+			must(t, n.Start(t.Context()))
+			s.expectRecords("orders", 11)
 		})
 	}
 }
