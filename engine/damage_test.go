@@ -90,8 +90,7 @@ func TestDamageGoesWithItsOffsets(t *testing.T) {
 }
 
 // Somebody removes the file of a sealed segment: that range is gone and says so, whether the file is open or
-// not, and the rest of the log goes on. After a restart the log takes no more records: what is
-// missing cannot be told from a disk that lost it.
+// not, and the rest of the log goes on, also after a restart.
 func TestVanishedSegment(t *testing.T) {
 	for _, open := range []bool{false, true} {
 		r, d, all := restedRig(t, 60, scrubbing(1<<20))
@@ -118,8 +117,8 @@ func TestVanishedSegment(t *testing.T) {
 			t.Fatalf("%d ranges are fenced, %d logs poisoned", m.DamagedRanges, m.PoisonedLogs)
 		}
 		r.rest(d)
-		if err := r.log.failed; !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("the log at the next start: %v", err)
+		if got := r.log.Quarantined(); r.log.failed != nil || len(got) != 1 || got[0] != (OffsetRange{second.BaseOffset, second.NextOffset}) {
+			t.Fatalf("at the next start %v is quarantined: %v", got, r.log.failed)
 		}
 		r.expect(all[:second.BaseOffset/2], r.readTo(0, second.BaseOffset))
 	}

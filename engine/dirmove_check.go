@@ -10,9 +10,6 @@ import (
 // checksumFrom is the position in a batch where its checksum begins to cover it.
 const checksumFrom = 21
 
-// The checksum does not cover the format version either.
-const magicAt, magic = 16, 2
-
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // batchCheck verifies the checksums, offsets and leader epochs of consecutive batches that arrive in pieces of any size.
@@ -34,7 +31,7 @@ func (c *batchCheck) add(data []byte) bool {
 				break
 			}
 			epoch := epochAt(c.epochs, c.next+1)
-			if header.BaseOffset() != c.next || header.SizeBytes() < len(header) || header[magicAt] != magic || epoch >= 0 && epoch != header.LeaderEpoch() {
+			if header.BaseOffset() != c.next || header.SizeBytes() < len(header) || header.Magic() != record.Magic || epoch >= 0 && epoch != header.LeaderEpoch() {
 				return false
 			}
 			c.sum = crc32.Checksum(header[checksumFrom:], castagnoli)

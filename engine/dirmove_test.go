@@ -408,10 +408,11 @@ func TestBatchCheck(t *testing.T) {
 	for i := range 3 {
 		b := batchOf(uint64(i), 2, 100*i, 1)
 		b.SetBaseOffset(int64(2 * i))
+		b.SetLeaderEpoch(3)
 		data = append(data, b...)
 	}
 	passes := func(data []byte, piece int) bool {
-		var c batchCheck
+		c := batchCheck{epochs: Epochs{{Epoch: 3}}}
 		for chunk := range slices.Chunk(data, piece) {
 			if !c.add(chunk) {
 				return false
@@ -426,8 +427,8 @@ func TestBatchCheck(t *testing.T) {
 	}
 	for at := range record.HeaderBytes {
 		data[at] ^= 1
-		if epochOrMagic := at >= 12 && at <= 16; passes(data, 7) != epochOrMagic {
-			t.Errorf("a flipped bit in byte %d: passes is %t", at, !epochOrMagic)
+		if passes(data, 7) {
+			t.Errorf("a flipped bit in byte %d passes", at)
 		}
 		data[at] ^= 1
 	}

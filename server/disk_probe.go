@@ -88,7 +88,7 @@ func probeDirectory(path string) (probe, error) {
 			}
 			isLog := func(e fs.DirEntry) bool {
 				_, moving := movingLog(e)
-				return moving || e.IsDir() && filepath.Ext(e.Name()) == "" // deleted ones have a suffix
+				return moving || e.IsDir() && (filepath.Ext(e.Name()) == "" || filepath.Ext(e.Name()) == ".salvage") // deleted ones have a suffix
 			}
 			p.logsDir, p.logs = true, slices.ContainsFunc(logs, isLog)
 			if len(logs) == 0 {

@@ -1,0 +1,226 @@
+package opstest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/drill/devcluster"
+)
+
+// fourSegments is how many records of fillSegments make four segments of the smallest size.
+const fourSegments = 350
+
+// fillSegments creates a topic with one partition and four segments.
+func (s *site) fillSegments(topic, options string) {
+	s.t.Helper()
+	s.run("topic create "+topic+" -p 1 --config segment.bytes=1048576 "+options, "")
+	s.produceLarge(s.client(), topic, fourSegments)
+}
+
+func (s *site) produceLarge(client *kgo.Client, topic string, count int) {
+	s.t.Helper()
+	records := make([]*kgo.Record, count)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: bytes.Repeat([]byte("x"), 10_000)}
+	}
+	must(s.t, client.ProduceSync(s.t.Context(), records...).FirstErr())
+}
+
+// segmentFiles returns the segments of partition 0 on the given disks.
+func segmentFiles(t testing.TB, topic string, dirs ...string) (files []string) {
+	t.Helper()
+	for _, dir := range dirs {
+		manifests, _ := filepath.Glob(filepath.Join(dir, "logs", strings.Repeat("?", 32), "log.meta"))
+		for _, manifest := range manifests {
+			if content, _ := os.ReadFile(manifest); bytes.Contains(content, []byte(topic+"-0")) {
+				found, _ := filepath.Glob(filepath.Join(filepath.Dir(manifest), "0*.log"))
+				files = append(files, found...)
+			}
+		}
+	}
+	return files
+}
+
+// removeSegment removes the nth segment's files that match suffix, and returns the offset after it.
+func removeSegment(t testing.TB, files []string, n int, suffix string) (next int) {
+	t.Helper()
+	matches, _ := filepath.Glob(strings.TrimSuffix(files[n], ".log") + suffix)
+	for _, match := range matches {
+		must(t, os.Remove(match))
+	}
+	if n+1 < len(files) {
+		next, _ = strconv.Atoi(filepath.Base(files[n+1])[:20])
+	}
+	return next
+}
+
+// awaitRemedy waits until cluster status fails with a problem of that kind whose text has want, and returns its remedy.
+func (s *site) awaitRemedy(kind, want string) (remedy string) {
+	s.t.Helper()
+	must(s.t, devcluster.Await(s.t.Context(), kind, func(ctx context.Context) error {
+		argv := s.argv("cluster status --json")
+		output, failed := exec.CommandContext(ctx, argv[0], argv[1:]...).Output()
+		var status struct {
+			Findings []struct{ Kind, Summary, Remedy string }
+		}
+		_ = json.Unmarshal(output, &status)
+		for _, f := range status.Findings {
+			if remedy = f.Remedy; failed != nil && f.Kind == kind && strings.Contains(f.Summary+f.Remedy, want) {
+				return nil
+			}
+		}
+		return fmt.Errorf("no %q in %+v", want, status)
+	}))
+	return remedy
+}
+
+// trimAsAdvised runs the trim that cluster status names, which must go to the offset to.
+func (s *site) trimAsAdvised(topic string, to int) (remedy string) {
+	s.t.Helper()
+	remedy = s.awaitRemedy("records-unreadable", fmt.Sprintf("trim %s --partition 0 --to %d ", topic, to))
+	s.eventually(regexp.MustCompile("`ringlog (topic trim .*?)`").FindStringSubmatch(remedy)[1], "NEW-START")
+	return remedy
+}
+
+func (s *site) expectRecords(topic string, want int) {
+	s.t.Helper()
+	if got := strings.Count(s.run("consume "+topic+" --until end", ""), "\n"); got != want {
+		s.t.Fatalf("%s has %d records, want %d", topic, got, want)
+	}
+}
+
+func TestSegmentsRemovedInACluster(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	for _, topic := range []string{"everywhere", "once", "uneven", "middle", "newest"} {
+		s.fillSegments(topic, "")
+	}
+	s.fillSegments("compacted", "--config cleanup.policy=compact --config min.compaction.lag.ms=3600000")
+	topics, err := kadm.NewClient(s.client()).ListTopics(t.Context())
+	must(t, err)
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, s.Stop())
+	next := map[string]int{}
+	for _, n := range s.Nodes {
+		files := func(topic string) []string { return segmentFiles(t, topic, n.DataDir) }
+		next["everywhere"] = removeSegment(t, files("everywhere"), 0, ".log")
+		next["compacted"] = removeSegment(t, files("compacted"), 0, ".*")
+		next["middle"] = removeSegment(t, files("middle"), 1, ".*")
+		removeSegment(t, files("newest"), 3, ".*")
+		if n.ID == topics["once"].Partitions[0].Leader {
+			removeSegment(t, files("once"), 0, ".*")
+		}
+		uneven := files("uneven")
+		if end := removeSegment(t, uneven, 0, ".*"); n.ID == topics["uneven"].Partitions[0].Replicas[2] {
+			next["uneven"] = end
+		} else {
+			removeSegment(t, uneven, 1, ".*")
+		}
+	}
+	must(t, s.Start(t.Context()))
+
+	for _, topic := range []string{"everywhere", "compacted", "uneven", "middle"} {
+		if remedy := s.trimAsAdvised(topic, next[topic]); strings.Contains(remedy, "also deletes intact") != (topic == "middle") {
+			t.Errorf("%s: %s", topic, remedy)
+		}
+	}
+	// Without its last segment a log has no known end. It stays offline, and some node keeps the other segments.
+	_, _ = s.exec(s.argv("cluster elect newest --unclean"))
+	next["once"] = 0
+	for topic, start := range next {
+		for _, n := range s.Nodes {
+			must(t, devcluster.Await(t.Context(), "a whole copy of "+topic, func(context.Context) error {
+				files := segmentFiles(t, topic, n.DataDir)
+				if !slices.ContainsFunc(files, func(file string) bool { return filepath.Base(file) == fmt.Sprintf("%020d.log", start) }) {
+					return fmt.Errorf("broker %d has %v", n.ID, files)
+				}
+				return nil
+			}))
+		}
+		s.expectRecords(topic, fourSegments-start)
+	}
+	s.eventually("salvage list middle", "trim")
+	if !slices.ContainsFunc(s.Nodes, func(n *devcluster.Node) bool { return len(segmentFiles(t, "newest", n.DataDir)) >= 3 }) {
+		s.eventually("salvage list newest", "refill")
+	}
+	s.run("topic delete newest --yes", "")
+	s.eventually("cluster status", "is healthy")
+}
+
+// The removed range has an aborted transaction that goes on after it, and the only snapshots.
+func TestSegmentsRemovedAfterAKill(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := startBrokerWithDisks(t)
+	must(t, n.Stop())
+	n.Argv = append(n.Argv, "--set", "offsets.topic.num.partitions=1", "--set", "offsets.topic.segment.bytes=1048576",
+		"--set", "transaction.state.log.num.partitions=1", "--set", "log.cleaner.enable=false")
+	must(t, n.Start(t.Context()))
+	s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+	producer := s.client(kgo.TransactionalID("t"))
+	for _, commit := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
+		must(t, producer.BeginTransaction())
+		s.produceLarge(producer, "orders", 150)
+		must(t, producer.EndTransaction(t.Context(), commit))
+	}
+	s.run("topic create wide -p 20", "")
+	var offsets kadm.Offsets
+	for p := range int32(20) {
+		offsets.Add(kadm.Offset{Topic: "wide", Partition: p, LeaderEpoch: -1, Metadata: strings.Repeat("m", 4000)})
+	}
+	admin := kadm.NewClient(s.client())
+	for range 16 {
+		must(t, admin.CommitAllOffsets(t.Context(), "billing", offsets))
+	}
+	n.Kill()
+	orders := segmentFiles(t, "orders", dirs...)
+	start, offsetsStart := removeSegment(t, orders, 0, ".*"), removeSegment(t, segmentFiles(t, "__consumer_offsets", dirs...), 0, ".log")
+	snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(orders[0]), "*.snapshot"))
+	for _, snapshot := range snapshots {
+		must(t, os.Remove(snapshot))
+	}
+	must(t, n.Start(t.Context()))
+
+	s.trimAsAdvised("orders", start)
+	s.trimAsAdvised("__consumer_offsets", offsetsStart)
+	s.fails(s.argv(fmt.Sprint("topic trim __consumer_offsets --yes --to ", offsetsStart+1)), "POLICY_VIOLATION")
+	must(t, producer.BeginTransaction())
+	s.produceLarge(producer, "orders", 1)
+	must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+	s.expectRecords("orders --isolation read_committed", 151)
+	s.eventually("group describe billing", "wide")
+	s.eventually("cluster status", "is healthy")
+}
+
+func TestRemovedSegmentIsReadFromTieredStorage(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := startBrokerWithDisks(t)
+	must(t, n.Stop())
+	n.Argv = append(n.Argv, "--set", "ringlog.remote.url=file://"+t.TempDir(), "--set", "remote.log.manager.task.interval.ms=50")
+	must(t, n.Start(t.Context()))
+	s.fillSegments("orders", "--config remote.storage.enable=true")
+	must(t, devcluster.Await(t.Context(), "the uploads", func(ctx context.Context) error {
+		offsets, err := kadm.NewClient(s.client()).ListLatestRemoteOffsets(ctx, "orders")
+		if last, _ := offsets.Lookup("orders", 0); err == nil && last.Offset < fourSegments/2 {
+			return fmt.Errorf("the last remote offset is %d", last.Offset)
+		}
+		return err
+	}))
+	must(t, n.Stop())
+	removeSegment(t, segmentFiles(t, "orders", dirs...), 0, ".*")
+	must(t, n.Start(t.Context()))
+	s.eventually("cluster status", "is healthy")
+	s.expectRecords("orders", fourSegments)
+}
