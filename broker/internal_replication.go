@@ -70,7 +70,7 @@ type internalTopicState struct{ replicas, wantedReplicas, minISR int }
 
 // AlignInternalTopics runs on a member of a cluster until stop is closed. While this is the lead broker, it keeps
 // the min.insync.replicas of the internal topics in line with its settings and their replica counts. That covers
-// topics from older releases, changed settings and reassignments.
+// topics from older releases, changed settings and reassignments. It also grows all topics to their intended factors.
 func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
 	reported := map[string]internalTopicState{}
 	for {
@@ -80,7 +80,7 @@ func (b *Broker) AlignInternalTopics(stop <-chan struct{}) {
 		case <-time.After(alignInterval):
 		}
 		image, replaced := b.WatchImage()
-		aligned := true
+		aligned := image.LeadBroker() != b.options.NodeID || !b.growReplicas(image)
 		for _, name := range slices.Sorted(maps.Keys(internalTopicSettings)) {
 			topic, ok := image.Topic(name)
 			if !ok || image.LeadBroker() != b.options.NodeID {
@@ -118,7 +118,7 @@ func (b *Broker) alterInternalTopic(ctx context.Context, topic *meta.Topic, chan
 
 func (b *Broker) warnAboutInternalTopic(topic *meta.Topic, s internalTopicState) {
 	setting := internalTopicSettings[topic.Name] + "replication.factor"
-	if s.replicas < s.wantedReplicas || s.replicas > s.wantedReplicas && b.isSet(setting) {
+	if max(s.replicas, topic.IntendedFactor()) < s.wantedReplicas || s.replicas > s.wantedReplicas && b.isSet(setting) {
 		b.log.Warn("the replication factor setting does not apply to an existing internal topic; change it with ringlog cluster balance --replication-factor",
 			"topic", topic.Name, "replicas", s.replicas, "setting", setting, "wanted", s.wantedReplicas)
 	}

@@ -110,6 +110,7 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 			topic.Configs[change.Name] = change.Value
 		}
 	}
+	b.intend(&topic, int16(configInteger(d, prefix+"replication.factor")))
 	if err := topic.Draw(rand.Reader, int(configInteger(d, prefix+"num.partitions"))); err != nil {
 		return nil, err
 	}

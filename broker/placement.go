@@ -15,14 +15,18 @@ const clusterReplicationFactor = 3
 const brokersGrace = time.Minute
 
 // defaultReplicationFactor is default.replication.factor. Unless that is set, it grows with the brokers of a cluster.
-// The default that a node derives from its list of peers says nothing about brokers if there are dedicated controllers.
 func (b *Broker) defaultReplicationFactor() int16 {
-	key, _ := meta.BrokerConfigKey("default.replication.factor")
-	image := b.Image()
-	if image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault || b.options.ReplicationFactorDerived && len(image.Controllers()) > 0 {
+	if image := b.Image(); b.defaultFollowsBrokers(image) {
 		return int16(min(clusterReplicationFactor, len(image.MembersWith(meta.RoleCombined, meta.RoleBroker))))
 	}
 	return b.options.ReplicationFactor
+}
+
+// defaultFollowsBrokers reports whether the default replication factor depends on the number of brokers. The default
+// that a node derives from its list of peers says nothing about brokers if there are dedicated controllers.
+func (b *Broker) defaultFollowsBrokers(image *meta.Image) bool {
+	key, _ := meta.BrokerConfigKey("default.replication.factor")
+	return image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault || b.options.ReplicationFactorDerived && len(image.Controllers()) > 0
 }
 
 // internalReplicationFactor caps a setting at the size of the cluster. Brokers that are expected but have not

@@ -117,6 +117,7 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 		answers[at[r.Name]].Topic, answers[at[r.Name]].Err = r.Topic, r.Err
 		if r.Err == nil {
 			b.log.Info("a topic was created", "topic", r.Name, "partitions", len(r.Topic.Partitions), "on_demand", specs[at[r.Name]].OnDemand)
+			b.warnIfShortForGood(r.Topic, &specs[at[r.Name]])
 		}
 	}
 	b.awaitCreated(ctx, made.Index, answers)
@@ -160,6 +161,9 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 	if _, there := b.Image().Topic(spec.Name); there {
 		return meta.NewTopic{}, fmt.Errorf("%w: %s", meta.ErrTopicExists, spec.Name)
 	}
+	if _, set := spec.Configs[meta.IntendedFactorConfig]; set {
+		return meta.NewTopic{}, meta.CheckTopicConfigs(spec.Configs) // as unknown as any other name
+	}
 	if err := b.Defaults().CheckTopicPairs(spec.Configs); err != nil {
 		return meta.NewTopic{}, err
 	}
@@ -172,7 +176,9 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 			partitions = b.options.NumPartitions
 		}
 		if topic.ReplicationFactor == -1 {
-			topic.ReplicationFactor = b.defaultReplicationFactor()
+			if topic.ReplicationFactor = b.defaultReplicationFactor(); b.defaultFollowsBrokers(b.Image()) {
+				b.intend(&topic, clusterReplicationFactor)
+			}
 		} else if topic.ReplicationFactor < 1 {
 			return topic, fmt.Errorf("%w: %d; it has to be larger than 0, or -1 for the broker's default", meta.ErrInvalidReplicationFactor, topic.ReplicationFactor)
 		}

@@ -99,6 +99,8 @@ func (a *ConfigAlteration) changed(configs map[string]string) map[string]string 
 	next := make(map[string]string, len(configs)+len(a.Changes))
 	if !a.Replace {
 		maps.Copy(next, configs)
+	} else if factor, set := configs[IntendedFactorConfig]; set {
+		next[IntendedFactorConfig] = factor
 	}
 	for i := range a.Changes {
 		change := &a.Changes[i]

@@ -46,6 +46,7 @@ var commandTypes = map[commandKind]commandType{
 	kindReportOfflineLogs:   {FeatureDisks, frameVersionLevels, decodeReportOfflineLogs},
 	kindAdoptLogs:           {FeatureAdoption, FeatureAdoption.Level().frameVersion(), decodeAdoptLogs},
 	kindApplyReviews:        {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeApplyReviews},
+	kindGrowReplicas:        {FeatureReplicaGrowth, FeatureReplicaGrowth.Level().frameVersion(), decodeGrowReplicas},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

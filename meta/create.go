@@ -40,7 +40,7 @@ func (i *Image) checkTopic(placing *placement, topic *NewTopic) error {
 	if err := i.checkNewName(topic.Name); err != nil {
 		return err
 	}
-	if err := CheckTopicConfigs(topic.Configs); err != nil {
+	if err := CheckTopicConfigs(withoutIntendedFactor(topic.Configs)); err != nil {
 		return err
 	}
 	_, err := placing.place(topic)

@@ -25,6 +25,7 @@ const (
 	FeatureAdoption
 	FeatureSalvage
 	FeatureReviewedReplicas
+	FeatureReplicaGrowth
 	featureCount
 )
 
@@ -63,6 +64,7 @@ var featureTable = [featureCount]struct {
 	FeatureAdoption:          {"adoption", 3, onDemand, "Logs that no metadata lists can become a topic"},
 	FeatureSalvage:           {"salvage", 3, whenFinalized, "Records that a replica has to give up are set aside instead of deleted"},
 	FeatureReviewedReplicas:  {"reviewed-replicas", 3, whenFinalized, "A replica that missed an election is compared with the leader before it truncates"},
+	FeatureReplicaGrowth:     {"replica-growth", 3, whenFinalized, "Topics that were created while brokers were missing grow to their replication factor"},
 }
 
 // Features returns all features in the order of their levels.

@@ -46,25 +46,32 @@ func (p *Partition) Established() []int32 {
 }
 
 func (command ReassignPartitions) apply(c *change) (Result, error) {
-	return updateEach(c, command.Partitions, func(r Reassignment, p *Partition) error {
-		target := r.Replicas
-		if len(target) == 0 {
-			if target = p.Original; !p.Reassigning() {
-				return ErrNoReassignment
-			}
+	before := *c.next
+	result, err := updateEach(c, command.Partitions, c.reassign)
+	if err == nil {
+		c.endReplicaGrowth(&before, command, result.(Applied).Errors)
+	}
+	return result, err
+}
+
+func (c *change) reassign(r Reassignment, p *Partition) error {
+	target := r.Replicas
+	if len(target) == 0 {
+		if target = p.Original; !p.Reassigning() {
+			return ErrNoReassignment
 		}
-		if err := c.next.checkTarget(p, target); err != nil {
-			return err
-		}
-		p.Original, p.Target = p.Established(), target
-		// Replicas added for an earlier target go at once, unless the partition depends on them.
-		abandoned := except(p.Replicas, slices.Concat(p.Original, p.ISR, p.ELR)...)
-		p.setReplicas(slices.Concat(target, except(p.Removing(), abandoned...)), c.next.Index)
-		if len(p.Replicas) > ReplicationFactorMax {
-			return fmt.Errorf("%w: more than %d old and new replicas", ErrInvalidReplicaAssignment, ReplicationFactorMax)
-		}
-		return nil
-	})
+	}
+	if err := c.next.checkTarget(p, target); err != nil {
+		return err
+	}
+	p.Original, p.Target = p.Established(), target
+	// Replicas added for an earlier target go at once, unless the partition depends on them.
+	abandoned := except(p.Replicas, slices.Concat(p.Original, p.ISR, p.ELR)...)
+	p.setReplicas(slices.Concat(target, except(p.Removing(), abandoned...)), c.next.Index)
+	if len(p.Replicas) > ReplicationFactorMax {
+		return fmt.Errorf("%w: more than %d old and new replicas", ErrInvalidReplicaAssignment, ReplicationFactorMax)
+	}
+	return nil
 }
 
 func (i *Image) checkTarget(p *Partition, target []int32) error {

@@ -20,6 +20,7 @@ func (s *Server) healthFacts() *health.Broker {
 		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), s.withheldLogs(image)
+	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	if probe := s.health(context.Background()); !probe.Healthy {
 		facts.Failure = probe.Sentence
 	}

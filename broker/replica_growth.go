@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"context"
+
+	"ringlog/meta"
+)
+
+// growingMax bounds the partitions that are copied at once to reach their intended factor.
+const growingMax = 32
+
+// intend makes a topic that gets fewer than the wanted replicas grow as brokers join.
+func (b *Broker) intend(topic *meta.NewTopic, wanted int16) {
+	if image := b.Image(); topic.ReplicationFactor < wanted && image.Clustered() && image.Finalized(meta.FeatureReplicaGrowth) {
+		topic.Intend(wanted)
+	}
+}
+
+// warnIfShortForGood logs that a new topic has fewer replicas than its default and will not grow.
+func (b *Broker) warnIfShortForGood(topic *meta.Topic, spec *TopicSpec) {
+	if image := b.Image(); spec.Replicas == nil && spec.ReplicationFactor == -1 && b.defaultFollowsBrokers(image) &&
+		topic.ReplicationFactor() < clusterReplicationFactor && topic.IntendedFactor() == 0 {
+		b.limitedLogger.Warn("a topic has fewer than three replicas and does not grow as brokers join; use ringlog cluster balance --replication-factor",
+			"topic", topic.Name, "replicas", topic.ReplicationFactor(), "reason", image.Explain(meta.FeatureReplicaGrowth))
+	}
+}
+
+// growReplicas starts the next additions of replicas, and reports whether there were any.
+func (b *Broker) growReplicas(image *meta.Image) bool {
+	command, short := image.PlanReplicaGrowth(growingMax)
+	if len(command.Partitions) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	defer cancel()
+	if _, err := b.proposeChange(ctx, command); err != nil {
+		b.limitedLogger.Warn("cannot add replicas to topics that were created with too few; retrying", "error", err)
+	} else {
+		b.log.Info("adding replicas to topics that were created with too few", "partitions", len(command.Partitions), "waiting", short-len(command.Partitions))
+	}
+	return true
+}
+
+// PartitionsBelowFactor counts the partitions for which a broker is available to add an intended replica, and that are
+// not being copied yet.
+func (b *Broker) PartitionsBelowFactor() int {
+	_, short := b.Image().PlanReplicaGrowth(0)
+	return short
+}
