@@ -67,6 +67,10 @@ func (b *Broker) Unregister(ctx context.Context, id int32) error {
 			return fmt.Errorf("%w: broker %d still has a replica of %s-%d; use ringlog cluster decommission", meta.ErrInvalidRequest, id, topic.Name, p.ID)
 		}
 	}
+	if err := b.checkNoSalvage(ctx, id); err != nil {
+		return err
+	}
+	image = b.Image() // the check may have waited
 	if m.Voter || m.Nominated {
 		ids, members := nominatedExcept(image, id), append(image.MembersWith(meta.RoleController), image.MembersWith(meta.RoleCombined)...)
 		spare := slices.IndexFunc(members, func(s meta.Member) bool { return !s.Nominated && image.Alive(s.ID) && !image.Cordoned(s.ID) })

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"ringlog/group"
+	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
 	"ringlog/internal/tier"
@@ -20,6 +21,7 @@ type peerCalls struct {
 	survivors      rpc.Stub[[]PartitionName, []survivor]
 	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
 	readable       rpc.Stub[[]readableQuery, []*readableLog]
+	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
 	tierStatus     rpc.Stub[rpc.Raw, []tier.Status]
@@ -46,6 +48,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
 	c.readable = rpc.Handle(e, rpc.Readable, b.serveReadable)
+	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
 	c.tierStatus = rpc.Handle(e, rpc.TierStatus, func(_ context.Context, topic rpc.Raw) ([]tier.Status, error) { return b.localTierStatus(topic), nil })

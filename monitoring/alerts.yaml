@@ -65,6 +65,42 @@ groups:
           why: "Consumers cannot read those records, and the follower stays out of sync until an operator acts."
           action: "`ringlog cluster status` lists the offsets. Export them with `ringlog dump`, then discard them with `ringlog cluster elect --unclean`."
 
+      - alert: RinglogRecordsSalvaged
+        expr: ringlog_problems{kind="records-salvaged"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has set records aside"
+          why: "They may have been acknowledged, consumers cannot read them, and they are evicted after ringlog.salvage.retention.ms."
+          action: "`ringlog salvage list` shows them. Run `ringlog salvage replay`, or `ringlog salvage export` and `ringlog salvage drop`."
+
+      - alert: RinglogSalvageHeld
+        expr: ringlog_problems{kind="salvage-held"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} keeps a removed log whose records it cannot set aside"
+          why: "The partition lacks those records, and they cannot be replayed yet."
+          action: "`ringlog salvage list` gives the cause. Finalize the upgrade, free disk space or raise ringlog.salvage.max.bytes."
+
+      - alert: RinglogSalvageAccepted
+        expr: ringlog_problems{kind="salvage-accepted"} > 0
+        for: 1m
+        labels: {severity: hint}
+        annotations:
+          summary: "{{ $labels.instance }} keeps records that an unclean election gave up"
+          why: "They can be recovered until they are evicted."
+          action: "`ringlog salvage list` shows them. Run `ringlog salvage replay`, `ringlog salvage export` or `ringlog salvage drop`."
+
+      - alert: RinglogSalvageEvicted
+        expr: ringlog_problems{kind="salvage-evicted"} > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has evicted salvaged records"
+          why: "They are lost unless another broker has a copy."
+          action: "`ringlog salvage list` shows the offsets. Acknowledge them with `ringlog salvage drop`."
+
       - alert: RinglogBrokerUnhealthy
         expr: ringlog_problems{kind="broker-unhealthy"} > 0
         for: 5m

@@ -112,6 +112,14 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="metadata-conflict"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="logs-unlisted"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="logs-unlisted"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="records-salvaged"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="records-salvaged"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="salvage-held"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="salvage-held"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="salvage-accepted"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="salvage-accepted"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="salvage-evicted"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="salvage-evicted"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-backlog"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-backlog"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="partitions-below-factor"}', values: '1x600'}
@@ -175,6 +183,10 @@ tests:
           - {labels: '{alertname="RinglogBrokerUnhealthy", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogLogsUnlisted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataConflict", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogRecordsSalvaged", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogSalvageHeld", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogSalvageAccepted", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogSalvageEvicted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataBacklog", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUpgradePending", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupNotCommitting", instance="sick"}', value: 1}

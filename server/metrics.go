@@ -17,6 +17,7 @@ import (
 	"ringlog/group"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/mirror"
+	"ringlog/internal/salvage"
 	"ringlog/internal/security"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -40,6 +41,8 @@ type sample struct {
 	stream *stream.Metrics
 	quorum raftctl.Status
 	image  *meta.Image
+	// salvage lists the records that are set aside.
+	salvage salvage.Report
 	// zeroCopy counts what was sent without a copy.
 	zeroCopy *zeroCopy
 	// security counts rejections and throttling.
@@ -157,7 +160,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, queueMetrics, tierMetrics, mirrorMetrics, securityMetrics, logMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, queueMetrics, tierMetrics, salvageMetrics, mirrorMetrics, securityMetrics, logMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -223,6 +226,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
 	look.mirror = s.mirrors.Metrics()
+	look.salvage = s.broker.Salvage()
 	look.zeroCopy, look.moves = &s.zeroCopy, s.engine.MoveCounters()
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {

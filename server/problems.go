@@ -27,6 +27,7 @@ func (s *Server) healthFacts() *health.Broker {
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
 		facts.MetadataConflicts = s.cluster.Conflicts()
 	}
+	facts.Salvage = s.broker.Salvage().Counts()
 	disks, _ := s.describeDisks()
 	for _, d := range disks {
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})

@@ -20,6 +20,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/schemas"
+	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
@@ -59,6 +60,7 @@ type Console struct {
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
+	salvageQuery      *clusterview.Query[struct{}, features.SalvageListing]
 	transactionsQuery *clusterview.Query[struct{}, []openTransaction]
 }
 
@@ -68,6 +70,7 @@ func New(options Options) *Console {
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
+	c.salvageQuery = clusterview.Register(c.View, rpc.ConsoleSalvage, c.serveSalvage)
 	c.transactionsQuery = clusterview.Register(c.View, rpc.ConsoleTransactions, c.serveTransactions)
 	return c
 }
@@ -121,6 +124,7 @@ var pages = []*page{
 	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},
 	{Name: "hot-keys", Section: "topics", Title: "Hot keys", scans: true, load: loads((*Console).hotKeys)},
 	{Name: "mirrors", Section: "topics", Title: "Mirrors", Live: true, load: loads((*Console).mirrors)},
+	{Name: "salvage", Section: "topics", Title: "Salvage", Live: true, load: loads((*Console).salvage)},
 	{Name: "groups", Section: "groups", Title: "Consumer groups", Live: true, load: loads((*Console).groups)},
 	{Name: "group", Section: "groups", Title: "Group", Live: true, load: loads((*Console).group)},
 	{Name: "queues", Section: "groups", Title: "Queues", Live: true, load: loads((*Console).queues)},

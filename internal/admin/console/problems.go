@@ -31,6 +31,8 @@ func findProblems(facts health.Facts, groups []groupRow) []problem {
 	for _, p := range health.Judge(facts) {
 		where := ""
 		switch {
+		case strings.Contains(string(p.Kind), "salvage"):
+			where = link("salvage")
 		case p.Broker != nil:
 			where = link("broker", "node", *p.Broker)
 		case p.Kind == health.MirrorFailing:

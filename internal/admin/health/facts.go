@@ -38,24 +38,25 @@ type Broker struct {
 	// PartitionCount is that of the whole cluster.
 	PartitionCount int `json:"partition_count,omitempty"`
 	// Failure is why /healthz fails.
-	Failure            string            `json:"failure,omitempty"`
-	Disks              []Disk            `json:"disks,omitempty"`
-	Backlog            features.Backlog  `json:"backlog,omitzero"`
-	FailedLogs         int64             `json:"failed_logs,omitempty"`
-	CorruptRanges      int64             `json:"corrupt_ranges,omitempty"`
-	UncleanableLogs    int64             `json:"uncleanable_logs,omitempty"`
-	DiskWaitSeconds    int               `json:"disk_wait_seconds,omitempty"`
-	TransactionSeconds int               `json:"transaction_seconds,omitempty"` // for which one has blocked consumers
-	TierMismatch       bool              `json:"tier_mismatch,omitempty"`
-	TierUnclaimed      bool              `json:"tier_unclaimed,omitempty"` // the feature level has no claims
-	TierFailing        int64             `json:"tier_failing,omitempty"`   // partitions
-	BelowFactor        int               `json:"below_factor,omitempty"`   // partitions of the whole cluster that await an intended replica
-	TierHeld           bool              `json:"tier_held,omitempty"`      // some objects are exempt from deletion
-	TierSetAside       int               `json:"tier_set_aside,omitempty"` // held segments that no topic serves, without the operator's consent
-	Damage             []features.Damage `json:"damage,omitempty"`
-	Withheld           []Withheld        `json:"withheld,omitempty"`
-	RejectedTLS        []string          `json:"rejected_tls,omitempty"` // ports
-	Settings           map[string]string `json:"settings,omitempty"`     // only for those who may describe them
+	Failure            string                 `json:"failure,omitempty"`
+	Disks              []Disk                 `json:"disks,omitempty"`
+	Backlog            features.Backlog       `json:"backlog,omitzero"`
+	FailedLogs         int64                  `json:"failed_logs,omitempty"`
+	CorruptRanges      int64                  `json:"corrupt_ranges,omitempty"`
+	UncleanableLogs    int64                  `json:"uncleanable_logs,omitempty"`
+	DiskWaitSeconds    int                    `json:"disk_wait_seconds,omitempty"`
+	TransactionSeconds int                    `json:"transaction_seconds,omitempty"` // for which one has blocked consumers
+	TierMismatch       bool                   `json:"tier_mismatch,omitempty"`
+	TierUnclaimed      bool                   `json:"tier_unclaimed,omitempty"` // the feature level has no claims
+	TierFailing        int64                  `json:"tier_failing,omitempty"`   // partitions
+	BelowFactor        int                    `json:"below_factor,omitempty"`   // partitions of the whole cluster that await an intended replica
+	TierHeld           bool                   `json:"tier_held,omitempty"`      // some objects are exempt from deletion
+	TierSetAside       int                    `json:"tier_set_aside,omitempty"` // held segments that no topic serves, without the operator's consent
+	Damage             []features.Damage      `json:"damage,omitempty"`
+	Withheld           []Withheld             `json:"withheld,omitempty"`
+	RejectedTLS        []string               `json:"rejected_tls,omitempty"` // ports
+	Salvage            features.SalvageCounts `json:"salvage,omitzero"`
+	Settings           map[string]string      `json:"settings,omitempty"` // only for those who may describe them
 
 	// UnlistedLogs are in no metadata for an unknown reason, and LeftOverLogs for a known one.
 	UnlistedLogs int `json:"unlisted_logs,omitempty"`

@@ -1,0 +1,31 @@
+package health
+
+import "ringlog/internal/base/features"
+
+// The rules about salvage. Their kinds contain "salvage", by which the console links them to its page.
+var (
+	recordsSalvaged = Rule{Kind: "records-salvaged", Severity: Critical, Unhealthy: true,
+		broker: func(_ *Facts, b *Broker) string {
+			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage")
+		},
+		remedy: "They may have been acknowledged, and consumers cannot read them. `ringlog salvage list` shows them. Append them to their partitions with `ringlog salvage replay --all --execute`, or save them with `ringlog salvage export --all` and then run `ringlog salvage drop --all --execute`."}
+	salvageHeld = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.Salvage.Held > 0, "keeps %d removed log(s) with records that it cannot set aside", b.Salvage.Held)
+		},
+		remedy: "The partitions lack those records. `ringlog salvage list` gives the cause. Finish an upgrade with `ringlog cluster upgrade finalize`, free disk space or raise ringlog.salvage.max.bytes; the broker keeps trying."}
+	salvageAccepted = Rule{Kind: "salvage-accepted", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return countSalvage(b.Salvage.Accepted, "keeps %d record(s) whose loss was accepted, in %d salvaged range(s)")
+		},
+		remedy: "An unclean election gave them up. `ringlog salvage list` shows them. Until they are evicted you can run `ringlog salvage replay` or `ringlog salvage export`; `ringlog salvage drop` deletes them."}
+	salvageEvicted = Rule{Kind: "salvage-evicted", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return countSalvage(b.Salvage.Evicted, "has evicted %d record(s) in %d salvaged range(s)")
+		},
+		remedy: "They exceeded ringlog.salvage.max.bytes, ringlog.salvage.retention.ms or the free space. `ringlog salvage list` shows their offsets, and any copy on another broker. Acknowledge each with `ringlog salvage drop --execute --id ID`."}
+)
+
+func countSalvage(c features.SalvageCount, format string) string {
+	return when(c.Entries > 0, format, c.Records, c.Entries)
+}
