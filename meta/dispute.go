@@ -9,6 +9,9 @@ import (
 // epochMax leaves room above it for ordinary elections.
 const epochMax = math.MaxInt32 - 1<<20
 
+// uncleanSkipMax bounds the leader epochs that an unclean election skips.
+const uncleanSkipMax = 20_000
+
 // Dispute is a follower's refusal to truncate records that its leader lacks. It arises when replicas were restored
 // from older copies.
 type Dispute struct {
@@ -150,10 +153,14 @@ func (i *Image) overruleDisputes(p *Partition, leader int32) {
 		p.raiseEpoch(d.LastEpoch)
 		losers = append(losers, d.Broker)
 	}
+	reviewing := i.Finalized(FeatureReviewedReplicas)
 	if p.Leader != leader {
-		losers = except(p.Replicas, leader)
+		if losers = except(p.Replicas, leader); reviewing && len(losers) > 0 {
+			// As in a compared election, avoid the epochs of a lost history. Producer ids skip at random at every restart.
+			p.raiseEpoch(min(p.LeaderEpoch, epochMax) + int32(i.nextProducerID%uncleanSkipMax))
+		}
 	}
-	if p.lead(leader); i.Finalized(FeatureReviewedReplicas) {
+	if p.lead(leader); reviewing {
 		p.acceptLoss(losers)
 	}
 	p.UncleanEpoch, p.Resynced, p.Disputes, p.Uncompared = p.LeaderEpoch, false, nil, nil

@@ -48,6 +48,17 @@ func TestOverrulingADisputeGivesUpOnlyThatReplica(t *testing.T) {
 	}
 }
 
+func TestUncleanElectionsOfTwoHistoriesGetDifferentEpochs(t *testing.T) {
+	epochAfter := func(skip uint32) int32 {
+		r := newRestarted(t, LevelMax, -1)
+		r.image = applyAll(t, r.image, SkipProducerIDs{Count: skip}, ElectLeaders{[]Election{{Topic: restartedTopic, Leader: 1, Unclean: true}}})
+		return r.partition(0).LeaderEpoch
+	}
+	if epoch := epochAfter(1 << 24); epoch == epochAfter(1<<25) {
+		t.Errorf("both have epoch %d", epoch)
+	}
+}
+
 func TestFailoverPrefersAReplicaWithALog(t *testing.T) {
 	for level, want := range map[FeatureLevel]int32{LevelRecovery: 2, LevelMax: 3} {
 		p := Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{2, 3}, Logs: []ReplicaLog{{Made: true}, {}, {Made: true}}}

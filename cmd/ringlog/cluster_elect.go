@@ -16,7 +16,7 @@ func newClusterElect(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "elect [TOPIC...]",
 		Short: "Elect preferred leaders, or bring offline partitions back",
-		Long:  `Make each partition's first replica its leader. With --unclean, give each offline partition to its most recent surviving replica instead, make the followers of a disputed partition discard what its leader lacks, and report the offsets that may be lost and the consumer groups affected.`,
+		Long:  `Make each partition's first replica its leader. With --unclean, give each offline partition to its most complete surviving replica instead, make the followers of a disputed partition give up what its leader lacks, and report the offsets that may be lost and the consumer groups affected.`,
 		Example: `  ringlog cluster elect
   ringlog cluster elect orders --unclean`,
 	}
