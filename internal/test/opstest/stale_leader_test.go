@@ -54,7 +54,8 @@ func TestAcknowledgedRecordsBeatAWriteToARestoredLeader(t *testing.T) {
 	if got := strings.Fields(s.run("consume orders --until end", "")); !slices.Equal(got, s.written) {
 		t.Fatalf("%d of %d records are served, ending with %q", len(got), len(s.written), got[max(len(got), 1)-1:])
 	}
-	s.fails(s.argv("cluster status"), "salvage")
+	s.eventually("cluster status --json", "records-salvaged")
+	s.fails(s.argv("cluster status"), "unhealthy")
 	if exported := s.run("salvage export --all", "alone"); strings.Count(exported, `"offset"`) != 1 {
 		t.Errorf("set aside: %s", exported)
 	}
