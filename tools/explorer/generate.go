@@ -29,21 +29,21 @@ var grammar = []production{
 	{3, manyBrokers, func(g *generator) { g.impair(Slow) }},
 	{6, anywhere, (*generator).clock},
 	{4, anywhere, (*generator).setting},
-	{20, anywhere, (*generator).restore},
+	{26, anywhere, (*generator).restore},
 	{5, anywhere, func(g *generator) { g.offline(Step{Action: Wipe, Nodes: g.targets(), Disk: g.disk()}) }},
 	{2, anywhere, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.targets(), Disk: g.disk()}) }},
-	{14, twoDisks, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.broker(), Disk: g.logDisk()}) }},
+	{26, twoDisks, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.broker(), Disk: g.logDisk()}) }},
 	{2, twoDisks, func(g *generator) { g.offline(Step{Action: Swap, Nodes: g.broker()}) }},
 	{6, anywhere, func(g *generator) {
 		g.damage(Remove, oldestSegment, oldestSegment, oldestSegment, newestSegment, indexFile, manifestFile, logDirectory, checkpoint, journalFile, metadataFile)
 	}},
-	{8, anywhere, func(g *generator) {
+	{10, anywhere, func(g *generator) {
 		g.damage(Flip, oldestSegment, oldestSegment, oldestSegment, newestSegment, newestSegment, indexFile, manifestFile, checkpoint)
 	}},
 	{5, Deployment.clustered, (*generator).cut},
 	{3, manyBrokers, func(g *generator) { g.command(Step{Action: Elect}) }},
 	{2, manyBrokers, func(g *generator) { g.command(Step{Action: ElectUnclean, Topic: g.topic()}) }},
-	{14, twoDisks, func(g *generator) { g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.logDisk()}) }},
+	{26, twoDisks, func(g *generator) { g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.logDisk()}) }},
 	{10, twoDisks, func(g *generator) {
 		g.command(Step{Action: Move, Nodes: g.broker(), Disk: g.logDisk(), Topic: g.topic()})
 	}},
@@ -66,8 +66,8 @@ type generator struct {
 	plan Plan
 	// suspect is the broker that most single-node events hit, so that they combine.
 	suspect int32
-	// The next four are this history's habits, in percent.
-	wide, hasty, lingering, interrupted int
+	// The next five are this history's habits, in percent.
+	wide, outages, hasty, lingering, interrupted int
 	writes                              []string
 	commits, changes                    bool
 
@@ -82,8 +82,9 @@ func Generate(seed uint64, mixed bool) Plan {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), plan: Plan{Seed: seed}}
 	g.deploy(mixed)
 	g.suspect = oneOf(g, g.plan.Deployment.brokers()...)
-	g.wide, g.hasty, g.lingering, g.interrupted = oneOf(g, 10, 40, 70), oneOf(g, 10, 50), oneOf(g, 20, 50, 80), oneOf(g, 0, 50)
-	g.writes = oneOf(g, []string{acksAll}, []string{idempotent}, []string{idempotent, acksOne}, []string{acksAll, acksOne}, []string{acksOne}, []string{transaction, idempotent, acksOne})
+	g.wide, g.hasty, g.lingering, g.interrupted = oneOf(g, 5, 30, 70), oneOf(g, 10, 50), oneOf(g, 20, 50, 80), oneOf(g, 0, 50)
+	g.outages = oneOf(g, 0, 30, 90)
+	g.writes = oneOf(g, []string{idempotent}, []string{idempotent, acksOne}, []string{idempotent, acksOne}, []string{acksAll, acksOne}, []string{acksOne}, []string{transaction, idempotent, acksOne})
 	g.commits, g.changes, g.plan.Discard = g.chance(35), g.chance(50), g.chance(30)
 	for range 1 + g.IntN(2) {
 		g.createTopic(oneOf[int32](g, 1, 3, 3))
@@ -192,7 +193,7 @@ func (g *generator) disk() string {
 func (g *generator) topic() string { return oneOf(g, g.plan.Topics...).Name }
 
 func (g *generator) createTopic(partitions int32) {
-	t := Topic{Name: g.name("topic"), Partitions: partitions, Factor: -1, Relaxed: g.chance(30), Rolling: g.chance(60), Large: g.chance(10)}
+	t := Topic{Name: g.name("topic"), Partitions: partitions, Factor: -1, Relaxed: g.chance(35), Rolling: g.chance(60), Large: g.chance(10)}
 	if g.plan.Deployment.Brokers > 1 && g.chance(15) {
 		t.Factor = oneOf[int16](g, 1, 2, 3)
 	}
@@ -289,15 +290,15 @@ func (g *generator) relieve() {
 // offline adds a step that needs its nodes stopped. The outage may take other nodes down too, which return later.
 func (g *generator) offline(s Step) {
 	how := oneOf(g, Kill, Kill, Stop)
-	if d := g.plan.Deployment; g.chance(g.wide / 2) {
-		g.halt(how, oneOf(g, d.brokers(), d.nodes()))
+	if d := g.plan.Deployment; g.chance(g.outages) {
+		g.halt(how, oneOf(g, d.brokers(), d.brokers(), d.nodes()))
 	}
 	g.halt(how, s.Nodes)
 	g.add(s)
 	if s.Action == Unmount {
 		g.undo = append(g.undo, Step{Action: Mount, Nodes: s.Nodes, Disk: s.Disk})
 	}
-	if g.chance(70) {
+	if g.chance(60) {
 		g.start(s.Nodes)
 	}
 }
