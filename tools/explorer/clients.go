@@ -94,6 +94,7 @@ func (r *run) used(v view) (used []partition) {
 // settle waits until the serving brokers lead every partition and are in sync. Faults may prevent that, so it gives up
 // silently: if most voters are down, or if nothing has changed for longer than an election takes.
 func (r *run) settle() {
+	_ = devcluster.Sleep(r.ctx, time.Until(r.noticed)) // the caller checks the context
 	var previous view
 	began := time.Now()
 	for changed := began; time.Since(changed) < 5*sessionTimeout/2 && time.Since(began) < 6*sessionTimeout && len(r.serving()) > 0; {

@@ -21,9 +21,9 @@ import (
 const (
 	roundPause = 200 * time.Millisecond
 	// remedyRounds without a change pass before the operator acts, and stuckRounds before giving up.
-	remedyRounds, stuckRounds = 16, 40
+	remedyRounds, stuckRounds = 12, 30
 	// A finding must repeat in this many rounds. A defect may be a failover, so it gets more.
-	lossRounds, defectRounds = 8, 40
+	lossRounds, defectRounds = 6, 30
 	checkTimeout             = 10 * time.Second
 )
 
@@ -39,7 +39,7 @@ func (r *run) conclude() error {
 	for unchanged, repeated := 0, 0; ; unchanged++ {
 		began := time.Now()
 		s := r.status()
-		pause := roundPause + min(2*time.Since(began), 5*roundPause)
+		pause := roundPause + min(2*time.Since(began), 2*roundPause)
 		if state := r.describe(s); digitless(state) != previous {
 			previous, unchanged = digitless(state), 0
 			r.logf("status: healthy=%t %s", s.Healthy, state)
@@ -60,7 +60,10 @@ func (r *run) conclude() error {
 				r.logf("suspected: %v", findings)
 			}
 			suspected = findings
-			if (repeated >= defectRounds || repeated >= lossRounds && len(end.defects) == 0) && r.status().Healthy {
+			if repeated < defectRounds {
+				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Class == FalseHealth })
+			}
+			if repeated >= lossRounds && len(findings) > 0 && r.status().Healthy {
 				r.findings = append(r.findings, findings...)
 				return nil
 			}
@@ -104,8 +107,7 @@ func (r *run) giveUp(s status) {
 
 // heal repairs the hardware and the configuration, and starts every node. Destroyed data stays destroyed.
 func (r *run) heal() (err error) {
-	r.cuts = nil
-	r.network.Cut(nil)
+	r.setCuts(nil)
 	for _, n := range r.members() {
 		n.thaw()
 		err = errors.Join(err, os.RemoveAll(n.clockFile()))
@@ -152,7 +154,7 @@ func (r *run) inspect(s status) ending {
 		defect(offsetsLog, "unreadable", r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error { return r.readOffsets(ctx, client, &end) }))
 	}
 	end.stored = r.copies(r.members())
-	end.stored.addTree(r.dir, "remote")
+	end.stored.addTree(r.dir, remoteDir)
 	return end
 }
 

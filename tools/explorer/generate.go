@@ -22,22 +22,26 @@ func manyBrokers(d Deployment) bool  { return d.Brokers > 1 }
 func spareBroker(d Deployment) bool  { return d.Brokers > 3 }
 func mixedRelease(d Deployment) bool { return len(d.Previous) > 0 }
 
+// oneRelease is for the events that the previous release is known to mishandle.
+func oneRelease(d Deployment) bool  { return !mixedRelease(d) }
+func twoNewDisks(d Deployment) bool { return twoDisks(d) && oneRelease(d) }
+
 var grammar = []production{
 	{10, anywhere, func(g *generator) { g.halt(Kill, g.targets()) }},
 	{6, anywhere, func(g *generator) { g.halt(Stop, g.targets()) }},
 	{4, Deployment.clustered, func(g *generator) { g.impair(Freeze) }},
 	{3, manyBrokers, func(g *generator) { g.impair(Slow) }},
-	{6, anywhere, (*generator).clock},
-	{4, anywhere, (*generator).setting},
-	{26, anywhere, (*generator).restore},
-	{5, anywhere, func(g *generator) { g.offline(Step{Action: Wipe, Nodes: g.targets(), Disk: g.disk()}) }},
-	{2, anywhere, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.targets(), Disk: g.disk()}) }},
-	{26, twoDisks, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.broker(), Disk: g.logDisk()}) }},
+	{7, oneRelease, (*generator).clock},
+	{4, oneRelease, (*generator).setting},
+	{26, oneRelease, (*generator).restore},
+	{5, oneRelease, func(g *generator) { g.offline(Step{Action: Wipe, Nodes: g.targets(), Disk: g.disk()}) }},
+	{2, oneRelease, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.targets(), Disk: g.disk()}) }},
+	{26, twoNewDisks, func(g *generator) { g.offline(Step{Action: Unmount, Nodes: g.broker(), Disk: g.otherDisk()}) }},
 	{2, twoDisks, func(g *generator) { g.offline(Step{Action: Swap, Nodes: g.broker()}) }},
-	{6, anywhere, func(g *generator) {
+	{7, oneRelease, func(g *generator) {
 		g.damage(Remove, oldestSegment, oldestSegment, oldestSegment, newestSegment, indexFile, manifestFile, logDirectory, checkpoint, journalFile, metadataFile)
 	}},
-	{10, anywhere, func(g *generator) {
+	{10, oneRelease, func(g *generator) {
 		g.damage(Flip, oldestSegment, oldestSegment, oldestSegment, newestSegment, newestSegment, indexFile, manifestFile, checkpoint)
 	}},
 	{5, Deployment.clustered, (*generator).cut},
@@ -45,14 +49,14 @@ var grammar = []production{
 	{2, manyBrokers, func(g *generator) { g.command(Step{Action: ElectUnclean, Topic: g.topic()}) }},
 	{26, twoDisks, func(g *generator) { g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.logDisk()}) }},
 	{10, twoDisks, func(g *generator) {
-		g.command(Step{Action: Move, Nodes: g.broker(), Disk: g.logDisk(), Topic: g.topic()})
+		g.command(Step{Action: Move, Nodes: g.broker(), Disk: g.otherDisk(), Topic: g.topic()})
 	}},
 	{3, manyBrokers, func(g *generator) { g.add(Step{Action: Reassign, Topic: g.topic(), Pick: g.IntN(8)}) }},
 	{1, manyBrokers, func(g *generator) { g.command(Step{Action: Balance}) }},
 	{8, spareBroker, func(g *generator) { g.command(Step{Action: Decommission, Nodes: g.broker()}) }},
 	{2, Deployment.clustered, (*generator).recover},
 	{1, anywhere, func(g *generator) { g.command(Step{Action: Trim, Topic: g.topic(), Pick: g.IntN(8)}) }},
-	{3, manyBrokers, func(g *generator) { g.createTopic(bulkPartitions); g.write() }},
+	{3, func(d Deployment) bool { return manyBrokers(d) && oneRelease(d) }, func(g *generator) { g.createTopic(bulkPartitions); g.write() }},
 	{25, mixedRelease, func(g *generator) { g.offline(Step{Action: Upgrade, Nodes: g.targets()}) }},
 	{15, mixedRelease, (*generator).finalize},
 }
@@ -64,12 +68,13 @@ const bulkPartitions = 400
 type generator struct {
 	*rand.Rand
 	plan Plan
-	// suspect is the broker that most single-node events hit, so that they combine.
-	suspect int32
+	// suspect is the broker that most single-node events hit, so that they combine. suspectDisk does the same for disks.
+	suspect     int32
+	suspectDisk int
 	// The next five are this history's habits, in percent.
 	wide, outages, hasty, lingering, interrupted int
-	writes                              []string
-	commits, changes                    bool
+	writes                                       []string
+	commits, changes                             bool
 
 	down    []int32
 	undo    []Step // what ends the faults that are in effect
@@ -81,7 +86,7 @@ type generator struct {
 func Generate(seed uint64, mixed bool) Plan {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), plan: Plan{Seed: seed}}
 	g.deploy(mixed)
-	g.suspect = oneOf(g, g.plan.Deployment.brokers()...)
+	g.suspect, g.suspectDisk = oneOf(g, g.plan.Deployment.brokers()...), g.IntN(2)
 	g.wide, g.hasty, g.lingering, g.interrupted = oneOf(g, 5, 30, 70), oneOf(g, 10, 50), oneOf(g, 20, 50, 80), oneOf(g, 0, 50)
 	g.outages = oneOf(g, 0, 30, 90)
 	g.writes = oneOf(g, []string{idempotent}, []string{idempotent, acksOne}, []string{idempotent, acksOne}, []string{acksAll, acksOne}, []string{acksOne}, []string{transaction, idempotent, acksOne})
@@ -138,7 +143,7 @@ func (g *generator) deploy(mixed bool) {
 	}
 	// The draws do not depend on mixed, so that the other histories keep their seeds.
 	if previous := g.subset(d.nodes()); g.chance(12) && mixed {
-		d.Previous = previous
+		d.Previous, d.Late = previous, nil
 	}
 	g.plan.Deployment, g.down = d, slices.Clone(d.Late)
 }
@@ -180,7 +185,18 @@ func (g *generator) targets() []int32 {
 	return g.broker()
 }
 
-func (g *generator) logDisk() string { return oneOf(g, g.plan.Deployment.logDisks()...) }
+// logDisk mostly picks the suspect disk of two, and otherDisk mostly the other.
+func (g *generator) logDisk() string { return g.diskNear(g.suspectDisk) }
+
+func (g *generator) otherDisk() string { return g.diskNear(1 - g.suspectDisk) }
+
+func (g *generator) diskNear(usual int) string {
+	disks := g.plan.Deployment.logDisks()
+	if g.chance(70) {
+		return disks[usual]
+	}
+	return oneOf(g, disks...)
+}
 
 // disk picks one disk or all.
 func (g *generator) disk() string {
@@ -324,10 +340,14 @@ func (g *generator) setting() {
 		"ringlog.journal.bytes=0", "log.flush.interval.messages=1000", "min.insync.replicas=1", fullDisk)})
 }
 
-// restore also inserts the snapshot, at any earlier point.
+// restore also inserts the snapshot, at any point before the latest write.
 func (g *generator) restore() {
 	s := Step{Action: Snapshot, Nodes: g.targets(), Disk: g.disk(), What: g.name("snapshot")}
-	g.plan.Steps = slices.Insert(g.plan.Steps, 1+g.IntN(len(g.plan.Steps)), s)
+	latest := len(g.plan.Steps) - 1
+	for g.plan.Steps[latest].Action != Write {
+		latest--
+	}
+	g.plan.Steps = slices.Insert(g.plan.Steps, 1+g.IntN(latest), s)
 	s.Action = Restore
 	g.offline(s)
 }

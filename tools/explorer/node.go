@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/peerproxy"
 )
 
 // node is a process with its disks and the faults that are in effect on it.
@@ -20,6 +21,11 @@ type node struct {
 	dir   string
 	disks []string
 	argv  []string // without the settings of steps
+
+	// The proxy in front of the peer port, if the node advertises one, runs only with the node. A stopped node then
+	// refuses connections, which failover and `cluster recover` depend on.
+	proxy    peerproxy.Network
+	endProxy func()
 
 	settings []string
 	previous bool // runs the previous release
@@ -56,6 +62,13 @@ func (n *node) launch(binary string) error {
 		n.Argv = append(n.Argv, "--set", setting)
 	}
 	n.frozen, n.logStart = false, len(n.log())
+	if n.PeerAdvertised != "" && n.endProxy == nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		n.endProxy = cancel
+		if err := n.proxy.Add(ctx, n.Node, n.PeerAdvertised); err != nil {
+			return err
+		}
+	}
 	return n.Launch()
 }
 
@@ -87,12 +100,18 @@ func (n *node) panicLine() string {
 func (n *node) kill() {
 	n.stopSlowing()
 	n.Kill()
+	if n.endProxy != nil {
+		n.endProxy()
+		n.proxy.Wait()
+		n.endProxy = nil
+	}
 }
 
 // stop ignores the exit code: a node without a quorum or a disk may fail to shut down cleanly.
 func (n *node) stop() {
 	n.stopSlowing()
 	_ = n.Stop()
+	n.kill()
 }
 
 func (n *node) freeze() {

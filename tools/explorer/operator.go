@@ -13,7 +13,8 @@ import (
 // operator applies the remedies that status and the nodes' errors name, the least destructive first.
 type operator struct {
 	*run
-	tried map[string]int
+	tried   map[string]int
+	emptied int
 }
 
 // may reports whether a remedy has attempts left, and uses one.
@@ -37,11 +38,11 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 		return false, nil
 	}
 	o.noteSalvage(s)
-	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.runPrinted(s, false)
+	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
 		acted = o.restartBroker(s) || o.runPrinted(s, true) || o.electUnlisted(s)
 	}
-	if !acted && unchanged >= 2*remedyRounds {
+	if !acted && unchanged >= 3*remedyRounds/2 {
 		acted, err = o.lastResort(s)
 	}
 	if acted {
@@ -125,6 +126,28 @@ func (o *operator) replaceEmptyDisks(n *node) {
 	}
 }
 
+// adoptLogs serves unlisted logs again. It drops them if the user deleted their topic, or if adoption has failed and
+// nothing in them is still owed.
+func (o *operator) adoptLogs(s status) bool {
+	var list struct{ Logs []struct{ Topic string } }
+	if s.reports("logs-unlisted") {
+		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
+	}
+	for _, log := range list.Logs {
+		deleted := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.partition == metadataLog && e.deletes && e.key == log.Topic })
+		owed := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.topic == log.Topic && e.acknowledged && !e.excused })
+		if !deleted && o.may(2, "adopt the logs of %s", log.Topic) {
+			o.command(remedyTimeout, "cluster", "logs", "adopt", log.Topic)
+			return true
+		}
+		if (deleted || !owed) && o.may(2, "drop the logs of %s", log.Topic) {
+			o.command(remedyTimeout, "cluster", "logs", "drop", log.Topic, "--yes")
+			return true
+		}
+	}
+	return false
+}
+
 func (o *operator) restartBroker(s status) bool {
 	for _, p := range s.Findings {
 		if p.Unhealthy && p.Broker != nil && strings.Contains(p.Remedy, "restart") && o.may(1, "restart node %d", *p.Broker) {
@@ -146,11 +169,12 @@ var printedRemedies = []struct {
 	prefix, confirm string
 	lossy           bool
 }{
-	{"cluster logs adopt", "", false},
 	{"salvage replay", "--execute", false},
 	{"salvage drop", "--execute", false},
 	{"cluster upgrade finalize", "", false},
+	{"tier release", "--execute", false},
 	{"tier take", "", true},
+	{"disk accept", "", true},
 	{"topic trim", "--yes", true},
 	{"cluster elect", "", true},
 }
@@ -162,9 +186,13 @@ func (o *operator) runPrinted(s status, lossy bool) bool {
 				if !p.Unhealthy || remedy.lossy != lossy || !strings.HasPrefix(match[1], remedy.prefix) {
 					continue
 				}
-				if o.runRemedy(s, match[1], remedy.confirm) {
-					return true
+				if !o.runRemedy(s, match[1], remedy.confirm) {
+					continue
 				}
+				if remedy.prefix == "disk accept" && p.Broker != nil {
+					o.halt(o.selected([]int32{*p.Broker}), (*node).stop)
+				}
+				return true
 			}
 		}
 	}
@@ -174,6 +202,8 @@ func (o *operator) runPrinted(s status, lossy bool) bool {
 func (o *operator) runRemedy(s status, line, confirm string) bool {
 	arguments := strings.Fields(line)
 	switch {
+	case strings.HasPrefix(line, "salvage replay") && slices.ContainsFunc(o.plan.Topics, func(t Topic) bool { return t.Compacted }):
+		return false // old values would replace newer ones
 	case arguments[0] == "salvage" && (len(arguments) == 2 || placeholder.MatchString(line)):
 		arguments = []string{"salvage", arguments[1], "--all"}
 	case line == "cluster elect --unclean":
@@ -229,13 +259,14 @@ func (o *operator) lastResort(s status) (bool, error) {
 		return false, nil
 	}
 	noQuorum := len(s.Brokers) == 0 || slices.Contains(s.Problems, "no controller")
-	if noQuorum && o.may(1, "recover the cluster") {
+	if noQuorum && o.may(1, "recover the cluster, with %d nodes emptied", o.emptied) {
 		o.recoverCluster(Step{}, nil)
 		o.forgetRestarts()
 		return true, nil
 	}
 	for _, n := range o.filter(func(n *node) bool { return !n.Running() }) {
 		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) || noQuorum && !exists(filepath.Join(n.paths("")[0], metadataFile)) && o.may(1, "empty node %d, which has no metadata", n.ID) {
+			o.emptied++
 			o.forgetRestarts()
 			return true, o.changeDisks([]*node{n}, "", wipe)
 		}

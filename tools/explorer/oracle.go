@@ -62,7 +62,7 @@ type entry struct {
 	handedOver   bool // an in-sync replica had it when its leader shut down and chose a successor without it
 	replicas     int
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
-	salvaged     bool // `ringlog salvage` exported it
+	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it
 }
 
 type position struct {

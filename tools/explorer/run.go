@@ -14,7 +14,6 @@ import (
 
 	"ringlog/internal/base/wallclock"
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/drill/peerproxy"
 )
 
 const (
@@ -22,7 +21,8 @@ const (
 	// historyTimeout ends a history as inconclusive.
 	historyTimeout = 6 * time.Minute
 	// fullDisk makes a node treat its disks as full.
-	fullDisk = "ringlog.disk.free.min.bytes=1000000GiB"
+	fullDisk  = "ringlog.disk.free.min.bytes=1000000GiB"
+	remoteDir = "remote"
 	// forwardOnly, as Step.What of Upgrade, rolls no node back.
 	forwardOnly = "to-current"
 )
@@ -50,10 +50,11 @@ type run struct {
 	began    time.Time
 
 	nodes    []*node
-	network  peerproxy.Network
 	cuts     []Step
 	ledger   *ledger
 	findings []Finding
+	// noticed is when the latest cut or clock change can have had an effect.
+	noticed time.Time
 	// reassigned topics have the replicas that a user chose.
 	reassigned map[string]bool
 	// unread is the first offset of each partition that no Read step has asked for.
@@ -91,12 +92,8 @@ func (r *run) execute() error {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		r.halt(r.nodes, (*node).kill)
-		cancel()
-		r.network.Wait()
-		reservation.Close()
-	}()
+	defer reservation.Close()
+	defer func() { r.halt(r.nodes, (*node).kill) }()
 	if err := r.deploy(base); err != nil {
 		return err
 	}
@@ -123,7 +120,7 @@ func (r *run) deploy(basePort int) (err error) {
 		Settings: slices.Concat(settings, []string{fmt.Sprint("shards=", d.Shards), fmt.Sprint("auto.leader.rebalance.enable=", d.Rebalance),
 			"ringlog.journal.bytes=" + map[bool]string{false: "1MiB", true: "0"}[d.NoJournal]})}
 	if slices.ContainsFunc(r.plan.Topics, func(t Topic) bool { return t.Tiered }) {
-		options.Settings = append(options.Settings, "ringlog.remote.url=file://"+filepath.Join(r.dir, "remote"))
+		options.Settings = append(options.Settings, "ringlog.remote.url=file://"+filepath.Join(r.dir, remoteDir))
 	}
 	options.Place = func(process *devcluster.Node) {
 		n := &node{Node: process, dir: process.DataDir, disks: d.disks(process.ID), previous: slices.Contains(d.Previous, process.ID), spoiled: marks{}}
@@ -135,8 +132,8 @@ func (r *run) deploy(basePort int) (err error) {
 		for _, path := range n.paths("") {
 			err = errors.Join(err, emptyDir(path))
 		}
-		if r.plan.has(Cut) { // a proxy hides refused connections, so the other histories have none
-			err = errors.Join(err, r.network.Add(r.ctx, process, options.ProxyAddress(process)))
+		if r.plan.has(Cut) {
+			n.PeerAdvertised = options.ProxyAddress(process)
 		}
 	}
 	if _, layoutErr := devcluster.New(options); layoutErr != nil || err != nil {
@@ -226,11 +223,10 @@ func (r *run) step(s Step) error {
 	case Remove, Flip:
 		return r.destroy(nodes, func(n *node) error { return r.damage(n, s) })
 	case Cut:
-		r.cuts = append(r.cuts, s)
-		r.network.Cut(cutRule(slices.Clone(r.cuts)))
+		r.setCuts(append(slices.Clone(r.cuts), s))
+		r.noticed = time.Now().Add(3 * sessionTimeout / 2)
 	case Reconnect:
-		r.cuts = nil
-		r.network.Cut(nil)
+		r.setCuts(nil)
 	case Wait:
 		return devcluster.Sleep(r.ctx, s.Duration)
 	case Settle:
@@ -260,19 +256,23 @@ func (r *run) alter(n *node, s Step) error {
 			r.ledger.shortRetention[n.ID] = true
 		}
 	case Clock:
-		d := r.plan.Deployment
+		r.noticed = time.Now().Add(sessionTimeout)
 		r.ledger.faulty[n.ID], r.ledger.wrongClock[n.ID] = true, true
-		r.ledger.loneClock = r.ledger.loneClock || !d.clustered()
+		r.ledger.loneClock = r.ledger.loneClock || !r.plan.Deployment.clustered()
 		return wallclock.WriteOffset(n.clockFile(), s.Duration)
 	}
 	return nil
 }
 
-func cutRule(cuts []Step) peerproxy.Rule {
-	return func(from, to int32) bool {
+func (r *run) setCuts(cuts []Step) {
+	rule := func(from, to int32) bool {
 		return slices.ContainsFunc(cuts, func(s Step) bool {
 			return s.What != inbound && slices.Contains(s.Nodes, from) && slices.Contains(s.To, to) ||
 				s.What != outbound && slices.Contains(s.Nodes, to) && slices.Contains(s.To, from)
 		})
+	}
+	r.cuts = cuts
+	for _, n := range r.nodes {
+		n.proxy.Cut(rule)
 	}
 }

@@ -34,6 +34,11 @@ type problem struct {
 	Broker                *int32
 }
 
+// reports tells whether the kind of some problem contains the text.
+func (s status) reports(kind string) bool {
+	return slices.ContainsFunc(s.Findings, func(p problem) bool { return strings.Contains(p.Kind, kind) })
+}
+
 func (r *run) status() (s status) {
 	if c := r.query(remedyTimeout, "cluster", "status", "--json"); !c.decode(&s) || !s.Healthy && len(s.Problems) == 0 {
 		s = status{Problems: []string{"no broker responds"}}
@@ -57,7 +62,14 @@ func (r *run) acceptDisputes(s status) {
 
 // noteSalvage records what the cluster has set aside or evicted, if status reports it.
 func (r *run) noteSalvage(s status) {
-	if !slices.ContainsFunc(s.Findings, func(p problem) bool { return strings.Contains(p.Kind, "salvage") }) {
+	if s.reports("tier-records-set-aside") || s.reports("tier-objects-held") || s.reports("tier-store-mismatch") {
+		remote := marks{}
+		remote.addTree(r.dir, remoteDir)
+		for m := range remote {
+			r.ledger.entries[m].salvaged, r.ledger.reported[r.ledger.entries[m].partition] = true, true
+		}
+	}
+	if !s.reports("salvage") {
 		return
 	}
 	var list struct {
