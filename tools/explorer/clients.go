@@ -96,14 +96,19 @@ func (r *run) used(v view) (used []partition) {
 func (r *run) settle() {
 	_ = devcluster.Sleep(r.ctx, time.Until(r.noticed)) // the caller checks the context
 	var previous view
-	began := time.Now()
-	for changed := began; time.Since(changed) < 5*sessionTimeout/2 && time.Since(began) < 6*sessionTimeout && len(r.serving()) > 0; {
+	began, patience := time.Now(), 2*sessionTimeout
+	for changed := began; time.Since(changed) < patience && time.Since(began) < 6*sessionTimeout && len(r.serving()) > 0; {
 		v := r.view()
 		if r.settled(v) || !r.hasMajority() || devcluster.Sleep(r.ctx, 2*pollInterval) != nil {
 			return
 		}
 		if v.MetadataResponse != nil && !reflect.DeepEqual(v.partitions, previous.partitions) {
-			previous, changed = v, time.Now()
+			previous, changed, patience = v, time.Now(), 3*sessionTimeout/2
+			for _, p := range v.partitions {
+				if p.Leader < 0 { // an election waits for absent replicas
+					patience = 4 * sessionTimeout
+				}
+			}
 		}
 	}
 }

@@ -127,13 +127,14 @@ func (r *run) electUnclean(s Step) {
 		Elected   bool
 		Message   string
 	}
-	if !r.repeated(s, "cluster", "elect", "--unclean", s.Topic, "--json").decode(&elections) || s.Duration > 0 {
+	c := r.repeated(s, "cluster", "elect", "--unclean", s.Topic, "--json")
+	if !c.decode(&elections) && !bytes.Contains(c.errors, []byte("no broker answers")) || s.Duration > 0 {
 		r.trimmed(s.Topic, -1, math.MaxInt64) // the statement was not seen
 	}
 	for _, e := range elections {
-		if match := statedOffset.FindStringSubmatch(e.Message); match != nil || !e.Elected {
+		if match := statedOffset.FindStringSubmatch(e.Message); match != nil || !e.Elected && !strings.Contains(e.Message, "no replica") {
 			var first int64
-			if e.Elected {
+			if match != nil {
 				first, _ = strconv.ParseInt(match[1], 10, 64) // digits
 			}
 			r.ledger.stated(partition{e.Topic, e.Partition}, first, math.MaxInt64)

@@ -107,6 +107,7 @@ func (r *run) giveUp(s status) {
 
 // heal repairs the hardware and the configuration, and starts every node. Destroyed data stays destroyed.
 func (r *run) heal() (err error) {
+	err = devcluster.Sleep(r.ctx, time.Until(r.noticed))
 	r.setCuts(nil)
 	for _, n := range r.members() {
 		n.thaw()

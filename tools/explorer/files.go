@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 )
 
-const chunkBytes = 256 << 10
+const chunkBytes = 64 << 10
 
 var zeros = make([]byte, chunkBytes)
 
 // eachChunk calls visit with the parts of a file that are not all zeros, until it returns false. Most of a node's bytes
-// are preallocated zeros.
+// are the zeros after its metadata log, which it does not read.
 func eachChunk(path string, visit func(chunk []byte, position int64) bool) (size int64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -24,8 +24,9 @@ func eachChunk(path string, visit func(chunk []byte, position int64) bool) (size
 	buffer := make([]byte, chunkBytes)
 	for {
 		count, err := file.ReadAt(buffer, size)
-		if !bytes.Equal(buffer[:count], zeros[:count]) && !visit(buffer[:count], size) {
-			return size, nil
+		empty := bytes.Equal(buffer[:count], zeros[:count])
+		if empty && filepath.Base(path) == metadataFile || !empty && !visit(buffer[:count], size) {
+			return file.Seek(0, io.SeekEnd)
 		}
 		if size += int64(count); errors.Is(err, io.EOF) {
 			return size, nil

@@ -376,7 +376,12 @@ func (g *generator) cut() {
 	g.undo = append(g.undo, Step{Action: Reconnect})
 }
 
+// command usually waits for the nodes, because few commands get far without them.
 func (g *generator) command(s Step) {
+	if len(g.down) > 0 && s.Action != Recover && s.Action != ElectUnclean && s.Action != Decommission && g.chance(70) {
+		g.start(slices.Clone(g.down))
+		g.add(Step{Action: Settle})
+	}
 	if g.chance(g.interrupted) {
 		s.Duration = time.Duration(10+g.IntN(90)) * time.Millisecond
 	}

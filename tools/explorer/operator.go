@@ -40,7 +40,7 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	o.noteSalvage(s)
 	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
-		acted = o.restartBroker(s) || o.runPrinted(s, true) || o.electUnlisted(s)
+		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s)
 	}
 	if !acted && unchanged >= 3*remedyRounds/2 {
 		acted, err = o.lastResort(s)
@@ -148,14 +148,15 @@ func (o *operator) adoptLogs(s status) bool {
 	return false
 }
 
-func (o *operator) restartBroker(s status) bool {
+func (o *operator) restartBrokers(s status) bool {
+	var ids []int32
 	for _, p := range s.Findings {
-		if p.Unhealthy && p.Broker != nil && strings.Contains(p.Remedy, "restart") && o.may(1, "restart node %d", *p.Broker) {
-			o.halt(o.selected([]int32{*p.Broker}), (*node).stop)
-			return true
+		if p.Unhealthy && p.Broker != nil && strings.Contains(p.Remedy, "restart the broker") && o.may(1, "restart node %d", *p.Broker) {
+			ids = append(ids, *p.Broker)
 		}
 	}
-	return false
+	o.halt(o.selected(ids), (*node).stop)
+	return len(ids) > 0
 }
 
 var (
