@@ -77,8 +77,9 @@ type Options struct {
 	// NowMillis is wall-clock time in Unix milliseconds; nil is the system's. Coordinators measure sessions by it when it is given, and
 	// else by a clock that does not jump.
 	NowMillis func() int64
-	// WallMillis replaces the system's clock if NowMillis is nil. It may jump: coordinators do not measure sessions by it.
-	WallMillis func() int64
+	// Clock replaces the system's clock if NowMillis is nil. It may jump: coordinators do not measure sessions by it.
+	// While mayExpire is false, nothing is deleted because of its age.
+	Clock func() (nowMillis int64, mayExpire bool)
 	// Logger gets what operators should know; the default discards it.
 	Logger *slog.Logger
 }
@@ -93,6 +94,8 @@ type Broker struct {
 	limitedLogger *ratelog.Logger
 	// fetchBytesMax is fetch.max.bytes, above which no client can ask.
 	fetchBytesMax int
+	// producerExpirationMillis is written by the reconciler.
+	producerExpirationMillis atomic.Int64
 
 	// view is what requests see. Owner of the writes: the reconciler.
 	view   atomic.Pointer[view]
@@ -144,11 +147,10 @@ func New(o Options) *Broker {
 		o.LagInterval = 5 * time.Second
 	}
 	givenNow := o.NowMillis
-	if o.WallMillis == nil {
-		o.WallMillis = func() int64 { return time.Now().UnixMilli() }
-	}
-	if o.NowMillis == nil {
-		o.NowMillis = o.WallMillis
+	if givenNow != nil {
+		o.Clock = func() (int64, bool) { return givenNow(), true }
+	} else if o.Clock == nil {
+		o.Clock = func() (int64, bool) { return time.Now().UnixMilli(), true }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -176,8 +178,11 @@ func (b *Broker) NodeID() int32 { return b.options.NodeID }
 // Image returns the cluster as far as this broker has carried it out.
 func (b *Broker) Image() *meta.Image { return b.view.Load().image }
 
-// Now is the broker's wall clock in Unix milliseconds.
-func (b *Broker) Now() int64 { return b.options.NowMillis() }
+// Now is the time for stamps, in Unix milliseconds. Deleting by age needs ExpiryTime.
+func (b *Broker) Now() int64 {
+	nowMillis, _ := b.options.Clock()
+	return nowMillis
+}
 
 // Close ends everybody who waits in the broker, and waits for the produces that are still
 // being checked. The subscription that calls Apply has to be cancelled before, and no

@@ -29,10 +29,10 @@ func logConfig(c *meta.TopicConfig) engine.LogConfig {
 		FlushMessages:      c.FlushMessages,
 		FlushMillis:        c.FlushMillis,
 		FileDeleteMillis:   oneForZero(c.FileDeleteMillis),
-		Delete:             c.Delete,
+		Delete:             c.Delete && !c.DeleteHeld,
 		RetentionByRecord:  c.RetentionByRecord,
 
-		Compact:                c.Compact,
+		Compact:                c.Compact && !c.CompactHeld,
 		DirtyRatioMin:          max(c.DirtyRatioMin, math.SmallestNonzeroFloat64),
 		CompactionLagMinMillis: c.CompactionLagMinMillis,
 		CompactionLagMaxMillis: c.CompactionLagMaxMillis,

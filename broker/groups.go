@@ -43,7 +43,7 @@ func groupConfig(d *meta.Defaults) *group.Config {
 	const millisPerMinute = 60_000
 	return &group.Config{
 		OffsetMetadataBytesMax:     int(configInteger(d, "offset.metadata.max.bytes")),
-		OffsetsRetentionMillis:     configInteger(d, "offsets.retention.minutes") * millisPerMinute,
+		OffsetsRetentionMillis:     d.Expiry("offsets.retention.minutes") * millisPerMinute,
 		OffsetsCheckIntervalMillis: configInteger(d, "offsets.retention.check.interval.ms"),
 
 		SessionTimeoutMinMillis:     configInteger(d, "group.min.session.timeout.ms"),
@@ -89,7 +89,7 @@ func (g *groups) start() {
 			return group.New(groupConfig(g.broker.Defaults()), g.newestImage())
 		},
 		NowMillis:    g.nowMillis,
-		WallMillis:   g.broker.Now,
+		Clock:        g.broker.ExpiryTime,
 		HeldBytesMax: g.broker.options.GroupsBytesMax,
 		Logger:       g.broker.log,
 	})

@@ -22,7 +22,7 @@ func (b *Broker) Producers(ctx context.Context, topic *Topic, partition int32) (
 	}
 	producers, err := replica.ReadProducers(snapshot)
 	// A partition remembers markers for longer than their producers.
-	expired := b.Now() - configInteger(b.Defaults(), "producer.id.expiration.ms")
+	expired := b.Now() - b.ProducerExpirationMillis()
 	return slices.DeleteFunc(producers, func(p ActiveProducer) bool {
 		return p.LastSequence < 0 && !p.InTransaction && max(p.LastAppend, p.LastTimestamp) < expired
 	}), err

@@ -42,12 +42,16 @@ type reconciler struct {
 	offline map[meta.TopicID]complaints
 	// defaults are those of the image that is being, or was last, carried out.
 	defaults *meta.Defaults
+	// static is Options.Defaults with the settings of the other brokers.
+	static  *meta.Defaults
+	started bool
 	// reopened are the topics that replication has not been told about yet.
 	reopened []*Topic
 }
 
 func (r *reconciler) init(b *Broker) {
-	r.broker, r.defaults = b, b.options.Defaults
+	r.broker, r.static = b, b.options.Defaults
+	r.setDefaults(meta.NewImage())
 	r.offline = make(map[meta.TopicID]complaints)
 	r.backlog.init()
 	r.remover.init(b)
@@ -72,6 +76,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	b.startTransactions(image)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.started = true
 	r.apply(ctx, delta, image, math.MaxInt)
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("broker: start: %w", context.Cause(ctx))
@@ -140,7 +145,7 @@ func (r *reconciler) retryOffline() {
 // published, then logs that nobody can find any more are left to the remover. It creates at most budget logs. REQUIRES: mu is held.
 func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Image, budget int) {
 	before, batch := r.broker.Image(), r.newBatch(ctx, budget)
-	r.defaults = r.broker.options.Defaults.WithDynamic(image, r.broker.options.NodeID)
+	r.setDefaults(image)
 	if before.Index == 0 || r.broker.concerns(delta.BrokerConfigsChanged) {
 		r.broker.applyDiskSettings(r.defaults)
 	}
@@ -163,7 +168,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 			replaced = append(replaced, old)
 		}
 	}
-	if r.broker.concerns(delta.BrokerConfigsChanged) {
+	if len(delta.BrokerConfigsChanged) > 0 { // another broker's retention applies here too
 		r.reconfigure(batch, delta, image)
 	}
 	batch.finish()

@@ -31,7 +31,7 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 	b.producers.begin(image)
 	var group errgroup.Group
 	group.SetLimit(logOpensParallel)
-	defaults := b.options.Defaults.WithDynamic(image, b.options.NodeID)
+	defaults := b.reconciler.startupDefaults(image)
 	b.applyDiskSettings(defaults)
 	for topic := range image.Topics() {
 		topicConfig := defaults.Topic(topic)

@@ -157,7 +157,11 @@ func (p *sharePartition) initialState(topic *Topic, added bool) (*share.Partitio
 	case config.Earliest:
 		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampEarliest)
 	case config.ResetMillis >= 0:
-		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, max(b.Now()-config.ResetMillis, 0))
+		nowMillis, agreed := b.ExpiryTime()
+		if !agreed { // a clock that is ahead would skip records for good
+			nowMillis = 0
+		}
+		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, max(nowMillis-config.ResetMillis, 0))
 	}
 	state := share.New(found.Offset, found.LeaderEpoch)
 	if earlier.Offset >= 0 {

@@ -54,11 +54,11 @@ func (b *Broker) openTier(image *meta.Image) error {
 		return fmt.Errorf("ringlog.remote.cache.bytes: %w", err)
 	}
 	newReplica := func() engine.Replica {
-		return replica.New(replica.Options{ProducerExpiration: time.Duration(configInteger(b.Defaults(), "producer.id.expiration.ms")) * time.Millisecond})
+		return replica.New(replica.Options{ExpirationMillis: b.ProducerExpirationMillis})
 	}
 	b.tier = tier.New(b.closing, tier.Options{
 		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes,
-		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, Logger: b.log,
+		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, ExpiryTime: b.ExpiryTime, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   newReplica,
 		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },

@@ -30,13 +30,16 @@ type transactions struct {
 
 func (b *Broker) startTransactions(image *meta.Image) {
 	d := b.options.Defaults
-	config := txn.Config{TimeoutMaxMillis: configInteger(d, "transaction.max.timeout.ms"), ExpirationMillis: configInteger(d, "transactional.id.expiration.ms")}
+	config := txn.Config{TimeoutMaxMillis: configInteger(d, "transaction.max.timeout.ms")}
 	config.ProducerIDFloor = image.ProducerIDFloor() // changes only while the broker is stopped
 	b.txns.runtime = coord.New(coord.Options{
-		Log:          coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
-		NewMachine:   func(int32) coord.Machine { return txn.New(config) },
+		Log: coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
+		NewMachine: func(int32) coord.Machine {
+			config.ExpirationMillis = b.Defaults().Expiry(transactionExpirySetting)
+			return txn.New(config)
+		},
 		NowMillis:    b.groups.nowMillis,
-		WallMillis:   b.Now,
+		Clock:        b.ExpiryTime,
 		HeldBytesMax: configInteger(d, "ringlog.transactions.max.bytes"),
 		Logger:       b.log.With("topic", meta.TransactionsTopic),
 	})

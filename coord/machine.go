@@ -90,3 +90,9 @@ type Machine interface {
 	// HeldBytes is about how much memory the machine holds. It is asked after every step.
 	HeldBytes() int64
 }
+
+// Expirer is a Machine whose Tick deletes state because of its age.
+type Expirer interface {
+	// PauseExpiry says whether the next Tick must keep such state, because its time is not agreed.
+	PauseExpiry(paused bool)
+}

@@ -117,6 +117,9 @@ func (p *partition) tick() {
 		p.load()
 	}
 	if p.state == stateActive && p.nextMillis <= p.runtime.now && !p.isFull() {
+		if expirer, ok := p.machine.(Expirer); ok {
+			expirer.PauseExpiry(!p.runtime.mayExpire)
+		}
 		p.call(func() { p.machine.Tick(p.runtime.now, &p.runtime.effects) })
 	}
 }

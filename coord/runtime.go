@@ -36,6 +36,8 @@ type Options struct {
 	// WallMillis is what the wall clock says. When that is set, or the machine wakes from a sleep, the time that machines are given follows; see
 	// Machine.ClockSet. The default is the system's, and with a NowMillis none.
 	WallMillis func() int64
+	// Clock, if set, replaces WallMillis. Machines that implement Expirer are told mayExpire before each Tick.
+	Clock func() (wallMillis int64, mayExpire bool)
 	// Logger gets events of machines and troubles with the log; the default discards them.
 	Logger *slog.Logger
 }
@@ -62,6 +64,7 @@ type Runtime struct {
 	eventLimits eventLimits
 	now         int64 // of the turn at hand
 	aheadMillis int64 // of now before Options.NowMillis, by jumps of the wall clock
+	mayExpire   bool  // at now
 	closed      bool
 }
 
@@ -75,6 +78,9 @@ func New(o Options) *Runtime {
 	}
 	if o.HeldBytesMax == 0 {
 		o.HeldBytesMax = math.MaxInt64
+	}
+	if o.Clock != nil {
+		o.WallMillis = func() int64 { wallMillis, _ := o.Clock(); return wallMillis }
 	}
 	if o.NowMillis == nil {
 		if o.WallMillis == nil {
@@ -160,10 +166,13 @@ const clockSlackMillis = 60_000
 // followWall has the time jump with the wall clock, and whatever waits for a time wait as long as before. Machines store times, and the next life of the
 // broker holds them against its own clock.
 func (r *Runtime) followWall() {
-	if r.options.WallMillis == nil {
-		return
+	wallMillis := r.now
+	if r.mayExpire = true; r.options.Clock != nil {
+		wallMillis, r.mayExpire = r.options.Clock()
+	} else if r.options.WallMillis != nil {
+		wallMillis = r.options.WallMillis()
 	}
-	jumpMillis := r.options.WallMillis() - r.now
+	jumpMillis := wallMillis - r.now
 	if -clockSlackMillis <= jumpMillis && jumpMillis <= clockSlackMillis {
 		return
 	}

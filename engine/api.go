@@ -161,6 +161,8 @@ type Options struct {
 	CleanBytesPerSecond int64
 	// NowMillis is wall-clock time in Unix milliseconds; nil is the system's.
 	NowMillis func() int64
+	// Clock, if set, replaces NowMillis. While mayExpire is false, nothing is deleted because of its age. It must not block.
+	Clock func() (nowMillis int64, mayExpire bool)
 	// Monotonic is a clock that never steps back; nil is the system's.
 	Monotonic func() time.Duration
 	Logger    *slog.Logger

@@ -36,10 +36,10 @@ func (p *ReadPart) Age() time.Duration {
 // age returns the time since the last append to f.
 func (f *segmentFile) age() time.Duration {
 	s := f.log.shard
-	if f.witnessed {
+	if f.witnessed || s.expiryPaused { // followers adopt the age, so it must not come from a time that is not agreed
 		return s.since(f.appendedAt)
 	}
-	return max(time.Duration(s.nowMillis-f.AppendedMillis)*time.Millisecond, 0)
+	return max(time.Duration(s.nowMillis-f.retained().Age(s.nowMillis))*time.Millisecond, 0)
 }
 
 // stable returns the last stable offset.

@@ -57,7 +57,8 @@ func (p *cleanPass) run(j *job) error {
 	}
 	p.decision, p.epochs = d, slices.Clone(l.epochs)
 	segments := slices.Clone(l.segments[:len(of.Segments)])
-	rules := compact.Rules{NowMillis: j.shard.nowMillis, TombstoneMillis: l.config.TombstoneMillis, End: d.From}
+	rules := compact.Rules{NowMillis: j.shard.expiryMillis(), TombstoneMillis: l.config.TombstoneMillis, End: d.From}
+	rules.Skipped = j.shard.expiryPaused // no delete horizon is set from a time that is not agreed
 	rules.Replicated, rules.CleanedEverywhere = l.replication.role.Kind != RoleSole, l.replication.role.Cleaned
 	rules.Transactions = l.transactionRules()
 	if d.Reason != compact.Expired {
@@ -70,7 +71,7 @@ func (p *cleanPass) run(j *job) error {
 	// Batches only leave the replica's memory, and those that enter it lie above what is
 	// compacted: what is asked once is enough for the pass.
 	if !j.shard.faults.forgetProducers {
-		rules.Remembered = l.replica.Remembered(j.shard.nowMillis, nil)
+		rules.Remembered = l.replica.Remembered(j.shard.expiryMillis(), nil)
 	}
 	slices.Sort(rules.Remembered)
 	if err := p.cleanAll(of, segments, of.Chosen(d, rules.End), rules); err != nil {

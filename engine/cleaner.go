@@ -199,7 +199,7 @@ func (l *Log) enterActive() {
 // decideClean says what is to be compacted, and of which segments: those that are sealed, committed, and lie
 // before the one that flushes have reached, so that no frontier points into a file that is swapped.
 func (l *Log) decideClean() (compact.Decision, compact.Log) {
-	of := compact.Log{NowMillis: l.shard.nowMillis, Cleaned: l.cleaning.cleaned}
+	of := compact.Log{NowMillis: l.shard.expiryMillis(), Cleaned: l.cleaning.cleaned}
 	below := min(l.flushed.segment.BaseOffset, l.durable, l.stable())
 	for _, f := range l.segments {
 		if !f.Sealed || !f.named || f.NextOffset > below {

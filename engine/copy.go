@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
+
+	"ringlog/engine/plan"
 )
 
 // errStaleCopy is the result of a copied batch that does not continue the log under its current cursor.
@@ -25,8 +27,9 @@ func (l *Log) checkCopy(a *Append) error {
 func (l *Log) appendCopy(a *Append) {
 	l.step(Event{Kind: EventCopy, Append: a})
 	l.append(a, a.Batch.LeaderEpoch())
-	l.active.AppendedMillis = max(l.active.AppendedMillis-a.Age.Milliseconds(), 0)
-	l.active.appendedAt -= a.Age
+	age := plan.CopiedAge(a.Age, a.Batch.MaxTimestamp(), l.shard.nowMillis)
+	l.active.AppendedMillis = max(l.active.AppendedMillis-age.Milliseconds(), 0)
+	l.active.appendedAt -= age
 	l.answer(a)
 }
 

@@ -255,7 +255,7 @@ func (l *Log) reportFrontiers() {
 // EffectAppend is legal only in answer to EventProduce.
 func (l *Log) step(event Event) {
 	s := l.shard
-	event.Frontiers = l.frontiers()
+	event.Frontiers, event.ExpiryPaused = l.frontiers(), s.expiryPaused
 	s.event = event
 	// Taken out for the time of the call: answering may run code that comes
 	// back here for another log.

@@ -83,6 +83,8 @@ type Event struct {
 	Append    *Append // of EventProduce, which the replica may keep until it answers, and of EventShortOfSpace
 	Err       error
 	Role      *Role // of EventRole, and of EventOpened on a replicated log
+	// ExpiryPaused says that the time of this step is not agreed: nothing may be forgotten because of its age.
+	ExpiryPaused bool
 }
 
 // EffectKind says what an Effect asks of the engine.

@@ -35,6 +35,7 @@ func (l *Log) retainPlan() plan.Retain {
 	r := plan.Retain{
 		NowMillis: l.shard.nowMillis, RetentionMillis: l.config.RetentionMillis, RetentionBytes: l.config.RetentionBytes,
 		Start: l.start, HighWatermark: min(l.highWatermark, l.durable), Delete: l.config.Delete, ByRecord: l.config.RetentionByRecord,
+		Paused: l.shard.expiryPaused,
 	}
 	for _, f := range l.segments {
 		r.LogBytes += f.Bytes
@@ -49,19 +50,24 @@ func (l *Log) complete() []plan.Retained {
 		if f == l.active || !l.segments[i+1].named { // a manifest names a segment that stays
 			break
 		}
-		complete = append(complete, plan.Retained{
-			Bytes: f.Bytes, NextOffset: f.NextOffset, MaxTimestamp: f.MaxTimestamp, AppendedMillis: f.AppendedMillis,
-			RestedMillis: l.shard.since(f.appendedAt).Milliseconds(), Witnessed: f.witnessed,
-		})
+		complete = append(complete, f.retained())
 	}
+	plan.CorrectFutureAppends(complete, l.active.AppendedMillis, l.shard.nowMillis)
 	return complete
+}
+
+func (f *segmentFile) retained() plan.Retained {
+	return plan.Retained{
+		Bytes: f.Bytes, NextOffset: f.NextOffset, MaxTimestamp: f.MaxTimestamp, AppendedMillis: f.AppendedMillis,
+		RestedMillis: f.log.shard.since(f.appendedAt).Milliseconds(), Witnessed: f.witnessed,
+	}
 }
 
 // clockSlack is up to how far the broker's clock may have been wrong without a word to the next life.
 const clockSlack = time.Minute
 
 // followClock puts right when the last appends came, where the broker's clock was wrong then, or when this was looked at last: the next life knows only
-// that. It would take the records to be older than they are; or, where that lies in its future, to be as old as their timestamps say.
+// that. It would take the records to be older than they are; or, where that lies in its future, to be younger.
 func (l *Log) followClock() {
 	wrong := false
 	for _, f := range l.segments {

@@ -46,6 +46,8 @@ type shard struct {
 	halted    atomic.Bool   // the engine is over: end at the end of this turn
 	now       time.Duration // Options.Monotonic at the turn's begin
 	nowMillis int64         // Options.NowMillis at the turn's begin
+	// expiryPaused says that nothing may be deleted because of its age at nowMillis.
+	expiryPaused bool
 
 	finished []*disk.Operation
 	taken    []message // messages of this turn, from takenAt on not handled yet
@@ -144,7 +146,7 @@ func (s *shard) openDisk() error {
 	writer, ok := d.(disk.DurableWriter)
 	s.journal.durableWrites = ok && writer.DurableWrites()
 	s.inbox.wake = d.Wake
-	s.now, s.nowMillis = s.options.Monotonic(), s.options.NowMillis()
+	s.readClocks()
 	s.tail.missesUntil(s.now) // what came before this start is in no memory
 	return nil
 }
@@ -152,7 +154,7 @@ func (s *shard) openDisk() error {
 // turn is one iteration. wait bounds how long it sleeps when there is nothing to
 // do; 0 polls. The error is that the disk is broken or closed: the shard is over.
 func (s *shard) turn(wait time.Duration) error {
-	s.now, s.nowMillis = s.options.Monotonic(), s.options.NowMillis()
+	s.readClocks()
 	s.takeMessages()
 	s.publishStates() // followers copy while this shard writes
 	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {

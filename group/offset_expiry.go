@@ -10,6 +10,9 @@ const (
 	tombstonesPerStepMax = 1000
 )
 
+// PauseExpiry implements coord.Expirer.
+func (m *Machine) PauseExpiry(paused bool) { m.expiryPaused = paused }
+
 // maybeScheduleExpiry sets the timer that looks for expired offsets.
 func (m *Machine) maybeScheduleExpiry(nowMillis int64) {
 	m.timers.arm(&m.expiry, nowMillis+m.config.OffsetsCheckIntervalMillis)
@@ -27,7 +30,9 @@ func (m *Machine) expireOffsets(c call) {
 			return
 		}
 	}
-	m.expireTransactions(c)
+	if !m.expiryPaused {
+		m.expireTransactions(c)
+	}
 	m.maybeScheduleExpiry(c.nowMillis)
 }
 
@@ -57,7 +62,7 @@ func (m *Machine) expireOffsetsOf(c call, g *group) {
 				expireMillis = at.expireMillis
 			}
 			last = max(last, expireMillis)
-			if c.nowMillis < expireMillis {
+			if c.nowMillis < expireMillis || m.expiryPaused {
 				if at.ageMoved {
 					t.partitions[i].ageMoved = false
 					c.effects.Append(offsetRecord(g.id, t.topic, t.id, &at))
@@ -92,7 +97,7 @@ func (m *Machine) warnOfExpiry(c call, g *group, lastMillis int64) {
 		return
 	}
 	remainingMillis := lastMillis - c.nowMillis
-	if g.offsets.warned || remainingMillis > retentionMillis/10*(10-expiryWarnTenths) {
+	if m.expiryPaused || g.offsets.warned || remainingMillis > retentionMillis/10*(10-expiryWarnTenths) {
 		return
 	}
 	g.offsets.warned = true

@@ -44,6 +44,8 @@ type ConfigSynonymValue struct {
 // registry. Immutable.
 type Defaults struct {
 	layers []configLayer // strongest first; the last is the broker's own
+	// peers have the static settings of WithPeers. WithDynamic resolves those that differ from this broker's.
+	peers, differing []peerDefaults
 }
 
 // configLayer are broker configurations of one source.
@@ -71,7 +73,7 @@ func NewDefaults(broker map[string]string) (*Defaults, error) {
 // WithDynamic returns d with what image has set on a broker and on all of them in place
 // of what d had of that before.
 func (d *Defaults) WithDynamic(image *Image, broker int32) *Defaults {
-	next := &Defaults{}
+	next := &Defaults{peers: d.peers}
 	for _, layer := range []configLayer{
 		{ConfigSourceBrokerDynamic, image.BrokerConfigs(broker)},
 		{ConfigSourceEveryBroker, image.BrokerConfigs(EveryBroker)},
@@ -81,6 +83,7 @@ func (d *Defaults) WithDynamic(image *Image, broker int32) *Defaults {
 		}
 	}
 	next.layers = append(next.layers, d.layers[len(d.layers)-1])
+	next.findDiffering(image)
 	return next
 }
 
@@ -215,11 +218,12 @@ type TopicConfig struct {
 	Tier                     TierConfig
 	// MirroredBelow is the leader epoch below which batches come from a mirror's source: 0, a promotion epoch or AllEpochs.
 	MirroredBelow int32
+	// DeleteHeld and CompactHeld say that the cleanup.policy of another broker lacks that policy, so it removes nothing.
+	DeleteHeld, CompactHeld bool
 }
 
-// Topic returns what holds on topic, of which only Configs is asked. It parses
-// text: callers on a hot path keep the answer for as long as they keep the *Topic.
-func (d *Defaults) Topic(topic *Topic) TopicConfig {
+// ownTopic is Topic without the settings of other brokers.
+func (d *Defaults) ownTopic(topic *Topic) TopicConfig {
 	v := configReader{d, topic.Configs}
 	policies := ParseConfigList(v.text("cleanup.policy"))
 	return TopicConfig{

@@ -307,6 +307,33 @@ groups:
           why: "A copy of its data directory that runs with the same store could delete remote records."
           action: "Once you will not roll back, run `ringlog cluster upgrade finalize`."
 
+      - alert: RinglogClockSkew
+        expr: ringlog_problems{kind="clock-skew"} > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} sees a node whose clock is far from the agreed time"
+          why: "The cluster ignores that clock. If more clocks go wrong or nodes stop, expiry pauses."
+          action: "`ringlog cluster expiry` names the node. Correct its clock and check its time service."
+
+      - alert: RinglogExpiryPaused
+        expr: ringlog_problems{kind="expiry-paused"} > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} deletes nothing by age"
+          why: "Its disks fill. A standalone broker with a wrong clock deletes by that clock when its wait is over."
+          action: "`ringlog cluster expiry` gives the cause. If the time is correct, run `ringlog cluster expiry resume --execute`."
+
+      - alert: RinglogRetentionHeld
+        expr: ringlog_problems{kind="retention-held"} > 0
+        for: 6h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} keeps data longer than its own settings say"
+          why: "Brokers differ in a retention setting, and the value that keeps data longest applies on all."
+          action: "`ringlog cluster status` shows the values, and the broker log names the settings. Set the same value on all."
+
       - alert: RinglogCompactionFails
         expr: ringlog_engine_uncleanable_logs > 0 or ringlog_engine_compaction_overdue_seconds > 3600
         for: 1h

@@ -130,6 +130,12 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="tier-objects-held"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-store-unclaimed"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="tier-store-unclaimed"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="clock-skew"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="clock-skew"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="expiry-paused"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="expiry-paused"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="retention-held"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="retention-held"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="upgrade-pending"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="upgrade-pending"}', values: '0x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="fraud", kind="not-committing"}', values: '1x600'}
@@ -188,6 +194,9 @@ tests:
           - {labels: '{alertname="RinglogSalvageAccepted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSalvageEvicted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataBacklog", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogClockSkew", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogExpiryPaused", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogRetentionHeld", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogUpgradePending", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupNotCommitting", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupLagIncomplete", instance="sick"}', value: 1}

@@ -142,11 +142,11 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 	case engine.EventRole:
 		return p.assume(nowMillis, event.Role, effects)
 	case engine.EventCopy:
-		p.producers.expire(nowMillis)
+		p.expireProducers(nowMillis, event)
 		p.applyStored(event.Append.Batch, p.frontiers.Next, nowMillis)
 		return effects
 	case engine.EventProduce:
-		p.producers.expire(nowMillis)
+		p.expireProducers(nowMillis, event)
 		return p.produce(nowMillis, event.Append, effects)
 	case engine.EventShortOfSpace:
 		p.expectRetry(nowMillis, event.Append)
@@ -303,4 +303,10 @@ func answer(p parked) engine.Effect {
 
 func refusal(request *engine.Append, err error) engine.Effect {
 	return engine.Effect{Kind: engine.EffectAnswer, Append: request, Offset: -1, Err: err}
+}
+
+func (p *Partition) expireProducers(nowMillis int64, event *engine.Event) {
+	if !event.ExpiryPaused {
+		p.producers.expire(nowMillis)
+	}
 }

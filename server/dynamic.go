@@ -5,7 +5,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"ringlog/engine"
@@ -15,16 +14,14 @@ import (
 // intervalMax keeps deadlines from overflowing.
 const intervalMax = 100 * 365 * 24 * time.Hour
 
-// storageSettings are the dynamic settings that the engine and the replicas currently use.
+// storageSettings are the dynamic settings that the engine currently uses.
 type storageSettings struct {
-	cleaning                 engine.CleanSettings
-	producerExpirationMillis atomic.Int64
+	cleaning engine.CleanSettings
 }
 
-// applyStorageSettings passes the settings in image to the engine and the replicas. Calls must not overlap.
+// applyStorageSettings passes the settings in image to the engine. Calls must not overlap.
 func (s *Server) applyStorageSettings(image *meta.Image) {
 	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
-	s.storage.producerExpirationMillis.Store(int64(s.limit(defaults, "producer.id.expiration.ms")))
 	cleaning := cleanSettings(defaults)
 	if cleaning == s.storage.cleaning {
 		return

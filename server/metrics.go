@@ -15,6 +15,7 @@ import (
 	"ringlog/frontend/kafka"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
+	"ringlog/internal/base/features"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/mirror"
 	"ringlog/internal/salvage"
@@ -36,6 +37,7 @@ func registerProcess(registry *prometheus.Registry) {
 
 // sample is one look at all parts.
 type sample struct {
+	expiry *features.Expiry
 	moves  engine.MoveCounters
 	engine engine.Metrics
 	stream *stream.Metrics
@@ -160,7 +162,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, queueMetrics, tierMetrics, salvageMetrics, mirrorMetrics, securityMetrics, logMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, queueMetrics, tierMetrics, salvageMetrics, mirrorMetrics, expiryMetrics, securityMetrics, logMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -225,8 +227,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
-	look.mirror = s.mirrors.Metrics()
 	look.salvage = s.broker.Salvage()
+	look.mirror, look.expiry = s.mirrors.Metrics(), s.expiryStatus()
 	look.zeroCopy, look.moves = &s.zeroCopy, s.engine.MoveCounters()
 	look.replication = s.broker.ReplicationMetrics()
 	if remote := s.broker.Tier(); remote != nil {

@@ -21,6 +21,7 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), s.withheldLogs(image)
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
+	facts.Expiry = s.expiryStatus()
 	if probe := s.health(context.Background()); !probe.Healthy {
 		facts.Failure = probe.Sentence
 	}

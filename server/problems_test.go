@@ -126,7 +126,7 @@ func awaitProblems(t *testing.T, s *Server, healthy bool, want ...health.Kind) {
 
 func TestEverySurfaceReportsTheSameProblems(t *testing.T) {
 	servers, _ := startThreeWith(t, func(i int, config *Config) {
-		if err := applySettings(config, []string{"log.retention.hours=1", "log.retention.ms=3600000", "log.retention.minutes=30"}[i]+
+		if err := applySettings(config, []string{"log.roll.hours=1", "log.roll.ms=3600000", "log.roll.ms=1800000"}[i]+
 			" authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer allow.everyone.if.no.acl.found=true"); err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestEverySurfaceReportsTheSameProblems(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitProblems(t, s, true, "settings-differ")
-	if page := getAsAlice(t, s, "/v1/console/broker"); !strings.Contains(page, `"report"`) || strings.Contains(page, "retention.ms") {
+	if page := getAsAlice(t, s, "/v1/console/broker"); !strings.Contains(page, `"report"`) || strings.Contains(page, "segment.ms") {
 		t.Errorf("the broker's page discloses settings: %s", page)
 	}
 	create := kmsg.NewPtrCreateTopicsRequest()

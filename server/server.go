@@ -20,6 +20,7 @@ import (
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/console"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/base/wallclock"
 	"ringlog/internal/cluster"
 	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
@@ -50,7 +51,8 @@ type Server struct {
 	state    atomic.Int32 // a state
 	started  atomic.Bool  // Start has succeeded: every part is there
 
-	wallMillis func() int64 // this node's own clock
+	wall   *wallclock.Clock // this node's own; stamps and expiry use expiryTime
+	expiry expiryState
 
 	// The parts, in the order in which they were started.
 	lock       *directoryLock

@@ -66,6 +66,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 	if resolved.isController() {
 		return s.startController(ctx)
 	}
+	s.loadExpiry()
 	releasePorts := resolved.reservePorts()
 	defer releasePorts()
 	began := time.Now()
@@ -229,7 +230,7 @@ func (s *Server) openEngine(context.Context) error {
 		ScrubBytesPerSecond: max(s.config.ScrubBytesPerSecond, 0), // ScrubOff is never
 		ScrubInterval:       s.config.ScrubInterval,
 
-		NowMillis: s.wallMillis,
+		Clock: s.expiryTime,
 
 		CleanOff: !s.config.boolean("log.cleaner.enable"),
 	})
@@ -303,6 +304,7 @@ func (s *Server) openController(ctx context.Context) error {
 	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Replace: s.rejoining, Logger: s.config.Logger}
 	if s.cluster != nil {
 		options.Transport = s.cluster
+		s.cluster.ServeClock(s.reportClock)
 	}
 	opened, err := raftctl.Open(ctx, dir, options)
 	if errors.Is(err, raftctl.ErrMissing) && !s.identity.formatted {
@@ -336,7 +338,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	}
 	s.applyStorageSettings(s.controller.Image())
 	producers := replica.Options{
-		ExpirationMillis: s.storage.producerExpirationMillis.Load,
+		ExpirationMillis: func() int64 { return s.broker.ProducerExpirationMillis() },
 		Recovered:        func(id int64) { s.broker.RecoveredProducer(id) },
 	}
 	logDir := s.engine.Disks()[0].Directory
@@ -358,9 +360,10 @@ func (s *Server) openBroker(ctx context.Context) error {
 		GroupsBytesMax:    s.config.GroupsBytes,
 		LagInterval:       s.config.LagInterval,
 		NowMillis:         s.config.nowMillis,
-		WallMillis:        s.wallMillis,
+		Clock:             s.expiryTime,
 		Logger:            s.config.Logger,
 	}))
+	s.agreeOnTime(ctx)
 	began := time.Now()
 	recovered, err := s.broker.Recover(ctx, s.controller.Image())
 	if err != nil {
@@ -392,6 +395,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		return fmt.Errorf("server: updating %s: %w", lockName, err)
 	}
 	s.follow = s.controller.Subscribe(image, s.applyMetadata)
+	s.keepTime()
 	s.startMirrors()
 	s.servePeers()
 	return nil
@@ -412,6 +416,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		Mirrors:               s.mirrors,
 		UnlistedLogs:          s.serveUnlistedLogs(),
 		Health:                healthEncoder{s},
+		ResumeExpiry:          s.resumeExpiry,
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),

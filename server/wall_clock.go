@@ -16,16 +16,10 @@ func clockFileOf(environment []string) (path string) {
 	return path
 }
 
-// openWallClock sets s.wallMillis.
-func (s *Server) openWallClock() error {
-	if s.wallMillis = s.config.nowMillis; s.wallMillis != nil {
-		return nil
+// openWallClock sets s.wall.
+func (s *Server) openWallClock() (err error) {
+	if s.wall, err = wallclock.Open(s.config.clockFile, s.config.Logger); err == nil {
+		go s.wall.Follow(s.stopping)
 	}
-	clock, err := wallclock.Open(s.config.clockFile, s.config.Logger)
-	if err != nil {
-		return err
-	}
-	s.wallMillis = clock.NowMillis
-	go clock.Follow(s.stopping)
-	return nil
+	return err
 }

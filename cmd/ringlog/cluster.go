@@ -18,6 +18,7 @@ func newCluster(app *application) *cobra.Command {
 		newClusterDecommission(app),
 		newClusterVoters(app),
 		newClusterElect(app),
+		newClusterExpiry(app),
 		newClusterUpgrade(app),
 		newClusterRecover(app),
 		newClusterMetadata(app),

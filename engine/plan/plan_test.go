@@ -58,7 +58,7 @@ func TestRetain(t *testing.T) {
 		{"a timestamp from the future does not pin", func(r *Retain, s []Retained) { r.RetentionMillis, s[0].MaxTimestamp = 2*day-1, now+1 }, 2},
 		{"a timestamp from the past expires nothing", func(r *Retain, s []Retained) { r.RetentionMillis, s[0].MaxTimestamp = 3*day, 0 }, 0},
 		{"no timestamp: the append counts", func(r *Retain, s []Retained) { r.RetentionMillis, s[0].MaxTimestamp = 2*day-1, -1 }, 2},
-		{"the broker's clock was ahead", func(r *Retain, s []Retained) { r.RetentionMillis, s[0].AppendedMillis = 2*day-1, now+day }, 2},
+		{"the broker's clock was ahead: old timestamps expire nothing", func(r *Retain, s []Retained) { r.RetentionMillis, s[0].AppendedMillis = 2*day-1, now+day }, 0},
 		{"the broker's clock was ahead, and so is the producer's", func(r *Retain, s []Retained) {
 			r.RetentionMillis, s[0].AppendedMillis, s[0].MaxTimestamp = 2*day-1, now+day, now+day
 		}, 0},

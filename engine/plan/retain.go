@@ -1,5 +1,10 @@
 package plan
 
+import (
+	"slices"
+	"time"
+)
+
 // Retained is one sealed segment as retention sees it, oldest first.
 type Retained struct {
 	Bytes          int64
@@ -26,6 +31,8 @@ type Retain struct {
 	Delete bool
 	// ByRecord counts a segment's age from its largest record timestamp, if it has one.
 	ByRecord bool
+	// Paused says that NowMillis is not agreed, so that only Start and RetentionBytes delete.
+	Paused bool
 }
 
 // Count returns how many of the sealed segments, from the oldest on, may go: a
@@ -51,6 +58,9 @@ func (r Retain) due(s Retained, bytes int64) bool {
 	if r.RetentionBytes >= 0 && bytes-s.Bytes >= r.RetentionBytes {
 		return true
 	}
+	if r.Paused {
+		return false
+	}
 	if r.ByRecord && s.MaxTimestamp >= 0 {
 		return r.RecordsExpired(s.MaxTimestamp)
 	}
@@ -64,7 +74,7 @@ func (r Retain) due(s Retained, bytes int64) bool {
 // RecordsExpired reports whether retention counts from record timestamps and a segment with
 // this largest timestamp is past it.
 func (r Retain) RecordsExpired(maxTimestamp int64) bool {
-	return r.Delete && r.ByRecord && r.RetentionMillis >= 0 && maxTimestamp >= 0 && r.NowMillis-maxTimestamp > r.RetentionMillis
+	return !r.Paused && r.Delete && r.ByRecord && r.RetentionMillis >= 0 && maxTimestamp >= 0 && r.NowMillis-maxTimestamp > r.RetentionMillis
 }
 
 // Age is the moment from which the segment's age counts: its last append, by the
@@ -73,12 +83,36 @@ func (r Retain) RecordsExpired(maxTimestamp int64) bool {
 // timestamp: a producer that is two days behind loses its records two days early. What
 // that is good for, mirrored history that goes when it went at its origin, goes later here: too
 // long costs disk, too short costs records.) The largest timestamp stands in where
-// the append lies in the future: the broker's own clock was ahead, and was put right.
+// it is later than a broker accepts by default and has passed: the append was stamped by a clock that was behind.
 func (s Retained) Age(nowMillis int64) int64 {
-	if s.AppendedMillis > nowMillis && s.MaxTimestamp >= 0 && s.MaxTimestamp <= nowMillis {
+	if s.MaxTimestamp-timestampLeadMillis > s.AppendedMillis && s.MaxTimestamp <= nowMillis {
 		return s.MaxTimestamp
 	}
 	return s.AppendedMillis
+}
+
+// timestampLeadMillis is the default of message.timestamp.after.max.ms.
+const timestampLeadMillis = 3_600_000
+
+// CorrectFutureAppends replaces each AppendedMillis that lies in the future, because a clock was ahead, by that of the
+// next segment that does not. followingMillis is the last append after all of them, or 0 if it is unknown.
+func CorrectFutureAppends(segments []Retained, followingMillis, nowMillis int64) {
+	for i, s := range slices.Backward(segments) {
+		if s.AppendedMillis <= nowMillis {
+			followingMillis = s.Age(nowMillis)
+		} else if 0 < followingMillis && followingMillis <= nowMillis {
+			segments[i].AppendedMillis = followingMillis
+		}
+	}
+}
+
+// CopiedAge returns the age that a follower gives a batch. A leader whose clock is or was wrong may claim one that the
+// batch's largest timestamp rules out.
+func CopiedAge(claimed time.Duration, maxTimestamp, nowMillis int64) time.Duration {
+	if limit := nowMillis - maxTimestamp + timestampLeadMillis; maxTimestamp >= 0 && limit < claimed.Milliseconds() {
+		return time.Duration(max(nowMillis-maxTimestamp, 0)) * time.Millisecond
+	}
+	return claimed
 }
 
 // LastAppend is what a restart takes for the moment of the last append to the segment that was

@@ -50,6 +50,8 @@ type Options struct {
 	StatusOnly bool
 	// Health encodes the broker's facts for `ringlog cluster status`. It may be nil.
 	Health json.Marshaler
+	// ResumeExpiry serves `ringlog cluster expiry resume`. It may be nil.
+	ResumeExpiry func(ctx context.Context, nowMillis int64) error
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -70,6 +72,7 @@ type Protocol struct {
 	mirrors          Mirrors
 	unlistedLogs     UnlistedLogs
 	statusOnly       bool
+	resumeExpiry     func(ctx context.Context, nowMillis int64) error
 	health           json.Marshaler
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
@@ -108,6 +111,7 @@ func New(o Options) *Protocol {
 		mirrors:          o.Mirrors,
 		unlistedLogs:     o.UnlistedLogs,
 		statusOnly:       o.StatusOnly,
+		resumeExpiry:     o.ResumeExpiry,
 		health:           o.Health,
 		log:              ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:      ratelog.New(o.Logger, clockLogInterval),

@@ -28,6 +28,9 @@ func updateFeatures(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRe
 	}
 	serveMirrorTag(ctx, c, &request.UnknownTags, &response.UnknownTags, !request.ValidateOnly)
 	serveUnlistedLogsTag(ctx, c, request, &response.UnknownTags)
+	if !request.ValidateOnly {
+		serveResumeExpiry(ctx, c, &request.UnknownTags, &response.UnknownTags)
+	}
 	for _, update := range request.FeatureUpdates {
 		response.Results = append(response.Results, kmsg.UpdateFeaturesResponseResult{Feature: update.Feature})
 	}

@@ -28,6 +28,14 @@ func localOnly(status *engine.LogStatus, remote meta.RemoteLog) (sealed catalogu
 	return sealed, otherBytes
 }
 
+// expiryMillis is the time for retain. While expiry is paused it is 0, at which nothing is old.
+func (o *Options) expiryMillis() int64 {
+	if nowMillis, ok := o.ExpiryTime(); ok {
+		return nowMillis
+	}
+	return 0
+}
+
 // retain returns the start offsets that retention asks for: of the whole log and of its local part.
 func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.RemoteLog, segments catalogue, nowMillis int64) (start, localStart int64) {
 	sealed, otherBytes := localOnly(status, remote)
@@ -40,7 +48,7 @@ func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.Remo
 	localStart = expiredBelow(rule, inBoth)
 
 	segments = segments.from(remote.Start)
-	rule.Delete, rule.RetentionMillis, rule.RetentionBytes = config.Delete, config.Keep().RetentionMillis, config.RetentionBytes
+	rule.Delete, rule.RetentionMillis, rule.RetentionBytes = config.Delete && !config.DeleteHeld, config.Keep().RetentionMillis, config.RetentionBytes
 	rule.LogBytes = segments.bytes() + sealed.bytes() + otherBytes
 	if config.Tier.CopyDisabled { // these will never be uploaded
 		segments = slices.Concat(segments, sealed)
@@ -51,13 +59,15 @@ func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.Remo
 
 // expiredBelow returns the end of the expired prefix of segments, or 0.
 func expiredBelow(rule plan.Retain, segments catalogue) (end int64) {
-	for _, s := range segments {
-		if rule.Count([]plan.Retained{{Bytes: s.Bytes, NextOffset: s.Next, MaxTimestamp: s.MaxTimestamp, AppendedMillis: s.AppendedMillis}}) == 0 {
-			break
-		}
-		end, rule.LogBytes = s.Next, rule.LogBytes-s.Bytes
+	retained := make([]plan.Retained, len(segments))
+	for i, s := range segments {
+		retained[i] = plan.Retained{Bytes: s.Bytes, NextOffset: s.Next, MaxTimestamp: s.MaxTimestamp, AppendedMillis: s.AppendedMillis}
 	}
-	return end
+	plan.CorrectFutureAppends(retained, 0, rule.NowMillis)
+	if count := rule.Count(retained); count > 0 {
+		return segments[count-1].Next
+	}
+	return 0
 }
 
 // below returns a copy of the catalogue that ends at or below offset.

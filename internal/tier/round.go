@@ -208,7 +208,7 @@ func (r *round) firstHeld(segments catalogue) int64 {
 
 // expire applies retention and DeleteRecords to both tiers. Followers adopt the leader's local start offset.
 func (r *round) expire(ctx context.Context) error {
-	start, localStart := retain(&r.Config, &r.status, r.remote, r.segments, r.options.NowMillis())
+	start, localStart := retain(&r.Config, &r.status, r.remote, r.segments, r.options.expiryMillis())
 	if len(r.segments) > 0 {
 		start = max(start, r.firstHeld(r.segments))
 	}

@@ -57,7 +57,9 @@ type Options struct {
 	// UploadRate and DownloadRate return the current limits in bytes per second.
 	UploadRate, DownloadRate func() int64
 	NowMillis                func() int64
-	Logger                   *slog.Logger
+	// ExpiryTime returns NowMillis, and whether anything may be deleted because of its age.
+	ExpiryTime func() (nowMillis int64, ok bool)
+	Logger     *slog.Logger
 }
 
 // Tier is one broker's access to tiered storage. It is safe for concurrent use.

@@ -92,6 +92,7 @@ func (r *rig) launch() {
 		Await:              func(_ context.Context, _ time.Duration, done func(*meta.Image) bool) bool { return done(r.image) },
 		ConfirmOnFollowers: func(context.Context, meta.RemoteLog, int64, int64) error { return r.followersErr },
 		NewReplica:         func() engine.Replica { return new(countingReplica) },
+		ExpiryTime:         func() (int64, bool) { return 1000, true },
 		UploadRate:         unlimited, DownloadRate: unlimited, NowMillis: func() int64 { return 1000 }, Logger: slog.New(slog.DiscardHandler),
 	})
 	r.owner = owner{Tier: r.Tier, period: time.Second}

@@ -63,6 +63,7 @@ type Machine struct {
 	taker     uint64     // token of the waiting Take, or 0
 
 	checkAt, expireAt int64
+	expiryPaused      bool
 }
 
 // New returns a machine whose log has not been replayed yet.
@@ -136,7 +137,9 @@ func (m *Machine) Tick(nowMillis int64, effects *coord.Effects) {
 
 // expire removes ids that have been idle for too long.
 func (m *Machine) expire(c call) {
-	idle := selectEntries(m.entries, func(e *entry) bool { return !e.State.Open() && c.now-e.updatedMillis >= m.config.ExpirationMillis })
+	idle := selectEntries(m.entries, func(e *entry) bool {
+		return !m.expiryPaused && !e.State.Open() && c.now-e.updatedMillis >= m.config.ExpirationMillis
+	})
 	m.expireAt = c.now + min(max(m.config.ExpirationMillis, checkMillis), expiryCheckMillis)
 	if len(idle) > expiriesMax {
 		idle, m.expireAt = idle[:expiriesMax], c.now+checkMillis
@@ -146,6 +149,14 @@ func (m *Machine) expire(c call) {
 		c.effects.Append(coord.Record{Key: encodeKey(e.ID), TimestampMillis: c.now})
 	}
 }
+
+// PauseExpiry implements coord.Expirer.
+func (m *Machine) PauseExpiry(paused bool) { m.expiryPaused = paused }
+
+// SetExpiration is the notice that Config.ExpirationMillis has changed.
+type SetExpiration struct{ Millis int64 }
+
+func (r *SetExpiration) step(m *Machine, _ call) { m.config.ExpirationMillis = r.Millis }
 
 // NextMillis implements coord.Machine.
 func (m *Machine) NextMillis() int64 {
@@ -159,11 +170,12 @@ func (m *Machine) NextMillis() int64 {
 }
 
 // ClockSet implements coord.Machine.
-func (m *Machine) ClockSet(_, jumpMillis int64) {
+func (m *Machine) ClockSet(nowMillis, jumpMillis int64) {
 	m.checkAt += jumpMillis
 	m.expireAt += jumpMillis
 	for _, e := range m.entries { // any order: entries are independent
-		e.updatedMillis += jumpMillis
+		// An entry from the log may have the right time already, so a jump back makes none older.
+		e.updatedMillis = min(e.updatedMillis+max(jumpMillis, 0), nowMillis)
 	}
 	for _, e := range m.open { // any order
 		e.StartMillis += jumpMillis

@@ -58,6 +58,8 @@ type Broker struct {
 	Salvage            features.SalvageCounts `json:"salvage,omitzero"`
 	Settings           map[string]string      `json:"settings,omitempty"` // only for those who may describe them
 
+	Expiry *features.Expiry `json:"expiry,omitempty"`
+
 	// UnlistedLogs are in no metadata for an unknown reason, and LeftOverLogs for a known one.
 	UnlistedLogs int `json:"unlisted_logs,omitempty"`
 	LeftOverLogs int `json:"left_over_logs,omitempty"`
@@ -114,6 +116,7 @@ func FromImage(image *meta.Image, visible func(topic string) bool, stranded ...i
 // SharedSettings should be equal on all brokers, like the defaults of topic settings.
 var SharedSettings = []string{
 	"default.replication.factor", "offsets.retention.minutes", "offsets.topic.replication.factor",
+	"producer.id.expiration.ms", "transactional.id.expiration.ms",
 	"transaction.state.log.min.isr", "transaction.state.log.replication.factor",
 }
 

@@ -54,6 +54,11 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{UnlistedLogs: 2, LeftOverLogs: 1}), "logs-unlisted: broker 2 has 2 log(s) that no metadata lists; logs-left-over: broker 2 has 1 left-over log(s)"},
 		{broker(Broker{MetadataConflicts: []features.MetadataConflict{{NodeID: 3, Summary: "user: 1"}, {NodeID: 3}}}),
 			"metadata-conflict: node 3 holds metadata changes that the quorum lacks (user: 1), and serves nothing"},
+		{broker(Broker{Expiry: &features.Expiry{WrongClocks: map[int32]int64{9: -180_000}}}), "clock-skew: the clock of node 9 is 3 minutes behind the agreed time"},
+		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 14}}), ""},
+		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 15, Detail: "why"}}), "expiry-paused: broker 2 has paused expiry: why"},
+		{broker(Broker{Expiry: &features.Expiry{HeldBy: []int32{1}}}),
+			"retention-held: broker 2 keeps data longer than its own settings say, because of those of brokers [1]"},
 		{Facts{PendingLevel: 3}, "upgrade-pending: finalization of level 3 is pending: upgrade every node, then run ringlog cluster upgrade finalize"},
 		{broker(Broker{Partial: true}), "health-unknown: broker 2 reports only part of its health"},
 	} {

@@ -140,8 +140,9 @@ var Rules = []Rule{
 			return when(len(b.RejectedTLS) > 0, "rejected the TLS files on disk for %s", strings.Join(b.RejectedTLS, ", "))
 		},
 		remedy: "It uses the previous ones, and may not start again. Its log has the reason. Replace the files before a restart."},
+	clockSkewRule, expiryPausedRule, retentionHeldRule,
 	{Kind: "settings-differ", Severity: Warning, Gathered: true, cluster: settingsDiffer,
-		remedy: "Each broker applies its own value to its replicas. Unless a rolling change is under way, set the same value on all."},
+		remedy: "Each broker applies its own value, except that for retention and expiry the longest applies. Unless a rolling change is under way, set the same value on all."},
 	{Kind: "upgrade-pending", Severity: Warning,
 		cluster: func(f *Facts) []string {
 			return []string{when(f.PendingLevel > 0, "finalization of level %d is pending: upgrade every node, then run ringlog cluster upgrade finalize", f.PendingLevel)}

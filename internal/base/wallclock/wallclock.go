@@ -20,8 +20,9 @@ const Variable = "RINGLOG_TEST_CLOCK_FILE"
 // pollInterval is how often Follow reads the offset file.
 const pollInterval = 50 * time.Millisecond
 
-// Clock is the system's wall clock plus an offset for tests. The zero value has no offset.
+// Clock is the system's wall clock plus an offset for tests.
 type Clock struct {
+	opened time.Time
 	path   string
 	log    *slog.Logger
 	offset atomic.Int64 // a time.Duration
@@ -29,7 +30,7 @@ type Clock struct {
 
 // Open returns a clock with the offset in the file at path, or the system's clock if path is empty.
 func Open(path string, log *slog.Logger) (*Clock, error) {
-	c := &Clock{path: path, log: log}
+	c := &Clock{opened: time.Now(), path: path, log: log}
 	if path == "" {
 		return c, nil
 	}
@@ -37,9 +38,10 @@ func Open(path string, log *slog.Logger) (*Clock, error) {
 	return c, c.read()
 }
 
-// NowMillis returns the time in Unix milliseconds. It jumps when the clock is set.
-func (c *Clock) NowMillis() int64 {
-	return time.Now().UnixMilli() + time.Duration(c.offset.Load()).Milliseconds()
+// Read returns the time in Unix milliseconds, which jumps when the clock is set, and the milliseconds since Open, which do not.
+func (c *Clock) Read() (wallMillis, monotonicMillis int64) {
+	now := time.Now()
+	return now.UnixMilli() + time.Duration(c.offset.Load()).Milliseconds(), now.Sub(c.opened).Milliseconds()
 }
 
 // Follow applies changes of the offset file until stop is closed. Without a file it returns at once.

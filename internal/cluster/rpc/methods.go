@@ -31,6 +31,7 @@ const (
 var (
 	Heartbeat = define("cluster.heartbeat", meta.LevelInitial, 0, anyNode)
 	Await     = define("cluster.await", meta.LevelInitial, 0, anyNode)
+	Clock     = define("cluster.clock", 3, 2*time.Second, anyNode|readOnly)
 	Progress  = define("cluster.progress", meta.LevelInitial, 0, anyNode)
 	Digest    = define("cluster.digest", meta.LevelRecovery, 0, anyNode)
 	History   = define("cluster.history", meta.LevelRecovery, 0, anyNode)

@@ -1,0 +1,32 @@
+package kafka
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
+)
+
+// serveResumeExpiry responds to features.ResumeExpiryTag in a request that may alter the cluster.
+func serveResumeExpiry(ctx context.Context, c *call, request, response *kmsg.Tags) {
+	resume := c.session.protocol.resumeExpiry
+	request.Each(func(tag uint32, body []byte) {
+		if tag != features.ResumeExpiryTag || resume == nil {
+			return
+		}
+		var stated features.ResumeExpiry
+		var result features.ResumeExpiryResult
+		err := json.Unmarshal(body, &stated)
+		if err == nil {
+			err = resume(ctx, stated.NowMillis)
+		}
+		if err != nil {
+			result.Error = err.Error()
+		}
+		if encoded, err := json.Marshal(result); err == nil {
+			response.Set(tag, encoded)
+		}
+	})
+}

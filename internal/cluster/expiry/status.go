@@ -1,0 +1,48 @@
+package expiry
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/internal/base/features"
+)
+
+// Status describes the last round. It leaves HeldBy to the caller.
+func (k *Keeper) Status() features.Expiry {
+	nowMillis, runs := k.time.At(k.round.WallMillis, k.round.At)
+	status := features.Expiry{NowMillis: nowMillis, Confirmed: k.confirmed}
+	if !runs {
+		status.Paused, status.Detail = k.explainPause()
+		status.PausedSeconds = (k.round.At - k.pausedAt) / second
+	}
+	if k.time.basis < borrowed {
+		return status
+	}
+	status.OffsetMillis = k.ownOrigin() - k.time.origin
+	status.WrongClocks = map[int32]int64{k.id: status.OffsetMillis}
+	for id, r := range k.round.Readings { // any order: the result is a map
+		if !r.Older {
+			status.WrongClocks[id] = r.origin() - k.time.origin
+		}
+	}
+	maps.DeleteFunc(status.WrongClocks, func(_ int32, offset int64) bool { return near(offset, 0, toleranceMillis) })
+	return status
+}
+
+func (k *Keeper) explainPause() (features.PauseCause, string) {
+	if k.time.basis == sole {
+		return features.PauseClockGap, fmt.Sprintf("its clock is %s the time that it last knew, so it waits another %s",
+			features.DescribeOffset(k.ownOrigin()-k.time.origin), features.DescribeMillis(k.waitLeft()))
+	}
+	if k.round.At < k.majorityUntil {
+		return features.PauseSettings, fmt.Sprintf("the retention settings of brokers %v are unknown", k.unknownBrokers())
+	}
+	if id, offset, found := k.dissenter(k.ownOrigin()); found {
+		return features.PauseClocksDiffer, fmt.Sprintf("no majority agrees on the time, and the clock of node %d is %s its own", id, features.DescribeOffset(offset))
+	}
+	if len(k.older) > 0 {
+		return features.PauseOlderRelease, fmt.Sprintf("nodes %v run an older release, which does not tell its time", slices.Sorted(maps.Keys(k.older)))
+	}
+	return features.PauseUnreachable, fmt.Sprintf("only %d of %d nodes tell their time", len(k.round.Readings)+1, len(k.round.Members))
+}

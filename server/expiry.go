@@ -1,0 +1,199 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/expiry"
+	"ringlog/meta"
+)
+
+const (
+	// clockInterval is the pause between two rounds of reading the members' clocks.
+	clockInterval = time.Second
+	// startupClockTimeout keeps a peer that hangs from delaying startup for long.
+	startupClockTimeout = 500 * time.Millisecond
+)
+
+// expiryState drives an expiry.Keeper. A dedicated controller has none, and only tells its clock.
+type expiryState struct {
+	time   atomic.Pointer[expiry.Time]
+	status atomic.Pointer[features.Expiry]
+	record atomic.Pointer[expiry.Record]
+	// changed asks for the record to be stored now. It has capacity 1.
+	changed chan struct{}
+
+	mu     sync.Mutex // held during a round
+	keeper *expiry.Keeper
+	peers  map[int32]meta.RetentionSettings // what the broker applies
+	held   map[string]int32                 // see meta.Defaults.HeldSettings
+}
+
+// loadExpiry gives the broker a provisional time. It precedes the lock, whose file may tell when the last run ended.
+func (s *Server) loadExpiry() {
+	e := &s.expiry
+	wallMillis, at := s.wall.Read()
+	e.keeper, e.changed = expiry.New(s.config.nodeID, s.readExpiryRecord(), wallMillis, at), make(chan struct{}, 1)
+	e.time.Store(new(e.keeper.Time()))
+	e.status.Store(&features.Expiry{})
+}
+
+// expiryTime is the clock of the engine and the broker.
+func (s *Server) expiryTime() (nowMillis int64, mayExpire bool) {
+	if s.config.nowMillis != nil {
+		return s.config.nowMillis(), true
+	}
+	return s.expiry.time.Load().At(s.wall.Read())
+}
+
+// reportClock responds to other nodes.
+func (s *Server) reportClock() expiry.Report {
+	wallMillis, at := s.wall.Read()
+	report := expiry.Report{WallMillis: wallMillis}
+	if current := s.expiry.time.Load(); current != nil {
+		report.AgreedMillis, report.Settings = current.AgreedMillis(at), s.config.defaults.RetentionSettings()
+	}
+	return report
+}
+
+// agreeOnTime runs the first round. It precedes the opening of logs, which stamps segments and may delete by size.
+func (s *Server) agreeOnTime(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, startupClockTimeout)
+	defer cancel()
+	s.expiry.mu.Lock()
+	defer s.expiry.mu.Unlock()
+	s.stepExpiry(ctx)
+}
+
+// keepTime runs the later rounds, and stores their outcome.
+func (s *Server) keepTime() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.background.Go(func() {
+		defer cancel()
+		s.storeExpiryRecords()
+	})
+	s.background.Go(func() {
+		for pause := time.Duration(0); ; pause = clockInterval {
+			select {
+			case <-s.stopping:
+				return
+			case <-time.After(pause):
+			}
+			s.expiry.mu.Lock()
+			s.stepExpiry(ctx)
+			s.expiry.mu.Unlock()
+		}
+	})
+}
+
+// stepExpiry runs one round. REQUIRES: s.expiry.mu is held.
+func (s *Server) stepExpiry(ctx context.Context) {
+	round := expiry.Round{Members: s.controller.Image().Members()}
+	if s.cluster != nil {
+		round.Readings = s.cluster.ReadClocks(ctx, round.Members, func() int64 { _, at := s.wall.Read(); return at })
+	}
+	round.SpaceShort = s.expiry.status.Load().Paused == features.PauseClockGap && s.spaceShort()
+	round.WallMillis, round.At = s.wall.Read()
+	s.expiry.keeper.Step(round)
+	s.publishExpiry(round.SpaceShort)
+}
+
+// spaceShort reports whether a disk is within 2% of its size, or its reserve once more, of rejecting appends.
+func (s *Server) spaceShort() bool {
+	disks, _ := s.describeDisks()
+	for _, d := range disks {
+		if d.State == features.DiskFull || d.State == features.DiskOnline && d.Bytes > 0 && d.FreeBytes-d.KeptFreeBytes < max(d.Bytes/50, d.KeptFreeBytes) {
+			return true
+		}
+	}
+	return false
+}
+
+// publishExpiry applies the keeper's decision: first the settings, then the time that allows deletion by them.
+// REQUIRES: s.expiry.mu is held.
+func (s *Server) publishExpiry(spaceShort bool) {
+	e := &s.expiry
+	peers, status, record := e.keeper.PeerSettings(), e.keeper.Status(), e.keeper.Record()
+	if !maps.EqualFunc(peers, e.peers, maps.Equal) {
+		if s.broker.SetPeerSettings(peers) != nil { // the broker is closing
+			return
+		}
+		e.peers = peers
+	}
+	e.time.Store(new(e.keeper.Time()))
+	status.HeldBy = s.noteHeldSettings(record.Peers)
+	before := e.status.Swap(&status)
+	s.logExpiry(before, &status, spaceShort)
+	last := e.record.Swap(&record)
+	if last == nil || status.Paused != before.Paused || !maps.EqualFunc(last.Peers, record.Peers, maps.Equal) ||
+		max(record.Millis-last.Millis, last.Millis-record.Millis) > recordInterval.Milliseconds() {
+		select {
+		case e.changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (s *Server) logExpiry(before, now *features.Expiry, spaceShort bool) {
+	log := s.config.Logger
+	switch {
+	case now.Alarming() && (!before.Alarming() || now.Paused != before.Paused):
+		log.Warn("expiry is paused: nothing is deleted by age; see ringlog cluster expiry", "cause", now.Paused, "detail", now.Detail)
+	case now.Paused == "" && spaceShort:
+		log.Warn("expiry resumed before the end of the wait because disk space is short")
+	case now.Paused == "" && before.Alarming():
+		log.Info("expiry resumed", "confirmed", now.Confirmed)
+	}
+	for id, offset := range now.WrongClocks {
+		if _, known := before.WrongClocks[id]; !known {
+			log.Warn("a node's clock is far from the agreed time and is not used", "node", id, "ahead_seconds", offset/1000)
+		}
+	}
+}
+
+// noteHeldSettings logs the settings that another broker has begun to override, and returns those brokers. It leaves out
+// brokers whose settings are only assumed. REQUIRES: s.expiry.mu is held.
+func (s *Server) noteHeldSettings(known map[int32]meta.RetentionSettings) []int32 {
+	held := s.broker.Defaults().HeldSettings()
+	for name, id := range held {
+		if _, ok := known[id]; !ok {
+			delete(held, name)
+		} else if _, logged := s.expiry.held[name]; !logged {
+			s.config.Logger.Warn("another broker's setting keeps data longer and applies instead", "setting", name, "node", id)
+		}
+	}
+	s.expiry.held = held
+	return slices.Compact(slices.Sorted(maps.Values(held)))
+}
+
+// expiryStatus returns the outcome of the last round, with the current time.
+func (s *Server) expiryStatus() *features.Expiry {
+	status := *s.expiry.status.Load()
+	status.NowMillis, _ = s.expiryTime()
+	return &status
+}
+
+// resumeExpiry takes an operator's word for the time.
+func (s *Server) resumeExpiry(ctx context.Context, nowMillis int64) error {
+	_, received := s.wall.Read()
+	s.expiry.mu.Lock()
+	defer s.expiry.mu.Unlock()
+	s.stepExpiry(ctx)
+	if s.expiry.status.Load().Paused == "" {
+		return nil
+	}
+	if err := ctx.Err(); err != nil { // peers that disagree may be missing from the round
+		return err
+	}
+	_, at := s.wall.Read()
+	if err := s.expiry.keeper.Confirm(nowMillis + at - received); err != nil {
+		return err
+	}
+	s.publishExpiry(false)
+	return nil
+}

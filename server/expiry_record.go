@@ -1,0 +1,80 @@
+package server
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"ringlog/internal/cluster/expiry"
+)
+
+const (
+	expiryName    = "ringlog.expiry"
+	expiryVersion = 1
+	// recordInterval is how old the stored time is at most while the broker runs.
+	recordInterval = time.Minute
+)
+
+// expiryFile is the content of ringlog.expiry. Older releases ignore the file.
+type expiryFile struct {
+	Version int `json:"version"`
+	expiry.Record
+}
+
+func decodeExpiryFile(text string) (expiry.Record, error) {
+	var file expiryFile
+	if err := json.Unmarshal([]byte(text), &file); err != nil {
+		return expiry.Record{}, err
+	}
+	if file.Version != expiryVersion || file.Millis < 0 || file.WaitedMillis < 0 {
+		return expiry.Record{}, errors.New("unknown version or invalid time")
+	}
+	return file.Record, nil
+}
+
+// readExpiryRecord falls back to the time of the lock file, which every release writes at startup and at a clean shutdown.
+func (s *Server) readExpiryRecord() (record expiry.Record) {
+	path := filepath.Join(s.config.DataDir, expiryName)
+	text, err := readProperties(path)
+	if err == nil {
+		if record, err = decodeExpiryFile(text); err == nil {
+			return record
+		}
+	}
+	lock, lockErr := os.Stat(filepath.Join(s.config.DataDir, lockName))
+	if lockErr != nil {
+		return record
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		s.config.Logger.Warn("cannot read the time of the last run; using that of the lock file", "file", path, "error", err)
+	}
+	return expiry.Record{Millis: lock.ModTime().UnixMilli()}
+}
+
+// storeExpiryRecords runs until shutdown. A failure leaves an older time, which at worst causes a wait after a restart.
+func (s *Server) storeExpiryRecords() {
+	ticker := time.NewTicker(recordInterval)
+	defer ticker.Stop()
+	for failing := false; ; {
+		select {
+		case <-s.expiry.changed:
+		case <-ticker.C:
+		case <-s.stopping:
+			if len(s.expiry.changed) == 0 {
+				return
+			}
+			continue
+		}
+		text, err := json.Marshal(expiryFile{expiryVersion, *s.expiry.record.Load()})
+		if err == nil {
+			err = replaceFile(s.config.DataDir, expiryName, string(text)+"\n")
+		}
+		if err != nil && !failing {
+			s.config.Logger.Warn("cannot store the current time for the next run", "error", err)
+		}
+		failing = err != nil
+	}
+}

@@ -1,0 +1,41 @@
+package server
+
+import (
+	"encoding/json"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestExpiryRecordFormatAndFallback(t *testing.T) {
+	fixture, err := os.ReadFile("testdata/ringlog.expiry")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &Server{config: &resolved{Config: Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}}}
+	write := func(name, text string) string {
+		path := filepath.Join(s.config.DataDir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	if record := s.readExpiryRecord(); record.Millis != 0 {
+		t.Errorf("a new directory has %+v", record)
+	}
+	stopped := time.Unix(1_600_000_000, 0)
+	if err := os.Chtimes(write(lockName, ""), stopped, stopped); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"", `{"version":2,"millis":5}`, string(fixture[:20])} {
+		if write(expiryName, text); s.readExpiryRecord().Millis != stopped.UnixMilli() {
+			t.Errorf("%q: the time is not that of the lock file", text)
+		}
+	}
+	write(expiryName, string(fixture))
+	if encoded, _ := json.Marshal(expiryFile{expiryVersion, s.readExpiryRecord()}); string(encoded)+"\n" != string(fixture) {
+		t.Errorf("the fixture is stored again as %s", encoded)
+	}
+}
