@@ -96,6 +96,9 @@ func TestReplacedAndRemovedLogsAreSalvaged(t *testing.T) {
 
 	s.run("config set broker 1 cordoned.log.dirs=", "")
 	s.run("disk drain --broker 1 "+dirs[1], "")
+	if left, _ := filepath.Glob(filepath.Join(dirs[1], "logs", "*.salvage")); left != nil {
+		t.Fatalf("the drained disk still has %s", left)
+	}
 	s.awaitSalvaged(dirs[0], "only refilled", "only removed")
 
 	first.Kill()
