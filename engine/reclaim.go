@@ -32,20 +32,14 @@ const reclaimMargin = 4 * plan.PrepareStepMin
 // reclaim asks for the space of an append from all disks on the shard's file system, after even the smallest
 // reservation has failed. It reports whether another attempt may succeed.
 func (s *shard) reclaim(j *job, bytes int64) bool {
-	r := s.engine.reclaimer.Load()
-	if r == nil {
-		return false
-	}
-	volumes := slices.DeleteFunc(slices.Clone(s.engine.volumes), func(v *volume) bool {
-		return v.syncFailed != s.volume.syncFailed || v.err() != nil || !(*r).Reclaimable(v.index)
-	})
+	r, volumes := s.reclaimable()
 	if len(volumes) == 0 {
 		return false
 	}
 	free := s.space.min + s.space.taken + s.reserve.want() + bytes + reclaimMargin
 	err := j.offload(func() error {
 		for _, v := range volumes {
-			(*r).Reclaim(v.index, free)
+			r.Reclaim(v.index, free)
 		}
 		return nil
 	})
@@ -54,4 +48,15 @@ func (s *shard) reclaim(j *job, bytes int64) bool {
 		err = j.until(func() bool { return !s.reserve.making })
 	}
 	return err == nil && (!s.space.enabled() || !isClosed(s.space.look(j)))
+}
+
+// reclaimable returns the disks on the shard's file system that have space to give up.
+func (s *shard) reclaimable() (Reclaimer, []*volume) {
+	r := s.engine.reclaimer.Load()
+	if r == nil {
+		return nil, nil
+	}
+	return *r, slices.DeleteFunc(slices.Clone(s.engine.volumes), func(v *volume) bool {
+		return v.syncFailed != s.volume.syncFailed || v.err() != nil || !(*r).Reclaimable(v.index)
+	})
 }

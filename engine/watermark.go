@@ -116,7 +116,7 @@ func (w *watermark) judge() {
 // say says, now and then, that the disk is about to be full.
 func (w *watermark) say() {
 	s := w.shard
-	if s.now < w.sayFrom {
+	if _, volumes := s.reclaimable(); s.now < w.sayFrom || len(volumes) > 0 { // no append is rejected before those are freed
 		return
 	}
 	w.said, w.sayFrom = true, s.now+watermarkRepeat

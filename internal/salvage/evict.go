@@ -16,6 +16,8 @@ const (
 	entriesMax = 20_000
 	// abandonWait bounds how long Reclaim waits for unfinished entries to release their space.
 	abandonWait = 5 * time.Second
+	// releaseWait is how long a disk stays reclaimable after its last entry: another shard may not see the space yet.
+	releaseWait = 5 * time.Second
 )
 
 // evictable returns the entries on online disks in the order of eviction: replayed ones, then the oldest.
@@ -114,13 +116,21 @@ func (s *Store) DropTopics(deleted func(meta.TopicID) bool) {
 	}
 }
 
-// Reclaimable reports, without blocking, whether Reclaim may help a disk. It stays true after the last eviction, because
-// another shard may not have seen the freed space yet.
-func (s *Store) Reclaimable(disk int) bool { return s.disks[disk].used.Load() }
+// Reclaimable reports, without blocking, whether Reclaim may help a disk.
+func (s *Store) Reclaimable(disk int) bool {
+	d := s.disks[disk]
+	if d.holders.Load() > 0 {
+		return true
+	}
+	at := d.releasedAt.Load()
+	return at != nil && time.Since(*at) < releaseWait
+}
 
 // Reclaim frees space on a disk until short, which returns the bytes that are missing, is satisfied. It first abandons
 // the entries that are being written, because their records are still in their logs.
 func (s *Store) Reclaim(disk int, short func() int64) {
+	s.disks[disk].reclaiming.Lock()
+	defer s.disks[disk].reclaiming.Unlock()
 	if short() <= 0 {
 		return
 	}

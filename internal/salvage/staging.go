@@ -53,7 +53,8 @@ func (s *Store) stage(ctx context.Context, disk int, fill func(context.Context, 
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	w := &staging{bytesMax: s.options.Limits().Bytes, freeBytesMin: condition.FreeBytesMin, cancel: cancel, done: make(chan struct{})}
-	d.used.Store(true)
+	d.holders.Add(1)
+	defer d.release()
 	s.mu.Lock()
 	d.staging = append(d.staging, w)
 	s.mu.Unlock()

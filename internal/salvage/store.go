@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ringlog/internal/base/ratelog"
 )
@@ -63,11 +64,14 @@ type storeDisk struct {
 	changing sync.Mutex
 	// publishing is held from the search for a duplicate until the entry is listed. It is taken before changing.
 	publishing sync.Mutex
+	// reclaiming makes shards wait for the space that another one is freeing, instead of evicting more or giving up.
+	reclaiming sync.Mutex
 	// slots bounds the directories that are being filled. staging lists them, under Store.mu.
 	slots   chan struct{}
 	staging []*staging
-	// used is set once the disk has held salvage in this process.
-	used atomic.Bool
+	// holders counts the entries that take space, and releasedAt is when one last ceased to.
+	holders    atomic.Int64
+	releasedAt atomic.Pointer[time.Time]
 }
 
 // NewStore lists the entries on the online disks and removes what a crash has left. It logs what it cannot read.
@@ -151,8 +155,24 @@ func (h header) intact() bool {
 func (s *Store) put(h *header) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !h.evicted() {
+		s.disks[h.disk].holders.Add(1)
+	}
+	s.unlist(h.ID)
 	s.entries[h.ID], s.sequence = h, max(s.sequence, h.Sequence)
-	s.disks[h.disk].used.Store(true)
+}
+
+// unlist requires mu.
+func (s *Store) unlist(id string) {
+	if h := s.entries[id]; h != nil && !h.evicted() {
+		s.disks[h.disk].release()
+	}
+	delete(s.entries, id)
+}
+
+func (d *storeDisk) release() {
+	d.releasedAt.Store(new(time.Now()))
+	d.holders.Add(-1)
 }
 
 // list returns all entries and evictions, oldest first.
@@ -224,7 +244,7 @@ func (s *Store) remove(h *header) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.entries, h.ID)
+	s.unlist(h.ID)
 	return nil
 }
 

@@ -412,6 +412,8 @@ func TestEvictionBySizeAndSpace(t *testing.T) {
 	r.equal("after an acknowledgement and an interrupted eviction", r.state(), "6 2:space 3:space 5:size")
 	r.DropTopics(func(id meta.TopicID) bool { return id[0] != 3 })
 	r.equal("after deleting topics", r.state(), "3:space")
+	r.equal("entries that take space", r.Store.disks[0].holders.Load(), int64(0))
+	r.equal("reclaimable", []bool{r.Reclaimable(0), r.Reclaimable(1)}, []bool{true, false})
 }
 
 func TestReclaimAbandonsAnUnfinishedEntryFirst(t *testing.T) {
