@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // corrupt overwrites one byte of a file at each position.
@@ -71,15 +73,18 @@ func TestDrainRepairsFromAReplica(t *testing.T) {
 
 func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 	for name, c := range map[string]struct {
-		cluster         bool
+		cluster, soak   bool
 		disks, restored int
 	}{
-		"a data disk":                    {disks: 3, restored: 1},
+		"a data disk":                    {disks: 3, restored: 1, soak: true},
 		"the metadata disk":              {disks: 3},
 		"the only online disk":           {disks: 2},
-		"the only online disk of a node": {disks: 2, cluster: true},
+		"the only online disk of a node": {disks: 2, cluster: true, soak: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.soak {
+				testenv.SoakOnly(t)
+			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, c.disks, c.cluster)
 			restored, current := dirs[c.restored], dirs[c.disks-1]

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 // fourSegments is how many records of fillSegments make four segments of the smallest size.
@@ -103,6 +104,15 @@ func (s *site) expectRecords(topic string, want int) {
 }
 
 func TestSegmentsRemovedInACluster(t *testing.T) {
+	removeSegmentsInCluster(t, func(s *site) { must(t, s.Stop()) })
+}
+
+func TestSegmentsRemovedInAKilledCluster(t *testing.T) {
+	testenv.SoakOnly(t)
+	removeSegmentsInCluster(t, (*site).Kill)
+}
+
+func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 	t.Parallel()
 	s := startSite(t)
 	for _, topic := range []string{"everywhere", "once", "uneven", "middle", "newest"} {
@@ -112,7 +122,7 @@ func TestSegmentsRemovedInACluster(t *testing.T) {
 	topics, err := kadm.NewClient(s.client()).ListTopics(t.Context())
 	must(t, err)
 	must(t, s.AwaitInSync(t.Context()))
-	must(t, s.Stop())
+	stop(s)
 	next := map[string]int{}
 	for _, n := range s.Nodes {
 		files := func(topic string) []string { return segmentFiles(t, topic, n.DataDir) }
