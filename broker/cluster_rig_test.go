@@ -39,11 +39,12 @@ type clusterRig struct {
 
 type rigNode struct {
 	*broker.Broker
-	rig       *clusterRig
-	updates   chan func()
-	leaseLost atomic.Bool
-	older     atomic.Bool  // it serves only the peer methods of the first feature level
-	observed  atomic.Int64 // calls that it has received for observations of lag
+	rig          *clusterRig
+	updates      chan func()
+	leaseLost    atomic.Bool
+	expiryPaused atomic.Bool
+	older        atomic.Bool  // it serves only the peer methods of the first feature level
+	observed     atomic.Int64 // calls that it has received for observations of lag
 	// These hold back its replication frames, the peer calls that it receives, and its metadata.
 	frames, calls, metadata valve
 }
@@ -127,6 +128,7 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 	store, n := simulatedEngine(c.T), &rigNode{rig: c, updates: make(chan func(), 1000)}
 	n.Broker = broker.New(broker.Options{
 		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1,
+		Clock: func() (int64, bool) { return time.Now().UnixMilli(), !n.expiryPaused.Load() },
 		NewReplica: func(label string) engine.Replica {
 			if opening := c.opening.Load(); opening != nil {
 				(*opening)(n, label)

@@ -26,3 +26,9 @@ func TestATopicsZeroIsNotTheEnginesDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestHeldPoliciesRemoveNothing(t *testing.T) {
+	if config := logConfig(&meta.TopicConfig{Delete: true, Compact: true, DeleteHeld: true, CompactHeld: true}); config.Delete || config.Compact {
+		t.Errorf("%+v", config)
+	}
+}

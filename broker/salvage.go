@@ -32,7 +32,7 @@ type salvager struct {
 func (s *salvager) init(b *Broker) {
 	s.broker = b
 	s.store = salvage.NewStore(salvage.Options{
-		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: func() (int64, bool) { return 0, false }, Logger: b.log,
+		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: b.ExpiryTime, Logger: b.log,
 		Limits: func() salvage.Limits {
 			d := b.Defaults()
 			return salvage.Limits{Bytes: configInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: configInteger(d, "ringlog.salvage.retention.ms")}
