@@ -50,11 +50,12 @@ func (i *Image) Excludes(r Revision) bool {
 }
 
 // LacksChangesOf reports whether other is known to have a revision that this image lacks. It is false if other is an
-// earlier state of the same history, which retains every revision that this image retains from that time.
+// earlier state of the same history, which retains every revision that this image retains from that time. Without
+// revisions, the only evidence is that other has created more partitions.
 func (i *Image) LacksChangesOf(other *Image) bool {
 	last := other.Revision().Number
 	shared := i.revisionUpTo(last)
-	return last > i.Revision().Number || other.revisionUpTo(shared.Number) != shared
+	return last > i.Revision().Number || other.revisionUpTo(shared.Number) != shared || other.placements > i.placements
 }
 
 // revises reports whether the applied command is a revision.

@@ -47,6 +47,7 @@ func findConflict(nodeID int32, stored *raftctl.Survivor, quorum *meta.Image, fo
 		forked, c.QuorumChanged = quorum.LacksChangesOf(own), own.LacksChangesOf(quorum) || !quorum.HasRevisions()
 		c.State = fmt.Sprintf("%d-%016x", own.Revision().Number, own.Revision().Sum)
 	} else { // the stored commit index may then lag behind acknowledged changes
+		forked = forked || quorum.LacksChangesOf(own)
 		own, c.State = stored.Image, fmt.Sprintf("%d-%d", stored.LastTerm, stored.Image.Index)
 	}
 	if !forked {

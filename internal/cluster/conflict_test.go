@@ -48,14 +48,14 @@ func TestConflictIsReportedUntilTheNodeRegistersOrFallsSilent(t *testing.T) {
 		for id, cluster := range map[int32]string{1: "c", 2: "c", 3: "another"} {
 			n.noteConflict(peer.Identity{ClusterID: cluster, NodeID: id}, features.MetadataConflict{})
 		}
-		for want, step := 2, 0; want >= 0; want, step = want-1, step+1 {
+		for step, want := range []int{2, 1, 0} {
 			if got := n.Conflicts(); len(got) != want {
 				t.Errorf("step %d: %+v", step, got)
 			}
 			if step == 0 {
 				mustPropose(t, n, meta.StartBroker{ID: 1})
 			} else {
-				time.Sleep(conflictLifetime + 1)
+				n.began = n.began.Add(-conflictLifetime - 1)
 			}
 		}
 	})
