@@ -211,8 +211,6 @@ func (o *operator) runRemedy(s status, line, confirm string) bool {
 		return o.electListed(s)
 	case placeholder.MatchString(line):
 		return false
-	case arguments[0] == "tier":
-		arguments = append(arguments, "--admin", o.nodes[0].Admin)
 	}
 	if confirm != "" && !slices.Contains(arguments, confirm) {
 		arguments = append(arguments, confirm)
