@@ -147,6 +147,8 @@ func (r *run) drain(n *node, s Step) {
 	source := n.paths(s.Disk)[0]
 	corrupt := corruptOn(source)
 	maps.DeleteFunc(corrupt, func(m mark, _ bool) bool { return !n.spoiled[m] }) // a write that is under way looks corrupt too
+	// The operator keeps the disk.
+	defer r.query(commandTimeout, "disk", "drain", source, "--broker", fmt.Sprint(n.ID), "--cancel")
 	c := r.repeated(s, "disk", "drain", source, "--broker", fmt.Sprint(n.ID))
 	if !c.ok || s.Duration > 0 || bytes.Contains(bytes.ToLower(slices.Concat(c.output, c.errors)), []byte("corrupt")) {
 		return

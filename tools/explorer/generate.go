@@ -47,7 +47,7 @@ var grammar = []production{
 	{5, Deployment.clustered, (*generator).cut},
 	{3, manyBrokers, func(g *generator) { g.command(Step{Action: Elect}) }},
 	{2, manyBrokers, func(g *generator) { g.command(Step{Action: ElectUnclean, Topic: g.topic()}) }},
-	{26, twoDisks, func(g *generator) { g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.logDisk()}) }},
+	{26, twoDisks, (*generator).drain},
 	{10, twoDisks, func(g *generator) {
 		g.command(Step{Action: Move, Nodes: g.broker(), Disk: g.otherDisk(), Topic: g.topic()})
 	}},
@@ -76,10 +76,10 @@ type generator struct {
 	writes                                       []string
 	commits, changes                             bool
 
-	down    []int32
-	undo    []Step // what ends the faults that are in effect
-	granted []string
-	names   int
+	down          []int32
+	undo          []Step // what ends the faults that are in effect
+	granted       []string
+	names, drains int
 }
 
 // Generate composes the history of a seed. It is pure. With mixed, some histories have nodes of the previous release.
@@ -89,7 +89,7 @@ func Generate(seed uint64, mixed bool) Plan {
 	g.suspect, g.suspectDisk = oneOf(g, g.plan.Deployment.brokers()...), g.IntN(2)
 	g.wide, g.hasty, g.lingering, g.interrupted = oneOf(g, 5, 30, 70), oneOf(g, 10, 50), oneOf(g, 20, 50, 80), oneOf(g, 0, 50)
 	g.outages = oneOf(g, 0, 30, 90)
-	g.writes = oneOf(g, []string{idempotent}, []string{idempotent, acksOne}, []string{idempotent, acksOne}, []string{acksAll, acksOne}, []string{acksOne}, []string{transaction, idempotent, acksOne})
+	g.writes = oneOf(g, []string{idempotent}, []string{acksOne, idempotent}, []string{acksOne, idempotent}, []string{acksOne, acksAll}, []string{acksOne}, []string{acksOne, idempotent, transaction})
 	g.commits, g.changes, g.plan.Discard = g.chance(35), g.chance(50), g.chance(30)
 	for range 1 + g.IntN(2) {
 		g.createTopic(oneOf[int32](g, 1, 3, 3))
@@ -220,7 +220,15 @@ func (g *generator) createTopic(partitions int32) {
 	g.add(Step{Action: CreateTopic, Topic: t.Name})
 }
 
-func (g *generator) write() { g.add(Step{Action: Write, What: oneOf(g, g.writes...)}) }
+// write lets one of the history's producers write, or all of them.
+func (g *generator) write() {
+	one, all := oneOf(g, g.writes...), len(g.down) > 0 || g.chance(20)
+	for _, mode := range g.writes {
+		if all || mode == one {
+			g.add(Step{Action: Write, What: mode})
+		}
+	}
+}
 
 // work adds client activity. It often ends with an acknowledgement, which the next event then follows at once.
 func (g *generator) work() {
@@ -268,7 +276,7 @@ func (g *generator) interlude() {
 	if g.chance(4) { // long enough for a checkpoint
 		g.add(Step{Action: Wait, Duration: 6 * time.Second})
 	}
-	if g.chance(80) {
+	if g.chance(80) || len(g.down) > 0 {
 		g.work()
 	}
 }
@@ -353,7 +361,7 @@ func (g *generator) restore() {
 }
 
 func (g *generator) damage(how Action, files ...string) {
-	s := Step{Action: how, Nodes: g.targets(), What: oneOf(g, files...), Topic: g.topic(), Pick: g.IntN(8)}
+	s := Step{Action: how, Nodes: g.targets(), What: oneOf(g, files...), Topic: g.topic(), Pick: g.IntN(8), Whole: g.chance(50)}
 	if how == Flip && g.chance(50) {
 		g.add(s)
 	} else {
@@ -386,6 +394,12 @@ func (g *generator) command(s Step) {
 		s.Duration = time.Duration(10+g.IntN(90)) * time.Millisecond
 	}
 	g.add(s)
+}
+
+// drain usually turns to the disk that the previous one filled.
+func (g *generator) drain() {
+	g.command(Step{Action: Drain, Nodes: g.broker(), Disk: g.diskNear((g.suspectDisk + g.drains) % 2)})
+	g.drains++
 }
 
 func (g *generator) recover() {

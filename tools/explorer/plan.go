@@ -126,6 +126,8 @@ type Step struct {
 	What string `json:"what,omitempty"`
 	// Pick selects a partition, record or placement.
 	Pick int `json:"pick,omitempty"`
+	// Whole damages every partition of the topic instead of the picked one.
+	Whole bool `json:"whole,omitempty"`
 	// Duration is that of a wait, the offset of a clock, or when a command is killed before it is repeated.
 	Duration time.Duration `json:"duration,omitempty"`
 }
@@ -206,7 +208,7 @@ func (s Step) String() string {
 	timed := s.Action == Wait || s.Action == Clock
 	return strings.Join(phrase{string(s.Action)}.with(s.What != "", "%s", s.What).with(s.Topic != "", "%s", s.Topic).
 		with(s.Disk != "", "disk %s", s.Disk).with(len(s.Nodes) > 0, "nodes %v", s.Nodes).with(len(s.To) > 0, "to %v", s.To).
-		with(s.Pick > 0, "(pick %d)", s.Pick).with(timed, "%v", s.Duration).
+		with(s.Whole, "in every partition").with(s.Pick > 0, "(pick %d)", s.Pick).with(timed, "%v", s.Duration).
 		with(!timed && s.Duration > 0, "(killed after %v, then repeated)", s.Duration), " ")
 }
 

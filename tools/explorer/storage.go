@@ -83,10 +83,15 @@ func swap(n *node, a string) error {
 // damage removes a file, or flips a bit in it.
 func (r *run) damage(n *node, s Step) (err error) {
 	active := r.plan.topic(s.Topic).active()
-	if len(active) == 0 {
-		return nil
+	for i, index := range active {
+		if i == s.Pick%len(active) || s.Whole && s.What != checkpoint { // a second flip would undo the first
+			err = errors.Join(err, r.damagePartition(n, s, partition{s.Topic, index}))
+		}
 	}
-	p := partition{s.Topic, active[s.Pick%len(active)]}
+	return err
+}
+
+func (r *run) damagePartition(n *node, s Step, p partition) (err error) {
 	for _, disk := range n.paths("") {
 		for _, path := range filesOf(disk, p, s.What) {
 			position := 20 + s.Pick
