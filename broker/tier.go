@@ -10,6 +10,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/tier"
 	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
@@ -30,13 +31,17 @@ var openRemoteStore = objstore.Open
 // Tier returns the broker's tiered storage, or nil if it has none. REQUIRES: Start has returned.
 func (b *Broker) Tier() *tier.Tier { return b.tier }
 
-// openTier rejects a malformed configuration. An unreachable store does not keep a broker from starting.
-func (b *Broker) openTier(image *meta.Image) error {
-	d := b.options.Defaults
-	config := objstore.Config{
+func remoteConfig(d *meta.Defaults) objstore.Config {
+	return objstore.Config{
 		URL: configText(d, "ringlog.remote.url"), Endpoint: configText(d, "ringlog.remote.endpoint"),
 		Region: configText(d, "ringlog.remote.region"), Credentials: configText(d, "ringlog.remote.credentials"),
 	}
+}
+
+// openTier rejects a malformed configuration. An unreachable store does not keep a broker from starting.
+func (b *Broker) openTier(image *meta.Image) error {
+	d := b.options.Defaults
+	config := remoteConfig(d)
 	if config.URL == "" {
 		for topic := range image.Topics() {
 			if enablesTier(topic.Configs) {
@@ -57,7 +62,7 @@ func (b *Broker) openTier(image *meta.Image) error {
 		return replica.New(replica.Options{ExpirationMillis: b.ProducerExpirationMillis})
 	}
 	b.tier = tier.New(b.closing, tier.Options{
-		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes,
+		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes, Place: fsinfo.Place(b.options.LogDir),
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, ExpiryTime: b.ExpiryTime, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   newReplica,

@@ -35,6 +35,17 @@ func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
 	return rows
 }
 
+// TierHeld describes the objects that are exempt from deletion, and where the store is.
+func (b *Broker) TierHeld(ctx context.Context) (tier.Held, error) {
+	if b.tier == nil {
+		return tier.Held{Reasons: []string{}, Segments: []tier.HeldSegment{}}, nil
+	}
+	held, err := b.tier.Held(ctx)
+	config := remoteConfig(b.options.Defaults)
+	held.URL, held.Endpoint, held.Region = config.URL, config.Endpoint, config.Region
+	return held, err
+}
+
 func (b *Broker) localTierStatus(name []byte) (rows []tier.Status) {
 	topic, err := b.Topic(name)
 	if err != nil || !topic.Config.Tier.Enabled {

@@ -94,7 +94,7 @@ func requestsTakeover(a *meta.ConfigAlteration) bool {
 	return a.Scope == meta.ConfigOfBroker && slices.ContainsFunc(a.Changes, func(c meta.ConfigChange) bool { return c.Name == tier.TakeoverConfig })
 }
 
-// takeStore requests a takeover of the remote store and waits for the controller to carry it out.
+// takeStore requests a takeover of the remote store and waits for the controller to carry it out. It also releases holds.
 func (b *Broker) takeStore(ctx context.Context, a *meta.ConfigAlteration, validateOnly bool) error {
 	change := a.Changes[0]
 	reject := func(reason string) error {
@@ -102,10 +102,17 @@ func (b *Broker) takeStore(ctx context.Context, a *meta.ConfigAlteration, valida
 	}
 	mode := map[string]meta.StoreTakeover{tier.TakeIfComplete: meta.TakeoverIfComplete, tier.TakeAcceptingLoss: meta.TakeoverAcceptingLoss}[change.Value]
 	switch {
-	case len(a.Changes) > 1 || a.Replace || change.Op != meta.ConfigSet || mode == meta.NoTakeover:
+	case len(a.Changes) > 1 || a.Replace || change.Op != meta.ConfigSet || mode == meta.NoTakeover && change.Value != tier.ReleaseHolds:
 		return reject("use ringlog tier take")
 	case b.tier == nil:
 		return reject("ringlog.remote.url is not set on this broker")
+	case change.Value == tier.ReleaseHolds && validateOnly:
+		return nil
+	case change.Value == tier.ReleaseHolds:
+		if err := b.tier.Release(ctx); err != nil {
+			return reject(err.Error())
+		}
+		return nil
 	}
 	if err := b.Image().RequireFeature(meta.FeatureStoreClaims); err != nil || validateOnly {
 		return err

@@ -15,7 +15,8 @@ import (
 const tierPageTime = time.Second
 
 func (s *Server) tierResources() []admin.Resource {
-	return s.whenReady([]admin.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource, Costly: true}})
+	return s.whenReady([]admin.Resource{{Name: "tier", Get: s.tierResource}, {Name: "tier-verify", Get: s.tierVerifyResource, Costly: true},
+		{Name: "tier-held", Get: func(ctx context.Context, _ admin.Question) (any, error) { return s.broker.TierHeld(ctx) }, Costly: true}})
 }
 
 // tierResource lists the partitions of tiered topics. A page holds whole topics.

@@ -41,13 +41,13 @@ objects that the leader has yet to delete. It warns if the bucket's lifecycle
 rules never erase deleted objects, or expire or archive current ones.`,
 		Example: "  ringlog tier verify orders",
 		RunE:    app.runs(app.tierVerify),
-	})
+	}, newTierHeld(app), newTierExport(app))
 	for _, sub := range command.Commands() {
 		app.securityFlags(sub)
 		app.adminFlag(sub)
 		sub.Flag("admin").Usage = "`address` of any broker's admin API, or set RINGLOG_ADMIN"
 	}
-	command.AddCommand(newTierTake(app))
+	command.AddCommand(newTierTake(app), newTierRelease(app))
 	return command
 }
 
@@ -59,9 +59,10 @@ func newTierTake(app *application) *cobra.Command {
 the cluster was restored or recovered, or the store was restored, copied or
 replaced. Do not use it for a store that is only unmounted.
 
-Any other copy of the cluster stops tiering, and objects that this cluster's
-metadata does not know are deleted. The command changes nothing if the store
-lacks committed records, unless --accept-loss is given.`,
+Any other copy of the cluster stops tiering. The objects that it may need, and
+those that this cluster's metadata lacks, are kept until ringlog tier release.
+The command changes nothing if the store lacks committed records, unless
+--accept-loss is given.`,
 		Example: "  ringlog tier take\n  ringlog tier take --accept-loss",
 		Args:    exactly(),
 	}
@@ -72,21 +73,28 @@ lacks committed records, unless --accept-loss is given.`,
 		if *acceptLoss {
 			mode = tier.TakeAcceptingLoss
 		}
-		if !command.Flag("timeout").Changed {
-			app.timeout = time.Minute // the broker responds when the takeover has ended
+		if err := app.requestOfStore(ctx, command, mode); err != nil {
+			return fmt.Errorf("cannot take the store: %w", err)
 		}
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
-			responses, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: tier.TakeoverConfig, Value: &mode}})
-			if err == nil {
-				_, err = responses.On("", func(r *kadm.AlterConfigsResponse) error { return brokerError(r.Err, r.ErrMessage) })
-			}
-			if err != nil {
-				return fmt.Errorf("cannot take the store: %w", err)
-			}
-			return app.print(map[string]bool{"taken": true}, func() { fmt.Fprintln(app.output, "This cluster now owns the store.") })
+		return app.print(map[string]bool{"taken": true}, func() {
+			fmt.Fprintln(app.output, "This cluster now owns the store. ringlog tier held shows which objects it keeps for other copies.")
 		})
 	})
 	return command
+}
+
+// requestOfStore sends a value of tier.TakeoverConfig. The broker responds when it has carried out the request.
+func (app *application) requestOfStore(ctx context.Context, command *cobra.Command, value string) error {
+	if !command.Flag("timeout").Changed {
+		app.timeout = time.Minute
+	}
+	return app.withAdmin(ctx, func(admin *kadm.Client) error {
+		responses, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: tier.TakeoverConfig, Value: &value}})
+		if err == nil {
+			_, err = responses.On("", func(r *kadm.AlterConfigsResponse) error { return brokerError(r.Err, r.ErrMessage) })
+		}
+		return err
+	})
 }
 
 func askTier[T any](ctx context.Context, app *application, resource string, query url.Values) (response T, err error) {

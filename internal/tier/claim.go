@@ -75,9 +75,20 @@ func hasUsedStore(image *meta.Image) bool {
 // holdsClaim reports whether the claim was confirmed after the broker registered. An earlier one may have been copied
 // with the data directory.
 func holdsClaim(image *meta.Image, node int32) bool {
+	return claimedSinceStart(image, node) && image.RemoteStore().Takeover == meta.NoTakeover
+}
+
+func claimedSinceStart(image *meta.Image, node int32) bool {
 	s := image.RemoteStore()
 	self, registered := image.Broker(node)
-	return registered && s.Claimed() && int64(s.Index) >= self.Epoch && s.Takeover == meta.NoTakeover
+	return registered && s.Claimed() && int64(s.Index) >= self.Epoch
+}
+
+// mayHaveOtherOwner reports whether a takeover may be taking the store from another history of the cluster. It is not
+// if the running cluster owns the store already, or has moved on from it.
+func mayHaveOtherOwner(image *meta.Image, node int32, found []meta.StoreClaim) bool {
+	err := compareClaims(image, found)
+	return err != errOlderStore && err != errNoClaim && (err != nil || !claimedSinceStart(image, node))
 }
 
 func controls(image *meta.Image, node int32) bool {

@@ -27,17 +27,21 @@ func (t *Tier) deleteAll(ctx context.Context, objects []objstore.Object) error {
 	return group.Wait()
 }
 
-// unreferenced lists the objects that the log does not use: orphans, which no commit can adopt any more, and those
+// unreferenced lists the objects that are neither used nor held: orphans, which no commit can adopt any more, and those
 // written for the next version.
 func (t *Tier) unreferenced(ctx context.Context, log meta.RemoteLog, segments catalogue) (orphans, uncommitted []objstore.Object, err error) {
 	objects, err := t.options.Store.List(ctx, t.prefix(log))
+	if err != nil {
+		return nil, nil, err
+	}
 	used := map[string]bool{t.catalogueKey(log): true}
 	for _, s := range segments {
 		used[t.segmentKey(log, s)] = true
 	}
+	objects, err = t.withoutHeld(ctx, slices.DeleteFunc(objects, func(object objstore.Object) bool { return used[object.Key] && object.Upload == "" }))
 	for _, object := range objects {
 		switch version, ok := versionOf(object.Key); {
-		case !ok || used[object.Key] && object.Upload == "":
+		case !ok:
 		case version <= log.Version:
 			orphans = append(orphans, object)
 		case version == log.Version+1:
@@ -61,7 +65,7 @@ func (r *round) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.deleteAll(ctx, slices.Concat(orphans, uncommitted))
+	return r.deleteUnlessHeld(ctx, slices.Concat(orphans, uncommitted)...)
 }
 
 // purge deletes the objects of deleted topics, on the controller. since holds when each topic was first seen deleted.
@@ -118,7 +122,7 @@ func (t *Tier) purgeTopic(ctx context.Context, log meta.RemoteLog, final bool) e
 	if err != nil {
 		return err
 	}
-	if err := t.deleteAll(ctx, objects); err != nil || !final {
+	if err := t.deleteUnlessHeld(ctx, objects...); err != nil || !final {
 		return err
 	}
 	return t.options.Commit(ctx, meta.ChangeRemoteLog{Op: meta.RemoteForget, Log: log})

@@ -81,8 +81,8 @@ func TestDeletionsCheckTheStoreAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := uploaded(t)
-			prepare(r)
 			r.backUp().take(meta.TakeoverIfComplete)
+			prepare(r)
 			r.expectNoChange(errOtherOwner)
 		})
 	}

@@ -31,6 +31,7 @@ type owner struct {
 	renewErr error
 	// mayAcceptLoss says that a request to accept loss, if there is one, was made since the last step.
 	mayAcceptLoss bool
+	place         place
 }
 
 func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
@@ -43,7 +44,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
 		return
 	}
-	image, found, err := o.inspect(ctx)
+	image, found, err := o.survey(ctx)
 	o.mayAcceptLoss = image.RemoteStore().Takeover != meta.TakeoverAcceptingLoss
 	if s := image.RemoteStore(); s.Version != o.version {
 		o.version, o.changedAt = s.Version, now
@@ -83,6 +84,23 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 		o.report(cmp.Or(err, o.renewErr))
 		o.recheckMissing(ctx)
 	}
+	if o.writable() == nil {
+		if err := o.markPlace(ctx); err != nil && ctx.Err() == nil {
+			o.log.Warn("cannot record this broker's place in tiered storage", "error", err)
+		}
+	}
+}
+
+// survey is inspect that also takes note of the store's holds and of this broker's markers.
+func (o *owner) survey(ctx context.Context) (*meta.Image, []meta.StoreClaim, error) {
+	var listing []objstore.Object
+	image, found, err := o.inspectListing(ctx, &listing)
+	if err != nil && !errors.Is(err, ErrMismatch) {
+		return image, found, err
+	}
+	o.notePlaces(image, listing)
+	_, holdsErr := o.readHolds(ctx, listing)
+	return image, found, cmp.Or(err, holdsErr, o.checkPlace(image))
 }
 
 func isStale(err error) bool {
@@ -97,13 +115,19 @@ func (o *owner) noteFailedRenewal(ctx context.Context, err error) {
 }
 
 // inspect lists the store's claims and compares them with the image that it returns.
-func (t *Tier) inspect(ctx context.Context) (image *meta.Image, found []meta.StoreClaim, err error) {
+func (t *Tier) inspect(ctx context.Context) (*meta.Image, []meta.StoreClaim, error) {
+	return t.inspectListing(ctx, new([]objstore.Object))
+}
+
+// inspectListing is inspect that also stores the whole listing.
+func (t *Tier) inspectListing(ctx context.Context, listing *[]objstore.Object) (image *meta.Image, found []meta.StoreClaim, err error) {
 	for attempt := 1; ; attempt++ {
 		image, found = t.options.Image(), nil
 		objects, err := t.options.Store.List(ctx, t.claimPrefix())
 		if err != nil {
 			return image, nil, err
 		}
+		*listing = objects
 		for _, object := range objects {
 			if claim, ok := parseClaim(object.Key); ok && object.Upload == "" {
 				found = append(found, claim)
@@ -130,6 +154,11 @@ func (o *owner) renew(ctx context.Context, image *meta.Image, found []meta.Store
 	image, found, err := o.inspect(ctx)
 	if err != nil {
 		return err
+	}
+	if o.mayBeCopy(image) {
+		if err := o.holdStore(ctx, heldForCopy, true, false); err != nil {
+			return err
+		}
 	}
 	return o.confirmClaim(ctx, image, found)
 }

@@ -51,6 +51,8 @@ type round struct {
 	more bool
 	// dirty says that the store may hold orphans.
 	dirty bool
+	// unchecked says that this leader has not looked at the partition's objects yet.
+	unchecked bool
 	// kept says why local segments that are due were not deleted.
 	kept error
 }
@@ -73,6 +75,12 @@ func (r *round) run(ctx context.Context) (err error) {
 		return r.noteMissing(r.remote)
 	} else if err != nil {
 		return err
+	}
+	if r.unchecked {
+		if err := r.holdUnknownCommit(ctx); err != nil {
+			return err
+		}
+		r.unchecked = false
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
 	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.copy, r.refill, r.expire, r.sweep} {
@@ -125,7 +133,7 @@ func (r *round) install(ctx context.Context, op meta.RemoteLogOp, next meta.Remo
 		return nil
 	}
 	r.catalogues.remove(cacheKey{object: r.catalogueKey(old)})
-	return r.options.Store.Delete(ctx, objstore.Object{Key: r.catalogueKey(old)})
+	return r.deleteUnlessHeld(ctx, objstore.Object{Key: r.catalogueKey(old)})
 }
 
 // clear deletes the remote log of a topic on which tiered storage was turned off.
@@ -164,6 +172,9 @@ func (r *round) rewind(ctx context.Context) error {
 	segments := r.segments.below(start)
 	if next.Start >= start {
 		next.Start, segments = start, nil
+	}
+	if err := r.holdRewound(ctx, start); err != nil {
+		return err
 	}
 	r.dirty = true
 	return r.commit(ctx, meta.RemoteRewind, next, segments)
@@ -228,5 +239,5 @@ func (r *round) expire(ctx context.Context) error {
 	for i, s := range expired {
 		objects[i].Key = r.segmentKey(r.remote, s)
 	}
-	return r.deleteAll(ctx, objects)
+	return r.deleteUnlessHeld(ctx, objects...)
 }

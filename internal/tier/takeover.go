@@ -18,6 +18,8 @@ const (
 	TakeoverConfig = "ringlog.remote.take"
 	// Its values.
 	TakeIfComplete, TakeAcceptingLoss = "if-complete", "accept-loss"
+	// ReleaseHolds is the value that ends all holds instead.
+	ReleaseHolds = "release"
 
 	// takeoverLead puts a takeover's claim above any that the previous owner writes in the meantime.
 	takeoverLead = 1000
@@ -129,7 +131,16 @@ func (o *owner) takeOver(ctx context.Context, image *meta.Image, found []meta.St
 	if err := o.salvageAll(ctx, image, check); err != nil {
 		return err
 	}
+	// The first hold is there even if the takeover ends early. The second has what the previous owner wrote meanwhile.
+	shared := mayHaveOtherOwner(image, o.options.NodeID, found)
+	hold := func() error { return o.holdStore(ctx, heldForTakeover, shared, mode == meta.TakeoverAcceptingLoss) }
+	if err := hold(); err != nil {
+		return err
+	}
 	if err := o.seize(ctx, image.RemoteStore(), found); err != nil {
+		return err
+	}
+	if err := hold(); err != nil {
 		return err
 	}
 	image = o.options.Image()

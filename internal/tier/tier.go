@@ -8,7 +8,7 @@
 //
 // That holds only within one history of the metadata, and for one store. So a broker changes the store only while it
 // finds the cluster's claim there (claim.go), and deletes a local segment only after it has found the remote one
-// (confirm.go).
+// (confirm.go). If the store may have objects that another history needs, they are exempt from deletion (hold.go).
 package tier
 
 import (
@@ -42,6 +42,8 @@ type Options struct {
 	ClusterID  string
 	NodeID     int32
 	CacheBytes int64
+	// Place identifies the broker's directory and machine, or is 0 if they are unknown.
+	Place uint64
 	// Image returns the current metadata.
 	Image func() *meta.Image
 	// Commit returns when Image includes the change.
@@ -81,6 +83,7 @@ type Tier struct {
 
 	confirming chan struct{}                  // bounds the checks of followers
 	missing    atomic.Pointer[meta.RemoteLog] // one whose catalogue was not found
+	holds      atomic.Pointer[holds]          // as of the last listing
 
 	mu            sync.Mutex // guards the rest
 	tasks         map[taskKey]*task
@@ -93,6 +96,7 @@ type Tier struct {
 func New(ctx context.Context, o Options) *Tier {
 	t := &Tier{options: o, log: ratelog.New(o.Logger, ratelog.Interval), closing: ctx, tasks: map[taskKey]*task{}, storeErr: ErrWaiting}
 	t.confirming, t.confirmations = make(chan struct{}, roundsParallel), map[partitionKey]*confirmation{}
+	t.holds.Store(new(holds))
 	t.uploads.rate, t.downloads.rate = o.UploadRate, o.DownloadRate
 	t.catalogues.init(ctx, catalogueCacheBytes, t.loadEnded)
 	t.indexes.init(ctx, indexCacheBytes, t.loadEnded)

@@ -1,0 +1,96 @@
+package tiertest
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"ringlog/internal/tier"
+)
+
+func (s *site) awaitProblem(text string) {
+	s.Helper()
+	s.await(text, func() (bool, any) {
+		output, _ := s.cli("cluster", "status")
+		return strings.Contains(output, text), output
+	})
+}
+
+func (s *site) release() {
+	s.Helper()
+	_, err := s.cli("tier", "release", "--execute")
+	check(s, err)
+}
+
+func TestOriginalGetsItsRecordsBackFromACopyThatRanWhileItWasStopped(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startDirectory(t), 1, tiered...)
+	s.produce(3 * perSegment)
+	before := s.awaitRemote()
+	s.single.Stop()
+
+	c := s.startCopy(copyOf(t, s.single.DataDirectory))
+	check(t, c.alter("retention.bytes=1"))
+	c.awaitStatus("the copy's retention", func(p tier.Status) bool { return p.RemoteStart >= before.RemoteEnd && p.Error == "" })
+	_, err := c.admin.DeleteTopic(c.ctx, topic)
+	check(t, err)
+	if objects := s.list(); int64(len(objects)) <= before.RemoteSegments {
+		t.Fatalf("the copy has deleted objects of the original; %v are left", objects)
+	}
+	c.awaitProblem("tier release")
+	c.single.Stop()
+
+	s.single.Restart()
+	s.awaitMismatch("another copy of this cluster", before.LocalStart)
+	s.expectAll(0)
+	check(t, s.take())
+	s.release()
+	s.produce(2 * perSegment)
+	s.awaitRemote()
+	s.expectAll(0)
+}
+
+func TestRecordsUploadedAfterTheBackupCanBeExported(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startDirectory(t), 1, tiered...)
+	s.produce(2 * perSegment)
+	s.awaitRemote()
+	s.single.Stop()
+	backup, restored := copyOf(t, s.single.DataDirectory), s.produced
+	s.single.Restart()
+	s.produce(3 * perSegment)
+	uploaded := s.awaitRemote().RemoteEnd
+	s.single.Kill()
+
+	s = s.startCopy(backup)
+	s.produced = restored
+	check(t, s.take())
+	s.produce(3 * perSegment)
+	s.awaitStatus("uploads at the same offsets", func(p tier.Status) bool { return p.LocalStart >= uploaded-perSegment && p.Error == "" })
+	output, err := s.cli("cluster", "status")
+	s.contains(err, "exit status 1")
+	s.contains(output, "records that no topic serves")
+
+	output, err = s.cli("tier", "export", topic, "--from", fmt.Sprint(restored))
+	check(t, err)
+	next := restored
+	for line := range strings.Lines(output) {
+		var r struct {
+			Offset int64
+			Value  string
+		}
+		if check(t, json.Unmarshal([]byte(line), &r)); r.Offset != next || r.Value != value(next) {
+			t.Fatalf("exported %.100s, want offset %d", line, next)
+		}
+		next++
+	}
+	if next != uploaded {
+		t.Fatalf("exported up to offset %d of %d", next, uploaded)
+	}
+
+	s.release()
+	s.awaitRemote()
+	s.awaitProblem("is healthy")
+	s.expectAll(0)
+}
