@@ -213,7 +213,8 @@ func TestSalvageCommands(t *testing.T) {
 	t.Parallel()
 	directory := ringlogtest.KeptOnFailure(t)
 	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: directory, Nodes: 3, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
-		Settings: []string{"offsets.topic.num.partitions=1", "listener.security.protocol.map=PEER:SSL,ADMIN:SASL_PLAINTEXT", "ringlog.audit.log.file=" + filepath.Join(directory, "audit")}})
+		Settings: []string{"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "default.replication.factor=2", "min.insync.replicas=1",
+			"listener.security.protocol.map=PEER:SSL,ADMIN:SASL_PLAINTEXT", "ringlog.audit.log.file=" + filepath.Join(directory, "audit")}})
 	s := &salvageSite{T: t, Cluster: cluster, millis: time.Now().Add(-time.Minute).UnixMilli()}
 	s.check(err)
 	s.check(cluster.Start(t.Context()))
@@ -494,6 +495,7 @@ func testSalvageReplay(s *salvageSite, ids map[string]string) {
 	s.expectValues("consume transactions --until end", "committed plain open")
 
 	s.expect("salvage replay compacted", exitOK, "overwrite newer values")
+	s.expect("salvage replay evicted", exitNotFound, "loss was accepted", "were evicted")
 	s.expect("salvage replay --execute "+meta.OffsetsTopic, exitRefused, "ringlog group reset")
 	s.expect("salvage replay orders --execute --id "+ids["orders"]+" --to "+meta.OffsetsTopic, exitRefused)
 	s.expect("salvage replay damaged --execute", exitDamaged)
@@ -532,6 +534,7 @@ func testSalvageMissingBroker(s *salvageSite, _ map[string]string) {
 	s.expect("salvage replay late --execute", exitUnreachable, "replayed", "broker 3")
 	s.expect("salvage drop late --execute", exitUnreachable, "dropped", "broker 3")
 	s.check(s.Nodes[2].Start(s.Context()))
+	s.await("cluster decommission 3", exitFailed, "ringlog salvage list")
 	s.await("salvage replay late --execute", exitOK, "")
 	s.expectValues("consume late --until end", "x y")
 
@@ -545,4 +548,5 @@ func testSalvageMissingBroker(s *salvageSite, _ map[string]string) {
 	if kinds, _ := s.findings(); len(kinds)+len(s.list("").Entries) > 0 {
 		s.Errorf("after the drop: %v", kinds)
 	}
+	s.expect("cluster decommission 3", exitOK)
 }

@@ -86,7 +86,7 @@ type survey struct {
 	sequences map[int64]features.SalvageRange
 	// oldestMillis is the lowest record timestamp, and setAsideMillis the time of the first entry.
 	oldestMillis, setAsideMillis int64
-	transactional                bool
+	transactional, accepted      bool
 }
 
 func newSurvey() *survey {
@@ -95,6 +95,7 @@ func newSurvey() *survey {
 
 func (v *survey) add(ctx context.Context, from source, e Entry) error {
 	v.offsets, v.setAsideMillis = append(v.offsets, e.Offsets()), min(v.setAsideMillis, e.Time.UnixMilli())
+	v.accepted = v.accepted || e.Accepted
 	return from.batches(ctx, e, func(batch record.Batch, _ features.SalvageOutcome) error {
 		v.transactional = v.transactional || batch.Transactional()
 		return eachRecord(batch, func(r *record.Record) error {
