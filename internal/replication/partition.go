@@ -33,7 +33,7 @@ type partition struct {
 	follower *follower   // nil unless it copies from a leader
 	waits    []Wait
 	health   health
-	// knownEpoch is at least the last leader epoch in which this log led or followed.
+	// knownEpoch is at least the last leader epoch in which this log followed, or led and could commit.
 	knownEpoch int32
 	ledEpoch   int32 // the last one in which this process led, or 0
 
@@ -163,7 +163,7 @@ func (p *partition) skipToRemoteEnd() {
 
 // setRole sends a role to the shard, under the current leader epoch, unless it has it already.
 func (p *partition) setRole(role engine.Role) {
-	if role.Epoch = p.meta.LeaderEpoch; role.Kind != engine.RoleFollower {
+	if role.Epoch = p.meta.LeaderEpoch; role.Kind != engine.RoleFollower && p.meta.UncommittedEpoch == 0 {
 		p.knownEpoch = role.Epoch
 	}
 	if role != p.role || p.state.Role.Epoch < 0 {

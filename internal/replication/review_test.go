@@ -20,23 +20,36 @@ func (r *rig) setAside(h *host) SetAside {
 			done(nil, salvage.ErrUnavailable)
 			return
 		}
-		part := engine.ReadPart{Log: log, Offset: max(request.From, log.State().Start), BytesMax: 1 << 20, Bound: engine.BoundNext}
-		h.engine.Read(&engine.Read{Parts: []engine.ReadPart{part}, BytesMax: 1 << 20, Done: func(read *engine.Read) {
-			defer read.Release()
-			var reader record.Reader
-			defer reader.Close()
-			before := len(h.salvaged)
-			for batch := range batches(slices.Concat(read.Parts[0].Batches...)) {
-				for reader.Reset(batch); reader.Next(); {
-					text := fmt.Sprintf("%s=%s", reader.Record().Key, reader.Record().Value)
-					if request.Accepted {
-						text += " accepted"
-					}
-					h.salvaged = append(h.salvaged, text)
-				}
+		before := len(h.salvaged)
+		var copyFrom func(offset int64, err error)
+		copyFrom = func(offset int64, err error) {
+			if err != nil || offset >= log.State().Next {
+				done(func() { h.salvaged = h.salvaged[:before] }, err)
+				return
 			}
-			done(func() { h.salvaged = h.salvaged[:before] }, read.Parts[0].Err)
-		}})
+			part := engine.ReadPart{Log: log, Offset: offset, BytesMax: 1 << 20, Bound: engine.BoundNext}
+			h.engine.Read(&engine.Read{Parts: []engine.ReadPart{part}, BytesMax: 1 << 20, Done: func(read *engine.Read) {
+				defer read.Release()
+				for batch := range batches(slices.Concat(read.Parts[0].Batches...)) {
+					h.noteSalvaged(batch, request.Accepted)
+					offset = batch.LastOffset() + 1
+				}
+				copyFrom(offset, read.Parts[0].Err)
+			}})
+		}
+		copyFrom(max(request.From, log.State().Start), nil)
+	}
+}
+
+func (h *host) noteSalvaged(batch record.Batch, accepted bool) {
+	var reader record.Reader
+	defer reader.Close()
+	for reader.Reset(batch); reader.Next(); {
+		text := fmt.Sprintf("%s=%s", reader.Record().Key, reader.Record().Value)
+		if accepted {
+			text += " accepted"
+		}
+		h.salvaged = append(h.salvaged, text)
 	}
 }
 
@@ -114,6 +127,39 @@ func TestStaleLeaderThatIsDownAtTheTakeoverSetsItsWritesAside(t *testing.T) {
 	r.startUntil(allInSync, 2, 1)
 	r.expect("a=1", "b=2")
 	r.expectSalvage("2: acks=1")
+}
+
+// The snapshot has a tail that a later leader replaced, and the first replica to return is not eligible.
+func TestLoneStaleLeaderWithADivergentTailLoses(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.produce(plain("a", "1"))
+	r.appendUncommitted()
+	disk, stored := r.hosts[1].disk.Crash(1), r.image
+	r.cut(1)
+	r.produce(plain("b", "2"))
+	r.startUntil(allInSync, 1)
+	r.cut(2, 3, 1)
+	r.hosts[1].disk, r.hosts[1].stored = disk, stored
+	r.startUntil(hasLeader, 1)
+	r.produceLeaderOnly("acks", "1")
+	r.startUntil(twoInSync, 2)
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "b=2")
+	r.expectSalvage("1: never=acknowledged", "1: acks=1")
+}
+
+func TestNoReplicaJoinsAStaleLeaderWhileAnotherIsStarting(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.loseAllAndRestore(false, 1, 2)
+	r.startUntil(hasLeader, 2)
+	r.produceLeaderOnly("acks", "1")
+	r.start(3)
+	r.hosts[3].isolated = true
+	late := r.now + restoreSession
+	r.startUntil(func(*meta.Partition) bool { return r.now > late }, 1)
+	r.hosts[3].isolated = false
+	r.startUntil(allInSync)
+	r.expect("a=1", "b=2")
 }
 
 func TestWritesToALoneCompleteLeaderSurvive(t *testing.T) {
@@ -295,9 +341,10 @@ func TestRepeatedEpochIsDetected(t *testing.T) {
 		r.converge()
 		lostEpoch := r.partition().LeaderEpoch
 		r.cut(1, 2, 3)
-		r.image, r.hosts[1].disk, r.hosts[2].disk = snapshot, disk1, disk2
+		r.image, r.hosts[1].disk = snapshot, disk1
 		r.electors[0] = NewElector(1, restoreSession, rand.New(rand.NewPCG(1, 1)))
 		if committed {
+			r.hosts[2].disk = disk2
 			r.startUntil(twoInSync, 1, 2)
 		} else {
 			r.startUntil(hasLeader, 1)

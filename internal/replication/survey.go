@@ -23,7 +23,7 @@ type LogSummary struct {
 	Failed                    bool
 	Epochs                    engine.Epochs
 	Start, HighWatermark, End int64
-	// KnownEpoch is at least the last leader epoch in which the log took part, even if it got no records then.
+	// KnownEpoch is at least the last leader epoch in which the log may have helped to commit, even if it got no records then.
 	KnownEpoch int32
 	// Led is the last epoch in which this process was the leader, or 0. HighWatermark is exact for that epoch.
 	Led int32 `json:",omitempty"`
@@ -46,7 +46,10 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 				continue
 			}
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
-			summary.KnownEpoch, summary.Led, summary.Unreadable = max(p.knownEpoch, s.Epochs.Last()), p.ledEpoch, s.Unreadable
+			summary.KnownEpoch, summary.Led, summary.Unreadable = p.knownEpoch, p.ledEpoch, s.Unreadable
+			if p.meta.UncommittedEpoch == 0 {
+				summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
+			}
 		}
 		summaries = append(summaries, summary)
 	}
