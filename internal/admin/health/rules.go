@@ -57,7 +57,7 @@ var Rules = []Rule{
 		remedy:    "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records."},
 	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
-		remedy:    "That follower stays out of sync until you act. `ringlog cluster status` lists the offsets. Export them on its host with `ringlog dump`, then discard them with `ringlog cluster elect --unclean {topics}`."},
+		remedy:    "That follower stays out of sync until it can set them aside, which needs a finalized upgrade and room for salvage; its log gives the cause. `ringlog cluster status` lists the offsets. Otherwise export them on its host with `ringlog dump`, then give them up with `ringlog cluster elect --unclean {topics}`."},
 	recordsSalvaged, salvageHeld,
 	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
