@@ -88,7 +88,7 @@ groups:
         for: 1m
         labels: {severity: hint}
         annotations:
-          summary: "{{ $labels.instance }} keeps records that an unclean election gave up"
+          summary: "{{ $labels.instance }} keeps records whose loss was accepted"
           why: "They can be recovered until they are evicted."
           action: "`ringlog salvage list` shows them. Run `ringlog salvage replay`, `ringlog salvage export` or `ringlog salvage drop`."
 
