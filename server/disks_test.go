@@ -146,9 +146,11 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 	}
 }
 
+const noFileIdentity = "this system cannot prove that the remaining disk was not restored; the test runs on Linux 6.8 or later, except on ZFS"
+
 func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 	if t.Chdir(t.TempDir()); fileIdentity(".") == "" {
-		t.Skip("this system cannot prove that the remaining disk was not restored")
+		t.Skip(noFileIdentity)
 	}
 	config := disksConfig(t, "log.dirs=a,b")
 	s := start(t, config)
