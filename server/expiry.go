@@ -41,6 +41,7 @@ func (s *Server) loadExpiry() {
 	e.keeper, e.changed = expiry.New(s.config.nodeID, s.readExpiryRecord(), wallMillis, at), make(chan struct{}, 1)
 	e.time.Store(new(e.keeper.Time()))
 	e.status.Store(&features.Expiry{})
+	e.record.Store(new(e.keeper.Record()))
 }
 
 // expiryTime is the clock of the engine and the broker.
@@ -73,9 +74,14 @@ func (s *Server) agreeOnTime(ctx context.Context) {
 // keepTime runs the later rounds, and stores their outcome.
 func (s *Server) keepTime() {
 	ctx, cancel := context.WithCancel(context.Background())
+	select {
+	case <-s.expiry.changed: // of the first round
+	default:
+	}
+	stored := s.storeExpiryRecord(false) // before the broker is ready, so that a crash cannot hide a gap
 	s.background.Go(func() {
 		defer cancel()
-		s.storeExpiryRecords()
+		s.storeExpiryRecords(!stored)
 	})
 	s.background.Go(func() {
 		for pause := time.Duration(0); ; pause = clockInterval {
@@ -130,7 +136,7 @@ func (s *Server) publishExpiry(spaceShort bool) {
 	before := e.status.Swap(&status)
 	s.logExpiry(before, &status, spaceShort)
 	last := e.record.Swap(&record)
-	if last == nil || status.Paused != before.Paused || !maps.EqualFunc(last.Peers, record.Peers, maps.Equal) ||
+	if status.Paused != before.Paused || !maps.EqualFunc(last.Peers, record.Peers, maps.Equal) ||
 		max(record.Millis-last.Millis, last.Millis-record.Millis) > recordInterval.Milliseconds() {
 		select {
 		case e.changed <- struct{}{}:

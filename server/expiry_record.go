@@ -54,11 +54,11 @@ func (s *Server) readExpiryRecord() (record expiry.Record) {
 	return expiry.Record{Millis: lock.ModTime().UnixMilli()}
 }
 
-// storeExpiryRecords runs until shutdown. A failure leaves an older time, which at worst causes a wait after a restart.
-func (s *Server) storeExpiryRecords() {
+// storeExpiryRecords runs until shutdown.
+func (s *Server) storeExpiryRecords(failing bool) {
 	ticker := time.NewTicker(recordInterval)
 	defer ticker.Stop()
-	for failing := false; ; {
+	for {
 		select {
 		case <-s.expiry.changed:
 		case <-ticker.C:
@@ -68,13 +68,18 @@ func (s *Server) storeExpiryRecords() {
 			}
 			continue
 		}
-		text, err := json.Marshal(expiryFile{expiryVersion, *s.expiry.record.Load()})
-		if err == nil {
-			err = replaceFile(s.config.DataDir, expiryName, string(text)+"\n")
-		}
-		if err != nil && !failing {
-			s.config.Logger.Warn("cannot store the current time for the next run", "error", err)
-		}
-		failing = err != nil
+		failing = !s.storeExpiryRecord(failing)
 	}
+}
+
+// storeExpiryRecord logs a failure unless quiet is set. It leaves an older time, which at worst causes a wait after a restart.
+func (s *Server) storeExpiryRecord(quiet bool) (ok bool) {
+	text, err := json.Marshal(expiryFile{expiryVersion, *s.expiry.record.Load()})
+	if err == nil {
+		err = replaceFile(s.config.DataDir, expiryName, string(text)+"\n")
+	}
+	if err != nil && !quiet {
+		s.config.Logger.Warn("cannot store the current time for the next run", "error", err)
+	}
+	return err == nil
 }
