@@ -4,16 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 
 	"ringlog/engine"
-	"ringlog/engine/segment"
 	"ringlog/internal/replication"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
@@ -45,12 +41,11 @@ type suspect struct {
 	// leader is nil if it has not responded.
 	leader *replication.LogSummary
 	// moves lists the directories of interrupted moves between disks.
-	moves func() []logCopy
+	moves func() (map[meta.LogID][]logCopy, error)
 }
 
 // logCopy is a directory of a log.
 type logCopy struct {
-	log  meta.LogID
 	disk int
 	path string
 }
@@ -102,7 +97,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 	if b.options.Cluster == nil {
 		return suspects
 	}
-	asked, moves := make(map[replication.SurveyItem][]*suspect), sync.OnceValue(b.interruptedMoves)
+	asked, moves := make(map[replication.SurveyItem][]*suspect), sync.OnceValues(b.interruptedMoves)
 	var items []replication.SurveyItem
 	var leaders []int32
 	for i, t := range tombstones {
@@ -227,39 +222,37 @@ func (b *Broker) copiesOf(s *suspect) (copies []logCopy, err error) {
 			continue
 		}
 		path := b.logDirectory(disk.Index, s.log.String())
-		_, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			_, err = os.Stat(path + salvage.SpillSuffix)
-		}
-		if err == nil || open && log.Disk() == disk.Index {
-			copies = append(copies, logCopy{s.log, disk.Index, path})
-		} else if !errors.Is(err, fs.ErrNotExist) {
+		found, err := salvage.HasFiles(path)
+		if err != nil {
 			return nil, err
 		}
+		if found || open && log.Disk() == disk.Index {
+			copies = append(copies, logCopy{disk.Index, path})
+		}
 	}
-	if len(copies) == 0 && len(b.disks()) > 1 {
-		copies = slices.DeleteFunc(slices.Clone(s.moves()), func(c logCopy) bool { return c.log != s.log })
+	if len(copies) > 0 || len(b.disks()) == 1 {
+		return copies, nil
 	}
-	return copies, nil
+	moves, err := s.moves()
+	return moves[s.log], err
 }
 
-// interruptedMoves returns the directories of moves between disks that hold a whole log.
-func (b *Broker) interruptedMoves() (moves []logCopy) {
+// interruptedMoves returns the whole logs that moves between disks have left on the online disks.
+func (b *Broker) interruptedMoves() (map[meta.LogID][]logCopy, error) {
+	moves := make(map[meta.LogID][]logCopy)
 	for _, disk := range b.disks() {
-		if disk.Err != nil {
+		if disk.Err != nil || disk.Directory == "" {
 			continue
 		}
-		entries, _ := os.ReadDir(disk.Directory) // the engine could not remove anything there either
-		for _, entry := range entries {
-			if name, ok := segment.ParseMoveName(entry.Name()); ok && name.State != segment.MoveStale {
-				path := filepath.Join(disk.Directory, entry.Name())
-				if _, err := os.Stat(filepath.Join(path, segment.ManifestName)); err == nil {
-					moves = append(moves, logCopy{name.LogID, disk.Index, path})
-				}
-			}
+		found, err := salvage.InterruptedMoves(disk.Directory)
+		if err != nil {
+			return nil, err
+		}
+		for log, path := range found {
+			moves[log] = append(moves[log], logCopy{disk.Index, path})
 		}
 	}
-	return moves
+	return moves, nil
 }
 
 // listHeld returns the held logs in the order of their ids.

@@ -46,7 +46,7 @@ func NewSource(directory string, open *OpenLog) (*Source, error) {
 	if directory != "" {
 		generation, err := s.findSegments()
 		if err == nil {
-			s.spilled, err = readSpill(directory+SpillSuffix, generation)
+			s.spilled, err = readSpill(directory+spillSuffix, generation)
 		}
 		if err != nil {
 			return nil, err

@@ -11,9 +11,9 @@ import (
 	"ringlog/record"
 )
 
-// SpillSuffix follows the path of a log's directory in the name of its spill: the file with the commit journal's entries
+// spillSuffix follows the path of a log's directory in the name of its spill: the file with the commit journal's entries
 // that the engine could not replay into a failed or incomplete log.
-const SpillSuffix = ".spill"
+const spillSuffix = ".spill"
 
 // readSpill returns the intact batches of a spill in offset order. It takes the newest generation, and none below
 // generationMin, because a truncation has removed the records of older ones.

@@ -253,11 +253,28 @@ func TestSpillFillsWhatTheSegmentsLack(t *testing.T) {
 		spill = append(spill, b.Finish(journal.Header{Store: [16]byte{1}, Run: 1, Sequence: 1, From: 1})...)
 	}
 	spill[blockBytes+20] ^= 1
-	r.check(os.WriteFile(l.directory+SpillSuffix, spill, 0o644))
+	r.check(os.WriteFile(l.directory+spillSuffix, spill, 0o644))
 	r.check(errors.Join(os.Remove(segmentPath(l.directory, 2)), os.Remove(segmentPath(l.directory, 6))))
 	r.equal("content", r.content(l.add(0)), "0 1 [2,3) 3 4 5 6")
 	r.check(os.RemoveAll(l.directory))
 	r.equal("without a directory", r.content(l.add(3)), "3 [4,6) 6")
+}
+
+func TestFindsLogsWithoutTheirDirectory(t *testing.T) {
+	r := newRig(t)
+	root, moved := r.disks[0].Directory, r.newLog(1, "1")
+	whole := filepath.Join(root, segment.MoveName{LogID: moved.id, State: segment.MoveRetired}.String())
+	r.check(os.Rename(moved.directory, whole))
+	r.check(os.Mkdir(filepath.Join(root, segment.MoveName{LogID: meta.LogID{2}, State: segment.MoveFuture}.String()), 0o755))
+	moves, err := InterruptedMoves(root)
+	r.check(err)
+	r.equal("moves", moves, map[meta.LogID]string{moved.id: whole})
+	r.check(os.WriteFile(filepath.Join(root, "spilled"+spillSuffix), nil, 0o644))
+	for name, want := range map[string]bool{"spilled": true, "missing": false} {
+		found, err := HasFiles(filepath.Join(root, name))
+		r.check(err)
+		r.equal(name, found, want)
+	}
 }
 
 func TestTransactionOutcomes(t *testing.T) {

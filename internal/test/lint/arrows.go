@@ -51,7 +51,7 @@ var arrows = []arrow{
 	{"internal/nativewire", nil, "the wire format is shared by the broker and the client, and knows neither"},
 	{"internal/base/zerocopy", []string{"buffer"}, "it moves the pool's pages and knows no protocol"},
 	{"internal/base/...", nil, "base packages are leaves"},
-	{"internal/salvage", []string{"engine", "engine/plan", "engine/segment", "record", "meta"}, "salvage stores the batches that it is given; who sets records aside is not its business"},
+	{"internal/salvage", []string{"engine", "engine/journal", "engine/plan", "engine/segment", "record", "meta"}, "salvage stores the batches that it is given; who sets records aside is not its business"},
 	{"internal/replication", append([]string{"engine", "replica"}, leaves...), "replication drives the engine from images and frames; the broker supplies both"},
 	{"internal/mirror", append([]string{"broker", "group"}, leaves...), "a mirror reads its source as a client and reaches local logs through package broker"},
 	{"internal/gateway/mutation", []string{"broker", "meta"}, "topic changes are authorized and charged without knowing a protocol"},
