@@ -24,7 +24,9 @@ func (n *Node) returnLeaderships(command meta.ElectLeaders) {
 				items = append(items, item)
 			}
 		}
-		stub := rpc.Remote[[]rpc.HandoverItem, []bool](&rpc.Endpoint{NodeID: n.id(), Send: n.callBroker}, rpc.Handover)
+		// Nobody waits for these calls, so one to a broker that is fenced meanwhile may run into its timeout.
+		endpoint := rpc.Endpoint{NodeID: n.id(), Send: n.callBroker, WatchImage: func() (*meta.Image, <-chan struct{}) { return n.image(), nil }}
+		stub := rpc.Remote[[]rpc.HandoverItem, []bool](&endpoint, rpc.Handover)
 		elected, rest := rpc.RequestHandovers(n.ctx, stub, image, items)
 		if len(rest.Elections) > 0 {
 			if _, err := n.attempt(n.ctx, rest); err == nil {

@@ -48,7 +48,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 			"salvage-accepted: broker 2 keeps 5 record(s) whose loss was accepted, in 1 salvaged range(s); salvage-evicted: broker 2 has evicted 7 record(s) in 2 salvaged range(s)"},
 		{broker(Broker{TierMismatch: true}), "tier-store-mismatch: broker 2 has a tiered store that does not match the metadata"},
 		{broker(Broker{TierHeld: true, TierSetAside: 2}), "tier-records-set-aside: tiered storage has 2 segment(s) with records that no topic serves"},
-		{broker(Broker{TierHeld: true}), "tier-objects-held: tiered storage keeps objects that another copy of this cluster may need"},
+		{broker(Broker{TierHeld: true}), "tier-objects-held: tiered storage holds objects that this cluster would otherwise delete"},
 		{broker(Broker{TierUnclaimed: true}), "tier-store-unclaimed: broker 2 cannot claim its tiered store until the upgrade is finalized"},
 		{broker(Broker{TierFailing: 4}), "tier-failing: broker 2 cannot update the tiered storage of 4 partition(s)"},
 		{broker(Broker{UncleanableLogs: 1}), "compaction-failing: broker 2 cannot compact 1 log(s)"},

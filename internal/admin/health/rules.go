@@ -186,7 +186,7 @@ func tierSetAside(f *Facts) []string {
 
 func tierHeld(f *Facts) []string {
 	held := slices.ContainsFunc(f.Brokers, func(b Broker) bool { return b.TierHeld && b.TierSetAside == 0 })
-	return []string{when(held, "tiered storage keeps objects that another copy of this cluster may need")}
+	return []string{when(held, "tiered storage holds objects that this cluster would otherwise delete")}
 }
 
 func controllersDown(f *Facts) (summaries []string) {
