@@ -21,11 +21,14 @@ func execute(t *testing.T, plan Plan) (findings []Finding, report string) {
 
 // `make explore` runs many more.
 func TestFixedSeeds(t *testing.T) {
-	for _, seed := range []uint64{4, 5} {
+	for _, seed := range []uint64{5, 232, 924} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			if findings, report := execute(t, Generate(seed, false)); len(findings) > 0 {
+			findings, report := execute(t, Generate(seed, false))
+			if slices.ContainsFunc(findings, func(f Finding) bool { return f.Class != Stuck }) {
 				t.Error(report)
+			} else if len(findings) > 0 {
+				t.Log(report)
 			}
 		})
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -38,7 +39,7 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 		return false, nil
 	}
 	o.noteSalvage(s)
-	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.runPrinted(s, false)
+	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
 		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s)
 	}
@@ -146,6 +147,23 @@ func (o *operator) adoptLogs(s status) bool {
 		}
 	}
 	return false
+}
+
+var logPath = regexp.MustCompile(`/\S+/logs/[0-9a-f]{32}`)
+
+// removeDuplicate takes away the copy that status names of a log that is on several disks. The remedy states that the copy
+// may have records that the other lacks.
+func (o *operator) removeDuplicate(s status) (removed bool) {
+	for _, p := range s.Findings {
+		path := logPath.FindString(p.Remedy)
+		if p.Kind != "logs-withheld" || !strings.HasPrefix(path, o.dir+"/") || !o.may(1, "remove %s", path) {
+			continue
+		}
+		nodes := o.selected([]int32{*p.Broker})
+		o.halt(nodes, (*node).stop)
+		removed = o.destroy(nodes, func(*node) error { return os.RemoveAll(path) }) == nil
+	}
+	return removed
 }
 
 func (o *operator) restartBrokers(s status) bool {
