@@ -40,7 +40,7 @@ var (
 	UnlistedLogs     = define("logs.unlisted", meta.FeatureAdoption.Level(), 0, readOnly)
 	DropUnlistedLogs = define("logs.drop", meta.FeatureAdoption.Level(), 0, 0)
 
-	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0)     // an unreachable peer delays a shutdown this long
+	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0) // an unreachable peer delays a shutdown this long
 	Handover    = define("broker.handover", meta.LevelMax, 8*time.Second, 0)
 	Survivors   = define("broker.survey", meta.LevelInitial, 3*time.Second, readOnly)
 	LogSurvey   = define("broker.logs", meta.LevelRecovery, 3*time.Second, readOnly)
