@@ -184,8 +184,11 @@ func (s *Server) expiryStatus() *features.Expiry {
 	return &status
 }
 
-// resumeExpiry takes an operator's word for the time.
-func (s *Server) resumeExpiry(ctx context.Context, nowMillis int64) error {
+type expiryResumer struct{ server *Server }
+
+// ResumeExpiry implements kafka.ExpiryResumer.
+func (r expiryResumer) ResumeExpiry(ctx context.Context, nowMillis int64) error {
+	s := r.server
 	_, received := s.wall.Read()
 	s.expiry.mu.Lock()
 	defer s.expiry.mu.Unlock()

@@ -416,7 +416,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		Mirrors:               s.mirrors,
 		UnlistedLogs:          s.serveUnlistedLogs(),
 		Health:                healthEncoder{s},
-		ResumeExpiry:          s.resumeExpiry,
+		ResumeExpiry:          expiryResumer{s},
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),

@@ -9,6 +9,12 @@ import (
 	"ringlog/internal/base/features"
 )
 
+// ExpiryResumer serves `ringlog cluster expiry resume`.
+type ExpiryResumer interface {
+	// ResumeExpiry takes an operator's word for the time.
+	ResumeExpiry(ctx context.Context, nowMillis int64) error
+}
+
 // serveResumeExpiry responds to features.ResumeExpiryTag in a request that may alter the cluster.
 func serveResumeExpiry(ctx context.Context, c *call, request, response *kmsg.Tags) {
 	resume := c.session.protocol.resumeExpiry
@@ -20,7 +26,7 @@ func serveResumeExpiry(ctx context.Context, c *call, request, response *kmsg.Tag
 		var result features.ResumeExpiryResult
 		err := json.Unmarshal(body, &stated)
 		if err == nil {
-			err = resume(ctx, stated.NowMillis)
+			err = resume.ResumeExpiry(ctx, stated.NowMillis)
 		}
 		if err != nil {
 			result.Error = err.Error()

@@ -51,7 +51,7 @@ type Options struct {
 	// Health encodes the broker's facts for `ringlog cluster status`. It may be nil.
 	Health json.Marshaler
 	// ResumeExpiry serves `ringlog cluster expiry resume`. It may be nil.
-	ResumeExpiry func(ctx context.Context, nowMillis int64) error
+	ResumeExpiry ExpiryResumer
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -72,7 +72,7 @@ type Protocol struct {
 	mirrors          Mirrors
 	unlistedLogs     UnlistedLogs
 	statusOnly       bool
-	resumeExpiry     func(ctx context.Context, nowMillis int64) error
+	resumeExpiry     ExpiryResumer
 	health           json.Marshaler
 	log              *ratelog.Logger
 	clockLogger      *ratelog.Logger
