@@ -33,7 +33,7 @@ func (s *site) awaitReplicas(want map[string]int) {
 
 func TestTopicsGrowToTheDefaultFactorAsBrokersJoin(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "auto.create.topics.enable=true")
+	s := newSite(t, "auto.create.topics.enable=true", "leader.imbalance.check.interval.seconds=1")
 	all := s.Nodes
 	for _, n := range all {
 		n.Argv = append(n.Argv[:len(n.Argv)-1], all[0].Peer) // only the first node is listed
@@ -58,5 +58,14 @@ func TestTopicsGrowToTheDefaultFactorAsBrokersJoin(t *testing.T) {
 	must(t, all[2].Start(t.Context()))
 	s.awaitReplicas(map[string]int{"orders": 3, "automatic": 3, "__consumer_offsets": 3, "single": 1, "pinned": 1})
 	s.eventually("cluster status", "is healthy")
+
+	// The controller has the leader hand the partition to its new preferred replica.
+	s.assign("orders", 3, 2, 1)
+	must(t, devcluster.Await(t.Context(), "the preferred leader", func(ctx context.Context) error {
+		if topics, err := kadm.NewClient(client).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != 3 {
+			return fmt.Errorf("%v: %+v", err, topics)
+		}
+		return nil
+	}))
 	verify()
 }
