@@ -174,8 +174,12 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 	var best report
 	for _, n := range slices.Backward(r.filter(func(*node) bool { return survivor == nil })) { // among equals, a controller
 		var found report
-		if r.query(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--dry-run", "--json").decode(&found) &&
-			cmp.Or(cmp.Compare(found.Term, best.Term), cmp.Compare(found.Index, best.Index)) > 0 {
+		c := r.query(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--dry-run", "--json")
+		if bytes.Contains(slices.Concat(c.output, c.errors), []byte("is already recovered")) {
+			survivor = n
+			break
+		}
+		if c.decode(&found) && cmp.Or(cmp.Compare(found.Term, best.Term), cmp.Compare(found.Index, best.Index)) > 0 {
 			best, survivor = found, n
 		}
 	}

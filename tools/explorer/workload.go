@@ -88,7 +88,7 @@ func (r *run) write(mode string) error {
 		ranges := map[partition][]int64{}
 		for _, result := range results {
 			if p := (partition{result.Record.Topic, result.Record.Partition}); result.Err == nil && result.Record.Offset >= 0 {
-				r.ledger.acknowledge(sent[result.Record], result.Record.Offset, mode != acksOne)
+				r.ledger.acknowledge(sent[result.Record], result.Record.Offset, mode != acksOne || !r.plan.Deployment.clustered())
 				ranges[p] = append(ranges[p], result.Record.Offset)
 				if first, found := r.unread[p]; !found || result.Record.Offset < first {
 					r.unread[p] = result.Record.Offset
