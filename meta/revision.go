@@ -9,7 +9,7 @@ import (
 
 // An image keeps its latest revisions, and of the earlier ones those that follow a restart. Histories fork when nodes
 // start from restored disks, so the second kind exposes a fork however far both sides have advanced.
-const recentRevisionsMax, restartRevisionsMax = 256, 256
+const recentRevisionsMax, restartRevisionsMax = 256, 1024
 
 // Revision identifies a change that a cluster would not make again by itself, such as one of a topic, setting, user or
 // ACL. Elections and registrations are not revisions. Raft's terms and indexes cannot serve this purpose: they repeat
@@ -51,11 +51,24 @@ func (i *Image) Excludes(r Revision) bool {
 
 // LacksChangesOf reports whether other is known to have a revision that this image lacks. It is false if other is an
 // earlier state of the same history, which retains every revision that this image retains from that time. Without
-// revisions, the only evidence is that other has created more partitions.
+// revisions, the only evidence is a value that never decreases within one history.
 func (i *Image) LacksChangesOf(other *Image) bool {
+	if !other.HasRevisions() {
+		return other.placements > i.placements || other.level > i.level || slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
+			b, registered := i.Node(later.ID)
+			return registered && b.Epoch < later.Epoch
+		})
+	}
 	last := other.Revision().Number
 	shared := i.revisionUpTo(last)
 	return last > i.Revision().Number || other.revisionUpTo(shared.Number) != shared || other.placements > i.placements
+}
+
+// HasChangesOf reports whether this image is known to have every revision of other. Neither this nor LacksChangesOf
+// holds if other records no revisions, or is older than all that this image retains.
+func (i *Image) HasChangesOf(other *Image) bool {
+	last := other.Revision().Number
+	return other.HasRevisions() && !i.LacksChangesOf(other) && (last == 0 || i.revisionUpTo(last).Number > 0)
 }
 
 // revises reports whether the applied command is a revision.

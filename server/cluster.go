@@ -55,7 +55,13 @@ func (s *Server) verifyCluster(ctx context.Context) error {
 	if s.rejoining = s.rejoining || markedForRejoin(s.config.DataDir); s.rejoining {
 		return s.rejoinCluster(ctx)
 	}
-	return s.cluster.Verify(ctx)
+	if err := s.cluster.Verify(ctx); err != nil {
+		return err
+	}
+	if s.rejoining = standingConflict(s.config.DataDir, s.stored) != nil; s.rejoining {
+		return s.rejoinCluster(ctx)
+	}
+	return nil
 }
 
 func (s *Server) discoverCluster(ctx context.Context) (err error) {
@@ -75,7 +81,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	c, p := s.config, s.config.peering
 	if !s.empty {
 		if stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID); err == nil { // openController reports errors
-			s.stored = stored.Image
+			s.stored, s.storedCommitted = stored.Image, stored.Committed
 		}
 	}
 	listener, err := p.open(ctx, cmp.Or(s.stored, meta.NewImage()), c.nodeID)

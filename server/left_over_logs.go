@@ -22,7 +22,7 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 	for id := range strings.FieldsSeq(string(text)) {
 		s.leftOver[parseLogID(id)] = true
 	}
-	if s.stored == nil {
+	if s.stored == nil || s.unverified {
 		return nil
 	}
 	before, now, added := s.stored.ListedLogs(), s.controller.Image().ListedLogs(), false

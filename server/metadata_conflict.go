@@ -1,12 +1,14 @@
 package server
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ringlog/internal/cluster/metadiff"
@@ -39,24 +41,44 @@ type MetadataConflict struct {
 	Discarded bool `json:"discarded"`
 }
 
-// findConflict returns the node's metadata and what it would lose by taking the quorum's, or no conflict. forked is raft's
-// evidence that the node is not merely behind, which is all there is without revisions.
-func findConflict(nodeID int32, stored *raftctl.Survivor, quorum *meta.Image, forked bool) (*meta.Image, *MetadataConflict) {
-	own, c := stored.Committed, &MetadataConflict{NodeID: nodeID, QuorumChanged: true}
-	if own.HasRevisions() {
-		forked, c.QuorumChanged = quorum.LacksChangesOf(own), own.LacksChangesOf(quorum) || !quorum.HasRevisions()
-		c.State = fmt.Sprintf("%d-%016x", own.Revision().Number, own.Revision().Sum)
-	} else { // the stored commit index may then lag behind acknowledged changes
-		forked = forked || quorum.LacksChangesOf(own)
-		own, c.State = stored.Image, fmt.Sprintf("%d-%d", stored.LastTerm, stored.Image.Index)
+// stateOf returns MetadataConflict.State.
+func stateOf(image *meta.Image) string {
+	sum := sha256.Sum256(meta.AppendImage(nil, image))
+	return fmt.Sprintf("%d-%x", image.Index, sum[:8])
+}
+
+// findConflict returns what a node would lose by taking the quorum's metadata, or nil. forked is raft's evidence that the
+// node is not merely behind.
+func findConflict(nodeID int32, stored *raftctl.Survivor, quorum *meta.Image, forked bool) *MetadataConflict {
+	own, recovered := stored.Image, quorum.Generation() != stored.Image.Generation()
+	// An intact quorum drops only entries that were never committed. Any other may have acknowledged them to a client.
+	acknowledged := stored.Committed
+	if forked || recovered || quorum.LacksChangesOf(acknowledged) {
+		acknowledged = own
 	}
-	if !forked {
-		return own, nil
+	differences := metadiff.Compare(own, quorum)
+	var lost bool
+	switch {
+	case quorum.HasChangesOf(acknowledged):
+	case quorum.LacksChangesOf(acknowledged), forked && !recovered && !own.HasRevisions():
+		lost = len(differences) > 0
+	case recovered || acknowledged.HasRevisions(): // it is unknown which side is newer
+		lost = slices.ContainsFunc(differences, MetadataDifference.MayBeLoss)
 	}
-	if c.Differences = metadiff.Compare(own, quorum); len(c.Differences) == 0 {
-		return own, nil
+	if !lost {
+		return nil
 	}
-	return own, c
+	return &MetadataConflict{NodeID: nodeID, State: stateOf(own), QuorumChanged: !own.HasChangesOf(quorum), Differences: differences}
+}
+
+// standingConflict returns the conflict that an earlier run recorded for the same metadata, or nil. Raft may have no
+// evidence of it any more.
+func standingConflict(dir string, stored *meta.Image) *MetadataConflict {
+	c, err := readConflict(dir)
+	if err != nil || stored == nil || c.State != stateOf(stored) {
+		return nil
+	}
+	return &c
 }
 
 func (c *MetadataConflict) write(dir string) error {
@@ -81,6 +103,10 @@ func ReadMetadataConflict(dir string) (c MetadataConflict, err error) {
 	if dir, err = metadataDirOf(dir); err != nil {
 		return c, err
 	}
+	return readConflict(dir)
+}
+
+func readConflict(dir string) (c MetadataConflict, err error) {
 	text, err := os.ReadFile(filepath.Join(dir, conflictName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, fmt.Errorf("%w: %s has no %s", ErrNoConflict, dir, conflictName)

@@ -24,26 +24,65 @@ func TestOnlyLostChangesAreAConflict(t *testing.T) {
 	base := apply(old, meta.RaiseLevel{Level: 3})
 	placed := apply(old, meta.StartBroker{ID: 1}, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 1}}})
 	own, other, restarted := apply(base, quota("own")), apply(base, quota("other")), apply(base, meta.StartBroker{ID: 1})
+	recovered := func(image *meta.Image) *meta.Image {
+		image, err := meta.NewSurvivorHistory(1, image).Recover(meta.Recovery{Generation: [16]byte{1}})
+		mustSucceed(t, err)
+		return image
+	}
+	ages := func(image *meta.Image) *meta.Image { // until no earlier revision is retained
+		for range 1300 {
+			var epoch int64
+			if b, ok := image.Broker(1); ok {
+				epoch = b.Epoch
+			}
+			image = apply(image, meta.StartBroker{ID: 1, PreviousEpoch: epoch}, meta.AlterAccess{})
+		}
+		return image
+	}
+	oldOwn, oldRestarted := apply(old, quota("own")), apply(old, meta.StartBroker{ID: 1})
+	b, _ := oldRestarted.Broker(1)
+	oldLater := apply(oldRestarted, meta.StartBroker{ID: 1, PreviousEpoch: b.Epoch}, quota("own"))
+	levelOne := apply(meta.NewImage(), meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"})
 	for name, c := range map[string]struct {
 		committed, last, quorum *meta.Image
 		forked, conflict        bool
 	}{
-		"one node was restored":                {base, base, other, false, false},
-		"an entry was never committed":         {base, own, other, true, false},
-		"the quorum lost only a restart":       {restarted, restarted, other, true, false},
-		"both made the same change":            {own, own, apply(restarted, quota("own")), true, false},
-		"the quorum was restored":              {own, own, base, true, true},
-		"and has grown past the node":          {own, own, apply(other, quota("more")), false, true},
-		"to before the finalization":           {base, base, old, false, true},
-		"level 2, one node was restored":       {old, old, apply(old, quota("other")), false, false},
-		"level 2, the quorum was restored":     {old, apply(old, quota("own")), old, true, true},
-		"level 2, and has grown past the node": {placed, placed, old.WithIndex(9000), false, true},
-		"level 2, it has lost only restarts":   {old, apply(old, meta.StartBroker{ID: 1}), old, true, false},
+		"one node was restored":                  {base, base, other, false, false},
+		"with an entry that was never committed": {base, own, other, false, false},
+		"the quorum lost only a restart":         {restarted, restarted, other, true, false},
+		"both made the same change":              {own, own, apply(restarted, quota("own")), true, false},
+		"the quorum was restored":                {own, own, base, true, true},
+		"before the node saw the commit":         {base, own, other, true, true},
+		"or recovered from a node without it":    {base, own, recovered(base), false, true},
+		"or from a node with it":                 {base, own, recovered(own), false, false},
+		"and has grown past the node":            {own, own, apply(other, quota("more")), false, true},
+		"and past its retained revisions":        {own, own, ages(base), false, true},
+		"an intact quorum has grown as far":      {own, own, ages(own), true, false},
+		"to before the finalization":             {base, base, old, false, true},
+		"level 2, one node was restored":         {old, old, apply(old, quota("other")), false, false},
+		"level 2, the quorum was restored":       {old, oldOwn, old, true, true},
+		"level 2, and has grown past the node":   {placed, placed, old.WithIndex(9000), false, true},
+		"level 2, and lacks a registration":      {oldLater, oldLater, oldRestarted.WithIndex(9000), false, true},
+		"level 2, it has lost only restarts":     {old, oldRestarted, old, true, false},
+		"level 2, recovered from an older node":  {oldOwn, oldOwn, recovered(old), false, true},
+		"level 2, recovered, with a new topic":   {old, old, recovered(placed), true, false},
+		"level 1, which the recovery has raised": {levelOne, levelOne, recovered(levelOne), false, false},
 	} {
 		stored := &raftctl.Survivor{SurvivorHistory: meta.NewSurvivorHistory(1, c.last), Committed: c.committed}
-		if _, conflict := findConflict(1, stored, c.quorum, c.forked); (conflict != nil) != c.conflict {
+		if conflict := findConflict(1, stored, c.quorum, c.forked); (conflict != nil) != c.conflict {
 			t.Errorf("%s: %+v", name, conflict)
 		}
+	}
+}
+
+func TestRecordedConflictStandsOnlyForTheSameMetadata(t *testing.T) {
+	dir, held := t.TempDir(), meta.NewImage().WithIndex(7)
+	mustSucceed(t, (&MetadataConflict{State: stateOf(held)}).write(dir))
+	if standingConflict(dir, held) == nil {
+		t.Error("a restart ends the conflict")
+	}
+	if standingConflict(dir, held.WithIndex(9)) != nil {
+		t.Error("the conflict outlasts a rejoin that was killed before it removed the file")
 	}
 }
 

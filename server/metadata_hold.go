@@ -69,7 +69,8 @@ func (h *hold) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// announceConflict makes a conflict known to the commands, the probes, clients and the quorum.
+// announceConflict makes a conflict known to the commands, the probes, clients and the quorum, which is nil if it has not
+// responded since startup.
 func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, c *MetadataConflict) error {
 	h := &s.hold
 	dir, err := filepath.Abs(s.config.DataDir)
@@ -87,7 +88,9 @@ func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, 
 		err = s.listenWhileHeld(ctx)
 	}
 	h.written = c
-	s.cluster.ReportConflict(ctx, quorum, held.report)
+	if quorum != nil {
+		s.cluster.ReportConflict(ctx, quorum, held.report)
+	}
 	return err
 }
 
@@ -129,4 +132,14 @@ func (s *Server) awaitConsent(ctx context.Context, c *MetadataConflict) error {
 		}
 	}
 	return nil
+}
+
+// heldNodes returns the other nodes that have reported a conflict.
+func (s *Server) heldNodes() (ids []int32) {
+	if s.cluster != nil {
+		for _, c := range s.cluster.Conflicts() {
+			ids = append(ids, c.NodeID)
+		}
+	}
+	return ids
 }

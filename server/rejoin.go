@@ -46,25 +46,29 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 	dir := s.config.DataDir
 	stored, err := raftctl.ReadSurvivor(dir, s.config.nodeID, s.identity.clusterID)
 	if errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) { // there is nothing to lose
-		s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{})
+		s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{}, false)
 		return err
 	} else if err != nil {
 		return err
 	}
 	defer s.hold.release()
 	var quorum *meta.Image
+	conflict := standingConflict(dir, stored.Image)
+	forked := s.forked || conflict != nil
+	if conflict != nil && (conflict.Discarded || markedForRejoin(dir)) { // the operator has decided
+		conflict = nil
+	}
 	for preview := true; ; {
-		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview})
+		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, conflict != nil)
 		if err == nil {
-			quorum, err = meta.DecodeImage(snapshot.Image)
-		} else if s.hold.current.Load() != nil { // the last comparison stands while the quorum is down
-			err = nil
-		}
-		if err != nil {
+			if quorum, err = meta.DecodeImage(snapshot.Image); err != nil {
+				return err
+			}
+			conflict = findConflict(s.config.nodeID, stored, quorum, forked)
+		} else if conflict == nil && s.hold.written == nil { // otherwise the last comparison stands while the quorum is down
 			return err
 		}
-		own, conflict := findConflict(s.config.nodeID, stored, quorum, s.forked)
-		free := snapshot != nil && (conflict == nil || conflict.hasConsent(dir))
+		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
 		if free && !preview {
 			s.joined = snapshot
 			return s.keepDiscarded(conflict)
@@ -72,22 +76,21 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		if preview = !free; free {
 			continue
 		}
-		if conflict != nil {
-			err = s.announceConflict(ctx, own, quorum, conflict)
+		if conflict != nil && ctx.Err() == nil {
+			if err := s.announceConflict(ctx, stored.Image, quorum, conflict); err != nil {
+				return err
+			}
 		}
-		if err = cmp.Or(err, ctx.Err()); err == nil {
-			err = s.awaitConsent(ctx, s.hold.written)
-		}
-		if err != nil {
+		if err := s.awaitConsent(ctx, cmp.Or(conflict, s.hold.written)); err != nil {
 			return err
 		}
 	}
 }
 
-func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOptions) (*raftctl.Snapshot, error) {
+func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOptions, held bool) (*raftctl.Snapshot, error) {
 	const setting = "initial.broker.registration.timeout.ms"
 	timeout := s.config.millis(setting)
-	if s.hold.current.Load() != nil && options.Preview {
+	if held && options.Preview {
 		timeout = holdInterval
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+

@@ -99,6 +99,9 @@ type Server struct {
 	failed     chan error    // capacity 1: the first part that ended by itself
 	shutdown   sync.Once
 	result     error // of Shutdown
+
+	storedCommitted *meta.Image // the part of stored that is known to be committed, until the metadata is current
+	unverified      bool        // a snapshot has replaced stored, and nothing shows that it has all of its changes
 }
 
 // state is where a Server is in its life.
@@ -122,8 +125,8 @@ type pools struct{ frames, tail, cold *buffer.Pool }
 // A node that finds its metadata diverged from the quorum's starts again, to repair or report that.
 func Run(ctx context.Context, config Config) error {
 	config.EnsureDefaults()
-	for {
-		s, err := Start(ctx, config)
+	for diverged := error(nil); ; {
+		s, err := startAfter(ctx, config, diverged)
 		if err != nil {
 			return err
 		}
@@ -131,6 +134,7 @@ func Run(ctx context.Context, config Config) error {
 		if err != nil || ctx.Err() != nil || !errors.Is(failure, raftctl.ErrDiverged) {
 			return errors.Join(failure, err)
 		}
+		diverged = failure
 		config.Logger.Warn("starting again to compare the metadata with the quorum's")
 	}
 }

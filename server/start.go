@@ -37,8 +37,13 @@ const quorumTimeout = 30 * time.Second
 // running. ctx bounds the start alone.
 func Start(ctx context.Context, config Config) (*Server, error) {
 	config.EnsureDefaults()
-	s, err := startOnce(ctx, config, nil)
-	if !errors.Is(err, raftctl.ErrDiverged) || ctx.Err() != nil {
+	return startAfter(ctx, config, nil)
+}
+
+// startAfter takes the evidence of an earlier run that the metadata has diverged, which a new run may not find again.
+func startAfter(ctx context.Context, config Config, diverged error) (*Server, error) {
+	s, err := startOnce(ctx, config, diverged)
+	if diverged != nil || !errors.Is(err, raftctl.ErrDiverged) || ctx.Err() != nil {
 		return s, err
 	}
 	config.Logger.Warn("this node's metadata does not match the quorum's; comparing them before it rejoins", "error", err)
@@ -324,6 +329,7 @@ func (s *Server) openController(ctx context.Context) error {
 	s.recordedLevel = max(s.identity.level, meta.LevelInitial)
 	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
 	if err == nil && s.cluster != nil {
+		s.noteReplacedMetadata()
 		err = clearRejoin(dir) // an earlier conflict has ended
 	}
 	s.phases = append(s.phases, engine.StartPhase{Name: "quorum", Took: time.Since(began)})

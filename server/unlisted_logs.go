@@ -129,6 +129,9 @@ func (u *unlistedLogs) Serve(ctx context.Context, body []byte) []byte {
 }
 
 func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.Response, error) {
+	if held := u.server.heldNodes(); len(held) > 0 && (r.Op == unlisted.OpDrop || r.Op == unlisted.OpAdopt && !r.DryRun) {
+		return unlisted.Response{}, fmt.Errorf("nodes %v hold metadata that may list these logs; keep or discard it first: see ringlog cluster status", held)
+	}
 	var brokers []int32
 	for _, b := range u.server.broker.Image().Brokers() {
 		brokers = append(brokers, b.ID)

@@ -99,6 +99,9 @@ func (app *application) printAdoption(r unlisted.Response, request unlisted.Requ
 			fmt.Fprintf(app.output, "Log %s on broker %d has offsets that the chosen log of partition %d lacks. To read them, adopt it under another name.\n", other.ID, other.Broker, other.Partition)
 		}
 	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(app.output, "Warning:", printable(warning))
+	}
 	if request.DryRun {
 		fmt.Fprintln(app.output, "Nothing was changed.")
 		return

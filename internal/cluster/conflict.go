@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// conflictLifetime is how long a node remembers a report that is not repeated.
+	// conflictLifetime is how long a node remembers a report that is not repeated, unless its sender is a fenced member.
 	conflictLifetime = 30 * time.Second
 	// revisionCheckInterval is how often a running node compares its revision with the controller's.
 	revisionCheckInterval = 5 * time.Second
@@ -76,13 +76,15 @@ func (n *Node) noteConflict(from peer.Identity, conflict features.MetadataConfli
 	}
 }
 
-// Conflicts returns the recent reports of nodes that have not registered since, in id order.
+// Conflicts returns the reports of nodes that have not registered or been removed since, in id order. Stopping a node does
+// not end its conflict.
 func (n *Node) Conflicts() (current []features.MetadataConflict) {
 	c, image := &n.conflicts, n.image()
 	c.Lock()
 	defer c.Unlock()
 	maps.DeleteFunc(c.reports, func(id int32, r conflictReport) bool {
-		return n.now() > r.received+conflictLifetime || epochOf(image, id) != r.epoch
+		b, registered := image.Node(id)
+		return n.now() > r.received+conflictLifetime && !(registered && b.Fenced) || epochOf(image, id) != r.epoch
 	})
 	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
 		current = append(current, c.reports[id].MetadataConflict)

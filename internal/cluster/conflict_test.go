@@ -60,3 +60,19 @@ func TestConflictIsReportedUntilTheNodeRegistersOrFallsSilent(t *testing.T) {
 		}
 	})
 }
+
+func TestConflictOfAFencedMemberOutlastsItsProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := revisedNode(t, "k")
+		mustPropose(t, n, meta.StartBroker{ID: 1})
+		epoch := epochOf(n.image(), 1)
+		mustPropose(t, n, meta.FenceBroker{ID: 1, Epoch: epoch})
+		n.noteConflict(peer.Identity{ClusterID: "c", NodeID: 1}, features.MetadataConflict{})
+		if n.began = n.began.Add(-conflictLifetime - 1); len(n.Conflicts()) != 1 {
+			t.Error("the conflict ended because the node was stopped")
+		}
+		if mustPropose(t, n, meta.StartBroker{ID: 1, PreviousEpoch: epoch}); len(n.Conflicts()) != 0 {
+			t.Error("the conflict outlasts a registration")
+		}
+	})
+}

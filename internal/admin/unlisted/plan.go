@@ -54,7 +54,25 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 		}
 	}
 	plan.Remaining = slices.DeleteFunc(candidates, func(l Log) bool { return l == chosen[l.Partition] })
+	plan.Warnings = warnings(image, r.Topic, plan)
 	return plan, nil
+}
+
+func warnings(image *meta.Image, former string, plan Response) (found []string) {
+	partial := slices.Clone(plan.EmptyPartitions)
+	for _, l := range plan.Logs {
+		if l.StartOffset > 0 {
+			partial = append(partial, l.Partition)
+		}
+	}
+	if slices.Sort(partial); len(partial) > 0 {
+		found = append(found, fmt.Sprintf("Partitions %v lack their first offsets. If %s was tiered, those records are not adopted, and stay in the remote store. "+
+			"To read them, run ringlog tier take, tier held and tier export before any tier release.", partial, former))
+	}
+	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && len(image.Access().ACLs) > 0 {
+		found = append(found, fmt.Sprintf("No ACL applies to %s. ACLs that were lost with the topic are not restored, so allow.everyone.if.no.acl.found decides who may read it.", plan.Topic))
+	}
+	return found
 }
 
 // compareCompleteness ranks replicas as an election does, after preferring those that have records and can be read.

@@ -80,3 +80,15 @@ func TestANewNameGivesNobodyAccess(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanSaysWhatItDoesNotRestore(t *testing.T) {
+	logs := []Log{{ID: "whole", Topic: "a", EndOffset: 5}, {ID: "tail", Topic: "a", Partition: 1, StartOffset: 4, EndOffset: 5}}
+	elsewhere := meta.ACL{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: "taken"}, Principal: "User:a", Host: "*", Operation: meta.OpRead}
+	plan, err := Plan(imageWith(t, elsewhere), logs, Request{Topic: "a"})
+	if err != nil || len(plan.Warnings) != 2 || !strings.Contains(plan.Warnings[0], "Partitions [1] lack") || !strings.Contains(plan.Warnings[1], "No ACL applies to a") {
+		t.Errorf("%q, %v", plan.Warnings, err)
+	}
+	if plan, err = Plan(imageWith(t), logs[:1], Request{Topic: "a"}); err != nil || len(plan.Warnings) > 0 {
+		t.Errorf("a complete log: %q, %v", plan.Warnings, err)
+	}
+}

@@ -75,7 +75,9 @@ type Response struct {
 	Topic           string  `json:"topic,omitempty"`
 	EmptyPartitions []int32 `json:"empty_partitions,omitempty"`
 	Remaining       []Log   `json:"remaining,omitempty"`
-	Error           string  `json:"error,omitempty"`
+	// Warnings say what an adoption does not bring back.
+	Warnings []string `json:"warnings,omitempty"`
+	Error    string   `json:"error,omitempty"`
 }
 
 // Select returns the logs whose former topic or id is one of names.

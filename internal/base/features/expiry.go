@@ -26,6 +26,8 @@ const (
 	PauseUnreachable  PauseCause = "unreachable"   // too few nodes respond
 	PauseOlderRelease PauseCause = "older-release" // too few nodes run a release that tells its time
 	PauseSettings     PauseCause = "settings"      // the retention settings of too few brokers are known
+
+	PauseMetadataConflict PauseCause = "metadata-conflict" // another node has metadata changes that the quorum lacks
 )
 
 // Expiry is a broker's view of the time by which it stamps and deletes.

@@ -39,6 +39,8 @@ type Round struct {
 	Readings map[int32]Reading
 	// SpaceShort says that a disk is about to reject appends.
 	SpaceShort bool
+	// Held are the nodes that have metadata changes which the quorum lacks, such as a longer retention.
+	Held []int32
 }
 
 // Record is what a node stores for its next run. docs/format/expiry.md describes it.
@@ -102,7 +104,7 @@ func (k *Keeper) Step(r Round) {
 	elapsed := r.At - k.round.At
 	k.round = r
 	k.learnSettings()
-	if len(r.Members) <= 1 {
+	if len(r.Members) <= 1 && len(r.Held) == 0 {
 		k.stepAlone(elapsed)
 	} else {
 		k.stepInCluster()
@@ -112,6 +114,8 @@ func (k *Keeper) Step(r Round) {
 
 func (k *Keeper) decide() {
 	switch {
+	case len(k.round.Held) > 0:
+		k.time.until = 0
 	case k.confirmed:
 		k.time.until = forever
 	case k.settingsKnown():
@@ -197,6 +201,9 @@ func (k *Keeper) Confirm(operatorMillis int64) error {
 	nowMillis, runs := k.time.At(k.round.WallMillis, k.round.At)
 	if runs {
 		return nil
+	}
+	if len(k.round.Held) > 0 {
+		return fmt.Errorf("nodes %v hold metadata changes that may keep data longer; resolve that first: see ringlog cluster status", k.round.Held)
 	}
 	if near(operatorMillis, k.round.WallMillis, toleranceMillis) {
 		nowMillis = k.round.WallMillis

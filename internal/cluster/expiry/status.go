@@ -31,6 +31,9 @@ func (k *Keeper) Status() features.Expiry {
 }
 
 func (k *Keeper) explainPause() (features.PauseCause, string) {
+	if len(k.round.Held) > 0 {
+		return features.PauseMetadataConflict, fmt.Sprintf("nodes %v hold metadata changes that may keep data longer; resolve that first", k.round.Held)
+	}
 	if k.time.basis == sole {
 		return features.PauseClockGap, fmt.Sprintf("its clock is %s the time that it last knew, so it waits another %s",
 			features.DescribeOffset(k.ownOrigin()-k.time.origin), features.DescribeMillis(k.waitLeft()))

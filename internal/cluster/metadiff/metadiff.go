@@ -37,6 +37,12 @@ type Difference struct {
 	Quorum string `json:"quorum"`
 }
 
+// MayBeLoss reports whether taking the quorum's side could lose a topic or undo a user's change, if it is unknown which
+// side is newer. The other differences arise all the time in a cluster that is merely ahead.
+func (d Difference) MayBeLoss() bool {
+	return d.Kind != Replicas && d.Kind != RemoteLog && (d.Kind != Topic || d.Node != "")
+}
+
 type item struct {
 	kind Kind
 	name string
@@ -57,7 +63,7 @@ func Compare(node, quorum *meta.Image) (differences []Difference) {
 	maps.Copy(all, ours)
 	for key := range all { // in any order: the result is sorted
 		a, b := ours[key], theirs[key]
-		if a == b {
+		if a == b || key.kind == Level && quorum.Level() > node.Level() {
 			continue
 		}
 		if a.text == b.text {

@@ -93,8 +93,12 @@ func (n *Node) checkSnapshot(snapshot *raftpb.Snapshot) error {
 	if at.GetIndex() <= n.committed() {
 		return n.checkEntry(at.GetIndex(), at.GetTerm())
 	}
-	if image, err := meta.DecodeImage(snapshot.GetData()); err == nil && image.LacksChangesOf(n.image) { // Advance reports errors
+	switch image, err := meta.DecodeImage(snapshot.GetData()); {
+	case err != nil: // Advance reports it
+	case image.LacksChangesOf(n.image):
 		return fmt.Errorf("%w: the leader's snapshot lacks changes that are committed here", ErrDiverged)
+	case n.image.HasRevisions() && !image.HasChangesOf(n.image):
+		return fmt.Errorf("%w: the leader's snapshot is too far ahead to show that it has the changes committed here", ErrDiverged)
 	}
 	return nil
 }

@@ -18,14 +18,20 @@ func TestSnapshotOfARestoredQuorumIsNotInstalled(t *testing.T) {
 	}
 	base := apply(meta.NewImage(), meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: 3})
 	own := apply(base, meta.AlterAccess{DecoyKey: "own"})
+	aged := apply(base, meta.StartBroker{ID: 1})
+	for range 1300 {
+		b, _ := aged.Broker(1)
+		aged = apply(aged, meta.StartBroker{ID: 1, PreviousEpoch: b.Epoch}, meta.AlterAccess{})
+	}
 	for name, c := range map[string]struct {
 		snapshot *meta.Image
 		diverged bool
 	}{
-		"a later state":                {apply(own, meta.AlterAccess{}).WithIndex(9000), false},
-		"a delayed earlier state":      {base.WithIndex(11), false},
-		"restored, then only restarts": {base.WithIndex(9000), true},
-		"restored, then changed":       {apply(base, meta.AlterAccess{}, meta.AlterAccess{}).WithIndex(9000), true},
+		"restored, and its revisions have aged": {aged.WithIndex(9000), true},
+		"a later state":                         {apply(own, meta.AlterAccess{}).WithIndex(9000), false},
+		"a delayed earlier state":               {base.WithIndex(11), false},
+		"restored, then only restarts":          {base.WithIndex(9000), true},
+		"restored, then changed":                {apply(base, meta.AlterAccess{}, meta.AlterAccess{}).WithIndex(9000), true},
 	} {
 		n := nodeWithLog(t, "x", 12, 3, 3, 3)
 		n.image = own.WithIndex(12)

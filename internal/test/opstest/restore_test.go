@@ -130,6 +130,8 @@ func (s *restoreSite) restoreAll() (lostProducer int64) {
 func TestNewestSnapshotStartsLast(t *testing.T) {
 	s := startRestoreSite(t)
 	s.restoreAll()
+	must(t, s.Nodes[2].Launch())
+	s.expectDeletionsWait()
 	s.startAndDiscard(s.Nodes[2])
 	s.expect(s.written)
 	if _, err := os.Stat(raftctl.DiscardedPath(s.Nodes[2].DataDir)); err != nil {
