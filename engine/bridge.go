@@ -71,7 +71,7 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 	x.Skip(to.position, to.offset)
 	if r.following && r.replayed == from.offset {
 		r.replayed = to.offset
-		l.replica.Missed()
+		l.miss(to.offset)
 	}
 	return true, nil
 }

@@ -163,6 +163,7 @@ func (m *dirMove) copyFile(j *job, c *fileCopy) error {
 	if err := m.openTarget(j, c, end); err != nil {
 		return err
 	}
+	m.unverified = m.unverified[:0]
 	copyErr := m.copyRange(j, c, end)
 	if copyErr != nil && !errors.Is(copyErr, errCopyOutdated) {
 		return copyErr
@@ -170,11 +171,13 @@ func (m *dirMove) copyFile(j *job, c *fileCopy) error {
 	if err := m.awaitWrite(j); err != nil {
 		return err
 	}
-	err = m.on(j, &m.target, func(j *job) error { return errors.Join(j.flush(m.target.file), m.target.closeFile(j)) })
-	if err != nil {
+	if err := m.on(j, &m.target, func(j *job) error { return j.flush(m.target.file) }); err != nil {
 		return err
 	}
-	return copyErr
+	if err := m.readBack(j, c.name); err != nil {
+		return err
+	}
+	return cmp.Or(m.on(j, &m.target, m.target.closeFile), copyErr)
 }
 
 // openTarget opens the copy of a file and allocates it up to end.
@@ -232,6 +235,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		if err := m.awaitWrite(j); err != nil {
 			return err
 		}
+		m.unverified = append(m.unverified, writtenChunk{from, len(data), crc32.Checksum(data, castagnoli)})
 		m.buffers[0], m.buffers[1] = m.buffers[1], m.buffers[0]
 		m.writing = m.begin(&m.target, func(j *job) error { return j.writeAll(m.target.file, data, from) })
 		j.shard.engine.mover.copied.Add(to - c.done)

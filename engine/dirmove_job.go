@@ -35,7 +35,8 @@ type dirMove struct {
 	source, target moveEnd
 	copies         map[string]*fileCopy // by file name
 	buffers        [2][]byte
-	writing        *call // uses buffers[1]
+	writing        *call          // uses buffers[1]
+	unverified     []writtenChunk // of the target's open file
 	flushing       bool
 	recorded       bool // Options.RecordDisk has been called
 	recheck        bool // a file has failed its check in this round, and is copied again before any pause

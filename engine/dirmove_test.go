@@ -311,6 +311,17 @@ func TestDiskMoveChecksWhatItReads(t *testing.T) {
 	}
 }
 
+func TestDiskMoveReadsItsTargetBack(t *testing.T) {
+	r := newMoveRig(t, smallSegments, 1, 1)
+	r.disks[1].AddFault(crash.Fault{Kind: disk.Write, Path: "*/" + r.log.segments[0].name, Effect: crash.LoseWrite, Times: 1})
+	r.moveTo(1)
+	if r.finish(); r.log.Disk() != 0 {
+		t.Error("the log has moved to a disk that lost a write")
+	}
+	r.verify()
+	r.stop()
+}
+
 func TestDiskMoveDuringCompaction(t *testing.T) {
 	r := newMoveRig(t, smallSegments, 1, 1)
 	r.quiet = true

@@ -149,7 +149,7 @@ func (r *recovery) takeFiles(j *job) error {
 		f.Summary = r.manifest.Segments[i]
 		f.renamed, f.named = true, true
 		size, there := sizes[f.name]
-		switch emptied := f.Sealed && size == 0 && f.Bytes > 0; {
+		switch emptied := f.Sealed && (size == 0 && f.Bytes > 0 || f.sealedAbsent()); {
 		case (!there || emptied) && r.takeAbsent(f, i):
 		case !there:
 			r.miss(f, "is missing")

@@ -47,11 +47,15 @@ func (r *recovery) takeAbsent(f *segmentFile, i int) bool {
 		return false
 	}
 	if !f.Sealed { // a crash came between its roll and its seal
-		f.Sealed, f.NextOffset = true, r.manifest.Segments[i+1].BaseOffset
+		f.Sealed, f.Bytes, f.NextOffset = true, 0, r.manifest.Segments[i+1].BaseOffset
 	}
 	f.absent = true
 	return true
 }
+
+// sealedAbsent reports whether takeAbsent has sealed f. Its size is not known, so it stays quarantined even if its file
+// is put back; a trim then sets the records aside.
+func (f *segmentFile) sealedAbsent() bool { return f.Bytes == 0 && f.NextOffset > f.BaseOffset }
 
 // quarantineAbsent reports the offsets of the segments that have no file.
 func (l *Log) quarantineAbsent() {

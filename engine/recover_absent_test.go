@@ -73,3 +73,40 @@ func TestLogOpensWithoutOlderSegments(t *testing.T) {
 	r.expect(all[len(all)-len(rest):], rest)
 	r.close()
 }
+
+func TestSegmentThatWasSealedWithoutItsFileIsNotSkipped(t *testing.T) {
+	r := newRig(t)
+	r.config.SegmentBytes = 16 << 10
+	r.start()
+	r.open()
+	r.fill(20, 4000)
+	r.settle()
+	r.close()
+	path := filepath.Join(r.root, r.path(segment.ManifestName))
+	content, _ := os.ReadFile(path)
+	m, err := segment.DecodeManifest(content)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := &m.Segments[len(m.Segments)-2]
+	want, file := []OffsetRange{{f.BaseOffset, f.NextOffset}}, filepath.Join(r.root, r.path(f.Name(segment.LogSuffix)))
+	*f = segment.Summary{BaseOffset: f.BaseOffset}
+	if err := os.WriteFile(path, m.Encode(), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for i, names := range [][2]string{{file, file + "~"}, {file + "~", file}} {
+		if err := os.Rename(names[0], names[1]); err != nil {
+			t.Fatal(err)
+		}
+		r.start()
+		r.open()
+		if err := r.step.AdvanceStart(t.Context(), r.id, int64(i+1)); err != nil { // writes the manifest
+			t.Fatal(err)
+		}
+		r.settle()
+		if got := r.log.Quarantined(); !slices.Equal(got, want) {
+			t.Errorf("as %s: quarantined %v, want %v", names[1], got, want)
+		}
+		r.close()
+	}
+}

@@ -134,17 +134,18 @@ func (l *Log) restore(j *job, offset int64) bool {
 // replayFrom shows the replica every batch at and above from.
 func (r *recovery) replayFrom(j *job, from int64) error {
 	l := r.log
+	l.side.missedBelow = 0
 	for i := l.segmentAt(from); i < len(l.segments); i++ {
 		f := l.segments[i]
 		limit := f.Bytes
 		if f == l.next.segment {
 			limit = l.next.position
 		}
-		if limit == 0 || f.NextOffset <= from {
+		if limit == 0 && !f.absent || f.NextOffset <= from {
 			continue
 		}
 		if f.absent {
-			l.replica.Missed()
+			l.miss(f.NextOffset)
 			continue
 		}
 		position, next := int64(0), f.BaseOffset
@@ -193,7 +194,7 @@ func (r *recovery) replayFrom(j *job, from int64) error {
 			}
 			position, next, doubts = to.position, to.offset, 0
 			if next > from {
-				l.replica.Missed()
+				l.miss(next)
 			}
 		}
 		if end < limit {
@@ -201,12 +202,22 @@ func (r *recovery) replayFrom(j *job, from int64) error {
 				reason = errMisplaced
 			}
 			l.noteDamage(f, mark{position: end, offset: max(from, next)}, f.end(), reason)
-			l.replica.Missed()
+			l.miss(f.NextOffset)
 		}
 	}
 	l.keepDamages()
 	return nil
 }
+
+// miss tells the replica that a replay skips the batches up to the offset to.
+func (l *Log) miss(to int64) {
+	l.side.missedBelow = max(l.side.missedBelow, to)
+	l.replica.Missed()
+}
+
+// incomplete reports whether the replica has missed batches that the log still counts as its own. No snapshot is saved
+// then: once their file is put back, it would hide their transactions from every later replay.
+func (l *Log) incomplete() bool { return l.side.missedBelow > l.start }
 
 // segmentAt returns the index of the segment that holds offset, or would.
 func (l *Log) segmentAt(offset int64) int {

@@ -42,6 +42,7 @@ type logSide struct {
 	saved       mark            // what the last save covers; no segment when there is none
 	snapshots   []int64
 	remembered  int64 // offset of the newest snapshot that a start can surely use; 0 when there is none
+	missedBelow int64 // end of the last range that the replica was not shown; see Log.miss
 	retry       timer
 }
 
@@ -284,7 +285,7 @@ func (l *Log) save(j *job) (err error) {
 	if l.next == l.side.saved || l.shard.closing && l.side.bytes < sideBytesSmall {
 		return nil
 	}
-	covered := l.next
+	covered, incomplete := l.next, l.incomplete()
 	index, timeIndex := f.index.Encode()
 	snapshot := segment.Snapshot{Offset: offset, State: l.replica.AppendSnapshot(nil)}
 	if err := l.waitUnlocked(j, offset); err != nil {
@@ -296,7 +297,7 @@ func (l *Log) save(j *job) (err error) {
 	if err := l.saveEpochs(j); err != nil {
 		return err
 	}
-	if err := l.writeIndex(j, f, index, timeIndex); err != nil {
+	if err := l.writeIndex(j, f, index, timeIndex); err != nil || incomplete {
 		return err
 	}
 	name := segment.FileName(offset, segment.SnapshotSuffix)
@@ -325,7 +326,7 @@ func (l *Log) save(j *job) (err error) {
 // remembers says that a restart needs nothing from below offset for the replica's side state. A lack of space, which keeps
 // snapshots from being written, must not keep retention from making room: then it is said of everything.
 func (l *Log) remembers(offset int64) bool {
-	return l.side.remembered >= offset || l.side.unsaved || l.side.unnamed != nil || l.shard.short != nil
+	return l.side.remembered >= offset || l.side.unsaved || l.side.unnamed != nil || l.shard.short != nil || l.incomplete()
 }
 
 func (l *Log) removeSnapshot(j *job, offset int64) error {

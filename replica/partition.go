@@ -88,6 +88,7 @@ func New(options Options) *Partition {
 // table would refuse was accepted when its producer was not known, so it is
 // taken for that producer's first.
 func (p *Partition) Replay(batch record.Batch) {
+	p.txns.undecided.resumeAt(batch.BaseOffset())
 	p.applyStored(batch, batch.BaseOffset(), touchedByReplay)
 }
 
@@ -109,7 +110,10 @@ func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
 }
 
 // Missed implements engine.Replica.
-func (p *Partition) Missed() { p.producers.miss() }
+func (p *Partition) Missed() {
+	p.producers.miss()
+	p.txns.miss()
+}
 
 // Remembered implements engine.Replica.
 func (p *Partition) Remembered(nowMillis int64, offsets []int64) []int64 {
@@ -243,6 +247,7 @@ func (p *Partition) retry(waiting parked, effects []engine.Effect) []engine.Effe
 func (p *Partition) advance(effects []engine.Effect) []engine.Effect {
 	committed := max(p.committed(), p.highWatermark)
 	p.ForgetAborted(p.frontiers.Start)
+	p.txns.releaseUndecided(p.frontiers.Start, p.frontiers.Next)
 	effects = p.txns.announce(committed, effects)
 	if committed > p.highWatermark {
 		p.highWatermark = committed

@@ -58,7 +58,8 @@ type txnState struct {
 // transactions is txnState with the state of its announcement to the engine.
 type transactions struct {
 	txnState
-	changed bool
+	undecided undecidedTxns
+	changed   bool
 	// rebuilding suspends announcements between Restore and the end of the replay.
 	rebuilding bool
 }
@@ -195,6 +196,9 @@ func (t *transactions) announce(highWatermark int64, effects []engine.Effect) []
 	for _, e := range t.ended {
 		first = min(first, e.first)
 	}
+	if t.undecided.held {
+		first = min(first, t.undecided.first)
+	}
 	if first == math.MaxInt64 {
 		first = -1
 	}
@@ -204,5 +208,5 @@ func (t *transactions) announce(highWatermark int64, effects []engine.Effect) []
 // rebuild starts over from state. Readers keep the old index until the replay has ended.
 func (t *transactions) rebuild(state txnState) {
 	t.changed = t.changed || t.open != nil || state.open != nil
-	t.txnState, t.rebuilding = state, true
+	t.txnState, t.undecided, t.rebuilding = state, undecidedTxns{}, true
 }
