@@ -33,6 +33,7 @@ var sections = []section{
 	{24, FeatureSalvage, hasOrigins, encodeOrigins, decodeOrigins},
 	{26, FeatureReviewedReplicas, hasReviewState, encodeReviewState, decodeReviewState},
 	{30, FeatureRevisions, hasRevisions, encodeRevisions, decodeRevisions},
+	{32, FeatureWitnessedMoves, hasDiskMoves, encodeDiskMoves, decodeDiskMoves},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

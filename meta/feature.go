@@ -26,6 +26,7 @@ const (
 	FeatureSalvage
 	FeatureReviewedReplicas
 	FeatureReplicaGrowth
+	FeatureWitnessedMoves
 	featureCount
 )
 
@@ -65,6 +66,7 @@ var featureTable = [featureCount]struct {
 	FeatureSalvage:           {"salvage", 3, whenFinalized, "Records that a replica has to give up are set aside instead of deleted"},
 	FeatureReviewedReplicas:  {"reviewed-replicas", 3, whenFinalized, "A replica that missed an election is compared with the leader before it truncates"},
 	FeatureReplicaGrowth:     {"replica-growth", 3, whenFinalized, "Topics that were created while brokers were missing grow to their replication factor"},
+	FeatureWitnessedMoves:    {"witnessed-moves", 3, whenFinalized, "The quorum knows whether a restored disk has missed a move between disks"},
 }
 
 // Features returns all features in the order of their levels.

@@ -40,8 +40,9 @@ type Image struct {
 	incarnations   uint32           // the last one given to a member
 	level          FeatureLevel     // 0 until the first RaiseLevel
 	generation     [16]byte
-	recoveredIDs   int64      // see ProducerIDFloor
-	revisions      []Revision // oldest first
+	recoveredIDs   int64            // see ProducerIDFloor
+	revisions      []Revision       // oldest first
+	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
 }
 
 // Tombstone remembers the log of a deleted partition until every broker that
