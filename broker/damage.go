@@ -202,16 +202,19 @@ func (b *Broker) readFromTier(x *damagedLog, d *features.Damage) bool {
 		return false
 	}
 	leads := x.topic.Partitions[x.Partition].Leader == b.options.NodeID
-	if leads && d.State == features.DamageLost && !d.TrimDeletes && remote.End >= d.TrimTo && b.engine.AdvanceStart(b.closing, x.log.ID(), d.TrimTo) == nil {
+	if leads && d.State == features.DamageLost && remote.End >= d.TrimTo && (!d.TrimDeletes || b.storeHas(remote, x.readable.Start, d.TrimTo)) &&
+		b.engine.AdvanceStart(b.closing, x.log.ID(), d.TrimTo) == nil {
 		b.log.Warn("unreadable local records are served from tiered storage", "topic", x.Topic, "partition", x.Partition, "from", d.From, "to", d.TrimTo-1)
 		return true
 	}
-	d.TrimDeletes = d.TrimDeletes || remote.Start < d.TrimTo
+	d.TrimDeletesRemote = remote.Start < d.TrimTo
+	d.TrimDeletes = d.TrimDeletes || d.TrimDeletesRemote
 	return false
 }
 
-// endsQuarantine reports whether a deletion up to offset goes no further than a log's last quarantined range.
-func endsQuarantine(log *engine.Log, offset int64) bool {
-	ranges := log.Quarantined()
-	return len(ranges) > 0 && offset > ranges[0].From && offset <= ranges[len(ranges)-1].To
+// storeHas reports whether the offsets [from, to) can be read from the remote store. Followers check that for themselves.
+func (b *Broker) storeHas(remote meta.RemoteLog, from, to int64) bool {
+	ctx, cancel := context.WithTimeout(b.closing, rpc.TierConfirm.Timeout)
+	defer cancel()
+	return b.tier != nil && remote.Start <= from && b.tier.Confirm(ctx, remote, from, to) == nil
 }

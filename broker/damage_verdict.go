@@ -31,6 +31,11 @@ func (l readableLog) readsBelow(offset int64) bool {
 	return first < min(offset, l.End)
 }
 
+// endsQuarantine reports whether a deletion up to offset removes quarantined records, and nothing after the last ones.
+func (l readableLog) endsQuarantine(offset int64) bool {
+	return len(l.Quarantined) > 0 && offset > l.Quarantined[0].From && offset <= l.intactFrom()
+}
+
 // describeDamage names the quarantined offsets of a log, which must have some.
 func describeDamage(name PartitionName, ranges []engine.OffsetRange) features.Damage {
 	return features.Damage{Topic: name.Topic, Partition: name.Partition, From: ranges[0].From, To: ranges[len(ranges)-1].To - 1,

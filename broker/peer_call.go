@@ -22,6 +22,7 @@ type peerCalls struct {
 	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
 	readable       rpc.Stub[[]readableQuery, []*readableLog]
 	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
+	trimmed        rpc.Stub[trimmedRanges, rpc.Raw]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
 	tierStatus     rpc.Stub[rpc.Raw, []tier.Status]
@@ -49,6 +50,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
 	c.readable = rpc.Handle(e, rpc.Readable, b.serveReadable)
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
+	c.trimmed = rpc.Handle(e, rpc.Trimmed, b.serveTrimmed)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
 	c.tierStatus = rpc.Handle(e, rpc.TierStatus, func(_ context.Context, topic rpc.Raw) ([]tier.Status, error) { return b.localTierStatus(topic), nil })

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"ringlog/engine"
 	"ringlog/internal/replication"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -26,7 +24,9 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if err != nil {
 		return -1, err
 	}
-	repairs := endsQuarantine(log, offset) // otherwise readers could never pass the range
+	// Readers could never pass a quarantined range, so every topic accepts its trim, unless intact records would be lost.
+	trim := b.planRepairTrim(topic, partition, log, offset)
+	repairs := trim != nil && (b.Image().Finalized(meta.FeatureSalvage) || !trim.deletesIntact())
 	if err := topic.CheckWritable(); err != nil && !repairs {
 		return -1, err
 	}
@@ -44,7 +44,7 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, fmt.Errorf("%w: %d, the high watermark of %s-%d is %d", ErrOffsetOutOfRange, offset, topic.Name, partition, frontiers.HighWatermark)
 	}
 	if repairs {
-		if err := b.setAsideBelow(topic, partition, log, offset); err != nil {
+		if err := b.setAsideTrimmed(topic, partition, log, trim); err != nil {
 			return -1, err
 		}
 	}
@@ -60,21 +60,4 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, err
 	}
 	return b.LogStart(topic, partition, log.Frontiers().Start), nil
-}
-
-// setAsideBelow stores the intact records that a trim past a quarantined range deletes only because they precede it.
-// It goes on if the request is canceled, so that a repeated one finds the copy made.
-func (b *Broker) setAsideBelow(topic *Topic, partition int32, log *engine.Log, offset int64) error {
-	local := readable(log)
-	if !local.readsBelow(offset) || !b.Image().Finalized(meta.FeatureSalvage) {
-		return nil
-	}
-	open := b.openForSalvage(log)
-	open.State = engine.LogState{Frontiers: engine.Frontiers{Start: local.Start, Next: offset}}
-	source, err := salvage.NewSource(b.logDirectory(log.Disk(), log.ID().String()), open)
-	if err == nil {
-		_, err = b.salvage.store.Add(b.closing, log.Disk(), salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
-			Log: meta.LogID(log.ID()), From: local.Start, Reason: salvage.ReasonTrim, Accepted: true}, source)
-	}
-	return err
 }

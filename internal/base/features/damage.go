@@ -31,6 +31,8 @@ type Damage struct {
 	// TrimTo is the lowest start offset at which some replica is intact. TrimDeletes says that records below it are readable.
 	TrimTo      int64 `json:"trim_to,omitempty"`
 	TrimDeletes bool  `json:"trim_deletes,omitempty"`
+	// TrimDeletesRemote says that tiered storage has some of those.
+	TrimDeletesRemote bool `json:"trim_deletes_remote,omitempty"`
 }
 
 // Pending reports whether the broker is still working on the damage.
@@ -48,14 +50,17 @@ func (d *Damage) Offsets() string {
 func (d *Damage) Remedy() string {
 	trim := fmt.Sprintf("`ringlog topic trim %s --partition %d --to %d --yes`", d.Topic, d.Partition, d.TrimTo)
 	if d.TrimDeletes {
-		trim += fmt.Sprintf(". That also deletes intact records below offset %d: export them first, on each replica's host, with `ringlog dump %s-%d --records --live`",
-			d.TrimTo, d.Topic, d.Partition)
+		trim += fmt.Sprintf(". That also deletes intact records below offset %d. From feature level 3 they become salvage, within its limits; "+
+			"to be sure, export them first, on each replica's host, with `ringlog dump %s-%d --records --live`", d.TrimTo, d.Topic, d.Partition)
+	}
+	if d.TrimDeletesRemote {
+		trim += ". Those that only tiered storage has are neither set aside nor dumped: consume them first"
 	}
 	switch d.State {
 	case DamageChecking:
 		return "The broker is looking for an intact replica."
 	case DamageWaiting:
-		return fmt.Sprintf("Start broker %s, which may have an intact replica. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
+		return fmt.Sprintf("Start broker %s, which may have an intact replica. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
 	case DamageLost:
 		return "No replica is intact. Put removed segment files back and restart, or give these records up with " + trim + "."
 	}

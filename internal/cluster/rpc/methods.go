@@ -45,6 +45,7 @@ var (
 	Survivors   = define("broker.survey", meta.LevelInitial, 3*time.Second, readOnly)
 	LogSurvey   = define("broker.logs", meta.LevelRecovery, 3*time.Second, readOnly)
 	Readable    = define("broker.readable", meta.LevelMax, 3*time.Second, readOnly)
+	Trimmed     = define("broker.trimmed", meta.FeatureSalvage.Level(), 0, 0)
 	Salvage     = define("broker.salvage", meta.LevelMax, 3*time.Second, readOnly)
 	TxnVerify   = define("txn.verify", meta.LevelInitial, 3*time.Second, 0)
 	TxnMarkers  = define("txn.markers", meta.LevelInitial, 3*time.Second, 0)

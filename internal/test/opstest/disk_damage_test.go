@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -68,6 +70,32 @@ func TestDrainRepairsFromAReplica(t *testing.T) {
 	must(t, n.Stop())
 	if output, err := s.exec(append(s.argv("")[:1], "dump", "--verify", "--data-dir", n.DataDir)); err != nil {
 		t.Errorf("after the repair: %v\n%s", err, output)
+	}
+}
+
+// The other replicas seem intact, so the first is replaced. Its refill then finds their corruption.
+func TestTrimSavesWhatOnlyAReplacedLogHas(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "ringlog.scrub.bytes.per.second=0")
+	s.fillSegments("orders", "")
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, s.Stop())
+	removeSegment(t, segmentFiles(t, "orders", s.Nodes[0].DataDir), 0, ".*")
+	for _, n := range s.Nodes[1:] {
+		corrupt(t, segmentFiles(t, "orders", n.DataDir)[1], 5_000)
+	}
+	must(t, s.Start(t.Context()))
+
+	trim := regexp.MustCompile("`ringlog (topic trim .* --to ([0-9]+) .*?)`").FindStringSubmatch(s.awaitRemedy("records-unreadable", "topic trim"))
+	s.eventually(trim[1], "NEW-START")
+	start, _ := strconv.Atoi(trim[2])
+	s.eventually("cluster status", "is healthy")
+	s.expectRecords("orders", fourSegments-start)
+	output, _ := s.exec(s.argv("salvage export orders")) // it fails because the leader's entry has a gap
+	for offset := range start {
+		if !strings.Contains(output, fmt.Sprintf(`"offset":%d,`, offset)) {
+			t.Fatalf("offset %d is not in salvage:\n%s", offset, s.run("salvage list", ""))
+		}
 	}
 }
 

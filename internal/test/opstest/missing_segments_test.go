@@ -115,10 +115,11 @@ func TestSegmentsRemovedInAKilledCluster(t *testing.T) {
 func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 	t.Parallel()
 	s := startSite(t)
-	for _, topic := range []string{"everywhere", "once", "uneven", "middle", "newest"} {
+	for _, topic := range []string{"everywhere", "once", "uneven", "middle", "newest", "crossed", "later"} {
 		s.fillSegments(topic, "")
 	}
 	s.fillSegments("compacted", "--config cleanup.policy=compact --config min.compaction.lag.ms=3600000")
+	s.run("config set topic later cleanup.policy=compact min.compaction.lag.ms=3600000", "")
 	topics, err := kadm.NewClient(s.client()).ListTopics(t.Context())
 	must(t, err)
 	must(t, s.AwaitInSync(t.Context()))
@@ -133,6 +134,16 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 		if n.ID == topics["once"].Partitions[0].Leader {
 			removeSegment(t, files("once"), 0, ".*")
 		}
+		// Only the leader lacks the second segment of one, and only the followers that of the other.
+		for topic, leaderLacks := range map[string]int{"crossed": 1, "later": 2} {
+			before, lacks := files(topic), 3-leaderLacks
+			if n.ID == topics[topic].Partitions[0].Leader {
+				lacks = leaderLacks
+			}
+			if end := removeSegment(t, before, lacks, ".*"); lacks == 1 {
+				next[topic] = end
+			}
+		}
 		uneven := files("uneven")
 		if end := removeSegment(t, uneven, 0, ".*"); n.ID == topics["uneven"].Partitions[0].Replicas[2] {
 			next["uneven"] = end
@@ -142,8 +153,8 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 	}
 	must(t, s.Start(t.Context()))
 
-	for _, topic := range []string{"everywhere", "compacted", "uneven", "middle"} {
-		if remedy := s.trimAsAdvised(topic, next[topic]); strings.Contains(remedy, "also deletes intact") != (topic == "middle") {
+	for _, topic := range []string{"everywhere", "compacted", "uneven", "middle", "crossed", "later"} {
+		if remedy := s.trimAsAdvised(topic, next[topic]); strings.Contains(remedy, "also deletes intact") != slices.Contains([]string{"middle", "crossed", "later"}, topic) {
 			t.Errorf("%s: %s", topic, remedy)
 		}
 	}
@@ -163,6 +174,14 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 		s.expectRecords(topic, fourSegments-start)
 	}
 	s.eventually("salvage list middle", "trim")
+	for _, topic := range []string{"crossed", "later"} {
+		output, _ := s.exec(s.argv("salvage export " + topic)) // it fails if the leader's entry has a gap
+		for offset := range next[topic] {
+			if !strings.Contains(output, fmt.Sprintf(`"offset":%d,`, offset)) {
+				t.Fatalf("offset %d of %s is not in salvage:\n%s", offset, topic, s.run("salvage list", ""))
+			}
+		}
+	}
 	if !slices.ContainsFunc(s.Nodes, func(n *devcluster.Node) bool { return len(segmentFiles(t, "newest", n.DataDir)) >= 3 }) {
 		s.eventually("salvage list newest", "refill")
 	}
@@ -214,6 +233,44 @@ func TestSegmentsRemovedAfterAKill(t *testing.T) {
 	s.eventually("cluster status", "is healthy")
 }
 
+// The removed segment has the marker of an aborted transaction, and the producer's next one is committed.
+func TestRemovedMarkerDecidesNoTransaction(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := startBrokerWithDisks(t)
+	s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+	producer := s.client(kgo.TransactionalID("t"))
+	for _, commit := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
+		must(t, producer.BeginTransaction())
+		s.produceLarge(producer, "orders", 160)
+		must(t, producer.EndTransaction(t.Context(), commit))
+	}
+	s.expectRecords("orders --isolation read_committed", 160)
+	files := segmentFiles(t, "orders", dirs...)
+	startWithoutSecond := func() {
+		n.Kill()
+		snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(files[0]), "*.snapshot"))
+		for _, snapshot := range snapshots {
+			must(t, os.Remove(snapshot))
+		}
+		must(t, os.Rename(files[1], n.DataDir+".removed"))
+		must(t, n.Start(t.Context()))
+	}
+	startWithoutSecond()
+	if output, _ := s.exec(append(s.argv("consume orders --isolation read_committed --until end"), "--timeout", "1s")); strings.Contains(output, "xxx") {
+		t.Error("aborted records are served")
+	}
+	s.produceLarge(s.client(), "orders", 30) // enough for a snapshot at the shutdown
+	must(t, n.Stop())
+	must(t, os.Rename(n.DataDir+".removed", files[1]))
+	must(t, n.Start(t.Context()))
+	s.expectRecords("orders --isolation read_committed", 190)
+
+	startWithoutSecond()
+	start, _ := strconv.Atoi(filepath.Base(files[2])[:20])
+	s.trimAsAdvised("orders", start)
+	s.expectRecords("orders --isolation read_committed", 351-start)
+}
+
 func TestRemovedSegmentIsReadFromTieredStorage(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := startBrokerWithDisks(t)
@@ -223,14 +280,32 @@ func TestRemovedSegmentIsReadFromTieredStorage(t *testing.T) {
 	s.fillSegments("orders", "--config remote.storage.enable=true")
 	must(t, devcluster.Await(t.Context(), "the uploads", func(ctx context.Context) error {
 		offsets, err := kadm.NewClient(s.client()).ListLatestRemoteOffsets(ctx, "orders")
-		if last, _ := offsets.Lookup("orders", 0); err == nil && last.Offset < fourSegments/2 {
+		if last, _ := offsets.Lookup("orders", 0); err == nil && last.Offset < fourSegments*2/3 {
 			return fmt.Errorf("the last remote offset is %d", last.Offset)
 		}
 		return err
 	}))
 	must(t, n.Stop())
-	removeSegment(t, segmentFiles(t, "orders", dirs...), 0, ".*")
+	removeSegment(t, segmentFiles(t, "orders", dirs...), 1, ".*")
 	must(t, n.Start(t.Context()))
 	s.eventually("cluster status", "is healthy")
 	s.expectRecords("orders", fourSegments)
+}
+
+func TestMirroredTopicIsTrimmedAndGoesOn(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	source, _, _ := newBrokerWithDisks(t, 1, false)
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	source.fillSegments("orders", "")
+	s.run("mirror create east --topics orders --interval 1s --source "+source.Brokers()[0], "")
+	s.eventually("consume orders --until end --json", fmt.Sprintf(`"offset":%d,`, fourSegments-1))
+	must(t, n.Stop())
+	start := removeSegment(t, segmentFiles(t, "orders", dirs...), 0, ".*")
+	must(t, n.Start(t.Context()))
+	s.trimAsAdvised("orders", start)
+	source.produceLarge(source.client(), "orders", 1)
+	s.eventually("consume orders --until end --json", fmt.Sprintf(`"offset":%d,`, fourSegments))
+	s.expectRecords("orders", fourSegments+1-start)
+	s.eventually("cluster status", "is healthy")
 }

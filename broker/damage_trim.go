@@ -1,0 +1,115 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/salvage"
+	"ringlog/meta"
+)
+
+// trimmedRanges asks a replica to set aside what it has of offsets that its leader cannot read and is about to trim.
+type trimmedRanges struct {
+	readableQuery
+	Ranges []engine.OffsetRange
+}
+
+// repairTrim is a deletion that gives up quarantined records, of the leader or of the replica that it makes intact.
+type repairTrim struct {
+	offset int64
+	logs   map[int32]readableLog
+}
+
+// planRepairTrim returns nil for an ordinary deletion: one that ends after the leader's last quarantined range, or in
+// no replica's.
+func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, offset int64) *repairTrim {
+	local := readable(log)
+	if offset <= local.Start || offset > local.intactFrom() {
+		return nil
+	}
+	logs := b.askReplicas([]damagedLog{{PartitionName{topic.Name, partition}, topic, log, local}})[0]
+	if !slices.ContainsFunc(slices.Collect(maps.Values(logs)), func(l readableLog) bool { return l.endsQuarantine(offset) }) {
+		return nil
+	}
+	return &repairTrim{offset, logs}
+}
+
+// deletesIntact reports whether some replica can read records below the offset.
+func (t *repairTrim) deletesIntact() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(t.logs)), func(l readableLog) bool { return l.readsBelow(t.offset) })
+}
+
+// setAsideTrimmed stores the intact records that a repairTrim deletes: the leader's own, and on each other replica those
+// that the leader cannot read. It goes on if the request is canceled, so that a repeated one finds the copies made.
+func (b *Broker) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
+	if !b.Image().Finalized(meta.FeatureSalvage) {
+		return nil
+	}
+	local := trim.logs[b.options.NodeID]
+	request := trimmedRanges{readableQuery: readableQuery{topic.ID, partition}}
+	for _, r := range local.Quarantined {
+		if r.From < trim.offset {
+			request.Ranges = append(request.Ranges, engine.OffsetRange{From: r.From, To: min(r.To, trim.offset)})
+		}
+	}
+	if len(request.Ranges) > 0 {
+		others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == b.options.NodeID })
+		_, errs := b.calls.trimmed.CallEach(b.closing, others, request)
+		for _, broker := range others {
+			if err := errs[broker]; err != nil {
+				return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
+					"start it, or reassign the partition", ErrLogOffline, broker, err)
+			}
+		}
+	}
+	return b.setAsideRanges(topic, partition, log.ID(), []engine.OffsetRange{{From: local.Start, To: trim.offset}})
+}
+
+// serveTrimmed also searches a replaced log: its refill stops at the leader's quarantined range.
+func (b *Broker) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, error) {
+	topic, err := b.TopicByID(q.Topic)
+	if err != nil {
+		return nil, err
+	}
+	p, exists := topic.Partition(q.Partition)
+	if !exists {
+		return nil, ErrUnknownPartition
+	}
+	replica, _ := p.Log(b.options.NodeID)
+	for _, id := range []meta.LogID{replica.ID, replica.Previous} {
+		if id != (meta.LogID{}) {
+			err = errors.Join(err, b.setAsideRanges(topic, q.Partition, engine.LogID(id), q.Ranges))
+		}
+	}
+	return nil, err
+}
+
+// setAsideRanges makes one entry for each range of which a local log, open or not, has records.
+func (b *Broker) setAsideRanges(topic *Topic, partition int32, id engine.LogID, ranges []engine.OffsetRange) error {
+	copies, err := b.copiesOf(&suspect{log: meta.LogID(id), moves: b.interruptedMoves})
+	if err != nil {
+		return err
+	}
+	for _, c := range copies {
+		var open *salvage.OpenLog
+		if log, ok := b.engine.Log(id); ok && log.Disk() == c.disk {
+			open = b.openForSalvage(log)
+		}
+		source, err := salvage.NewSource(c.path, open)
+		for _, r := range ranges {
+			if err == nil {
+				err = b.salvage.store.AddTrimmed(b.closing, c.disk, salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
+					Log: meta.LogID(id), From: r.From}, r.To, source)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
