@@ -61,7 +61,7 @@ type foundLog struct {
 	disk engine.DiskID
 	// replicated says that other brokers have replicas, with which this one is compared before it leads.
 	replicated bool
-	// unwitnessed says that no other directory is online, and that nothing proves this one not to be restored.
+	// unwitnessed says that nothing rules out a move that the recorded locations lack.
 	unwitnessed bool
 	// restored says that the disk is older than another directory. accepted is the operator's ringlog.accept.
 	restored, accepted bool
@@ -73,11 +73,11 @@ func (f foundLog) settle(last location, disks []engine.DiskID, missing bool) (no
 	recorded := last.sequence > 0
 	elsewhere := recorded && last.disk != f.disk
 	switch {
-	case missing && (elsewhere || last.doubted):
+	case missing && (elsewhere || last.doubted && !f.accepted):
 		return last, true
 	case elsewhere && !slices.Contains(disks, last.disk) && !f.replicated && !f.accepted:
 		return last, true
-	case missing && !f.replicated && (f.unwitnessed || f.restored && !recorded):
+	case missing && !f.replicated && !f.accepted && (f.unwitnessed || f.restored && !recorded):
 		return location{disk: f.disk, sequence: max(last.sequence, 1), doubted: true}, true
 	case recorded && !elsewhere && !last.doubted:
 		return last, false

@@ -12,7 +12,7 @@ func TestLocationsMatchTheFixture(t *testing.T) {
 	text, err := os.ReadFile("testdata/disks/b/" + locationsName)
 	mustSucceed(t, err)
 	all, moved := locations{}, engine.LogID{0xab, 1}
-	if all.merge(string(text)); len(all) != 2 || all.text() != string(text) {
+	if all.merge(string(text)); len(all) != 2 || witnessedIndex(string(text)) != 41 || all.text()+witnessLine(41) != string(text) {
 		t.Fatalf("written again:\n%s", all.text())
 	}
 	want := maps.Clone(all)
@@ -47,6 +47,7 @@ func TestWhichLogsAreWithheld(t *testing.T) {
 		"without a witness":               {foundLog{unwitnessed: true}, at(a), true, true},
 		"without a witness, replicated":   {foundLog{unwitnessed: true, replicated: true}, at(a), true, false},
 		"doubted, and a disk is missing":  {foundLog{}, doubted, true, true},
+		"doubted, and accepted":           {foundLog{unwitnessed: true, accepted: true}, doubted, true, false},
 		"doubted, and no disk is missing": {foundLog{}, doubted, false, false},
 	} {
 		c.found.disk = a

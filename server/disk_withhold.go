@@ -34,11 +34,14 @@ type locationTable struct {
 	incomplete bool
 	// withheld has the index of the disk of each log that stays offline. It does not change after startup.
 	withheld map[engine.LogID]int
+	// doubted has the indexes of the disks with a withheld log that is not known to have moved.
+	doubted map[int]bool
 	// duplicates has, for each log on several disks, the indexes of those on which it did not live last.
 	duplicates map[engine.LogID][]int
 }
 
-// AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given up.
+// AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given
+// up, or may have moved to one that is missing.
 func AcceptDiskCopies(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, labelName)); err != nil {
 		return fmt.Errorf("server: %s is not a disk of a broker with several: %w", dir, err)
@@ -65,21 +68,37 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	}
 	t, dirs, offline := &s.disks.locations, s.witnesses(), s.offlineDisks()
 	t.all, t.withheld, t.duplicates = locations{}, make(map[engine.LogID]int), make(map[engine.LogID][]int)
-	stored := make([]string, len(dirs))
+	t.doubted = make(map[int]bool)
+	stored, informed := make([]string, len(dirs)), 0
 	for i, dir := range dirs {
 		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, locationsName)) })
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("server: cannot tell where the logs last lived; repair or unmount %s: %w", dir, err)
+		switch added := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.isNew && d.path == dir }); {
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			if i == 0 {
+				return fmt.Errorf("server: cannot tell where the logs last lived; repair %s: %w", dir, err)
+			}
+			s.config.Logger.Warn("cannot read the locations of logs", "directory", dir, "error", err) // one failing disk must not stop the others
+			continue
+		case !added:
+			informed++
 		}
 		stored[i] = string(text)
-		t.all.merge(stored[i])
+	}
+	elsewhere := s.offlineLocations()
+	var witnessed uint64
+	for _, text := range slices.Concat(stored, elsewhere) {
+		t.all.merge(text)
+		witnessed = max(witnessed, witnessedIndex(text))
 	}
 	replicas := s.replicaCounts(image)
 	if len(offline) == 0 {
+		if witnessed = image.LastDiskMove(s.config.nodeID); witnessed == 0 {
+			witnessed, _ = s.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
+		}
 		maps.DeleteFunc(t.all, func(id engine.LogID, _ location) bool { return replicas[id] == 0 })
 	}
-	s.settleLocations(replicas, offline, len(dirs) == 1 && !sealed(dirs[0]))
-	text := t.all.text()
+	s.settleLocations(replicas, offline, len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, informed+len(elsewhere)))
+	text := t.all.text() + witnessLine(witnessed)
 	for i, dir := range dirs {
 		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {
 			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
@@ -130,6 +149,7 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 			now, withhold := found.settle(last, ids, len(offline) > 0)
 			if t.all[id] = now; withhold {
 				t.withheld[id] = i
+				t.doubted[i] = t.doubted[i] || now.doubted && now.disk == d.id
 				s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
 			} else if last.sequence > 0 && !slices.Contains(ids, last.disk) {
 				s.config.Logger.Warn("using an older copy of a log that last lived on a disk that was given up", "id", id, "directory", d.path)
@@ -197,11 +217,15 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 	t, source := &s.disks.locations, &s.disks.disks[from]
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	witnessed, err := s.witnessMove()
+	if err != nil && from != to { // a move that is given up is recorded on the disks in any case
+		return err
+	}
 	now := location{disk: s.disks.disks[to].id, sequence: t.all[id].sequence + 1}
 	t.all[id] = now
 	var errs []error
 	for i, dir := range s.witnesses() {
-		_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, appendLocation(dir, now.line(id)) })
+		_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, appendLocation(dir, now.line(id)+witnessLine(witnessed)) })
 		if t.incomplete = t.incomplete || i == 0 && err != nil; err != nil && dir != source.path && (i > 0 || !source.metadata) {
 			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
 		}
@@ -244,7 +268,7 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 	slices.SortFunc(all, func(a, b health.Withheld) int { return slices.Compare(a.Copies, b.Copies) })
 	for i, logs := range counts {
 		if logs > 0 {
-			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(s.offlineDisks(), ", ")})
+			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(s.offlineDisks(), ", "), Doubted: s.disks.locations.doubted[i]})
 		}
 	}
 	return all

@@ -14,11 +14,13 @@ func newDiskAccept(app *application) *cobra.Command {
 		Use:   "accept DIRECTORY",
 		Short: "Serve a restored disk's outdated copies of moved logs",
 		Long: `Run this on the broker's host if cluster status reports logs that stay offline
-because they last lived on a disk that was given up.
+because they last lived on a disk that was given up, or because a disk is missing
+and the broker cannot rule out that DIRECTORY was restored.
 
-From its next startup the broker serves the older copies in DIRECTORY. Records
-that were appended after those copies were made are lost, and their offsets are
-used again. To cancel, delete the file ringlog.accept in the directory.`,
+From its next startup the broker serves the copies in DIRECTORY. If they are
+outdated, the newer records are lost, and their offsets are used again. Logs
+that are known to be on a missing disk stay offline.
+To cancel, delete the file ringlog.accept in the directory.`,
 		Example:           "  ringlog disk accept /mnt/disk1",
 		Args:              exactly("DIRECTORY"),
 		ValidArgsFunction: completeDirectories,
@@ -27,7 +29,7 @@ used again. To cancel, delete the file ringlog.accept in the directory.`,
 				return err
 			}
 			return app.print(map[string]string{"marked": arguments[0]}, func() {
-				fmt.Fprintf(app.output, "From its next startup the broker serves the copies in %s. Newer records on a disk that was given up are lost.\n", arguments[0])
+				fmt.Fprintf(app.output, "From its next startup the broker serves the copies in %s. If they are outdated, the newer records are lost.\n", arguments[0])
 			})
 		}),
 	}

@@ -29,6 +29,8 @@ type Withheld struct {
 	Logs int    `json:"logs"`
 	// Missing names the offline disks. It is empty if the logs last lived on a disk that was given up.
 	Missing string `json:"missing,omitempty"`
+	// Doubted says that some of the logs are not known to have moved: the broker only cannot rule it out.
+	Doubted bool `json:"doubted,omitempty"`
 	// Copies is set instead of Path for one log that is on several disks. It has the directories other than the one that
 	// was last in use, or all if that is not recorded.
 	Copies []string `json:"copies,omitempty"`
@@ -53,6 +55,9 @@ func withheldLogs(b *Broker) (found []finding) {
 			"run `ringlog disk accept %s` on the broker's host and restart.", w.Path)
 		if w.Missing != "" {
 			remedy = fmt.Sprintf("Mount %s and restart the broker. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing)
+			if w.Doubted {
+				remedy += fmt.Sprintf(" If %[1]s was not restored from a backup or snapshot, run `ringlog disk accept %[1]s` and restart to serve its logs meanwhile.", w.Path)
+			}
 		}
 		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy})
 	}

@@ -1,0 +1,98 @@
+package opstest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// unmount leaves an empty directory in the place of a disk, and returns a function that puts it back.
+func unmount(t testing.TB, dir string) (mount func()) {
+	t.Helper()
+	must(t, errors.Join(os.Rename(dir, dir+".unmounted"), os.Mkdir(dir, 0o700)))
+	return func() { must(t, errors.Join(os.Remove(dir), os.Rename(dir+".unmounted", dir))) }
+}
+
+// forgetMount does to a metadata directory what a reboot does.
+func forgetMount(t testing.TB, dir string) {
+	t.Helper()
+	must(t, os.RemoveAll(filepath.Join(dir, "ringlog.seal")))
+}
+
+func TestQuorumTellsAFailedDiskFromARestoredOne(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "ringlog.disk.free.min.bytes=0")
+	n := s.Nodes[0]
+	dirs := []string{n.DataDir, n.DataDir + "b", n.DataDir + "c"}
+	setDisks(n, dirs[:2]...)
+	must(t, s.Start(t.Context()))
+	move := func(to string) { s.run(fmt.Sprintf("disk move orders --to %s --broker %d", to, n.ID), "") }
+	s.createOn("orders", n.ID)
+	move(dirs[0])
+	s.fill("orders", 10, 1)
+
+	n.Kill()
+	mount := unmount(t, dirs[1])
+	forgetMount(t, dirs[0])
+	must(t, n.Start(t.Context()))
+	s.expectRecords("orders", 10)
+
+	// Both online disks are restored, so they agree with each other.
+	must(t, n.Stop())
+	mount()
+	setDisks(n, dirs...)
+	must(t, n.Start(t.Context()))
+	n.Pause()
+	for _, dir := range dirs[:2] {
+		must(t, os.CopyFS(dir+".snapshot", os.DirFS(dir)))
+	}
+	n.Resume()
+	move(dirs[2])
+	s.fill("orders", 10, 1)
+	n.Kill()
+	for _, dir := range dirs[:2] {
+		must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".snapshot", dir)))
+	}
+	unmount(t, dirs[2])
+	must(t, n.Start(t.Context()))
+	if output, err := s.exec(append(s.argv("consume orders --until end"), "--timeout", "300ms")); err == nil {
+		t.Fatalf("the outdated copy is served:\n%q", output)
+	}
+	s.awaitRemedy("logs-withheld", "Mount "+dirs[2])
+}
+
+func TestStandaloneBrokerServesWithoutItsSecondDisk(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 2, false)
+	s.run("topic create orders -p 1", "")
+	s.run("disk move orders --to "+dirs[0], "")
+	s.fill("orders", 10, 1)
+
+	// One record cannot be read.
+	must(t, n.Stop())
+	locations := filepath.Join(dirs[1], "ringlog.locations")
+	must(t, errors.Join(os.Rename(locations, locations+"~"), os.Mkdir(locations, 0o700)))
+	must(t, n.Start(t.Context()))
+	must(t, errors.Join(os.Remove(locations), os.Rename(locations+"~", locations)))
+
+	// The disk is offline, but its record of moves can be read.
+	must(t, n.Stop())
+	forgetMount(t, dirs[0])
+	must(t, os.RemoveAll(filepath.Join(dirs[1], "logs")))
+	must(t, n.Start(t.Context()))
+	s.expectRecords("orders", 10)
+
+	must(t, n.Stop())
+	forgetMount(t, dirs[0])
+	unmount(t, dirs[1])
+	setDisks(n, dirs[0], dirs[1], dirs[0]+"c") // a new disk vouches for nothing
+	must(t, n.Start(t.Context()))
+	s.awaitRemedy("logs-withheld", "`ringlog disk accept "+dirs[0]+"`")
+	_, err := s.exec(append(s.argv("")[:1], "disk", "accept", dirs[0]))
+	must(t, err)
+	must(t, n.Stop())
+	must(t, n.Start(t.Context()))
+	s.expectRecords("orders", 10)
+}

@@ -1,0 +1,86 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ringlog/meta"
+)
+
+// A directory that was restored has lost its own record of later moves, so another party must vouch for it: a second
+// directory, the kernel (see sealed), or the metadata quorum.
+
+// witnessTimeout bounds the wait for the quorum to record a move.
+const witnessTimeout = 10 * time.Second
+
+// witnessLine says that a ringlog.locations has every move that the quorum has recorded up to index.
+func witnessLine(index uint64) string {
+	if index == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\nwitnessed %d", index)
+}
+
+// witnessedIndex returns the highest index of any witnessLine in text, or 0.
+func witnessedIndex(text string) (highest uint64) {
+	for line := range strings.Lines(text) {
+		var index uint64
+		if _, err := fmt.Sscanf(line, "witnessed %d", &index); err == nil {
+			highest = max(highest, index)
+		}
+	}
+	return highest
+}
+
+// witnessMove has the quorum record a move, and returns the index of that. It is 0 if no quorum records moves.
+func (s *Server) witnessMove() (uint64, error) {
+	if image := s.controller.Image(); !image.Clustered() || !image.Finalized(meta.FeatureWitnessedMoves) {
+		return 0, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), witnessTimeout)
+	defer cancel()
+	result, err := s.controller.Propose(ctx, meta.WitnessDiskMove{Broker: s.config.nodeID})
+	if err != nil {
+		return 0, fmt.Errorf("server: recording the move in the metadata: %w", err)
+	}
+	return result.(meta.Applied).Index, nil
+}
+
+// mayHaveMissedMoves reports whether the recorded locations may be older than a move to a disk that is missing.
+// directories counts those that they were read from.
+func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, directories int) bool {
+	last := image.LastDiskMove(s.config.nodeID)
+	otherVoter := func(m meta.Member) bool { return m.Voter && m.ID != s.config.nodeID } // a sole voter is restored with its disk
+	switch {
+	case witnessed < last:
+		return true
+	case last > 0 && slices.ContainsFunc(image.Members(), otherVoter):
+		return false
+	}
+	return directories <= 1 && !sealed(s.config.DataDir)
+}
+
+// offlineLocations returns the ringlog.locations of the offline disks that can still be read, such as one that is read-only.
+func (s *Server) offlineLocations() (texts []string) {
+	for i, status := range s.engine.Disks() {
+		if status.Err == nil {
+			continue
+		}
+		d := s.disks.disks[i]
+		text, err := within(time.Second, func() ([]byte, error) {
+			if p, err := probeDirectory(d.path); err != nil || p.label == nil || p.label.id != d.id {
+				return nil, os.ErrNotExist
+			}
+			return os.ReadFile(filepath.Join(d.path, locationsName))
+		})
+		if err == nil {
+			texts = append(texts, string(text))
+		}
+	}
+	return texts
+}
