@@ -266,7 +266,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage
 		}
 		start := f.broker.LogStart(to.Topic, to.Partition, from.Frontiers.Start)
-		if f.beyondReplica(from) {
+		if f.beyondReplica(to, from) {
 			err = ErrNotLeader
 		}
 		if errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset > from.Frontiers.HighWatermark && from.Offset <= from.Frontiers.Next {

@@ -51,13 +51,13 @@ func (f *Fetch) source(part *FetchPart) (*engine.Log, error) {
 
 // beyondReplica reports whether an offset above the local log end may exist on another broker. The consumer must then
 // find the leader instead of resetting its position.
-func (f *Fetch) beyondReplica(part *engine.ReadPart) bool {
+func (f *Fetch) beyondReplica(asked *FetchPart, part *engine.ReadPart) bool {
 	cluster := f.broker.options.Cluster
 	if cluster == nil || !errors.Is(part.Err, engine.ErrOffsetOutOfRange) || part.Offset < part.Frontiers.Start {
 		return false
 	}
 	role := part.Log.State().Role.Kind
-	return role == engine.RoleFollower || role == engine.RoleLeader && !cluster.LeaseValid()
+	return role == engine.RoleFollower || role == engine.RoleLeader && (!cluster.LeaseValid() || asked.Topic.Partitions[asked.Partition].Provisional())
 }
 
 func (f *Fetch) countRack() {

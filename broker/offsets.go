@@ -315,6 +315,11 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 			return epoch, state.Next, nil
 		}
 		found, end := state.Epochs.End(epoch, state.Next)
+		if p := &topic.Partitions[partition]; p.Provisional() {
+			if _, electedAt := state.Epochs.End(p.UncommittedEpoch-1, state.Next); end >= electedAt {
+				return -1, -1, ErrNotLeader // an absent replica may have more of this epoch
+			}
+		}
 		return found, end, nil
 	}
 	if epoch == led {

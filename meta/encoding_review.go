@@ -10,10 +10,18 @@ func (e *encoder) review(r Review) {
 	e.boolean(r.Accepted)
 	e.boolean(r.SetAside)
 	e.signed(r.From)
+	e.boolean(r.Uncommitted)
+	e.signed(int64(r.Winner.Broker))
+	e.signed(r.Winner.End)
+	e.signed(int64(r.Winner.LastEpoch))
+	e.signed(int64(r.Winner.KnownEpoch))
 }
 
 func (d *decoder) review() Review {
-	return Review{Broker: d.int32(), Since: d.int32(), Accepted: d.boolean(), SetAside: d.boolean(), From: d.signed()}
+	return Review{
+		Broker: d.int32(), Since: d.int32(), Accepted: d.boolean(), SetAside: d.boolean(), From: d.signed(), Uncommitted: d.boolean(),
+		Winner: Winner{Broker: d.int32(), End: d.signed(), LastEpoch: d.int32(), KnownEpoch: d.int32()},
+	}
 }
 
 func (e *encoder) deletion(v Deletion) {

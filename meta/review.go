@@ -17,6 +17,20 @@ type Review struct {
 	// SetAside orders the replica to move its records at and above From to salvage. It is then compared again.
 	SetAside bool  `json:",omitempty"`
 	From     int64 `json:",omitempty"`
+	// Uncommitted says that two in-sync replicas never had the records that are to be set aside.
+	Uncommitted bool `json:",omitempty"`
+	// Winner is zero unless the replica missed a compared election.
+	Winner Winner `json:",omitzero"`
+}
+
+// Winner describes the log that won an election, as it was then. Retention later removes its epochs, and a restart
+// its KnownEpoch.
+type Winner struct {
+	Broker    int32
+	End       int64
+	LastEpoch int32 // -1 if it had no batch
+	// KnownEpoch is at least the last leader epoch in which it may have helped to commit.
+	KnownEpoch int32
 }
 
 // Deletion is a start offset that a comparison found on other replicas than the leader. It covers only the batches
@@ -32,6 +46,12 @@ func (p *Partition) Review(broker int32) (Review, bool) {
 		return p.Reviews[at], true
 	}
 	return Review{Broker: broker}, false
+}
+
+// Provisional reports whether the leader has committed nothing since its election, and an eligible replica that was
+// absent then may still replace it with a longer log.
+func (p *Partition) Provisional() bool {
+	return p.UncommittedEpoch > 0 && slices.ContainsFunc(p.Reviews, func(r Review) bool { return slices.Contains(p.ELR, r.Broker) })
 }
 
 // MayLackRecordsOf reports whether the leader may lack committed records of a log whose last batch has that epoch.

@@ -13,7 +13,7 @@ import (
 func (r *restarted) reviewed() ApplyReviews {
 	v := r.verdict(VerdictElect, 1)
 	v.LeaderEpoch, v.Deleted = 100, Deletion{Offset: 2, Epoch: 1}
-	v.Reviews = []Review{{Broker: 2, Since: 100, SetAside: true, From: 4}, {Broker: 3, Since: 100}}
+	v.Reviews = []Review{{Broker: 2, Since: 100, SetAside: true, From: 4, Uncommitted: true}, {Broker: 3, Since: 100, Winner: Winner{1, 5, 2, 3}}}
 	command := ApplyReviews{[]Verdict{v}}
 	if err := r.try(command); err != nil {
 		r.Fatal(err)
@@ -28,7 +28,7 @@ func TestReviewsAfterAnElection(t *testing.T) {
 	}
 	r.reviewed()
 	p := r.partition(0)
-	if p.UncommittedEpoch != 100 || !slices.Equal(p.ELR, []int32{3}) || !p.MayLackRecordsOf(99) || p.MayLackRecordsOf(100) || p.AcceptedLossOf(99) {
+	if p.UncommittedEpoch != 100 || !p.Provisional() || !slices.Equal(p.ELR, []int32{3}) || !p.MayLackRecordsOf(99) || p.MayLackRecordsOf(100) || p.AcceptedLossOf(99) {
 		t.Errorf("%+v", *p)
 	}
 	lost, _ := p.Log(2)

@@ -72,7 +72,42 @@ func (c comparison) commonEnd(a, b *LogSummary) int64 {
 	if reviewA.Since == reviewB.Since { // they missed the same epochs, so they have the same history
 		return commonEnd(a, b)
 	}
-	return min(commonEnd(a, b), c.foreignFrom(a), c.foreignFrom(b))
+	return min(commonEnd(a, b), c.foreignFrom(a), c.foreignFrom(b), inherited(a, reviewA, b), inherited(b, reviewB, a))
+}
+
+// inherited bounds what other can have of the records of s, once it has deleted all that it had at the election that
+// s missed. Its epochs then no longer show where the logs diverge.
+func inherited(s *LogSummary, review meta.Review, other *LogSummary) int64 {
+	switch winner := review.Winner; {
+	case winner == (meta.Winner{}) || len(other.Epochs) > 0 && other.Epochs[0].Epoch < review.Since:
+		return s.End
+	case winner.LastEpoch < 0:
+		return winner.End
+	default:
+		return min(winner.End, s.startOf(winner.LastEpoch+1))
+	}
+}
+
+// knownEpoch returns the last epoch in which other may have helped to commit records that s lacks. A restart raises
+// other.KnownEpoch, but nothing was committed if it has only led alone since s missed its election.
+func (c comparison) knownEpoch(other, s *LogSummary) int32 {
+	review, _ := c.p.Review(s.Broker)
+	if winner := review.Winner; winner != (meta.Winner{}) && winner.Broker == other.Broker && 0 < c.p.UncommittedEpoch && c.p.UncommittedEpoch <= review.Since {
+		return min(other.KnownEpoch, winner.KnownEpoch)
+	}
+	return other.KnownEpoch
+}
+
+// uncommitted reports whether the records of s from offset on never reached two replicas that a commit had to wait
+// for. One is not enough, because it may have been restored.
+func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
+	witnesses := 0
+	for _, broker := range s.Peers {
+		if peer := c.log(broker); peer != nil && c.commonEnd(s, peer) <= offset || peer == nil && slices.Contains(c.p.ISR, broker) {
+			witnesses++
+		}
+	}
+	return witnesses >= witnessesMin && s.HighWatermark <= offset && !c.foreign(s) && (!c.reviewing() || c.disputedFrom(s) == s.End)
 }
 
 // contested reports whether a replica that missed an election is back and may still win.
@@ -122,7 +157,7 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 		return s.End > other.End
 	}
 	// The logs diverge. A higher last epoch is not enough: a still later leader may have committed the records of other.
-	return s.Epochs.Last() > other.Epochs.Last() && s.Epochs.Last() >= other.KnownEpoch
+	return s.Epochs.Last() > other.Epochs.Last() && s.Epochs.Last() >= c.knownEpoch(other, s)
 }
 
 // moreReadable reports whether s has the same records as other, and can read more of them.

@@ -28,6 +28,7 @@ type feed struct {
 	next        int64 // the next offset to send
 	told        positions
 	queued      bool // in a lane's ready list, or being read
+	comparing   bool // nothing is sent before the follower's last record has been compared
 	failing     bool
 	resumeAt    time.Duration
 }
@@ -41,7 +42,7 @@ func (l *Link) receiveFromFollower(f *Frame) {
 	for i := range f.entries {
 		e := &f.entries[i]
 		switch feed := l.feeds[e.cursor]; {
-		case feed == nil && e.kind == kindOpen:
+		case feed == nil && e.kind.opens():
 			l.open(e)
 		case feed == nil:
 		case (e.kind == kindProgress || e.kind == kindUnwritable) && e.end <= feed.next:
@@ -84,9 +85,17 @@ func (l *Link) open(e *entry) {
 		leader: p.leader, remote: r, link: l, cursor: e.cursor, brokerEpoch: e.brokerEpoch, next: e.end,
 		crossRack: n.crossRack(l.Broker),
 	}
-	l.feeds[e.cursor] = r.feed
-	l.queue(r.feed.update())
-	p.touch()
+	if l.feeds[e.cursor] = r.feed; e.kind == kindOpenCompared {
+		r.feed.compare(e.last)
+		return
+	}
+	r.feed.start()
+}
+
+// start tells the follower that its cursor is accepted.
+func (f *feed) start() {
+	f.link.queue(f.update())
+	f.leader.p.touch()
 }
 
 // admit returns the replica that an open request is from, or nil if its view of the partition is not the leader's.
@@ -137,6 +146,8 @@ func (f *feed) offset() int64 { return max(f.next, f.leader.p.state.Start) }
 func (f *feed) step() {
 	p := f.leader.p
 	switch {
+	case f.comparing:
+		return
 	case f.queued || f.offset() >= p.state.Next || f.remote.unwritable && !f.remote.inISR:
 	case p.node.now < f.resumeAt:
 		p.later()

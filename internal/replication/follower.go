@@ -22,6 +22,7 @@ type follower struct {
 	p        *partition
 	cursor   uint64
 	link     *Link // nil until the open request is sent
+	reading  bool  // the open request waits for the fingerprint
 	accepted bool  // the leader has confirmed that this log is a prefix of its own
 	next     int64 // the end of what was submitted to the engine
 	leader   positions
@@ -52,7 +53,7 @@ func (p *partition) follow() {
 	p.setRole(engine.Role{Kind: engine.RoleFollower, Cursor: f.cursor, Limit: f.leader.highWatermark, Cleaned: f.leader.cleaned})
 	switch {
 	case f.link == nil && p.state.Role.Cursor == f.cursor:
-		f.open()
+		f.openCompared()
 	case f.accepted && p.replica.Made:
 		f.report()
 		f.adoptStart()
@@ -80,12 +81,15 @@ func (p *partition) retry() {
 	p.touch()
 }
 
-func (f *follower) open() {
-	p := f.p
+func (f *follower) open(last fingerprint) {
+	p, kind := f.p, kindOpen
+	if last != (fingerprint{}) {
+		kind = kindOpenCompared
+	}
 	f.link, f.next = p.node.linkTo(p.meta.Leader), p.state.Next
 	f.link.followers[f.cursor] = f
 	f.link.queue(entry{
-		kind: kindOpen, cursor: f.cursor, epoch: p.state.Epochs.Last(), positions: positions{end: f.next},
+		kind: kind, cursor: f.cursor, epoch: p.state.Epochs.Last(), last: last, positions: positions{end: f.next},
 		identity: identity{key: p.key, log: p.replica.ID, leaderEpoch: p.meta.LeaderEpoch, brokerEpoch: p.node.options.BrokerEpoch},
 	})
 }
@@ -168,6 +172,8 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 		case e.kind == kindDiverged:
 			_, end := f.p.state.Epochs.End(e.epoch, f.next)
 			f.p.truncate(min(end, e.end))
+		case e.kind == kindDiffers:
+			f.p.disputeLastEpoch()
 		default:
 			f.p.retry()
 		}
@@ -183,7 +189,7 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 // update takes the leader's positions and adds its batches to group.
 func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 	p := f.p
-	f.accepted, f.leader, p.knownEpoch = true, e.positions, p.meta.LeaderEpoch
+	f.accepted, f.leader, p.knownEpoch, p.activeUnder = true, e.positions, p.meta.LeaderEpoch, p.meta
 	p.touch()
 	for batch := range batches(data) {
 		switch base := batch.BaseOffset(); {

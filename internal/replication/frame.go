@@ -21,6 +21,9 @@ const (
 	kindClose                           // either end: the cursor is void
 	kindDiverged                        // leader: epoch ends at end; the cursor is void
 	kindUpdate                          // leader: its positions, and bytes of batches
+	// The next kinds need meta.FeatureReviewedReplicas.
+	kindOpenCompared // follower: as kindOpen, with the fingerprint of its last record
+	kindDiffers      // leader: it has another record there; the cursor is void
 )
 
 // positions are offsets of the sender's log.
@@ -34,6 +37,8 @@ type identity struct {
 	brokerEpoch int64
 }
 
+func (k entryKind) opens() bool { return k == kindOpen || k == kindOpenCompared }
+
 // entry is a message about one cursor.
 type entry struct {
 	kind   entryKind
@@ -41,6 +46,7 @@ type entry struct {
 	epoch  int32
 	bytes  int64
 	age    time.Duration
+	last   fingerprint // of kindOpenCompared
 	positions
 	identity
 }

@@ -109,6 +109,8 @@ type Node struct {
 	reporting      bool // a ReportLogs command is in flight
 	disputes       []meta.DisputeReport
 	disputing      bool // a ReportDisputes command is in flight
+	batchReads     []batchRead
+	batchesReading int
 	leaving        bool // the broker is shutting down
 	metrics        Metrics
 
@@ -184,6 +186,7 @@ func (n *Node) Step(now time.Duration) {
 	for _, l := range n.links {
 		l.flush()
 	}
+	n.startBatchReads()
 	n.proposeISRs()
 	n.reportLogs()
 	n.reportDisputes()

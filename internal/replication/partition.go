@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"ringlog/engine"
@@ -36,6 +37,8 @@ type partition struct {
 	// knownEpoch is at least the last leader epoch in which this log followed, or led and could commit.
 	knownEpoch int32
 	ledEpoch   int32 // the last one in which this process led, or 0
+	// activeUnder is the partition as it was when this log could last receive records, or nil if that is unknown.
+	activeUnder *meta.Partition
 
 	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies
 	advancing  bool // the start offset is being raised
@@ -65,7 +68,8 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	if p == nil || p.log != log || p.replica.ID != replica.ID {
 		p.remove()
-		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}, knownEpoch: n.storedEpoch(topic.ID, m)}
+		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
+		p.recall(n.options.Stored)
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {
 			log.Watch(func() { n.post(p) })
@@ -78,6 +82,9 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		p.noteISR(m)
 	}
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
+	if slices.Contains(m.ISR, n.options.NodeID) {
+		p.activeUnder = m
+	}
 	p.remoteEnd = n.image.RemoteEnd(topic.Topic, m.ID)
 	if p.leader != nil {
 		p.leader.reconcile()

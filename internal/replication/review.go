@@ -18,8 +18,10 @@ func (p *partition) awaitReview(review meta.Review) {
 		reason := salvage.ReasonDivergence
 		if review.Accepted {
 			reason = salvage.ReasonUncleanElection
+		} else if review.Uncommitted {
+			reason = salvage.ReasonUncommitted
 		}
-		p.setAsideAndRewind(review.From, reason, review.Accepted, func(error) { p.dispute(review.From, p.state.Next) })
+		p.setAsideAndRewind(review.From, reason, review.Accepted || review.Uncommitted, func(error) { p.dispute(review.From, p.state.Next) })
 	}
 }
 

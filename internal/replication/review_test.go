@@ -31,7 +31,7 @@ func (r *rig) setAside(h *host) SetAside {
 			h.engine.Read(&engine.Read{Parts: []engine.ReadPart{part}, BytesMax: 1 << 20, Done: func(read *engine.Read) {
 				defer read.Release()
 				for batch := range batches(slices.Concat(read.Parts[0].Batches...)) {
-					h.noteSalvaged(batch, request.Accepted)
+					h.noteSalvaged(batch, request)
 					offset = batch.LastOffset() + 1
 				}
 				copyFrom(offset, read.Parts[0].Err)
@@ -41,13 +41,16 @@ func (r *rig) setAside(h *host) SetAside {
 	}
 }
 
-func (h *host) noteSalvaged(batch record.Batch, accepted bool) {
+func (h *host) noteSalvaged(batch record.Batch, request salvage.Request) {
 	var reader record.Reader
 	defer reader.Close()
 	for reader.Reset(batch); reader.Next(); {
 		text := fmt.Sprintf("%s=%s", reader.Record().Key, reader.Record().Value)
-		if accepted {
+		if request.Accepted {
 			text += " accepted"
+		}
+		if request.Reason == salvage.ReasonUncommitted {
+			text += " as uncommitted"
 		}
 		h.salvaged = append(h.salvaged, text)
 	}

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"slices"
 
 	"ringlog/engine"
 	"ringlog/meta"
@@ -29,6 +30,11 @@ type LogSummary struct {
 	Led int32 `json:",omitempty"`
 	// Unreadable counts the quarantined offsets.
 	Unreadable int64 `json:",omitempty"`
+	// Peers were in the ISR when this log could last receive records, and still have the same logs.
+	Peers []int32 `json:",omitempty"`
+	// Insists says that the replica disputes its suffix if a request for a comparison gets no response. Older
+	// releases would wait for ever.
+	Insists bool `json:",omitempty"`
 }
 
 // Survey summarizes the local logs. It omits those that are not yet at the requested epoch or, in a leaderless
@@ -47,7 +53,7 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			}
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
 			summary.KnownEpoch, summary.Led, summary.Unreadable = p.knownEpoch, p.ledEpoch, s.Unreadable
-			if p.meta.UncommittedEpoch == 0 {
+			if summary.Peers, summary.Insists = p.peers(), true; p.meta.UncommittedEpoch == 0 {
 				summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
 			}
 		}
@@ -56,15 +62,32 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 	return summaries
 }
 
-// storedEpoch returns the leader epoch that this broker's disk knew at startup. A broker stores an epoch before it acts
+// recall takes what this broker's disk knew at startup; stored may be nil. A broker stores an epoch before it acts
 // on it, and a restored disk brings back both the log and that knowledge.
-func (n *Node) storedEpoch(id meta.TopicID, current *meta.Partition) int32 {
-	if n.options.Stored != nil {
-		if topic, ok := n.options.Stored.TopicByID(id); ok && int(current.ID) < len(topic.Partitions) {
-			return topic.Partitions[current.ID].LeaderEpoch
+func (p *partition) recall(stored *meta.Image) {
+	if stored == nil {
+		return
+	}
+	if topic, ok := stored.TopicByID(p.key.topic); ok && int(p.key.id) < len(topic.Partitions) {
+		m := &topic.Partitions[p.key.id]
+		if p.knownEpoch = m.LeaderEpoch; slices.Contains(m.ISR, p.node.options.NodeID) {
+			p.activeUnder = m
 		}
 	}
-	return current.LeaderEpoch
+}
+
+// peers returns LogSummary.Peers.
+func (p *partition) peers() (brokers []int32) {
+	if p.activeUnder == nil {
+		return nil
+	}
+	for _, broker := range p.activeUnder.ISR {
+		then, _ := p.activeUnder.Log(broker)
+		if now, _ := p.meta.Log(broker); now.ID == then.ID && broker != p.node.options.NodeID {
+			brokers = append(brokers, broker)
+		}
+	}
+	return brokers
 }
 
 // compareEnds orders logs by last epoch and end offset.

@@ -104,11 +104,19 @@ func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 // reviewAfterElection returns the review of a replica that was absent, or has records that the winner lacks.
 func (c comparison) reviewAfterElection(broker int32, winner *LogSummary) meta.Review {
 	review, found := c.p.Review(broker)
-	if review.SetAside, review.From = false, 0; !found {
+	if !found || c.missed(winner.Broker) || winner.End < review.Winner.End {
+		shared := winner
+		if review.Since > 0 && !c.foreign(winner) {
+			shared = winner.below(winner.startOf(review.Since))
+		}
+		review.Winner = meta.Winner{Broker: winner.Broker, End: shared.End, LastEpoch: shared.Epochs.Last(), KnownEpoch: winner.KnownEpoch}
+	}
+	if review.SetAside, review.From, review.Uncommitted = false, 0, false; !found {
 		review.Since = sinceElection
 	}
 	if s := c.log(broker); s != nil {
 		review.SetAside, review.From = true, c.commonEnd(s, winner)
+		review.Uncommitted = c.uncommitted(s, review.From)
 	}
 	// A foreign winner exchanges the histories: what the others received since it left is now the lost one.
 	switch left, _ := c.p.Review(winner.Broker); {
@@ -142,8 +150,10 @@ func (c comparison) judgeReviews(waited patience) (v meta.Verdict, decided bool)
 			return verdictFor(meta.VerdictWithdraw, s), true
 		case c.disposable(s, leader) && c.disputedFrom(s) == s.End:
 			continue
+		case waited != overdue && c.awaitsTieBreak(s, leader):
 		default:
 			review.SetAside, review.From = true, min(c.commonEnd(s, leader), c.disputedFrom(s))
+			review.Uncommitted = c.uncommitted(s, review.From)
 		}
 		v.Reviews = append(v.Reviews, review)
 	}
@@ -153,6 +163,13 @@ func (c comparison) judgeReviews(waited patience) (v meta.Verdict, decided bool)
 	}
 	v.Deleted = c.deletion(leader)
 	return v, !slices.Equal(v.Reviews, c.p.Reviews)
+}
+
+// awaitsTieBreak reports whether s has a higher epoch than the leader, and an absent eligible replica could tell which
+// of the two holds the committed records.
+func (c comparison) awaitsTieBreak(s, leader *LogSummary) bool {
+	return c.p.UncommittedEpoch > 0 && !c.givenUp(s) && c.weighed(s).Epochs.Last() > c.weighed(leader).Epochs.Last() &&
+		slices.ContainsFunc(c.p.ELR, func(broker int32) bool { return c.missed(broker) && c.response(broker) == nil })
 }
 
 // disputedFrom returns the first committed offset that s has refused to truncate and still holds, or s.End.
@@ -166,7 +183,7 @@ func (c comparison) disputedFrom(s *LogSummary) int64 {
 }
 
 // judgeDisputes stands in for judgeReviews while nothing can be set aside. A dispute over records that may have been
-// committed then stays, for the operator.
+// committed then stays, for the operator. An older release cannot report one, so it is dismissed as by its own elector.
 func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
 	leader := c.log(c.p.Leader)
 	for _, d := range c.p.Disputes {
@@ -174,7 +191,7 @@ func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
 		case s == nil || leader == nil:
 		case c.challenges(s, leader):
 			return verdictFor(meta.VerdictWithdraw, s), true
-		case (!d.Committed() || c.missed(d.Broker)) && (c.disposable(s, leader) || c.givenUp(s)):
+		case (!d.Committed() || c.missed(d.Broker)) && (c.disposable(s, leader) || c.givenUp(s) || !s.Insists || c.uncommitted(s, c.commonEnd(s, leader))):
 			v, decided = verdictFor(meta.VerdictDismiss, s), true
 		}
 	}

@@ -101,7 +101,7 @@ func (p *partition) satisfies(w *Wait) bool {
 			return false
 		}
 	}
-	return w.Ticket == 0 || l.confirmed(w.Ticket) && p.state.HighWatermark >= l.epochStart
+	return w.Ticket == 0 || l.confirmed(w.Ticket) && p.state.HighWatermark >= l.epochStart && !p.meta.Provisional()
 }
 
 // confirmed reports whether no other leader can have committed anything before ticket was issued: either every possible

@@ -56,9 +56,12 @@ func (f *Frame) WriteTo(w io.Writer) (int64, error) {
 	for i := range f.entries {
 		e := &f.entries[i]
 		b = appendNumbers(b, int64(e.kind), int64(e.cursor), int64(e.epoch)+1, e.bytes, e.age.Milliseconds(), e.start, e.end, e.highWatermark, e.cleaned)
-		if e.kind == kindOpen {
+		if e.kind.opens() {
 			b = append(append(b, e.key.topic[:]...), e.log[:]...)
 			b = appendNumbers(b, int64(e.key.id), int64(e.leaderEpoch), e.brokerEpoch)
+		}
+		if e.kind == kindOpenCompared {
+			b = appendNumbers(b, e.last.batch, e.last.record)
 		}
 	}
 	var prefixes uint32
@@ -141,11 +144,14 @@ func (f *Frame) decodeBody() error {
 			bytes: d.number(31), age: time.Duration(d.number(43)) * time.Millisecond,
 			positions: positions{d.number(63), d.number(63), d.number(63), d.number(63)},
 		}
-		if e.kind == kindOpen {
+		if e.kind.opens() {
 			e.key.topic, e.log = d.id(), d.id()
 			e.key.id, e.leaderEpoch, e.brokerEpoch = int32(d.number(31)), int32(d.number(31)), d.number(63)
 		}
-		d.failed = d.failed || e.kind < kindOpen || e.kind > kindUpdate
+		if e.kind == kindOpenCompared {
+			e.last = fingerprint{d.number(33), d.number(33)}
+		}
+		d.failed = d.failed || e.kind < kindOpen || e.kind > kindDiffers
 		f.entries, f.payloadBytes = append(f.entries, e), f.payloadBytes+e.bytes
 	}
 	if d.failed || len(d.rest) > 0 || f.lane >= laneCount || f.payloadBytes > 1<<payloadBitsMax {

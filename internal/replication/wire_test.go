@@ -11,6 +11,8 @@ func sampleFrame() (*Frame, []byte) {
 	batch := plain("a", "1")
 	f := &Frame{lane: laneCatchUp, ticket: 9, grants: [laneCount]int64{1, 2, 3}, payload: [][]byte{batch}, entries: []entry{
 		{kind: kindOpen, cursor: 1, epoch: -1, identity: identity{partitionKey{[16]byte{1}, 2}, [16]byte{3}, 4, 5}},
+		{kind: kindOpenCompared, cursor: 3, last: fingerprint{1 << 32, 7}},
+		{kind: kindDiffers, cursor: 3},
 		{kind: kindUpdate, cursor: 2, bytes: int64(len(batch)), age: time.Hour, positions: positions{1, 4, 3, 2}},
 	}}
 	var encoded bytes.Buffer

@@ -1,0 +1,206 @@
+package replication
+
+import (
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// storeImage puts the current metadata on the disks of brokers.
+func (r restoreRig) storeImage(ids ...int32) {
+	for _, id := range ids {
+		r.hosts[id].stored = r.image
+	}
+}
+
+// commitOverATail cuts the power of all brokers while the leader has a write in flight. The others return and commit.
+func (r restoreRig) commitOverATail() {
+	r.produce(plain("a", "1"))
+	r.appendUncommitted()
+	r.storeImage(1, 2, 3)
+	r.cut(1, 2, 3)
+	r.startUntil(twoInSync, 2, 3)
+	r.produce(plain("c", "3"))
+}
+
+func TestLateTailThatTwoPeersLackRaisesNoAlarm(t *testing.T) {
+	for level, want := range map[meta.FeatureLevel][]string{meta.LevelRecovery: nil, meta.LevelMax: {"1: never=acknowledged accepted as uncommitted"}} {
+		r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
+		r.commitOverATail()
+		r.startUntil(allInSync, 1)
+		r.expect("a=1", "c=3")
+		r.expectSalvage(want...)
+	}
+}
+
+// Broker 2 was down or has a new log, so only the restored broker 3 says that b was not committed.
+func TestLaggingOrRefilledReplicaIsNoWitness(t *testing.T) {
+	for _, refilled := range []bool{false, true} {
+		r := newReviewRig(t, "2")
+		r.produce(plain("a", "1"))
+		r.converge()
+		snapshot2, snapshot3 := r.hosts[2].disk.Crash(1), r.hosts[3].disk.Crash(1)
+		if !refilled {
+			r.cut(2)
+		}
+		r.produce(plain("b", "2"))
+		r.storeImage(1)
+		if refilled {
+			r.cut(2)
+			r.start(2)
+			log, _ := r.partition().Log(2)
+			r.commit(meta.ReportLogs{Broker: 2, BrokerEpoch: r.epochOf(2), Logs: []meta.LogReport{{Topic: r.topic().ID, LogID: log.ID, State: meta.LogLost}}})
+			r.cut(2)
+		}
+		r.cut(1, 3)
+		r.hosts[2].disk, r.hosts[3].disk = snapshot2, snapshot3
+		r.startUntil(twoInSync, 2, 3)
+		r.produce(plain("c", "3"))
+		r.startUntil(allInSync, 1)
+		r.expectSalvage("1: b=2")
+	}
+}
+
+func TestCheckpointOutweighsTwoRestoredPeers(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.storeImage(3)
+	r.commitOverALostRecord(true)
+	r.startUntil(allInSync, 3)
+	r.expectSalvage("3: b=2")
+}
+
+func TestOlderReleaseIsDismissedAsByItsOwnElector(t *testing.T) {
+	r := newRestoreRig(t)
+	p := &meta.Partition{Leader: 1, Uncompared: []int32{2}, Disputes: []meta.Dispute{{Broker: 2, From: 5, To: 5}}}
+	for _, insists := range []bool{false, true} {
+		late := summaryOf(2, 5, 7, 0, 0)
+		late.Insists = insists
+		if v, decided := (comparison{r.image, p, []*LogSummary{summaryOf(1, 9, 9, 0, 0, 200, 5), late}}).judgeDisputes(); decided == insists {
+			t.Errorf("insists %t: %+v", insists, v)
+		}
+	}
+}
+
+func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
+	for _, diverges := range []bool{false, true} {
+		r := newReviewRig(t, "2")
+		want := []string{"3: b=2"}
+		if diverges {
+			r.commitOverALostRecord(true)
+		} else {
+			r.loseAllAndRestore(true)
+			r.startUntil(twoInSync, 1, 2)
+			r.produce(plain("c", "3"))
+			want = nil
+		}
+		r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 3 - r.partition().Leader}}})
+		r.pass(100 * time.Millisecond)
+		r.produce(plain("d", "4"))
+		r.deleteBelow(r.produce(plain("e", "5")))
+		r.startUntil(allInSync, 3)
+		r.expect("e=5")
+		r.expectSalvage(want...)
+	}
+}
+
+// loseAllAndRestoreAReplacedTail leaves all brokers down. 1 and 3 are eligible, but 1 has a tail where b belongs.
+func (r restoreRig) loseAllAndRestoreAReplacedTail() {
+	r.produce(plain("a", "1"))
+	r.appendUncommitted()
+	disk, stored := r.hosts[1].disk.Crash(1), r.image
+	r.cut(1)
+	r.produce(plain("b", "2"))
+	r.startUntil(allInSync, 1)
+	r.cut(2, 3, 1)
+	r.hosts[1].disk, r.hosts[1].stored = disk, stored
+}
+
+func TestRestartedStaleLeaderWithADivergentTailLoses(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.loseAllAndRestoreAReplacedTail()
+	r.startUntil(hasLeader, 1)
+	r.storeImage(1)
+	r.cut(1)
+	r.startUntil(hasLeader, 1)
+	r.startUntil(twoInSync, 2)
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "b=2")
+}
+
+// The stale broker restarts before its election, so nothing shows how old its log is.
+func TestEligibleReplicaBreaksATie(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.loseAllAndRestoreAReplacedTail()
+	r.storeImage(1)
+	r.startUntil(hasLeader, 1)
+	late := r.now + restoreSession
+	r.startUntil(func(*meta.Partition) bool { return r.now > late }, 2)
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "b=2")
+}
+
+func TestLoneLeaderDoesNotConfirmItsEnd(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.produce(plain("a", "1"))
+	r.pass(12 * time.Second)
+	snapshot := r.hosts[2].disk.Crash(1)
+	r.produce(plain("b", "2"))
+	r.cut(1, 2, 3)
+	r.hosts[2].disk = snapshot
+	r.startUntil(hasLeader, 2)
+	if err := r.await(r.leader(), Wait{Ticket: r.leader().node.Ticket()}); !errors.Is(err, ErrUnconfirmed) || r.leader().log.State().HighWatermark != 1 {
+		t.Fatalf("%v at %+v", err, r.leader().log.State().Frontiers)
+	}
+	r.startUntil(twoInSync, 3)
+	r.check(r.await(r.leader(), Wait{Ticket: r.leader().node.Ticket()}))
+}
+
+// The metadata issues an epoch again. Later broker 3 returns to a snapshot of the abandoned history.
+func TestSecondRestoreUnderARepeatedEpochIsDetected(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.produce(plain("a", "1"))
+	r.converge()
+	r.cut(3, 1, 2)
+	image := r.image
+	old := []*host{{disk: r.hosts[1].disk.Crash(1)}, {disk: r.hosts[2].disk.Crash(1)}, {disk: r.hosts[3].disk.Crash(1)}}
+	r.startUntil(allInSync, 1, 2, 3)
+	r.produce(plain("b", "2"))
+	r.converge()
+	lostEpoch, abandoned := r.partition().LeaderEpoch, r.hosts[3].disk.Crash(1)
+	r.cut(1, 2, 3)
+	r.image, r.hosts[1].disk, r.hosts[2].disk, r.hosts[3].disk = image, old[0].disk, old[1].disk, old[2].disk
+	r.electors[0] = NewElector(1, restoreSession, rand.New(rand.NewPCG(1, 1)))
+	r.startUntil(allInSync, 1, 2, 3)
+	if r.produce(plain("c", "3")); r.partition().LeaderEpoch != lostEpoch {
+		t.Fatalf("epoch %d does not repeat %d", r.partition().LeaderEpoch, lostEpoch)
+	}
+	r.cut(3)
+	r.hosts[3].disk = abandoned
+	r.startUntil(allInSync, 3)
+	r.expect("a=1", "c=3")
+	r.expectSalvage("3: b=2")
+}
+
+func TestFingerprintSurvivesCompaction(t *testing.T) {
+	whole := plain("a", "1", "b", "2")
+	at := func(offset int64, batch record.Batch) record.Batch { batch.SetBaseOffset(offset); return batch }
+	for name, c := range map[string]struct {
+		batch record.Batch
+		want  bool
+	}{
+		"the same batch":         {whole, false},
+		"only the record":        {at(1, plain("b", "2")), false},
+		"a batch without it":     {plain("a", "1"), false},
+		"an unreadable batch":    {nil, false},
+		"another record instead": {plain("a", "1", "b", "3"), true},
+	} {
+		if got := fingerprintOf(whole, 1).contradicts(c.batch, 1); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
