@@ -12,38 +12,54 @@ import (
 	"ringlog/meta"
 )
 
-// removalWait is how long the removal of a broker waits for it to delete its former replicas, or to set them aside.
+// removalWait is how long one request to remove a broker waits for it to delete its former replicas, or to set them aside.
 const removalWait = 5 * time.Second
 
 func (b *Broker) serveSalvageCounts(context.Context, struct{}) (features.SalvageCounts, error) {
-	return b.Salvage().Counts(), nil
+	counts := b.Salvage().Counts()
+	counts.Stuck = b.reconciler.remover.stuck.Load()
+	return counts, nil
 }
 
-// checkNoSalvage rejects the removal of a running broker that has unresolved salvage, which nobody could reach afterwards.
+// isFormerReplica reports whether the topic of a log with a tombstone may still exist.
+func isFormerReplica(image *meta.Image, t *meta.Tombstone) bool {
+	name, _ := t.Partition()
+	topic, exists := image.Topic(name)
+	return exists && (t.Origin.Topic == topic.ID || t.Origin == meta.LogOrigin{})
+}
+
+// checkNoSalvage rejects the removal of a running broker that has unresolved salvage, or may have: nobody could reach
+// it afterwards. While the broker is still comparing its former replicas, the error is context.DeadlineExceeded.
 func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
-	hasFiles := func(t *meta.Tombstone) bool { return slices.Contains(t.Brokers, id) }
-	for timeout, waiting := time.After(removalWait), true; waiting; {
-		image, replaced := b.WatchImage()
+	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; sleep(ctx, removalRetryMin) {
+		// The image is older than the counts, so they include what its removed logs have left.
+		image, pending := b.Image(), int64(0)
 		if !slices.Contains(unfenced(image), id) {
 			return nil
 		}
-		if !slices.ContainsFunc(image.Tombstones(), hasFiles) {
-			break
+		for _, t := range image.Tombstones() {
+			if slices.Contains(t.Brokers, id) && isFormerReplica(image, t) {
+				pending++
+			}
 		}
-		select {
-		case <-replaced:
-		case <-timeout: // the logs on an offline disk are never deleted
-			waiting = false
-		case <-ctx.Done():
-			return ctx.Err()
+		counts, err := b.calls.salvageCounts.Call(ctx, id, struct{}{})
+		late := time.Now().After(deadline)
+		switch {
+		case errors.Is(err, rpc.ErrFenced), errors.Is(err, rpc.ErrUnsupported) && (pending == 0 || late):
+			return nil
+		case errors.Is(err, rpc.ErrUnsupported):
+		case err != nil:
+			return fmt.Errorf("%w: cannot check the salvage of broker %d; try again: %v", meta.ErrInvalidRequest, id, err)
+		case counts.Unresolved.Entries+counts.Lost.Entries+counts.Held > 0:
+			return fmt.Errorf("%w: broker %d has records that were set aside; replay or drop them first, see ringlog salvage list", meta.ErrInvalidRequest, id)
+		case counts.UnreadDisks > 0 && image.Finalized(meta.FeatureSalvage):
+			return fmt.Errorf("%w: broker %d cannot read a disk that may hold salvage; restart it with that disk, or give the disk up: stop the broker and repeat the command",
+				meta.ErrInvalidRequest, id)
+		case pending <= counts.Stuck:
+			return nil
+		case late:
+			return fmt.Errorf("%w: broker %d is still comparing %d former replica(s) with their leaders; try again", context.DeadlineExceeded, id, pending-counts.Stuck)
 		}
 	}
-	switch counts, err := b.calls.salvageCounts.Call(ctx, id, struct{}{}); {
-	case errors.Is(err, rpc.ErrFenced), errors.Is(err, rpc.ErrUnsupported):
-	case err != nil:
-		return fmt.Errorf("%w: cannot check the salvage of broker %d; try again: %v", meta.ErrInvalidRequest, id, err)
-	case counts.Unresolved.Entries+counts.Held > 0:
-		return fmt.Errorf("%w: broker %d has records that were set aside; replay or drop them first, see ringlog salvage list", meta.ErrInvalidRequest, id)
-	}
-	return nil
+	return ctx.Err()
 }

@@ -32,6 +32,8 @@ type remover struct {
 	image  atomic.Pointer[meta.Image] // the last one that was carried out
 	wake   chan struct{}
 	guard  removalGuard
+	// stuck counts the former replicas that the last round could not remove because of their disk.
+	stuck atomic.Int64
 	// reported belongs to run. It has the logs that were removed and reported, until their tombstones are gone.
 	reported map[meta.LogID]bool
 }
@@ -73,6 +75,7 @@ func (m *remover) run() {
 		case <-m.broker.closing.Done():
 			return
 		case <-m.wake:
+			pause = removalRetryMin
 		case <-again:
 		}
 		if again = nil; m.removeAll(m.image.Load()) {
@@ -92,9 +95,11 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 			own = append(own, tombstone)
 		}
 	}
-	complete = true
+	complete, stuck := true, int64(0)
+	defer func() { m.stuck.Store(stuck) }()
 	for chunk := range slices.Chunk(own, removalsPerReport) {
-		removed := m.remove(image, chunk)
+		removed, failed := m.remove(image, chunk)
+		stuck += failed
 		if m.broker.closing.Err() != nil {
 			return false
 		}
@@ -103,8 +108,8 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 	return complete
 }
 
-// remove returns the logs that are gone. One that fails keeps its tombstone.
-func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (removed []meta.LogID) {
+// remove returns the logs that are gone. One that fails keeps its tombstone. stuck is its share of remover.stuck.
+func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (removed []meta.LogID, stuck int64) {
 	b, errs := m.broker, make([]error, len(tombstones))
 	suspects, kept := m.guard.suspects(image, tombstones), make([]bool, len(tombstones))
 	var group errgroup.Group
@@ -123,13 +128,16 @@ func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 	}
 	_ = group.Wait()
 	for i, tombstone := range tombstones {
+		if errs[i] != nil && (!kept[i] || errors.Is(errs[i], engine.ErrDiskOffline)) && isFormerReplica(image, tombstone) {
+			stuck++
+		}
 		if errs[i] == nil {
 			removed = append(removed, tombstone.LogID)
 		} else if b.closing.Err() == nil && !kept[i] && !errors.Is(errs[i], engine.ErrDiskOffline) { // the guard or the engine has logged it
 			b.limitedLogger.Error("cannot remove the log of a deleted topic", "log", tombstone.Label, "id", tombstone.LogID, "error", errs[i])
 		}
 	}
-	return removed
+	return removed, stuck
 }
 
 // removeLog removes a log, be it open or left over; nil when there is none.

@@ -163,8 +163,11 @@ func (b *Broker) ReadSalvage(id string, offset int64, bytesMax int) (salvage.Pag
 	return b.salvage.store.Read(id, offset, bytesMax)
 }
 
-// MarkSalvageReplayed durably notes that an entry's records were written to a topic again. It is then evicted first.
-func (b *Broker) MarkSalvageReplayed(id string) error { return b.salvage.store.MarkReplayed(id) }
+// MarkSalvageReplayed durably notes that an entry's records were written to a topic again. If the caller
+// confirms that, the entry is evicted first and without a report.
+func (b *Broker) MarkSalvageReplayed(id string, confirm bool) error {
+	return b.salvage.store.MarkReplayed(id, confirm)
+}
 
 // DropSalvage deletes an entry or acknowledges its eviction. Given the id of a salvage.Held log, it deletes that log.
 func (b *Broker) DropSalvage(id string) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/replication"
@@ -15,9 +16,12 @@ import (
 	"ringlog/meta"
 )
 
+// comparisonWait is how long a log waits for its partition's leader before it is reported as held.
+const comparisonWait = 2 * time.Minute
+
 var (
 	// errNotCompared postpones the removal of a log until its partition's leader responds.
-	errNotCompared   = errors.New("broker: the log has not been compared with the leader's yet")
+	errNotCompared   = errors.New("it cannot be compared until the partition's leader responds")
 	errLeaderDamaged = errors.New("the leader has corrupt records, and this log may have the only intact copy; read it with ringlog dump LOG-ID --records --live")
 )
 
@@ -30,6 +34,8 @@ type removalGuard struct {
 	// origins stands in for Tombstone.Origin below meta.FeatureSalvage.
 	origins map[meta.LogID]meta.LogOrigin
 	held    map[meta.LogID]salvage.Held
+	// reportAt is when a log that has not been compared counts as held.
+	reportAt map[meta.LogID]time.Time
 }
 
 // suspect is a log with a tombstone whose partition still exists.
@@ -52,6 +58,7 @@ type logCopy struct {
 
 func (g *removalGuard) init(b *Broker) {
 	g.broker, g.origins, g.held = b, make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
+	g.reportAt = make(map[meta.LogID]time.Time)
 }
 
 // observe follows a change of the tombstones. before is nil at startup.
@@ -63,6 +70,7 @@ func (g *removalGuard) observe(before, image *meta.Image) {
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.origins, func(id meta.LogID, _ meta.LogOrigin) bool { return !image.Tombstoned(id) })
 	maps.DeleteFunc(g.held, func(id meta.LogID, _ salvage.Held) bool { return !image.Tombstoned(id) })
+	maps.DeleteFunc(g.reportAt, func(id meta.LogID, _ time.Time) bool { return !image.Tombstoned(id) })
 	if before == nil || !image.Clustered() {
 		return
 	}
@@ -130,7 +138,8 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 	return suspects
 }
 
-// clear returns nil once the log may be removed. Any other failure than a missing leader or disk is reported as held.
+// clear returns nil once the log may be removed. A failure is reported as held, unless the disk is offline or the
+// leader is only late.
 func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect) error {
 	err := g.setAside(ctx, image, s)
 	g.mu.Lock()
@@ -138,7 +147,7 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 	switch {
 	case err == nil:
 		delete(g.held, s.log)
-	case ctx.Err() != nil || errors.Is(err, errNotCompared) || errors.Is(err, engine.ErrDiskOffline):
+	case ctx.Err() != nil || errors.Is(err, errNotCompared) && !g.overdue(s) || errors.Is(err, engine.ErrDiskOffline):
 	default:
 		if _, known := g.held[s.log]; !known {
 			g.broker.log.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
@@ -149,12 +158,23 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 	return err
 }
 
+// overdue requires mu. A log that may have been held before a restart is overdue at once.
+func (g *removalGuard) overdue(s *suspect) bool {
+	if stored := g.broker.options.StoredMetadata; stored != nil && stored.Tombstoned(s.log) && s.origin.Standing != meta.StandingInSync {
+		return true
+	}
+	if _, waiting := g.reportAt[s.log]; !waiting {
+		g.reportAt[s.log] = time.Now().Add(comparisonWait)
+	}
+	return time.Now().After(g.reportAt[s.log])
+}
+
 func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
 	b := g.broker
 	// A refill is complete, so only a replica that has left can have the last copy of what is corrupt at the leader.
 	damaged := s.leader != nil && s.leader.Unreadable > 0 && !b.hosts(s.partition)
-	if s.origin.Standing == meta.StandingInSync && !damaged {
-		return nil
+	if s.origin.Standing == meta.StandingInSync && s.leader == nil && !image.Finalized(meta.FeatureComparedElections) {
+		return nil // the leader may run a release that cannot respond
 	}
 	copies, err := b.copiesOf(s)
 	if err != nil || len(copies) == 0 {
@@ -201,7 +221,8 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 		Topic: s.topic.Name, TopicID: s.topic.ID, Partition: p.ID, Log: s.log, From: d.From, Final: true,
 		Reason: salvage.ReasonRemovedReplica, Accepted: p.AcceptedLossOf(d.LastEpoch),
 	}
-	mayBeCommitted := committed || p.MayLackRecordsOf(d.LastEpoch)
+	foreign := s.origin.Since > 0 && d.LastEpoch >= s.origin.Since
+	mayBeCommitted := committed || foreign || p.MayLackRecordsOf(d.LastEpoch)
 	if s.origin.Standing != meta.StandingReplaced {
 		return r, mayBeCommitted || s.origin.Standing == meta.StandingDisputed
 	}

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -75,4 +76,21 @@ func TestRemovedReplicaDropsAnUncommittedTail(t *testing.T) {
 			c.expectHeld(0, 0)
 		})
 	}
+}
+
+func TestInSyncReplicaIsKeptUntilItsLeaderResponds(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		c.check(c.nodes[1].send(plainRecord()).result())
+		c.elect("orders", 3)
+		c.nodes[3].calls.shut()
+		c.reassignOrders(3, 2)
+		c.expectError(c.nodes[2].Unregister(c.Context(), 1), context.DeadlineExceeded)
+		c.expectHeld(1, 0)
+		pass(2 * time.Minute)
+		c.expectHeld(1, 1)
+		c.expectError(c.nodes[2].Unregister(c.Context(), 1), meta.ErrInvalidRequest)
+		c.heal()
+		c.expectHeld(0, 0)
+	})
 }

@@ -15,6 +15,8 @@ type ReplicaLog struct {
 	Made bool
 	// Previous is the lost log that this one replaces, or zero. It gets its tombstone when the replica is back in sync.
 	Previous LogID
+	// PreviousSince is the Since of the Review that Previous was under, or 0.
+	PreviousSince int32 `json:",omitempty"`
 }
 
 // Log returns the log of the replica on a broker, standalone or in a cluster.
@@ -57,8 +59,9 @@ func (p *Partition) newLog(broker int32, index uint64) ReplicaLog {
 func (p *Partition) replaceLog(broker int32, index uint64) {
 	old, _ := p.Log(broker)
 	log := p.newLog(broker, index)
-	if log.Previous = old.Previous; log.Previous == (LogID{}) {
-		log.Previous = old.ID
+	if log.Previous, log.PreviousSince = old.Previous, old.PreviousSince; log.Previous == (LogID{}) {
+		review, _ := p.Review(broker)
+		log.Previous, log.PreviousSince = old.ID, review.Since
 	}
 	p.setLog(broker, log)
 	p.ISR, p.ELR = except(p.ISR, broker), except(p.ELR, broker)

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,7 +55,7 @@ func (i *Image) OriginOf(t *Tombstone) (origin LogOrigin, found bool) {
 	review, reviewed := p.Review(broker)
 	switch log, _ := p.Log(broker); {
 	case log.Previous == t.LogID:
-		origin.Standing = StandingReplaced
+		origin.Standing, origin.Since = StandingReplaced, log.PreviousSince
 	case log.ID != t.LogID:
 		return origin, false
 	case slices.Contains(p.ISR, broker):
@@ -91,7 +92,25 @@ func (c *change) recordOrigins(before *Image) {
 	}
 }
 
+// replacingLogs yields the logs that have a Previous.
+func replacingLogs(image *Image) iter.Seq[*ReplicaLog] {
+	return func(yield func(*ReplicaLog) bool) {
+		for _, p := range image.Partitions() {
+			for n := range p.Logs {
+				if p.Logs[n].Previous != (LogID{}) && !yield(&p.Logs[n]) {
+					return
+				}
+			}
+		}
+	}
+}
+
 func hasOrigins(image *Image) bool {
+	for log := range replacingLogs(image) {
+		if log.PreviousSince != 0 {
+			return true
+		}
+	}
 	return len(image.deletedTopics) > 0 || slices.ContainsFunc(image.tombstones, func(t *Tombstone) bool { return t.Origin != LogOrigin{} })
 }
 
@@ -102,11 +121,17 @@ func encodeOrigins(e *encoder, image *Image) {
 		e.unsigned(uint64(t.Origin.Standing))
 		e.signed(int64(t.Origin.Since))
 	}
+	for log := range replacingLogs(image) {
+		e.signed(int64(log.PreviousSince))
+	}
 }
 
 func decodeOrigins(d *decoder, image *Image) {
 	image.deletedTopics = decodeList(d, d.topicID)
 	for _, t := range image.tombstones {
 		t.Origin = LogOrigin{Topic: d.topicID(), Standing: Standing(d.enum("standing", uint64(StandingReplaced))), Since: d.int32()}
+	}
+	for log := range replacingLogs(image) {
+		log.PreviousSince = d.int32()
 	}
 }

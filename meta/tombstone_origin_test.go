@@ -51,3 +51,26 @@ func TestOriginsFixture(t *testing.T) {
 		t.Errorf("the stored format changed (%v):\n%s", err, got)
 	}
 }
+
+func TestReplacedLogKeepsItsReview(t *testing.T) {
+	s := newPartitionScene(t)
+	s.must(RaiseLevel{Level: FeatureSalvage.Level()})
+	s.accepts(s.report(0, LogMade))
+	s.accepts(s.alter(0, 2))
+	s.partition().putReview(Review{Broker: 1, Since: 7})
+	s.accepts(s.report(1, LogLost))
+	s.accepts(s.report(1, LogLost))
+	var err error
+	if s.image, err = DecodeImage(AppendImage(nil, s.image)); err != nil {
+		t.Fatal(err)
+	}
+	log, _ := s.partition().Log(1)
+	s.accepts(s.report(1, LogMade))
+	s.accepts(s.alter(0, 1, 2))
+	for _, tombstone := range s.image.Tombstones() {
+		if tombstone.LogID == log.Previous && tombstone.Origin.Since == 7 {
+			return
+		}
+	}
+	t.Errorf("no tombstone has the review of %+v", log)
+}

@@ -83,6 +83,24 @@ groups:
           why: "The partition lacks those records, and they cannot be replayed yet."
           action: "`ringlog salvage list` gives the cause. Finalize the upgrade, free disk space or raise ringlog.salvage.max.bytes."
 
+      - alert: RinglogSalvageLost
+        expr: ringlog_problems{kind="salvage-lost"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has evicted records that nobody had replayed or given up"
+          why: "They may have been acknowledged, and are lost unless another broker has a copy."
+          action: "`ringlog salvage list` shows the offsets. Acknowledge them with `ringlog salvage drop`."
+
+      - alert: RinglogSalvageUnconfirmed
+        expr: ringlog_problems{kind="salvage-unconfirmed"} > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} keeps salvage whose replay is not confirmed"
+          why: "A user who may not drop it has reported the replay, which the broker cannot verify."
+          action: "Repeat `ringlog salvage replay` as a user with Delete on the topic. It appends only what is missing."
+
       - alert: RinglogSalvageAccepted
         expr: ringlog_problems{kind="salvage-accepted"} > 0
         for: 1m

@@ -116,6 +116,10 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="records-salvaged"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="salvage-held"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="salvage-held"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="salvage-lost"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="salvage-lost"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="salvage-unconfirmed"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="salvage-unconfirmed"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="salvage-accepted"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="salvage-accepted"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="salvage-evicted"}', values: '1x600'}
@@ -191,6 +195,8 @@ tests:
           - {labels: '{alertname="RinglogMetadataConflict", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogRecordsSalvaged", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSalvageHeld", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogSalvageLost", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogSalvageUnconfirmed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSalvageAccepted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSalvageEvicted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataBacklog", instance="sick"}', value: 1}

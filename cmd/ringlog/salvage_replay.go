@@ -36,7 +36,8 @@ The command first reads the partition and skips the records that are there, so
 it can be interrupted and repeated. Do not run it twice at the same time.
 
 A replayed entry raises no alarm. It stays until it is dropped or evicted, and
-is replayed again only if --id names it.`,
+is replayed again only if --id names it. If you may not drop the entry, it stays
+unconfirmed, with a warning, until a user who may has repeated the command.`,
 		Example: `  ringlog salvage replay orders
   ringlog salvage replay orders --execute
   ringlog salvage replay --id 3f9c2a7d81b04e65 --to orders-lost --execute`,
@@ -60,7 +61,9 @@ is replayed again only if --id names it.`,
 		return nil
 	}
 	app.runsOnSalvage(command, &selection, func(ctx context.Context, client *kgo.Client, l salvageadmin.Listing) error {
-		l.Entries = slices.DeleteFunc(l.Entries, func(e salvageadmin.Entry) bool { return e.Replayed && !slices.Contains(selection.ids, e.ID) })
+		l.Entries = slices.DeleteFunc(l.Entries, func(e salvageadmin.Entry) bool {
+			return e.Replayed && !e.Unconfirmed && !slices.Contains(selection.ids, e.ID)
+		})
 		return app.replaySalvage(ctx, client, &replay, l)
 	})
 	return command

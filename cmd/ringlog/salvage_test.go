@@ -213,7 +213,8 @@ func TestSalvageCommands(t *testing.T) {
 	t.Parallel()
 	directory := ringlogtest.KeptOnFailure(t)
 	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: directory, Nodes: 3, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
-		Settings: []string{"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "default.replication.factor=2", "min.insync.replicas=1",
+		Settings: []string{"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "default.replication.factor=2",
+			"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=2", "transaction.state.log.min.isr=1", "min.insync.replicas=1",
 			"listener.security.protocol.map=PEER:SSL,ADMIN:SASL_PLAINTEXT", "ringlog.audit.log.file=" + filepath.Join(directory, "audit")}})
 	s := &salvageSite{T: t, Cluster: cluster, millis: time.Now().Add(-time.Minute).UnixMilli()}
 	s.check(err)
@@ -243,9 +244,24 @@ func TestSalvageCommands(t *testing.T) {
 // resentProducer is the idempotent producer that sends a lost batch again.
 const resentProducer = 1 << 40
 
+// abortAfterCommit writes a transaction of one record and aborts it. It returns the same log with a commit marker.
+func (s *salvageSite) abortAfterCommit(topic string) *lostLog {
+	client, err := (&application{auth: s.auth, timeout: patience}).newKafkaClient(kgo.SeedBrokers(s.Nodes[0].Kafka), kgo.TransactionalID(topic))
+	s.check(err)
+	defer client.Close()
+	s.check(client.BeginTransaction())
+	s.check(client.ProduceSync(s.Context(), &kgo.Record{Topic: topic, Key: []byte("key"), Value: []byte("committed")}).FirstErr())
+	s.check(client.EndTransaction(s.Context(), kgo.TryAbort))
+	log := (&lostLog{site: s}).transactional(1, "committed").end(1, record.ControlCommit)
+	for _, batch := range log.batches {
+		batch.SetLeaderEpoch(0)
+	}
+	return log
+}
+
 // loseRecords creates topics and their salvage, and returns the ids of some entries.
 func (s *salvageSite) loseRecords() map[string]string {
-	s.expect("topic create orders binary copy transactions guarded reused late evicted damaged resent --partitions 1", exitOK)
+	s.expect("topic create orders binary copy transactions guarded reused late evicted damaged resent unmarked --partitions 1", exitOK)
 	s.expect("topic create compacted --partitions 1 --config cleanup.policy=compact", exitOK)
 	s.expect("topic create large --partitions 1 --config max.message.bytes=100000", exitOK)
 	s.expect("user create alice --password-stdin", exitOK)
@@ -255,10 +271,12 @@ func (s *salvageSite) loseRecords() map[string]string {
 	of := func(topic string) salvage.Request {
 		return salvage.Request{Topic: topic, TopicID: meta.TopicID(topics[topic].ID)}
 	}
+	kept := s.abortAfterCommit("unmarked")
 	s.Kill()
 
 	const unlimited = math.MaxInt64
 	log, ids := &lostLog{site: s, next: 100}, map[string]string{}
+	kept.setAside(2, of("unmarked"), unlimited)
 	log.plain("a", "b").setAside(2, of("orders"), unlimited)
 	ids["orders"] = log.plain("a", "b").plain("c", "c").setAside(3, of("orders"), unlimited)
 	log.build(record.BuilderOptions{Codec: record.CodecZstd}, func(b *record.Builder) {
@@ -372,6 +390,10 @@ func testSalvageAuthorization(s *salvageSite, ids map[string]string) {
 	grant("write", "--topic guarded")
 	s.expect("salvage replay --to copy"+entry, exitRefused, denied)
 	s.expect("salvage replay --execute"+entry, exitOK)
+	s.expect("salvage list"+entry, exitOK, "unconfirmed")
+	if kinds, _ := s.findings(); !slices.Contains(kinds, "salvage-unconfirmed") {
+		s.Errorf("after a replay by a user who may not drop: %v", kinds)
+	}
 	s.expect("salvage drop --execute"+entry, exitRefused, denied)
 	s.expect("quota set --user alice consumer_byte_rate=10", exitOK)
 	s.await("quota list", exitOK, "alice")
@@ -381,6 +403,8 @@ func testSalvageAuthorization(s *salvageSite, ids map[string]string) {
 	}
 	s.expect("quota set --user alice consumer_byte_rate=1GB", exitOK)
 	grant("delete", "--topic guarded")
+	s.expect("salvage replay guarded --execute"+asAlice, exitOK, guarded)
+	s.expect("salvage list"+entry, exitOK, "replayed")
 	s.expect("salvage drop --execute"+entry, exitOK, "dropped")
 	s.check(devcluster.Await(s.Context(), "the audit entries", func(context.Context) error {
 		log, err := os.ReadFile(filepath.Join(filepath.Dir(s.Nodes[0].Log), "audit"))
@@ -493,6 +517,8 @@ func testSalvageReplay(s *salvageSite, ids map[string]string) {
 	s.expect("salvage list transactions", exitOK, "unresolved")
 	s.expect("salvage replay transactions --execute --open-transactions replay", exitOK)
 	s.expectValues("consume transactions --until end", "committed plain open")
+
+	s.expect("salvage replay unmarked --execute --json", exitOK, `"produced": 1`)
 
 	s.expect("salvage replay compacted", exitOK, "overwrite newer values")
 	s.expect("salvage replay evicted", exitNotFound, "loss was accepted", "were evicted")

@@ -8,6 +8,8 @@ package kafka
 //	check-replay, mark-replayed  Read and Write on the topic; the former also Write on another target
 //	drop                         Delete on the topic, or Alter on the cluster
 //
+// The broker cannot verify a replay, so mark-replayed confirms one only for a user who could also drop the entry.
+//
 // ACLs name topics, and a name can be used again. An entry whose topic id is not in the metadata therefore needs Alter
 // on the cluster for everything.
 
@@ -79,8 +81,9 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 		return nil, salvage.ErrNotFound
 	}
 	topic, _ := b.TopicByID(entry.TopicID)
+	administers := topic == nil || s.Allows(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName) // for an orphan, check requires it
 	check := func(op meta.Operation) error {
-		if topic == nil || op == meta.OpDelete && s.Allows(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName) {
+		if topic == nil || op == meta.OpDelete && administers {
 			return s.CheckCluster(meta.OpAlter)
 		}
 		return s.Check(op, meta.ACLTopic, topic.Name)
@@ -96,7 +99,7 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 		}
 	case features.SalvageMarkReplayed:
 		if err = cmp.Or(check(meta.OpRead), check(meta.OpWrite)); err == nil {
-			err = b.MarkSalvageReplayed(q.ID)
+			err = b.MarkSalvageReplayed(q.ID, administers || s.Allows(meta.OpDelete, meta.ACLTopic, topic.Name))
 		}
 	case features.SalvageDrop:
 		if err = check(meta.OpDelete); err == nil {

@@ -18,7 +18,8 @@ type Request struct {
 	Log       meta.LogID
 	From      int64
 	Reason    Reason
-	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted.
+	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted,
+	// unless they are all that a Final log has.
 	Accepted bool
 	// Final says that the whole log is deleted next, so that the entry can share its files.
 	Final bool
@@ -51,7 +52,9 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 		}
 		return publish(w, summary)
 	})
-	if request.Accepted && errors.Is(err, ErrNoRoom) {
+	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
+	whole := request.Final && from == source.start && request.Reason != ReasonUncommitted
+	if request.Accepted && !whole && errors.Is(err, ErrNoRoom) {
 		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
 			h.Cause = CauseSize
 		}

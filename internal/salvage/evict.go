@@ -20,20 +20,23 @@ const (
 	releaseWait = 5 * time.Second
 )
 
-// evictable returns the entries on online disks in the order of eviction: replayed ones, then the oldest.
+// evictable returns the entries on online disks in the order of eviction: replayed ones, then accepted ones, then
+// the others, each oldest first.
 func (s *Store) evictable() []*header {
-	var replayed, others []*header
+	var replayed, accepted, others []*header
 	disks := s.options.Disks()
 	for _, h := range s.list() {
 		switch {
 		case h.evicted() || disks[h.disk].Offline:
-		case h.Replayed:
+		case h.dispensable():
 			replayed = append(replayed, h)
+		case h.Accepted:
+			accepted = append(accepted, h)
 		default:
 			others = append(others, h)
 		}
 	}
-	return append(replayed, others...)
+	return slices.Concat(replayed, accepted, others)
 }
 
 // evict removes the records of an entry and keeps its header. The rename records the eviction, and works on a full disk.
@@ -42,7 +45,7 @@ func (s *Store) evict(id string, cause Cause) error {
 		if h.evicted() {
 			return nil
 		}
-		if h.Replayed { // nothing is lost
+		if h.dispensable() {
 			s.options.Logger.Info("replayed salvage evicted", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "cause", cause)
 			s.evicted.Add(1)
 			return s.remove(h)
@@ -90,17 +93,21 @@ func (s *Store) Expire() {
 		}
 		old := agreed && h.AgedFrom != 0 && now-h.AgedFrom > ageMax
 		switch {
-		case h.evicted() && (evictions > entriesMax || old && now-h.AgedFrom > evictionMillisMin):
+		case h.evicted() && (evictions > entriesMax || old && !h.unresolved() && now-h.AgedFrom > evictionMillisMin):
 			s.logFailure(s.Drop(h.ID))
 		case old && !h.evicted():
 			s.logFailure(s.evict(h.ID, CauseAge))
 		case agreed && h.AgedFrom == 0:
-			s.logFailure(s.update(h.ID, func(h *header) { h.AgedFrom = now }))
+			s.logFailure(s.change(h.ID, func(h *header) error {
+				h.AgedFrom = now
+				return s.save(h)
+			}))
 		}
 	}
 }
 
-// evictionMillisMin is how long an eviction stays listed even if entries expire sooner.
+// evictionMillisMin is how long an eviction stays listed even if entries expire sooner. That of an unresolved entry
+// stays until it is dropped.
 const evictionMillisMin = 7 * 24 * 60 * 60 * 1000
 
 // DropTopics drops the entries and evictions of the topics that deleted accepts.

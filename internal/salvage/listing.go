@@ -30,7 +30,7 @@ func (r Report) Listing(broker int32, image *meta.Image) (l features.SalvageList
 func (e Entry) describe(image *meta.Image) features.SalvageEntry {
 	_, listed := image.TopicByID(e.TopicID)
 	return features.SalvageEntry{ID: e.ID, Broker: e.Broker, Topic: e.Topic, TopicID: e.TopicID.String(), Partition: e.Partition, From: e.From, To: e.To - 1,
-		Records: e.Records, Bytes: e.Bytes, Reason: string(e.Reason), Accepted: e.Accepted, Replayed: e.Replayed, Time: time.UnixMilli(e.Millis).UTC(),
+		Records: e.Records, Bytes: e.Bytes, Reason: string(e.Reason), Accepted: e.Accepted, Replayed: e.Replayed, Unconfirmed: e.Unconfirmed, Time: time.UnixMilli(e.Millis).UTC(),
 		Corrupt: describeRanges(e.Gaps), DiskOffline: e.Unavailable, Orphan: !listed}
 }
 
@@ -63,10 +63,12 @@ func (r Report) Find(id string) (Entry, bool) {
 
 // Counts returns the figures from which the health rules judge a broker's salvage.
 func (r Report) Counts() features.SalvageCounts {
-	c := features.SalvageCounts{Held: len(r.Held)}
+	c := features.SalvageCounts{Held: len(r.Held), UnreadDisks: len(r.OfflineDisks)}
 	for _, e := range r.Entries {
 		switch {
-		case e.Replayed:
+		case e.dispensable():
+		case e.Replayed && !e.Accepted:
+			c.Unconfirmed.Add(e.Records)
 		case e.Accepted:
 			c.Accepted.Add(e.Records)
 		default:
@@ -74,7 +76,9 @@ func (r Report) Counts() features.SalvageCounts {
 		}
 	}
 	for _, e := range r.Evictions {
-		if !e.Replayed {
+		if e.unresolved() {
+			c.Lost.Add(e.Records)
+		} else {
 			c.Evicted.Add(e.Records)
 		}
 	}

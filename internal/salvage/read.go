@@ -19,7 +19,7 @@ func (s *Store) Read(id string, offset int64, bytesMax int) (Page, error) {
 			return Page{}, err
 		}
 		if h.evicted() {
-			return Page{}, fmt.Errorf("%w: %s was evicted (%s)", ErrNotFound, id, h.Cause)
+			return Page{}, h.errEvicted()
 		}
 		page, err := h.read(offset, bytesMax)
 		// The files of an entry that was moved, dropped or evicted meanwhile would look like a gap.

@@ -76,10 +76,19 @@ type Entry struct {
 	// Accepted says that the operator accepted the loss. Replayed says that the records were written to a topic again.
 	Accepted bool `json:"accepted,omitempty"`
 	Replayed bool `json:"replayed,omitempty"`
+	// Unconfirmed says that only a user who may not drop the entry has reported its replay. The broker cannot verify
+	// that report, so it protects the records as before.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Directory has the entry's files. Unavailable says that its disk has gone offline.
 	Directory   string `json:"directory,omitempty"`
 	Unavailable bool   `json:"unavailable,omitempty"`
 }
+
+// dispensable reports whether deleting the entry loses nothing.
+func (e Entry) dispensable() bool { return e.Replayed && !e.Unconfirmed }
+
+// unresolved reports whether the entry awaits an operator's decision.
+func (e Entry) unresolved() bool { return !e.Accepted && !e.Replayed }
 
 // Eviction is an entry whose records were removed to keep salvage within its bounds.
 type Eviction struct {

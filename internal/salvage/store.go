@@ -248,20 +248,28 @@ func (s *Store) remove(h *header) error {
 	return nil
 }
 
-// MarkReplayed durably sets Entry.Replayed.
-func (s *Store) MarkReplayed(id string) error {
-	return s.update(id, func(h *header) { h.Replayed = true })
+// MarkReplayed durably sets Entry.Replayed, and Entry.Unconfirmed unless this call or an earlier one confirms the replay.
+func (s *Store) MarkReplayed(id string, confirm bool) error {
+	return s.change(id, func(h *header) error {
+		if h.evicted() {
+			return h.errEvicted()
+		}
+		h.Replayed, h.Unconfirmed = true, !confirm && !h.dispensable()
+		return s.save(h)
+	})
 }
 
-func (s *Store) update(id string, edit func(*header)) error {
-	return s.change(id, func(h *header) error {
-		edit(h)
-		if err := h.write(h.Directory); err != nil {
-			return fmt.Errorf("salvage: update entry %s: %w", id, err)
-		}
-		s.put(h)
-		return nil
-	})
+func (h *header) errEvicted() error {
+	return fmt.Errorf("%w: %s was evicted (%s)", ErrNotFound, h.ID, h.Cause)
+}
+
+// save requires the lock of the entry's disk.
+func (s *Store) save(h *header) error {
+	if err := h.write(h.Directory); err != nil {
+		return fmt.Errorf("salvage: update entry %s: %w", h.ID, err)
+	}
+	s.put(h)
+	return nil
 }
 
 // discard deletes a published directory. The rename keeps a crash from leaving a part of it listed.

@@ -411,7 +411,7 @@ func TestEvictionBySizeAndSpace(t *testing.T) {
 		r.restart()
 	}
 	size := r.Report().Entries[0].Bytes
-	r.check(r.MarkReplayed(ids[3]))
+	r.check(r.MarkReplayed(ids[3], true))
 	r.restart()
 	r.limits.Bytes = 4 * size
 	r.newLog(6, "11").add(0)
@@ -461,12 +461,48 @@ func TestOnlyTheAgreedTimeAgesEntries(t *testing.T) {
 	for _, step := range []struct {
 		agreed int64
 		want   string
-	}{{0, "1 2"}, {5 * day, "1 2"}, {9 * day, "2 1:age"}, {0, "2 1:age"}, {13 * day, "1:age 2:age"}, {17 * day, "2:age"}} {
+	}{{0, "1 2"}, {5 * day, "1 2"}, {9 * day, "2 1:age"}, {0, "2 1:age"}, {13 * day, "1:age 2:age"}, {17 * day, "1:age 2:age"}} {
 		r.agreed, r.now = step.agreed, 100*day
 		r.restart()
 		r.Expire()
 		r.equal(fmt.Sprint("on day ", step.agreed/day), r.state(), step.want)
 	}
+}
+
+func TestEvictionSparesAndReportsWhatNobodyGaveUp(t *testing.T) {
+	r := newRig(t)
+	unresolved, claimed := r.newLog(1, "11").add(0), r.newLog(2, "11").add(0)
+	_, err := r.newLog(3, "11").try(Request{Accepted: true})
+	r.check(err)
+	confirmed := r.newLog(4, "11").add(0)
+	r.check(errors.Join(r.MarkReplayed(claimed, false), r.MarkReplayed(confirmed, true), r.MarkReplayed(confirmed, false)))
+	r.restart()
+	r.equal("unconfirmed", r.Report().Counts().Unconfirmed.Entries, 1)
+	for _, want := range []string{"1 2 3", "1 2 3:size", "2 1:size 3:size", "1:size 2:size 3:size"} {
+		r.limits.Bytes = r.Report().Bytes - 1
+		r.Expire()
+		r.equal("state", r.state(), want)
+	}
+	if err := r.MarkReplayed(unresolved, true); !errors.Is(err, ErrNotFound) {
+		t.Errorf("marking an evicted entry: %v", err)
+	}
+	counts := r.Report().Counts()
+	r.equal("lost and evicted", []int{counts.Lost.Entries, counts.Evicted.Entries}, []int{1, 2})
+	r.agreed += 100 * day
+	r.Expire()
+	r.equal("much later", r.state(), "1:size")
+}
+
+func TestWholeLogIsNotEvictedUnseen(t *testing.T) {
+	r := newRig(t)
+	r.limits.Bytes = 1
+	l := r.newLog(1, "11 11")
+	if _, err := l.try(Request{Accepted: true, Final: true}); !errors.Is(err, ErrNoRoom) || r.state() != "" {
+		t.Fatalf("%v, leaving %q", err, r.state())
+	}
+	_, err := l.try(Request{Accepted: true, Final: true, From: 1})
+	r.check(err)
+	r.equal("a suffix", r.state(), "1:size")
 }
 
 func TestSeveralDisks(t *testing.T) {

@@ -14,6 +14,16 @@ var (
 			return when(b.Salvage.Held > 0, "keeps %d removed log(s) with records that it cannot set aside", b.Salvage.Held)
 		},
 		remedy: "The partitions lack those records. `ringlog salvage list` gives the cause. Finish an upgrade with `ringlog cluster upgrade finalize`, free disk space or raise ringlog.salvage.max.bytes; the broker keeps trying."}
+	salvageLost = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true,
+		broker: func(_ *Facts, b *Broker) string {
+			return countSalvage(b.Salvage.Lost, "has evicted %d record(s) in %d salvaged range(s) that nobody had replayed or given up")
+		},
+		remedy: "They may have been acknowledged, and exceeded ringlog.salvage.max.bytes, ringlog.salvage.retention.ms or the free space. `ringlog salvage list` shows their offsets, and any copy on another broker. Acknowledge each loss with `ringlog salvage drop --execute --id ID`."}
+	salvageUnconfirmed = Rule{Kind: "salvage-unconfirmed", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return countSalvage(b.Salvage.Unconfirmed, "keeps %d record(s) in %d salvaged range(s) whose replay is not confirmed")
+		},
+		remedy: "A user who may not drop them has reported their replay. As one with Delete on the topic or Alter on the cluster, run `ringlog salvage replay --all --execute`, which appends only what is missing. If they were replayed into another topic, add the same --to."}
 	salvageAccepted = Rule{Kind: "salvage-accepted", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Accepted, "keeps %d record(s) whose loss was accepted, in %d salvaged range(s)")

@@ -88,16 +88,23 @@ func (c *Cluster) Decommission(ctx context.Context, id int32, plan *Plan, progre
 	return c.unregister(ctx, id)
 }
 
+// unregisterAttempts lets a broker take minutes to remove its former replicas. Each request waits some seconds for that.
+const unregisterAttempts = 30
+
 func (c *Cluster) unregister(ctx context.Context, id int32) error {
 	via, err := c.brokerOtherThan(ctx, id)
 	if err != nil {
 		return err
 	}
-	response, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, via)
-	if err != nil {
-		return err
+	for attempt := 1; ; attempt++ {
+		response, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, via)
+		if err != nil {
+			return err
+		}
+		if response.ErrorCode != kerr.RequestTimedOut.Code || attempt == unregisterAttempts {
+			return responseError(response.ErrorCode, response.ErrorMessage)
+		}
 	}
-	return responseError(response.ErrorCode, response.ErrorMessage)
 }
 
 // Election is the outcome of a leader election.

@@ -87,6 +87,8 @@ type survey struct {
 	// oldestMillis is the lowest record timestamp, and setAsideMillis the time of the first entry.
 	oldestMillis, setAsideMillis int64
 	transactional, accepted      bool
+	// otherOffsets says that an intact entry has offsets without a data record: markers, or what compaction removed.
+	otherOffsets bool
 }
 
 func newSurvey() *survey {
@@ -96,6 +98,7 @@ func newSurvey() *survey {
 func (v *survey) add(ctx context.Context, from source, e Entry) error {
 	v.offsets, v.setAsideMillis = append(v.offsets, e.Offsets()), min(v.setAsideMillis, e.Time.UnixMilli())
 	v.accepted = v.accepted || e.Accepted
+	v.otherOffsets = v.otherOffsets || len(e.Corrupt) == 0 && e.Records <= e.To-e.From
 	return from.batches(ctx, e, func(batch record.Batch, _ features.SalvageOutcome) error {
 		v.transactional = v.transactional || batch.Transactional()
 		return eachRecord(batch, func(r *record.Record) error {

@@ -129,13 +129,28 @@ func (r *Replay) partition(ctx context.Context, client *kgo.Client, results []Re
 // producer sent again, or that the log never lost.
 func (r *Replay) findPresent(ctx context.Context, to *target, prefix string, v *survey, seen recordSet) error {
 	sinceMillis := min(v.oldestMillis, v.setAsideMillis, time.Now().UnixMilli()) // a copy has its original's timestamp, or the time of its append
+	// A record of a transaction counts only with its commit marker, which the log may have lost.
+	undecided := map[int64][]identity{}
 	return to.scan(ctx, sinceMillis, r.Scanned, func(batch record.Batch) error {
+		producer := batch.ProducerID()
+		if kind, _, marker := batch.Marker(); marker {
+			if kind == record.ControlCommit {
+				for _, id := range undecided[producer] {
+					seen.add(id)
+				}
+			}
+			delete(undecided, producer)
+		}
 		return eachRecord(batch, func(stored *record.Record) error {
 			sum := checksum(stored)
 			if id, ok := byOrigin(prefix, stored, sum); ok && !batch.Transactional() && v.mayHave(id) {
 				seen.add(id)
 			}
-			if id := byPosition(batch, stored, sum); to.Original && v.mayHave(id) {
+			switch id := byPosition(batch, stored, sum); {
+			case !to.Original || !v.mayHave(id):
+			case batch.Transactional():
+				undecided[producer] = append(undecided[producer], id)
+			default:
 				seen.add(id)
 			}
 			if id, ok := bySequence(batch, stored, sum); ok && to.Original && v.mayHave(id) {
@@ -199,5 +214,6 @@ func (r *Replay) warnAbout(e Entry, v *survey, to *target) {
 	warn(!to.AppendTime && to.RecordAgeMaxMillis > 0 && v.oldestMillis < time.Now().UnixMilli()-to.RecordAgeMaxMillis,
 		fmt.Sprintf("some records are older than the retention.ms of topic %s, and may expire at once: raise it, or export them", to.Topic))
 	warn(to.partition != e.Partition, fmt.Sprintf("topic %s has fewer partitions than %s: keys may not be in the partition that producers choose", to.Topic, e.Topic))
+	warn(v.otherOffsets && !v.transactional && !to.Compacted, fmt.Sprintf("topic %s has lost transaction markers, which cannot be replayed: check for hanging transactions with ringlog txn list", e.Topic))
 	warn(v.transactional, fmt.Sprintf("topic %s has lost records of transactions, which are replayed outside any transaction: check for hanging ones with ringlog txn list", e.Topic))
 }

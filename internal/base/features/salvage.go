@@ -131,6 +131,8 @@ type SalvageEntry struct {
 	// Accepted marks a loss that an operator agreed to.
 	Accepted bool `json:"accepted"`
 	Replayed bool `json:"replayed"`
+	// Unconfirmed marks a replay that was reported by a user who may not drop the entry.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Time is when the records were set aside.
 	Time time.Time `json:"time"`
 	// Corrupt offsets cannot be read, and nothing can while the disk is offline.
@@ -153,6 +155,8 @@ func (e SalvageEntry) State() string {
 	switch {
 	case e.EvictedFor != "":
 		return "evicted"
+	case e.Unconfirmed:
+		return "unconfirmed"
 	case e.Replayed:
 		return "replayed"
 	case e.Accepted:
@@ -175,13 +179,20 @@ type SalvageTarget struct {
 	RecordAgeMaxMillis int64 `json:"record_age_max_millis,omitempty"`
 }
 
-// SalvageCounts sums up one broker's salvage, without the entries that were replayed.
+// SalvageCounts sums up one broker's salvage, without the entries whose replay is confirmed.
 type SalvageCounts struct {
-	Unresolved SalvageCount `json:"unresolved,omitzero"`
-	Accepted   SalvageCount `json:"accepted,omitzero"`
-	Evicted    SalvageCount `json:"evicted,omitzero"`
+	Unresolved  SalvageCount `json:"unresolved,omitzero"`
+	Accepted    SalvageCount `json:"accepted,omitzero"`
+	Unconfirmed SalvageCount `json:"unconfirmed,omitzero"`
+	// Lost counts the evictions of unresolved entries, and Evicted the others.
+	Lost    SalvageCount `json:"lost,omitzero"`
+	Evicted SalvageCount `json:"evicted,omitzero"`
 	// Held counts the logs that could not be set aside.
 	Held int `json:"held,omitempty"`
+	// UnreadDisks may have entries that are not counted.
+	UnreadDisks int `json:"unread_disks,omitempty"`
+	// Stuck counts the former replicas that a failed disk keeps from being removed. Only the removal of a broker asks for it.
+	Stuck int64 `json:"stuck,omitempty"`
 }
 
 // SalvageCount counts entries and their records.
