@@ -163,6 +163,8 @@ type Options struct {
 	NowMillis func() int64
 	// Clock, if set, replaces NowMillis. While mayExpire is false, nothing is deleted because of its age. It must not block.
 	Clock func() (nowMillis int64, mayExpire bool)
+	// PauseScope says which segments are kept while mayExpire is false; nil is PauseAge. It must not block.
+	PauseScope func() PauseScope
 	// Monotonic is a clock that never steps back; nil is the system's.
 	Monotonic func() time.Duration
 	Logger    *slog.Logger

@@ -1,5 +1,17 @@
 package engine
 
+// PauseScope says which rules of retention a pause of expiry suspends. Segments below the start offset are always deleted.
+type PauseScope uint8
+
+const (
+	// PauseAge suspends retention by age.
+	PauseAge PauseScope = iota
+	// PauseWallClock still deletes segments that Options.Monotonic shows to be past their retention.
+	PauseWallClock
+	// PauseRetention suspends retention by age and by size.
+	PauseRetention
+)
+
 // readClocks takes the time of a turn.
 func (s *shard) readClocks() {
 	s.now = s.options.Monotonic()

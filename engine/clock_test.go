@@ -61,3 +61,52 @@ func TestPausedExpiryCompactsButKeepsTombstones(t *testing.T) {
 	paused = false
 	compactAndExpect("resumed past the horizon", 0)
 }
+
+func TestPausedExpiryDeletesByUptimeIfAllowed(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{SegmentBytes: 32 << 10, FileDeleteMillis: 1, Delete: true, RetentionMillis: 600_000}, func(o *Options) {
+		now := o.NowMillis
+		o.Clock, o.PauseScope = func() (int64, bool) { return now(), false }, func() PauseScope { return PauseWallClock }
+	})
+	all := r.fill(100, 1000)
+	r.millis += 24 * time.Hour.Milliseconds()
+	r.pass(9 * time.Minute)
+	r.expect(all, r.readAll(r.log.Frontiers().Start))
+	r.pass(11 * time.Minute)
+	if f := r.log.Frontiers(); f.Start != f.Next {
+		t.Errorf("the log still has [%d, %d)", f.Start, f.Next)
+	}
+}
+
+func TestPausedRetentionKeepsSegmentsBeyondTheSizeLimit(t *testing.T) {
+	scope := PauseRetention
+	r, _ := crashRig(t, LogConfig{SegmentBytes: 32 << 10, FileDeleteMillis: 1, Delete: true, RetentionMillis: -1, RetentionBytes: 1}, func(o *Options) {
+		now := o.NowMillis
+		o.Clock, o.PauseScope = func() (int64, bool) { return now(), false }, func() PauseScope { return scope }
+	})
+	all := r.fill(100, 1000)
+	r.pass(6 * time.Minute)
+	r.expect(all, r.readAll(r.log.Frontiers().Start))
+	scope = PauseAge
+	if r.pass(6 * time.Minute); r.log.Frontiers().Start == 0 {
+		t.Error("nothing is deleted by size")
+	}
+}
+
+// The clock was corrected while the broker was stopped, and no later run lasts as long as the retention.
+func TestFutureStampsExpireAcrossRestarts(t *testing.T) {
+	const year = 365 * 24 * 3_600_000
+	r, d := crashRig(t, LogConfig{SegmentBytes: 32 << 10, FileDeleteMillis: 1, Delete: true, RetentionMillis: 1_200_000, SegmentMillis: 60_000}, nil)
+	r.millis += year
+	all := r.fill(100, 1000)
+	r.pass(6 * time.Minute) // the empty active segment is from the future too
+	r.millis -= year
+	for run := range 5 {
+		d = r.again(d, 3)
+		if r.pass(6 * time.Minute); run < 3 {
+			r.expect(all, r.readAll(r.log.Frontiers().Start))
+		}
+	}
+	if f := r.log.Frontiers(); f.Start != f.Next {
+		t.Errorf("the log still has [%d, %d)", f.Start, f.Next)
+	}
+}

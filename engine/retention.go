@@ -37,6 +37,10 @@ func (l *Log) retainPlan() plan.Retain {
 		Start: l.start, HighWatermark: min(l.highWatermark, l.durable), Delete: l.config.Delete, ByRecord: l.config.RetentionByRecord,
 		Paused: l.shard.expiryPaused,
 	}
+	if r.Paused && l.shard.options.PauseScope != nil {
+		scope := l.shard.options.PauseScope()
+		r.ByUptime, r.Delete = scope == PauseWallClock, r.Delete && scope != PauseRetention
+	}
 	for _, f := range l.segments {
 		r.LogBytes += f.Bytes
 	}
@@ -52,7 +56,6 @@ func (l *Log) complete() []plan.Retained {
 		}
 		complete = append(complete, f.retained())
 	}
-	plan.CorrectFutureAppends(complete, l.active.AppendedMillis, l.shard.nowMillis)
 	return complete
 }
 
@@ -71,6 +74,9 @@ const clockSlack = time.Minute
 func (l *Log) followClock() {
 	wrong := false
 	for _, f := range l.segments {
+		if !l.shard.expiryPaused && f.AppendedMillis-l.shard.nowMillis > clockSlack.Milliseconds() {
+			f.witnessed = true // a stamp of an earlier run from the future: the age counts from this startup, also after the next
+		}
 		at := max(l.shard.nowMillis-l.shard.since(f.appendedAt).Milliseconds(), 0) // a clock may say 1970
 		if off := at - f.AppendedMillis; f.witnessed && max(off, -off) > clockSlack.Milliseconds() {
 			f.AppendedMillis, wrong = at, true

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/engine"
+	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/expiry"
 	"ringlog/meta"
@@ -52,10 +54,24 @@ func (s *Server) expiryTime() (nowMillis int64, mayExpire bool) {
 	return s.expiry.time.Load().At(s.wall.Read())
 }
 
+// pauseScope implements engine.Options.PauseScope.
+func (s *Server) pauseScope() engine.PauseScope {
+	switch current := s.expiry.time.Load(); {
+	case current.Sole():
+		return engine.PauseWallClock
+	case current.Behind():
+		return engine.PauseRetention
+	}
+	return engine.PauseAge
+}
+
 // reportClock responds to other nodes.
 func (s *Server) reportClock() expiry.Report {
 	wallMillis, at := s.wall.Read()
 	report := expiry.Report{WallMillis: wallMillis}
+	if s.started.Load() { // the controller is set
+		report.MetadataIndex = s.controller.Image().Index
+	}
 	if current := s.expiry.time.Load(); current != nil {
 		report.AgreedMillis, report.Settings = current.AgreedMillis(at), s.config.defaults.RetentionSettings()
 	}
@@ -104,20 +120,20 @@ func (s *Server) stepExpiry(ctx context.Context) {
 		round.Readings = s.cluster.ReadClocks(ctx, round.Members, func() int64 { _, at := s.wall.Read(); return at })
 	}
 	round.SpaceShort = s.expiry.status.Load().Paused == features.PauseClockGap && s.spaceShort()
+	round.MetadataIndex = s.controller.Image().Index
 	round.WallMillis, round.At = s.wall.Read()
 	s.expiry.keeper.Step(round)
 	s.publishExpiry(round.SpaceShort)
 }
 
-// spaceShort reports whether a disk is within 2% of its size, or its reserve once more, of rejecting appends.
 func (s *Server) spaceShort() bool {
 	disks, _ := s.describeDisks()
-	for _, d := range disks {
-		if d.State == features.DiskFull || d.State == features.DiskOnline && d.Bytes > 0 && d.FreeBytes-d.KeptFreeBytes < max(d.Bytes/50, d.KeptFreeBytes) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(disks, nearlyFull)
+}
+
+// nearlyFull reports whether a disk is within 2% of its size, or its reserve once more, of rejecting appends.
+func nearlyFull(d clusterview.Disk) bool {
+	return d.State == features.DiskFull || d.State == features.DiskOnline && d.Bytes > 0 && d.FreeBytes-d.KeptFreeBytes < max(d.Bytes/50, d.KeptFreeBytes)
 }
 
 // publishExpiry applies the keeper's decision: first the settings, then the time that allows deletion by them.

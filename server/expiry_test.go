@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/features"
 )
 
 func TestExpiryRecordFormatAndFallback(t *testing.T) {
@@ -37,5 +40,25 @@ func TestExpiryRecordFormatAndFallback(t *testing.T) {
 	write(expiryName, string(fixture))
 	if encoded, _ := json.Marshal(expiryFile{expiryVersion, s.readExpiryRecord()}); string(encoded)+"\n" != string(fixture) {
 		t.Errorf("the fixture is stored again as %s", encoded)
+	}
+}
+
+func TestOnlyANearlyFullDiskEndsTheWaitAfterAGap(t *testing.T) {
+	for name, c := range map[string]struct {
+		state                features.DiskState
+		bytes, free, reserve int64
+		want                 bool
+	}{
+		"2% above the reserve":    {features.DiskOnline, 1000, 25, 5, false},
+		"less":                    {features.DiskOnline, 1000, 24, 5, true},
+		"twice a large reserve":   {features.DiskOnline, 1000, 200, 100, false},
+		"less than twice":         {features.DiskOnline, 1000, 199, 100, true},
+		"full":                    {features.DiskFull, 1000, 500, 5, true},
+		"offline":                 {features.DiskOffline, 1000, 0, 5, false},
+		"the size is not sampled": {features.DiskOnline, 0, 0, 5, false},
+	} {
+		if got := nearlyFull(clusterview.Disk{Disk: features.Disk{State: c.state}, Bytes: c.bytes, FreeBytes: c.free, KeptFreeBytes: c.reserve}); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
 	}
 }

@@ -235,7 +235,7 @@ func (s *Server) openEngine(context.Context) error {
 		ScrubBytesPerSecond: max(s.config.ScrubBytesPerSecond, 0), // ScrubOff is never
 		ScrubInterval:       s.config.ScrubInterval,
 
-		Clock: s.expiryTime,
+		Clock: s.expiryTime, PauseScope: s.pauseScope,
 
 		CleanOff: !s.config.boolean("log.cleaner.enable"),
 	})

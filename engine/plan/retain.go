@@ -33,6 +33,8 @@ type Retain struct {
 	ByRecord bool
 	// Paused says that NowMillis is not agreed, so that only Start and RetentionBytes delete.
 	Paused bool
+	// ByUptime lets RestedMillis delete too while Paused, unless ByRecord is set.
+	ByUptime bool
 }
 
 // Count returns how many of the sealed segments, from the oldest on, may go: a
@@ -59,7 +61,7 @@ func (r Retain) due(s Retained, bytes int64) bool {
 		return true
 	}
 	if r.Paused {
-		return false
+		return r.ByUptime && !r.ByRecord && r.RetentionMillis >= 0 && s.RestedMillis > r.RetentionMillis
 	}
 	if r.ByRecord && s.MaxTimestamp >= 0 {
 		return r.RecordsExpired(s.MaxTimestamp)

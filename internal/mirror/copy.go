@@ -156,6 +156,23 @@ func hasRecordFrom(batch record.Batch, offset int64) (bool, error) {
 	return false, reader.Err()
 }
 
+var errTimeNotAgreed = errors.New("cannot tell whether tombstones were missed while expiry is paused; see ringlog cluster expiry")
+
+// reportFor returns the result of stateAfter if it is a change. A time that is not agreed causes no fault, which would be permanent.
+func (p *copyPlan) reportFor(state meta.MirrorPartition, config *meta.TopicConfig, next, syncedMillis, nowMillis int64, agreed bool) (*meta.MirrorPartition, error) {
+	if !agreed {
+		syncedMillis = 0 // a stamp from a clock that is ahead would hide missed tombstones later
+	}
+	switch state, changed := p.stateAfter(state, config, next, syncedMillis, nowMillis); {
+	case !changed:
+		return nil, nil
+	case !agreed && state.Fault == meta.MirrorLostTombstones:
+		return nil, errTimeNotAgreed
+	default:
+		return &state, nil
+	}
+}
+
 // stateAfter returns the metadata that must be committed before the plan's batches are appended to a log that ends at
 // next, and whether it differs from state. A fault forbids the append. syncedMillis is when the copy was last complete.
 func (p *copyPlan) stateAfter(state meta.MirrorPartition, config *meta.TopicConfig, next, syncedMillis, nowMillis int64) (meta.MirrorPartition, bool) {

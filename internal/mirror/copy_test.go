@@ -125,6 +125,21 @@ func TestCompactionStopsACopyThatIsTooFarBehind(t *testing.T) {
 	}
 }
 
+func TestTimeThatIsNotAgreedNeitherFaultsNorAdvancesACopy(t *testing.T) {
+	const day = 86_400_000
+	state, config := meta.MirrorPartition{From: 5, SyncedMillis: day}, meta.TopicConfig{Compact: true, TombstoneMillis: day}
+	compacted, intact := copyPlan{compacted: true}, copyPlan{}
+	if report, err := compacted.reportFor(state, &config, 10, 0, 9*day, true); err != nil || report.Fault != meta.MirrorLostTombstones {
+		t.Errorf("with an agreed time: %+v, %v", report, err)
+	}
+	if report, err := compacted.reportFor(state, &config, 10, 0, 9*day, false); report != nil || !errors.Is(err, errTimeNotAgreed) {
+		t.Errorf("a copy that may have missed tombstones: %+v, %v", report, err)
+	}
+	if report, err := intact.reportFor(state, &config, 10, 9*day, 9*day, false); report != nil || err != nil {
+		t.Errorf("a copy that is in sync: %+v, %v", report, err)
+	}
+}
+
 func FuzzPlanCopy(f *testing.F) {
 	f.Add([]byte(slices.Concat(one(1, 10), batchOf(2, 15, 20, 16))), uint16(0), uint32(30))
 	f.Fuzz(func(t *testing.T, data []byte, ahead uint16, sourceEnd uint32) {

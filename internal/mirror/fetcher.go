@@ -30,8 +30,6 @@ const (
 
 var errHalted = errors.New("the partition is no longer copied here")
 
-var errTimeNotAgreed = errors.New("cannot tell whether tombstones were missed while expiry is paused; see ringlog cluster expiry")
-
 // claim is a partition that a fetcher has to itself for one round, with what was known when the round began.
 type claim struct {
 	*partition
@@ -268,16 +266,8 @@ func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition
 	}
 	f.mu.Unlock()
 	_, agreed := f.broker.ExpiryTime()
-	if !agreed {
-		syncedAt = time.Time{} // a stamp from a clock that is ahead would hide missed tombstones later
-	}
-	if state, changed := c.plan.stateAfter(state, &topic.Config, c.next, f.stamp(syncedAt), f.stamp(now)); changed {
-		if !agreed && state.Fault == meta.MirrorLostTombstones { // the fault is permanent
-			return errTimeNotAgreed
-		}
-		c.report = &state
-	}
-	return nil
+	c.report, err = c.plan.reportFor(state, &topic.Config, c.next, f.stamp(syncedAt), f.stamp(now), agreed)
+	return err
 }
 
 // commitReports stores the reports in one command. Partitions whose report fails or has a fault leave the round.

@@ -43,9 +43,13 @@ func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.Remo
 		NowMillis: nowMillis, HighWatermark: math.MaxInt64, Delete: true, ByRecord: config.RetentionByRecord,
 		RetentionMillis: config.Tier.LocalMillis, RetentionBytes: config.Tier.LocalBytes,
 	}
+	var lastMillis int64 // no segment was appended to later
+	if n := len(status.Segments); n > 0 {
+		lastMillis = status.Segments[n-1].AppendedMillis
+	}
 	inBoth := segments.from(status.Frontiers.Start)
 	rule.LogBytes = inBoth.bytes() + sealed.bytes() + otherBytes
-	localStart = expiredBelow(rule, inBoth)
+	localStart = expiredBelow(rule, inBoth, lastMillis)
 
 	segments = segments.from(remote.Start)
 	rule.Delete, rule.RetentionMillis, rule.RetentionBytes = config.Delete && !config.DeleteHeld, config.Keep().RetentionMillis, config.RetentionBytes
@@ -53,17 +57,17 @@ func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.Remo
 	if config.Tier.CopyDisabled { // these will never be uploaded
 		segments = slices.Concat(segments, sealed)
 	}
-	start = max(remote.Start, expiredBelow(rule, segments))
+	start = max(remote.Start, expiredBelow(rule, segments, lastMillis))
 	return start, max(start, localStart)
 }
 
 // expiredBelow returns the end of the expired prefix of segments, or 0.
-func expiredBelow(rule plan.Retain, segments catalogue) (end int64) {
+func expiredBelow(rule plan.Retain, segments catalogue, lastMillis int64) (end int64) {
 	retained := make([]plan.Retained, len(segments))
 	for i, s := range segments {
 		retained[i] = plan.Retained{Bytes: s.Bytes, NextOffset: s.Next, MaxTimestamp: s.MaxTimestamp, AppendedMillis: s.AppendedMillis}
 	}
-	plan.CorrectFutureAppends(retained, 0, rule.NowMillis)
+	plan.CorrectFutureAppends(retained, lastMillis, rule.NowMillis)
 	if count := rule.Count(retained); count > 0 {
 		return segments[count-1].Next
 	}

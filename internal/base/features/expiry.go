@@ -28,6 +28,7 @@ const (
 	PauseSettings     PauseCause = "settings"      // the retention settings of too few brokers are known
 
 	PauseMetadataConflict PauseCause = "metadata-conflict" // another node has metadata changes that the quorum lacks
+	PauseMetadataBehind   PauseCause = "metadata-behind"   // this node has not applied what other nodes have
 )
 
 // Expiry is a broker's view of the time by which it stamps and deletes.

@@ -1,6 +1,7 @@
 package expiry
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +15,8 @@ type Report struct {
 	WallMillis int64 `json:"wall_millis"`
 	// AgreedMillis is the time that was agreed on that node since it started, or 0.
 	AgreedMillis int64 `json:"agreed_millis,omitempty"`
+	// MetadataIndex is the last metadata entry that the node has applied.
+	MetadataIndex uint64 `json:"metadata_index,omitempty"`
 	// Settings are ignored for a dedicated controller.
 	Settings meta.RetentionSettings `json:"settings,omitempty"`
 }
@@ -35,6 +38,8 @@ type Round struct {
 	WallMillis, At int64
 	// Members include this node, or are empty on a standalone broker.
 	Members []meta.Member
+	// MetadataIndex is the last metadata entry that this node has applied.
+	MetadataIndex uint64
 	// Readings are those of the other members that responded.
 	Readings map[int32]Reading
 	// SpaceShort says that a disk is about to reject appends.
@@ -68,6 +73,10 @@ type Keeper struct {
 	peers map[int32]meta.RetentionSettings
 	// older has the members that ran an older release when they last responded.
 	older map[int32]bool
+	// peerIndex is the highest metadata index among the readings of the last round, or 0.
+	peerIndex uint64
+	// behind says that this node may lack a change of a topic's retention that a peer has.
+	behind bool
 }
 
 // New returns a Keeper that allows no expiry before its first step.
@@ -102,6 +111,7 @@ func (k *Keeper) ownOrigin() int64 { return k.round.WallMillis - k.round.At }
 // Step takes a round.
 func (k *Keeper) Step(r Round) {
 	elapsed := r.At - k.round.At
+	k.compareMetadata(r, elapsed)
 	k.round = r
 	k.learnSettings()
 	if len(r.Members) <= 1 && len(r.Held) == 0 {
@@ -109,16 +119,30 @@ func (k *Keeper) Step(r Round) {
 	} else {
 		k.stepInCluster()
 	}
+	if k.behind {
+		k.majorityUntil = min(k.majorityUntil, r.At+behindMillis)
+	}
 	k.decide()
 }
 
+// compareMetadata lets a node be one recent round behind its peers, because metadata may change all the time.
+func (k *Keeper) compareMetadata(r Round, elapsed int64) {
+	var highest uint64
+	for _, reading := range r.Readings { // any order: the result is the maximum
+		highest = max(highest, reading.MetadataIndex)
+	}
+	follows := k.peerIndex > 0 && r.MetadataIndex >= k.peerIndex && elapsed <= recentRoundMillis
+	k.behind, k.peerIndex = r.MetadataIndex < highest && !follows, highest
+}
+
 func (k *Keeper) decide() {
+	k.time.behind = k.behind
 	switch {
 	case len(k.round.Held) > 0:
 		k.time.until = 0
-	case k.confirmed:
+	case k.confirmed && !k.behind:
 		k.time.until = forever
-	case k.settingsKnown():
+	case k.settingsAgreed():
 		k.time.until = k.majorityUntil
 	default:
 		k.time.until = 0
@@ -162,9 +186,23 @@ func (k *Keeper) stepInCluster() {
 	}
 	if group := largestGroup(origins); len(group) >= majority(len(k.round.Members)) {
 		k.adopt(agreed, group[(len(group)-1)/2])
-		k.majorityUntil, k.confirmed = k.round.At+holdoverMillis, k.confirmed && !k.settingsKnown()
+		if k.confirmed = k.confirmed && !k.settingsAgreed(); !k.behind {
+			k.majorityUntil = k.round.At + holdoverMillis
+		}
 	} else if k.time.basis != agreed && len(lent) > 0 {
 		k.adopt(borrowed, slices.Max(lent))
+	} else if k.time.basis == recorded {
+		k.replaceSlowClock(origins)
+	}
+}
+
+// replaceSlowClock takes the earliest plausible clock of a peer for stamps if this node's is behind the recorded time,
+// and so is wrong. The recorded time itself is early by the node's downtime. origins are in order.
+func (k *Keeper) replaceSlowClock(origins []int64) {
+	if k.ownOrigin() >= k.time.origin-toleranceMillis {
+		k.time.substitute = 0
+	} else if i, _ := slices.BinarySearch(origins, k.time.origin); i < len(origins) {
+		k.time.substitute = origins[i]
 	}
 }
 
@@ -204,6 +242,9 @@ func (k *Keeper) Confirm(operatorMillis int64) error {
 	}
 	if len(k.round.Held) > 0 {
 		return fmt.Errorf("nodes %v hold metadata changes that may keep data longer; resolve that first: see ringlog cluster status", k.round.Held)
+	}
+	if k.behind {
+		return errors.New("it lacks metadata changes that may keep data longer; restore its connection to the controllers")
 	}
 	if near(operatorMillis, k.round.WallMillis, toleranceMillis) {
 		nowMillis = k.round.WallMillis

@@ -24,6 +24,7 @@ type rig struct {
 	offsets    map[int32]int64
 	reports    map[int32]Reading
 	spaceShort bool
+	index      uint64
 }
 
 func newRig(t *testing.T, members int, offset int64, peers map[int32]int64) *rig {
@@ -46,7 +47,7 @@ func (r *rig) pass(millis int64) {
 		reading.WallMillis, reading.At = start+r.at+offset, r.at
 		readings[id] = reading
 	}
-	r.Step(Round{WallMillis: r.wall(), At: r.at, Members: r.members, Readings: readings, SpaceShort: r.spaceShort})
+	r.Step(Round{WallMillis: r.wall(), At: r.at, Members: r.members, Readings: readings, SpaceShort: r.spaceShort, MetadataIndex: r.index})
 }
 
 func (r *rig) restart(down int64) {
@@ -230,4 +231,55 @@ func TestOneWrongClockNeverDecides(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A broker that reaches other brokers but no controller does not learn that a topic's retention was raised.
+func TestOutdatedMetadataPausesExpiry(t *testing.T) {
+	r := newRig(t, 3, 0, map[int32]int64{2: 0})
+	change := func() { r.reports[2] = Reading{Report: Report{MetadataIndex: r.reports[2].MetadataIndex + 1}} }
+	for range 2 * holdoverMillis / second { // a busy cluster
+		r.index = r.reports[2].MetadataIndex
+		change()
+		r.pass(second)
+	}
+	r.expect(0, "")
+	for range behindMillis/second + 1 {
+		r.pass(second)
+	}
+	if r.Confirm(r.wall()) == nil {
+		t.Error("the operator's word for the time ends the pause")
+	}
+	if r.expect(0, features.PauseMetadataBehind); !r.time.Behind() {
+		t.Error("retention by size goes on")
+	}
+	r.index++
+	r.pass(second)
+	r.expect(0, "")
+
+	change()
+	r.pass(hour) // it was frozen
+	r.expect(0, features.PauseMetadataBehind)
+}
+
+func TestClockBehindTheRecordedTimeIsReplacedForStamps(t *testing.T) {
+	r := newRig(t, 2, 0, map[int32]int64{2: 0})
+	r.offset = -365 * day
+	r.restart(8 * day)
+	r.expect(0, features.PauseClocksDiffer)
+	r.offset, r.offsets[2] = 0, 365*day // a peer does not overrule a plausible clock
+	r.restart(day)
+	r.expect(0, features.PauseClocksDiffer)
+}
+
+func TestFirstUpgradedBrokerDoesNotExpireByItsOwnSettings(t *testing.T) {
+	r := newRig(t, 3, 0, nil)
+	for id := int32(7); id <= 9; id++ {
+		r.members = append(r.members, meta.Member{ID: id, Role: meta.RoleController})
+	}
+	r.offsets, r.reports = map[int32]int64{2: 0, 3: 0, 7: 0, 8: 0, 9: 0}, map[int32]Reading{2: {Older: true}, 3: {Older: true}}
+	r.pass(second)
+	r.expect(0, features.PauseOlderRelease)
+	r.reports[2] = Reading{}
+	r.pass(second)
+	r.expect(0, "")
 }

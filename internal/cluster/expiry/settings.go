@@ -47,7 +47,10 @@ func (k *Keeper) unknownBrokers() []int32 {
 	})
 }
 
-// settingsKnown reports whether the settings of a majority of the brokers count, so that no single one decides.
+// settingsAgreed reports whether the settings of a majority of the brokers count, so that no single one decides.
+func (k *Keeper) settingsAgreed() bool { return len(k.peers)+1 >= majority(len(k.otherBrokers())+1) }
+
+// settingsKnown is settingsAgreed with the brokers of an older release, so that an upgrade does not stop retention by size.
 func (k *Keeper) settingsKnown() bool {
 	brokers := len(k.otherBrokers()) + 1
 	return brokers-len(k.unknownBrokers()) >= majority(brokers)

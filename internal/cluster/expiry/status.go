@@ -38,14 +38,17 @@ func (k *Keeper) explainPause() (features.PauseCause, string) {
 		return features.PauseClockGap, fmt.Sprintf("its clock is %s the time that it last knew, so it waits another %s",
 			features.DescribeOffset(k.ownOrigin()-k.time.origin), features.DescribeMillis(k.waitLeft()))
 	}
-	if k.round.At < k.majorityUntil {
+	if k.behind {
+		return features.PauseMetadataBehind, "its metadata is behind that of other nodes; check its connection to the controllers"
+	}
+	if k.round.At < k.majorityUntil && !k.settingsKnown() {
 		return features.PauseSettings, fmt.Sprintf("the retention settings of brokers %v are unknown", k.unknownBrokers())
 	}
 	if id, offset, found := k.dissenter(k.ownOrigin()); found {
 		return features.PauseClocksDiffer, fmt.Sprintf("no majority agrees on the time, and the clock of node %d is %s its own", id, features.DescribeOffset(offset))
 	}
 	if len(k.older) > 0 {
-		return features.PauseOlderRelease, fmt.Sprintf("nodes %v run an older release, which does not tell its time", slices.Sorted(maps.Keys(k.older)))
+		return features.PauseOlderRelease, fmt.Sprintf("nodes %v run an older release, which does not tell its time or settings", slices.Sorted(maps.Keys(k.older)))
 	}
 	return features.PauseUnreachable, fmt.Sprintf("only %d of %d nodes tell their time", len(k.round.Readings)+1, len(k.round.Members))
 }

@@ -18,6 +18,10 @@ const (
 	ownClockMillis = 2 * second
 	// holdoverMillis is how long expiry goes on without a majority, so that the restart of a peer does not pause it.
 	holdoverMillis = 10 * minute
+	// recentRoundMillis is the longest interval between two rounds of a node that was not frozen.
+	recentRoundMillis = 5 * second
+	// behindMillis is how long expiry goes on while this node's metadata lags.
+	behindMillis = 30 * second
 	// After a gap of more than gapMillis a node without peers waits as long as the gap, and at most waitMaxMillis.
 	gapMillis, waitMaxMillis = hour, 24 * hour
 
@@ -42,8 +46,12 @@ const (
 type Time struct {
 	basis  basis
 	origin int64
+	// substitute is the origin of a peer's clock that stands in for this node's while the basis is recorded, or 0.
+	substitute int64
 	// own says that this node's clock was close to origin.
 	own bool
+	// behind is Keeper.behind.
+	behind bool
 	// until is the monotonic time at which expiry pauses.
 	until int64
 }
@@ -55,12 +63,20 @@ func (t *Time) At(wallMillis, monotonicMillis int64) (nowMillis int64, mayExpire
 	switch {
 	case t.basis == sole && near(wallMillis, carried, gapMillis):
 		return wallMillis, true
-	case t.basis == sole || t.basis == recorded:
+	case t.basis == sole:
 		return max(wallMillis, carried), false
+	case t.basis == recorded:
+		return max(wallMillis, carried, t.substitute+monotonicMillis), false
 	case t.own && near(wallMillis, carried, ownClockMillis):
 		return wallMillis, monotonicMillis < t.until
 	}
 	return carried, monotonicMillis < t.until
 }
+
+// Sole reports whether the node has no peers. A pause then doubts only its wall clock, and not its settings.
+func (t *Time) Sole() bool { return t.basis == sole }
+
+// Behind reports whether the node's metadata lags. A pause then doubts all retention settings, also those by size.
+func (t *Time) Behind() bool { return t.behind }
 
 func near(a, b, distance int64) bool { return max(a-b, b-a) <= distance }

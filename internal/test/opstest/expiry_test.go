@@ -179,6 +179,7 @@ func TestStandaloneBrokerWaitsAfterAGap(t *testing.T) {
 	}
 	s.store("sized", map[string]*string{"retention.bytes": new("1"), "segment.ms": new("300")})
 	s.run("topic trim brief --partition 0 --to 10 --yes", "")
+	s.awaitRetention("written-during-the-wait")
 	must(t, devcluster.Await(t.Context(), "retention by size", func(ctx context.Context) error {
 		s.fill("sized", 1, 10)
 		if starts, err := s.admin.ListStartOffsets(ctx, "sized"); err != nil || starts["sized"][0].Offset <= 0 {
