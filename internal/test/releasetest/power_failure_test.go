@@ -43,8 +43,9 @@ func TestLateReplicaAfterAPowerFailureNeedsNoOperator(t *testing.T) {
 			must(t, client.ProduceSync(t.Context(), kgo.StringRecord("connected")).FirstErr())
 			o.client("before\n", "produce orders")
 			for _, node := range early.Nodes {
-				node.Pause()
+				node.Pause() // so that neither fences the other
 			}
+			early.Kill()
 			must(t, client.ProduceSync(t.Context(), kgo.StringRecord("in-flight")).FirstErr())
 			cluster.Kill()
 
