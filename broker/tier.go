@@ -61,8 +61,9 @@ func (b *Broker) openTier(image *meta.Image) error {
 	newReplica := func() engine.Replica {
 		return replica.New(replica.Options{ExpirationMillis: b.ProducerExpirationMillis})
 	}
+	place, mount := fsinfo.Place(b.options.LogDir)
 	b.tier = tier.New(b.closing, tier.Options{
-		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes, Place: fsinfo.Place(b.options.LogDir),
+		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes, Place: place, Mount: mount,
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, ExpiryTime: b.ExpiryTime, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   newReplica,

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,9 +22,10 @@ func newTierHeld(app *application) *cobra.Command {
 	return &cobra.Command{
 		Use:   "held",
 		Short: "Show which objects are exempt from deletion, and why",
-		Long: `A takeover, or the start of a copied or moved cluster, holds the objects that the
-store has at that time: retention and topic deletion do not erase them. The
-command also lists the held segments with records that no topic serves.`,
+		Long: `A takeover, or the start of a copied cluster, holds the objects that the store has
+at that time: retention and topic deletion do not erase them. After a reboot or
+an upgrade, the hold ends by itself. The command also lists the held segments with
+records that no topic serves.`,
 		Example: "  ringlog tier held",
 		Args:    exactly(),
 		RunE: app.runs(func(ctx context.Context, _ []string) error {
@@ -42,6 +44,9 @@ func (app *application) printHeld(held tier.Held) {
 		return
 	}
 	fmt.Fprintf(app.output, "Objects in %s are held because of: %s.\n", escapeControls(held.URL), escapeControls(strings.Join(held.Reasons, ", ")))
+	if !held.DelayedUntil.IsZero() {
+		fmt.Fprintf(app.output, "The hold because of a restart ends by itself at %s.\n", held.DelayedUntil.Format(time.RFC3339))
+	}
 	if held.Error != "" {
 		fmt.Fprintf(app.output, "Nothing is deleted, because a hold cannot be read: %s\n", escapeControls(held.Error))
 	}
@@ -78,9 +83,10 @@ directory. It goes on after a corrupt segment, and then fails.`,
 		if err != nil {
 			return err
 		}
+		held.Segments = slices.DeleteFunc(held.Segments, func(s tier.HeldSegment) bool { return *partition >= 0 && *partition != s.Partition })
 		for _, topic := range topics {
 			if !slices.ContainsFunc(held.Segments, func(s tier.HeldSegment) bool { return s.Topic == topic }) {
-				return fmt.Errorf("no segment of topic %q is set aside; see ringlog tier held", topic)
+				return fmt.Errorf("no segment of the selected partitions of topic %q is set aside; see ringlog tier held", topic)
 			}
 		}
 		store, err := objstore.Open(objstore.Config{URL: cmp.Or(*url, held.URL), Endpoint: held.Endpoint, Region: held.Region, Credentials: *credentials})
@@ -93,7 +99,7 @@ directory. It goes on after a corrupt segment, and then fails.`,
 		}
 		output := bufio.NewWriter(app.output)
 		for _, s := range held.Segments {
-			if (len(topics) == 0 || slices.Contains(topics, s.Topic)) && (*partition < 0 || *partition == s.Partition) {
+			if len(topics) == 0 || slices.Contains(topics, s.Topic) {
 				failures = append(failures, tier.ExportSegment(ctx, store, s.Key, func(batch record.Batch) error { return exportBatch(output, s, batch, *from) }))
 			}
 			if err := cmp.Or(output.Flush(), ctx.Err()); err != nil {

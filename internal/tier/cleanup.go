@@ -65,7 +65,15 @@ func (r *round) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.deleteUnlessHeld(ctx, slices.Concat(orphans, uncommitted)...)
+	return r.deleteFound(ctx, slices.Concat(orphans, uncommitted))
+}
+
+// deleteFound deletes objects that come from a listing, so this cluster may not have written them.
+func (t *Tier) deleteFound(ctx context.Context, objects []objstore.Object) error {
+	if err := t.delayUnknownCommits(ctx, objects); err != nil {
+		return err
+	}
+	return t.deleteUnlessHeld(ctx, objects...)
 }
 
 // purge deletes the objects of deleted topics, on the controller. since holds when each topic was first seen deleted.
@@ -122,7 +130,7 @@ func (t *Tier) purgeTopic(ctx context.Context, log meta.RemoteLog, final bool) e
 	if err != nil {
 		return err
 	}
-	if err := t.deleteUnlessHeld(ctx, objects...); err != nil || !final {
+	if err := t.deleteFound(ctx, objects); err != nil || !final {
 		return err
 	}
 	return t.options.Commit(ctx, meta.ChangeRemoteLog{Op: meta.RemoteForget, Log: log})

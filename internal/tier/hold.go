@@ -12,6 +12,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/tier/objstore"
@@ -31,15 +32,16 @@ const (
 type holdReason uint8
 
 const (
-	heldForCopy     holdReason = iota // a copied or moved cluster has claimed the store
+	heldForCopy     holdReason = iota // a copied cluster has claimed the store
 	heldForTakeover                   // tier take or cluster recover
 	heldForRewind                     // the leader's log differs from the remote one
 	heldForRestore                    // at level 1, a catalogue is newer than the metadata
+	heldForRestart                    // the reason of a delay
 )
 
 // String returns the name that operators see.
 func (r holdReason) String() string {
-	if names := []string{"copy", "takeover", "divergence", "restore"}; int(r) < len(names) {
+	if names := []string{"copy", "takeover", "divergence", "restore", "restart"}; int(r) < len(names) {
 		return names[r]
 	}
 	return "unknown"
@@ -119,15 +121,19 @@ func sortedSet[T cmp.Ordered](a, b []T) []T {
 // holds is what a store had at one listing. It is immutable.
 type holds struct {
 	hold
-	objects  []objstore.Object
-	sequence uint64 // the highest
+	delays []delay
+	// objects has those of holds and delays, and lasting only those of holds.
+	objects, lasting []objstore.Object
+	sequence         uint64 // the highest
 	// damage says why a hold cannot be read. Every object then counts as held.
 	damage error
+	// corrupt says that the damage has lasted for two listings, so it is not a hold that was just replaced.
+	corrupt bool
 }
 
 func (h *holds) exempts(object objstore.Object) bool {
 	id, ok := parseObject(object)
-	return ok && (h.damage != nil || h.covers(id))
+	return ok && (h.damage != nil || h.covers(id) || h.delayed(id))
 }
 
 // loadHolds lists the store's holds.
@@ -141,24 +147,36 @@ func (t *Tier) loadHolds(ctx context.Context) (*holds, error) {
 
 // readHolds returns the holds in a listing of claimPrefix. It downloads them if they have changed.
 func (t *Tier) readHolds(ctx context.Context, listing []objstore.Object) (*holds, error) {
-	found, sizes := new(holds), []int64(nil)
+	type entry struct{ size, untilMillis int64 }
+	found, entries := new(holds), []entry(nil)
 	for _, object := range listing {
 		var sequence, nonce uint64
-		var size int64
-		if _, err := fmt.Sscanf(path.Base(object.Key), holdName, &sequence, &nonce, &size); err == nil && object.Upload == "" && path.Ext(object.Key) == "" {
-			found.objects, sizes, found.sequence = append(found.objects, object), append(sizes, size), max(found.sequence, sequence)
+		var e entry
+		name := path.Base(object.Key)
+		if object.Upload != "" || path.Ext(name) != "" {
+			continue
 		}
+		if _, err := fmt.Sscanf(name, holdName, &sequence, &nonce, &e.size); err == nil {
+			found.lasting, found.sequence = append(found.lasting, object), max(found.sequence, sequence)
+		} else if _, err := fmt.Sscanf(name, delayName, &e.untilMillis, &nonce, &e.size); err != nil {
+			continue
+		}
+		found.objects, entries = append(found.objects, object), append(entries, e)
 	}
-	if last := t.holds.Load(); last.damage == nil && slices.Equal(last.objects, found.objects) {
+	last := t.holds.Load()
+	unchanged := slices.Equal(last.objects, found.objects)
+	if unchanged && last.damage == nil {
 		return last, nil
 	}
 	for i, object := range found.objects {
-		r := t.downloadFrame(ctx, object.Key, 0, min(max(sizes[i], frameBytes), holdBytesMax))
+		r := t.downloadFrame(ctx, object.Key, 0, min(max(entries[i].size, frameBytes), holdBytesMax))
 		switch h := (hold{readList[holdReason](r), readList[uint64](r), readList[setAside](r)}); {
-		case r.err == nil:
+		case r.err == nil && slices.Contains(found.lasting, object):
 			found.hold = found.with(h)
+		case r.err == nil:
+			found.delays = append(found.delays, delay{object, entries[i].untilMillis, h.nonces})
 		case isDamage(r.err) || errors.Is(r.err, engine.ErrNewerFormat): // or it has just been replaced
-			found.damage = r.err
+			found.damage, found.corrupt = r.err, unchanged
 		default:
 			return nil, r.err
 		}
@@ -188,6 +206,16 @@ func (t *Tier) deleteUnlessHeld(ctx context.Context, objects ...objstore.Object)
 	return t.deleteAll(ctx, objects)
 }
 
+// putHold stores a hold or delay under a name that gives its size.
+func (t *Tier) putHold(ctx context.Context, name func(bytes int) string, h hold) error {
+	frame := appendList(appendList(appendList(newFrame(), h.reasons), h.nonces), h.segments)
+	key := t.claimPrefix() + name(len(frame)+crc32.Size)
+	if err := t.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, frame))); err != nil {
+		return fmt.Errorf("storing a hold: %w", err)
+	}
+	return nil
+}
+
 // addHold replaces the store's holds by one that also has more.
 func (t *Tier) addHold(ctx context.Context, more hold) error {
 	if len(more.nonces)+len(more.segments) == 0 {
@@ -201,14 +229,12 @@ func (t *Tier) addHold(ctx context.Context, more hold) error {
 	if len(h.nonces) == len(old.nonces) && len(h.segments) == len(old.segments) {
 		return nil
 	}
-	frame := appendList(appendList(appendList(newFrame(), h.reasons), h.nonces), h.segments)
-	key := t.claimPrefix() + fmt.Sprintf(holdName, old.sequence+1, rand.Uint64(), len(frame)+crc32.Size)
-	if err := t.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, frame))); err != nil {
-		return fmt.Errorf("storing a hold: %w", err)
+	if err := t.putHold(ctx, func(bytes int) string { return fmt.Sprintf(holdName, old.sequence+1, rand.Uint64(), bytes) }, h); err != nil {
+		return err
 	}
 	t.options.Logger.Warn("objects in tiered storage are exempt from deletion; see ringlog tier held", "reason", more.reasons[0], "segments_set_aside", len(h.segments))
 	if old.damage == nil {
-		err = t.deleteAll(ctx, old.objects)
+		err = t.deleteAll(ctx, old.lasting)
 	}
 	_, reloadErr := t.loadHolds(ctx)
 	return cmp.Or(err, reloadErr)
@@ -221,15 +247,21 @@ func (t *Tier) holdStore(ctx context.Context, reason holdReason, all, accepted b
 	if err != nil {
 		return err
 	}
-	image, served := t.options.Image(), map[objectID]bool{}
-	err = t.salvageAll(ctx, image, func(r *round, found salvage) error {
-		for _, s := range found.segments {
-			served[segmentID(r.remote, s)] = true
-		}
-		return nil
-	})
+	image := t.options.Image()
+	served, err := t.servedSegments(ctx, image)
 	if err != nil {
 		return err
+	}
+	catalogued := map[uint64]bool{}
+	for _, object := range objects {
+		if id, ok := parseObject(object); ok && id.Base < 0 {
+			catalogued[id.Nonce] = true
+		}
+	}
+	// A copy has the store's claim, so only the last seconds of the original can be unknown to it.
+	leftOver := func(id objectID) bool {
+		version := image.RemoteLog(id.Topic, id.Partition).Version
+		return reason == heldForCopy && (id.Version <= version || id.Version == version+1 && !catalogued[id.Nonce] || t.holds.Load().delayed(id))
 	}
 	h := hold{reasons: []holdReason{reason}}
 	for _, object := range objects {
@@ -237,11 +269,22 @@ func (t *Tier) holdStore(ctx context.Context, reason holdReason, all, accepted b
 		if ok && all {
 			h.nonces = append(h.nonces, id.Nonce)
 		}
-		if ok && id.Base >= 0 && !served[id] && !discarded(image, id) {
+		if ok && id.Base >= 0 && !served[id] && !discarded(image, id) && !leftOver(id) {
 			h.segments = append(h.segments, setAside{id, reason, accepted})
 		}
 	}
 	return t.addHold(ctx, h)
+}
+
+// servedSegments returns the segments that the store has of the image's remote logs.
+func (t *Tier) servedSegments(ctx context.Context, image *meta.Image) (map[objectID]bool, error) {
+	served := map[objectID]bool{}
+	return served, t.salvageAll(ctx, image, func(r *round, found salvage) error {
+		for _, s := range found.segments {
+			served[segmentID(r.remote, s)] = true
+		}
+		return nil
+	})
 }
 
 // discarded reports whether the metadata shows that retention or a user has deleted a segment's records.
@@ -284,7 +327,7 @@ func (r *round) holdUnknownCommit(ctx context.Context) error {
 	return r.addHold(ctx, h)
 }
 
-// Release ends all holds. It deletes the held objects that no leader would find; the leaders delete the other unused ones.
+// Release ends all holds and delays. It deletes the held objects that no leader would find; the leaders delete the other unused ones.
 func (t *Tier) Release(ctx context.Context) error {
 	if err := t.checkClaim(ctx); err != nil {
 		return err
@@ -305,7 +348,7 @@ func (t *Tier) Release(ctx context.Context) error {
 		id, ok := parseObject(object)
 		_, exists := image.TopicByID(id.Topic)
 		version := image.RemoteLog(id.Topic, id.Partition).Version
-		return !ok || !h.covers(id) || exists && id.Version <= version+1
+		return !ok || !h.covers(id) && !h.delayed(id) || exists && id.Version <= version+1
 	})
 	if err := t.deleteAll(ctx, objects); err != nil {
 		return err
@@ -336,6 +379,8 @@ type Held struct {
 	// Reasons is empty if nothing is held.
 	Reasons  []string      `json:"reasons"`
 	Segments []HeldSegment `json:"segments"`
+	// DelayedUntil is when the last hold for the reason "restart" ends.
+	DelayedUntil time.Time `json:"delayed_until,omitzero"`
 	// Error says why a hold cannot be read. Nothing is deleted then.
 	Error string `json:"error,omitempty"`
 	// URL, Endpoint and Region locate the store.
@@ -354,6 +399,9 @@ func (t *Tier) Held(ctx context.Context) (Held, error) {
 	for _, reason := range h.reasons {
 		held.Reasons = append(held.Reasons, reason.String())
 	}
+	if len(h.delays) > 0 {
+		held.Reasons, held.DelayedUntil = append(held.Reasons, heldForRestart.String()), time.UnixMilli(h.delayedUntilMillis()).UTC()
+	}
 	if h.damage != nil {
 		held.Reasons, held.Error = append(held.Reasons, "unknown"), h.damage.Error()
 	}
@@ -368,8 +416,8 @@ func (t *Tier) Held(ctx context.Context) (Held, error) {
 	return held, nil
 }
 
-// Holding reports, as of the last listing, whether the store has a hold, and how many segments it sets aside without
-// the operator's consent. It does not block.
+// Holding reports, as of the last listing, whether the store has a hold that does not end by itself in time, and how
+// many segments it sets aside without the operator's consent. A corrupt hold counts as one. It does not block.
 func (t *Tier) Holding() (held bool, unaccepted int) {
 	h := t.holds.Load()
 	for _, s := range h.segments {
@@ -377,5 +425,9 @@ func (t *Tier) Holding() (held bool, unaccepted int) {
 			unaccepted++
 		}
 	}
-	return len(h.objects) > 0, unaccepted
+	if h.corrupt && len(h.lasting) > 0 {
+		unaccepted = max(unaccepted, 1)
+	}
+	byWrongClock := h.delayedUntilMillis() > t.options.NowMillis()+2*deletionDelay.Milliseconds()
+	return len(h.lasting) > 0 || h.corrupt || byWrongClock, unaccepted
 }

@@ -89,15 +89,6 @@ func TestCopyOfAStoppedOriginalDeletesNothingOfIt(t *testing.T) {
 	}
 }
 
-func TestBlockLevelCopyAtOtherAddressesHolds(t *testing.T) {
-	c := newRig(t).withRemoteSegment().backUp()
-	c.restart(2)
-	c.pass(time.Minute)
-	if held, _ := c.Holding(); !held {
-		t.Error("nothing is held")
-	}
-}
-
 func TestRestartInPlaceHoldsNothing(t *testing.T) {
 	atEachLevel(t, func(r *rig) {
 		r = r.at(1).copyAt(1)
@@ -221,6 +212,9 @@ func TestCorruptHoldExemptsEverythingUntilItIsReleased(t *testing.T) {
 	r.expect(4, 8)
 	if segments := must(filepath.Glob(filepath.Join(r.store.dir, r.prefix(r.remote()), "*.segment"))); len(segments) != 2 || must(r.Held(t.Context())).Error == "" {
 		t.Errorf("segments %v", segments)
+	}
+	if _, unaccepted := r.Holding(); unaccepted == 0 {
+		t.Error("a hold that may list records does not fail the status")
 	}
 	r.expectReleased()
 }

@@ -88,6 +88,10 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 		if err := o.markPlace(ctx); err != nil && ctx.Err() == nil {
 			o.log.Warn("cannot record this broker's place in tiered storage", "error", err)
 		}
+		if err := o.endDelays(ctx); err != nil && ctx.Err() == nil {
+			o.failures.Add(1)
+			o.log.Error("cannot delete the segments whose delay is over", "error", err)
+		}
 	}
 }
 
@@ -100,7 +104,10 @@ func (o *owner) survey(ctx context.Context) (*meta.Image, []meta.StoreClaim, err
 	}
 	o.notePlaces(image, listing)
 	_, holdsErr := o.readHolds(ctx, listing)
-	return image, found, cmp.Or(err, holdsErr, o.checkPlace(image))
+	if err = cmp.Or(err, holdsErr); err == nil {
+		err = o.checkPlace(ctx, image)
+	}
+	return image, found, err
 }
 
 func isStale(err error) bool {
@@ -155,10 +162,8 @@ func (o *owner) renew(ctx context.Context, image *meta.Image, found []meta.Store
 	if err != nil {
 		return err
 	}
-	if o.mayBeCopy(image) {
-		if err := o.holdStore(ctx, heldForCopy, true, false); err != nil {
-			return err
-		}
+	if err := o.protectOriginal(ctx, image); err != nil {
+		return err
 	}
 	return o.confirmClaim(ctx, image, found)
 }

@@ -11,45 +11,58 @@ import (
 	"ringlog/meta"
 )
 
-// A copy of a stopped cluster has the original's claim. What it lacks is the original's place: each broker leaves a
-// marker in the store that names its directory and machine.
+// A copy of a stopped cluster has the original's claim. What it lacks is the original's directory, so each broker leaves
+// two markers in the store. Another place proves that the directory was copied, and the same mount proves that it was not.
 
-var errMoved = fmt.Errorf("%w: this broker's data directory was copied or moved since it used the store; if the original is gone for good, run ringlog cluster upgrade finalize", ErrMismatch)
+var errMoved = fmt.Errorf("%w: this broker's data directory was copied or replaced since it used the store; if the original is gone for good, run ringlog cluster upgrade finalize", ErrMismatch)
+
+// marker is what the store has of one kind of a broker's markers.
+type marker struct {
+	// key is that of this process's marker, or empty if it has none. marked says that the store has it.
+	key    string
+	marked bool
+	others []objstore.Object
+}
 
 // place is a broker's knowledge of its markers.
 type place struct {
-	// marked says that the store has this process's marker, and others are those of its node id at other places.
-	marked bool
-	others []objstore.Object
+	directory, mount marker
+	// settled says that this process needs no further delay.
+	settled bool
 	// logs are the remote logs when the process first found other markers.
 	logs []*meta.RemoteLog
 }
 
-func (t *Tier) placePrefix() string {
-	return fmt.Sprintf("%splace-%d-", t.claimPrefix(), t.options.NodeID)
+func (t *Tier) findMarker(listing []objstore.Object, kind string, hash uint64) (m marker) {
+	if hash == 0 {
+		return m
+	}
+	prefix := fmt.Sprintf("%s%s-%d-", t.claimPrefix(), kind, t.options.NodeID)
+	m.key = fmt.Sprintf("%s%016x", prefix, hash)
+	for _, object := range listing {
+		switch {
+		case object.Upload != "" || !strings.HasPrefix(object.Key, prefix):
+		case object.Key == m.key:
+			m.marked = true
+		default:
+			m.others = append(m.others, object)
+		}
+	}
+	return m
 }
 
-func (t *Tier) placeKey() string { return fmt.Sprintf("%s%016x", t.placePrefix(), t.options.Place) }
+func (m *marker) current() bool { return m.key == "" || m.marked && len(m.others) == 0 }
 
 // notePlaces takes a listing of claimPrefix.
 func (o *owner) notePlaces(image *meta.Image, listing []objstore.Object) {
 	p := &o.place
-	p.marked, p.others = false, nil
-	for _, object := range listing {
-		switch {
-		case o.options.Place == 0 || object.Upload != "" || !strings.HasPrefix(object.Key, o.placePrefix()):
-		case object.Key == o.placeKey():
-			p.marked = true
-		default:
-			p.others = append(p.others, object)
-		}
-	}
+	p.directory, p.mount = o.findMarker(listing, "place", o.options.Place), o.findMarker(listing, "mount", o.options.Mount)
 	if p.moved() && p.logs == nil {
 		p.logs = append([]*meta.RemoteLog{}, image.RemoteLogs()...)
 	}
 }
 
-func (p *place) moved() bool { return len(p.others) > 0 && !p.marked }
+func (p *place) moved() bool { return len(p.directory.others) > 0 && !p.directory.marked }
 
 // vouchedFor reports whether the cluster has committed an upload or deletion since this broker found that it has moved.
 // Another broker must have made it, which has not moved, so only this one was restored or replaced.
@@ -61,23 +74,44 @@ func (p *place) vouchedFor(image *meta.Image) bool {
 	return slices.ContainsFunc(image.RemoteLogs(), func(log *meta.RemoteLog) bool { return log.Version > before[partitionKey{log.Topic, log.Partition}] })
 }
 
-// checkPlace keeps a broker that may be a copy from changing a store that has no claims to protect it.
-func (o *owner) checkPlace(image *meta.Image) error {
-	if !image.Allows(meta.FeatureStoreClaims) && o.place.moved() && !o.place.vouchedFor(image) {
+// checkPlace keeps a broker that may be a copy from harming a store that has no claims to protect it.
+func (o *owner) checkPlace(ctx context.Context, image *meta.Image) error {
+	switch {
+	case image.Allows(meta.FeatureStoreClaims):
+		return nil
+	case o.place.moved() && !o.place.vouchedFor(image):
 		return errMoved
+	case !o.place.settled && !o.place.mount.marked:
+		if err := o.checkWitnesses(ctx, image); err != nil { // the delay must go to the right store
+			return err
+		}
 	}
-	return nil
+	return o.delayDeletions(ctx)
 }
 
-// mayBeCopy reports whether a broker that is about to renew a claim may have it from a copy of the owner's disks.
-func (o *owner) mayBeCopy(image *meta.Image) bool {
-	s := image.RemoteStore()
-	return !holdsClaim(image, o.options.NodeID) && (o.place.moved() || s.Claimed() && s.Addresses != hashAddresses(image))
+// protectOriginal precedes the confirmation of a claim. Without one of its own, a broker may run on a copy of the owner's disks.
+func (o *owner) protectOriginal(ctx context.Context, image *meta.Image) error {
+	switch {
+	case holdsClaim(image, o.options.NodeID):
+		return nil
+	case o.place.moved():
+		return o.holdStore(ctx, heldForCopy, true, false)
+	case !image.RemoteStore().Claimed() && hasUsedStore(image):
+		objects, err := o.options.Store.List(ctx, o.options.ClusterID+"/")
+		if err == nil {
+			err = o.delayUnknownCommits(ctx, objects)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return o.delayDeletions(ctx)
 }
 
 // markPlace replaces this broker's markers, once it is known to use the right store. REQUIRES: writable returns nil.
 func (o *owner) markPlace(ctx context.Context) error {
-	if o.options.Place == 0 || o.place.marked && len(o.place.others) == 0 {
+	p := &o.place
+	if p.directory.current() && p.mount.current() {
 		return nil
 	}
 	if image := o.options.Image(); !image.RemoteStore().Claimed() {
@@ -89,11 +123,13 @@ func (o *owner) markPlace(ctx context.Context) error {
 	} else if err := o.checkClaim(ctx); err != nil {
 		return err
 	}
-	if key := o.placeKey(); !o.place.marked {
-		if err := o.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, newFrame()))); err != nil {
-			return err
+	for _, m := range []marker{p.directory, p.mount} {
+		if m.key != "" && !m.marked {
+			if err := o.options.Store.Put(ctx, m.key, bytes.NewReader(sealFrame(m.key, newFrame()))); err != nil {
+				return err
+			}
 		}
 	}
-	o.place.logs = nil
-	return o.deleteAll(ctx, o.place.others)
+	p.logs = nil
+	return o.deleteAll(ctx, slices.Concat(p.directory.others, p.mount.others))
 }

@@ -3,9 +3,11 @@ package tier
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -36,8 +38,8 @@ type task struct {
 	// Owned by the running goroutine:
 	sweepAt    time.Time
 	sweepPause time.Duration
-	checked    bool // see round.unchecked
-	held       bool // the store had a hold in the last round
+	checked    bool              // see round.unchecked
+	holds      []objstore.Object // as of the last round
 }
 
 // Run uploads and deletes until ctx ends. led returns the partitions that this broker leads and that are or were tiered.
@@ -118,10 +120,10 @@ func (t *Tier) work(task *task, slots chan struct{}, interval time.Duration) {
 		case <-task.ctx.Done():
 			return
 		}
-		held := len(t.holds.Load().objects) > 0
-		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || task.held && !held, unchecked: !task.checked}
+		holds := t.holds.Load().objects
+		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked}
 		err := r.run(task.ctx)
-		task.checked, task.held = !r.unchecked, held
+		task.checked, task.holds = !r.unchecked, holds
 		<-slots
 		if err != nil {
 			task.sweepAt, task.sweepPause = time.Time{}, 0

@@ -62,6 +62,7 @@ func (t *Tier) salvageLog(ctx context.Context, log meta.RemoteLog) (salvage, err
 	for _, s := range segments.from(log.Start) {
 		switch {
 		case s.Version > log.Version: // uploaded after this metadata; the offsets may have been reused since
+		case s.Version == log.Version && s.Nonce != log.Nonce: // another copy's commit of the same version
 		case stored[t.segmentKey(log, s)]:
 			found.segments = append(found.segments, s)
 		default:

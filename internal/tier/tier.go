@@ -42,8 +42,8 @@ type Options struct {
 	ClusterID  string
 	NodeID     int32
 	CacheBytes int64
-	// Place identifies the broker's directory and machine, or is 0 if they are unknown.
-	Place uint64
+	// Place and Mount are what fsinfo.Place returns for the broker's directory.
+	Place, Mount uint64
 	// Image returns the current metadata.
 	Image func() *meta.Image
 	// Commit returns when Image includes the change.

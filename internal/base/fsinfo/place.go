@@ -3,23 +3,32 @@ package fsinfo
 import (
 	"fmt"
 	"hash/fnv"
-	"os"
-	"path/filepath"
+	"math/rand/v2"
 )
 
-// Place identifies a directory on a machine. It survives restarts and reboots, and differs for a copy, unless that is
-// a block-level one at the same path on a machine with the same id. It is 0 if the directory cannot be examined.
-func Place(directory string) uint64 {
-	path, err := filepath.Abs(directory)
-	if err != nil || directory == "" {
-		return 0
-	}
-	inode, born, err := identify(path)
+// Place identifies a directory in two ways. Both are 0 if it cannot be examined.
+//
+// place survives reboots, renames and a move of the volume to another machine or container. It differs for a copy of the
+// files, but not for a block-level clone. mount also differs for a clone, and lasts only while the volume stays
+// attached to the running kernel.
+func Place(directory string) (place, mount uint64) {
+	id, err := identify(directory)
 	if err != nil {
-		return 0
+		return 0, 0
 	}
-	machine, _ := os.ReadFile("/etc/machine-id") // many systems and containers have none
+	boot, err := bootID()
+	if err != nil {
+		boot = fmt.Sprint(rand.Uint64()) // every start counts as a reboot
+	}
 	hash := fnv.New64a()
-	fmt.Fprintln(hash, path, inode, born, string(machine))
-	return hash.Sum64()
+	fmt.Fprintln(hash, id.inode, id.bornNanos)
+	place = hash.Sum64()
+	fmt.Fprintln(hash, id.device, boot)
+	return place, hash.Sum64()
+}
+
+// fileID has no creation time if the file system records none.
+type fileID struct {
+	device, inode uint64
+	bornNanos     int64
 }

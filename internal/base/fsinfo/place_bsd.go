@@ -4,9 +4,13 @@ package fsinfo
 
 import "golang.org/x/sys/unix"
 
-// identify returns a file's inode number and its creation time in nanoseconds.
-func identify(path string) (inode uint64, born int64, err error) {
+func identify(path string) (fileID, error) {
 	var s unix.Stat_t
-	err = unix.Stat(path, &s)
-	return s.Ino, s.Btim.Nano(), err
+	err := unix.Stat(path, &s)
+	return fileID{uint64(s.Dev), s.Ino, s.Btim.Nano()}, err
+}
+
+func bootID() (string, error) {
+	id, err := unix.SysctlRaw("kern.boottime")
+	return string(id), err
 }

@@ -14,14 +14,14 @@ func TestPlaceTellsACopyAtTheSamePath(t *testing.T) {
 		}
 	}
 	do(os.Mkdir(dir, 0o700))
-	original := Place(dir)
+	place, mount := Place(dir)
 	do(os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
-	if original == 0 || Place(dir) != original {
-		t.Fatalf("place %x became %x", original, Place(dir))
-	}
 	do(os.Rename(dir, dir+".old"))
+	if p, m := Place(dir + ".old"); place == 0 || p != place || m != mount {
+		t.Fatalf("after a rename, %x and %x became %x and %x", place, mount, p, m)
+	}
 	do(os.CopyFS(dir, os.DirFS(dir+".old")))
-	if Place(dir) == original {
-		t.Error("the copy has the original's place")
+	if p, m := Place(dir); p == place || m == mount {
+		t.Error("the copy has the original's place or mount")
 	}
 }

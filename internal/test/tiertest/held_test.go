@@ -3,10 +3,14 @@ package tiertest
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/internal/tier"
+	"ringlog/internal/tier/objstore"
 )
 
 func (s *site) awaitProblem(text string) {
@@ -52,8 +56,11 @@ func TestOriginalGetsItsRecordsBackFromACopyThatRanWhileItWasStopped(t *testing.
 }
 
 func TestRecordsUploadedAfterTheBackupCanBeExported(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, startDirectory(t), 1, tiered...)
+	eachStore(t, exportRecordsUploadedAfterTheBackup)
+}
+
+func exportRecordsUploadedAfterTheBackup(t *testing.T, store *store) {
+	s := startSite(t, store, 1, tiered...)
 	s.produce(2 * perSegment)
 	s.awaitRemote()
 	s.single.Stop()
@@ -93,4 +100,34 @@ func TestRecordsUploadedAfterTheBackupCanBeExported(t *testing.T) {
 	s.awaitRemote()
 	s.awaitProblem("is healthy")
 	s.expectAll(0)
+}
+
+// Without its mount markers, the store is as a block-level clone finds it.
+func TestClusterThatMayBeACloneDelaysDeletionsAndStaysHealthy(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	dir := t.TempDir()
+	s := startSite(t, open(t, objstore.Config{URL: "file://" + dir}), 3, tiered...)
+	s.produce(3 * perSegment)
+	before := s.awaitRemote()
+	for _, node := range s.cluster.Nodes {
+		node.Kill()
+	}
+	markers, _ := filepath.Glob(dir + "/*/owner/mount-*")
+	for _, marker := range markers {
+		check(t, os.Remove(marker))
+	}
+	check(t, s.cluster.Start(s.ctx))
+	check(t, s.cluster.AwaitInSync(s.ctx))
+	check(t, s.alter("retention.bytes=1"))
+	s.awaitStatus("retention", func(p tier.Status) bool { return p.RemoteStart >= before.RemoteEnd && p.Error == "" })
+	s.awaitProblem("is healthy")
+	output, err := s.cli("tier", "held")
+	check(t, err)
+	s.contains(output, "ends by itself")
+	if objects := s.list(); int64(len(objects)) < before.RemoteSegments {
+		t.Fatalf("only %v are left", objects)
+	}
+	s.release()
+	s.awaitNoObjects()
 }

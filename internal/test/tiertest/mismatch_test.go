@@ -60,7 +60,8 @@ func (s *site) take(flags ...string) error {
 func (s *site) startCopy(dataDirectory string) *site {
 	c := *s
 	c.single = ringlogtest.Start(s, ringlogtest.Options{DataDirectory: dataDirectory,
-		Flags: []string{"--set", "ringlog.remote.url=" + s.store.config.URL, "--set", "remote.log.manager.task.interval.ms=50"}})
+		Flags: []string{"--set", "ringlog.remote.url=" + s.store.config.URL, "--set", "ringlog.remote.endpoint=" + s.store.proxy,
+			"--set", "ringlog.remote.region=" + region, "--set", "remote.log.manager.task.interval.ms=50"}})
 	c.brokers, c.adminAPI = []string{c.single.Address}, c.single.AdminAddress
 	c.admin, c.producer = kadm.NewClient(c.client()), c.client()
 	return &c

@@ -128,7 +128,8 @@ func (s *site) offset(timestamp int64) int64 {
 
 func (s *site) cli(args ...string) (string, error) {
 	command := exec.CommandContext(s.ctx, ringlogtest.Binary(s), args...)
-	command.Env = []string{"RINGLOG_ADMIN=" + s.adminAPI, "RINGLOG_BROKERS=" + strings.Join(s.brokers, ",")}
+	command.Env = []string{"RINGLOG_ADMIN=" + s.adminAPI, "RINGLOG_BROKERS=" + strings.Join(s.brokers, ","),
+		"AWS_ACCESS_KEY_ID=" + accessKey, "AWS_SECRET_ACCESS_KEY=" + secretKey}
 	output, err := command.Output()
 	return string(output), err
 }
