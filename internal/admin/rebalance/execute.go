@@ -118,7 +118,7 @@ func unfinished(moves, current []*Partition) (left []*Partition, err error) {
 	for _, p := range current {
 		switch move := planned[p.String()]; {
 		case move == nil:
-		case len(p.To) > len(move.To) && slices.Equal(p.To[:len(move.To)], move.To): // done, and growing to its intended factor
+		case grewAfter(move, p):
 		case !slices.Equal(p.To, move.To):
 			return nil, fmt.Errorf("the move of %s was canceled or replaced", p)
 		case !slices.Equal(p.From, p.To):
@@ -126,6 +126,15 @@ func unfinished(moves, current []*Partition) (left []*Partition, err error) {
 		}
 	}
 	return left, nil
+}
+
+// grewAfter reports whether a move is done, and its partition has since begun to grow to its intended factor. Getting
+// back a replica that the move removed does not count.
+func grewAfter(move, p *Partition) bool {
+	if len(p.To) <= len(move.To) || !slices.Equal(p.To[:len(move.To)], move.To) || len(except(move.To, p.From...)) > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(except(move.From, move.To...), func(id int32) bool { return slices.Contains(p.From, id) || slices.Contains(p.To, id) })
 }
 
 func (c *Cluster) throttle(ctx context.Context, plan *Plan) error {

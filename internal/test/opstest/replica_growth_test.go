@@ -61,11 +61,6 @@ func TestTopicsGrowToTheDefaultFactorAsBrokersJoin(t *testing.T) {
 
 	// The controller has the leader hand the partition to its new preferred replica.
 	s.assign("orders", 3, 2, 1)
-	must(t, devcluster.Await(t.Context(), "the preferred leader", func(ctx context.Context) error {
-		if topics, err := kadm.NewClient(client).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != 3 {
-			return fmt.Errorf("%v: %+v", err, topics)
-		}
-		return nil
-	}))
+	s.eventuallyLeads(kadm.NewClient(client), 3)
 	verify()
 }
