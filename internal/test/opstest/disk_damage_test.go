@@ -87,6 +87,9 @@ func TestTrimSavesWhatOnlyAReplacedLogHas(t *testing.T) {
 	must(t, s.Start(t.Context()))
 
 	trim := regexp.MustCompile("`ringlog (topic trim .* --to ([0-9]+) .*?)`").FindStringSubmatch(s.awaitRemedy("records-unreadable", "topic trim"))
+	must(t, s.Nodes[0].Stop())
+	_, _ = s.exec(append(s.only(s.Nodes[1]).argv(trim[1]), "--timeout", "1s")) // it must delete nothing without that replica
+	must(t, s.Nodes[0].Start(t.Context()))
 	s.eventually(trim[1], "NEW-START")
 	start, _ := strconv.Atoi(trim[2])
 	s.eventually("cluster status", "is healthy")
