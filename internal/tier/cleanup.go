@@ -133,5 +133,8 @@ func (t *Tier) purgeTopic(ctx context.Context, log meta.RemoteLog, final bool) e
 	if err := t.deleteFound(ctx, objects); err != nil || !final {
 		return err
 	}
+	if !t.options.Image().RemoteStore().Claimed() && len(objects) > 0 && len(t.holds.Load().delays) > 0 {
+		return nil // without a claim, only the remote log makes the controller watch the store and end the delay
+	}
 	return t.options.Commit(ctx, meta.ChangeRemoteLog{Op: meta.RemoteForget, Log: log})
 }

@@ -129,6 +129,18 @@ func TestDelayOfADeletedTopicEndsOnlyByTheAgreedTime(t *testing.T) {
 	}
 }
 
+func TestDelayOfTheLastTieredTopicEndsAtLevel1(t *testing.T) {
+	r := newInitialRig(t).withRemoteSegment().cloneAt(2, 0)
+	destructive["delete"](r)
+	r.check(r.purgeTopic(t.Context(), r.remote(), true))
+	if r.mountedAt(2, deletionDelay).storedSegments() != 0 {
+		t.Errorf("objects %v", r.objects())
+	}
+	if r.check(r.purgeTopic(t.Context(), r.remote(), true)); r.image.UsesRemoteStore() {
+		t.Error("the remote log is left")
+	}
+}
+
 func TestDelayFromAWrongClockIsReported(t *testing.T) {
 	r := newRig(t).withRemoteSegment().cloneAt(2, 10*deletionDelay)
 	if held, _ := r.mountedAt(2, 0).Holding(); !held {

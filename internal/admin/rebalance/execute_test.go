@@ -11,6 +11,7 @@ func TestMoveIsDoneOnlyIfItsPartitionGrowsFromTheTarget(t *testing.T) {
 		"growing":                  {[]int32{1, 3}, []int32{1, 3, 4}, true},
 		"grown":                    {[]int32{1, 3, 4}, []int32{1, 3, 4}, true},
 		"replaced while copying":   {[]int32{1, 2}, []int32{1, 3, 4}, false},
+		"still copying":            {[]int32{1}, []int32{1, 3, 4}, false},
 		"the removed replica back": {[]int32{1, 3, 2}, []int32{1, 3, 2}, false},
 	} {
 		left, err := unfinished([]*Partition{move}, []*Partition{{Topic: "t", From: test.from, To: test.to}})
