@@ -73,6 +73,12 @@ func TestOnlyLostChangesAreAConflict(t *testing.T) {
 			t.Errorf("%s: %+v", name, conflict)
 		}
 	}
+	if dropped := droppedInFlight(own, base, other); len(dropped) != 1 || dropped[0].Name != `k, user "own"` {
+		t.Errorf("an overwritten change is logged as %+v", dropped)
+	}
+	if dropped := droppedInFlight(own, base, apply(own, quota("more"))); len(dropped) > 0 {
+		t.Errorf("a change that was committed later is logged as %+v", dropped)
+	}
 }
 
 func TestRecordedConflictStandsOnlyForTheSameMetadata(t *testing.T) {

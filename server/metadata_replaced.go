@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ringlog/internal/cluster/metadiff"
+	"ringlog/meta"
 )
 
 // loggedDifferencesMax bounds the differences that one startup logs.
@@ -17,14 +18,21 @@ func (s *Server) noteReplacedMetadata() {
 	if s.storedCommitted = nil; stored == nil || !stored.Clustered() || s.rejoining {
 		return
 	}
-	switch s.unverified = !stored.HasRevisions() && s.controller.Status().FirstIndex > stored.Index+1; {
-	case s.unverified:
+	if s.unverified = !stored.HasRevisions() && s.controller.Status().FirstIndex > stored.Index+1; s.unverified {
 		s.logDifferences("metadata changed while this node was away; if the quorum was restored meanwhile, the earlier state may be the newer one",
 			slices.DeleteFunc(metadiff.Compare(stored, current), func(d MetadataDifference) bool { return !d.MayBeLoss() }))
-	case stored.Revision() != committed.Revision() && current.LacksChangesOf(stored):
-		s.logDifferences("the quorum lacks a metadata change that was in flight when this node stopped; if the quorum was restored, it may have been acknowledged",
-			metadiff.Compare(stored, committed))
+		return
 	}
+	s.logDifferences("the quorum lacks a metadata change that was in flight when this node stopped; if the quorum was restored, it may have been acknowledged",
+		droppedInFlight(stored, committed, current))
+}
+
+// droppedInFlight returns what the uncommitted end of a node's log changed, unless the current metadata has it.
+func droppedInFlight(stored, committed, current *meta.Image) []MetadataDifference {
+	if stored.Revision() == committed.Revision() || !current.LacksChangesOf(stored) {
+		return nil
+	}
+	return metadiff.Compare(stored, committed)
 }
 
 func (s *Server) logDifferences(event string, differences []MetadataDifference) {
