@@ -54,7 +54,7 @@ func (i *Image) Excludes(r Revision) bool {
 // revisions, the only evidence is a value that never decreases within one history.
 func (i *Image) LacksChangesOf(other *Image) bool {
 	if !other.HasRevisions() {
-		return other.placements > i.placements || other.level > i.level || slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
+		return other.placements > i.placements || i.LacksFeaturesOf(other) || slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
 			b, registered := i.Node(later.ID)
 			return registered && b.Epoch < later.Epoch
 		})
@@ -63,6 +63,9 @@ func (i *Image) LacksChangesOf(other *Image) bool {
 	shared := i.revisionUpTo(last)
 	return last > i.Revision().Number || other.revisionUpTo(shared.Number) != shared || other.placements > i.placements
 }
+
+// LacksFeaturesOf reports whether other has finalized a feature that this image has not.
+func (i *Image) LacksFeaturesOf(other *Image) bool { return other.Level() > i.Level() }
 
 // HasChangesOf reports whether this image is known to have every revision of other. Neither this nor LacksChangesOf
 // holds if other records no revisions, or is older than all that this image retains.

@@ -13,7 +13,7 @@ var (
 		remedy: "Records are stamped and expired by the time of the majority meanwhile. Correct the clock on that host and check its time service; no restart is needed. `ringlog cluster expiry` shows each broker's view."}
 	expiryPausedRule = Rule{Kind: "expiry-paused", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
-			if b.Expiry == nil || !b.Expiry.Alarming() {
+			if b.Expiry == nil || !b.Expiry.Alarming() || b.Expiry.Paused == features.PauseMetadataConflict { // the conflict has the remedy
 				return ""
 			}
 			return "has paused expiry: " + b.Expiry.Detail

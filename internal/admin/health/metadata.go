@@ -32,7 +32,7 @@ func metadataConflicts(f *Facts) (found []Problem) {
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),
-			Remedy: fmt.Sprintf("The quorum was probably restored, and does not enforce these changes. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
+			Remedy: fmt.Sprintf("The quorum was probably restored, and does not enforce these changes; its brokers pause expiry. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
 				"To keep them, stop all nodes, run `ringlog cluster recover --data-dir %[3]s` on node %[2]d and `ringlog cluster recover --join --data-dir DIRECTORY` on every other node, and start all nodes. "+
 				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
 		})

@@ -63,7 +63,7 @@ func Compare(node, quorum *meta.Image) (differences []Difference) {
 	maps.Copy(all, ours)
 	for key := range all { // in any order: the result is sorted
 		a, b := ours[key], theirs[key]
-		if a == b || key.kind == Level && quorum.Level() > node.Level() {
+		if a == b || key.kind == Level && !quorum.LacksFeaturesOf(node) {
 			continue
 		}
 		if a.text == b.text {

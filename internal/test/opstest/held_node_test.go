@@ -22,8 +22,9 @@ func (s *restoreSite) expectDeletionsWait() {
 func (s *restoreSite) killDuringStartup(n *devcluster.Node) {
 	for delay := 10 * time.Millisecond; ; delay += delay / 3 {
 		must(s.t, n.Launch())
-		time.Sleep(delay)
-		ready := checkProbe(n, "/readyz", 200, "") == nil
+		ctx, cancel := context.WithTimeout(s.t.Context(), delay)
+		ready := devcluster.Await(ctx, "startup", func(context.Context) error { return checkProbe(n, "/readyz", 200, "") }) == nil
+		cancel()
 		if n.Kill(); ready {
 			return
 		}
