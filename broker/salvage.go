@@ -81,9 +81,30 @@ func (s *salvager) run() {
 		})
 	}
 	for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
+		s.store.SettleTails(b.closing, s.judgeTail)
 		s.store.DropTopics(b.topicDeleted)
 		s.store.Expire()
 	}
+}
+
+// judgeTail keeps the torn tail of a log that may have committed records without a second replica.
+func (s *salvager) judgeTail(id meta.LogID) (r salvage.Request, _ salvage.TailVerdict) {
+	image, self := s.broker.Image(), s.broker.options.NodeID
+	if !image.Finalized(meta.FeatureSalvage) {
+		return r, salvage.TailDiscard
+	}
+	for topic, p := range image.Partitions() {
+		switch log, _ := p.Log(self); {
+		case log.ID != id:
+		case len(p.Replicas) == 1 || p.Leader == self && p.MinISR <= 1:
+			return salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: p.ID}, salvage.TailSetAside
+		case p.Leader == meta.NoLeader:
+			return r, salvage.TailUndecided
+		default:
+			return r, salvage.TailDiscard
+		}
+	}
+	return r, salvage.TailUndecided // an unlisted log can be adopted
 }
 
 // topicDeleted reports whether the metadata proves that a topic was deleted.

@@ -138,6 +138,8 @@ type Options struct {
 	// then cheaper, because the file system has no blocks to turn from reserved
 	// into written; each byte of a segment that is used for the first time is written twice.
 	Prewrite bool
+	// KeepTail, if set, may copy a TornTail before recovery erases it. It runs outside the shards, also during New.
+	KeepTail func(TornTail) error
 	// ScrubBytesPerSecond is how fast, all shards together, sealed segments are read again when nobody asks
 	// for them, so that what has rotted is found and named; 0 is never. ScrubInterval is the time
 	// from the begin of one pass over all of them to that of the next; 0 is a week.

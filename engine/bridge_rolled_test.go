@@ -129,7 +129,14 @@ func TestASegmentThatAPowerCutLeftWithoutItsEndIsTheLast(t *testing.T) {
 	for _, reused := range []bool{false, true} {
 		t.Run(fmt.Sprintf("reused %t", reused), func(t *testing.T) {
 			config := LogConfig{SegmentBytes: 16 << 10, RetentionBytes: 40 << 10, RetentionMillis: -1, Delete: true, FileDeleteMillis: 1}
-			r, d := crashRig(t, config, func(o *Options) { o.JournalBytes, o.RetentionInterval = 0, time.Second })
+			var kept []TornTail
+			r, d := crashRig(t, config, func(o *Options) {
+				o.JournalBytes, o.RetentionInterval = 0, time.Second
+				o.KeepTail = func(tail TornTail) error {
+					kept = append(kept, tail)
+					return syscall.ENOSPC
+				}
+			})
 			var all []record.Batch
 			var f *segmentFile
 			if reused {
@@ -163,6 +170,9 @@ func TestASegmentThatAPowerCutLeftWithoutItsEndIsTheLast(t *testing.T) {
 			r.start()
 			r.open()
 			r.expect(all[:torn], r.readAll(f.BaseOffset))
+			if len(kept) != 1 || kept[0].Offset != all[torn].BaseOffset() || len(kept[0].Files) < 2 || kept[0].Files[0] != f.name {
+				t.Errorf("the tails to keep are %+v", kept)
+			}
 			if cut := fmt.Sprintf("from=%d to=%d", all[torn].BaseOffset(), next-1); !strings.Contains(said.String(), cut) {
 				t.Errorf("it says %q, want %q", said.String(), cut)
 			}

@@ -16,6 +16,9 @@ func (r *recovery) drop(j *job, i int, end mark) error {
 	}
 	gone := l.segments[i:]
 	r.sayDropped(j, end, gone[len(gone)-1])
+	if err := r.keepTail(j, end, gone); err != nil {
+		return err
+	}
 	l.segments = l.segments[:i:i]
 	l.active = end.segment
 	l.setEnd(end)

@@ -23,6 +23,7 @@ import (
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/net/stream"
 	"ringlog/raftctl"
@@ -222,6 +223,7 @@ func (s *Server) openEngine(context.Context) error {
 		DiskTimeout:       diskFailedAfter,
 		DiskFailed:        s.diskFailed,
 		RecordDisk:        s.recordDisk,
+		KeepTail:          salvage.KeepTail,
 		Tail:              s.pools.tail,
 		Cold:              s.pools.cold,
 		FilesOpenMax:      s.segmentFiles(),

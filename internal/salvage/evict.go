@@ -123,6 +123,19 @@ func (s *Store) DropTopics(deleted func(meta.TopicID) bool) {
 	}
 }
 
+// DropLog drops the entries and evictions that came from a log. Those on an offline disk stay.
+func (s *Store) DropLog(log meta.LogID) error {
+	for _, h := range s.list() {
+		if h.Log != log {
+			continue
+		}
+		if err := s.Drop(h.ID); err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrUnavailable) {
+			return err
+		}
+	}
+	return nil
+}
+
 // Reclaimable reports, without blocking, whether Reclaim may help a disk.
 func (s *Store) Reclaimable(disk int) bool {
 	d := s.disks[disk]

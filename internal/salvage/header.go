@@ -90,7 +90,7 @@ func parseDirectoryName(name string) (e Eviction, ok bool) {
 // Owns reports whether a directory next to the logs belongs to this package.
 func Owns(name string) bool {
 	_, ok := parseDirectoryName(name)
-	return ok || strings.HasSuffix(name, stagingSuffix)
+	return ok || name == tailsName || strings.HasSuffix(name, stagingSuffix)
 }
 
 // write durably replaces the header in directory.

@@ -32,6 +32,7 @@ const (
 	ReasonRefill          Reason = "refill"           // the log that replaced a failed one lacks them
 	ReasonUncommitted     Reason = "uncommitted"      // the same, but they were never committed; always Accepted
 	ReasonRemovedReplica  Reason = "removed-replica"  // the replica was reassigned while it was out of sync
+	ReasonTornTail        Reason = "torn-tail"        // recovery found them after an incomplete batch; always Accepted
 	ReasonUnknown         Reason = "unknown"          // the entry's header was corrupt
 )
 

@@ -107,4 +107,11 @@ func TestReplacedAndRemovedLogsAreSalvaged(t *testing.T) {
 	s.awaitSalvaged(dirs[0], "only refilled")
 	s.run("config set broker 1 ringlog.salvage.retention.ms=1", "")
 	s.awaitSalvaged(dirs[0])
+
+	must(t, first.Stop())
+	must(t, os.Rename(dirs[1], dirs[1]+".unmounted"))
+	must(t, first.Start(t.Context()))
+	s.fails(s.argv("cluster decommission 1"), "may hold salvage")
+	must(t, first.Stop())
+	s.eventually("cluster decommission 1", "was removed")
 }

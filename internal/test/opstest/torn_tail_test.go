@@ -1,0 +1,48 @@
+package opstest
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// A sector of zeros above the checkpoint looks like a write that a power loss has interrupted.
+func TestRecordsAfterAnApparentTornWriteAreSalvaged(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	s.run("cluster upgrade finalize", "")
+	must(t, n.Stop())
+	n.Argv = append(n.Argv, "--set", "ringlog.journal.bytes=0")
+	must(t, n.Start(t.Context()))
+	s.run("topic create orders -p 1", "")
+	client := s.client(kgo.DefaultProduceTopic("orders"))
+	for _, value := range []string{"before", strings.Repeat("x", 4096), "after", "last"} {
+		must(t, client.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
+	}
+	n.Kill()
+	checkpoints, _ := filepath.Glob(filepath.Join(dirs[0], "logs", "shard-*.checkpoint*"))
+	for _, path := range checkpoints { // one may have been written since
+		must(t, os.Remove(path))
+	}
+	file := segmentFiles(t, "orders", dirs...)[0]
+	content, err := os.ReadFile(file)
+	must(t, err)
+	sector := (bytes.Index(content, []byte("xxxx")) + 1024) &^ 511
+	clear(content[sector : sector+512])
+	must(t, os.WriteFile(file, content, 0o644))
+
+	must(t, n.Start(t.Context()))
+	s.eventually("salvage list", "torn-tail")
+	s.run("cluster status --json", "salvage-accepted")
+	s.run("salvage replay orders --execute", "replayed")
+	if got := strings.Fields(s.run("consume orders --until end", "")); !slices.Equal(got, []string{"before", "after", "last"}) {
+		t.Fatalf("served %.20q", got)
+	}
+	s.run("topic delete orders --yes", "")
+	s.eventually("salvage list", "Found no salvage")
+}
