@@ -65,7 +65,9 @@ func (i *Image) LacksChangesOf(other *Image) bool {
 }
 
 // LacksFeaturesOf reports whether other has finalized a feature that this image has not.
-func (i *Image) LacksFeaturesOf(other *Image) bool { return other.Level() > i.Level() }
+func (i *Image) LacksFeaturesOf(other *Image) bool {
+	return slices.ContainsFunc(Features(), func(f Feature) bool { return other.Finalized(f) && !i.Finalized(f) })
+}
 
 // HasChangesOf reports whether this image is known to have every revision of other. Neither this nor LacksChangesOf
 // holds if other records no revisions, or is older than all that this image retains.
