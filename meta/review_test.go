@@ -26,6 +26,10 @@ func TestReviewsAfterAnElection(t *testing.T) {
 	if err := r.try(ApplySurvey{[]Verdict{r.verdict(VerdictElect, 1)}}); !errors.Is(err, ErrStalePartition) {
 		t.Errorf("a verdict from before the finalization: %v", err)
 	}
+	own := r.verdict(VerdictElect, 1)
+	if own.Reviews = []Review{{Broker: 1}}; !errors.Is(r.try(ApplyReviews{[]Verdict{own}}), ErrInvalidRequest) {
+		t.Error("a leader under review is accepted")
+	}
 	r.reviewed()
 	p := r.partition(0)
 	if p.UncommittedEpoch != 100 || !p.Provisional() || !slices.Equal(p.ELR, []int32{3}) || !p.MayLackRecordsOf(99) || p.MayLackRecordsOf(100) || p.AcceptedLossOf(99) {
@@ -56,6 +60,20 @@ func TestUncleanElectionsOfTwoHistoriesGetDifferentEpochs(t *testing.T) {
 	}
 	if epoch := epochAfter(1 << 24); epoch == epochAfter(1<<25) {
 		t.Errorf("both have epoch %d", epoch)
+	}
+}
+
+// Older releases apply the same commands, and must compute the same image.
+func TestElectionsBelowLevel3AreUnchanged(t *testing.T) {
+	r := newRestarted(t, LevelRecovery, -1)
+	before := r.partition(0).LeaderEpoch
+	r.image = applyAll(t, r.image, StartBroker{ID: 2, DirectoryID: [16]byte{2}, MinISR: 2, PreviousEpoch: r.epoch(2), Unsynced: []TopicID{restartedTopic}})
+	if elr := r.partition(0).ELR; !slices.Equal(elr, []int32{3}) {
+		t.Errorf("ELR %v after a restart with unsynced writes", elr)
+	}
+	r.image = applyAll(t, r.image, SkipProducerIDs{Count: 1 << 24}, ElectLeaders{[]Election{{Topic: restartedTopic, Leader: 1, Unclean: true}}})
+	if p := r.partition(0); p.LeaderEpoch != before+1 || hasReviewState(r.image) {
+		t.Errorf("after epoch %d: %+v", before, *p)
 	}
 }
 

@@ -26,6 +26,7 @@ type DiskHealth struct {
 
 // health is what a partition tracks in order to report its log to the controller.
 type health struct {
+	found     bool          // the log is older than this process
 	since     time.Duration // when the log was opened
 	noSpace   int64         // LogState.NoSpace, as last seen
 	fullUntil time.Duration
@@ -121,8 +122,8 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	settled := n.now-p.health.since >= faultRetry
 	unopenable := p.log == nil && p.replica.Made && settled && !errors.Is(fault, engine.ErrNewerFormat)
 	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
-	// A replacement that fails too points to a bad disk, so it is not replaced again at once.
-	mayReplace := p.replica.Previous == (meta.LogID{}) || settled
+	// A replacement that fails too points to a bad disk, so it is not replaced again at once, except once per startup.
+	mayReplace := p.replica.Previous == (meta.LogID{}) || settled || p.health.found && incomplete && !usable
 	if incomplete && usable && n.options.Repairable != nil {
 		mayReplace = mayReplace && n.options.Repairable(p.log)
 	}

@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,7 +89,7 @@ func TestOlderReleaseIsDismissedAsByItsOwnElector(t *testing.T) {
 
 func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
 	for _, diverges := range []bool{false, true} {
-		r := newReviewRig(t, "2")
+		r := withElectors(newRig(t, engine.LogConfig{SegmentBytes: 4096}, nil), meta.LevelMax)
 		want := []string{"3: b=2"}
 		if diverges {
 			r.commitOverALostRecord(true)
@@ -100,8 +101,11 @@ func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
 		}
 		r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: 3 - r.partition().Leader}}})
 		r.pass(100 * time.Millisecond)
-		r.produce(plain("d", "4"))
+		r.produce(plain("d", strings.Repeat("4", 5000)))
 		r.deleteBelow(r.produce(plain("e", "5")))
+		if r.pass(12 * time.Second); len(r.leader().log.State().Epochs) != 1 {
+			t.Fatalf("the leader still has the epochs %v", r.leader().log.State().Epochs)
+		}
 		r.startUntil(allInSync, 3)
 		r.expect("e=5")
 		r.expectSalvage(want...)
@@ -201,6 +205,27 @@ func TestFingerprintSurvivesCompaction(t *testing.T) {
 	} {
 		if got := fingerprintOf(whole, 1).contradicts(c.batch, 1); got != c.want {
 			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
+
+// Status tells the operator to restart the broker, so a delay that begins at each startup would never end.
+func TestReplacementThatIsCorruptAtStartupIsReplacedAtOnce(t *testing.T) {
+	r := newReviewRig(t, "2")
+	report := func(state meta.LogState) {
+		log, _ := r.partition().Log(3)
+		r.commit(meta.ReportLogs{Broker: 3, BrokerEpoch: r.epochOf(3), Logs: []meta.LogReport{{Topic: r.topic().ID, LogID: log.ID, State: state}}})
+	}
+	earlier := r.image
+	report(meta.LogLost)
+	report(meta.LogMade)
+	for stored, want := range map[*meta.Image]bool{earlier: false, r.image: true} {
+		options := r.hosts[3].node.options
+		options.Stored = stored
+		n := NewNode(options)
+		n.Apply(Update{Image: r.image, Topics: []Topic{{Topic: r.topic(), Log: func(int32) (*engine.Log, error) { return nil, engine.ErrCorrupt }}}})
+		if state, due := n.partitions[0].diagnose(); (due && state == meta.LogLost) != want {
+			t.Errorf("state %d, due %t; want a replacement: %t", state, due, want)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	if p == nil || p.log != log || p.replica.ID != replica.ID {
 		p.remove()
-		p = &partition{node: n, key: key, topic: topic.Name, meta: m, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
+		p = &partition{node: n, key: key, topic: topic.Name, meta: m, replica: replica, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
 		p.recall(n.options.Stored)
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {

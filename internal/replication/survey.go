@@ -70,6 +70,8 @@ func (p *partition) recall(stored *meta.Image) {
 	}
 	if topic, ok := stored.TopicByID(p.key.topic); ok && int(p.key.id) < len(topic.Partitions) {
 		m := &topic.Partitions[p.key.id]
+		log, _ := m.Log(p.node.options.NodeID)
+		p.health.found = log.ID == p.replica.ID
 		if p.knownEpoch = m.LeaderEpoch; slices.Contains(m.ISR, p.node.options.NodeID) {
 			p.activeUnder = m
 		}
