@@ -539,7 +539,10 @@ func testSalvageReplay(s *salvageSite, ids map[string]string) {
 }
 
 func testSalvageResume(s *salvageSite, _ map[string]string) {
-	s.expect("salvage replay large --execute --json", exitRefused, `"produced": 29`, "max.message.bytes")
+	output := s.expect("salvage replay large --execute --json", exitRefused, `"produced": 29`, "max.message.bytes")
+	if strings.Count(output, `"duplicates": 0`) != 2 {
+		s.Errorf("the replay went on after the rejection, and counted what the topic lacks as present:\n%s", output)
+	}
 	if l := s.list("large"); l.Entries[0].Replayed || l.Entries[1].Replayed {
 		s.Fatalf("marked although a record was rejected: %+v", l)
 	}
