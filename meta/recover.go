@@ -82,7 +82,7 @@ type SurvivorHistory struct {
 	MissingLogs map[LogID]bool
 
 	survivor int32
-	// beforeShutdown precedes the survivor's controlled shutdown, as long as only other fencings have followed it.
+	// beforeShutdown precedes the survivor's controlled shutdown, as long as only other fencings and log removals have followed it.
 	beforeShutdown *Image
 }
 
@@ -99,7 +99,9 @@ func (h *SurvivorHistory) Append(index uint64, command Command) {
 		return
 	}
 	h.Image, _, _, _ = Apply(before, index, command)
+	_, cleansUp := command.(RemoveTombstones)
 	switch fence, fences := command.(FenceBroker); {
+	case cleansUp: // the survivor's remover runs until its process ends
 	case !fences:
 		h.beforeShutdown = nil
 	case fence.Stopped && before.Alive(h.survivor) && !h.Image.Alive(h.survivor):
