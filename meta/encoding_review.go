@@ -11,6 +11,7 @@ func (e *encoder) review(r Review) {
 	e.boolean(r.SetAside)
 	e.signed(r.From)
 	e.boolean(r.Uncommitted)
+	e.boolean(r.Doubtful)
 	e.signed(int64(r.Winner.Broker))
 	e.signed(r.Winner.End)
 	e.signed(int64(r.Winner.LastEpoch))
@@ -20,7 +21,7 @@ func (e *encoder) review(r Review) {
 func (d *decoder) review() Review {
 	return Review{
 		Broker: d.int32(), Since: d.int32(), Accepted: d.boolean(), SetAside: d.boolean(), From: d.signed(), Uncommitted: d.boolean(),
-		Winner: Winner{Broker: d.int32(), End: d.signed(), LastEpoch: d.int32(), KnownEpoch: d.int32()},
+		Doubtful: d.boolean(), Winner: Winner{Broker: d.int32(), End: d.signed(), LastEpoch: d.int32(), KnownEpoch: d.int32()},
 	}
 }
 

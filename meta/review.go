@@ -19,6 +19,8 @@ type Review struct {
 	From     int64 `json:",omitempty"`
 	// Uncommitted says that two in-sync replicas never had the records that are to be set aside.
 	Uncommitted bool `json:",omitempty"`
+	// Doubtful says that another replica has had to set records aside meanwhile, so its log no longer shows what it had.
+	Doubtful bool `json:",omitempty"`
 	// Winner is zero unless the replica missed a compared election.
 	Winner Winner `json:",omitzero"`
 }
@@ -136,7 +138,12 @@ func (command ApplyReviews) apply(c *change) (Result, error) {
 				p.UnprovenEpoch = p.LeaderEpoch
 			}
 		}
-		p.Reviews, p.Deleted = v.Reviews, v.Deleted
+		p.Reviews, p.Deleted = slices.Clone(v.Reviews), v.Deleted
+		for n, r := range v.Reviews {
+			p.Reviews[n].Doubtful = r.Doubtful || slices.ContainsFunc(v.Reviews, func(other Review) bool {
+				return other.Broker != r.Broker && other.SetAside && !other.Uncommitted
+			})
+		}
 		p.ELR = keep(p.ELR, func(broker int32) bool { r, _ := p.Review(broker); return !r.SetAside })
 		p.Disputes = keep(p.Disputes, func(d Dispute) bool { _, open := p.Review(d.Broker); return open })
 		return nil

@@ -101,6 +101,9 @@ func (c comparison) knownEpoch(other, s *LogSummary) int32 {
 // uncommitted reports whether the records of s from offset on never reached two replicas that a commit had to wait
 // for. One is not enough, because it may have been restored.
 func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
+	if review, _ := c.p.Review(s.Broker); review.Doubtful {
+		return false
+	}
 	witnesses := 0
 	for _, broker := range s.Peers {
 		if peer := c.log(broker); peer != nil && c.commonEnd(s, peer) <= offset || peer == nil && slices.Contains(c.p.ISR, broker) {

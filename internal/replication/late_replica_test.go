@@ -67,6 +67,17 @@ func TestLaggingOrRefilledReplicaIsNoWitness(t *testing.T) {
 	}
 }
 
+func TestReplicaThatSetTheRecordsAsideIsNoWitness(t *testing.T) {
+	r := newReviewRig(t, "1")
+	r.storeImage(1, 2)
+	r.loseAllAndRestore(false, 3)
+	r.startUntil(hasLeader, 3)
+	r.produce(plain("c", "3"))
+	r.startUntil(twoInSync, 2)
+	r.startUntil(allInSync, 1)
+	r.expectSalvage("1: b=2", "2: b=2")
+}
+
 func TestCheckpointOutweighsTwoRestoredPeers(t *testing.T) {
 	r := newReviewRig(t, "2")
 	r.storeImage(3)
