@@ -177,7 +177,7 @@ func TestClusterFoundedWithoutItsDisksDoesNotMixWithThem(t *testing.T) {
 	must(t, stray.Launch())
 	s.Nodes = s.Nodes[:2]
 	must(t, s.Start(t.Context()))
-	s.run("consume orders --until end --json", `"offset":2`)
+	s.eventually("consume orders --until end --json", `"offset":2`) // the election waits for the third replica
 	s.refuses(stray, "another generation")
 	must(t, os.RemoveAll(stray.DataDir))
 	must(t, stray.Start(t.Context()))
