@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"syscall"
 )
 
 // ReservePorts finds a free port range below the ephemeral ports. It holds the
@@ -28,6 +29,9 @@ func ReservePorts() (base int, reservation io.Closer, err error) {
 
 // checkFree keeps a cluster from mistaking another process for one of its nodes.
 func checkFree(addresses ...string) error {
+	// A child that is forked meanwhile would keep the socket open until its exec, and so occupy the port.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	for _, address := range addresses {
 		listener, err := net.Listen("tcp", address)
 		if err != nil {
