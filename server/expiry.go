@@ -119,7 +119,7 @@ func (s *Server) stepExpiry(ctx context.Context) {
 	if s.cluster != nil {
 		round.Readings = s.cluster.ReadClocks(ctx, round.Members, func() int64 { _, at := s.wall.Read(); return at })
 	}
-	round.SpaceShort = s.expiry.status.Load().Paused == features.PauseClockGap && s.spaceShort()
+	round.SpaceShort = s.expiry.status.Load().Paused != "" && s.spaceShort()
 	round.MetadataIndex = s.controller.Image().Index
 	round.WallMillis, round.At = s.wall.Read()
 	s.expiry.keeper.Step(round)
@@ -166,7 +166,7 @@ func (s *Server) logExpiry(before, now *features.Expiry, spaceShort bool) {
 	switch {
 	case now.Alarming() && (!before.Alarming() || now.Paused != before.Paused):
 		log.Warn("expiry is paused: nothing is deleted by age; see ringlog cluster expiry", "cause", now.Paused, "detail", now.Detail)
-	case now.Paused == "" && spaceShort:
+	case now.Paused == "" && before.Paused == features.PauseClockGap && spaceShort:
 		log.Warn("expiry resumed before the end of the wait because disk space is short")
 	case now.Paused == "" && before.Alarming():
 		log.Info("expiry resumed", "confirmed", now.Confirmed)

@@ -77,6 +77,8 @@ type Keeper struct {
 	peerIndex uint64
 	// behind says that this node may lack a change of a topic's retention that a peer has.
 	behind bool
+	// cutOff says that the nodes which did not respond could make such a change unnoticed.
+	cutOff bool
 }
 
 // New returns a Keeper that allows no expiry before its first step.
@@ -119,8 +121,8 @@ func (k *Keeper) Step(r Round) {
 	} else {
 		k.stepInCluster()
 	}
-	if k.behind {
-		k.majorityUntil = min(k.majorityUntil, r.At+behindMillis)
+	if k.behind || k.cutOff { // counted from the previous round, because the process may have been frozen since
+		k.majorityUntil = min(k.majorityUntil, r.At-elapsed+behindMillis)
 	}
 	k.decide()
 }
@@ -131,19 +133,37 @@ func (k *Keeper) compareMetadata(r Round, elapsed int64) {
 	for _, reading := range r.Readings { // any order: the result is the maximum
 		highest = max(highest, reading.MetadataIndex)
 	}
-	follows := k.peerIndex > 0 && r.MetadataIndex >= k.peerIndex && elapsed <= recentRoundMillis
-	k.behind, k.peerIndex = r.MetadataIndex < highest && !follows, highest
+	follows := k.peerIndex > 0 && r.MetadataIndex >= k.peerIndex && elapsed <= recentRoundMillis && !k.cutOff
+	k.behind, k.peerIndex, k.cutOff = r.MetadataIndex < highest && !follows, highest, k.silentNodesCanCommit(r)
+}
+
+// silentNodesCanCommit reports whether the members that did not respond include a majority of the voters, and a broker
+// that could take a client's request to them.
+func (k *Keeper) silentNodesCanCommit(r Round) bool {
+	var voters, silentVoters int
+	var silentBroker bool
+	for _, m := range r.Members {
+		_, responded := r.Readings[m.ID]
+		silent := !responded && m.ID != k.id
+		silentBroker = silentBroker || silent && m.Role != meta.RoleController
+		if m.Voter {
+			if voters++; silent {
+				silentVoters++
+			}
+		}
+	}
+	return silentBroker && silentVoters >= majority(voters)
 }
 
 func (k *Keeper) decide() {
-	k.time.behind = k.behind
+	k.time.behind = k.behind || k.cutOff && !k.round.SpaceShort
 	switch {
 	case len(k.round.Held) > 0:
 		k.time.until = 0
 	case k.confirmed && !k.behind:
 		k.time.until = forever
-	case k.settingsAgreed():
-		k.time.until = k.majorityUntil
+	case k.settingsAgreed(): // a process that was frozen needs a new round first
+		k.time.until = min(k.majorityUntil, k.round.At+behindMillis)
 	default:
 		k.time.until = 0
 	}
@@ -186,7 +206,7 @@ func (k *Keeper) stepInCluster() {
 	}
 	if group := largestGroup(origins); len(group) >= majority(len(k.round.Members)) {
 		k.adopt(agreed, group[(len(group)-1)/2])
-		if k.confirmed = k.confirmed && !k.settingsAgreed(); !k.behind {
+		if k.confirmed = k.confirmed && (k.cutOff || !k.settingsAgreed()); !k.behind && !k.cutOff {
 			k.majorityUntil = k.round.At + holdoverMillis
 		}
 	} else if k.time.basis != agreed && len(lent) > 0 {

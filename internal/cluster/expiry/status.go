@@ -41,6 +41,9 @@ func (k *Keeper) explainPause() (features.PauseCause, string) {
 	if k.behind {
 		return features.PauseMetadataBehind, "its metadata is behind that of other nodes; check its connection to the controllers"
 	}
+	if k.cutOff {
+		return features.PauseUnreachable, "it reaches no majority of the voters, so it may not know that a retention was raised"
+	}
 	if k.round.At < k.majorityUntil && !k.settingsKnown() {
 		return features.PauseSettings, fmt.Sprintf("the retention settings of brokers %v are unknown", k.unknownBrokers())
 	}

@@ -20,7 +20,7 @@ const (
 	holdoverMillis = 10 * minute
 	// recentRoundMillis is the longest interval between two rounds of a node that was not frozen.
 	recentRoundMillis = 5 * second
-	// behindMillis is how long expiry goes on while this node's metadata lags.
+	// behindMillis is how long expiry goes on while this node's metadata lags, or may lag unnoticed.
 	behindMillis = 30 * second
 	// After a gap of more than gapMillis a node without peers waits as long as the gap, and at most waitMaxMillis.
 	gapMillis, waitMaxMillis = hour, 24 * hour
@@ -50,7 +50,7 @@ type Time struct {
 	substitute int64
 	// own says that this node's clock was close to origin.
 	own bool
-	// behind is Keeper.behind.
+	// behind is the result of Behind.
 	behind bool
 	// until is the monotonic time at which expiry pauses.
 	until int64
@@ -76,7 +76,7 @@ func (t *Time) At(wallMillis, monotonicMillis int64) (nowMillis int64, mayExpire
 // Sole reports whether the node has no peers. A pause then doubts only its wall clock, and not its settings.
 func (t *Time) Sole() bool { return t.basis == sole }
 
-// Behind reports whether the node's metadata lags. A pause then doubts all retention settings, also those by size.
+// Behind reports whether the node's metadata lags, or may lag while its disks have room. A pause then doubts all retention settings, also those by size.
 func (t *Time) Behind() bool { return t.behind }
 
 func near(a, b, distance int64) bool { return max(a-b, b-a) <= distance }
