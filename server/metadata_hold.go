@@ -85,7 +85,7 @@ func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, 
 	if h.written == nil {
 		s.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
 		s.registry.MustRegister(h)
-		err = s.listenWhileHeld(ctx)
+		err = s.listenWhileHeld(ctx, own)
 	}
 	h.written = c
 	if quorum != nil {
@@ -94,15 +94,23 @@ func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, 
 	return err
 }
 
-func (s *Server) listenWhileHeld(ctx context.Context) error {
+// listenWhileHeld applies the connection limits of own, because a limit of 0 keeps an address out.
+func (s *Server) listenWhileHeld(ctx context.Context, own *meta.Image) error {
 	if s.config.isController() {
 		return nil
 	}
 	protocol := kafka.New(kafka.Options{StatusOnly: true, Health: &s.hold, FrameBytesMax: holdRequestBytesMax})
-	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true}
+	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true, Logger: s.config.Logger}
+	defaults := s.config.defaults.WithDynamic(own, s.config.nodeID)
+	options.ConnectionsMax, options.ConnectionsPerAddressMax = s.limit(defaults, "max.connections"), s.limit(defaults, "max.connections.per.ip")
+	overrides, _ := meta.BrokerConfigKey(addressLimitsSetting)
+	s.applyAddressLimits(ctx, defaults.DescribeBroker(overrides).Value) // logWarnings has reported unknown hosts
+	listen := func(ctx context.Context, addr string, options stream.Options) (listener, error) {
+		return stream.Listen(ctx, addr, options)
+	}
 	for _, e := range s.config.listeners {
 		options.Protocol, options.TLS = protocol.ForListener(kafka.Listener{Name: e.name, Security: e.guard}), e.guard.TLS
-		l, err := stream.Listen(ctx, e.listen.String(), options)
+		l, err := s.listenLimited(ctx, e, options, listen)
 		if err != nil {
 			return inSetting("listener "+e.name, err)
 		}

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/meta"
+)
+
+func TestHeldNodeKeepsItsConnectionLimits(t *testing.T) {
+	for setting, admits := range map[string]bool{
+		"max.connections.per.ip.overrides=127.0.0.1:1": true,
+		"max.connections.per.ip.overrides=127.0.0.1:0": false,
+		"listener.name.plaintext.max.connections=0":    false,
+	} {
+		config := Config{DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0"}
+		name, value, _ := strings.Cut(setting, "=")
+		mustSucceed(t, config.Set(name, value))
+		config.EnsureDefaults()
+		resolved, err := config.resolve()
+		mustSucceed(t, err)
+		resolved.authority.Image = meta.NewImage
+		s := &Server{config: resolved}
+		mustSucceed(t, s.listenWhileHeld(t.Context(), meta.NewImage()))
+		conn, err := net.Dial("tcp", s.hold.listeners[0].Addr().String())
+		if err == nil {
+			_, err = ringlogtest.Exchange[*kmsg.ApiVersionsResponse](conn, kmsg.NewPtrApiVersionsRequest())
+			_ = conn.Close()
+		}
+		if s.hold.release(); admits != (err == nil) {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+}
