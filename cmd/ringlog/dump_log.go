@@ -213,8 +213,11 @@ func recordToJSON(label string, batch record.Batch, r *record.Record) jsonRecord
 	if batch.Control() {
 		line.Says = controlText(batch)
 	}
-	timestamp := time.UnixMilli(r.Timestamp).UTC()
-	line.Timestamp = &timestamp
+	if timestamp := time.UnixMilli(r.Timestamp).UTC(); 0 <= timestamp.Year() && timestamp.Year() <= 9999 {
+		line.Timestamp = &timestamp
+	} else { // producers choose it, and RFC 3339 cannot express it
+		line.Says = strings.TrimPrefix(fmt.Sprint(line.Says, "; timestamp ", r.Timestamp), "; ")
+	}
 	line.Key, line.KeyBase64 = splitText(r.Key)
 	line.Value, line.ValueBase64 = splitText(r.Value)
 	headers := r.Headers()

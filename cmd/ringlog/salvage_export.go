@@ -42,9 +42,6 @@ transactions, and decodes committed group offsets.`,
 			}
 			line := recordToJSON(fmt.Sprintf("%s-%d", e.Topic, e.Partition), r.Batch, r.Record)
 			notes := []string{transactionNotes[r.Outcome], line.Says}
-			if year := line.Timestamp.Year(); year < 0 || year > 9999 { // RFC 3339 cannot express it
-				line.Timestamp, notes = nil, append(notes, fmt.Sprint("timestamp ", r.Timestamp))
-			}
 			line.Says = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 			if err := encoder.Encode(line); err != nil {
 				return fmt.Errorf("writing offset %d of entry %s: %w", r.Offset, e.ID, err)
