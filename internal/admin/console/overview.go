@@ -138,6 +138,7 @@ func (o *overview) facts(r *request) health.Facts {
 		if !r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName) {
 			b.facts.Settings = nil
 		}
+		b.facts.HideTopics(r.seesTopic)
 		if brokers = append(brokers, b.facts); b.facts.Down != "" && o.Controller < 0 {
 			stranded = append(stranded, b.Node)
 		}

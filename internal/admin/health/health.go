@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"ringlog/internal/base/features"
 )
 
 // Kind names a class of problems. It appears in JSON and in metric labels, and never changes.
@@ -116,7 +118,7 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 		topics = []string{"TOPIC"}
 	}
 	if count > 0 {
-		add(fmt.Sprintf(r.summary, count, f.PartitionCount), "{topics}", strings.Join(topics, " ")).Example = example
+		add(fmt.Sprintf(r.summary, count, f.PartitionCount), "{topics}", features.Operands(topics...)).Example = example
 	}
 	return found
 }

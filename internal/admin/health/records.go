@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"ringlog/internal/base/features"
@@ -13,6 +14,16 @@ const damagesNamedMax = 20
 
 // finding is a problem of a broker that has a remedy of its own.
 type finding struct{ predicate, remedy string }
+
+// HideTopics replaces the names of the topics that are not visible by a placeholder. It leaves copies of b unchanged.
+func (b *Broker) HideTopics(visible func(topic string) bool) {
+	b.Damage = slices.Clone(b.Damage)
+	for i := range b.Damage {
+		if d := &b.Damage[i]; !visible(d.Topic) {
+			d.Topic = "TOPIC"
+		}
+	}
+}
 
 func unreadableRecords(b *Broker) (found []finding) {
 	for i := range b.Damage {
@@ -52,11 +63,11 @@ func withheldLogs(b *Broker) (found []finding) {
 			continue
 		}
 		remedy := fmt.Sprintf("They last lived on a disk that was given up. List that disk again and restart. To serve these copies without the newer records, "+
-			"run `ringlog disk accept %s` on the broker's host and restart.", w.Path)
+			"run `ringlog disk accept %s` on the broker's host and restart.", shellWord(w.Path))
 		if w.Missing != "" {
 			remedy = fmt.Sprintf("Mount %s and restart the broker. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing)
 			if w.Doubted {
-				remedy += fmt.Sprintf(" If %[1]s was not restored from a backup or snapshot, run `ringlog disk accept %[1]s` and restart to serve its logs meanwhile.", w.Path)
+				remedy += fmt.Sprintf(" If %s was not restored from a backup or snapshot, run `ringlog disk accept %s` and restart to serve its logs meanwhile.", w.Path, shellWord(w.Path))
 			}
 		}
 		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy})

@@ -49,9 +49,14 @@ func (d *Damage) Offsets() string {
 // Remedy says what an operator can do, and marks commands with backquotes.
 func (d *Damage) Remedy() string {
 	trim := fmt.Sprintf("`ringlog topic trim %s --partition %d --to %d --yes`", d.Topic, d.Partition, d.TrimTo)
+	dump := fmt.Sprintf("`ringlog dump %s-%d --records --live`", d.Topic, d.Partition)
+	if operand := Operands(d.Topic); operand != d.Topic {
+		trim = fmt.Sprintf("`ringlog topic trim --partition %d --to %d --yes %s`", d.Partition, d.TrimTo, operand)
+		dump = fmt.Sprintf("`ringlog dump --records --live %s-%d`", operand, d.Partition)
+	}
 	if d.TrimDeletes {
 		trim += fmt.Sprintf(". That also deletes intact records below offset %d. From feature level 3 they become salvage, within its limits; "+
-			"to be sure, export them first, on each replica's host, with `ringlog dump %s-%d --records --live`", d.TrimTo, d.Topic, d.Partition)
+			"to be sure, export them first, on each replica's host, with %s", d.TrimTo, dump)
 	}
 	if d.TrimDeletesRemote {
 		trim += ". Those that only tiered storage has are neither set aside nor dumped: consume them first"
