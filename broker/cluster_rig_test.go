@@ -35,6 +35,8 @@ type clusterRig struct {
 	image *meta.Image
 
 	opening atomic.Pointer[func(n *rigNode, label string)] // if set, called before a log is opened
+	// elections holds back proposals of ElectLeaders until they time out.
+	elections valve
 }
 
 type rigNode struct {
@@ -180,7 +182,12 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 }
 
 // Propose implements broker.Controller.
-func (c *clusterRig) Propose(_ context.Context, command meta.Command) (meta.Result, error) {
+func (c *clusterRig) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
+	if _, elects := command.(meta.ElectLeaders); elects {
+		if err := c.elections.wait(ctx); err != nil {
+			return nil, err
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	image, delta, result, err := meta.Apply(c.image, c.image.Index+1, command)

@@ -16,6 +16,8 @@ const (
 	successorWait = 3 * time.Second
 	// The pause between two checks of the successors doubles within these limits.
 	successorPollMin, successorPollMax = time.Millisecond, 50 * time.Millisecond
+	// handoverRetry is the pause before an election with an unknown outcome is proposed again.
+	handoverRetry = 500 * time.Millisecond
 )
 
 var errNoSuccessor = fmt.Errorf("%w: it has not copied all acknowledged records yet; try again", meta.ErrIneligibleReplica)
@@ -31,6 +33,9 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/4)
 	}
+	// The proposals are bounded too, so that fencing keeps its share of the shutdown timeout when there is no quorum.
+	polling, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
 	pollSuccessors(ctx, wait, func(last bool) (finished bool) {
 		var command meta.ElectLeaders
 		var lacking, missing int64
@@ -54,7 +59,13 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 		if last && missing > 0 {
 			b.log.Warn("no follower has copied all records before the shutdown; those written with acks=1 may be lost", "partitions", lacking, "offsets", missing)
 		}
-		return b.electSuccessors(ctx, command) != nil || lacking == 0
+		if !last {
+			return b.electSuccessors(polling, command) != nil || lacking == 0
+		}
+		ctx, cancel := context.WithTimeout(ctx, wait/3)
+		defer cancel()
+		_ = b.electSuccessors(ctx, command) // otherwise fencing elects the leaders
+		return true
 	})
 }
 
@@ -86,15 +97,10 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 		return nil, rpc.ErrStarting
 	}
 	resumes := make([]func(), len(items))
-	defer service.Do(func(*replication.Node) {
-		for _, resume := range resumes {
-			if resume != nil {
-				resume()
-			}
-		}
-	})
+	defer resumeLeaders(service, resumes)
 	pollSuccessors(ctx, successorWait, func(bool) (finished bool) {
 		var command meta.ElectLeaders
+		var proposed []int
 		image, waiting := b.Image(), false
 		service.Do(func(n *replication.Node) {
 			for i, item := range items {
@@ -109,17 +115,58 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 				}
 				if s.Ready {
 					command.Elections = append(command.Elections, meta.Election{Topic: item.Topic, Partition: item.Partition, Leader: s.Broker})
+					proposed = append(proposed, i)
 				}
 				waiting = waiting || !s.Ready && s.Broker != meta.NoLeader
 			}
 		})
-		return b.electSuccessors(ctx, command) != nil || !waiting
+		if b.electSuccessors(ctx, command) == nil {
+			return !waiting
+		}
+		unsettled, held := make([]rpc.HandoverItem, len(proposed)), make([]func(), len(proposed))
+		for n, i := range proposed {
+			unsettled[n], held[n], resumes[i] = items[i], resumes[i], nil
+		}
+		go func() {
+			if b.settleElections(unsettled, command) {
+				resumeLeaders(service, held)
+			}
+		}()
+		return true
 	})
 	image, moved := b.Image(), make([]bool, len(items))
 	for i := range items {
 		moved[i] = handedOver(image, &items[i])
 	}
 	return moved, nil
+}
+
+func resumeLeaders(service *replication.Service, resumes []func()) {
+	service.Do(func(*replication.Node) {
+		for _, resume := range resumes {
+			if resume != nil {
+				resume()
+			}
+		}
+	})
+}
+
+// settleElections repeats a failed command, which has one election per item, until its outcome is known. It may still
+// be committed, so the leaders must yield until then. The result is false if the broker closes first.
+func (b *Broker) settleElections(items []rpc.HandoverItem, failed meta.ElectLeaders) bool {
+	for ; b.closing.Err() == nil; sleep(b.closing, handoverRetry) {
+		var command meta.ElectLeaders
+		image := b.Image()
+		for i, item := range items {
+			if p := item.PartitionIn(image); p != nil && p.LeaderEpoch == item.LeaderEpoch {
+				command.Elections = append(command.Elections, failed.Elections[i])
+			}
+		}
+		if b.electSuccessors(b.closing, command) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 func handedOver(image *meta.Image, item *rpc.HandoverItem) bool {

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -70,6 +71,46 @@ func TestShutdownPassesOverAReplicaWithoutALog(t *testing.T) {
 			c.Fatalf("%+v", c.nodes[3].topic("new").Partitions[0])
 		}
 	})
+}
+
+func TestShutdownWithoutAQuorumLeavesTimeForFencing(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.acknowledgeWithout(2)
+		c.acknowledgeWithout(3) // no replica gets ready, and the longest is not the first
+		c.elections.shut()
+		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
+		defer cancel()
+		began := time.Now()
+		if c.nodes[1].PrepareShutdown(ctx); time.Since(began) > 4*time.Second {
+			c.Fatalf("it took %v of simulated time", time.Since(began))
+		}
+	})
+}
+
+func TestLeaderYieldsUntilTheOutcomeOfItsHandoverIsKnown(t *testing.T) {
+	for name, successorFails := range map[string]bool{"elected": false, "rejected": true} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(c *clusterRig) {
+				c.check(c.reassign(2, 1, 3))
+				c.elections.shut()
+				c.expectError(c.nodes[3].ElectPreferred(c.Context(), []broker.PartitionName{firstOfOrders})[0], meta.ErrIneligibleReplica)
+				c.nodes[2].frames.shut()
+				if !c.nodes[1].send(plainRecord(), acks(broker.AcksLeader)).waiting() {
+					c.Fatal("a record was acknowledged that the proposed leader lacks")
+				}
+				if successorFails {
+					c.fence(2)
+				}
+				c.elections.open()
+				if pass(time.Second); !successorFails {
+					c.expectLeader(2)
+					return
+				}
+				c.expectLeader(1)
+				c.acknowledgeWithout(3) // it no longer yields
+			})
+		})
+	}
 }
 
 func TestPlannedLeaderChangesKeepAcknowledgedRecords(t *testing.T) {
