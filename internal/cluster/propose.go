@@ -30,8 +30,7 @@ func (n *Node) Propose(ctx context.Context, command meta.Command) (meta.Result, 
 	if err != nil {
 		return nil, err
 	}
-	switch command.(type) {
-	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths, meta.ReportDisputes, meta.ApplySurvey, meta.ChangeRemoteLog:
+	if isBackground(command) {
 		return result, nil
 	}
 	switch result := result.(type) {
@@ -42,6 +41,16 @@ func (n *Node) Propose(ctx context.Context, command meta.Command) (meta.Result, 
 	}
 	n.Propagate(ctx)
 	return result, nil
+}
+
+// isBackground reports whether no client waits for a command, so that a slow broker must not delay its proposer.
+func isBackground(command meta.Command) bool {
+	switch command.(type) {
+	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths, meta.ReportDisputes,
+		meta.ApplySurvey, meta.ApplyReviews, meta.ChangeRemoteLog, meta.GrowReplicas:
+		return true
+	}
+	return false
 }
 
 // awaitLogs waits briefly until the in-sync replicas of new partitions have created their logs.
