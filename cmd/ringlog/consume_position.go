@@ -98,10 +98,14 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 }
 
 // listed takes the answer of one of kadm's offset listings apart: the offset
-// of each partition, or the first error.
+// of each partition, or the first error. kadm asks for all partitions of the topic, and a failure of the others does not count.
 func listed(partitions []int32, topic string) func(kadm.ListedOffsets, error) (map[int32]int64, error) {
 	return func(offsets kadm.ListedOffsets, err error) (map[int32]int64, error) {
-		if err != nil {
+		unanswered := func(partition int32) bool {
+			offset, ok := offsets.Lookup(topic, partition)
+			return !ok || offset.Offset < 0
+		}
+		if err != nil && (len(partitions) == 0 || slices.ContainsFunc(partitions, unanswered)) {
 			return nil, fmt.Errorf("listing offsets of %q: %w", topic, err)
 		}
 		found := map[int32]int64{}
