@@ -222,14 +222,15 @@ func (l *ledger) isExcused(m mark, end ending) bool {
 	return expired && (!known || e.offset < start)
 }
 
-// replaced reports whether a later entry may have taken the place of this one. Only a committed record compacts another.
+// replaced reports whether a later entry may have taken the place of this one. Only a committed record compacts another,
+// but a tombstone can be committed and removed again without a client ever seeing it.
 func (l *ledger) replaced(m mark) bool {
 	e := l.entries[m]
 	return slices.ContainsFunc(l.entries[m+1:], func(later entry) bool {
 		if later.partition == metadataLog && later.deletes && later.key == e.topic {
 			return true
 		}
-		return e.key != "" && later.key == e.key && later.partition == e.partition && (later.committed || later.acknowledged || e.partition == metadataLog)
+		return e.key != "" && later.key == e.key && later.partition == e.partition && (later.committed || later.acknowledged || later.deletes || e.partition == metadataLog)
 	})
 }
 
