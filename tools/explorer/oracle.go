@@ -118,9 +118,12 @@ func (l *ledger) excuse(match func(mark, entry) bool) {
 	}
 }
 
-// destroyed excuses what had a copy before a storage event and has none after it.
+// destroyed excuses what had a copy before a storage event and has none after it. It also excuses what had
+// expired by then, because a restore takes back the start offset that showed it.
 func (l *ledger) destroyed(before, after marks) {
-	l.excuse(func(m mark, _ entry) bool { return before[m] && !after[m] })
+	l.excuse(func(m mark, e entry) bool {
+		return !after[m] && (before[m] || e.offset >= 0 && l.mayExpire(e))
+	})
 }
 
 // stated excuses offsets from first to last. Commits have no known offsets, so a loss in their topic excuses all.
@@ -209,7 +212,6 @@ func (l *ledger) inEffect(m mark, end ending) bool {
 
 func (l *ledger) isExcused(m mark, end ending) bool {
 	e := l.entries[m]
-	expired := len(l.wrongClock) > 1 || l.loneClock || len(l.shortRetention) > 1 || len(l.shortRetention) == 1 && e.replicas < 3
 	switch {
 	case e.excused || l.replaced(m):
 		return true
@@ -219,7 +221,12 @@ func (l *ledger) isExcused(m mark, end ending) bool {
 		return len(l.wrongClock) > 1 || l.loneClock
 	}
 	start, known := end.starts[e.partition]
-	return expired && (!known || e.offset < start)
+	return l.mayExpire(e) && (!known || e.offset < start)
+}
+
+// mayExpire reports whether enough nodes had a wrong clock or a short retention to delete a record.
+func (l *ledger) mayExpire(e entry) bool {
+	return len(l.wrongClock) > 1 || l.loneClock || len(l.shortRetention) > 1 || len(l.shortRetention) == 1 && e.replicas < 3
 }
 
 // replaced reports whether a later entry may have taken the place of this one. Only a committed record compacts another,

@@ -78,6 +78,7 @@ func TestOracle(t *testing.T) {
 		"newest value gone": {lost, func(s *scene) { s.serve(s.keyed(0, false)); s.keyed(1, false) }},
 		"tombstone expired": {fine, func(s *scene) { s.keyed(0, false); s.keyed(1, true) }},
 		"tombstone unseen":  {fine, func(s *scene) { s.keyed(0, false); s.send(entry{partition: orders, key: "key", deletes: true}) }},
+		"expired, restored": {fine, func(s *scene) { s.write(0, true); s.loneClock = true; s.destroyed(nil, nil); s.loneClock = false }},
 		"key revived":       {lost, func(s *scene) { s.serve(s.keyed(0, false)); s.keyed(1, true) }},
 		"last commit":       {fine, func(s *scene) { s.commitOffset(); s.end.state["group1"] = s.commitOffset() }},
 		"older commit":      {lost, func(s *scene) { s.end.state["group1"] = s.commitOffset(); s.commitOffset() }},
