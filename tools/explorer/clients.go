@@ -29,7 +29,10 @@ func addresses(nodes []*node) (list []string) {
 
 // withClient calls use with a new client. No client outlives a step, so none retries a request in a later one.
 func (r *run) withClient(timeout time.Duration, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
-	seeds := addresses(r.serving())
+	return r.connect(addresses(r.serving()), timeout, use, options...)
+}
+
+func (r *run) connect(seeds []string, timeout time.Duration, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
 	if len(seeds) == 0 {
 		return errNoBroker
 	}
@@ -135,8 +138,9 @@ func (r *run) settled(v view) bool {
 	return true
 }
 
-// fetch reads a partition from an offset up to its high watermark, and returns the first offset that it has not read.
-func (r *run) fetch(ctx context.Context, client *kgo.Client, v view, p partition, offset int64, served func(position, mark)) (int64, error) {
+// fetch reads a partition from an offset up to its high watermark or, if isolated, as a read-committed consumer up to its
+// last stable offset. It returns the first offset that it has not read.
+func (r *run) fetch(ctx context.Context, client *kgo.Client, v view, p partition, offset int64, isolated bool, served func(position, mark)) (int64, error) {
 	if v.partitions[p].Leader < 0 {
 		return offset, kerr.LeaderNotAvailable
 	}
@@ -144,6 +148,10 @@ func (r *run) fetch(ctx context.Context, client *kgo.Client, v view, p partition
 		wanted := kmsg.NewFetchRequestTopicPartition()
 		wanted.Partition, wanted.FetchOffset, wanted.PartitionMaxBytes = p.index, offset, 8<<20
 		request := kmsg.NewPtrFetchRequest()
+		options := kgo.ProcessFetchPartitionOpts{Offset: offset}
+		if isolated {
+			request.IsolationLevel, options.IsolationLevel = 1, kgo.ReadCommitted()
+		}
 		request.MinBytes, request.MaxWaitMillis = 1, int32(pollInterval.Milliseconds())
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: p.topic, TopicID: v.topicIDs[p.topic], Partitions: []kmsg.FetchRequestTopicPartition{wanted}}}
 		response, err := request.RequestWith(ctx, client.Broker(int(v.partitions[p].Leader)))
@@ -153,14 +161,18 @@ func (r *run) fetch(ctx context.Context, client *kgo.Client, v view, p partition
 		if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 			return offset, fmt.Errorf("fetch response without the partition (error code %d)", response.ErrorCode)
 		}
-		fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset}, &response.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-		for _, record := range fetched.Records {
-			if len(record.Headers) > 0 {
-				eachMark(record.Headers[0].Value, func(m mark, _ int) { served(position{p, record.Offset}, m) })
-			}
-		}
-		if offset = max(offset, next); fetched.Err != nil || offset >= fetched.HighWatermark {
+		fetched, next := kgo.ProcessFetchPartition(options, &response.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+		eachMarked(p, fetched.Records, served)
+		if offset = max(offset, next); fetched.Err != nil || offset >= fetched.HighWatermark || isolated && offset >= fetched.LastStableOffset {
 			return offset, fetched.Err
+		}
+	}
+}
+
+func eachMarked(p partition, records []*kgo.Record, found func(position, mark)) {
+	for _, record := range records {
+		if len(record.Headers) > 0 {
+			eachMark(record.Headers[0].Value, func(m mark, _ int) { found(position{p, record.Offset}, m) })
 		}
 	}
 }

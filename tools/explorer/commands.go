@@ -51,7 +51,11 @@ func (r *run) query(timeout time.Duration, arguments ...string) result {
 	command := exec.CommandContext(ctx, r.binaries.Current, arguments...)
 	command.Env, command.Stdout, command.Stderr = []string{"RINGLOG_BROKERS=" + strings.Join(addresses(brokers), ",")}, &output, &errors
 	command.Dir = r.dir
-	return result{command.Run() == nil, output.Bytes(), errors.Bytes()}
+	err := command.Run()
+	if state := command.ProcessState; state != nil {
+		r.commands, r.commandCPU = r.commands+1, r.commandCPU+state.UserTime()+state.SystemTime()
+	}
+	return result{err == nil, output.Bytes(), errors.Bytes()}
 }
 
 // command is a query that is traced.
@@ -87,6 +91,10 @@ func (r *run) operate(s Step) error {
 	case Trim:
 		r.trimmed(s.Topic, -1, int64(s.Pick))
 		r.repeated(s, "topic", "trim", s.Topic, "--to", fmt.Sprint(s.Pick), "--yes")
+	case Mirror:
+		r.repeated(s, "mirror", "create", s.Topic, "--source", r.source.Kafka, "--topics", s.Topic, "--interval", "1s")
+	case Promote:
+		r.promote(s, 2*sessionTimeout)
 	case Move:
 		r.repeated(s, "disk", "move", s.Topic, "--broker", fmt.Sprint(nodes[0].ID), "--to", nodes[0].paths(s.Disk)[0])
 	case Drain:
@@ -130,6 +138,7 @@ func (r *run) electUnclean(s Step) {
 	c := r.repeated(s, "cluster", "elect", "--unclean", s.Topic, "--json")
 	if !c.decode(&elections) && !bytes.Contains(c.errors, []byte("no broker answers")) || s.Duration > 0 {
 		r.trimmed(s.Topic, -1, math.MaxInt64) // the statement was not seen
+		r.ledger.loseOutcomes(func(e entry) bool { return e.topic == s.Topic })
 	}
 	for _, e := range elections {
 		if match := statedOffset.FindStringSubmatch(e.Message); match != nil || !e.Elected && !strings.Contains(e.Message, "no replica") {
@@ -198,6 +207,7 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 	r.ledger.excuse(func(m mark, e entry) bool {
 		return !held[m] && (e.partition == metadataLog || r.plan.Deployment.Controllers == 0)
 	})
+	r.ledger.loseOutcomes(func(entry) bool { return r.plan.Deployment.Controllers == 0 && len(r.ledger.damaged) > 0 })
 	r.excuseOrphans(func(m mark, _ entry) bool { return !held[m] })
 	for _, n := range r.members() {
 		if n != survivor {

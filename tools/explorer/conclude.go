@@ -61,7 +61,7 @@ func (r *run) conclude() error {
 			}
 			suspected = findings
 			if repeated < defectRounds {
-				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Class == FalseHealth })
+				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Class == FalseHealth || f.Class == Skipped })
 			}
 			if repeated >= lossRounds && len(findings) > 0 && r.status().Healthy {
 				r.findings = append(r.findings, findings...)
@@ -124,7 +124,8 @@ func (r *run) heal() (err error) {
 // inspect reads everything as a client. If status succeeds it also writes everywhere.
 func (r *run) inspect(s status) ending {
 	r.noteSalvage(s)
-	end := ending{healthy: s.Healthy, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{}, hidden: map[partition]bool{}}
+	end := ending{healthy: s.Healthy, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{}, hidden: map[partition]bool{},
+		visible: map[position]bool{}, stable: map[partition]int64{}}
 	defect := func(p partition, what string, err error) {
 		if err != nil {
 			end.defects, end.hidden[p] = append(end.defects, fmt.Sprintf("%v is %s: %s", p, what, oneLine(err.Error()))), true
@@ -143,7 +144,7 @@ func (r *run) inspect(s status) ending {
 	}
 	for _, p := range r.used(v) {
 		var probe int64
-		if s.Healthy {
+		if s.Healthy && r.writable(p) {
 			defect(p, "unwritable", r.probe(p, &probe))
 		}
 		defect(p, "unreadable", r.readAll(p, probe, &end))
@@ -154,6 +155,13 @@ func (r *run) inspect(s status) ending {
 	if _, found := v.topicIDs[r.plan.Topics[0].Name]; found && r.plan.has(Commit) {
 		defect(offsetsLog, "unreadable", r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error { return r.readOffsets(ctx, client, &end) }))
 	}
+	if s.Healthy && r.plan.has(TakeJobs) {
+		end.queue = r.plan.Topics[0].Name
+		if err := r.drainQueue(end); err != nil {
+			end.defects, end.queue = append(end.defects, "the queue fails: "+oneLine(err.Error())), ""
+		}
+	}
+	r.readAdopted(v)
 	end.stored = r.copies(r.members())
 	end.stored.addTree(r.dir, remoteDir)
 	return end
@@ -197,12 +205,40 @@ func (r *run) readAll(p partition, atLeast int64, end *ending) error {
 			return err
 		}
 		end.starts[p] = start
-		next, err := r.fetch(ctx, client, v, p, start, func(at position, m mark) { end.served[at] = m })
+		next, err := r.fetch(ctx, client, v, p, start, false, func(at position, m mark) { end.served[at] = m })
 		if err == nil && next < atLeast {
 			return fmt.Errorf("it ends at offset %d, but offset %d is committed", next, atLeast)
 		}
+		if err != nil || !slices.ContainsFunc(r.ledger.entries, func(e entry) bool { return e.transactional && e.partition == p }) {
+			return err
+		}
+		stable, err := r.fetch(ctx, client, v, p, start, true, func(at position, m mark) {
+			end.visible[at] = true
+			r.ledger.expose(m, at.offset)
+		})
+		if err == nil {
+			end.stable[p] = stable
+		}
 		return err
 	})
+}
+
+// readAdopted counts what is served under another name as salvage.
+func (r *run) readAdopted(v view) {
+	for p := range v.partitions {
+		if !slices.Contains(r.adopted, p.topic) {
+			continue
+		}
+		_ = r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error { // what it cannot read stays owed
+			start, err := startOffset(ctx, client, v, p)
+			if err == nil {
+				_, err = r.fetch(ctx, client, v, p, start, false, func(_ position, m mark) {
+					r.ledger.entries[m].salvaged, r.ledger.reported[r.ledger.entries[m].partition] = true, true
+				})
+			}
+			return err
+		})
+	}
 }
 
 func (r *run) readOffsets(ctx context.Context, client *kgo.Client, end *ending) error {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,8 +102,18 @@ func copiesOn(disk string, journaled func(mark) bool) marks {
 	}
 	maps.DeleteFunc(journal, func(m mark, _ bool) bool { return found[m] || !journaled(m) })
 	maps.Copy(found, journal)
-	found.addAll(usedPart(filepath.Join(disk, metadataFile)))
+	found.addAll(intactMetadata(disk))
 	return found
+}
+
+var flippedMark = regexp.MustCompile(markPrefix + `\d+\x7f`)
+
+// intactMetadata returns a disk's metadata file, or nothing if the last bit of a mark is flipped: a node uses all or none of it.
+func intactMetadata(disk string) []byte {
+	if data := usedPart(filepath.Join(disk, metadataFile)); !flippedMark.Match(data) {
+		return data
+	}
+	return nil
 }
 
 // copies returns what the nodes hold, also on their unmounted disks. Snapshots do not count.

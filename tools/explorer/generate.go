@@ -109,6 +109,7 @@ func Generate(seed uint64, mixed bool) Plan {
 		g.relieve()
 		g.interlude()
 	}
+	g.extend()
 	return g.plan
 }
 
@@ -144,6 +145,10 @@ func (g *generator) deploy(mixed bool) {
 	// The draws do not depend on mixed, so that the other histories keep their seeds.
 	if previous := g.subset(d.nodes()); g.chance(12) && mixed {
 		d.Previous, d.Late = previous, nil
+		// Dedicated controllers found the cluster, and the previous release cannot join at a higher feature level.
+		if d.Controllers > 0 && len(without(previous, d.brokers())) == 0 {
+			d.Previous = append(previous, d.controllers()[0])
+		}
 	}
 	g.plan.Deployment, g.down = d, slices.Clone(d.Late)
 }

@@ -24,7 +24,7 @@ func TestPlansRepeatAndReplay(t *testing.T) {
 func TestGeneratorCoversGrammar(t *testing.T) {
 	unseen := []Action{CreateTopic, DeleteTopic, Write, Read, Commit, Grant, Revoke, Deny, Settle, Wait, Kill, Stop, Start, Freeze, Slow, Thaw,
 		Clock, Setting, Upgrade, Snapshot, Restore, Wipe, Unmount, Mount, Swap, Remove, Flip, Cut, Reconnect, Elect, ElectUnclean, Drain, Move,
-		Reassign, Balance, Decommission, Recover, Finalize, Trim}
+		Reassign, Balance, Decommission, Recover, Finalize, Trim, TakeJobs, WriteSource, Mirror, Promote, Exchange}
 	for seed := range uint64(500) {
 		plan, snapshots := Generate(seed, true), map[string]bool{}
 		for _, s := range plan.Steps {
@@ -37,6 +37,32 @@ func TestGeneratorCoversGrammar(t *testing.T) {
 	}
 	if len(unseen) > 0 {
 		t.Errorf("never drawn: %v", unseen)
+	}
+}
+
+func TestPreviousReleaseIsAmongTheFounders(t *testing.T) {
+	for seed := range uint64(500) {
+		if d := Generate(seed, true).Deployment; mixedRelease(d) && d.Controllers > 0 && len(without(d.Previous, d.brokers())) == 0 {
+			t.Errorf("seed %d: %v", seed, d)
+		}
+	}
+}
+
+func TestExtensionsKeepTheOtherSteps(t *testing.T) {
+	for seed := range uint64(200) {
+		plan := Generate(seed, false)
+		g := &generator{plan: Generate(seed, false)}
+		g.plan.Seed++ // other extensions
+		g.extend()
+		rest := plan.Steps
+		for _, s := range g.plan.Steps {
+			if len(rest) > 0 && reflect.DeepEqual(s, rest[0]) {
+				rest = rest[1:]
+			}
+		}
+		if len(rest) > 0 {
+			t.Fatalf("got\n%v\nfrom\n%v", g.plan, plan)
+		}
 	}
 }
 

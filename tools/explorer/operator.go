@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -36,12 +35,12 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 		}
 	}
 	if s.Healthy || unchanged < remedyRounds/4 {
-		return false, nil
+		return s.Healthy && o.finishMirror(s), nil
 	}
 	o.noteSalvage(s)
 	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
-		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s)
+		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s) || o.finishMirror(s)
 	}
 	if !acted && unchanged >= 3*remedyRounds/2 {
 		acted, err = o.lastResort(s)
@@ -137,8 +136,8 @@ func (o *operator) adoptLogs(s status) bool {
 	for _, log := range list.Logs {
 		deleted := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.partition == metadataLog && e.deletes && e.key == log.Topic })
 		owed := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.topic == log.Topic && e.acknowledged && !e.excused })
-		if !deleted && o.may(2, "adopt the logs of %s", log.Topic) {
-			o.command(remedyTimeout, "cluster", "logs", "adopt", log.Topic)
+		if !deleted && o.may(adoptionsMax, "adopt the logs of %s", log.Topic) {
+			o.adopt(log.Topic)
 			return true
 		}
 		if (deleted || !owed) && o.may(2, "drop the logs of %s", log.Topic) {
@@ -147,6 +146,19 @@ func (o *operator) adoptLogs(s status) bool {
 		}
 	}
 	return false
+}
+
+// adoptionsMax lets the operator adopt each replica of a partition by itself.
+const adoptionsMax = 4
+
+// adopt chooses another name if the former one is taken.
+func (o *operator) adopt(topic string) {
+	arguments := []string{"cluster", "logs", "adopt", topic}
+	if _, taken := o.view().topicIDs[topic]; taken || strings.HasPrefix(topic, "__") {
+		o.adopted = append(o.adopted, fmt.Sprint("adopted", len(o.adopted)+1))
+		arguments = append(arguments, "--as", o.adopted[len(o.adopted)-1])
+	}
+	o.command(remedyTimeout, arguments...)
 }
 
 var logPath = regexp.MustCompile(`/\S+/logs/[0-9a-f]{32}`)
@@ -282,7 +294,7 @@ func (o *operator) lastResort(s status) (bool, error) {
 		return true, nil
 	}
 	for _, n := range o.filter(func(n *node) bool { return !n.Running() }) {
-		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) || noQuorum && !exists(filepath.Join(n.paths("")[0], metadataFile)) && o.may(1, "empty node %d, which has no metadata", n.ID) {
+		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) || noQuorum && lacksMetadata(n) && o.may(1, "empty node %d, which has no metadata", n.ID) {
 			o.emptied++
 			o.forgetRestarts()
 			return true, o.changeDisks([]*node{n}, "", wipe)
@@ -290,6 +302,8 @@ func (o *operator) lastResort(s status) (bool, error) {
 	}
 	return false, nil
 }
+
+func lacksMetadata(n *node) bool { return len(intactMetadata(n.paths("")[0])) == 0 }
 
 // forgetRestarts gives every node new attempts to start.
 func (o *operator) forgetRestarts() {

@@ -16,6 +16,8 @@ const (
 	Lost         Class = "lost"          // an acknowledged record, offset or change is gone without an excuse
 	Diverged     Class = "diverged"      // one offset had two committed records, and nothing reported it
 	Admitted     Class = "admitted"      // a deleted user or Allow ACL is back, or a Deny ACL is gone
+	Exposed      Class = "exposed"       // a read-committed consumer got a record of a transaction that was never committed
+	Skipped      Class = "skipped"       // the queue does not deliver a job that no worker has accepted
 	FalseHealth  Class = "false-health"  // status succeeds, but something is unreadable, unwritable or under-replicated
 	FalseSuccess Class = "false-success" // a command succeeded without doing what it says
 	Crashed      Class = "crashed"       // a node panicked
@@ -48,6 +50,8 @@ func (p partition) String() string { return fmt.Sprintf("%s-%d", p.topic, p.inde
 // Offset commits and metadata changes are entries of these two, without offsets.
 var offsetsLog, metadataLog = partition{topic: "__consumer_offsets"}, partition{topic: "metadata"}
 
+var transactionLog = partition{topic: "__transaction_state"}
+
 // entry is one thing that a client asked for.
 type entry struct {
 	partition
@@ -62,7 +66,13 @@ type entry struct {
 	handedOver   bool // an in-sync replica had it when its leader shut down and chose a successor without it
 	replicas     int
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
-	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it
+	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted under another name
+
+	transactional bool
+	aborted       bool // its producer never asked for a commit
+	outcomeLost   bool
+	accepted      bool // as a job
+	atSource      bool // written to the source of a mirror
 }
 
 type position struct {
@@ -74,16 +84,18 @@ type position struct {
 type ledger struct {
 	entries []entry // by mark
 	held    map[position][]mark
+	exposed map[position]mark // the aborted records that read-committed consumers got
 	// reported has the partitions for which status or salvage named a divergence.
 	reported map[partition]bool
-	// faulty nodes had a storage fault or a wrong clock or setting.
-	faulty, wrongClock, shortRetention map[int32]bool
+	// faulty nodes had a storage fault, which makes them damaged, or a wrong clock or setting.
+	faulty, damaged, wrongClock, shortRetention map[int32]bool
 	// loneClock is set if a standalone broker had a wrong clock.
 	loneClock bool
 }
 
 func newLedger() *ledger {
-	return &ledger{held: map[position][]mark{}, reported: map[partition]bool{}, faulty: map[int32]bool{}, wrongClock: map[int32]bool{}, shortRetention: map[int32]bool{}}
+	return &ledger{held: map[position][]mark{}, exposed: map[position]mark{}, damaged: map[int32]bool{},
+		reported: map[partition]bool{}, faulty: map[int32]bool{}, wrongClock: map[int32]bool{}, shortRetention: map[int32]bool{}}
 }
 
 func (l *ledger) send(e entry) mark {
@@ -124,10 +136,12 @@ func (l *ledger) destroyed(before, after marks) {
 	l.excuse(func(m mark, e entry) bool {
 		return !after[m] && (before[m] || e.offset >= 0 && l.mayExpire(e))
 	})
+	l.loseOutcomes(func(e entry) bool { return len(l.damaged) >= min(e.replicas, 3) }) // markers have no marks
 }
 
 // stated excuses offsets from first to last. Commits have no known offsets, so a loss in their topic excuses all.
 func (l *ledger) stated(p partition, first, last int64) {
+	l.loseOutcomes(func(e entry) bool { return e.partition == p || p == transactionLog })
 	l.excuse(func(_ mark, e entry) bool {
 		return e.topic == p.topic && (e.partition == offsetsLog || e.index == p.index && e.offset >= first && e.offset <= last)
 	})
@@ -138,6 +152,10 @@ type ending struct {
 	healthy bool
 	served  map[position]mark
 	starts  map[partition]int64
+	// visible is what a read-committed consumer gets, in the partitions that it has read up to their stable offset.
+	visible map[position]bool
+	stable  map[partition]int64
+	queue   string // the topic whose records are jobs, if the queue works
 	// state has the current commit of each group, and exists the topics, users and ACLs.
 	state  map[string]mark
 	exists map[string]bool
@@ -147,6 +165,8 @@ type ending struct {
 	defects []string
 	hidden  map[partition]bool
 }
+
+const detailsMax = 12
 
 // judge returns at most one finding of each class.
 func (l *ledger) judge(end ending) (findings []Finding) {
@@ -178,11 +198,13 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 	}
 	if end.healthy {
 		details[FalseHealth] = slices.Clone(end.defects)
+		details[Skipped] = l.unfinished(end)
 	}
+	l.isolation(end, details)
 	for _, class := range slices.Sorted(maps.Keys(details)) {
 		if len(details[class]) > 0 {
 			slices.Sort(details[class])
-			findings = append(findings, Finding{class, strings.Join(details[class], "; ")})
+			findings = append(findings, Finding{class, strings.Join(details[class][:min(len(details[class]), detailsMax)], "; ")})
 		}
 	}
 	return findings

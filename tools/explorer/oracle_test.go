@@ -38,6 +38,40 @@ func (s *scene) commitOffset() mark {
 
 func (s *scene) serve(m mark) { s.end.served[position{orders, s.entries[m].offset}] = m }
 
+// inTransaction serves a record at offset 0 of a partition with that stable offset.
+func (s *scene) inTransaction(commits, visible bool, stable int64) {
+	m := s.send(entry{partition: orders, replicas: 3, transactional: true, aborted: !commits})
+	if s.commit(m, 0); commits {
+		s.acknowledge(m, 0, true)
+	}
+	s.serve(m)
+	if s.end.visible[position{orders, 0}], s.end.stable[orders] = visible, stable; visible {
+		s.expose(m, 0)
+	}
+}
+
+func (s *scene) damage(nodes ...int32) {
+	for _, id := range nodes {
+		s.damaged[id] = true
+	}
+	s.destroyed(nil, nil)
+}
+
+func (s *scene) job() mark {
+	m := s.write(0, true)
+	s.serve(m)
+	s.end.queue = orders.topic
+	return m
+}
+
+func (s *scene) sourceRecord() mark {
+	m := s.send(entry{partition: orders, atSource: true})
+	s.entries[m].offset = 0
+	return m
+}
+
+func (s *scene) cutOver(first bool) { s.promote(orders.topic, first, func(partition) int { return 3 }) }
+
 func TestOracle(t *testing.T) {
 	lost, fine := []Class{Lost}, []Class(nil)
 	for name, c := range map[string]struct {
@@ -105,6 +139,28 @@ func TestOracle(t *testing.T) {
 		}},
 		"unreadable while status fails": {fine, func(s *scene) { s.end.healthy, s.end.defects = false, []string{"unreadable"} }},
 
+		"committed":                   {fine, func(s *scene) { s.inTransaction(true, true, 2) }},
+		"committed, hidden":           {lost, func(s *scene) { s.inTransaction(true, false, 2) }},
+		"aborted":                     {fine, func(s *scene) { s.inTransaction(false, false, 2) }},
+		"aborted, visible":            {[]Class{Exposed}, func(s *scene) { s.inTransaction(false, true, 2) }},
+		"aborted, one marker left":    {[]Class{Exposed}, func(s *scene) { s.inTransaction(false, true, 2); s.damage(1, 2) }},
+		"aborted, markers destroyed":  {fine, func(s *scene) { s.inTransaction(false, true, 2); s.damage(1, 2, 3) }},
+		"aborted after the faults":    {[]Class{Exposed}, func(s *scene) { s.damage(1, 2, 3); s.inTransaction(false, true, 2) }},
+		"hanging":                     {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0) }},
+		"hanging after a stated loss": {fine, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
+		"hanging after a report":      {fine, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
+
+		"job accepted":            {fine, func(s *scene) { m := s.job(); s.deliver(m, 0, true); s.deliver(m, 0, false) }},
+		"job never delivered":     {[]Class{Skipped}, func(s *scene) { s.job() }},
+		"job not delivered again": {[]Class{Skipped}, func(s *scene) { s.deliver(s.job(), 0, false) }},
+		"acks=1, delivered":       {lost, func(s *scene) { s.deliver(s.write(0, false), 0, true) }},
+
+		"not promoted":                   {fine, func(s *scene) { s.sourceRecord() }},
+		"promoted":                       {fine, func(s *scene) { s.serve(s.sourceRecord()); s.cutOver(true) }},
+		"promoted without a record":      {lost, func(s *scene) { s.sourceRecord(); s.cutOver(true) }},
+		"destroyed, then promoted":       {lost, func(s *scene) { s.destroyed(marks{s.sourceRecord(): true}, nil); s.cutOver(true) }},
+		"destroyed between two attempts": {fine, func(s *scene) { s.destroyed(marks{s.sourceRecord(): true}, nil); s.cutOver(false) }},
+
 		"topic gone":    {lost, func(s *scene) { s.change("topic2", false) }},
 		"topic back":    {lost, func(s *scene) { s.change("topic2", true); s.end.exists["topic2"] = true }},
 		"user gone":     {lost, func(s *scene) { s.change("user1", false) }},
@@ -116,7 +172,7 @@ func TestOracle(t *testing.T) {
 		}},
 	} {
 		s := &scene{newLedger(), ending{healthy: true, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{},
-			exists: map[string]bool{}, stored: marks{}, hidden: map[partition]bool{}}}
+			exists: map[string]bool{}, stored: marks{}, hidden: map[partition]bool{}, visible: map[position]bool{}, stable: map[partition]int64{}}}
 		c.history(s)
 		if findings := s.judge(s.end); !slices.Equal(classes(findings), c.want) {
 			t.Errorf("%s: got %v, want %v", name, findings, c.want)

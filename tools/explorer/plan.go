@@ -43,6 +43,7 @@ type Topic struct {
 	Tiered     bool   `json:"tiered,omitempty"`
 	Rolling    bool   `json:"rolling,omitempty"` // segments roll between two writes
 	Large      bool   `json:"large,omitempty"`   // records bypass the journal
+	Mirrored   bool   `json:"mirrored,omitempty"`
 }
 
 // Action is what a step does.
@@ -58,6 +59,8 @@ const (
 	Grant       Action = "grant"  // create a user, or an Allow ACL
 	Revoke      Action = "revoke" // delete it
 	Deny        Action = "deny"
+	TakeJobs    Action = "take-jobs"
+	WriteSource Action = "write-source"
 	Settle      Action = "settle" // wait for leaders and in-sync replicas, as far as the running nodes allow
 	Wait        Action = "wait"
 )
@@ -79,6 +82,7 @@ const (
 	Unmount      Action = "unmount"
 	Mount        Action = "mount"
 	Swap         Action = "swap-disks"
+	Exchange     Action = "exchange-disks" // of two nodes, until they have tried to start
 	Remove       Action = "remove"
 	Flip         Action = "flip-bit"
 	Cut          Action = "cut"
@@ -93,6 +97,8 @@ const (
 	Recover      Action = "recover"
 	Finalize     Action = "finalize"
 	Trim         Action = "trim"
+	Mirror       Action = "mirror"
+	Promote      Action = "promote"
 )
 
 // The values of Step.What for Write.
@@ -101,7 +107,16 @@ const (
 	acksOne     = "acks=1"
 	idempotent  = "idempotent"
 	transaction = "transaction"
+	aborted     = "aborted-transaction"
+	abandoned   = "abandoned-transaction" // left to its timeout, or to the next producer
 )
+
+// readCommitted is a value of Step.What for Read.
+const readCommitted = "read-committed"
+
+func transactional(mode string) bool {
+	return mode == transaction || mode == aborted || mode == abandoned
+}
 
 // The values of Step.What for Remove and Flip.
 const (
@@ -176,6 +191,13 @@ func (p Plan) topic(name string) Topic {
 	return Topic{}
 }
 
+func (p Plan) mirrored() Topic {
+	if i := slices.IndexFunc(p.Topics, func(t Topic) bool { return t.Mirrored }); i >= 0 {
+		return p.Topics[i]
+	}
+	return Topic{}
+}
+
 func (p Plan) has(action Action) bool {
 	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Action == action })
 }
@@ -201,7 +223,7 @@ func (d Deployment) String() string {
 func (t Topic) String() string {
 	return strings.Join(phrase{}.with(true, "%s: %d partition(s)", t.Name, t.Partitions).with(t.Factor > 0, "%d replica(s)", t.Factor).
 		with(t.Relaxed, "relaxed").with(t.Compacted, "compacted").with(t.Tiered, "tiered").
-		with(t.Rolling, "short segments").with(t.Large, "large records"), ", ")
+		with(t.Rolling, "short segments").with(t.Large, "large records").with(t.Mirrored, "mirrored"), ", ")
 }
 
 func (s Step) String() string {

@@ -50,6 +50,7 @@ type run struct {
 	began    time.Time
 
 	nodes    []*node
+	source   source
 	cuts     []Step
 	ledger   *ledger
 	findings []Finding
@@ -57,6 +58,11 @@ type run struct {
 	noticed time.Time
 	// reassigned topics have the replicas that a user chose.
 	reassigned map[string]bool
+	// adopted are the topics that the operator made of logs whose name was taken.
+	adopted []string
+	// commands counts the launches of the CLI.
+	commands   int
+	commandCPU time.Duration
 	// unread is the first offset of each partition that no Read step has asked for.
 	unread map[partition]int64
 }
@@ -88,6 +94,7 @@ func (r *run) execute() error {
 	}
 	defer trace.Close()
 	r.trace = trace
+	defer func() { r.logf("%d commands took %.2f CPU seconds", r.commands, r.commandCPU.Seconds()) }()
 	base, reservation, err := devcluster.ReservePorts()
 	if err != nil {
 		return err
@@ -96,6 +103,15 @@ func (r *run) execute() error {
 	defer func() { r.halt(r.nodes, (*node).kill) }()
 	if err := r.deploy(base); err != nil {
 		return err
+	}
+	if t := r.plan.mirrored(); t.Mirrored {
+		err := r.startSource(base, t)
+		if r.source.Node != nil {
+			defer r.source.Kill()
+		}
+		if err != nil {
+			return err
+		}
 	}
 	for i, s := range r.plan.Steps {
 		r.logf("step %d: %v", i+1, s)
@@ -220,6 +236,10 @@ func (r *run) step(s Step) error {
 		return r.changeDisks(nodes, s.Disk, mount)
 	case Swap:
 		return r.changeDisks(nodes, "a", swap)
+	case Exchange:
+		return r.exchange(nodes, s.Disk)
+	case WriteSource:
+		return r.writeSource(r.plan.topic(s.Topic))
 	case Remove, Flip:
 		return r.destroy(nodes, func(n *node) error { return r.damage(n, s) })
 	case Cut:
@@ -231,7 +251,7 @@ func (r *run) step(s Step) error {
 		return devcluster.Sleep(r.ctx, s.Duration)
 	case Settle:
 		r.settle()
-	case CreateTopic, DeleteTopic, Grant, Revoke, Deny, Write, Read, Commit, Reassign:
+	case CreateTopic, DeleteTopic, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, Reassign:
 		r.work(s)
 	default:
 		return r.operate(s)

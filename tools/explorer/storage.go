@@ -5,6 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
+
+	"ringlog/internal/drill/devcluster"
 )
 
 const unmountedSuffix = ".unmounted"
@@ -13,7 +16,7 @@ const unmountedSuffix = ".unmounted"
 func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 	before := r.copies(nodes)
 	for _, n := range nodes {
-		r.ledger.faulty[n.ID] = true
+		r.ledger.faulty[n.ID], r.ledger.damaged[n.ID] = true, true
 		err = errors.Join(err, fault(n))
 	}
 	r.ledger.destroyed(before, r.copies(r.members()))
@@ -77,11 +80,78 @@ func swap(n *node, a string) error {
 	if !exists(b) || len(glob(n.dir, "*"+unmountedSuffix)) > 0 {
 		return nil
 	}
+	return swapPaths(a, b)
+}
+
+func swapPaths(a, b string) error {
 	return errors.Join(os.Rename(a, a+".swap"), os.Rename(b, a), os.Rename(a+".swap", b))
+}
+
+// exchange starts two brokers on each other's disks, lets a client write, and puts the disks back. It excuses nothing.
+func (r *run) exchange(nodes []*node, disk string) error {
+	empty := func(n *node) bool {
+		return slices.ContainsFunc(n.paths(""), func(path string) bool { return len(glob(path, "*")) == 0 })
+	}
+	if len(nodes) != 2 || slices.ContainsFunc(nodes, empty) {
+		return nil
+	}
+	running := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !n.Running() })
+	swapDisks := func() (err error) {
+		r.halt(nodes, (*node).kill)
+		for i, path := range nodes[0].paths(disk) {
+			err = errors.Join(err, swapPaths(path, nodes[1].paths(disk)[i]))
+		}
+		return err
+	}
+	if err := errors.Join(swapDisks(), r.start(nodes)); err != nil {
+		return err
+	}
+	for began := time.Now(); slices.ContainsFunc(nodes, (*node).Running) && time.Since(began) < 2*sessionTimeout && r.ctx.Err() == nil; {
+		_ = devcluster.Sleep(r.ctx, pollInterval)
+	}
+	for _, n := range nodes {
+		r.logf("  node %d: running=%t %s", n.ID, n.Running(), oneLine(n.lastWords()))
+	}
+	if slices.ContainsFunc(nodes, (*node).Running) {
+		r.work(Step{Action: Write, What: idempotent})
+	}
+	return errors.Join(swapDisks(), r.start(running))
+}
+
+// corruptMark flips the last bit of a mark in a node's journals or metadata. It does so in every copy, because only
+// one of them is in use.
+func (r *run) corruptMark(n *node, s Step) (err error) {
+	var paths []string
+	for _, disk := range n.paths("") {
+		paths = append(paths, filesOf(disk, partition{}, s.What)...)
+	}
+	for _, path := range paths {
+		var found []mark
+		ends := map[mark][]int{}
+		_, readErr := eachChunk(path, func(chunk []byte, position int64) bool {
+			eachMark(chunk, func(m mark, end int) { found, ends[m] = append(found, m), append(ends[m], int(position)+end) })
+			return true
+		})
+		if err = errors.Join(err, readErr); len(found) == 0 {
+			continue
+		}
+		picked := found[s.Pick%len(found)]
+		r.logf("  %s: %v", path, picked)
+		for _, end := range ends[picked] {
+			err = errors.Join(err, flipBit(path, end-1))
+		}
+		for m := range ends { // replay may end at the corrupt frame
+			n.spoiled[m] = n.spoiled[m] || s.What == journalFile
+		}
+	}
+	return err
 }
 
 // damage removes a file, or flips a bit in it.
 func (r *run) damage(n *node, s Step) (err error) {
+	if s.Action == Flip && (s.What == journalFile || s.What == metadataFile) {
+		return r.corruptMark(n, s)
+	}
 	active := r.plan.topic(s.Topic).active()
 	for i, index := range active {
 		if i == s.Pick%len(active) || s.Whole && s.What != checkpoint { // a second flip would undo the first

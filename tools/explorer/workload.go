@@ -31,7 +31,13 @@ func (r *run) work(s Step) {
 	case Write:
 		err = r.write(s.What)
 	case Read:
-		err = r.withClient(workTimeout/2, r.read)
+		err = r.withClient(workTimeout/2, func(ctx context.Context, client *kgo.Client) error {
+			return r.read(ctx, client, s.What == readCommitted)
+		})
+	case TakeJobs:
+		err = r.withClient(2*workTimeout, func(ctx context.Context, client *kgo.Client) error {
+			return r.takeJobs(ctx, client, func(offset int64) bool { return s.Pick == 0 || offset%int64(1+s.Pick) != 0 })
+		})
 	case Commit:
 		err = r.withClient(workTimeout, r.commitOffsets)
 	case Reassign:
@@ -51,7 +57,7 @@ func producerOptions(mode string) []kgo.Opt {
 		return append(options, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
 	case acksAll:
 		return append(options, kgo.DisableIdempotentWrite())
-	case transaction:
+	case transaction, aborted, abandoned:
 		return append(options, kgo.TransactionalID("writer"), kgo.TransactionTimeout(2*workTimeout))
 	}
 	return options
@@ -61,7 +67,7 @@ func producerOptions(mode string) []kgo.Opt {
 func (r *run) write(mode string) error {
 	return r.withClient(workTimeout, func(ctx context.Context, client *kgo.Client) error {
 		v, err := viewOf(ctx, client)
-		if err == nil && mode == transaction {
+		if err == nil && transactional(mode) {
 			err = client.BeginTransaction()
 		}
 		if err != nil {
@@ -70,16 +76,22 @@ func (r *run) write(mode string) error {
 		var records []*kgo.Record
 		sent := map[*kgo.Record]mark{}
 		for _, p := range r.used(v) {
-			for i := 0; i < recordsPerWrite && v.partitions[p].Leader >= 0; i++ {
+			for i := 0; i < recordsPerWrite && v.partitions[p].Leader >= 0 && r.writable(p); i++ {
 				record, m := r.newRecord(p, len(v.partitions[p].Replicas), mode)
 				records, sent[record] = append(records, record), m
 			}
 		}
 		defer context.AfterFunc(ctx, client.Close)() // an idempotent producer gives up its records only then
 		results := client.ProduceSync(ctx, records...)
-		if mode == transaction {
-			if err := results.FirstErr(); err != nil {
+		if transactional(mode) {
+			if err := results.FirstErr(); err != nil || mode == abandoned {
 				return err
+			}
+			if mode == aborted {
+				return client.EndTransaction(ctx, kgo.TryAbort)
+			}
+			for _, m := range sent {
+				r.ledger.entries[m].aborted = false
 			}
 			if err := client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 				return err
@@ -102,17 +114,21 @@ func (r *run) write(mode string) error {
 	}, producerOptions(mode)...)
 }
 
+func (r *run) writable(p partition) bool {
+	return !r.plan.topic(p.topic).Mirrored || r.ledger.promoted(p.topic)
+}
+
 // newRecord has its mark in a header, because a tombstone has no value. A bit flip hits the byte after the mark.
 func (r *run) newRecord(p partition, replicas int, mode string) (*kgo.Record, mark) {
 	t, number := r.plan.topic(p.topic), len(r.ledger.entries)
-	e := entry{partition: p, replicas: replicas}
+	e := entry{partition: p, replicas: replicas, transactional: transactional(mode), aborted: transactional(mode)}
 	record := &kgo.Record{Topic: p.topic, Partition: p.index, Value: []byte("value")}
 	if t.Large {
 		record.Value = []byte(strings.Repeat("v", largeBytes))
 	}
 	if t.Compacted {
 		e.key, e.deletes = fmt.Sprint("key", number%7), number%5 == 4
-		if mode == transaction { // an aborted record replaces nothing
+		if e.transactional { // an aborted record replaces nothing
 			e.key = fmt.Sprint("unique", number)
 		}
 		if record.Key = []byte(e.key); e.deletes {
@@ -125,11 +141,15 @@ func (r *run) newRecord(p partition, replicas int, mode string) (*kgo.Record, ma
 }
 
 // read is a consumer near the end of each partition. It leaves older records unread, so that corruption stays unnoticed.
-func (r *run) read(ctx context.Context, client *kgo.Client) error {
+func (r *run) read(ctx context.Context, client *kgo.Client, isolated bool) error {
 	v, err := viewOf(ctx, client)
 	for _, p := range r.used(v) {
 		if offset, found := r.unread[p]; found {
-			next, fetchErr := r.fetch(ctx, client, v, p, offset, func(at position, m mark) { r.ledger.commit(m, at.offset) })
+			next, fetchErr := r.fetch(ctx, client, v, p, offset, isolated, func(at position, m mark) {
+				if r.ledger.commit(m, at.offset); isolated {
+					r.ledger.expose(m, at.offset)
+				}
+			})
 			r.unread[p], err = next, errors.Join(err, fetchErr)
 		}
 	}
@@ -177,6 +197,8 @@ func (r *run) apply(ctx context.Context, admin *kadm.Client, s Step) error {
 		}
 		_, err := admin.CreateTopic(ctx, t.Partitions, t.Factor, t.configs(), t.Name)
 		return err
+	case s.Action == Promote: // only the mark is left to write
+		return nil
 	case s.Action == DeleteTopic:
 		_, err := admin.DeleteTopic(ctx, s.Topic)
 		return err

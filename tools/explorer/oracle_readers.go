@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The oracle's rules for read-committed consumers, the queue and the mirror.
+
+// expose records that a read-committed consumer got a record.
+func (l *ledger) expose(m mark, offset int64) {
+	if at := (position{l.entries[m].partition, offset}); l.entries[m].aborted {
+		l.exposed[at] = m
+	}
+}
+
+// loseOutcomes accepts that the transactions so far which match have lost their marker or their coordinator's state.
+func (l *ledger) loseOutcomes(match func(entry) bool) {
+	for m, e := range l.entries {
+		l.entries[m].outcomeLost = e.outcomeLost || e.transactional && match(e)
+	}
+}
+
+// undecided reports whether the transaction of a record may hang, or end either way.
+func (l *ledger) undecided(e entry) bool {
+	return e.outcomeLost || e.transactional && (l.reported[e.partition] || l.reported[transactionLog])
+}
+
+// isolation adds what is wrong with the view of read-committed consumers.
+func (l *ledger) isolation(end ending, details map[Class][]string) {
+	for at, m := range l.exposed {
+		if e := l.entries[m]; !l.undecided(e) {
+			details[Exposed] = append(details[Exposed], fmt.Sprintf("%v at offset %d", at.partition, at.offset))
+		}
+	}
+	blocked := map[partition]bool{}
+	for at, m := range end.served {
+		stable, read := end.stable[at.partition]
+		switch e := l.entries[m]; {
+		case !read || end.visible[at]:
+		case at.offset >= stable:
+			blocked[at.partition] = true
+		case e.acknowledged && !l.undecided(e):
+			details[Lost] = append(details[Lost], fmt.Sprintf("%v hides offset %d from read-committed consumers", at.partition, at.offset))
+		}
+	}
+	for p := range blocked {
+		if end.healthy && !slices.ContainsFunc(l.entries, func(e entry) bool { return e.partition == p && l.undecided(e) }) {
+			details[FalseHealth] = append(details[FalseHealth], fmt.Sprintf("%v blocks read-committed consumers at offset %d", p, end.stable[p]))
+		}
+	}
+}
+
+// deliver records that the queue delivered a job. Once the worker sends its acceptance, the job is no longer owed.
+func (l *ledger) deliver(m mark, offset int64, accepted bool) {
+	l.commit(m, offset)
+	l.entries[m].accepted = l.entries[m].accepted || accepted
+}
+
+// unfinished lists the jobs that are in the log and were never accepted. Those that it lacks are judged as records.
+func (l *ledger) unfinished(end ending) (jobs []string) {
+	for at, m := range end.served {
+		if at.topic == end.queue && !l.entries[m].accepted {
+			jobs = append(jobs, fmt.Sprintf("%v at offset %d", at.partition, at.offset))
+		}
+	}
+	return jobs
+}
+
+// promote acknowledges the source's records. Until the first attempt, the mirror had to copy again what was destroyed here.
+func (l *ledger) promote(topic string, first bool, replicas func(partition) int) {
+	for m, e := range l.entries {
+		if e.atSource && e.topic == topic && !e.acknowledged {
+			l.entries[m].excused, l.entries[m].replicas = e.excused && !first, replicas(e.partition)
+			l.acknowledge(mark(m), e.offset, true)
+		}
+	}
+}
+
+// promoted reports whether a mirrored topic must accept writes. Its promotion counts as its creation.
+func (l *ledger) promoted(topic string) bool {
+	return slices.ContainsFunc(l.entries, func(e entry) bool {
+		return e.partition == metadataLog && e.key == topic && e.acknowledged && !e.excused
+	})
+}
