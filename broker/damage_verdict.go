@@ -12,6 +12,8 @@ import (
 type readableLog struct {
 	Start, End  int64
 	Quarantined []engine.OffsetRange `json:",omitempty"`
+	// Bytes is the size of its segments.
+	Bytes int64 `json:",omitempty"`
 }
 
 // intactFrom returns the offset from which the log has no quarantined range.

@@ -8,7 +8,7 @@ const (
 	PauseAge PauseScope = iota
 	// PauseWallClock still deletes segments that Options.Monotonic shows to be past their retention.
 	PauseWallClock
-	// PauseRetention suspends retention by age and by size.
+	// PauseRetention suspends retention by age and by size, and compaction.
 	PauseRetention
 )
 
@@ -24,6 +24,11 @@ func (s *shard) readClocks() {
 		s.timers.set(&s.keeper.retention, s.now, s.keeper.retainer) // corrects provisional stamps, and deletes what is overdue
 	}
 	s.nowMillis, s.expiryPaused = nowMillis, !mayExpire
+}
+
+// pauses reports whether expiry is paused with that scope, which must not be PauseAge.
+func (s *shard) pauses(scope PauseScope) bool {
+	return s.expiryPaused && s.options.PauseScope != nil && s.options.PauseScope() == scope
 }
 
 // expiryMillis is the time by which compaction judges ages. While expiry is paused it is 0, at which nothing is old.

@@ -110,3 +110,20 @@ func TestFutureStampsExpireAcrossRestarts(t *testing.T) {
 		t.Errorf("the log still has [%d, %d)", f.Start, f.Next)
 	}
 }
+
+func TestPausedRetentionCompactsNothing(t *testing.T) {
+	scope := PauseRetention
+	r, _ := crashRig(t, compacted(), func(o *Options) {
+		now := o.NowMillis
+		o.Clock, o.PauseScope = func() (int64, bool) { return now(), false }, func() PauseScope { return scope }
+	})
+	r.fillKeys(30, 3)
+	_, all := r.table()
+	for _, want := range []bool{false, true} {
+		r.pass(2 * defaultCleanInterval)
+		if _, records := r.table(); (records < all) != want {
+			t.Errorf("scope %d: %d of %d records are left", scope, records, all)
+		}
+		scope = PauseAge
+	}
+}

@@ -37,10 +37,7 @@ func (l *Log) retainPlan() plan.Retain {
 		Start: l.start, HighWatermark: min(l.highWatermark, l.durable), Delete: l.config.Delete, ByRecord: l.config.RetentionByRecord,
 		Paused: l.shard.expiryPaused,
 	}
-	if r.Paused && l.shard.options.PauseScope != nil {
-		scope := l.shard.options.PauseScope()
-		r.ByUptime, r.Delete = scope == PauseWallClock, r.Delete && scope != PauseRetention
-	}
+	r.ByUptime, r.Delete = l.shard.pauses(PauseWallClock), r.Delete && !l.shard.pauses(PauseRetention)
 	for _, f := range l.segments {
 		r.LogBytes += f.Bytes
 	}
@@ -61,7 +58,8 @@ func (l *Log) complete() []plan.Retained {
 
 func (f *segmentFile) retained() plan.Retained {
 	return plan.Retained{
-		Bytes: f.Bytes, NextOffset: f.NextOffset, MaxTimestamp: f.MaxTimestamp, AppendedMillis: f.AppendedMillis,
+		Bytes: f.Bytes, BaseOffset: f.BaseOffset, NextOffset: f.NextOffset, MaxTimestamp: f.MaxTimestamp,
+		CreatedMillis: f.CreatedMillis, AppendedMillis: f.AppendedMillis,
 		RestedMillis: f.log.shard.since(f.appendedAt).Milliseconds(), Witnessed: f.witnessed,
 	}
 }

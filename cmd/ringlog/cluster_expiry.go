@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ func newClusterExpiryResume(app *application) *cobra.Command {
 		Short: "Confirm the time, so that paused brokers delete by age again",
 		Long: `Tell each paused broker that the clock of this machine is correct. The broker then deletes what has expired by that time and by the settings that it knows.
 It rejects the request if its clock, or that of a running node, differs by more than 30 s. In a cluster the confirmation lasts until a majority agrees again or the broker restarts.
+If a broker does not report its expiry, the command resumes the others, names it and exits with code 3.
 Without --execute the command only shows the times.`,
 		Example: "  ringlog cluster expiry resume\n  ringlog cluster expiry resume --execute",
 		Args:    exactly(),
@@ -62,18 +64,27 @@ Without --execute the command only shows the times.`,
 			return app.printExpiry(brokers)
 		}
 		brokers = status.ResumeExpiry(ctx, client, app.timeout/2)
-		var rejections []error
-		for _, b := range brokers {
-			if b.Error != "" {
-				rejections = append(rejections, fmt.Errorf("cannot resume expiry on broker %d: %s", b.Broker, b.Error))
-			}
-		}
-		if err := app.printExpiry(brokers); err != nil || len(rejections) == 0 {
-			return err
-		}
-		return &failure{code: exitRefused, cause: errors.Join(rejections...)}
+		return cmp.Or(app.printExpiry(brokers), resumeFailure(brokers))
 	})
 	return command
+}
+
+// resumeFailure names the brokers that rejected the request or could not be asked, or is nil.
+func resumeFailure(brokers []clusterstatus.BrokerExpiry) error {
+	var causes []error
+	result := &failure{code: exitUnreachable, hint: "repeat the command once ringlog cluster expiry shows these brokers; those of an older release never pause"}
+	for _, b := range brokers {
+		switch {
+		case b.Error != "":
+			causes, result = append(causes, fmt.Errorf("cannot resume expiry on broker %d: %s", b.Broker, b.Error)), &failure{code: exitRefused}
+		case b.Expiry == nil && !b.Resumed:
+			causes = append(causes, fmt.Errorf("expiry may still be paused on broker %d (%s), which did not report it", b.Broker, b.State))
+		}
+	}
+	if result.cause = errors.Join(causes...); result.cause == nil {
+		return nil
+	}
+	return result
 }
 
 func (app *application) printExpiry(brokers []clusterstatus.BrokerExpiry) error {

@@ -15,6 +15,8 @@ type Retained struct {
 	// Witnessed, else since the broker began to look.
 	RestedMillis int64
 	Witnessed    bool
+	// BaseOffset and CreatedMillis, the time of the first append, are only for Review.
+	BaseOffset, CreatedMillis int64
 }
 
 // Retain is what decides which segments of a log may go.

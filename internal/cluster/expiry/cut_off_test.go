@@ -87,3 +87,13 @@ func TestFrozenBrokerDeletesNothingBeforeItHasCaughtUp(t *testing.T) {
 	r.pass(0)
 	r.expect(0, features.PauseMetadataBehind)
 }
+
+func TestMetadataConflictSuspendsAllRetentionOnAFullDisk(t *testing.T) {
+	r := newVotingRig(t, 3, 0)
+	round := r.round
+	round.Held, round.SpaceShort = []int32{3}, true
+	r.Step(round)
+	if r.expect(0, features.PauseMetadataConflict); !r.time.Behind() {
+		t.Error("retention by size and compaction go on")
+	}
+}

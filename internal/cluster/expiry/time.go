@@ -76,7 +76,8 @@ func (t *Time) At(wallMillis, monotonicMillis int64) (nowMillis int64, mayExpire
 // Sole reports whether the node has no peers. A pause then doubts only its wall clock, and not its settings.
 func (t *Time) Sole() bool { return t.basis == sole }
 
-// Behind reports whether the node's metadata lags, or may lag while its disks have room. A pause then doubts all retention settings, also those by size.
+// Behind reports whether the node's metadata lags, is in conflict, or may lag while its disks have room. A pause then
+// doubts all retention settings, also those by size and for compaction.
 func (t *Time) Behind() bool { return t.behind }
 
 func near(a, b, distance int64) bool { return max(a-b, b-a) <= distance }
