@@ -69,18 +69,15 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	t, dirs, offline := &s.disks.locations, s.witnesses(), s.offlineDisks()
 	t.all, t.withheld, t.duplicates = locations{}, make(map[engine.LogID]int), make(map[engine.LogID][]int)
 	t.doubted = make(map[int]bool)
-	stored, informed := make([]string, len(dirs)), 0
+	stored := make([]string, len(dirs))
 	for i, dir := range dirs {
 		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, locationsName)) })
-		switch added := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.isNew && d.path == dir }); {
-		case err != nil && !errors.Is(err, fs.ErrNotExist):
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			if i == 0 {
 				return fmt.Errorf("server: cannot tell where the logs last lived; repair %s: %w", dir, err)
 			}
 			s.config.Logger.Warn("cannot read the locations of logs", "directory", dir, "error", err) // one failing disk must not stop the others
 			continue
-		case !added:
-			informed++
 		}
 		stored[i] = string(text)
 	}
@@ -97,7 +94,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		}
 		maps.DeleteFunc(t.all, func(id engine.LogID, _ location) bool { return replicas[id] == 0 })
 	}
-	s.settleLocations(replicas, offline, len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, informed+len(elsewhere)))
+	s.settleLocations(replicas, offline, len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere)))
 	text := t.all.text() + witnessLine(witnessed)
 	for i, dir := range dirs {
 		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {

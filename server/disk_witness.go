@@ -12,8 +12,8 @@ import (
 	"ringlog/meta"
 )
 
-// A directory that was restored has lost its own record of later moves, so another party must vouch for it: a second
-// directory, the kernel (see sealed), or the metadata quorum.
+// A directory that was restored has lost its own record of later moves, so another party must vouch for it: the offline
+// disks themselves, the kernel (see sealed), or the metadata quorum. Another online directory cannot: it may have been restored too.
 
 // witnessTimeout bounds the wait for the quorum to record a move.
 const witnessTimeout = 10 * time.Second
@@ -52,8 +52,8 @@ func (s *Server) witnessMove() (uint64, error) {
 }
 
 // mayHaveMissedMoves reports whether the recorded locations may be older than a move to a disk that is missing.
-// directories counts those that they were read from.
-func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, directories int) bool {
+// unread counts the offline disks whose own locations are not among them. The target of a move always records it.
+func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, unread int) bool {
 	last := image.LastDiskMove(s.config.nodeID)
 	otherVoter := func(m meta.Member) bool { return m.Voter && m.ID != s.config.nodeID } // a sole voter is restored with its disk
 	switch {
@@ -62,7 +62,7 @@ func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, directo
 	case last > 0 && slices.ContainsFunc(image.Members(), otherVoter):
 		return false
 	}
-	return directories <= 1 && !sealed(s.config.DataDir)
+	return unread > 0 && !sealed(s.config.DataDir)
 }
 
 // offlineLocations returns the ringlog.locations of the offline disks that can still be read, such as one that is read-only.

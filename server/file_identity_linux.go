@@ -22,5 +22,9 @@ func fileIdentity(path string) string {
 		file.Mask&unix.STATX_MNT_ID_UNIQUE == 0 { // before Linux 6.8, the ids of mounts are reused
 		return ""
 	}
-	return fmt.Sprintf("%s %d %d:%d %d %d %d.%09d\n", strings.TrimSpace(string(boot)), file.Mnt_id, file.Dev_major, file.Dev_minor, file.Ino, file.Size, file.Ctime.Sec, file.Ctime.Nsec)
+	return identityText(string(boot), &file)
+}
+
+func identityText(boot string, file *unix.Statx_t) string {
+	return fmt.Sprintf("%s %d %d:%d %d %d %d.%09d\n", strings.TrimSpace(boot), file.Mnt_id, file.Dev_major, file.Dev_minor, file.Ino, file.Size, file.Ctime.Sec, file.Ctime.Nsec)
 }

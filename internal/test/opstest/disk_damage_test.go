@@ -104,11 +104,12 @@ func TestTrimSavesWhatOnlyAReplacedLogHas(t *testing.T) {
 
 func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 	for name, c := range map[string]struct {
-		cluster, soak   bool
-		disks, restored int
+		cluster, soak, together bool
+		disks, restored         int
 	}{
 		"a data disk":                    {disks: 3, restored: 1, soak: true},
 		"the metadata disk":              {disks: 3},
+		"both online disks":              {disks: 3, together: true},
 		"the only online disk":           {disks: 2},
 		"the only online disk of a node": {disks: 2, cluster: true, soak: true},
 	} {
@@ -119,6 +120,10 @@ func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, c.disks, c.cluster)
 			restored, current := dirs[c.restored], dirs[c.disks-1]
+			snapshots := []string{restored}
+			if c.together {
+				snapshots = dirs[:2]
+			}
 			restart := func() {
 				t.Helper()
 				must(t, n.Stop())
@@ -128,12 +133,17 @@ func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 			s.run("disk move orders --to "+restored, "")
 			s.fill("orders", 10, 1)
 			n.Pause() // a snapshot of a running broker has the same run as the other disks after a kill
-			must(t, os.CopyFS(restored+".snapshot", os.DirFS(restored)))
+			for _, dir := range snapshots {
+				must(t, os.CopyFS(dir+".snapshot", os.DirFS(dir)))
+			}
 			n.Resume()
 			s.run("disk move orders --to "+current, "moved")
 			s.fill("orders", 10, 1)
 			n.Kill()
-			must(t, errors.Join(os.RemoveAll(restored), os.Rename(restored+".snapshot", restored), os.Rename(current, current+".unmounted"), os.Mkdir(current, 0o700)))
+			for _, dir := range snapshots {
+				must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".snapshot", dir)))
+			}
+			mount := unmount(t, current)
 			must(t, n.Start(t.Context()))
 
 			for range 2 { // the first startup must not erase the evidence
@@ -144,7 +154,7 @@ func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 				restart()
 			}
 			setDisks(n, dirs[:c.disks-1]...)
-			if restart(); c.disks > 2 { // a witness knows that the copy is outdated
+			if restart(); c.disks > 2 && !c.together { // a witness knows that the copy is outdated
 				s.awaitRemedy("logs-withheld", "`ringlog disk accept "+restored+"`")
 				_, err := s.exec(append(s.argv("")[:1], "disk", "accept", restored))
 				must(t, err)
@@ -154,7 +164,7 @@ func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 			s.expectRecords("orders", 11)
 
 			// Each copy now has records that the other lacks.
-			must(t, errors.Join(os.Remove(current), os.Rename(current+".unmounted", current)))
+			mount()
 			setDisks(n, dirs...)
 			restart()
 			s.awaitRemedy("logs-withheld", "move "+current)
