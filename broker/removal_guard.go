@@ -35,6 +35,9 @@ func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
 		// The image is older than the counts, so they include what its removed logs have left.
 		image, pending := b.Image(), int64(0)
 		if !slices.Contains(unfenced(image), id) {
+			if _, isBroker := image.Broker(id); isBroker {
+				b.log.Warn("removing a broker that is down: salvage and held logs on its disks are no longer reported", "node", id)
+			}
 			return nil
 		}
 		for _, t := range image.Tombstones() {

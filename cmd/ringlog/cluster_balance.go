@@ -85,6 +85,12 @@ func newClusterDecommission(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if down, err := cluster.IsDown(ctx, ids[0]); err != nil {
+			return err
+		} else if down {
+			fmt.Fprintf(app.errorOutput, "warning: broker %d is down, so it cannot be checked for salvage, held logs, or records that only its replicas have. "+
+				"After its removal the cluster no longer reports them. To check, start it and run ringlog salvage list first; otherwise keep its disks.\n", ids[0])
+		}
 		if *dryRun {
 			return app.reportMoves(plan, false, "Dry run: nothing was changed.")
 		}

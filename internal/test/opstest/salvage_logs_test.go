@@ -113,5 +113,6 @@ func TestReplacedAndRemovedLogsAreSalvaged(t *testing.T) {
 	must(t, first.Start(t.Context()))
 	s.fails(s.argv("cluster decommission 1"), "may hold salvage")
 	must(t, first.Stop())
+	s.eventually("cluster decommission 1 --dry-run", "cannot be checked for salvage")
 	s.eventually("cluster decommission 1", "was removed")
 }
