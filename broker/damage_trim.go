@@ -39,17 +39,9 @@ func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, 
 	return &repairTrim{offset, logs}
 }
 
-// deletesIntact reports whether some replica can read records below the offset.
-func (t *repairTrim) deletesIntact() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(t.logs)), func(l readableLog) bool { return l.readsBelow(t.offset) })
-}
-
 // setAsideTrimmed stores the intact records that a repairTrim deletes: the leader's own, and on each other replica those
 // that the leader cannot read. It goes on if the request is canceled, so that a repeated one finds the copies made.
 func (b *Broker) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
-	if !b.Image().Finalized(meta.FeatureSalvage) {
-		return nil
-	}
 	local := trim.logs[b.options.NodeID]
 	request := trimmedRanges{readableQuery: readableQuery{topic.ID, partition}}
 	for _, r := range local.Quarantined {
@@ -63,7 +55,7 @@ func (b *Broker) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log,
 		for _, broker := range others {
 			if err := errs[broker]; err != nil {
 				return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
-					"start it, or reassign the partition", ErrLogOffline, broker, err)
+					"start or upgrade it, or reassign the partition", ErrLogOffline, broker, err)
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"ringlog/internal/replication"
-	"ringlog/meta"
 )
 
 // DeleteToHighWatermark as an offset of DeleteRecords is the high watermark.
@@ -24,9 +23,9 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 	if err != nil {
 		return -1, err
 	}
-	// Readers could never pass a quarantined range, so every topic accepts its trim, unless intact records would be lost.
+	// Readers could never pass a quarantined range, so every topic accepts its trim.
 	trim := b.planRepairTrim(topic, partition, log, offset)
-	repairs := trim != nil && (b.Image().Finalized(meta.FeatureSalvage) || !trim.deletesIntact())
+	repairs := trim != nil
 	if err := topic.CheckWritable(); err != nil && !repairs {
 		return -1, err
 	}

@@ -120,7 +120,7 @@ func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 				errs[i] = m.guard.clear(b.closing, image, suspects[i])
 				kept[i] = errs[i] != nil
 			}
-			if errs[i] == nil && b.options.Cluster == nil { // its metadata does not list deleted topics
+			if errs[i] == nil && suspects[i] == nil { // only a cluster at meta.FeatureSalvage lists deleted topics
 				errs[i] = b.salvage.store.DropLog(tombstone.LogID)
 			}
 			if errs[i] == nil {

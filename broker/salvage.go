@@ -90,9 +90,6 @@ func (s *salvager) run() {
 // judgeTail keeps the torn tail of a log that may have committed records without a second replica.
 func (s *salvager) judgeTail(id meta.LogID) (r salvage.Request, _ salvage.TailVerdict) {
 	image, self := s.broker.Image(), s.broker.options.NodeID
-	if !image.Finalized(meta.FeatureSalvage) {
-		return r, salvage.TailDiscard
-	}
 	for topic, p := range image.Partitions() {
 		switch log, _ := p.Log(self); {
 		case log.ID != id:
@@ -137,7 +134,11 @@ func (b *Broker) logDirectory(disk int, name string) string {
 }
 
 func (b *Broker) openForSalvage(log *engine.Log) *salvage.OpenLog {
-	return &salvage.OpenLog{State: log.State(), Read: func(ctx context.Context, offset int64, visit func(record.Batch) error) error {
+	state := log.State()
+	if b.options.Cluster == nil { // only a replicated log has a state
+		state.Frontiers = log.Frontiers()
+	}
+	return &salvage.OpenLog{State: state, Read: func(ctx context.Context, offset int64, visit func(record.Batch) error) error {
 		for {
 			part := engine.ReadPart{Log: log, Offset: offset, BytesMax: salvageReadBytes, Bound: engine.BoundNext}
 			read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: salvageReadBytes, Aside: true}

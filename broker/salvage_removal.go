@@ -153,7 +153,8 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 			g.broker.log.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
 				"partition", s.partition.ID, "id", s.log, "error", err)
 		}
-		g.held[s.log] = salvage.Held{Topic: s.topic.Name, Partition: s.partition.ID, Log: s.log, Error: err.Error()}
+		g.held[s.log] = salvage.Held{Topic: s.topic.Name, Partition: s.partition.ID, Log: s.log, Error: err.Error(),
+			Uncompared: errors.Is(err, errNotCompared), LeaderDamaged: errors.Is(err, errLeaderDamaged)}
 	}
 	return err
 }

@@ -89,6 +89,9 @@ func TestInSyncReplicaIsKeptUntilItsLeaderResponds(t *testing.T) {
 		c.expectHeld(1, 0)
 		pass(2 * time.Minute)
 		c.expectHeld(1, 1)
+		if counts := c.nodes[1].Salvage().Counts(); counts.Uncompared != 1 {
+			c.Errorf("without a leader: %+v", counts)
+		}
 		c.expectError(c.nodes[2].Unregister(c.Context(), 1), meta.ErrInvalidRequest)
 		c.heal()
 		c.expectHeld(0, 0)

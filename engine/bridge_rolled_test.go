@@ -130,11 +130,15 @@ func TestASegmentThatAPowerCutLeftWithoutItsEndIsTheLast(t *testing.T) {
 		t.Run(fmt.Sprintf("reused %t", reused), func(t *testing.T) {
 			config := LogConfig{SegmentBytes: 16 << 10, RetentionBytes: 40 << 10, RetentionMillis: -1, Delete: true, FileDeleteMillis: 1}
 			var kept []TornTail
+			var full error
 			r, d := crashRig(t, config, func(o *Options) {
 				o.JournalBytes, o.RetentionInterval = 0, time.Second
 				o.KeepTail = func(tail TornTail) error {
+					if tail.Limit <= tail.Position {
+						t.Errorf("an empty range: %+v", tail)
+					}
 					kept = append(kept, tail)
-					return syscall.ENOSPC
+					return full
 				}
 			})
 			var all []record.Batch
@@ -167,10 +171,15 @@ func TestASegmentThatAPowerCutLeftWithoutItsEndIsTheLast(t *testing.T) {
 			var said bytes.Buffer
 			r.logs = slog.New(slog.NewTextHandler(&said, nil))
 			r.on(d)
+			full = syscall.ENOSPC
 			r.start()
+			if err := r.tryOpen(); !errors.Is(err, full) {
+				t.Fatalf("without room for the tail: %v", err)
+			}
+			kept, full = nil, nil
 			r.open()
 			r.expect(all[:torn], r.readAll(f.BaseOffset))
-			if len(kept) != 1 || kept[0].Offset != all[torn].BaseOffset() || len(kept[0].Files) < 2 || kept[0].Files[0] != f.name {
+			if len(kept) == 0 || kept[0].Offset != all[torn].BaseOffset() || len(kept[0].Files) < 2 || kept[0].Files[0] != f.name {
 				t.Errorf("the tails to keep are %+v", kept)
 			}
 			if cut := fmt.Sprintf("from=%d to=%d", all[torn].BaseOffset(), next-1); !strings.Contains(said.String(), cut) {

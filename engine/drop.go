@@ -16,7 +16,7 @@ func (r *recovery) drop(j *job, i int, end mark) error {
 	}
 	gone := l.segments[i:]
 	r.sayDropped(j, end, gone[len(gone)-1])
-	if err := r.keepTail(j, end, gone); err != nil {
+	if err := r.keepTail(j, end, end.segment.prepared, gone); err != nil {
 		return err
 	}
 	l.segments = l.segments[:i:i]

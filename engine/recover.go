@@ -121,7 +121,6 @@ type recovery struct {
 	stopped       error   // why the last scan ended where it did, as walk has it
 	walker        walker
 	dropped       bool         // segments were taken out of the log: the manifest is to be replaced
-	torn          bool         // the last segment ends in an incomplete batch, which others may follow
 	changed       bool         // files were removed
 	entries       []disk.Entry // of the log's directory
 	following     bool         // the replica is shown what the scan accepts: it has seen all below replayed
@@ -496,11 +495,6 @@ func (r *recovery) settle(j *job) error {
 // writes go.
 func (r *recovery) destroyLeftovers(j *job) error {
 	l := r.log
-	if r.torn {
-		if err := r.keepTail(j, l.next, nil); err != nil {
-			return err
-		}
-	}
 	f := l.active
 	f.pins++
 	defer func() { f.pins-- }()
@@ -513,6 +507,9 @@ func (r *recovery) destroyLeftovers(j *job) error {
 	limit := f.prepared
 	if r.hasCheckpoint && r.checkpoint.Segment == f.BaseOffset {
 		limit = min(limit, r.checkpoint.Limit)
+	}
+	if err := r.keepTail(j, l.next, limit, nil); err != nil {
+		return err
 	}
 	return l.destroy(j, f, l.next.position, limit)
 }

@@ -21,7 +21,7 @@ type Request struct {
 	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted,
 	// unless they are all that a Final log has.
 	Accepted bool
-	// Final says that the whole log is deleted next, so that the entry can share its files.
+	// Final says that the whole log is deleted next, so that the entry can share its files and needs no room.
 	Final bool
 }
 
@@ -42,15 +42,19 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 		id, err = s.publish(h, w.directory)
 		return err
 	}
-	err = s.stage(ctx, disk, func(ctx context.Context, w *staging) error {
-		if err := w.copy(ctx, source, from, request.Final); err != nil {
-			return err
-		}
+	summarize := func(ctx context.Context, w *staging) error {
 		summary := newSummary(h)
 		if err := summary.addFiles(ctx, w.directory); err != nil {
 			return err
 		}
+		h.Oversized = w.sharing.Load() && h.Bytes > s.options.Limits().Bytes
 		return publish(w, summary)
+	}
+	err = s.stage(ctx, disk, func(ctx context.Context, w *staging) error {
+		if err := w.copy(ctx, source, from, request.Final); err != nil {
+			return err
+		}
+		return summarize(ctx, w)
 	})
 	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
 	whole := request.Final && from == source.start && request.Reason != ReasonUncommitted
@@ -69,6 +73,14 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 				return err
 			}
 			return publish(w, summary)
+		})
+	} else if request.Final && errors.Is(err, ErrNoRoom) {
+		// The log would keep its space for ever. As an entry it can be read, ages, and gives way to writes.
+		err = s.stage(ctx, disk, func(ctx context.Context, w *staging) error {
+			if err := w.share(ctx, source, from); err != nil {
+				return err
+			}
+			return summarize(ctx, w)
 		})
 	}
 	if err != nil {

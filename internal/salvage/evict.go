@@ -72,7 +72,9 @@ func (s *Store) reportEviction(h *header) {
 }
 
 func (s *Store) evictBySize() {
-	entries, excess := s.evictable(), -s.options.Limits().Bytes
+	// An oversized entry would displace all others, and then itself before anybody has seen it.
+	entries := slices.DeleteFunc(s.evictable(), func(h *header) bool { return h.Oversized && !h.dispensable() })
+	excess := -s.options.Limits().Bytes
 	for _, h := range entries {
 		excess += h.Bytes
 	}
@@ -158,7 +160,9 @@ func (s *Store) Reclaim(disk int, short func() int64) {
 	unfinished := slices.Clone(s.disks[disk].staging)
 	s.mu.Unlock()
 	for _, w := range unfinished {
-		w.cancel(errDiskFull)
+		if !w.sharing.Load() {
+			w.cancel(errDiskFull)
+		}
 	}
 	deadline := time.Now().Add(abandonWait)
 	for _, w := range unfinished {

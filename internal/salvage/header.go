@@ -32,6 +32,8 @@ type header struct {
 	Sequence int64 `json:"sequence"`
 	// AgedFrom is the cluster's agreed time at which the entry was made or evicted, or 0 until there is one.
 	AgedFrom int64 `json:"aged_from"`
+	// Oversized says that the entry was larger than Limits.Bytes when it took over the files of a removed log.
+	Oversized bool `json:"oversized,omitempty"`
 	// LastCRC is the checksum of the last batch.
 	LastCRC uint32 `json:"last_crc"`
 	// Index has the first batch of each file, and one for about every indexBytes.

@@ -64,6 +64,13 @@ func (r Report) Find(id string) (Entry, bool) {
 // Counts returns the figures from which the health rules judge a broker's salvage.
 func (r Report) Counts() features.SalvageCounts {
 	c := features.SalvageCounts{Held: len(r.Held), UnreadDisks: len(r.OfflineDisks)}
+	for _, h := range r.Held {
+		if h.Uncompared {
+			c.Uncompared++
+		} else if h.LeaderDamaged {
+			c.LeaderDamaged++
+		}
+	}
 	for _, e := range r.Entries {
 		switch {
 		case e.dispensable():

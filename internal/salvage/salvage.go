@@ -105,6 +105,9 @@ type Held struct {
 	Partition int32      `json:"partition"`
 	Log       meta.LogID `json:"log"`
 	Error     string     `json:"error"`
+	// Uncompared says that the log waits for its partition's leader, and LeaderDamaged that the leader has corrupt records.
+	Uncompared    bool `json:"uncompared,omitempty"`
+	LeaderDamaged bool `json:"leader_damaged,omitempty"`
 }
 
 // Report is the salvage of one broker. Entries and evictions are listed oldest first.

@@ -34,6 +34,11 @@ type place struct {
 // scanFile visits the intact batches of a file from start on, below the offset limit. It skips corrupt bytes, and takes
 // a missing file for an empty one. The batch is valid until visit returns.
 func scanFile(path string, start place, limit int64, visit func(batch record.Batch, position int64) error) error {
+	return scanPrefix(path, math.MaxInt64, start, limit, visit)
+}
+
+// scanPrefix is scanFile for the batches that begin in the first size bytes of a file.
+func scanPrefix(path string, size int64, start place, limit int64, visit func(batch record.Batch, position int64) error) error {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -45,7 +50,7 @@ func scanFile(path string, start place, limit int64, visit func(batch record.Bat
 	if err != nil {
 		return err
 	}
-	s := scanner{file: file, size: info.Size()}
+	s := scanner{file: file, size: info.Size(), searchEnd: min(size, info.Size())}
 	for at := start; at.Offset < limit; {
 		batch := s.batchAt(at.Position)
 		// The checksum omits the base offset, so only the previous batch confirms it.
@@ -64,11 +69,13 @@ func scanFile(path string, start place, limit int64, visit func(batch record.Bat
 
 // scanner reads a file through a window. After the first failure it finds nothing more.
 type scanner struct {
-	file   io.ReaderAt
-	size   int64
-	window []byte
-	at     int64 // position of window
-	err    error
+	file io.ReaderAt
+	size int64
+	// searchEnd is the position from which no batch is searched for.
+	searchEnd int64
+	window    []byte
+	at        int64 // position of window
+	err       error
 }
 
 // view returns at least size bytes from position on, or nil if the file ends before.
@@ -78,7 +85,7 @@ func (s *scanner) view(position int64, size int) []byte {
 		return nil
 	}
 	if position < s.at || end > s.at+int64(len(s.window)) {
-		length := int(min(int64(max(size, readBytes)), s.size-position))
+		length := int(min(max(int64(size), min(readBytes, s.searchEnd-position)), s.size-position))
 		if cap(s.window) < length {
 			s.window = make([]byte, length)
 		}
@@ -127,6 +134,9 @@ func (s *scanner) batchAt(position int64) record.Batch {
 // search returns the first intact batch from position on that begins in the offsets [from, limit), or nil.
 func (s *scanner) search(position, from, limit int64) (int64, record.Batch) {
 	for ; ; position++ {
+		if position >= s.searchEnd {
+			return position, nil
+		}
 		view := s.view(position, record.HeaderBytes)
 		if view == nil {
 			return position, nil

@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"syscall"
 
 	"ringlog/engine/plan"
@@ -32,6 +35,8 @@ type staging struct {
 	// cancel abandons it. done is closed once it is published or removed.
 	cancel context.CancelCauseFunc
 	done   chan struct{}
+	// sharing says that it takes over the files of its log, so that abandoning it frees nothing.
+	sharing atomic.Bool
 
 	bytes, checkAt int64
 	file           *os.File
@@ -101,6 +106,68 @@ func (w *staging) copy(ctx context.Context, source *Source, from int64, link boo
 		return err
 	}
 	return w.closeFile()
+}
+
+// share is copy for a log that is deleted next and has no room for a copy. It links every segment that has records from
+// offset from on, and writes only those that the files lack, into the space that logs leave free. No size limit applies.
+func (w *staging) share(ctx context.Context, source *Source, from int64) error {
+	w.sharing.Store(true)
+	w.bytesMax, w.freeBytesMin = math.MaxInt64, 0
+	for _, f := range source.segments {
+		path := filepath.Join(source.directory, f.name)
+		end, err := f.end(ctx, path)
+		if err != nil {
+			return err
+		}
+		if end <= max(from, f.base) || end > source.limit {
+			continue
+		}
+		if err := source.each(ctx, from, f.base, w.write); err != nil {
+			return err
+		}
+		from = max(from, f.base)
+		switch err := linkDurably(path, w.path(f.base)); {
+		case err == nil:
+			from = end
+		case !errors.Is(err, fs.ErrNotExist):
+			return fmt.Errorf("%w, and the log's files cannot be linked: %w", ErrNoRoom, err)
+		}
+	}
+	if err := source.each(ctx, from, source.limit, w.write); err != nil {
+		return err
+	}
+	return w.closeFile()
+}
+
+// end returns the end offset of a sealed segment, and otherwise that of the file's first unbroken run of batches.
+func (f sourceSegment) end(ctx context.Context, path string) (int64, error) {
+	if f.sealedEnd > 0 {
+		return f.sealedEnd, nil
+	}
+	end := f.base
+	err := scanFile(path, place{Offset: end}, math.MaxInt64, func(batch record.Batch, _ int64) error {
+		if batch.BaseOffset() != end {
+			return errStop
+		}
+		end = batch.LastOffset() + 1
+		return context.Cause(ctx)
+	})
+	if errors.Is(err, errStop) {
+		err = nil
+	}
+	return end, err
+}
+
+// linkDurably fsyncs the file's content, but not its new name.
+func linkDurably(from, to string) error {
+	if err := os.Link(from, to); err != nil {
+		return err
+	}
+	file, err := os.Open(to)
+	if err != nil {
+		return err
+	}
+	return syncAndClose(file, nil)
 }
 
 func (w *staging) path(base int64) string {

@@ -69,6 +69,8 @@ type storeDisk struct {
 	// slots bounds the directories that are being filled. staging lists them, under Store.mu.
 	slots   chan struct{}
 	staging []*staging
+	// settling is set while the disk's torn tails are being settled.
+	settling atomic.Bool
 	// holders counts the entries that take space, and releasedAt is when one last ceased to.
 	holders    atomic.Int64
 	releasedAt atomic.Pointer[time.Time]

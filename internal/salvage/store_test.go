@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"ringlog/engine"
 	"ringlog/engine/journal"
@@ -320,7 +321,7 @@ func (b badBlock) ReadAt(data []byte, position int64) (int, error) {
 
 func TestUnreadableBlockCountsAsCorruption(t *testing.T) {
 	content := string(make([]byte, blockBytes)) + string(newRig(t).newLog(1, "1").batches[0])
-	s := scanner{file: badBlock{strings.NewReader(content)}, size: int64(len(content))}
+	s := scanner{file: badBlock{strings.NewReader(content)}, size: int64(len(content)), searchEnd: int64(len(content))}
 	if position, batch := s.search(0, 0, 1); position != blockBytes || batch == nil {
 		t.Errorf("found %v at %d: %v", batch, position, s.err)
 	}
@@ -386,10 +387,8 @@ func TestNoRoomFailsUnlessAccepted(t *testing.T) {
 		r := newRig(t)
 		l := r.newLog(1, "11 11")
 		restrict(r)
-		for _, final := range []bool{false, true} {
-			if _, err := l.try(Request{Final: final}); !errors.Is(err, ErrNoRoom) || r.names(0) != nil {
-				t.Fatalf("%s: %v, left %v", cause, err, r.names(0))
-			}
+		if _, err := l.try(Request{}); !errors.Is(err, ErrNoRoom) || r.names(0) != nil {
+			t.Fatalf("%s: %v, left %v", cause, err, r.names(0))
 		}
 		for range 2 {
 			_, err := l.try(Request{Accepted: true})
@@ -497,12 +496,59 @@ func TestWholeLogIsNotEvictedUnseen(t *testing.T) {
 	r := newRig(t)
 	r.limits.Bytes = 1
 	l := r.newLog(1, "11 11")
-	if _, err := l.try(Request{Accepted: true, Final: true}); !errors.Is(err, ErrNoRoom) || r.state() != "" {
-		t.Fatalf("%v, leaving %q", err, r.state())
-	}
-	_, err := l.try(Request{Accepted: true, Final: true, From: 1})
+	_, err := l.try(Request{Accepted: true, Final: true})
 	r.check(err)
-	r.equal("a suffix", r.state(), "1:size")
+	_, err = r.newLog(2, "11 11").try(Request{Accepted: true, Final: true, From: 1})
+	r.check(err)
+	r.equal("a whole log and a suffix", r.state(), "1 2:size")
+}
+
+func TestRemovedLogWithoutRoomGivesWayToWrites(t *testing.T) {
+	for _, restrict := range []func(*rig){
+		func(r *rig) { r.limits.Bytes = 200 },
+		func(r *rig) { r.disks[0].FreeBytesMin = math.MaxInt64 / 2 },
+	} {
+		r := newRig(t)
+		r.newLog(1, "1").add(0)
+		restrict(r)
+		l := r.newLog(2, "11 11 111")
+		r.check(os.Truncate(segmentPath(l.directory, 4), int64(2*len(l.batches[0])))) // only the engine has the last batch
+		l.open = &OpenLog{State: engine.LogState{Frontiers: engine.Frontiers{Next: 7}}, Read: func(_ context.Context, offset int64, visit func(record.Batch) error) error {
+			return visit(l.batches[offset])
+		}}
+		id, err := l.try(Request{Final: true, From: 1})
+		r.check(err)
+		for _, base := range []int64{0, 2, 4} {
+			original, _ := os.Stat(segmentPath(l.directory, base))
+			if linked, _ := os.Stat(segmentPath(r.Report().Entries[1].Directory, base)); !os.SameFile(original, linked) {
+				t.Errorf("segment %d was copied", base)
+			}
+		}
+		r.check(os.RemoveAll(l.directory))
+		r.restart()
+		r.Expire()
+		r.equal("state", r.state(), "1 2")
+		r.equal("content", r.content(id), "1 2 3 4 5 6")
+		r.Reclaim(0, func() int64 { return math.MaxInt64 })
+		r.equal("after a write needed the space", r.state(), "1:space 2:space")
+		r.equal("reported records", r.Report().Counts().Lost.Records, int64(7))
+	}
+}
+
+func TestReclaimLetsARemovedLogBecomeAnEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.limits.Bytes = 1
+		l := r.newLog(1, "11 1")
+		r.check(os.Truncate(segmentPath(l.directory, 2), 0))
+		l.open = &OpenLog{State: engine.LogState{Frontiers: engine.Frontiers{Next: 3}}, Read: func(_ context.Context, offset int64, visit func(record.Batch) error) error {
+			r.Reclaim(0, func() int64 { return 1 })
+			return visit(l.batches[offset])
+		}}
+		_, err := l.try(Request{Final: true})
+		r.check(err)
+		r.equal("state", r.state(), "1")
+	})
 }
 
 func TestSeveralDisks(t *testing.T) {

@@ -103,6 +103,9 @@ func (s *summary) addFiles(ctx context.Context, directory string) error {
 		}
 		s.Bytes += info.Size()
 		err = scanFile(path, place{Offset: f.base}, limit, func(batch record.Batch, position int64) error {
+			if batch.LastOffset() < s.From { // a linked segment may begin earlier
+				return context.Cause(ctx)
+			}
 			if position >= indexAt {
 				s.Index, indexAt = append(s.Index, indexEntry{f.base, place{batch.BaseOffset(), position}}), position+indexBytes
 			}

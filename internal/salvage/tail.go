@@ -9,6 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"ringlog/engine"
 	"ringlog/engine/segment"
@@ -26,7 +29,7 @@ func KeepTail(tail engine.TornTail) error {
 	if _, err := os.Stat(kept); err == nil { // an interrupted recovery made it, and may have erased a part since
 		return syncDirectory(root)
 	}
-	w := &staging{directory: kept + stagingSuffix, bytesMax: math.MaxInt64}
+	w := &staging{directory: kept + stagingSuffix, bytesMax: math.MaxInt64, checkAt: math.MaxInt64} // it may take the last free byte
 	err := os.RemoveAll(w.directory)
 	write := func(batch record.Batch, _ int64) error {
 		if w.bytes == 0 {
@@ -37,15 +40,17 @@ func KeepTail(tail engine.TornTail) error {
 		return w.write(batch)
 	}
 	for i := 0; err == nil && i < len(tail.Files); i++ {
-		start, limit := place{tail.Offset, tail.Position}, int64(math.MaxInt64)
+		path, start := filepath.Join(tail.Directory, tail.Files[i]), place{tail.Offset, tail.Position}
+		size, limit := tail.Limit, int64(math.MaxInt64)
+		base, _, _, _ := segment.ParsePassName(tail.Files[i])
 		if i > 0 {
-			base, _, _, _ := segment.ParsePassName(tail.Files[i])
-			start = place{Offset: base}
+			start, size = place{Offset: base}, math.MaxInt64
 		}
 		if i+1 < len(tail.Files) {
 			limit, _, _, _ = segment.ParsePassName(tail.Files[i+1])
 		}
-		err = scanFile(filepath.Join(tail.Directory, tail.Files[i]), start, limit, write)
+		size = overwrittenEnd(path, base, start.Position, writtenEnd(path, start.Position, size))
+		err = scanPrefix(path, size, start, limit, write)
 	}
 	if err = errors.Join(err, w.closeFile()); err == nil && w.bytes > 0 {
 		if err = errors.Join(syncDirectory(w.directory), syncDirectory(filepath.Dir(root))); err == nil {
@@ -53,6 +58,51 @@ func KeepTail(tail engine.TornTail) error {
 		}
 	}
 	return errors.Join(err, os.RemoveAll(w.directory))
+}
+
+// writtenEnd returns a position up to to, after which a file has only holes. It spares the recovery of each log the
+// reading of its preallocated space.
+func writtenEnd(path string, from, to int64) int64 {
+	file, err := os.Open(path)
+	if err != nil {
+		return to
+	}
+	defer file.Close()
+	for from < to {
+		data, err := file.Seek(from, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) || err == nil && data >= to {
+			return from
+		}
+		if err == nil {
+			from, err = file.Seek(data, unix.SEEK_HOLE)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return to
+}
+
+// staleRunBytes is more than the copies of batches that the records of one batch are likely to hold.
+const staleRunBytes = 2 << 20
+
+// overwrittenEnd returns the position at which a recycled segment still has a long run of its former batches, or else to.
+// No write has reached that run, so nothing after it was durable. base is the segment's offset.
+func overwrittenEnd(path string, base, from, to int64) int64 {
+	var run, end int64
+	err := scanPrefix(path, to, place{max(base-math.MaxInt32, 0), from}, base, func(batch record.Batch, position int64) error {
+		if position != end {
+			run = position
+		}
+		if end = position + int64(len(batch)); end-run >= staleRunBytes {
+			return errStop
+		}
+		return nil
+	})
+	if errors.Is(err, errStop) {
+		return min(run, to)
+	}
+	return to
 }
 
 // TailVerdict is what becomes of a torn tail.
@@ -65,30 +115,62 @@ const (
 	TailSetAside
 )
 
+// settleWait bounds how long SettleTails waits for a disk.
+const settleWait = 5 * time.Second
+
 // SettleTails turns what KeepTail has copied into entries, or deletes it. judge names the partition of a log in the request.
+// A disk that takes longer than settleWait goes on in the background, and later calls skip it until it is done.
 func (s *Store) SettleTails(ctx context.Context, judge func(meta.LogID) (Request, TailVerdict)) {
+	started, done := 0, make(chan struct{}, len(s.disks))
 	for disk, condition := range s.options.Disks() {
-		if condition.Offline || !s.disks[disk].listed {
-			continue
-		}
-		root := filepath.Join(condition.Directory, tailsName)
-		names, err := os.ReadDir(root)
-		if !errors.Is(err, fs.ErrNotExist) {
-			s.logFailure(err)
-		}
-		for _, name := range names {
-			var log meta.LogID
-			id, _, _ := strings.Cut(name.Name(), "-")
-			if strings.HasSuffix(name.Name(), stagingSuffix) || log.UnmarshalText([]byte(id)) != nil {
-				continue
-			}
-			request, verdict := judge(log)
-			if found, err := HasFiles(filepath.Join(condition.Directory, id)); verdict != TailUndecided || !found && err == nil {
-				request.Log = log
-				s.logFailure(s.settleTail(ctx, disk, filepath.Join(root, name.Name()), request, verdict))
-			}
+		if d := s.disks[disk]; !condition.Offline && d.listed && d.settling.CompareAndSwap(false, true) {
+			started++
+			go func() {
+				s.settleTailsOn(ctx, disk, judge)
+				d.settling.Store(false)
+				done <- struct{}{}
+			}()
 		}
 	}
+	for timeout := time.After(settleWait); started > 0; started-- {
+		select {
+		case <-done:
+		case <-timeout:
+			return
+		}
+	}
+}
+
+func (s *Store) settleTailsOn(ctx context.Context, disk int, judge func(meta.LogID) (Request, TailVerdict)) {
+	root := filepath.Join(s.disks[disk].directory, tailsName)
+	names, err := os.ReadDir(root)
+	if !errors.Is(err, fs.ErrNotExist) {
+		s.logFailure(err)
+	}
+	for _, name := range names {
+		var log meta.LogID
+		id, _, _ := strings.Cut(name.Name(), "-")
+		if ctx.Err() != nil || strings.HasSuffix(name.Name(), stagingSuffix) || log.UnmarshalText([]byte(id)) != nil {
+			continue
+		}
+		if request, verdict := judge(log); verdict != TailUndecided || !s.mayHaveLog(log) {
+			request.Log = log
+			s.logFailure(s.settleTail(ctx, disk, filepath.Join(root, name.Name()), request, verdict))
+		}
+	}
+}
+
+// mayHaveLog searches all disks, because a log can move away from its tail.
+func (s *Store) mayHaveLog(log meta.LogID) bool {
+	for _, disk := range s.options.Disks() {
+		if disk.Offline {
+			return true
+		}
+		if found, err := HasFiles(filepath.Join(disk.Directory, log.String())); found || err != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Store) settleTail(ctx context.Context, disk int, directory string, request Request, verdict TailVerdict) error {

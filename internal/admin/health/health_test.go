@@ -44,6 +44,8 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Backlog: features.Backlog{Seconds: 5}}), "metadata-backlog: broker 2 is behind the metadata: it has been opening logs for 5 s"},
 		{broker(Broker{Salvage: features.SalvageCounts{Unresolved: features.SalvageCount{Entries: 1, Records: 5}, Held: 2}}),
 			"records-salvaged: broker 2 has set aside 5 record(s) in 1 range(s) as salvage; salvage-held: broker 2 keeps 2 removed log(s) with records that it cannot set aside"},
+		{broker(Broker{Salvage: features.SalvageCounts{Held: 3, Uncompared: 2, LeaderDamaged: 1}}),
+			"salvage-held: broker 2 keeps 2 removed log(s) that it cannot compare with their partitions' leaders; salvage-held: broker 2 keeps 1 removed log(s) whose partitions' leaders have corrupt records"},
 		{broker(Broker{Salvage: features.SalvageCounts{Lost: features.SalvageCount{Entries: 1, Records: 5}}}),
 			"salvage-lost: broker 2 has evicted 5 record(s) in 1 salvaged range(s) that nobody had replayed or given up"},
 		{broker(Broker{Salvage: features.SalvageCounts{Unconfirmed: features.SalvageCount{Entries: 1, Records: 5}}}),

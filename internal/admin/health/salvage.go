@@ -1,6 +1,10 @@
 package health
 
-import "ringlog/internal/base/features"
+import (
+	"fmt"
+
+	"ringlog/internal/base/features"
+)
 
 // The rules about salvage. Their kinds contain "salvage", by which the console links them to its page.
 var (
@@ -9,11 +13,7 @@ var (
 			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage")
 		},
 		remedy: "They may have been acknowledged, and consumers cannot read them. `ringlog salvage list` shows them. Append them to their partitions with `ringlog salvage replay --all --execute`, or save them with `ringlog salvage export --all` and then run `ringlog salvage drop --all --execute`."}
-	salvageHeld = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true,
-		broker: func(_ *Facts, b *Broker) string {
-			return when(b.Salvage.Held > 0, "keeps %d removed log(s) with records that it cannot set aside", b.Salvage.Held)
-		},
-		remedy: "The partitions lack those records. `ringlog salvage list` gives the cause. Finish an upgrade with `ringlog cluster upgrade finalize`, free disk space or raise ringlog.salvage.max.bytes; the broker keeps trying."}
+	salvageHeld = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, findings: heldLogs}
 	salvageLost = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Lost, "has evicted %d record(s) in %d salvaged range(s) that nobody had replayed or given up")
@@ -38,4 +38,20 @@ var (
 
 func countSalvage(c features.SalvageCount, format string) string {
 	return when(c.Entries > 0, format, c.Records, c.Entries)
+}
+
+func heldLogs(b *Broker) (found []finding) {
+	add := func(logs int, why, remedy string) {
+		if logs > 0 {
+			found = append(found, finding{fmt.Sprintf("keeps %d removed log(s) %s", logs, why), "`ringlog salvage list` names them. " + remedy + " The broker keeps trying."})
+		}
+	}
+	c := b.Salvage
+	add(c.Uncompared, "that it cannot compare with their partitions' leaders",
+		"They may have records that the other replicas lack. Start the brokers of those partitions, or restore the network to them. If a partition stays without a leader, follow the remedy for partitions-offline.")
+	add(c.LeaderDamaged, "whose partitions' leaders have corrupt records",
+		"They may have the only intact copy. Export their records with the command that the list gives, then follow the remedy for records-unreadable.")
+	add(c.Held-c.Uncompared-c.LeaderDamaged, "with records that it cannot set aside",
+		"The partitions lack those records. Finish an upgrade with `ringlog cluster upgrade finalize`, or free disk space.")
+	return found
 }

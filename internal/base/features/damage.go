@@ -55,7 +55,7 @@ func (d *Damage) Remedy() string {
 		dump = fmt.Sprintf("`ringlog dump --records --live %s-%d`", operand, d.Partition)
 	}
 	if d.TrimDeletes {
-		trim += fmt.Sprintf(". That also deletes intact records below offset %d. From feature level 3 they become salvage, within its limits; "+
+		trim += fmt.Sprintf(". That also deletes intact records below offset %d. They become salvage, within its limits; "+
 			"to be sure, export them first, on each replica's host, with %s", d.TrimTo, dump)
 	}
 	if d.TrimDeletesRemote {

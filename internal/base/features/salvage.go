@@ -189,6 +189,9 @@ type SalvageCounts struct {
 	Evicted SalvageCount `json:"evicted,omitzero"`
 	// Held counts the logs that could not be set aside.
 	Held int `json:"held,omitempty"`
+	// Of those, Uncompared wait for their partition's leader, and LeaderDamaged for the repair of its corrupt records.
+	Uncompared    int `json:"uncompared,omitempty"`
+	LeaderDamaged int `json:"leader_damaged,omitempty"`
 	// UnreadDisks may have entries that are not counted.
 	UnreadDisks int `json:"unread_disks,omitempty"`
 	// Stuck counts the former replicas that a failed disk keeps from being removed. Only the removal of a broker asks for it.

@@ -233,6 +233,17 @@ func TestSegmentsRemovedAfterAKill(t *testing.T) {
 	s.eventually("cluster status", "is healthy")
 }
 
+func TestTrimOnAStandaloneBrokerKeepsIntactRecords(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	s.fillSegments("orders", "")
+	must(t, n.Stop())
+	start := removeSegment(t, segmentFiles(t, "orders", dirs...), 1, ".*")
+	must(t, n.Start(t.Context()))
+	s.trimAsAdvised("orders", start)
+	s.eventually("salvage export orders", `"offset":0,`)
+}
+
 // The removed segment has the marker of an aborted transaction, and the producer's next one is committed.
 func TestRemovedMarkerDecidesNoTransaction(t *testing.T) {
 	t.Parallel()

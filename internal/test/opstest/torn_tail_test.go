@@ -9,13 +9,19 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/record"
 )
 
 // A sector of zeros above the checkpoint looks like a write that a power loss has interrupted.
 func TestRecordsAfterAnApparentTornWriteAreSalvaged(t *testing.T) {
+	t.Run("in the records", func(t *testing.T) { testApparentTornWrite(t, false) })
+	t.Run("in the header", func(t *testing.T) { testApparentTornWrite(t, true) })
+}
+
+func testApparentTornWrite(t *testing.T, inHeader bool) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 1, false)
-	s.run("cluster upgrade finalize", "")
 	must(t, n.Stop())
 	n.Argv = append(n.Argv, "--set", "ringlog.journal.bytes=0")
 	must(t, n.Start(t.Context()))
@@ -33,7 +39,9 @@ func TestRecordsAfterAnApparentTornWriteAreSalvaged(t *testing.T) {
 	content, err := os.ReadFile(file)
 	must(t, err)
 	sector := (bytes.Index(content, []byte("xxxx")) + 1024) &^ 511
-	clear(content[sector : sector+512])
+	if clear(content[sector : sector+512]); inHeader {
+		clear(content[record.Batch(content).SizeBytes():sector])
+	}
 	must(t, os.WriteFile(file, content, 0o644))
 
 	must(t, n.Start(t.Context()))
