@@ -36,7 +36,8 @@ type clusterRig struct {
 
 	opening atomic.Pointer[func(n *rigNode, label string)] // if set, called before a log is opened
 	// elections holds back proposals of ElectLeaders until they time out.
-	elections valve
+	elections    valve
+	lastElection atomic.Pointer[meta.Command] // proposed, but perhaps not committed
 }
 
 type rigNode struct {
@@ -183,7 +184,9 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 
 // Propose implements broker.Controller.
 func (c *clusterRig) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
-	if _, elects := command.(meta.ElectLeaders); elects {
+	switch command.(type) {
+	case meta.ElectLeaders, meta.ElectLeadersAt:
+		c.lastElection.Store(&command)
 		if err := c.elections.wait(ctx); err != nil {
 			return nil, err
 		}

@@ -68,7 +68,7 @@ func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losse
 			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: survivors[name].Broker, Unclean: true})
 		}
 	}
-	b.proposeRemaining(ctx, command, errs)
+	b.proposeRemaining(ctx, command.At(image), errs)
 	for i, name := range names {
 		if s := survivors[name]; errs[i] == nil {
 			slices.Sort(s.Groups)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -60,11 +61,12 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 			b.log.Warn("no follower has copied all records before the shutdown; those written with acks=1 may be lost", "partitions", lacking, "offsets", missing)
 		}
 		if !last {
-			return b.electSuccessors(polling, command) != nil || lacking == 0
+			stale, err := b.electSuccessors(polling, image, command)
+			return err != nil || lacking == 0 && !stale
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait/3)
 		defer cancel()
-		_ = b.electSuccessors(ctx, command) // otherwise fencing elects the leaders
+		_, _ = b.electSuccessors(ctx, image, command) // otherwise fencing elects the leaders
 		return true
 	})
 }
@@ -80,14 +82,16 @@ func pollSuccessors(ctx context.Context, wait time.Duration, check func(last boo
 	}
 }
 
-func (b *Broker) electSuccessors(ctx context.Context, command meta.ElectLeaders) error {
+// electSuccessors proposes elections that were decided on image. stale says that one must be decided again, because its
+// partition has changed since.
+func (b *Broker) electSuccessors(ctx context.Context, image *meta.Image, command meta.ElectLeaders) (stale bool, err error) {
 	if len(command.Elections) == 0 {
-		return nil
+		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
 	defer cancel()
-	_, err := b.proposeChange(ctx, command)
-	return err
+	applied, err := b.proposeChange(ctx, command.At(image))
+	return slices.ContainsFunc(applied.Errors, func(err error) bool { return errors.Is(err, meta.ErrStalePartition) }), err
 }
 
 // serveHandover passes partitions that this broker leads to candidates that hold all acknowledged records.
@@ -120,15 +124,15 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 				waiting = waiting || !s.Ready && s.Broker != meta.NoLeader
 			}
 		})
-		if b.electSuccessors(ctx, command) == nil {
-			return !waiting
+		if stale, err := b.electSuccessors(ctx, image, command); err == nil {
+			return !waiting && !stale
 		}
 		unsettled, held := make([]rpc.HandoverItem, len(proposed)), make([]func(), len(proposed))
 		for n, i := range proposed {
 			unsettled[n], held[n], resumes[i] = items[i], resumes[i], nil
 		}
 		go func() {
-			if b.settleElections(unsettled, command) {
+			if b.settleElections(unsettled, image, command) {
 				resumeLeaders(service, held)
 			}
 		}()
@@ -153,7 +157,7 @@ func resumeLeaders(service *replication.Service, resumes []func()) {
 
 // settleElections repeats a failed command, which has one election per item, until its outcome is known. It may still
 // be committed, so the leaders must yield until then. The result is false if the broker closes first.
-func (b *Broker) settleElections(items []rpc.HandoverItem, failed meta.ElectLeaders) bool {
+func (b *Broker) settleElections(items []rpc.HandoverItem, decidedOn *meta.Image, failed meta.ElectLeaders) bool {
 	for ; b.closing.Err() == nil; sleep(b.closing, handoverRetry) {
 		var command meta.ElectLeaders
 		image := b.Image()
@@ -162,7 +166,7 @@ func (b *Broker) settleElections(items []rpc.HandoverItem, failed meta.ElectLead
 				command.Elections = append(command.Elections, failed.Elections[i])
 			}
 		}
-		if b.electSuccessors(b.closing, command) == nil {
+		if _, err := b.electSuccessors(b.closing, decidedOn, command); err == nil {
 			return true
 		}
 	}
@@ -179,7 +183,7 @@ func (b *Broker) handOver(ctx context.Context, image *meta.Image, items []rpc.Ha
 	ctx, cancel := b.withClosing(ctx)
 	defer cancel()
 	done, rest := rpc.RequestHandovers(ctx, b.calls.handover, image, items)
-	err := b.electSuccessors(ctx, rest)
+	_, err := b.electSuccessors(ctx, image, rest)
 	if err == nil {
 		err = errNoSuccessor
 	}

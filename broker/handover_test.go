@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -108,6 +109,75 @@ func TestLeaderYieldsUntilTheOutcomeOfItsHandoverIsKnown(t *testing.T) {
 				}
 				c.expectLeader(1)
 				c.acknowledgeWithout(3) // it no longer yields
+			})
+		})
+	}
+}
+
+func (c *clusterRig) electPreferred() error {
+	return c.nodes[3].ElectPreferred(c.Context(), []broker.PartitionName{firstOfOrders})[0]
+}
+
+func TestDelayedDuplicateOfAHandoverIsRejected(t *testing.T) {
+	for name, meanwhile := range map[string]func(*clusterRig){
+		"the leadership has returned": func(c *clusterRig) {
+			c.elections.open()
+			pass(time.Second)
+			c.expectLeader(2)
+			c.check(c.reassign(1, 2, 3))
+			c.check(c.electPreferred())
+		},
+		"the successor has left the ISR and returned": func(c *clusterRig) {
+			c.fence(2)
+			c.elections.open()
+			pass(time.Second)
+			b, _ := c.nodes[3].Image().Broker(2)
+			c.commit(meta.UnfenceBroker{ID: 2, Epoch: b.Epoch})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(c *clusterRig) {
+				c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+				c.check(c.reassign(2, 1, 3))
+				c.elections.shut()
+				c.expectError(c.electPreferred(), meta.ErrIneligibleReplica)
+				delayed := *c.lastElection.Load()
+				meanwhile(c)
+				pass(2 * time.Second)
+				c.acknowledgeWithout(2)
+				result, err := c.Propose(c.Context(), delayed)
+				c.check(err)
+				c.expectError(result.(meta.Applied).Errors[0], meta.ErrStalePartition)
+				settle()
+				c.expectLeader(1)
+			})
+		})
+	}
+}
+
+func TestHandoverIsDecidedAgainAfterAChangeOfThePartition(t *testing.T) {
+	for name, handOver := range map[string]func(*clusterRig){
+		"preferred election": func(c *clusterRig) {
+			if err := errors.Join(c.reassign(3, 1, 2), c.electPreferred()); err != nil {
+				c.Error(err)
+			}
+		},
+		"shutdown": func(c *clusterRig) { c.nodes[1].PrepareShutdown(c.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(c *clusterRig) {
+				c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+				c.acknowledgeWithout(2)
+				c.elections.shut()
+				c.lastElection.Store(nil)
+				go handOver(c)
+				for c.lastElection.Load() == nil {
+					pass(10 * time.Millisecond)
+				}
+				c.check(c.reassign(2, 3, 1))
+				c.elections.open()
+				pass(time.Second)
+				c.expectLeader(3)
 			})
 		})
 	}

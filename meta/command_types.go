@@ -46,6 +46,7 @@ var commandTypes = map[commandKind]commandType{
 	kindReportOfflineLogs:   {FeatureDisks, frameVersionLevels, decodeReportOfflineLogs},
 	kindAdoptLogs:           {FeatureAdoption, FeatureAdoption.Level().frameVersion(), decodeAdoptLogs},
 	kindApplyReviews:        {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeApplyReviews},
+	kindElectLeadersAt:      {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeElectLeadersAt},
 	kindGrowReplicas:        {FeatureReplicaGrowth, FeatureReplicaGrowth.Level().frameVersion(), decodeGrowReplicas},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 }

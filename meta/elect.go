@@ -22,21 +22,23 @@ type Election struct {
 func (e Election) partition() (TopicID, int32) { return e.Topic, e.Partition }
 
 func (command ElectLeaders) apply(c *change) (Result, error) {
-	return updateEach(c, command.Elections, func(e Election, p *Partition) error {
-		switch {
-		case e.Unclean && p.Leader == e.Leader && p.Leader != NoLeader && p.Disputed():
-			c.next.overruleDisputes(p, p.Leader)
-		case p.Leader != NoLeader && (e.Unclean || p.Leader == e.Leader):
-			return ErrElectionNotNeeded
-		case slices.Contains(p.ISR, e.Leader):
-			p.lead(e.Leader)
-		case e.Unclean && c.next.available(p, e.Leader) && slices.Contains(p.Replicas, e.Leader):
-			c.next.electUnclean(p, e.Leader)
-		default:
-			return fmt.Errorf("%w: broker %d is down or not in sync", ErrIneligibleReplica, e.Leader)
-		}
-		return nil
-	})
+	return updateEach(c, command.Elections, func(e Election, p *Partition) error { return c.next.carryOut(e, p) })
+}
+
+func (i *Image) carryOut(e Election, p *Partition) error {
+	switch {
+	case e.Unclean && p.Leader == e.Leader && p.Leader != NoLeader && p.Disputed():
+		i.overruleDisputes(p, p.Leader)
+	case p.Leader != NoLeader && (e.Unclean || p.Leader == e.Leader):
+		return ErrElectionNotNeeded
+	case slices.Contains(p.ISR, e.Leader):
+		p.lead(e.Leader)
+	case e.Unclean && i.available(p, e.Leader) && slices.Contains(p.Replicas, e.Leader):
+		i.electUnclean(p, e.Leader)
+	default:
+		return fmt.Errorf("%w: broker %d is down or not in sync", ErrIneligibleReplica, e.Leader)
+	}
+	return nil
 }
 
 func (p *Partition) lead(broker int32) {

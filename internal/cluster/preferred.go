@@ -29,7 +29,7 @@ func (n *Node) returnLeaderships(command meta.ElectLeaders) {
 		stub := rpc.Remote[[]rpc.HandoverItem, []bool](&endpoint, rpc.Handover)
 		elected, rest := rpc.RequestHandovers(n.ctx, stub, image, items)
 		if len(rest.Elections) > 0 {
-			if _, err := n.attempt(n.ctx, rest); err == nil {
+			if _, err := n.attempt(n.ctx, rest.At(image)); err == nil {
 				elected += len(rest.Elections)
 			}
 		}
