@@ -17,7 +17,7 @@ type Review struct {
 	// SetAside orders the replica to move its records at and above From to salvage. It is then compared again.
 	SetAside bool  `json:",omitempty"`
 	From     int64 `json:",omitempty"`
-	// Uncommitted says that two in-sync replicas never had the records that are to be set aside.
+	// Uncommitted says that two in-sync replicas lack the records that are to be set aside.
 	Uncommitted bool `json:",omitempty"`
 	// Doubtful says that another replica has had to set records aside meanwhile, so its log no longer shows what it had.
 	Doubtful bool `json:",omitempty"`

@@ -98,8 +98,8 @@ func (c comparison) knownEpoch(other, s *LogSummary) int32 {
 	return other.KnownEpoch
 }
 
-// uncommitted reports whether the records of s from offset on never reached two replicas that a commit had to wait
-// for. One is not enough, because it may have been restored.
+// uncommitted reports whether two replicas that a commit had to wait for lack the records of s from offset on. That is
+// no proof, because both may have been restored, so it only decides whether their salvage is a failure or a warning.
 func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
 	if review, _ := c.p.Review(s.Broker); review.Doubtful {
 		return false

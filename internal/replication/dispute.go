@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -21,15 +22,19 @@ func (p *partition) disputeTruncation(offset int64) bool {
 		return false
 	}
 	end, uncompared := max(offset, s.HighWatermark), slices.Contains(p.meta.Uncompared, n.options.NodeID)
+	if compared && s.Epochs.Last() > p.meta.LeaderEpoch || reviewing && p.doubtsLastEpoch() { // written in another history
+		end = s.Next
+	}
 	if end == offset && !uncompared {
 		return false
 	}
-	if uncompared && slices.ContainsFunc(p.meta.Disputes, func(d meta.Dispute) bool { return d.Broker == n.options.NodeID }) {
+	alarming := end > offset
+	if _, asked := p.ownDispute(); uncompared && asked {
 		if p.insistAt = cmp.Or(p.insistAt, n.now+insistAfter); n.now >= p.insistAt {
-			end = s.Next
+			end, alarming = s.Next, alarming || n.now >= p.insistAt+insistAfter // it may still be dismissed
 		}
 	}
-	if end > offset && n.now >= p.complainAt && !reviewing {
+	if alarming && n.now >= p.complainAt && !reviewing {
 		p.complainAt = n.now + faultRetry
 		remedy := "run ringlog cluster status"
 		if !compared {
@@ -44,6 +49,35 @@ func (p *partition) disputeTruncation(offset int64) bool {
 	p.backoff = retryMax
 	p.retry() // the next attempt repeats a report that was lost
 	return true
+}
+
+func (p *partition) ownDispute() (meta.Dispute, bool) {
+	if at := slices.IndexFunc(p.meta.Disputes, func(d meta.Dispute) bool { return d.Broker == p.node.options.NodeID }); at >= 0 {
+		return p.meta.Disputes[at], true
+	}
+	return meta.Dispute{}, false
+}
+
+// unreviewedSalvage reports whether a truncation that is not disputed must set the records aside. At the level without
+// reviews, a verdict cannot say whether it has proved them uncommitted. The dispute that it leaves outlasts a restart.
+func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
+	switch image := p.node.image; {
+	case !image.Finalized(meta.FeatureComparedElections) || image.Finalized(meta.FeatureReviewedReplicas):
+		return "", false
+	case p.meta.Overrules(p.state.Epochs.Last()):
+		return salvage.ReasonUncleanElection, true
+	}
+	dispute, _ := p.ownDispute()
+	return salvage.ReasonUncommitted, p.uncompared || dispute.Committed()
+}
+
+// settleDoubts runs when the leader has confirmed that this log is a prefix of its own.
+func (p *partition) settleDoubts() {
+	p.uncompared = false
+	delete(p.node.doubted, p.replica.ID)
+	if dispute, _ := p.ownDispute(); dispute.Committed() {
+		p.dispute(p.state.Next, p.state.Next)
+	}
 }
 
 // dispute reports that the log keeps the offsets [from, to), unless the metadata says so already.

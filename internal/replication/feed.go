@@ -28,7 +28,7 @@ type feed struct {
 	next        int64 // the next offset to send
 	told        positions
 	queued      bool // in a lane's ready list, or being read
-	comparing   bool // nothing is sent before the follower's last record has been compared
+	comparing   bool // nothing is sent before a record of the follower has been compared
 	failing     bool
 	resumeAt    time.Duration
 }
@@ -86,7 +86,7 @@ func (l *Link) open(e *entry) {
 		crossRack: n.crossRack(l.Broker),
 	}
 	if l.feeds[e.cursor] = r.feed; e.kind == kindOpenCompared {
-		r.feed.compare(e.last)
+		r.feed.compare(e.start, e.sample)
 		return
 	}
 	r.feed.start()

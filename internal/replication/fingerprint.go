@@ -12,50 +12,56 @@ import (
 
 // Restored metadata can issue a leader epoch twice, so equal epochs do not prove equal records. A follower outside the
 // ISR therefore sends a fingerprint of its last record when it opens a cursor, and the leader compares it with its own.
-// Members of the ISR have not restarted since they were compared, so a failover reads nothing.
+// If either has deleted, compacted or quarantined that record, they search that epoch for one that both have: each in
+// turn names its next record. Members of the ISR have not restarted since they were compared, so a failover reads nothing.
 
 const (
 	// fingerprintReadsMax bounds the batches that are in memory for fingerprints.
 	fingerprintReadsMax = 32
 	// fingerprintRecordBytesMax is the size above which a record's value is left out.
 	fingerprintRecordBytesMax = 1 << 20
+	// searchStepsMax bounds the offsets that one search for a common record tries.
+	searchStepsMax = 64
 )
 
-// fingerprint has the checksums of a record and of its batch, each plus one. It is zero if the record was deleted or
-// cannot be read. Replicas compact separately, so equal records can be in different batches.
+// fingerprint has the checksums of a record and of its batch, each plus one. Replicas compact separately, so equal
+// records can be in different batches.
 type fingerprint struct{ batch, record int64 }
 
 func batchChecksum(batch record.Batch) int64 { return int64(batch.CRC()) + 1 }
 
-// fingerprintOf returns the fingerprint of the record at offset. batch may be nil.
-func fingerprintOf(batch record.Batch, offset int64) fingerprint {
-	if batch == nil {
-		return fingerprint{}
-	}
+// firstFrom returns the first record of batch at or above offset. If there is none, it returns the offset after the
+// batch and a zero fingerprint.
+func firstFrom(batch record.Batch, offset int64) (int64, fingerprint) {
 	var reader record.Reader
 	defer reader.Close()
 	for reader.Reset(batch); ; {
 		size, ok := reader.NextWithin(fingerprintRecordBytesMax)
 		if !ok {
-			return fingerprint{}
+			return max(batch.LastOffset(), offset) + 1, fingerprint{}
 		}
-		if r := reader.Record(); r.Offset == offset {
+		if r := reader.Record(); r.Offset >= offset {
 			sum := crc32.Checksum(binary.BigEndian.AppendUint64(nil, uint64(r.Timestamp)), castagnoli)
 			if size <= fingerprintRecordBytesMax {
 				sum = crc32.Update(crc32.Update(sum, castagnoli, r.Key), castagnoli, r.Value)
 			}
-			return fingerprint{batchChecksum(batch), int64(sum) + 1}
+			return r.Offset, fingerprint{batchChecksum(batch), int64(sum) + 1}
 		}
 	}
 }
 
-// contradicts reports whether batch, which may be nil, has another record at offset.
-func (f fingerprint) contradicts(batch record.Batch, offset int64) bool {
-	if batch == nil || batchChecksum(batch) == f.batch {
-		return false
+// sample is firstFrom for the result of a batchRead. After a failed read it skips what is deleted or quarantined.
+func (p *partition) sample(batch record.Batch, offset int64) (int64, fingerprint) {
+	if batch != nil {
+		return firstFrom(batch, offset)
 	}
-	other := fingerprintOf(batch, offset)
-	return other.record != 0 && other.record != f.record
+	next := max(offset+1, p.log.State().Start)
+	for _, damaged := range p.log.Quarantined() {
+		if damaged.From <= offset && offset < damaged.To {
+			next = max(next, damaged.To)
+		}
+	}
+	return next, fingerprint{}
 }
 
 // batchRead is a request for the batch that holds an offset.
@@ -91,47 +97,112 @@ func (n *Node) startBatchReads() {
 	}
 }
 
-// openCompared opens the cursor, outside the ISR after it has read the last record.
+// search is a follower's progress in finding a record that the leader has too. The zero value stands for its last one.
+type search struct {
+	steps  int
+	offset int64
+}
+
+// skipTo moves the search to the first offset at which the other side may have a record. After the last record it
+// starts over at the beginning of the epoch.
+func (s *search) skipTo(offset int64, log *engine.LogState) {
+	if s.steps++; s.steps == 1 {
+		_, offset = log.Epochs.End(log.Epochs.Last()-1, log.Next)
+	}
+	s.offset = max(offset, log.Start)
+}
+
+// openCompared opens the cursor, outside the ISR after it has read a record to compare.
 func (f *follower) openCompared() {
-	p := f.p
-	n, last := p.node, p.state.Next-1
-	switch {
+	p, offset := f.p, f.search.offset
+	if f.search.steps == 0 {
+		offset = p.state.Next - 1
+	}
+	switch n := p.node; {
 	case f.reading:
-	case last < p.state.Start || slices.Contains(p.meta.ISR, n.options.NodeID) || !n.image.Finalized(meta.FeatureReviewedReplicas):
-		f.open(fingerprint{})
-	default:
+	case p.state.Epochs.Last() < 0 || slices.Contains(p.meta.ISR, n.options.NodeID) || !n.image.Finalized(meta.FeatureReviewedReplicas):
+		f.open(0, fingerprint{})
+	case offset >= p.state.Start && offset < p.state.Next && f.search.steps < searchStepsMax:
 		f.reading = true
-		n.batchReads = append(n.batchReads, batchRead{p.log, last, func() bool { return p.follower == f }, func(batch record.Batch) {
-			f.open(fingerprintOf(batch, last))
+		n.batchReads = append(n.batchReads, batchRead{p.log, offset, func() bool { return p.follower == f }, func(batch record.Batch) {
+			at, found := p.sample(batch, offset)
+			if f.reading = false; found != (fingerprint{}) {
+				f.open(at, found)
+				return
+			}
+			f.search.skipTo(at, &p.state)
+			p.touch()
 		}})
+	case p.doubtsLastEpoch():
+		p.disputeLastEpoch("this replica is from another metadata history and has no record in common with the leader")
+	default: // as after any long absence
+		f.open(0, fingerprint{})
 	}
 }
 
-// compare holds a new feed back until the leader has compared the follower's last record with its own.
-func (f *feed) compare(theirs fingerprint) {
-	p, last := f.leader.p, f.next-1
+// searchOn opens another cursor at once, because the leader has no record from the compared one up to offset.
+func (f *follower) searchOn(offset int64) {
+	p := f.p
+	p.stopFollowing()
+	p.follower = &follower{p: p, cursor: p.node.newCursor(), search: f.search}
+	p.follower.search.skipTo(offset, &p.state)
+	p.touch()
+}
+
+// compare holds a new feed back until the leader has compared the follower's record at offset with its own.
+func (f *feed) compare(offset int64, theirs fingerprint) {
+	p := f.leader.p
 	f.comparing = true
-	p.node.batchReads = append(p.node.batchReads, batchRead{p.log, last, func() bool { return !f.closed() }, func(batch record.Batch) {
-		if f.comparing = false; theirs.contradicts(batch, last) {
+	p.node.batchReads = append(p.node.batchReads, batchRead{p.log, offset, func() bool { return !f.closed() }, func(batch record.Batch) {
+		at, ours := offset, theirs
+		if batch == nil || batchChecksum(batch) != theirs.batch {
+			at, ours = p.sample(batch, offset)
+		}
+		switch f.comparing = false; {
+		case at != offset:
+			f.link.queue(entry{kind: kindLacks, cursor: f.cursor, positions: positions{start: at}})
+			f.close()
+		case ours.record != theirs.record:
 			f.link.queue(entry{kind: kindDiffers, cursor: f.cursor})
 			f.close()
-			return
+		default:
+			f.start()
 		}
-		f.start()
 	}})
 }
 
-// disputeLastEpoch reports that the leader has other records under the log's last epoch. Once they are set aside, the
-// next cursor compares the epoch before.
-func (p *partition) disputeLastEpoch() {
-	s := &p.state
+// doubtStoredLogs marks all logs that were on this broker's disk at startup.
+func (n *Node) doubtStoredLogs(stored *meta.Image) {
+	for _, p := range stored.Partitions() {
+		if log, hosted := p.Log(n.options.NodeID); hosted {
+			n.doubted[log.ID], n.doubted[log.Previous] = true, true
+		}
+	}
+}
+
+// FirstRepeatableEpoch is the lowest leader epoch that restored metadata can issue again. Epoch 0 begins with the topic's id.
+const FirstRepeatableEpoch = 1
+
+// Doubts reports whether a log may be from another history and has not matched a leader's since. Its epochs from
+// FirstRepeatableEpoch on then identify no records.
+func (n *Node) Doubts(log meta.LogID) bool { return n.doubted[log] }
+
+func (p *partition) doubtsLastEpoch() bool {
+	return p.node.Doubts(p.replica.ID) && p.state.Epochs.Last() >= FirstRepeatableEpoch
+}
+
+// disputeLastEpoch reports that the leader may have other records under the log's last epoch. Once they are set aside,
+// the next cursor compares the epoch before.
+func (p *partition) disputeLastEpoch(cause string) {
+	n, s := p.node, &p.state
 	if len(s.Epochs) > 0 {
 		from := s.Epochs[len(s.Epochs)-1].Start
-		if n := p.node; n.now >= p.complainAt {
+		if n.now >= p.complainAt {
 			p.complainAt = n.now + faultRetry
-			n.options.Logger.Error("the leader has other records under the same leader epoch", "topic", p.topic, "partition", p.key.id,
-				"broker", p.meta.Leader, "from", from, "to", s.Next-1, "remedy", "run ringlog cluster status")
+			n.options.Logger.Error("a leader epoch may have been issued twice; not copying", "topic", p.topic, "partition", p.key.id,
+				"broker", p.meta.Leader, "from", from, "to", s.Next-1, "reason", cause, "remedy", "run ringlog cluster status")
 		}
+		n.doubted[p.replica.ID] = true
 		p.dispute(from, s.Next)
 	}
 	p.backoff = retryMax

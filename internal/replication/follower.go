@@ -23,6 +23,7 @@ type follower struct {
 	cursor   uint64
 	link     *Link // nil until the open request is sent
 	reading  bool  // the open request waits for the fingerprint
+	search   search
 	accepted bool  // the leader has confirmed that this log is a prefix of its own
 	next     int64 // the end of what was submitted to the engine
 	leader   positions
@@ -81,15 +82,15 @@ func (p *partition) retry() {
 	p.touch()
 }
 
-func (f *follower) open(last fingerprint) {
+func (f *follower) open(offset int64, sample fingerprint) {
 	p, kind := f.p, kindOpen
-	if last != (fingerprint{}) {
+	if sample != (fingerprint{}) {
 		kind = kindOpenCompared
 	}
 	f.link, f.next = p.node.linkTo(p.meta.Leader), p.state.Next
 	f.link.followers[f.cursor] = f
 	f.link.queue(entry{
-		kind: kind, cursor: f.cursor, epoch: p.state.Epochs.Last(), last: last, positions: positions{end: f.next},
+		kind: kind, cursor: f.cursor, epoch: p.state.Epochs.Last(), sample: sample, positions: positions{start: offset, end: f.next},
 		identity: identity{key: p.key, log: p.replica.ID, leaderEpoch: p.meta.LeaderEpoch, brokerEpoch: p.node.options.BrokerEpoch},
 	})
 }
@@ -173,7 +174,9 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 			_, end := f.p.state.Epochs.End(e.epoch, f.next)
 			f.p.truncate(min(end, e.end))
 		case e.kind == kindDiffers:
-			f.p.disputeLastEpoch()
+			f.p.disputeLastEpoch("the leader has other records under the same epoch")
+		case e.kind == kindLacks:
+			f.searchOn(e.start)
 		default:
 			f.p.retry()
 		}
@@ -189,6 +192,9 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 // update takes the leader's positions and adds its batches to group.
 func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 	p := f.p
+	if !f.accepted {
+		p.settleDoubts()
+	}
 	f.accepted, f.leader, p.knownEpoch, p.activeUnder = true, e.positions, p.meta.LeaderEpoch, p.meta
 	p.touch()
 	for batch := range batches(data) {
@@ -248,6 +254,10 @@ func (l *Link) finishAppend(frame *Frame) {
 func (p *partition) truncate(offset int64) {
 	n, s := p.node, &p.state
 	if p.disputeTruncation(offset) {
+		return
+	}
+	if reason, keep := p.unreviewedSalvage(); keep {
+		p.setAsideAndRewind(offset, reason, true, func(error) { p.dispute(offset, p.state.Next) })
 		return
 	}
 	n.options.Logger.Info("truncating records that the leader does not have", "topic", p.topic, "partition", p.key.id, "from", offset, "to", s.Next-1)

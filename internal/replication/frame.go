@@ -22,8 +22,9 @@ const (
 	kindDiverged                        // leader: epoch ends at end; the cursor is void
 	kindUpdate                          // leader: its positions, and bytes of batches
 	// The next kinds need meta.FeatureReviewedReplicas.
-	kindOpenCompared // follower: as kindOpen, with the fingerprint of its last record
+	kindOpenCompared // follower: as kindOpen, with the fingerprint of its record at start
 	kindDiffers      // leader: it has another record there; the cursor is void
+	kindLacks        // leader: it has no record from there up to start; the cursor is void
 )
 
 // positions are offsets of the sender's log.
@@ -46,7 +47,7 @@ type entry struct {
 	epoch  int32
 	bytes  int64
 	age    time.Duration
-	last   fingerprint // of kindOpenCompared
+	sample fingerprint // of kindOpenCompared
 	positions
 	identity
 }

@@ -2,14 +2,12 @@ package replication
 
 import (
 	"errors"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
 	"ringlog/engine"
 	"ringlog/meta"
-	"ringlog/record"
 )
 
 // storeImage puts the current metadata on the disks of brokers.
@@ -30,12 +28,57 @@ func (r restoreRig) commitOverATail() {
 }
 
 func TestLateTailThatTwoPeersLackRaisesNoAlarm(t *testing.T) {
-	for level, want := range map[meta.FeatureLevel][]string{meta.LevelRecovery: nil, meta.LevelMax: {"1: never=acknowledged accepted as uncommitted"}} {
+	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
 		r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
 		r.commitOverATail()
 		r.startUntil(allInSync, 1)
 		r.expect("a=1", "c=3")
-		r.expectSalvage(want...)
+		r.expectSalvage("1: never=acknowledged accepted as uncommitted")
+	}
+}
+
+// Two restored replicas vouch against the acknowledged record b, which the checkpoint of the third does not cover.
+func TestUncheckpointedRecordsAreKeptBeforeTheFinalization(t *testing.T) {
+	dismissed := func(p *meta.Partition) bool { return len(p.Uncompared) == 0 }
+	for name, meanwhile := range map[string]func(restoreRig){
+		"at once": func(restoreRig) {},
+		"after a restart": func(r restoreRig) {
+			r.electUntil("the verdict", dismissed)
+			r.cut(3)
+			r.start(3)
+		},
+		"once there is room": func(r restoreRig) {
+			r.hosts[3].noRoom = true
+			late := r.now + 4*insistAfter
+			r.electUntil("several attempts", func(*meta.Partition) bool { return r.now > late })
+			if r.hosts[3].noRoom = false; !r.partition().Disputed() {
+				r.Fatalf("%+v", *r.partition())
+			}
+		},
+		"after the verdict of an older release": func(r restoreRig) {
+			r.until("the request", func() bool { return len(r.partition().Disputes) > 0 })
+			r.commit(meta.ApplySurvey{Verdicts: []meta.Verdict{{
+				Topic: r.topic().ID, PartitionEpoch: r.partition().PartitionEpoch, Op: meta.VerdictDismiss, Broker: 3, BrokerEpoch: r.epochOf(3),
+			}}})
+		},
+		"and the dispute ends before the replica is in sync": func(r restoreRig) {
+			r.electUntil("the verdict", dismissed)
+			r.electUntil("the end of the dispute", func(p *meta.Partition) bool { return !p.Disputed() })
+			if allInSync(r.partition()) {
+				r.Fatal("the partition was disputed while the replica caught up")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRestoreRig(t)
+			r.storeImage(3)
+			r.commitOverALostRecord(false)
+			r.start(3)
+			meanwhile(r)
+			r.startUntil(allInSync)
+			r.expect("a=1", "c=3")
+			r.expectSalvage("3: b=2 accepted as uncommitted")
+		})
 	}
 }
 
@@ -173,51 +216,6 @@ func TestLoneLeaderDoesNotConfirmItsEnd(t *testing.T) {
 	}
 	r.startUntil(twoInSync, 3)
 	r.check(r.await(r.leader(), Wait{Ticket: r.leader().node.Ticket()}))
-}
-
-// The metadata issues an epoch again. Later broker 3 returns to a snapshot of the abandoned history.
-func TestSecondRestoreUnderARepeatedEpochIsDetected(t *testing.T) {
-	r := newReviewRig(t, "2")
-	r.produce(plain("a", "1"))
-	r.converge()
-	r.cut(3, 1, 2)
-	image := r.image
-	old := []*host{{disk: r.hosts[1].disk.Crash(1)}, {disk: r.hosts[2].disk.Crash(1)}, {disk: r.hosts[3].disk.Crash(1)}}
-	r.startUntil(allInSync, 1, 2, 3)
-	r.produce(plain("b", "2"))
-	r.converge()
-	lostEpoch, abandoned := r.partition().LeaderEpoch, r.hosts[3].disk.Crash(1)
-	r.cut(1, 2, 3)
-	r.image, r.hosts[1].disk, r.hosts[2].disk, r.hosts[3].disk = image, old[0].disk, old[1].disk, old[2].disk
-	r.electors[0] = NewElector(1, restoreSession, rand.New(rand.NewPCG(1, 1)))
-	r.startUntil(allInSync, 1, 2, 3)
-	if r.produce(plain("c", "3")); r.partition().LeaderEpoch != lostEpoch {
-		t.Fatalf("epoch %d does not repeat %d", r.partition().LeaderEpoch, lostEpoch)
-	}
-	r.cut(3)
-	r.hosts[3].disk = abandoned
-	r.startUntil(allInSync, 3)
-	r.expect("a=1", "c=3")
-	r.expectSalvage("3: b=2")
-}
-
-func TestFingerprintSurvivesCompaction(t *testing.T) {
-	whole := plain("a", "1", "b", "2")
-	at := func(offset int64, batch record.Batch) record.Batch { batch.SetBaseOffset(offset); return batch }
-	for name, c := range map[string]struct {
-		batch record.Batch
-		want  bool
-	}{
-		"the same batch":         {whole, false},
-		"only the record":        {at(1, plain("b", "2")), false},
-		"a batch without it":     {plain("a", "1"), false},
-		"an unreadable batch":    {nil, false},
-		"another record instead": {plain("a", "1", "b", "3"), true},
-	} {
-		if got := fingerprintOf(whole, 1).contradicts(c.batch, 1); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
-	}
 }
 
 // Status tells the operator to restart the broker, so a delay that begins at each startup would never end.

@@ -53,6 +53,8 @@ type Options struct {
 	Repairable func(*engine.Log) bool
 	// Stored, if set, is the metadata that was on this broker's disk at startup, including uncommitted entries.
 	Stored *meta.Image
+	// Forked says that Stored is from another history than the quorum's, as after a restore.
+	Forked bool
 	// Wake asks for a call of Step. It is called from any goroutine.
 	Wake   func()
 	Logger *slog.Logger
@@ -99,6 +101,7 @@ type Node struct {
 	timed      []*partition // to be stepped at the next tick
 	confirming []*partition // to be stepped when a follower echoes a ticket
 	links      []*Link
+	doubted    map[meta.LogID]bool // see Doubts
 
 	cursors        uint64 // the last cursor issued
 	ticket         uint64 // the last ticket issued
@@ -127,7 +130,11 @@ func (f eventFunc) handle() { f() }
 
 // NewNode returns a Node without partitions.
 func NewNode(options Options) *Node {
-	return &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition)}
+	n := &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition), doubted: make(map[meta.LogID]bool)}
+	if options.Forked && options.Stored != nil {
+		n.doubtStoredLogs(options.Stored)
+	}
+	return n
 }
 
 // post queues an event for Step. It is safe for concurrent use.

@@ -47,6 +47,8 @@ type partition struct {
 	complainAt time.Duration // when a dispute may be logged again
 	insistAt   time.Duration // when an unanswered request for a comparison becomes a dispute, or 0
 
+	uncompared bool // the metadata has listed the replica as such since its log last matched a leader's
+
 	dirty, timed, confirming bool // membership in the Node's lists
 	ticked                   bool // this step follows a tick
 	removed                  bool
@@ -83,8 +85,10 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
 	if slices.Contains(m.ISR, n.options.NodeID) {
-		p.activeUnder = m
+		p.activeUnder, p.uncompared = m, false
+		delete(n.doubted, replica.ID)
 	}
+	p.uncompared = p.uncompared || slices.Contains(m.Uncompared, n.options.NodeID)
 	p.remoteEnd = n.image.RemoteEnd(topic.Topic, m.ID)
 	if p.leader != nil {
 		p.leader.reconcile()

@@ -260,13 +260,14 @@ func TestDisputeWaitsForTheFinalization(t *testing.T) {
 }
 
 func TestUncleanElectionSetsAsideWithConsent(t *testing.T) {
-	r := newReviewRig(t, "2")
-	r.loseAllAndRestore(false, 1)
-	r.start(1)
-	r.electUncleanly(1)
-	r.startUntil(allInSync, 2, 3)
-	r.expect("a=1")
-	r.expectSalvage("2: b=2 accepted", "3: b=2 accepted")
+	for _, r := range []restoreRig{newRestoreRig(t), newReviewRig(t, "2")} {
+		r.loseAllAndRestore(false, 1)
+		r.start(1)
+		r.electUncleanly(1)
+		r.startUntil(allInSync, 2, 3)
+		r.expect("a=1")
+		r.expectSalvage("2: b=2 accepted", "3: b=2 accepted")
+	}
 }
 
 func TestOrdinaryRestartsSetNothingAside(t *testing.T) {
@@ -310,7 +311,10 @@ func TestOrdinaryRestartsSetNothingAside(t *testing.T) {
 				r.hosts[1].stored = r.image
 				r.appendUncommitted()
 				c.run(r)
-				r.expect(c.want...)
+				if r.expect(c.want...); level == meta.LevelRecovery && slices.Contains(c.want, "d=4") { // a verdict cannot carry the proof
+					r.expectSalvage("1: never=acknowledged accepted as uncommitted")
+					return
+				}
 				r.expectSalvage()
 			})
 		}

@@ -40,6 +40,7 @@ type host struct {
 	log       *engine.Log
 	health    DiskHealth
 	stored    *meta.Image // on its disk at the last start, if a test sets it
+	forked    bool        // stored is from another history
 	salvaged  []string    // "key=value", with " accepted" if the loss was
 	noRoom    bool        // nothing can be set aside
 	leaseLost bool
@@ -125,7 +126,7 @@ func (r *rig) start(id int32) {
 	r.Cleanup(free)
 	h.engine, h.isolated = stepper, false
 	h.node = NewNode(Options{
-		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Stored: h.stored, Logger: logger, Wake: func() {},
+		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Stored: h.stored, Forked: h.forked, Logger: logger, Wake: func() {},
 		SetAside: r.setAside(h), LeaseValid: func() bool { return !h.leaseLost }, Disk: func() DiskHealth { return h.health },
 		Dial: func(link *Link) Conn {
 			out := &pipe{from: h, to: r.hosts[link.Broker]}

@@ -1,11 +1,8 @@
 package replication
 
 import (
-	"errors"
-
 	"ringlog/engine"
 	"ringlog/internal/salvage"
-	"ringlog/meta"
 )
 
 // SetAside durably stores the records of a log from request.From on, without blocking. done may be called from any
@@ -31,12 +28,9 @@ func (p *partition) setAsideAndRewind(offset int64, reason salvage.Reason, accep
 			n.options.Engine.StartRewind(p.log, offset, rewound)
 		}
 	}
-	switch {
-	case !n.image.Finalized(meta.FeatureSalvage):
-		finish(nil, n.image.RequireFeature(meta.FeatureSalvage))
-	case n.options.SetAside == nil:
+	if n.options.SetAside == nil {
 		finish(nil, salvage.ErrUnavailable)
-	default:
+	} else {
 		request := salvage.Request{Topic: p.topic, TopicID: p.key.topic, Partition: p.key.id, Log: p.replica.ID, From: offset, Reason: reason, Accepted: accepted}
 		n.options.SetAside(p.log, request, func(undo func(), err error) { n.post(eventFunc(func() { finish(undo, err) })) })
 	}
@@ -52,9 +46,8 @@ func (p *partition) cannotSetAside(leaderEpoch int32, err error, failed func(err
 		n.options.Logger.Error("cannot set aside records that the leader lacks; not truncating", "topic", p.topic, "partition", p.key.id, "error", err)
 	}
 	p.backoff = retryMax
-	if p.retry(); !errors.Is(err, meta.ErrNotFinalized) {
-		p.retryAt = n.now + setAsideRetry
-	}
+	p.retry()
+	p.retryAt = n.now + setAsideRetry
 	failed(err)
 }
 

@@ -182,8 +182,9 @@ func (c comparison) disputedFrom(s *LogSummary) int64 {
 	return s.End
 }
 
-// judgeDisputes stands in for judgeReviews while nothing can be set aside. A dispute over records that may have been
+// judgeDisputes stands in for judgeReviews at the level without reviews. A dispute over records that may have been
 // committed then stays, for the operator. An older release cannot report one, so it is dismissed as by its own elector.
+// Records that are presumed uncommitted are dismissed once they are disputed, which makes the follower set them aside.
 func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
 	leader := c.log(c.p.Leader)
 	for _, d := range c.p.Disputes {
@@ -191,7 +192,8 @@ func (c comparison) judgeDisputes() (v meta.Verdict, decided bool) {
 		case s == nil || leader == nil:
 		case c.challenges(s, leader):
 			return verdictFor(meta.VerdictWithdraw, s), true
-		case (!d.Committed() || c.missed(d.Broker)) && (c.disposable(s, leader) || c.givenUp(s) || !s.Insists || c.uncommitted(s, c.commonEnd(s, leader))):
+		case (!d.Committed() || c.missed(d.Broker)) && (c.disposable(s, leader) || c.givenUp(s) || !s.Insists ||
+			d.Committed() && c.uncommitted(s, c.commonEnd(s, leader))):
 			v, decided = verdictFor(meta.VerdictDismiss, s), true
 		}
 	}

@@ -61,7 +61,7 @@ func (f *Frame) WriteTo(w io.Writer) (int64, error) {
 			b = appendNumbers(b, int64(e.key.id), int64(e.leaderEpoch), e.brokerEpoch)
 		}
 		if e.kind == kindOpenCompared {
-			b = appendNumbers(b, e.last.batch, e.last.record)
+			b = appendNumbers(b, e.sample.batch, e.sample.record)
 		}
 	}
 	var prefixes uint32
@@ -149,9 +149,9 @@ func (f *Frame) decodeBody() error {
 			e.key.id, e.leaderEpoch, e.brokerEpoch = int32(d.number(31)), int32(d.number(31)), d.number(63)
 		}
 		if e.kind == kindOpenCompared {
-			e.last = fingerprint{d.number(33), d.number(33)}
+			e.sample = fingerprint{d.number(33), d.number(33)}
 		}
-		d.failed = d.failed || e.kind < kindOpen || e.kind > kindDiffers
+		d.failed = d.failed || e.kind < kindOpen || e.kind > kindLacks
 		f.entries, f.payloadBytes = append(f.entries, e), f.payloadBytes+e.bytes
 	}
 	if d.failed || len(d.rest) > 0 || f.lane >= laneCount || f.payloadBytes > 1<<payloadBitsMax {

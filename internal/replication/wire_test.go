@@ -2,7 +2,10 @@ package replication
 
 import (
 	"bytes"
+	"encoding/hex"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -11,8 +14,13 @@ func sampleFrame() (*Frame, []byte) {
 	batch := plain("a", "1")
 	f := &Frame{lane: laneCatchUp, ticket: 9, grants: [laneCount]int64{1, 2, 3}, payload: [][]byte{batch}, entries: []entry{
 		{kind: kindOpen, cursor: 1, epoch: -1, identity: identity{partitionKey{[16]byte{1}, 2}, [16]byte{3}, 4, 5}},
-		{kind: kindOpenCompared, cursor: 3, last: fingerprint{1 << 32, 7}},
+		{kind: kindOpenCompared, cursor: 3, sample: fingerprint{1 << 32, 7}, positions: positions{start: 8, end: 300}, identity: identity{partitionKey{[16]byte{6}, 7}, [16]byte{8}, 9, 10}},
 		{kind: kindDiffers, cursor: 3},
+		{kind: kindLacks, cursor: 3, positions: positions{start: 200}},
+		{kind: kindProgress, cursor: 4, positions: positions{start: 1, end: 3, cleaned: 2}},
+		{kind: kindUnwritable, cursor: 4, positions: positions{end: 3}},
+		{kind: kindClose, cursor: 4},
+		{kind: kindDiverged, cursor: 5, epoch: 6, positions: positions{end: 7}},
 		{kind: kindUpdate, cursor: 2, bytes: int64(len(batch)), age: time.Hour, positions: positions{1, 4, 3, 2}},
 	}}
 	var encoded bytes.Buffer
@@ -26,6 +34,14 @@ func TestFrameRoundTrip(t *testing.T) {
 	if err != nil || got.lane != want.lane || got.ticket != want.ticket || got.grants != want.grants ||
 		!slices.Equal(got.entries, want.entries) || !bytes.Equal(got.received, want.payload[0]) {
 		t.Fatalf("decoded %+v, %v", got, err)
+	}
+}
+
+// The fixture has every kind of entry. Brokers of different releases exchange them.
+func TestWireFormatIsUnchanged(t *testing.T) {
+	_, encoded := sampleFrame()
+	if want, err := os.ReadFile("testdata/frame-1.hex"); err != nil || hex.EncodeToString(encoded) != strings.TrimSpace(string(want)) {
+		t.Errorf("the wire format changed (%v):\n%x", err, encoded)
 	}
 }
 
