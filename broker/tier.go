@@ -62,8 +62,10 @@ func (b *Broker) openTier(image *meta.Image) error {
 		return replica.New(replica.Options{ExpirationMillis: b.ProducerExpirationMillis})
 	}
 	place, mount := fsinfo.Place(b.options.LogDir)
+	hostName, machine := fsinfo.Host()
 	b.tier = tier.New(b.closing, tier.Options{
 		Store: store, ClusterID: image.ClusterID, NodeID: b.options.NodeID, CacheBytes: cacheBytes, Place: place, Mount: mount,
+		HostName: hostName, Machine: machine,
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, ExpiryTime: b.ExpiryTime, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   newReplica,

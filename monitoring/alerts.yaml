@@ -298,6 +298,15 @@ groups:
           why: "The broker uploads nothing and keeps its local segments, so disks fill. Remote records may be unreadable."
           action: "`ringlog tier status` gives the cause. Check the mount and ringlog.remote.url; after a restore, see `ringlog tier take --help`."
 
+      - alert: RinglogTierRecordsUnreadable
+        expr: ringlog_problems{kind="tier-records-unreadable"} > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read records from tiered storage"
+          why: "Consumers that reach them stop."
+          action: "`ringlog cluster status` names the partitions, the offsets and the remedy."
+
       - alert: RinglogTierRecordsSetAside
         expr: ringlog_problems{kind="tier-records-set-aside"} > 0
         for: 5m

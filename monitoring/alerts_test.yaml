@@ -128,6 +128,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="metadata-backlog"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="partitions-below-factor"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="partitions-below-factor"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="tier-records-unreadable"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="tier-records-unreadable"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-records-set-aside"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="tier-records-set-aside"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-objects-held"}', values: '1x600'}
@@ -182,6 +184,7 @@ tests:
           - {labels: '{alertname="RinglogTierFailing", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierStoreMismatch", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogPartitionsBelowFactor", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogTierRecordsUnreadable", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierRecordsSetAside", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierObjectsHeld", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogTierStoreUnclaimed", instance="sick"}', value: 1}

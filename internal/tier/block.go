@@ -78,9 +78,9 @@ func (t *Tier) allocate(ctx context.Context, bytes int) (*buffer.Buffer, error) 
 	return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, ctx.Err())
 }
 
-func (t *Tier) downloadBlock(ctx context.Context, read *blockRead, b block, dst []byte) error {
-	err := t.downloads.wait(ctx, len(dst))
-	if err == nil {
+func (t *Tier) downloadBlock(ctx context.Context, read *blockRead, b block, dst []byte) (err error) {
+	defer func() { t.suspect(ctx, read.at.object, b.Base, err) }()
+	if err = t.downloads.wait(ctx, len(dst)); err == nil {
 		err = read.fill(ctx, dst)
 	}
 	if err != nil {

@@ -103,6 +103,12 @@ func hashAddresses(image *meta.Image) uint64 {
 	return hash.Sum64()
 }
 
+// changedAddresses reports whether the brokers or their addresses have changed since the claim was confirmed.
+func changedAddresses(image *meta.Image) bool {
+	s := image.RemoteStore()
+	return s.Claimed() && s.Addresses != hashAddresses(image)
+}
+
 // renewalDue reports whether a broker should write a new claim. It has found the store to match for the duration
 // matching, and the record has not changed for the duration unchanged.
 func renewalDue(image *meta.Image, node int32, period, matching, unchanged time.Duration) bool {
@@ -116,7 +122,7 @@ func renewalDue(image *meta.Image, node int32, period, matching, unchanged time.
 		return false
 	case holdsClaim(image, node):
 		return unchanged >= period
-	case s.Claimed() && s.Addresses != hashAddresses(image):
+	case changedAddresses(image):
 		return matching >= movedStartPeriods*ownersPeriod
 	case hasUsedStore(image):
 		return matching >= startPeriods*ownersPeriod

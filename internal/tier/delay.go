@@ -2,25 +2,31 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"ringlog/internal/tier/objstore"
+	"ringlog/meta"
 )
 
 // Nothing tells a block-level clone of a stopped cluster from the cluster itself after a reboot, or a copy from an
 // original whose release leaves no markers. So after such a start, the segments in use are kept for a while even if
 // retention or a user deletes their records. An original that returns in that time reports a mismatch, and its
-// takeover sets aside the segments that it can no longer serve.
+// takeover sets aside the segments that it can no longer serve. It also stores a delay without an end, so that the
+// clone's deletions wait for the operator.
 //
 // Catalogues are not kept: outdated metadata is recognized by the absence of the catalogue that it names.
 
 const (
 	delayName     = "delay-%020d-%016x-%d"
 	deletionDelay = 7 * 24 * time.Hour
+	// endless is the end of a delay that only a release removes.
+	endless = math.MaxInt64
 )
 
 // delay is a hold that ends by itself, and covers only segments.
@@ -41,15 +47,19 @@ func (h *holds) delayed(id objectID) bool {
 
 func (h *holds) delayedUntilMillis() (last int64) {
 	for _, d := range h.delays {
-		last = max(last, d.untilMillis)
+		if d.untilMillis != endless {
+			last = max(last, d.untilMillis)
+		}
 	}
 	return last
 }
 
+func (d delay) isEndless() bool { return d.untilMillis == endless }
+
 // delayDeletions stores a delay, unless this directory is known to be the one that last used the store. It leaves out
 // what only an earlier delay keeps, so frequent restarts keep nothing for ever.
 func (o *owner) delayDeletions(ctx context.Context) error {
-	if o.place.settled || o.options.Mount == 0 || o.place.mount.marked {
+	if o.place.settled || o.options.Mount == 0 || o.place.stayed() {
 		o.place.settled = true
 		return nil
 	}
@@ -57,11 +67,84 @@ func (o *owner) delayDeletions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := o.addDelay(ctx, slices.Collect(maps.Keys(served))); err != nil {
+	nonces := noncesOf(slices.Collect(maps.Keys(served)))
+	if s := o.options.Image().RemoteStore(); s.Claimed() && len(nonces) > 0 {
+		nonces = append(nonces, s.Claim.Nonce) // see mayBeOriginal
+	}
+	if o.place.elsewhere { // at level 1, where a hold of catalogues would hide that the original is outdated
+		err = o.addEndlessDelay(ctx, nonces)
+	} else {
+		err = o.addDelay(ctx, nonces)
+	}
+	o.place.settled = err == nil
+	return err
+}
+
+// mayBeOriginal reports whether the store's other owner may be a clone of this cluster that has placed no lasting hold.
+func (o *owner) mayBeOriginal(image *meta.Image) bool {
+	p, s := &o.place, image.RemoteStore()
+	if p.mount.replaced() && !p.moved() && !p.elsewhere {
+		return true
+	}
+	// If this cluster had left no markers, those in the store prove nothing. But a delay names the claim that it followed.
+	return p.mount.replaced() && slices.ContainsFunc(o.holds.Load().delays, func(d delay) bool {
+		return !s.Claimed() || slices.Contains(d.nonces, s.Claim.Nonce)
+	})
+}
+
+// defendSegments keeps another owner of the store from deleting the segments that this cluster may use.
+func (o *owner) defendSegments(ctx context.Context, image *meta.Image) error {
+	mismatch := o.Mismatch()
+	taken := errors.Is(mismatch, errOtherOwner) || errors.Is(mismatch, errNoCatalogue) && !image.RemoteStore().Claimed()
+	if o.place.defended = o.place.defended && taken; o.place.defended || !taken || !o.mayBeOriginal(image) {
+		return nil
+	}
+	objects, err := o.options.Store.List(ctx, o.options.ClusterID+"/")
+	if err != nil {
 		return err
 	}
-	o.place.settled = true
-	return nil
+	var segments []objectID
+	for _, object := range objects {
+		if id, ok := parseObject(object); ok && id.Base >= 0 && id.Version <= image.RemoteLog(id.Topic, id.Partition).Version && !discarded(image, id) {
+			segments = append(segments, id)
+		}
+	}
+	err = o.addEndlessDelay(ctx, noncesOf(segments))
+	o.place.defended = err == nil
+	return err
+}
+
+// addEndlessDelay leaves out what is held for good already.
+func (t *Tier) addEndlessDelay(ctx context.Context, nonces []uint64) error {
+	h, err := t.loadHolds(ctx)
+	if err != nil {
+		return err
+	}
+	nonces = slices.DeleteFunc(nonces, func(nonce uint64) bool {
+		id := objectID{Nonce: nonce}
+		return h.covers(id) || slices.ContainsFunc(h.delays, func(d delay) bool { return d.isEndless() && d.covers(id) })
+	})
+	if len(nonces) == 0 {
+		return nil
+	}
+	if err := t.putDelay(ctx, endless, heldForCopy, nonces); err != nil {
+		return err
+	}
+	t.logHold(heldForCopy, len(h.segments))
+	_, err = t.loadHolds(ctx)
+	return err
+}
+
+func (t *Tier) putDelay(ctx context.Context, untilMillis int64, reason holdReason, nonces []uint64) error {
+	name := func(bytes int) string { return fmt.Sprintf(delayName, untilMillis, rand.Uint64(), bytes) }
+	return t.putHold(ctx, name, hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)})
+}
+
+func noncesOf(segments []objectID) (nonces []uint64) {
+	for _, id := range segments {
+		nonces = append(nonces, id.Nonce)
+	}
+	return sortedSet(nonces, nil)
 }
 
 // delayUnknownCommits takes objects of a store without a claim. A catalogue among them that the metadata does not name
@@ -84,23 +167,18 @@ func (t *Tier) delayUnknownCommits(ctx context.Context, objects []objstore.Objec
 			unknown[partitionKey{id.Topic, id.Partition}] = true
 		}
 	}
-	return t.addDelay(ctx, slices.DeleteFunc(segments, func(id objectID) bool { return !unknown[partitionKey{id.Topic, id.Partition}] }))
+	return t.addDelay(ctx, noncesOf(slices.DeleteFunc(segments, func(id objectID) bool { return !unknown[partitionKey{id.Topic, id.Partition}] })))
 }
 
-func (t *Tier) addDelay(ctx context.Context, segments []objectID) error {
-	if len(segments) == 0 {
+func (t *Tier) addDelay(ctx context.Context, nonces []uint64) error {
+	if len(nonces) == 0 {
 		return nil
 	}
-	var nonces []uint64
-	for _, id := range segments {
-		nonces = append(nonces, id.Nonce)
-	}
 	until := time.UnixMilli(t.options.NowMillis()).Add(deletionDelay)
-	name := func(bytes int) string { return fmt.Sprintf(delayName, until.UnixMilli(), rand.Uint64(), bytes) }
-	if err := t.putHold(ctx, name, hold{reasons: []holdReason{heldForRestart}, nonces: sortedSet(nonces, nil)}); err != nil {
+	if err := t.putDelay(ctx, until.UnixMilli(), heldForRestart, nonces); err != nil {
 		return err
 	}
-	t.options.Logger.Info("delaying the deletion of segments in tiered storage, in case this cluster is a copy; see ringlog tier held", "segments", len(segments), "until", until.UTC())
+	t.options.Logger.Info("delaying the deletion of segments in tiered storage, in case this cluster is a copy; see ringlog tier held", "until", until.UTC())
 	return nil
 }
 

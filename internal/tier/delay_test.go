@@ -22,7 +22,7 @@ func (r *rig) mountedAt(mount uint64, now time.Duration) *rig {
 func (r *rig) cloneAt(mount uint64, now time.Duration) *rig {
 	c := r.backUp()
 	if !c.image.Clustered() {
-		c.register(int32(mount))
+		c.register(1)
 	}
 	return c.mountedAt(mount, now)
 }
@@ -179,7 +179,7 @@ func TestInterruptedUploadOfAMovedBrokerIsNotSetAside(t *testing.T) {
 
 func TestDelayNameIsStable(t *testing.T) {
 	r := newRig(t).withRemoteSegment().cloneAt(2, 0)
-	for _, pattern := range []string{"delay-00000000000604801000-????????????????-33", "mount-1-0000000000000002", "place-1-0000000000000001"} {
+	for _, pattern := range []string{"delay-00000000000604801000-????????????????-41", "mount-1-0000000000000002", "place-1-0000000000000001"} {
 		if len(must(filepath.Glob(filepath.Join(r.store.dir, r.claimPrefix(), pattern)))) != 1 {
 			t.Errorf("no %s in %v", pattern, r.objects())
 		}

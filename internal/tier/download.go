@@ -7,6 +7,7 @@ import (
 
 	"ringlog/engine"
 	local "ringlog/engine/segment"
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -24,9 +25,34 @@ func (t *Tier) downloadCatalogue(ctx context.Context, log meta.RemoteLog) (catal
 	return segments, r.err
 }
 
+// loadCatalogue is downloadCatalogue for readers. If a later state of the cluster has replaced the catalogue, as restored
+// metadata finds, it takes the same entries from the newer one.
+func (t *Tier) loadCatalogue(ctx context.Context, log meta.RemoteLog) (catalogue, error) {
+	segments, err := t.downloadCatalogue(ctx, log)
+	if err == nil || t.outdated(log) {
+		return segments, err
+	}
+	t.suspect(ctx, t.catalogueKey(log), 0, err)
+	if !errors.Is(err, objstore.ErrMissing) {
+		return nil, err
+	}
+	t.missing.CompareAndSwap(nil, &log)
+	whole := log
+	whole.Start = 0 // the totals include the segments below Start
+	found, salvageErr := t.salvageLog(ctx, whole)
+	if c := found.segments; int64(len(c)) == log.Segments && c.bytes() == log.Bytes && c[len(c)-1].Next == log.End {
+		return c, nil
+	}
+	if salvageErr != nil {
+		return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, salvageErr)
+	}
+	return nil, err
+}
+
 func (t *Tier) downloadIndex(ctx context.Context, key string, s segment) (index, error) {
 	r := t.downloadFrame(ctx, key, s.Bytes, int64(s.IndexBytes))
 	x := index{readList[block](r), readList[engine.AbortedTxn](r)}
+	t.suspect(ctx, key, s.Base, r.err)
 	return x, r.err
 }
 
@@ -45,7 +71,7 @@ func (t *Tier) catalogue(log meta.RemoteLog) (catalogue, error) {
 		return nil, nil
 	}
 	return t.catalogues.get(cacheKey{object: t.catalogueKey(log)}, log.Segments*segmentBytes,
-		func(ctx context.Context) (catalogue, error) { return t.downloadCatalogue(ctx, log) })
+		func(ctx context.Context) (catalogue, error) { return t.loadCatalogue(ctx, log) })
 }
 
 func (t *Tier) awaitCatalogue(ctx context.Context, log meta.RemoteLog) (catalogue, error) {

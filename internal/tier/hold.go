@@ -232,12 +232,16 @@ func (t *Tier) addHold(ctx context.Context, more hold) error {
 	if err := t.putHold(ctx, func(bytes int) string { return fmt.Sprintf(holdName, old.sequence+1, rand.Uint64(), bytes) }, h); err != nil {
 		return err
 	}
-	t.options.Logger.Warn("objects in tiered storage are exempt from deletion; see ringlog tier held", "reason", more.reasons[0], "segments_set_aside", len(h.segments))
+	t.logHold(more.reasons[0], len(h.segments))
 	if old.damage == nil {
 		err = t.deleteAll(ctx, old.lasting)
 	}
 	_, reloadErr := t.loadHolds(ctx)
 	return cmp.Or(err, reloadErr)
+}
+
+func (t *Tier) logHold(reason holdReason, setAside int) {
+	t.options.Logger.Warn("objects in tiered storage are exempt from deletion; see ringlog tier held", "reason", reason, "segments_set_aside", setAside)
 }
 
 // holdStore sets aside the segments that the metadata does not account for. With all, it also holds every other object
@@ -399,7 +403,10 @@ func (t *Tier) Held(ctx context.Context) (Held, error) {
 	for _, reason := range h.reasons {
 		held.Reasons = append(held.Reasons, reason.String())
 	}
-	if len(h.delays) > 0 {
+	if slices.ContainsFunc(h.delays, delay.isEndless) && !slices.Contains(h.reasons, heldForCopy) {
+		held.Reasons = append(held.Reasons, heldForCopy.String())
+	}
+	if h.delayedUntilMillis() > 0 {
 		held.Reasons, held.DelayedUntil = append(held.Reasons, heldForRestart.String()), time.UnixMilli(h.delayedUntilMillis()).UTC()
 	}
 	if h.damage != nil {
@@ -429,5 +436,5 @@ func (t *Tier) Holding() (held bool, unaccepted int) {
 		unaccepted = max(unaccepted, 1)
 	}
 	byWrongClock := h.delayedUntilMillis() > t.options.NowMillis()+2*deletionDelay.Milliseconds()
-	return len(h.lasting) > 0 || h.corrupt || byWrongClock, unaccepted
+	return len(h.lasting) > 0 || h.corrupt || byWrongClock || slices.ContainsFunc(h.delays, delay.isEndless), unaccepted
 }

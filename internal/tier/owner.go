@@ -34,8 +34,13 @@ type owner struct {
 	place         place
 }
 
+// periodOf returns the time between two renewals of the claim.
+func periodOf(interval time.Duration) time.Duration {
+	return min(max(2*interval, time.Second), 10*time.Second)
+}
+
 func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
-	o := owner{Tier: t, period: min(max(2*interval, time.Second), 10*time.Second)}
+	o := owner{Tier: t, period: periodOf(interval)}
 	every(ctx, min(max(interval, 100*time.Millisecond), o.period/2), func() { o.step(ctx, time.Now()) })
 }
 
@@ -83,6 +88,10 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 	if ctx.Err() == nil {
 		o.report(cmp.Or(err, o.renewErr))
 		o.recheckMissing(ctx)
+		if err := o.defendSegments(ctx, o.options.Image()); err != nil && ctx.Err() == nil {
+			o.failures.Add(1)
+			o.log.Error("cannot hold this cluster's segments in a store that another copy has taken", "error", err)
+		}
 	}
 	if o.writable() == nil {
 		if err := o.markPlace(ctx); err != nil && ctx.Err() == nil {

@@ -12,7 +12,8 @@ import (
 )
 
 // A copy of a stopped cluster has the original's claim. What it lacks is the original's directory, so each broker leaves
-// two markers in the store. Another place proves that the directory was copied, and the same mount proves that it was not.
+// markers in the store. Another place proves that the directory was copied, and the same mount proves that it was not.
+// Between the two, the site (site.go) says whether a block-level clone is probable.
 
 var errMoved = fmt.Errorf("%w: this broker's data directory was copied or replaced since it used the store; if the original is gone for good, run ringlog cluster upgrade finalize", ErrMismatch)
 
@@ -26,19 +27,25 @@ type marker struct {
 
 // place is a broker's knowledge of its markers.
 type place struct {
-	directory, mount marker
+	directory, mount, site marker
+	// elsewhere says that the directory was last used at a site that suggests a clone.
+	elsewhere bool
+	// unmarked says that the store has no place of any broker, as after a release without markers.
+	unmarked bool
+	// defended says that this process has held its segments against the store's other owner.
+	defended bool
 	// settled says that this process needs no further delay.
 	settled bool
 	// logs are the remote logs when the process first found other markers.
 	logs []*meta.RemoteLog
 }
 
-func (t *Tier) findMarker(listing []objstore.Object, kind string, hash uint64) (m marker) {
-	if hash == 0 {
+func (t *Tier) findMarker(listing []objstore.Object, kind, name string) (m marker) {
+	if name == "" {
 		return m
 	}
 	prefix := fmt.Sprintf("%s%s-%d-", t.claimPrefix(), kind, t.options.NodeID)
-	m.key = fmt.Sprintf("%s%016x", prefix, hash)
+	m.key = prefix + name
 	for _, object := range listing {
 		switch {
 		case object.Upload != "" || !strings.HasPrefix(object.Key, prefix):
@@ -51,18 +58,40 @@ func (t *Tier) findMarker(listing []objstore.Object, kind string, hash uint64) (
 	return m
 }
 
+func hashName(hash uint64) string {
+	if hash == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%016x", hash)
+}
+
+// replaced reports whether the store has only other markers.
+func (m *marker) replaced() bool { return len(m.others) > 0 && !m.marked }
+
 func (m *marker) current() bool { return m.key == "" || m.marked && len(m.others) == 0 }
 
 // notePlaces takes a listing of claimPrefix.
 func (o *owner) notePlaces(image *meta.Image, listing []objstore.Object) {
 	p := &o.place
-	p.directory, p.mount = o.findMarker(listing, "place", o.options.Place), o.findMarker(listing, "mount", o.options.Mount)
+	p.directory, p.mount = o.findMarker(listing, "place", hashName(o.options.Place)), o.findMarker(listing, "mount", hashName(o.options.Mount))
+	p.unmarked = p.directory.key != "" && !slices.ContainsFunc(listing, func(object objstore.Object) bool { return strings.HasPrefix(object.Key, o.claimPrefix()+"place-") })
+	if self, registered := image.Broker(o.options.NodeID); registered && o.options.HostName != "" {
+		here := siteOf(o.options.HostName, o.options.Machine, self)
+		p.site = o.findMarker(listing, "site", here.String())
+		p.elsewhere = p.site.replaced() && !p.mount.marked && slices.ContainsFunc(p.site.others, func(object objstore.Object) bool {
+			before, ok := parseSite(object.Key)
+			return ok && here.suggestsClone(before)
+		})
+	}
 	if p.moved() && p.logs == nil {
 		p.logs = append([]*meta.RemoteLog{}, image.RemoteLogs()...)
 	}
 }
 
-func (p *place) moved() bool { return len(p.directory.others) > 0 && !p.directory.marked }
+func (p *place) moved() bool { return p.directory.replaced() }
+
+// stayed reports whether the directory is known to be the one that last used the store.
+func (p *place) stayed() bool { return p.mount.marked && !p.site.replaced() }
 
 // vouchedFor reports whether the cluster has committed an upload or deletion since this broker found that it has moved.
 // Another broker must have made it, which has not moved, so only this one was restored or replaced.
@@ -81,7 +110,7 @@ func (o *owner) checkPlace(ctx context.Context, image *meta.Image) error {
 		return nil
 	case o.place.moved() && !o.place.vouchedFor(image):
 		return errMoved
-	case !o.place.settled && !o.place.mount.marked:
+	case !o.place.settled && !o.place.stayed():
 		if err := o.checkWitnesses(ctx, image); err != nil { // the delay must go to the right store
 			return err
 		}
@@ -94,7 +123,7 @@ func (o *owner) protectOriginal(ctx context.Context, image *meta.Image) error {
 	switch {
 	case holdsClaim(image, o.options.NodeID):
 		return nil
-	case o.place.moved():
+	case o.place.moved() || o.place.elsewhere || o.place.unmarked && changedAddresses(image):
 		return o.holdStore(ctx, heldForCopy, true, false)
 	case !image.RemoteStore().Claimed() && hasUsedStore(image):
 		objects, err := o.options.Store.List(ctx, o.options.ClusterID+"/")
@@ -111,7 +140,7 @@ func (o *owner) protectOriginal(ctx context.Context, image *meta.Image) error {
 // markPlace replaces this broker's markers, once it is known to use the right store. REQUIRES: writable returns nil.
 func (o *owner) markPlace(ctx context.Context) error {
 	p := &o.place
-	if p.directory.current() && p.mount.current() {
+	if p.directory.current() && p.mount.current() && p.site.current() {
 		return nil
 	}
 	if image := o.options.Image(); !image.RemoteStore().Claimed() {
@@ -123,7 +152,7 @@ func (o *owner) markPlace(ctx context.Context) error {
 	} else if err := o.checkClaim(ctx); err != nil {
 		return err
 	}
-	for _, m := range []marker{p.directory, p.mount} {
+	for _, m := range []marker{p.directory, p.mount, p.site} {
 		if m.key != "" && !m.marked {
 			if err := o.options.Store.Put(ctx, m.key, bytes.NewReader(sealFrame(m.key, newFrame()))); err != nil {
 				return err
@@ -131,5 +160,5 @@ func (o *owner) markPlace(ctx context.Context) error {
 		}
 	}
 	p.logs = nil
-	return o.deleteAll(ctx, slices.Concat(p.directory.others, p.mount.others))
+	return o.deleteAll(ctx, slices.Concat(p.directory.others, p.mount.others, p.site.others))
 }

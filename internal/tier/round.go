@@ -183,6 +183,9 @@ func (r *round) rewind(ctx context.Context) error {
 // copy uploads and commits the next sealed segments.
 func (r *round) copy(ctx context.Context) error {
 	sealed, _ := localOnly(&r.status, r.remote)
+	if len(sealed) == 0 {
+		sealed = afterGap(&r.status, r.remote)
+	}
 	if len(sealed) == 0 || r.Config.Tier.CopyDisabled {
 		return nil
 	}
@@ -209,6 +212,18 @@ func (r *round) copy(ctx context.Context) error {
 	segments := slices.Concat(r.segments, sealed[:count])
 	next.Start, next.EndEpoch, r.more = max(next.Start, r.firstHeld(segments)), state.Epochs.Last(), r.more || count < len(sealed)
 	return r.commit(ctx, meta.RemoteCommit, next, segments)
+}
+
+// afterGap returns the first local records if the remote log ends before them, as after a restore of the metadata.
+// Consumers get past a gap only once a remote segment follows it, so these do not wait for their segment to be sealed.
+func afterGap(status *engine.LogStatus, remote meta.RemoteLog) catalogue {
+	at := status.Frontiers
+	for _, s := range status.Segments {
+		if next := min(s.NextOffset, at.Stable); !remote.Empty() && remote.End < at.Start && next > at.Start {
+			return catalogue{{Base: at.Start, Next: next, CreatedMillis: s.CreatedMillis, AppendedMillis: s.AppendedMillis}}
+		}
+	}
+	return nil
 }
 
 // firstHeld returns the first offset in either tier. Only retention may raise Start above it, because replicas delete

@@ -48,6 +48,10 @@ func (t *Tier) Run(ctx context.Context, interval time.Duration, led func() []Par
 	defer workers.Wait()
 	workers.Go(func() { t.watchStore(ctx, interval) })
 	workers.Go(func() {
+		a := auditor{Tier: t, period: periodOf(interval)}
+		every(ctx, a.period/2, func() { a.step(ctx, time.Now()) })
+	})
+	workers.Go(func() {
 		if !t.options.Image().UsesRemoteStore() { // otherwise watchStore checks it, without writing to a wrong one
 			if err := t.Probe(ctx); err != nil && ctx.Err() == nil {
 				t.log.Error("tiered storage is unavailable", "error", err)

@@ -25,6 +25,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/internal/base/features"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
@@ -44,6 +45,8 @@ type Options struct {
 	CacheBytes int64
 	// Place and Mount are what fsinfo.Place returns for the broker's directory.
 	Place, Mount uint64
+	// HostName and Machine are what fsinfo.Host returns.
+	HostName, Machine string
 	// Image returns the current metadata.
 	Image func() *meta.Image
 	// Commit returns when Image includes the change.
@@ -88,14 +91,17 @@ type Tier struct {
 	mu            sync.Mutex // guards the rest
 	tasks         map[taskKey]*task
 	confirmations map[partitionKey]*confirmation
-	storeErr      error // of the last comparison of claims
-	missingErr    error // of the last check of missing
+	suspects      map[objectID]int64     // where reads have failed
+	unreadable    []features.RemoteFault // immutable
+	storeErr      error                  // of the last comparison of claims
+	missingErr    error                  // of the last check of missing
 }
 
 // New returns a Tier whose downloads end with ctx.
 func New(ctx context.Context, o Options) *Tier {
 	t := &Tier{options: o, log: ratelog.New(o.Logger, ratelog.Interval), closing: ctx, tasks: map[taskKey]*task{}, storeErr: ErrWaiting}
 	t.confirming, t.confirmations = make(chan struct{}, roundsParallel), map[partitionKey]*confirmation{}
+	t.suspects = map[objectID]int64{}
 	t.holds.Store(new(holds))
 	t.uploads.rate, t.downloads.rate = o.UploadRate, o.DownloadRate
 	t.catalogues.init(ctx, catalogueCacheBytes, t.loadEnded)

@@ -58,6 +58,8 @@ type Broker struct {
 	Salvage            features.SalvageCounts `json:"salvage,omitzero"`
 	Settings           map[string]string      `json:"settings,omitempty"` // only for those who may describe them
 
+	TierUnreadable []features.RemoteFault `json:"tier_unreadable,omitempty"`
+
 	Expiry *features.Expiry `json:"expiry,omitempty"`
 
 	// UnlistedLogs are in no metadata for an unknown reason, and LeftOverLogs for a known one.

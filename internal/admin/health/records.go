@@ -17,7 +17,12 @@ type finding struct{ predicate, remedy string }
 
 // HideTopics replaces the names of the topics that are not visible by a placeholder. It leaves copies of b unchanged.
 func (b *Broker) HideTopics(visible func(topic string) bool) {
-	b.Damage = slices.Clone(b.Damage)
+	b.Damage, b.TierUnreadable = slices.Clone(b.Damage), slices.Clone(b.TierUnreadable)
+	for i := range b.TierUnreadable {
+		if f := &b.TierUnreadable[i]; !visible(f.Topic) {
+			f.Topic = "TOPIC"
+		}
+	}
 	for i := range b.Damage {
 		if d := &b.Damage[i]; !visible(d.Topic) {
 			d.Topic = "TOPIC"

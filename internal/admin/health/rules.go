@@ -41,6 +41,7 @@ var Rules = []Rule{
 		remedy: "Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there."},
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, findings: withheldLogs},
 	{Kind: "records-unreadable", Severity: Critical, Unhealthy: true, findings: unreadableRecords},
+	remoteUnreadable,
 	{Kind: "logs-failed", Severity: Critical, Unhealthy: true,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.FailedLogs > withheldCount(b) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)

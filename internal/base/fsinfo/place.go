@@ -23,7 +23,7 @@ func Place(directory string) (place, mount uint64) {
 	hash := fnv.New64a()
 	fmt.Fprintln(hash, id.inode, id.bornNanos)
 	place = hash.Sum64()
-	fmt.Fprintln(hash, id.device, boot)
+	fmt.Fprintln(hash, id.device, boot, attachment(directory, id.device))
 	return place, hash.Sum64()
 }
 

@@ -10,6 +10,8 @@ func identify(path string) (fileID, error) {
 	return fileID{uint64(s.Dev), s.Ino, s.Btim.Nano()}, err
 }
 
+func attachment(string, uint64) string { return "" }
+
 func bootID() (string, error) {
 	id, err := unix.SysctlRaw("kern.boottime")
 	return string(id), err

@@ -1,0 +1,273 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/engine"
+	"ringlog/internal/base/features"
+	"ringlog/internal/tier/objstore"
+	"ringlog/meta"
+)
+
+// A leader checks that a partition's remote records can be read: when it starts to lead, every auditPause, and every
+// period while something fails. That needs no claim. Any broker also follows up the reads that failed on it.
+
+const (
+	auditPause = time.Hour
+	// A fault is reported once it has lasted for this many periods. One that may end by itself gets longer.
+	damagePeriods, outagePeriods = 3, 12
+	// suspectsMax bounds the failed reads that are followed up, and faultsMax the faults that are reported.
+	suspectsMax, faultsMax = 1024, 20
+)
+
+// suspect notes a read that failed at an offset of a segment, or in a catalogue.
+func (t *Tier) suspect(ctx context.Context, key string, offset int64, err error) {
+	id, ok := parseObject(objstore.Object{Key: key})
+	if err == nil || !ok || ctx.Err() != nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, known := t.suspects[id]; !known && len(t.suspects) < suspectsMax {
+		t.suspects[id] = offset
+	}
+}
+
+func (t *Tier) clearSuspect(id objectID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.suspects, id)
+}
+
+// audit is what is known of one partition.
+type audit struct {
+	at    time.Time
+	fault *features.RemoteFault
+	since time.Time // of the first in a series of faults
+}
+
+func (a *audit) note(fault *features.RemoteFault, now time.Time) {
+	if a.fault == nil {
+		a.since = now
+	}
+	a.at, a.fault = now, fault
+}
+
+func (a *audit) lasting(period time.Duration) bool {
+	if a.fault != nil && a.fault.Cause == features.RemoteUnavailable {
+		return a.at.Sub(a.since) >= outagePeriods*period
+	}
+	return a.fault != nil && a.at.Sub(a.since) >= damagePeriods*period
+}
+
+// auditTarget is a partition to check. log is nil unless this broker leads it.
+type auditTarget struct {
+	log      Log
+	failing  bool
+	suspects map[objectID]int64
+}
+
+func (t *Tier) auditTargets() map[partitionKey]auditTarget {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	targets := map[partitionKey]auditTarget{}
+	for key, task := range t.tasks {
+		err := cmp.Or(t.storeErr, task.err)
+		targets[partitionKey{key.topic, key.partition}] = auditTarget{log: task.partition.Log, failing: err != nil && !errors.Is(err, ErrWaiting)}
+	}
+	for id, offset := range t.suspects {
+		key := partitionKey{id.Topic, id.Partition}
+		target := targets[key]
+		if target.suspects == nil {
+			target.suspects = map[objectID]int64{}
+		}
+		target.suspects[id], target.failing = offset, true
+		targets[key] = target
+	}
+	return targets
+}
+
+// auditor finds the unreadable records. One goroutine uses it.
+type auditor struct {
+	*Tier
+	period time.Duration
+	audits map[partitionKey]*audit
+}
+
+func (a *auditor) step(ctx context.Context, now time.Time) {
+	var group errgroup.Group
+	group.SetLimit(roundsParallel)
+	var outage atomic.Pointer[error] // spares each further partition a timeout
+	audits := map[partitionKey]*audit{}
+	for key, target := range a.auditTargets() {
+		state := cmp.Or(a.audits[key], new(audit))
+		audits[key] = state
+		if age := now.Sub(state.at); age >= auditPause || age >= a.period && (target.failing || state.fault != nil) {
+			group.Go(func() error {
+				if fault, ok := a.auditPartition(ctx, key, target, &outage); ok {
+					state.note(fault, now)
+				}
+				return nil
+			})
+		}
+	}
+	_ = group.Wait() // no function fails
+	var faults []features.RemoteFault
+	for _, state := range audits {
+		if state.lasting(a.period) {
+			faults = append(faults, *state.fault)
+		}
+	}
+	slices.SortFunc(faults, func(a, b features.RemoteFault) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.audits, a.unreadable = audits, faults[:min(len(faults), faultsMax)]
+}
+
+// Unreadable returns the first few partitions whose remote records have stayed unreadable. It does not block.
+func (t *Tier) Unreadable() []features.RemoteFault {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.unreadable
+}
+
+// auditPartition returns nil if all is readable. ok is false if the partition changed during the check.
+func (t *Tier) auditPartition(ctx context.Context, key partitionKey, target auditTarget, outage *atomic.Pointer[error]) (fault *features.RemoteFault, ok bool) {
+	localStart := int64(math.MaxInt64)
+	if target.log != nil { // before the image, which then covers all that was deleted locally
+		status, err := target.log.Status(ctx)
+		if err != nil {
+			return nil, false
+		}
+		localStart = status.Frontiers.Start
+	}
+	image := t.options.Image()
+	log := image.RemoteLog(key.topic, key.partition)
+	topic, exists := image.TopicByID(key.topic)
+	unused := !exists || !topic.Tiered() || localStart <= log.Start
+	if unused || log.Empty() {
+		for id := range target.suspects {
+			t.clearSuspect(id)
+		}
+	}
+	if unused {
+		return nil, true
+	}
+	var err error
+	if known := outage.Load(); known != nil {
+		err = *known
+	} else if fault, err = t.findFault(ctx, log, localStart, target); err != nil && t.writable() != nil {
+		outage.Store(&err)
+	}
+	if err != nil && target.log != nil && !log.Empty() {
+		fault = &features.RemoteFault{From: log.Start, To: min(log.End, localStart), Cause: features.RemoteUnavailable, Detail: err.Error()}
+	}
+	if fault != nil {
+		fault.Topic, fault.Partition, fault.From = topic.Name, key.partition, max(fault.From, log.Start)
+	}
+	return fault, ctx.Err() == nil && !t.outdated(log)
+}
+
+// findFault checks the offsets below localStart, bypassing the caches. Its error is that of a failed request.
+func (t *Tier) findFault(ctx context.Context, log meta.RemoteLog, localStart int64, target auditTarget) (*features.RemoteFault, error) {
+	mismatch := t.Mismatch() != nil
+	if log.Empty() && !mismatch {
+		return nil, nil
+	}
+	objects, err := t.options.Store.List(ctx, t.prefix(log))
+	if err != nil {
+		return nil, err
+	}
+	stored, later := map[objectID]bool{}, false
+	for _, object := range objects {
+		if id, ok := parseObject(object); ok {
+			stored[id], later = true, later || id.Version > log.Version && id.Base >= log.Start && id.Base < localStart
+		}
+	}
+	var segments catalogue
+	if !log.Empty() {
+		segments, err = t.loadCatalogue(ctx, log)
+	}
+	served := map[objectID]bool{}
+	for _, s := range segments.from(log.Start) {
+		served[segmentID(log, s)] = true
+	}
+	if err != nil && !isDamage(err) {
+		return nil, err
+	}
+	for id := range target.suspects {
+		if !served[id] {
+			t.clearSuspect(id)
+		}
+	}
+	if err != nil && target.log == nil {
+		return nil, nil
+	} else if err != nil {
+		return t.catalogueFault(ctx, log, localStart, err)
+	}
+	for _, s := range segments.from(log.Start) {
+		id, key := segmentID(log, s), t.segmentKey(log, s)
+		fault := &features.RemoteFault{From: s.Base, To: s.Next, Cause: features.RemoteMissing, Detail: key}
+		offset, suspected := target.suspects[id]
+		if !stored[id] && s.Base < localStart && (target.log != nil || suspected) {
+			return fault, nil
+		}
+		if suspected {
+			if err := t.recheck(ctx, key, s, max(offset, log.Start)); isDamage(err) && stored[id] {
+				fault.Cause = features.RemoteCorrupt
+				return fault, nil
+			} else if err != nil && !isDamage(err) {
+				return nil, err
+			}
+			t.clearSuspect(id)
+		}
+	}
+	gap := &features.RemoteFault{From: max(log.Start, log.End), To: localStart, Cause: features.RemoteGap}
+	switch {
+	case target.log == nil || gap.From >= gap.To || log.Empty() && !later:
+		return nil, nil
+	case mismatch:
+		gap.Cause = features.RemoteOutdated
+	}
+	return gap, nil
+}
+
+// catalogueFault tells by what a takeover would find whether it needs to accept loss.
+func (t *Tier) catalogueFault(ctx context.Context, log meta.RemoteLog, localStart int64, cause error) (*features.RemoteFault, error) {
+	found, err := t.salvageLog(ctx, log)
+	if err != nil {
+		return nil, err
+	}
+	fault := &features.RemoteFault{From: log.Start, To: min(log.End, localStart), Cause: features.RemoteMissing, Detail: t.catalogueKey(log)}
+	if found.complete {
+		fault.Cause = features.RemoteOutdated
+	} else if errors.Is(cause, engine.ErrCorrupt) {
+		fault.Cause = features.RemoteCorrupt
+	}
+	return fault, nil
+}
+
+// recheck downloads a segment's index and the block at offset.
+func (t *Tier) recheck(ctx context.Context, key string, s segment, offset int64) error {
+	x, err := t.downloadIndex(ctx, key, s)
+	blocks := x.from(offset)
+	if err != nil || len(blocks) == 0 {
+		return err
+	}
+	own := streams{next: map[cacheKey]chan io.ReadCloser{}}
+	read := own.enqueue(t.options.Store, key, blocks[0], 0)
+	read.awaitTurn()
+	defer read.finish()
+	return t.downloadBlock(ctx, read, blocks[0], make([]byte, blocks[0].Bytes))
+}
