@@ -139,6 +139,22 @@ func (l *ledger) destroyed(before, after marks) {
 	l.loseOutcomes(func(e entry) bool { return len(l.damaged) >= min(e.replicas, 3) }) // markers have no marks
 }
 
+// compactedBefore takes the copies on all brokers before and after a fault that hit them all. It excuses the tombstones
+// that compaction had removed together with the older records of their key, which a restore brings back.
+func (l *ledger) compactedBefore(before, after marks) {
+	l.excuse(func(m mark, e entry) bool {
+		if !e.deletes || e.offset < 0 || after[m] {
+			return false
+		}
+		for older, o := range l.entries[:m+1] {
+			if before[mark(older)] && o.partition == e.partition && o.key == e.key {
+				return false
+			}
+		}
+		return true
+	})
+}
+
 // stated excuses offsets from first to last. Commits have no known offsets, so a loss in their topic excuses all.
 func (l *ledger) stated(p partition, first, last int64) {
 	l.loseOutcomes(func(e entry) bool { return e.partition == p || p == transactionLog })

@@ -114,8 +114,20 @@ func TestOracle(t *testing.T) {
 		"tombstone unseen":  {fine, func(s *scene) { s.keyed(0, false); s.send(entry{partition: orders, key: "key", deletes: true}) }},
 		"expired, restored": {fine, func(s *scene) { s.write(0, true); s.loneClock = true; s.destroyed(nil, nil); s.loneClock = false }},
 		"key revived":       {lost, func(s *scene) { s.serve(s.keyed(0, false)); s.keyed(1, true) }},
-		"last commit":       {fine, func(s *scene) { s.commitOffset(); s.end.state["group1"] = s.commitOffset() }},
-		"older commit":      {lost, func(s *scene) { s.end.state["group1"] = s.commitOffset(); s.commitOffset() }},
+		"tombstone compacted, then restored": {fine, func(s *scene) {
+			value := s.keyed(0, false)
+			s.keyed(1, true)
+			s.compactedBefore(nil, marks{value: true})
+			s.serve(value)
+		}},
+		"tombstone removed before its value": {lost, func(s *scene) {
+			value := s.keyed(0, false)
+			s.keyed(1, true)
+			s.compactedBefore(marks{value: true}, marks{value: true})
+			s.serve(value)
+		}},
+		"last commit":  {fine, func(s *scene) { s.commitOffset(); s.end.state["group1"] = s.commitOffset() }},
+		"older commit": {lost, func(s *scene) { s.end.state["group1"] = s.commitOffset(); s.commitOffset() }},
 
 		"salvaged after one fault": {lost, func(s *scene) { s.entries[s.write(0, true)].salvaged, s.faulty[1] = true, true }},
 		"salvaged after two faults": {fine, func(s *scene) {

@@ -19,7 +19,11 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 		r.ledger.faulty[n.ID], r.ledger.damaged[n.ID] = true, true
 		err = errors.Join(err, fault(n))
 	}
-	r.ledger.destroyed(before, r.copies(r.members()))
+	after := r.copies(r.members())
+	r.ledger.destroyed(before, after)
+	if !slices.ContainsFunc(r.members(), func(n *node) bool { return !slices.Contains(nodes, n) && len(glob(n.dir, "*", "logs")) > 0 }) {
+		r.ledger.compactedBefore(before, after)
+	}
 	return err
 }
 
