@@ -91,6 +91,17 @@ func TestProbableCloneHoldsForGood(t *testing.T) {
 	atEachLevel(t, func(r *rig) { r.settledAt(home).startAt(2, elsewhere).expectAfterTheDelay(true) })
 }
 
+func TestOriginalTakesItsStoreBackFromAProbableCloneWithoutLoss(t *testing.T) {
+	r := newRig(t).withRemoteSegment().settledAt(home)
+	c := r.startAt(2, elsewhere)
+	destructive["delete"](c)
+	c.upkeep()
+	if r = r.startAt(1, home); r.take(meta.TakeoverIfComplete) != "" {
+		t.Fatalf("%+v", r.image.RemoteStore())
+	}
+	r.expect(0, 4)
+}
+
 func TestRescheduledBrokerFreesSpace(t *testing.T) {
 	atEachLevel(t, func(r *rig) {
 		r.settledAt(home).startAt(2, whereabouts{"kafka-0", "m2", "10.0.0.2", 9092}).expectAfterTheDelay(false)

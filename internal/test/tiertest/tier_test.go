@@ -170,6 +170,10 @@ func TestCorruptObjectIsReportedAndNotServed(t *testing.T) {
 	s.contains(output, segments[0].Key+": checksum mismatch")
 	s.contains(output, segments[1].Key+": object is missing")
 	s.expectAll(250, kgo.ConsumeResetOffset(kgo.NewOffset().At(250)))
+	s.awaitProblem(segments[0].Key + " is corrupt")
+	check(t, s.store.Delete(s.ctx, segments[0]))
+	check(t, s.take("--accept-loss"))
+	s.awaitProblem("is healthy")
 }
 
 const firstPart = "partNumber=1&"
