@@ -36,6 +36,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{FailedLogs: 2, Withheld: []Withheld{{Path: "/a", Logs: 2}}}), "logs-withheld: broker 2 keeps 2 log(s) on /a offline, because they may be outdated copies"},
 		{broker(Broker{Damage: []features.Damage{{Topic: "t", To: 9, State: features.DamageLost}, {State: features.DamageRepaired}}}),
 			"records-unreadable: broker 2 cannot read offsets 0 to 9 of t-0"},
+		{broker(Broker{TierUnreadable: []features.RemoteFault{{Topic: "t", To: 9}}}), "tier-records-unreadable: broker 2 cannot read offsets 0 to 8 of t-0 from tiered storage"},
 		{broker(Broker{CorruptRanges: 1}), "corrupt-records: broker 2 has 1 corrupt range(s)"},
 		{broker(Broker{TransactionSeconds: 901}), "transaction-stuck: broker 2 has a transaction that has blocked read-committed consumers for 901 s"},
 		{Facts{FailingMirrors: map[string]string{"east": "denied"}}, "mirror-failing: mirror east is not copying: denied"},
