@@ -21,7 +21,9 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 	}
 	after := r.copies(r.members())
 	r.ledger.destroyed(before, after)
-	if !slices.ContainsFunc(r.members(), func(n *node) bool { return !slices.Contains(nodes, n) && len(glob(n.dir, "*", "logs", "*", manifestFile)) > 0 }) {
+	if !slices.ContainsFunc(r.members(), func(n *node) bool {
+		return !slices.Contains(nodes, n) && len(glob(n.dir, "*", "logs", "*", manifestFile)) > 0
+	}) {
 		r.ledger.compactedBefore(before, after)
 	}
 	return err
