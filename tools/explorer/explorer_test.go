@@ -56,3 +56,38 @@ func TestCopiesOnRealDisks(t *testing.T) {
 		t.Errorf("without the excuses: %v", findings)
 	}
 }
+
+// ledgerOf runs a plan that must have no findings.
+func ledgerOf(t *testing.T, plan Plan) *ledger {
+	r := &run{ctx: t.Context(), plan: plan, binaries: Binaries{Current: ringlogtest.Binary(t)}, dir: filepath.Join(ringlogtest.KeptOnFailure(t), "history"),
+		ledger: newLedger(), unread: map[partition]int64{}}
+	if err := r.execute(); err != nil || len(r.findings) > 0 {
+		t.Fatal(err, r.findings)
+	}
+	return r.ledger
+}
+
+// A history without findings proves nothing if its clients did no work.
+func TestQueueAndMirrorDoTheirWork(t *testing.T) {
+	t.Parallel()
+	l := ledgerOf(t, Plan{Deployment: Deployment{Brokers: 1, Disks: 1, Shards: 1},
+		Topics: []Topic{{Name: "topic1", Partitions: 1, Factor: 1}, {Name: "topic2", Partitions: 1, Factor: 1, Mirrored: true}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: WriteSource, Topic: "topic2"}, {Action: Mirror, Topic: "topic2"},
+			{Action: Write, What: aborted}, {Action: Write, What: transaction}, {Action: TakeJobs, Pick: 1}}})
+	for m, e := range l.entries {
+		if e.topic == "topic1" && e.committed != e.accepted || e.atSource && l.promoted("topic2") && !e.acknowledged {
+			t.Errorf("entry %d: %+v", m, e)
+		}
+	}
+}
+
+// The remedy that a node names for its corrupt metadata must keep the logs that only it has.
+func TestCorruptMetadataCostsNoLog(t *testing.T) {
+	t.Parallel()
+	two := []int32{2}
+	l := ledgerOf(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 1}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: two}, {Action: Flip, What: metadataFile, Nodes: two}}})
+	if i := slices.IndexFunc(l.entries, func(e entry) bool { return e.topic == "topic1" && e.excused }); i >= 0 {
+		t.Errorf("the operator destroyed %+v", l.entries[i])
+	}
+}

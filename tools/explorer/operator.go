@@ -60,7 +60,7 @@ func (o *operator) revive(n *node) bool {
 	case o.may(2, "start node %d again", n.ID):
 	case strings.Contains(words, "discard.last.copies") && o.may(1, "let node %d discard its last copies", n.ID):
 		n.settings = []string{"ringlog.discard.last.copies=true"}
-	case strings.Contains(words, "--join") && o.may(1, "make node %d join", n.ID):
+	case strings.Contains(words, "--join") && o.plan.Deployment.clustered() && o.may(1, "make node %d join", n.ID):
 		o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
 	case strings.Contains(words, "no disk is online") && o.may(1, "replace the disks of node %d", n.ID):
 		o.replaceEmptyDisks(n)
