@@ -22,6 +22,8 @@ const (
 	roundPause = 200 * time.Millisecond
 	// remedyRounds without a change pass before the operator acts, and stuckRounds before giving up.
 	remedyRounds, stuckRounds = 12, 30
+	// After idleRounds without a change, one launch of the CLI stands for that many rounds.
+	idleRounds = 3
 	// A finding must repeat in this many rounds. A defect may be a failover, so it gets more.
 	lossRounds, defectRounds = 6, 30
 	checkTimeout             = 10 * time.Second
@@ -70,6 +72,8 @@ func (r *run) conclude() error {
 		case unchanged >= stuckRounds:
 			r.giveUp(s)
 			return nil
+		case unchanged >= idleRounds:
+			repeated, unchanged, pause = 0, unchanged+idleRounds-1, idleRounds*pause
 		default:
 			repeated = 0
 		}
