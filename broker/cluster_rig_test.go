@@ -43,6 +43,7 @@ type clusterRig struct {
 type rigNode struct {
 	*broker.Broker
 	rig          *clusterRig
+	store        *engine.Engine
 	updates      chan func()
 	leaseLost    atomic.Bool
 	expiryPaused atomic.Bool
@@ -128,9 +129,16 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 	maps.Copy(configs, extra)
 	defaults, err := meta.NewDefaults(configs)
 	c.check(err)
-	store, n := simulatedEngine(c.T), &rigNode{rig: c, updates: make(chan func(), 1000)}
+	store := simulatedEngine(c.T)
+	c.Cleanup(func() { c.check(store.Close(context.Background())) })
+	c.startOn(id, store, defaults, nil)
+}
+
+// startOn starts a broker. forked, if set, is the metadata of another history that it finds on its disk.
+func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defaults, forked *meta.Image) {
+	n := &rigNode{rig: c, store: store, updates: make(chan func(), 1000)}
 	n.Broker = broker.New(broker.Options{
-		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1,
+		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1, StoredMetadata: forked,
 		Clock: func() (int64, bool) { return time.Now().UnixMilli(), !n.expiryPaused.Load() },
 		NewReplica: func(label string) engine.Replica {
 			if opening := c.opening.Load(); opening != nil {
@@ -138,7 +146,7 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 			}
 			return replica.New(replica.Options{})
 		},
-		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Forked: forked != nil, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
 	c.check(n.Start(c.Context(), c.image))
 	c.nodes[id] = n
@@ -157,7 +165,6 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 	c.Cleanup(func() {
 		following.Wait()
 		n.Close()
-		c.check(store.Close(context.Background()))
 	})
 }
 

@@ -35,7 +35,10 @@ func (s *salvager) init(b *Broker) {
 		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: b.ExpiryTime, Logger: b.log,
 		Limits: func() salvage.Limits {
 			d := b.Defaults()
-			return salvage.Limits{Bytes: configInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: configInteger(d, "ringlog.salvage.retention.ms")}
+			return salvage.Limits{
+				Bytes: configInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: configInteger(d, "ringlog.salvage.retention.ms"),
+				KeepPresumed: !b.Image().Finalized(meta.FeatureSalvage),
+			}
 		},
 	})
 	if store, isEngine := b.engine.(*engine.Engine); isEngine {

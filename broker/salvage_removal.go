@@ -120,6 +120,9 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 			continue
 		}
 		suspects[i] = &suspect{log: t.LogID, topic: topic, partition: p, origin: origin, moves: moves}
+		if b.doubts(t.LogID) {
+			suspects[i].origin.Since = replication.FirstRepeatableEpoch
+		}
 		if item := (replication.SurveyItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch}); p.Leader != meta.NoLeader {
 			asked[item], items, leaders = append(asked[item], suspects[i]), append(items, item), append(leaders, p.Leader)
 		}
@@ -136,6 +139,14 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 		}
 	}
 	return suspects
+}
+
+// doubts reports whether a log may be from another history, so that equal epochs do not show that the leader has its records.
+func (b *Broker) doubts(log meta.LogID) (doubted bool) {
+	if service := b.replication.Load(); service == nil || !service.Do(func(n *replication.Node) { doubted = n.Doubts(log) }) {
+		return b.options.Cluster.Forked
+	}
+	return doubted
 }
 
 // clear returns nil once the log may be removed. A failure is reported as held, unless the disk is offline or the

@@ -78,6 +78,27 @@ func TestRemovedReplicaDropsAnUncommittedTail(t *testing.T) {
 	}
 }
 
+func TestEqualEpochsDoNotReleaseARemovedLogOfAnotherHistory(t *testing.T) {
+	for held, forked := range []bool{false, true} {
+		withCluster(t, func(c *clusterRig) {
+			c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+			c.elect("orders", 3)
+			c.check(c.nodes[3].send(plainRecord()).result())
+			old := c.nodes[1]
+			var stored *meta.Image
+			if settle(); forked {
+				stored = old.Image()
+			}
+			old.metadata.shut()
+			old.Close()
+			c.fence(1)
+			c.reassignOrders(3, 2)
+			c.startOn(1, old.store, old.Defaults(), stored)
+			c.expectHeld(held, held)
+		})
+	}
+}
+
 func TestInSyncReplicaIsKeptUntilItsLeaderResponds(t *testing.T) {
 	withCluster(t, func(c *clusterRig) {
 		c.commit(meta.RaiseLevel{Level: meta.LevelMax})

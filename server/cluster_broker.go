@@ -16,9 +16,10 @@ func (s *Server) withCluster(options broker.Options) broker.Options {
 	if s.cluster != nil {
 		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
 		options.ReplicationFactorDerived = s.config.Broker["default.replication.factor"] == ""
+		forked := s.forked || s.rejoining && s.stored != nil && s.controller.Image().LacksChangesOf(s.stored)
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
-			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid,
+			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, Forked: forked,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},

@@ -116,9 +116,9 @@ func newSalvageList(app *application) *cobra.Command {
 		Short:   "Show the records that are set aside",
 		Long: `Show the salvage entries of the given topics, or of all that you may describe.
 An entry is unresolved (cluster status fails), accepted (an operator gave it up,
-or it was never committed), replayed, unconfirmed (replayed by a user who may not
-drop it), or evicted (its records are gone). Several followers can hold copies of
-the same records.`,
+or it is presumed uncommitted), replayed, unconfirmed (replayed by a user who may
+not drop it), or evicted (its records are gone). Several followers can hold copies
+of the same records.`,
 		Example: "  ringlog salvage list\n  ringlog salvage list orders --json",
 	}
 	app.runsOnSalvage(command, &salvageSelection{optional: true}, func(_ context.Context, _ *kgo.Client, l salvageadmin.Listing) error {

@@ -19,7 +19,7 @@ type Request struct {
 	From      int64
 	Reason    Reason
 	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted,
-	// unless they are all that a Final log has.
+	// unless they are all that a Final log has, or only presumed uncommitted.
 	Accepted bool
 	// Final says that the whole log is deleted next, so that the entry can share its files and needs no room.
 	Final bool
@@ -57,8 +57,8 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 		return summarize(ctx, w)
 	})
 	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
-	whole := request.Final && from == source.start && request.Reason != ReasonUncommitted
-	if request.Accepted && !whole && errors.Is(err, ErrNoRoom) {
+	whole := request.Final && from == source.start
+	if request.Accepted && !whole && request.Reason != ReasonUncommitted && errors.Is(err, ErrNoRoom) {
 		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
 			h.Cause = CauseSize
 		}

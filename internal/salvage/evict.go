@@ -88,16 +88,16 @@ func (s *Store) evictBySize() {
 func (s *Store) Expire() {
 	s.evictBySize()
 	now, agreed := s.options.AgreedTime()
-	ageMax, evictions := s.options.Limits().AgeMillis, 0
+	limits, evictions := s.options.Limits(), 0
 	for _, h := range slices.Backward(s.list()) {
 		if h.evicted() {
 			evictions++
 		}
-		old := agreed && h.AgedFrom != 0 && now-h.AgedFrom > ageMax
+		old := agreed && h.AgedFrom != 0 && now-h.AgedFrom > limits.AgeMillis
 		switch {
 		case h.evicted() && (evictions > entriesMax || old && !h.unresolved() && now-h.AgedFrom > evictionMillisMin):
 			s.logFailure(s.Drop(h.ID))
-		case old && !h.evicted():
+		case old && !h.evicted() && !(limits.KeepPresumed && h.Reason == ReasonUncommitted):
 			s.logFailure(s.evict(h.ID, CauseAge))
 		case agreed && h.AgedFrom == 0:
 			s.logFailure(s.change(h.ID, func(h *header) error {

@@ -27,13 +27,13 @@ type Reason string
 
 // The reasons of an Entry.
 const (
-	ReasonDivergence      Reason = "divergence"       // a follower truncated records that its leader lacks
-	ReasonUncleanElection Reason = "unclean-election" // the same, after an unclean election
-	ReasonRefill          Reason = "refill"           // the log that replaced a failed one lacks them
-	ReasonUncommitted     Reason = "uncommitted"      // the same, but they were never committed; always Accepted
-	ReasonRemovedReplica  Reason = "removed-replica"  // the replica was reassigned while it was out of sync
-	ReasonTornTail        Reason = "torn-tail"        // recovery found them after an incomplete batch; always Accepted
-	ReasonUnknown         Reason = "unknown"          // the entry's header was corrupt
+	ReasonDivergence      Reason = "divergence"           // a follower truncated records that its leader lacks
+	ReasonUncleanElection Reason = "unclean-election"     // the same, after an unclean election
+	ReasonRefill          Reason = "refill"               // the log that replaced a failed one lacks them
+	ReasonUncommitted     Reason = "presumed-uncommitted" // the other replicas suggest that they were never committed; always Accepted
+	ReasonRemovedReplica  Reason = "removed-replica"      // the replica was reassigned while it was out of sync
+	ReasonTornTail        Reason = "torn-tail"            // recovery found them after an incomplete batch; always Accepted
+	ReasonUnknown         Reason = "unknown"              // the entry's header was corrupt
 )
 
 // Cause says why an entry was evicted. The values are stored.

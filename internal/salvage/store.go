@@ -31,7 +31,11 @@ type Disk struct {
 }
 
 // Limits bound the salvage of one broker.
-type Limits struct{ Bytes, AgeMillis int64 }
+type Limits struct {
+	Bytes, AgeMillis int64
+	// KeepPresumed exempts the entries with ReasonUncommitted from AgeMillis.
+	KeepPresumed bool
+}
 
 // Options configures a Store. All fields are required, and no function may block.
 type Options struct {

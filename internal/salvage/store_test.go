@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -38,7 +39,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{T: t, disks: []Disk{{Directory: t.TempDir()}, {Directory: t.TempDir()}}, limits: Limits{1 << 30, 7 * day}, agreed: day, now: day}
+	r := &rig{T: t, disks: []Disk{{Directory: t.TempDir()}, {Directory: t.TempDir()}}, limits: Limits{Bytes: 1 << 30, AgeMillis: 7 * day}, agreed: day, now: day}
 	r.restart()
 	return r
 }
@@ -133,7 +134,7 @@ func (l *testLog) source() *Source {
 }
 
 func (l *testLog) try(request Request) (string, error) {
-	request.Topic, request.TopicID, request.Log, request.Reason = "orders", meta.TopicID{l.id[0]}, l.id, ReasonDivergence
+	request.Topic, request.TopicID, request.Log, request.Reason = "orders", meta.TopicID{l.id[0]}, l.id, cmp.Or(request.Reason, ReasonDivergence)
 	return l.Add(l.Context(), 0, request, l.source())
 }
 
@@ -387,8 +388,10 @@ func TestNoRoomFailsUnlessAccepted(t *testing.T) {
 		r := newRig(t)
 		l := r.newLog(1, "11 11")
 		restrict(r)
-		if _, err := l.try(Request{}); !errors.Is(err, ErrNoRoom) || r.names(0) != nil {
-			t.Fatalf("%s: %v, left %v", cause, err, r.names(0))
+		for _, request := range []Request{{}, {Accepted: true, Reason: ReasonUncommitted}} {
+			if _, err := l.try(request); !errors.Is(err, ErrNoRoom) || r.names(0) != nil {
+				t.Fatalf("%s, %+v: %v, left %v", cause, request, err, r.names(0))
+			}
 		}
 		for range 2 {
 			_, err := l.try(Request{Accepted: true})
@@ -466,6 +469,19 @@ func TestOnlyTheAgreedTimeAgesEntries(t *testing.T) {
 		r.Expire()
 		r.equal(fmt.Sprint("on day ", step.agreed/day), r.state(), step.want)
 	}
+}
+
+func TestPresumedUncommittedRecordsDoNotAgeBeforeTheFinalization(t *testing.T) {
+	r := newRig(t)
+	_, err := r.newLog(1, "11").try(Request{Accepted: true, Reason: ReasonUncommitted})
+	r.check(err)
+	r.newLog(2, "11").add(0)
+	r.agreed, r.limits.KeepPresumed = r.agreed+8*day, true
+	r.Expire()
+	r.equal("before", r.state(), "1 2:age")
+	r.limits.KeepPresumed = false
+	r.Expire()
+	r.equal("entries afterwards", len(r.Report().Entries), 0)
 }
 
 func TestEvictionSparesAndReportsWhatNobodyGaveUp(t *testing.T) {

@@ -208,7 +208,7 @@ func (r *Replay) warnAbout(e Entry, v *survey, to *target) {
 			r.Warn(warning)
 		}
 	}
-	warn(v.accepted, fmt.Sprintf("the selection includes records of topic %s whose loss was accepted: see ringlog salvage list, and choose entries with --id", e.Topic))
+	warn(v.accepted, fmt.Sprintf("the selection includes records of topic %s that are presumed uncommitted or whose loss was accepted: see ringlog salvage list, and choose entries with --id", e.Topic))
 	warn(to.Compacted, fmt.Sprintf("topic %s is compacted: replayed records and tombstones overwrite newer values of their keys", to.Topic))
 	warn(to.AppendTime, fmt.Sprintf("topic %s has message.timestamp.type=LogAppendTime: replayed records get new timestamps", to.Topic))
 	warn(!to.AppendTime && to.RecordAgeMaxMillis > 0 && v.oldestMillis < time.Now().UnixMilli()-to.RecordAgeMaxMillis,

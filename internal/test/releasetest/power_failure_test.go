@@ -54,7 +54,9 @@ func TestLateReplicaAfterAPowerFailureNeedsNoOperator(t *testing.T) {
 			must(t, late.Start(t.Context()))
 			must(t, cluster.AwaitInSync(t.Context()))
 			if o.awaitOutput("cluster status", true, "healthy"); !slices.Contains(binaries, old) {
-				o.awaitOutput("salvage list", true, "uncommitted")
+				o.awaitOutput("salvage list", true, "presumed-uncommitted")
+			} else if binaries[2] == current {
+				o.awaitOutput("cluster status --json", true, "salvage-accepted")
 			}
 			if got := strings.Fields(o.client("", "consume orders --until end")); !slices.Equal(got, []string{"connected", "before", "after"}) {
 				t.Errorf("records %q", got)
