@@ -196,7 +196,7 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 		switch {
 		case !e.acknowledged || !e.committed && !e.handedOver || l.isExcused(m, end) || l.inEffect(m, end):
 		case e.salvaged && !l.mustBeServed(m):
-		case !e.salvaged && end.stored[m] && (!end.healthy || end.hidden[e.partition]):
+		case end.stored[m] && (end.hidden[e.partition] || !e.salvaged && !end.healthy):
 		case e.partition == metadataLog:
 			class := Lost
 			if grantsAccess(e.key) == e.deletes && !strings.HasPrefix(e.key, "topic") {

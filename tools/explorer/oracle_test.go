@@ -149,6 +149,14 @@ func TestOracle(t *testing.T) {
 		"unreadable while status succeeds": {[]Class{FalseHealth}, func(s *scene) {
 			s.end.stored[s.write(0, true)], s.end.hidden[orders], s.end.defects = true, true, []string{"unreadable"}
 		}},
+		"in a reported remote object of an offline partition": {fine, func(s *scene) {
+			m := s.write(0, true)
+			s.entries[m].salvaged, s.end.stored[m], s.end.hidden[orders], s.end.healthy = true, true, true, false
+		}},
+		"salvaged after one fault while status fails": {lost, func(s *scene) {
+			m := s.write(0, true)
+			s.entries[m].salvaged, s.end.stored[m], s.end.healthy = true, true, false
+		}},
 		"unreadable while status fails": {fine, func(s *scene) { s.end.healthy, s.end.defects = false, []string{"unreadable"} }},
 
 		"committed":                   {fine, func(s *scene) { s.inTransaction(true, true, 2) }},
