@@ -161,6 +161,9 @@ func (m *merging) takeStaged(j *job, shard int) error {
 			if e, data, whole := f.At(k); whole && m.mayExist(e.LogID) && !m.shard.faults.ignoreStaged {
 				g := m.of(e.LogID)
 				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
+				if !slices.Contains(m.boot.rings, shard) { // staging needs a journal, so a gap before the entry was in that
+					g.doubt = &segment.CorruptError{File: segment.JournalName(shard), Reason: "the file is missing, and the log lacks the batches before its staged ones"}
+				}
 			}
 		}
 	}

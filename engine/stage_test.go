@@ -266,6 +266,20 @@ func TestUnmergedBatchesOutliveAMissingSegment(t *testing.T) {
 	}
 }
 
+func TestStagedBatchesAfterARemovedJournalAreKept(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second) // the first batch is in the journal only
+	staged := r.produceWithHungDevice(d, 2)
+	killed := filepath.Join(t.TempDir(), "killed.zip")
+	saveDisk(t, d.Kill(1), killed)
+	after := loadDisk(t, killed, segment.JournalName(0))
+	r.startAfter(after)
+	spill, err := after.ReadFile(spillName(r.id))
+	if err != nil || len(staged) != 2 || !bytes.Contains(spill, staged[1][record.HeaderBytes:]) {
+		t.Errorf("the %d acknowledged batches are not kept: %v", len(staged), err)
+	}
+}
+
 // spillJournalEntries does what a trim does for a poisoned log.
 func (r *rig) spillJournalEntries() {
 	err := r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.journal.spill(j, l) })
