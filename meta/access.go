@@ -103,20 +103,24 @@ func (command AlterAccess) apply(c *change) (Result, error) {
 			return nil, err
 		}
 	}
-	removed := map[ACL]bool{}
-	for _, acl := range command.RemoveACLs {
-		removed[acl] = true
-	}
-	next.ACLs = upsert(next.ACLs, command.AddACLs, compareACLs, func(a ACL) bool { return removed[a] })
+	next.alterACLs(command)
 	next.Credentials = upsert(next.Credentials, command.Credentials, compareCredentials, func(c Credential) bool { return c.Iterations == 0 })
 	next.Quotas = upsert(next.Quotas, command.Quotas, compareQuotas, func(q Quota) bool { return q.Value == 0 })
 	if max(len(next.ACLs), len(next.Credentials), len(next.Quotas)) > accessEntriesMax {
 		return nil, fmt.Errorf("%w: more than %d ACLs, credentials or quotas", ErrInvalidRequest, accessEntriesMax)
 	}
 	next.DecoyKey = cmp.Or(next.DecoyKey, command.DecoyKey)
-	next.indexACLs()
 	c.next.access = &next
 	return Applied{Index: c.next.Index}, nil
+}
+
+func (a *Access) alterACLs(command AlterAccess) {
+	removed := map[ACL]bool{}
+	for _, acl := range command.RemoveACLs {
+		removed[acl] = true
+	}
+	a.ACLs = upsert(a.ACLs, command.AddACLs, compareACLs, func(acl ACL) bool { return removed[acl] })
+	a.indexACLs()
 }
 
 // upsert returns a sorted copy of list in which changes replace their equals.

@@ -143,8 +143,17 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} reports a node with metadata changes that the quorum lacks"
-          why: "That node serves nothing, and the quorum does not enforce its users, ACLs and settings."
+          why: "That node serves nothing, and the quorum lacks its users, ACLs and settings."
           action: "`ringlog cluster status` names the commands that keep the changes or give them up."
+
+      - alert: RinglogMetadataReplaced
+        expr: ringlog_problems{kind=~"metadata-replaced|metadata-changed"} > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} reports a node whose metadata was replaced by one of unknown age"
+          why: "If the quorum was restored, changes of users, ACLs or settings are lost."
+          action: "`ringlog cluster status` names the commands that list and acknowledge the differences."
 
       - alert: RinglogLogsUnlisted
         expr: ringlog_problems{kind=~"logs-unlisted|logs-left-over"} > 0

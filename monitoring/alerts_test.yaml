@@ -110,6 +110,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-conflict"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-conflict"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="metadata-replaced"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="metadata-replaced"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="logs-unlisted"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="logs-unlisted"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="records-salvaged"}', values: '1x600'}
@@ -195,6 +197,7 @@ tests:
           - {labels: '{alertname="RinglogPartitionsDisputed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerUnhealthy", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogLogsUnlisted", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogMetadataReplaced", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataConflict", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogRecordsSalvaged", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogSalvageHeld", instance="sick"}', value: 1}

@@ -85,6 +85,7 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 	if err != nil {
 		return nil, err
 	}
+	s.replacing = options.Replacing
 	c, err := newController(options, s)
 	if err != nil {
 		return nil, errors.Join(err, s.close())

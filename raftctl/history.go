@@ -8,7 +8,10 @@ import (
 	"os"
 	"path/filepath"
 
+	"go.etcd.io/bbolt"
+
 	"ringlog/internal/cluster/raftnode"
+	"ringlog/meta"
 )
 
 // ErrDiverged ends a Controller whose log has lost entries, or has committed others than the quorum. The node needs
@@ -56,6 +59,22 @@ func nextDiscardedPath(dir string) string {
 		path = fmt.Sprintf("%s.%d", DiscardedPath(dir), number)
 	}
 	return path
+}
+
+// announceSnapshot calls Options.Replacing. It takes the whole log, because its end may have been committed too.
+func (s *store) announceSnapshot(encoded []byte) error {
+	own := new(Survivor)
+	if err := s.view(func(tx *bbolt.Tx) error { return own.replay(s, tx, func() {}) }); err != nil || own.Committed.HasRevisions() {
+		return err
+	}
+	snapshot, err := meta.DecodeImage(encoded)
+	if err != nil {
+		return fmt.Errorf("snapshot from the leader: %w", err)
+	}
+	return s.replacing(own.Image, snapshot, func() (string, error) {
+		path := nextDiscardedPath(filepath.Dir(s.path))
+		return path, keepCopy(s.path, path)
+	})
 }
 
 // KeepCopy makes a durable copy of the closed store in dir.

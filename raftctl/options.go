@@ -39,6 +39,9 @@ type Options struct {
 	Join *Snapshot
 	// Replace makes Join replace an existing file, which is kept at DiscardedPath.
 	Replace bool
+	// Replacing, if set, is called before the leader's snapshot replaces a log that records no revisions, and so cannot show
+	// that the snapshot has its changes. keep makes a durable copy of the file and returns its path. An error ends the Controller.
+	Replacing func(own, snapshot *meta.Image, keep func() (string, error)) error
 	// DirectoryID, if set, must be the one that the cluster has for this node.
 	DirectoryID [16]byte
 	// Voters are the quorum that Create starts with, this broker among them; the default is

@@ -33,7 +33,7 @@ func ReadSurvivor(dir string, nodeID int32, clusterID string) (*Survivor, error)
 			return err
 		}
 		v.term = s.hard.GetTerm()
-		return v.replay(s, tx)
+		return v.replay(s, tx, func() {})
 	})
 	if err != nil {
 		return nil, err
@@ -41,7 +41,24 @@ func ReadSurvivor(dir string, nodeID int32, clusterID string) (*Survivor, error)
 	return v, nil
 }
 
-func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
+// LastShared returns the latest state of the stored log whose revisions quorum has, or nil if that was compacted or is unknown.
+func (v *Survivor) LastShared(quorum *meta.Image) (shared *meta.Image, err error) {
+	again, s := &Survivor{who: v.who}, &store{path: Path(v.dir)}
+	err = s.read(func(tx *bbolt.Tx) error {
+		if err := s.load(tx, v.who); err != nil {
+			return err
+		}
+		return again.replay(s, tx, func() {
+			if quorum.HasChangesOf(again.Image) {
+				shared = again.Image
+			}
+		})
+	})
+	return shared, err
+}
+
+// replay calls visit after the snapshot and after each entry.
+func (v *Survivor) replay(s *store, tx *bbolt.Tx, visit func()) error {
 	stored, err := get(tx.Bucket(bucketState), keySnapshot, decodeSnapshot)
 	if err != nil {
 		return s.corrupt(err.Error())
@@ -52,6 +69,7 @@ func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
 	}
 	v.SurvivorHistory, v.LastTerm = meta.NewSurvivorHistory(v.who.nodeID, image), stored.at.term
 	v.Committed = image
+	visit()
 	for index := stored.at.index + 1; index <= s.last; index++ {
 		key := entryKey(index)
 		entry, err := openEntry(key, tx.Bucket(bucketLog).Get(key))
@@ -67,6 +85,7 @@ func (v *Survivor) replay(s *store, tx *bbolt.Tx) error {
 		if index <= s.hard.GetCommit() {
 			v.Committed = v.Image
 		}
+		visit()
 	}
 	return nil
 }

@@ -102,6 +102,11 @@ func (s *store) Save(ready *raft.Ready) error {
 	if !received && len(ready.Entries) == 0 && !ready.MustSync {
 		return nil
 	}
+	if received && s.replacing != nil {
+		if err := s.announceSnapshot(ready.Snapshot.GetData()); err != nil {
+			return err
+		}
+	}
 	next := *s // the mirror of the file follows only when the file has changed
 	err := s.update(func(tx *bbolt.Tx) error {
 		if received {

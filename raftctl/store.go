@@ -13,6 +13,8 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"ringlog/meta"
 )
 
 // The store is one bbolt file:
@@ -78,6 +80,8 @@ type store struct {
 	// index need not be durable: it waits in hard for the next transaction.
 	hard        *raftpb.HardState
 	hardPending bool
+
+	replacing func(own, snapshot *meta.Image, keep func() (string, error)) error // Options.Replacing
 
 	// committed, if set, is called after each transaction: tests copy the file there.
 	committed func()

@@ -84,6 +84,10 @@ func (s *Server) listenPeers(ctx context.Context) error {
 			s.stored, s.storedCommitted = stored.Image, stored.Committed
 		}
 	}
+	conflicts, err := s.loadConflictReports()
+	if err != nil {
+		return err
+	}
 	listener, err := p.open(ctx, cmp.Or(s.stored, meta.NewImage()), c.nodeID)
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
@@ -98,7 +102,8 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
-		Stored:            s.stored,
+		Stored:    s.stored,
+		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports,
 		Role:              c.clusterRole(),
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),

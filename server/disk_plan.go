@@ -98,12 +98,12 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	}
 	switch {
 	case p.identity && !metadata:
-		return fmt.Errorf("%w: %s has a %s of its own; remove it from log.dirs, or empty it", ErrWrongNode, p.path, propertiesName)
+		return fmt.Errorf("%w: %s has a %s of its own, and may hold that node's records; remove it from log.dirs, or mount the right disk", ErrWrongNode, p.path, propertiesName)
 	case p.label == nil:
 		m.open[i] = true
 		return nil
 	case p.label.owner != m.owner.directoryID:
-		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x; remove it from log.dirs, or empty it",
+		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; remove it from log.dirs, or mount the right disk",
 			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner)
 	}
 	for _, other := range m.plan.disks[:i] {
@@ -144,7 +144,7 @@ func (m *diskMatch) expect(i int, r diskRecord) {
 	}
 }
 
-var errUnlisted = errors.New("it holds logs but is not in log.dirs: list it again, or unmount or empty it to give its logs up")
+var errUnlisted = errors.New("it holds logs but is not in log.dirs: list it again, or unmount it or move it aside to do without its logs")
 
 // unlisted handles a disk on record that is in no listed directory. p is what its last path holds.
 func (m *diskMatch) unlisted(r diskRecord, p probe) {

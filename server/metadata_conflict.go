@@ -39,6 +39,10 @@ type MetadataConflict struct {
 	Differences   []MetadataDifference `json:"differences"`
 	// Discarded says that the operator has given up the node's side.
 	Discarded bool `json:"discarded"`
+	// Copies is set if the node could not tell which side was newer, and has rejoined. It names the files in its directory
+	// that have its former metadata. Minor says that status only warns of that.
+	Copies []string `json:"copies,omitempty"`
+	Minor  bool     `json:"minor,omitempty"`
 }
 
 // stateOf returns MetadataConflict.State.
@@ -74,7 +78,7 @@ func findConflict(nodeID int32, stored *raftctl.Survivor, quorum *meta.Image, fo
 // standingConflict returns the conflict that an earlier run recorded for the same metadata, or nil. Raft may have no
 // evidence of it any more.
 func standingConflict(dir string, stored *meta.Image) *MetadataConflict {
-	c, err := readConflict(dir)
+	c, err := readConflict(dir, conflictName)
 	if err != nil || stored == nil || c.State != stateOf(stored) {
 		return nil
 	}
@@ -85,6 +89,9 @@ func (c *MetadataConflict) write(dir string) error {
 	text, err := json.Marshal(c)
 	if err != nil {
 		return err
+	}
+	if len(c.Copies) > 0 {
+		return replaceFile(dir, replacedName, string(text))
 	}
 	return replaceFile(dir, conflictName, string(text))
 }
@@ -103,30 +110,42 @@ func ReadMetadataConflict(dir string) (c MetadataConflict, err error) {
 	if dir, err = metadataDirOf(dir); err != nil {
 		return c, err
 	}
-	return readConflict(dir)
+	if c, err = readConflict(dir, conflictName); errors.Is(err, ErrNoConflict) {
+		if c, other := readConflict(dir, replacedName); !errors.Is(other, ErrNoConflict) {
+			return c, other
+		}
+	}
+	return c, err
 }
 
-func readConflict(dir string) (c MetadataConflict, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, conflictName))
+func readConflict(dir, name string) (c MetadataConflict, err error) {
+	text, err := os.ReadFile(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return c, fmt.Errorf("%w: %s has no %s", ErrNoConflict, dir, conflictName)
+		return c, fmt.Errorf("%w: %s has no %s", ErrNoConflict, dir, name)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("server: reading %s: %w", conflictName, err)
+		return c, fmt.Errorf("server: reading %s: %w", name, err)
 	}
 	c.Discarded = c.hasConsent(dir)
 	return c, nil
 }
 
 // Discard permits the running or stopped node in dir to replace its metadata by the quorum's. The permission applies
-// only while its metadata is the one that c describes.
+// only while its metadata is the one that c describes. For a node that has rejoined, it ends the report.
 func (c *MetadataConflict) Discard(dir string) error {
 	dir, err := metadataDirOf(dir)
 	if err != nil {
 		return err
+	}
+	if len(c.Copies) > 0 {
+		if now, err := readConflict(dir, replacedName); err == nil && now.State != c.State {
+			return errors.New("server: the node's metadata was replaced again; list the differences once more")
+		}
+		c.Discarded = true
+		return removeDurably(dir, replacedName)
 	}
 	if err := writeFile(c.consentPath(dir), ""); err != nil {
 		return fmt.Errorf("server: %w", err)
@@ -143,8 +162,8 @@ func clearRejoin(dir string) error {
 	}
 	for _, entry := range entries {
 		if name := entry.Name(); name == rejoinName || name == conflictName || strings.HasPrefix(name, consentPrefix) {
-			if err := errors.Join(os.Remove(filepath.Join(dir, name)), syncDirectory(dir)); err != nil {
-				return fmt.Errorf("server: %w", err)
+			if err := removeDurably(dir, name); err != nil {
+				return err
 			}
 		}
 	}

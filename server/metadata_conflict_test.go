@@ -2,6 +2,8 @@ package server
 
 import (
 	"errors"
+	"fmt"
+	"log/slog"
 	"testing"
 
 	"ringlog/meta"
@@ -103,5 +105,69 @@ func TestConsentCoversOneStateAndEndsWithARecovery(t *testing.T) {
 	mustSucceed(t, err)
 	if _, err := ReadMetadataConflict(dir); !errors.Is(err, ErrNoConflict) || shown.hasConsent(dir) || report.Conflict == nil {
 		t.Errorf("after a recovery: %v, report %+v", err, report.Conflict)
+	}
+}
+
+// levelTwo returns the metadata of three registered voters, and how to change it.
+func levelTwo(t *testing.T) (*meta.Image, func(*meta.Image, ...meta.Command) *meta.Image) {
+	apply := func(image *meta.Image, commands ...meta.Command) *meta.Image {
+		for _, command := range commands {
+			var err error
+			image, _, _, err = meta.Apply(image, image.Index+1, command)
+			mustSucceed(t, err)
+		}
+		return image
+	}
+	image := apply(meta.NewImage(), meta.FormatCluster{ClusterID: "c"})
+	for id := int32(1); id <= 3; id++ {
+		image = apply(image, meta.JoinCluster{ID: id, PeerAddress: "a", Voters: 3}, meta.ChangeMember{ID: id, Incarnation: uint32(id - 1), Op: meta.MemberPromote}, meta.StartBroker{ID: id})
+	}
+	return apply(image, meta.RaiseLevel{Level: 2}), apply
+}
+
+func createUser(name string) meta.Command {
+	return meta.AlterAccess{Credentials: []meta.Credential{{User: name, Mechanism: 1, Iterations: 1}}}
+}
+
+func TestReplacedAccessFailsStatusUnlessTheQuorumKeptRunning(t *testing.T) {
+	own, apply := levelTwo(t)
+	b, _ := own.Broker(2)
+	restarted := apply(own, meta.FenceBroker{ID: 2, Epoch: b.Epoch, Stopped: true}, meta.StartBroker{ID: 2, PreviousEpoch: b.Epoch})
+	if c := findReplaced(1, own, restarted); c != nil {
+		t.Errorf("after a restart alone: %+v", c)
+	}
+	quota := meta.AlterAccess{Quotas: []meta.Quota{{QuotaEntity: meta.QuotaEntity{User: "u"}, Key: "k", Value: 1}}}
+	for snapshot, minor := range map[*meta.Image]bool{apply(own, createUser("u")): true, apply(restarted, createUser("u")): false, apply(restarted, quota): true} {
+		if c := findReplaced(1, own, snapshot); c == nil || c.Minor != minor {
+			t.Errorf("want minor %t: %+v", minor, c)
+		}
+	}
+	for name, want := range map[string]bool{"retention.ms of topic a": true, "log.cleanup.policy of all brokers": true, "segment.ms of topic retention": false} {
+		if decidesAccessOrRetention(MetadataDifference{Kind: "setting", Name: name}) != want {
+			t.Errorf("%s: want %t", name, want)
+		}
+	}
+}
+
+func TestReplacementsAddUpUntilTheyAreAcknowledged(t *testing.T) {
+	dir := survivorDirectory(t)
+	start := func() *Server {
+		s := &Server{config: &resolved{Config: Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)}}}
+		mustSucceed(t, errors.Join(clearRejoin(dir), s.loadReplaced()))
+		return s
+	}
+	first, apply := levelTwo(t)
+	second, copies := apply(first, createUser("a")), 0
+	keep := func() (string, error) { copies++; return fmt.Sprint("copy", copies), nil }
+	mustSucceed(t, errors.Join(start().recordReplaced(first, second, keep), start().recordReplaced(first, second, keep)))
+	shown, err := ReadMetadataConflict(dir)
+	mustSucceed(t, errors.Join(err, start().recordReplaced(second, apply(second, createUser("b")), keep)))
+	s := start()
+	if shown.Discard(dir) == nil || s.replacedIsAcknowledged() || s.replaced.report.Load().Summary != "user: 2" {
+		t.Fatalf("report: %+v", s.replaced.report.Load())
+	}
+	shown, err = ReadMetadataConflict(dir)
+	if mustSucceed(t, errors.Join(err, shown.Discard(dir))); len(shown.Copies) != 2 || !s.replacedIsAcknowledged() || start().replaced.report.Load() != nil {
+		t.Errorf("after acknowledging %+v", shown)
 	}
 }

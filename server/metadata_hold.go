@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"ringlog/internal/cluster/metadiff"
 	"ringlog/meta"
 	"ringlog/net/stream"
+	"ringlog/raftctl"
 )
 
 const (
@@ -34,6 +36,7 @@ type hold struct {
 	current   atomic.Pointer[heldMetadata] // nil unless the node is held
 	written   *MetadataConflict
 	listeners listenerGroup
+	shared    *meta.Image // the last state that this node and the quorum had in common, if that is known
 }
 
 type heldMetadata struct {
@@ -71,8 +74,8 @@ func (h *hold) Collect(out chan<- prometheus.Metric) {
 
 // announceConflict makes a conflict known to the commands, the probes, clients and the quorum, which is nil if it has not
 // responded since startup.
-func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, c *MetadataConflict) error {
-	h := &s.hold
+func (s *Server) announceConflict(ctx context.Context, stored *raftctl.Survivor, quorum *meta.Image, c *MetadataConflict) error {
+	h, own := &s.hold, stored.Image
 	dir, err := filepath.Abs(s.config.DataDir)
 	if err == nil && !reflect.DeepEqual(c, h.written) {
 		err = c.write(dir)
@@ -89,9 +92,21 @@ func (s *Server) announceConflict(ctx context.Context, own, quorum *meta.Image, 
 	}
 	h.written = c
 	if quorum != nil {
-		s.cluster.ReportConflict(ctx, quorum, held.report)
+		s.cluster.ReportConflict(ctx, quorum, held.report, h.withdrawal(stored, quorum))
 	}
 	return err
+}
+
+// withdrawal returns this node's access changes. If it is unknown where the histories part, the quorum's own changes count
+// as undone by this node.
+func (h *hold) withdrawal(stored *raftctl.Survivor, quorum *meta.Image) meta.Withdrawal {
+	if h.shared == nil || !quorum.HasChangesOf(h.shared) {
+		shared, err := stored.LastShared(quorum)
+		if h.shared = shared; err != nil {
+			h.shared = nil
+		}
+	}
+	return meta.NewWithdrawal(cmp.Or(h.shared, quorum).Access(), stored.Image.Access())
 }
 
 // listenWhileHeld applies the connection limits of own, because a limit of 0 keeps an address out.

@@ -210,7 +210,7 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 		return nil, err
 	}
 	r.describe(options)
-	if conflict, err := ReadMetadataConflict(dir); err == nil {
+	if conflict, err := ReadMetadataConflict(dir); err == nil && len(conflict.Copies) == 0 {
 		r.report.Conflict = &conflict
 	}
 	for _, d := range layout.Disks {

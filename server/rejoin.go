@@ -71,13 +71,16 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
 		if free && !preview {
 			s.joined = snapshot
+			if conflict == nil && markedForRejoin(dir) && !stored.Committed.HasRevisions() { // nothing shows which side is newer
+				return s.recordReplaced(stored.Image, quorum, func() (string, error) { return keepState(dir, stateOf(stored.Image)) })
+			}
 			return s.keepDiscarded(conflict)
 		}
 		if preview = !free; free {
 			continue
 		}
 		if conflict != nil && ctx.Err() == nil {
-			if err := s.announceConflict(ctx, stored.Image, quorum, conflict); err != nil {
+			if err := s.announceConflict(ctx, stored, quorum, conflict); err != nil {
 				return err
 			}
 		}
@@ -105,9 +108,14 @@ func (s *Server) keepDiscarded(c *MetadataConflict) error {
 	if c == nil {
 		return nil
 	}
-	path := raftctl.Path(s.config.DataDir) + ".discarded-" + c.State
+	path, err := keepState(s.config.DataDir, c.State)
 	s.config.Logger.Warn("discarding metadata changes as the operator asked", "differences", metadiff.Summarize(c.Differences), "copy", path)
-	return raftctl.KeepCopy(s.config.DataDir, path)
+	return err
+}
+
+func keepState(dir, state string) (path string, err error) {
+	path = raftctl.Path(dir) + ".discarded-" + state
+	return path, raftctl.KeepCopy(dir, path)
 }
 
 // finishRejoin runs once the new metadata is durable.

@@ -66,6 +66,7 @@ type Server struct {
 	rejoining  bool              // the stored metadata is replaced by joined
 	forked     bool              // raft has found that the stored metadata is not merely behind
 	hold       hold
+	replaced   replaced
 	leftOver   map[meta.LogID]bool // see leftOverName; not written once started is set
 	controller *raftctl.Controller
 	engine     *engine.Engine

@@ -310,7 +310,10 @@ func (s *Server) openController(ctx context.Context) error {
 	dir := s.config.DataDir
 	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Replace: s.rejoining, Logger: s.config.Logger}
 	if s.cluster != nil {
-		options.Transport = s.cluster
+		options.Transport, options.Replacing = s.cluster, s.recordReplaced
+		if err := s.loadReplaced(); err != nil {
+			return err
+		}
 		s.cluster.ServeClock(s.reportClock)
 	}
 	opened, err := raftctl.Open(ctx, dir, options)
@@ -332,6 +335,7 @@ func (s *Server) openController(ctx context.Context) error {
 	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
 	if err == nil && s.cluster != nil {
 		s.noteReplacedMetadata()
+		s.background.Go(s.watchReplaced)
 		err = clearRejoin(dir) // an earlier conflict has ended
 	}
 	s.phases = append(s.phases, engine.StartPhase{Name: "quorum", Took: time.Since(began)})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -41,13 +42,17 @@ func newClusterMetadata(app *application) *cobra.Command {
 		if !app.json {
 			app.printDifferences(c)
 		}
-		if err := app.confirmLoss(ctx, *yes, "The quorum's column will apply.", "nothing was discarded"); err != nil {
+		if err := app.confirmLoss(ctx, *yes, "The quorum's column is what counts from now on.", "nothing was discarded"); err != nil {
 			return errors.Join(app.print(c, func() {}), err)
 		}
 		if err := c.Discard(dir); err != nil {
 			return err
 		}
 		return app.print(c, func() {
+			if len(c.Copies) > 0 {
+				fmt.Fprintf(app.output, "\nThe differences of node %d are acknowledged.\n", c.NodeID)
+				return
+			}
 			fmt.Fprintf(app.output, "\nNode %d takes the quorum's metadata now, or at its next startup. Then check ringlog cluster status.\n", c.NodeID)
 		})
 	})
@@ -91,7 +96,9 @@ func (app *application) printDifferences(c server.MetadataConflict) {
 		rows = append(rows, []string{string(d.Kind), d.Name, cmp.Or(d.Node, "absent"), cmp.Or(d.Quorum, "absent")})
 	}
 	table(app.output, rows)
-	if c.QuorumChanged {
+	if len(c.Copies) > 0 {
+		fmt.Fprintf(app.output, "The node has rejoined, and keeps its former metadata as %s. Its column is the newer one only if the quorum was restored.\n", strings.Join(c.Copies, ", "))
+	} else if c.QuorumChanged {
 		fmt.Fprintln(app.output, "The quorum may have changed since it was restored, so some of its column may be the newer state.")
 	}
 }

@@ -148,7 +148,7 @@ func (app *application) printRecovery(r server.RecoverReport, options server.Rec
 		fmt.Fprintln(out, "\nNothing was changed.")
 	default:
 		fmt.Fprintf(out, "\nRecovered: node %d is the only voter. The previous metadata is in %s.\n", r.NodeID, r.OldMetadata)
-		next := "Start all nodes as usual, with this node in their --peers. The others need an empty data directory, or recover --join."
+		next := "Start all nodes as usual, with this node in their --peers. First run recover --join on every other node that still has its data; only the lost ones start empty."
 		if options.Copy {
 			next = "Start this node and empty ones at new addresses, with a --peers list that names no node of the original."
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -21,16 +23,22 @@ const (
 	revisionCheckInterval = 5 * time.Second
 )
 
-// conflicts has the reports of the nodes that stay out of the cluster to keep their metadata.
+// conflicts has the reports of the nodes that have, or had, metadata which the quorum lacks.
 type conflicts struct {
 	sync.Mutex
-	reports map[int32]conflictReport
+	reports map[int32]ConflictReport
+	wake    signal
 }
 
-type conflictReport struct {
+// ConflictReport is what a node remembers of another's report, also across a restart.
+type ConflictReport struct {
 	features.MetadataConflict
+	Withdrawal meta.Withdrawal `json:"withdrawal"`
+	// Epoch, of the reporting node, and Generation are those that the quorum had when the report arrived.
+	Epoch      int64    `json:"epoch"`
+	Generation [16]byte `json:"generation"`
+
 	received time.Duration
-	epoch    int64 // of the node at that time
 }
 
 func epochOf(image *meta.Image, node int32) int64 {
@@ -40,9 +48,9 @@ func epochOf(image *meta.Image, node int32) int64 {
 	return 0
 }
 
-// ReportConflict tells the members of a quorum why this node does not join it. It uses the join channel, because peer
+// ReportConflict tells the members of a quorum about metadata of this node that it lacks. It uses the join channel, because peer
 // calls do not reach another generation.
-func (n *Node) ReportConflict(ctx context.Context, quorum *meta.Image, conflict features.MetadataConflict) {
+func (n *Node) ReportConflict(ctx context.Context, quorum *meta.Image, conflict features.MetadataConflict, withdrawal meta.Withdrawal) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	var reports sync.WaitGroup
@@ -55,41 +63,90 @@ func (n *Node) ReportConflict(ctx context.Context, quorum *meta.Image, conflict 
 			if err != nil {
 				return
 			}
-			defer conn.Close()
-			if supportedLevel(found).Has(meta.FeatureRevisions) { // an older release would take it for a request to join
-				_ = peer.WriteJSON(conn, joinRequest{Conflict: &conflict}) // the caller repeats it
+			peer.CloseWith(ctx, conn)
+			understood := supportedLevel(found).Has(meta.FeatureRevisions) // an older release would take it for a request to join
+			if understood && peer.WriteJSON(conn, joinRequest{Conflict: &conflict}) == nil {
+				_ = peer.WriteJSON(conn, withdrawal) // the caller repeats it
 			}
 		})
 	}
 	reports.Wait()
 }
 
-func (n *Node) noteConflict(from peer.Identity, conflict features.MetadataConflict) {
-	c := &n.conflicts
-	c.Lock()
-	defer c.Unlock()
-	if c.reports == nil {
-		c.reports = make(map[int32]conflictReport)
+// receiveConflict reads the frame that follows a report.
+func (n *Node) receiveConflict(from peer.Identity, conflict features.MetadataConflict, conn net.Conn) error {
+	if from.ClusterID != n.identity().ClusterID {
+		return nil
 	}
-	if conflict.NodeID = from.NodeID; from.ClusterID == n.identity().ClusterID && len(c.reports) < meta.MembersMax {
-		c.reports[from.NodeID] = conflictReport{conflict, n.now(), epochOf(n.image(), from.NodeID)}
+	withdrawal, err := peer.ReadJSON[meta.Withdrawal](conn, meta.WithdrawalBytesMax)
+	if err == nil {
+		n.noteConflict(from.NodeID, conflict, withdrawal)
 	}
+	return err
 }
 
-// Conflicts returns the reports of nodes that have not registered or been removed since, in id order. Stopping a node does
-// not end its conflict.
-func (n *Node) Conflicts() (current []features.MetadataConflict) {
+func (n *Node) noteConflict(node int32, conflict features.MetadataConflict, withdrawal meta.Withdrawal) {
 	c, image := &n.conflicts, n.image()
 	c.Lock()
 	defer c.Unlock()
-	maps.DeleteFunc(c.reports, func(id int32, r conflictReport) bool {
+	if c.reports == nil {
+		c.reports = make(map[int32]ConflictReport)
+	}
+	if earlier, known := c.reports[node]; known || len(c.reports) < meta.MembersMax {
+		conflict.NodeID = node
+		epoch := max(epochOf(image, node), earlier.Epoch) // during startup the image may be behind a stored report
+		c.reports[node] = ConflictReport{conflict, withdrawal, epoch, image.Generation(), n.now()}
+		c.wake.notify()
+	}
+}
+
+// conflictReports returns the reports of nodes that have not registered or been removed since, in id order. Stopping a
+// node does not end its conflict. REQUIRES: the metadata is current.
+func (n *Node) conflictReports() (current []ConflictReport) {
+	c, image := &n.conflicts, n.image()
+	c.Lock()
+	defer c.Unlock()
+	maps.DeleteFunc(c.reports, func(id int32, r ConflictReport) bool {
 		b, registered := image.Node(id)
-		return n.now() > r.received+conflictLifetime && !(registered && b.Fenced) || epochOf(image, id) != r.epoch
+		return n.now() > r.received+conflictLifetime && !(registered && b.Fenced) || epochOf(image, id) != r.Epoch ||
+			image.Generation() != r.Generation || r.Replaced && r.Summary == ""
 	})
 	for _, id := range slices.Sorted(maps.Keys(c.reports)) {
-		current = append(current, c.reports[id].MetadataConflict)
+		r := c.reports[id]
+		r.received = 0
+		current = append(current, r)
 	}
 	return current
+}
+
+// Conflicts returns the reports of the nodes that stay out of the cluster, in id order.
+func (n *Node) Conflicts() []features.MetadataConflict { return n.reported(false) }
+
+// Replacements returns the reports of the other nodes whose metadata was replaced, in id order.
+func (n *Node) Replacements() []features.MetadataConflict { return n.reported(true) }
+
+func (n *Node) reported(replaced bool) (found []features.MetadataConflict) {
+	for _, r := range n.conflictReports() {
+		if r.Replaced == replaced {
+			found = append(found, r.MetadataConflict)
+		}
+	}
+	return found
+}
+
+// watchConflicts calls Options.ConflictsChanged.
+func (n *Node) watchConflicts() {
+	known, failed := n.options.Conflicts, false
+	for live := n.options.ConflictsChanged != nil; live; live = n.conflicts.wake.wait(n.ctx, revisionCheckInterval) {
+		current := n.conflictReports()
+		if !failed && reflect.DeepEqual(current, known) {
+			continue
+		}
+		err := n.options.ConflictsChanged(current)
+		if known, failed = current, err != nil; failed {
+			n.warn.Warn("cannot record the metadata conflicts of other nodes", "error", err)
+		}
+	}
 }
 
 // watchRevision stops a node that kept running while its quorum was restored. Raft notices that only if the terms of

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,7 +47,11 @@ func TestConflictIsReportedUntilTheNodeRegistersOrFallsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := revisedNode(t, "k")
 		for id, cluster := range map[int32]string{1: "c", 2: "c", 3: "another"} {
-			n.noteConflict(peer.Identity{ClusterID: cluster, NodeID: id}, features.MetadataConflict{})
+			from, to := net.Pipe()
+			go func() { _ = peer.WriteJSON(from, meta.Withdrawal{}) }()
+			if err := errors.Join(n.receiveConflict(peer.Identity{ClusterID: cluster, NodeID: id}, features.MetadataConflict{}, to), to.Close()); err != nil {
+				t.Fatal(err)
+			}
 		}
 		for step, want := range []int{2, 1, 0} {
 			if got := n.Conflicts(); len(got) != want {
@@ -67,12 +72,34 @@ func TestConflictOfAFencedMemberOutlastsItsProcess(t *testing.T) {
 		mustPropose(t, n, meta.StartBroker{ID: 1})
 		epoch := epochOf(n.image(), 1)
 		mustPropose(t, n, meta.FenceBroker{ID: 1, Epoch: epoch})
-		n.noteConflict(peer.Identity{ClusterID: "c", NodeID: 1}, features.MetadataConflict{})
+		n.noteConflict(1, features.MetadataConflict{}, meta.Withdrawal{})
 		if n.began = n.began.Add(-conflictLifetime - 1); len(n.Conflicts()) != 1 {
 			t.Error("the conflict ended because the node was stopped")
 		}
 		if mustPropose(t, n, meta.StartBroker{ID: 1, PreviousEpoch: epoch}); len(n.Conflicts()) != 0 {
 			t.Error("the conflict outlasts a registration")
+		}
+	})
+}
+
+func TestReplacementIsNoConflictAndEndsWhenAcknowledged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := revisedNode(t, "k")
+		if n.noteConflict(2, features.MetadataConflict{Replaced: true, Summary: "user: 1"}, meta.Withdrawal{}); len(n.Conflicts()) != 0 || len(n.Replacements()) != 1 {
+			t.Errorf("conflicts %v, replacements %v", n.Conflicts(), n.Replacements())
+		}
+		if n.noteConflict(2, features.MetadataConflict{Replaced: true}, meta.Withdrawal{}); len(n.Replacements()) != 0 {
+			t.Error("the report outlasts its acknowledgement")
+		}
+	})
+}
+
+func TestStoredReportEndsWithItsGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := revisedNode(t, "k")
+		n.conflicts.reports = map[int32]ConflictReport{2: {Generation: n.image().Generation()}, 3: {Generation: [16]byte{9}}}
+		if got := n.Conflicts(); len(got) != 1 {
+			t.Errorf("%+v", got)
 		}
 	})
 }

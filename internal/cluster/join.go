@@ -22,7 +22,7 @@ type joinRequest struct {
 	Role              Role
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
-	// Conflict makes the request a report, which gets no response.
+	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
 	Conflict *features.MetadataConflict `json:",omitempty"`
 }
 
@@ -164,8 +164,7 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 		return err
 	}
 	if request.Conflict != nil {
-		n.noteConflict(from, *request.Conflict)
-		return nil
+		return n.receiveConflict(from, *request.Conflict, conn)
 	}
 	var response joinResponse
 	if old, found := n.rival(ctx, from, attemptTimeout); found {
@@ -199,6 +198,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	n.admitting.Lock()
 	defer n.admitting.Unlock()
 	if err := request.Role.check(n.image(), node.NodeID); err != nil { // first: joining gives up the replicas of the previous directory
+		return raftctl.Snapshot{}, err
+	}
+	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {
 		return raftctl.Snapshot{}, err
 	}
 	command := meta.JoinCluster{

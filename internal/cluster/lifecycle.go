@@ -41,6 +41,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.checkDigest(ctx); err != nil {
 		return err
 	}
+	n.running.Go(n.watchConflicts)
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}

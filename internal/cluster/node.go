@@ -46,6 +46,9 @@ type Options struct {
 	Voters            int32
 	Controller        controller.Config
 	HeartbeatInterval time.Duration
+	// Conflicts are the reports that an earlier run has passed to ConflictsChanged, which is called again if it fails.
+	Conflicts        []ConflictReport
+	ConflictsChanged func([]ConflictReport) error
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -113,6 +116,10 @@ func New(options Options) *Node {
 	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
 		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity), callers: make(map[int32]peer.Identity)}
 	n.leading.wake, n.levels = make(signal, 1), make(map[int32]meta.FeatureLevel)
+	n.conflicts.wake, n.conflicts.reports = make(signal, 1), make(map[int32]ConflictReport)
+	for _, r := range options.Conflicts {
+		n.conflicts.reports[r.NodeID] = r
+	}
 	n.calls.init(n)
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
@@ -166,10 +173,11 @@ func (n *Node) follow() {
 			n.beat.notify()
 		}
 		n.leading.wake.notify()
+		n.conflicts.wake.notify()
 		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
 			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {
-			n.fail(ErrRetired)
+			n.fail(retiredError{})
 		}
 	})
 	select {

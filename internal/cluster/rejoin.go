@@ -160,7 +160,7 @@ func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error)
 			nodes = append(nodes, s)
 		default:
 			refounded = fmt.Errorf("peer %s belongs to a cluster that was founded separately with the same id, not recovered, and lacks this node's topics; "+
-				"stop its nodes and start them with empty data directories and the recovered node in peers, or, to give up this node's data, empty its directory", s.dialed)
+				"stop its nodes, move their data directories aside and start them with the recovered node in peers, or, to do without this node's data, move its directory aside", s.dialed)
 		}
 	}
 	return nodes, refounded

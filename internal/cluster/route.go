@@ -19,14 +19,14 @@ const (
 	channelCall  = "call"
 )
 
-// ErrRetired stops a node whose data directory is no longer part of the cluster. Its text is part of the handshake.
+// ErrRetired stops a node whose data directory is no longer part of the cluster. Its text is part of the handshake, so
+// operators get that of retiredError.
 const ErrRetired peer.Rejection = "this node was decommissioned or replaced; to join again, start it with an empty data directory"
 
 var (
 	errStarting        = errors.New("the node is still starting")
 	errOtherServer     = errors.New("another node is at that address")
-	errOtherGeneration = errors.New("the nodes belong to different generations of the cluster; start the outdated one with an empty data directory, " +
-		"or run ringlog cluster recover --join on it")
+	errOtherGeneration = errors.New("the nodes belong to different generations of the cluster; run ringlog cluster recover --join on the outdated one, which keeps its logs")
 )
 
 func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
@@ -98,7 +98,7 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 		return nil, n.checkLevel(found)
 	}
 	if errors.Is(err, ErrRetired) {
-		n.fail(ErrRetired)
+		n.fail(retiredError{})
 	}
 	if errors.Is(err, errCopy) && n.epoch.Load() == 0 { // a registered broker stops only if metadata says so
 		n.fail(fmt.Errorf("%w: %w", meta.ErrDuplicateNode, err))

@@ -42,6 +42,16 @@ func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name stri
 	if s.unrestricted() {
 		return true
 	}
+	current := s.access()
+	for _, changed := range s.listener.authority.changedACLs(current) {
+		if changed == nil || !s.allowedBy(changed, op, resource, name) {
+			return false
+		}
+	}
+	return s.allowedBy(current, op, resource, name)
+}
+
+func (s *Session) allowedBy(access *meta.Access, op meta.Operation, resource meta.ACLResource, name string) bool {
 	id := s.who()
 	var found, allowed, denied bool
 	principals := append(make([]string, 0, 5), id.principal, everyUser)
@@ -49,7 +59,7 @@ func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name stri
 		principals = append(principals, id.alias)
 	}
 	principals = append(principals, id.deniedAs...)
-	s.access().VisitACLs(resource, name, func(acls []meta.ACL) {
+	access.VisitACLs(resource, name, func(acls []meta.ACL) {
 		found = found || len(acls) > 0
 		for _, principal := range principals {
 			i, _ := slices.BinarySearchFunc(acls, principal, func(a meta.ACL, p string) int { return strings.Compare(a.Principal, p) })
@@ -78,12 +88,17 @@ func (s *Session) decidesAny(want bool, op meta.Operation, resource meta.ACLReso
 	if s.unrestricted() {
 		return want
 	}
-	return s.Allows(op, resource, unnamed) == want || slices.ContainsFunc(s.access().ACLs, func(a meta.ACL) bool {
+	decides := func(a meta.ACL) bool {
 		if a.Resource != resource || want && !s.applies(&a, op) {
 			return false
 		}
 		return s.Allows(op, resource, a.Name) == want || a.Prefixed && s.Allows(op, resource, a.Name+unnamed) == want
-	})
+	}
+	current := s.access()
+	return s.Allows(op, resource, unnamed) == want || slices.ContainsFunc(current.ACLs, decides) ||
+		slices.ContainsFunc(s.listener.authority.changedACLs(current), func(changed *meta.Access) bool {
+			return changed != nil && slices.ContainsFunc(changed.ACLs, decides)
+		})
 }
 
 // Check is Allows with an error. It audits denials and administrative operations. For the latter it waits

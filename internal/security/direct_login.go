@@ -52,7 +52,7 @@ func (s *Session) Login(ctx context.Context, user, password, token string) (err 
 	case token != "" && s.listener.tokens != nil:
 		result, err = s.listener.tokens.verify(ctx, token)
 	case token == "" && !slices.Equal(s.listener.mechanisms, []string{mechanismOAuth}):
-		err = s.checkPassword(user, password)
+		result, err = s.checkPassword(user, password)
 	default:
 		err = ErrMechanism
 	}

@@ -14,8 +14,9 @@ type grant struct {
 // grants caches what a session may do under one metadata image. Its principal and address never change.
 // A grant whose slot is taken is looked up in the ACLs each time.
 type grants struct {
-	index uint64
-	slots [256]atomic.Pointer[grant]
+	index     uint64
+	withdrawn *withdrawn
+	slots     [256]atomic.Pointer[grant]
 }
 
 // CheckTopic is Check for reading, writing or describing an existing topic. It caches grants.
@@ -23,9 +24,9 @@ func (s *Session) CheckTopic(op meta.Operation, id meta.TopicID, name string) er
 	if !s.Enforcing() {
 		return nil
 	}
-	cache := s.grants.Load()
-	if index := s.listener.authority.Image().Index; cache == nil || cache.index != index {
-		cache = &grants{index: index}
+	cache, withdrawn := s.grants.Load(), s.listener.authority.withdrawn.Load()
+	if index := s.listener.authority.Image().Index; cache == nil || cache.index != index || cache.withdrawn != withdrawn {
+		cache = &grants{index: index, withdrawn: withdrawn}
 		s.grants.Store(cache)
 	}
 	slot := &cache.slots[id[len(id)-1]+byte(op)] // topic ids are random

@@ -70,7 +70,7 @@ func (s *Session) authenticateHTTP(r *http.Request) (err error) {
 	result := step{user: user}
 	switch {
 	case basic && !slices.Equal(s.listener.mechanisms, []string{mechanismOAuth}):
-		err = s.checkPassword(user, password)
+		result, err = s.checkPassword(user, password)
 	case bearer && s.listener.tokens != nil:
 		result, err = s.listener.tokens.verify(r.Context(), token)
 	case len(s.listener.mechanisms) > 0:

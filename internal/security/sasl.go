@@ -30,6 +30,7 @@ type step struct {
 	user, actAs string
 	done        bool
 	expires     time.Time
+	stored      storedCredential
 }
 
 type exchange func(ctx context.Context, message string) (step, error)
@@ -95,7 +96,7 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 }
 
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
-	id := &identity{principal: userPrefix + result.user, expires: result.expires}
+	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored}
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate
 	}
@@ -119,5 +120,7 @@ func (s *Session) plain(_ context.Context, message string) (step, error) {
 	if len(parts) != 3 {
 		return step{}, errMalformed
 	}
-	return step{actAs: parts[0], user: parts[1], done: true}, s.checkPassword(parts[1], parts[2])
+	result, err := s.checkPassword(parts[1], parts[2])
+	result.actAs = parts[0]
+	return result, err
 }

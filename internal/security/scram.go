@@ -120,17 +120,23 @@ func credential(access *meta.Access, user string, mechanism int8) meta.Credentia
 	return cmp.Or(stored, meta.Credential{User: user, Mechanism: mechanism, Iterations: cmp.Or(model.Iterations, iterationsMin), Salt: meta.Secret(salt)})
 }
 
-func (s *Session) checkPassword(user, password string) error {
+// checkPassword returns the user also with an error, for the audit log.
+func (s *Session) checkPassword(user, password string) (step, error) {
+	result, failure := step{user: user, done: true}, errPassword
 	if want := s.listener.passwords[user]; want != "" && hmac.Equal([]byte(want), []byte(password)) {
-		return nil
+		return result, nil
 	}
 	for _, mechanism := range []int8{scramSHA256, scramSHA512} {
 		want := credential(s.access(), user, mechanism)
-		if got, err := withPassword(want, password); err == nil && hmac.Equal([]byte(got.StoredKey), []byte(want.StoredKey)) {
-			return nil
+		if got, err := withPassword(want, password); err != nil || !hmac.Equal([]byte(got.StoredKey), []byte(want.StoredKey)) {
+			continue
 		}
+		if result.stored = (storedCredential{user, mechanism}); !s.listener.authority.isWithdrawn(result.stored) {
+			return result, nil
+		}
+		failure = errWithdrawn
 	}
-	return errPassword
+	return result, failure
 }
 
 func (s *Session) scram(mechanism int8) exchange {
@@ -142,7 +148,7 @@ func (s *Session) scram(mechanism int8) exchange {
 	})
 	conversation := server.NewConversation()
 	var clientFirst, serverFirst string
-	return func(_ context.Context, message string) (step, error) {
+	next := func(message string) (step, error) {
 		if repeatsNonce(clientFirst, serverFirst, message) {
 			return verifyRepeatedNonce(credential(s.access(), conversation.Username(), mechanism), clientFirst, serverFirst, message)
 		}
@@ -154,5 +160,12 @@ func (s *Session) scram(mechanism int8) exchange {
 			err = errMalformed
 		}
 		return step{response: response, user: conversation.Username(), actAs: conversation.AuthzID(), done: conversation.Valid()}, err
+	}
+	return func(_ context.Context, message string) (step, error) {
+		result, err := next(message)
+		if result.stored = (storedCredential{result.user, mechanism}); err == nil && result.done && s.listener.authority.isWithdrawn(result.stored) {
+			err = errWithdrawn
+		}
+		return result, err
 	}
 }

@@ -44,6 +44,7 @@ type Authority struct {
 
 	enforcing, allowByDefault bool
 	superUsers                []string
+	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
 	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
@@ -74,6 +75,7 @@ type Listener struct {
 type identity struct {
 	principal string
 	expires   time.Time // zero: never
+	stored    storedCredential
 
 	// A certificate's subject has several spellings; see identityOf.
 	alias    string   // counts like principal, unless it is empty
@@ -158,7 +160,7 @@ func (s *Session) Admit(handshake bool) error {
 	switch id := s.identity.Load(); {
 	case s.rejected != nil:
 		return s.rejected
-	case s.failed.Load():
+	case s.failed.Load(), id != nil && s.listener.authority.isWithdrawn(id.stored):
 		return ErrAuthentication
 	case id != nil && (handshake || id.expires.IsZero() || time.Now().Before(id.expires)):
 		return nil

@@ -167,7 +167,7 @@ func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 	if !w.needsLogin() {
 		return caller, s.identify(nil)
 	}
-	if id := w.logins.find(w.cookieValue(r), s.access(), r.Header.Get(PollHeader) == "", time.Now()); id != nil {
+	if id := w.logins.find(w.cookieValue(r), s.access(), r.Header.Get(PollHeader) == "", time.Now()); id != nil && !s.listener.authority.isWithdrawn(id.stored) {
 		s.identity.Store(id)
 		caller.hasSession = true
 		return caller, nil
@@ -200,7 +200,7 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	case with.Token != "" && w.methods.Token:
 		result, err = w.verifier.tokens.verify(ctx, with.Token)
 	case with.Token == "" && w.methods.Password:
-		err = (&Session{listener: w.verifier}).checkPassword(with.User, with.Password)
+		result, err = (&Session{listener: w.verifier}).checkPassword(with.User, with.Password)
 	default:
 		err = ErrMechanism
 	}
@@ -212,7 +212,7 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	if err != nil {
 		return s.reject(began, result.user, err)
 	}
-	s.identity.Store(&identity{principal: userPrefix + result.user, expires: result.expires})
+	s.identity.Store(&identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored})
 	return nil
 }
 

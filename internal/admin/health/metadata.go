@@ -14,17 +14,41 @@ const MetadataConflict Kind = "metadata-conflict"
 
 const unlistedRemedy = "`ringlog cluster logs list` shows them. Serve them again with `ringlog cluster logs adopt TOPIC`, or delete them with `ringlog cluster logs drop TOPIC`."
 
-// metadataConflicts returns one problem for each such node, however many brokers report it.
-func metadataConflicts(f *Facts) (found []Problem) {
-	var all []features.MetadataConflict
+var (
+	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
+	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
+)
+
+// metadataReports returns one report for each node, however many brokers have it.
+func metadataReports(f *Facts, replaced bool) (all []features.MetadataConflict) {
 	for _, b := range f.Brokers {
 		all = append(all, b.MetadataConflicts...)
 	}
+	all = slices.DeleteFunc(all, func(c features.MetadataConflict) bool { return c.Replaced != replaced })
+	slices.SortStableFunc(all, func(a, b features.MetadataConflict) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	return slices.CompactFunc(all, func(a, b features.MetadataConflict) bool { return a.NodeID == b.NodeID })
+}
+
+func replacedMetadata(f *Facts, minor bool) (found []Problem) {
+	for _, c := range metadataReports(f, true) {
+		if c.Minor != minor {
+			continue
+		}
+		found = append(found, Problem{
+			Broker:  &c.NodeID,
+			Summary: fmt.Sprintf("node %d was away while the metadata changed (%s), and cannot tell which side is newer", c.NodeID, c.Summary),
+			Remedy: fmt.Sprintf("The quorum's side applies. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists both. If the quorum was restored, repeat the lost changes. "+
+				"Then acknowledge with `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory)),
+		})
+	}
+	return found
+}
+
+func metadataConflicts(f *Facts) (found []Problem) {
+	all := metadataReports(f, false)
 	if len(all) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(all, func(a, b features.MetadataConflict) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	all = slices.CompactFunc(all, func(a, b features.MetadataConflict) bool { return a.NodeID == b.NodeID })
 	newest := slices.MaxFunc(all, func(a, b features.MetadataConflict) int {
 		return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Index, b.Index))
 	})
@@ -32,7 +56,7 @@ func metadataConflicts(f *Facts) (found []Problem) {
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),
-			Remedy: fmt.Sprintf("The quorum was probably restored, and does not enforce these changes; its brokers pause expiry. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
+			Remedy: fmt.Sprintf("The quorum was probably restored, and lacks these changes; its brokers pause expiry and deny the access that the changes took away. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
 				"To keep them, stop all nodes, run `ringlog cluster recover --data-dir %[3]s` on node %[2]d and `ringlog cluster recover --join --data-dir DIRECTORY` on every other node, and start all nodes. "+
 				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
 		})

@@ -29,6 +29,7 @@ const (
 // Rules has every kind of problem, the critical ones first.
 var Rules = []Rule{
 	{Kind: MetadataConflict, Severity: Critical, Unhealthy: true, problems: metadataConflicts},
+	metadataReplacedRule,
 	{Kind: "no-controller", Severity: Critical, Unhealthy: true,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
 		remedy:  "The metadata quorum has no leader, so topics and leaders cannot change. Bring a majority of the voters back. If their disks are lost, see `ringlog cluster recover --help`."},
@@ -106,6 +107,7 @@ var Rules = []Rule{
 		remedy: "Wait for it before you stop a broker. If the backlog does not shrink, check its disk."},
 	{Kind: "disk-nearly-full", Severity: Warning, summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
 		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
+	metadataChangedRule,
 	{Kind: "logs-left-over", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.LeftOverLogs > 0, "has %d left-over log(s)", b.LeftOverLogs)

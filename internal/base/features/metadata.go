@@ -15,4 +15,9 @@ type MetadataConflict struct {
 	Index    uint64 `json:"index"`
 	// Summary counts the differences by kind.
 	Summary string `json:"summary"`
+	// Replaced says that the node has not waited: it could not tell which side was newer, took the quorum's metadata and
+	// kept a copy of its own. Summary is empty once the operator has acknowledged that.
+	Replaced bool `json:"replaced,omitempty"`
+	// Minor says that the replaced metadata was probably just older, or that neither access nor retention differs.
+	Minor bool `json:"minor,omitempty"`
 }

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+)
+
+// retiredError is ErrRetired with advice that is safe whatever has become of the other copies.
+type retiredError struct{}
+
+func (retiredError) Unwrap() error { return ErrRetired }
+
+func (retiredError) Error() string {
+	return "this node was decommissioned or replaced; its data directory may have the only copy of some records, so do not delete it; " +
+		"if the node last ran without this disk, its current data is under the mount point; " +
+		`if ringlog cluster status shows no offline partition, move the directory aside and start the node with a new one; otherwise see "Replaced directories" in docs/recovery.md`
+}
+
+// checkOtherCopies keeps an empty directory from retiring a member's while the other copies are only known from the
+// metadata. They may be missing too, as when several hosts start without their mounts.
+func (n *Node) checkOtherCopies(ctx context.Context, node peer.Identity) error {
+	image := n.image()
+	if m, known := image.Member(node.NodeID); !known || m.DirectoryID == node.DirectoryID {
+		return nil
+	}
+	var addresses []string
+	for _, b := range image.Nodes() {
+		if at, known := n.lookup(b.ID); known && b.ID != node.NodeID {
+			addresses = append(addresses, at.Address)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, rivalTimeout)
+	defer cancel()
+	seen, _ := n.survey(ctx, addresses...)
+	return view{n.identity(), image, seen}.checkOtherCopies(node.NodeID)
+}
+
+// checkOtherCopies returns meta.ErrLastCopy only if waiting cannot help. Partitions that the metadata itself shows to
+// have no other copy are left to meta.JoinCluster.
+func (v view) checkOtherCopies(node int32) error {
+	present, empty := map[int32]bool{v.self.NodeID: true}, map[int32]bool{}
+	for _, s := range v.seen {
+		m, _ := v.image.Member(s.NodeID)
+		present[s.NodeID] = present[s.NodeID] || s.DirectoryID == m.DirectoryID
+		empty[s.NodeID] = s.ClusterID == ""
+	}
+	for topic, p := range v.image.Partitions() {
+		others := slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(id int32) bool { return id == node })
+		if !slices.Contains(p.Replicas, node) || len(others) == 0 || slices.ContainsFunc(others, func(id int32) bool { return present[id] }) {
+			continue
+		}
+		cause := fmt.Sprintf("the previous data directory of node %d may have the last copy of %s-%d, because nodes %v", node, topic.Name, p.ID, others)
+		if slices.ContainsFunc(others, func(id int32) bool { return !empty[id] }) {
+			return fmt.Errorf("%s do not respond with theirs; check the mount and start them, or set ringlog.discard.last.copies=true if the disk is lost for good", cause)
+		}
+		return fmt.Errorf("%w: %s have started without theirs", meta.ErrLastCopy, cause)
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+)
+
+func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T) {
+	image := threeVoters(t)
+	var commands []meta.Command
+	for id := int32(1); id <= 3; id++ {
+		commands = append(commands, meta.StartBroker{ID: id, DirectoryID: member(id).DirectoryID})
+	}
+	for _, command := range append(commands, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 3}}}) {
+		var err error
+		if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	controller := peer.Identity{NodeID: 101}
+	for name, c := range map[string]struct {
+		self  peer.Identity
+		seen  []sighting
+		want  string
+		final bool
+	}{
+		"one copy responds":      {controller, []sighting{see(2, "empty"), see(3, "")}, "", false},
+		"this node has one":      {member(2), nil, "", false},
+		"the others are down":    {controller, []sighting{see(2, "empty")}, "do not respond", false},
+		"no node has its disk":   {controller, []sighting{see(2, "empty"), see(3, "empty")}, "started without", true},
+		"one has a retired disk": {controller, []sighting{see(2, "retired")}, "do not respond", false},
+	} {
+		err := view{c.self, image, c.seen}.checkOtherCopies(1)
+		if expect(t, name, err, c.want); errors.Is(err, meta.ErrLastCopy) != c.final {
+			t.Errorf("%s: final is not %t", name, c.final)
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package releasetest
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
+	"ringlog/raftctl"
+)
+
+// Node 3 alone knows the longer retention. The restored nodes compact their log beyond its end before it returns, or the
+// operator makes it rejoin.
+func TestMetadataThatARestoredQuorumReplacesBeforeFinalizationIsReported(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Run("compacted", func(t *testing.T) { testReplacedMetadata(t, 55, false) })
+	t.Run("told to join", func(t *testing.T) { testReplacedMetadata(t, 1, true) })
+}
+
+func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
+	t.Parallel()
+	current := ringlogtest.Binary(t)
+	cluster := layOut(t, releasedBinary(t, previous), current, current)
+	must(t, cluster.Start(t.Context()))
+	restored, late, o := &devcluster.Cluster{Nodes: cluster.Nodes[:2]}, cluster.Nodes[2], operate(t, current, cluster.Nodes[1])
+	o.client("", "topic create orders")
+	for _, n := range restored.Nodes {
+		n.Pause()
+		must(t, exec.Command("cp", "-a", n.DataDir, n.DataDir+".snapshot").Run())
+		n.Resume()
+	}
+	o.client("", "config set topic orders retention.ms=987654321000")
+	operate(t, current, late).awaitOutput("topic describe orders", true, "987654321000")
+	cluster.Kill()
+	for _, n := range restored.Nodes {
+		must(t, os.RemoveAll(n.DataDir))
+		must(t, os.Rename(n.DataDir+".snapshot", n.DataDir))
+	}
+	must(t, restored.Start(t.Context()))
+	var changes errgroup.Group
+	for range 40 {
+		admin := kadm.NewClient(o.connect())
+		changes.Go(func() (err error) {
+			for n := 0; n < changesPerClient && err == nil; n++ {
+				_, err = admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "max.connections", Value: new(fmt.Sprint(10_000 + n))}}, 2)
+			}
+			return err
+		})
+	}
+	must(t, changes.Wait())
+	if join {
+		o.run("", "cluster recover --join --data-dir "+late.DataDir)
+	}
+	for range 2 { // the report outlasts a restart
+		late.Kill()
+		must(t, late.Start(t.Context()))
+		o.awaitOutput("cluster status", false, "cluster metadata discard --data-dir "+late.DataDir)
+	}
+	if _, err := os.Stat(raftctl.DiscardedPath(late.DataDir)); err != nil {
+		t.Error(err)
+	}
+	if shown := o.run("", "cluster metadata discard --yes --data-dir "+late.DataDir); !strings.Contains(shown, "987654321000") {
+		t.Errorf("the lost setting is not listed:\n%s", shown)
+	}
+	o.awaitOutput("cluster status", true, "healthy")
+}

@@ -1,0 +1,63 @@
+package server
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"ringlog/internal/cluster"
+	"ringlog/meta"
+)
+
+// reportsName is the file with the conflicts that other nodes have reported. Those nodes may be stopped when this one restarts.
+const reportsName = "metadata.reports"
+
+// loadConflictReports applies the stored reports before any client is served.
+func (s *Server) loadConflictReports() (reports []cluster.ConflictReport, err error) {
+	path := filepath.Join(s.config.DataDir, reportsName)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &reports)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("server: reading %s, which restricts access during a metadata conflict; remove it to start without that: %w", path, err)
+	}
+	s.withdrawAccess(reports)
+	return reports, nil
+}
+
+func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
+	s.withdrawAccess(reports)
+	if len(reports) == 0 {
+		return removeDurably(s.config.DataDir, reportsName)
+	}
+	text, err := json.Marshal(reports)
+	if err != nil {
+		return err
+	}
+	return replaceFile(s.config.DataDir, reportsName, string(text))
+}
+
+func (s *Server) withdrawAccess(reports []cluster.ConflictReport) {
+	var withdrawals []meta.Withdrawal
+	for _, r := range reports {
+		if !r.Replaced {
+			withdrawals = append(withdrawals, r.Withdrawal)
+		}
+	}
+	s.config.authority.Withdraw(withdrawals)
+}
+
+// removeDurably accepts a file that is missing.
+func removeDurably(dir, name string) error {
+	if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("server: %w", err)
+	}
+	return syncDirectory(dir)
+}
