@@ -73,11 +73,11 @@ func (o *operator) revive(n *node) bool {
 // resolveConflict keeps or discards the metadata of a node that knows more than the quorum.
 func (o *operator) resolveConflict(s status) bool {
 	for _, p := range s.Findings {
-		if p.Kind != "metadata-conflict" || p.Broker == nil {
+		if p.Kind != "metadata-conflict" && p.Kind != "metadata-replaced" || p.Broker == nil {
 			continue
 		}
 		for _, n := range o.selected([]int32{*p.Broker}) {
-			if !o.plan.Discard && o.may(1, "keep the newer metadata") {
+			if p.Kind == "metadata-conflict" && !o.plan.Discard && o.may(1, "keep the newer metadata") {
 				named := o.filter(func(n *node) bool { return strings.Contains(p.Remedy, "recover --data-dir "+n.dir+"/") })
 				o.recoverCluster(Step{}, append(named, n)[0])
 				return true

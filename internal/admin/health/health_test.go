@@ -65,6 +65,9 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{UnlistedLogs: 2, LeftOverLogs: 1}), "logs-unlisted: broker 2 has 2 log(s) that no metadata lists; logs-left-over: broker 2 has 1 left-over log(s)"},
 		{broker(Broker{MetadataConflicts: []features.MetadataConflict{{NodeID: 3, Summary: "user: 1"}, {NodeID: 3}}}),
 			"metadata-conflict: node 3 holds metadata changes that the quorum lacks (user: 1), and serves nothing"},
+		{broker(Broker{MetadataConflicts: []features.MetadataConflict{{NodeID: 1, Summary: "user: 1", Replaced: true}, {NodeID: 3, Summary: "quota: 1", Replaced: true, Minor: true}}}),
+			"metadata-replaced: node 1 was away while the metadata changed (user: 1), and cannot tell which side is newer; " +
+				"metadata-changed: node 3 was away while the metadata changed (quota: 1), and cannot tell which side is newer"},
 		{broker(Broker{Expiry: &features.Expiry{WrongClocks: map[int32]int64{9: -180_000}}}), "clock-skew: the clock of node 9 is 3 minutes behind the agreed time"},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 14}}), ""},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 15, Detail: "why"}}), "expiry-paused: broker 2 has paused expiry: why"},
