@@ -68,12 +68,12 @@ func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
 		return salvage.ReasonUncleanElection, true
 	}
 	dispute, _ := p.ownDispute()
-	return salvage.ReasonUncommitted, p.uncompared || dispute.Committed()
+	return salvage.ReasonUncommitted, p.unmatched != nil || dispute.Committed()
 }
 
 // settleDoubts runs when the leader has confirmed that this log is a prefix of its own.
 func (p *partition) settleDoubts() {
-	p.uncompared = false
+	p.unmatched = nil
 	delete(p.node.doubted, p.replica.ID)
 	if dispute, _ := p.ownDispute(); dispute.Committed() {
 		p.dispute(p.state.Next, p.state.Next)

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -163,6 +164,31 @@ func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
 		r.startUntil(allInSync, 3)
 		r.expect("e=5")
 		r.expectSalvage(want...)
+	}
+}
+
+func TestLeaderThatSkipsToTheRemoteEndKeepsWhatMayDiffer(t *testing.T) {
+	for name, c := range map[string]struct {
+		level meta.FeatureLevel
+		stale []int32
+		want  []string
+	}{
+		"a prefix":        {meta.LevelMax, nil, nil},
+		"other records":   {meta.LevelMax, []int32{1, 2}, []string{"b=2 accepted"}},
+		"without reviews": {meta.LevelRecovery, []int32{1, 2}, []string{"a=1 accepted", "b=2 accepted"}},
+	} {
+		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"remote.storage.enable": "true"}), c.level)
+		r.loseAllAndRestore(true, c.stale...)
+		r.startUntil(twoInSync, 1, 2)
+		r.produce(plain("c", "3", "d", "4"))
+		r.commit(meta.ChangeRemoteLog{LeaderEpoch: r.partition().LeaderEpoch, Log: meta.RemoteLog{Topic: r.topic().ID, Version: 1, End: 3}})
+		r.cut(1, 2)
+		r.start(3)
+		r.pass(100 * time.Millisecond)
+		r.electUncleanly(3)
+		if r.expectStart(3); !slices.Equal(r.hosts[3].salvaged, c.want) {
+			t.Errorf("%s: set aside %q, want %q", name, r.hosts[3].salvaged, c.want)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -47,7 +48,8 @@ type partition struct {
 	complainAt time.Duration // when a dispute may be logged again
 	insistAt   time.Duration // when an unanswered request for a comparison becomes a dispute, or 0
 
-	uncompared bool // the metadata has listed the replica as such since its log last matched a leader's
+	// unmatched is the replica's last review since its log matched a leader's, or nil. An uncompared replica has an empty one.
+	unmatched *meta.Review
 
 	dirty, timed, confirming bool // membership in the Node's lists
 	ticked                   bool // this step follows a tick
@@ -85,11 +87,11 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
 	if slices.Contains(m.ISR, n.options.NodeID) {
-		p.activeUnder, p.uncompared = m, false
+		p.activeUnder = m
 		delete(n.doubted, replica.ID)
 	}
-	p.uncompared = p.uncompared || slices.Contains(m.Uncompared, n.options.NodeID)
 	p.remoteEnd = n.image.RemoteEnd(topic.Topic, m.ID)
+	p.noteReview()
 	if p.leader != nil {
 		p.leader.reconcile()
 	}
@@ -162,6 +164,7 @@ func (p *partition) step() {
 }
 
 // skipToRemoteEnd keeps a replica that won an unclean election from reusing the offsets of records in tiered storage.
+// It first sets aside what may differ from them.
 func (p *partition) skipToRemoteEnd() {
 	if p.state.Err != nil || p.node.now < p.retryAt {
 		p.standBy()
@@ -169,7 +172,14 @@ func (p *partition) skipToRemoteEnd() {
 		return
 	}
 	p.stopLeading()
-	p.reset(p.remoteEnd)
+	switch from, unclean := p.unmatchedFrom(), p.meta.UncleanEpoch == p.meta.LeaderEpoch; {
+	case from >= p.state.Next:
+		p.reset(p.remoteEnd)
+	case unclean:
+		p.setAsideAndRewind(from, salvage.ReasonUncleanElection, true, func(error) {})
+	default:
+		p.setAsideAndRewind(from, salvage.ReasonDivergence, false, func(error) {})
+	}
 }
 
 // setRole sends a role to the shard, under the current leader epoch, unless it has it already.
