@@ -168,6 +168,9 @@ func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 	if _, err := Start(t.Context(), disksConfig(t, "log.dirs=a,b peer-addr=127.0.0.1:0")); !errors.Is(err, errConvertWithoutDisk) {
 		t.Fatalf("as a cluster: %v", err)
 	}
+	if fileIdentity("a") == "" { // this kernel cannot rule out a restore
+		mustSucceed(t, AcceptDiskCopies("a"))
+	}
 	s = start(t, config)
 	expectEnds(t, s, "kept", "1 1 offline offline")
 	fillTopic(t, s, "new", 2, 1)
