@@ -117,6 +117,7 @@ type Broker struct {
 	lag            lagWatch
 	txns           transactions
 	salvage        salvager
+	deletions      deletionReviews
 	drains         drains
 	preferredDisks diskPreferences
 	produceStages  stages.Recorder
@@ -169,6 +170,7 @@ func New(o Options) *Broker {
 	b.lag.init(b, givenNow)
 	b.calls.init(b)
 	b.salvage.init(b)
+	b.deletions.init(b)
 	return b
 }
 

@@ -47,7 +47,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 			m := store.Metrics()
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
 		},
-		Disks: diskHealth(store), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside,
+		Disks: diskHealth(store), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
 	}, b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	b.reconciler.retry.Go(b.runElector)

@@ -188,6 +188,7 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 		switch at := &topic.logs[q.Partition]; {
 		case at.log != nil && at.log.State().Err == nil:
 			logs[i] = new(readable(at.log))
+			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
 		case at.deferred || errors.Is(at.err, engine.ErrCorrupt) || errors.Is(at.err, engine.ErrUnknownLog):
 			logs[i] = &readableLog{}
 		}

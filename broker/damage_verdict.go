@@ -14,6 +14,8 @@ type readableLog struct {
 	Quarantined []engine.OffsetRange `json:",omitempty"`
 	// Bytes is the size of its segments.
 	Bytes int64 `json:",omitempty"`
+	// Deleted is a deletion by a user that the metadata could not record.
+	Deleted meta.Deletion `json:",omitzero"`
 }
 
 // intactFrom returns the offset from which the log has no quarantined range.

@@ -87,6 +87,7 @@ func (s *salvager) run() {
 		s.store.SettleTails(b.closing, s.judgeTail)
 		s.store.DropTopics(b.topicDeleted)
 		s.store.Expire()
+		b.deletions.prune()
 	}
 }
 
@@ -165,7 +166,7 @@ func (b *Broker) openForSalvage(log *engine.Log) *salvage.OpenLog {
 // Salvage lists what this broker has set aside, evicted, or failed to set aside. It waits for no disk.
 func (b *Broker) Salvage() salvage.Report {
 	report, image := b.salvage.store.Report(), b.Image()
-	report.Held = b.reconciler.remover.guard.listHeld()
+	report.Held = append(b.reconciler.remover.guard.listHeld(), b.deletions.listHeld()...)
 	// A new topic of the same name must not show what is still to be dropped, or is on an offline disk.
 	report.Entries = slices.DeleteFunc(report.Entries, func(e salvage.Entry) bool { return b.topicDeleted(e.TopicID) })
 	report.Evictions = slices.DeleteFunc(report.Evictions, func(e salvage.Eviction) bool { return b.topicDeleted(e.TopicID) })
@@ -197,7 +198,7 @@ func (b *Broker) MarkSalvageReplayed(id string, confirm bool) error {
 // DropSalvage deletes an entry or acknowledges its eviction. Given the id of a salvage.Held log, it deletes that log.
 func (b *Broker) DropSalvage(id string) error {
 	held, err := b.reconciler.remover.guard.dropHeld(id)
-	if !held {
+	if !held && !b.deletions.dropHeld(id) {
 		err = b.salvage.store.Drop(id)
 	}
 	if err != nil {

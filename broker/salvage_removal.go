@@ -207,6 +207,9 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err != nil {
 			return err
 		}
+		if err := b.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
+			return err
+		}
 		d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
 		if err != nil {
 			return err

@@ -48,6 +48,7 @@ var commandTypes = map[commandKind]commandType{
 	kindApplyReviews:        {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeApplyReviews},
 	kindElectLeadersAt:      {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeElectLeadersAt},
 	kindGrowReplicas:        {FeatureReplicaGrowth, FeatureReplicaGrowth.Level().frameVersion(), decodeGrowReplicas},
+	kindRecordDeletion:      {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordDeletion},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 }
 

@@ -90,9 +90,8 @@ type Verdict struct {
 
 	// The remaining fields are for ApplyReviews, in which VerdictDismiss names the leader and only stores them.
 
-	// Reviews and Deleted replace those of the partition.
+	// Reviews replace those of the partition.
 	Reviews []Review `json:",omitempty"`
-	Deleted Deletion `json:",omitzero"`
 	// Foreign says that the winner has batches from a history that the metadata has lost.
 	Foreign bool `json:",omitempty"`
 }

@@ -36,7 +36,6 @@ func (command ApplyReviews) encode(e *encoder) {
 	encodeList(e, command.Verdicts, func(v Verdict) {
 		e.verdict(v)
 		encodeList(e, v.Reviews, e.review)
-		e.deletion(v.Deleted)
 		e.boolean(v.Foreign)
 	})
 }
@@ -44,7 +43,7 @@ func (command ApplyReviews) encode(e *encoder) {
 func decodeApplyReviews(d *decoder) Command {
 	return ApplyReviews{Verdicts: decodeList(d, func() Verdict {
 		v := d.verdict()
-		v.Reviews, v.Deleted, v.Foreign = decodeList(d, d.review), d.deletion(), d.boolean()
+		v.Reviews, v.Foreign = decodeList(d, d.review), d.boolean()
 		return v
 	})}
 }

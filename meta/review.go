@@ -35,7 +35,7 @@ type Winner struct {
 	KnownEpoch int32
 }
 
-// Deletion is a start offset that a comparison found on other replicas than the leader. It covers only the batches
+// Deletion is a start offset that a user has asked for. It covers only the batches
 // up to Epoch, so it never deletes a record that was written later at a lower offset.
 type Deletion struct {
 	Offset int64
@@ -138,7 +138,7 @@ func (command ApplyReviews) apply(c *change) (Result, error) {
 				p.UnprovenEpoch = p.LeaderEpoch
 			}
 		}
-		p.Reviews, p.Deleted = slices.Clone(v.Reviews), v.Deleted
+		p.Reviews = slices.Clone(v.Reviews)
 		for n, r := range v.Reviews {
 			p.Reviews[n].Doubtful = r.Doubtful || slices.ContainsFunc(v.Reviews, func(other Review) bool {
 				return other.Broker != r.Broker && other.SetAside && !other.Uncommitted

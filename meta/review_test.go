@@ -12,7 +12,7 @@ import (
 // reviewed elects broker 1, in the absence of broker 3, over broker 2, which has other records from offset 4 on.
 func (r *restarted) reviewed() ApplyReviews {
 	v := r.verdict(VerdictElect, 1)
-	v.LeaderEpoch, v.Deleted = 100, Deletion{Offset: 2, Epoch: 1}
+	v.LeaderEpoch = 100
 	v.Reviews = []Review{{Broker: 2, Since: 100, SetAside: true, From: 4, Uncommitted: true}, {Broker: 3, Since: 100, Winner: Winner{1, 5, 2, 3}}}
 	command := ApplyReviews{[]Verdict{v}}
 	if err := r.try(command); err != nil {
@@ -90,6 +90,7 @@ func TestReviewStateFixture(t *testing.T) {
 	r := newRestarted(t, LevelMax, -1)
 	command := r.reviewed()
 	command.Verdicts[0].Foreign = true
+	r.image = applyAll(t, r.image, RecordDeletion{Topic: r.image.topics[0].ID, Deletion: Deletion{Offset: 2, Epoch: 100}})
 	frame := AppendCommand(nil, command)
 	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
 		t.Errorf("%+v is read as %+v: %v", command, decoded, err)

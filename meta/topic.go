@@ -80,7 +80,7 @@ type Partition struct {
 	// UncommittedEpoch, unless 0, began with a compared election after which the ISR has never reached MinISR. No batch
 	// of this or a later epoch is committed.
 	UncommittedEpoch int32 `json:",omitempty"`
-	// Deleted is what a leader must delete because other replicas have.
+	// Deleted is the last deletion of records by a user, which every replica repeats.
 	Deleted Deletion `json:",omitzero"`
 }
 

@@ -142,7 +142,11 @@ func (c comparison) weighed(s *LogSummary) *LogSummary {
 
 // rank orders the logs of eligible replicas.
 func (c comparison) rank(a, b *LogSummary) int {
-	return cmp.Or(compareEnds(c.weighed(a), c.weighed(b)), compareEnds(a, b), cmp.Compare(b.Unreadable, a.Unreadable), cmp.Compare(a.Start, b.Start))
+	starts := cmp.Compare(a.Start, b.Start)
+	if c.image.Finalized(meta.FeatureRecordedDeletions) { // the winner repeats what users have deleted
+		starts = -starts
+	}
+	return cmp.Or(compareEnds(c.weighed(a), c.weighed(b)), compareEnds(a, b), cmp.Compare(b.Unreadable, a.Unreadable), starts)
 }
 
 // supersedes reports whether s can lead instead of other without losing a record that other knows to be committed or
@@ -184,23 +188,4 @@ func (c comparison) disposable(s, leader *LogSummary) bool {
 		return leader.below(common+1).Epochs.Last() > s.Epochs.Last()
 	}
 	return s.HighWatermark <= common && proven.End > common && proven.below(common+1).Epochs.Last() > s.Epochs.Last() && proven.Epochs.Last() >= s.KnownEpoch
-}
-
-// deletion returns what leader must delete because an eligible replica, or two others, did. A leader from an older
-// copy would otherwise serve deleted records again.
-func (c comparison) deletion(leader *LogSummary) meta.Deletion {
-	var agreed, highest int64
-	for _, s := range c.responses {
-		if s.Failed || c.givenUp(s) {
-			continue
-		}
-		start := min(s.Start, c.commonEnd(s, leader))
-		if agreed, highest = max(agreed, min(start, highest)), max(highest, start); slices.Contains(c.p.ELR, s.Broker) {
-			agreed = max(agreed, start)
-		}
-	}
-	if agreed <= max(leader.Start, c.p.Deleted.Offset) {
-		return c.p.Deleted
-	}
-	return meta.Deletion{Offset: agreed, Epoch: leader.Epochs.Last()}
 }

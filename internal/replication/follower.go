@@ -28,6 +28,8 @@ type follower struct {
 	next     int64 // the end of what was submitted to the engine
 	leader   positions
 	reported entry
+	// concedeAt is when it begins to report the leader's start offset although it keeps records below it, or 0.
+	concedeAt time.Duration
 }
 
 func (p *partition) follow() {
@@ -98,7 +100,7 @@ func (f *follower) open(offset int64, sample fingerprint) {
 // report tells the leader what is stored here, if that has changed.
 func (f *follower) report() {
 	s := &f.p.state
-	e := entry{kind: kindProgress, cursor: f.cursor, positions: positions{start: s.Start, end: s.Stored, cleaned: s.Cleaned}}
+	e := entry{kind: kindProgress, cursor: f.cursor, positions: positions{start: f.reportedStart(), end: s.Stored, cleaned: s.Cleaned}}
 	if planted.ReportUnsynced.On() {
 		e.end = s.Written
 	}
@@ -112,23 +114,6 @@ func (f *follower) report() {
 		f.reported = e
 		f.link.queue(e)
 	}
-}
-
-// adoptStart deletes what the leader has deleted.
-func (f *follower) adoptStart() {
-	p := f.p
-	if p.advancing || f.leader.start <= p.state.Start || f.leader.start > p.state.HighWatermark {
-		return
-	}
-	start := f.leader.start
-	if limit := p.node.options.DeleteLimit; limit != nil {
-		if start = limit(p.key.topic, p.key.id, p.state.Start, start); start <= p.state.Start {
-			p.later()
-			return
-		}
-	}
-	p.advancing = true
-	p.node.options.Engine.StartAdvance(p.log, start, p.whenDone(&p.advancing))
 }
 
 // whenDone returns the completion of an engine job. It clears the flag running.
@@ -200,7 +185,7 @@ func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 	for batch := range batches(data) {
 		switch base := batch.BaseOffset(); {
 		case base > f.next && base <= e.start:
-			p.reset(base)
+			f.skipTo(base)
 			return
 		case base > f.next || batch.LastOffset() < f.next:
 			p.retry()
@@ -215,7 +200,7 @@ func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 		group.Appends = append(group.Appends, engine.Append{Log: p.log, Batch: batch, Cursor: f.cursor, Age: e.age})
 	}
 	if f.next < e.start && e.start == e.end {
-		p.reset(e.start)
+		f.skipTo(e.start)
 	}
 }
 

@@ -43,6 +43,9 @@ type Options struct {
 	Disks func() []DiskHealth
 	// ResetState, if set, finds the state with which a follower restarts at offset. done may be called from any goroutine.
 	ResetState func(topic meta.TopicID, partition int32, offset int64, done func(engine.Reset))
+	// Deletable, if set, returns the offset below which a follower may lose its records, if no recorded deletion covers
+	// them. It must not block. The follower asks again at every tick.
+	Deletable func(*engine.Log, LeaderStart) int64
 	// DeleteLimit, if set, returns how far a follower may now delete the offsets [from, to) that its leader has deleted.
 	// It must not block. The follower asks again at every tick.
 	DeleteLimit func(topic meta.TopicID, partition int32, from, to int64) int64

@@ -25,14 +25,13 @@ func (p *partition) awaitReview(review meta.Review) {
 	}
 }
 
-// repeatDeletion makes a leader delete what other replicas had deleted before it was elected.
+// repeatDeletion makes a leader delete what a user had deleted before it was elected.
 func (p *partition) repeatDeletion() {
 	s, deleted := &p.state, p.meta.Deleted
 	if p.advancing || deleted.Offset <= s.Start {
 		return
 	}
-	_, end := s.Epochs.End(deleted.Epoch, s.Next)
-	switch start := min(deleted.Offset, end, s.HighWatermark); {
+	switch start := min(DeletedBelow(deleted, s), s.HighWatermark); {
 	case start <= s.Start:
 	case p.node.now < p.retryAt:
 		p.later()

@@ -373,7 +373,7 @@ func TestRepeatedEpochIsDetected(t *testing.T) {
 }
 
 func (r restoreRig) deleteBelow(offset int64) {
-	r.leader().engine.StartAdvance(r.leader().log, offset, r.check)
+	r.commit(meta.RecordDeletion{Topic: r.topic().ID, Deletion: meta.Deletion{Offset: offset, Epoch: r.topic().Partitions[0].LeaderEpoch}})
 	r.pass(time.Second)
 }
 
@@ -409,12 +409,29 @@ func TestRestoredLeaderRepeatsADeletion(t *testing.T) {
 	r.expect("b=2")
 }
 
-func TestOneIneligibleReplicaDeletesNothing(t *testing.T) {
+func TestReplicaThatDeletedLessLeads(t *testing.T) {
 	r := newReviewRig(t, "2")
-	leader, other := summaryOf(2, 9, 9, 0, 0), summaryOf(1, 9, 9, 0, 0).from(5)
-	c := comparison{r.image, &meta.Partition{ELR: []int32{2}}, []*LogSummary{other, leader}}
-	if got := c.deletion(leader); got != (meta.Deletion{}) {
-		t.Errorf("%+v", got)
+	c := comparison{r.image, &meta.Partition{Replicas: []int32{1, 2}, ELR: []int32{1, 2}}, []*LogSummary{summaryOf(1, 9, 9, 0, 0).from(5), summaryOf(2, 9, 9, 0, 0)}}
+	if best, _ := c.best(); best.Broker != 2 {
+		t.Errorf("broker %d leads", best.Broker)
+	}
+}
+
+func TestRestoredLeaderKeepsWhatOnlyRetentionDeletedElsewhere(t *testing.T) {
+	r := newReviewRig(t, "1")
+	r.produce(plain("a", "1"))
+	r.produce(plain("b", "2"))
+	r.converge()
+	snapshot := r.hosts[3].disk.Crash(1)
+	r.leader().engine.StartAdvance(r.leader().log, 1, r.check)
+	r.pass(time.Second)
+	r.cut(1, 2, 3)
+	r.hosts[3].disk = snapshot
+	r.startUntil(hasLeader, 3)
+	r.startUntil(allInSync, 1, 2)
+	r.pass(time.Second)
+	if start := r.hosts[3].log.State().Start; start != 0 {
+		t.Errorf("the leader starts at %d", start)
 	}
 }
 

@@ -96,7 +96,7 @@ func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 		}
 	}
 	if c.reviewing() {
-		v.Deleted, v.Foreign = c.deletion(best), c.foreign(best)
+		v.Foreign = c.foreign(best)
 	}
 	return v, true
 }
@@ -161,7 +161,6 @@ func (c comparison) judgeReviews(waited patience) (v meta.Verdict, decided bool)
 	if waited != overdue && c.p.UncommittedEpoch > 0 && slices.ContainsFunc(c.p.Reviews, func(r meta.Review) bool { return c.silent(r.Broker) }) {
 		return v, false
 	}
-	v.Deleted = c.deletion(leader)
 	return v, !slices.Equal(v.Reviews, c.p.Reviews)
 }
 

@@ -58,7 +58,7 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	})
 	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
 	whole := request.Final && from == source.start
-	if request.Accepted && !whole && request.Reason != ReasonUncommitted && errors.Is(err, ErrNoRoom) {
+	if request.Accepted && !whole && request.Reason != ReasonRetention && request.Reason != ReasonUncommitted && errors.Is(err, ErrNoRoom) {
 		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
 			h.Cause = CauseSize
 		}
