@@ -26,7 +26,7 @@ func withdraw(t *testing.T, s *Session, change meta.AlterAccess) {
 	if err := json.Unmarshal(text, &report); err != nil || len(text) > meta.WithdrawalBytesMax {
 		t.Fatalf("%d bytes: %v", len(text), err)
 	}
-	a.Withdraw([]meta.Withdrawal{{}, report})
+	a.Withdraw([]meta.Withdrawal{report})
 }
 
 func readACL(topic, user string, deny bool) meta.ACL {
