@@ -19,7 +19,8 @@ import (
 )
 
 // A leader checks that a partition's remote records can be read: when it starts to lead, every auditPause, and every
-// period while something fails. That needs no claim. Any broker also follows up the reads that failed on it.
+// period while something fails, as far as auditsMax allows. That needs no claim. Any broker also follows up the reads
+// that failed on it, and leaves a note (note.go) if they have found corruption.
 
 const (
 	auditPause = time.Hour
@@ -27,6 +28,8 @@ const (
 	damagePeriods, outagePeriods = 3, 12
 	// suspectsMax bounds the failed reads that are followed up, and faultsMax the faults that are reported.
 	suspectsMax, faultsMax = 1024, 20
+	// auditsMax bounds the partitions that one step checks, and those with a known fault.
+	auditsMax = 64
 )
 
 // suspect notes a read that failed at an offset of a segment, or in a catalogue.
@@ -50,7 +53,8 @@ func (t *Tier) clearSuspect(id objectID) {
 
 // audit is what is known of one partition.
 type audit struct {
-	at    time.Time
+	tried time.Time
+	at    time.Time // of the last result
 	fault *features.RemoteFault
 	since time.Time // of the first in a series of faults
 }
@@ -90,7 +94,7 @@ func (t *Tier) auditTargets() map[partitionKey]auditTarget {
 		if target.suspects == nil {
 			target.suspects = map[objectID]int64{}
 		}
-		target.suspects[id], target.failing = offset, true
+		target.suspects[id] = offset
 		targets[key] = target
 	}
 	return targets
@@ -103,22 +107,48 @@ type auditor struct {
 	audits map[partitionKey]*audit
 }
 
+// dueAudits picks the partitions to check. Known faults keep their places, so that a remedy shows at once. The other
+// places go to failed reads, and then to those that have waited longest.
+func dueAudits(targets map[partitionKey]auditTarget, audits map[partitionKey]*audit, period time.Duration, now time.Time) (due []partitionKey) {
+	var suspected, others []partitionKey
+	places := auditsMax
+	for key, target := range targets {
+		state := audits[key]
+		switch age := now.Sub(state.at); {
+		case state.fault != nil:
+			if places--; age >= period {
+				due = append(due, key)
+			}
+		case age >= period && len(target.suspects) > 0:
+			suspected = append(suspected, key)
+		case age >= auditPause || age >= period && target.failing:
+			others = append(others, key)
+		}
+	}
+	for _, keys := range [][]partitionKey{suspected, others} {
+		slices.SortFunc(keys, func(a, b partitionKey) int { return audits[a].tried.Compare(audits[b].tried) })
+		keys = keys[:min(len(keys), places)]
+		due, places = append(due, keys...), places-len(keys)
+	}
+	return due
+}
+
 func (a *auditor) step(ctx context.Context, now time.Time) {
 	var group errgroup.Group
 	group.SetLimit(roundsParallel)
 	var outage atomic.Pointer[error] // spares each further partition a timeout
-	audits := map[partitionKey]*audit{}
-	for key, target := range a.auditTargets() {
-		state := cmp.Or(a.audits[key], new(audit))
-		audits[key] = state
-		if age := now.Sub(state.at); age >= auditPause || age >= a.period && (target.failing || state.fault != nil) {
-			group.Go(func() error {
-				if fault, ok := a.auditPartition(ctx, key, target, &outage); ok {
-					state.note(fault, now)
-				}
-				return nil
-			})
-		}
+	targets, audits := a.auditTargets(), map[partitionKey]*audit{}
+	for key := range targets {
+		audits[key] = cmp.Or(a.audits[key], new(audit))
+	}
+	for _, key := range dueAudits(targets, audits, a.period, now) {
+		audits[key].tried = now
+		group.Go(func() error {
+			if fault, ok := a.auditPartition(ctx, key, targets[key], &outage); ok {
+				audits[key].note(fault, now)
+			}
+			return nil
+		})
 	}
 	_ = group.Wait() // no function fails
 	var faults []features.RemoteFault
@@ -189,10 +219,12 @@ func (t *Tier) findFault(ctx context.Context, log meta.RemoteLog, localStart int
 	if err != nil {
 		return nil, err
 	}
-	stored, later := map[objectID]bool{}, false
+	stored, notes, later := map[objectID]bool{}, map[string][]int64{}, false
 	for _, object := range objects {
 		if id, ok := parseObject(object); ok {
 			stored[id], later = true, later || id.Version > log.Version && id.Base >= log.Start && id.Base < localStart
+		} else if key, offset, ok := parseNote(object); ok {
+			notes[key] = append(notes[key], offset)
 		}
 	}
 	var segments catalogue
@@ -223,13 +255,25 @@ func (t *Tier) findFault(ctx context.Context, log meta.RemoteLog, localStart int
 		if !stored[id] && s.Base < localStart && (target.log != nil || suspected) {
 			return fault, nil
 		}
+		offsets := slices.Clone(notes[key])
 		if suspected {
-			if err := t.recheck(ctx, key, s, max(offset, log.Start)); isDamage(err) && stored[id] {
-				fault.Cause = features.RemoteCorrupt
+			offsets = append(offsets, offset)
+		}
+		for _, offset := range offsets {
+			noted := slices.Contains(notes[key], offset)
+			switch err := t.recheck(ctx, key, s, max(offset, log.Start)); {
+			case isDamage(err) && stored[id]:
+				if fault.Cause = features.RemoteCorrupt; !noted {
+					t.putNote(ctx, key, offset)
+				}
 				return fault, nil
-			} else if err != nil && !isDamage(err) {
+			case err != nil && !isDamage(err):
 				return nil, err
+			case noted:
+				t.deleteNote(ctx, key, offset)
 			}
+		}
+		if suspected {
 			t.clearSuspect(id)
 		}
 	}

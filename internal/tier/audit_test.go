@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,12 +61,13 @@ func (r *rig) withTwoRemoteSegments() *rig {
 	return r
 }
 
+func flip(path string) error {
+	data := must(os.ReadFile(path))
+	data[30] ^= 1
+	return os.WriteFile(path, data, 0o600)
+}
+
 func TestDamagedObjectsAreReportedUntilTheRemedyHasRun(t *testing.T) {
-	flip := func(path string) error {
-		data := must(os.ReadFile(path))
-		data[30] ^= 1
-		return os.WriteFile(path, data, 0o600)
-	}
 	for name, c := range map[string]struct {
 		suffix string
 		damage func(path string) error
@@ -200,4 +202,88 @@ func TestLaterCatalogueThatLacksRecordsIsNoSubstitute(t *testing.T) {
 	a.expectFault(features.RemoteOutdated, 0, 8)
 	r.take(meta.TakeoverIfComplete)
 	a.expectNoFault()
+}
+
+func TestCatalogueOfAnotherCopyIsNoSubstitute(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	other := r.backUp()
+	other.store.mount(r.copyStore())
+	other.elect()
+	for _, c := range []*rig{r, other} {
+		c.produce(4)
+		c.expect(0, 8)
+	}
+	r.check(r.round().commitUnchanged()) // the last commit adds no segment
+	r.store.mount(other.store.dir)
+	r.restart(1)
+	if next, err := r.readFrom(4); err == nil {
+		t.Errorf("read the other copy's records up to %d", next)
+	}
+}
+
+func (r *round) commitUnchanged() (err error) {
+	r.remote = r.options.Image().RemoteLog(r.Topic.ID, r.ID)
+	if r.segments, err = r.downloadCatalogue(r.closing, r.remote); err != nil {
+		return err
+	}
+	return r.commit(r.closing, meta.RemoteCommit, r.next(), r.segments)
+}
+
+func TestEntryThatWasCutShortIsNoSubstitute(t *testing.T) {
+	log, c := meta.RemoteLog{Nonce: 7, Segments: 2, End: 8}, catalogue{{Next: 4}, {Nonce: 7, Base: 4, Next: 8}}
+	if !c.replaces(log) || slices.Concat(c.below(2), c[1:]).replaces(log) {
+		t.Error("only the whole entries replace the catalogue")
+	}
+}
+
+func TestCorruptionIsReportedAfterARestart(t *testing.T) {
+	for name, remedy := range map[string]func(r *rig, path string){
+		"restore": func(r *rig, path string) { r.check(flip(path)) },
+		"trim":    func(r *rig, _ string) { r.trim(4) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t).withTwoRemoteSegments()
+			path := r.object(".segment", 0)
+			r.check(flip(path))
+			must(r.Verify(t.Context(), topicID, 0, 0, time.Now().Add(time.Hour)))
+			r.auditing().expectFault(features.RemoteCorrupt, 0, 4)
+			r.upkeep()
+			r.restart(1)
+			a := r.auditing()
+			a.expectFault(features.RemoteCorrupt, 0, 4)
+			if note := must(os.ReadFile(path + ".corrupt-0")); len(note) != frameBytes {
+				t.Errorf("note %x", note)
+			}
+			remedy(r, path)
+			a.expectNoFault()
+			if r.upkeep(); len(must(r.store.List(t.Context(), r.prefix(r.remote())))) != int(r.remote().Segments)+1 {
+				t.Errorf("objects %v", r.objects())
+			}
+		})
+	}
+}
+
+func TestAuditsOfManyFailingPartitionsAreBounded(t *testing.T) {
+	const partitions = 10 * auditsMax
+	for _, fault := range []*features.RemoteFault{nil, {}} {
+		targets, audits, seen := map[partitionKey]auditTarget{}, map[partitionKey]*audit{}, map[partitionKey]bool{}
+		for i := range int32(partitions) {
+			targets[partitionKey{partition: i}], audits[partitionKey{partition: i}] = auditTarget{failing: true}, new(audit)
+		}
+		targets[partitionKey{}] = auditTarget{suspects: map[objectID]int64{{}: 0}}
+		for step := range int64(11) {
+			now := time.Unix(step, 0)
+			due := dueAudits(targets, audits, 2*time.Second, now)
+			if len(due) > auditsMax || step%2 == 0 && !slices.Contains(due, partitionKey{}) {
+				t.Fatalf("step %d checks %v", step, due)
+			}
+			for _, key := range due {
+				seen[key], audits[key].tried = true, now
+				audits[key].note(fault, now)
+			}
+		}
+		if want := map[bool]int{true: partitions, false: auditsMax}[fault == nil]; len(seen) != want {
+			t.Errorf("checked %d partitions, want %d", len(seen), want)
+		}
+	}
 }

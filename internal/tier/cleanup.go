@@ -40,7 +40,11 @@ func (t *Tier) unreferenced(ctx context.Context, log meta.RemoteLog, segments ca
 	}
 	objects, err = t.withoutHeld(ctx, slices.DeleteFunc(objects, func(object objstore.Object) bool { return used[object.Key] && object.Upload == "" }))
 	for _, object := range objects {
-		switch version, ok := versionOf(object.Key); {
+		key := object.Key
+		if segmentKey, _, ok := parseNote(object); ok && !used[segmentKey] { // a note goes with its segment
+			key = segmentKey
+		}
+		switch version, ok := versionOf(key); {
 		case !ok:
 		case version <= log.Version:
 			orphans = append(orphans, object)

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,11 +93,17 @@ func (o *owner) mayBeOriginal(image *meta.Image) bool {
 	})
 }
 
-// defendSegments keeps another owner of the store from deleting the segments that this cluster may use.
-func (o *owner) defendSegments(ctx context.Context, image *meta.Image) error {
+// defendSegments keeps another owner of the store from deleting the segments that this cluster may use. It waits for
+// the mismatch to last, because a rebooted broker whose metadata is still catching up finds one too.
+func (o *owner) defendSegments(ctx context.Context, image *meta.Image, now time.Time) error {
 	mismatch := o.Mismatch()
 	taken := errors.Is(mismatch, errOtherOwner) || errors.Is(mismatch, errNoCatalogue) && !image.RemoteStore().Claimed()
-	if o.place.defended = o.place.defended && taken; o.place.defended || !taken || !o.mayBeOriginal(image) {
+	if !taken {
+		o.place.defended, o.place.takenSince = false, time.Time{}
+		return nil
+	}
+	o.place.takenSince = cmp.Or(o.place.takenSince, now)
+	if o.place.defended || now.Sub(o.place.takenSince) < startPeriods*o.period || !o.mayBeOriginal(image) {
 		return nil
 	}
 	objects, err := o.options.Store.List(ctx, o.options.ClusterID+"/")

@@ -40,13 +40,27 @@ func (t *Tier) loadCatalogue(ctx context.Context, log meta.RemoteLog) (catalogue
 	whole := log
 	whole.Start = 0 // the totals include the segments below Start
 	found, salvageErr := t.salvageLog(ctx, whole)
-	if c := found.segments; int64(len(c)) == log.Segments && c.bytes() == log.Bytes && c[len(c)-1].Next == log.End {
-		return c, nil
+	if found.segments.replaces(log) {
+		return found.segments, nil
 	}
 	if salvageErr != nil {
 		return nil, fmt.Errorf("%w: %w", engine.ErrUnreadable, salvageErr)
 	}
 	return nil, err
+}
+
+// replaces reports whether entries of a later catalogue are provably those of log. Equal totals do not show that,
+// because another copy of the cluster can upload as many bytes. Only a successor of log's commit has its nonce. A gap
+// may come from an entry that was cut short since, and readers would skip it.
+func (c catalogue) replaces(log meta.RemoteLog) bool {
+	successor := false
+	for i, s := range c {
+		if i > 0 && s.Base != c[i-1].Next {
+			return false
+		}
+		successor = successor || s.Nonce == log.Nonce
+	}
+	return successor && int64(len(c)) == log.Segments && c.bytes() == log.Bytes && c[len(c)-1].Next == log.End
 }
 
 func (t *Tier) downloadIndex(ctx context.Context, key string, s segment) (index, error) {

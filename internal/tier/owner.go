@@ -88,7 +88,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 	if ctx.Err() == nil {
 		o.report(cmp.Or(err, o.renewErr))
 		o.recheckMissing(ctx)
-		if err := o.defendSegments(ctx, o.options.Image()); err != nil && ctx.Err() == nil {
+		if err := o.defendSegments(ctx, o.options.Image(), now); err != nil && ctx.Err() == nil {
 			o.failures.Add(1)
 			o.log.Error("cannot hold this cluster's segments in a store that another copy has taken", "error", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
@@ -34,6 +35,8 @@ type place struct {
 	unmarked bool
 	// defended says that this process has held its segments against the store's other owner.
 	defended bool
+	// takenSince is zero unless the last comparison found another owner.
+	takenSince time.Time
 	// settled says that this process needs no further delay.
 	settled bool
 	// logs are the remote logs when the process first found other markers.

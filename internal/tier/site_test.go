@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/meta"
 )
@@ -133,13 +134,26 @@ func TestReturningOriginalStopsTheDeletionsOfAnIdenticalClone(t *testing.T) {
 			if r.round().run(t.Context()) == nil {
 				r.t.Fatal("the original noticed nothing")
 			}
-			r.pass(0)
+			r.pass(time.Minute)
 		}
 		if delays := must(r.loadHolds(t.Context())).delays; len(delays) != 2 {
 			r.t.Errorf("delays %v", delays)
 		}
 		c.expectAfterTheDelay(true)
 	})
+}
+
+func TestRebootedBrokerWhoseMetadataLagsHoldsNothing(t *testing.T) {
+	r := newRig(t).withRemoteSegment().settledAt(home)
+	lagging := r.backUp()
+	r.pass(time.Minute)
+	lagging.options.Mount = 2
+	if lagging.pass(2 * time.Second); lagging.Mismatch() == nil {
+		t.Fatal("no mismatch")
+	}
+	if h := must(r.loadHolds(t.Context())); len(h.objects) > 0 {
+		t.Errorf("holds %v", h.objects)
+	}
 }
 
 func TestReturningOriginalHoldsAfterTheDelayHasEnded(t *testing.T) {

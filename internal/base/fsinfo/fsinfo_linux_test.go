@@ -1,6 +1,8 @@
 package fsinfo
 
 import (
+	"errors"
+	"os"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -16,5 +18,22 @@ func TestFromStatfs(t *testing.T) {
 		if got := FromStatfs(&status); got != want {
 			t.Errorf("type %#x: %+v, want %+v", status.Type, got, want)
 		}
+	}
+}
+
+func TestAttachmentIsTheDiskSequenceOrTheMountID(t *testing.T) {
+	sys := t.TempDir()
+	if err := errors.Join(os.MkdirAll(sys+"/sda/sda1", 0o700), os.WriteFile(sys+"/sda/diskseq", []byte("9"), 0o600),
+		os.Symlink("sda", sys+"/8:0"), os.Symlink("sda/sda1", sys+"/8:1")); err != nil {
+		t.Fatal(err)
+	}
+	if disk, partition := attachmentIn(sys, sys, unix.Mkdev(8, 0)), attachmentIn(sys, sys, unix.Mkdev(8, 1)); disk != "9" || partition != "9" {
+		t.Errorf("disk %q, partition %q", disk, partition)
+	}
+	var x unix.Statx_t
+	numbered := unix.Statx(unix.AT_FDCWD, sys, 0, unix.STATX_MNT_ID_UNIQUE, &x) == nil && x.Mask&unix.STATX_MNT_ID_UNIQUE != 0
+	here, same, other := attachmentIn(sys, sys, 0), attachmentIn(sys, sys+"/sda", 0), attachmentIn(sys, "/proc", 0)
+	if here != same || (here != other) != numbered {
+		t.Errorf("one mount has %q and %q, another %q", here, same, other)
 	}
 }

@@ -20,7 +20,11 @@ func identify(path string) (fileID, error) {
 // attachment tells apart the volumes that have had one device number since boot: by the disk's sequence number (Linux
 // 5.15), or else by the mount's unique id (6.8), which also changes with each new container.
 func attachment(path string, device uint64) string {
-	block := fmt.Sprintf("/sys/dev/block/%d:%d/", unix.Major(device), unix.Minor(device))
+	return attachmentIn("/sys/dev/block", path, device)
+}
+
+func attachmentIn(devices, path string, device uint64) string {
+	block := fmt.Sprintf("%s/%d:%d/", devices, unix.Major(device), unix.Minor(device))
 	for _, name := range []string{"diskseq", "../diskseq"} { // the second is for a partition
 		if sequence, err := os.ReadFile(block + name); err == nil {
 			return string(sequence)
