@@ -140,18 +140,23 @@ func (l *ledger) destroyed(before, after marks) {
 }
 
 // compactedBefore takes the copies on all brokers before and after a fault that hit them all. It excuses the tombstones
-// that compaction had removed together with the older records of their key, which a restore brings back.
+// that compaction had removed together with the older records of their key, if the fault brings one of those back and
+// leaves no record from after the tombstone, whose replica would know better.
 func (l *ledger) compactedBefore(before, after marks) {
 	l.excuse(func(m mark, e entry) bool {
 		if !e.deletes || e.offset < 0 || after[m] {
 			return false
 		}
-		for older, o := range l.entries[:m+1] {
-			if before[mark(older)] && o.partition == e.partition && o.key == e.key {
+		revived := false
+		for i, o := range l.entries {
+			other := mark(i)
+			older := other <= m && o.key == e.key
+			if o.partition == e.partition && (older && before[other] || o.offset > e.offset && after[other]) {
 				return false
 			}
+			revived = revived || o.partition == e.partition && older && after[other]
 		}
-		return true
+		return revived
 	})
 }
 

@@ -120,6 +120,20 @@ func TestOracle(t *testing.T) {
 			s.compactedBefore(nil, marks{value: true})
 			s.serve(value)
 		}},
+		"key revived after an unrelated fault": {lost, func(s *scene) {
+			value := s.keyed(0, false)
+			s.keyed(1, true)
+			s.compactedBefore(nil, nil)
+			s.serve(value)
+		}},
+		"key revived although a replica is current": {lost, func(s *scene) {
+			value := s.keyed(0, false)
+			s.keyed(1, true)
+			later := s.write(2, true)
+			s.compactedBefore(marks{later: true}, marks{value: true, later: true})
+			s.serve(value)
+			s.serve(later)
+		}},
 		"tombstone removed before its value": {lost, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
