@@ -106,7 +106,7 @@ groups:
         for: 1m
         labels: {severity: hint}
         annotations:
-          summary: "{{ $labels.instance }} keeps records whose loss was accepted"
+          summary: "{{ $labels.instance }} keeps records that were given up or are presumed uncommitted"
           why: "They can be recovered until they are evicted."
           action: "`ringlog salvage list` shows them. Run `ringlog salvage replay`, `ringlog salvage export` or `ringlog salvage drop`."
 

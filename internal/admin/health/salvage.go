@@ -26,7 +26,7 @@ var (
 		remedy: "A user who may not drop them has reported their replay. As one with Delete on the topic or Alter on the cluster, run `ringlog salvage replay --all --execute`, which appends only what is missing. If they were replayed into another topic, add the same --to."}
 	salvageAccepted = Rule{Kind: "salvage-accepted", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
-			return countSalvage(b.Salvage.Accepted, "keeps %d record(s) whose loss was accepted, in %d salvaged range(s)")
+			return countSalvage(b.Salvage.Accepted, "keeps %d record(s) that were given up or are presumed uncommitted, in %d salvaged range(s)")
 		},
 		remedy: "An unclean election or a trim gave them up, their leader deleted them for a reason that this broker could not confirm, or a crash interrupted their write before they were known to be committed. If disks were restored from snapshots, they may have been acknowledged. `ringlog salvage list` shows them. Until they are evicted you can run `ringlog salvage replay` or `ringlog salvage export`; `ringlog salvage drop` deletes them."}
 	salvageEvicted = Rule{Kind: "salvage-evicted", Severity: Warning,
