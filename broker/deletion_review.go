@@ -31,8 +31,9 @@ const (
 // what their own retention would delete, and what tiered storage has. They keep what is about to expire, and set the
 // rest aside first.
 type deletionReviews struct {
-	broker *Broker
-	slots  chan struct{}
+	broker   *Broker
+	slots    chan struct{}
+	recorder deletionRecorder
 
 	mu      sync.Mutex
 	reviews map[engine.LogID]*deletionReview
@@ -54,6 +55,7 @@ type deletionReview struct {
 
 func (d *deletionReviews) init(b *Broker) {
 	d.broker, d.slots = b, make(chan struct{}, reviewsMax)
+	d.recorder.broker, d.recorder.turn = b, make(chan struct{}, 1)
 	d.reviews, d.unrecorded = map[engine.LogID]*deletionReview{}, map[engine.LogID]meta.Deletion{}
 }
 
@@ -190,7 +192,8 @@ func (d *deletionReviews) prune() {
 	})
 }
 
-// record lets the other replicas know that a user deletes the records below offset. It precedes the deletion.
+// record lets the other replicas know that a user deletes the records below offset. It precedes the local
+// deletion. It follows trimRemote, because replicas act on it at once, which would leave a gap after the remote log.
 func (d *deletionReviews) record(ctx context.Context, topic *Topic, partition int32, log *engine.Log, offset int64) error {
 	b, p := d.broker, &topic.Partitions[partition]
 	if len(p.Replicas) == 1 || offset <= replication.DeletedBelow(p.Deleted, new(log.State())) {
@@ -203,10 +206,7 @@ func (d *deletionReviews) record(ctx context.Context, topic *Topic, partition in
 		d.unrecorded[log.ID()] = d.unrecorded[log.ID()].With(deletion)
 		return nil
 	}
-	applied, err := b.proposeChange(ctx, meta.RecordDeletion{Topic: topic.ID, Partition: partition, Deletion: deletion})
-	if err == nil {
-		err = applied.Errors[0]
-	}
+	err := d.recorder.record(ctx, meta.PartitionDeletion{Topic: topic.ID, Partition: partition, Deletion: deletion})
 	if err != nil { // clients retry
 		return fmt.Errorf("%w: cannot record the deletion: %v", ErrNotLeader, err)
 	}

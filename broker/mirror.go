@@ -125,10 +125,10 @@ func (l *MirrorLog) BatchAt(ctx context.Context, offset int64) (record.Batch, er
 
 // DeleteBelow raises the start offset, whatever the cleanup policy.
 func (l *MirrorLog) DeleteBelow(ctx context.Context, offset int64) error {
-	if err := l.broker.deletions.record(ctx, l.topic, l.partition, l.log, offset); err != nil {
+	if err := l.broker.trimRemote(ctx, l.topic, l.partition, offset); err != nil {
 		return err
 	}
-	if err := l.broker.trimRemote(ctx, l.topic, l.partition, offset); err != nil {
+	if err := l.broker.deletions.record(ctx, l.topic, l.partition, l.log, offset); err != nil {
 		return err
 	}
 	return l.broker.engine.AdvanceStart(ctx, l.log.ID(), offset)

@@ -1,8 +1,13 @@
 package meta
 
-// RecordDeletion stores that a user has deleted the first records of a partition, so that every replica can tell this
-// from one broker's retention. Its result is an Applied with one error.
+// RecordDeletion stores that a user has deleted the first records of partitions, so that every replica can tell this
+// from one broker's retention. Its result is an Applied with one error for each partition.
 type RecordDeletion struct {
+	Partitions []PartitionDeletion
+}
+
+// PartitionDeletion is one item of RecordDeletion.
+type PartitionDeletion struct {
 	Topic     TopicID
 	Partition int32
 	// Deletion has the proposer's leader epoch.
@@ -13,14 +18,14 @@ const kindRecordDeletion commandKind = 125
 
 func (RecordDeletion) kind() commandKind { return kindRecordDeletion }
 
-func (command RecordDeletion) partition() (TopicID, int32) { return command.Topic, command.Partition }
+func (d PartitionDeletion) partition() (TopicID, int32) { return d.Topic, d.Partition }
 
 func (command RecordDeletion) apply(c *change) (Result, error) {
-	return updateEach(c, []RecordDeletion{command}, func(_ RecordDeletion, p *Partition) error {
-		if command.Deletion.Epoch != p.LeaderEpoch {
+	return updateEach(c, command.Partitions, func(d PartitionDeletion, p *Partition) error {
+		if d.Deletion.Epoch != p.LeaderEpoch {
 			return ErrStalePartition
 		}
-		p.Deleted = p.Deleted.With(command.Deletion)
+		p.Deleted = p.Deleted.With(d.Deletion)
 		return nil
 	})
 }
@@ -35,11 +40,15 @@ func (d Deletion) With(next Deletion) Deletion {
 }
 
 func (command RecordDeletion) encode(e *encoder) {
-	e.id(command.Topic)
-	e.signed(int64(command.Partition))
-	e.deletion(command.Deletion)
+	encodeList(e, command.Partitions, func(d PartitionDeletion) {
+		e.id(d.Topic)
+		e.signed(int64(d.Partition))
+		e.deletion(d.Deletion)
+	})
 }
 
 func decodeRecordDeletion(d *decoder) Command {
-	return RecordDeletion{Topic: d.id(), Partition: d.int32(), Deletion: d.deletion()}
+	return RecordDeletion{decodeList(d, func() PartitionDeletion {
+		return PartitionDeletion{Topic: d.id(), Partition: d.int32(), Deletion: d.deletion()}
+	})}
 }

@@ -3,6 +3,7 @@ package meta
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 )
 
@@ -10,7 +11,7 @@ func TestOnlyTheCurrentLeaderRecordsADeletion(t *testing.T) {
 	r := newRestarted(t, LevelMax, -1)
 	r.reviewed()
 	record := func(offset int64, epoch int32) error {
-		return r.try(RecordDeletion{Topic: r.image.topics[0].ID, Deletion: Deletion{offset, epoch}})
+		return r.try(RecordDeletion{[]PartitionDeletion{{Topic: r.image.topics[0].ID, Deletion: Deletion{offset, epoch}}}})
 	}
 	if err := errors.Join(record(5, 100), record(3, 100)); err != nil {
 		t.Fatal(err)
@@ -25,9 +26,9 @@ func TestOnlyTheCurrentLeaderRecordsADeletion(t *testing.T) {
 }
 
 func TestRecordDeletionFormat(t *testing.T) {
-	command := RecordDeletion{TopicID{1}, 2, Deletion{300, 4}}
+	command := RecordDeletion{[]PartitionDeletion{{TopicID{1}, 2, Deletion{300, 4}}}}
 	frame := AppendCommand(nil, command)
-	if decoded, err := DecodeCommand(frame); err != nil || decoded != command || fmt.Sprintf("%x", frame) != "524d087d0883a2730100000000000000000000000000000004d80408" {
+	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) || fmt.Sprintf("%x", frame) != "524d087d847ffd51010100000000000000000000000000000004d80408" {
 		t.Errorf("%x is read as %+v: %v", frame, decoded, err)
 	}
 }

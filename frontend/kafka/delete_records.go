@@ -14,9 +14,13 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker"
 )
+
+// deletionsParallel is how many partitions of a request wait for the metadata quorum and their followers at a time.
+const deletionsParallel = 256
 
 func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsRequest, answer *kmsg.DeleteRecordsResponse) {
 	serveSalvageTag(c, &asked.UnknownTags, &answer.UnknownTags, true)
@@ -28,20 +32,31 @@ func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsReques
 			last[broker.PartitionName{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}] = &topic.Partitions[j]
 		}
 	}
+	var group errgroup.Group
+	group.SetLimit(deletionsParallel)
 	for i := range asked.Topics {
 		topic, unknown := c.session.protocol.broker.Topic([]byte(asked.Topics[i].Topic))
 		answered := kmsg.NewDeleteRecordsResponseTopic()
 		answered.Topic = asked.Topics[i].Topic
+		var partitions []*kmsg.DeleteRecordsRequestTopicPartition
 		for j := range asked.Topics[i].Partitions {
 			partition := &asked.Topics[i].Partitions[j]
 			if last[broker.PartitionName{Topic: answered.Topic, Partition: partition.Partition}] == partition {
-				answered.Partitions = append(answered.Partitions, c.deleteBelow(ctx, topic, unknown, partition))
+				partitions = append(partitions, partition)
 			}
+		}
+		answered.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(partitions))
+		for j, partition := range partitions {
+			group.Go(func() error {
+				answered.Partitions[j] = c.deleteBelow(ctx, topic, unknown, partition)
+				return nil
+			})
 		}
 		if len(answered.Partitions) > 0 {
 			answer.Topics = append(answer.Topics, answered)
 		}
 	}
+	_ = group.Wait() // each partition has its own error code
 }
 
 func (c *call) deleteBelow(ctx context.Context, topic *broker.Topic, err error, asked *kmsg.DeleteRecordsRequestTopicPartition) kmsg.DeleteRecordsResponseTopicPartition {

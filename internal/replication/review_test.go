@@ -373,7 +373,8 @@ func TestRepeatedEpochIsDetected(t *testing.T) {
 }
 
 func (r restoreRig) deleteBelow(offset int64) {
-	r.commit(meta.RecordDeletion{Topic: r.topic().ID, Deletion: meta.Deletion{Offset: offset, Epoch: r.topic().Partitions[0].LeaderEpoch}})
+	deletion := meta.Deletion{Offset: offset, Epoch: r.topic().Partitions[0].LeaderEpoch}
+	r.commit(meta.RecordDeletion{Partitions: []meta.PartitionDeletion{{Topic: r.topic().ID, Deletion: deletion}}})
 	r.pass(time.Second)
 }
 
