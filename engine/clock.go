@@ -10,6 +10,8 @@ const (
 	PauseWallClock
 	// PauseRetention suspends retention by age and by size, and compaction.
 	PauseRetention
+	// PauseCompaction suspends retention by age, and compaction.
+	PauseCompaction
 )
 
 // readClocks takes the time of a turn.
@@ -29,6 +31,15 @@ func (s *shard) readClocks() {
 // pauses reports whether expiry is paused with that scope, which must not be PauseAge.
 func (s *shard) pauses(scope PauseScope) bool {
 	return s.expiryPaused && s.options.PauseScope != nil && s.options.PauseScope() == scope
+}
+
+// holdsCompaction does not wait for the pause to begin, because no other replica can undo a compaction.
+func (s *shard) holdsCompaction() bool {
+	if s.options.PauseScope == nil {
+		return false
+	}
+	scope := s.options.PauseScope()
+	return scope == PauseRetention || scope == PauseCompaction
 }
 
 // expiryMillis is the time by which compaction judges ages. While expiry is paused it is 0, at which nothing is old.

@@ -127,3 +127,17 @@ func TestPausedRetentionCompactsNothing(t *testing.T) {
 		scope = PauseAge
 	}
 }
+
+func TestCompactionStopsBeforeThePauseBegins(t *testing.T) {
+	var scope PauseScope
+	r, _ := crashRig(t, compacted(), func(o *Options) { o.PauseScope = func() PauseScope { return scope } })
+	scope = PauseRetention
+	r.fillKeys(30, 3)
+	_, all := r.table()
+	for _, scope = range []PauseScope{PauseRetention, PauseCompaction, PauseAge} {
+		r.pass(2 * defaultCleanInterval)
+		if _, records := r.table(); (records < all) != (scope == PauseAge) {
+			t.Errorf("scope %d: %d of %d records are left", scope, records, all)
+		}
+	}
+}

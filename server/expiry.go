@@ -59,10 +59,12 @@ func (s *Server) pauseScope() engine.PauseScope {
 	switch current := s.expiry.time.Load(); {
 	case current.Sole():
 		return engine.PauseWallClock
+	case !current.DoubtsSettings():
+		return engine.PauseAge
 	case current.Behind():
 		return engine.PauseRetention
 	}
-	return engine.PauseAge
+	return engine.PauseCompaction
 }
 
 // reportClock responds to other nodes.

@@ -97,3 +97,24 @@ func TestMetadataConflictSuspendsAllRetentionOnAFullDisk(t *testing.T) {
 		t.Error("retention by size and compaction go on")
 	}
 }
+
+func TestCutOffBrokerDoubtsItsSettingsAtOnce(t *testing.T) {
+	r := newVotingRig(t, 3, 0)
+	expect := func(when string, want bool) {
+		t.Helper()
+		if r.pass(second); r.time.DoubtsSettings() != want {
+			t.Errorf("%s: doubts its settings: %t", when, !want)
+		}
+	}
+	delete(r.offsets, 2)
+	expect("with a majority", false)
+	delete(r.offsets, 3)
+	expect("in the first round alone", true)
+	r.spaceShort = true
+	r.silence()
+	expect("on a full disk", true)
+	if err := r.Confirm(r.wall()); err != nil {
+		t.Fatal(err)
+	}
+	expect("after resume", false)
+}

@@ -157,6 +157,7 @@ func (k *Keeper) silentNodesCanCommit(r Round) bool {
 
 func (k *Keeper) decide() {
 	k.time.behind = k.behind || len(k.round.Held) > 0 || k.cutOff && !k.round.SpaceShort
+	k.time.doubtful = k.behind || len(k.round.Held) > 0 || k.cutOff && !k.confirmed
 	switch {
 	case len(k.round.Held) > 0:
 		k.time.until = 0

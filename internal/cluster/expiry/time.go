@@ -52,6 +52,8 @@ type Time struct {
 	own bool
 	// behind is the result of Behind.
 	behind bool
+	// doubtful is the result of DoubtsSettings.
+	doubtful bool
 	// until is the monotonic time at which expiry pauses.
 	until int64
 }
@@ -79,5 +81,9 @@ func (t *Time) Sole() bool { return t.basis == sole }
 // Behind reports whether the node's metadata lags, is in conflict, or may lag while its disks have room. A pause then
 // doubts all retention settings, also those by size and for compaction.
 func (t *Time) Behind() bool { return t.behind }
+
+// DoubtsSettings reports whether the node may lack a change of a topic's settings, and no operator has resumed expiry.
+// It is true from the first such round on, and also on a full disk.
+func (t *Time) DoubtsSettings() bool { return t.doubtful }
 
 func near(a, b, distance int64) bool { return max(a-b, b-a) <= distance }
