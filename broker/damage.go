@@ -62,7 +62,7 @@ type damagedLog struct {
 
 func readable(log *engine.Log) readableLog {
 	f := log.Frontiers()
-	return readableLog{Start: f.Start, End: f.Next, Quarantined: log.Quarantined(), Bytes: log.Usage().StoredBytes}
+	return readableLog{Start: f.Start, End: f.Next, Quarantined: log.Quarantined(), Bytes: log.Usage().StoredBytes, Retained: log.LastRetention()}
 }
 
 func (b *Broker) damagedLogs() (found []damagedLog) {

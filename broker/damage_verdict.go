@@ -14,6 +14,8 @@ type readableLog struct {
 	Quarantined []engine.OffsetRange `json:",omitempty"`
 	// Bytes is the size of its segments.
 	Bytes int64 `json:",omitempty"`
+	// Retained has the size before any later compaction or append.
+	Retained engine.RetentionOutcome `json:",omitzero"`
 	// Deleted is a deletion by a user that the metadata could not record.
 	Deleted meta.Deletion `json:",omitzero"`
 }

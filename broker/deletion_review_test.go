@@ -1,11 +1,16 @@
 package broker_test
 
 import (
+	"context"
+	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 // withThreeRecords runs a test at each level at which deletions differ. The simulated disks have no room for salvage.
@@ -105,8 +110,7 @@ func TestDeletionByAUserReachesAnAbsentFollower(t *testing.T) {
 func TestFollowerLearnsOfAShorterRetentionBeforeItReports(t *testing.T) {
 	withThreeRecords(t, func(c *clusterRig) {
 		c.nodes[3].metadata.shut()
-		c.commit(meta.AlterConfigs{Resources: []meta.ConfigAlteration{{Scope: meta.ConfigOfTopic, Topic: c.nodes[1].topic("orders").ID,
-			Changes: []meta.ConfigChange{{Name: "retention.ms", Value: "1"}}}}})
+		c.configure("retention.ms", "1")
 		c.deleteAlone(3)
 		pass(4 * time.Second)
 		c.expectFollower(2, 3, 0)
@@ -161,4 +165,142 @@ func TestOrdinaryRetentionWithOtherSegmentBoundariesRaisesNoAlarm(t *testing.T) 
 			}
 		})
 	}
+}
+
+func (c *clusterRig) configure(name, value string) {
+	c.commit(meta.AlterConfigs{Resources: []meta.ConfigAlteration{{Scope: meta.ConfigOfTopic, Topic: c.nodes[1].topic("orders").ID,
+		Changes: []meta.ConfigChange{{Name: name, Value: value}}}}})
+}
+
+// The leader's last record fills the limit alone. A follower that lacks it estimates it at the size of its own.
+func TestFollowerAsksForTheSizeOfItsLeader(t *testing.T) {
+	withThreeRecords(t, func(c *clusterRig) {
+		c.configure("retention.bytes", "1000")
+		c.leaveBehind()
+		var large record.Builder
+		large.Reset(record.BuilderOptions{})
+		large.Append(time.Now().UnixMilli(), nil, make([]byte, 1000))
+		batch, _ := large.Build()
+		c.check(c.nodes[1].send(batch).result())
+		c.deleteAlone(4)
+		c.nodes[1].calls.shut()
+		c.nodes[3].metadata.open()
+		b, _ := c.nodes[3].Image().Broker(3)
+		c.commit(meta.UnfenceBroker{ID: 3, Epoch: b.Epoch})
+		c.nodes[3].frames.open()
+		pass(20 * time.Second)
+		c.expectFollower(3, 0, 0) // no alarm without the leader's response
+		c.heal()
+		pass(time.Minute)
+		c.expectFollower(3, 4, 0)
+	})
+}
+
+// Only the leader has the smaller limit. Its log is then below the others' limit, as it could be after a compaction.
+func TestFollowerChecksTheSizeAtTheDeletion(t *testing.T) {
+	size := len(plainRecord())
+	for limit, held := range map[int]int{8 * size: 0, 8*size + 1: 1} {
+		configs := map[int32]map[string]string{1: {"log.roll.ms": "1", "log.retention.bytes": fmt.Sprint(8 * size)}}
+		for id := int32(2); id <= 3; id++ {
+			configs[id] = map[string]string{"log.retention.bytes": fmt.Sprint(limit)}
+		}
+		withConfiguredCluster(t, configs, func(c *clusterRig) {
+			c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+			for range 9 {
+				c.check(c.nodes[1].send(plainRecord()).result())
+				settle()
+			}
+			pass(6 * time.Minute)
+			c.expectFollower(1, 1, 0)
+			c.expectFollower(2, int64(1-held), held)
+		})
+	}
+}
+
+// withRecordAboutToExpire has a first record that the followers keep, without a report, if their leader deletes it.
+func withRecordAboutToExpire(t *testing.T, level meta.FeatureLevel, test func(c *clusterRig)) {
+	withCluster(t, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: level})
+		c.configure("retention.ms", "50000")
+		for range 2 {
+			c.check(c.nodes[1].send(plainRecord()).result())
+		}
+		settle()
+		test(c)
+	})
+}
+
+func TestUnrecordedDeletionFailsWhileAFollowerKeepsTheRecords(t *testing.T) {
+	withRecordAboutToExpire(t, meta.LevelRecovery, func(c *clusterRig) {
+		leader := c.nodes[1]
+		leader.older.Store(true)
+		ctx, cancel := context.WithTimeout(c.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := leader.DeleteRecords(ctx, leader.topic("orders"), 0, 1); err == nil {
+			c.Error("the deletion succeeds although a failover would undo it")
+		}
+		c.expectFollower(2, 0, 0)
+		c.check(leader.send(plainRecord()).result())
+		leader.older.Store(false)
+		_, err := leader.DeleteRecords(c.Context(), leader.topic("orders"), 0, 1)
+		c.check(err)
+		c.expectFollower(2, 1, 0)
+	})
+}
+
+func TestRemovedReplicaKeepsWhatIsAboutToExpire(t *testing.T) {
+	withRecordAboutToExpire(t, meta.LevelMax, func(c *clusterRig) {
+		c.deleteAlone(1)
+		c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: c.nodes[1].topic("orders").ID, Replicas: []int32{1, 2}}}})
+		if pass(20 * time.Second); len(c.nodes[3].Salvage().Held) != 1 {
+			c.Errorf("tombstones %v, held %v", c.nodes[3].Image().Tombstones(), c.nodes[3].Salvage().Held)
+		}
+	})
+}
+
+func TestConcurrentDeletionsShareAProposal(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		leader, names := c.nodes[1], []string{"a", "b", "c"}
+		for _, name := range names {
+			c.createTopic(leader, name, 1, 2, 3)
+			for range 2 {
+				c.check(leader.send(plainRecord(), func(p *broker.Produce) { p.Parts[0].Topic = leader.topic(name) }).result())
+			}
+		}
+		before := leader.Image().Index
+		leader.metadata.shut() // the first proposal does not end
+		var requests sync.WaitGroup
+		for _, name := range names {
+			for _, offset := range []int64{1, 2} {
+				requests.Go(func() {
+					if _, err := leader.DeleteRecords(c.Context(), leader.topic(name), 0, offset); err != nil {
+						c.Errorf("%s below %d: %v", name, offset, err)
+					}
+				})
+				settle()
+			}
+		}
+		c.heal()
+		requests.Wait()
+		for _, name := range names {
+			if deleted := leader.topic(name).Partitions[0].Deleted; deleted.Offset != 2 || leader.Image().Index != before+2 {
+				c.Errorf("%s: %+v after %d proposals", name, deleted, leader.Image().Index-before)
+			}
+		}
+	})
+}
+
+func TestInterruptedDeletionLeavesNoGapAfterTheRemoteLog(t *testing.T) {
+	withTieredCluster(t, meta.LevelMax, func(c tieredRig) {
+		leader := c.nodes[1]
+		leader.metadata.shut() // it gets no further than its first proposal
+		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+		defer cancel()
+		_, err := leader.DeleteRecords(ctx, leader.topic("orders"), 0, 4)
+		c.expectError(err, broker.ErrNotLeader)
+		if c.heal(); leader.LocalStart("orders") > c.remote().End && !c.remote().Empty() {
+			c.Errorf("the local log starts at %d after %+v", leader.LocalStart("orders"), c.remote())
+		}
+	})
 }

@@ -89,10 +89,14 @@ func (b *Broker) judgeDeletion(log reviewedLog, leader replication.LeaderStart) 
 	}
 
 	witnessed := false
-	for broker, other := range b.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, leader.Partition}, topic: topic}})[0] {
+	others := b.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, leader.Partition}, topic: topic}})[0]
+	for broker, other := range others {
 		retain.Start = max(retain.Start, replication.DeletedBelow(other.Deleted, &log.state))
 		if other.Start >= deletion.Start && broker == p.Leader {
 			deletion.Bytes = max(deletion.Bytes, other.Bytes)
+			if other.Retained.Start >= deletion.Start && !tiered(image, leader) {
+				deletion.Bytes, deletion.SizeExact = other.Retained.Bytes, true
+			}
 		} else if other.Start >= deletion.Start {
 			witnessed = true
 		}
@@ -103,10 +107,13 @@ func (b *Broker) judgeDeletion(log reviewedLog, leader replication.LeaderStart) 
 	if justified >= deletion.Start {
 		return deletionVerdict{cleared: v.all}, nil
 	}
+	if _, responded := others[p.Leader]; !responded { // it may have the explanation
+		return deletionVerdict{cleared: justified}, errNotCompared
+	}
 	// Before deletions are recorded, this one may be a user's, which must take effect. A second replica without the
 	// records has set them aside, or has seen a shorter retention while this one was away.
 	recorded := image.Finalized(meta.FeatureRecordedDeletions)
-	v.cleared, v.setAside = justified, leader.Reset || contradicted && !(recorded && retain.Paused)
+	v.cleared, v.setAside = justified, leader.Reset || log.removed || contradicted && !(recorded && retain.Paused)
 	v.request = salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: leader.Partition, Log: meta.LogID(log.id), From: justified,
 		Reason: salvage.ReasonRetention, Accepted: !recorded || witnessed || !contradicted}
 	return v, nil

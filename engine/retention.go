@@ -182,7 +182,9 @@ func (l *Log) deleteSegments(j *job, n int, start int64) error {
 	}
 	l.shard.counters.segmentsDeleted.Add(int64(n))
 	l.shard.logger.Info("segments are deleted", "log", l.label, "segments", n, "start", start)
-	l.noteStored()
+	if l.noteStored(); start > before {
+		l.usage.retained.Store(&RetentionOutcome{Start: start, Bytes: l.usage.stored.Load()})
+	}
 	l.startMoved()
 	for _, f := range gone {
 		f.gone = true

@@ -15,6 +15,18 @@ type RetentionView struct {
 	Suspended bool
 }
 
+// RetentionOutcome is the start offset and the size with which retention left a log.
+type RetentionOutcome struct{ Start, Bytes int64 }
+
+// LastRetention returns the outcome of the last deletion by the log's own retention since it was opened, or zero. It is
+// safe for use by any goroutine.
+func (l *Log) LastRetention() RetentionOutcome {
+	if outcome := l.usage.retained.Load(); outcome != nil {
+		return *outcome
+	}
+	return RetentionOutcome{}
+}
+
 // ViewRetention returns what a follower needs to review a deletion by its leader.
 func (e *Engine) ViewRetention(ctx context.Context, id LogID) (RetentionView, error) {
 	views := make(chan RetentionView, 1) // the job can outlast ctx

@@ -15,7 +15,10 @@ type Usage struct {
 }
 
 // usage is Usage while the shard counts.
-type usage struct{ batches, records, bytes, copied, stored atomic.Int64 }
+type usage struct {
+	batches, records, bytes, copied, stored atomic.Int64
+	retained                                atomic.Pointer[RetentionOutcome]
+}
 
 // Usage returns what the log was given and holds. Safe for use by any goroutine.
 func (l *Log) Usage() Usage {

@@ -18,6 +18,8 @@ type LeaderDeletion struct {
 	LastTimestamp int64
 	// SizeDoubtful says that no size can refute retention by size, as when the log may have been compacted since.
 	SizeDoubtful bool
+	// SizeExact says that Bytes was measured at the deletion, so that nothing below RetentionBytes explains it.
+	SizeExact bool
 }
 
 // Review judges a leader's deletion by a follower's own time and settings. segments include the active one. The
@@ -36,9 +38,11 @@ func (r Retain) Review(segments []Retained, d LeaderDeletion) (justified int64, 
 	var rest []Retained
 	justified, bytes := r.Start, r.LogBytes
 	for _, s := range segments {
+		// After a crash the last segment may count its age from the restart. A log that must be reset cannot wait for that.
+		byTimestamp := s.NextOffset > d.Start || s.NextOffset == last.NextOffset && last.NextOffset < d.Start && !s.Witnessed
 		switch {
 		case s.BaseOffset >= d.Start || s.BaseOffset == s.NextOffset:
-		case rest == nil && (r.due(s, bytes) || s.NextOffset > d.Start && r.prefixExpired(s, d.LastTimestamp)):
+		case rest == nil && (r.due(s, bytes) || byTimestamp && r.prefixExpired(s, d.LastTimestamp)):
 			justified, bytes = max(justified, s.NextOffset), bytes-s.Bytes
 		default:
 			rest = append(rest, s)
@@ -47,7 +51,7 @@ func (r Retain) Review(segments []Retained, d LeaderDeletion) (justified int64, 
 	if rest == nil || justified >= d.Start {
 		return d.Start, false
 	}
-	return justified, !(bySize && (d.SizeDoubtful || r.nearlyFilledBy(remaining))) && !r.mayHaveExpired(rest, d.LastTimestamp)
+	return justified, !(bySize && !d.SizeExact && (d.SizeDoubtful || r.nearlyFilledBy(remaining))) && !r.mayHaveExpired(rest, d.LastTimestamp)
 }
 
 // remainingBytes returns the size of the leader's log. If that is unknown, it counts the segments that are not wholly

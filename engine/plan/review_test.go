@@ -31,7 +31,7 @@ func TestFollowerReviewsItsLeadersDeletion(t *testing.T) {
 		"a wrong clock, everything":             {settings: week, start: 400, justified: 100, contradicted: true},
 		"a wrong clock and old timestamps":      {settings: week, start: 400, age: 50 * day, justified: 100, contradicted: true},
 		"unlimited retention":                   {settings: never, start: 100, age: now + 1, contradicted: true},
-		"behind an expired start":               {settings: settings{0, -1}, start: 900, age: 1, justified: 300},
+		"behind an expired start":               {settings: settings{0, -1}, start: 900, age: 1, justified: 900},
 		"behind a wrong start":                  {settings: week, start: 900, justified: 100, contradicted: true},
 		"by size":                               {settings: settings{-1, 2500}, start: 150, bytes: 2500, justified: 150},
 		"by a smaller size":                     {settings: settings{-1, 2500}, start: 300, bytes: 1000, justified: 100, contradicted: true},
@@ -50,6 +50,18 @@ func TestFollowerReviewsItsLeadersDeletion(t *testing.T) {
 		r.Delete = false
 		if justified, contradicted := r.Review(segments, d); justified != 0 || !contradicted {
 			t.Errorf("%s, without the delete policy: justified below %d, contradicted %t", name, justified, contradicted)
+		}
+	}
+}
+
+// A crash made the last segment count its age from the restart, or else its stamp is exact.
+func TestFollowerBehindTheStartJudgesItsLastSegmentByTimestamps(t *testing.T) {
+	const now = 1_000_000
+	for witnessed, want := range map[bool]int64{false: 900, true: 0} {
+		segments := []Retained{{Bytes: 1000, NextOffset: 100, MaxTimestamp: 5, CreatedMillis: 10, AppendedMillis: now, Witnessed: witnessed}}
+		r := Retain{NowMillis: now, RetentionMillis: now / 2, RetentionBytes: -1, Delete: true}
+		if justified, _ := r.Review(segments, LeaderDeletion{Start: 900, Bytes: -1, LastTimestamp: 5}); justified != want {
+			t.Errorf("witnessed %t: justified below %d", witnessed, justified)
 		}
 	}
 }
