@@ -251,6 +251,7 @@ func TestUnrecordedDeletionFailsWhileAFollowerKeepsTheRecords(t *testing.T) {
 func TestRemovedReplicaKeepsWhatIsAboutToExpire(t *testing.T) {
 	withRecordAboutToExpire(t, meta.LevelMax, func(c *clusterRig) {
 		c.deleteAlone(1)
+		settle()
 		c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: c.nodes[1].topic("orders").ID, Replicas: []int32{1, 2}}}})
 		if pass(20 * time.Second); len(c.nodes[3].Salvage().Held) != 1 {
 			c.Errorf("tombstones %v, held %v", c.nodes[3].Image().Tombstones(), c.nodes[3].Salvage().Held)
