@@ -121,7 +121,7 @@ func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 				kept[i] = errs[i] != nil
 			}
 			if errs[i] == nil && suspects[i] == nil { // only a cluster at meta.FeatureSalvage lists deleted topics
-				errs[i] = b.salvage.store.DropLog(tombstone.LogID)
+				errs[i] = b.salvage.store.DropLog(tombstone.LogID, m.guard.deletedTopic(image, tombstone))
 			}
 			if errs[i] == nil {
 				errs[i] = b.removeLog(b.closing, engine.LogID(tombstone.LogID))
@@ -172,4 +172,13 @@ func (m *remover) report(logs []meta.LogID) bool {
 		m.reported[id] = true
 	}
 	return true
+}
+
+// deletedTopic returns the topic of a tombstone if that is known and gone, or else zero.
+func (g *removalGuard) deletedTopic(image *meta.Image, t *meta.Tombstone) meta.TopicID {
+	id := g.origin(image, t).Topic
+	if _, exists := image.TopicByID(id); exists {
+		return meta.TopicID{}
+	}
+	return id
 }

@@ -139,7 +139,7 @@ type Options struct {
 	// into written; each byte of a segment that is used for the first time is written twice.
 	Prewrite bool
 	// KeepTail, if set, may copy a TornTail before recovery erases it. It runs outside the shards, also during New.
-	// If it fails, nothing is erased and the log does not open.
+	// If it fails, nothing is erased and the log does not open; for a tail in the commit journal, the disk does not.
 	KeepTail func(TornTail) error
 	// ScrubBytesPerSecond is how fast, all shards together, sealed segments are read again when nobody asks
 	// for them, so that what has rotted is found and named; 0 is never. ScrubInterval is the time

@@ -58,6 +58,9 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 	}
 	reason := r.whyStopped()
 	if !ok {
+		if s.Cut.Offset > 0 && r.merge != nil {
+			r.merge.tail.torn = true
+		}
 		if s.Cut.Offset > 0 && f == l.segments[len(l.segments)-1] { // else drop says it
 			l.shard.logger.Warn("log truncated at an incomplete batch left by a crash", "log", l.label, "file", f.path(),
 				"bytes", s.Cut.Position-from.position, "from", from.offset, "to", s.Cut.Offset-1, "error", reason)

@@ -8,17 +8,21 @@ func (r *recovery) drop(j *job, i int, end mark) error {
 	if r.merge != nil {
 		r.merge.resolve(l.gen, end.offset)
 	}
-	if r.hasCheckpoint && r.checkpoint.Durable > end.offset || r.merge != nil && (r.merge.highest > end.offset || r.merge.problem != nil) {
-		l.setEnd(end) // it will be fenced: touch nothing
+	gone := l.segments[i:]
+	stay := r.hasCheckpoint && r.checkpoint.Durable > end.offset || r.merge != nil && (r.merge.highest > end.offset || r.merge.problem != nil)
+	if !stay {
+		err := r.keepTail(j, end, end.segment.prepared, gone)
+		if stay = r.postponesTail(err); err != nil && !stay {
+			return err
+		}
+	}
+	if stay {
+		l.setEnd(end) // it will be fenced, or opening drops them: touch nothing
 		l.active = end.segment
 		l.segments = l.segments[:i]
 		return nil
 	}
-	gone := l.segments[i:]
 	r.sayDropped(j, end, gone[len(gone)-1])
-	if err := r.keepTail(j, end, end.segment.prepared, gone); err != nil {
-		return err
-	}
 	l.segments = l.segments[:i:i]
 	l.active = end.segment
 	l.setEnd(end)

@@ -70,6 +70,9 @@ func (m *merging) run(j *job) error {
 	m.condemnNew()
 	m.markDeleted()
 	m.markMoved()
+	for _, r := range m.rings {
+		m.takeDropped(r)
+	}
 	for _, n := range m.boot.stages {
 		if err := m.takeStaged(j, n); err != nil {
 			return err
@@ -92,6 +95,9 @@ func (m *merging) run(j *job) error {
 	})
 	if err == nil {
 		err = m.trouble
+	}
+	if err == nil {
+		err = m.keepTails(j)
 	}
 	if err != nil {
 		return err

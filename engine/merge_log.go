@@ -34,6 +34,9 @@ type merge struct {
 	result     segment.CheckpointLog
 	records    int64   // that were written to the segments, which lacked them
 	survey     *survey // what opening the log need not look for again, or nil
+
+	tail      journalTail
+	tailStays bool // what follows the end in the segments could not be kept, so it was not erased
 }
 
 // mergeEntry is an entry and its batches.
@@ -103,9 +106,10 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	if r.hasCheckpoint && r.checkpoint.Unproven && g.problem == nil {
 		g.problem = &segment.CorruptError{File: l.directory, Reason: "an earlier recovery could not prove the log complete"}
 	}
+	g.tail.gen = l.gen
 	if manifest.State == segment.Cutting {
 		// Everything was in the segments before the cut began; opening finishes it.
-		g.entries = nil
+		g.entries, g.tail.entries = nil, nil
 	}
 	for i := range g.entries {
 		if e := &g.entries[i]; e.Gen == l.gen || l.shard.faults.applyOlderGen {
@@ -173,6 +177,7 @@ func (g *merge) resolve(gen uint64, end int64) {
 func (g *merge) conclude(j *job, l *Log, r *recovery) error {
 	end := l.next.offset
 	g.resolve(l.gen, end)
+	g.tail.end = end
 	highest := g.highest
 	if r.hasCheckpoint {
 		highest = max(highest, r.checkpoint.Durable)
@@ -193,13 +198,18 @@ func (g *merge) conclude(j *job, l *Log, r *recovery) error {
 		g.result.Unproven = true
 		return nil
 	}
-	if err := r.destroyLeftovers(j); err != nil {
-		return err
+	if !g.tailStays {
+		if err := r.destroyLeftovers(j); err != nil && !r.postponesTail(err) {
+			return err
+		}
 	}
 	// Flushed, whatever was written by whom: after a kill it may be in memory only.
 	g.out.wrote = true
 	l.settled = true
 	g.result, _ = l.checkpointEntry()
+	if g.tailStays {
+		g.result.Limit = max(g.result.Limit, r.writtenLimit())
+	}
 	g.result.EpochsBelow = 0
 	if r.hasCheckpoint {
 		g.result.EpochsBelow, g.result.HighWatermark = r.checkpoint.EpochsBelow, r.checkpoint.HighWatermark

@@ -504,10 +504,7 @@ func (r *recovery) destroyLeftovers(j *job) error {
 	if l.shard.faults.keepLeftovers {
 		return nil
 	}
-	limit := f.prepared
-	if r.hasCheckpoint && r.checkpoint.Segment == f.BaseOffset {
-		limit = min(limit, r.checkpoint.Limit)
-	}
+	limit := r.writtenLimit()
 	if err := r.keepTail(j, l.next, limit, nil); err != nil {
 		return err
 	}

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 
 	"ringlog/engine/plan"
+	"ringlog/record"
 )
 
 // TornTail is the part of a log after its end, which recovery is about to erase. Usually it is empty, or a crash has
@@ -16,7 +18,11 @@ type TornTail struct {
 	Files     []string
 	// The log ends at this offset, and at this position in the first file. No write to that file has passed Limit.
 	Offset, Position, Limit int64
+	// Batches is set instead of Files for a tail in the commit journal. They are intact, and their offsets ascend.
+	Batches []record.Batch
 }
+
+var errTailNotKept = errors.New("cannot keep the records that follow the log's end; free space on the disk or repair it")
 
 // keepTail calls Options.KeepTail for what follows end, up to the position limit, and for the later segments.
 func (r *recovery) keepTail(j *job, end mark, limit int64, later []*segmentFile) error {
@@ -29,8 +35,32 @@ func (r *recovery) keepTail(j *job, end mark, limit int64, later []*segmentFile)
 	for _, f := range later {
 		tail.Files = append(tail.Files, f.name)
 	}
-	if err := j.offload(func() error { return s.options.KeepTail(tail) }); err != nil {
-		return fmt.Errorf("cannot keep the records that follow the incomplete batch at offset %d; free space on the disk or repair it: %w", end.offset, err)
+	return s.keepTail(j, tail)
+}
+
+func (s *shard) keepTail(j *job, tail TornTail) error {
+	err := j.offload(func() error { return s.options.KeepTail(tail) })
+	if err != nil && !isClosed(err) {
+		return fmt.Errorf("offset %d: %w: %w", tail.Offset, errTailNotKept, err)
 	}
-	return nil
+	return err
+}
+
+// postponesTail reports whether err only keeps a replay of the journal from erasing the tail. The replay then goes on and
+// leaves that to the opening of the log: a failed one must spill its entries, which fails the startup on a full disk.
+func (r *recovery) postponesTail(err error) bool {
+	if r.merge == nil || !errors.Is(err, errTailNotKept) {
+		return false
+	}
+	r.merge.tailStays = true
+	return true
+}
+
+// writtenLimit is the position in the active segment that no write has passed.
+func (r *recovery) writtenLimit() int64 {
+	f := r.log.active
+	if r.hasCheckpoint && r.checkpoint.Segment == f.BaseOffset {
+		return min(f.prepared, r.checkpoint.Limit)
+	}
+	return f.prepared
 }

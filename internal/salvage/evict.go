@@ -78,17 +78,20 @@ func (s *Store) evictBySize() {
 	for _, h := range entries {
 		excess += h.Bytes
 	}
+	work := chores{}
 	for ; len(entries) > 0 && (excess > 0 || len(entries) > entriesMax); entries = entries[1:] {
-		s.logFailure(s.evict(entries[0].ID, CauseSize))
-		excess -= entries[0].Bytes
+		h := entries[0]
+		work.add(h.disk, func() { s.logFailure(s.evict(h.ID, CauseSize)) })
+		excess -= h.Bytes
 	}
+	work.run(s.evicting)
 }
 
 // Expire applies the limits. Without an agreed time nothing ages.
 func (s *Store) Expire() {
 	s.evictBySize()
 	now, agreed := s.options.AgreedTime()
-	limits, evictions := s.options.Limits(), 0
+	limits, evictions, work := s.options.Limits(), 0, chores{}
 	for _, h := range slices.Backward(s.list()) {
 		if h.evicted() {
 			evictions++
@@ -96,16 +99,19 @@ func (s *Store) Expire() {
 		old := agreed && h.AgedFrom != 0 && now-h.AgedFrom > limits.AgeMillis
 		switch {
 		case h.evicted() && (evictions > entriesMax || old && !h.unresolved() && now-h.AgedFrom > evictionMillisMin):
-			s.logFailure(s.Drop(h.ID))
+			work.add(h.disk, func() { s.logFailure(s.Drop(h.ID)) })
 		case old && !h.evicted() && !(limits.KeepPresumed && h.Reason == ReasonUncommitted):
-			s.logFailure(s.evict(h.ID, CauseAge))
+			work.add(h.disk, func() { s.logFailure(s.evict(h.ID, CauseAge)) })
 		case agreed && h.AgedFrom == 0:
-			s.logFailure(s.change(h.ID, func(h *header) error {
-				h.AgedFrom = now
-				return s.save(h)
-			}))
+			work.add(h.disk, func() {
+				s.logFailure(s.change(h.ID, func(h *header) error {
+					h.AgedFrom = now
+					return s.save(h)
+				}))
+			})
 		}
 	}
+	work.run(s.evicting)
 }
 
 // evictionMillisMin is how long an eviction stays listed even if entries expire sooner. That of an unresolved entry
@@ -114,21 +120,26 @@ const evictionMillisMin = 7 * 24 * 60 * 60 * 1000
 
 // DropTopics drops the entries and evictions of the topics that deleted accepts.
 func (s *Store) DropTopics(deleted func(meta.TopicID) bool) {
+	work := chores{}
 	for _, h := range s.list() {
 		if !deleted(h.TopicID) {
 			continue
 		}
-		err := s.Drop(h.ID)
-		if s.logFailure(err); err == nil {
-			s.options.Logger.Info("salvage of a deleted topic dropped", "id", h.ID, "topic", h.Topic, "partition", h.Partition)
-		}
+		work.add(h.disk, func() {
+			err := s.Drop(h.ID)
+			if s.logFailure(err); err == nil {
+				s.options.Logger.Info("salvage of a deleted topic dropped", "id", h.ID, "topic", h.Topic, "partition", h.Partition)
+			}
+		})
 	}
+	work.run(s.evicting)
 }
 
-// DropLog drops the entries and evictions that came from a log. Those on an offline disk stay.
-func (s *Store) DropLog(log meta.LogID) error {
+// DropLog drops the entries and evictions that came from a log of a deleted topic, and from its other logs if topic is
+// not zero. Those on an offline disk stay.
+func (s *Store) DropLog(log meta.LogID, topic meta.TopicID) error {
 	for _, h := range s.list() {
-		if h.Log != log {
+		if h.Log != log && (topic == meta.TopicID{} || h.TopicID != topic) {
 			continue
 		}
 		if err := s.Drop(h.ID); err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrUnavailable) {

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"ringlog/engine"
 	"ringlog/meta"
@@ -115,4 +117,38 @@ func TestEvictionSparesAndReportsWhatNobodyGaveUp(t *testing.T) {
 	r.agreed += 100 * day
 	r.Expire()
 	r.equal("much later", r.state(), "1:size")
+}
+
+func TestHungDiskHoldsUpNoOtherEviction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, hung := newRig(t), make(chan struct{})
+		r.newLog(1, "11").add(0)
+		r.limits.Bytes = r.Report().Bytes
+		var calls atomic.Int32
+		r.options.Now = func() int64 { // an Add calls it, and then its eviction under the disk's lock
+			if calls.Add(1) == 2 {
+				<-hung
+			}
+			return day
+		}
+		for id := range byte(2) { // the first Add evicts from disk 0, which hangs
+			l := r.newLog(id+2, "11")
+			_, err := r.Add(t.Context(), 1, Request{TopicID: meta.TopicID(l.id), Log: l.id}, l.source())
+			r.check(err)
+		}
+		r.Expire()
+		r.DropTopics(func(id meta.TopicID) bool { return id[0] != 2 })
+		r.equal("while it hangs", r.state(), "1 2:size")
+		close(hung)
+	})
+}
+
+func TestDropLogCoversTheFormerLogsOfItsTopic(t *testing.T) {
+	r := newRig(t)
+	for id := range byte(3) {
+		r.newLog(id+1, "11").add(0)
+	}
+	r.check(r.DropLog(meta.LogID{1}, meta.TopicID{}))
+	r.check(r.DropLog(meta.LogID{9}, meta.TopicID{2}))
+	r.equal("entries", r.state(), "3")
 }

@@ -55,6 +55,8 @@ type Store struct {
 	disks    []*storeDisk
 	evicted  atomic.Int64
 	failures *ratelog.Logger
+	// The disks that are busy with torn tails, and with evictions and drops.
+	settling, evicting []atomic.Bool
 
 	mu       sync.Mutex // never held during I/O
 	entries  map[string]*header
@@ -73,8 +75,6 @@ type storeDisk struct {
 	// slots bounds the directories that are being filled. staging lists them, under Store.mu.
 	slots   chan struct{}
 	staging []*staging
-	// settling is set while the disk's torn tails are being settled.
-	settling atomic.Bool
 	// holders counts the entries that take space, and releasedAt is when one last ceased to.
 	holders    atomic.Int64
 	releasedAt atomic.Pointer[time.Time]
@@ -98,6 +98,7 @@ func NewStore(options Options) *Store {
 			}
 		}
 	}
+	s.settling, s.evicting = make([]atomic.Bool, len(s.disks)), make([]atomic.Bool, len(s.disks))
 	return s
 }
 

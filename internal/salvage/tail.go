@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -25,19 +24,28 @@ const tailsName = "salvage.tails"
 // KeepTail durably copies the intact batches of a torn tail, if it has any. It needs no Store, which starts after the engine.
 func KeepTail(tail engine.TornTail) error {
 	root := filepath.Join(filepath.Dir(tail.Directory), tailsName)
-	kept := filepath.Join(root, fmt.Sprintf("%s-%d", tail.Log, tail.Offset))
-	if _, err := os.Stat(kept); err == nil { // an interrupted recovery made it, and may have erased a part since
-		return syncDirectory(root)
+	kept, copied, err := earlierTails(filepath.Join(root, fmt.Sprintf("%s-%d", tail.Log, tail.Offset)))
+	if err == nil && len(copied) > 0 {
+		err = syncDirectory(root)
+	}
+	if err != nil {
+		return err
 	}
 	w := &staging{directory: kept + stagingSuffix, bytesMax: math.MaxInt64, checkAt: math.MaxInt64} // it may take the last free byte
-	err := os.RemoveAll(w.directory)
+	err = os.RemoveAll(w.directory)
 	write := func(batch record.Batch, _ int64) error {
+		if copied[headerOf(batch)] {
+			return nil
+		}
 		if w.bytes == 0 {
 			if err := os.MkdirAll(w.directory, 0o755); err != nil {
 				return err
 			}
 		}
 		return w.write(batch)
+	}
+	for i := 0; err == nil && i < len(tail.Batches); i++ {
+		err = write(tail.Batches[i], 0)
 	}
 	for i := 0; err == nil && i < len(tail.Files); i++ {
 		path, start := filepath.Join(tail.Directory, tail.Files[i]), place{tail.Offset, tail.Position}
@@ -58,6 +66,32 @@ func KeepTail(tail engine.TornTail) error {
 		}
 	}
 	return errors.Join(err, os.RemoveAll(w.directory))
+}
+
+type batchHeader [record.HeaderBytes]byte
+
+func headerOf(batch record.Batch) batchHeader { return batchHeader(batch[:record.HeaderBytes]) }
+
+// earlierTails returns an unused directory name that begins with name, and the batches in the used ones. Those are from an
+// interrupted recovery, which may have erased a part since, or from an earlier crash at the same offset.
+func earlierTails(name string) (unused string, copied map[batchHeader]bool, err error) {
+	unused, copied = name, make(map[batchHeader]bool)
+	for n := 1; ; n++ {
+		files, err := listSegments(unused)
+		if err != nil || len(files) == 0 {
+			return unused, copied, err
+		}
+		for _, f := range files {
+			err := scanFile(filepath.Join(unused, f.name), place{Offset: f.base}, math.MaxInt64, func(batch record.Batch, _ int64) error {
+				copied[headerOf(batch)] = true
+				return nil
+			})
+			if err != nil {
+				return "", nil, err
+			}
+		}
+		unused = fmt.Sprintf("%s-%d", name, n)
+	}
 }
 
 // writtenEnd returns a position up to to, after which a file has only holes. It spares the recovery of each log the
@@ -115,30 +149,15 @@ const (
 	TailSetAside
 )
 
-// settleWait bounds how long SettleTails waits for a disk.
-const settleWait = 5 * time.Second
-
 // SettleTails turns what KeepTail has copied into entries, or deletes it. judge names the partition of a log in the request.
-// A disk that takes longer than settleWait goes on in the background, and later calls skip it until it is done.
 func (s *Store) SettleTails(ctx context.Context, judge func(meta.LogID) (Request, TailVerdict)) {
-	started, done := 0, make(chan struct{}, len(s.disks))
+	work := chores{}
 	for disk, condition := range s.options.Disks() {
-		if d := s.disks[disk]; !condition.Offline && d.listed && d.settling.CompareAndSwap(false, true) {
-			started++
-			go func() {
-				s.settleTailsOn(ctx, disk, judge)
-				d.settling.Store(false)
-				done <- struct{}{}
-			}()
+		if !condition.Offline && s.disks[disk].listed {
+			work.add(disk, func() { s.settleTailsOn(ctx, disk, judge) })
 		}
 	}
-	for timeout := time.After(settleWait); started > 0; started-- {
-		select {
-		case <-done:
-		case <-timeout:
-			return
-		}
-	}
+	work.run(s.settling)
 }
 
 func (s *Store) settleTailsOn(ctx context.Context, disk int, judge func(meta.LogID) (Request, TailVerdict)) {

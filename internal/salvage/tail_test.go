@@ -52,6 +52,22 @@ func TestTornTailBecomesAnEntry(t *testing.T) {
 	r.equal("tails", len(left), 0)
 }
 
+func TestSecondTailAtTheSameOffsetIsKeptToo(t *testing.T) {
+	r := newRig(t)
+	tail := r.newLog(1, "1111").tear(0)
+	r.check(KeepTail(tail))
+	tail.Files, tail.Batches = nil, r.newLog(1, "222222").batches[2:]
+	for range 2 {
+		r.check(KeepTail(tail))
+	}
+	kept, err := os.ReadDir(filepath.Join(r.disks[0].Directory, tailsName))
+	r.check(err)
+	r.equal("tails", len(kept), 2)
+	r.SettleTails(t.Context(), always(TailSetAside))
+	r.equal("entries", r.state(), "1 1")
+	r.equal("content", r.content(r.Report().Entries[1].ID), "2 3 4 5")
+}
+
 func TestTailIsFoundAfterAHoleUpToTheLimit(t *testing.T) {
 	const position = 3 << 20
 	for limit, want := range map[int64]string{position: "", position + blockBytes: "1"} {

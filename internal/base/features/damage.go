@@ -65,7 +65,7 @@ func (d *Damage) Remedy() string {
 	case DamageChecking:
 		return "The broker is looking for an intact replica."
 	case DamageWaiting:
-		return fmt.Sprintf("Start broker %s, which may have an intact replica. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
+		return fmt.Sprintf("Start broker %s, which may have an intact replica, or upgrade it if it runs an older release. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
 	case DamageLost:
 		return "No replica is intact. Put removed segment files back and restart, or give these records up with " + trim + "."
 	}

@@ -15,6 +15,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/salvage"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	batch "ringlog/record"
 )
 
@@ -86,4 +87,48 @@ func TestTrimKeepsIntactRecordsBeforeTheUpgradeIsFinalized(t *testing.T) {
 		t.Errorf("after the trim: %s", listed)
 	}
 	after.expectLevel(levels[previous], false)
+}
+
+func TestTrimWaitsForAReleasedReplica(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	old, current := releasedBinary(t, previous), ringlogtest.Binary(t)
+	cluster := layOut(t, current, current, old)
+	o := operate(t, current, cluster.Nodes[0])
+	must(t, cluster.Start(t.Context()))
+	o.awaitOutput("topic create orders -p 1 --replication-factor 3 --config segment.bytes=1048576", true, "orders")
+	client := o.connect(kgo.DefaultProduceTopic("orders"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 4 { // one for each segment
+		must(t, client.ProduceSync(t.Context(), kgo.SliceRecord(make([]byte, 600_000))).FirstErr())
+	}
+	must(t, cluster.AwaitInSync(t.Context()))
+	must(t, cluster.Nodes[2].Stop()) // so that an upgraded broker leads
+	must(t, cluster.Stop())
+	stored := func(pattern string) (found []string) {
+		for _, n := range cluster.Nodes {
+			files, _ := filepath.Glob(filepath.Join(n.DataDir, "logs", pattern))
+			found = append(found, files...)
+		}
+		return found
+	}
+	for _, file := range stored("*/00000000000000000001.log") {
+		must(t, os.Remove(file))
+	}
+	must(t, cluster.Start(t.Context()))
+	const trim = "topic trim orders --partition 0 --to 2 --yes"
+	o.awaitOutput("cluster status", false, "or upgrade it")
+	if text, err := attempt(t, "", append(strings.Fields(current+" "+trim), "--timeout", "2s", "--brokers", o.brokers)...); err == nil {
+		t.Fatalf("with a replica that cannot set its records aside: %s", text)
+	} else {
+		t.Log(err)
+	}
+	replace(t, cluster.Nodes[2], current)
+	o.awaitOutput(trim, true, "NEW-START")
+	o.awaitOutput("salvage list", true, "trim")
+	o.expectLevel(levels[previous], true)
+
+	o.awaitOutput("topic delete orders", true, "orders")
+	if !eventually(func() bool { return len(stored("*.salvage")) == 0 }) {
+		t.Errorf("the deleted topic has left %v", stored("*.salvage"))
+	}
 }

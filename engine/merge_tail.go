@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"ringlog/record"
+)
+
+// Corruption in the last commits of a journal looks like a torn write, so the frames that a replay drops may have been
+// acknowledged. The next run overwrites them; their intact batches go to Options.KeepTail first.
+
+// journalTail is what the dropped frames have of one log.
+type journalTail struct {
+	entries []mergeEntry
+	// The log's generation and end offset, or 0 if the replay could not tell.
+	gen uint64
+	end int64
+	// torn says that the segments have an incomplete batch, which may be what keeps later entries from following.
+	torn bool
+}
+
+// takeDropped hands the entries of a ring's dropped frames to their logs.
+func (m *merging) takeDropped(r *ring) {
+	if len(r.verdict.Dropped) == 0 || m.shard.options.KeepTail == nil {
+		return
+	}
+	for _, i := range r.verdict.Dropped {
+		f := &r.frames[i]
+		for k := range f.Len() {
+			if e, data, _ := f.At(k); m.mayExist(e.LogID) {
+				tail := &m.of(e.LogID).tail
+				tail.entries = append(tail.entries, mergeEntry{Entry: e, data: data})
+			}
+		}
+	}
+}
+
+// keepTails must succeed before a checkpoint gives up the frames.
+func (m *merging) keepTails(j *job) error {
+	s := m.shard
+	for _, g := range m.logs {
+		batches := g.unreplayed()
+		if len(batches) == 0 || s.options.KeepTail == nil {
+			continue
+		}
+		tail := TornTail{Log: g.id, Directory: filepath.Join(s.volume.options.Directory, g.id.String()), Offset: batches[0].BaseOffset(), Batches: batches}
+		err := s.keepTail(j, tail)
+		if isFull(err) && s.reserve.give(j) {
+			err = s.keepTail(j, tail)
+		}
+		if err != nil {
+			return fmt.Errorf("engine: replay the journal into log %s: %w", g.id, err)
+		}
+		s.logger.Warn("commit journal has intact batches after an incomplete write; the log does not get them", "id", g.id,
+			"from", tail.Offset, "to", batches[len(batches)-1].LastOffset())
+	}
+	return nil
+}
+
+// unreplayed returns the intact batches that only the journal has after the log's end, and that no spill will keep.
+func (g *merge) unreplayed() (batches []record.Batch) {
+	entries, gen, next := g.tail.entries, g.tail.gen, g.tail.end
+	if g.gone {
+		return nil
+	}
+	if g.tail.torn && g.problem == nil && g.failed == nil {
+		entries = slices.Concat(entries, g.entries[g.at:])
+	}
+	for i := range entries {
+		gen = max(gen, entries[i].Gen)
+	}
+	slices.SortStableFunc(entries, func(a, b mergeEntry) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	for _, e := range entries {
+		for data := e.data; e.Gen == gen; {
+			batch, rest, err := record.Next(data)
+			if err != nil {
+				break
+			}
+			// The checksum of a batch omits its base offset.
+			if data = rest; batch.BaseOffset() >= max(next, e.FirstOffset) && batch.LastOffset() <= e.LastOffset && batch.Check() == nil {
+				batches, next = append(batches, batch), batch.LastOffset()+1
+			}
+		}
+	}
+	return batches
+}
