@@ -38,6 +38,8 @@ type locationTable struct {
 	doubted map[int]bool
 	// duplicates has, for each log on several disks, the indexes of those on which it did not live last.
 	duplicates map[engine.LogID][]int
+	// unverified are the online disks that may be the empty mount points of disks that a restore has erased from the record.
+	unverified []plannedDisk
 }
 
 // AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given
@@ -88,14 +90,22 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		witnessed = max(witnessed, witnessedIndex(text))
 	}
 	replicas := s.replicaCounts(image)
+	missed := witnessed < image.LastDiskMove(s.config.nodeID)
+	var added bool
+	t.unverified, added = unverifiedDisks(s.disks.disks, dirs, stored, missed)
 	if len(offline) == 0 {
 		if witnessed = image.LastDiskMove(s.config.nodeID); witnessed == 0 {
 			witnessed, _ = s.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
 		}
 		maps.DeleteFunc(t.all, func(id engine.LogID, _ location) bool { return replicas[id] == 0 })
 	}
-	s.settleLocations(replicas, offline, len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere)))
+	s.settleLocations(replicas, offline, added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere)))
 	text := t.all.text() + witnessLine(witnessed)
+	if len(t.withheld) > 0 {
+		for _, d := range t.unverified {
+			text += unverifiedLine(d.id)
+		}
+	}
 	for i, dir := range dirs {
 		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {
 			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
@@ -143,7 +153,7 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 			}
 			found.replicated = replicas[id] > 1
 			last := t.all[id]
-			now, withhold := found.settle(last, ids, len(offline) > 0)
+			now, withhold := found.settle(last, ids, len(offline) > 0 || len(t.unverified) > 0 && !found.accepted)
 			if t.all[id] = now; withhold {
 				t.withheld[id] = i
 				t.doubted[i] = t.doubted[i] || now.doubted && now.disk == d.id
@@ -263,9 +273,13 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 		}
 	}
 	slices.SortFunc(all, func(a, b health.Withheld) int { return slices.Compare(a.Copies, b.Copies) })
+	missing := s.offlineDisks()
+	for _, d := range s.disks.locations.unverified {
+		missing = append(missing, d.path)
+	}
 	for i, logs := range counts {
 		if logs > 0 {
-			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(s.offlineDisks(), ", "), Doubted: s.disks.locations.doubted[i]})
+			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Doubted: s.disks.locations.doubted[i]})
 		}
 	}
 	return all

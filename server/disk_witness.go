@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/meta"
 )
 
@@ -63,6 +64,25 @@ func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, unread 
 		return false
 	}
 	return unread > 0 && !sealed(s.config.DataDir)
+}
+
+func unverifiedLine(id engine.DiskID) string { return fmt.Sprintf("\nunverified %x", id[:]) }
+
+// unverifiedDisks returns the disks that were added while the node lacked a move that the quorum has recorded. A restore to
+// before a disk was added erases its record, so its empty mount point looks like a new disk. stored has the ringlog.locations
+// of dirs, missed says that they lack a move, and added that this startup is the first to find such a disk.
+func unverifiedDisks(disks []plannedDisk, dirs, stored []string, missed bool) (unverified []plannedDisk, added bool) {
+	for _, d := range disks {
+		at := slices.Index(dirs, d.path)
+		if at < 0 || d.metadata {
+			continue
+		}
+		isNew := missed && stored[at] == ""
+		if isNew || slices.ContainsFunc(stored, func(text string) bool { return strings.Contains(text, unverifiedLine(d.id)) }) {
+			unverified, added = append(unverified, d), added || isNew
+		}
+	}
+	return unverified, added
 }
 
 // offlineLocations returns the ringlog.locations of the offline disks that can still be read, such as one that is read-only.

@@ -63,6 +63,32 @@ func TestQuorumTellsAFailedDiskFromARestoredOne(t *testing.T) {
 	s.awaitRemedy("logs-withheld", "Mount "+dirs[2])
 }
 
+func TestRestoreToBeforeADiskWasAddedIsNoAddition(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "ringlog.disk.free.min.bytes=0")
+	n := s.Nodes[0]
+	first, second := n.DataDir, n.DataDir+"b"
+	s.createOn("orders", n.ID)
+	s.fill("orders", 10, 1)
+	must(t, n.Stop())
+	must(t, os.CopyFS(first+".snapshot", os.DirFS(first)))
+	setDisks(n, first, second)
+	must(t, n.Start(t.Context()))
+	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", second, n.ID), "")
+	s.fill("orders", 10, 1)
+	must(t, n.Stop())
+	must(t, errors.Join(os.RemoveAll(first), os.Rename(first+".snapshot", first)))
+	unmount(t, second)
+	for range 2 { // the second startup finds the mount point formatted
+		must(t, n.Start(t.Context()))
+		s.awaitRemedy("logs-withheld", "Mount "+second)
+		must(t, n.Stop())
+	}
+	must(t, errors.Join(os.RemoveAll(second), os.Rename(second+".unmounted", second)))
+	must(t, n.Start(t.Context()))
+	s.awaitRemedy("logs-withheld", "move "+first)
+}
+
 func TestStandaloneBrokerServesWithoutItsSecondDisk(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 2, false)
