@@ -231,7 +231,8 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		var err error
 		log, err = b.openOrMake(ctx, partition, spec)
 		if errors.Is(err, engine.ErrUnknownLog) && len(partition.Replicas) == 1 {
-			return nil, fmt.Errorf("%w: it existed before the restart; if its data is really gone, delete the topic", err)
+			return nil, fmt.Errorf("%w: it existed before the restart; mount its disk or restore its files. Deleting the topic ends this, but also destroys "+
+				"its other partitions, its salvage and its records in tiered storage, which may be the last copies", err)
 		}
 		if err != nil {
 			return nil, err

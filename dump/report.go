@@ -107,7 +107,8 @@ const (
 	doSealed = "the broker serves all other offsets. Consumers stop at this range until they are moved past it or it is deleted. To recover " +
 		"the records, stop the broker and restore the file from a backup or another replica. Check the disk: smartctl, dmesg"
 	doRestore = "stop the broker and restore the directory from a backup or another replica. Without one, export the remaining records with ringlog " +
-		"dump TOPIC-PARTITION --records --json, load them into a new topic with ringlog produce --input json, then delete this topic"
+		"dump TOPIC-PARTITION --records --json, load them into a new topic with ringlog produce --input json, then delete this topic. " +
+		"That also destroys its other partitions, its salvage and its records in tiered storage, so export those first"
 	doJournal   = "start the broker: it opens logs that may be incomplete read-only, preserves their data, and logs their names"
 	doNothing   = "nothing: the broker rebuilds it when it starts or reads there"
 	doMetadata  = "restore metadata.db from a backup; the broker does not start without it. Each log.meta names its partition (ringlog dump)"
