@@ -140,6 +140,7 @@ func TestHungDiskHoldsUpNoOtherEviction(t *testing.T) {
 		r.DropTopics(func(id meta.TopicID) bool { return id[0] != 2 })
 		r.equal("while it hangs", r.state(), "1 2:size")
 		close(hung)
+		synctest.Wait()
 	})
 }
 
