@@ -38,37 +38,48 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 	polling, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	pollSuccessors(ctx, wait, func(last bool) (finished bool) {
-		var command meta.ElectLeaders
-		var lacking, missing int64
 		image := b.Image()
-		service.Do(func(n *replication.Node) {
-			for topic, p := range image.Partitions() {
-				if p.Leader != b.options.NodeID || len(p.ISR) < 2 {
-					continue
-				}
-				s := n.Successor(topic.ID, p, p.Replicas)
-				if !s.Ready && !s.Unused {
-					if lacking, missing = lacking+1, missing+s.Missing; !last {
-						continue
-					}
-				}
-				if first := slices.IndexFunc(p.Replicas, func(id int32) bool { return id != p.Leader && slices.Contains(p.ISR, id) }); p.Replicas[first] != s.Broker {
-					command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: s.Broker})
-				}
-			}
-		})
-		if last && missing > 0 {
-			b.log.Warn("no follower has copied all records before the shutdown; those written with acks=1 may be lost", "partitions", lacking, "offsets", missing)
-		}
+		command, lacking, missing := b.chooseSuccessors(service, image, last)
 		if !last {
 			stale, err := b.electSuccessors(polling, image, command)
 			return err != nil || lacking == 0 && !stale
 		}
+		if missing > 0 {
+			b.log.Warn("no follower has copied all records before the shutdown; those written with acks=1 may be lost", "partitions", lacking, "offsets", missing)
+		}
 		ctx, cancel := context.WithTimeout(ctx, wait/3)
 		defer cancel()
-		_, _ = b.electSuccessors(ctx, image, command) // otherwise fencing elects the leaders
+		for ; ctx.Err() == nil; sleep(ctx, successorPollMin) { // otherwise fencing elects the leaders
+			if stale, _ := b.electSuccessors(ctx, image, command); !stale {
+				break
+			}
+			image = b.Image()
+			command, _, _ = b.chooseSuccessors(service, image, true)
+		}
 		return true
 	})
+}
+
+// chooseSuccessors returns the elections for a shutdown, and how many partitions have no ready successor and how many
+// offsets their best ones lack. It elects those only if last is set.
+func (b *Broker) chooseSuccessors(service *replication.Service, image *meta.Image, last bool) (command meta.ElectLeaders, lacking, missing int64) {
+	service.Do(func(n *replication.Node) {
+		for topic, p := range image.Partitions() {
+			if p.Leader != b.options.NodeID || len(p.ISR) < 2 {
+				continue
+			}
+			s := n.Successor(topic.ID, p, p.Replicas)
+			if !s.Ready && !s.Unused {
+				if lacking, missing = lacking+1, missing+s.Missing; !last {
+					continue
+				}
+			}
+			if first := slices.IndexFunc(p.Replicas, func(id int32) bool { return id != p.Leader && slices.Contains(p.ISR, id) }); p.Replicas[first] != s.Broker {
+				command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: s.Broker})
+			}
+		}
+	})
+	return command, lacking, missing
 }
 
 // pollSuccessors calls check until it has finished, for the last time when wait is over.
@@ -91,7 +102,9 @@ func (b *Broker) electSuccessors(ctx context.Context, image *meta.Image, command
 	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
 	defer cancel()
 	applied, err := b.proposeChange(ctx, command.At(image))
-	return slices.ContainsFunc(applied.Errors, func(err error) bool { return errors.Is(err, meta.ErrStalePartition) }), err
+	return slices.ContainsFunc(applied.Errors, func(err error) bool {
+		return errors.Is(err, meta.ErrStalePartition) || errors.Is(err, meta.ErrIneligibleReplica)
+	}), err
 }
 
 // serveHandover passes partitions that this broker leads to candidates that hold all acknowledged records.
@@ -130,6 +143,13 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 		unsettled, held := make([]rpc.HandoverItem, len(proposed)), make([]func(), len(proposed))
 		for n, i := range proposed {
 			unsettled[n], held[n], resumes[i] = items[i], resumes[i], nil
+		}
+		if !image.Finalized(meta.FeatureReviewedReplicas) {
+			service.Do(func(n *replication.Node) {
+				for _, item := range unsettled {
+					n.ExpectStrayElection(item.Topic, item.Partition)
+				}
+			})
 		}
 		go func() {
 			if b.settleElections(unsettled, image, command) {

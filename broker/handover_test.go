@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,6 +156,29 @@ func TestDelayedDuplicateOfAHandoverIsRejected(t *testing.T) {
 	}
 }
 
+// The rig cannot set records aside, so they stay in the log.
+func TestDelayedDuplicateWithoutAFenceDeletesNothing(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.check(c.reassign(2, 1, 3))
+		c.elections.shut()
+		c.expectError(c.electPreferred(), meta.ErrIneligibleReplica)
+		delayed := *c.lastElection.Load()
+		c.elections.open()
+		pass(time.Second)
+		c.check(c.reassign(1, 2, 3))
+		c.check(c.electPreferred())
+		pass(2 * time.Second)
+		c.acknowledgeWithout(2, 3)
+		c.commit(delayed)
+		c.heal()
+		pass(time.Second)
+		c.expectLeader(2)
+		if _, end, _ := c.nodes[1].LogEnd(c.nodes[1].topic("orders").ID, 0); end != 1 {
+			c.Fatalf("the log of the deposed leader ends at %d", end)
+		}
+	})
+}
+
 func TestHandoverIsDecidedAgainAfterAChangeOfThePartition(t *testing.T) {
 	for name, handOver := range map[string]func(*clusterRig){
 		"preferred election": func(c *clusterRig) {
@@ -181,6 +205,46 @@ func TestHandoverIsDecidedAgainAfterAChangeOfThePartition(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLastElectionOfAShutdownIsDecidedAgain(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		c.acknowledgeWithout(2)
+		c.acknowledgeWithout(3) // no replica gets ready, and the longest is not the first
+		c.elections.shut()
+		c.lastElection.Store(nil)
+		go c.nodes[1].PrepareShutdown(c.Context())
+		for c.lastElection.Load() == nil {
+			pass(10 * time.Millisecond)
+		}
+		c.reassignOrders(2, 3, 1)
+		c.elections.open()
+		pass(time.Second)
+		c.expectLeader(3)
+	})
+}
+
+func TestShutdownElectsAgainIfItsSuccessorHasLeftTheISR(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.acknowledgeWithout(2)
+		c.elections.shut()
+		c.lastElection.Store(nil)
+		var prepared atomic.Bool
+		go func() { c.nodes[1].PrepareShutdown(c.Context()); prepared.Store(true) }()
+		for c.lastElection.Load() == nil {
+			pass(10 * time.Millisecond)
+		}
+		c.fence(3)
+		c.elections.open()
+		if pass(time.Second); prepared.Load() {
+			c.Fatal("it does not wait for the remaining follower, which lacks an acknowledged record")
+		}
+		c.nodes[2].frames.open()
+		if pass(time.Second); !prepared.Load() {
+			c.Fatal("it still waits")
+		}
+	})
 }
 
 func TestPlannedLeaderChangesKeepAcknowledgedRecords(t *testing.T) {

@@ -21,7 +21,8 @@ func TestDelayedUncleanElectionDoesNotOverruleALaterDispute(t *testing.T) {
 	if err := r.try(ReportDisputes{r.epoch(2), []DisputeReport{dispute}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.try(command); !errors.Is(err, ErrStalePartition) || !r.partition(0).Disputed() {
+	before := fmt.Sprintf("%+v", *r.partition(0))
+	if err := r.try(command); !errors.Is(err, ErrStalePartition) || fmt.Sprintf("%+v", *r.partition(0)) != before {
 		t.Errorf("%+v: %v", *r.partition(0), err)
 	}
 }

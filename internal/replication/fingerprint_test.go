@@ -3,10 +3,12 @@ package replication
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"ringlog/engine"
+	"ringlog/engine/segment"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -90,6 +92,44 @@ func TestForkedReplicaWithoutACommonRecordSetsItsEpochAside(t *testing.T) {
 				t.Error("the log is in sync and still in doubt")
 			}
 		})
+	}
+}
+
+func TestForkedReplicaWithoutRecordsRejoins(t *testing.T) {
+	r := newCompactedRig(t)
+	r.elect(2)
+	r.pass(100 * time.Millisecond)
+	r.deleteBelow(r.produce(plain("a", "1")) + 1)
+	r.storeImage(3)
+	r.cut(3)
+	r.hosts[3].forked = true
+	r.startUntil(allInSync, 3)
+	r.expectSalvage()
+}
+
+// Each record of the quarantined range would otherwise take one step of the search.
+func TestSearchSkipsAQuarantinedRange(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.produce(plain(slices.Repeat([]string{"key", "value"}, 2*searchStepsMax)...))
+	end := r.produce(plain("b", "2"))
+	r.converge()
+	r.pass(12 * time.Second)
+	r.cut(3)
+	h := r.hosts[3]
+	for _, name := range h.disk.List() {
+		if strings.HasSuffix(name, segment.FileName(0, segment.LogSuffix)) {
+			r.check(h.disk.Corrupt(name, 200, 1))
+		}
+	}
+	r.start(3)
+	h.node.options.Repairable = func(*engine.Log) bool { return false }
+	r.until("the log", func() bool { return len(h.node.partitions) > 0 && h.log.State().HighWatermark > end })
+	if _, err := r.read(h); err == nil {
+		t.Fatal("the first batch is readable")
+	}
+	r.until("the quarantine", func() bool { return len(h.log.Quarantined()) > 0 })
+	if next, _ := h.node.partitions[0].sample(nil, 0); next != end {
+		t.Errorf("the search continues at %d, want %d", next, end)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/planted"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -243,6 +244,10 @@ func (p *partition) truncate(offset int64) {
 	}
 	if reason, keep := p.unreviewedSalvage(); keep {
 		p.setAsideAndRewind(offset, reason, true, func(error) { p.dispute(offset, p.state.Next) })
+		return
+	}
+	if p.deposed { // they may have been acknowledged with acks=1
+		p.setAsideAndRewind(offset, salvage.ReasonUncommitted, true, func(error) {})
 		return
 	}
 	n.options.Logger.Info("truncating records that the leader does not have", "topic", p.topic, "partition", p.key.id, "from", offset, "to", s.Next-1)

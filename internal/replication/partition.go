@@ -50,6 +50,8 @@ type partition struct {
 
 	// unmatched is the replica's last review since its log matched a leader's, or nil. An uncompared replica has an empty one.
 	unmatched *meta.Review
+	// deposed says that a stray election may have ended its leadership, and the log has not matched a leader's since.
+	strayElection, deposed bool
 
 	dirty, timed, confirming bool // membership in the Node's lists
 	ticked                   bool // this step follows a tick
@@ -80,6 +82,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		}
 	}
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
+		p.noteDeposition(m)
 		p.resign()
 		p.retryAt, p.backoff, p.insistAt = 0, 0, 0
 	} else if p.leader != nil {
