@@ -23,8 +23,10 @@ type Cluster struct {
 	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
 	// LeaseValid reports whether the quorum has recently confirmed that this broker is not fenced. It must not block.
 	LeaseValid func() bool
-	// Forked says that Options.StoredMetadata is from another history than the quorum's, as after a restore.
-	Forked bool
+	// Doubted, which is optional, lists the logs that may be from another history than the quorum's, as after a restore.
+	Doubted []meta.LogID
+	// DoubtChanged, which is optional, keeps that list up to date for the next startup. It must not block.
+	DoubtChanged func(log meta.LogID, doubted bool)
 }
 
 // ReplicationMetrics describes the replication of one broker.
@@ -41,7 +43,8 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		return errors.New("broker: a cluster member needs an *engine.Engine and an image with its registration")
 	}
 	b.replication.Store(replication.Start(replication.Options{
-		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Stored: b.options.StoredMetadata, Forked: b.options.Cluster.Forked, Logger: b.log,
+		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Stored: b.options.StoredMetadata, Logger: b.log,
+		Doubted: b.options.Cluster.Doubted, DoubtChanged: b.options.Cluster.DoubtChanged,
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState, DeleteLimit: b.deleteLimit,
 		Disk: func() replication.DiskHealth {
 			m := store.Metrics()

@@ -136,6 +136,10 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 
 // startOn starts a broker. forked, if set, is the metadata of another history that it finds on its disk.
 func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defaults, forked *meta.Image) {
+	var doubted []meta.LogID
+	if forked != nil {
+		doubted = slices.Collect(maps.Keys(forked.ListedLogs()))
+	}
 	n := &rigNode{rig: c, store: store, updates: make(chan func(), 1000)}
 	n.Broker = broker.New(broker.Options{
 		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1, StoredMetadata: forked,
@@ -146,7 +150,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			}
 			return replica.New(replica.Options{})
 		},
-		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Forked: forked != nil, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
 	c.check(n.Start(c.Context(), c.image))
 	c.nodes[id] = n

@@ -144,7 +144,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 // doubts reports whether a log may be from another history, so that equal epochs do not show that the leader has its records.
 func (b *Broker) doubts(log meta.LogID) (doubted bool) {
 	if service := b.replication.Load(); service == nil || !service.Do(func(n *replication.Node) { doubted = n.Doubts(log) }) {
-		return b.options.Cluster.Forked
+		return slices.Contains(b.options.Cluster.Doubted, log)
 	}
 	return doubted
 }

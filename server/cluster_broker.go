@@ -16,10 +16,9 @@ func (s *Server) withCluster(options broker.Options) broker.Options {
 	if s.cluster != nil {
 		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
 		options.ReplicationFactorDerived = s.config.Broker["default.replication.factor"] == ""
-		forked := s.forked || s.rejoining && s.stored != nil && s.controller.Image().LacksChangesOf(s.stored)
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
-			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, Forked: forked,
+			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},

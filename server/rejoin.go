@@ -51,6 +51,11 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
+	if s.forked { // a later startup may not find raft's evidence again
+		if err := s.doubtStoredLogs(stored.Image); err != nil {
+			return err
+		}
+	}
 	defer s.hold.release()
 	var quorum *meta.Image
 	conflict := standingConflict(dir, stored.Image)
@@ -70,7 +75,11 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		}
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
 		if free && !preview {
-			s.joined = snapshot
+			if s.joined = snapshot; quorum.LacksChangesOf(stored.Image) {
+				if err := s.doubtStoredLogs(stored.Image); err != nil {
+					return err
+				}
+			}
 			if conflict == nil && markedForRejoin(dir) && !stored.Committed.HasRevisions() { // nothing shows which side is newer
 				return s.recordReplaced(stored.Image, quorum, func() (string, error) { return keepState(dir, stateOf(stored.Image)) })
 			}

@@ -65,6 +65,7 @@ type Server struct {
 	stored     *meta.Image       // the metadata on disk at startup, until the broker has it
 	rejoining  bool              // the stored metadata is replaced by joined
 	forked     bool              // raft has found that the stored metadata is not merely behind
+	doubted    doubtedLogs
 	hold       hold
 	replaced   replaced
 	leftOver   map[meta.LogID]bool // see leftOverName; not written once started is set

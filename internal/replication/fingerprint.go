@@ -171,12 +171,15 @@ func (f *feed) compare(offset int64, theirs fingerprint) {
 	}})
 }
 
-// doubtStoredLogs marks all logs that were on this broker's disk at startup.
-func (n *Node) doubtStoredLogs(stored *meta.Image) {
-	for _, p := range stored.Partitions() {
-		if log, hosted := p.Log(n.options.NodeID); hosted {
-			n.doubted[log.ID], n.doubted[log.Previous] = true, true
-		}
+func (n *Node) setDoubt(log meta.LogID, doubted bool) {
+	if n.doubted[log] == doubted {
+		return
+	}
+	if n.doubted[log] = true; !doubted {
+		delete(n.doubted, log)
+	}
+	if n.options.DoubtChanged != nil {
+		n.options.DoubtChanged(log, doubted)
 	}
 }
 
@@ -202,7 +205,7 @@ func (p *partition) disputeLastEpoch(cause string) {
 			n.options.Logger.Error("a leader epoch may have been issued twice; not copying", "topic", p.topic, "partition", p.key.id,
 				"broker", p.meta.Leader, "from", from, "to", s.Next-1, "reason", cause, "remedy", "run ringlog cluster status")
 		}
-		n.doubted[p.replica.ID] = true
+		n.setDoubt(p.replica.ID, true)
 		p.dispute(from, s.Next)
 	}
 	p.backoff = retryMax

@@ -86,9 +86,11 @@ func TestForkedReplicaWithoutACommonRecordSetsItsEpochAside(t *testing.T) {
 			r.repeatEpoch([]record.Batch{plain("b", "2")}, []record.Batch{plain("c", "3")})()
 			remove(r)
 			r.hosts[3].forked = true
+			r.start(3)
+			r.cut(3)
 			r.startUntil(allInSync, 3)
 			r.expectSalvage("3: b=2")
-			if log, _ := r.partition().Log(3); r.hosts[3].node.Doubts(log.ID) {
+			if log, _ := r.partition().Log(3); r.hosts[3].node.Doubts(log.ID) || len(r.hosts[3].doubted) > 0 {
 				t.Error("the log is in sync and still in doubt")
 			}
 		})

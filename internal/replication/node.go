@@ -56,8 +56,10 @@ type Options struct {
 	Repairable func(*engine.Log) bool
 	// Stored, if set, is the metadata that was on this broker's disk at startup, including uncommitted entries.
 	Stored *meta.Image
-	// Forked says that Stored is from another history than the quorum's, as after a restore.
-	Forked bool
+	// Doubted, if set, lists the logs for which Doubts holds at first.
+	Doubted []meta.LogID
+	// DoubtChanged, if set, is called when the result of Doubts changes.
+	DoubtChanged func(log meta.LogID, doubted bool)
 	// Wake asks for a call of Step. It is called from any goroutine.
 	Wake   func()
 	Logger *slog.Logger
@@ -134,8 +136,8 @@ func (f eventFunc) handle() { f() }
 // NewNode returns a Node without partitions.
 func NewNode(options Options) *Node {
 	n := &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition), doubted: make(map[meta.LogID]bool)}
-	if options.Forked && options.Stored != nil {
-		n.doubtStoredLogs(options.Stored)
+	for _, log := range options.Doubted {
+		n.doubted[log] = true
 	}
 	return n
 }

@@ -40,9 +40,10 @@ type host struct {
 	log       *engine.Log
 	health    DiskHealth
 	stored    *meta.Image // on its disk at the last start, if a test sets it
-	forked    bool        // stored is from another history
-	salvaged  []string    // "key=value", with " accepted" if the loss was
-	noRoom    bool        // nothing can be set aside
+	forked    bool        // stored is from another history at the next start
+	doubted   []meta.LogID
+	salvaged  []string // "key=value", with " accepted" if the loss was
+	noRoom    bool     // nothing can be set aside
 	leaseLost bool
 	isolated  bool // its frames wait, and it gets no images
 	deaf      bool // frames to it wait
@@ -125,8 +126,17 @@ func (r *rig) start(id int32) {
 	r.check(err)
 	r.Cleanup(free)
 	h.engine, h.isolated = stepper, false
+	if h.forked {
+		log, _ := r.partition().Log(id)
+		h.doubted, h.forked = []meta.LogID{log.ID}, false
+	}
 	h.node = NewNode(Options{
-		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Stored: h.stored, Forked: h.forked, Logger: logger, Wake: func() {},
+		NodeID: id, BrokerEpoch: r.epochOf(id), Engine: stepper.Engine, Stored: h.stored, Logger: logger, Wake: func() {},
+		Doubted: h.doubted, DoubtChanged: func(log meta.LogID, doubted bool) {
+			if h.doubted = nil; doubted {
+				h.doubted = []meta.LogID{log}
+			}
+		},
 		SetAside: r.setAside(h), LeaseValid: func() bool { return !h.leaseLost }, Disk: func() DiskHealth { return h.health },
 		Dial: func(link *Link) Conn {
 			out := &pipe{from: h, to: r.hosts[link.Broker]}

@@ -1,9 +1,11 @@
 package opstest
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -149,8 +151,23 @@ func TestSnapshotsConflictWithNewRecords(t *testing.T) {
 	s.eventually("cluster status", "3 partitions have a follower with committed records that the leader lacks")
 	s.eventually("cluster status", "1 to 1")
 	s.expectDisputesEverywhere(3)
+	s.Nodes[2].Kill()
+	must(t, s.Nodes[2].Start(t.Context()))
+	s.awaitDoubts(s.Nodes[2], 3)
 	s.run("cluster elect orders --unclean", "records from offset 1 on may be lost")
 	s.expect(slices.Delete(s.written, 3, 6))
+	s.awaitDoubts(s.Nodes[2], 0)
+}
+
+// awaitDoubts waits until a node has recorded that so many of its logs may be from another history.
+func (s *restoreSite) awaitDoubts(n *devcluster.Node, want int) {
+	s.t.Helper()
+	must(s.t, devcluster.Await(s.t.Context(), "the doubted logs", func(context.Context) error {
+		if text, _ := os.ReadFile(filepath.Join(n.DataDir, "doubted-logs")); len(strings.Fields(string(text))) != want {
+			return fmt.Errorf("%q, want %d", text, want)
+		}
+		return nil
+	}))
 }
 
 // Two histories can have the same indexes and terms, which is all that raft compares.
