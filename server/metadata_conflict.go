@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,8 @@ import (
 const (
 	// conflictName is the file in which a node describes its MetadataConflict for the commands that resolve it.
 	conflictName = "metadata.conflict"
+	// conflictVersion is the format of conflictName, replacedName and reportsName.
+	conflictVersion = 1
 	// consentPrefix and a MetadataConflict.State name the empty file that permits a node to discard that state.
 	consentPrefix = "metadata.discard-"
 )
@@ -86,14 +89,35 @@ func standingConflict(dir string, stored *meta.Image) *MetadataConflict {
 }
 
 func (c *MetadataConflict) write(dir string) error {
-	text, err := json.Marshal(c)
+	name := conflictName
+	if len(c.Copies) > 0 {
+		name = replacedName
+	}
+	text, err := json.Marshal(storedConflict{conflictVersion, c})
 	if err != nil {
 		return err
 	}
-	if len(c.Copies) > 0 {
-		return replaceFile(dir, replacedName, string(text))
+	return replaceFile(dir, name, string(text))
+}
+
+type storedConflict struct {
+	Version int `json:"version"`
+	*MetadataConflict
+}
+
+// checkConflictVersion reads only the version, because a newer file may have fields of other types.
+func checkConflictVersion(text []byte) error {
+	var file struct{ Version int }
+	if err := json.Unmarshal(text, &file); err != nil {
+		return err
 	}
-	return replaceFile(dir, conflictName, string(text))
+	if file.Version > conflictVersion {
+		return fmt.Errorf("%w: the file has version %d, this release reads up to %d", meta.ErrNewerFormat, file.Version, conflictVersion)
+	}
+	if file.Version < 1 {
+		return errors.New("the file has no version")
+	}
+	return nil
 }
 
 func (c *MetadataConflict) consentPath(dir string) string {
@@ -124,7 +148,7 @@ func readConflict(dir, name string) (c MetadataConflict, err error) {
 		return c, fmt.Errorf("%w: %s has no %s", ErrNoConflict, dir, name)
 	}
 	if err == nil {
-		err = json.Unmarshal(text, &c)
+		err = cmp.Or(checkConflictVersion(text), json.Unmarshal(text, &c))
 	}
 	if err != nil {
 		return c, fmt.Errorf("server: reading %s: %w", name, err)

@@ -129,7 +129,7 @@ func createUser(name string) meta.Command {
 	return meta.AlterAccess{Credentials: []meta.Credential{{User: name, Mechanism: 1, Iterations: 1}}}
 }
 
-func TestReplacedAccessFailsStatusUnlessTheQuorumKeptRunning(t *testing.T) {
+func TestReplacedAccessFailsStatusEvenIfTheEpochsAreTheSame(t *testing.T) {
 	own, apply := levelTwo(t)
 	b, _ := own.Broker(2)
 	restarted := apply(own, meta.FenceBroker{ID: 2, Epoch: b.Epoch, Stopped: true}, meta.StartBroker{ID: 2, PreviousEpoch: b.Epoch})
@@ -137,7 +137,7 @@ func TestReplacedAccessFailsStatusUnlessTheQuorumKeptRunning(t *testing.T) {
 		t.Errorf("after a restart alone: %+v", c)
 	}
 	quota := meta.AlterAccess{Quotas: []meta.Quota{{QuotaEntity: meta.QuotaEntity{User: "u"}, Key: "k", Value: 1}}}
-	for snapshot, minor := range map[*meta.Image]bool{apply(own, createUser("u")): true, apply(restarted, createUser("u")): false, apply(restarted, quota): true} {
+	for snapshot, minor := range map[*meta.Image]bool{apply(own, createUser("u")): false, apply(restarted, createUser("u")): false, apply(restarted, quota): true} {
 		if c := findReplaced(1, own, snapshot); c == nil || c.Minor != minor {
 			t.Errorf("want minor %t: %+v", minor, c)
 		}

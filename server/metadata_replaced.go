@@ -41,7 +41,7 @@ func findReplaced(nodeID int32, own, snapshot *meta.Image) *MetadataConflict {
 	if !slices.ContainsFunc(differences, func(d MetadataDifference) bool { return d.Kind != metadiff.Topic }) { // a lost topic leaves unlisted logs
 		return nil
 	}
-	minor := quorumKeptRunning(nodeID, own, snapshot) || !slices.ContainsFunc(differences, decidesAccessOrRetention)
+	minor := !slices.ContainsFunc(differences, decidesAccessOrRetention)
 	return &MetadataConflict{NodeID: nodeID, State: stateOf(own), QuorumChanged: true, Differences: differences, Minor: minor}
 }
 
@@ -50,20 +50,6 @@ func decidesAccessOrRetention(d MetadataDifference) bool {
 	guards := func(word string) bool { return strings.Contains(name, word) }
 	return d.Kind == metadiff.ACL || d.Kind == metadiff.DenyACL || d.Kind == metadiff.User ||
 		d.Kind == metadiff.Setting && slices.ContainsFunc([]string{"retention", "cleanup", "compaction", "remote.", "max.connections"}, guards)
-}
-
-// quorumKeptRunning reports whether every majority of the voters includes another node that has not restarted since own.
-// A restored node restarts, but may register at the same index again, so this is no proof.
-func quorumKeptRunning(nodeID int32, own, snapshot *meta.Image) bool {
-	voters, _ := own.Voters()
-	running := 0
-	for _, id := range voters {
-		before, known := own.Node(id)
-		if now, registered := snapshot.Node(id); id != nodeID && known && registered && !now.Fenced && now.Epoch == before.Epoch {
-			running++
-		}
-	}
-	return running > 0 && 2*running >= len(voters)
 }
 
 // include adds an earlier replacement that is still unacknowledged.
@@ -111,12 +97,13 @@ func (s *Server) loadReplaced() error {
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
 	c, err := readConflict(s.config.DataDir, replacedName)
-	if err == nil {
-		s.publishReplaced(c)
-	} else if errors.Is(err, ErrNoConflict) {
+	if errors.Is(err, ErrNoConflict) {
 		return nil
+	} else if err != nil {
+		return fmt.Errorf("%w; it lists access rules and settings that the quorum has replaced, so check those, then remove it from %s", err, s.config.DataDir)
 	}
-	return err
+	s.publishReplaced(c)
+	return nil
 }
 
 // publishReplaced REQUIRES: s.replaced is locked.

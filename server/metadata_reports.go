@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,21 +16,27 @@ import (
 // reportsName is the file with the conflicts that other nodes have reported. Those nodes may be stopped when this one restarts.
 const reportsName = "metadata.reports"
 
+type storedReports struct {
+	Version int                      `json:"version"`
+	Reports []cluster.ConflictReport `json:"reports"`
+}
+
 // loadConflictReports applies the stored reports before any client is served.
-func (s *Server) loadConflictReports() (reports []cluster.ConflictReport, err error) {
+func (s *Server) loadConflictReports() ([]cluster.ConflictReport, error) {
 	path := filepath.Join(s.config.DataDir, reportsName)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+	var stored storedReports
 	if err == nil {
-		err = json.Unmarshal(text, &reports)
+		err = cmp.Or(checkConflictVersion(text), json.Unmarshal(text, &stored))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("server: reading %s, which restricts access during a metadata conflict; remove it to start without that: %w", path, err)
 	}
-	s.withdrawAccess(reports)
-	return reports, nil
+	s.withdrawAccess(stored.Reports)
+	return stored.Reports, nil
 }
 
 func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
@@ -37,7 +44,7 @@ func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
 	if len(reports) == 0 {
 		return removeDurably(s.config.DataDir, reportsName)
 	}
-	text, err := json.Marshal(reports)
+	text, err := json.Marshal(storedReports{conflictVersion, reports})
 	if err != nil {
 		return err
 	}
