@@ -146,6 +146,15 @@ groups:
           why: "That node serves nothing, and the quorum lacks its users, ACLs and settings."
           action: "`ringlog cluster status` names the commands that keep the changes or give them up."
 
+      - alert: RinglogClusterRefounded
+        expr: ringlog_problems{kind="cluster-refounded"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} reports nodes of an earlier cluster that had the same voters"
+          why: "The voters probably lost their disks and founded a new cluster, which lacks the data."
+          action: "`ringlog cluster status` names the nodes to recover from."
+
       - alert: RinglogMetadataReplaced
         expr: ringlog_problems{kind=~"metadata-replaced|metadata-changed"} > 0
         for: 1m

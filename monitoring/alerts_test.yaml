@@ -110,6 +110,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-conflict"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-conflict"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="cluster-refounded"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="cluster-refounded"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-replaced"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-replaced"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="logs-unlisted"}', values: '1x600'}
@@ -197,6 +199,7 @@ tests:
           - {labels: '{alertname="RinglogPartitionsDisputed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogBrokerUnhealthy", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogLogsUnlisted", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogClusterRefounded", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataReplaced", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataConflict", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogRecordsSalvaged", instance="sick"}', value: 1}

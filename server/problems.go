@@ -26,7 +26,7 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.Failure = probe.Sentence
 	}
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
-		facts.MetadataConflicts = s.metadataReports()
+		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
 	}
 	facts.Salvage = s.broker.Salvage().Counts()
 	disks, _ := s.describeDisks()

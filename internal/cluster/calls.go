@@ -19,6 +19,7 @@ type peerCalls struct {
 	progress  rpc.Stub[struct{}, raftctl.Status]
 	digest    rpc.Stub[struct{}, digest]
 	revision  rpc.Stub[meta.Revision, bool]
+	notices   rpc.Stub[struct{}, notices]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -34,6 +35,7 @@ func (c *peerCalls) init(n *Node) {
 		return struct{}{}, errStarting
 	})
 	c.revision = rpc.Handle(e, rpc.Revision, n.serveRevision)
+	c.notices = rpc.Handle(e, rpc.Notices, n.serveNotices)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/internal/base/features"
@@ -28,6 +29,7 @@ type conflicts struct {
 	sync.Mutex
 	reports map[int32]ConflictReport
 	wake    signal
+	current atomic.Bool // the metadata has caught up, so conflictReports may be called
 }
 
 // ConflictReport is what a node remembers of another's report, also across a restart.

@@ -41,7 +41,10 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.checkDigest(ctx); err != nil {
 		return err
 	}
+	n.fetchNotices(ctx)
+	n.conflicts.current.Store(true)
 	n.running.Go(n.watchConflicts)
+	n.running.Go(n.watchNotices)
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}

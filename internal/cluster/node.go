@@ -96,6 +96,7 @@ type Node struct {
 	foundingLevel meta.FeatureLevel // set by Discover
 
 	leading   leading
+	strangers strangers
 	conflicts conflicts
 	admitting sync.Mutex // raft takes one membership change at a time
 
@@ -123,7 +124,7 @@ func New(options Options) *Node {
 	n.calls.init(n)
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
-	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, TLS: options.TLS, Logger: n.warn})
+	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, Seeking: n.voterAt, Sought: n.noteSought, TLS: options.TLS, Logger: n.warn})
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	n.running.Go(n.watchRevision)

@@ -38,6 +38,9 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 		return s.Healthy && o.finishMirror(s), nil
 	}
 	o.noteSalvage(s)
+	if acted, err := o.undoFounding(s); acted {
+		return true, errors.Join(err, o.start(o.members()))
+	}
 	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
 		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s) || o.finishMirror(s)
@@ -68,6 +71,22 @@ func (o *operator) revive(n *node) bool {
 		return false
 	}
 	return true
+}
+
+// undoFounding empties the nodes of a cluster that was founded in the place of another, and recovers that one.
+func (o *operator) undoFounding(s status) (bool, error) {
+	for _, p := range s.Findings {
+		if p.Kind != "cluster-refounded" || !o.may(1, "give up the new cluster, and recover the earlier one") {
+			continue
+		}
+		named, _, _ := strings.Cut(strings.TrimPrefix(p.Summary, "nodes ["), "]")
+		founded := o.filter(func(n *node) bool { return n.Running() && !slices.Contains(strings.Fields(named), fmt.Sprint(n.ID)) })
+		err := o.changeDisks(founded, "", wipe)
+		o.recoverCluster(Step{}, nil)
+		o.forgetRestarts()
+		return true, err
+	}
+	return false, nil
 }
 
 // resolveConflict keeps or discards the metadata of a node that knows more than the quorum.

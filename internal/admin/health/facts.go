@@ -67,6 +67,7 @@ type Broker struct {
 	LeftOverLogs int `json:"left_over_logs,omitempty"`
 	// MetadataConflicts are those that nodes have reported to this broker, or its own.
 	MetadataConflicts []features.MetadataConflict `json:"metadata_conflicts,omitempty"`
+	Strangers         []features.Stranger         `json:"strangers,omitempty"`
 }
 
 // Disk is one data directory.

@@ -68,6 +68,8 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{MetadataConflicts: []features.MetadataConflict{{NodeID: 1, Summary: "user: 1", Replaced: true}, {NodeID: 3, Summary: "quota: 1", Replaced: true, Minor: true}}}),
 			"metadata-replaced: node 1 was away while the metadata changed (user: 1), and cannot tell which side is newer; " +
 				"metadata-changed: node 3 was away while the metadata changed (quota: 1), and cannot tell which side is newer"},
+		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3}, {NodeID: 1, Address: "a:1", ClusterID: "old", Voter: 101}, {NodeID: 3}}}),
+			"cluster-refounded: nodes [1 3] belong to an earlier cluster: node 1 at a:1 takes node 101 for a voter of cluster old"},
 		{broker(Broker{Expiry: &features.Expiry{WrongClocks: map[int32]int64{9: -180_000}}}), "clock-skew: the clock of node 9 is 3 minutes behind the agreed time"},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 14}}), ""},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 15, Detail: "why"}}), "expiry-paused: broker 2 has paused expiry: why"},

@@ -17,7 +17,31 @@ const unlistedRemedy = "`ringlog cluster logs list` shows them. Serve them again
 var (
 	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
 	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
+
+	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded,
+		remedy: "The voters probably started without their disks and founded a new cluster, which lacks the data of those nodes. Stop all nodes, and mount the disks if they exist. " +
+			"Otherwise move the new cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes and the same with `--join` on the others, " +
+			"and start all nodes with the recovered one in their peers. If the earlier cluster is obsolete, stop its nodes instead."}
 )
+
+func refounded(f *Facts) []string {
+	var all []features.Stranger
+	var ids []int32
+	for _, b := range f.Brokers {
+		for _, s := range b.Strangers {
+			all, ids = append(all, s), append(ids, s.NodeID)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	first := slices.MinFunc(all, func(a, b features.Stranger) int {
+		return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Voter, b.Voter))
+	})
+	return []string{fmt.Sprintf("nodes %v belong to an earlier cluster: node %d at %s takes node %d for a voter of cluster %s",
+		slices.Compact(ids), first.NodeID, first.Address, first.Voter, first.ClusterID)}
+}
 
 // metadataReports returns one report for each node, however many brokers have it.
 func metadataReports(f *Facts, replaced bool) (all []features.MetadataConflict) {

@@ -18,6 +18,14 @@ type MetadataConflict struct {
 	// Replaced says that the node has not waited: it could not tell which side was newer, took the quorum's metadata and
 	// kept a copy of its own. Summary is empty once the operator has acknowledged that.
 	Replaced bool `json:"replaced,omitempty"`
-	// Minor says that the replaced metadata was probably just older, or that neither access nor retention differs.
+	// Minor says that neither access nor retention differs.
 	Minor bool `json:"minor,omitempty"`
+}
+
+// Stranger is a node of another cluster whose metadata has a voter with the id and address of a node of this one.
+type Stranger struct {
+	NodeID    int32  `json:"node_id"`
+	Address   string `json:"address"`
+	ClusterID string `json:"cluster_id"`
+	Voter     int32  `json:"voter"`
 }

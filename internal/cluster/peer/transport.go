@@ -48,6 +48,8 @@ type hello struct {
 	Identity
 	Channel   string    `json:",omitempty"`
 	Rejection Rejection `json:",omitempty"`
+	// Voter is the voter that the dialer's metadata has at the dialed address. Older releases omit it.
+	Voter *int32 `json:",omitempty"`
 }
 
 // Rejection is the reason for which a peer rejected a connection or a call.
@@ -65,6 +67,9 @@ type Options struct {
 	Self func() Identity
 	// Route returns the handler for a connection, or why it is rejected.
 	Route func(from Identity, channel string) (Handler, error)
+	// Seeking, if set, returns the voter that this node expects at an address, or nil. The node there gets it through Sought.
+	Seeking func(address string) *int32
+	Sought  func(from Identity, voter int32)
 	// TLS, if set, secures connections in both directions.
 	TLS    *tls.Config
 	Logger *ratelog.Logger
@@ -112,6 +117,9 @@ func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
 	if err != nil {
 		return err
 	}
+	if request.Voter != nil && t.options.Sought != nil {
+		t.options.Sought(request.Identity, *request.Voter)
+	}
 	response := hello{Version: protocolVersion, Identity: t.options.Self()}
 	var handler Handler
 	if request.Version != protocolVersion {
@@ -149,8 +157,12 @@ func (t *Transport) Connect(ctx context.Context, address, channel string) (net.C
 		return nil, Identity{}, err
 	}
 	keep := CloseWith(ctx, conn)
+	request := hello{Version: protocolVersion, Identity: t.options.Self(), Channel: channel}
+	if t.options.Seeking != nil {
+		request.Voter = t.options.Seeking(address)
+	}
 	var response hello
-	if err = WriteJSON(conn, hello{Version: protocolVersion, Identity: t.options.Self(), Channel: channel}); err == nil {
+	if err = WriteJSON(conn, request); err == nil {
 		response, err = ReadJSON[hello](conn, GreetingBytesMax)
 	}
 	switch {

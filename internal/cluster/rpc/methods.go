@@ -36,6 +36,7 @@ var (
 	Digest    = define("cluster.digest", meta.LevelRecovery, 0, anyNode)
 	History   = define("cluster.history", meta.LevelRecovery, 0, anyNode)
 	Revision  = define("cluster.revision", meta.FeatureRevisions.Level(), 3*time.Second, anyNode)
+	Notices   = define("cluster.notices", meta.FeatureRevisions.Level(), time.Second, anyNode)
 
 	UnlistedLogs     = define("logs.unlisted", meta.FeatureAdoption.Level(), 0, readOnly)
 	DropUnlistedLogs = define("logs.drop", meta.FeatureAdoption.Level(), 0, 0)

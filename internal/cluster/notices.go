@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+// notices is what nodes outside the cluster have told the controller. Status cannot ask a dedicated controller, and a
+// broker may have been down for as long as a node with a conflict ran.
+type notices struct {
+	Conflicts []ConflictReport    `json:",omitempty"`
+	Strangers []features.Stranger `json:",omitempty"`
+}
+
+// serveNotices leaves out the reports that end by time, which nodes would keep alive for each other.
+func (n *Node) serveNotices(context.Context, struct{}) (notices, error) {
+	if !n.conflicts.current.Load() {
+		return notices{}, errStarting
+	}
+	image := n.image()
+	lasting := slices.DeleteFunc(n.conflictReports(), func(r ConflictReport) bool {
+		b, registered := image.Node(r.NodeID)
+		return r.Replaced || !registered || !b.Fenced
+	})
+	return notices{lasting, n.ownStrangers()}, nil
+}
+
+func (n *Node) fetchNotices(ctx context.Context) {
+	var found notices
+	if controller := n.image().ControllerID; controller >= 0 && controller != n.id() {
+		found, _ = n.calls.notices.Call(ctx, controller, struct{}{}) // watchNotices repeats it
+	}
+	n.takeNotices(found)
+}
+
+func (n *Node) takeNotices(found notices) {
+	n.strangers.Lock()
+	n.strangers.relayed = found.Strangers
+	n.strangers.Unlock()
+	c := &n.conflicts
+	c.Lock()
+	defer c.Unlock()
+	for _, r := range found.Conflicts {
+		if own, known := c.reports[r.NodeID]; r.NodeID != n.id() && (own.Replaced || !known && len(c.reports) < meta.MembersMax) {
+			c.reports[r.NodeID] = r
+			c.wake.notify()
+		}
+	}
+}
+
+func (n *Node) watchNotices() {
+	for sleep(n.ctx, revisionCheckInterval) {
+		n.fetchNotices(n.ctx)
+	}
+}

@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+)
+
+func TestOnlyAVoterInAnotherClustersPlaceSupplantsIt(t *testing.T) {
+	founded, recovered := peer.Identity{ClusterID: "c", NodeID: 1}, peer.Identity{ClusterID: "c", NodeID: 1, Recovered: true}
+	other, refounded := peer.Identity{ClusterID: "old"}, peer.Identity{ClusterID: "c", Generation: [16]byte{1}}
+	for name, c := range map[string]struct {
+		self, caller peer.Identity
+		sought       int32
+		want         bool
+	}{
+		"another cluster id":       {founded, other, 1, true},
+		"founded with the same id": {founded, refounded, 1, true},
+		"a member":                 {founded, founded, 1, false},
+		"a reused address":         {founded, other, 2, false},
+		"an empty node":            {peer.Identity{NodeID: 1}, other, 1, false},
+		"left behind by recover":   {recovered, refounded, 1, false},
+		"a recovered copy":         {refounded, recovered, 0, false},
+	} {
+		if supplants(c.self, c.caller, c.sought) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}
+
+func TestBrokerLearnsWhatOnlyTheControllerWasTold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller, late := revisedNode(t, "k"), revisedNode(t, "k")
+		late.options.Self.NodeID, late.conflicts.reports = 2, map[int32]ConflictReport{}
+		for _, n := range []*Node{controller, late} {
+			mustPropose(t, n, meta.StartBroker{ID: 1})
+			mustPropose(t, n, meta.FenceBroker{ID: 1, Epoch: epochOf(n.image(), 1)})
+		}
+		controller.conflicts.current.Store(true)
+		controller.noteConflict(1, features.MetadataConflict{}, meta.Withdrawal{AllACLs: true})
+		controller.noteConflict(7, features.MetadataConflict{}, meta.Withdrawal{})
+		controller.noteSought(peer.Identity{ClusterID: "old", NodeID: 3}, 0)
+		for _, strangers := range []int{1, 0} {
+			found, err := controller.serveNotices(t.Context(), struct{}{})
+			late.takeNotices(found)
+			if got := late.conflictReports(); err != nil || len(got) != 1 || !got[0].Withdrawal.AllACLs || len(late.Strangers()) != strangers {
+				t.Errorf("reports %+v, strangers %+v, %v", got, late.Strangers(), err)
+			}
+			controller.began = controller.began.Add(-conflictLifetime - 1)
+		}
+	})
+}

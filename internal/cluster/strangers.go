@@ -1,0 +1,76 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/peer"
+	"ringlog/meta"
+)
+
+// strangers has the nodes of other clusters that have lately dialed this node as one of their voters.
+type strangers struct {
+	sync.Mutex
+	seen    map[features.Stranger]time.Duration
+	relayed []features.Stranger // the controller's
+}
+
+// voterAt is peer.Options.Seeking.
+func (n *Node) voterAt(address string) *int32 {
+	image := n.options.Stored
+	if n.quorum.Load() != nil {
+		image = n.image()
+	}
+	for _, m := range image.Members() {
+		if m.Voter && m.PeerAddress == address {
+			return &m.ID
+		}
+	}
+	return nil
+}
+
+// supplants reports whether self has taken the place of a voter of the caller's cluster. An address that was merely
+// reused has another node id, and a recovery is deliberate.
+func supplants(self, caller peer.Identity, sought int32) bool {
+	if sought != self.NodeID || self.ClusterID == "" || caller.ClusterID == "" {
+		return false
+	}
+	return caller.ClusterID != self.ClusterID || caller.Generation != self.Generation && !self.Recovered && !caller.Recovered
+}
+
+// noteSought is peer.Options.Sought.
+func (n *Node) noteSought(caller peer.Identity, sought int32) {
+	if !supplants(n.identity(), caller, sought) {
+		return
+	}
+	s := &n.strangers
+	s.Lock()
+	defer s.Unlock()
+	if s.seen == nil {
+		s.seen = make(map[features.Stranger]time.Duration)
+	}
+	stranger := features.Stranger{NodeID: caller.NodeID, Address: caller.Address, ClusterID: caller.ClusterID, Voter: sought}
+	if _, known := s.seen[stranger]; known || len(s.seen) < meta.MembersMax {
+		s.seen[stranger] = n.now()
+	}
+}
+
+func (n *Node) ownStrangers() []features.Stranger {
+	s := &n.strangers
+	s.Lock()
+	defer s.Unlock()
+	maps.DeleteFunc(s.seen, func(_ features.Stranger, at time.Duration) bool { return n.now() > at+conflictLifetime })
+	return slices.Collect(maps.Keys(s.seen))
+}
+
+// Strangers returns the nodes of other clusters that take this node or the controller for one of their voters. A node
+// may be listed twice.
+func (n *Node) Strangers() []features.Stranger {
+	own := n.ownStrangers()
+	n.strangers.Lock()
+	defer n.strangers.Unlock()
+	return append(own, n.strangers.relayed...)
+}
