@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 )
 
@@ -96,6 +97,13 @@ func (s *shard) begin(j *job, b *boot) error {
 	s.journal.startRun(b.store, b.runNow, b.sequence)
 	if err := s.journal.openRing(j); err != nil {
 		return err
+	}
+	if s.journal.enabled() { // only a checkpoint can show that the journal was removed
+		if err := s.keeper.checkpointNow(j); isShortage(err) {
+			s.keeper.dirty = true
+		} else if err != nil {
+			return fmt.Errorf("engine: write the recovery checkpoint: %w", err)
+		}
 	}
 	if s.engine.several() {
 		_ = s.space.look(j) // for the first new log; without it, logs are spread by number

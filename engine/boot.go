@@ -33,6 +33,7 @@ type boot struct {
 	spills      []LogID       // logs with entries that were put aside
 	reserves    map[int]int64 // bytes of those that were found, by their shards
 	stored      []storedCheckpoint
+	accepting   bool // AcceptEndsName was found
 
 	unmerged  []LogID // logs whose journal entries could not be replayed
 	phases    phases
@@ -78,6 +79,9 @@ func (b *boot) run(j *job) error {
 		}
 	}
 	b.merge()
+	if err := b.acceptEnds(j); err != nil {
+		return err
+	}
 	m := merging{shard: j.shard, boot: b}
 	if err := m.run(j); err != nil {
 		return err
@@ -88,6 +92,7 @@ func (b *boot) run(j *job) error {
 	if err := b.distribute(j); err != nil {
 		return err
 	}
+	b.volume.unproven = slices.ContainsFunc(b.merged, func(l segment.CheckpointLog) bool { return l.Unproven })
 	b.giveSurveys(m.logs)
 	if err := m.removeSpills(j); err != nil {
 		return err
@@ -166,6 +171,7 @@ func (b *boot) syncNames(j *job) error {
 }
 
 func (b *boot) listFile(entry disk.Entry) {
+	b.accepting = b.accepting || entry.Name == AcceptEndsName
 	if id, ok := isSpill(entry.Name); ok {
 		b.spills = append(b.spills, id)
 	}

@@ -55,6 +55,7 @@ func (s *shard) close(j *job) error {
 		keep(s.syncEverything(j))
 	}
 	if s.err == nil {
+		s.journal.closed = true
 		err := s.keeper.checkpointNow(j)
 		if isShortage(err) {
 			s.logger.Warn("no space for the recovery checkpoint: the next startup will scan more", "shard", s.number, "error", err)

@@ -122,6 +122,7 @@ type commitJournal struct {
 
 	ready   []*Log // have bytes for a frame
 	waiting int64  // how many, about
+	closed  bool   // no frame follows
 
 	pace pacer
 	trim trimmer

@@ -199,6 +199,7 @@ func (k *keeper) replace(j *job) error {
 	}
 	p := segment.Checkpoint{
 		Store: q.store, Run: q.run, From: oldest, FromPosition: int64(q.positionOf(oldest)), Flushed: q.flushedTo,
+		Journaling: q.enabled() && !q.closed,
 	}
 	var limits []raised
 	for _, l := range s.logs {

@@ -16,6 +16,7 @@ import (
 
 // markDeleted notes the logs whose deletion was committed.
 func (m *merging) markDeleted() {
+	m.condemnWithoutJournal()
 	for _, id := range m.boot.deleted {
 		m.of(id).deleted = true
 	}

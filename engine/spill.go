@@ -152,7 +152,13 @@ func (m *merging) removeSpills(j *job) error {
 		if !g.spilled || (g.problem != nil || g.failed != nil) && !g.gone {
 			continue
 		}
-		if err := j.simple(disk.Unlink, spillName(g.id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if m.boot.accepting && !g.gone && g.at < len(g.entries) {
+			kept := fmt.Sprintf("kept-%d-%s", m.boot.runNow, spillName(g.id))
+			j.shard.logger.Warn("keeping journal entries that do not follow the accepted end of their log", "id", g.id, "file", kept)
+			if err := j.rename(spillName(g.id), kept); err != nil {
+				return err
+			}
+		} else if err := j.simple(disk.Unlink, spillName(g.id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		removed = true

@@ -69,6 +69,7 @@ type volume struct {
 	// Set during startup.
 	namesDurable bool // the directories of all its logs are synced
 	listed       bool // the engine knows which logs it holds
+	unproven     bool // some of them may lack their last batches
 
 	// syncFailed is the first failure of a syncfs on its file system. No flush is believed after it (rule 13).
 	syncFailed *atomic.Pointer[error]

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -30,8 +31,9 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	facts.Salvage = s.broker.Salvage().Counts()
 	disks, _ := s.describeDisks()
-	for _, d := range disks {
-		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare()})
+	unproven := s.engine.UnprovenDisks()
+	for i, d := range disks {
+		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions

@@ -10,7 +10,8 @@ import (
 )
 
 func newDiskAccept(app *application) *cobra.Command {
-	return &cobra.Command{
+	var logEnds bool
+	command := &cobra.Command{
 		Use:   "accept DIRECTORY",
 		Short: "Serve a restored disk's outdated copies of moved logs",
 		Long: `Run this on the broker's host if cluster status reports logs that stay offline
@@ -20,12 +21,20 @@ and the broker cannot rule out that DIRECTORY was restored.
 From its next startup the broker serves the copies in DIRECTORY. If they are
 outdated, the newer records are lost, and their offsets are used again. Logs
 that are known to be on a missing disk stay offline.
-To cancel, delete the file ringlog.accept in the directory.`,
+To cancel, delete the file ringlog.accept in the directory.
+
+With --log-ends it serves instead the logs that status reports as logs-unproven,
+without the records that only the missing or damaged commit journal had.
+To cancel that, delete logs/accept-log-ends.`,
 		Example:           "  ringlog disk accept /mnt/disk1",
 		Args:              exactly("DIRECTORY"),
 		ValidArgsFunction: completeDirectories,
 		RunE: app.runs(func(_ context.Context, arguments []string) error {
-			if err := server.AcceptDiskCopies(arguments[0]); err != nil {
+			accept := server.AcceptDiskCopies
+			if logEnds {
+				accept = server.AcceptLogEnds
+			}
+			if err := accept(arguments[0]); err != nil {
 				return err
 			}
 			return app.print(map[string]string{"marked": arguments[0]}, func() {
@@ -33,4 +42,6 @@ To cancel, delete the file ringlog.accept in the directory.`,
 			})
 		}),
 	}
+	command.Flags().BoolVar(&logEnds, "log-ends", false, "serve the logs whose last records may have been in a missing or damaged commit journal")
+	return command
 }

@@ -39,8 +39,14 @@ type Checkpoint struct {
 	// Flushed is the highest sequence known to be flushed: a frame from From up to
 	// it that is missing is corruption.
 	Flushed uint64
-	Logs    []CheckpointLog
+	// Journaling says that frames may follow. It is stored in the lowest bit of FromPosition, which is block-aligned and
+	// which no release uses for recovery.
+	Journaling bool `json:",omitempty"`
+	Logs       []CheckpointLog
 }
+
+// NeedsJournal reports whether the shard's journal may hold batches that the segments lack.
+func (p *Checkpoint) NeedsJournal() bool { return p.Journaling || p.Run > 0 && p.From <= p.Flushed }
 
 // CheckpointLog is one log of a Checkpoint.
 type CheckpointLog struct {
@@ -65,11 +71,12 @@ type CheckpointLog struct {
 }
 
 const (
-	checkpointHeadBytes = 16 + 4*8
-	checkpointLogBytes1 = 16 + 6*8                    // of version 1
-	checkpointLogBytes2 = checkpointLogBytes1 + 1 + 8 // flags and epochs
-	checkpointLogBytes  = checkpointLogBytes2 + 8     // last append
-	checkpointUnproven  = 1 << 0
+	checkpointHeadBytes  = 16 + 4*8
+	checkpointLogBytes1  = 16 + 6*8                    // of version 1
+	checkpointLogBytes2  = checkpointLogBytes1 + 1 + 8 // flags and epochs
+	checkpointLogBytes   = checkpointLogBytes2 + 8     // last append
+	checkpointUnproven   = 1 << 0
+	checkpointJournaling = 1 << 0 // of the position
 )
 
 // Encode returns the file.
@@ -78,7 +85,11 @@ func (p *Checkpoint) Encode() []byte {
 	body = append(body, p.Store[:]...)
 	body = appendInt64(body, int64(p.Run))
 	body = appendInt64(body, int64(p.From))
-	body = appendInt64(body, p.FromPosition)
+	position := p.FromPosition
+	if p.Journaling {
+		position |= checkpointJournaling
+	}
+	body = appendInt64(body, position)
 	body = appendInt64(body, int64(p.Flushed))
 	body = appendCount(body, len(p.Logs))
 	replicated := slices.ContainsFunc(p.Logs, func(l CheckpointLog) bool { return l.HighWatermark > 0 })
@@ -128,7 +139,8 @@ func decodeCheckpoint(c *cursor) (*Checkpoint, error) {
 		p.Store = c.id("store id")
 		p.Run = uint64(c.int64("run"))
 		p.From = uint64(c.int64("journal from"))
-		p.FromPosition = c.int64("journal position")
+		position := c.int64("journal position")
+		p.FromPosition, p.Journaling = position&^checkpointJournaling, position&checkpointJournaling != 0
 		p.Flushed = uint64(c.int64("journal flushed"))
 		if p.FromPosition < 0 {
 			c.fail("the journal begins at a negative position")

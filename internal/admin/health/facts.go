@@ -75,6 +75,8 @@ type Disk struct {
 	Path      string             `json:"path"`
 	State     features.DiskState `json:"state"`
 	UsedShare float64            `json:"used_share"`
+	// Unproven says that startup found logs whose last records may have been in a missing or damaged journal.
+	Unproven bool `json:"unproven,omitempty"`
 }
 
 // UsedShare is how full a file system is, and 0 if its size is unknown.

@@ -44,6 +44,7 @@ var Rules = []Rule{
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, findings: withheldLogs},
 	{Kind: "records-unreadable", Severity: Critical, Unhealthy: true, findings: unreadableRecords},
 	remoteUnreadable,
+	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, findings: unprovenLogs},
 	{Kind: "logs-failed", Severity: Critical, Unhealthy: true,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.FailedLogs > withheldCount(b) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)

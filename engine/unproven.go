@@ -1,0 +1,69 @@
+package engine
+
+import (
+	"slices"
+
+	"ringlog/engine/segment"
+)
+
+// AcceptEndsName is an empty file that an operator creates in a disk's directory. The next startup removes it, and opens
+// the logs that an earlier one could not prove complete at the ends that they have.
+const AcceptEndsName = "accept-log-ends"
+
+// condemnWithoutJournal marks the logs whose last batches may have been in a journal that is gone.
+func (m *merging) condemnWithoutJournal() {
+	b := m.boot
+	lost := slices.DeleteFunc(slices.Clone(b.checkpoints), func(c bootCheckpoint) bool {
+		return !c.content.NeedsJournal() || slices.Contains(b.rings, c.shard)
+	})
+	if len(lost) == 0 {
+		return
+	}
+	// A later run has replayed the journal into the logs that it lists, and may then have removed it with its shard.
+	var lastRun uint64
+	listedIn := make(map[LogID]uint64)
+	for _, c := range b.checkpoints {
+		lastRun = max(lastRun, c.content.Run)
+		for _, l := range c.content.Logs {
+			listedIn[l.LogID] = max(listedIn[l.LogID], c.content.Run)
+		}
+	}
+	for _, c := range lost {
+		problem := &segment.CorruptError{File: segment.JournalName(c.shard), Reason: "the file is missing after an unclean shutdown, and may have held the log's last batches"}
+		for _, l := range c.content.Logs {
+			if listedIn[l.LogID] == c.content.Run {
+				m.of(l.LogID).problem = problem
+			}
+		}
+		for _, id := range b.logs { // one that is newer than the checkpoints lives where it has entries
+			if _, listed := listedIn[id]; !listed && c.content.Run == lastRun && m.of(id).last.ring == nil {
+				m.of(id).problem = problem
+			}
+		}
+	}
+}
+
+// acceptEnds acts on AcceptEndsName. Damage that this startup finds is not covered.
+func (b *boot) acceptEnds(j *job) error {
+	if !b.accepting {
+		return nil
+	}
+	for i := range b.merged {
+		if l := &b.merged[i]; l.Unproven {
+			j.shard.logger.Warn("accepting the end of a log that may lack acknowledged records, as the operator asked", "id", LogID(l.LogID))
+			l.Unproven = false
+		}
+	}
+	return b.removeFiles(j, []string{AcceptEndsName})
+}
+
+// UnprovenDisks returns the indexes of the disks on which startup found logs that AcceptEndsName applies to. It is safe for
+// concurrent use.
+func (e *Engine) UnprovenDisks() (indexes []int) {
+	for i, v := range e.volumes {
+		if v.unproven {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}

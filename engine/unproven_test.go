@@ -1,0 +1,91 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"ringlog/engine/segment"
+)
+
+func (r *rig) removeJournal() {
+	r.Helper()
+	if err := os.Remove(filepath.Join(r.root, segment.JournalName(0))); err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rig) expectUnproven(want bool) {
+	r.Helper()
+	r.start()
+	err := r.tryOpen()
+	if err == nil {
+		err = r.log.failed
+	}
+	if errors.Is(err, ErrCorrupt) != want || (err != nil) != want || (len(r.step.UnprovenDisks()) > 0) != want {
+		r.Errorf("want unproven %t: %v, disks %v", want, err, r.step.UnprovenDisks())
+	}
+	r.close()
+}
+
+func TestJournalThatIsRemovedAfterACrashIsMissedUntilTheEndsAreAccepted(t *testing.T) {
+	for _, restarted := range []bool{false, true} {
+		t.Run(fmt.Sprint("restarted ", restarted), func(t *testing.T) {
+			r := journaledRig(t)
+			if restarted {
+				r.close()
+				r.start()
+				r.open()
+			}
+			r.produce(batchOf(1, 1, 100, r.millis))
+			r.crash()
+			r.removeJournal()
+			accept := func() {
+				if err := os.WriteFile(filepath.Join(r.root, AcceptEndsName), nil, 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			accept() // too early: nothing has been reported
+			r.expectUnproven(true)
+			r.expectUnproven(true)
+			accept()
+			r.expectUnproven(false)
+		})
+	}
+}
+
+func TestJournalIsNotMissedAfterACleanShutdownOrWhenItIsDisabled(t *testing.T) {
+	r := journaledRig(t)
+	r.produce(batchOf(1, 1, 100, r.millis))
+	r.close()
+	r.removeJournal()
+	r.expectUnproven(false)
+	for _, bytes := range []int64{JournalBytesMin, 0, 0} {
+		r.tune = func(o *Options) { o.JournalBytes = bytes }
+		r.start()
+		r.open()
+		r.produce(batchOf(1, 1, 100, r.millis))
+		r.pass(7 * time.Second)
+		r.crash()
+	}
+	r.expectUnproven(false)
+}
+
+func TestCheckpointOfARemovedShardCondemnsNothing(t *testing.T) {
+	logs := []segment.CheckpointLog{{LogID: LogID{1}}}
+	for run, want := range map[uint64]bool{1: false, 2: true} {
+		m := merging{byID: map[LogID]*merge{}, boot: &boot{logs: []LogID{{1}, {2}}, checkpoints: []bootCheckpoint{
+			{shard: 0, content: segment.Checkpoint{Run: 2, From: 1, Logs: logs}},
+			{shard: 1, content: segment.Checkpoint{Run: run, From: 1, Journaling: true, Logs: logs}},
+		}}}
+		m.condemnWithoutJournal()
+		for _, id := range m.boot.logs {
+			if (m.of(id).problem != nil) != want {
+				t.Errorf("run %d, log %s: want condemned %t", run, id, want)
+			}
+		}
+	}
+}
