@@ -151,9 +151,9 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} reports nodes of an earlier cluster that had the same voters"
+          summary: "{{ $labels.instance }} reports nodes of another cluster with the same voters"
           why: "The voters probably lost their disks and founded a new cluster, which lacks the data."
-          action: "`ringlog cluster status` names the nodes to recover from."
+          action: "`ringlog cluster status` names the nodes and the way out."
 
       - alert: RinglogMetadataReplaced
         expr: ringlog_problems{kind=~"metadata-replaced|metadata-changed"} > 0

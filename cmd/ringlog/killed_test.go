@@ -35,10 +35,8 @@ func TestAStartAfterAKillSaysWhatBecameOfTheRecords(t *testing.T) {
 	}
 }
 
-// TestAStartPromisesNoMoreThanItHasProven: whoever has taken the journal away has taken records with it, and nothing is left that
-// could tell.
 func TestAStartPromisesNoMoreThanItHasProven(t *testing.T) {
-	broker, _ := onceKilled(t)
+	broker, s := onceKilled(t)
 	journals, err := filepath.Glob(filepath.Join(server.LogsDirectory(broker.DataDirectory), segment.JournalName(0)))
 	if err != nil || len(journals) != 1 {
 		t.Fatalf("%q, %v", journals, err)
@@ -50,4 +48,13 @@ func TestAStartPromisesNoMoreThanItHasProven(t *testing.T) {
 	if log := broker.Log(); !strings.Contains(log, notClean) || strings.Contains(log, nothingLost) {
 		t.Errorf("%s", log)
 	}
+	output, _, code := s.execute(t, strings.NewReader(""), "cluster", "status")
+	if requireAll(t, output, "disk accept --log-ends "+broker.DataDirectory); code == exitOK {
+		t.Errorf("status succeeds:\n%s", output)
+	}
+	succeed(t, s, "", "disk", "accept", "--log-ends", broker.DataDirectory)
+	broker.Stop()
+	broker.Restart()
+	succeed(t, s, "d\n", "produce", "orders", "--partition", "1")
+	succeed(t, s, "", "cluster", "status")
 }

@@ -53,3 +53,15 @@ func TestBrokerLearnsWhatOnlyTheControllerWasTold(t *testing.T) {
 		}
 	})
 }
+
+func TestStrangerIsForgottenOnceItHasJoined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := revisedNode(t, "k")
+		if n.noteSought(peer.Identity{ClusterID: "old", NodeID: 1, Address: "a"}, 0); len(n.Strangers()) != 1 {
+			t.Fatal("it is not reported")
+		}
+		if mustPropose(t, n, meta.StartBroker{ID: 1}); len(n.Strangers()) != 0 {
+			t.Error("it is still reported")
+		}
+	})
+}

@@ -69,8 +69,12 @@ func (n *Node) ownStrangers() []features.Stranger {
 // Strangers returns the nodes of other clusters that take this node or the controller for one of their voters. A node
 // may be listed twice.
 func (n *Node) Strangers() []features.Stranger {
-	own := n.ownStrangers()
+	own, image := n.ownStrangers(), n.image()
 	n.strangers.Lock()
 	defer n.strangers.Unlock()
-	return append(own, n.strangers.relayed...)
+	return slices.DeleteFunc(append(own, n.strangers.relayed...), func(s features.Stranger) bool { // it has joined since
+		m, _ := image.Member(s.NodeID)
+		b, registered := image.Node(s.NodeID)
+		return registered && !b.Fenced && m.PeerAddress == s.Address
+	})
 }

@@ -73,17 +73,22 @@ func (o *operator) revive(n *node) bool {
 	return true
 }
 
-// undoFounding empties the nodes of a cluster that was founded in the place of another, and recovers that one.
+// undoFounding keeps the one of two clusters with the same voters that has more data, and empties the other's nodes.
 func (o *operator) undoFounding(s status) (bool, error) {
 	for _, p := range s.Findings {
-		if p.Kind != "cluster-refounded" || !o.may(1, "give up the new cluster, and recover the earlier one") {
+		if p.Kind != "cluster-refounded" || !o.may(2, "give up one of the two clusters") {
 			continue
 		}
-		named, _, _ := strings.Cut(strings.TrimPrefix(p.Summary, "nodes ["), "]")
-		founded := o.filter(func(n *node) bool { return n.Running() && !slices.Contains(strings.Fields(named), fmt.Sprint(n.ID)) })
-		err := o.changeDisks(founded, "", wipe)
-		o.recoverCluster(Step{}, nil)
+		ids, _, _ := strings.Cut(strings.TrimPrefix(p.Summary, "nodes ["), "]")
+		named := o.filter(func(n *node) bool { return slices.Contains(strings.Fields(ids), fmt.Sprint(n.ID)) })
+		serving := o.filter(func(n *node) bool { return n.Running() && !slices.Contains(named, n) })
+		o.halt(o.members(), (*node).stop) // also so that they forget the callers
 		o.forgetRestarts()
+		if len(o.copies(named)) <= len(o.copies(serving)) {
+			return true, o.changeDisks(named, "", wipe)
+		}
+		err := o.changeDisks(serving, "", wipe)
+		o.recoverCluster(Step{}, nil)
 		return true, err
 	}
 	return false, nil

@@ -11,7 +11,9 @@ import (
 
 func TestFactsBecomeProblems(t *testing.T) {
 	broker := func(b Broker) Facts { b.ID = 2; return Facts{Brokers: []Broker{{ID: 1}, b}} }
-	disk := func(state features.DiskState, share float64) []Disk { return []Disk{{Path: "/a", State: state, UsedShare: share}} }
+	disk := func(state features.DiskState, share float64) []Disk {
+		return []Disk{{Path: "/a", State: state, UsedShare: share}}
+	}
 	partition := func(p Partition) Facts { return Facts{Partitions: []Partition{p}, PartitionCount: 6} }
 	covered := map[Kind]bool{}
 	for _, c := range []struct {
@@ -72,7 +74,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{FailedLogs: 1, Disks: []Disk{{Path: "/d", Unproven: true}}}),
 			"logs-unproven: broker 2 has logs on /d that may lack their last records, because a commit journal was missing or damaged; logs-failed: broker 2 has 1 log(s) that reject appends"},
 		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3}, {NodeID: 1, Address: "a:1", ClusterID: "old", Voter: 101}, {NodeID: 3}}}),
-			"cluster-refounded: nodes [1 3] belong to an earlier cluster: node 1 at a:1 takes node 101 for a voter of cluster old"},
+			"cluster-refounded: nodes [1 3] belong to another cluster with the same voters: node 1 at a:1 takes node 101 for a voter of cluster old"},
 		{broker(Broker{Expiry: &features.Expiry{WrongClocks: map[int32]int64{9: -180_000}}}), "clock-skew: the clock of node 9 is 3 minutes behind the agreed time"},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 14}}), ""},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 15, Detail: "why"}}), "expiry-paused: broker 2 has paused expiry: why"},

@@ -19,9 +19,9 @@ var (
 	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
 
 	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded,
-		remedy: "The voters probably started without their disks and founded a new cluster, which lacks the data of those nodes. Stop all nodes, and mount the disks if they exist. " +
-			"Otherwise move the new cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes and the same with `--join` on the others, " +
-			"and start all nodes with the recovered one in their peers. If the earlier cluster is obsolete, stop its nodes instead."}
+		remedy: "Voters that started without their disks have probably founded one of the two clusters. If `ringlog topic list` shows that this one has your data, stop those nodes and move their data directories aside. " +
+			"If not, stop all nodes, and mount the disks if they exist. Otherwise move this cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes " +
+			"and the same with `--join` on the others, and start all nodes with the recovered one in their peers."}
 )
 
 func refounded(f *Facts) []string {
@@ -39,7 +39,7 @@ func refounded(f *Facts) []string {
 	first := slices.MinFunc(all, func(a, b features.Stranger) int {
 		return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Voter, b.Voter))
 	})
-	return []string{fmt.Sprintf("nodes %v belong to an earlier cluster: node %d at %s takes node %d for a voter of cluster %s",
+	return []string{fmt.Sprintf("nodes %v belong to another cluster with the same voters: node %d at %s takes node %d for a voter of cluster %s",
 		slices.Compact(ids), first.NodeID, first.Address, first.Voter, first.ClusterID)}
 }
 

@@ -1,0 +1,54 @@
+package opstest
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
+)
+
+// Only the controllers are dialed, so the broker of the new cluster must learn of it from them.
+func TestClusterThatWipedControllersFoundAgainIsNotHealthy(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := &restoreSite{site: newDedicatedSite(t, 3)}
+	must(t, s.Start(t.Context()))
+	s.run("topic create orders -p 3", "")
+	s.write()
+	s.Kill()
+	survivor, founded := s.Nodes[2], &devcluster.Cluster{Nodes: s.Nodes[:2], Controllers: s.Controllers}
+	wipe := func() {
+		for _, nodes := range [][]*devcluster.Node{founded.Nodes, founded.Controllers} {
+			for _, n := range nodes {
+				must(t, os.RemoveAll(n.DataDir))
+			}
+		}
+	}
+	wipe()
+	must(t, founded.Start(t.Context()))
+	s.fails(survivor.Argv, "another cluster")
+	must(t, devcluster.Await(t.Context(), "status to name the survivor", func(context.Context) error {
+		output, err := s.exec(s.argv("cluster status"))
+		if err == nil || !strings.Contains(output, "nodes [3] belong to another cluster with the same voters") {
+			return errors.New(output)
+		}
+		return nil
+	}))
+
+	s.Kill()
+	wipe()
+	s.recover(survivor)
+	peers := []string{survivor.Peer}
+	for _, n := range s.Controllers {
+		peers = append(peers, n.Peer)
+	}
+	for _, n := range s.Controllers {
+		n.Argv = append(n.Argv, "--peers", strings.Join(peers, ","))
+	}
+	must(t, s.Start(t.Context()))
+	s.expect(s.written)
+}
