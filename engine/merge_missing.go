@@ -16,7 +16,6 @@ import (
 
 // markDeleted notes the logs whose deletion was committed.
 func (m *merging) markDeleted() {
-	m.condemnWithoutJournal()
 	for _, id := range m.boot.deleted {
 		m.of(id).deleted = true
 	}

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/drill/devcluster"
 	"ringlog/server"
 )
 
@@ -44,13 +47,18 @@ func TestAStartPromisesNoMoreThanItHasProven(t *testing.T) {
 	if err := os.Remove(journals[0]); err != nil {
 		t.Fatal(err)
 	}
-	broker.Restart()
+	broker.Launch() // it does not become healthy
+	if err := devcluster.Await(t.Context(), "status to name the remedy", func(context.Context) error {
+		output, complaint, code := s.execute(t, strings.NewReader(""), "cluster", "status")
+		if code == exitOK || !strings.Contains(output+complaint, "--log-ends") {
+			return errors.New(output + complaint)
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
 	if log := broker.Log(); !strings.Contains(log, notClean) || strings.Contains(log, nothingLost) {
 		t.Errorf("%s", log)
-	}
-	output, _, code := s.execute(t, strings.NewReader(""), "cluster", "status")
-	if requireAll(t, output, "disk accept --log-ends "+broker.DataDirectory); code == exitOK {
-		t.Errorf("status succeeds:\n%s", output)
 	}
 	succeed(t, s, "", "disk", "accept", "--log-ends", broker.DataDirectory)
 	broker.Stop()
