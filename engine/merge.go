@@ -68,6 +68,7 @@ func (m *merging) run(j *job) error {
 		m.take(r)
 	}
 	m.condemnNew()
+	m.condemnWithoutJournal()
 	m.markDeleted()
 	m.markMoved()
 	for _, r := range m.rings {
