@@ -197,8 +197,11 @@ func (o *Observer) fileChanged(op *disk.Operation, at handle) {
 	if f.live.read != read {
 		o.forget()
 	}
-	if op.Flags&disk.Durable != 0 && len(f.pending) == 1 { // after an unflushed write it proves no prefix
-		o.harden(f, w.sequence)
+	if op.Flags&disk.Durable != 0 {
+		read := f.durable.read
+		if f.hardenLast(); f.durable.read != read {
+			o.forget()
+		}
 	}
 }
 

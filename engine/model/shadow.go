@@ -141,3 +141,14 @@ func (n *names) harden(directory string, sequence uint64) bool {
 	})
 	return len(n.pending) < before
 }
+
+// hardenLast makes the last write durable by itself, unless an unflushed change touches the same bytes.
+func (f *shadowFile) hardenLast() {
+	last := len(f.pending) - 1
+	w := &f.pending[last]
+	end := func(w *shadowWrite) int64 { return w.offset + max(w.length, int64(len(w.data))) }
+	if !slices.ContainsFunc(f.pending[:last], func(p shadowWrite) bool { return p.empties || p.offset < end(w) && w.offset < end(&p) }) {
+		f.durable.apply(w)
+		f.pending = f.pending[:last]
+	}
+}
