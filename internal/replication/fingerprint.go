@@ -101,6 +101,8 @@ func (n *Node) startBatchReads() {
 type search struct {
 	steps  int
 	offset int64
+	// doubtedBelow is the epoch below which the leader's log may be from another history, or 0.
+	doubtedBelow int32
 }
 
 // skipTo moves the search to the first offset at which the other side may have a record. After the last record it
@@ -135,14 +137,17 @@ func (f *follower) openCompared() {
 		}})
 	case p.doubtsLastEpoch():
 		p.disputeLastEpoch("this replica is from another metadata history and has no record in common with the leader")
+	case FirstRepeatableEpoch <= p.state.Epochs.Last() && p.state.Epochs.Last() < f.search.doubtedBelow:
+		p.disputeLastEpoch("the leader is from another metadata history and has no record in common with this replica")
 	default: // as after any long absence
 		f.open(0, fingerprint{})
 	}
 }
 
 // searchOn opens another cursor at once, because the leader has no record from the compared one up to offset.
-func (f *follower) searchOn(offset int64) {
+func (f *follower) searchOn(offset int64, doubtedBelow int32) {
 	p := f.p
+	f.search.doubtedBelow = doubtedBelow
 	p.stopFollowing()
 	p.follower = &follower{p: p, cursor: p.node.newCursor(), search: f.search}
 	p.follower.search.skipTo(offset, &p.state)
@@ -160,7 +165,11 @@ func (f *feed) compare(offset int64, theirs fingerprint) {
 		}
 		switch f.comparing = false; {
 		case at != offset:
-			f.link.queue(entry{kind: kindLacks, cursor: f.cursor, positions: positions{start: at}})
+			lacks := entry{kind: kindLacks, cursor: f.cursor, positions: positions{start: at}}
+			if p.node.Doubts(p.replica.ID) {
+				lacks.epoch = p.meta.LeaderEpoch
+			}
+			f.link.queue(lacks)
 			f.close()
 		case ours.record != theirs.record:
 			f.link.queue(entry{kind: kindDiffers, cursor: f.cursor})
@@ -186,8 +195,8 @@ func (n *Node) setDoubt(log meta.LogID, doubted bool) {
 // FirstRepeatableEpoch is the lowest leader epoch that restored metadata can issue again. Epoch 0 begins with the topic's id.
 const FirstRepeatableEpoch = 1
 
-// Doubts reports whether a log may be from another history and has not matched a leader's since. Its epochs from
-// FirstRepeatableEpoch on then identify no records.
+// Doubts reports whether a log may be from another history and has not matched a leader's since, or, if it leads, those of
+// all other replicas. Its epochs from FirstRepeatableEpoch on then identify no records.
 func (n *Node) Doubts(log meta.LogID) bool { return n.doubted[log] }
 
 func (p *partition) doubtsLastEpoch() bool {

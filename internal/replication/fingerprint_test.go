@@ -97,6 +97,24 @@ func TestForkedReplicaWithoutACommonRecordSetsItsEpochAside(t *testing.T) {
 	}
 }
 
+func TestFollowerOfAForkedLeaderWithoutACommonRecordSetsItsEpochAside(t *testing.T) {
+	r := newCompactedRig(t)
+	restore := r.repeatEpoch([]record.Batch{plain("b", "2")}, []record.Batch{plain("c", "3")})
+	r.converge()
+	r.cut(1, 2)
+	restore()
+	r.hosts[3].forked = true
+	r.hosts[2].disk = r.hosts[3].disk.Crash(1)
+	r.startUntil(twoInSync, 3, 2)
+	r.compactAway("a", "b")
+	r.startUntil(allInSync, 1)
+	r.expectSalvage("1: c=3")
+	r.pass(time.Second)
+	if len(r.hosts[3].doubted) > 0 {
+		t.Error("all replicas are in sync, and the leader's log is still in doubt")
+	}
+}
+
 func TestForkedReplicaWithoutRecordsRejoins(t *testing.T) {
 	r := newCompactedRig(t)
 	r.elect(2)

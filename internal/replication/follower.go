@@ -162,7 +162,7 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 		case e.kind == kindDiffers:
 			f.p.disputeLastEpoch("the leader has other records under the same epoch")
 		case e.kind == kindLacks:
-			f.searchOn(e.start)
+			f.searchOn(e.start, e.epoch)
 		default:
 			f.p.retry()
 		}

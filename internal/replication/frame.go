@@ -24,7 +24,7 @@ const (
 	// The next kinds need meta.FeatureReviewedReplicas.
 	kindOpenCompared // follower: as kindOpen, with the fingerprint of its record at start
 	kindDiffers      // leader: it has another record there; the cursor is void
-	kindLacks        // leader: it has no record from there up to start; the cursor is void
+	kindLacks        // leader: it has no record from there up to start, and doubts its epochs below epoch; the cursor is void
 )
 
 // positions are offsets of the sender's log.

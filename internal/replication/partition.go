@@ -91,7 +91,9 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
 	if slices.Contains(m.ISR, n.options.NodeID) {
 		p.activeUnder = m
-		n.setDoubt(replica.ID, false)
+		if m.Leader != n.options.NodeID || len(m.ISR) == len(m.Replicas) {
+			n.setDoubt(replica.ID, false)
+		}
 	}
 	p.remoteEnd = n.image.RemoteEnd(topic.Topic, m.ID)
 	p.noteReview()
