@@ -219,6 +219,9 @@ func TestCatalogueOfAnotherCopyIsNoSubstitute(t *testing.T) {
 	if next, err := r.readFrom(4); err == nil {
 		t.Errorf("read the other copy's records up to %d", next)
 	}
+	if found := must(r.salvageLog(t.Context(), r.options.Image().RemoteLog(topicID, 0))); found.complete {
+		t.Error("a takeover would accept the other copy's records without --accept-loss")
+	}
 }
 
 func (r *round) commitUnchanged() (err error) {

@@ -71,7 +71,24 @@ func (t *Tier) salvageLog(ctx context.Context, log meta.RemoteLog) (salvage, err
 	}
 	expired := len(segments) > 0 && segments[0].Base >= log.End
 	found.complete = found.complete && (expired || len(found.segments.from(log.End-1)) > 0)
-	return found, nil
+	if !found.complete || found.committed || expired {
+		return found, nil
+	}
+	found.complete, err = t.endsLike(ctx, log, found.segments[len(found.segments)-1])
+	return found, err
+}
+
+// endsLike reports whether a segment of another catalogue can be the last one of log. A copy of the cluster may have
+// uploaded other records at the same offsets, but it wrote them in other leader epochs.
+func (t *Tier) endsLike(ctx context.Context, log meta.RemoteLog, last segment) (bool, error) {
+	if last.Next != log.End || last.Nonce == log.Nonce || last.StateBytes == 0 {
+		return last.Next == log.End, nil
+	}
+	state, err := t.downloadState(ctx, t.segmentKey(log, last), last)
+	if isDamage(err) {
+		return false, nil
+	}
+	return err == nil && state.Epochs.Last() == log.EndEpoch, err
 }
 
 func (t *Tier) downloadCatalogueAt(ctx context.Context, key string) (catalogue, error) {
