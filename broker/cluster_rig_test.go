@@ -152,8 +152,11 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 		},
 		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
-	c.check(n.Start(c.Context(), c.image))
-	c.nodes[id] = n
+	c.mu.Lock()
+	image := c.image
+	c.nodes[id] = n // before Start, whose proposals it must see
+	c.mu.Unlock()
+	c.check(n.Start(c.Context(), image))
 	var following sync.WaitGroup
 	following.Go(func() {
 		for c.Context().Err() == nil {
