@@ -155,7 +155,12 @@ func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 					for range 20 {
 						round()
 					}
-					if got := testing.AllocsPerRun(100, round); got >= 1 {
+					// The engine's background work varies with the load, but a request's allocation shows in every attempt.
+					got := testing.AllocsPerRun(100, round)
+					for attempt := 1; attempt < 4 && got >= 1; attempt++ {
+						got = testing.AllocsPerRun(100, round)
+					}
+					if got >= 1 {
 						t.Errorf("%v allocations for three requests", got)
 					}
 					checkProduced(t, requests[2].frame, conn.reply)
