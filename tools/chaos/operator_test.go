@@ -45,6 +45,7 @@ func unmount(ctx context.Context, r *drill.Run, random *rand.Rand) error {
 	missing := drill.Fault{Name: "starts without its mount", Inject: drill.Kill.Inject, Heal: drill.Kill.Heal}
 	returned := drill.Fault{Name: "starts on the disk that was replaced", Inject: drill.Kill.Inject, Heal: drill.Kill.Heal}
 	return inOrder(r.Settle,
+		func() error { return os.RemoveAll(disk) }, // a power cut may have undone its last removal
 		func() error { return r.Apply(missing, node, func() error { return os.Rename(node.DataDir, disk) }) },
 		r.Settle,
 		func() error {
@@ -58,6 +59,7 @@ func clone(ctx context.Context, r *drill.Run, random *rand.Rand) error {
 	node := r.Nodes[random.IntN(len(r.Nodes))]
 	copied, host := node.DataDir+".clone", netns.Host(node.ID)
 	return inOrder(
+		func() error { return os.RemoveAll(copied) }, // a power cut may have undone its last removal
 		func() error {
 			return r.Apply(drill.Kill, node, func() error { return drill.CopyDirectory(node.DataDir, copied) })
 		},
