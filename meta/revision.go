@@ -12,8 +12,8 @@ import (
 const recentRevisionsMax, restartRevisionsMax = 256, 1024
 
 // Revision identifies a change that a cluster would not make again by itself, such as one of a topic, setting, user or
-// ACL. Elections and registrations are not revisions. Raft's terms and indexes cannot serve this purpose: they repeat
-// after a restore, and compaction forgets them.
+// ACL. New replicas count, because their logs would get other ids. Elections and registrations are not revisions.
+// Raft's terms and indexes cannot serve this purpose: they repeat after a restore, and compaction forgets them.
 type Revision struct {
 	// Number counts from 1. Index is that of the command.
 	Number, Index uint64
@@ -79,7 +79,7 @@ func (i *Image) HasChangesOf(other *Image) bool {
 // revises reports whether the applied command is a revision.
 func (c *change) revises(before *Image, command Command) bool {
 	switch command.(type) {
-	case AlterConfigs, CreatePartitions, ReassignPartitions, ChangeRemoteLog, PutMirror, GrowMirrorTopics, ChangeMirror:
+	case AlterConfigs, CreatePartitions, ReassignPartitions, GrowReplicas, ChangeRemoteLog, PutMirror, GrowMirrorTopics, ChangeMirror:
 		return true
 	case RaiseLevel:
 		return !before.HasRevisions() // stands for the changes that were not recorded

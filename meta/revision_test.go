@@ -56,7 +56,7 @@ func TestWhichCommandsAreRevisions(t *testing.T) {
 	for revises, commands := range map[bool][]Command{
 		true: {CreateTopics{Topics: []NewTopic{topic(t, "later", 1, 1)}}, DeleteTopics{IDs: []TopicID{orders.ID}}, AlterAccess{},
 			CreatePartitions{Topics: []MorePartitions{{Topic: orders.ID, Count: 2, LogIDs: []LogID{{9}}}}}, configureBroker(EveryBroker, "log.retention.ms", "1"),
-			ChangeRemoteLog{Log: RemoteLog{Topic: orders.ID, Version: 1}}},
+			ChangeRemoteLog{Log: RemoteLog{Topic: orders.ID, Version: 1}}, GrowReplicas{}},
 		false: {DeleteTopics{}, CreateTopics{Topics: []NewTopic{orders}}, AlterAccess{Bootstrap: true}, FenceBroker{ID: 2, Epoch: b.Epoch}, SkipProducerIDs{Count: 1}, RaiseLevel{Level: 3}},
 	} {
 		for _, command := range commands {
