@@ -25,7 +25,12 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 	if s.stored == nil || s.unverified {
 		return nil
 	}
-	before, now, added := s.stored.ListedLogs(), s.controller.Image().ListedLogs(), false
+	doubted, err := readDoubted(dir)
+	if err != nil {
+		return err
+	}
+	current := s.controller.Image()
+	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, doubted), current.ListedLogs(), false
 	var lines strings.Builder
 	for _, found := range s.engine.Unknown() {
 		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver[id]) {
@@ -39,6 +44,20 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 		}
 	}
 	return nil
+}
+
+// explainedLogs returns the logs that are left over if current does not list them. If stored may be from another history,
+// that excludes the replicas of topics that still exist: they may have committed records that nobody has given up.
+func explainedLogs(node int32, stored, current *meta.Image, doubted map[meta.LogID]bool) map[meta.LogID]bool {
+	logs, recovered := stored.ListedLogs(), stored.Generation() != current.Generation()
+	for topic, p := range stored.Partitions() {
+		_, exists := current.TopicByID(topic.ID)
+		if log, hosted := p.Log(node); hosted && exists && (recovered || doubted[log.ID]) {
+			delete(logs, log.ID)
+			delete(logs, log.Previous)
+		}
+	}
+	return logs
 }
 
 // countUnlistedLogs returns how many unlisted logs are unexplained, and how many are left over.
