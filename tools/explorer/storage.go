@@ -20,6 +20,9 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 		err = errors.Join(err, fault(n))
 	}
 	after := r.copies(r.members())
+	if !slices.ContainsFunc(r.members(), func(n *node) bool { return len(glob(n.dir, "*", "ringlog.properties")) > 0 }) {
+		before.addTree(r.dir, remoteDir) // the next cluster has another id, and so another part of the store
+	}
 	r.ledger.destroyed(before, after)
 	if !slices.ContainsFunc(r.members(), func(n *node) bool {
 		return !slices.Contains(nodes, n) && len(glob(n.dir, "*", "logs", "*", manifestFile)) > 0
