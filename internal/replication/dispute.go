@@ -60,10 +60,15 @@ func (p *partition) ownDispute() (meta.Dispute, bool) {
 
 // unreviewedSalvage reports whether a truncation that is not disputed must set the records aside. At the level without
 // reviews, a verdict cannot say whether it has proved them uncommitted. The dispute that it leaves outlasts a restart.
+// With reviews, a restore may have brought back what an earlier one had set aside, and the metadata no longer shows that.
 func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
 	switch image := p.node.image; {
-	case !image.Finalized(meta.FeatureComparedElections) || image.Finalized(meta.FeatureReviewedReplicas):
+	case !image.Finalized(meta.FeatureComparedElections):
 		return "", false
+	case image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(p.state.Epochs.Last()):
+		return salvage.ReasonUncleanElection, true
+	case image.Finalized(meta.FeatureReviewedReplicas):
+		return salvage.ReasonUncommitted, p.meta.MayLackRecordsOf(p.state.Epochs.Last())
 	case p.meta.Overrules(p.state.Epochs.Last()):
 		return salvage.ReasonUncleanElection, true
 	}

@@ -83,6 +83,23 @@ func TestUncheckpointedRecordsAreKeptBeforeTheFinalization(t *testing.T) {
 	}
 }
 
+func TestRecordsThatARestoreBringsBackAreSetAsideAgain(t *testing.T) {
+	for name, others := range map[string][]int32{"alone": nil, "with the others": {1, 2}} {
+		t.Run(name, func(t *testing.T) {
+			r := newReviewRig(t, "2")
+			r.commitOverALostRecord(false)
+			disk := r.hosts[3].disk.Crash(1)
+			r.startUntil(allInSync, 3)
+			r.expectSalvage("3: b=2")
+			r.cut(append(others, 3)...)
+			r.hosts[3].disk, r.hosts[3].salvaged = disk, nil
+			r.startUntil(allInSync, append(others, 3)...)
+			r.expect("a=1", "c=3")
+			r.expectSalvage("3: b=2 accepted as uncommitted")
+		})
+	}
+}
+
 // Broker 2 was down or has a new log, so only the restored broker 3 says that b was not committed.
 func TestLaggingOrRefilledReplicaIsNoWitness(t *testing.T) {
 	for _, refilled := range []bool{false, true} {

@@ -311,7 +311,7 @@ func TestOrdinaryRestartsSetNothingAside(t *testing.T) {
 				r.hosts[1].stored = r.image
 				r.appendUncommitted()
 				c.run(r)
-				if r.expect(c.want...); level == meta.LevelRecovery && slices.Contains(c.want, "d=4") { // a verdict cannot carry the proof
+				if r.expect(c.want...); slices.Contains(c.want, "d=4") { // it looks like a replica that was restored after its review
 					r.expectSalvage("1: never=acknowledged accepted as uncommitted")
 					return
 				}
