@@ -91,6 +91,7 @@ func TestRecordsThatARestoreBringsBackAreSetAsideAgain(t *testing.T) {
 			disk := r.hosts[3].disk.Crash(1)
 			r.startUntil(allInSync, 3)
 			r.expectSalvage("3: b=2")
+			r.pass(12 * time.Second) // a checkpoint
 			r.cut(append(others, 3)...)
 			r.hosts[3].disk, r.hosts[3].salvaged = disk, nil
 			r.startUntil(allInSync, append(others, 3)...)
