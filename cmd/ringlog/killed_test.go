@@ -50,7 +50,7 @@ func TestAStartPromisesNoMoreThanItHasProven(t *testing.T) {
 	broker.Launch() // it does not become healthy
 	if err := devcluster.Await(t.Context(), "status to name the remedy", func(context.Context) error {
 		output, complaint, code := s.execute(t, strings.NewReader(""), "cluster", "status")
-		if code == exitOK || !strings.Contains(output+complaint, "--log-ends") {
+		if code == exitOK || !strings.Contains(output+complaint, "`ringlog disk accept --log-ends "+broker.DataDirectory+"`") {
 			return errors.New(output + complaint)
 		}
 		return nil
