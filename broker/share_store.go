@@ -127,15 +127,12 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 		return nil, 0, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
 	}
 	state.RestoreMarks(loaded.Marks)
-	end := log.Frontiers().Next
-	if _, epoch := state.Position(); epoch >= 0 { // an unclean election or a relaxed topic may have lost records
-		_, epochEnd, err := b.EpochEnd(p.ctx, topic, p.id.Partition, p.leaderEpoch, epoch)
-		if err != nil {
-			return nil, 0, err
-		}
-		if epochEnd >= 0 {
-			end = min(end, epochEnd)
-		}
+	at := log.Frontiers() // a restore, an unclean election or a relaxed topic may have lost records
+	end, err := state.CommonEnd(at.Start, at.Next, func(epoch int32) (int32, int64, error) {
+		return b.EpochEnd(p.ctx, topic, p.id.Partition, p.leaderEpoch, epoch)
+	})
+	if err != nil {
+		return nil, 0, err
 	}
 	state.Truncate(end)
 	return state, loaded.Token, nil

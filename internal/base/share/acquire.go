@@ -153,7 +153,8 @@ func (p *Partition) admit(b *Batch, r *Request) {
 	default:
 		room += overshootMax
 	}
-	p.epoch, p.nextTimestamp = b.Epoch, 0
+	p.noteEpoch(b.Epoch)
+	p.nextTimestamp = 0
 	for {
 		first, last, key, ok := b.span(p.next)
 		if !ok {

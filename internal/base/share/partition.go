@@ -15,6 +15,8 @@ type Partition struct {
 	// next is the first offset that was never admitted, and epoch the leader epoch of the record before it, or -1.
 	next  int64
 	epoch int32
+	// epochs are the latest ones in which records were admitted, oldest first.
+	epochs []epochStart
 	// runs are the unfinished offsets below next, ascending; unfinished is their number.
 	runs       []run
 	unfinished int64
@@ -130,7 +132,7 @@ func (p *Partition) Trim(start int64) {
 	}
 	lost := max(start-p.next, 0)
 	if lost > 0 {
-		p.next, p.epoch, p.nextTimestamp = start, -1, 0
+		p.next, p.epoch, p.epochs, p.nextTimestamp = start, -1, nil, 0
 	}
 	for i := range p.split(start) {
 		r := &p.runs[i]
@@ -153,6 +155,9 @@ func (p *Partition) Truncate(end int64) {
 		return
 	}
 	p.marks.remove(end, math.MaxInt64)
+	for len(p.epochs) > 0 && p.epochs[len(p.epochs)-1].offset >= end {
+		p.epochs = p.epochs[:len(p.epochs)-1]
+	}
 	at := p.split(end)
 	p.runs, p.next = p.runs[:at], end // epoch stays: it still ends here, and reveals a further loss
 	p.compact()

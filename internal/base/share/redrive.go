@@ -106,9 +106,9 @@ func (m *marks) remove(first, last int64) {
 	m.recent, m.pinned = slices.DeleteFunc(m.recent, within), slices.DeleteFunc(m.pinned, within)
 }
 
-// Marks encodes the re-drive marks, or returns nil. They must be stored and replaced together with Snapshot.
+// Marks encodes the re-drive marks and the leader epochs, or returns nil. They must be stored and replaced together with Snapshot.
 func (p *Partition) Marks() (encoded []byte) {
-	if len(p.marks.recent)+len(p.marks.pinned) == 0 {
+	if len(p.marks.recent)+len(p.marks.pinned)+len(p.epochs) == 0 {
 		return nil
 	}
 	for _, list := range [][]int64{p.marks.recent, p.marks.pinned} {
@@ -118,7 +118,7 @@ func (p *Partition) Marks() (encoded []byte) {
 			encoded, before = binary.AppendVarint(encoded, offset-before), offset
 		}
 	}
-	return encoded
+	return p.appendEpochs(encoded)
 }
 
 // RestoreMarks decodes the result of Marks. It drops malformed marks, which must not stop the queue.
@@ -134,5 +134,6 @@ func (p *Partition) RestoreMarks(encoded []byte) {
 	}
 	if restored := (marks{list(RecentMarksMax), list(pinnedMarksMax)}); !r.failed {
 		p.marks = restored
+		p.restoreEpochs(r)
 	}
 }
