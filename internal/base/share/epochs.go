@@ -43,8 +43,11 @@ func (p *Partition) CommonEnd(start, end int64, epochEnd EpochEnd) (int64, error
 		if err != nil {
 			return 0, err
 		}
+		if last >= 0 {
+			end = min(end, last)
+		}
 		if found == e.epoch && last > e.offset {
-			return min(end, last), nil
+			return end, nil
 		}
 		end = min(end, e.offset)
 	}

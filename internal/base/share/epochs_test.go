@@ -57,6 +57,20 @@ func TestQueueGoesBackToWhereTheLogDiverged(t *testing.T) {
 	}
 }
 
+// The list begins late after an upgrade, a reset or an empty batch.
+func TestQueueGoesBackBeyondItsFirstRememberedOffset(t *testing.T) {
+	for name, log := range map[string]EpochEnd{
+		"that epoch is shorter":     logOf(epochStart{1, 0}, epochStart{3, 10}, epochStart{4, 12}),
+		"an earlier one ends first": logOf(epochStart{1, 0}, epochStart{4, 12}),
+	} {
+		p := admitEpochs(t, 1, 3, -1, 3, 5)
+		p.epochs = []epochStart{{3, 30}, {5, 40}}
+		if got, err := p.CommonEnd(0, 1000, log); got != 12 || err != nil {
+			t.Errorf("%s: %d, %v; want 12", name, got, err)
+		}
+	}
+}
+
 func TestEpochsAreBounded(t *testing.T) {
 	var epochs []int32
 	for epoch := range int32(2 * epochsMax) {
