@@ -287,6 +287,11 @@ func (l *ledger) replaced(m mark) bool {
 // mustBeServed reports whether salvage does not count: one node was faulty, and no divergent write was committed.
 func (l *ledger) mustBeServed(m mark) bool {
 	e := l.entries[m]
+	for at, held := range l.held { // it is itself part of a divergent history
+		if at.partition == e.partition && at.offset <= e.offset && len(held) > 1 {
+			return false
+		}
+	}
 	return e.committed && len(l.faulty) <= 1 && !slices.ContainsFunc(l.entries[m+1:], func(later entry) bool {
 		return later.partition == e.partition && (e.partition == offsetsLog || later.committed && later.offset <= e.offset)
 	})

@@ -151,6 +151,11 @@ func TestOracle(t *testing.T) {
 			s.entries[s.write(0, true)].salvaged, s.reported[orders] = true, true
 			s.serve(s.write(0, true))
 		}},
+		"salvaged as a divergent write": {fine, func(s *scene) {
+			s.serve(s.write(0, true))
+			divergent := s.write(0, true)
+			s.entries[divergent].salvaged, s.reported[orders] = true, true
+		}},
 		"offset reused": {[]Class{Diverged, Lost}, func(s *scene) { s.write(0, true); s.serve(s.write(0, false)) }},
 		"offset reused after destruction": {fine, func(s *scene) {
 			s.destroyed(marks{s.write(0, true): true}, nil)
