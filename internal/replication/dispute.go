@@ -22,6 +22,9 @@ func (p *partition) disputeTruncation(offset int64) bool {
 		return false
 	}
 	end, uncompared := max(offset, s.HighWatermark), slices.Contains(p.meta.Uncompared, n.options.NodeID)
+	if p.missedByComparison() {
+		uncompared, p.unmatched = true, cmp.Or(p.unmatched, new(meta.Review))
+	}
 	if compared && s.Epochs.Last() > p.meta.LeaderEpoch || reviewing && p.doubtsLastEpoch() { // written in another history
 		end = s.Next
 	}
@@ -51,6 +54,14 @@ func (p *partition) disputeTruncation(offset int64) bool {
 	return true
 }
 
+// missedByComparison reports whether the leader may have been elected by comparing another copy of this log, as when the
+// broker ran on a snapshot until its disk came back. The skipped epochs show such an election.
+func (p *partition) missedByComparison() bool {
+	image, last := p.node.image, p.state.Epochs.Last()
+	accepted := image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(last)
+	return !p.shown && !accepted && image.Finalized(meta.FeatureComparedElections) && p.meta.LeaderEpoch-last >= epochSkipMin
+}
+
 func (p *partition) ownDispute() (meta.Dispute, bool) {
 	if at := slices.IndexFunc(p.meta.Disputes, func(d meta.Dispute) bool { return d.Broker == p.node.options.NodeID }); at >= 0 {
 		return p.meta.Disputes[at], true
@@ -78,7 +89,7 @@ func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
 
 // settleDoubts runs when the leader has confirmed that this log is a prefix of its own.
 func (p *partition) settleDoubts() {
-	p.unmatched, p.deposed = nil, false
+	p.unmatched, p.deposed, p.shown = nil, false, true
 	p.node.setDoubt(p.replica.ID, false)
 	if dispute, _ := p.ownDispute(); dispute.Committed() {
 		p.dispute(p.state.Next, p.state.Next)

@@ -50,6 +50,8 @@ type partition struct {
 
 	// unmatched is the replica's last review since its log matched a leader's, or nil. An uncompared replica has an empty one.
 	unmatched *meta.Review
+	// shown says that this process has summarized the log for a comparison, or has matched it with a leader's.
+	shown bool
 	// deposed says that a stray election may have ended its leadership, and the log has not matched a leader's since.
 	strayElection, deposed bool
 

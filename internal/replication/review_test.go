@@ -447,3 +447,18 @@ func TestMoreReadableCopyLeads(t *testing.T) {
 		}
 	}
 }
+
+// All three take part in the election, but broker 3 does so with a snapshot in place of its disk.
+func TestDiskThatReturnsAfterAnElectionIsCompared(t *testing.T) {
+	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
+		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), level)
+		disk := r.hosts[3].disk
+		r.loseAllAndRestore(false, 1, 2, 3)
+		r.startUntil(allInSync, 1, 2, 3)
+		r.cut(3)
+		r.hosts[3].disk = disk.Crash(1)
+		r.startUntil(allInSync, 3)
+		r.expect("a=1", "b=2")
+		r.expectSalvage()
+	}
+}
