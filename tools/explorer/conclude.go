@@ -237,7 +237,8 @@ func (r *run) readAdopted(v view) {
 			start, err := startOffset(ctx, client, v, p)
 			if err == nil {
 				_, err = r.fetch(ctx, client, v, p, start, false, func(_ position, m mark) {
-					r.ledger.entries[m].salvaged, r.ledger.reported[r.ledger.entries[m].partition] = true, true
+					e := &r.ledger.entries[m]
+					e.salvaged, e.adopted, r.ledger.reported[e.partition] = true, true, true
 				})
 			}
 			return err

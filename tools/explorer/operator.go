@@ -241,7 +241,7 @@ func (o *operator) runPrinted(s status, lossy bool) bool {
 				if !p.Unhealthy || remedy.lossy != lossy || !strings.HasPrefix(match[1], remedy.prefix) {
 					continue
 				}
-				if !o.runRemedy(s, match[1], remedy.confirm) {
+				if remedy.prefix == "tier release" && s.reports("tier-records-unreadable") || !o.runRemedy(s, match[1], remedy.confirm) {
 					continue
 				}
 				if remedy.prefix == "disk accept" && p.Broker != nil {

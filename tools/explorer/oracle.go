@@ -66,7 +66,8 @@ type entry struct {
 	handedOver   bool // an in-sync replica had it when its leader shut down and chose a successor without it
 	replicas     int
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
-	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted under another name
+	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
+	adopted      bool // under another name
 
 	transactional bool
 	aborted       bool // its producer never asked for a commit
@@ -287,6 +288,9 @@ func (l *ledger) replaced(m mark) bool {
 // mustBeServed reports whether salvage does not count: one node was faulty, and no divergent write was committed.
 func (l *ledger) mustBeServed(m mark) bool {
 	e := l.entries[m]
+	if e.partition == offsetsLog && e.adopted { // an internal topic can only be adopted under another name
+		return false
+	}
 	for at, held := range l.held { // it is itself part of a divergent history
 		if at.partition == e.partition && at.offset <= e.offset && len(held) > 1 {
 			return false

@@ -69,6 +69,9 @@ func warnings(image *meta.Image, former string, plan Response) (found []string) 
 		found = append(found, fmt.Sprintf("Partitions %v lack their first offsets. If %s was tiered, those records are not adopted, and stay in the remote store. "+
 			"To read them, run ringlog tier take, tier held and tier export before any tier release.", partial, former))
 	}
+	if former == meta.OffsetsTopic {
+		found = append(found, "Groups do not use the adopted offsets. On a broker's host, ringlog dump "+meta.OffsetsTopic+" --records decodes them; set them with ringlog group reset.")
+	}
 	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && len(image.Access().ACLs) > 0 {
 		found = append(found, fmt.Sprintf("No ACL applies to %s. ACLs that were lost with the topic are not restored, so allow.everyone.if.no.acl.found decides who may read it.", plan.Topic))
 	}
