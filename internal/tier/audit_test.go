@@ -174,6 +174,22 @@ func TestRestoredMetadataReadsItsRecordsAndReportsTheLaterOnes(t *testing.T) {
 	}
 	a.expectFault(features.RemoteGap, 4, 8)
 	r.upkeep()
+	if next, err := r.readFrom(4); next != 8 || len(r.exported()) != 0 || err != nil {
+		t.Fatalf("read up to %d: %v", next, err)
+	}
+	a.expectNoFault()
+}
+
+func TestConsumersPassAGapThatNothingFills(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	a := r.restoredAfter(func() {
+		r.produce(5)
+		r.expect(0, 8)
+		r.check(os.Remove(r.object("04.segment", 0)))
+	})
+	r.take(meta.TakeoverIfComplete)
+	a.expectFault(features.RemoteGap, 4, 8)
+	r.upkeep()
 	if next, err := r.readFrom(4); next != 9 || err != nil {
 		t.Fatalf("read up to %d: %v", next, err)
 	}

@@ -23,15 +23,7 @@ const objectBytesMax = 1 << 36
 // visit returns. It needs no catalogue, and reads the object twice, because the aborted transactions come last.
 func ExportSegment(ctx context.Context, store objstore.Store, key string, visit func(record.Batch) error) error {
 	object := storedObject{ctx, store, key}
-	size, err := object.size()
-	if err != nil {
-		return err
-	}
-	end, err := object.scan(size, func(record.Batch) error { return nil })
-	if err != nil {
-		return err
-	}
-	aborted, err := object.aborted(end, size)
+	x, size, err := object.index()
 	if err != nil {
 		return err
 	}
@@ -39,7 +31,7 @@ func ExportSegment(ctx context.Context, store objstore.Store, key string, visit 
 		isAborted := func(t engine.AbortedTxn) bool {
 			return t.ProducerID == batch.ProducerID() && t.First <= batch.BaseOffset() && batch.BaseOffset() <= t.Last
 		}
-		if batch.Control() || batch.Transactional() && slices.ContainsFunc(aborted, isAborted) {
+		if batch.Control() || batch.Transactional() && slices.ContainsFunc(x.aborted, isAborted) {
 			return nil
 		}
 		return visit(batch)
@@ -82,7 +74,9 @@ func (o storedObject) scan(size int64, visit func(record.Batch) error) (position
 	var data []byte
 	for {
 		prefix, err := reader.Peek(record.PrefixBytes)
-		if err != nil {
+		if errors.Is(err, io.EOF) {
+			return position, fmt.Errorf("%w: object %s ends at byte %d without an index", engine.ErrCorrupt, o.key, size)
+		} else if err != nil {
 			return position, fmt.Errorf("object %s at byte %d: %w", o.key, position, err)
 		}
 		if bytes.HasPrefix(prefix, newFrame()) { // as a base offset, that would be above 2^62
@@ -110,11 +104,18 @@ func (o storedObject) scan(size int64, visit func(record.Batch) error) (position
 	}
 }
 
-// aborted reads the index frame at position, whose length follows from its two counts.
-func (o storedObject) aborted(position, size int64) ([]engine.AbortedTxn, error) {
+// index checks all batches and reads the index frame after them, whose length follows from its two counts.
+func (o storedObject) index() (x index, size int64, err error) {
+	if size, err = o.size(); err != nil {
+		return x, 0, err
+	}
+	position, err := o.scan(size, func(record.Batch) error { return nil })
+	if err != nil {
+		return x, 0, err
+	}
 	rest := make([]byte, size-position)
 	if _, err := o.ReadAt(rest, position); err != nil {
-		return nil, err
+		return x, 0, err
 	}
 	length := len(newFrame())
 	for _, entryBytes := range []int{binary.Size(block{}), binary.Size(engine.AbortedTxn{})} {
@@ -123,7 +124,6 @@ func (o storedObject) aborted(position, size int64) ([]engine.AbortedTxn, error)
 		}
 	}
 	r := openFrame(o.key, rest[:min(length+crc32.Size, len(rest))])
-	readList[block](r)
-	aborted := readList[engine.AbortedTxn](r)
-	return aborted, r.err
+	x = index{readList[block](r), readList[engine.AbortedTxn](r)}
+	return x, size, r.err
 }

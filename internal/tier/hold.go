@@ -89,7 +89,17 @@ type setAside struct {
 	ID       objectID
 	Reason   holdReason
 	Accepted bool // by the operator
+	Use      segmentUse
 }
+
+// segmentUse is what the partition's leader has made of a set-aside segment. It only rises. The numbers are stored.
+type segmentUse uint8
+
+const (
+	segmentUnexamined segmentUse = iota
+	segmentUnused
+	segmentCopied // the partition serves all its records again
+)
 
 // hold is the content of one hold object, or the union of several. All lists are sorted.
 type hold struct {
@@ -105,10 +115,10 @@ func (h *hold) covers(id objectID) bool {
 	return whole || single
 }
 
-// with returns the union. A segment that both list keeps its entry in h.
+// with returns the union. A segment that both list keeps the entry with the higher Use, or else that in h.
 func (h *hold) with(other hold) hold {
 	segments := slices.Concat(h.segments, other.segments)
-	slices.SortStableFunc(segments, func(a, b setAside) int { return compareObjectIDs(a.ID, b.ID) })
+	slices.SortStableFunc(segments, func(a, b setAside) int { return cmp.Or(compareObjectIDs(a.ID, b.ID), cmp.Compare(b.Use, a.Use)) })
 	return hold{sortedSet(h.reasons, other.reasons), sortedSet(h.nonces, other.nonces), slices.CompactFunc(segments, func(a, b setAside) bool { return a.ID == b.ID })}
 }
 
@@ -225,14 +235,19 @@ func (t *Tier) addHold(ctx context.Context, more hold) error {
 	if err != nil {
 		return err
 	}
+	if len(more.reasons) == 0 { // it only updates entries, which a release may have removed
+		more.segments = slices.DeleteFunc(slices.Clone(more.segments), func(s setAside) bool { return !old.covers(s.ID) })
+	}
 	h := old.with(more)
-	if len(h.nonces) == len(old.nonces) && len(h.segments) == len(old.segments) {
+	if len(h.nonces) == len(old.nonces) && slices.Equal(h.segments, old.segments) {
 		return nil
 	}
 	if err := t.putHold(ctx, func(bytes int) string { return fmt.Sprintf(holdName, old.sequence+1, rand.Uint64(), bytes) }, h); err != nil {
 		return err
 	}
-	t.logHold(more.reasons[0], len(h.segments))
+	if len(more.reasons) > 0 {
+		t.logHold(more.reasons[0], len(h.segments))
+	}
 	if old.damage == nil {
 		err = t.deleteAll(ctx, old.lasting)
 	}
@@ -274,7 +289,7 @@ func (t *Tier) holdStore(ctx context.Context, reason holdReason, all, accepted b
 			h.nonces = append(h.nonces, id.Nonce)
 		}
 		if ok && id.Base >= 0 && !served[id] && !discarded(image, id) && !leftOver(id) {
-			h.segments = append(h.segments, setAside{id, reason, accepted})
+			h.segments = append(h.segments, setAside{id, reason, accepted, segmentUnexamined})
 		}
 	}
 	return t.addHold(ctx, h)
@@ -302,7 +317,7 @@ func discarded(image *meta.Image, id objectID) bool {
 func (r *round) holdRewound(ctx context.Context, from int64) error {
 	h, accepted := hold{reasons: []holdReason{heldForRewind}}, r.Topic.Partitions[r.ID].UncleanEpoch > r.remote.EndEpoch
 	for _, s := range r.segments.from(max(from, r.remote.Start)) {
-		h.segments = append(h.segments, setAside{segmentID(r.remote, s), heldForRewind, accepted})
+		h.segments = append(h.segments, setAside{segmentID(r.remote, s), heldForRewind, accepted, segmentUnused})
 	}
 	if err := r.checkLog(ctx, r.remote, true); err != nil {
 		return err
@@ -413,6 +428,9 @@ func (t *Tier) Held(ctx context.Context) (Held, error) {
 		held.Reasons, held.Error = append(held.Reasons, "unknown"), h.damage.Error()
 	}
 	for _, s := range h.segments {
+		if s.Use == segmentCopied {
+			continue
+		}
 		name := hex.EncodeToString(s.ID.Topic[:])
 		if topic, exists := image.TopicByID(s.ID.Topic); exists {
 			name = topic.Name
@@ -428,7 +446,7 @@ func (t *Tier) Held(ctx context.Context) (Held, error) {
 func (t *Tier) Holding() (held bool, unaccepted int) {
 	h := t.holds.Load()
 	for _, s := range h.segments {
-		if !s.Accepted {
+		if !s.Accepted && s.Use != segmentCopied {
 			unaccepted++
 		}
 	}

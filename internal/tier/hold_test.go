@@ -277,7 +277,7 @@ func TestExportOmitsAbortedRecordsAndDetectsCorruption(t *testing.T) {
 func TestHoldFormatIsStable(t *testing.T) {
 	r := newUnstartedRig(t)
 	r.launch()
-	want := hold{[]holdReason{heldForTakeover}, []uint64{7}, []setAside{{objectID{topicID, 1, 2, 3, 4}, heldForRewind, true}}}
+	want := hold{[]holdReason{heldForTakeover}, []uint64{7}, []setAside{{objectID{topicID, 1, 2, 3, 4}, heldForRewind, true, segmentUnused}}}
 	if *rewrite {
 		r.store.mount(must(filepath.Abs("testdata/hold-1")))
 		r.check(r.addHold(t.Context(), want))

@@ -54,7 +54,7 @@ func (r *round) uploadAgain(ctx context.Context, offset int64) error {
 	next := r.next()
 	s.Version, s.Nonce, s.Base, s.Bytes, s.MaxTimestamp = next.Version, next.Nonce, offset, 0, record.NoTimestamp
 	r.dirty = true
-	if err := r.upload(ctx, &s, &state); err != nil {
+	if err := r.upload(ctx, r.Log, &s, &state); err != nil {
 		return err
 	}
 	return r.commit(ctx, meta.RemoteCommit, next, slices.Concat(r.segments.below(offset), catalogue{s}, later))

@@ -83,7 +83,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		r.unchecked = false
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
-	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.copy, r.refill, r.expire, r.sweep} {
+	for _, step := range []func(context.Context) error{r.rewind, r.reclaim, r.expire, r.copy, r.refill, r.expire, r.sweep} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -189,6 +189,11 @@ func (r *round) copy(ctx context.Context) error {
 	if len(sealed) == 0 || r.Config.Tier.CopyDisabled {
 		return nil
 	}
+	return r.appendSegments(ctx, r.Log, sealed)
+}
+
+// appendSegments uploads and commits the first of the segments, whose records source has.
+func (r *round) appendSegments(ctx context.Context, source Log, sealed catalogue) error {
 	if err := r.checkLog(ctx, r.remote, false); err != nil {
 		return err
 	}
@@ -205,7 +210,7 @@ func (r *round) copy(ctx context.Context) error {
 	for ; count < min(len(sealed), commitSegmentsMax) && sealed[:count].bytes() < commitBytesMax; count++ {
 		s := &sealed[count]
 		s.Version, s.Nonce, s.Bytes, s.MaxTimestamp = next.Version, next.Nonce, 0, record.NoTimestamp
-		if err := r.upload(ctx, s, &state); err != nil {
+		if err := r.upload(ctx, source, s, &state); err != nil {
 			return err
 		}
 	}

@@ -260,7 +260,7 @@ func TestFormatIsStableAndEveryByteIsChecked(t *testing.T) {
 	r.produce(2)
 	s, log := segment{Version: 1, Next: 2}, meta.RemoteLog{Topic: topicID, Version: 1, End: 2, Segments: 1}
 	var object bytes.Buffer
-	r.check(r.round().writeSegment(ctx, &object, r.segmentKey(log, s), &s, new(engine.Reset)))
+	r.check(r.round().writeSegment(ctx, r, &object, r.segmentKey(log, s), &s, new(engine.Reset)))
 	data := append(object.Bytes(), sealFrame(r.catalogueKey(log), appendList(newFrame(), catalogue{s}))...)
 	path := fmt.Sprintf("testdata/format-%d.bin", formatVersion)
 	if *rewrite {

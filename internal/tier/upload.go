@@ -25,7 +25,7 @@ type segmentWriter struct {
 }
 
 // upload stores the offsets of s in a new object and completes s. It advances state to the end of s.
-func (r *round) upload(ctx context.Context, s *segment, state *engine.Reset) error {
+func (r *round) upload(ctx context.Context, source Log, s *segment, state *engine.Reset) error {
 	reader, writer := io.Pipe()
 	key, stored := r.segmentKey(r.remote, *s), make(chan error, 1)
 	go func() {
@@ -35,7 +35,7 @@ func (r *round) upload(ctx context.Context, s *segment, state *engine.Reset) err
 	}()
 	stop := context.AfterFunc(ctx, func() { reader.CloseWithError(ctx.Err()) })
 	defer stop()
-	err := r.writeSegment(ctx, writer, key, s, state)
+	err := r.writeSegment(ctx, source, writer, key, s, state)
 	writer.CloseWithError(err)
 	return cmp.Or(<-stored, err)
 }
@@ -50,7 +50,7 @@ func (r *round) previousState(ctx context.Context, offset int64) (engine.Reset, 
 	return state, err
 }
 
-func (r *round) writeSegment(ctx context.Context, out io.Writer, key string, s *segment, state *engine.Reset) error {
+func (r *round) writeSegment(ctx context.Context, source Log, out io.Writer, key string, s *segment, state *engine.Reset) error {
 	w := segmentWriter{out: out, segment: s, epochs: state.Epochs, replica: r.options.NewReplica()}
 	if replica, ok := w.replica.(engine.MirrorReplica); ok {
 		replica.SetMirroredBelow(r.Config.MirroredBelow)
@@ -61,7 +61,7 @@ func (r *round) writeSegment(ctx context.Context, out io.Writer, key string, s *
 	var data []byte
 	for offset := s.Base; offset < s.Next; {
 		var err error
-		if data, err = r.Log.Read(ctx, data[:0], offset, blockBytes); err != nil {
+		if data, err = source.Read(ctx, data[:0], offset, blockBytes); err != nil {
 			return err
 		}
 		if len(data) == 0 {
@@ -77,7 +77,7 @@ func (r *round) writeSegment(ctx context.Context, out io.Writer, key string, s *
 		}
 	}
 	*state = w.state(r.options.NowMillis())
-	indexFrame := sealFrame(key, appendList(appendList(newFrame(), w.blocks), r.Log.Aborted(s.Base, s.Next)))
+	indexFrame := sealFrame(key, appendList(appendList(newFrame(), w.blocks), source.Aborted(s.Base, s.Next)))
 	stateFrame := sealFrame(key, appendList(appendList(newFrame(), state.Epochs), state.Snapshot))
 	s.IndexBytes, s.StateBytes = uint32(len(indexFrame)), uint32(len(stateFrame))
 	_, err := out.Write(append(indexFrame, stateFrame...))

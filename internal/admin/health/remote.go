@@ -23,7 +23,7 @@ func remoteRemedy(f features.RemoteFault) string {
 	case features.RemoteCorrupt:
 		return fmt.Sprintf("The object %s is corrupt or truncated. Restore it. Otherwise move it out of the store and run %s", f.Detail, acceptLoss)
 	case features.RemoteGap:
-		return fmt.Sprintf("They are in neither tier. Consumers skip them after the next upload, which a new record starts unless remote.log.copy.disable is set. "+
+		return fmt.Sprintf("They are in neither tier. If `ringlog tier held` lists them, the leader is copying them back. Otherwise consumers skip them after the next upload, which a new record starts unless remote.log.copy.disable is set. "+
 			"Or delete all records before the local ones with `ringlog topic trim %s --partition %d --to %d`.", f.Topic, f.Partition, f.To)
 	}
 	return fmt.Sprintf("Check the store, the network and the credentials: %s", f.Detail)
