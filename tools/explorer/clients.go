@@ -171,9 +171,11 @@ func (r *run) fetch(ctx context.Context, client *kgo.Client, v view, p partition
 
 func eachMarked(p partition, records []*kgo.Record, found func(position, mark)) {
 	for _, record := range records {
+		marked := record.Value // as in an adopted offset commit
 		if len(record.Headers) > 0 {
-			eachMark(record.Headers[0].Value, func(m mark, _ int) { found(position{p, record.Offset}, m) })
+			marked = record.Headers[0].Value
 		}
+		eachMark(marked, func(m mark, _ int) { found(position{p, record.Offset}, m) })
 	}
 }
 
