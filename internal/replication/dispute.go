@@ -59,7 +59,9 @@ func (p *partition) disputeTruncation(offset int64) bool {
 func (p *partition) missedByComparison() bool {
 	image, last := p.node.image, p.state.Epochs.Last()
 	accepted := image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(last)
-	return !p.shown && !accepted && image.Finalized(meta.FeatureComparedElections) && p.meta.LeaderEpoch-last >= epochSkipMin
+	dispute, asked := p.ownDispute()
+	pending := !p.shown || asked && !dispute.Committed() // a survey may end without a verdict
+	return pending && !accepted && image.Finalized(meta.FeatureComparedElections) && p.meta.LeaderEpoch-last >= epochSkipMin
 }
 
 func (p *partition) ownDispute() (meta.Dispute, bool) {

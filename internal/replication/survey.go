@@ -51,7 +51,9 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			if p.rewinding || s.Role.Epoch != item.LeaderEpoch || p.meta.Leader == meta.NoLeader && s.Stored < s.Next {
 				continue
 			}
-			p.shown = true
+			_, asked := p.ownDispute() // with a leader, the survey may be about another replica only
+			_, reviewed := p.meta.Review(n.options.NodeID)
+			p.shown = p.shown || p.meta.Leader == meta.NoLeader || asked || reviewed
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
 			summary.KnownEpoch, summary.Led, summary.Unreadable = p.knownEpoch, p.ledEpoch, s.Unreadable
 			if summary.Peers, summary.Insists = p.peers(), true; p.meta.UncommittedEpoch == 0 {

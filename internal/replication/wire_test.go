@@ -45,6 +45,19 @@ func TestWireFormatIsUnchanged(t *testing.T) {
 	}
 }
 
+func TestDoubtedEpochOfALacksEntryIsUnchanged(t *testing.T) {
+	want := Frame{entries: []entry{{kind: kindLacks, cursor: 3, epoch: 300, positions: positions{start: 200}}}}
+	var encoded bytes.Buffer
+	_, _ = want.WriteTo(&encoded)
+	fixture, _ := os.ReadFile("testdata/lacks-1.hex")
+	if hex.EncodeToString(encoded.Bytes()) != strings.TrimSpace(string(fixture)) {
+		t.Fatalf("the wire format changed:\n%x", encoded.Bytes())
+	}
+	if got, err := ReadFrame(&encoded); err != nil || !slices.Equal(got.entries, want.entries) {
+		t.Errorf("decoded %+v, %v", got, err)
+	}
+}
+
 func TestEveryBitFlipAndTruncationIsRejected(t *testing.T) {
 	_, encoded := sampleFrame()
 	for bit := range 8 * len(encoded) {

@@ -1,0 +1,50 @@
+package replication
+
+import (
+	"testing"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// The elector surveys all replicas for the sake of any one, and decides nothing without the leader's response.
+func TestSurveyWithoutAVerdictDoesNotReleaseAReturnedDisk(t *testing.T) {
+	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
+		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), level)
+		disk := r.hosts[3].disk
+		r.loseAllAndRestore(false, 1, 2, 3)
+		r.startUntil(allInSync, 1, 2, 3)
+		r.cut(3)
+		r.hosts[3].disk = disk.Crash(1)
+		r.start(3)
+		surveyed := func() bool { return len(r.surveyOf(3, r.partition().LeaderEpoch)) > 0 }
+		r.until("a survey before the request", surveyed)
+		r.until("the request", func() bool { return len(r.partition().Disputes) > 0 || allInSync(r.partition()) })
+		r.until("a survey after the request", surveyed)
+		r.pass(2 * time.Second)
+		r.startUntil(allInSync)
+		r.expect("a=1", "b=2")
+		r.expectSalvage()
+	}
+}
+
+// The election has seen the tail of broker 1.
+func TestKnownLogIsTruncatedWithoutAnotherComparison(t *testing.T) {
+	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
+		r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
+		r.produce(plain("a", "1"))
+		r.appendUncommitted()
+		r.cut(1)
+		r.produce(plain("b", "2"))
+		r.pass(12 * time.Second) // a checkpoint
+		r.cut(2, 3)
+		r.start(1)
+		r.start(2)
+		r.start(3)
+		r.electUntil("a leader", hasLeader)
+		r.until("all in sync without an elector", func() bool { return allInSync(r.partition()) })
+		r.expect("a=1", "b=2")
+		r.expectSalvage()
+	}
+}
