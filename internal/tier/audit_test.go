@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -279,6 +280,25 @@ func TestCorruptionIsReportedAfterARestart(t *testing.T) {
 				t.Errorf("objects %v", r.objects())
 			}
 		})
+	}
+}
+
+func TestNoteFormatIsStable(t *testing.T) {
+	const fixture = "testdata/note-1"
+	r := newRig(t).withRemoteSegment()
+	segmentKey := r.segmentKey(r.remote(), segment{Version: 2, Nonce: 3, Base: 4})
+	r.putNote(t.Context(), segmentKey, 5)
+	written := must(os.ReadFile(filepath.Join(r.store.dir, noteKey(segmentKey, 5))))
+	if *rewrite {
+		path := filepath.Join(fixture, noteKey(segmentKey, 5))
+		r.check(os.MkdirAll(filepath.Dir(path), 0o755))
+		r.check(os.WriteFile(path, written, 0o644))
+	}
+	r.store.mount(must(filepath.Abs(fixture)))
+	object := must(r.store.List(t.Context(), "c/"))[0]
+	key, offset, ok := parseNote(object)
+	if !ok || key != segmentKey || offset != 5 || object.Key != noteKey(key, 5) || !slices.Equal(written, must(os.ReadFile(filepath.Join(fixture, object.Key)))) {
+		t.Errorf("%s differs from %s with %x", object.Key, noteKey(segmentKey, 5), written)
 	}
 }
 

@@ -1,7 +1,9 @@
 package tier
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"ringlog/engine"
@@ -13,24 +15,28 @@ import (
 // new segments. It cannot list the old objects, because their versions make them garbage in this history.
 
 // reclaim examines the partition's newly set-aside segments. It must run before copy, which lets consumers skip the gap.
-func (r *round) reclaim(ctx context.Context) error {
-	h, localStart := r.holds.Load(), r.status.Frontiers.Start
-	if h.damage != nil && !h.corrupt && r.remoteEnd() < localStart { // a hold was replaced during the listing
-		return ErrWaiting
-	}
-	found := h.unexamined(r.Topic.ID, r.ID)
-	if len(found) == 0 || r.Config.Tier.CopyDisabled {
+func (r *round) reclaim(ctx context.Context) (err error) {
+	if r.Config.Tier.CopyDisabled {
 		return nil
 	}
-	var failure error
-	examined := 0
-	for ; examined < len(found) && failure == nil; examined++ {
-		found[examined].Use, failure = r.examine(ctx, found, examined)
+	h := r.holds.Load()
+	if r.remoteEnd() < r.status.Frontiers.Start && len(r.uploadable()) > 0 { // the last listing may be older than the hold
+		if h, err = r.loadHolds(ctx); err != nil {
+			return err
+		} else if h.damage != nil && !h.corrupt { // a hold was replaced during the listing
+			return ErrWaiting
+		}
 	}
-	if err := r.addHold(ctx, hold{segments: found[:examined]}); failure == nil {
-		return err
+	found, examined, version := h.unexamined(r.Topic.ID, r.ID), 0, r.remote.Version
+	for err == nil && examined < len(found) && r.remote.Version < version+commitSegmentsMax {
+		var count int
+		count, err = r.examine(ctx, found[examined:])
+		examined += count
 	}
-	return failure
+	r.reclaiming = examined < len(found)
+	r.more = r.more || r.reclaiming
+	changed := slices.DeleteFunc(found[:examined], func(s setAside) bool { return s.Use == segmentUnexamined })
+	return cmp.Or(err, r.addHold(ctx, hold{segments: changed}))
 }
 
 func (r *round) remoteEnd() int64 { return max(r.remote.Start, r.remote.End) }
@@ -49,37 +55,101 @@ func (h *hold) unexamined(topic meta.TopicID, partition int32) (found []setAside
 	return found
 }
 
-// examine copies the nth segment as far as it lies in the gap. If two segments have one offset, nothing shows which is
-// this log's, so it takes neither.
-func (r *round) examine(ctx context.Context, found []setAside, n int) (segmentUse, error) {
-	id, localStart := found[n].ID, r.status.Frontiers.Start
-	if id.Base < r.remoteEnd() || id.Base >= localStart || n > 0 && found[n-1].ID.Base == id.Base {
-		return segmentUnused, nil
+// examine sets the Use of the first segment and of those that overlap it, and returns their number. It copies a segment
+// as far as it lies in the gap. If several have one offset, nothing shows which is this log's, so it takes none.
+func (r *round) examine(ctx context.Context, found []setAside) (count int, err error) {
+	id, localStart := found[0].ID, r.status.Frontiers.Start
+	if id.Base < r.remoteEnd() || id.Base >= localStart {
+		found[0].Use, err = r.useOutsideGap(ctx, id)
+		return 1, err
 	}
-	source := heldLog{Log: r.Log, object: storedObject{ctx, r.options.Store, r.segmentKey(r.remote, segment{Version: id.Version, Nonce: id.Nonce, Base: id.Base})}}
-	var err error
-	if source.index, _, err = source.object.index(); isDamage(err) || err == nil && len(source.index.blocks) == 0 {
+	var source heldLog
+	for end := id.Base + 1; count < len(found) && found[count].ID.Base < min(end, localStart); count++ {
+		if source, err = r.openHeld(ctx, found[count].ID); err != nil {
+			return 0, err
+		}
+		end = max(end, source.end())
+	}
+	use := segmentUnused
+	if count == 1 && source.end() > id.Base {
+		if use, err = r.copyHeld(ctx, source, id.Base); err != nil {
+			return 0, err
+		}
+	}
+	for i := range count {
+		found[i].Use = use
+	}
+	return count, nil
+}
+
+// useOutsideGap recognizes a copy that an interrupted round has committed but not noted in the hold.
+func (r *round) useOutsideGap(ctx context.Context, id objectID) (segmentUse, error) {
+	later := r.segments.from(id.Base)
+	switch {
+	case len(later) == 0 || later[0].Base != id.Base:
 		return segmentUnused, nil
-	} else if err != nil {
+	case segmentID(r.remote, later[0]) == id: // another copy of the cluster has set it aside, and will examine it
+		return segmentUnexamined, nil
+	}
+	source, err := r.openHeld(ctx, id)
+	if err != nil {
 		return segmentUnexamined, err
 	}
-	end := source.index.blocks[len(source.index.blocks)-1].Next
-	if n+1 < len(found) && found[n+1].ID.Base < min(end, localStart) {
-		return segmentUnused, nil
+	served, err := r.downloadIndex(ctx, r.segmentKey(r.remote, later[0]), later[0])
+	switch {
+	case err != nil && !isDamage(err):
+		return segmentUnexamined, err
+	case err == nil && source.end() == later[0].Next && slices.Equal(served.blocks, source.index.blocks):
+		return segmentCopied, nil
 	}
-	// The first local segment is newer, so its time lets retention keep these records long enough.
-	s := segment{Base: id.Base, Next: min(end, localStart), CreatedMillis: r.options.NowMillis(), AppendedMillis: r.options.NowMillis()}
-	if len(r.status.Segments) > 0 && r.status.Segments[0].CreatedMillis > 0 {
-		s.CreatedMillis, s.AppendedMillis = r.status.Segments[0].CreatedMillis, r.status.Segments[0].CreatedMillis
+	return segmentUnused, nil
+}
+
+func (r *round) copyHeld(ctx context.Context, source heldLog, base int64) (segmentUse, error) {
+	s := segment{Base: base, Next: min(source.end(), r.status.Frontiers.Start)}
+	if fits, err := r.epochsFit(ctx, source, s); err != nil || !fits {
+		return segmentUnused, err
 	}
+	// The last append to the first local segment is newer, so its time lets retention keep these records long enough.
+	if len(r.status.Segments) > 0 {
+		s.AppendedMillis = max(r.status.Segments[0].CreatedMillis, r.status.Segments[0].AppendedMillis)
+	}
+	s.AppendedMillis = cmp.Or(s.AppendedMillis, r.options.NowMillis())
+	s.CreatedMillis = s.AppendedMillis
 	if err := r.appendSegments(ctx, source, catalogue{s}); err != nil {
 		return segmentUnexamined, err
 	}
 	r.options.Logger.Info("serving records again that were uploaded after the restored metadata", "topic", r.Topic.Name, "partition", r.ID, "from", s.Base, "to", s.Next-1)
-	if s.Next < end {
+	if s.Next < source.end() {
 		return segmentUnused, nil
 	}
 	return segmentCopied, nil
+}
+
+// epochsFit reports whether the leader epochs of s lie between those of the remote and the local log. Otherwise another
+// copy of the cluster has written it.
+func (r *round) epochsFit(ctx context.Context, source Log, s segment) (bool, error) {
+	first, firstErr := epochAt(ctx, source, s.Base)
+	last, lastErr := epochAt(ctx, source, s.Next-1)
+	local, localErr := last, error(nil)
+	if at := r.status.Frontiers; at.Start < at.HighWatermark {
+		local, localErr = epochAt(ctx, r.Log, at.Start)
+	}
+	return (r.remote.Empty() || r.remote.EndEpoch <= first) && last <= local, cmp.Or(firstErr, lastErr, localErr)
+}
+
+// epochAt returns the leader epoch of the first batch that ends at or after offset.
+func epochAt(ctx context.Context, log Log, offset int64) (int32, error) {
+	data, err := log.Read(ctx, nil, offset, blockBytes)
+	if err != nil {
+		return 0, err
+	}
+	for batch := range batches(data) {
+		if batch.LastOffset() >= offset {
+			return batch.LeaderEpoch(), nil
+		}
+	}
+	return 0, fmt.Errorf("%w: no batch at offset %d", engine.ErrUnreadable, offset)
 }
 
 // heldLog reads a segment object in place of the local log.
@@ -87,6 +157,22 @@ type heldLog struct {
 	Log
 	object storedObject
 	index  index
+}
+
+// openHeld checks a segment. The result is empty if the segment is corrupt or missing, unless the whole store is missing.
+func (r *round) openHeld(ctx context.Context, id objectID) (l heldLog, err error) {
+	l = heldLog{Log: r.Log, object: storedObject{ctx, r.options.Store, r.segmentKey(r.remote, segment{Version: id.Version, Nonce: id.Nonce, Base: id.Base})}}
+	if l.index, _, err = l.object.index(); isDamage(err) {
+		return heldLog{}, r.checkLog(ctx, r.remote, false)
+	}
+	return l, err
+}
+
+func (l heldLog) end() int64 {
+	if n := len(l.index.blocks); n > 0 {
+		return l.index.blocks[n-1].Next
+	}
+	return 0
 }
 
 func (l heldLog) Read(_ context.Context, dst []byte, offset int64, _ int) ([]byte, error) {

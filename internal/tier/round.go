@@ -49,6 +49,8 @@ type round struct {
 	segments catalogue
 	// more says that further segments are ready for upload.
 	more bool
+	// reclaiming says that set-aside segments may yet fill the gap before the local log.
+	reclaiming bool
 	// dirty says that the store may hold orphans.
 	dirty bool
 	// unchecked says that this leader has not looked at the partition's objects yet.
@@ -83,7 +85,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		r.unchecked = false
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
-	for _, step := range []func(context.Context) error{r.rewind, r.reclaim, r.expire, r.copy, r.refill, r.expire, r.sweep} {
+	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.reclaim, r.copy, r.refill, r.expire, r.sweep} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -182,14 +184,18 @@ func (r *round) rewind(ctx context.Context) error {
 
 // copy uploads and commits the next sealed segments.
 func (r *round) copy(ctx context.Context) error {
-	sealed, _ := localOnly(&r.status, r.remote)
-	if len(sealed) == 0 {
-		sealed = afterGap(&r.status, r.remote)
-	}
-	if len(sealed) == 0 || r.Config.Tier.CopyDisabled {
+	sealed := r.uploadable()
+	if len(sealed) == 0 || r.Config.Tier.CopyDisabled || r.reclaiming {
 		return nil
 	}
 	return r.appendSegments(ctx, r.Log, sealed)
+}
+
+func (r *round) uploadable() catalogue {
+	if sealed, _ := localOnly(&r.status, r.remote); len(sealed) > 0 {
+		return sealed
+	}
+	return afterGap(&r.status, r.remote)
 }
 
 // appendSegments uploads and commits the first of the segments, whose records source has.
