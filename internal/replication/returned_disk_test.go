@@ -48,3 +48,56 @@ func TestKnownLogIsTruncatedWithoutAnotherComparison(t *testing.T) {
 		r.expectSalvage()
 	}
 }
+
+func TestReturnedDiskWithAnotherCommittedHistoryGoesToSalvage(t *testing.T) {
+	for level, want := range map[meta.FeatureLevel]string{meta.LevelRecovery: "3: b=2 accepted as uncommitted", meta.LevelMax: "3: b=2"} {
+		r := withElectors(newRig(t, engine.LogConfig{}, map[string]string{"min.insync.replicas": "2"}), level)
+		disk := r.hosts[3].disk
+		r.loseAllAndRestore(false, 1, 2, 3)
+		r.startUntil(allInSync, 1, 2, 3)
+		r.produce(plain("c", "3"))
+		r.cut(3)
+		r.hosts[3].disk = disk.Crash(1)
+		r.startUntil(allInSync, 3)
+		r.expect("a=1", "c=3")
+		r.expectSalvage(want)
+	}
+}
+
+// No elector would respond to a request for a comparison.
+func TestManyElectionsAtLevelOneDoNotStallAFollower(t *testing.T) {
+	r := restoreRig{rig: newRig(t, engine.LogConfig{}, nil)}
+	r.produce(plain("a", "1"))
+	r.appendUncommitted()
+	r.cut(1)
+	for i := range int32(epochSkipMin + 1) {
+		r.elect(3 - i%2)
+	}
+	r.startUntil(allInSync, 1)
+	r.expect("a=1")
+}
+
+func TestWhatEndsTheWaitForAComparison(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.loseAllAndRestore(false)
+	r.startUntil(allInSync, 1, 2, 3)
+	r.cut(3)
+	r.startUntil(allInSync, 3)
+	p := r.hosts[3].node.byKey[partitionKey{r.topic().ID, 0}]
+	if p.missedByComparison() {
+		t.Error("a log that has matched the leader's waits")
+	}
+	current := *p.meta
+	unclean, reviewed := current, current
+	unclean.UncleanEpoch, reviewed.Reviews = current.LeaderEpoch, []meta.Review{{Broker: 3}}
+	if p.shown = false; !p.missedByComparison() {
+		t.Error("an unknown log does not wait")
+	}
+	if p.meta = &unclean; p.missedByComparison() {
+		t.Error("a log that an unclean election has given up waits")
+	}
+	p.meta = &reviewed
+	if r.surveyOf(3, current.LeaderEpoch); p.missedByComparison() {
+		t.Error("a log that was surveyed for its review waits")
+	}
+}

@@ -260,3 +260,46 @@ func TestNothingIsReclaimedWhileCopyingIsDisabled(t *testing.T) {
 	r.config.Tier.CopyDisabled = false
 	r.expect(0, 16)
 }
+
+func TestCorruptHoldDoesNotStopUploads(t *testing.T) {
+	r := newRig(t).withRemoteSegment().restoreMetadata(func() {})
+	r.check(flip(filepath.Join(r.store.dir, r.holds.Load().lasting[0].Key)))
+	r.holds.Store(new(holds))
+	must(r.loadHolds(t.Context()))
+	if r.upkeep(); r.remote().End != 17 {
+		t.Errorf("%+v", r.remote())
+	}
+}
+
+func TestSegmentWithOtherOrMoreRecordsIsNoCopy(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	r.putForeign(0, 4, r.local[0].LeaderEpoch())
+	round := r.round()
+	round.remote, round.segments = r.remote(), r.segments()
+	if use := must(round.useOutsideGap(t.Context(), segmentID(r.remote(), segment{Version: 99}))); use != segmentUnused {
+		t.Errorf("other records: %d", use)
+	}
+	whole := segment{Version: 98, Next: 4}
+	r.check(round.upload(t.Context(), r, &whole, new(engine.Reset)))
+	round.segments = round.segments.below(2)
+	if use := must(round.useOutsideGap(t.Context(), segmentID(r.remote(), whole))); use != segmentUnused {
+		t.Errorf("an entry that was cut short: %d", use)
+	}
+}
+
+func TestLeaderExaminesOnlyItsOwnPartition(t *testing.T) {
+	h := hold{segments: []setAside{{ID: objectID{Topic: topicID}}, {ID: objectID{Topic: topicID, Partition: 1}}, {ID: objectID{Topic: meta.TopicID{2}, Partition: 1}}}}
+	for i, s := range h.segments {
+		if found := h.unexamined(s.ID.Topic, s.ID.Partition); !slices.Equal(found, h.segments[i:i+1]) {
+			t.Errorf("%+v for %+v", found, s.ID)
+		}
+	}
+}
+
+func TestSegmentThatEndsAfterABatchDoesNotStopUploads(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	r.restoreMetadata(func() { r.check(os.Truncate(r.object("08.segment", 0), int64(len(r.local[8])))) }).upkeep()
+	if !slices.Equal(r.bases(), []int64{0, 4, 12}) {
+		t.Errorf("segments at %v", r.bases())
+	}
+}
