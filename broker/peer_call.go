@@ -30,6 +30,7 @@ type peerCalls struct {
 	shareLoad      rpc.Stub[shareLoadRequest, shareLoadResponse]
 	shareStore     rpc.Stub[shareStoreRequest, *group.ShareStored]
 	shareStates    rpc.Stub[[]byte, shareStatesResponse]
+	shareEpochs    rpc.Stub[shareEpochsRequest, []int32]
 	shareStatus    rpc.Stub[shareStoreRequest, []QueuePartition]
 	redrive        rpc.Stub[redriveRequest, redriveResponse]
 	letters        rpc.Stub[lettersRequest, struct{}]
@@ -58,6 +59,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.shareLoad = rpc.Handle(e, rpc.ShareLoad, b.serveShareLoad)
 	c.shareStore = rpc.Handle(e, rpc.ShareStore, b.serveShareStore)
 	c.shareStates = rpc.Handle(e, rpc.ShareStates, b.serveShareStates)
+	c.shareEpochs = rpc.Handle(e, rpc.ShareEpochs, b.serveShareEpochs)
 	c.shareStatus = rpc.Handle(e, rpc.ShareStatus, b.serveShareStatus)
 	c.redrive = rpc.Handle(e, rpc.ShareRedrive, b.serveRedrive)
 	c.letters = rpc.Handle(e, rpc.ShareLetters, b.serveLetters)

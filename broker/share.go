@@ -252,7 +252,11 @@ func (b *Broker) AlterShareOffsets(ctx context.Context, request *group.AlterShar
 	if err != nil {
 		return err
 	}
-	answer, err := AskGroup[*group.ShareOffsetsChanged](ctx, b, request.GroupID, request)
+	reset := *request
+	if reset.Epochs, err = b.resetEpochs(ctx, request.Offsets); err != nil {
+		return err
+	}
+	answer, err := AskGroup[*group.ShareOffsetsChanged](ctx, b, request.GroupID, &reset)
 	if err != nil {
 		return err
 	}

@@ -72,9 +72,6 @@ func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys b
 	if b.Last < c.from {
 		return true, nil
 	}
-	if batch.RecordCount() == 0 {
-		b.Epoch = -1 // it may stand in for records of several epochs
-	}
 	b.Skip = batch.Control() || batch.RecordCount() == 0 || batch.Transactional() && slices.ContainsFunc(aborted, func(a engine.AbortedTxn) bool {
 		return a.ProducerID == batch.ProducerID() && a.First <= b.First && b.First <= a.Last
 	})

@@ -112,6 +112,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 		request := shareLoadRequest{[]byte(groupID), p.id.Topic[:], p.id.Partition, p.leaderEpoch, b.Image().Index}
 		loaded, err = callCoordinator(p.ctx, b, groupID, b.calls.shareLoad, request)
 	}
+	history := shareLog{b, topic, p.id.Partition, p.leaderEpoch, log}
 	switch {
 	case err != nil:
 		return nil, 0, err
@@ -120,27 +121,19 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 	case loaded.Deposed:
 		return nil, 0, errShareDeposed
 	case len(loaded.Snapshot) == 0:
-		state, err = p.initialState(topic, loaded.Added)
+		state, err = p.initialState(history, loaded.Added)
 		return state, loaded.Token, err
 	}
 	if state, err = share.Restore(loaded.Snapshot); err != nil {
 		return nil, 0, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
 	}
 	state.RestoreMarks(loaded.Marks)
-	at := log.Frontiers() // a restore, an unclean election or a relaxed topic may have lost records
-	end, err := state.CommonEnd(at.Start, at.Next, func(epoch int32) (int32, int64, error) {
-		return b.EpochEnd(p.ctx, topic, p.id.Partition, p.leaderEpoch, epoch)
-	})
-	if err != nil {
-		return nil, 0, err
-	}
-	state.Truncate(end)
-	return state, loaded.Token, nil
+	return state, loaded.Token, history.rejoin(p.ctx, state) // a restore, an unclean election or a relaxed topic may have lost records
 }
 
 // initialState applies share.auto.offset.reset. The result is stored before the first delivery.
-func (p *sharePartition) initialState(topic *Topic, added bool) (*share.Partition, error) {
-	b, config := p.broker, p.group.config.Load()
+func (p *sharePartition) initialState(log shareLog, added bool) (*share.Partition, error) {
+	b, topic, config := p.broker, log.topic, p.group.config.Load()
 	list := b.ListOffset
 	if config.ReadCommitted {
 		list = b.ListStableOffset
@@ -160,10 +153,14 @@ func (p *sharePartition) initialState(topic *Topic, added bool) (*share.Partitio
 		}
 		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, max(nowMillis-config.ResetMillis, 0))
 	}
-	state := share.New(found.Offset, found.LeaderEpoch)
-	if earlier.Offset >= 0 {
-		state = share.New(earlier.Offset, -1)
+	if err != nil {
+		return nil, err
 	}
+	if earlier.Offset >= 0 {
+		found = earlier
+	}
+	epoch, err := log.epochBefore(p.ctx, found.Offset) // that of the latest offset may have no committed record
+	state := share.New(found.Offset, epoch)
 	state.Touch()
 	return state, err
 }

@@ -217,6 +217,8 @@ type ShareOffset struct {
 type AlterShareOffsets struct {
 	GroupID string
 	Offsets []ShareOffset
+	// Epochs has, for each offset, the leader epoch of the record before it, or -1. The broker sets it.
+	Epochs []int32
 }
 
 // DeleteShareOffsets deletes what a group without members has stored for topics. Its answer is a *ShareOffsetsChanged.
@@ -274,11 +276,15 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		g = m.makeShareGroup(r.GroupID)
 		g.refresh(c, true)
 	}
-	for _, o := range r.Offsets {
+	for i, o := range r.Offsets {
+		epoch := int32(-1)
+		if i < len(r.Epochs) {
+			epoch = r.Epochs[i]
+		}
 		topic, _ := m.image.TopicByID(o.Topic)
 		s, _ := g.stateOf(topic, o.Partition)
-		s.Snapshot, s.Sequence = share.New(o.Offset, -1).Snapshot()
-		s.Token, s.leaderEpoch = 0, -1
+		s.Snapshot, s.Sequence = share.New(o.Offset, epoch).Snapshot()
+		s.Token, s.leaderEpoch, s.Marks = 0, -1, share.MarksAfterReset(s.Marks)
 		g.storeState(c, s)
 	}
 	return nil

@@ -16,8 +16,17 @@ type epochStart struct {
 	offset int64
 }
 
+// history returns the remembered epochs. If no list was stored, the position is all that is known.
+func (p *Partition) history() []epochStart {
+	if len(p.epochs) == 0 && p.epoch >= 0 && p.next > 0 {
+		return []epochStart{{p.epoch, p.next - 1}}
+	}
+	return p.epochs
+}
+
 // noteEpoch runs before the records at next are admitted.
 func (p *Partition) noteEpoch(epoch int32) {
+	p.epochs = p.history()
 	if p.epoch = epoch; epoch >= 0 && (len(p.epochs) == 0 || p.epochs[len(p.epochs)-1].epoch != epoch) {
 		p.epochs = append(p.epochs[max(len(p.epochs)-epochsMax+1, 0):], epochStart{epoch, p.next})
 	}
@@ -26,35 +35,50 @@ func (p *Partition) noteEpoch(epoch int32) {
 // EpochEnd returns a log's largest leader epoch up to epoch and the offset where that ends, or -1 for both.
 type EpochEnd func(epoch int32) (found int32, end int64, err error)
 
-// CommonEnd returns the offset below which a log from start to end has the records that were admitted.
+// CommonEnd returns the offset below which a log from start to end has the records that the queue has passed. Only an
+// epoch that both know proves that. Without one the result is start.
 func (p *Partition) CommonEnd(start, end int64, epochEnd EpochEnd) (int64, error) {
 	if p.epoch < 0 {
 		return end, nil
 	}
-	_, last, err := epochEnd(p.epoch)
-	if err != nil {
-		return 0, err
-	}
-	if last >= 0 {
-		end = min(end, last)
-	}
-	for _, e := range slices.Backward(p.epochs) {
+	for _, e := range slices.Backward(p.history()) {
 		found, last, err := epochEnd(e.epoch)
 		if err != nil {
 			return 0, err
 		}
-		if last >= 0 {
-			end = min(end, last)
-		}
-		if found == e.epoch && last > e.offset {
-			return end, nil
+		if found == e.epoch {
+			return max(min(end, last), start), nil
 		}
 		end = min(end, e.offset)
 	}
-	if len(p.epochs) == epochsMax { // the divergence may be older than all of them
-		end = min(end, start)
+	return start, nil
+}
+
+// Rejoin moves the queue back to end, the result of CommonEnd, and ties its position to the log. epochBefore returns the
+// leader epoch of the record before an offset, or -1.
+func (p *Partition) Rejoin(end int64, epochBefore func(offset int64) (int32, error)) error {
+	if end >= p.next && p.epoch >= 0 {
+		return nil
 	}
-	return end, nil
+	epoch, err := epochBefore(min(end, p.next))
+	if err != nil {
+		return err
+	}
+	if p.Truncate(end); len(p.epochs) > 0 && p.epochs[len(p.epochs)-1].epoch != epoch {
+		p.epochs = nil // they describe the lost log
+	}
+	if epoch != p.epoch {
+		p.epoch = epoch
+		p.Touch()
+	}
+	return nil
+}
+
+// MarksAfterReset returns the result of Marks without the epochs, which belong to the earlier position.
+func MarksAfterReset(encoded []byte) []byte {
+	p := New(0, -1)
+	p.RestoreMarks(encoded)
+	return p.Marks()
 }
 
 func (p *Partition) appendEpochs(encoded []byte) []byte {
@@ -67,7 +91,7 @@ func (p *Partition) appendEpochs(encoded []byte) []byte {
 	return encoded
 }
 
-// restoreEpochs ignores a list that a reset has outdated.
+// restoreEpochs ignores the list if the position has no epoch.
 func (p *Partition) restoreEpochs(r snapshotReader) {
 	if len(r.rest) == 0 || p.epoch < 0 {
 		return

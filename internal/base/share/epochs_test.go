@@ -57,16 +57,52 @@ func TestQueueGoesBackToWhereTheLogDiverged(t *testing.T) {
 	}
 }
 
-// The list begins late after an upgrade, a reset or an empty batch.
-func TestQueueGoesBackBeyondItsFirstRememberedOffset(t *testing.T) {
-	for name, log := range map[string]EpochEnd{
-		"that epoch is shorter":     logOf(epochStart{1, 0}, epochStart{3, 10}, epochStart{4, 12}),
-		"an earlier one ends first": logOf(epochStart{1, 0}, epochStart{4, 12}),
+// Without a list, as after a reset, an upgrade or below feature level 3, only the epoch of the position proves anything.
+func TestQueueWithOneEpochGoesBackUnlessTheLogHasIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		log         EpochEnd
+		start, want int64
+	}{
+		"the same log":             {logOf(epochStart{1, 0}, epochStart{5, 20}), 3, 1000},
+		"retention has passed it":  {logOf(epochStart{7, 40}), 45, 45},
+		"that epoch is shorter":    {logOf(epochStart{1, 0}, epochStart{5, 20}, epochStart{6, 25}), 3, 25},
+		"an earlier one is longer": {logOf(epochStart{1, 0}), 3, 3},
+		"an earlier one ends":      {logOf(epochStart{1, 0}, epochStart{6, 25}), 3, 3},
 	} {
-		p := admitEpochs(t, 1, 3, -1, 3, 5)
-		p.epochs = []epochStart{{3, 30}, {5, 40}}
-		if got, err := p.CommonEnd(0, 1000, log); got != 12 || err != nil {
-			t.Errorf("%s: %d, %v; want 12", name, got, err)
+		if got, err := New(30, 5).CommonEnd(c.start, 1000, c.log); got != c.want || err != nil {
+			t.Errorf("%s: %d, %v; want %d", name, got, err, c.want)
+		}
+	}
+}
+
+func TestQueueKeepsItsStartIfOnlyLaterEpochsAreLost(t *testing.T) {
+	p := New(30, 5)
+	p.noteEpoch(7)
+	if got, _ := p.CommonEnd(0, 1000, logOf(epochStart{1, 0}, epochStart{5, 20})); got != 30 {
+		t.Errorf("goes back to %d", got)
+	}
+}
+
+func TestQueueThatRetentionOvertookNoticesAnOlderCopy(t *testing.T) {
+	p := admitEpochs(t, 1)
+	p.Trim(50)
+	if got, _ := p.CommonEnd(0, 1000, logOf(epochStart{1, 0}, epochStart{9, 15})); got != 15 {
+		t.Errorf("goes back to %d", got)
+	}
+}
+
+func TestRejoinAdoptsTheEpochOfTheLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		p         *Partition
+		end, next int64
+	}{
+		"after a loss":     {admitEpochs(t, 3, 5), 4, 4},
+		"without an epoch": {New(30, -1), 1000, 30},
+	} {
+		err := c.p.Rejoin(c.end, func(int64) (int32, error) { return 2, nil })
+		again, _ := c.p.CommonEnd(0, 1000, logOf(epochStart{2, 0}))
+		if next, epoch := c.p.Position(); err != nil || next != c.next || epoch != 2 || again != 1000 || !c.p.Dirty() {
+			t.Errorf("%s: at %d in epoch %d, then back to %d, %v", name, next, epoch, again, err)
 		}
 	}
 }
@@ -88,8 +124,8 @@ func TestEpochsFormat(t *testing.T) {
 	if got := hex.EncodeToString(stored); got != "000004023c0614" {
 		t.Errorf("stored as %s", got)
 	}
-	reset := New(500, -1)
-	if reset.RestoreMarks(stored); reset.epochs != nil {
+	reset := New(500, 3)
+	if reset.RestoreMarks(MarksAfterReset(stored)); reset.epochs != nil {
 		t.Errorf("after a reset: %v", reset.epochs)
 	}
 	if p.Truncate(20); !slices.Equal(p.epochs, []epochStart{{1, 0}}) {

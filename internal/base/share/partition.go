@@ -132,7 +132,7 @@ func (p *Partition) Trim(start int64) {
 	}
 	lost := max(start-p.next, 0)
 	if lost > 0 {
-		p.next, p.epoch, p.epochs, p.nextTimestamp = start, -1, nil, 0
+		p.next, p.nextTimestamp = start, 0 // the epochs stay, in case an older copy of the log returns
 	}
 	for i := range p.split(start) {
 		r := &p.runs[i]
@@ -159,7 +159,7 @@ func (p *Partition) Truncate(end int64) {
 		p.epochs = p.epochs[:len(p.epochs)-1]
 	}
 	at := p.split(end)
-	p.runs, p.next = p.runs[:at], end // epoch stays: it still ends here, and reveals a further loss
+	p.runs, p.next = p.runs[:at], end
 	p.compact()
 	p.Touch()
 }

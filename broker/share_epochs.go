@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/group"
+	"ringlog/internal/base/share"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/record"
+)
+
+// shareLog gives a queue the leader epochs of a partition that this broker leads, including those in tiered storage.
+type shareLog struct {
+	broker                 *Broker
+	topic                  *Topic
+	partition, leaderEpoch int32
+	local                  *engine.Log
+}
+
+func (l shareLog) start() int64 {
+	return l.broker.LogStart(l.topic, l.partition, l.local.Frontiers().Start)
+}
+
+// rejoin moves a stored state back to where the log may differ from the one that it has read.
+func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
+	next, _ := state.Position()
+	end, err := state.CommonEnd(l.start(), l.local.Frontiers().Next, func(epoch int32) (int32, int64, error) {
+		return l.epochEnd(ctx, epoch, next)
+	})
+	if err != nil {
+		return err
+	}
+	return state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) })
+}
+
+// epochBefore returns the epoch that identifies the log below offset: that of the nearest committed record, or -1.
+func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) {
+	if offset == 0 {
+		return -1, nil
+	}
+	return l.epochAt(ctx, min(max(offset-1, l.start()), l.local.Frontiers().HighWatermark-1))
+}
+
+// epochAt returns the epoch of a committed offset, or -1 if it was deleted.
+func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
+	b, p := l.broker, &l.topic.Partitions[l.partition]
+	epoch, err := b.epochAt(ctx, b.logID(p), offset, p.LeaderEpoch)
+	if err != nil {
+		return -1, err
+	}
+	_, listedFrom, err := b.engine.EpochEnd(ctx, b.logID(p), -1) // afterwards, since retention shortens the list
+	remote := b.remoteLog(l.topic, l.partition)
+	switch {
+	case err != nil || 0 <= listedFrom && listedFrom <= offset:
+		return epoch, err
+	case remote.Empty() || offset < remote.Start:
+		return -1, nil
+	case offset == remote.End-1:
+		return remote.EndEpoch, nil
+	}
+	f := b.fetchNow(ctx, l.topic, l.partition, offset, 1, false)
+	defer f.Release()
+	epoch = -1
+	if err = f.Parts[0].Err; err == nil {
+		_, _, err = visitAll(f.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
+			if batch.LastOffset() >= offset {
+				epoch = batch.LeaderEpoch()
+			}
+			return epoch < 0, nil
+		})
+	}
+	if err == nil && epoch < 0 {
+		err = fmt.Errorf("%w: tiered storage has not returned offset %d", ErrUnreadable, offset)
+	}
+	return epoch, err
+}
+
+// epochEnd is a share.EpochEnd for the log below limit. The local log forgets the epochs that only tiered storage has,
+// so it searches there. If the log is intact, that takes one read.
+func (l shareLog) epochEnd(ctx context.Context, epoch int32, limit int64) (found int32, end int64, err error) {
+	found, end, err = l.broker.EpochEnd(ctx, l.topic, l.partition, l.leaderEpoch, epoch)
+	low, high := l.start(), min(end, limit)
+	if err != nil || end > l.local.Frontiers().Start || low >= high {
+		return found, end, err
+	}
+	for probe := high - 1; low < high; probe = low + (high-low)/2 {
+		switch at, err := l.epochAt(ctx, probe); {
+		case err != nil:
+			return -1, -1, err
+		case at > epoch:
+			high = probe
+		case at < 0: // deleted meanwhile
+			low = probe + 1
+		default:
+			found, low = at, probe+1
+		}
+	}
+	return found, low, nil
+}
+
+type shareEpochsRequest struct {
+	Positions  []sharePosition
+	ImageIndex uint64
+}
+
+type sharePosition struct {
+	Topic     [16]byte
+	Partition int32
+	Offset    int64
+}
+
+// resetEpochs asks the leaders for group.AlterShareOffsets.Epochs. A leader of an older release gives none.
+func (b *Broker) resetEpochs(ctx context.Context, offsets []group.ShareOffset) ([]int32, error) {
+	image, epochs, led := b.Image(), slices.Repeat([]int32{-1}, len(offsets)), map[int32][]int{}
+	for i, o := range offsets {
+		if topic, ok := image.TopicByID(o.Topic); ok && o.Offset > 0 && o.Partition >= 0 && int(o.Partition) < len(topic.Partitions) {
+			leader := topic.Partitions[o.Partition].Leader
+			led[leader] = append(led[leader], i)
+		}
+	}
+	responses, failures := rpc.Each(slices.Collect(maps.Keys(led)), func(leader int32) ([]int32, error) {
+		request := shareEpochsRequest{ImageIndex: image.Index}
+		for _, i := range led[leader] {
+			request.Positions = append(request.Positions, sharePosition{offsets[i].Topic, offsets[i].Partition, offsets[i].Offset})
+		}
+		return b.calls.shareEpochs.Call(ctx, leader, request)
+	})
+	for leader, indexes := range led {
+		if errors.Is(failures[leader], rpc.ErrUnsupported) {
+			continue
+		}
+		if len(responses[leader]) != len(indexes) {
+			return nil, fmt.Errorf("%w: a reset needs the leader of each partition: %v", ErrCoordinatorUnavailable, failures[leader])
+		}
+		for at, i := range indexes {
+			epochs[i] = responses[leader][at]
+		}
+	}
+	return epochs, nil
+}
+
+func (b *Broker) serveShareEpochs(ctx context.Context, r shareEpochsRequest) ([]int32, error) {
+	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+		return nil, err
+	}
+	ctx, epochs := b.ShareConfirmation(ctx), make([]int32, len(r.Positions))
+	for i, at := range r.Positions {
+		topic, log, err := b.ledPartition(SharePartition{at.Topic, at.Partition}, LeaderEpochAny)
+		if err == nil {
+			err = b.confirmLeader(ctx, topic.Topic, at.Partition)
+		}
+		if err == nil {
+			epochs[i], err = shareLog{b, topic, at.Partition, LeaderEpochAny, log}.epochBefore(ctx, at.Offset)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return epochs, nil
+}
