@@ -137,6 +137,7 @@ func (v *verifier) readJournals() error {
 	for _, name := range v.store.staging {
 		v.report.note(name, "", "not checked: it may hold the last records of topics with flush.messages above 1, which the next startup recovers")
 	}
+	v.missingJournals()
 	for _, r := range v.journals.Rings {
 		v.ring(r)
 		v.progress(r.Bytes)

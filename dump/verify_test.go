@@ -280,3 +280,30 @@ func TestPartitionsHaveLogs(t *testing.T) {
 		t.Errorf("a log that nobody knows: %+v %+v", r.Damages, r.Notes)
 	}
 }
+
+func TestMissingJournalIsDamageAfterAnUncleanShutdown(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare func(*world)
+		lost    int
+	}{
+		"killed":                   {func(*world) {}, 1},
+		"killed, an older release": {func(w *world) { w.check.Journaling, w.check.Flushed = false, 7 }, 1},
+		"killed, with a new log":   {func(w *world) { w.check.Logs = nil }, 1},
+		"stopped":                  {func(w *world) { w.check.Journaling = false }, 0},
+		"replayed by a later run": {func(w *world) {
+			w.put(segment.CheckpointName(1), (&segment.Checkpoint{Run: 3, From: 1, Logs: w.check.Logs}).Encode())
+		}, 0},
+	} {
+		w := newWorld(t)
+		w.check.Journaling = true
+		c.prepare(w)
+		w.put(segment.CheckpointName(0), w.check.Encode())
+		if r := w.verify(Options{}); r.Lost() != 0 {
+			t.Errorf("%s, with the journal: %+v", name, r.Damages)
+		}
+		delete(w.files, segment.JournalName(0))
+		if r := w.verify(Options{}); r.Lost() != c.lost || c.lost > 0 && r.Damages[0].File != segment.JournalName(0) {
+			t.Errorf("%s: %+v", name, r.Damages)
+		}
+	}
+}
