@@ -58,3 +58,17 @@ func TestWhichLogsAreWithheld(t *testing.T) {
 		}
 	}
 }
+
+func TestUnverifiedDiskMatchesTheFixture(t *testing.T) {
+	content, err := os.ReadFile("testdata/disks/unverified.locations")
+	mustSucceed(t, err)
+	text, all := string(content), locations{}
+	b, c := diskRecord{id: engine.DiskID{1, 15: 0xb}, path: "b"}, diskRecord{id: engine.DiskID{1, 15: 0xc}, path: "c"}
+	if all.merge(text); all.text()+witnessLine(witnessedIndex(text))+unverifiedLine(c.id) != text {
+		t.Errorf("written again:\n%s", all.text())
+	}
+	got, added := unverifiedDisks([]plannedDisk{{diskRecord: b}, {diskRecord: c}}, []string{"b", "c"}, []string{text, text}, false)
+	if len(got) != 1 || got[0].id != c.id || added {
+		t.Errorf("unverified %+v, added %t", got, added)
+	}
+}

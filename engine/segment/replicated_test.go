@@ -44,3 +44,14 @@ func TestCheckpointWithHighWatermark(t *testing.T) {
 		t.Fatalf("decoded %+v, %v", got, err)
 	}
 }
+
+func TestCheckpointWithJournalingBit(t *testing.T) {
+	want := &Checkpoint{Run: 2, From: 7, FromPosition: 8192, Flushed: 6, Journaling: true, Logs: []CheckpointLog{{LogID: [16]byte{1}, Durable: 9}}}
+	file, err := os.ReadFile("testdata/journaling.checkpoint")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := DecodeCheckpoint(file); err != nil || !reflect.DeepEqual(got, want) || !bytes.Equal(want.Encode(), file) {
+		t.Fatalf("decoded %+v, %v", got, err)
+	}
+}
