@@ -16,6 +16,7 @@ type ring struct {
 	known      bool // the checkpoint could be read
 	frames     []journal.Frame
 	found      []journal.Found
+	rescued    []journal.Frame // with a corrupt header or table; only for salvage
 	verdict    journal.Verdict
 	headless   bool // its head is damaged
 }
@@ -84,6 +85,13 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 			}
 			if errors.Is(err, segment.ErrNewerFormat) {
 				return err
+			}
+			if err != nil && short == nil && journal.Resembles(data[next:], r.checkpoint.Store) {
+				if f.Bytes() == 0 && next > 0 {
+					break // its length is unknown, so it gets a whole window
+				}
+				rescued := journal.Rescue(data[next:])
+				r.rescued = append(r.rescued, rescued.Clone())
 			}
 			if f.Bytes() == 0 {
 				next += plan.BlockBytes

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ringlog/engine/journal"
 	"ringlog/record"
 )
 
@@ -24,11 +25,10 @@ type journalTail struct {
 
 // takeDropped hands the entries of a ring's dropped frames to their logs.
 func (m *merging) takeDropped(r *ring) {
-	if len(r.verdict.Dropped) == 0 || m.shard.options.KeepTail == nil {
+	if m.shard.options.KeepTail == nil {
 		return
 	}
-	for _, i := range r.verdict.Dropped {
-		f := &r.frames[i]
+	for _, f := range r.dropped() {
 		for k := range f.Len() {
 			if e, data, _ := f.At(k); m.mayExist(e.LogID) {
 				tail := &m.of(e.LogID).tail
@@ -36,6 +36,22 @@ func (m *merging) takeDropped(r *ring) {
 			}
 		}
 	}
+}
+
+// dropped returns the frames past the journal's end. The run or the sequence of a rescued frame may be corrupt, so either
+// one counts. If it was stale after all, its batches are below their logs' ends or of an older generation.
+func (r *ring) dropped() (frames []journal.Frame) {
+	v := &r.verdict
+	for _, i := range v.Dropped {
+		frames = append(frames, r.frames[i])
+	}
+	for _, f := range r.rescued {
+		reported := slices.ContainsFunc(v.Damaged, func(d journal.Range) bool { return d.From <= f.Sequence && f.Sequence < d.To })
+		if !reported && (f.Run == v.Run || f.Sequence > r.checkpoint.Flushed && f.Sequence <= v.Next) {
+			frames = append(frames, f)
+		}
+	}
+	return frames
 }
 
 // keepTails must succeed before a checkpoint gives up the frames.
@@ -52,7 +68,8 @@ func (m *merging) keepTails(j *job) error {
 			err = s.keepTail(j, tail)
 		}
 		if err != nil {
-			return fmt.Errorf("engine: replay the journal into log %s: %w", g.id, err)
+			return fmt.Errorf("engine: replay the journal into log %s: %w; nothing is lost, and the next startup tries again: "+
+				"do not delete the journal or other files in %s", g.id, err, s.volume.options.Directory)
 		}
 		s.logger.Warn("commit journal has intact batches after an incomplete write; the log does not get them", "id", g.id,
 			"from", tail.Offset, "to", batches[len(batches)-1].LastOffset())

@@ -3,10 +3,12 @@ package engine
 import (
 	"errors"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
 	"ringlog/record"
 )
@@ -34,7 +36,7 @@ func TestIntactBatchesOfADroppedFrameAreKept(t *testing.T) {
 	spoil(t, b.disk, all[len(all)-1].dataOf(t, numbered(0))+100)
 	b.step.Abandon()
 	failures = 2
-	if err := restart(); !errors.Is(err, syscall.ENOSPC) || failures != 0 {
+	if err := restart(); !errors.Is(err, syscall.ENOSPC) || failures != 0 || !strings.Contains(err.Error(), "free space") || !strings.Contains(err.Error(), "do not delete") {
 		t.Fatalf("without room, even after the reserve: %v, %d failures left", err, failures)
 	}
 	if err := restart(); err != nil {
@@ -54,6 +56,58 @@ func TestIntactBatchesOfADroppedFrameAreKept(t *testing.T) {
 	b.kill(nil)
 	if len(kept[numbered(1)]) != 0 {
 		t.Error("an ordinary kill leaves a tail")
+	}
+}
+
+// keeping collects the batches that startups set aside.
+func keeping(b *burst) map[LogID][]record.Batch {
+	kept := map[LogID][]record.Batch{}
+	b.tune = func(o *Options) {
+		o.JournalBytes = storyRing
+		o.KeepTail = func(tail TornTail) error {
+			if len(tail.Batches) > 0 {
+				kept[tail.Log] = append(kept[tail.Log], tail.Batches...)
+			}
+			return nil
+		}
+	}
+	return kept
+}
+
+func TestBatchesOfALastFrameWithACorruptHeaderAreKeptOnce(t *testing.T) {
+	const table = -1
+	for _, at := range []int64{0, 4, 8, 23, 24, 31, 32, 39, 40, 64, 68, 71, 72, 76, 80, table} {
+		b := journaled(t, 3)
+		kept, all := keeping(b), frames(t, b.disk)
+		last := all[len(all)-1]
+		if at == table { // the checksum in its last row
+			at = int64(len(strings.TrimRight(string(last.bytes), "\x00"))) - 1
+		}
+		b.kill(func(d *crash.Disk) { spoil(t, d, last.at+at) })
+		if len(kept) != 3 {
+			t.Fatalf("byte %d: batches of %d logs are kept", at, len(kept))
+		}
+		for n := range 3 {
+			b.expect(b.sent[n][len(b.sent[n])-1:], kept[numbered(n)])
+		}
+		clear(kept)
+		if b.kill(nil); len(kept) != 0 {
+			t.Errorf("byte %d: the next startup keeps them again", at)
+		}
+	}
+}
+
+func TestCorruptHeaderOfAStaleFrameKeepsNothing(t *testing.T) {
+	b := journaled(t, 3)
+	kept, all := keeping(b), frames(t, b.disk)
+	b.kill(nil)
+	b.kill(func(d *crash.Disk) {
+		if err := d.Corrupt(segment.JournalName(0), all[len(all)-1].at+24, 3); err != nil { // its run becomes the current one
+			t.Fatal(err)
+		}
+	})
+	if len(kept) != 0 {
+		t.Errorf("batches of %d logs are kept", len(kept))
 	}
 }
 
