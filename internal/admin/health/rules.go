@@ -49,7 +49,8 @@ var Rules = []Rule{
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.FailedLogs > withheldCount(b) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
 		},
-		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker."},
+		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker. " +
+			"A log whose directory is missing may be on a disk that was given up or that a mount hides: add that directory to log.dirs."},
 	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true,
 		broker: func(f *Facts, b *Broker) string {
 			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -121,4 +122,51 @@ func TestStandaloneBrokerServesWithoutItsSecondDisk(t *testing.T) {
 	must(t, n.Stop())
 	must(t, n.Start(t.Context()))
 	s.expectRecords("orders", 10)
+}
+
+// A standalone broker cannot notice this restore until the real disk is mounted.
+func TestDiskReturnsAfterItsMountPointWasUsed(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	first, second := dirs[0], dirs[0]+"b"
+	s.run("topic create orders -p 1", "")
+	s.fill("orders", 10, 1)
+	must(t, n.Stop())
+	must(t, os.CopyFS(first+".snapshot", os.DirFS(first)))
+	setDisks(n, first, second)
+	must(t, n.Start(t.Context()))
+	s.run("topic create later -p 1", "")
+	for _, topic := range []string{"orders", "later"} {
+		s.run("disk move "+topic+" --to "+second, "")
+		s.fill(topic, 10, 1)
+	}
+	n.Kill()
+	must(t, errors.Join(os.RemoveAll(first), os.Rename(first+".snapshot", first)))
+	unmount(t, second)
+	must(t, n.Start(t.Context()))
+	s.fill("orders", 30, 1)
+	s.run("topic create hidden -p 1", "")
+	s.run("disk move hidden --to "+second, "")
+	s.fill("hidden", 5, 1)
+	must(t, n.Stop())
+	must(t, errors.Join(os.Rename(second, second+".hidden"), os.Rename(second+".unmounted", second)))
+	for range 2 {
+		must(t, n.Start(t.Context()))
+		s.awaitRemedy("logs-withheld", "move "+first)
+		s.awaitRemedy("logs-failed", "a mount hides")
+		must(t, n.Stop())
+	}
+	stale, err := filepath.Glob(filepath.Join(first, "logs", strings.Repeat("?", 32)))
+	if must(t, err); len(stale) != 1 {
+		t.Fatalf("the restored disk has the logs %v", stale)
+	}
+	must(t, os.Rename(stale[0], first+".stale"))
+	setDisks(n, first, second, second+".hidden")
+	must(t, n.Start(t.Context()))
+	s.awaitRemedy("logs-unlisted", "cluster logs adopt")
+	s.run("cluster logs adopt later", "")
+	s.eventually("cluster status", "is healthy")
+	for topic, records := range map[string]int{"orders": 20, "later": 10, "hidden": 5} {
+		s.expectRecords(topic, records)
+	}
 }
