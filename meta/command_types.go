@@ -49,6 +49,7 @@ var commandTypes = map[commandKind]commandType{
 	kindElectLeadersAt:      {FeatureReviewedReplicas, FeatureReviewedReplicas.Level().frameVersion(), decodeElectLeadersAt},
 	kindGrowReplicas:        {FeatureReplicaGrowth, FeatureReplicaGrowth.Level().frameVersion(), decodeGrowReplicas},
 	kindRecordDeletion:      {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordDeletion},
+	kindRecordCompaction:    {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordCompaction},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 }
 

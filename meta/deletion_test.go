@@ -32,3 +32,17 @@ func TestRecordDeletionFormat(t *testing.T) {
 		t.Errorf("%x is read as %+v: %v", frame, decoded, err)
 	}
 }
+
+func TestOnlyTheCurrentLeaderRecordsACompaction(t *testing.T) {
+	r := newRestarted(t, LevelMax, -1)
+	r.reviewed()
+	command := RecordCompaction{[]PartitionDeletion{{Topic: r.image.topics[0].ID, Deletion: Deletion{5, 99}}}}
+	if err := r.try(command); !errors.Is(err, ErrStalePartition) {
+		t.Errorf("a former leader: %v", err)
+	}
+	command = RecordCompaction{[]PartitionDeletion{{TopicID{1}, 2, Deletion{300, 4}}}}
+	frame := AppendCommand(nil, command)
+	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) || fmt.Sprintf("%x", frame) != "524d087e584cc3b5010100000000000000000000000000000004d80408" {
+		t.Errorf("%x is read as %+v: %v", frame, decoded, err)
+	}
+}

@@ -50,7 +50,7 @@ func decodeApplyReviews(d *decoder) Command {
 
 func hasReviewState(image *Image) bool {
 	for _, p := range image.Partitions() {
-		if len(p.Reviews) > 0 || p.UnprovenEpoch != 0 || p.UncommittedEpoch != 0 || p.Deleted != (Deletion{}) {
+		if len(p.Reviews) > 0 || p.UnprovenEpoch != 0 || p.UncommittedEpoch != 0 || p.Deleted != (Deletion{}) || p.Compacted != (Deletion{}) {
 			return true
 		}
 	}
@@ -63,11 +63,13 @@ func encodeReviewState(e *encoder, image *Image) {
 		e.signed(int64(p.UnprovenEpoch))
 		e.signed(int64(p.UncommittedEpoch))
 		e.deletion(p.Deleted)
+		e.deletion(p.Compacted)
 	}
 }
 
 func decodeReviewState(d *decoder, image *Image) {
 	for _, p := range image.Partitions() {
 		p.Reviews, p.UnprovenEpoch, p.UncommittedEpoch, p.Deleted = decodeList(d, d.review), d.int32(), d.int32(), d.deletion()
+		p.Compacted = d.deletion()
 	}
 }

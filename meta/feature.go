@@ -68,7 +68,7 @@ var featureTable = [featureCount]struct {
 	FeatureReviewedReplicas:  {"reviewed-replicas", 3, whenFinalized, "A replica that missed an election is compared with the leader before it truncates"},
 	FeatureReplicaGrowth:     {"replica-growth", 3, whenFinalized, "Topics that were created while brokers were missing grow to their replication factor"},
 	FeatureWitnessedMoves:    {"witnessed-moves", 3, whenFinalized, "The quorum knows whether a restored disk has missed a move between disks"},
-	FeatureRecordedDeletions: {"recorded-deletions", 3, whenFinalized, "Replicas can tell a user's deletion of records from one broker's retention"},
+	FeatureRecordedDeletions: {"recorded-deletions", 3, whenFinalized, "Replicas can tell a user's deletion of records from one broker's retention, and a restored one revives no compacted key"},
 }
 
 // Features returns all features in the order of their levels.

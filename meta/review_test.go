@@ -91,6 +91,7 @@ func TestReviewStateFixture(t *testing.T) {
 	command := r.reviewed()
 	command.Verdicts[0].Foreign = true
 	r.image = applyAll(t, r.image, RecordDeletion{[]PartitionDeletion{{Topic: r.image.topics[0].ID, Deletion: Deletion{Offset: 2, Epoch: 100}}}})
+	r.image = applyAll(t, r.image, RecordCompaction{[]PartitionDeletion{{Topic: r.image.topics[0].ID, Deletion: Deletion{Offset: 3, Epoch: 100}}}})
 	frame := AppendCommand(nil, command)
 	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
 		t.Errorf("%+v is read as %+v: %v", command, decoded, err)

@@ -82,6 +82,8 @@ type Partition struct {
 	UncommittedEpoch int32 `json:",omitempty"`
 	// Deleted is the last deletion of records by a user, which every replica repeats.
 	Deleted Deletion `json:",omitzero"`
+	// Compacted is the offset below which replicas may have removed tombstones, and the leader epoch that set it.
+	Compacted Deletion `json:",omitzero"`
 }
 
 // MinInSync is how many replicas have to be in sync for acks=all, where min.insync.replicas is minimum.

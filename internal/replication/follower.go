@@ -27,8 +27,10 @@ type follower struct {
 	search   search
 	accepted bool  // the leader has confirmed that this log is a prefix of its own
 	next     int64 // the end of what was submitted to the engine
-	leader   positions
-	reported entry
+	// keptBelow is the end of the records that the log had when the cursor was opened, or 0 if it had none.
+	keptBelow int64
+	leader    positions
+	reported  entry
 	// concedeAt is when it begins to report the leader's start offset although it keeps records below it, or 0.
 	concedeAt time.Duration
 }
@@ -36,7 +38,7 @@ type follower struct {
 func (p *partition) follow() {
 	n := p.node
 	switch review, reviewed := p.meta.Review(n.options.NodeID); {
-	case p.meta.Leader == meta.NoLeader || p.state.Err != nil:
+	case p.meta.Leader == meta.NoLeader || p.state.Err != nil || p.outdated != nil:
 		p.stopFollowing()
 		p.standBy()
 		return
@@ -91,7 +93,9 @@ func (f *follower) open(offset int64, sample fingerprint) {
 		kind = kindOpenCompared
 	}
 	f.link, f.next = p.node.linkTo(p.meta.Leader), p.state.Next
-	f.link.followers[f.cursor] = f
+	if f.link.followers[f.cursor] = f; p.state.Start < f.next {
+		f.keptBelow = f.next
+	}
 	f.link.queue(entry{
 		kind: kind, cursor: f.cursor, epoch: p.state.Epochs.Last(), sample: sample, positions: positions{start: offset, end: f.next},
 		identity: identity{key: p.key, log: p.replica.ID, leaderEpoch: p.meta.LeaderEpoch, brokerEpoch: p.node.options.BrokerEpoch},
@@ -180,6 +184,11 @@ func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 	p := f.p
 	if !f.accepted {
 		p.settleDoubts()
+	}
+	if f.missesTombstones(e.positions) {
+		p.outdated = errMissedTombstones
+		p.retry()
+		return
 	}
 	f.accepted, f.leader, p.knownEpoch, p.activeUnder = true, e.positions, p.meta.LeaderEpoch, p.meta
 	p.touch()

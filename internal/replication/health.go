@@ -101,7 +101,7 @@ func (p *partition) checkHealth() {
 
 // fault returns what is wrong with the local log, or nil.
 func (p *partition) fault() error {
-	switch err := cmp.Or(p.openErr, p.state.Err, p.state.Damage); {
+	switch err := cmp.Or(p.openErr, p.state.Err, p.state.Damage, p.outdated); {
 	case err != nil:
 		return err
 	case p.disk().Stalled:
@@ -121,7 +121,7 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	incomplete := errors.Is(fault, engine.ErrCorrupt) || errors.Is(fault, engine.ErrUnknownLog)
 	settled := n.now-p.health.since >= faultRetry
 	unopenable := p.log == nil && p.replica.Made && settled && !errors.Is(fault, engine.ErrNewerFormat)
-	broken := incomplete || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
+	broken := incomplete || errors.Is(fault, errMissedTombstones) || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
 	// A replacement that fails too points to a bad disk, so it is not replaced again at once, except once per startup.
 	mayReplace := p.replica.Previous == (meta.LogID{}) || settled || p.health.found && incomplete && !usable
 	if incomplete && usable && n.options.Repairable != nil {

@@ -21,6 +21,7 @@ type leader struct {
 	remotes  []*remote
 	proposal *proposal // at most one ISR change is outstanding
 	yield    yield
+	recordAt time.Duration // when the compacted offset may be proposed again
 }
 
 // remote is another replica, as the leader sees it.
@@ -145,13 +146,4 @@ func (l *leader) raiseLimit() {
 		}
 	}
 	l.limit = max(l.limit, limit)
-}
-
-// cleaned returns the offset below which every assigned replica is compacted.
-func (l *leader) cleaned() int64 {
-	cleaned := l.p.state.Cleaned
-	for _, r := range l.remotes {
-		cleaned = min(cleaned, r.cleaned)
-	}
-	return cleaned
 }

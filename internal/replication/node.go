@@ -117,6 +117,8 @@ type Node struct {
 	reporting      bool // a ReportLogs command is in flight
 	disputes       []meta.DisputeReport
 	disputing      bool // a ReportDisputes command is in flight
+	compactions    []meta.PartitionDeletion
+	compacting     bool // a RecordCompaction command is in flight
 	batchReads     []batchRead
 	batchesReading int
 	leaving        bool // the broker is shutting down
@@ -202,6 +204,7 @@ func (n *Node) Step(now time.Duration) {
 	n.proposeISRs()
 	n.reportLogs()
 	n.reportDisputes()
+	n.reportCompactions()
 }
 
 func (n *Node) tick() {

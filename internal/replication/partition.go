@@ -28,6 +28,7 @@ type partition struct {
 	throttled throttledReplicas
 	log       *engine.Log // nil if openErr says why
 	openErr   error
+	outdated  error // why the log cannot catch up with the current leader, or nil
 
 	state    engine.LogState
 	role     engine.Role // the last one sent to the shard
@@ -86,7 +87,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
 		p.noteDeposition(m)
 		p.resign()
-		p.retryAt, p.backoff, p.insistAt = 0, 0, 0
+		p.retryAt, p.backoff, p.insistAt, p.outdated = 0, 0, 0, nil
 	} else if p.leader != nil {
 		p.noteISR(m)
 	}

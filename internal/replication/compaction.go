@@ -1,0 +1,62 @@
+package replication
+
+import (
+	"errors"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// Tombstones and transaction markers are removed only below an offset up to which every replica has compacted. A log
+// that returns from a snapshot can end below that offset. It would never get them, and would keep what they deleted.
+// The leader therefore records the offset before it lets any replica use it, and such a log is replaced.
+
+var errMissedTombstones = errors.New("the log is an old copy, and compaction may have removed tombstones that it lacks")
+
+// cleaned returns the offset below which tombstones may be removed.
+func (l *leader) cleaned() int64 {
+	p := l.p
+	cleaned := p.state.Cleaned
+	for _, r := range l.remotes {
+		cleaned = min(cleaned, r.cleaned)
+	}
+	if !p.node.image.Finalized(meta.FeatureRecordedDeletions) {
+		return cleaned
+	}
+	recorded := p.meta.Compacted
+	// After a loss, new records take the offsets. Until one is committed, a longer log may still take over.
+	reused := l.ready && recorded.Epoch < p.meta.LeaderEpoch && l.epochStart < min(recorded.Offset, p.state.HighWatermark)
+	if cleaned > recorded.Offset {
+		l.recordCompaction(cleaned)
+	} else if reused {
+		l.recordCompaction(l.epochStart)
+	}
+	return min(cleaned, recorded.Offset)
+}
+
+func (l *leader) recordCompaction(offset int64) {
+	p, n := l.p, l.p.node
+	if p.later(); n.now >= l.recordAt && len(n.compactions) < commandItemsMax {
+		l.recordAt = n.now + proposalRetry
+		n.compactions = append(n.compactions, meta.PartitionDeletion{Topic: p.key.topic, Partition: p.key.id, Deletion: meta.Deletion{Offset: offset, Epoch: p.meta.LeaderEpoch}})
+	}
+}
+
+// reportCompactions sends the queued offsets in one command.
+func (n *Node) reportCompactions() {
+	if len(n.compactions) == 0 || n.compacting {
+		return
+	}
+	command := meta.RecordCompaction{Partitions: n.compactions}
+	n.compactions, n.compacting = nil, true
+	n.options.Propose(command, func(meta.Result, error) { n.post(eventFunc(func() { n.compacting = false })) })
+}
+
+// missesTombstones reports whether the log was once in sync, and now ends below what all replicas had compacted.
+func (f *follower) missesTombstones(leader positions) bool {
+	p, self := f.p, f.p.node.options.NodeID
+	if f.next >= min(max(p.meta.Compacted.Offset, leader.cleaned), leader.end) || f.keptBelow <= leader.start {
+		return false
+	}
+	return p.replica.Previous == (meta.LogID{}) && slices.Contains(p.meta.Established(), self) && !slices.Contains(p.meta.ISR, self)
+}

@@ -1,0 +1,111 @@
+package replication
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// newTombstoneRig deletes a key and lets its tombstone expire. restore gives broker 2 or 3 its disk from before the deletion.
+func newTombstoneRig(t *testing.T, level meta.FeatureLevel) (r restoreRig, restore func(id int32)) {
+	r = withElectors(newRig(t, engine.LogConfig{Compact: true, SegmentBytes: 4096, DirtyRatioMin: 0.01, TombstoneMillis: 1}, nil), level)
+	r.produce(plain("deleted", "old"))
+	r.produce(plain("kept", "1"))
+	r.converge()
+	disk2, disk3 := r.hosts[2].disk.Crash(1), r.hosts[3].disk.Crash(1)
+	r.produce(plain("deleted", ""))
+	r.churn()
+	r.expectNoDeletedKey()
+	return r, func(id int32) {
+		if r.hosts[id].disk = disk3; id == 2 {
+			r.hosts[id].disk = disk2
+		}
+	}
+}
+
+func (r restoreRig) churn() {
+	for range 40 {
+		r.produce(plain("filler", strings.Repeat("x", 1500)))
+		r.pass(300 * time.Millisecond)
+	}
+}
+
+func (r restoreRig) expectNoDeletedKey() {
+	r.Helper()
+	for _, h := range r.hosts[1:] {
+		if got := r.records(h); got[0] != "kept=1" || slices.Contains(got, "deleted=") {
+			r.Fatalf("broker %d has %.12q", h.id, got)
+		}
+	}
+}
+
+func TestRestoredReplicaDoesNotReviveDeletedKeys(t *testing.T) {
+	for level, stopped := range map[meta.FeatureLevel][]int32{meta.LevelRecovery: {3}, meta.LevelMax: {1, 2, 3}} {
+		r, restore := newTombstoneRig(t, level)
+		r.cut(stopped...)
+		restore(3)
+		r.startUntil(allInSync, stopped...)
+		r.expectNoDeletedKey()
+		if repairs := r.hosts[3].node.metrics.Repairs; repairs != 1 {
+			t.Errorf("level %d: %d repairs", level, repairs)
+		}
+	}
+}
+
+func TestReplicaThatWasOnlyAbsentIsNotRefilled(t *testing.T) {
+	r, _ := newTombstoneRig(t, meta.LevelMax)
+	r.cut(3)
+	r.churn()
+	if r.startUntil(allInSync, 3); r.hosts[3].node.metrics.Repairs != 0 {
+		t.Errorf("%+v", *r.partition())
+	}
+}
+
+func TestTombstonesStayUntilTheirOffsetIsRecorded(t *testing.T) {
+	r, _ := newTombstoneRig(t, meta.LevelMax)
+	r.leader().node.compacting = true // as if the quorum did not respond
+	r.produce(plain("deleted", ""))
+	if r.churn(); !slices.Contains(r.records(r.leader()), "deleted=") {
+		t.Fatalf("removed above %+v", r.partition().Compacted)
+	}
+	r.leader().node.compacting = false
+	r.churn()
+	r.expectNoDeletedKey()
+}
+
+func TestCompactedOffsetFallsOnceLostOffsetsAreReused(t *testing.T) {
+	r, restore := newTombstoneRig(t, meta.LevelMax)
+	before := r.partition().Compacted
+	r.cut(1, 2, 3)
+	restore(2)
+	restore(3)
+	r.startUntil(twoInSync, 2, 3)
+	if r.pass(time.Second); r.partition().Compacted != before {
+		t.Fatalf("%+v became %+v before a commit", before, r.partition().Compacted)
+	}
+	r.produce(plain("new", "1"))
+	if r.pass(time.Second); r.partition().Compacted.Offset != 2 {
+		t.Errorf("%+v", *r.partition())
+	}
+}
+
+// A log that is being filled also ends below the compacted offset, but has none of the deleted records.
+func TestOnlyALogThatWasInSyncMissesTombstones(t *testing.T) {
+	for name, change := range map[string]func(*follower){
+		"restored":       func(*follower) {},
+		"refill":         func(f *follower) { f.p.replica.Previous = meta.LogID{1} },
+		"new replica":    func(f *follower) { f.p.meta.Original, f.p.meta.Target = []int32{1, 2}, []int32{1, 2, 3} },
+		"empty or reset": func(f *follower) { f.keptBelow = 2 },
+		"in sync":        func(f *follower) { f.p.meta.ISR = []int32{1, 3} },
+	} {
+		m := &meta.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Compacted: meta.Deletion{Offset: 10}}
+		f := &follower{p: &partition{node: &Node{options: Options{NodeID: 3}}, meta: m}, next: 5, keptBelow: 5}
+		if change(f); f.missesTombstones(positions{start: 2, end: 20}) != (name == "restored") {
+			t.Error(name)
+		}
+	}
+}
