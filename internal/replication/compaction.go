@@ -42,13 +42,14 @@ func (l *leader) recordCompaction(offset int64) {
 	}
 }
 
-// reportCompactions sends the queued offsets in one command.
+// reportCompactions sends the queued offsets in one command. It pauses between commands, because each makes every
+// broker step all partitions of the topics.
 func (n *Node) reportCompactions() {
-	if len(n.compactions) == 0 || n.compacting {
+	if len(n.compactions) == 0 || n.compacting || n.now < n.compactionsAt {
 		return
 	}
 	command := meta.RecordCompaction{Partitions: n.compactions}
-	n.compactions, n.compacting = nil, true
+	n.compactions, n.compacting, n.compactionsAt = nil, true, n.now+proposalRetry
 	n.options.Propose(command, func(meta.Result, error) { n.post(eventFunc(func() { n.compacting = false })) })
 }
 

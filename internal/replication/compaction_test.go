@@ -109,3 +109,21 @@ func TestOnlyALogThatWasInSyncMissesTombstones(t *testing.T) {
 		}
 	}
 }
+
+// Partitions that roll together are compacted one after the other, and each command steps all partitions of the topic.
+func TestCompactedOffsetsOfManyPartitionsShareCommands(t *testing.T) {
+	const partitions, pass = 1000, proposalRetry / 100
+	commands, offsets := 0, 0
+	n := &Node{}
+	n.options.Propose = func(command meta.Command, _ func(meta.Result, error)) {
+		commands, offsets, n.compacting = commands+1, offsets+len(command.(meta.RecordCompaction).Partitions), false
+	}
+	for range partitions {
+		(&leader{p: &partition{node: n, meta: &meta.Partition{}}}).recordCompaction(1)
+		n.reportCompactions()
+		n.now += pass
+	}
+	if n.reportCompactions(); commands != 11 || offsets != partitions {
+		t.Errorf("%d commands for %d offsets", commands, offsets)
+	}
+}

@@ -118,7 +118,8 @@ type Node struct {
 	disputes       []meta.DisputeReport
 	disputing      bool // a ReportDisputes command is in flight
 	compactions    []meta.PartitionDeletion
-	compacting     bool // a RecordCompaction command is in flight
+	compacting     bool          // a RecordCompaction command is in flight
+	compactionsAt  time.Duration // when the next one may be sent
 	batchReads     []batchRead
 	batchesReading int
 	leaving        bool // the broker is shutting down
