@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -223,7 +224,38 @@ func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
 		return nil
 	}
 	_ = l.noteDamage(f, from, to, c.reason)
+	l.findFurtherDamage(j, f, from.offset, offset)
 	return l.damagedAt(offset)
+}
+
+// findFurtherDamage follows the batches of f from the end of the quarantined range at offset, and quarantines each further
+// corrupt one up to the offset last.
+func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset, last int64) {
+	f.pins++
+	defer func() { f.pins-- }()
+	gen, limit, index := l.gen, l.storedEnd(f), f.index
+	if index == nil {
+		index = l.loadIndex(j, f)
+	}
+	for d := l.damageAt(offset); d != nil && d.file == f && d.to.position < limit && d.to.offset <= last; d = l.damageAt(offset) {
+		var w walker
+		offset = d.to.offset
+		end, reason, err := w.walk(j, f, d.to.position, limit, func(batch record.Batch, _ int64) bool {
+			follows := l.follows(batch, offset) == nil
+			if follows {
+				offset = batch.LastOffset() + 1
+			}
+			return follows && offset <= last
+		})
+		if err != nil || end >= limit || offset > last {
+			return
+		}
+		to, err := l.resume(j, f, &chain{index: &segment.Index{Position: end}, known: index, agrees: index != nil}, limit)
+		if err != nil || l.ended(f) || l.gen != gen {
+			return
+		}
+		_ = l.noteDamage(f, mark{position: end, offset: offset}, to, cmp.Or(reason, errMisplaced))
+	}
 }
 
 // storedEnd is the position up to which f holds what was written.

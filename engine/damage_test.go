@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -185,6 +186,31 @@ func TestDiskThatDoesNotAnswer(t *testing.T) {
 			t.Fatalf("after a %s that hung: %v, %d slow, %d poisoned; answered %d times, %v", kind, m.OldestOperation, m.SlowShards, m.PoisonedLogs, p.answered, p.Appends[0].Err)
 		}
 		r.expect(append(all, batch), r.readAll(0))
+		r.close()
+	}
+}
+
+func TestEveryCorruptRangeOfASegmentIsQuarantined(t *testing.T) {
+	for name, find := range map[string]func(*rig, []record.Batch){
+		"scrubber": func(r *rig, _ []record.Batch) { r.pass(scrubFirst + 5*time.Second) },
+		"reader": func(r *rig, all []record.Batch) {
+			if _, err := r.read(all[12].BaseOffset(), 1); !errors.Is(err, ErrCorrupt) || errors.Is(err, errDoubted) {
+				t.Errorf("the last corrupt batch: %v", err)
+			}
+		},
+	} {
+		r, d, all := restedRig(t, 60, scrubbing(1<<20))
+		corrupt := []int{1, 6, 12}
+		for _, n := range corrupt {
+			if err := d.Corrupt(r.path(segment.FileName(0, segment.LogSuffix)), int64(n*len(all[0]))+200, 0x10); err != nil {
+				t.Fatal(err)
+			}
+		}
+		find(r, all)
+		got := r.log.Quarantined()
+		if !slices.EqualFunc(got, corrupt, func(q OffsetRange, n int) bool { return q.From == all[n].BaseOffset() }) {
+			t.Errorf("%s: %v is quarantined", name, got)
+		}
 		r.close()
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"maps"
+	"math"
 	"slices"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
-	"ringlog/record"
 )
 
 // errCopyOutdated ends a round because a file changed under it.
@@ -261,39 +261,10 @@ func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 	j.shard.start("check "+l.label, func(j *job) {
 		if !l.ended(f) {
 			_ = l.findDamage(j, f, offset) // it logs and counts what it finds
-			l.findFurtherDamage(j, f, offset)
+			l.findFurtherDamage(j, f, offset, math.MaxInt64)
 		}
 		l.jobs--
 	})
-}
-
-// findFurtherDamage follows the batches of f from the end of the quarantined range at offset, and quarantines each further one.
-func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset int64) {
-	f.pins++
-	defer func() { f.pins-- }()
-	gen, limit, index := l.gen, l.storedEnd(f), f.index
-	if index == nil {
-		index = l.loadIndex(j, f)
-	}
-	for d := l.damageAt(offset); d != nil && d.file == f && d.to.position < limit; d = l.damageAt(offset) {
-		var w walker
-		offset = d.to.offset
-		end, reason, err := w.walk(j, f, d.to.position, limit, func(batch record.Batch, _ int64) bool {
-			follows := l.follows(batch, offset) == nil
-			if follows {
-				offset = batch.LastOffset() + 1
-			}
-			return follows
-		})
-		if err != nil || end >= limit {
-			return
-		}
-		to, err := l.resume(j, f, &chain{index: &segment.Index{Position: end}, known: index, agrees: index != nil}, limit)
-		if err != nil || l.ended(f) || l.gen != gen {
-			return
-		}
-		_ = l.noteDamage(f, mark{position: end, offset: offset}, to, cmp.Or(reason, errMisplaced))
-	}
 }
 
 // readChunk fills data with the bytes from from to to, followed by zeros: a recycled file has old batches there.
