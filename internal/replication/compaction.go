@@ -26,12 +26,21 @@ func (l *leader) cleaned() int64 {
 	recorded := p.meta.Compacted
 	// After a loss, new records take the offsets. Until one is committed, a longer log may still take over.
 	reused := l.ready && recorded.Epoch < p.meta.LeaderEpoch && l.epochStart < min(recorded.Offset, p.state.HighWatermark)
-	if cleaned > recorded.Offset {
-		l.recordCompaction(cleaned)
+	if slices.ContainsFunc(p.meta.Replicas, p.filling) { // missesTombstones could not tell if it were restored
+		cleaned = min(cleaned, recorded.Offset)
+	}
+	if highest := max(cleaned, l.forgottenCompaction); highest > recorded.Offset {
+		l.recordCompaction(highest)
 	} else if reused {
 		l.recordCompaction(l.epochStart)
 	}
-	return min(cleaned, recorded.Offset)
+	return max(min(cleaned, recorded.Offset), l.forgottenCompaction)
+}
+
+// filling reports whether a replica's log has never been in sync.
+func (p *partition) filling(broker int32) bool {
+	log, _ := p.meta.Log(broker)
+	return log.Previous != (meta.LogID{}) || !slices.Contains(p.meta.Established(), broker)
 }
 
 func (l *leader) recordCompaction(offset int64) {
@@ -59,5 +68,5 @@ func (f *follower) missesTombstones(leader positions) bool {
 	if f.next >= min(max(p.meta.Compacted.Offset, leader.cleaned), leader.end) || f.keptBelow <= leader.start {
 		return false
 	}
-	return p.replica.Previous == (meta.LogID{}) && slices.Contains(p.meta.Established(), self) && !slices.Contains(p.meta.ISR, self)
+	return !p.filling(self) && !slices.Contains(p.meta.ISR, self)
 }

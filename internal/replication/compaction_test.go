@@ -97,7 +97,7 @@ func TestCompactedOffsetFallsOnceLostOffsetsAreReused(t *testing.T) {
 func TestOnlyALogThatWasInSyncMissesTombstones(t *testing.T) {
 	for name, change := range map[string]func(*follower){
 		"restored":       func(*follower) {},
-		"refill":         func(f *follower) { f.p.replica.Previous = meta.LogID{1} },
+		"refill":         func(f *follower) { f.p.meta.Logs = []meta.ReplicaLog{{}, {}, {Previous: meta.LogID{1}}} },
 		"new replica":    func(f *follower) { f.p.meta.Original, f.p.meta.Target = []int32{1, 2}, []int32{1, 2, 3} },
 		"empty or reset": func(f *follower) { f.keptBelow = 2 },
 		"in sync":        func(f *follower) { f.p.meta.ISR = []int32{1, 3} },
@@ -125,5 +125,31 @@ func TestCompactedOffsetsOfManyPartitionsShareCommands(t *testing.T) {
 	}
 	if n.reportCompactions(); commands != 11 || offsets != partitions {
 		t.Errorf("%d commands for %d offsets", commands, offsets)
+	}
+}
+
+func TestRestoredMetadataAndReplicasDoNotReviveDeletedKeys(t *testing.T) {
+	r, restore := newTombstoneRig(t, meta.LevelMax)
+	r.cut(2, 3, 1)
+	restore(2)
+	restore(3)
+	r.partition().Compacted, r.hosts[1].forked = meta.Deletion{}, true
+	r.startUntil(allInSync, 1, 2, 3)
+	r.expectNoDeletedKey()
+}
+
+func TestCompactedOffsetWaitsForARefill(t *testing.T) {
+	r, _ := newTombstoneRig(t, meta.LevelMax)
+	recorded := r.partition().Compacted
+	l := r.leader().node.partitions[0].leader
+	l.p.state.Cleaned += 5
+	for _, remote := range l.remotes {
+		remote.cleaned = l.p.state.Cleaned
+	}
+	for _, previous := range []meta.LogID{{1}, {}} {
+		r.partition().Logs[2].Previous = previous
+		if l.cleaned(); (len(l.p.node.compactions) > 0) != (previous == meta.LogID{}) {
+			t.Errorf("previous log %v: %+v proposed after %+v", previous, l.p.node.compactions, recorded)
+		}
 	}
 }

@@ -22,6 +22,8 @@ type leader struct {
 	proposal *proposal // at most one ISR change is outstanding
 	yield    yield
 	recordAt time.Duration // when the compacted offset may be proposed again
+	// forgottenCompaction bounds the compacted offset that restored metadata may have lost, or is 0.
+	forgottenCompaction int64
 }
 
 // remote is another replica, as the leader sees it.
@@ -53,6 +55,9 @@ func (p *partition) lead() {
 	if !l.ready && p.state.Role.Cursor == l.cursor {
 		l.ready, l.limit, p.ledEpoch = true, p.state.HighWatermark, p.meta.LeaderEpoch
 		_, l.epochStart = p.state.Epochs.End(p.meta.LeaderEpoch-1, p.state.Next)
+		if p.node.Doubts(p.replica.ID) {
+			l.forgottenCompaction = p.state.Cleaned
+		}
 	}
 	if l.ready && p.replica.Made && p.state.Err == nil {
 		for _, r := range l.remotes {
