@@ -151,10 +151,15 @@ func (n *Node) watchConflicts() {
 	}
 }
 
-// watchRevision stops a node that kept running while its quorum was restored. Raft notices that only if the terms of
-// the two histories differ.
+// watchRevision stops a node that kept running while its quorum was restored, or started before that quorum did. Raft
+// notices that only if the terms of the two histories differ, and sends nothing to a node that joined after the snapshot.
 func (n *Node) watchRevision() {
 	for sleep(n.ctx, revisionCheckInterval) {
+		if quorum := n.quorum.Load(); quorum != nil && (quorum.Status().LeaderID < 0 || n.epoch.Load() > 0 && !n.LeaseValid()) {
+			if err := n.checkHistory(n.ctx, quorum); err != nil {
+				n.fail(err)
+			}
+		}
 		if n.epoch.Load() == 0 { // startup has its own checks
 			continue
 		}

@@ -98,6 +98,7 @@ type Node struct {
 	leading   leading
 	strangers strangers
 	conflicts conflicts
+	retiring  sync.Once
 	admitting sync.Mutex // raft takes one membership change at a time
 
 	ctx     context.Context

@@ -98,7 +98,7 @@ func (n *Node) Dial(ctx context.Context, node int32, channel string) (net.Conn, 
 		return nil, n.checkLevel(found)
 	}
 	if errors.Is(err, ErrRetired) {
-		n.fail(retiredError{})
+		n.retiring.Do(func() { n.fail(n.explainRetirement(found)) })
 	}
 	if errors.Is(err, errCopy) && n.epoch.Load() == 0 { // a registered broker stops only if metadata says so
 		n.fail(fmt.Errorf("%w: %w", meta.ErrDuplicateNode, err))
