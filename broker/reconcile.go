@@ -260,6 +260,8 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 // openOrMake opens a log, and makes it when it may never have been made.
 func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec engine.LogSpec) (*engine.Log, error) {
 	spec.Replicated = b.options.Cluster != nil
+	isOther := func(broker int32) bool { return broker != b.options.NodeID }
+	spec.LastCopy = !slices.ContainsFunc(partition.ISR, isOther) && !slices.ContainsFunc(partition.ELR, isOther)
 	_, uncertain := b.reconciler.uncertain.Load(spec.ID)
 	if log, _ := partition.Log(b.options.NodeID); log.Made || uncertain {
 		return b.engine.Open(ctx, spec)

@@ -83,6 +83,9 @@ type LogSpec struct {
 	Replica Replica
 	// Replicated opens the log as a follower without a leader. Engine.SetRole then takes the place of Lead.
 	Replicated bool
+	// LastCopy says that no other replica can supply the records. A corrupt or missing log.meta is then rebuilt from the
+	// segments, if they are intact. The start offset may fall back by one change.
+	LastCopy bool
 }
 
 // Options configures an Engine.

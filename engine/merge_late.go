@@ -24,13 +24,18 @@ func (g *merge) suspect() bool {
 	return g.problem != nil || g.doubt != nil || slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return !e.whole })
 }
 
+// readSpill returns a merge of the log's spilled entries. It is empty if there is an error.
+func (s *shard) readSpill(j *job, id LogID) (*merging, error) {
+	b := &boot{engine: s.engine, volume: s.volume, store: s.journal.store, spills: []LogID{id}}
+	b.checkpoints = []bootCheckpoint{{shard: s.slot, content: segment.Checkpoint{Store: b.store}}}
+	m := &merging{shard: s, boot: b, byID: make(map[LogID]*merge)}
+	return m, m.readSpills(j)
+}
+
 // mergeLate merges what a start has put aside of a log, as a start does: what was merged is flushed, then the checkpoint says so, and
 // then the file that it came from goes.
 func (s *shard) mergeLate(j *job, id LogID) error {
-	b := &boot{engine: s.engine, volume: s.volume, store: s.journal.store, spills: []LogID{id}}
-	b.checkpoints = []bootCheckpoint{{shard: s.slot, content: segment.Checkpoint{Store: b.store}}}
-	m := merging{shard: s, boot: b, byID: make(map[LogID]*merge)}
-	err := m.readSpills(j)
+	m, err := s.readSpill(j, id)
 	if errors.Is(err, fs.ErrNotExist) { // there was nothing whole to put aside: opening says the rest
 		s.engine.registry.setUnmerged(id, nil)
 		return nil

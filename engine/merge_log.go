@@ -70,10 +70,7 @@ func (g *merge) run(j *job, s *shard) error {
 	}
 	manifest, err := segment.DecodeManifest(content)
 	if errors.Is(err, ErrCorrupt) {
-		g.problem = err // opening it will say the same
-		g.result = s.keeper.entryOf(id)
-		g.result.LogID, g.result.Unproven = id, true
-		return nil
+		return g.postpone(s, err)
 	}
 	if err != nil {
 		return err

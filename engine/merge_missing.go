@@ -28,10 +28,15 @@ func (g *merge) missing(s *shard) error {
 		g.gone = true
 		return nil
 	}
-	if !known && g.suspect() {
+	return g.postpone(s, fmt.Errorf("%w: %s/%s is missing and the log was not deleted", ErrUnknownLog, g.id, segment.ManifestName))
+}
+
+// postpone returns cause, after which the log's entries are spilled until its manifest is restored or rebuilt.
+func (g *merge) postpone(s *shard, cause error) error {
+	if _, known := s.keeper.find(g.id); !known && g.suspect() {
 		s.keeper.put(segment.CheckpointLog{LogID: g.id, Limit: noLimit}) // to be marked unproven
 	}
-	return fmt.Errorf("%w: %s/%s is missing and the log was not deleted", ErrUnknownLog, g.id, segment.ManifestName)
+	return cause
 }
 
 // discardSpill removes the spilled journal entries of a log that is being deleted.

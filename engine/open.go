@@ -29,6 +29,13 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	if s.opening[spec.ID] {
 		return nil, fmt.Errorf("engine: %s is being opened, created or deleted", spec.Label)
 	}
+	if spec.LastCopy && s.surveys[spec.ID] == nil { // otherwise startup has just read the manifest
+		s.opening[spec.ID] = true
+		err := s.rebuildManifest(j, spec)
+		if delete(s.opening, spec.ID); err != nil {
+			return nil, fmt.Errorf("engine: open %s (%s): %w", spec.Label, spec.ID, err)
+		}
+	}
 	if s.engine.registry.unmerged(spec.ID) != nil {
 		if err := s.mergeLate(j, spec.ID); err != nil {
 			return nil, fmt.Errorf("engine: open %s (%s), of which the commit journal had records: %w", spec.Label, spec.ID, err)
@@ -138,8 +145,7 @@ func (l *Log) mayCreate(j *job, create bool) error {
 		return err
 	}
 	for _, entry := range j.one.Entries {
-		offset, _, suffix, ok := segment.ParsePassName(entry.Name)
-		if ok && (offset != 0 || suffix != segment.LogSuffix || entry.Bytes > 0) {
+		if provesCreation(entry) {
 			return &segment.CorruptError{File: l.directory, Reason: entry.Name + " is there and " + segment.ManifestName + " is not"}
 		}
 	}

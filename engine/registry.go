@@ -94,6 +94,13 @@ func (r *registry) unmerged(id LogID) error {
 	return r.mu.unmerged[id]
 }
 
+func (r *registry) isUnknown(id LogID) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	_, ok := r.mu.unknown[id]
+	return ok
+}
+
 func (r *registry) dropUnknown(id LogID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -95,8 +95,9 @@ type shard struct {
 	fullSaid time.Duration     // when it may be said again that there is no space
 	opening  map[LogID]bool    // being opened, created or deleted by a job
 
-	surveys      map[LogID]*survey // of logs that the start has merged and nobody has opened yet
-	openedBefore map[LogID]bool    // not with success: what was renamed then may be in memory only
+	surveys       map[LogID]*survey // of logs that the start has merged and nobody has opened yet
+	unrebuildable map[LogID]error   // why their manifests cannot be rebuilt
+	openedBefore  map[LogID]bool    // not with success: what was renamed then may be in memory only
 
 	err     error // why the whole shard is poisoned, or nil
 	closing bool  // no log is opened any more
@@ -118,8 +119,9 @@ func newShard(e *Engine, v *volume) *shard {
 		names:   make(map[LogID]*Log),
 		opening: make(map[LogID]bool),
 
-		openedBefore: make(map[LogID]bool),
-		arrivals:     make(map[LogID]*moving),
+		openedBefore:  make(map[LogID]bool),
+		unrebuildable: make(map[LogID]error),
+		arrivals:      make(map[LogID]*moving),
 	}
 	s.options.OpenDisk, s.options.Directory, s.options.SyncEachFile = v.options.Open, v.options.Directory, v.options.SyncEachFile
 	if e.several() {

@@ -9,7 +9,7 @@ import (
 // Names in a log's directory.
 const (
 	ManifestName    = "log.meta"
-	ManifestNewName = "log.meta.new" // takes the next manifest; never read
+	ManifestNewName = "log.meta.new" // takes the next manifest; read only to rebuild a lost one
 
 	LogSuffix       = ".log"
 	IndexSuffix     = ".index"

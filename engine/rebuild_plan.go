@@ -1,0 +1,154 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ringlog/engine/segment"
+)
+
+// scannedFile describes the unbroken run of batches at the start of a segment file.
+type scannedFile struct {
+	segment.Summary
+	epochs []segment.Epoch
+}
+
+// rebuildInput is what remains of a log whose manifest is corrupt or missing.
+type rebuildInput struct {
+	id         LogID
+	label      string
+	files      []scannedFile
+	earlier    *segment.Manifest      // log.meta.new, which is at most one change away from the lost manifest; or nil
+	checkpoint *segment.CheckpointLog // or nil
+	journalGen uint64                 // the highest generation of the log's journal entries
+}
+
+// plan returns a manifest for the files, and the checkpoint entry that makes recovery scan its unsealed segments in full.
+// It fails unless the files form one log that reaches as far as the other evidence does.
+func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) {
+	m := &segment.Manifest{LogID: in.id, Label: in.label, Gen: in.generation()}
+	chain, rest := chainFiles(in.files)
+	if err := in.check(m.Gen, chain, rest); err != nil {
+		return nil, segment.CheckpointLog{}, err
+	}
+	last := &chain[len(chain)-1]
+	for i, f := range slices.Concat(chain, rest) {
+		f.Sealed = i < len(chain)-1
+		if in.earlier != nil {
+			same := func(s segment.Summary) bool { return s.BaseOffset == f.BaseOffset && s.Pass == f.Pass && s.Sealed }
+			if at := slices.IndexFunc(in.earlier.Segments, same); at >= 0 && f.Sealed {
+				s := &in.earlier.Segments[at]
+				f.CreatedMillis, f.AppendedMillis, f.HorizonMillis = s.CreatedMillis, s.AppendedMillis, s.HorizonMillis
+			}
+		}
+		m.Segments = append(m.Segments, f.Summary)
+	}
+	m.Start = chain[0].BaseOffset
+	if in.earlier != nil {
+		m.Start = max(m.Start, in.earlier.Start)
+		if in.earlier.Gen == m.Gen {
+			m.Cleaned = in.earlier.Cleaned
+		}
+	}
+	var err error
+	if m.Epochs, err = in.epochs(chain); err != nil {
+		return nil, segment.CheckpointLog{}, err
+	}
+	entry := segment.CheckpointLog{LogID: in.id, Gen: m.Gen, Segment: last.BaseOffset, Offset: last.BaseOffset, Durable: last.BaseOffset, Limit: noLimit}
+	if c := in.checkpoint; c != nil {
+		if entry.Unproven = c.Unproven; c.Gen == m.Gen {
+			entry.Durable, entry.HighWatermark = max(entry.Durable, c.Durable), c.HighWatermark
+		}
+	}
+	return m, entry, nil
+}
+
+// generation returns the latest one of which there is a trace.
+func (in rebuildInput) generation() uint64 {
+	gen := in.journalGen
+	if in.checkpoint != nil {
+		gen = max(gen, in.checkpoint.Gen)
+	}
+	if in.earlier != nil && in.earlier.State == segment.Cutting {
+		return max(gen, in.earlier.Gen+1)
+	} else if in.earlier != nil {
+		return max(gen, in.earlier.Gen)
+	}
+	return gen
+}
+
+// chainFiles returns the files that follow each other from the lowest offset on, and those that start after a gap. An
+// interrupted compaction leaves two sets of files for the same offsets, of which the newer is used if it is complete.
+func chainFiles(files []scannedFile) (chain, rest []scannedFile) {
+	rest = slices.SortedFunc(slices.Values(files), func(a, b scannedFile) int {
+		return cmp.Or(cmp.Compare(a.BaseOffset, b.BaseOffset), cmp.Compare(b.Pass, a.Pass))
+	})
+	starts := make(map[int64]bool, len(rest))
+	for i := range rest {
+		starts[rest[i].BaseOffset] = true
+	}
+	continued := func(f scannedFile) bool { return f.NextOffset > f.BaseOffset && starts[f.NextOffset] }
+	for len(rest) > 0 {
+		count := 1
+		for count < len(rest) && rest[count].BaseOffset == rest[0].BaseOffset {
+			count++
+		}
+		at := slices.IndexFunc(rest[:count], continued)
+		if at < 0 {
+			longest := slices.MaxFunc(rest[:count], func(a, b scannedFile) int { return cmp.Compare(a.NextOffset, b.NextOffset) })
+			return append(chain, longest), rest[count:]
+		}
+		chain = append(chain, rest[at])
+		for next := rest[at].NextOffset; rest[0].BaseOffset < next; {
+			rest = rest[1:]
+		}
+	}
+	return chain, nil
+}
+
+func (in rebuildInput) check(gen uint64, chain, rest []scannedFile) error {
+	if len(chain) == 0 {
+		return errors.New("there is no segment file")
+	}
+	last, c, earlier := &chain[len(chain)-1], in.checkpoint, in.earlier
+	current := c != nil && c.Gen == gen
+	if len(rest) > 0 { // only the journal may fill a gap, and it has nothing from before the checkpoint
+		overlaps := rest[0].BaseOffset < last.NextOffset || slices.ContainsFunc(rest, func(f scannedFile) bool { return f.Pass > 0 })
+		if overlaps || !current || last.BaseOffset < c.Segment {
+			return fmt.Errorf("the intact batches of %s end at offset %d, and the next file starts at %d", last.Name(segment.LogSuffix), last.NextOffset, rest[0].BaseOffset)
+		}
+	}
+	highest := slices.MaxFunc(in.files, func(a, b scannedFile) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) }).BaseOffset
+	switch {
+	case earlier != nil && LogID(earlier.LogID) != in.id:
+		return fmt.Errorf("%s belongs to log %s", segment.ManifestNewName, LogID(earlier.LogID))
+	case current && last.NextOffset < c.Offset:
+		return fmt.Errorf("the intact batches end at offset %d, and everything below %d was written", last.NextOffset, c.Offset)
+	case earlier != nil && earlier.Gen == gen && highest < earlier.Segments[len(earlier.Segments)-1].BaseOffset:
+		return fmt.Errorf("%s lists a later segment than the last file", segment.ManifestNewName)
+	case c == nil && earlier == nil && highest > 0:
+		return fmt.Errorf("neither a checkpoint nor %s shows where the log ended", segment.ManifestNewName)
+	}
+	return nil
+}
+
+// epochs returns the leader epochs of the batches, after those that the earlier manifest has for deleted offsets.
+func (in rebuildInput) epochs(chain []scannedFile) (epochs []segment.Epoch, err error) {
+	if first := chain[0]; in.earlier != nil {
+		epochs = slices.DeleteFunc(slices.Clone(in.earlier.Epochs), func(e segment.Epoch) bool {
+			return e.Start >= first.BaseOffset || len(first.epochs) > 0 && e.Epoch > first.epochs[0].Epoch
+		})
+	}
+	for _, f := range chain {
+		for _, e := range f.epochs {
+			if n := len(epochs); n == 0 || e.Epoch > epochs[n-1].Epoch {
+				epochs = append(epochs, e)
+			} else if e.Epoch < epochs[n-1].Epoch {
+				return nil, fmt.Errorf("the leader epoch falls to %d at offset %d", e.Epoch, e.Start)
+			}
+		}
+	}
+	return epochs, nil
+}
