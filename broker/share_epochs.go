@@ -39,11 +39,17 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 }
 
 // epochBefore returns the epoch that identifies the log below offset: that of the nearest committed record, or -1.
+// A copy of an empty log knows none and gives the leader's, so that a log which lacks that epoch is read from its start.
 func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) {
 	if offset == 0 {
 		return -1, nil
 	}
-	return l.epochAt(ctx, min(max(offset-1, l.start()), l.local.Frontiers().HighWatermark-1))
+	start := l.start()
+	epoch, err := l.epochAt(ctx, min(max(offset-1, start), l.local.Frontiers().HighWatermark-1))
+	if epoch < 0 && err == nil && offset <= start {
+		epoch = l.topic.Partitions[l.partition].LeaderEpoch
+	}
+	return epoch, err
 }
 
 // epochAt returns the epoch of a committed offset, or -1 if it was deleted.

@@ -37,6 +37,18 @@ func (q queueRig) fork() {
 	q.produce("c", "d")
 }
 
+// copyEmptyLog leaves broker 1 leading with a new replica that starts at offset 4 and knows no epoch.
+func (q queueRig) copyEmptyLog() {
+	n := q.nodes[1]
+	_, err := n.DeleteRecords(q.Context(), n.topic("orders"), 0, broker.DeleteToHighWatermark)
+	q.check(err)
+	for _, leader := range []int32{2, 1} {
+		q.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: q.orders.Topic, Replicas: []int32{leader, 3}}}})
+		pass(time.Minute)
+	}
+	q.join("m", "orders")
+}
+
 func (q queueRig) electFork() {
 	q.fence(1)
 	q.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: q.orders.Topic, Leader: 3, Unclean: true}}})
@@ -59,6 +71,8 @@ func TestQueueSkipsNothingInALogThatDiverged(t *testing.T) {
 		"reset above the fork":    {meta.LevelRecovery, func(q queueRig) { q.check(q.reset(4)) }, "0-5#1"},
 		"reset below the fork":    {meta.LevelMax, func(q queueRig) { consume(q, 0); q.check(q.reset(1)) }, "1-5#1"},
 		"read on after a reset":   {meta.LevelMax, func(q queueRig) { q.check(q.reset(2)); consume(q, 2) }, "2-5#1"},
+		"reset in an empty log":   {meta.LevelRecovery, func(q queueRig) { q.copyEmptyLog(); q.check(q.reset(4)) }, "0-5#1"},
+		"start in an empty log":   {meta.LevelRecovery, func(q queueRig) { q.copyEmptyLog(); q.worker(1).expect(time.Second, "") }, "0-5#1"},
 		"start at latest": {meta.LevelMax, func(q queueRig) {
 			q.check(q.set("share.auto.offset.reset=latest"))
 			q.worker(1).expect(time.Second, "")
