@@ -84,8 +84,11 @@ func (l *Log) gatherRebuildInput(j *job, entries []disk.Entry) (in rebuildInput,
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return in, err
 	}
+	spilled.sort()
 	for _, e := range spilled.of(l.id).entries {
-		in.journalGen = max(in.journalGen, e.Gen)
+		if e.whole {
+			in.journal = append(in.journal, e.Entry)
+		}
 	}
 	for _, entry := range entries {
 		base, pass, suffix, ok := segment.ParsePassName(entry.Name)

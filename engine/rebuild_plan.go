@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/engine/journal"
 	"ringlog/engine/segment"
 )
 
@@ -22,7 +23,7 @@ type rebuildInput struct {
 	files      []scannedFile
 	earlier    *segment.Manifest      // log.meta.new, which is at most one change away from the lost manifest; or nil
 	checkpoint *segment.CheckpointLog // or nil
-	journalGen uint64                 // the highest generation of the log's journal entries
+	journal    []journal.Entry        // the log's intact entries, in order
 }
 
 // plan returns a manifest for the files, and the checkpoint entry that makes recovery scan its unsealed segments in full.
@@ -34,6 +35,10 @@ func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) 
 		return nil, segment.CheckpointLog{}, err
 	}
 	last := &chain[len(chain)-1]
+	m.Start = chain[0].BaseOffset
+	if in.earlier != nil && in.earlier.Gen == m.Gen { // a truncation or reset may have lowered these
+		m.Start, m.Cleaned, m.Segments = in.earlier.Start, in.earlier.Cleaned, absentBelow(in.earlier, m.Start)
+	}
 	for i, f := range slices.Concat(chain, rest) {
 		f.Sealed = i < len(chain)-1
 		if in.earlier != nil {
@@ -45,18 +50,13 @@ func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) 
 		}
 		m.Segments = append(m.Segments, f.Summary)
 	}
-	m.Start = chain[0].BaseOffset
-	if in.earlier != nil {
-		m.Start = max(m.Start, in.earlier.Start)
-		if in.earlier.Gen == m.Gen {
-			m.Cleaned = in.earlier.Cleaned
-		}
-	}
+	m.Start = max(m.Start, m.Segments[0].BaseOffset)
 	var err error
-	if m.Epochs, err = in.epochs(chain); err != nil {
+	if m.Epochs, err = in.epochs(m.Gen, chain); err != nil {
 		return nil, segment.CheckpointLog{}, err
 	}
-	entry := segment.CheckpointLog{LogID: in.id, Gen: m.Gen, Segment: last.BaseOffset, Offset: last.BaseOffset, Durable: last.BaseOffset, Limit: noLimit}
+	entry := segment.CheckpointLog{LogID: in.id, Gen: m.Gen, Segment: last.BaseOffset, Offset: last.BaseOffset, Limit: noLimit}
+	entry.Durable = m.Segments[len(m.Segments)-1].BaseOffset // so that recovery drops no segment
 	if c := in.checkpoint; c != nil {
 		if entry.Unproven = c.Unproven; c.Gen == m.Gen {
 			entry.Durable, entry.HighWatermark = max(entry.Durable, c.Durable), c.HighWatermark
@@ -65,9 +65,30 @@ func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) 
 	return m, entry, nil
 }
 
+// absentBelow returns the segments of m that have live offsets below the first file. Either retention has deleted them or
+// they were lost, so they stay listed and recovery quarantines them.
+func absentBelow(m *segment.Manifest, first int64) (absent []segment.Summary) {
+	for i, s := range m.Segments {
+		next := first
+		if i+1 < len(m.Segments) {
+			next = min(next, m.Segments[i+1].BaseOffset)
+		}
+		if s.BaseOffset >= first || next <= m.Start {
+			continue
+		}
+		if !s.Sealed || s.NextOffset != next {
+			s.Sealed, s.Bytes, s.NextOffset = true, 0, next
+		}
+		absent = append(absent, s)
+	}
+	return absent
+}
+
 // generation returns the latest one of which there is a trace.
-func (in rebuildInput) generation() uint64 {
-	gen := in.journalGen
+func (in rebuildInput) generation() (gen uint64) {
+	for i := range in.journal {
+		gen = max(gen, in.journal[i].Gen)
+	}
 	if in.checkpoint != nil {
 		gen = max(gen, in.checkpoint.Gen)
 	}
@@ -114,29 +135,39 @@ func (in rebuildInput) check(gen uint64, chain, rest []scannedFile) error {
 	}
 	last, c, earlier := &chain[len(chain)-1], in.checkpoint, in.earlier
 	current := c != nil && c.Gen == gen
-	if len(rest) > 0 { // only the journal may fill a gap, and it has nothing from before the checkpoint
-		overlaps := rest[0].BaseOffset < last.NextOffset || slices.ContainsFunc(rest, func(f scannedFile) bool { return f.Pass > 0 })
-		if overlaps || !current || last.BaseOffset < c.Segment {
-			return fmt.Errorf("the intact batches of %s end at offset %d, and the next file starts at %d", last.Name(segment.LogSuffix), last.NextOffset, rest[0].BaseOffset)
+	tail := last
+	for i := range rest {
+		if next := &rest[i]; next.Pass > 0 || next.BaseOffset < tail.NextOffset || in.journalEnd(gen, tail.NextOffset) < next.BaseOffset {
+			return fmt.Errorf("the intact batches of %s end at offset %d, and the next file starts at %d", tail.Name(segment.LogSuffix), tail.NextOffset, next.BaseOffset)
 		}
+		tail = &rest[i]
 	}
-	highest := slices.MaxFunc(in.files, func(a, b scannedFile) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) }).BaseOffset
 	switch {
 	case earlier != nil && LogID(earlier.LogID) != in.id:
 		return fmt.Errorf("%s belongs to log %s", segment.ManifestNewName, LogID(earlier.LogID))
 	case current && last.NextOffset < c.Offset:
 		return fmt.Errorf("the intact batches end at offset %d, and everything below %d was written", last.NextOffset, c.Offset)
-	case earlier != nil && earlier.Gen == gen && highest < earlier.Segments[len(earlier.Segments)-1].BaseOffset:
+	case earlier != nil && earlier.Gen == gen && tail.BaseOffset < earlier.Segments[len(earlier.Segments)-1].BaseOffset:
 		return fmt.Errorf("%s lists a later segment than the last file", segment.ManifestNewName)
-	case c == nil && earlier == nil && highest > 0:
-		return fmt.Errorf("neither a checkpoint nor %s shows where the log ended", segment.ManifestNewName)
+	case c == nil && earlier == nil && len(in.journal) == 0:
+		return fmt.Errorf("no checkpoint, journal entry or %s shows where the log ended", segment.ManifestNewName)
 	}
 	return nil
 }
 
+// journalEnd returns how far the journal continues the log from an offset.
+func (in rebuildInput) journalEnd(gen uint64, offset int64) int64 {
+	for i := range in.journal {
+		if e := &in.journal[i]; e.Gen == gen && e.PreviousEnd <= offset {
+			offset = max(offset, e.LastOffset+1)
+		}
+	}
+	return offset
+}
+
 // epochs returns the leader epochs of the batches, after those that the earlier manifest has for deleted offsets.
-func (in rebuildInput) epochs(chain []scannedFile) (epochs []segment.Epoch, err error) {
-	if first := chain[0]; in.earlier != nil {
+func (in rebuildInput) epochs(gen uint64, chain []scannedFile) (epochs []segment.Epoch, err error) {
+	if first := chain[0]; in.earlier != nil && (in.earlier.Gen == gen || in.earlier.State == segment.Cutting) {
 		epochs = slices.DeleteFunc(slices.Clone(in.earlier.Epochs), func(e segment.Epoch) bool {
 			return e.Start >= first.BaseOffset || len(first.epochs) > 0 && e.Epoch > first.epochs[0].Epoch
 		})

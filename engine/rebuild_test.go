@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/engine/journal"
 	"ringlog/engine/segment"
 )
 
@@ -153,9 +154,14 @@ func TestRebuildPlan(t *testing.T) {
 			"0.1 sealed, 20.0, start 0 gen 0 epochs [{3 0}] durable 25"},
 		"unfinished compaction": {rebuildInput{files: []scannedFile{file(0, 10, 0), file(0, 13, 1), file(10, 20, 0)}, checkpoint: at(10, 20)},
 			"0.0 sealed, 10.0, start 0 gen 0 epochs [{3 0}] durable 20"},
-		"gap that the journal may fill": {rebuildInput{files: gap, checkpoint: at(0, 5)}, "0.0, 10.0, start 0 gen 0 epochs [{3 0}] durable 5"},
-		"gap before the checkpoint":     {rebuildInput{files: gap, checkpoint: at(10, 5)}, "the next file starts at 10"},
-		"gap of another generation":     {rebuildInput{files: gap, checkpoint: at(0, 5), journalGen: 1}, "the next file starts at 10"},
+		"gap that the journal fills": {rebuildInput{files: gap, journal: []journal.Entry{{PreviousEnd: 6, LastOffset: 7}, {PreviousEnd: 8, LastOffset: 9}}},
+			"0.0, 10.0, start 0 gen 0 epochs [{3 0}] durable 10"},
+		"gap that it does not fill": {rebuildInput{files: gap, checkpoint: at(0, 5), journal: []journal.Entry{{PreviousEnd: 8, LastOffset: 9}}}, "the next file starts at 10"},
+		"gap of another generation": {rebuildInput{files: gap, journal: []journal.Entry{{PreviousEnd: 7, LastOffset: 9}, {Gen: 1, PreviousEnd: 20}}}, "the next file starts at 10"},
+		"first file absent":         {rebuildInput{files: two, earlier: earlier(segment.Manifest{Start: 4}, 0)}, "0.0 sealed, 10.0 sealed, 20.0, start 4 "},
+		"first file deleted":        {rebuildInput{files: two, earlier: earlier(segment.Manifest{Start: 10}, 0)}, "10.0 sealed, 20.0, start 10 "},
+		"reset below the earlier start": {rebuildInput{files: two, journal: []journal.Entry{{Gen: 1}},
+			earlier: earlier(segment.Manifest{Start: 22, Epochs: []segment.Epoch{{Epoch: 1}}}, 20)}, "10.0 sealed, 20.0, start 10 gen 1 epochs [{3 10}]"},
 		"start and epochs of the earlier manifest": {rebuildInput{files: two, earlier: earlier(segment.Manifest{Start: 12, Epochs: []segment.Epoch{{Epoch: 1}, {Epoch: 3, Start: 8}}}, 10)},
 			"10.0 sealed, 20.0, start 12 gen 0 epochs [{1 0} {3 8}] durable 20"},
 		"truncation after the checkpoint": {rebuildInput{files: two, checkpoint: at(30, 35), earlier: earlier(segment.Manifest{State: segment.Cutting}, 30)},
@@ -163,7 +169,7 @@ func TestRebuildPlan(t *testing.T) {
 		"shorter than the checkpoint":       {rebuildInput{files: two, checkpoint: at(20, 26)}, "everything below 26 was written"},
 		"shorter than the earlier manifest": {rebuildInput{files: two, earlier: earlier(segment.Manifest{}, 25)}, "lists a later segment"},
 		"files of another log":              {rebuildInput{files: two, earlier: earlier(segment.Manifest{LogID: LogID{7}}, 10)}, "belongs to log 07"},
-		"no evidence of the end":            {rebuildInput{files: two}, "shows where the log ended"},
+		"no evidence of the end":            {rebuildInput{files: gap[:1]}, "shows where the log ended"},
 		"falling epoch":                     {rebuildInput{files: []scannedFile{two[0], lowerEpoch}, checkpoint: at(20, 25)}, "falls to 2"},
 		"no files":                          {rebuildInput{}, "no segment file"},
 	} {
@@ -179,7 +185,7 @@ func TestRebuildPlan(t *testing.T) {
 				t.Errorf("%s: recovery would trust %+v", name, entry)
 			}
 		}
-		if !strings.Contains(got, test.want) {
+		if err == nil && !strings.HasPrefix(got, test.want) || !strings.Contains(got, test.want) {
 			t.Errorf("%s: %s, want %s", name, got, test.want)
 		}
 	}

@@ -106,6 +106,13 @@ func TestDirectoryAndQuorumAreDescribed(t *testing.T) {
 	}
 }
 
+// preventRebuild removes the only segment that a manifest lists.
+func preventRebuild(t *testing.T, manifest string) {
+	if err := os.Remove(filepath.Join(filepath.Dir(manifest), segment.FileName(0, segment.LogSuffix))); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A partition whose files are damaged is shown in their directory, with an error, and the others as ever.
 func TestDamagedPartitionIsShownInItsDirectory(t *testing.T) {
 	dir := t.TempDir()
@@ -121,6 +128,7 @@ func TestDamagedPartitionIsShownInItsDirectory(t *testing.T) {
 	if err := os.WriteFile(manifests[1], []byte("no manifest"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	preventRebuild(t, manifests[1])
 	s = start(t, testConfig(t, dir))
 	answer, err := client(t, s).Broker(1).RetriableRequest(t.Context(), kmsg.NewPtrDescribeLogDirsRequest())
 	if err != nil {

@@ -275,6 +275,7 @@ func TestALogThatCannotBeOpenedIsSeenFromOutside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	preventRebuild(t, manifest)
 	content[20] ^= 1
 	if err := os.WriteFile(manifest, content, 0o600); err != nil {
 		t.Fatal(err)

@@ -34,6 +34,7 @@ func TestRunningNodeStopsWhenTheQuorumLacksItsRevision(t *testing.T) {
 			var failure error
 			n.options.Fatal = func(err error) { failure = err }
 			n.ctx, n.cancel = context.WithCancelCause(t.Context())
+			n.options.Stored = meta.NewImage()
 			n.epoch.Store(1)
 			time.AfterFunc(2*revisionCheckInterval, func() { n.cancel(nil) })
 			if n.watchRevision(); !errors.Is(failure, want) {
