@@ -34,7 +34,7 @@ func (l *leader) cleaned() int64 {
 	} else if reused {
 		l.recordCompaction(l.epochStart)
 	}
-	return max(min(cleaned, recorded.Offset), l.forgottenCompaction)
+	return min(cleaned, recorded.Offset)
 }
 
 // filling reports whether a replica's log has never been in sync.

@@ -153,3 +153,28 @@ func TestCompactedOffsetWaitsForARefill(t *testing.T) {
 		}
 	}
 }
+
+func TestDoubtedLeaderKeepsTombstonesForAFillingReplica(t *testing.T) {
+	r := withElectors(newRig(t, engine.LogConfig{Compact: true, SegmentBytes: 4096, DirtyRatioMin: 0.01, TombstoneMillis: 1}, nil), meta.LevelMax)
+	r.produce(plain("deleted", "old"))
+	r.produce(plain("kept", "1"))
+	r.converge()
+	r.cut(3)
+	r.produce(plain("deleted", ""))
+	r.churn()
+	r.cut(2, 1)
+	r.partition().Original, r.partition().Target = []int32{1, 2}, []int32{1, 2, 3}
+	r.hosts[1].forked = true
+	r.startUntil(twoInSync, 1, 2)
+	r.churn()
+	for _, h := range r.hosts[1:3] {
+		if !slices.Contains(r.records(h), "deleted=") {
+			t.Errorf("broker %d has removed the tombstone", h.id)
+		}
+	}
+	r.startUntil(allInSync, 3)
+	r.churn()
+	if got := r.records(r.hosts[3]); slices.Contains(got, "deleted=old") && !slices.Contains(got, "deleted=") {
+		t.Errorf("the new replica has %.12q", got)
+	}
+}

@@ -92,9 +92,12 @@ func (l *Link) open(e *entry) {
 	r.feed.start()
 }
 
-// start tells the follower that its cursor is accepted.
+// start tells the follower that its cursor is accepted. The compacted offset in this entry is only for missesTombstones,
+// and permits no removal.
 func (f *feed) start() {
-	f.link.queue(f.update())
+	e := f.update()
+	e.cleaned, f.told.cleaned = max(e.cleaned, f.leader.forgottenCompaction), 0
+	f.link.queue(e)
 	f.leader.p.touch()
 }
 

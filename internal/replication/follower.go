@@ -190,6 +190,9 @@ func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 		p.retry()
 		return
 	}
+	if !f.accepted {
+		e.cleaned = 0 // see feed.start
+	}
 	f.accepted, f.leader, p.knownEpoch, p.activeUnder = true, e.positions, p.meta.LeaderEpoch, p.meta
 	p.touch()
 	for batch := range batches(data) {
