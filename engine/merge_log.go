@@ -42,10 +42,11 @@ type merge struct {
 // mergeEntry is an entry and its batches.
 type mergeEntry struct {
 	journal.Entry
-	at     place
-	data   []byte
-	whole  bool
-	staged bool // it may be older than a compaction, so it is not compared with the segments
+	at      place
+	data    []byte
+	whole   bool
+	rescued bool // its row has no valid checksum
+	staged  bool // it may be older than a compaction, so it is not compared with the segments
 }
 
 // scanned is a batch that the scan of the segments found.

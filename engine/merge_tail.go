@@ -28,11 +28,11 @@ func (m *merging) takeDropped(r *ring) {
 	if m.shard.options.KeepTail == nil {
 		return
 	}
-	for _, f := range r.dropped() {
+	for i, f := range r.dropped() {
 		for k := range f.Len() {
 			if e, data, _ := f.At(k); m.mayExist(e.LogID) {
 				tail := &m.of(e.LogID).tail
-				tail.entries = append(tail.entries, mergeEntry{Entry: e, data: data})
+				tail.entries = append(tail.entries, mergeEntry{Entry: e, data: data, rescued: i >= len(r.verdict.Dropped)})
 			}
 		}
 	}
@@ -87,11 +87,13 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 		entries = slices.Concat(entries, g.entries[g.at:])
 	}
 	for i := range entries {
-		gen = max(gen, entries[i].Gen)
+		if !entries[i].rescued { // a corrupt generation would exclude all other entries
+			gen = max(gen, entries[i].Gen)
+		}
 	}
 	slices.SortStableFunc(entries, func(a, b mergeEntry) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	for _, e := range entries {
-		for data := e.data; e.Gen == gen; {
+		for data := e.data; e.Gen >= gen; {
 			batch, rest, err := record.Next(data)
 			if err != nil {
 				break
