@@ -152,11 +152,11 @@ func (n *Node) watchConflicts() {
 }
 
 // watchRevision stops a node that kept running while its quorum was restored, or started before that quorum did. Raft
-// notices that only if the terms of the two histories differ, and sends nothing to a node that joined after the snapshot.
+// notices that only if the terms of the two histories differ.
 func (n *Node) watchRevision() {
 	for sleep(n.ctx, revisionCheckInterval) {
 		if quorum := n.quorum.Load(); quorum != nil && (quorum.Status().LeaderID < 0 || n.epoch.Load() > 0 && !n.LeaseValid()) {
-			if err := n.checkHistory(n.ctx, quorum); err != nil {
+			if err := n.checkOutcast(quorum); err != nil {
 				n.fail(err)
 			}
 		}

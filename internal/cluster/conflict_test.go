@@ -104,3 +104,17 @@ func TestStoredReportEndsWithItsGeneration(t *testing.T) {
 		}
 	})
 }
+
+func TestDirectoryThatWasReplacedAfterARestoreStaysRetired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		quorum := revisedNode(t, "k").image()
+		m, _ := quorum.Member(1)
+		self := peer.Identity{NodeID: 1, DirectoryID: m.DirectoryID, Incarnation: m.Incarnation}
+		replaced, successor := self, self
+		replaced.DirectoryID[0]++
+		successor.DirectoryID, successor.Incarnation = replaced.DirectoryID, m.Incarnation+1
+		if replacedIn(quorum, self) || !replacedIn(quorum, replaced) || replacedIn(quorum, successor) {
+			t.Error("only a directory whose id a later one has taken is replaced")
+		}
+	})
+}

@@ -60,27 +60,6 @@ func (n *Node) serveHistory(ctx context.Context, other raftctl.History) (conflic
 	return n.quorum.Load().Conflicts(ctx, other)
 }
 
-// explainRetirement returns why this node must stop after a member has rejected it as retired. A restored quorum says the
-// same to a node that joined after the snapshot, once it has given that incarnation to another.
-func (n *Node) explainRetirement(member peer.Identity) error {
-	if !supportedLevel(member).Has(meta.FeatureRevisions) { // an older release would admit this node instead of sending a preview
-		return retiredError{}
-	}
-	ctx, cancel := context.WithTimeout(n.ctx, proposalTimeout)
-	defer cancel()
-	snapshot, err := n.join(ctx, member.Address, true)
-	for !final(err) && sleep(ctx, retryInterval) {
-		snapshot, err = n.join(ctx, member.Address, true)
-	}
-	if err != nil {
-		return retiredError{}
-	}
-	if quorum, err := meta.DecodeImage(snapshot.Image); err == nil && quorum.LacksChangesOf(n.image()) {
-		return fmt.Errorf("%w: node %d does not know this node, and lacks changes that it has", raftctl.ErrDiverged, member.NodeID)
-	}
-	return retiredError{}
-}
-
 // digest identifies the content of the metadata at one index.
 type digest struct {
 	Index uint64

@@ -1,8 +1,11 @@
 package opstest
 
 import (
+	"fmt"
 	"os"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
@@ -45,6 +48,19 @@ func TestBrokerThatARestoredQuorumTakesForRetiredIsReported(t *testing.T) {
 	testenv.SoakOnly(t)
 	s := joinAfterSnapshot(t)
 	must(t, (&devcluster.Cluster{Nodes: []*devcluster.Node{s.Nodes[0], s.Nodes[2]}, Controllers: s.Controllers}).Start(t.Context()))
+	must(t, s.Nodes[1].Launch())
+	s.awaitConflict(s.Nodes[1])
+}
+
+func TestBrokerThatARestoredQuorumHasLeftFarBehindIsReported(t *testing.T) {
+	testenv.SoakOnly(t)
+	s := joinAfterSnapshot(t)
+	must(t, (&devcluster.Cluster{Nodes: s.Nodes[:1], Controllers: s.Controllers}).Start(t.Context()))
+	admin := kadm.NewClient(s.only(s.Nodes[0]).client())
+	for i := range 2500 { // until the quorum has compacted its log
+		_, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new(fmt.Sprint(1<<30 + i))}}, "earlier")
+		must(t, err)
+	}
 	must(t, s.Nodes[1].Launch())
 	s.awaitConflict(s.Nodes[1])
 }
