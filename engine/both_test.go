@@ -29,7 +29,7 @@ func TestStoriesWithAJournal(t *testing.T) {
 		TestMissingFileDescriptorsPoisonNothing, TestAppendsWaitForMemoryInOrder, TestQuietLogsGiveUpTheirMemory,
 		TestCorruptionInTheMiddleIsFenced, TestLostDurableTailFencesTheLog, TestScrubFindsWhatHasRotted, TestScrubGivesWay,
 		TestVanishedSegment, TestVanishedActiveSegment, TestDamageGoesWithItsOffsets, TestDamageBelowTheStartCostsNothingBehindIt, TestDamageIsRememberedAndNotBelieved, TestDiskThatDoesNotAnswer,
-		TestSideFilesAreRebuilt, TestNewerFormatIsRefused, TestLostManifestIsNotAnEmptyLog,
+		TestSideFilesAreRebuilt, TestNewerFormatIsRefused, TestLostManifestIsNotAnEmptyLog, TestLastCopyRebuildsItsManifest,
 		TestReadOverSeveralShards, TestReadWaitsOnSeveralShards, TestReadOverSeveralShardsEnds, TestReadOverSeveralShardsKeepsItsBound,
 		TestReadOverSeveralShardsWithAnError, TestReadOverSeveralShardsAbandoned,
 		TestProduceIsAnsweredWhenDurableAndCanBeRead,

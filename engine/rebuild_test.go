@@ -71,6 +71,30 @@ func TestLastCopyRebuildsItsManifest(t *testing.T) {
 	}
 }
 
+func TestRebuildDoesNotTrustThePositionOfAnOlderCheckpoint(t *testing.T) {
+	r := newRig(t)
+	r.lastCopy, r.tune = true, func(o *Options) { o.JournalBytes = 0 }
+	r.start()
+	r.open()
+	all := r.fill(3, 100)[:1]
+	r.close()
+	path := filepath.Join(r.root, segment.CheckpointName(0))
+	older, err := os.ReadFile(path)
+	r.start()
+	r.open()
+	err = errors.Join(err, r.step.Truncate(t.Context(), r.id, 2))
+	all = append(all, r.fill(10, 4000)...)
+	r.close()
+	if err := errors.Join(err, os.WriteFile(path, older, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	r.loseManifest(segment.ManifestName, segment.ManifestNewName)
+	r.start()
+	r.open()
+	r.expect(all, r.readAll(0))
+	r.close()
+}
+
 func TestRebuiltManifestOfACompactedLog(t *testing.T) {
 	r := newRig(t)
 	r.config, r.lastCopy = compacted(), true

@@ -134,8 +134,23 @@ func TestRestoredMetadataAndReplicasDoNotReviveDeletedKeys(t *testing.T) {
 	restore(2)
 	restore(3)
 	r.partition().Compacted, r.hosts[1].forked = meta.Deletion{}, true
-	r.startUntil(allInSync, 1, 2, 3)
+	r.start(1)
+	r.hosts[1].node.compactionsAt = time.Hour // the followers come before the offset is recorded again
+	r.startUntil(allInSync, 2, 3)
 	r.expectNoDeletedKey()
+}
+
+func TestFirstUpdateOfAFeedPermitsNoRemoval(t *testing.T) {
+	r, _ := newTombstoneRig(t, meta.LevelMax)
+	f := r.hosts[2].node.partitions[0].follower
+	f.accepted = false
+	for _, want := range []int64{0, 1} {
+		e := entry{positions: f.leader}
+		e.cleaned = 1
+		if f.update(&e, nil, nil); f.leader.cleaned != want {
+			t.Errorf("tombstones below %d may be removed, want %d", f.leader.cleaned, want)
+		}
+	}
 }
 
 func TestCompactedOffsetWaitsForARefill(t *testing.T) {
