@@ -35,7 +35,7 @@ const (
 	heldForCopy     holdReason = iota // a copied cluster has claimed the store
 	heldForTakeover                   // tier take or cluster recover
 	heldForRewind                     // the leader's log differs from the remote one
-	heldForRestore                    // at level 1, a catalogue is newer than the metadata
+	heldForRestore                    // a catalogue is newer than the metadata
 	heldForRestart                    // the reason of a delay
 )
 
@@ -111,8 +111,12 @@ type hold struct {
 
 func (h *hold) covers(id objectID) bool {
 	_, whole := slices.BinarySearch(h.nonces, id.Nonce)
-	_, single := slices.BinarySearchFunc(h.segments, id, func(s setAside, id objectID) int { return compareObjectIDs(s.ID, id) })
-	return whole || single
+	return whole || h.setsAside(id)
+}
+
+func (h *hold) setsAside(id objectID) bool {
+	_, found := slices.BinarySearchFunc(h.segments, id, func(s setAside, id objectID) int { return compareObjectIDs(s.ID, id) })
+	return found
 }
 
 // with returns the union. A segment that both list keeps the entry with the higher Use, or else that in h.

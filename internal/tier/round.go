@@ -2,6 +2,7 @@ package tier
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -79,7 +80,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		return err
 	}
 	if r.unchecked {
-		if err := r.holdUnknownCommit(ctx); err != nil {
+		if err := cmp.Or(r.holdUnknownCommit(ctx), r.holdLaterSegments(ctx)); err != nil {
 			return err
 		}
 		r.unchecked = false

@@ -1,0 +1,87 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"ringlog/meta"
+)
+
+// lead runs the first round of a new leader.
+func (r *rig) lead() {
+	r.t.Helper()
+	first := r.round()
+	first.unchecked = true
+	r.check(first.run(r.t.Context()))
+}
+
+// restoreBeforeRenewal uploads and deletes the offsets below 4, and returns to metadata whose claim still matches.
+func restoreBeforeRenewal(t *testing.T, commits int) *rig {
+	r := newRig(t)
+	for range commits {
+		first := r.round()
+		first.remote = r.remote()
+		r.check(first.commit(t.Context(), meta.RemoteCommit, first.next(), nil))
+	}
+	old := r.image
+	r.withRemoteSegment().image = old
+	r.restart(1)
+	r.expectMismatch(nil)
+	return r
+}
+
+func TestRecordsOfACommitThatTheClaimDoesNotExposeAreServedAgain(t *testing.T) {
+	for commits := range 2 {
+		r := restoreBeforeRenewal(t, commits)
+		r.produce(4)
+		r.lead()
+		r.expect(0, 8)
+		if _, unaccepted := r.Holding(); unaccepted != 0 {
+			t.Errorf("%+v", r.holds.Load())
+		}
+	}
+}
+
+func TestLaterCommitIsSetAsideIfTheLogWasRestoredToo(t *testing.T) {
+	for _, rewritten := range []int{0, 3} {
+		r := restoreBeforeRenewal(t, 1)
+		r.local, r.start = r.local[:2], 0
+		r.produce(rewritten)
+		r.lead()
+		r.upkeep()
+		if offsets := r.exported(); !slices.Equal(offsets, []int64{0, 1, 2, 3}) {
+			t.Errorf("after %d new records, offsets %v are set aside", rewritten, offsets)
+		}
+	}
+}
+
+func TestLaterCommitOutlastsALeaderThatStillHasItsRecords(t *testing.T) {
+	r := restoreBeforeRenewal(t, 1)
+	r.start, r.perSegment = 0, 100
+	r.lead()
+	r.upkeep()
+	r.start, r.perSegment = 4, 4
+	r.elect()
+	r.lead()
+	r.expect(0, 4)
+}
+
+func TestInterruptedCommitRaisesNoAlarm(t *testing.T) {
+	r := newRig(t)
+	r.produce(4)
+	commit, failure := r.options.Commit, errors.New("killed")
+	r.store.afterPut = once(".catalogue", func() { r.options.Commit = func(context.Context, meta.ChangeRemoteLog) error { return failure } })
+	if err := r.round().run(t.Context()); !errors.Is(err, failure) {
+		t.Fatal(err)
+	}
+	r.options.Commit = commit
+	r.elect()
+	r.lead()
+	r.pass(time.Minute)
+	if held, unaccepted := r.Holding(); held || unaccepted != 0 || r.remote().End != 4 {
+		t.Errorf("%+v, %+v", r.remote(), r.holds.Load())
+	}
+}
