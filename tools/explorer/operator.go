@@ -124,6 +124,9 @@ func (o *operator) discardMetadata(n *node) {
 	}
 	o.ledger.excuse(named)
 	o.excuseOrphans(named)
+	if strings.Contains(stated, strconv.Quote(transactionLog.topic)) {
+		o.ledger.loseOutcomes(func(entry) bool { return true })
+	}
 	o.command(remedyTimeout, append(arguments, "--yes")...)
 }
 

@@ -64,6 +64,7 @@ type entry struct {
 	acknowledged bool
 	committed    bool // acknowledged with acks=all, or served to a consumer
 	handedOver   bool // an in-sync replica had it when its leader shut down and chose a successor without it
+	compacted    bool // a tombstone that was gone from all brokers, and so were the older records of its key
 	replicas     int
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
@@ -140,24 +141,36 @@ func (l *ledger) destroyed(before, after marks) {
 	l.loseOutcomes(func(e entry) bool { return len(l.damaged) >= min(e.replicas, 3) }) // markers have no marks
 }
 
-// compactedBefore takes the copies on all brokers before and after a fault that hit them all. It excuses the tombstones
-// that compaction had removed together with the older records of their key, if the fault brings one of those back and
-// leaves no record from after the tombstone, whose replica would know better.
-func (l *ledger) compactedBefore(before, after marks) {
-	l.excuse(func(m mark, e entry) bool {
-		if !e.deletes || e.offset < 0 || after[m] {
-			return false
+// noteCompacted takes the copies on all brokers before a storage fault.
+func (l *ledger) noteCompacted(present marks) {
+	for m, e := range l.entries {
+		if e.deletes && e.offset >= 0 && !l.holdsKey(present, mark(m)) {
+			l.entries[m].compacted = true
 		}
-		revived := false
-		for i, o := range l.entries {
-			other := mark(i)
-			older := other <= m && o.key == e.key
-			if o.partition == e.partition && (older && before[other] || o.offset > e.offset && after[other]) {
+	}
+}
+
+// holdsKey reports whether a set has the tombstone or an older record of its key.
+func (l *ledger) holdsKey(set marks, tombstone mark) bool {
+	e := l.entries[tombstone]
+	for m, o := range l.entries[:tombstone+1] {
+		if set[mark(m)] && o.partition == e.partition && o.key == e.key {
+			return true
+		}
+	}
+	return false
+}
+
+// forgetCompacted takes the copies after a fault that hit all brokers. It excuses the compacted tombstones whose key
+// is back, unless a record from after the tombstone is left, whose replica would know better.
+func (l *ledger) forgetCompacted(after marks) {
+	l.excuse(func(m mark, e entry) bool {
+		for other, o := range l.entries {
+			if e.compacted && o.partition == e.partition && o.offset > e.offset && after[mark(other)] {
 				return false
 			}
-			revived = revived || o.partition == e.partition && older && after[other]
 		}
-		return revived
+		return e.compacted && !after[m] && l.holdsKey(after, m)
 	})
 }
 

@@ -117,27 +117,39 @@ func TestOracle(t *testing.T) {
 		"tombstone compacted, then restored": {fine, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
-			s.compactedBefore(nil, marks{value: true})
+			s.noteCompacted(nil)
+			s.forgetCompacted(marks{value: true})
+			s.serve(value)
+		}},
+		"key revived by some replicas, and then the others are restored": {fine, func(s *scene) {
+			value := s.keyed(0, false)
+			s.keyed(1, true)
+			s.noteCompacted(nil)
+			s.noteCompacted(marks{value: true})
+			s.forgetCompacted(marks{value: true})
 			s.serve(value)
 		}},
 		"key revived after an unrelated fault": {lost, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
-			s.compactedBefore(nil, nil)
+			s.noteCompacted(nil)
+			s.forgetCompacted(nil)
 			s.serve(value)
 		}},
 		"key revived although a replica is current": {lost, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
 			later := s.write(2, true)
-			s.compactedBefore(marks{later: true}, marks{value: true, later: true})
+			s.noteCompacted(marks{later: true})
+			s.forgetCompacted(marks{value: true, later: true})
 			s.serve(value)
 			s.serve(later)
 		}},
 		"tombstone removed before its value": {lost, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
-			s.compactedBefore(marks{value: true}, marks{value: true})
+			s.noteCompacted(marks{value: true})
+			s.forgetCompacted(marks{value: true})
 			s.serve(value)
 		}},
 		"last commit":  {fine, func(s *scene) { s.commitOffset(); s.end.state["group1"] = s.commitOffset() }},

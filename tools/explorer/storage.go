@@ -15,6 +15,9 @@ const unmountedSuffix = ".unmounted"
 // destroy applies a storage fault to each node, and excuses the entries whose last copy it took.
 func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 	before := r.copies(nodes)
+	if slices.ContainsFunc(r.plan.Topics, func(t Topic) bool { return t.Compacted }) {
+		r.ledger.noteCompacted(r.copies(r.members()))
+	}
 	for _, n := range nodes {
 		r.ledger.faulty[n.ID], r.ledger.damaged[n.ID] = true, true
 		err = errors.Join(err, fault(n))
@@ -27,7 +30,7 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 	if !slices.ContainsFunc(r.members(), func(n *node) bool {
 		return !slices.Contains(nodes, n) && len(glob(n.dir, "*", "logs", "*", manifestFile)) > 0
 	}) {
-		r.ledger.compactedBefore(before, after)
+		r.ledger.forgetCompacted(after)
 	}
 	return err
 }
