@@ -36,8 +36,8 @@ func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) 
 	}
 	last := &chain[len(chain)-1]
 	m.Start = chain[0].BaseOffset
-	if in.earlier != nil && in.earlier.Gen == m.Gen { // a truncation or reset may have lowered these
-		m.Start, m.Cleaned, m.Segments = in.earlier.Start, in.earlier.Cleaned, absentBelow(in.earlier, m.Start)
+	if known := in.knownAt(m.Gen); known != nil {
+		m.Start, m.Cleaned, m.Segments = known.Start, known.Cleaned, absentBelow(known, m.Start)
 	}
 	for i, f := range slices.Concat(chain, rest) {
 		f.Sealed = i < len(chain)-1
@@ -63,6 +63,23 @@ func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) 
 		}
 	}
 	return m, entry, nil
+}
+
+// knownAt returns what the earlier manifest says of a generation, or nil if a reset may have come between them.
+func (in rebuildInput) knownAt(gen uint64) *segment.Manifest {
+	switch m := in.earlier; {
+	case m == nil || m.Gen == gen:
+		return m
+	case m.State == segment.Cutting && m.Gen+1 == gen:
+		cut := *m
+		if above := slices.IndexFunc(m.Segments, func(s segment.Summary) bool { return s.BaseOffset > m.Cut }); above > 0 {
+			cut.Segments = m.Segments[:above]
+		}
+		// The truncation may have lowered both, because it removes whole batches.
+		cut.Start, cut.Cleaned = min(m.Start, cut.Segments[len(cut.Segments)-1].BaseOffset), 0
+		return &cut
+	}
+	return nil
 }
 
 // absentBelow returns the segments of m that have live offsets below the first file. Either retention has deleted them or
@@ -134,7 +151,7 @@ func (in rebuildInput) check(gen uint64, chain, rest []scannedFile) error {
 		return errors.New("there is no segment file")
 	}
 	last, c, earlier := &chain[len(chain)-1], in.checkpoint, in.earlier
-	current := c != nil && c.Gen == gen
+	current, known := c != nil && c.Gen == gen, in.knownAt(gen)
 	tail := last
 	for i := range rest {
 		if next := &rest[i]; next.Pass > 0 || next.BaseOffset < tail.NextOffset || in.journalEnd(gen, tail.NextOffset) < next.BaseOffset {
@@ -147,7 +164,7 @@ func (in rebuildInput) check(gen uint64, chain, rest []scannedFile) error {
 		return fmt.Errorf("%s belongs to log %s", segment.ManifestNewName, LogID(earlier.LogID))
 	case current && last.NextOffset < c.Offset:
 		return fmt.Errorf("the intact batches end at offset %d, and everything below %d was written", last.NextOffset, c.Offset)
-	case earlier != nil && earlier.Gen == gen && tail.BaseOffset < earlier.Segments[len(earlier.Segments)-1].BaseOffset:
+	case known != nil && tail.BaseOffset < known.Segments[len(known.Segments)-1].BaseOffset:
 		return fmt.Errorf("%s lists a later segment than the last file", segment.ManifestNewName)
 	case c == nil && earlier == nil && len(in.journal) == 0:
 		return fmt.Errorf("no checkpoint, journal entry or %s shows where the log ended", segment.ManifestNewName)

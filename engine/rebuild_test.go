@@ -168,6 +168,13 @@ func TestRebuildPlan(t *testing.T) {
 		m.Segments = []segment.Summary{{BaseOffset: last}}
 		return &m
 	}
+	cutAt := func(cut int64, bases ...int64) *segment.Manifest {
+		m := &segment.Manifest{State: segment.Cutting, Cut: cut, Start: bases[0]}
+		for _, base := range bases {
+			m.Segments = append(m.Segments, segment.Summary{BaseOffset: base})
+		}
+		return m
+	}
 	two, gap := []scannedFile{file(10, 20, 0), file(20, 25, 0)}, []scannedFile{file(0, 7, 0), file(10, 20, 0)}
 	lowerEpoch := scannedFile{Summary: two[1].Summary, epochs: []segment.Epoch{{Epoch: 2, Start: 20}}}
 	for name, test := range map[string]struct {
@@ -188,14 +195,16 @@ func TestRebuildPlan(t *testing.T) {
 			earlier: earlier(segment.Manifest{Start: 22, Epochs: []segment.Epoch{{Epoch: 1}}}, 20)}, "10.0 sealed, 20.0, start 10 gen 1 epochs [{3 10}]"},
 		"start and epochs of the earlier manifest": {rebuildInput{files: two, earlier: earlier(segment.Manifest{Start: 12, Epochs: []segment.Epoch{{Epoch: 1}, {Epoch: 3, Start: 8}}}, 10)},
 			"10.0 sealed, 20.0, start 12 gen 0 epochs [{1 0} {3 8}] durable 20"},
-		"truncation after the checkpoint": {rebuildInput{files: two, checkpoint: at(30, 35), earlier: earlier(segment.Manifest{State: segment.Cutting}, 30)},
+		"truncation after the checkpoint": {rebuildInput{files: two, checkpoint: at(30, 35), earlier: cutAt(25, 10, 20, 30)},
 			"10.0 sealed, 20.0, start 10 gen 1 epochs [{3 10}] durable 20"},
-		"shorter than the checkpoint":       {rebuildInput{files: two, checkpoint: at(20, 26)}, "everything below 26 was written"},
-		"shorter than the earlier manifest": {rebuildInput{files: two, earlier: earlier(segment.Manifest{}, 25)}, "lists a later segment"},
-		"files of another log":              {rebuildInput{files: two, earlier: earlier(segment.Manifest{LogID: LogID{7}}, 10)}, "belongs to log 07"},
-		"no evidence of the end":            {rebuildInput{files: gap[:1]}, "shows where the log ended"},
-		"falling epoch":                     {rebuildInput{files: []scannedFile{two[0], lowerEpoch}, checkpoint: at(20, 25)}, "falls to 2"},
-		"no files":                          {rebuildInput{}, "no segment file"},
+		"last file absent after a truncation":  {rebuildInput{files: two, earlier: cutAt(32, 10, 20, 25, 40)}, "lists a later segment"},
+		"first file absent after a truncation": {rebuildInput{files: two, earlier: cutAt(25, 0, 10, 20, 30)}, "0.0 sealed, 10.0 sealed, 20.0, start 0 gen 1 "},
+		"shorter than the checkpoint":          {rebuildInput{files: two, checkpoint: at(20, 26)}, "everything below 26 was written"},
+		"shorter than the earlier manifest":    {rebuildInput{files: two, earlier: earlier(segment.Manifest{}, 25)}, "lists a later segment"},
+		"files of another log":                 {rebuildInput{files: two, earlier: earlier(segment.Manifest{LogID: LogID{7}}, 10)}, "belongs to log 07"},
+		"no evidence of the end":               {rebuildInput{files: gap[:1]}, "shows where the log ended"},
+		"falling epoch":                        {rebuildInput{files: []scannedFile{two[0], lowerEpoch}, checkpoint: at(20, 25)}, "falls to 2"},
+		"no files":                             {rebuildInput{}, "no segment file"},
 	} {
 		m, entry, err := test.in.plan()
 		got := fmt.Sprint(err)
