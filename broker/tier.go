@@ -25,6 +25,8 @@ const (
 
 var errNoRemoteStore = fmt.Errorf("%w: ringlog.remote.url is not set on this broker", ErrUnreadable)
 
+var errRemoteUnchecked = fmt.Errorf("%w: tiered storage has not been checked for records before the local log", ErrUnreadable)
+
 // openRemoteStore is replaced by tests that need a slow store.
 var openRemoteStore = objstore.Open
 

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -151,6 +152,23 @@ func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
 		}
 		if c.trim(2); c.remote().Start != 2 {
 			c.Fatalf("deleted records would return with tiering: %+v", c.remote())
+		}
+	})
+}
+
+func TestConsumerBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
+	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+		c.check(c.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
+		pass(10 * time.Second)
+		c.trim(2)
+		c.check(c.alter("remote.storage.enable=true"))
+		settle()
+		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrUnreadable) {
+			c.Fatalf("before the check: %+v", got)
+		}
+		pass(10 * time.Second)
+		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrOffsetOutOfRange) {
+			c.Fatalf("after the check: %+v", got)
 		}
 	})
 }

@@ -1,12 +1,13 @@
 package tier
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"ringlog/engine"
+	"ringlog/meta"
 )
 
 // A claim does not expose metadata from a backup that was taken after its last renewal. The store then has commits
@@ -37,6 +38,8 @@ func (r *round) holdLaterSegments(ctx context.Context) error {
 	held, err := r.loadHolds(ctx)
 	if err != nil {
 		return err
+	} else if held.damage != nil && !held.corrupt { // a hold was replaced during the listing
+		return ErrWaiting
 	}
 	served := map[objectID]bool{}
 	for _, s := range r.segments {
@@ -44,49 +47,60 @@ func (r *round) holdLaterSegments(ctx context.Context) error {
 	}
 	h, delayed := hold{reasons: []holdReason{heldForRestore}}, []objectID(nil)
 	for _, id := range found {
-		var from int64
+		entry, from := setAside{ID: id, Reason: heldForRestore}, r.remote.Start
 		switch {
 		case id.Base < 0 || served[id] || held.setsAside(id):
 			continue
 		case committed && id.Version > r.remote.Version:
-			from = r.remote.Start
-		case gap && held.delayed(id) && id.Base >= r.remote.Start:
-			from = r.remoteEnd()
+		case gap && held.delayedFor(heldForRestore, id):
+			// It is not served again, because its records may have been deleted while tiered storage was off.
+			entry.Use, from = segmentUnused, r.remoteEnd()
 		default:
 			continue
 		}
-		switch local, err := r.hasLocally(ctx, id, max(from, id.Base)); {
+		local, epoch, err := r.hasLocally(ctx, id, max(from, id.Base))
+		switch {
 		case err != nil:
 			return err
 		case !local:
-			h.segments = append(h.segments, setAside{ID: id, Reason: heldForRestore})
-		case !held.delayed(id):
+			entry.Accepted = r.Topic.Partitions[r.ID].UncleanEpoch > epoch
+			h.segments = append(h.segments, entry)
+		case !held.delayedFor(heldForRestore, id):
 			delayed = append(delayed, id)
 		}
 	}
-	return cmp.Or(r.addHold(ctx, h), r.addDelay(ctx, noncesOf(delayed)))
+	if err := r.addDelay(ctx, heldForRestore, noncesOf(delayed)); err != nil && ctx.Err() == nil { // retention must go on in a full store
+		r.log.Warn("cannot delay the deletion of an uncommitted upload", "topic", r.Topic.Name, "partition", r.ID, "error", err)
+	}
+	return r.addHold(ctx, h)
 }
 
-// hasLocally reports whether the local log has a segment's records from an offset on.
-func (r *round) hasLocally(ctx context.Context, id objectID, from int64) (bool, error) {
+// hasLocally reports whether the local log has a segment's records from an offset on. If the log has others in their
+// place, or ends before them, epoch is that of the segment's last batch. Otherwise it is the highest possible one.
+func (r *round) hasLocally(ctx context.Context, id objectID, from int64) (local bool, epoch int32, err error) {
 	source, err := r.openHeld(ctx, id)
-	end := source.end()
+	end := source.end() // 0 if the index is corrupt
 	switch {
 	case err != nil:
-		return false, err
+		return false, 0, err
 	case end > 0 && end <= from:
-		return true, nil
-	case from < r.status.Frontiers.Start:
-		return false, nil
-	case end == 0: // its index is corrupt, so nothing could be exported from it
-		return true, nil
+		return true, math.MaxInt32, nil
+	case from < r.status.Frontiers.Start || end == 0:
+		return from >= r.status.Frontiers.Start, math.MaxInt32, nil
 	}
-	epoch, err := epochAt(ctx, source, end-1)
-	if isDamage(err) || errors.Is(err, engine.ErrUnreadable) {
-		return false, nil
+	if epoch, err = epochAt(ctx, source, end-1); isDamage(err) || errors.Is(err, engine.ErrUnreadable) {
+		return false, math.MaxInt32, nil
 	} else if err != nil {
-		return false, err
+		return false, 0, err
 	}
 	localEpoch, localEnd, err := r.Log.EpochEnd(ctx, epoch)
-	return localEpoch == epoch && localEnd >= end, err
+	return localEpoch == epoch && localEnd >= end, epoch, err
+}
+
+// MayFillGap reports whether a leader has yet to find out if the store has records from before its local log.
+func (t *Tier) MayFillGap(topic meta.TopicID, partition *meta.Partition) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	task := t.tasks[taskKey{topic, partition.ID, partition.LeaderEpoch}]
+	return task == nil || !task.reclaimed
 }

@@ -66,22 +66,77 @@ func TestLaterCommitOutlastsALeaderThatStillHasItsRecords(t *testing.T) {
 	r.start, r.perSegment = 4, 4
 	r.elect()
 	r.lead()
-	r.expect(0, 4)
+	if offsets := r.exported(); !slices.Equal(offsets, []int64{0, 1, 2, 3}) {
+		t.Errorf("offsets %v are set aside", offsets)
+	}
 }
 
-func TestInterruptedCommitRaisesNoAlarm(t *testing.T) {
-	r := newRig(t)
+func TestLaterCommitIsSetAsideIfTieredStorageIsOffInTheRestoredMetadata(t *testing.T) {
+	r := restoreBeforeRenewal(t, 1)
+	r.config.Tier.Enabled = false
+	r.lead()
+	if offsets := r.exported(); !slices.Equal(offsets, []int64{0, 1, 2, 3}) {
+		t.Errorf("offsets %v are set aside", offsets)
+	}
+}
+
+func TestClearedSegmentsThatARestartDelaysStayDeleted(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	r.check(r.addDelay(t.Context(), heldForRestart, []uint64{r.segments()[0].Nonce}))
+	for _, enabled := range []bool{false, true} {
+		r.config.Tier.Enabled = enabled
+		r.lead()
+	}
+	if offsets := r.exported(); len(offsets) > 0 || !r.remote().Empty() {
+		t.Errorf("offsets %v are set aside, %+v", offsets, r.remote())
+	}
+}
+
+// interruptCommit lets a round upload the next four records and a catalogue, and elects the next leader.
+func (r *rig) interruptCommit() *rig {
 	r.produce(4)
 	commit, failure := r.options.Commit, errors.New("killed")
-	r.store.afterPut = once(".catalogue", func() { r.options.Commit = func(context.Context, meta.ChangeRemoteLog) error { return failure } })
-	if err := r.round().run(t.Context()); !errors.Is(err, failure) {
-		t.Fatal(err)
+	r.store.afterPut = once(".catalogue", func() {
+		r.options.Commit = func(context.Context, meta.ChangeRemoteLog) error { return failure }
+	})
+	if err := r.round().run(r.t.Context()); !errors.Is(err, failure) {
+		r.t.Fatal(err)
 	}
 	r.options.Commit = commit
 	r.elect()
+	return r
+}
+
+func TestInterruptedCommitRaisesNoAlarm(t *testing.T) {
+	r := newRig(t).interruptCommit()
 	r.lead()
 	r.pass(time.Minute)
 	if held, unaccepted := r.Holding(); held || unaccepted != 0 || r.remote().End != 4 {
 		t.Errorf("%+v, %+v", r.remote(), r.holds.Load())
+	}
+}
+
+func TestInterruptedCommitDoesNotStopRetentionInAFullStore(t *testing.T) {
+	r := newRig(t).withRemoteSegment().interruptCommit()
+	full := errors.New("full")
+	r.store.beforePut, r.config.Delete, r.config.RetentionBytes = func(string) error { return full }, true, 100
+	first := r.round()
+	first.unchecked = true
+	if err := first.run(t.Context()); !errors.Is(err, full) || r.remote().Start != 4 {
+		t.Errorf("%+v: %v", r.remote(), err)
+	}
+}
+
+func TestInterruptedCommitThatAnUncleanElectionLostIsAccepted(t *testing.T) {
+	r := newRig(t).interruptCommit()
+	r.local = r.local[:2]
+	first := r.round()
+	topic, p := *first.Topic, first.Topic.Partitions[0]
+	p.UncleanEpoch = p.LeaderEpoch
+	topic.Partitions = []meta.Partition{p}
+	first.Topic, first.unchecked = &topic, true
+	r.check(first.run(t.Context()))
+	if _, unaccepted := r.Holding(); unaccepted != 0 || len(r.exported()) != 4 {
+		t.Errorf("%+v", r.holds.Load())
 	}
 }

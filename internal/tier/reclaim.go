@@ -17,6 +17,7 @@ import (
 // reclaim examines the partition's newly set-aside segments. It must run before copy, which lets consumers skip the gap.
 func (r *round) reclaim(ctx context.Context) (err error) {
 	if r.Config.Tier.CopyDisabled {
+		r.reclaimed = true
 		return nil
 	}
 	h := r.holds.Load()
@@ -34,6 +35,7 @@ func (r *round) reclaim(ctx context.Context) (err error) {
 		examined += count
 	}
 	r.reclaiming = examined < len(found)
+	r.reclaimed = !r.reclaiming
 	r.more = r.more || r.reclaiming
 	changed := slices.DeleteFunc(found[:examined], func(s setAside) bool { return s.Use == segmentUnexamined })
 	return cmp.Or(err, r.addHold(ctx, hold{segments: changed}))

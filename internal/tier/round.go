@@ -52,6 +52,8 @@ type round struct {
 	more bool
 	// reclaiming says that set-aside segments may yet fill the gap before the local log.
 	reclaiming bool
+	// reclaimed says that none is left to examine.
+	reclaimed bool
 	// dirty says that the store may hold orphans.
 	dirty bool
 	// unchecked says that this leader has not looked at the partition's objects yet.
@@ -72,6 +74,12 @@ func (r *round) run(ctx context.Context) (err error) {
 		return err
 	}
 	if !r.Config.Tier.Enabled {
+		if r.unchecked {
+			if err := r.holdLaterSegments(ctx); err != nil {
+				return err
+			}
+			r.unchecked = false
+		}
 		return r.clear(ctx)
 	}
 	if r.segments, err = r.awaitCatalogue(ctx, r.remote); errors.Is(err, objstore.ErrMissing) {

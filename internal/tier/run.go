@@ -31,9 +31,10 @@ type task struct {
 	cancel    context.CancelFunc
 
 	// Guarded by Tier.mu:
-	running bool
-	backlog int64
-	err     error
+	running   bool
+	backlog   int64
+	err       error
+	reclaimed bool // in some round
 
 	// Owned by the running goroutine:
 	sweepAt    time.Time
@@ -141,7 +142,7 @@ func (t *Tier) work(task *task, slots chan struct{}, interval time.Duration) {
 		}
 		more = r.more && err == nil
 		t.mu.Lock()
-		task.err, task.running = err, more
+		task.err, task.running, task.reclaimed = err, more, task.reclaimed || r.reclaimed
 		t.mu.Unlock()
 	}
 }
