@@ -57,7 +57,7 @@ func (t *Tier) unreferenced(ctx context.Context, log meta.RemoteLog, segments ca
 
 // sweep deletes what interrupted uploads and deletions left behind.
 func (r *round) sweep(ctx context.Context) error {
-	if !r.dirty || r.remote.Version == 0 {
+	if !r.dirty || r.remote.Version == 0 || r.owesUpload() {
 		return nil
 	}
 	orphans, uncommitted, err := r.unreferenced(ctx, r.remote, r.segments)

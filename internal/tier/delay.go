@@ -34,7 +34,6 @@ const (
 type delay struct {
 	object      objstore.Object
 	untilMillis int64
-	reasons     []holdReason
 	nonces      []uint64 // sorted
 }
 
@@ -45,10 +44,6 @@ func (d delay) covers(id objectID) bool {
 
 func (h *holds) delayed(id objectID) bool {
 	return slices.ContainsFunc(h.delays, func(d delay) bool { return d.covers(id) })
-}
-
-func (h *holds) delayedFor(reason holdReason, id objectID) bool {
-	return slices.ContainsFunc(h.delays, func(d delay) bool { return d.covers(id) && slices.Contains(d.reasons, reason) })
 }
 
 func (h *holds) delayedUntilMillis() (last int64) {
@@ -80,7 +75,7 @@ func (o *owner) delayDeletions(ctx context.Context) error {
 	if o.place.elsewhere { // at level 1, where a hold of catalogues would hide that the original is outdated
 		err = o.addEndlessDelay(ctx, nonces)
 	} else {
-		err = o.addDelay(ctx, heldForRestart, nonces)
+		err = o.addDelay(ctx, nonces)
 	}
 	o.place.settled = err == nil
 	return err
@@ -179,15 +174,15 @@ func (t *Tier) delayUnknownCommits(ctx context.Context, objects []objstore.Objec
 			unknown[partitionKey{id.Topic, id.Partition}] = true
 		}
 	}
-	return t.addDelay(ctx, heldForRestart, noncesOf(slices.DeleteFunc(segments, func(id objectID) bool { return !unknown[partitionKey{id.Topic, id.Partition}] })))
+	return t.addDelay(ctx, noncesOf(slices.DeleteFunc(segments, func(id objectID) bool { return !unknown[partitionKey{id.Topic, id.Partition}] })))
 }
 
-func (t *Tier) addDelay(ctx context.Context, reason holdReason, nonces []uint64) error {
+func (t *Tier) addDelay(ctx context.Context, nonces []uint64) error {
 	if len(nonces) == 0 {
 		return nil
 	}
 	until := time.UnixMilli(t.options.NowMillis()).Add(deletionDelay)
-	if err := t.putDelay(ctx, until.UnixMilli(), reason, nonces); err != nil {
+	if err := t.putDelay(ctx, until.UnixMilli(), heldForRestart, nonces); err != nil {
 		return err
 	}
 	t.options.Logger.Info("delaying the deletion of segments in tiered storage, in case this cluster is a copy; see ringlog tier held", "until", until.UTC())

@@ -188,7 +188,7 @@ func (t *Tier) readHolds(ctx context.Context, listing []objstore.Object) (*holds
 		case r.err == nil && slices.Contains(found.lasting, object):
 			found.hold = found.with(h)
 		case r.err == nil:
-			found.delays = append(found.delays, delay{object, entries[i].untilMillis, h.reasons, h.nonces})
+			found.delays = append(found.delays, delay{object, entries[i].untilMillis, h.nonces})
 		case isDamage(r.err) || errors.Is(r.err, engine.ErrNewerFormat): // or it has just been replaced
 			found.damage, found.corrupt = r.err, unchanged
 		default:

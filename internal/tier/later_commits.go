@@ -3,7 +3,6 @@ package tier
 import (
 	"context"
 	"errors"
-	"math"
 	"slices"
 
 	"ringlog/engine"
@@ -14,8 +13,8 @@ import (
 // that the metadata lacks, and replicas may have deleted their records. An interrupted commit leaves the same objects,
 // but the log still has its records.
 
-// holdLaterSegments sets aside the segments of such commits if the local log lacks their records. It delays the deletion
-// of the others, which a later leader with a shorter log may need.
+// holdLaterSegments sets aside the segments of such commits if the local log lacks their records. The others stay until
+// their records are uploaded again, because another replica may have deleted them.
 func (r *round) holdLaterSegments(ctx context.Context) error {
 	if !r.options.Image().RemoteStore().Claimed() {
 		return nil
@@ -45,56 +44,77 @@ func (r *round) holdLaterSegments(ctx context.Context) error {
 	for _, s := range r.segments {
 		served[segmentID(r.remote, s)] = true
 	}
-	h, delayed := hold{reasons: []holdReason{heldForRestore}}, []objectID(nil)
+	h := hold{reasons: []holdReason{heldForRestore}}
 	for _, id := range found {
 		entry, from := setAside{ID: id, Reason: heldForRestore}, r.remote.Start
 		switch {
 		case id.Base < 0 || served[id] || held.setsAside(id):
 			continue
 		case committed && id.Version > r.remote.Version:
-		case gap && held.delayedFor(heldForRestore, id):
-			// It is not served again, because its records may have been deleted while tiered storage was off.
+		case gap && r.Config.Tier.Enabled && !held.covers(id) && !held.delayed(id):
+			// An earlier leader has not finished that upload. The segment is not served again, because its records may
+			// instead have been deleted while tiered storage was off.
 			entry.Use, from = segmentUnused, r.remoteEnd()
 		default:
 			continue
 		}
-		local, epoch, err := r.hasLocally(ctx, id, max(from, id.Base))
-		switch {
-		case err != nil:
+		c, err := r.compareWithLog(ctx, id, max(from, id.Base))
+		if err != nil {
 			return err
-		case !local:
-			entry.Accepted = r.Topic.Partitions[r.ID].UncleanEpoch > epoch
-			h.segments = append(h.segments, entry)
-		case !held.delayedFor(heldForRestore, id):
-			delayed = append(delayed, id)
 		}
-	}
-	if err := r.addDelay(ctx, heldForRestore, noncesOf(delayed)); err != nil && ctx.Err() == nil { // retention must go on in a full store
-		r.log.Warn("cannot delay the deletion of an uncommitted upload", "topic", r.Topic.Name, "partition", r.ID, "error", err)
+		if entry.Accepted = c.accepted; c.missing {
+			h.segments = append(h.segments, entry)
+		}
+		r.uploadTo = max(r.uploadTo, c.localEnd)
 	}
 	return r.addHold(ctx, h)
 }
 
-// hasLocally reports whether the local log has a segment's records from an offset on. If the log has others in their
-// place, or ends before them, epoch is that of the segment's last batch. Otherwise it is the highest possible one.
-func (r *round) hasLocally(ctx context.Context, id objectID, from int64) (local bool, epoch int32, err error) {
+// comparison is what the local log has of a segment.
+type comparison struct {
+	// missing says that it lacks some records, and accepted that an unclean election lost them.
+	missing, accepted bool
+	// localEnd is the end of the segment if it has them all.
+	localEnd int64
+}
+
+// compareWithLog compares a segment's records from an offset on by their leader epoch.
+func (r *round) compareWithLog(ctx context.Context, id objectID, from int64) (comparison, error) {
 	source, err := r.openHeld(ctx, id)
-	end := source.end() // 0 if the index is corrupt
+	end, deleted := source.end(), from < r.status.Frontiers.Start // end is 0 if the index is corrupt
 	switch {
-	case err != nil:
-		return false, 0, err
-	case end > 0 && end <= from:
-		return true, math.MaxInt32, nil
-	case from < r.status.Frontiers.Start || end == 0:
-		return from >= r.status.Frontiers.Start, math.MaxInt32, nil
+	case err != nil || end > 0 && end <= from:
+		return comparison{}, err
+	case deleted || end == 0:
+		return comparison{missing: deleted}, nil
 	}
-	if epoch, err = epochAt(ctx, source, end-1); isDamage(err) || errors.Is(err, engine.ErrUnreadable) {
-		return false, math.MaxInt32, nil
+	epoch, err := epochAt(ctx, source, end-1)
+	if isDamage(err) || errors.Is(err, engine.ErrUnreadable) {
+		return comparison{missing: true}, nil
 	} else if err != nil {
-		return false, 0, err
+		return comparison{}, err
 	}
 	localEpoch, localEnd, err := r.Log.EpochEnd(ctx, epoch)
-	return localEpoch == epoch && localEnd >= end, epoch, err
+	if localEpoch == epoch && localEnd >= end {
+		return comparison{localEnd: end}, err
+	}
+	return comparison{missing: true, accepted: r.Topic.Partitions[r.ID].UncleanEpoch > epoch}, err
+}
+
+// owesUpload reports whether some records of an unknown commit have yet to be uploaded again.
+func (r *round) owesUpload() bool {
+	return r.Config.Tier.Enabled && !r.Config.Tier.CopyDisabled && r.remoteEnd() < r.uploadTo
+}
+
+// owedRecords returns such records without waiting for their segment to be sealed.
+func (r *round) owedRecords() catalogue {
+	from := max(r.remoteEnd(), r.status.Frontiers.Start)
+	for _, s := range r.status.Segments {
+		if next := min(s.NextOffset, r.status.Frontiers.Stable, r.uploadTo); next > from {
+			return catalogue{{Base: from, Next: next, CreatedMillis: s.CreatedMillis, AppendedMillis: s.AppendedMillis}}
+		}
+	}
+	return nil
 }
 
 // MayFillGap reports whether a leader has yet to find out if the store has records from before its local log.

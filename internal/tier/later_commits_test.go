@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"ringlog/meta"
 )
@@ -62,8 +61,14 @@ func TestLaterCommitOutlastsALeaderThatStillHasItsRecords(t *testing.T) {
 	r := restoreBeforeRenewal(t, 1)
 	r.start, r.perSegment = 0, 100
 	r.lead()
-	r.upkeep()
-	r.start, r.perSegment = 4, 4
+	r.expect(0, 4)
+}
+
+func TestLaterCommitOutlastsALeaderThatUploadsOnlyAPartOfIt(t *testing.T) {
+	r := restoreBeforeRenewal(t, 1)
+	r.start, r.perSegment, r.stable = 0, 100, 2
+	r.lead()
+	r.start, r.perSegment, r.stable = 4, 4, 4
 	r.elect()
 	r.lead()
 	if offsets := r.exported(); !slices.Equal(offsets, []int64{0, 1, 2, 3}) {
@@ -82,7 +87,7 @@ func TestLaterCommitIsSetAsideIfTieredStorageIsOffInTheRestoredMetadata(t *testi
 
 func TestClearedSegmentsThatARestartDelaysStayDeleted(t *testing.T) {
 	r := newRig(t).withRemoteSegment()
-	r.check(r.addDelay(t.Context(), heldForRestart, []uint64{r.segments()[0].Nonce}))
+	r.check(r.addDelay(t.Context(), []uint64{r.segments()[0].Nonce}))
 	for _, enabled := range []bool{false, true} {
 		r.config.Tier.Enabled = enabled
 		r.lead()
@@ -110,8 +115,7 @@ func (r *rig) interruptCommit() *rig {
 func TestInterruptedCommitRaisesNoAlarm(t *testing.T) {
 	r := newRig(t).interruptCommit()
 	r.lead()
-	r.pass(time.Minute)
-	if held, unaccepted := r.Holding(); held || unaccepted != 0 || r.remote().End != 4 {
+	if held, unaccepted := r.Holding(); held || unaccepted != 0 || len(must(r.store.List(t.Context(), r.prefix(r.remote())))) != 2 {
 		t.Errorf("%+v, %+v", r.remote(), r.holds.Load())
 	}
 }

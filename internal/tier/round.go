@@ -58,6 +58,8 @@ type round struct {
 	dirty bool
 	// unchecked says that this leader has not looked at the partition's objects yet.
 	unchecked bool
+	// uploadTo is the end of the records that the store has only in a commit that the metadata lacks.
+	uploadTo int64
 	// kept says why local segments that are due were not deleted.
 	kept error
 }
@@ -203,6 +205,9 @@ func (r *round) copy(ctx context.Context) error {
 func (r *round) uploadable() catalogue {
 	if sealed, _ := localOnly(&r.status, r.remote); len(sealed) > 0 {
 		return sealed
+	}
+	if owed := r.owedRecords(); len(owed) > 0 {
+		return owed
 	}
 	return afterGap(&r.status, r.remote)
 }

@@ -40,6 +40,7 @@ type task struct {
 	sweepAt    time.Time
 	sweepPause time.Duration
 	checked    bool              // see round.unchecked
+	uploadTo   int64             // see round.uploadTo
 	holds      []objstore.Object // as of the last round
 }
 
@@ -126,13 +127,13 @@ func (t *Tier) work(task *task, slots chan struct{}, interval time.Duration) {
 			return
 		}
 		holds := t.holds.Load().objects
-		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked}
+		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked, uploadTo: task.uploadTo}
 		err := r.run(task.ctx)
-		task.checked, task.holds = !r.unchecked, holds
+		task.checked, task.uploadTo, task.holds = !r.unchecked, r.uploadTo, holds
 		<-slots
 		if err != nil {
 			task.sweepAt, task.sweepPause = time.Time{}, 0
-		} else if r.dirty {
+		} else if r.dirty && !r.owesUpload() {
 			task.sweepPause = min(max(2*task.sweepPause, interval), sweepPauseMax)
 			task.sweepAt = time.Now().Add(task.sweepPause)
 		}

@@ -187,7 +187,7 @@ func TestRehearsalBesideARebootedOriginalHoldsNothing(t *testing.T) {
 func TestMarkerAndDelayFormatsAreStable(t *testing.T) {
 	const fixture = "testdata/markers-1"
 	r := newRig(t).withRemoteSegment().settledAt(home)
-	r.check(r.addDelay(t.Context(), heldForRestart, []uint64{7}))
+	r.check(r.addDelay(t.Context(), []uint64{7}))
 	r.check(r.addEndlessDelay(t.Context(), []uint64{8}))
 	written := os.DirFS(filepath.Join(r.store.dir, r.claimPrefix()))
 	if *rewrite {
