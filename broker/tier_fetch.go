@@ -41,13 +41,15 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 		return false
 	}
 	b, ends := f.broker, log.Frontiers()
+	if part.Offset >= ends.Start {
+		return false
+	}
+	unchecked := b.awaitsRemoteCheck(part) // first, so that start includes what the check has found
 	start := b.LogStart(part.Topic, part.Partition, ends.Start)
 	switch {
-	case part.Offset >= ends.Start:
-		return false
 	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
 		part.Err = ErrNotLeader
-	case part.Offset < start && !b.awaitsRemoteCheck(part):
+	case part.Offset < start && !unchecked:
 		return false
 	case part.Offset < start:
 		part.Err = errRemoteUnchecked

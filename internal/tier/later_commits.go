@@ -46,7 +46,7 @@ func (r *round) holdLaterSegments(ctx context.Context) error {
 	}
 	h := hold{reasons: []holdReason{heldForRestore}}
 	for _, id := range found {
-		entry, from := setAside{ID: id, Reason: heldForRestore}, r.remote.Start
+		entry := setAside{ID: id, Reason: heldForRestore}
 		switch {
 		case id.Base < 0 || served[id] || held.setsAside(id):
 			continue
@@ -54,11 +54,11 @@ func (r *round) holdLaterSegments(ctx context.Context) error {
 		case gap && r.Config.Tier.Enabled && !held.covers(id) && !held.delayed(id):
 			// An earlier leader has not finished that upload. The segment is not served again, because its records may
 			// instead have been deleted while tiered storage was off.
-			entry.Use, from = segmentUnused, r.remoteEnd()
+			entry.Use = segmentUnused
 		default:
 			continue
 		}
-		c, err := r.compareWithLog(ctx, id, max(from, id.Base))
+		c, err := r.compareWithLog(ctx, id, r.firstUnserved(id.Base))
 		if err != nil {
 			return err
 		}
@@ -68,6 +68,18 @@ func (r *round) holdLaterSegments(ctx context.Context) error {
 		r.uploadTo = max(r.uploadTo, c.localEnd)
 	}
 	return r.addHold(ctx, h)
+}
+
+// firstUnserved returns the first offset, from the given one on, that is neither deleted nor in the remote log.
+func (r *round) firstUnserved(offset int64) int64 {
+	offset = max(offset, r.remote.Start)
+	for _, s := range r.segments.from(offset) {
+		if s.Base > offset {
+			break
+		}
+		offset = s.Next
+	}
+	return offset
 }
 
 // comparison is what the local log has of a segment.

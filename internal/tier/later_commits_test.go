@@ -3,6 +3,8 @@ package tier
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -86,14 +88,48 @@ func TestLaterCommitIsSetAsideIfTieredStorageIsOffInTheRestoredMetadata(t *testi
 }
 
 func TestClearedSegmentsThatARestartDelaysStayDeleted(t *testing.T) {
-	r := newRig(t).withRemoteSegment()
+	r := newRig(t)
+	r.produce(4)
+	r.expect(0, 4)
 	r.check(r.addDelay(t.Context(), []uint64{r.segments()[0].Nonce}))
-	for _, enabled := range []bool{false, true} {
-		r.config.Tier.Enabled = enabled
-		r.lead()
-	}
+	r.config.Tier.Enabled = false
+	r.lead()
+	r.config.Tier.Enabled, r.start = true, 4
+	r.lead()
 	if offsets := r.exported(); len(offsets) > 0 || !r.remote().Empty() {
 		t.Errorf("offsets %v are set aside, %+v", offsets, r.remote())
+	}
+}
+
+func TestClearedSegmentsThatAreLeftOverAreNotSetAside(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	path := r.object(".segment", 0)
+	content := must(os.ReadFile(path))
+	r.config.Tier.Enabled = false
+	r.lead()
+	r.check(errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, content, 0o600)))
+	r.config.Tier.Enabled = true
+	if r.lead(); len(r.exported()) > 0 {
+		t.Errorf("%+v", r.holds.Load())
+	}
+}
+
+func TestLaterSegmentWhoseRecordsAreServedIsNotSetAside(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	r.putForeign(0, 4, 0)
+	r.check(os.Link(r.object(".catalogue", 0), filepath.Join(r.store.dir, r.catalogueKey(meta.RemoteLog{Topic: topicID, Version: 99}))))
+	if r.lead(); len(r.exported()) > 0 {
+		t.Errorf("%+v", r.holds.Load())
+	}
+}
+
+func TestLaterCommitIsAwaitedWhileCopyingIsDisabled(t *testing.T) {
+	r := restoreBeforeRenewal(t, 1)
+	r.config.Tier.CopyDisabled = true
+	first := r.round()
+	first.unchecked = true
+	if r.check(first.run(t.Context())); first.reclaimed {
+		t.Error("consumers may skip the records that are set aside")
 	}
 }
 

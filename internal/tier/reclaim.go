@@ -17,7 +17,7 @@ import (
 // reclaim examines the partition's newly set-aside segments. It must run before copy, which lets consumers skip the gap.
 func (r *round) reclaim(ctx context.Context) (err error) {
 	if r.Config.Tier.CopyDisabled {
-		r.reclaimed = true
+		r.reclaimed = len(r.holds.Load().unexamined(r.Topic.ID, r.ID)) == 0
 		return nil
 	}
 	h := r.holds.Load()

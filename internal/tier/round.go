@@ -153,7 +153,9 @@ func (r *round) install(ctx context.Context, op meta.RemoteLogOp, next meta.Remo
 func (r *round) clear(ctx context.Context) error {
 	if r.remote.Segments > 0 {
 		r.dirty = true
-		if err := r.commit(ctx, meta.RemoteCommit, r.next(), nil); err != nil {
+		next := r.next()
+		next.Start = max(next.Start, r.status.Frontiers.Start) // shows that the records below it were deleted on purpose
+		if err := r.commit(ctx, meta.RemoteCommit, next, nil); err != nil {
 			return err
 		}
 	}
