@@ -179,13 +179,12 @@ func (c comparison) disposable(s, leader *LogSummary) bool {
 	if common == s.End {
 		return true
 	}
-	proven := leader
+	// An election that s missed has skipped at least this far. Restored metadata may no longer show it.
+	proven := leader.below(leader.startOf(s.Epochs.Last() + epochSkipMin))
 	if review, _ := c.p.Review(s.Broker); review.Since > 0 {
-		proven = leader.below(leader.startOf(review.Since))
-	} else if c.missed(s.Broker) { // the election that it missed skipped at least this far
-		proven = leader.below(leader.startOf(s.Epochs.Last() + epochSkipMin))
-	} else if leader.HighWatermark > common && s.HighWatermark <= common {
-		return leader.below(common+1).Epochs.Last() > s.Epochs.Last()
+		proven = proven.below(proven.startOf(review.Since))
+	} else if !c.missed(s.Broker) && leader.HighWatermark > common && s.HighWatermark <= common {
+		return proven.End > common && proven.below(common+1).Epochs.Last() > s.Epochs.Last()
 	}
 	return s.HighWatermark <= common && proven.End > common && proven.below(common+1).Epochs.Last() > s.Epochs.Last() && proven.Epochs.Last() >= s.KnownEpoch
 }

@@ -96,7 +96,7 @@ func TestRecordsThatARestoreBringsBackAreSetAsideAgain(t *testing.T) {
 			r.hosts[3].disk, r.hosts[3].salvaged = disk, nil
 			r.startUntil(allInSync, append(others, 3)...)
 			r.expect("a=1", "c=3")
-			r.expectSalvage(map[bool]string{true: "3: b=2", false: "3: b=2 accepted as uncommitted"}[others == nil])
+			r.expectSalvage("3: b=2")
 		})
 	}
 }

@@ -336,6 +336,45 @@ func TestLongestRelaxedLogLeads(t *testing.T) {
 }
 
 // Metadata from a snapshot issues an epoch again, and both histories have a record at the same offset under it.
+func TestRestoredMetadataForgetsTheElectionThatAReplicaMissed(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		r := newReviewRig(t, "2")
+		r.loseAllAndRestore(false, 1, 2)
+		snapshot := r.image
+		r.startUntil(twoInSync, 1, 2)
+		r.produce(plain("c", "3"))
+		r.cut(1, 2)
+		r.image = snapshot
+		if late {
+			r.startUntil(twoInSync, 1, 2)
+			r.startUntil(allInSync, 3)
+		} else {
+			r.startUntil(allInSync, 1, 2, 3)
+		}
+		r.expect("a=1", "c=3")
+		r.expectSalvage("3: b=2")
+	}
+}
+
+func TestLogThatIsNewerThanTheStoredMetadataIsDoubted(t *testing.T) {
+	for _, restored := range []bool{false, true} {
+		r := newReviewRig(t, "2")
+		r.produce(plain("a", "1"))
+		r.cut(3, 1, 2)
+		stored := r.image
+		r.startUntil(allInSync, 1, 2, 3)
+		r.produce(plain("b", "2"))
+		if r.cut(1, 2, 3); !restored {
+			stored = r.image
+		}
+		r.hosts[3].stored = stored
+		r.start(3)
+		if r.pass(100 * time.Millisecond); (len(r.hosts[3].doubted) > 0) != restored {
+			t.Errorf("restored %v, doubted %v", restored, r.hosts[3].doubted)
+		}
+	}
+}
+
 func TestRepeatedEpochIsDetected(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		r := newReviewRig(t, "2")

@@ -75,6 +75,9 @@ func (p *partition) recall(stored *meta.Image) {
 		m := &topic.Partitions[p.key.id]
 		log, _ := m.Log(p.node.options.NodeID)
 		p.health.found = log.ID == p.replica.ID
+		if p.health.found && p.log != nil && p.log.State().Epochs.Last() > m.LeaderEpoch { // the metadata was restored, and the log was not
+			p.node.setDoubt(log.ID, true)
+		}
 		if p.knownEpoch = m.LeaderEpoch; slices.Contains(m.ISR, p.node.options.NodeID) {
 			p.activeUnder = m
 		}
