@@ -237,7 +237,7 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 		Reason: salvage.ReasonRemovedReplica, Accepted: p.AcceptedLossOf(d.LastEpoch),
 	}
 	foreign := s.origin.Since > 0 && d.LastEpoch >= s.origin.Since
-	mayBeCommitted := committed || foreign || p.MayLackRecordsOf(d.LastEpoch)
+	mayBeCommitted := committed || foreign || p.MayLackRecordsOf(d.LastEpoch) || replication.MayHaveMissedElection(p, d.LastEpoch)
 	if s.origin.Standing != meta.StandingReplaced {
 		return r, mayBeCommitted || s.origin.Standing == meta.StandingDisputed
 	}

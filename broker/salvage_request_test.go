@@ -22,3 +22,12 @@ func TestRefillOfAReusedEpochIsNoAcceptedLoss(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedReplicaKeepsItsTailAfterAnElectionThatTheMetadataForgot(t *testing.T) {
+	for epoch, want := range map[int32]bool{5: false, 500: true} {
+		s := suspect{topic: &meta.Topic{}, partition: &meta.Partition{LeaderEpoch: epoch}}
+		if _, needed := s.request(meta.NewImage(), salvage.Divergence{LastEpoch: 3}, false); needed != want {
+			t.Errorf("at leader epoch %d, the tail is set aside: %v", epoch, needed)
+		}
+	}
+}

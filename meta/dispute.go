@@ -144,6 +144,9 @@ func (p *Partition) withdrawLeader() {
 // raiseEpoch makes the next leader epoch higher than one that a log may already contain.
 func (p *Partition) raiseEpoch(used int32) { p.LeaderEpoch = max(p.LeaderEpoch, min(used, epochMax)) }
 
+// uncleanSkipMin is the least skip of a compared election too. It shows such an election in the logs, even if the metadata is restored.
+const uncleanSkipMin = 100
+
 // overruleDisputes starts an unclean epoch. It gives up the records of the disputing followers if the leader stays,
 // and otherwise those of all other replicas.
 func (i *Image) overruleDisputes(p *Partition, leader int32) {
@@ -156,7 +159,7 @@ func (i *Image) overruleDisputes(p *Partition, leader int32) {
 	if p.Leader != leader {
 		if losers = except(p.Replicas, leader); reviewing && len(losers) > 0 {
 			// As in a compared election, avoid the epochs of a lost history. Producer ids skip at random at every restart.
-			p.raiseEpoch(min(p.LeaderEpoch, epochMax) + int32(i.nextProducerID%uncleanSkipMax))
+			p.raiseEpoch(min(p.LeaderEpoch, epochMax) + uncleanSkipMin + int32(i.nextProducerID%uncleanSkipMax))
 		}
 	}
 	if p.lead(leader); reviewing {

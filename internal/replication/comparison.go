@@ -183,8 +183,6 @@ func (c comparison) disposable(s, leader *LogSummary) bool {
 	proven := leader.below(leader.startOf(s.Epochs.Last() + epochSkipMin))
 	if review, _ := c.p.Review(s.Broker); review.Since > 0 {
 		proven = proven.below(proven.startOf(review.Since))
-	} else if !c.missed(s.Broker) && leader.HighWatermark > common && s.HighWatermark <= common {
-		return proven.End > common && proven.below(common+1).Epochs.Last() > s.Epochs.Last()
 	}
 	return s.HighWatermark <= common && proven.End > common && proven.below(common+1).Epochs.Last() > s.Epochs.Last() && proven.Epochs.Last() >= s.KnownEpoch
 }

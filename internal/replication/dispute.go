@@ -61,7 +61,12 @@ func (p *partition) missedByComparison() bool {
 	accepted := image.Finalized(meta.FeatureReviewedReplicas) && p.meta.AcceptedLossOf(last)
 	dispute, asked := p.ownDispute()
 	pending := !p.shown || asked && !dispute.Committed() // a survey may end without a verdict
-	return pending && !accepted && image.Finalized(meta.FeatureComparedElections) && p.meta.LeaderEpoch-last >= epochSkipMin
+	return pending && !accepted && image.Finalized(meta.FeatureComparedElections) && MayHaveMissedElection(p.meta, last)
+}
+
+// MayHaveMissedElection reports whether the epochs skipped since a log's last one leave room for a compared or unclean election.
+func MayHaveMissedElection(p *meta.Partition, lastEpoch int32) bool {
+	return p.LeaderEpoch-lastEpoch >= epochSkipMin
 }
 
 func (p *partition) ownDispute() (meta.Dispute, bool) {

@@ -35,6 +35,7 @@ func TestKnownLogIsTruncatedWithoutAnotherComparison(t *testing.T) {
 		r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
 		r.produce(plain("a", "1"))
 		r.appendUncommitted()
+		r.storeImage(1)
 		r.cut(1)
 		r.produce(plain("b", "2"))
 		r.pass(12 * time.Second) // a checkpoint

@@ -356,6 +356,63 @@ func TestRestoredMetadataForgetsTheElectionThatAReplicaMissed(t *testing.T) {
 	}
 }
 
+func TestRestoredMetadataForgetsAnUncleanElection(t *testing.T) {
+	r := newReviewRig(t, "1")
+	r.produce(plain("a", "1"))
+	r.converge()
+	r.cut(1, 2)
+	r.pass(100 * time.Millisecond)
+	r.produce(plain("b", "2"))
+	r.cut(3)
+	snapshot := r.image
+	r.start(1)
+	r.start(2)
+	r.pass(100 * time.Millisecond)
+	r.electUncleanly(1)
+	r.startUntil(twoInSync)
+	r.produce(plain("c", "3"))
+	r.pass(10 * time.Second)
+	r.cut(1, 2)
+	r.image = snapshot
+	r.storeImage(1, 2, 3)
+	r.startUntil(allInSync, 1, 2, 3)
+	r.expect("a=1", "c=3")
+	r.expectSalvage("3: b=2")
+}
+
+// Broker 3 commits b under an epoch in which nothing is written, so the epoch of x proves nothing.
+func TestRestoredMetadataForgetsTheElectionOfAnOlderTail(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.produce(plain("a", "1"))
+	r.converge()
+	disk, stored := r.hosts[1].disk.Crash(1), r.image
+	r.hosts[2].isolated = true
+	r.leader().submit(engine.Append{Batch: plain("b", "2")})
+	r.pass(100 * time.Millisecond)
+	r.hosts[3].isolated = true
+	r.cut(1)
+	r.pass(20 * time.Millisecond)
+	r.hosts[2].isolated = false
+	r.pass(100 * time.Millisecond)
+	r.hosts[2].submit(engine.Append{Batch: plain("x", "9")})
+	r.pass(100 * time.Millisecond)
+	r.cut(2)
+	r.hosts[3].isolated = false
+	r.pass(100 * time.Millisecond)
+	r.startUntil(twoInSync, 1)
+	r.cut(1, 3)
+	snapshot := r.image
+	r.hosts[1].disk, r.hosts[1].stored = disk, stored
+	r.startUntil(twoInSync, 1, 2)
+	r.produce(plain("c", "3"))
+	r.pass(10 * time.Second)
+	r.cut(1, 2)
+	r.image, r.hosts[3].stored = snapshot, snapshot
+	r.startUntil(allInSync, 1, 2, 3)
+	r.expect("a=1", "x=9", "c=3")
+	r.expectSalvage("3: b=2")
+}
+
 func TestLogThatIsNewerThanTheStoredMetadataIsDoubted(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		r := newReviewRig(t, "2")
