@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -124,8 +125,10 @@ func (o *operator) discardMetadata(n *node) {
 	}
 	o.ledger.excuse(named)
 	o.excuseOrphans(named)
-	if strings.Contains(stated, strconv.Quote(transactionLog.topic)) {
-		o.ledger.loseOutcomes(func(entry) bool { return true })
+	for _, internal := range []partition{offsetsLog, transactionLog} {
+		if strings.Contains(stated, strconv.Quote(internal.topic)) {
+			o.ledger.stated(internal, 0, math.MaxInt64)
+		}
 	}
 	o.command(remedyTimeout, append(arguments, "--yes")...)
 }
