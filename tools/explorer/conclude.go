@@ -37,20 +37,27 @@ func (r *run) conclude() error {
 	}
 	o := operator{run: r, tried: map[string]int{}}
 	var previous string
+	seen := map[string]bool{} // brokers without a controller take turns with different statuses, which is no progress
 	var suspected []Finding
 	for unchanged, repeated := 0, 0; ; unchanged++ {
 		began := time.Now()
 		s := r.status()
 		pause := roundPause + min(2*time.Since(began), 2*roundPause)
 		if state := r.describe(s); digitless(state) != previous {
-			previous, unchanged = digitless(state), 0
+			if previous = digitless(state); !seen[previous] {
+				seen[previous], unchanged = true, 0
+			}
 			r.logf("status: healthy=%t %s", s.Healthy, state)
+		}
+		if s.Healthy {
+			clear(seen)
 		}
 		switch acted, err := o.act(s, unchanged); {
 		case err != nil:
 			return err
 		case acted:
 			unchanged, repeated = 0, 0
+			clear(seen)
 		case s.Healthy:
 			end := r.inspect(s)
 			findings := r.ledger.judge(end)
