@@ -136,9 +136,21 @@ func (l *ledger) excuse(match func(mark, entry) bool) {
 // expired by then, because a restore takes back the start offset that showed it.
 func (l *ledger) destroyed(before, after marks) {
 	l.excuse(func(m mark, e entry) bool {
-		return !after[m] && (before[m] || e.offset >= 0 && l.mayExpire(e))
+		return !after[m] && (before[m] || e.offset >= 0 && l.mayExpire(e) || l.compactedBy(before, after, m))
 	})
 	l.loseOutcomes(func(e entry) bool { return len(l.damaged) >= min(e.replicas, 3) }) // markers have no marks
+}
+
+// compactedBy reports whether an event has destroyed a later record of the entry's key. That record may have been
+// committed, and have compacted the entry, without any client learning of it.
+func (l *ledger) compactedBy(before, after marks, m mark) bool {
+	e := l.entries[m]
+	for later := m + 1; e.key != "" && e.offset >= 0 && !e.deletes && int(later) < len(l.entries); later++ {
+		if o := l.entries[later]; before[later] && !after[later] && o.partition == e.partition && o.key == e.key {
+			return true
+		}
+	}
+	return false
 }
 
 // noteCompacted takes the copies on all brokers before a storage fault.

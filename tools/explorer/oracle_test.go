@@ -129,6 +129,14 @@ func TestOracle(t *testing.T) {
 			s.forgetCompacted(marks{value: true})
 			s.serve(value)
 		}},
+		"compacted by an unacknowledged record that is destroyed": {fine, func(s *scene) {
+			s.keyed(0, false)
+			s.destroyed(marks{s.send(entry{partition: orders, key: "key"}): true}, nil)
+		}},
+		"gone although only another key is destroyed": {lost, func(s *scene) {
+			s.keyed(0, false)
+			s.destroyed(marks{s.send(entry{partition: orders, key: "other"}): true}, nil)
+		}},
 		"key revived after an unrelated fault": {lost, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
