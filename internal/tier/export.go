@@ -45,12 +45,20 @@ type storedObject struct {
 	key   string
 }
 
+// readAttemptsMax is above 1 because reading an object takes dozens of requests, all of which must succeed.
+const readAttemptsMax = 3
+
 // ReadAt implements io.ReaderAt for ranges within the object.
 func (o storedObject) ReadAt(dst []byte, position int64) (int, error) {
-	if err := o.store.ReadAt(o.ctx, o.key, dst, position); err != nil {
-		return 0, err
+	for attempt := 1; ; attempt++ {
+		err := o.store.ReadAt(o.ctx, o.key, dst, position)
+		if err == nil {
+			return len(dst), nil
+		}
+		if attempt == readAttemptsMax || errors.Is(err, objstore.ErrMissing) || o.ctx.Err() != nil {
+			return 0, err
+		}
 	}
-	return len(dst), nil
 }
 
 // size finds the first byte that cannot be read, because a Store reports no sizes.

@@ -92,25 +92,51 @@ type comparison struct {
 
 // compareWithLog compares a segment's records from an offset on by their leader epoch.
 func (r *round) compareWithLog(ctx context.Context, id objectID, from int64) (comparison, error) {
-	source, err := r.openHeld(ctx, id)
-	end, deleted := source.end(), from < r.status.Frontiers.Start // end is 0 if the index is corrupt
+	end, err := r.endOf(ctx, id)
+	deleted := from < r.status.Frontiers.Start
 	switch {
-	case err != nil || end > 0 && end <= from:
+	case err != nil || end.offset > 0 && end.offset <= from:
 		return comparison{}, err
-	case deleted || end == 0:
+	case deleted || end.offset == 0:
 		return comparison{missing: deleted}, nil
-	}
-	epoch, err := epochAt(ctx, source, end-1)
-	if isDamage(err) || errors.Is(err, engine.ErrUnreadable) {
+	case end.unreadable:
 		return comparison{missing: true}, nil
+	}
+	localEpoch, localEnd, err := r.Log.EpochEnd(ctx, end.epoch)
+	if localEpoch == end.epoch && localEnd >= end.offset {
+		return comparison{localEnd: end.offset}, err
+	}
+	return comparison{missing: true, accepted: r.Topic.Partitions[r.ID].UncleanEpoch > end.epoch}, err
+}
+
+// segmentEnd describes the last batch of a stored segment.
+type segmentEnd struct {
+	offset     int64 // 0 if the index is corrupt
+	epoch      int32
+	unreadable bool
+}
+
+// endOf reads an intact segment only once, so that a check which a failed request interrupts goes on from there.
+func (r *round) endOf(ctx context.Context, id objectID) (segmentEnd, error) {
+	if end, ok := r.ends[id]; ok {
+		return end, nil
+	}
+	source, err := r.openHeld(ctx, id)
+	end := segmentEnd{offset: source.end()}
+	if err != nil || end.offset == 0 {
+		return end, err
+	}
+	if end.epoch, err = epochAt(ctx, source, end.offset-1); isDamage(err) || errors.Is(err, engine.ErrUnreadable) {
+		end.unreadable = true
+		return end, nil
 	} else if err != nil {
-		return comparison{}, err
+		return end, err
 	}
-	localEpoch, localEnd, err := r.Log.EpochEnd(ctx, epoch)
-	if localEpoch == epoch && localEnd >= end {
-		return comparison{localEnd: end}, err
+	if r.ends == nil {
+		r.ends = map[objectID]segmentEnd{}
 	}
-	return comparison{missing: true, accepted: r.Topic.Partitions[r.ID].UncleanEpoch > epoch}, err
+	r.ends[id] = end
+	return end, nil
 }
 
 // owesUpload reports whether some records of an unknown commit have yet to be uploaded again.

@@ -3,11 +3,15 @@ package tier
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
 
@@ -178,5 +182,45 @@ func TestInterruptedCommitThatAnUncleanElectionLostIsAccepted(t *testing.T) {
 	r.check(first.run(t.Context()))
 	if _, unaccepted := r.Holding(); unaccepted != 0 || len(r.exported()) != 4 {
 		t.Errorf("%+v", r.holds.Load())
+	}
+}
+
+// flakyStore fails the reads of segments for which fails returns true.
+type flakyStore struct {
+	objstore.Store
+	fails func() bool
+}
+
+func (s flakyStore) ReadAt(ctx context.Context, key string, dst []byte, position int64) error {
+	if strings.HasSuffix(key, ".segment") && s.fails() {
+		return io.ErrNoProgress
+	}
+	return s.Store.ReadAt(ctx, key, dst, position)
+}
+
+func TestCheckOfALaterCommitEndsDespiteFailingRequests(t *testing.T) {
+	for name, fails := range map[string]func(read int) bool{
+		"single failures": func(read int) bool { return read%10 == 0 },
+		"short outages":   func(read int) bool { return read%100 >= 90 },
+	} {
+		r := newRig(t)
+		old := r.image
+		r.produce(32)
+		r.expect(0, 32)
+		r.image = old
+		r.restart(1)
+		r.expectMismatch(nil)
+		reads := 0
+		r.store.Store = flakyStore{r.store.Store, func() bool { reads++; return fails(reads) }}
+		task := &task{partition: *r.round().Partition, ctx: t.Context()}
+		for rounds := 0; !task.checked; rounds++ {
+			if rounds == 30 {
+				t.Fatalf("%s: %v", name, task.err)
+			}
+			r.work(task, make(chan struct{}, 1), time.Second)
+		}
+		if reads < 200 || task.ends != nil {
+			t.Errorf("%s: %d reads, and %d segments are remembered", name, reads, len(task.ends))
+		}
 	}
 }

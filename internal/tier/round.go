@@ -58,6 +58,8 @@ type round struct {
 	dirty bool
 	// unchecked says that this leader has not looked at the partition's objects yet.
 	unchecked bool
+	// ends holds the segments that an unfinished check has read.
+	ends map[objectID]segmentEnd
 	// uploadTo is the end of the records that the store has only in a commit that the metadata lacks.
 	uploadTo int64
 	// kept says why local segments that are due were not deleted.
@@ -80,7 +82,7 @@ func (r *round) run(ctx context.Context) (err error) {
 			if err := r.holdLaterSegments(ctx); err != nil {
 				return err
 			}
-			r.unchecked = false
+			r.unchecked, r.ends = false, nil
 		}
 		return r.clear(ctx)
 	}
@@ -93,7 +95,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		if err := cmp.Or(r.holdUnknownCommit(ctx), r.holdLaterSegments(ctx)); err != nil {
 			return err
 		}
-		r.unchecked = false
+		r.unchecked, r.ends = false, nil
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
 	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.reclaim, r.copy, r.refill, r.expire, r.sweep} {

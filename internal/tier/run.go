@@ -39,9 +39,10 @@ type task struct {
 	// Owned by the running goroutine:
 	sweepAt    time.Time
 	sweepPause time.Duration
-	checked    bool              // see round.unchecked
-	uploadTo   int64             // see round.uploadTo
-	holds      []objstore.Object // as of the last round
+	checked    bool                    // see round.unchecked
+	uploadTo   int64                   // see round.uploadTo
+	ends       map[objectID]segmentEnd // see round.ends
+	holds      []objstore.Object       // as of the last round
 }
 
 // Run uploads and deletes until ctx ends. led returns the partitions that this broker leads and that are or were tiered.
@@ -127,9 +128,9 @@ func (t *Tier) work(task *task, slots chan struct{}, interval time.Duration) {
 			return
 		}
 		holds := t.holds.Load().objects
-		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked, uploadTo: task.uploadTo}
+		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked, uploadTo: task.uploadTo, ends: task.ends}
 		err := r.run(task.ctx)
-		task.checked, task.uploadTo, task.holds = !r.unchecked, r.uploadTo, holds
+		task.checked, task.uploadTo, task.ends, task.holds = !r.unchecked, r.uploadTo, r.ends, holds
 		<-slots
 		if err != nil {
 			task.sweepAt, task.sweepPause = time.Time{}, 0
