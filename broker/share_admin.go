@@ -177,7 +177,7 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 	if len(s.Snapshot) == 0 {
 		return row, nil
 	}
-	start := b.LogStart(topic, s.Partition, ends.Start)
+	start := b.possibleLogStart(topic, s.Partition, ends.Start)
 	var status share.Status
 	live := false
 	if p := b.shares.find(groupID, id); p != nil {
@@ -308,7 +308,7 @@ func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition,
 		p.unlock()
 		return result, context.Cause(p.ctx)
 	}
-	result, sequence := p.state.Redrive(redrive, b.LogStart(topic, id.Partition, log.Frontiers().Start), end)
+	result, sequence := p.state.Redrive(redrive, b.possibleLogStart(topic, id.Partition, log.Frontiers().Start), end)
 	p.idleChecks = 0
 	p.unlock()
 	return result, p.await(ctx, sequence, nil)

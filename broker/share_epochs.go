@@ -23,12 +23,15 @@ type shareLog struct {
 }
 
 func (l shareLog) start() int64 {
-	return l.broker.LogStart(l.topic, l.partition, l.local.Frontiers().Start)
+	return l.broker.possibleLogStart(l.topic, l.partition, l.local.Frontiers().Start)
 }
 
 // rejoin moves a stored state back to where the log may differ from the one that it has read.
 func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 	next, _ := state.Position()
+	if l.broker.mayRegain(l.topic, l.partition, next, l.local.Frontiers().Start) {
+		return errRemoteUnchecked
+	}
 	end, err := state.CommonEnd(l.start(), l.local.Frontiers().Next, func(epoch int32) (int32, int64, error) {
 		return l.epochEnd(ctx, epoch, next)
 	})

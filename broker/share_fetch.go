@@ -258,7 +258,7 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 		} else {
 			end = ends.HighWatermark
 		}
-		p.state.Trim(f.broker.LogStart(topic, p.id.Partition, ends.Start))
+		p.state.Trim(f.broker.possibleLogStart(topic, p.id.Partition, ends.Start))
 	}
 	refresh()
 	for from, reads := p.scanStart(), 0; !f.session.isClosed() && ctx.Err() == nil; {

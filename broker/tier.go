@@ -148,6 +148,23 @@ func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64
 	return localStart
 }
 
+// mayRegain reports whether offsets from offset on that lie between the remote and the local log may yet be found in
+// the store, as after a restore of the metadata. No reader may skip them before that is known. Only the leader can tell.
+// Read the remote log afterwards, so that it includes what a finished check has found.
+func (b *Broker) mayRegain(topic *Topic, partition int32, offset, localStart int64) bool {
+	remote := b.remoteLog(topic, partition)
+	return b.tier != nil && topic.Config.Tier.Enabled && max(offset, remote.Start, remote.End) < localStart &&
+		b.tier.MayFillGap(topic.ID, &topic.Partitions[partition])
+}
+
+// possibleLogStart is LogStart on a leader, including the offsets that it may regain.
+func (b *Broker) possibleLogStart(topic *Topic, partition int32, localStart int64) int64 {
+	if b.mayRegain(topic, partition, 0, localStart) {
+		return min(b.remoteLog(topic, partition).Start, localStart)
+	}
+	return b.LogStart(topic, partition, localStart)
+}
+
 // addRemoteSegments extends the status of a local log by the segments that are only in tiered storage.
 func (b *Broker) addRemoteSegments(topic *Topic, partition int32, status *engine.LogStatus) {
 	if remote := b.remoteLog(topic, partition); b.tier != nil && !remote.Empty() && len(status.Segments) > 0 {

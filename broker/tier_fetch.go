@@ -44,12 +44,12 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 	if part.Offset >= ends.Start {
 		return false
 	}
-	unchecked := b.awaitsRemoteCheck(part) // first, so that start includes what the check has found
+	unchecked := b.mayRegain(part.Topic, part.Partition, part.Offset, ends.Start) // first, so that start includes what the check has found
 	start := b.LogStart(part.Topic, part.Partition, ends.Start)
 	switch {
 	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
 		part.Err = ErrNotLeader
-	case part.Offset < start && !unchecked:
+	case part.Offset < start && (!unchecked || part.Offset < b.remoteLog(part.Topic, part.Partition).Start):
 		return false
 	case part.Offset < start:
 		part.Err = errRemoteUnchecked
@@ -59,12 +59,6 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 		part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, start
 	}
 	return true
-}
-
-// awaitsRemoteCheck reports whether an offset below the log's start may yet be found in the store, as after a restore of
-// the metadata. A consumer must not reset its position before that is known.
-func (b *Broker) awaitsRemoteCheck(part *FetchPart) bool {
-	return b.tier != nil && part.Offset >= b.remoteLog(part.Topic, part.Partition).Start && b.tier.MayFillGap(part.Topic.ID, &part.Topic.Partitions[part.Partition])
 }
 
 // startRemote starts the local read, and a goroutine that responds as soon as either tier has a result.

@@ -19,7 +19,10 @@ func (b *Broker) listTieredOffset(ctx context.Context, topic *Topic, partition, 
 		return noOffset, err
 	}
 	localStart := topic.localLog(partition).Frontiers().Start
+	unchecked := b.mayRegain(topic, partition, 0, localStart)
 	switch remote := b.remoteLog(topic, partition); {
+	case unchecked && (timestamp >= 0 || timestamp == TimestampMax || timestamp == TimestampEarliest && remote.Empty()):
+		return noOffset, errRemoteUnchecked
 	case remote.Empty():
 	case timestamp == TimestampLatestTiered:
 		return ListedOffset{remote.End - 1, -1, remote.EndEpoch}, nil

@@ -156,21 +156,53 @@ func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
 	})
 }
 
+// openGap leaves a local log that starts at 2, which the leader cannot tell from restored metadata before its next round.
+func (c tieredRig) openGap() {
+	c.check(c.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
+	pass(10 * time.Second)
+	c.trim(2)
+	c.check(c.alter("remote.storage.enable=true"))
+	settle()
+}
+
 func TestConsumerBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
-		c.check(c.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
-		pass(10 * time.Second)
-		c.trim(2)
-		c.check(c.alter("remote.storage.enable=true"))
-		settle()
+		c.openGap()
 		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrUnreadable) {
 			c.Fatalf("before the check: %+v", got)
 		}
+		for _, timestamp := range []int64{broker.TimestampEarliest, broker.TimestampMax, 0} {
+			_, err := c.nodes[1].ListOffset(c.Context(), c.nodes[1].topic("orders"), 0, broker.LeaderEpochAny, timestamp)
+			c.expectError(err, broker.ErrUnreadable)
+		}
+		c.expectOffset(broker.TimestampLatest, 4)
 		pass(10 * time.Second)
 		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrOffsetOutOfRange) {
 			c.Fatalf("after the check: %+v", got)
 		}
+		c.expectOffset(broker.TimestampEarliest, 2)
 	})
+}
+
+func TestQueueBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
+	for _, loaded := range []bool{false, true} {
+		withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+			q := newQueue(c.clusterRig)
+			c.check(q.reset(1))
+			w := q.worker(1)
+			if loaded {
+				w.Fetch(c.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{q.orders}, RecordsMax: 1, BytesMax: 1, Wait: time.Second}).Release()
+			}
+			c.openGap()
+			if got, row := w.fetch(10*time.Millisecond), q.describe(); row.Start != 1 || row.Lost != 0 || !loaded && strings.Contains(got, "#") {
+				c.Fatalf("loaded %t, before the check: fetched %q, %+v", loaded, got, row)
+			}
+			pass(time.Minute)
+			if got, row := w.fetch(time.Second), q.describe(); row.Start != 2 || !strings.HasPrefix(got, "2-") {
+				c.Fatalf("loaded %t, after the check: fetched %q, %+v", loaded, got, row)
+			}
+		})
+	}
 }
 
 func TestRemoteReadsByTimestampSkipTrimmedRecordsOfABatch(t *testing.T) {
