@@ -102,3 +102,14 @@ func TestWhatEndsTheWaitForAComparison(t *testing.T) {
 		t.Error("a log that was surveyed for its review waits")
 	}
 }
+
+func TestRecordsOfAnEpochThatAReplicaMissedDoNotDisproveItsOwn(t *testing.T) {
+	s := &LogSummary{Broker: 3, End: 4, KnownEpoch: 3, Epochs: engine.Epochs{{Epoch: 3}}}
+	leader := &LogSummary{Broker: 1, End: 4, Epochs: engine.Epochs{{Epoch: 3}, {Epoch: 5, Start: 2}}}
+	for since, want := range map[int32]bool{0: true, 5: false, 6: true} {
+		c := comparison{p: &meta.Partition{Reviews: []meta.Review{{Broker: 3, Since: since}}}}
+		if got := c.disposable(s, leader); got != want {
+			t.Errorf("under review since epoch %d: disposable is %t", since, got)
+		}
+	}
+}
