@@ -374,7 +374,7 @@ func (c *logCheck) others() {
 		switch {
 		case ok && suffix == segment.SnapshotSuffix:
 			snapshots = append(snapshots, offset)
-		case named[where], name == segment.ManifestName, name == segment.ManifestNewName, segment.IsPrepared(name):
+		case named[where], name == segment.ManifestName, name == segment.ManifestNewName, segment.IsPrepared(name), suffix == segment.StartSuffix:
 		case ok, strings.HasSuffix(name, segment.NewSuffix):
 			leftovers = append(leftovers, name)
 		default:

@@ -15,7 +15,8 @@ const (
 	IndexSuffix     = ".index"
 	TimeIndexSuffix = ".timeindex"
 	SnapshotSuffix  = ".snapshot"
-	NewSuffix       = ".new" // of a file being written; never read
+	StartSuffix     = ".start" // marks a start offset that a rebuild has assumed
+	NewSuffix       = ".new"   // of a file being written; never read
 	PreparedPrefix  = "coming-"
 	PreparedSuffix  = ".prepared"
 )
