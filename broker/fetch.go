@@ -187,7 +187,7 @@ func (f *Fetch) Start(ctx context.Context) {
 		}
 		if part.Redirected {
 			ends := log.Frontiers()
-			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.LogStart(part.Topic, part.Partition, ends.Start)
+			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.possibleLogStart(part.Topic, part.Partition, ends.Start)
 			failed = true
 			continue
 		}
@@ -265,7 +265,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		if err != nil && f.isRemote(to, from.Log) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage
 		}
-		start := f.broker.LogStart(to.Topic, to.Partition, from.Frontiers.Start)
+		start := f.broker.possibleLogStart(to.Topic, to.Partition, from.Frontiers.Start)
 		if f.beyondReplica(to, from) {
 			err = ErrNotLeader
 		}

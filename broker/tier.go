@@ -154,10 +154,10 @@ func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64
 func (b *Broker) mayRegain(topic *Topic, partition int32, offset, localStart int64) bool {
 	remote := b.remoteLog(topic, partition)
 	return b.tier != nil && topic.Config.Tier.Enabled && max(offset, remote.Start, remote.End) < localStart &&
-		b.tier.MayFillGap(topic.ID, &topic.Partitions[partition])
+		topic.Partitions[partition].Leader == b.options.NodeID && b.tier.MayFillGap(topic.ID, &topic.Partitions[partition])
 }
 
-// possibleLogStart is LogStart on a leader, including the offsets that it may regain.
+// possibleLogStart is LogStart including the offsets that a leader may regain.
 func (b *Broker) possibleLogStart(topic *Topic, partition int32, localStart int64) int64 {
 	if b.mayRegain(topic, partition, 0, localStart) {
 		return min(b.remoteLog(topic, partition).Start, localStart)

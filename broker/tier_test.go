@@ -156,18 +156,18 @@ func TestRemoteReadsRespectLeadershipAndTheLogStart(t *testing.T) {
 	})
 }
 
-// openGap leaves a local log that starts at 2, which the leader cannot tell from restored metadata before its next round.
-func (c tieredRig) openGap() {
+// openGap leaves a local log that starts at an offset, which the leader cannot tell from restored metadata before its next round.
+func (c tieredRig) openGap(start int64) {
 	c.check(c.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true"))
 	pass(10 * time.Second)
-	c.trim(2)
+	c.trim(start)
 	c.check(c.alter("remote.storage.enable=true"))
 	settle()
 }
 
 func TestConsumerBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
-		c.openGap()
+		c.openGap(2)
 		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrUnreadable) {
 			c.Fatalf("before the check: %+v", got)
 		}
@@ -176,6 +176,9 @@ func TestConsumerBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 			c.expectError(err, broker.ErrUnreadable)
 		}
 		c.expectOffset(broker.TimestampLatest, 4)
+		if got := c.nodes[1].fetch(3); got.Err != nil || got.Start != 0 {
+			c.Fatalf("the local log before the check: %+v", got)
+		}
 		pass(10 * time.Second)
 		if got := c.nodes[1].fetch(1); !errors.Is(got.Err, broker.ErrOffsetOutOfRange) {
 			c.Fatalf("after the check: %+v", got)
@@ -193,12 +196,12 @@ func TestQueueBelowTheLocalLogWaitsUntilTheStoreIsChecked(t *testing.T) {
 			if loaded {
 				w.Fetch(c.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{q.orders}, RecordsMax: 1, BytesMax: 1, Wait: time.Second}).Release()
 			}
-			c.openGap()
-			if got, row := w.fetch(10*time.Millisecond), q.describe(); row.Start != 1 || row.Lost != 0 || !loaded && strings.Contains(got, "#") {
+			c.openGap(3)
+			if got, row := w.fetch(time.Second), q.describe(); row.Start != 1 || row.Lost != 0 || !loaded && got != "" {
 				c.Fatalf("loaded %t, before the check: fetched %q, %+v", loaded, got, row)
 			}
 			pass(time.Minute)
-			if got, row := w.fetch(time.Second), q.describe(); row.Start != 2 || !strings.HasPrefix(got, "2-") {
+			if got, row := w.fetch(time.Second), q.describe(); row.Start != 3 || !strings.HasPrefix(got, "3-") {
 				c.Fatalf("loaded %t, after the check: fetched %q, %+v", loaded, got, row)
 			}
 		})

@@ -92,20 +92,11 @@ func (m *dirMove) completeCopy(j *job) (manifestBytes int64, err error) {
 	if left := m.remaining(); left != 0 || l.firstUnnamed() != nil {
 		return 0, fmt.Errorf("engine: the copy of a log at rest is incomplete by %d bytes", left)
 	}
-	assumed := l.assumed.current(l.start)
-	if err := assumed.checkMovable(); err != nil {
-		return 0, err
-	}
 	directory, content := m.name.In(segment.MoveFuture).String(), l.manifest().Encode()
 	entry, _ := l.checkpointEntry()
 	return int64(len(content)), m.on(j, &m.target, func(j *job) error {
 		if err := m.enter(j, entry); err != nil {
 			return err
-		}
-		if assumed.offset > 0 {
-			if err := j.writeStartMarker(directory, assumed.offset); err != nil {
-				return err
-			}
 		}
 		return j.replaceFile(directory, segment.ManifestName, segment.ManifestNewName, content, true)
 	})

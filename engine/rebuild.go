@@ -43,11 +43,6 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 		s.unrebuildable[l.id] = &segment.CorruptError{File: l.directory + "/" + segment.ManifestName, Reason: "the file is corrupt or missing, and cannot be rebuilt: " + err.Error()}
 		return s.unrebuildable[l.id]
 	}
-	if manifest.Start > 0 && in.knownStart(manifest.Gen, manifest.Start) == nil {
-		if err := j.writeStartMarker(l.directory, manifest.Start); err != nil {
-			return err
-		}
-	}
 	// The old entry goes first. A truncation that left no other trace would make its position and limit wrong.
 	s.keeper.put(entry)
 	if err := s.keeper.checkpointNow(j); err != nil {
@@ -82,7 +77,6 @@ func (l *Log) gatherRebuildInput(j *job, entries []disk.Entry) (in rebuildInput,
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrCorrupt) {
 		return in, err
 	}
-	in.startAssumed = in.earlier != nil && hasStartMarker(entries, in.earlier.Start)
 	if i, ok := l.shard.keeper.find(l.id); ok {
 		in.checkpoint = new(l.shard.keeper.loaded[i])
 	}

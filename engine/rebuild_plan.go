@@ -24,8 +24,6 @@ type rebuildInput struct {
 	earlier    *segment.Manifest      // log.meta.new, which is at most one change away from the lost manifest; or nil
 	checkpoint *segment.CheckpointLog // or nil
 	journal    []journal.Entry        // the log's intact entries, in order
-	// startAssumed says that the start offset of earlier comes from a rebuild.
-	startAssumed bool
 }
 
 // plan returns a manifest for the files, and the checkpoint entry that makes recovery scan its unsealed segments in full.
@@ -38,7 +36,7 @@ func (in rebuildInput) plan() (*segment.Manifest, segment.CheckpointLog, error) 
 	}
 	last := &chain[len(chain)-1]
 	m.Start = chain[0].BaseOffset
-	if known := in.knownStart(m.Gen, m.Start); known != nil {
+	if known := in.knownAt(m.Gen); known != nil {
 		m.Start, m.Cleaned, m.Segments = known.Start, known.Cleaned, absentBelow(known, m.Start)
 	}
 	for i, f := range slices.Concat(chain, rest) {
@@ -82,14 +80,6 @@ func (in rebuildInput) knownAt(gen uint64) *segment.Manifest {
 		return &cut
 	}
 	return nil
-}
-
-// knownStart is knownAt, but nil if files from first on lie below an assumed start offset.
-func (in rebuildInput) knownStart(gen uint64, first int64) *segment.Manifest {
-	if in.startAssumed && first < in.earlier.Start {
-		return nil
-	}
-	return in.knownAt(gen)
 }
 
 // absentBelow returns the segments of m that have live offsets below the first file. Either retention has deleted them or

@@ -191,7 +191,6 @@ func (r *recovery) removeStrangers(j *job) error {
 			return err
 		}
 	}
-	l.findAssumedStart(r.entries)
 	for _, entry := range r.entries {
 		stranger := segment.IsPrepared(entry.Name) || strings.HasSuffix(entry.Name, segment.NewSuffix) && entry.Name != segment.ManifestNewName
 		offset, pass, suffix, ok := segment.ParsePassName(entry.Name)
@@ -199,10 +198,8 @@ func (r *recovery) removeStrangers(j *job) error {
 		case !ok:
 		case suffix == segment.SnapshotSuffix:
 			r.snapshots = append(r.snapshots, offset)
-		case suffix == segment.StartSuffix:
-			stranger = offset != l.assumed.offset
 		case suffix == segment.LogSuffix || suffix == segment.IndexSuffix || suffix == segment.TimeIndexSuffix:
-			stranger = !named[segment.PassName(offset, pass, segment.LogSuffix)] && offset >= l.assumed.offset
+			stranger = !named[segment.PassName(offset, pass, segment.LogSuffix)]
 		}
 		if stranger && r.missing == nil {
 			if err := j.simple(disk.Unlink, l.directory+"/"+entry.Name); err != nil {

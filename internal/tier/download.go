@@ -13,7 +13,7 @@ import (
 
 func (t *Tier) downloadFrame(ctx context.Context, key string, position, bytes int64) *frameReader {
 	data := make([]byte, bytes)
-	if err := t.options.Store.ReadAt(ctx, key, data, position); err != nil {
+	if _, err := (storedObject{ctx, t.options.Store, key}).ReadAt(data, position); err != nil {
 		return &frameReader{err: fmt.Errorf("%w: %w", engine.ErrUnreadable, err)}
 	}
 	return openFrame(key, data)

@@ -45,7 +45,7 @@ type storedObject struct {
 	key   string
 }
 
-// readAttemptsMax is above 1 because reading an object takes dozens of requests, all of which must succeed.
+// readAttemptsMax is above 1 because checking segments takes dozens of requests, all of which must succeed.
 const readAttemptsMax = 3
 
 // ReadAt implements io.ReaderAt for ranges within the object.
@@ -55,7 +55,7 @@ func (o storedObject) ReadAt(dst []byte, position int64) (int, error) {
 		if err == nil {
 			return len(dst), nil
 		}
-		if attempt == readAttemptsMax || errors.Is(err, objstore.ErrMissing) || o.ctx.Err() != nil {
+		if attempt == readAttemptsMax || errors.Is(err, objstore.ErrMissing) || errors.Is(err, context.DeadlineExceeded) || o.ctx.Err() != nil {
 			return 0, err
 		}
 	}

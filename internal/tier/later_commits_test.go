@@ -132,7 +132,7 @@ func TestLaterCommitIsAwaitedWhileCopyingIsDisabled(t *testing.T) {
 	r.config.Tier.CopyDisabled = true
 	first := r.round()
 	first.unchecked = true
-	if r.check(first.run(t.Context())); first.reclaimed {
+	if err := first.run(t.Context()); !errors.Is(err, errReclaimDisabled) || first.reclaimed {
 		t.Error("consumers may skip the records that are set aside")
 	}
 }
@@ -217,10 +217,40 @@ func TestCheckOfALaterCommitEndsDespiteFailingRequests(t *testing.T) {
 			if rounds == 30 {
 				t.Fatalf("%s: %v", name, task.err)
 			}
-			r.work(task, make(chan struct{}, 1), time.Second)
+			r.work(task, newSlots(), time.Second)
 		}
 		if reads < 200 || task.ends != nil {
 			t.Errorf("%s: %d reads, and %d segments are remembered", name, reads, len(task.ends))
 		}
+	}
+}
+
+func TestReadersDoNotWaitForUploadsOrAgainAfterAChangeOfSettings(t *testing.T) {
+	r := newRig(t)
+	r.produce(8)
+	r.start = 4
+	p, slots := *r.round().Partition, newSlots()
+	waits := func() bool { return r.MayFillGap(topicID, &p.Topic.Partitions[0]) }
+	r.store.beforePut = func(key string) error {
+		if strings.HasSuffix(key, ".segment") && (waits() || len(slots.first) > 0) {
+			t.Error("the check includes an upload")
+		}
+		return nil
+	}
+	for _, task := range r.assign(t.Context(), []Partition{p}) {
+		r.work(task, slots, time.Second)
+	}
+	if r.remote().End != 8 {
+		t.Fatalf("%+v", r.remote())
+	}
+	p.Config.RetentionBytes = 1 << 30
+	if r.assign(t.Context(), []Partition{p}); waits() {
+		t.Error("readers wait after a change of retention")
+	}
+	for _, p.Config.Tier.Enabled = range []bool{false, true} {
+		r.assign(t.Context(), []Partition{p})
+	}
+	if !waits() {
+		t.Error("readers do not wait after tiered storage was off")
 	}
 }

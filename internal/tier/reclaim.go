@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -14,10 +15,15 @@ import (
 // records in between after it had found them in the store, where they are now set aside. Its leader copies them into
 // new segments. It cannot list the old objects, because their versions make them garbage in this history.
 
+var errReclaimDisabled = errors.New("records before the local log are set aside, and remote.log.copy.disable keeps them from being copied back")
+
 // reclaim examines the partition's newly set-aside segments. It must run before copy, which lets consumers skip the gap.
 func (r *round) reclaim(ctx context.Context) (err error) {
 	if r.Config.Tier.CopyDisabled {
-		r.reclaimed = len(r.holds.Load().unexamined(r.Topic.ID, r.ID)) == 0
+		inGap := func(s setAside) bool { return r.remoteEnd() <= s.ID.Base && s.ID.Base < r.status.Frontiers.Start }
+		if r.reclaimed = !slices.ContainsFunc(r.holds.Load().unexamined(r.Topic.ID, r.ID), inGap); !r.reclaimed {
+			r.kept = cmp.Or(r.kept, errReclaimDisabled)
+		}
 		return nil
 	}
 	h := r.holds.Load()

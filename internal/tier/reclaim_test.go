@@ -254,8 +254,13 @@ func TestSegmentIsCopiedOnlyUpToTheLocalStart(t *testing.T) {
 func TestNothingIsReclaimedWhileCopyingIsDisabled(t *testing.T) {
 	r := newRig(t).withRemoteSegment().restoreMetadata(func() {})
 	r.config.Tier.CopyDisabled = true
-	if r.upkeep(); r.remote().End != 4 {
-		t.Errorf("%+v", r.remote())
+	round := r.round()
+	if err := round.run(t.Context()); !errors.Is(err, errReclaimDisabled) || round.reclaimed || r.remote().End != 4 {
+		t.Errorf("%+v: %v", r.remote(), err)
+	}
+	round.status.Frontiers.Start = 4
+	if r.check(round.reclaim(t.Context())); !round.reclaimed {
+		t.Error("readers wait for segments outside the gap")
 	}
 	r.config.Tier.CopyDisabled = false
 	r.expect(0, 16)

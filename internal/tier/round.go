@@ -54,6 +54,8 @@ type round struct {
 	reclaiming bool
 	// reclaimed says that none is left to examine.
 	reclaimed bool
+	// awaited says that readers may be waiting for reclaimed, so that the round ends there.
+	awaited bool
 	// dirty says that the store may hold orphans.
 	dirty bool
 	// unchecked says that this leader has not looked at the partition's objects yet.
@@ -98,12 +100,26 @@ func (r *round) run(ctx context.Context) (err error) {
 		r.unchecked, r.ends = false, nil
 	}
 	// Retention also runs first, so that failing uploads do not keep it from freeing space.
-	for _, step := range []func(context.Context) error{r.rewind, r.expire, r.reclaim, r.copy, r.refill, r.expire, r.sweep} {
+	if err := inOrder(ctx, r.rewind, r.expire, r.reclaim); err != nil {
+		return err
+	}
+	if r.awaited && r.reclaimed {
+		r.more, r.dirty = true, false // the next round sweeps
+		return nil
+	}
+	if err := inOrder(ctx, r.copy, r.refill, r.expire, r.sweep); err != nil {
+		return err
+	}
+	return r.kept
+}
+
+func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	return r.kept
+	return nil
 }
 
 // next returns the base for a commit.

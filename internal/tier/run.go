@@ -45,6 +45,14 @@ type task struct {
 	holds      []objstore.Object       // as of the last round
 }
 
+// slots bounds the rounds that run at once. The first rounds of leaders have their own, so that readers who wait for
+// them do not wait for the uploads of other partitions.
+type slots struct{ first, later chan struct{} }
+
+func newSlots() slots {
+	return slots{make(chan struct{}, roundsParallel), make(chan struct{}, roundsParallel)}
+}
+
 // Run uploads and deletes until ctx ends. led returns the partitions that this broker leads and that are or were tiered.
 func (t *Tier) Run(ctx context.Context, interval time.Duration, led func() []Partition) {
 	var workers sync.WaitGroup
@@ -63,7 +71,7 @@ func (t *Tier) Run(ctx context.Context, interval time.Duration, led func() []Par
 		var deleted map[meta.TopicID]time.Time
 		every(ctx, interval, func() { deleted = t.purge(ctx, deleted) })
 	})
-	slots := make(chan struct{}, roundsParallel)
+	slots := newSlots()
 	every(ctx, interval, func() {
 		for _, task := range t.assign(ctx, led()) {
 			if t.refresh(task) {
@@ -92,7 +100,8 @@ func (t *Tier) assign(ctx context.Context, partitions []Partition) map[taskKey]*
 		key := taskKey{p.Topic.ID, p.ID, p.leaderEpoch()}
 		current := t.tasks[key]
 		if current == nil || current.partition.Config != p.Config || current.partition.Log != p.Log {
-			current = &task{partition: p}
+			reclaimed := current != nil && current.reclaimed && current.partition.Log == p.Log && p.Config.Tier.Enabled
+			current = &task{partition: p, reclaimed: reclaimed}
 			current.ctx, current.cancel = context.WithCancel(ctx)
 		}
 		tasks[key] = current
@@ -120,18 +129,24 @@ func (t *Tier) refresh(task *task) (start bool) {
 }
 
 // work runs rounds until the partition has no backlog. Partitions take turns through slots.
-func (t *Tier) work(task *task, slots chan struct{}, interval time.Duration) {
+func (t *Tier) work(task *task, slots slots, interval time.Duration) {
 	for more := true; more; {
+		t.mu.Lock()
+		awaited, slot := !task.reclaimed, slots.later
+		t.mu.Unlock()
+		if awaited {
+			slot = slots.first
+		}
 		select {
-		case slots <- struct{}{}:
+		case slot <- struct{}{}:
 		case <-task.ctx.Done():
 			return
 		}
 		holds := t.holds.Load().objects
-		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked, uploadTo: task.uploadTo, ends: task.ends}
+		r := round{Tier: t, Partition: &task.partition, dirty: time.Now().After(task.sweepAt) || !slices.Equal(task.holds, holds), unchecked: !task.checked, uploadTo: task.uploadTo, ends: task.ends, awaited: awaited}
 		err := r.run(task.ctx)
 		task.checked, task.uploadTo, task.ends, task.holds = !r.unchecked, r.uploadTo, r.ends, holds
-		<-slots
+		<-slot
 		if err != nil {
 			task.sweepAt, task.sweepPause = time.Time{}, 0
 		} else if r.dirty && !r.owesUpload() {
