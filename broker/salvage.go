@@ -95,10 +95,12 @@ func (s *salvager) run() {
 func (s *salvager) judgeTail(id meta.LogID) (r salvage.Request, _ salvage.TailVerdict) {
 	image, self := s.broker.Image(), s.broker.options.NodeID
 	for topic, p := range image.Partitions() {
-		switch log, _ := p.Log(self); {
-		case log.ID != id:
+		if log, _ := p.Log(self); log.ID != id {
+			continue
+		}
+		switch r = (salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: p.ID}); {
 		case len(p.Replicas) == 1 || p.Leader == self && p.MinISR <= 1:
-			return salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: p.ID}, salvage.TailSetAside
+			return r, salvage.TailSetAside
 		case p.Leader == meta.NoLeader:
 			return r, salvage.TailUndecided
 		default:

@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"math"
+	"path/filepath"
 	"slices"
 
 	"ringlog/engine/disk"
@@ -10,18 +12,29 @@ import (
 )
 
 // A manifest that is rebuilt without an earlier one starts at the first file. Nothing shows whether older files were
-// deleted or lost, so a marker named after that offset keeps startup from removing them if they are put back. It is void
-// once the start offset changes.
+// deleted or lost, so an empty file named after that offset marks it. A segment file below the marker is then no leftover
+// of retention: someone has put it back. It cannot rejoin the log, whose transactions, tombstones and replicas have
+// moved on, so its records go to Options.KeepTail.
 
-// assumedStart is what recovery has found of such a marker.
-type assumedStart struct {
-	offset     int64 // 0 without a marker
-	olderFiles int
+// assumedStart returns the offset of the marker that applies to a log with this start offset, or 0.
+func assumedStart(entries []disk.Entry, start int64) (assumed int64) {
+	for _, entry := range entries {
+		if offset, suffix, ok := segment.ParseName(entry.Name); ok && suffix == segment.StartSuffix && offset <= start {
+			assumed = max(assumed, offset)
+		}
+	}
+	return assumed
 }
 
-func hasStartMarker(entries []disk.Entry, start int64) bool {
-	name := segment.FileName(start, segment.StartSuffix)
-	return slices.ContainsFunc(entries, func(entry disk.Entry) bool { return entry.Name == name })
+// segmentsBelow returns the names of segment files in offset order.
+func segmentsBelow(entries []disk.Entry, offset int64) (names []string) {
+	for _, entry := range entries {
+		if base, _, suffix, ok := segment.ParsePassName(entry.Name); ok && suffix == segment.LogSuffix && base < offset {
+			names = append(names, entry.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (j *job) writeStartMarker(directory string, start int64) error {
@@ -35,35 +48,37 @@ func (j *job) writeStartMarker(directory string, start int64) error {
 	return j.simple(disk.SyncDirectory, directory)
 }
 
-func (l *Log) findAssumedStart(entries []disk.Entry) {
-	if l.assumed = (assumedStart{}); !hasStartMarker(entries, l.start) {
-		return
+// keepRestored copies the segments that were put back. It returns the offset below which files must not be removed.
+func (r *recovery) keepRestored(j *job) int64 {
+	l, s := r.log, r.log.shard
+	l.assumedStart = assumedStart(r.entries, l.start)
+	below := min(l.assumedStart, l.segments[0].BaseOffset)
+	names := segmentsBelow(r.entries, below)
+	if len(names) == 0 || r.missing != nil || s.options.KeepTail == nil {
+		return below
 	}
-	l.assumed.offset = l.start
-	for _, entry := range entries {
-		if base, _, suffix, ok := segment.ParsePassName(entry.Name); ok && suffix == segment.LogSuffix && base < l.start {
-			l.assumed.olderFiles++
-		}
+	first, _, _, _ := segment.ParsePassName(names[0])
+	err := s.keepTail(j, TornTail{Log: l.id, Directory: filepath.Join(s.volume.options.Directory, l.directory), Files: names,
+		Offset: first, Limit: math.MaxInt64, Restored: true})
+	if err != nil {
+		s.logger.Error("cannot set aside the segment files below the start offset of a rebuilt log.meta; they stay until the next startup",
+			"log", l.label, "id", l.id, "files", len(names), "error", err)
+		return below
 	}
-	if l.assumed.olderFiles > 0 {
-		l.shard.logger.Warn("segment files below the start offset of a rebuilt log.meta are kept but not served; to add them, stop the broker and remove log.meta",
-			"log", l.label, "id", l.id, "start", l.start, "files", l.assumed.olderFiles)
-	}
+	return 0
 }
 
-// current returns a if its marker still applies to a log with this start offset.
-func (a assumedStart) current(start int64) assumedStart {
-	if a.offset != start {
-		return assumedStart{}
-	}
-	return a
-}
-
-// checkMovable fails if a move to another disk would leave segment files behind.
-func (a assumedStart) checkMovable() error {
-	if a.olderFiles == 0 {
+// checkNoneRestored fails if a move to another disk would leave such segments behind.
+func (l *Log) checkNoneRestored(j *job) error {
+	if l.assumedStart == 0 {
 		return nil
 	}
-	return fmt.Errorf("engine: %d segment files below the start offset %d would be lost; stop the broker and remove either them or, to add them to the log, %s",
-		a.olderFiles, a.offset, segment.ManifestName)
+	list := disk.Operation{Kind: disk.ReadDirectory, Path: l.directory}
+	if err := j.do(&list); err != nil {
+		return err
+	}
+	if names := segmentsBelow(list.Entries, min(l.assumedStart, l.segments[0].BaseOffset)); len(names) > 0 {
+		return fmt.Errorf("engine: %s was put back below the log's start offset and would be lost; restart the broker to set it aside", names[0])
+	}
+	return nil
 }

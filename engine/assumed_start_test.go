@@ -5,20 +5,21 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
+	"time"
 
 	"ringlog/engine/segment"
-	"ringlog/record"
 )
 
-// rebuildWithoutFirstSegment returns the batches of a stopped log that was rebuilt without its first segment, the
+// rebuildWithoutFirstSegment returns a stopped log that was rebuilt without its first segment, the
 // path of that file, and a function that puts it back.
-func rebuildWithoutFirstSegment(t *testing.T) (r *rig, all []record.Batch, first string, putBack func()) {
+func rebuildWithoutFirstSegment(t *testing.T) (r *rig, first string, putBack func()) {
 	r = newRig(t)
 	r.config.SegmentBytes, r.lastCopy = 16<<10, true
 	r.start()
 	r.open()
-	all = r.fill(12, 4000)
+	r.fill(12, 4000)
 	r.close()
 	name := segment.FileName(0, segment.LogSuffix)
 	first = filepath.Join(r.root, r.path(name))
@@ -29,69 +30,94 @@ func rebuildWithoutFirstSegment(t *testing.T) (r *rig, all []record.Batch, first
 	r.loseManifest(name, segment.ManifestName, segment.ManifestNewName)
 	r.start()
 	r.open()
-	all = append(all, r.fill(6, 4000)...) // leaves a log.meta.new with the assumed start
+	r.fill(6, 4000) // leaves a log.meta.new with the assumed start
 	r.close()
-	return r, all, first, func() {
+	return r, first, func() {
 		if err := os.WriteFile(first, content, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestSegmentBelowAnAssumedStartIsKeptAndCanBeAdded(t *testing.T) {
-	r, all, _, putBack := rebuildWithoutFirstSegment(t)
-	putBack()
-	for range 2 {
-		r.start()
-		if r.open(); r.log.start == 0 || r.log.assumed.olderFiles != 1 {
-			t.Fatalf("start %d, %+v", r.log.start, r.log.assumed)
-		}
-		r.close()
-	}
-	r.loseManifest(segment.ManifestName)
-	r.start()
-	r.open()
-	r.expect(all, r.readAll(0))
-	r.close()
-}
-
-func TestTrimEndsAnAssumedStart(t *testing.T) {
-	r, _, first, putBack := rebuildWithoutFirstSegment(t)
-	r.start()
-	r.open()
-	marker := filepath.Join(r.root, r.path(segment.FileName(r.log.start, segment.StartSuffix)))
-	if _, err := os.Stat(marker); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.step.AdvanceStart(t.Context(), r.id, r.log.start+1); err != nil {
-		t.Fatal(err)
-	}
-	r.close()
-	putBack()
-	r.start()
-	r.open()
-	r.close()
-	for _, path := range []string{marker, first} {
-		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: %v", path, err)
+func TestSegmentBelowAnAssumedStartIsRemovedOnlyOnceItIsCopied(t *testing.T) {
+	for name, meanwhile := range map[string]func(*rig){
+		"nothing":         func(*rig) {},
+		"another rebuild": func(r *rig) { r.loseManifest() },
+		"a trim": func(r *rig) {
+			r.start()
+			r.open()
+			if err := r.step.AdvanceStart(r.Context(), r.id, r.log.segments[1].BaseOffset); err != nil {
+				r.Fatal(err)
+			}
+			r.close()
+		},
+	} {
+		r, first, putBack := rebuildWithoutFirstSegment(t)
+		meanwhile(r)
+		putBack()
+		for _, failure := range []error{syscall.ENOSPC, nil} {
+			var copied []string
+			r.tune = func(o *Options) {
+				o.KeepTail = func(tail TornTail) error {
+					if !tail.Restored {
+						return nil
+					}
+					copied = tail.Files
+					return failure
+				}
+			}
+			r.start()
+			r.open()
+			r.close()
+			_, err := os.Stat(first)
+			if !slices.Equal(copied, []string{filepath.Base(first)}) || errors.Is(err, os.ErrNotExist) != (failure == nil) {
+				t.Errorf("after %s: the copy of %v returned %v, and the file has %v", name, copied, failure, err)
+			}
 		}
 	}
 }
 
 func TestDiskMoveKeepsAnAssumedStartAndLeavesNoSegmentBehind(t *testing.T) {
-	for olderFiles, wantDisk := range []int{1, 0} {
+	for wantDisk, putBack := range []bool{true, false} {
 		r := newMoveRig(t, smallSegments, 1, 1)
-		r.quiet, r.oracle.startMax = true, 1
-		if err := r.step.AdvanceStart(t.Context(), r.id, 1); err != nil {
+		start := r.log.segments[1].BaseOffset
+		r.quiet, r.oracle.startMax, r.log.assumedStart = true, start, start
+		if err := r.step.AdvanceStart(t.Context(), r.id, start); err != nil {
 			t.Fatal(err)
 		}
-		r.log.assumed = assumedStart{offset: 1, olderFiles: olderFiles}
+		if r.pass(time.Minute); putBack {
+			if err := r.disks[0].WriteFile(r.path(segment.FileName(0, segment.LogSuffix)), make([]byte, 4096)); err != nil {
+				t.Fatal(err)
+			}
+		}
 		r.moveTo(1)
 		r.finish()
-		marked := slices.Contains(r.disks[1].List(), r.path(segment.FileName(1, segment.StartSuffix)))
-		if r.log.Disk() != wantDisk || marked != (wantDisk == 1) {
-			t.Errorf("with %d older files the log is on disk %d; marker copied: %t", olderFiles, r.log.Disk(), marked)
+		marked := slices.Contains(r.disks[1].List(), r.path(segment.FileName(start, segment.StartSuffix)))
+		if r.log.Disk() != wantDisk || marked == putBack {
+			t.Errorf("put back: %t; the log is on disk %d; marker copied: %t", putBack, r.log.Disk(), marked)
 		}
 		r.stop()
 	}
+}
+
+func TestRebuildDoesNotUseLaterSnapshots(t *testing.T) {
+	r := newRig(t)
+	r.config.SegmentBytes, r.lastCopy = 16<<10, true
+	r.start()
+	r.open()
+	r.fill(12, 4000)
+	r.close()
+	snapshots := func() []string {
+		found, _ := filepath.Glob(filepath.Join(r.root, r.path("*"+segment.SnapshotSuffix)))
+		return found
+	}
+	if len(snapshots()) == 0 {
+		t.Fatal("there is no snapshot")
+	}
+	r.loseManifest()
+	r.start()
+	if r.open(); r.log.side.remembered != 0 {
+		t.Errorf("restored the snapshot at %d of %v", r.log.side.remembered, snapshots())
+	}
+	r.close()
 }

@@ -92,11 +92,19 @@ func (m *dirMove) completeCopy(j *job) (manifestBytes int64, err error) {
 	if left := m.remaining(); left != 0 || l.firstUnnamed() != nil {
 		return 0, fmt.Errorf("engine: the copy of a log at rest is incomplete by %d bytes", left)
 	}
+	if err := m.on(j, &m.source, l.checkNoneRestored); err != nil || m.held == nil {
+		return 0, err
+	}
 	directory, content := m.name.In(segment.MoveFuture).String(), l.manifest().Encode()
 	entry, _ := l.checkpointEntry()
 	return int64(len(content)), m.on(j, &m.target, func(j *job) error {
 		if err := m.enter(j, entry); err != nil {
 			return err
+		}
+		if l.assumedStart > 0 {
+			if err := j.writeStartMarker(directory, l.assumedStart); err != nil {
+				return err
+			}
 		}
 		return j.replaceFile(directory, segment.ManifestName, segment.ManifestNewName, content, true)
 	})

@@ -53,6 +53,7 @@ type Log struct {
 	damagesCounted int64    // of them in counters.damages
 	damageLock     jobLock  // held by the job that looks for them
 	memory         logMemory
+	assumedStart   int64   // the offset of its start marker, or 0
 	scrubbed       uint64  // the pass of its shard's scrubber that has looked at it
 	cut            cutting // the truncation under way
 	leaving        bool    // it is about to live on another shard: appends wait

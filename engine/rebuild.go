@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -43,6 +44,14 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 		s.unrebuildable[l.id] = &segment.CorruptError{File: l.directory + "/" + segment.ManifestName, Reason: "the file is corrupt or missing, and cannot be rebuilt: " + err.Error()}
 		return s.unrebuildable[l.id]
 	}
+	if manifest.Start > 0 && in.knownAt(manifest.Gen) == nil {
+		if err := j.writeStartMarker(l.directory, manifest.Start); err != nil {
+			return err
+		}
+	}
+	if err := l.removeLaterSnapshots(j, list.Entries, in.files); err != nil {
+		return err
+	}
 	// The old entry goes first. A truncation that left no other trace would make its position and limit wrong.
 	s.keeper.put(entry)
 	if err := s.keeper.checkpointNow(j); err != nil {
@@ -55,6 +64,20 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 	s.logger.Warn("log.meta rebuilt from the segments; if records were deleted from the start of the log recently, check its start offset",
 		"log", l.label, "id", l.id, "start", manifest.Start, "segments", len(manifest.Segments), "error", fault)
 	return nil
+}
+
+// removeLaterSnapshots makes recovery replay all files. The rebuilt start offset may be lower than the lost one, and a
+// snapshot omits the aborted transactions below the start.
+func (l *Log) removeLaterSnapshots(j *job, entries []disk.Entry, files []scannedFile) error {
+	first := slices.MinFunc(files, func(a, b scannedFile) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) }).BaseOffset
+	for _, entry := range entries {
+		if offset, suffix, ok := segment.ParseName(entry.Name); ok && suffix == segment.SnapshotSuffix && offset > first {
+			if err := l.removeSnapshot(j, offset); err != nil {
+				return err
+			}
+		}
+	}
+	return j.simple(disk.SyncDirectory, l.directory)
 }
 
 // provesCreation reports whether a file is more than an interrupted create leaves.
@@ -90,9 +113,13 @@ func (l *Log) gatherRebuildInput(j *job, entries []disk.Entry) (in rebuildInput,
 			in.journal = append(in.journal, e.Entry)
 		}
 	}
+	var restoredBelow int64
+	if m := in.earlier; m != nil {
+		restoredBelow = min(assumedStart(entries, m.Start), m.Segments[0].BaseOffset)
+	}
 	for _, entry := range entries {
 		base, pass, suffix, ok := segment.ParsePassName(entry.Name)
-		if !ok || suffix != segment.LogSuffix {
+		if !ok || suffix != segment.LogSuffix || base < restoredBelow {
 			continue
 		}
 		f := l.newFile(entry.Name)

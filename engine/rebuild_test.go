@@ -197,6 +197,8 @@ func TestRebuildPlan(t *testing.T) {
 			"10.0 sealed, 20.0, start 12 gen 0 epochs [{1 0} {3 8}] durable 20"},
 		"truncation after the checkpoint": {rebuildInput{files: two, checkpoint: at(30, 35), earlier: cutAt(25, 10, 20, 30)},
 			"10.0 sealed, 20.0, start 10 gen 1 epochs [{3 10}] durable 20"},
+		"truncation below the start": {rebuildInput{files: two, earlier: &segment.Manifest{State: segment.Cutting, Cut: 23, Start: 23, Segments: []segment.Summary{{BaseOffset: 20}}}},
+			"10.0 sealed, 20.0, start 20 gen 1 "},
 		"last file absent after a truncation":  {rebuildInput{files: two, earlier: cutAt(32, 10, 20, 25, 40)}, "lists a later segment"},
 		"first file absent after a truncation": {rebuildInput{files: two, earlier: cutAt(25, 0, 10, 20, 30)}, "0.0 sealed, 10.0 sealed, 20.0, start 0 gen 1 "},
 		"shorter than the checkpoint":          {rebuildInput{files: two, checkpoint: at(20, 26)}, "everything below 26 was written"},

@@ -191,6 +191,7 @@ func (r *recovery) removeStrangers(j *job) error {
 			return err
 		}
 	}
+	keptBelow := r.keepRestored(j)
 	for _, entry := range r.entries {
 		stranger := segment.IsPrepared(entry.Name) || strings.HasSuffix(entry.Name, segment.NewSuffix) && entry.Name != segment.ManifestNewName
 		offset, pass, suffix, ok := segment.ParsePassName(entry.Name)
@@ -198,8 +199,10 @@ func (r *recovery) removeStrangers(j *job) error {
 		case !ok:
 		case suffix == segment.SnapshotSuffix:
 			r.snapshots = append(r.snapshots, offset)
+		case suffix == segment.StartSuffix:
+			stranger = offset != l.assumedStart
 		case suffix == segment.LogSuffix || suffix == segment.IndexSuffix || suffix == segment.TimeIndexSuffix:
-			stranger = !named[segment.PassName(offset, pass, segment.LogSuffix)]
+			stranger = !named[segment.PassName(offset, pass, segment.LogSuffix)] && offset >= keptBelow
 		}
 		if stranger && r.missing == nil {
 			if err := j.simple(disk.Unlink, l.directory+"/"+entry.Name); err != nil {

@@ -20,6 +20,8 @@ type TornTail struct {
 	Offset, Position, Limit int64
 	// Batches is set instead of Files for a tail in the commit journal. They are intact, and their offsets ascend.
 	Batches []record.Batch
+	// Restored says that Files are no tail, but whole segments that were put back below the start of a rebuilt log.
+	Restored bool
 }
 
 var errTailNotKept = errors.New("cannot keep the records that follow the log's end; free space on the disk or repair it")

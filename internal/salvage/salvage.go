@@ -33,6 +33,7 @@ const (
 	ReasonUncommitted     Reason = "presumed-uncommitted" // the other replicas suggest that they were never committed; always Accepted
 	ReasonRemovedReplica  Reason = "removed-replica"      // the replica was reassigned while it was out of sync
 	ReasonTornTail        Reason = "torn-tail"            // recovery found them after an incomplete batch; always Accepted
+	ReasonRestoredSegment Reason = "restored-segment"     // its file was put back below the start of a rebuilt log
 	ReasonUnknown         Reason = "unknown"              // the entry's header was corrupt
 )
 

@@ -21,10 +21,17 @@ import (
 // tailsName is the directory, next to the logs, in which torn tails wait until the metadata says whose they are.
 const tailsName = "salvage.tails"
 
+// restoredMark is in the names of copies that are segments which were put back. They are never discarded.
+const restoredMark = "-restored"
+
 // KeepTail durably copies the intact batches of a torn tail, if it has any. It needs no Store, which starts after the engine.
 func KeepTail(tail engine.TornTail) error {
 	root := filepath.Join(filepath.Dir(tail.Directory), tailsName)
-	kept, copied, err := earlierTails(filepath.Join(root, fmt.Sprintf("%s-%d", tail.Log, tail.Offset)))
+	name := fmt.Sprintf("%s-%d", tail.Log, tail.Offset)
+	if tail.Restored {
+		name += restoredMark
+	}
+	kept, copied, err := earlierTails(filepath.Join(root, name))
 	if err == nil && len(copied) > 0 {
 		err = syncDirectory(root)
 	}
@@ -172,8 +179,12 @@ func (s *Store) settleTailsOn(ctx context.Context, disk int, judge func(meta.Log
 		if ctx.Err() != nil || strings.HasSuffix(name.Name(), stagingSuffix) || log.UnmarshalText([]byte(id)) != nil {
 			continue
 		}
-		if request, verdict := judge(log); verdict != TailUndecided || !s.mayHaveLog(log) {
-			request.Log = log
+		request, verdict := judge(log)
+		request.Log, request.Reason, request.Accepted = log, ReasonTornTail, true
+		if strings.Contains(name.Name(), restoredMark) && request.TopicID != (meta.TopicID{}) {
+			request.Reason, request.Accepted, verdict = ReasonRestoredSegment, false, TailSetAside
+		}
+		if verdict != TailUndecided || !s.mayHaveLog(log) {
 			s.logFailure(s.settleTail(ctx, disk, filepath.Join(root, name.Name()), request, verdict))
 		}
 	}
@@ -195,7 +206,7 @@ func (s *Store) mayHaveLog(log meta.LogID) bool {
 func (s *Store) settleTail(ctx context.Context, disk int, directory string, request Request, verdict TailVerdict) error {
 	source, err := NewSource(directory, nil)
 	if err == nil && verdict == TailSetAside && len(source.segments) > 0 {
-		request.From, request.Reason, request.Accepted = source.segments[0].base, ReasonTornTail, true
+		request.From = source.segments[0].base
 		_, err = s.Add(ctx, disk, request, source)
 	}
 	if err != nil {

@@ -54,3 +54,28 @@ func testApparentTornWrite(t *testing.T, inHeader bool) {
 	s.run("topic delete orders --yes", "")
 	s.eventually("salvage list", "Found no salvage")
 }
+
+func TestSegmentThatIsPutBackAfterARebuildIsSalvaged(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	s.run("topic create orders -p 1 -c segment.ms=1", "")
+	client := s.client(kgo.DefaultProduceTopic("orders"))
+	produce := func(value string) { must(t, client.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr()) }
+	for produce("first"); len(segmentFiles(t, "orders", dirs...)) < 2; {
+		produce("later")
+	}
+	must(t, n.Stop())
+	file, away := segmentFiles(t, "orders", dirs...)[0], filepath.Join(dirs[0], "away")
+	must(t, os.Rename(file, away))
+	for _, name := range []string{"log.meta", "log.meta.new"} {
+		must(t, os.RemoveAll(filepath.Join(filepath.Dir(file), name)))
+	}
+	must(t, n.Start(t.Context()))
+	s.eventually("consume orders --until end", "later")
+	must(t, n.Stop())
+	must(t, os.Rename(away, file))
+	must(t, n.Start(t.Context()))
+	s.eventually("salvage list", "restored-segment")
+	s.run("salvage replay orders --execute", "replayed")
+	s.run("consume orders --until end", "first")
+}
