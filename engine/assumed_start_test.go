@@ -100,7 +100,7 @@ func TestDiskMoveKeepsAnAssumedStartAndLeavesNoSegmentBehind(t *testing.T) {
 	}
 }
 
-func TestRebuildDoesNotUseLaterSnapshots(t *testing.T) {
+func TestRebuildDoesNotUseOtherSnapshots(t *testing.T) {
 	r := newRig(t)
 	r.config.SegmentBytes, r.lastCopy = 16<<10, true
 	r.start()
@@ -118,6 +118,24 @@ func TestRebuildDoesNotUseLaterSnapshots(t *testing.T) {
 	r.start()
 	if r.open(); r.log.side.remembered != 0 {
 		t.Errorf("restored the snapshot at %d of %v", r.log.side.remembered, snapshots())
+	}
+	r.close()
+}
+
+func TestRebuildAfterAResetBelowAnAssumedStart(t *testing.T) {
+	r, _, _ := rebuildWithoutFirstSegment(t)
+	r.start()
+	r.open()
+	result := errors.New("the reset has not ended")
+	r.step.StartReset(r.log, Reset{Offset: 2}, func(err error) { result = err })
+	if r.pass(time.Second); result != nil {
+		t.Fatal(result)
+	}
+	r.close()
+	r.loseManifest()
+	r.start()
+	if r.open(); r.log.start != 2 {
+		t.Errorf("the log starts at %d", r.log.start)
 	}
 	r.close()
 }

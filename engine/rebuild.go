@@ -49,7 +49,7 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 			return err
 		}
 	}
-	if err := l.removeLaterSnapshots(j, list.Entries, in.files); err != nil {
+	if err := l.removeOtherSnapshots(j, list.Entries, in.files); err != nil {
 		return err
 	}
 	// The old entry goes first. A truncation that left no other trace would make its position and limit wrong.
@@ -66,12 +66,12 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 	return nil
 }
 
-// removeLaterSnapshots makes recovery replay all files. The rebuilt start offset may be lower than the lost one, and a
-// snapshot omits the aborted transactions below the start.
-func (l *Log) removeLaterSnapshots(j *job, entries []disk.Entry, files []scannedFile) error {
+// removeOtherSnapshots makes recovery replay all files. The rebuilt start offset may be lower than the lost one, and a
+// later snapshot omits the aborted transactions below that. An earlier one has open transactions whose ends are gone.
+func (l *Log) removeOtherSnapshots(j *job, entries []disk.Entry, files []scannedFile) error {
 	first := slices.MinFunc(files, func(a, b scannedFile) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) }).BaseOffset
 	for _, entry := range entries {
-		if offset, suffix, ok := segment.ParseName(entry.Name); ok && suffix == segment.SnapshotSuffix && offset > first {
+		if offset, suffix, ok := segment.ParseName(entry.Name); ok && suffix == segment.SnapshotSuffix && offset != first {
 			if err := l.removeSnapshot(j, offset); err != nil {
 				return err
 			}
@@ -114,7 +114,7 @@ func (l *Log) gatherRebuildInput(j *job, entries []disk.Entry) (in rebuildInput,
 		}
 	}
 	var restoredBelow int64
-	if m := in.earlier; m != nil {
+	if m := in.knownAt(in.generation()); m != nil {
 		restoredBelow = min(assumedStart(entries, m.Start), m.Segments[0].BaseOffset)
 	}
 	for _, entry := range entries {

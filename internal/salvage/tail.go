@@ -29,7 +29,7 @@ func KeepTail(tail engine.TornTail) error {
 	root := filepath.Join(filepath.Dir(tail.Directory), tailsName)
 	name := fmt.Sprintf("%s-%d", tail.Log, tail.Offset)
 	if tail.Restored {
-		name += restoredMark
+		return keepRestored(tail, filepath.Join(root, name+restoredMark))
 	}
 	kept, copied, err := earlierTails(filepath.Join(root, name))
 	if err == nil && len(copied) > 0 {
@@ -73,6 +73,31 @@ func KeepTail(tail engine.TornTail) error {
 		}
 	}
 	return errors.Join(err, os.RemoveAll(w.directory))
+}
+
+// keepRestored links the files, because they can be larger than the free space.
+func keepRestored(tail engine.TornTail, name string) error {
+	kept := name
+	for n := 1; ; n++ {
+		if found, err := HasFiles(kept); err != nil {
+			return err
+		} else if !found {
+			break
+		}
+		kept = fmt.Sprintf("%s-%d", name, n)
+	}
+	staged := kept + stagingSuffix
+	err := errors.Join(os.RemoveAll(staged), os.MkdirAll(staged, 0o755))
+	for i := 0; err == nil && i < len(tail.Files); i++ {
+		err = os.Link(filepath.Join(tail.Directory, tail.Files[i]), filepath.Join(staged, tail.Files[i]))
+	}
+	if err == nil {
+		err = errors.Join(syncDirectory(staged), syncDirectory(filepath.Dir(tail.Directory)))
+	}
+	if err == nil {
+		err = renameDurably(staged, kept)
+	}
+	return errors.Join(err, os.RemoveAll(staged))
 }
 
 type batchHeader [record.HeaderBytes]byte
@@ -182,7 +207,7 @@ func (s *Store) settleTailsOn(ctx context.Context, disk int, judge func(meta.Log
 		request, verdict := judge(log)
 		request.Log, request.Reason, request.Accepted = log, ReasonTornTail, true
 		if strings.Contains(name.Name(), restoredMark) && request.TopicID != (meta.TopicID{}) {
-			request.Reason, request.Accepted, verdict = ReasonRestoredSegment, false, TailSetAside
+			request.Reason, request.Accepted, request.Final, verdict = ReasonRestoredSegment, false, true, TailSetAside
 		}
 		if verdict != TailUndecided || !s.mayHaveLog(log) {
 			s.logFailure(s.settleTail(ctx, disk, filepath.Join(root, name.Name()), request, verdict))

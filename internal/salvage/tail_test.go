@@ -152,3 +152,21 @@ func TestTailFixture(t *testing.T) {
 	r.SettleTails(t.Context(), always(TailSetAside))
 	r.equal("content", r.content(r.Report().Entries[0].ID), "2 3")
 }
+
+func TestRestoredSegmentsNeedNoRoomAndAreNeverDiscarded(t *testing.T) {
+	r := newRig(t)
+	r.limits.Bytes = 1
+	tail := r.newLog(1, "1111 11").tear(0)
+	tail.Offset, tail.Restored = 0, true
+	original, err := os.Stat(segmentPath(tail.Directory, 4))
+	r.check(errors.Join(err, KeepTail(tail), KeepTail(tail)))
+	r.SettleTails(t.Context(), always(TailDiscard))
+	r.equal("entries", r.state(), "1")
+	e := r.Report().Entries[0]
+	r.equal("content", r.content(e.ID), "0 [1,2) 2 3 4 5")
+	stored, err := os.Stat(segmentPath(e.Directory, 4))
+	r.check(err)
+	if !os.SameFile(original, stored) || e.Accepted || e.Reason != ReasonRestoredSegment {
+		t.Errorf("%+v", e)
+	}
+}
