@@ -1,0 +1,24 @@
+package cluster
+
+import (
+	"encoding/json"
+	"testing"
+
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+func TestNoticesFixture(t *testing.T) {
+	const want = `{"Conflicts":[{"node_id":1,"directory":"d","revision":2,"index":3,"summary":"s","withdrawal":{"acls":"BA==","all_credentials":true},` +
+		`"epoch":5,"generation":[6,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0]}],"Strangers":[{"node_id":7,"address":"a:1","cluster_id":"c","voter":8}]}`
+	got, err := json.Marshal(notices{
+		Conflicts: []ConflictReport{{
+			MetadataConflict: features.MetadataConflict{NodeID: 1, Directory: "d", Revision: 2, Index: 3, Summary: "s"},
+			Withdrawal:       meta.Withdrawal{ACLs: []byte{4}, AllCredentials: true}, Epoch: 5, Generation: [16]byte{6},
+		}},
+		Strangers: []features.Stranger{{NodeID: 7, Address: "a:1", ClusterID: "c", Voter: 8}},
+	})
+	if err != nil || string(got) != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+}
