@@ -290,7 +290,14 @@ func (l *ledger) isExcused(m mark, end ending) bool {
 		return len(l.wrongClock) > 1 || l.loneClock
 	}
 	start, known := end.starts[e.partition]
-	return l.mayExpire(e) && (!known || e.offset < start)
+	return l.deletedLate(e.topic, end) || l.mayExpire(e) && (!known || e.offset < start)
+}
+
+// deletedLate reports whether a topic is gone after a deletion without a response, which may have followed any later write.
+func (l *ledger) deletedLate(topic string, end ending) bool {
+	return end.exists != nil && !end.exists[topic] && slices.ContainsFunc(l.entries, func(e entry) bool {
+		return e.partition == metadataLog && e.deletes && e.key == topic && !e.acknowledged
+	})
 }
 
 // mayExpire reports whether enough nodes had a wrong clock or a short retention to delete a record.

@@ -95,7 +95,17 @@ func TestOracle(t *testing.T) {
 		"loss stated":             {fine, func(s *scene) { s.write(5, true); s.stated(orders, 5, 5) }},
 		"other offsets stated":    {lost, func(s *scene) { s.write(4, true); s.stated(orders, 5, math.MaxInt64) }},
 		"written after statement": {lost, func(s *scene) { s.stated(orders, 0, math.MaxInt64); s.write(0, true) }},
-		"topic deleted":           {fine, func(s *scene) { s.write(0, true); s.change(orders.topic, true) }},
+		"topic deleted late": {fine, func(s *scene) {
+			s.send(entry{partition: metadataLog, key: orders.topic, deletes: true})
+			s.acknowledged(entry{partition: orders}, 0, true)
+			s.end.exists = map[string]bool{}
+		}},
+		"topic not deleted": {lost, func(s *scene) {
+			s.send(entry{partition: metadataLog, key: orders.topic, deletes: true})
+			s.acknowledged(entry{partition: orders}, 0, true)
+			s.end.exists = map[string]bool{orders.topic: true}
+		}},
+		"topic deleted": {fine, func(s *scene) { s.write(0, true); s.change(orders.topic, true) }},
 
 		"one wrong clock": {lost, func(s *scene) { s.write(0, true); s.wrongClock[1], s.end.starts[orders] = true, 1 }},
 		"two wrong clocks": {fine, func(s *scene) {
