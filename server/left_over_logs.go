@@ -10,8 +10,8 @@ import (
 )
 
 // leftOverName is the file with the ids of the left-over logs. Those are unlisted logs that this node's earlier metadata
-// listed, so that it is known why they left: the quorum deleted or moved them while the disk was a backup, or the operator
-// discarded that metadata. Any other unlisted log means that metadata was lost unnoticed.
+// listed, so that it is known why they left: the quorum deleted their topic while the disk was a backup, or the operator
+// discarded that metadata. Any other unlisted log may hold records that nobody has given up.
 const leftOverName = "left-over-logs"
 
 // findLeftOverLogs runs when the metadata is current and no log is open.
@@ -25,12 +25,8 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 	if s.stored == nil || s.unverified {
 		return nil
 	}
-	doubted, err := readDoubted(dir)
-	if err != nil {
-		return err
-	}
 	current := s.controller.Image()
-	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, doubted), current.ListedLogs(), false
+	before, now, added := explainedLogs(s.config.nodeID, s.stored, current), current.ListedLogs(), false
 	var lines strings.Builder
 	for _, found := range s.engine.Unknown() {
 		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver[id]) {
@@ -46,13 +42,13 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 	return nil
 }
 
-// explainedLogs returns the logs that are left over if current does not list them. If stored may be from another history,
-// that excludes the replicas of topics that still exist: they may have committed records that nobody has given up.
-func explainedLogs(node int32, stored, current *meta.Image, doubted map[meta.LogID]bool) map[meta.LogID]bool {
-	logs, recovered := stored.ListedLogs(), stored.Generation() != current.Generation()
+// explainedLogs returns the logs that are left over if current does not list them. That excludes the replicas of topics
+// that still exist, even if they were moved or replaced: the other replicas may have been restored too.
+func explainedLogs(node int32, stored, current *meta.Image) map[meta.LogID]bool {
+	logs := stored.ListedLogs()
 	for topic, p := range stored.Partitions() {
 		_, exists := current.TopicByID(topic.ID)
-		if log, hosted := p.Log(node); hosted && exists && (recovered || doubted[log.ID]) {
+		if log, hosted := p.Log(node); hosted && exists {
 			delete(logs, log.ID)
 			delete(logs, log.Previous)
 		}

@@ -71,7 +71,7 @@ var Rules = []Rule{
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.UnlistedLogs > 0, "has %d log(s) that no metadata lists", b.UnlistedLogs)
 		},
-		remedy: "Its metadata is probably older than its logs, which are kept but not served. " + unlistedRemedy},
+		remedy: "Its metadata is older than its logs, or a restored disk has replicas that were moved or replaced since. They are kept but not served, and may hold records that the other replicas lack. " + unlistedRemedy},
 	{Kind: "disk-full", Severity: Critical, summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical,
 		broker: func(_ *Facts, b *Broker) string {
