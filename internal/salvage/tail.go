@@ -29,7 +29,10 @@ func KeepTail(tail engine.TornTail) error {
 	root := filepath.Join(filepath.Dir(tail.Directory), tailsName)
 	name := fmt.Sprintf("%s-%d", tail.Log, tail.Offset)
 	if tail.Restored {
-		return keepRestored(tail, filepath.Join(root, name+restoredMark))
+		// Linking fails for files of another owner, which are then copied.
+		if name += restoredMark; keepRestored(tail, filepath.Join(root, name)) == nil {
+			return nil
+		}
 	}
 	kept, copied, err := earlierTails(filepath.Join(root, name))
 	if err == nil && len(copied) > 0 {

@@ -153,6 +153,16 @@ func TestTailFixture(t *testing.T) {
 	r.equal("content", r.content(r.Report().Entries[0].ID), "2 3")
 }
 
+func TestRestoredSegmentsThatCannotBeLinkedAreCopied(t *testing.T) {
+	r := newRig(t)
+	tail := r.newLog(1, "1111").tear(0)
+	tail.Offset, tail.Position, tail.Restored = 0, 0, true
+	tail.Files = append(tail.Files, segment.FileName(9, segment.LogSuffix)) // absent
+	r.check(KeepTail(tail))
+	r.SettleTails(t.Context(), always(TailDiscard))
+	r.equal("content", r.content(r.Report().Entries[0].ID), "0 [1,2) 2 3")
+}
+
 func TestRestoredSegmentsNeedNoRoomAndAreNeverDiscarded(t *testing.T) {
 	r := newRig(t)
 	r.limits.Bytes = 1
