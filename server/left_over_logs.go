@@ -53,6 +53,13 @@ func explainedLogs(node int32, stored, current *meta.Image) map[meta.LogID]bool 
 			delete(logs, log.Previous)
 		}
 	}
+	for _, t := range stored.Tombstones() {
+		name, _ := t.Partition()
+		_, exists := current.TopicByID(t.Origin.Topic)
+		if _, named := current.Topic(name); exists || named && t.Origin == (meta.LogOrigin{}) {
+			delete(logs, t.LogID)
+		}
+	}
 	return logs
 }
 

@@ -14,6 +14,10 @@ func TestReplicaIsNotLeftOverWhileItsTopicExists(t *testing.T) {
 	if explainedLogs(1, stored, stored)[log.ID] {
 		t.Error("a replica of an existing topic is left over")
 	}
+	removing := apply(stored, meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
+	if explainedLogs(1, removing, stored)[log.ID] || !explainedLogs(1, removing, image)[log.ID] {
+		t.Error("a log with a tombstone must be left over only if its topic is gone")
+	}
 	if !explainedLogs(1, stored, image)[log.ID] {
 		t.Error("a replica of a deleted topic is not left over")
 	}

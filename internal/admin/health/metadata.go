@@ -12,7 +12,7 @@ import (
 // MetadataConflict is the kind of a node that stays out of its cluster to keep metadata changes that the quorum lacks.
 const MetadataConflict Kind = "metadata-conflict"
 
-const unlistedRemedy = "`ringlog cluster logs list` shows them. Serve them again with `ringlog cluster logs adopt TOPIC`, or delete them with `ringlog cluster logs drop TOPIC`."
+const unlistedRemedy = "`ringlog cluster logs list` shows them. Serve them again with `ringlog cluster logs adopt TOPIC` (add `--as NAME` if the topic exists), or delete them with `ringlog cluster logs drop TOPIC`."
 
 var (
 	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
