@@ -337,7 +337,7 @@ func (l *ledger) divergences() (details []string) {
 	first := map[partition]int64{}
 	for at, held := range l.held {
 		// The broker cannot report a difference from a record of which nothing is left.
-		held = slices.DeleteFunc(slices.Clone(held), func(m mark) bool { return l.isExcused(m, ending{}) })
+		held = slices.DeleteFunc(slices.Clone(held), func(m mark) bool { return l.entries[m].compacted || l.isExcused(m, ending{}) })
 		if lowest, found := first[at.partition]; len(held) > 1 && !l.reported[at.partition] && (!found || at.offset < lowest) {
 			first[at.partition] = at.offset
 		}

@@ -187,6 +187,11 @@ func TestOracle(t *testing.T) {
 			s.entries[divergent].salvaged, s.reported[orders] = true, true
 		}},
 		"offset reused": {[]Class{Diverged, Lost}, func(s *scene) { s.write(0, true); s.serve(s.write(0, false)) }},
+		"offset of a compacted tombstone reused": {fine, func(s *scene) {
+			s.keyed(0, true)
+			s.noteCompacted(nil)
+			s.serve(s.write(0, true))
+		}},
 		"offset reused after destruction": {fine, func(s *scene) {
 			s.destroyed(marks{s.write(0, true): true}, nil)
 			s.serve(s.write(0, true))
