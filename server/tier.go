@@ -22,6 +22,11 @@ func (s *Server) tierResources() []admin.Resource {
 // tierResource lists the partitions of tiered topics. A page holds whole topics.
 func (s *Server) tierResource(ctx context.Context, question admin.Question) (any, error) {
 	page, until := tier.StatusPage{Partitions: []tier.Status{}}, time.Now().Add(tierPageTime)
+	if remote := s.broker.Tier(); remote != nil {
+		if err := remote.Mismatch(); err != nil {
+			page.StoreMismatch = err.Error()
+		}
+	}
 	for topic := range s.broker.Image().TopicsFrom(question.After) {
 		if topic.Name == question.After {
 			continue

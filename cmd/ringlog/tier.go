@@ -114,7 +114,9 @@ func (app *application) tieredPartitions(ctx context.Context, topics []string) (
 		if err != nil {
 			return nil, err
 		}
-		all, after = append(all, page.Partitions...), page.Next
+		if all, after = append(all, page.Partitions...), page.Next; after == "" && len(all) == 0 && page.StoreMismatch != "" {
+			return nil, fmt.Errorf("no topic has remote.storage.enable=true; %s", escapeControls(page.StoreMismatch))
+		}
 	}
 	for _, topic := range topics {
 		if !slices.ContainsFunc(all, func(s tier.Status) bool { return s.Topic == topic }) {

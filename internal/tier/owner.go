@@ -32,6 +32,8 @@ type owner struct {
 	// mayAcceptLoss says that a request to accept loss, if there is one, was made since the last step.
 	mayAcceptLoss bool
 	place         place
+	// unusedAt is when the store last had nothing for a cluster that does not use it.
+	unusedAt time.Time
 }
 
 // periodOf returns the time between two renewals of the claim.
@@ -47,6 +49,7 @@ func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
 func (o *owner) step(ctx context.Context, now time.Time) {
 	fresh := o.mayAcceptLoss || o.options.Image().RemoteStore().Takeover != meta.TakeoverAcceptingLoss
 	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
+		o.watchUnusedStore(ctx, now)
 		return
 	}
 	image, found, err := o.survey(ctx)

@@ -2,7 +2,9 @@ package tiertest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os/exec"
 	"os"
 	"path/filepath"
 	"strings"
@@ -103,6 +105,36 @@ func exportRecordsUploadedAfterTheBackup(t *testing.T, store *store) {
 }
 
 // Without its mount markers, the store is as a block-level clone finds it.
+func TestRecordsOfATopicThatWasTieredAfterTheBackupAreReported(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, startDirectory(t), 1, "remote.storage.enable=false")
+	s.single.Stop()
+	backup := copyOf(t, s.single.DataDirectory)
+	s.single.Restart()
+	check(t, s.alter(tiered...))
+	s.produce(2 * perSegment)
+	s.awaitRemote()
+	s.single.Kill()
+
+	s = s.startCopy(backup)
+	s.awaitProblem("has a tiered store that does not match the metadata")
+	for _, command := range []string{"status", "verify"} {
+		_, err := s.cli("tier", command)
+		exit, failed := errors.AsType[*exec.ExitError](err)
+		if !failed {
+			t.Fatalf("tier %s: %v", command, err)
+		}
+		s.contains(string(exit.Stderr), "run ringlog tier take")
+	}
+	check(t, s.take())
+	s.awaitProblem("records that no topic serves")
+	output, err := s.cli("tier", "export", topic)
+	check(t, err)
+	s.contains(output, value(0))
+	s.release()
+	s.awaitProblem("is healthy")
+}
+
 func TestClusterThatMayBeACloneDelaysDeletionsAndStaysHealthy(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
