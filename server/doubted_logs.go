@@ -52,12 +52,18 @@ func writeDoubted(dir string, logs []meta.LogID) error {
 }
 
 // doubtStoredLogs adds the logs that metadata of another history places on this node. It precedes its replacement.
-func (s *Server) doubtStoredLogs(stored *meta.Image) error {
+// If quorum is not nil, it adds only those of the topics that quorum lacks.
+func (s *Server) doubtStoredLogs(stored, quorum *meta.Image) error {
 	logs, err := readDoubted(s.config.DataDir)
 	if err != nil {
 		return err
 	}
-	for _, p := range stored.Partitions() {
+	for topic, p := range stored.Partitions() {
+		if quorum != nil {
+			if _, exists := quorum.TopicByID(topic.ID); exists {
+				continue
+			}
+		}
 		if log, hosted := p.Log(s.config.nodeID); hosted {
 			logs[log.ID], logs[log.Previous] = true, true
 		}

@@ -156,15 +156,18 @@ func (o *operator) replaceEmptyDisks(n *node) {
 	}
 }
 
-// adoptLogs serves unlisted logs again. It drops them if the user deleted their topic, or if adoption has failed and
-// nothing in them is still owed.
+// adoptLogs serves unlisted logs again. It drops them if the user deleted their topic after its last write, or if
+// adoption has failed and nothing in them is still owed.
 func (o *operator) adoptLogs(s status) bool {
 	var list struct{ Logs []struct{ Topic string } }
 	if s.reports("logs-unlisted") {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
 	for _, log := range list.Logs {
-		deleted := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.partition == metadataLog && e.deletes && e.key == log.Topic })
+		deleted := false
+		for _, e := range o.ledger.entries {
+			deleted = e.partition == metadataLog && e.deletes && e.key == log.Topic || deleted && !(e.topic == log.Topic && e.acknowledged)
+		}
 		owed := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.topic == log.Topic && e.acknowledged && !e.excused })
 		if !deleted && o.may(adoptionsMax, "adopt the logs of %s", log.Topic) {
 			o.adopt(log.Topic)

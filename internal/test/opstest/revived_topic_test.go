@@ -1,0 +1,42 @@
+package opstest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"ringlog/internal/drill/devcluster"
+)
+
+// A restore brings back a deleted topic, which takes writes. The operator then keeps the history with the deletion.
+func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
+	s := startRestoreSite(t)
+	s.run("topic create revived -p 1", "")
+	s.fill("revived", 2, 1)
+	s.eventually("cluster status", "is healthy")
+	must(t, s.Nodes[0].Stop())
+	restore := s.snapshot(s.Nodes[1])
+	s.run("topic delete revived --yes", "")
+	s.eventually("cluster status", "3 partitions")
+	must(t, s.Nodes[2].Stop())
+	s.Kill()
+	restore()
+	s.startLed(s.Nodes[:2]...)
+	s.fill("revived", 3, 1)
+
+	s.Kill()
+	s.recover(s.Nodes[2])
+	s.recover(s.Nodes[0], "--join")
+	s.recover(s.Nodes[1], "--join")
+	must(t, (&devcluster.Cluster{Nodes: slices.Clone(s.Nodes)}).Start(t.Context()))
+	s.eventually("cluster status", "broker 1 has 1 log(s) that no metadata lists")
+	s.run("cluster logs adopt revived", "Adopted as topic revived")
+	s.eventually("cluster status", " 0 offline")
+	s.eventually("consume revived --until end --json", `"offset":4`)
+	s.run("topic delete revived --yes", "")
+	s.eventually("cluster logs drop revived --yes", "Deleted 1 log")
+	s.expect(s.written)
+	if status := s.run("cluster status", ""); strings.Contains(status, "log(s)") {
+		t.Error(status)
+	}
+}
