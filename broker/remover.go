@@ -36,7 +36,6 @@ type remover struct {
 	stuck atomic.Int64
 	// reported belongs to run. It has the logs that were removed and reported, until their tombstones are gone.
 	reported map[meta.LogID]bool
-	spared   sparedLogs
 }
 
 func (m *remover) init(b *Broker) {
@@ -51,15 +50,12 @@ func (m *remover) take(image *meta.Image) {
 	old := m.image.Load()
 	if old != nil {
 		before = old.Tombstones()
-	} else if cluster := m.broker.options.Cluster; cluster != nil {
-		m.spared.init(image, cluster.Doubted)
 	}
 	if now := image.Tombstones(); len(now) == len(before) && (len(now) == 0 || &now[0] == &before[0]) {
 		m.image.Store(image)
 		return
 	}
 	m.guard.observe(old, image)
-	m.spared.prune(image)
 	m.image.Store(image)
 	m.wakeUp()
 }
@@ -112,17 +108,13 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 	return complete
 }
 
-// remove returns the logs that are gone or spared. One that fails keeps its tombstone. stuck is its share of remover.stuck.
+// remove returns the logs that are gone. One that fails keeps its tombstone. stuck is its share of remover.stuck.
 func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (removed []meta.LogID, stuck int64) {
 	b, errs := m.broker, make([]error, len(tombstones))
 	suspects, kept := m.guard.suspects(image, tombstones), make([]bool, len(tombstones))
 	var group errgroup.Group
 	group.SetLimit(logRemovalsParallel)
 	for i, tombstone := range tombstones {
-		if suspects[i] == nil && m.spared.has(tombstone.LogID) {
-			b.log.Warn("keeping the log of a topic that another metadata history has deleted; see ringlog cluster logs list", "log", tombstone.Label, "id", tombstone.LogID)
-			continue
-		}
 		group.Go(func() error {
 			if errs[i] = b.closing.Err(); errs[i] == nil && suspects[i] != nil {
 				errs[i] = m.guard.clear(b.closing, image, suspects[i])

@@ -85,7 +85,7 @@ func (s *salvager) run() {
 	}
 	for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
 		s.store.SettleTails(b.closing, s.judgeTail)
-		s.store.DropTopics(b.endsSalvage)
+		s.store.DropTopics(b.topicDeleted)
 		s.store.Expire()
 		b.deletions.prune()
 	}
@@ -110,12 +110,11 @@ func (s *salvager) judgeTail(id meta.LogID) (r salvage.Request, _ salvage.TailVe
 	return r, salvage.TailUndecided // an unlisted log can be adopted
 }
 
-// endsSalvage reports whether the metadata proves that a topic was deleted, which drops what was set aside of its logs.
-// The salvage of a log that the broker keeps unlisted stays with it, because both may be from after the deletion.
-func (b *Broker) endsSalvage(topic meta.TopicID, log meta.LogID) bool {
+// topicDeleted reports whether the metadata proves that a topic was deleted.
+func (b *Broker) topicDeleted(id meta.TopicID) bool {
 	image := b.Image()
-	_, exists := image.TopicByID(topic)
-	return !exists && slices.Contains(image.DeletedTopics(), topic) && !slices.Contains(b.engine.Unknown(), engine.LogID(log))
+	_, exists := image.TopicByID(id)
+	return !exists && slices.Contains(image.DeletedTopics(), id)
 }
 
 // setAside implements replication.SetAside.
@@ -171,8 +170,8 @@ func (b *Broker) Salvage() salvage.Report {
 	report, image := b.salvage.store.Report(), b.Image()
 	report.Held = append(b.reconciler.remover.guard.listHeld(), b.deletions.listHeld()...)
 	// A new topic of the same name must not show what is still to be dropped, or is on an offline disk.
-	report.Entries = slices.DeleteFunc(report.Entries, func(e salvage.Entry) bool { return b.endsSalvage(e.TopicID, e.Log) })
-	report.Evictions = slices.DeleteFunc(report.Evictions, func(e salvage.Eviction) bool { return b.endsSalvage(e.TopicID, e.Log) })
+	report.Entries = slices.DeleteFunc(report.Entries, func(e salvage.Entry) bool { return b.topicDeleted(e.TopicID) })
+	report.Evictions = slices.DeleteFunc(report.Evictions, func(e salvage.Eviction) bool { return b.topicDeleted(e.TopicID) })
 	name := func(e *salvage.Entry) {
 		if topic, ok := image.TopicByID(e.TopicID); ok {
 			e.Topic = topic.Name // a corrupt header has none

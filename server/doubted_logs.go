@@ -52,18 +52,12 @@ func writeDoubted(dir string, logs []meta.LogID) error {
 }
 
 // doubtStoredLogs adds the logs that metadata of another history places on this node. It precedes its replacement.
-// If quorum is not nil, it adds only those of the topics that quorum lacks.
-func (s *Server) doubtStoredLogs(stored, quorum *meta.Image) error {
+func (s *Server) doubtStoredLogs(stored *meta.Image) error {
 	logs, err := readDoubted(s.config.DataDir)
 	if err != nil {
 		return err
 	}
-	for topic, p := range stored.Partitions() {
-		if quorum != nil {
-			if _, exists := quorum.TopicByID(topic.ID); exists {
-				continue
-			}
-		}
+	for _, p := range stored.Partitions() {
 		if log, hosted := p.Log(s.config.nodeID); hosted {
 			logs[log.ID], logs[log.Previous] = true, true
 		}

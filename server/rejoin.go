@@ -52,7 +52,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		return err
 	}
 	if s.forked { // a later startup may not find raft's evidence again
-		if err := s.doubtStoredLogs(stored.Image, nil); err != nil {
+		if err := s.doubtStoredLogs(stored.Image); err != nil {
 			return err
 		}
 	}
@@ -76,12 +76,9 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
 		if free && !preview {
 			if s.joined = snapshot; quorum.LacksChangesOf(stored.Image) {
-				err = s.doubtStoredLogs(stored.Image, nil)
-			} else if markedForRejoin(dir) { // it may have taken writes for a topic that the quorum's history had deleted
-				err = s.doubtStoredLogs(stored.Image, quorum)
-			}
-			if err != nil {
-				return err
+				if err := s.doubtStoredLogs(stored.Image); err != nil {
+					return err
+				}
 			}
 			if conflict == nil && markedForRejoin(dir) && !stored.Committed.HasRevisions() { // nothing shows which side is newer
 				return s.recordReplaced(stored.Image, quorum, func() (string, error) { return keepState(dir, stateOf(stored.Image)) })

@@ -22,7 +22,7 @@ func (s *Server) tierResources() []admin.Resource {
 // tierResource lists the partitions of tiered topics. A page holds whole topics.
 func (s *Server) tierResource(ctx context.Context, question admin.Question) (any, error) {
 	page, until := tier.StatusPage{Partitions: []tier.Status{}}, time.Now().Add(tierPageTime)
-	if remote := s.broker.Tier(); remote != nil {
+	if remote := s.broker.Tier(); remote != nil && !s.broker.Image().UsesRemoteStore() {
 		if err := remote.Mismatch(); err != nil {
 			page.StoreMismatch = err.Error()
 		}

@@ -118,11 +118,11 @@ func (s *Store) Expire() {
 // stays until it is dropped.
 const evictionMillisMin = 7 * 24 * 60 * 60 * 1000
 
-// DropTopics drops the entries and evictions whose topic and log deleted accepts.
-func (s *Store) DropTopics(deleted func(meta.TopicID, meta.LogID) bool) {
+// DropTopics drops the entries and evictions of the topics that deleted accepts.
+func (s *Store) DropTopics(deleted func(meta.TopicID) bool) {
 	work := chores{}
 	for _, h := range s.list() {
-		if !deleted(h.TopicID, h.Log) {
+		if !deleted(h.TopicID) {
 			continue
 		}
 		work.add(h.disk, func() {

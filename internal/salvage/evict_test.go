@@ -40,7 +40,7 @@ func TestEvictionBySizeAndSpace(t *testing.T) {
 	r.check(os.Rename(killed, strings.TrimSuffix(killed, entrySuffix)+evictedSuffix+"size"))
 	r.restart()
 	r.equal("after an acknowledgement and an interrupted eviction", r.state(), "6 2:space 3:space 5:size")
-	r.DropTopics(func(id meta.TopicID, _ meta.LogID) bool { return id[0] != 3 })
+	r.DropTopics(func(id meta.TopicID) bool { return id[0] != 3 })
 	r.equal("after deleting topics", r.state(), "3:space")
 	r.equal("entries that take space", r.Store.disks[0].holders.Load(), int64(0))
 	r.equal("reclaimable", []bool{r.Reclaimable(0), r.Reclaimable(1)}, []bool{true, false})
@@ -137,7 +137,7 @@ func TestHungDiskHoldsUpNoOtherEviction(t *testing.T) {
 			r.check(err)
 		}
 		r.Expire()
-		r.DropTopics(func(id meta.TopicID, _ meta.LogID) bool { return id[0] != 2 })
+		r.DropTopics(func(id meta.TopicID) bool { return id[0] != 2 })
 		r.equal("while it hangs", r.state(), "1 2:size")
 		close(hung)
 		synctest.Wait()

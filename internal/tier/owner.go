@@ -32,8 +32,7 @@ type owner struct {
 	// mayAcceptLoss says that a request to accept loss, if there is one, was made since the last step.
 	mayAcceptLoss bool
 	place         place
-	// unusedAt is when the store last had nothing for a cluster that does not use it.
-	unusedAt time.Time
+	unused        unusedCheck
 }
 
 // periodOf returns the time between two renewals of the claim.
@@ -52,7 +51,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 		o.watchUnusedStore(ctx, now)
 		return
 	}
-	image, found, err := o.survey(ctx)
+	image, found, err := o.survey(ctx, now)
 	o.mayAcceptLoss = image.RemoteStore().Takeover != meta.TakeoverAcceptingLoss
 	if s := image.RemoteStore(); s.Version != o.version {
 		o.version, o.changedAt = s.Version, now
@@ -108,7 +107,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 }
 
 // survey is inspect that also takes note of the store's holds and of this broker's markers.
-func (o *owner) survey(ctx context.Context) (*meta.Image, []meta.StoreClaim, error) {
+func (o *owner) survey(ctx context.Context, now time.Time) (*meta.Image, []meta.StoreClaim, error) {
 	var listing []objstore.Object
 	image, found, err := o.inspectListing(ctx, &listing)
 	if err != nil && !errors.Is(err, ErrMismatch) {
@@ -117,6 +116,9 @@ func (o *owner) survey(ctx context.Context) (*meta.Image, []meta.StoreClaim, err
 	o.notePlaces(image, listing)
 	_, holdsErr := o.readHolds(ctx, listing)
 	if err = cmp.Or(err, holdsErr); err == nil {
+		err = o.checkUnknownSegments(ctx, image, now)
+	}
+	if err == nil {
 		err = o.checkPlace(ctx, image)
 	}
 	return image, found, err

@@ -22,6 +22,6 @@ type Status struct {
 type StatusPage struct {
 	Partitions []Status `json:"partitions"`
 	Next       string   `json:"next,omitempty"`
-	// StoreMismatch says why the store of the responding broker is not the cluster's. It is set also without partitions.
+	// StoreMismatch says why the store of the responding broker is not the cluster's, if that has never used one.
 	StoreMismatch string `json:"store_mismatch,omitempty"`
 }

@@ -8,46 +8,71 @@ import (
 	"time"
 
 	"ringlog/internal/tier/objstore"
+	"ringlog/meta"
 )
+
+// Metadata that was restored to before its first upload knows nothing of the store, which may have the only copy of later
+// records. This file reports such a store. It writes nothing.
 
 // unusedPeriods is how many renewal periods pass between two listings of an unused store. It may be mounted late.
 const unusedPeriods = 6
 
-var errUnknownSegments = fmt.Errorf("%w: the store has segments of this cluster, but the metadata has no tiered topic; if it was restored and the original is gone for good, run ringlog tier take", ErrMismatch)
+var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, run ringlog tier take", ErrMismatch)
 
-// watchUnusedStore runs while the metadata knows of no store. It may have been restored to before the first tiered
-// topic, and the store may then have the only copy of that topic's records. Nothing is written.
+// unusedCheck is the last result of a search for unknown segments.
+type unusedCheck struct {
+	at  time.Time
+	err error
+}
+
+// watchUnusedStore takes the place of step while there is no tiered topic, remote log or claim.
 func (o *owner) watchUnusedStore(ctx context.Context, now time.Time) {
-	if now.Sub(o.unusedAt) < unusedPeriods*o.period {
+	if o.searchedLately(now) {
 		return
 	}
-	switch err := o.checkUnused(ctx); {
+	var listing []objstore.Object
+	image, _, err := o.inspectListing(ctx, &listing)
+	if err == nil {
+		_, err = o.readHolds(ctx, listing)
+	}
+	if err == nil {
+		err = o.checkUnknownSegments(ctx, image, now)
+	}
+	switch {
 	case ctx.Err() != nil || o.options.Image().UsesRemoteStore():
 	case errors.Is(err, ErrMismatch):
 		o.report(err)
 	case err == nil:
-		o.unusedAt = now
 		o.report(ErrWaiting) // the first tiered topic still needs a whole comparison
 	}
 }
 
-// checkUnused returns an ErrMismatch if the store has a claim, or a segment that no hold or delay accounts for. A cluster
-// at feature level 1 uploads without a claim.
-func (o *owner) checkUnused(ctx context.Context) error {
-	var listing []objstore.Object
-	if _, _, err := o.inspectListing(ctx, &listing); err != nil {
-		return err
+func (o *owner) searchedLately(now time.Time) bool {
+	return now.Sub(o.unused.at) < unusedPeriods*o.period
+}
+
+// checkUnknownSegments finds the uploads of a cluster at feature level 1, which leaves no claim. The mismatch prevents
+// uploads, so it lasts until a takeover has held those segments.
+func (o *owner) checkUnknownSegments(ctx context.Context, image *meta.Image, now time.Time) error {
+	if hasUsedStore(image) || image.RemoteStore().Takeover != meta.NoTakeover {
+		return nil
 	}
-	held, err := o.readHolds(ctx, listing)
+	if o.searchedLately(now) {
+		return o.unused.err
+	}
+	objects, err := o.options.Store.List(ctx, o.options.ClusterID+"/")
 	if err != nil {
 		return err
 	}
-	objects, err := o.options.Store.List(ctx, o.options.ClusterID+"/")
-	if err == nil && slices.ContainsFunc(objects, func(object objstore.Object) bool {
-		id, ok := parseObject(object)
-		return ok && id.Base >= 0 && !held.exempts(object)
-	}) {
-		return errUnknownSegments
+	explained := func(image *meta.Image) bool {
+		return hasUsedStore(image) || !slices.ContainsFunc(objects, func(object objstore.Object) bool {
+			id, ok := parseObject(object)
+			topic, exists := image.TopicByID(id.Topic)
+			return ok && id.Base >= 0 && !(exists && topic.Tiered()) && !o.holds.Load().covers(id)
+		})
 	}
-	return err
+	if o.unused = (unusedCheck{at: now}); !o.options.Await(ctx, metadataLag, explained) {
+		o.unused.err = errUnknownSegments
+	}
+	return o.unused.err
 }

@@ -8,23 +8,48 @@ import (
 	"ringlog/meta"
 )
 
+// restoreBeforeTheTopic starts the broker with metadata that has no topic.
+func (r *rig) restoreBeforeTheTopic() *rig {
+	r.image = meta.NewImage()
+	r.check(r.apply(meta.FormatCluster{ClusterID: "c"}))
+	r.restart(1)
+	return r
+}
+
 func TestMetadataFromBeforeTheFirstTieredTopicReportsTheStore(t *testing.T) {
 	for want, start := range map[error]func(*testing.T) *rig{errUnknownSegments: newInitialRig, errOtherOwner: newRig} {
 		r := start(t).withRemoteSegment()
 		objects, used := r.objects(), r.store.dir
-		r.image = meta.NewImage()
-		r.check(r.apply(meta.FormatCluster{ClusterID: "c"}))
 		r.store.mount(t.TempDir())
-		r.restart(1)
-		if r.expectMismatch(nil); r.writable() != ErrWaiting || len(r.objects()) > 0 {
-			t.Errorf("an unused store is writable (%v) or has %v", r.writable(), r.objects())
+		if r.restoreBeforeTheTopic().expectMismatch(nil); r.storeErr != ErrWaiting || len(r.objects()) > 0 {
+			t.Errorf("an unused store counts as compared (%v) or has %v", r.storeErr, r.objects())
 		}
 		r.store.mount(used)
 		r.expectMismatch(want)
-		if r.pass(time.Hour); !maps.Equal(r.objects(), objects) || r.image.UsesRemoteStore() {
-			t.Errorf("the store or the metadata has changed: %v", r.objects())
+		if r.pass(time.Hour); r.image.UsesRemoteStore() {
+			t.Error("the metadata has changed")
 		}
-		r.store.mount(t.TempDir())
+
+		r.createTopic("t", meta.TopicID{9})
+		r.restart(1)
+		if r.expectMismatch(want); !maps.Equal(r.objects(), objects) {
+			t.Errorf("the store has changed: %v", r.objects())
+		}
+		if reason := r.take(meta.TakeoverIfComplete); reason != "" {
+			t.Fatal(reason)
+		}
 		r.expectMismatch(nil)
+		if _, setAside := r.Holding(); setAside != 1 {
+			t.Errorf("%d segments are set aside", setAside)
+		}
+	}
+}
+
+func TestHeldSegmentsOfAnUnusedStoreAreNoMismatch(t *testing.T) {
+	r := newInitialRig(t).withRemoteSegment()
+	r.check(r.holdStore(t.Context(), heldForCopy, true, false))
+	r.restoreBeforeTheTopic().expectMismatch(nil)
+	if held, _ := r.Holding(); !held {
+		t.Error("the hold is not reported")
 	}
 }
