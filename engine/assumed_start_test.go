@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -92,7 +93,7 @@ func TestDiskMoveKeepsAnAssumedStartAndLeavesNoSegmentBehind(t *testing.T) {
 		}
 		r.moveTo(1)
 		r.finish()
-		marked := slices.Contains(r.disks[1].List(), r.path(segment.FileName(start, segment.StartSuffix)))
+		marked := slices.Contains(r.disks[1].List(), r.path(fmt.Sprintf("%020d.start", start)))
 		if r.log.Disk() != wantDisk || marked == putBack {
 			t.Errorf("put back: %t; the log is on disk %d; marker copied: %t", putBack, r.log.Disk(), marked)
 		}
@@ -118,6 +119,30 @@ func TestRebuildDoesNotUseOtherSnapshots(t *testing.T) {
 	r.start()
 	if r.open(); r.log.side.remembered != 0 {
 		t.Errorf("restored the snapshot at %d of %v", r.log.side.remembered, snapshots())
+	}
+	r.close()
+}
+
+func TestRebuildRemovesASnapshotFromBeforeItsSegments(t *testing.T) {
+	r := newRig(t)
+	r.config.SegmentBytes, r.lastCopy = 16<<10, true
+	r.start()
+	r.open()
+	r.fill(12, 4000)
+	if err := r.step.AdvanceStart(t.Context(), r.id, 8); err != nil {
+		t.Fatal(err)
+	}
+	r.pass(time.Minute)
+	r.close()
+	earlier := filepath.Join(r.root, r.path(segment.FileName(1, segment.SnapshotSuffix)))
+	if err := os.WriteFile(earlier, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	r.loseManifest()
+	r.start()
+	r.open()
+	if _, err := os.Stat(earlier); err == nil {
+		t.Error("the snapshot is still there")
 	}
 	r.close()
 }

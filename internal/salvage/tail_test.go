@@ -153,6 +153,14 @@ func TestTailFixture(t *testing.T) {
 	r.equal("content", r.content(r.Report().Entries[0].ID), "2 3")
 }
 
+func TestRestoredSegmentsFixture(t *testing.T) {
+	const name = tailsName + "/01000000000000000000000000000000-1"
+	r := newRig(t)
+	r.check(os.CopyFS(filepath.Join(r.disks[0].Directory, name+"-restored"), os.DirFS(filepath.Join("testdata/tails", name))))
+	r.SettleTails(t.Context(), always(TailDiscard))
+	r.equal("content", r.content(r.Report().Entries[0].ID), "2 3")
+}
+
 func TestRestoredSegmentsThatCannotBeLinkedAreCopied(t *testing.T) {
 	r := newRig(t)
 	tail := r.newLog(1, "1111").tear(0)
