@@ -28,6 +28,7 @@ import (
 // clusterRig is three brokers with real engines on simulated disks. It runs in a synctest bubble, so time passes only
 // while every goroutine is blocked, and a test can tell that a request is waiting. Broker 1 leads the topic "orders".
 type clusterRig struct {
+	foreignDeletions map[meta.LogID]bool // for the next startOn
 	*testing.T
 	nodes [4]*rigNode // by broker id
 
@@ -150,7 +151,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			}
 			return replica.New(replica.Options{})
 		},
-		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, ForeignDeletions: c.foreignDeletions, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
 	c.mu.Lock()
 	image := c.image

@@ -108,13 +108,16 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 	return complete
 }
 
-// remove returns the logs that are gone. One that fails keeps its tombstone. stuck is its share of remover.stuck.
+// remove returns the logs that are gone or stay unlisted. One that fails keeps its tombstone. stuck is its share of remover.stuck.
 func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (removed []meta.LogID, stuck int64) {
 	b, errs := m.broker, make([]error, len(tombstones))
 	suspects, kept := m.guard.suspects(image, tombstones), make([]bool, len(tombstones))
 	var group errgroup.Group
 	group.SetLimit(logRemovalsParallel)
 	for i, tombstone := range tombstones {
+		if suspects[i] == nil && b.isForeignDeletion(tombstone.DeletionID()) {
+			continue
+		}
 		group.Go(func() error {
 			if errs[i] = b.closing.Err(); errs[i] == nil && suspects[i] != nil {
 				errs[i] = m.guard.clear(b.closing, image, suspects[i])
@@ -141,6 +144,10 @@ func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 		}
 	}
 	return removed, stuck
+}
+
+func (b *Broker) isForeignDeletion(id meta.LogID) bool {
+	return b.options.Cluster != nil && b.options.Cluster.ForeignDeletions[id]
 }
 
 // removeLog removes a log, be it open or left over; nil when there is none.
@@ -177,7 +184,7 @@ func (m *remover) report(logs []meta.LogID) bool {
 // deletedTopic returns the topic of a tombstone if that is known and gone, or else zero.
 func (g *removalGuard) deletedTopic(image *meta.Image, t *meta.Tombstone) meta.TopicID {
 	id := g.origin(image, t).Topic
-	if _, exists := image.TopicByID(id); exists {
+	if _, exists := image.TopicByID(id); exists || g.broker.isForeignDeletion(meta.LogID(id)) {
 		return meta.TopicID{}
 	}
 	return id

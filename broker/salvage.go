@@ -110,11 +110,11 @@ func (s *salvager) judgeTail(id meta.LogID) (r salvage.Request, _ salvage.TailVe
 	return r, salvage.TailUndecided // an unlisted log can be adopted
 }
 
-// topicDeleted reports whether the metadata proves that a topic was deleted.
+// topicDeleted reports whether the metadata proves that a topic was deleted after this broker's last write to it.
 func (b *Broker) topicDeleted(id meta.TopicID) bool {
 	image := b.Image()
 	_, exists := image.TopicByID(id)
-	return !exists && slices.Contains(image.DeletedTopics(), id)
+	return !exists && slices.Contains(image.DeletedTopics(), id) && !b.isForeignDeletion(meta.LogID(id))
 }
 
 // setAside implements replication.SetAside.

@@ -99,6 +99,25 @@ func TestEqualEpochsDoNotReleaseARemovedLogOfAnotherHistory(t *testing.T) {
 	}
 }
 
+func TestForeignDeletionLeavesAnUnlistedLog(t *testing.T) {
+	for kept, foreign := range []bool{false, true} {
+		withCluster(t, func(c *clusterRig) {
+			c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+			old, id := c.nodes[1], c.nodes[1].topic("orders").ID
+			old.metadata.shut()
+			old.Close()
+			c.fence(1)
+			c.commit(meta.DeleteTopics{IDs: []meta.TopicID{id}})
+			c.foreignDeletions = map[meta.LogID]bool{meta.LogID(id): foreign}
+			c.startOn(1, old.store, old.Defaults(), nil)
+			c.expectHeld(0, 0)
+			if logs := len(old.store.LogsOn(0)); logs != kept || c.nodes[1].TopicDeleted(id) == foreign {
+				c.Errorf("foreign: %t; %d logs are left; salvage ends: %t", foreign, logs, c.nodes[1].TopicDeleted(id))
+			}
+		})
+	}
+}
+
 func TestInSyncReplicaIsKeptUntilItsLeaderResponds(t *testing.T) {
 	withCluster(t, func(c *clusterRig) {
 		c.commit(meta.RaiseLevel{Level: meta.LevelMax})

@@ -54,14 +54,19 @@ func (i *Image) Excludes(r Revision) bool {
 // revisions, the only evidence is a value that never decreases within one history.
 func (i *Image) LacksChangesOf(other *Image) bool {
 	if !other.HasRevisions() {
-		return other.placements > i.placements || i.LacksFeaturesOf(other) || slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
-			b, registered := i.Node(later.ID)
-			return registered && b.Epoch < later.Epoch
-		})
+		return other.placements > i.placements || i.LacksFeaturesOf(other) || i.LacksRegistrationsOf(other)
 	}
 	last := other.Revision().Number
 	shared := i.revisionUpTo(last)
 	return last > i.Revision().Number || other.revisionUpTo(shared.Number) != shared || other.placements > i.placements
+}
+
+// LacksRegistrationsOf reports whether a node has registered later in other than in this image.
+func (i *Image) LacksRegistrationsOf(other *Image) bool {
+	return slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
+		b, registered := i.Node(later.ID)
+		return registered && b.Epoch < later.Epoch
+	})
 }
 
 // LacksFeaturesOf reports whether other has finalized a feature that this image has not.

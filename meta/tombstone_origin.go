@@ -40,6 +40,15 @@ func (t *Tombstone) Partition() (topic string, partition int32) {
 	return t.Label[:at], int32(number)
 }
 
+// DeletionID names the deletion that made the tombstone, if it was one: it is the id of the topic if that is known, and
+// otherwise that of the log.
+func (t *Tombstone) DeletionID() LogID {
+	if t.Origin.Topic != (TopicID{}) {
+		return LogID(t.Origin.Topic)
+	}
+	return t.LogID
+}
+
 // OriginOf finds the log of a later image's tombstone in this image.
 func (i *Image) OriginOf(t *Tombstone) (origin LogOrigin, found bool) {
 	name, number := t.Partition()

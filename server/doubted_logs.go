@@ -26,8 +26,9 @@ type doubtedLogs struct {
 	changed chan struct{} // capacity 1
 }
 
-func readDoubted(dir string) (map[meta.LogID]bool, error) {
-	text, err := os.ReadFile(filepath.Join(dir, doubtedName))
+// readIDs reads a file with one id per line, which may be absent.
+func readIDs(dir, name string) (map[meta.LogID]bool, error) {
+	text, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("server: %w", err)
 	}
@@ -38,7 +39,7 @@ func readDoubted(dir string) (map[meta.LogID]bool, error) {
 	return logs, nil
 }
 
-func writeDoubted(dir string, logs []meta.LogID) error {
+func writeIDs(dir, name string, logs []meta.LogID) error {
 	var lines strings.Builder
 	for _, id := range logs {
 		if id != (meta.LogID{}) {
@@ -46,23 +47,31 @@ func writeDoubted(dir string, logs []meta.LogID) error {
 		}
 	}
 	if lines.Len() == 0 {
-		return removeDurably(dir, doubtedName)
+		return removeDurably(dir, name)
 	}
-	return replaceFile(dir, doubtedName, lines.String())
+	return replaceFile(dir, name, lines.String())
+}
+
+func addIDs(dir, name string, more []meta.LogID) error {
+	ids, err := readIDs(dir, name)
+	if err != nil {
+		return err
+	}
+	for _, id := range more {
+		ids[id] = true
+	}
+	return writeIDs(dir, name, slices.Collect(maps.Keys(ids)))
 }
 
 // doubtStoredLogs adds the logs that metadata of another history places on this node. It precedes its replacement.
 func (s *Server) doubtStoredLogs(stored *meta.Image) error {
-	logs, err := readDoubted(s.config.DataDir)
-	if err != nil {
-		return err
-	}
+	var logs []meta.LogID
 	for _, p := range stored.Partitions() {
 		if log, hosted := p.Log(s.config.nodeID); hosted {
-			logs[log.ID], logs[log.Previous] = true, true
+			logs = append(logs, log.ID, log.Previous)
 		}
 	}
-	return writeDoubted(s.config.DataDir, slices.Collect(maps.Keys(logs)))
+	return addIDs(s.config.DataDir, doubtedName, logs)
 }
 
 // loadDoubts runs when the metadata is current. It forgets the logs that it does not list, which are never compared.
@@ -71,7 +80,7 @@ func (s *Server) loadDoubts(context.Context) (err error) {
 	if s.cluster == nil {
 		return nil
 	}
-	if d.logs, err = readDoubted(s.config.DataDir); err != nil {
+	if d.logs, err = readIDs(s.config.DataDir, doubtedName); err != nil {
 		return err
 	}
 	if d.changed = make(chan struct{}, 1); len(d.logs) > 0 {
@@ -113,7 +122,7 @@ func (s *Server) saveDoubts() {
 			}
 			continue
 		}
-		if err := writeDoubted(s.config.DataDir, s.doubted.list()); err != nil {
+		if err := writeIDs(s.config.DataDir, doubtedName, s.doubted.list()); err != nil {
 			s.config.Logger.Warn("cannot record the logs that may be from another metadata history", "error", err)
 		}
 	}

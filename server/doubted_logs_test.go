@@ -13,11 +13,11 @@ import (
 
 func TestDoubtedLogsFixture(t *testing.T) {
 	first, second, dir := meta.LogID{1}, meta.LogID{15: 0xff}, t.TempDir()
-	logs, err := readDoubted("testdata")
+	logs, err := readIDs("testdata", doubtedName)
 	if err != nil || !maps.Equal(logs, map[meta.LogID]bool{first: true, second: true}) {
 		t.Errorf("read %v: %v", logs, err)
 	}
-	err = writeDoubted(dir, []meta.LogID{first, {}, second})
+	err = writeIDs(dir, doubtedName, []meta.LogID{first, {}, second})
 	got, gotErr := os.ReadFile(filepath.Join(dir, doubtedName))
 	want, wantErr := os.ReadFile(filepath.Join("testdata", doubtedName))
 	if err := errors.Join(err, gotErr, wantErr); err != nil || !bytes.Equal(got, want) {

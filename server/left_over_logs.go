@@ -26,7 +26,7 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 		return nil
 	}
 	current := s.controller.Image()
-	before, now, added := explainedLogs(s.config.nodeID, s.stored, current), current.ListedLogs(), false
+	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreignDeletions), current.ListedLogs(), false
 	var lines strings.Builder
 	for _, found := range s.engine.Unknown() {
 		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver[id]) {
@@ -44,11 +44,12 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 
 // explainedLogs returns the logs that are left over if current does not list them. That excludes the replicas of topics
 // that still exist, even if they were moved or replaced: the other replicas may have been restored too.
-func explainedLogs(node int32, stored, current *meta.Image) map[meta.LogID]bool {
+// It also excludes those of foreign deletions.
+func explainedLogs(node int32, stored, current *meta.Image, foreign map[meta.LogID]bool) map[meta.LogID]bool {
 	logs := stored.ListedLogs()
 	for topic, p := range stored.Partitions() {
 		_, exists := current.TopicByID(topic.ID)
-		if log, hosted := p.Log(node); hosted && exists {
+		if log, hosted := p.Log(node); hosted && (exists || foreign[meta.LogID(topic.ID)]) {
 			delete(logs, log.ID)
 			delete(logs, log.Previous)
 		}
@@ -56,7 +57,7 @@ func explainedLogs(node int32, stored, current *meta.Image) map[meta.LogID]bool 
 	for _, t := range stored.Tombstones() {
 		name, _ := t.Partition()
 		_, exists := current.TopicByID(t.Origin.Topic)
-		if _, named := current.Topic(name); exists || named && t.Origin == (meta.LogOrigin{}) {
+		if _, named := current.Topic(name); exists || foreign[t.DeletionID()] || foreign[t.LogID] || named && t.Origin == (meta.LogOrigin{}) {
 			delete(logs, t.LogID)
 		}
 	}

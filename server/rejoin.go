@@ -46,8 +46,14 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 	dir := s.config.DataDir
 	stored, err := raftctl.ReadSurvivor(dir, s.config.nodeID, s.identity.clusterID)
 	if errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) { // there is nothing to lose
-		s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{}, false)
-		return err
+		if s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{}, false); err != nil {
+			return err
+		}
+		quorum, err := meta.DecodeImage(s.joined.Image)
+		if err != nil {
+			return err
+		}
+		return s.distrustRemovals(nil, quorum, false)
 	} else if err != nil {
 		return err
 	}
@@ -77,6 +83,11 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		if free && !preview {
 			if s.joined = snapshot; quorum.LacksChangesOf(stored.Image) {
 				if err := s.doubtStoredLogs(stored.Image); err != nil {
+					return err
+				}
+			}
+			if forked || markedForRejoin(dir) || quorum.LacksChangesOf(stored.Image) {
+				if err := s.distrustRemovals(stored.Image, quorum, conflict != nil); err != nil {
 					return err
 				}
 			}

@@ -97,6 +97,8 @@ func (n *Node) checkSnapshot(snapshot *raftpb.Snapshot) error {
 	case err != nil: // Advance reports it
 	case image.LacksChangesOf(n.image):
 		return fmt.Errorf("%w: the leader's snapshot lacks changes that are committed here", ErrDiverged)
+	case image.LacksRegistrationsOf(n.image):
+		return fmt.Errorf("%w: the leader's snapshot lacks a registration that is committed here", ErrDiverged)
 	case n.image.HasRevisions() && !image.HasChangesOf(n.image):
 		return fmt.Errorf("%w: the leader's snapshot is too far ahead to show that it has the changes committed here", ErrDiverged)
 	}

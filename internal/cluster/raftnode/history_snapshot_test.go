@@ -17,7 +17,9 @@ func TestSnapshotOfARestoredQuorumIsNotInstalled(t *testing.T) {
 		return image
 	}
 	base := apply(meta.NewImage(), meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: 3})
-	own := apply(base, meta.AlterAccess{DecoyKey: "own"})
+	changed := apply(base, meta.StartBroker{ID: 1}, meta.AlterAccess{DecoyKey: "own"})
+	started, _ := changed.Broker(1)
+	own := apply(changed, meta.StartBroker{ID: 1, PreviousEpoch: started.Epoch})
 	aged := apply(base, meta.StartBroker{ID: 1})
 	for range 1300 {
 		b, _ := aged.Broker(1)
@@ -28,6 +30,7 @@ func TestSnapshotOfARestoredQuorumIsNotInstalled(t *testing.T) {
 		diverged bool
 	}{
 		"restored, and its revisions have aged": {aged.WithIndex(9000), true},
+		"the same changes, but not a restart":   {changed.WithIndex(9000), true},
 		"a later state":                         {apply(own, meta.AlterAccess{}).WithIndex(9000), false},
 		"a delayed earlier state":               {base.WithIndex(11), false},
 		"restored, then only restarts":          {base.WithIndex(9000), true},

@@ -30,6 +30,7 @@ func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
 	s.recover(s.Nodes[1], "--join")
 	must(t, (&devcluster.Cluster{Nodes: slices.Clone(s.Nodes)}).Start(t.Context()))
 	s.eventually("cluster status", "broker 1 has 1 log(s) that no metadata lists")
+	s.eventually("cluster status", "broker 2 has 1 log(s) that no metadata lists") // with or without a tombstone
 	s.run("cluster logs adopt revived", "Adopted as topic revived")
 	s.eventually("cluster status", " 0 offline")
 	s.eventually("consume revived --until end --json", `"offset":4`)

@@ -1,0 +1,6 @@
+package broker
+
+import "ringlog/meta"
+
+// TopicDeleted reports whether the topic's salvage is dropped.
+func (b *Broker) TopicDeleted(id meta.TopicID) bool { return b.topicDeleted(id) }
