@@ -17,7 +17,7 @@ import (
 // unusedPeriods is how many renewal periods pass between two listings of an unused store. It may be mounted late.
 const unusedPeriods = 6
 
-var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, run ringlog tier take", ErrMismatch)
+var errUnknownSegments = fmt.Errorf("%w: the store has segments of a topic that is not tiered in the metadata; if the cluster was restored and the original is gone for good, finalize any upgrade and run ringlog tier take", ErrMismatch)
 
 // unusedCheck is the last result of a search for unknown segments.
 type unusedCheck struct {
@@ -64,11 +64,17 @@ func (o *owner) checkUnknownSegments(ctx context.Context, image *meta.Image, now
 	if err != nil {
 		return err
 	}
+	catalogued := map[meta.TopicID]bool{} // a lone segment is an upload that outlasted its topic
+	for _, object := range objects {
+		if id, ok := parseObject(object); ok && id.Base < 0 {
+			catalogued[id.Topic] = true
+		}
+	}
 	explained := func(image *meta.Image) bool {
 		return hasUsedStore(image) || !slices.ContainsFunc(objects, func(object objstore.Object) bool {
 			id, ok := parseObject(object)
 			topic, exists := image.TopicByID(id.Topic)
-			return ok && id.Base >= 0 && !(exists && topic.Tiered()) && !o.holds.Load().covers(id)
+			return ok && id.Base >= 0 && catalogued[id.Topic] && !(exists && topic.Tiered()) && !o.holds.Load().covers(id)
 		})
 	}
 	if o.unused = (unusedCheck{at: now}); !o.options.Await(ctx, metadataLag, explained) {

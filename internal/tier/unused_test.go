@@ -2,6 +2,8 @@ package tier
 
 import (
 	"maps"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -43,6 +45,14 @@ func TestMetadataFromBeforeTheFirstTieredTopicReportsTheStore(t *testing.T) {
 			t.Errorf("%d segments are set aside", setAside)
 		}
 	}
+}
+
+func TestLoneSegmentIsNoMismatch(t *testing.T) {
+	r := newInitialRig(t).withRemoteSegment()
+	for _, path := range must(filepath.Glob(filepath.Join(r.store.dir, r.prefix(r.remote()), "*.catalogue"))) {
+		r.check(os.Remove(path))
+	}
+	r.restoreBeforeTheTopic().expectMismatch(nil)
 }
 
 func TestHeldSegmentsOfAnUnusedStoreAreNoMismatch(t *testing.T) {
