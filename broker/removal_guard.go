@@ -21,13 +21,6 @@ func (b *Broker) serveSalvageCounts(context.Context, struct{}) (features.Salvage
 	return counts, nil
 }
 
-// isFormerReplica reports whether the topic of a log with a tombstone may still exist.
-func isFormerReplica(image *meta.Image, t *meta.Tombstone) bool {
-	name, _ := t.Partition()
-	topic, exists := image.Topic(name)
-	return exists && (t.Origin.Topic == topic.ID || t.Origin == meta.LogOrigin{})
-}
-
 // checkNoSalvage rejects the removal of a running broker that has unresolved salvage, or may have: nobody could reach
 // it afterwards. While the broker is still comparing its former replicas, the error is context.DeadlineExceeded.
 func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
@@ -41,7 +34,7 @@ func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
 			return nil
 		}
 		for _, t := range image.Tombstones() {
-			if slices.Contains(t.Brokers, id) && isFormerReplica(image, t) {
+			if slices.Contains(t.Brokers, id) && image.MayHaveTopicOf(t) {
 				pending++
 			}
 		}

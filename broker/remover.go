@@ -134,7 +134,7 @@ func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 	}
 	_ = group.Wait()
 	for i, tombstone := range tombstones {
-		if errs[i] != nil && (!kept[i] || errors.Is(errs[i], engine.ErrDiskOffline)) && isFormerReplica(image, tombstone) {
+		if errs[i] != nil && (!kept[i] || errors.Is(errs[i], engine.ErrDiskOffline)) && image.MayHaveTopicOf(tombstone) {
 			stuck++
 		}
 		if errs[i] == nil {

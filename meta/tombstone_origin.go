@@ -49,6 +49,13 @@ func (t *Tombstone) DeletionID() LogID {
 	return t.LogID
 }
 
+// MayHaveTopicOf reports whether the topic of a log with a tombstone may still exist.
+func (i *Image) MayHaveTopicOf(t *Tombstone) bool {
+	name, _ := t.Partition()
+	topic, exists := i.Topic(name)
+	return exists && (t.Origin.Topic == topic.ID || t.Origin == LogOrigin{})
+}
+
 // OriginOf finds the log of a later image's tombstone in this image.
 func (i *Image) OriginOf(t *Tombstone) (origin LogOrigin, found bool) {
 	name, number := t.Partition()

@@ -33,8 +33,8 @@ func foreignDeletions(stored, quorum *meta.Image, discarded bool) []meta.LogID {
 	if stored == nil {
 		return slices.Collect(maps.Keys(ids))
 	}
-	for _, topic := range stored.DeletedTopics() {
-		delete(ids, meta.LogID(topic))
+	for id := range recordedDeletions(stored) {
+		delete(ids, id)
 	}
 	for topic := range stored.Topics() { // not every deletion is still recorded
 		if _, exists := quorum.TopicByID(topic.ID); !exists && !discarded {
@@ -51,8 +51,37 @@ func recordedDeletions(image *meta.Image) map[meta.LogID]bool {
 		ids[meta.LogID(topic)] = true
 	}
 	for _, t := range image.Tombstones() {
-		if _, exists := image.TopicByID(t.Origin.Topic); !exists {
+		if !image.MayHaveTopicOf(t) {
 			ids[t.DeletionID()] = true
+		}
+	}
+	return ids
+}
+
+// noteMissedDeletions runs as soon as the metadata is current.
+func (s *Server) noteMissedDeletions() error {
+	if ids := missedDeletions(s.config.nodeID, s.stored, s.storedCommitted, s.controller.Image()); len(ids) > 0 {
+		return addIDs(s.config.DataDir, foreignDeletionsName, ids)
+	}
+	return nil
+}
+
+// missedDeletions returns the deletions that wait for a node whose last registration is not the one that the quorum has.
+// Its disk was restored or it has run under other metadata, which raft does not notice if it catches up by a snapshot.
+func missedDeletions(node int32, stored, committed, current *meta.Image) (ids []meta.LogID) {
+	now, registered := current.Broker(node)
+	if stored == nil || !registered {
+		return nil
+	}
+	for _, image := range []*meta.Image{stored, committed} {
+		if before, known := image.Broker(node); !known || before.Epoch == now.Epoch {
+			return nil
+		}
+	}
+	known := recordedDeletions(stored)
+	for _, t := range current.Tombstones() {
+		if slices.Contains(t.Brokers, node) && !current.MayHaveTopicOf(t) && !known[t.DeletionID()] {
+			ids = append(ids, t.DeletionID())
 		}
 	}
 	return ids

@@ -29,10 +29,28 @@ func TestForeignDeletions(t *testing.T) {
 		"not a discarded topic":              {apply(shared, create(4)), quorum, true, []meta.LogID{{1}}},
 		"unreadable metadata":                {nil, quorum, false, []meta.LogID{{1}, {3}}},
 		"a tombstone without an origin":      {early, apply(early, remove(1)), true, []meta.LogID{log.ID}},
+		"a tombstone that both have":         {apply(early, remove(1)), apply(early, remove(1)), false, nil},
 		"a deletion that is no longer known": {early, two, false, []meta.LogID{{1}}},
 	} {
 		got := foreignDeletions(c.stored, c.quorum, c.discarded)
 		if slices.SortFunc(got, func(a, b meta.LogID) int { return bytes.Compare(a[:], b[:]) }); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+
+	self, _ := shared.Broker(1)
+	restarted := apply(shared, meta.StartBroker{ID: 1, PreviousEpoch: self.Epoch})
+	for name, c := range map[string]struct {
+		stored, committed, current *meta.Image
+		want                       []meta.LogID
+	}{
+		"only down":                  {shared, shared, quorum, nil},
+		"a registration in flight":   {restarted, shared, quorum, nil},
+		"a commit that was not seen": {restarted, shared, apply(restarted, remove(1)), nil},
+		"an unknown registration":    {restarted, restarted, quorum, []meta.LogID{{1}}},
+		"a forgotten registration":   {shared, shared, apply(restarted, remove(1)), []meta.LogID{{1}}},
+	} {
+		if got := missedDeletions(1, c.stored, c.committed, c.current); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}

@@ -86,7 +86,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 					return err
 				}
 			}
-			if forked || markedForRejoin(dir) || quorum.LacksChangesOf(stored.Image) {
+			if forked || markedForRejoin(dir) || quorum.LacksChangesOf(stored.Image) || quorum.LacksRegistrationsOf(stored.Committed) {
 				if err := s.distrustRemovals(stored.Image, quorum, conflict != nil); err != nil {
 					return err
 				}

@@ -334,6 +334,9 @@ func (s *Server) openController(ctx context.Context) error {
 	s.recordedLevel = max(s.identity.level, meta.LevelInitial)
 	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
 	if err == nil && s.cluster != nil {
+		if err := s.noteMissedDeletions(); err != nil {
+			return err
+		}
 		s.noteReplacedMetadata()
 		s.background.Go(s.watchReplaced)
 		err = clearRejoin(dir) // an earlier conflict has ended

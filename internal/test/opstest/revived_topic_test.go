@@ -8,6 +8,29 @@ import (
 	"ringlog/internal/drill/devcluster"
 )
 
+func TestDeletionReachesANodeThatWasDownUnlessItsDiskWasRestored(t *testing.T) {
+	s := startRestoreSite(t)
+	node := s.Nodes[2]
+	s.run("topic create first -p 1", "")
+	s.run("topic create second -p 1", "")
+	s.eventually("cluster status", "is healthy")
+	restore := s.snapshot(node)
+	must(t, node.Stop())
+	s.run("topic delete first --yes", "")
+	must(t, node.Start(t.Context()))
+	s.expect(s.written)
+	awaitProbe(t, node, "/metrics", 200, "ringlog_metadata_tombstones 0")
+	s.run("cluster status", "is healthy")
+
+	must(t, node.Stop())
+	s.run("topic delete second --yes", "")
+	restore()
+	must(t, node.Start(t.Context()))
+	s.eventually("cluster status", "broker 3 has 1 log(s) that no metadata lists")
+	s.run("cluster logs drop second --yes", "Deleted 1 log")
+	s.expect(s.written)
+}
+
 // A restore brings back a deleted topic, which takes writes. The operator then keeps the history with the deletion.
 func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
 	s := startRestoreSite(t)
