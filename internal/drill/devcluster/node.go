@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -56,13 +57,23 @@ func (n *Node) Launch() error {
 	defer log.Close()
 	p := &process{Cmd: exec.Command(n.Argv[0], n.Argv[1:]...)}
 	p.Stdout, p.Stderr, p.Env, p.SysProcAttr = log, log, n.Env, processAttributes()
-	if err := p.Start(); err != nil {
+	started, waited := make(chan error), make(chan struct{})
+	go func() {
+		runtime.LockOSThread() // on Linux, the node is killed when the thread that started it exits
+		defer runtime.UnlockOSThread()
+		err := p.Start()
+		if started <- err; err == nil {
+			_ = p.Wait() // ProcessState has the outcome
+			close(waited)
+		}
+	}()
+	if err := <-started; err != nil {
 		return fmt.Errorf("starting node %d: %w", n.ID, err)
 	}
 	exited, exit := context.WithCancelCause(context.Background())
 	p.exited, n.process, n.PID = exited, p, p.Process.Pid
 	go func() {
-		_ = p.Wait() // ProcessState has the outcome
+		<-waited
 		err := fmt.Errorf("node %d exited (%s)", n.ID, p.ProcessState)
 		if p.ProcessState.ExitCode() > 0 {
 			err = fmt.Errorf("%w; %s ends with:\n%s", err, n.Log, n.LogTail(4))
