@@ -27,9 +27,9 @@ type Cluster struct {
 	Doubted []meta.LogID
 	// DoubtChanged, which is optional, keeps that list up to date for the next startup. It must not block.
 	DoubtChanged func(log meta.LogID, doubted bool)
-	// ForeignDeletions, which is optional, has the meta.Tombstone.DeletionID of deletions that may precede records on this
-	// broker, because it has run under other metadata. Their logs become unlisted and their salvage stays.
-	ForeignDeletions map[meta.LogID]bool
+	// IsForeignDeletion, which is optional, reports whether the deletion with a meta.Tombstone.DeletionID may precede records
+	// on this broker, because it has run under other metadata. Its logs then become unlisted and their salvage stays.
+	IsForeignDeletion func(meta.LogID) bool
 }
 
 // ReplicationMetrics describes the replication of one broker.

@@ -151,7 +151,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			}
 			return replica.New(replica.Options{})
 		},
-		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, ForeignDeletions: c.foreignDeletions, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, IsForeignDeletion: func(id meta.LogID) bool { return c.foreignDeletions[id] }, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
 	c.mu.Lock()
 	image := c.image

@@ -147,7 +147,8 @@ func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (remov
 }
 
 func (b *Broker) isForeignDeletion(id meta.LogID) bool {
-	return b.options.Cluster != nil && b.options.Cluster.ForeignDeletions[id]
+	c := b.options.Cluster
+	return c != nil && c.IsForeignDeletion != nil && c.IsForeignDeletion(id)
 }
 
 // removeLog removes a log, be it open or left over; nil when there is none.

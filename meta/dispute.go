@@ -192,7 +192,7 @@ func keep[T any](list []T, match func(T) bool) (kept []T) {
 	return kept
 }
 
-// SkipProducerIDs leaves a range of producer ids unused. Brokers skip a random number when they restart, so that
+// SkipProducerIDs leaves a range of producer ids unused. Nodes skip a random number when they restart, so that
 // metadata restored from an older copy does not issue an id again. Its result is an Applied.
 type SkipProducerIDs struct {
 	Count uint32
@@ -203,5 +203,6 @@ func (command SkipProducerIDs) apply(c *change) (Result, error) {
 		return nil, ErrProducerIDsExhausted
 	}
 	c.next.nextProducerID += int64(command.Count)
+	c.recordRestart()
 	return c.applied(), nil
 }

@@ -34,6 +34,7 @@ var sections = []section{
 	{26, FeatureReviewedReplicas, hasReviewState, encodeReviewState, decodeReviewState},
 	{30, FeatureRevisions, hasRevisions, encodeRevisions, decodeRevisions},
 	{32, FeatureWitnessedMoves, hasDiskMoves, encodeDiskMoves, decodeDiskMoves},
+	{33, FeatureRevisions, hasRestarts, encodeRestarts, decodeRestarts},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

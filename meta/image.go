@@ -42,6 +42,7 @@ type Image struct {
 	generation     [16]byte
 	recoveredIDs   int64            // see ProducerIDFloor
 	revisions      []Revision       // oldest first
+	restarts       []Restart        // oldest first
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
 }
 

@@ -61,9 +61,10 @@ func (i *Image) LacksChangesOf(other *Image) bool {
 	return last > i.Revision().Number || other.revisionUpTo(shared.Number) != shared || other.placements > i.placements
 }
 
-// LacksRegistrationsOf reports whether a node has registered later in other than in this image.
+// LacksRegistrationsOf reports whether a node has registered later in other than in this image, or has restarted in
+// other only.
 func (i *Image) LacksRegistrationsOf(other *Image) bool {
-	return slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
+	return i.LacksRestart(other.LastRestart()) || slices.ContainsFunc(other.Nodes(), func(later *Broker) bool {
 		b, registered := i.Node(later.ID)
 		return registered && b.Epoch < later.Epoch
 	})

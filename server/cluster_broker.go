@@ -19,7 +19,7 @@ func (s *Server) withCluster(options broker.Options) broker.Options {
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
-			ForeignDeletions: s.foreignDeletions,
+			IsForeignDeletion: s.foreign.contains,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},

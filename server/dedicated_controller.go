@@ -25,7 +25,7 @@ var errNotBroker = errors.New("this node is a dedicated controller")
 func (s *Server) startController(ctx context.Context) (*Server, error) {
 	for _, step := range []func(context.Context) error{
 		blame("data-dir", s.openDirectory), s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
-		s.findCluster, s.openController, s.registerController,
+		s.findCluster, s.openController, s.loadForeignDeletions, s.registerController,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)
@@ -58,6 +58,9 @@ func (s *Server) registerController(ctx context.Context) error {
 		AwaitIndex: s.awaitMetadata,
 		Stalled:    func() bool { return false }, // a stalled metadata store stops the index that heartbeats report
 	})
+	if err := s.skipProducerIDs(ctx); err != nil {
+		return err
+	}
 	if err := s.cluster.RegisterController(ctx, s.config.Version); err != nil {
 		return fmt.Errorf("server: starting controller %d: %w", s.config.nodeID, err)
 	}

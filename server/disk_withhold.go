@@ -54,6 +54,9 @@ func AcceptDiskCopies(dir string) error {
 // witnesses returns the directories that are online, with the metadata directory first.
 func (s *Server) witnesses() []string {
 	dirs := []string{s.config.DataDir}
+	if s.disks == nil {
+		return dirs
+	}
 	for i, status := range s.engine.Disks() {
 		if d := &s.disks.disks[i]; status.Err == nil && !d.metadata {
 			dirs = append(dirs, d.path)

@@ -2,13 +2,16 @@ package server
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"ringlog/meta"
 )
 
-// foreignDeletionsName is the file with the deletions that this node first saw when it rejoined from what may have been
+// foreignDeletionsName is the file with the deletions that this node first saw when it came from what may have been
 // another history. Restored metadata can bring back a deleted topic and acknowledge writes to it, so these deletions
 // remove no log and no salvage. Each is named by its meta.Tombstone.DeletionID.
 const foreignDeletionsName = "foreign-deletions"
@@ -25,7 +28,7 @@ func (s *Server) distrustRemovals(stored, quorum *meta.Image, discarded bool) er
 	if err := addIDs(s.config.DataDir, doubtedName, replicas); err != nil {
 		return err
 	}
-	return addIDs(s.config.DataDir, foreignDeletionsName, foreignDeletions(stored, quorum, discarded))
+	return s.foreign.add(s.config.DataDir, quorum, foreignDeletions(stored, quorum, discarded))
 }
 
 func foreignDeletions(stored, quorum *meta.Image, discarded bool) []meta.LogID {
@@ -58,50 +61,69 @@ func recordedDeletions(image *meta.Image) map[meta.LogID]bool {
 	return ids
 }
 
-// noteMissedDeletions runs as soon as the metadata is current.
-func (s *Server) noteMissedDeletions() error {
-	if ids := missedDeletions(s.config.nodeID, s.stored, s.storedCommitted, s.controller.Image()); len(ids) > 0 {
-		return addIDs(s.config.DataDir, foreignDeletionsName, ids)
+// loadForeignDeletions runs when the metadata is current and the disks are open.
+func (s *Server) loadForeignDeletions(context.Context) error {
+	dir, current := s.config.DataDir, s.controller.Image()
+	if s.cluster != nil && slices.ContainsFunc(s.witnesses(), func(dir string) bool { return servedOtherHistory(dir, current) }) {
+		if err := s.foreign.add(dir, current, foreignDeletions(nil, current, false)); err != nil {
+			return err
+		}
 	}
-	return nil
+	return s.foreign.load(dir, current, s.config.Logger)
 }
 
-// missedDeletions returns the deletions that wait for a node whose last registration is not the one that the quorum has.
-// Its disk was restored or it has run under other metadata, which raft does not notice if it catches up by a snapshot.
-func missedDeletions(node int32, stored, committed, current *meta.Image) (ids []meta.LogID) {
-	now, registered := current.Broker(node)
-	if stored == nil || !registered {
+// foreignSet is the content of foreignDeletionsName.
+type foreignSet struct {
+	mu  sync.Mutex                          // orders the changes
+	ids atomic.Pointer[map[meta.LogID]bool] // copied when changed, so that readers wait for no disk
+	// index is that of the metadata with the latest additions. It may not be applied yet.
+	index uint64
+}
+
+func (f *foreignSet) contains(id meta.LogID) bool {
+	ids := f.ids.Load()
+	return ids != nil && (*ids)[id]
+}
+
+// add durably records deletions of an image.
+func (f *foreignSet) add(dir string, image *meta.Image, more []meta.LogID) error {
+	if len(more) == 0 {
 		return nil
 	}
-	for _, image := range []*meta.Image{stored, committed} {
-		if before, known := image.Broker(node); !known || before.Epoch == now.Epoch {
-			return nil
-		}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	ids := map[meta.LogID]bool{}
+	if known := f.ids.Load(); known != nil {
+		maps.Copy(ids, *known)
 	}
-	known := recordedDeletions(stored)
-	for _, t := range current.Tombstones() {
-		if slices.Contains(t.Brokers, node) && !current.MayHaveTopicOf(t) && !known[t.DeletionID()] {
-			ids = append(ids, t.DeletionID())
-		}
+	for _, id := range more {
+		ids[id] = true
 	}
-	return ids
+	f.ids.Store(&ids)
+	f.index = image.Index
+	return addIDs(dir, foreignDeletionsName, more)
 }
 
-// loadForeignDeletions runs when the metadata is current. The file then keeps only what a later startup may need.
-func (s *Server) loadForeignDeletions(context.Context) (err error) {
-	if s.foreignDeletions, err = readIDs(s.config.DataDir, foreignDeletionsName); err != nil || len(s.foreignDeletions) == 0 {
+// load reads the file, which then keeps only what a later startup may need.
+func (f *foreignSet) load(dir string, current *meta.Image, logger *slog.Logger) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	ids, err := readIDs(dir, foreignDeletionsName)
+	if err != nil {
 		return err
 	}
-	current := s.controller.Image()
-	for topic := range current.Topics() {
-		delete(s.foreignDeletions, meta.LogID(topic.ID))
-	}
-	needed := recordedDeletions(current)
-	maps.DeleteFunc(needed, func(id meta.LogID, _ bool) bool { return !s.foreignDeletions[id] })
-	if len(needed) < len(s.foreignDeletions) {
-		if err := writeIDs(s.config.DataDir, foreignDeletionsName, slices.Collect(maps.Keys(needed))); err != nil {
-			s.config.Logger.Warn("cannot update the deletions of another metadata history", "error", err)
+	if stored := len(ids); stored > 0 && current.Index >= f.index {
+		for topic := range current.Topics() {
+			delete(ids, meta.LogID(topic.ID))
+		}
+		needed := recordedDeletions(current)
+		maps.DeleteFunc(needed, func(id meta.LogID, _ bool) bool { return !ids[id] })
+		if len(needed) < stored {
+			if err := writeIDs(dir, foreignDeletionsName, slices.Collect(maps.Keys(needed))); err != nil {
+				logger.Warn("cannot update the deletions of another metadata history", "error", err)
+			}
 		}
 	}
+	f.ids.Store(&ids)
 	return nil
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"log/slog"
 	"maps"
 	"slices"
 	"testing"
@@ -38,23 +39,6 @@ func TestForeignDeletions(t *testing.T) {
 		}
 	}
 
-	self, _ := shared.Broker(1)
-	restarted := apply(shared, meta.StartBroker{ID: 1, PreviousEpoch: self.Epoch})
-	for name, c := range map[string]struct {
-		stored, committed, current *meta.Image
-		want                       []meta.LogID
-	}{
-		"only down":                  {shared, shared, quorum, nil},
-		"a registration in flight":   {restarted, shared, quorum, nil},
-		"a commit that was not seen": {restarted, shared, apply(restarted, remove(1)), nil},
-		"an unknown registration":    {restarted, restarted, quorum, []meta.LogID{{1}}},
-		"a forgotten registration":   {shared, shared, apply(restarted, remove(1)), []meta.LogID{{1}}},
-	} {
-		if got := missedDeletions(1, c.stored, c.committed, c.current); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
-		}
-	}
-
 	s := &Server{config: new(resolved)}
 	s.config.DataDir, s.config.nodeID = t.TempDir(), 1
 	moved := apply(early, meta.RaiseLevel{Level: meta.LevelMax}, remove(1))
@@ -64,5 +48,32 @@ func TestForeignDeletions(t *testing.T) {
 	}
 	if ids, err := readIDs(s.config.DataDir, "foreign-deletions"); err != nil || !maps.Equal(ids, map[meta.LogID]bool{{1}: true}) {
 		t.Errorf("recorded %v: %v", ids, err)
+	}
+}
+
+func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
+	two, apply := levelTwo(t)
+	own := apply(two, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1, 1}}, Replicas: [][]int32{{1}}}}})
+	snapshot := apply(own, meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
+	deletion, dir, logger := snapshot.Tombstones()[0].DeletionID(), t.TempDir(), slog.New(slog.DiscardHandler)
+	s := &Server{config: new(resolved)}
+	s.config.DataDir, s.config.nodeID = dir, 1
+	mustSucceed(t, s.prepareForSnapshot(own, snapshot, nil))
+	if !s.foreign.contains(deletion) {
+		t.Error("the running broker would delete the log")
+	}
+	mustSucceed(t, s.foreign.load(dir, own, logger)) // the snapshot is not applied yet
+	var restarted foreignSet
+	if mustSucceed(t, restarted.load(dir, snapshot, logger)); !restarted.contains(deletion) {
+		t.Error("the broker would delete the log after a crash")
+	}
+	reported := apply(snapshot, meta.RemoveTombstones{Broker: 1, LogIDs: []meta.LogID{deletion}})
+	mustSucceed(t, restarted.load(dir, reported, logger))
+	if ids, err := readIDs(dir, foreignDeletionsName); err != nil || len(ids) > 0 {
+		t.Errorf("the file keeps %v: %v", ids, err)
+	}
+	mustSucceed(t, restarted.add(dir, snapshot, []meta.LogID{{1}}))
+	if mustSucceed(t, restarted.load(dir, own.WithIndex(snapshot.Index), logger)); restarted.contains(meta.LogID{1}) {
+		t.Error("a later deletion of a topic that exists would keep its logs")
 	}
 }

@@ -26,7 +26,7 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 		return nil
 	}
 	current := s.controller.Image()
-	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreignDeletions), current.ListedLogs(), false
+	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreign.contains), current.ListedLogs(), false
 	var lines strings.Builder
 	for _, found := range s.engine.Unknown() {
 		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver[id]) {
@@ -45,11 +45,11 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 // explainedLogs returns the logs that are left over if current does not list them. That excludes the replicas of topics
 // that still exist, even if they were moved or replaced: the other replicas may have been restored too.
 // It also excludes those of foreign deletions.
-func explainedLogs(node int32, stored, current *meta.Image, foreign map[meta.LogID]bool) map[meta.LogID]bool {
+func explainedLogs(node int32, stored, current *meta.Image, foreign func(meta.LogID) bool) map[meta.LogID]bool {
 	logs := stored.ListedLogs()
 	for topic, p := range stored.Partitions() {
 		_, exists := current.TopicByID(topic.ID)
-		if log, hosted := p.Log(node); hosted && (exists || foreign[meta.LogID(topic.ID)]) {
+		if log, hosted := p.Log(node); hosted && (exists || foreign(meta.LogID(topic.ID))) {
 			delete(logs, log.ID)
 			delete(logs, log.Previous)
 		}
@@ -57,7 +57,7 @@ func explainedLogs(node int32, stored, current *meta.Image, foreign map[meta.Log
 	for _, t := range stored.Tombstones() {
 		name, _ := t.Partition()
 		_, exists := current.TopicByID(t.Origin.Topic)
-		if _, named := current.Topic(name); exists || foreign[t.DeletionID()] || foreign[t.LogID] || named && t.Origin == (meta.LogOrigin{}) {
+		if _, named := current.Topic(name); exists || foreign(t.DeletionID()) || foreign(t.LogID) || named && t.Origin == (meta.LogOrigin{}) {
 			delete(logs, t.LogID)
 		}
 	}

@@ -11,17 +11,21 @@ func TestReplicaIsNotLeftOverWhileItsTopicExists(t *testing.T) {
 	stored := apply(image, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, Replicas: [][]int32{{1}}}}})
 	topic, _ := stored.TopicByID(meta.TopicID{1})
 	log, _ := topic.Partitions[0].Log(1)
-	if explainedLogs(1, stored, stored, nil)[log.ID] {
+	if explainedLogs(1, stored, stored, among(nil))[log.ID] {
 		t.Error("a replica of an existing topic is left over")
 	}
 	removing := apply(stored, meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
-	if explainedLogs(1, removing, stored, nil)[log.ID] || !explainedLogs(1, removing, image, nil)[log.ID] {
+	if explainedLogs(1, removing, stored, among(nil))[log.ID] || !explainedLogs(1, removing, image, among(nil))[log.ID] {
 		t.Error("a log with a tombstone must be left over only if its topic is gone")
 	}
-	if !explainedLogs(1, stored, image, nil)[log.ID] {
+	if !explainedLogs(1, stored, image, among(nil))[log.ID] {
 		t.Error("a replica of a deleted topic is not left over")
 	}
-	if explainedLogs(1, stored, image, map[meta.LogID]bool{{1}: true})[log.ID] || explainedLogs(1, removing, image, recordedDeletions(removing))[log.ID] {
+	if explainedLogs(1, stored, image, among(map[meta.LogID]bool{{1}: true}))[log.ID] || explainedLogs(1, removing, image, among(recordedDeletions(removing)))[log.ID] {
 		t.Error("a log of a foreign deletion is left over")
 	}
+}
+
+func among(ids map[meta.LogID]bool) func(meta.LogID) bool {
+	return func(id meta.LogID) bool { return ids[id] }
 }

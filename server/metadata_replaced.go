@@ -63,7 +63,15 @@ func (c *MetadataConflict) include(earlier MetadataConflict) {
 	c.Differences, c.Copies, c.Minor = append(earlier.Differences, added...), earlier.Copies, c.Minor && earlier.Minor
 }
 
-// recordReplaced is raftctl.Options.Replacing.
+// prepareForSnapshot is raftctl.Options.Replacing. Nothing shows that the snapshot continues own.
+func (s *Server) prepareForSnapshot(own, snapshot *meta.Image, keep func() (string, error)) error {
+	if err := s.foreign.add(s.config.DataDir, snapshot, foreignDeletions(own, snapshot, false)); err != nil {
+		return err
+	}
+	return s.recordReplaced(own, snapshot, keep)
+}
+
+// recordReplaced precedes the replacement of metadata without revisions.
 func (s *Server) recordReplaced(own, snapshot *meta.Image, keep func() (string, error)) error {
 	c, dir := findReplaced(s.config.nodeID, own, snapshot), s.config.DataDir
 	if c == nil {

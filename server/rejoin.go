@@ -148,7 +148,8 @@ func (s *Server) finishRejoin() error {
 }
 
 // skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another
-// broker's log already has. The number is random because the lost history may have skipped too.
+// broker's log already has. The number is random because the lost history may have skipped too, which also makes it
+// a meta.Restart.
 func (s *Server) skipProducerIDs(ctx context.Context) error {
 	if s.empty || !s.controller.Image().Finalized(meta.FeatureRecovery) {
 		return nil

@@ -55,37 +55,36 @@ type Server struct {
 	expiry expiryState
 
 	// The parts, in the order in which they were started.
-	lock      *directoryLock
-	disks     *diskSet // nil if the data directory is the only one
-	pools     pools
-	zeroCopy  zeroCopy
-	cluster   *cluster.Node     // nil on a standalone broker
-	empty     bool              // the data directory had no metadata at startup
-	joined    *raftctl.Snapshot // what an empty directory received from the cluster
-	stored    *meta.Image       // the metadata on disk at startup, until the broker has it
-	rejoining bool              // the stored metadata is replaced by joined
-	forked    bool              // raft has found that the stored metadata is not merely behind
-	doubted   doubtedLogs
-	// foreignDeletions is the content of foreignDeletionsName. It does not change after startup.
-	foreignDeletions map[meta.LogID]bool
-	hold             hold
-	replaced         replaced
-	leftOver         map[meta.LogID]bool // see leftOverName; not written once started is set
-	controller       *raftctl.Controller
-	engine           *engine.Engine
-	phases           []engine.StartPhase // of the start; not written any more once started is set
-	broker           *broker.Broker
-	mirrors          *mirror.Service
-	follow           func() // ends the broker's subscription to metadata
-	kafka            *kafka.Protocol
-	gateway          atomic.Pointer[gateway.Gateway] // peers may call before it is set
-	stats            *apistats.Recorder
-	listener         listener
-	unlimit          func() // ends what keeps the listener's limits up to date
-	admin            *admin.Server
-	console          *console.Console
-	web              *security.Web // nil without an admin port
-	view             *clusterview.View
+	lock       *directoryLock
+	disks      *diskSet // nil if the data directory is the only one
+	pools      pools
+	zeroCopy   zeroCopy
+	cluster    *cluster.Node     // nil on a standalone broker
+	empty      bool              // the data directory had no metadata at startup
+	joined     *raftctl.Snapshot // what an empty directory received from the cluster
+	stored     *meta.Image       // the metadata on disk at startup, until the broker has it
+	rejoining  bool              // the stored metadata is replaced by joined
+	forked     bool              // raft has found that the stored metadata is not merely behind
+	doubted    doubtedLogs
+	foreign    foreignSet
+	hold       hold
+	replaced   replaced
+	leftOver   map[meta.LogID]bool // see leftOverName; not written once started is set
+	controller *raftctl.Controller
+	engine     *engine.Engine
+	phases     []engine.StartPhase // of the start; not written any more once started is set
+	broker     *broker.Broker
+	mirrors    *mirror.Service
+	follow     func() // ends the broker's subscription to metadata
+	kafka      *kafka.Protocol
+	gateway    atomic.Pointer[gateway.Gateway] // peers may call before it is set
+	stats      *apistats.Recorder
+	listener   listener
+	unlimit    func() // ends what keeps the listener's limits up to date
+	admin      *admin.Server
+	console    *console.Console
+	web        *security.Web // nil without an admin port
+	view       *clusterview.View
 
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
 	storage       storageSettings

@@ -310,7 +310,7 @@ func (s *Server) openController(ctx context.Context) error {
 	dir := s.config.DataDir
 	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Replace: s.rejoining, Logger: s.config.Logger}
 	if s.cluster != nil {
-		options.Transport, options.Replacing = s.cluster, s.recordReplaced
+		options.Transport, options.Replacing = s.cluster, s.prepareForSnapshot
 		if err := s.loadReplaced(); err != nil {
 			return err
 		}
@@ -334,9 +334,6 @@ func (s *Server) openController(ctx context.Context) error {
 	s.recordedLevel = max(s.identity.level, meta.LevelInitial)
 	err = errors.Join(s.awaitQuorum(ctx), s.recordLevel(opened.Image()))
 	if err == nil && s.cluster != nil {
-		if err := s.noteMissedDeletions(); err != nil {
-			return err
-		}
 		s.noteReplacedMetadata()
 		s.background.Go(s.watchReplaced)
 		err = clearRejoin(dir) // an earlier conflict has ended
@@ -398,6 +395,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	}
 	s.acceptDiskLosses()
 	image := s.controller.Image()
+	s.recordHistory(image)
 	s.applyStorageSettings(image)
 	if err := s.broker.Start(ctx, image); err != nil {
 		return err

@@ -19,7 +19,8 @@ func TestSnapshotOfARestoredQuorumIsNotInstalled(t *testing.T) {
 	base := apply(meta.NewImage(), meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: 3})
 	changed := apply(base, meta.StartBroker{ID: 1}, meta.AlterAccess{DecoyKey: "own"})
 	started, _ := changed.Broker(1)
-	own := apply(changed, meta.StartBroker{ID: 1, PreviousEpoch: started.Epoch})
+	restart := meta.StartBroker{ID: 1, PreviousEpoch: started.Epoch}
+	own, twin := apply(changed, meta.SkipProducerIDs{Count: 1}, restart), apply(changed, meta.SkipProducerIDs{Count: 2}, restart)
 	aged := apply(base, meta.StartBroker{ID: 1})
 	for range 1300 {
 		b, _ := aged.Broker(1)
@@ -31,6 +32,8 @@ func TestSnapshotOfARestoredQuorumIsNotInstalled(t *testing.T) {
 	}{
 		"restored, and its revisions have aged": {aged.WithIndex(9000), true},
 		"the same changes, but not a restart":   {changed.WithIndex(9000), true},
+		"another restart at the same index":     {twin.WithIndex(9000), true},
+		"a later restart":                       {apply(own, meta.SkipProducerIDs{Count: 3}).WithIndex(9000), false},
 		"a later state":                         {apply(own, meta.AlterAccess{}).WithIndex(9000), false},
 		"a delayed earlier state":               {base.WithIndex(11), false},
 		"restored, then only restarts":          {base.WithIndex(9000), true},

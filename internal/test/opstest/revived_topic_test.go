@@ -1,14 +1,16 @@
 package opstest
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/raftctl"
 )
 
-func TestDeletionReachesANodeThatWasDownUnlessItsDiskWasRestored(t *testing.T) {
+func TestDeletionReachesANodeThatWasDownOrRestored(t *testing.T) {
 	s := startRestoreSite(t)
 	node := s.Nodes[2]
 	s.run("topic create first -p 1", "")
@@ -26,9 +28,38 @@ func TestDeletionReachesANodeThatWasDownUnlessItsDiskWasRestored(t *testing.T) {
 	s.run("topic delete second --yes", "")
 	restore()
 	must(t, node.Start(t.Context()))
-	s.eventually("cluster status", "broker 3 has 1 log(s) that no metadata lists")
-	s.run("cluster logs drop second --yes", "Deleted 1 log")
 	s.expect(s.written)
+	awaitProbe(t, node, "/metrics", 200, "ringlog_metadata_tombstones 0")
+	s.run("cluster status", "broker 3 has 1 left-over log(s)") // that of first, whose tombstone is gone
+}
+
+// Only its disk shows that node 1 has served the topic after the deletion.
+func TestRevivedTopicOutlastsItsDeletionAfterAMetadataRestore(t *testing.T) {
+	s := startRestoreSite(t)
+	s.run("topic create revived -p 1", "")
+	s.fill("revived", 2, 1)
+	s.eventually("cluster status", "is healthy")
+	must(t, s.Nodes[0].Stop())
+	metadata, err := os.ReadFile(raftctl.Path(s.Nodes[0].DataDir))
+	must(t, err)
+	beforeDeletion := s.snapshot(s.Nodes[1])
+	s.run("topic delete revived --yes", "")
+	s.eventually("cluster status", "3 partitions")
+	s.Kill()
+	afterDeletion := s.Nodes[1].DataDir + ".later"
+	must(t, os.Rename(s.Nodes[1].DataDir, afterDeletion))
+	beforeDeletion()
+	s.startLed(s.Nodes[:2]...)
+	s.fill("revived", 3, 1)
+
+	s.Kill()
+	must(t, os.RemoveAll(s.Nodes[1].DataDir))
+	must(t, os.Rename(afterDeletion, s.Nodes[1].DataDir))
+	must(t, os.WriteFile(raftctl.Path(s.Nodes[0].DataDir), metadata, 0o600))
+	must(t, (&devcluster.Cluster{Nodes: slices.Clone(s.Nodes)}).Start(t.Context()))
+	s.eventually("cluster status", "broker 1 has 1 log(s) that no metadata lists")
+	s.run("cluster logs adopt revived", "Adopted as topic revived")
+	s.eventually("consume revived --until end --json", `"offset":4`)
 }
 
 // A restore brings back a deleted topic, which takes writes. The operator then keeps the history with the deletion.

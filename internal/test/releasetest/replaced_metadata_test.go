@@ -44,17 +44,7 @@ func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
 		must(t, os.Rename(n.DataDir+".snapshot", n.DataDir))
 	}
 	must(t, restored.Start(t.Context()))
-	var changes errgroup.Group
-	for range 40 {
-		admin := kadm.NewClient(o.connect())
-		changes.Go(func() (err error) {
-			for n := 0; n < changesPerClient && err == nil; n++ {
-				_, err = admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "max.connections", Value: new(fmt.Sprint(10_000 + n))}}, 2)
-			}
-			return err
-		})
-	}
-	must(t, changes.Wait())
+	changeSettings(t, o, changesPerClient)
 	if join {
 		o.run("", "cluster recover --join --data-dir "+late.DataDir)
 	}
@@ -70,4 +60,37 @@ func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
 		t.Errorf("the lost setting is not listed:\n%s", shown)
 	}
 	o.awaitOutput("cluster status", true, "healthy")
+}
+
+// changeSettings makes the quorum compact its log if changesPerClient is 55.
+func changeSettings(t *testing.T, o operator, changesPerClient int) {
+	var changes errgroup.Group
+	for range 40 {
+		admin := kadm.NewClient(o.connect())
+		changes.Go(func() (err error) {
+			for n := 0; n < changesPerClient && err == nil; n++ {
+				_, err = admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "max.connections", Value: new(fmt.Sprint(10_000 + n))}}, 2)
+			}
+			return err
+		})
+	}
+	must(t, changes.Wait())
+}
+
+// Without revisions, the snapshot may be from a history in which the topic was deleted before this node's last writes.
+func TestSnapshotBeforeFinalizationKeepsTheLogsOfADeletedTopic(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	current := ringlogtest.Binary(t)
+	cluster := layOut(t, releasedBinary(t, previous), current, current)
+	must(t, cluster.Start(t.Context()))
+	late, o := cluster.Nodes[2], operate(t, current, cluster.Nodes[1])
+	o.client("", "topic create orders -p 1 --replication-factor 3")
+	o.client("kept\n", "produce orders")
+	o.awaitOutput("cluster status", true, "is healthy")
+	must(t, late.Stop())
+	o.client("", "topic delete orders --yes")
+	changeSettings(t, o, 55)
+	must(t, late.Start(t.Context()))
+	operate(t, current, late).awaitOutput("cluster status", false, "broker 3 has 1 log(s) that no metadata lists")
 }
