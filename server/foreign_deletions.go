@@ -63,16 +63,11 @@ func recordedDeletions(image *meta.Image) map[meta.LogID]bool {
 
 // loadForeignDeletions runs when the metadata is current and the disks are open.
 func (s *Server) loadForeignDeletions(context.Context) error {
-	dir, current := s.config.DataDir, s.controller.Image()
-	if s.cluster != nil && slices.ContainsFunc(s.witnesses(), func(dir string) bool { return servedOtherHistory(dir, current) }) {
-		if err := s.foreign.add(dir, current, foreignDeletions(nil, current, false)); err != nil {
-			return err
-		}
-	}
-	return s.foreign.load(dir, current, s.config.Logger)
+	current := s.controller.Image()
+	return s.foreign.load(s.config.DataDir, current, s.readHistories(current), s.config.Logger)
 }
 
-// foreignSet is the content of foreignDeletionsName.
+// foreignSet has the deletions in foreignDeletionsName, and those that are foreign to a disk.
 type foreignSet struct {
 	mu  sync.Mutex                          // orders the changes
 	ids atomic.Pointer[map[meta.LogID]bool] // copied when changed, so that readers wait for no disk
@@ -104,24 +99,30 @@ func (f *foreignSet) add(dir string, image *meta.Image, more []meta.LogID) error
 	return addIDs(dir, foreignDeletionsName, more)
 }
 
-// load reads the file, which then keeps only what a later startup may need.
-func (f *foreignSet) load(dir string, current *meta.Image, logger *slog.Logger) error {
+// load reads the file, which then keeps only what a later startup may need. The disks keep their own record of onDisks.
+func (f *foreignSet) load(dir string, current *meta.Image, onDisks []meta.LogID, logger *slog.Logger) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ids, err := readIDs(dir, foreignDeletionsName)
 	if err != nil {
 		return err
 	}
-	if stored := len(ids); stored > 0 && current.Index >= f.index {
-		for topic := range current.Topics() {
-			delete(ids, meta.LogID(topic.ID))
-		}
+	applied := current.Index >= f.index
+	if len(ids) > 0 && applied {
 		needed := recordedDeletions(current)
 		maps.DeleteFunc(needed, func(id meta.LogID, _ bool) bool { return !ids[id] })
-		if len(needed) < stored {
+		if len(needed) < len(ids) {
 			if err := writeIDs(dir, foreignDeletionsName, slices.Collect(maps.Keys(needed))); err != nil {
 				logger.Warn("cannot update the deletions of another metadata history", "error", err)
 			}
+		}
+	}
+	for _, id := range onDisks {
+		ids[id] = true
+	}
+	if applied { // a later deletion of these topics follows their records
+		for topic := range current.Topics() {
+			delete(ids, meta.LogID(topic.ID))
 		}
 	}
 	f.ids.Store(&ids)

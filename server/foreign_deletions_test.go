@@ -62,18 +62,18 @@ func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
 	if !s.foreign.contains(deletion) {
 		t.Error("the running broker would delete the log")
 	}
-	mustSucceed(t, s.foreign.load(dir, own, logger)) // the snapshot is not applied yet
+	mustSucceed(t, s.foreign.load(dir, own, nil, logger)) // the snapshot is not applied yet
 	var restarted foreignSet
-	if mustSucceed(t, restarted.load(dir, snapshot, logger)); !restarted.contains(deletion) {
+	if mustSucceed(t, restarted.load(dir, snapshot, nil, logger)); !restarted.contains(deletion) {
 		t.Error("the broker would delete the log after a crash")
 	}
 	reported := apply(snapshot, meta.RemoveTombstones{Broker: 1, LogIDs: []meta.LogID{deletion}})
-	mustSucceed(t, restarted.load(dir, reported, logger))
+	mustSucceed(t, restarted.load(dir, reported, nil, logger))
 	if ids, err := readIDs(dir, foreignDeletionsName); err != nil || len(ids) > 0 {
 		t.Errorf("the file keeps %v: %v", ids, err)
 	}
 	mustSucceed(t, restarted.add(dir, snapshot, []meta.LogID{{1}}))
-	if mustSucceed(t, restarted.load(dir, own.WithIndex(snapshot.Index), logger)); restarted.contains(meta.LogID{1}) {
+	if mustSucceed(t, restarted.load(dir, own.WithIndex(snapshot.Index), nil, logger)); restarted.contains(meta.LogID{1}) {
 		t.Error("a later deletion of a topic that exists would keep its logs")
 	}
 }

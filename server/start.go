@@ -395,7 +395,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	}
 	s.acceptDiskLosses()
 	image := s.controller.Image()
-	s.recordHistory(image)
+	s.keepHistory(image)
 	s.applyStorageSettings(image)
 	if err := s.broker.Start(ctx, image); err != nil {
 		return err

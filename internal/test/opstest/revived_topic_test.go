@@ -1,7 +1,11 @@
 package opstest
 
 import (
+	"bytes"
+	"context"
+	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -94,4 +98,22 @@ func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
 	if status := s.run("cluster status", ""); strings.Contains(status, "log(s)") {
 		t.Error(status)
 	}
+}
+
+// Restored controllers take a running broker to another history, so its disk must record their restarts.
+func TestRunningBrokerRecordsTheRestartOfAController(t *testing.T) {
+	t.Parallel()
+	s := newDedicatedSite(t, 1)
+	must(t, s.Start(t.Context()))
+	path := filepath.Join(s.Nodes[0].DataDir, "ringlog.history")
+	before, err := os.ReadFile(path)
+	must(t, err)
+	must(t, s.Controllers[0].Stop())
+	must(t, s.Controllers[0].Start(t.Context()))
+	must(t, devcluster.Await(t.Context(), "the restart", func(context.Context) error {
+		if text, err := os.ReadFile(path); err != nil || bytes.Equal(text, before) {
+			return fmt.Errorf("the disk has %q (%v)", text, err)
+		}
+		return nil
+	}))
 }
