@@ -15,10 +15,30 @@ import (
 // are foreign to them. It still does if the metadata is restored without the logs. See docs/format/metadata.md.
 const historyName = "ringlog.history"
 
+// historyMark identifies a metadata history.
+type historyMark struct {
+	restart meta.Restart
+	epoch   int64 // the broker's registration, if the metadata records no restarts
+}
+
+func markOf(node int32, image *meta.Image) historyMark {
+	if b, registered := image.Broker(node); registered && !image.HasRevisions() {
+		return historyMark{epoch: b.Epoch}
+	}
+	return historyMark{restart: image.LastRestart()}
+}
+
+// differsFrom takes the quorum's metadata before the broker registers.
+func (m historyMark) differsFrom(node int32, current *meta.Image) bool {
+	b, registered := current.Broker(node)
+	return current.LacksRestart(m.restart) || m.epoch != 0 && (!registered || b.Epoch != m.epoch)
+}
+
 // historyText is the content of historyName for a registered broker.
 func historyText(node int32, image *meta.Image, isForeign func(meta.LogID) bool) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%d %d\n", image.LastRestart(), registrationOf(node, image))
+	mark := markOf(node, image)
+	fmt.Fprintf(&text, "%d %d\n", mark.restart, mark.epoch)
 	for id := range recordedDeletions(image) {
 		if isForeign(id) {
 			text.WriteString(id.String() + "\n")
@@ -27,21 +47,11 @@ func historyText(node int32, image *meta.Image, isForeign func(meta.LogID) bool)
 	return text.String()
 }
 
-func registrationOf(node int32, image *meta.Image) int64 {
-	if b, registered := image.Broker(node); registered {
-		return b.Epoch
-	}
-	return 0
-}
-
 // deletionsForeignTo returns the deletions that must not remove the logs of a disk whose historyName has that text.
-// current is the quorum's metadata before the broker registers.
 func deletionsForeignTo(text string, node int32, current *meta.Image) (ids []meta.LogID) {
-	var restart meta.Restart
-	var epoch int64
+	var mark historyMark
 	first, rest, _ := strings.Cut(text, "\n")
-	_, err := fmt.Sscanf(first, "%d %d", &restart, &epoch)
-	if err != nil || current.LacksRestart(restart) || restart == 0 && epoch != registrationOf(node, current) {
+	if _, err := fmt.Sscanf(first, "%d %d", &mark.restart, &mark.epoch); err != nil || mark.differsFrom(node, current) {
 		return foreignDeletions(nil, current, false)
 	}
 	for id := range strings.FieldsSeq(rest) {
@@ -52,10 +62,14 @@ func deletionsForeignTo(text string, node int32, current *meta.Image) (ids []met
 
 // readHistories returns the deletions that are foreign to any online disk. An unreadable file counts as another history.
 func (s *Server) readHistories(current *meta.Image) (ids []meta.LogID) {
+	node := s.config.nodeID
+	if s.stored != nil && !s.stored.HasRevisions() && markOf(node, s.stored).differsFrom(node, current) { // an older release leaves no mark
+		ids = foreignDeletions(s.stored, current, true)
+	}
 	for _, dir := range s.witnesses() {
 		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, historyName)) })
 		if !errors.Is(err, fs.ErrNotExist) {
-			ids = append(ids, deletionsForeignTo(string(text), s.config.nodeID, current)...)
+			ids = append(ids, deletionsForeignTo(string(text), node, current)...)
 		}
 	}
 	return ids
@@ -68,10 +82,10 @@ func (s *Server) keepHistory(image *meta.Image) {
 		return
 	}
 	s.writeHistories(image)
-	last := image.LastRestart()
+	last := markOf(s.config.nodeID, image)
 	unsubscribe := s.controller.Subscribe(image, func(_ meta.Delta, next *meta.Image) {
-		if next.LastRestart() != last {
-			last = next.LastRestart()
+		if mark := markOf(s.config.nodeID, next); mark != last {
+			last = mark
 			s.writeHistories(next)
 		}
 	})
@@ -81,20 +95,49 @@ func (s *Server) keepHistory(image *meta.Image) {
 	})
 }
 
-// writeHistories only logs errors, because a full disk must not prevent the startup.
+// writeHistories only logs errors, because a full disk must not prevent the startup. A frozen disk delays neither the
+// other disks nor a shutdown.
 func (s *Server) writeHistories(image *meta.Image) {
-	text := historyText(s.config.nodeID, image, s.foreign.contains)
-	for _, dir := range s.witnesses() {
-		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, writeHistory(dir, text) }); err != nil {
-			s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", dir, "error", err)
+	text, locks := historyText(s.config.nodeID, image, s.foreign.contains), map[string]*directoryLock{s.config.DataDir: s.lock}
+	for i, status := range s.engine.Disks() {
+		if s.disks != nil && status.Err == nil && s.disks.locks[i] != nil {
+			locks[s.disks.disks[i].path] = s.disks.locks[i]
+		}
+	}
+	done := make(chan struct{}, len(locks))
+	for dir, lock := range locks {
+		go func() {
+			if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, writeHistory(dir, lock, text) }); err != nil {
+				s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", dir, "error", err)
+			}
+			done <- struct{}{}
+		}()
+	}
+	for range locks {
+		select {
+		case <-done:
+		case <-s.stopping:
+			return
 		}
 	}
 }
 
-// writeHistory leaves an empty file if it fails, which needs no space and counts as another history.
-func writeHistory(dir, text string) error {
-	if err := replaceFile(dir, historyName, text); err != nil {
-		return errors.Join(err, writeFile(filepath.Join(dir, historyName), ""))
+// writeHistory overwrites the file if it cannot replace it, as on a full disk. Failing that, it leaves an empty one,
+// which counts as another history.
+func writeHistory(dir string, lock *directoryLock, text string) error {
+	if !lock.stands() {
+		return ErrDirectoryGone
 	}
-	return nil
+	if replaceFile(dir, historyName, text) == nil {
+		return nil
+	}
+	file, err := os.OpenFile(filepath.Join(dir, historyName), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	size := len(text)
+	if _, err = file.WriteString(text); err != nil {
+		size = 0
+	}
+	return errors.Join(err, file.Truncate(int64(size)), file.Sync(), file.Close())
 }

@@ -106,8 +106,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 // harmless names what may lie in a directory that nobody has formatted: our lock,
 // what an unfinished write of the properties left, a file system's own.
 func harmless(name string) bool {
-	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" || name == "lost+found" ||
-		name == historyName || name == historyName+".new"
+	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" || name == "lost+found"
 }
 
 // finish records that the metadata log is there.
