@@ -84,7 +84,7 @@ func (s *Server) keepHistory(image *meta.Image) {
 	s.writeHistories(image)
 	last := markOf(s.config.nodeID, image)
 	unsubscribe := s.controller.Subscribe(image, func(_ meta.Delta, next *meta.Image) {
-		if mark := markOf(s.config.nodeID, next); mark != last {
+		if mark := markOf(s.config.nodeID, next); mark != last && mark != (historyMark{}) { // finalization alone leaves the better mark
 			last = mark
 			s.writeHistories(next)
 		}
