@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -80,7 +81,7 @@ func (n *Node) checkMessage(m *raftpb.Message) error {
 	case raftpb.MessageType_MsgApp:
 		err := n.checkEntry(m.GetIndex(), m.GetLogTerm())
 		for i := 0; err == nil && i < len(m.Entries); i++ {
-			err = n.checkEntry(m.Entries[i].GetIndex(), m.Entries[i].GetTerm())
+			err = cmp.Or(n.checkEntry(m.Entries[i].GetIndex(), m.Entries[i].GetTerm()), n.checkContent(m.Entries[i]))
 		}
 		return err
 	}
@@ -118,4 +119,25 @@ func (n *Node) checkEntry(index, term uint64) error {
 		return fmt.Errorf("%w: the leader's entry %d has term %d, which differs from the one committed here", ErrDiverged, index, term)
 	}
 	return nil
+}
+
+// checkContent finds a restored quorum that has elected a leader in a term that this log already has.
+func (n *Node) checkContent(entry *raftpb.Entry) error {
+	if last, _ := n.storage.LastIndex(); entry.GetIndex() > last {
+		return nil
+	}
+	if own := n.mark(entry.GetIndex()); own.Term == entry.GetTerm() && own.Sum != 0 && own.Sum != crc32.ChecksumIEEE(entry.GetData()) {
+		return fmt.Errorf("%w: the leader's entry %d differs from the one that this node has from the same term", ErrDiverged, entry.GetIndex())
+	}
+	return nil
+}
+
+// acknowledgesOtherLog reports whether a follower has committed entries that this leader never had. Raft would count
+// that as a copy of its own next entries, and not send those from which the follower can tell.
+func (n *Node) acknowledgesOtherLog(m *raftpb.Message) bool {
+	if m.GetType() != raftpb.MessageType_MsgAppResp || m.GetReject() || m.GetTerm() != n.Raft.BasicStatus().GetTerm() {
+		return false
+	}
+	last, _ := n.storage.LastIndex()
+	return m.GetIndex() > last
 }

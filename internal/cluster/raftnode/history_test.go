@@ -14,7 +14,7 @@ import (
 
 type historyStorage struct{ *raft.MemoryStorage }
 
-func (historyStorage) Save(*raft.Ready) error { return nil }
+func (s historyStorage) Save(ready *raft.Ready) error { return s.Append(ready.Entries) }
 
 // nodeWithLog returns node 1 of two. Its log is compacted up to entry 10 of term 2, and then has one entry for each
 // of terms, all with the same content. Entries up to committed are applied.
@@ -58,7 +58,7 @@ func TestStepDetectsARestoredLog(t *testing.T) {
 	message := func(kind raftpb.MessageType, term, commit, index, logTerm uint64, entryTerms ...uint64) *raftpb.Message {
 		m := &raftpb.Message{Type: &kind, From: new(uint64(3)), To: new(uint64(2)), Term: &term, Commit: &commit, Index: &index, LogTerm: &logTerm}
 		for i, term := range entryTerms {
-			m.Entries = append(m.Entries, &raftpb.Entry{Index: new(index + 1 + uint64(i)), Term: &term})
+			m.Entries = append(m.Entries, &raftpb.Entry{Index: new(index + 1 + uint64(i)), Term: &term, Data: []byte("x")})
 		}
 		if kind == raftpb.MessageType_MsgSnap {
 			m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &index, Term: &logTerm}}
@@ -84,5 +84,47 @@ func TestStepDetectsARestoredLog(t *testing.T) {
 		if n.Step(c.message); errors.Is(n.Err(), ErrDiverged) != c.diverged {
 			t.Errorf("%s: %v", name, n.Err())
 		}
+	}
+}
+
+// A restored quorum elects a leader in term 3 again. The follower has more entries of that term, all committed.
+func TestFollowerWithALongerLogOfTheSameTermDiverges(t *testing.T) {
+	leader, follower := nodeWithLog(t, "x", 11, 2), nodeWithLog(t, "x", 20, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3)
+	receive := func(kind raftpb.MessageType, index uint64) {
+		leader.Step(&raftpb.Message{Type: &kind, From: new(uint64(3)), To: new(uint64(2)), Term: new(uint64(3)), Index: &index})
+	}
+	advance := func() (sent []*raftpb.Message) {
+		for leader.Raft.HasReady() {
+			messages, _, err := leader.Advance()
+			if sent = append(sent, messages...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return sent
+	}
+	if err := leader.Raft.Campaign(); err != nil {
+		t.Fatal(err)
+	}
+	for _, vote := range []raftpb.MessageType{raftpb.MessageType_MsgPreVoteResp, raftpb.MessageType_MsgVoteResp} {
+		advance()
+		receive(vote, 0)
+	}
+	if _, err := leader.Propose(Encode(meta.DeleteTopics{})); err != nil {
+		t.Fatal(err)
+	}
+	advance()
+	receive(raftpb.MessageType_MsgAppResp, 20)
+	if status := leader.Raft.Status(); status.Progress[3].Match != 0 {
+		t.Errorf("the leader counts %d entries as copied", status.Progress[3].Match)
+	}
+	receive(raftpb.MessageType_MsgHeartbeatResp, 0)
+	for _, m := range advance() {
+		if len(m.Entries) > 1 {
+			m.Entries = m.Entries[1:] // in both histories, the first entry of a term is empty
+			follower.Step(m)
+		}
+	}
+	if err := follower.Err(); !errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind) {
+		t.Errorf("the follower reports %v", err)
 	}
 }

@@ -149,7 +149,7 @@ func (n *Node) Step(m *raftpb.Message) {
 	if n.diverged == nil {
 		n.diverged = n.checkMessage(m)
 	}
-	if n.diverged != nil {
+	if n.diverged != nil || n.acknowledgesOtherLog(m) {
 		return
 	}
 	if m.GetType() == raftpb.MessageType_MsgProp {
