@@ -44,7 +44,7 @@ func TestTopicsGrowToTheDefaultFactorAsBrokersJoin(t *testing.T) {
 	s.run("topic create pinned", "")
 	s.run("topic create single --replication-factor 1", "")
 	s.fails(s.argv("topic create forged -c ringlog.intended.replication.factor=9"), "ringlog.intended.replication.factor")
-	client := s.client(kgo.AllowAutoTopicCreation())
+	client := s.client(kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(1000))
 	must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "automatic"}).FirstErr())
 	must(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "readers", kadm.Offsets{"orders": {0: {Topic: "orders"}}}))
 	_, err := kadm.NewClient(client).CreatePartitions(t.Context(), 1, "orders")
