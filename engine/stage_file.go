@@ -80,7 +80,11 @@ func (f *stageFile) prepare(j *job) error {
 	ring := segment.Ring{Store: s.journal.store, Bytes: plan.StageBytes(s.journal.size)}
 	if f.memory == nil {
 		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.slot), Length: segment.RingHeadBytes + ring.Bytes}
-		if err := j.do(&op); err != nil {
+		if err := s.space.take(j, op.Length); err != nil {
+			return err
+		}
+		err := j.do(&op)
+		if s.space.give(op.Length); err != nil {
 			return err
 		}
 		f.memory = op.Buffer

@@ -60,6 +60,29 @@ func hasStagingFile(d *crash.Disk) bool { return slices.Contains(d.List(), segme
 
 func sameBatch(a, b record.Batch) bool { return bytes.Equal(a, b) }
 
+func TestStagingFileLeavesTheFreeSpaceMinimum(t *testing.T) {
+	const kept = 1 << 20
+	for left, want := range map[int64]bool{kept + 1<<20: false, kept + 3<<20: true} { // the file has 2 MiB
+		r, d := newRig(t), crash.New(crash.Options{Seed: 1, BytesMax: 16 << 20})
+		r.config, r.tune = relaxedConfig, func(o *Options) { o.JournalBytes, o.FreeBytesMin = 4<<20, kept }
+		r.on(d)
+		r.start()
+		r.open()
+		r.pass(2 * time.Second)
+		if err := d.WriteFile("others", make([]byte, r.step.Metrics().DiskFreeBytes-left)); err != nil {
+			t.Fatal(err)
+		}
+		r.pass(2 * time.Second)
+		r.step.EnableStaging()
+		r.fill(2, 100)
+		r.step.shards[0].stage.file.ready(r.step.shards[0])
+		r.settle()
+		if got := hasStagingFile(d); got != want {
+			t.Errorf("with %d bytes free and %d kept, the staging file exists: %t", left, kept, got)
+		}
+	}
+}
+
 func TestStagedBatchesSurviveAKillWhileTheDeviceHangs(t *testing.T) {
 	frames := int(plan.StageBytes(storyRing) / plan.BlockBytes)
 	for _, broken := range []bool{false, true} {
