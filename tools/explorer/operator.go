@@ -184,10 +184,11 @@ func (o *operator) adoptLogs(s status) bool {
 // adoptionsMax lets the operator adopt each replica of a partition by itself.
 const adoptionsMax = 4
 
-// adopt chooses another name if the former one is taken.
+// adopt chooses another name if the former one is taken or the user has deleted its topic.
 func (o *operator) adopt(topic string) {
 	arguments := []string{"cluster", "logs", "adopt", topic}
-	if _, taken := o.view().topicIDs[topic]; taken || strings.HasPrefix(topic, "__") {
+	deleted := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.partition == metadataLog && e.deletes && e.key == topic })
+	if _, taken := o.view().topicIDs[topic]; taken || deleted || strings.HasPrefix(topic, "__") {
 		o.adopted = append(o.adopted, fmt.Sprint("adopted", len(o.adopted)+1))
 		arguments = append(arguments, "--as", o.adopted[len(o.adopted)-1])
 	}
