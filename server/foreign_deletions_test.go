@@ -64,8 +64,10 @@ func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
 	}
 	mustSucceed(t, s.foreign.load(dir, own, nil, logger)) // the snapshot is not applied yet
 	var restarted foreignSet
-	if mustSucceed(t, restarted.load(dir, snapshot, nil, logger)); !restarted.contains(deletion) {
-		t.Error("the broker would delete the log after a crash")
+	for crashes := 1; crashes <= 2; crashes++ {
+		if mustSucceed(t, restarted.load(dir, snapshot, nil, logger)); !restarted.contains(deletion) {
+			t.Errorf("the broker would delete the log after crash %d", crashes)
+		}
 	}
 	reported := apply(snapshot, meta.RemoveTombstones{Broker: 1, LogIDs: []meta.LogID{deletion}})
 	mustSucceed(t, restarted.load(dir, reported, nil, logger))

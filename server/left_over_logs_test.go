@@ -24,6 +24,10 @@ func TestReplicaIsNotLeftOverWhileItsTopicExists(t *testing.T) {
 	if explainedLogs(1, stored, image, among(map[meta.LogID]bool{{1}: true}))[log.ID] || explainedLogs(1, removing, image, among(recordedDeletions(removing)))[log.ID] {
 		t.Error("a log of a foreign deletion is left over")
 	}
+	removing = apply(apply(stored, meta.RaiseLevel{Level: meta.LevelMax}), meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
+	if explainedLogs(1, removing, image, among(map[meta.LogID]bool{{1}: true}))[log.ID] {
+		t.Error("a log whose tombstone names a foreign deletion's topic is left over")
+	}
 }
 
 func among(ids map[meta.LogID]bool) func(meta.LogID) bool {

@@ -67,7 +67,16 @@ func TestRevivedTopicOutlastsItsDeletionAfterAMetadataRestore(t *testing.T) {
 }
 
 // A restore brings back a deleted topic, which takes writes. The operator then keeps the history with the deletion.
+// The disks have no record of their history, as when it could not be written.
 func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
+	testRevivedTopicAfterJoin(t, false)
+}
+
+func TestWritesToARevivedTopicOutlastCorruptMetadata(t *testing.T) {
+	testRevivedTopicAfterJoin(t, true)
+}
+
+func testRevivedTopicAfterJoin(t *testing.T, corrupt bool) {
 	s := startRestoreSite(t)
 	s.run("topic create revived -p 1", "")
 	s.fill("revived", 2, 1)
@@ -84,8 +93,13 @@ func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
 
 	s.Kill()
 	s.recover(s.Nodes[2])
-	s.recover(s.Nodes[0], "--join")
-	s.recover(s.Nodes[1], "--join")
+	for _, node := range s.Nodes[:2] {
+		s.recover(node, "--join")
+		must(t, os.Remove(filepath.Join(node.DataDir, "ringlog.history")))
+	}
+	if corrupt {
+		must(t, os.WriteFile(raftctl.Path(s.Nodes[0].DataDir), bytes.Repeat([]byte{0xff}, 32<<10), 0o600))
+	}
 	must(t, (&devcluster.Cluster{Nodes: slices.Clone(s.Nodes)}).Start(t.Context()))
 	s.eventually("cluster status", "broker 1 has 1 log(s) that no metadata lists")
 	s.eventually("cluster status", "broker 2 has 1 log(s) that no metadata lists") // with or without a tombstone

@@ -207,6 +207,9 @@ func testFinalization(t *testing.T, u upgrade) {
 	learner.Kill()
 	u.expectRefusedDirectory(t, learner.Argv[1:], learner.DataDir)
 	must(t, voter.Stop())
+	if mark, err := os.ReadFile(filepath.Join(voter.DataDir, "ringlog.history")); err != nil || strings.HasPrefix(string(mark), "0 0\n") {
+		t.Errorf("after finalization the disk names no metadata history: %q, %v", mark, err)
+	}
 	u.expectRefusedDirectory(t, voter.Argv[1:], voter.DataDir)
 	for _, id := range []string{"3", "5"} { // to replace a member, and to join
 		u.expectRefusedJoin(t, slices.Concat([]string{old}, voter.Argv[1:], []string{"--node-id", id, "--data-dir", t.TempDir()}))
