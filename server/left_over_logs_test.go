@@ -24,8 +24,10 @@ func TestReplicaIsNotLeftOverWhileItsTopicExists(t *testing.T) {
 	if explainedLogs(1, stored, image, among(map[meta.LogID]bool{{1}: true}))[log.ID] || explainedLogs(1, removing, image, among(recordedDeletions(removing)))[log.ID] {
 		t.Error("a log of a foreign deletion is left over")
 	}
-	removing = apply(apply(stored, meta.RaiseLevel{Level: meta.LevelMax}), meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
-	if explainedLogs(1, removing, image, among(map[meta.LogID]bool{{1}: true}))[log.ID] {
+	stored = apply(apply(image, meta.RaiseLevel{Level: meta.LevelMax}),
+		meta.CreateTopics{Topics: []meta.NewTopic{{Name: "b", ID: meta.TopicID{2}, LogIDs: []meta.LogID{{3}}, Replicas: [][]int32{{1}}}}})
+	removing = apply(stored, meta.DeleteTopics{IDs: []meta.TopicID{{2}}})
+	if explainedLogs(1, removing, image, among(map[meta.LogID]bool{{2}: true}))[removing.Tombstones()[0].LogID] {
 		t.Error("a log whose tombstone names a foreign deletion's topic is left over")
 	}
 }
