@@ -83,8 +83,10 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 	if g.gone {
 		return nil
 	}
-	if g.tail.torn && g.problem == nil && g.failed == nil {
-		entries = slices.Concat(entries, g.entries[g.at:])
+	if g.problem == nil && g.failed == nil {
+		// A staged entry was acknowledged, whatever became of the batches before it.
+		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return !g.tail.torn && !e.staged })
+		entries = slices.Concat(entries, unused)
 	}
 	for i := range entries {
 		if !entries[i].rescued { // a corrupt generation would exclude all other entries

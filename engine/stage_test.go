@@ -303,6 +303,30 @@ func TestStagedBatchesAfterARemovedJournalAreKept(t *testing.T) {
 	}
 }
 
+// The corrupt frame is the journal's last, so it looks like a torn write.
+func TestStagedBatchesAfterACorruptFrameAreKept(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second) // the first batch is in the journal only
+	staged := r.produceWithHungDevice(d, 2)
+	d = d.Kill(1)
+	all := frames(t, d)
+	spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
+	var kept []record.Batch
+	tune := r.tune
+	r.tune = func(o *Options) {
+		tune(o)
+		o.KeepTail = func(tail TornTail) error {
+			kept = append(kept, tail.Batches...)
+			return nil
+		}
+	}
+	r.startAfter(d)
+	if len(staged) != 2 {
+		t.Fatalf("%d batches were acknowledged", len(staged))
+	}
+	r.expect(staged, kept)
+}
+
 // spillJournalEntries does what a trim does for a poisoned log.
 func (r *rig) spillJournalEntries() {
 	err := r.step.onLog(context.Background(), r.id, func(j *job, l *Log) error { return l.shard.journal.spill(j, l) })
