@@ -48,6 +48,9 @@ func (s *shard) mergeLate(j *job, id LogID) error {
 	if err := g.run(j, s); err != nil {
 		return err
 	}
+	if err := m.keepTails(j); err != nil {
+		return err
+	}
 	if err := m.finish(j); err != nil {
 		return err
 	}

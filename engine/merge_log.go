@@ -47,6 +47,8 @@ type mergeEntry struct {
 	whole   bool
 	rescued bool // its row has no valid checksum
 	staged  bool // it may be older than a compaction, so it is not compared with the segments
+	// salvageable: it is from a spill that the replay removes, and may have been staged.
+	salvageable bool
 }
 
 // scanned is a batch that the scan of the segments found.

@@ -84,8 +84,8 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 		return nil
 	}
 	if g.problem == nil && g.failed == nil {
-		// A staged entry was acknowledged, whatever became of the batches before it.
-		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return !g.tail.torn && !e.staged })
+		// A staged entry may have been acknowledged, whatever became of the batches before it. So may one in a spill.
+		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return !g.tail.torn && !e.staged && !e.salvageable })
 		entries = slices.Concat(entries, unused)
 	}
 	for i := range entries {

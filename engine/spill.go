@@ -101,7 +101,7 @@ func (m *merging) readSpills(j *job) error {
 			}
 			for k := range f.Len() {
 				e, data, whole := f.At(k)
-				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole})
+				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole, salvageable: !m.boot.accepting})
 			}
 			content = content[f.Bytes():]
 		}

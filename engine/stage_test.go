@@ -303,28 +303,40 @@ func TestStagedBatchesAfterARemovedJournalAreKept(t *testing.T) {
 	}
 }
 
-// The corrupt frame is the journal's last, so it looks like a torn write.
+// The corrupt frame is the journal's last, so it looks like a torn write. A startup that cannot read the log spills its entries.
 func TestStagedBatchesAfterACorruptFrameAreKept(t *testing.T) {
-	r, d := stagingRig(t, relaxedConfig)
-	r.pass(time.Second) // the first batch is in the journal only
-	staged := r.produceWithHungDevice(d, 2)
-	d = d.Kill(1)
-	all := frames(t, d)
-	spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
-	var kept []record.Batch
-	tune := r.tune
-	r.tune = func(o *Options) {
-		tune(o)
-		o.KeepTail = func(tail TornTail) error {
-			kept = append(kept, tail.Batches...)
-			return nil
-		}
+	for _, replayedAt := range []string{"once", "the open", "the next startup"} {
+		t.Run(replayedAt, func(t *testing.T) {
+			r, d := stagingRig(t, relaxedConfig)
+			r.pass(time.Second) // the first batch is in the journal only
+			staged := r.produceWithHungDevice(d, 2)
+			d = d.Kill(1)
+			all := frames(t, d)
+			spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
+			var kept []record.Batch
+			tune := r.tune
+			r.tune = func(o *Options) {
+				tune(o)
+				o.KeepTail = func(tail TornTail) error {
+					kept = append(kept, tail.Batches...)
+					return nil
+				}
+			}
+			if replayedAt != "once" {
+				d.AddFault(crash.Fault{Kind: disk.Open, Path: "*/" + segment.ManifestName, Err: errInjected})
+			}
+			r.startAfter(d)
+			d.ClearFaults()
+			if len(staged) != 2 || (len(kept) > 0) != (replayedAt == "once") {
+				t.Fatalf("%d batches were acknowledged, and %d are kept by the first startup", len(staged), len(kept))
+			}
+			if replayedAt == "the next startup" {
+				r.startAfter(d.Kill(1))
+			}
+			r.open()
+			r.expect(staged, kept)
+		})
 	}
-	r.startAfter(d)
-	if len(staged) != 2 {
-		t.Fatalf("%d batches were acknowledged", len(staged))
-	}
-	r.expect(staged, kept)
 }
 
 // spillJournalEntries does what a trim does for a poisoned log.
