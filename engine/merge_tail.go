@@ -87,6 +87,8 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 		// A staged entry may have been acknowledged, whatever became of the batches before it. So may one in a spill.
 		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return !g.tail.torn && !e.staged && !e.salvageable })
 		entries = slices.Concat(entries, unused)
+	} else if g.unreadable && g.failed == nil { // putAside adds nothing to that spill
+		entries = slices.Concat(entries, slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return e.salvageable }))
 	}
 	for i := range entries {
 		if !entries[i].rescued { // a corrupt generation would exclude all other entries

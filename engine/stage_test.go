@@ -314,14 +314,7 @@ func TestStagedBatchesAfterACorruptFrameAreKept(t *testing.T) {
 			all := frames(t, d)
 			spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
 			var kept []record.Batch
-			tune := r.tune
-			r.tune = func(o *Options) {
-				tune(o)
-				o.KeepTail = func(tail TornTail) error {
-					kept = append(kept, tail.Batches...)
-					return nil
-				}
-			}
+			r.keepTailsIn(&kept)
 			if replayedAt != "once" {
 				d.AddFault(crash.Fault{Kind: disk.Open, Path: "*/" + segment.ManifestName, Err: errInjected})
 			}
@@ -337,6 +330,55 @@ func TestStagedBatchesAfterACorruptFrameAreKept(t *testing.T) {
 			r.expect(staged, kept)
 		})
 	}
+}
+
+func (r *rig) keepTailsIn(kept *[]record.Batch) {
+	tune := r.tune
+	r.tune = func(o *Options) {
+		tune(o)
+		o.KeepTail = func(tail TornTail) error {
+			*kept = append(*kept, tail.Batches...)
+			return nil
+		}
+	}
+}
+
+func TestIntactBatchOfACorruptStagedEntryIsKept(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second)
+	d.AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
+	first, second := batchOf(1, 2, 200, r.millis), batchOf(2, 2, 200, r.millis)
+	for p := r.submit(first, second); p.answered == 0; {
+		if err := r.step.Turn(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d = d.Kill(1)
+	content, _ := d.ReadFile(segment.StageName(0))
+	if err := d.Corrupt(segment.StageName(0), int64(bytes.Index(content, first[record.HeaderBytes:])), 1); err != nil {
+		t.Fatal(err)
+	}
+	var kept []record.Batch
+	r.keepTailsIn(&kept)
+	r.startAfter(d)
+	r.expect([]record.Batch{second}, kept)
+}
+
+func TestStagedBatchesAfterACorruptSpillAreKept(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second) // the first batch is in the journal only
+	r.spillJournalEntries()
+	staged := r.produceWithHungDevice(d, 2)
+	d = d.Kill(1)
+	all := frames(t, d)
+	spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
+	if err := d.Corrupt(spillName(r.id), 0, 1); err != nil || len(staged) != 2 {
+		t.Fatalf("%d batches were acknowledged: %v", len(staged), err)
+	}
+	var kept []record.Batch
+	r.keepTailsIn(&kept)
+	r.startAfter(d)
+	r.expect(staged, kept)
 }
 
 // spillJournalEntries does what a trim does for a poisoned log.
