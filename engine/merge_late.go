@@ -48,7 +48,9 @@ func (s *shard) mergeLate(j *job, id LogID) error {
 	if err := g.run(j, s); err != nil {
 		return err
 	}
-	if err := m.keepTails(j); err != nil {
+	s.opening[id] = true // a second open would copy the same batches to the same place
+	err = m.keepTails(j)
+	if delete(s.opening, id); err != nil {
 		return err
 	}
 	if err := m.finish(j); err != nil {

@@ -162,12 +162,8 @@ func (m *merging) takeStaged(j *job, shard int) error {
 	for i := range r.frames {
 		f := &r.frames[i]
 		for k := range f.Len() {
-			if e, data, whole := f.At(k); m.mayExist(e.LogID) && !m.shard.faults.ignoreStaged {
+			if e, data, whole := f.At(k); whole && m.mayExist(e.LogID) && !m.shard.faults.ignoreStaged {
 				g := m.of(e.LogID)
-				if !whole { // its other batches may be intact
-					g.tail.entries = append(g.tail.entries, mergeEntry{Entry: e, data: data})
-					continue
-				}
 				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
 				if !slices.Contains(m.boot.rings, shard) { // staging needs a journal, so a gap before the entry was in that
 					g.doubt = &segment.CorruptError{File: segment.JournalName(shard), Reason: "the file is missing, and the log lacks the batches before its staged ones"}

@@ -315,6 +315,18 @@ func TestStagedBatchesAfterACorruptFrameAreKept(t *testing.T) {
 			spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
 			var kept []record.Batch
 			r.keepTailsIn(&kept)
+			if tune := r.tune; replayedAt == "the open" {
+				r.tune = func(o *Options) {
+					tune(o)
+					keep := o.KeepTail
+					o.KeepTail = func(tail TornTail) error {
+						if len(tail.Batches) > 0 && !r.step.shards[0].opening[r.id] {
+							t.Error("another open could start during the copy")
+						}
+						return keep(tail)
+					}
+				}
+			}
 			if replayedAt != "once" {
 				d.AddFault(crash.Fault{Kind: disk.Open, Path: "*/" + segment.ManifestName, Err: errInjected})
 			}
@@ -341,27 +353,6 @@ func (r *rig) keepTailsIn(kept *[]record.Batch) {
 			return nil
 		}
 	}
-}
-
-func TestIntactBatchOfACorruptStagedEntryIsKept(t *testing.T) {
-	r, d := stagingRig(t, relaxedConfig)
-	r.pass(time.Second)
-	d.AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
-	first, second := batchOf(1, 2, 200, r.millis), batchOf(2, 2, 200, r.millis)
-	for p := r.submit(first, second); p.answered == 0; {
-		if err := r.step.Turn(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	d = d.Kill(1)
-	content, _ := d.ReadFile(segment.StageName(0))
-	if err := d.Corrupt(segment.StageName(0), int64(bytes.Index(content, first[record.HeaderBytes:])), 1); err != nil {
-		t.Fatal(err)
-	}
-	var kept []record.Batch
-	r.keepTailsIn(&kept)
-	r.startAfter(d)
-	r.expect([]record.Batch{second}, kept)
 }
 
 func TestStagedBatchesAfterACorruptSpillAreKept(t *testing.T) {
