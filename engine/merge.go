@@ -159,6 +159,9 @@ func (m *merging) take(r *ring) {
 			g := m.of(LogID(e.LogID))
 			g.last = place{ring: r, sequence: f.Sequence}
 			g.entries = append(g.entries, mergeEntry{Entry: e, at: g.last, data: data, whole: whole})
+			if !whole {
+				g.tail.addIntact(f, k, false)
+			}
 		}
 	}
 	if r.mute() {

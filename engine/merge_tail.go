@@ -21,6 +21,25 @@ type journalTail struct {
 	end int64
 	// torn says that the segments have an incomplete batch, which may be what keeps later entries from following.
 	torn bool
+	// doubtful are the staged entries whose content may belong to other logs.
+	doubtful []journal.Entry
+}
+
+// addIntact keeps what is intact of an entry that the replay cannot use.
+func (t *journalTail) addIntact(f *journal.Frame, k int, rescued bool) {
+	e, _, _ := f.At(k)
+	batches, _ := f.Intact(k)
+	t.entries = append(t.entries, mergeEntry{Entry: e, data: batches, rescued: rescued})
+}
+
+// addStaged is addIntact for a staging file. A power loss tears most of its recent frames, so only proven batches count.
+func (t *journalTail) addStaged(f *journal.Frame, k int, rescued bool) {
+	e, _, _ := f.At(k)
+	if batches, proven := f.Intact(k); proven {
+		t.entries = append(t.entries, mergeEntry{Entry: e, data: batches, rescued: rescued})
+	} else {
+		t.doubtful = append(t.doubtful, e)
+	}
 }
 
 // takeDropped hands the entries of a ring's dropped frames to their logs.
@@ -30,16 +49,15 @@ func (m *merging) takeDropped(r *ring) {
 	}
 	for i, f := range r.dropped() {
 		for k := range f.Len() {
-			if e, data, _ := f.At(k); m.mayExist(e.LogID) {
-				tail := &m.of(e.LogID).tail
-				tail.entries = append(tail.entries, mergeEntry{Entry: e, data: data, rescued: i >= len(r.verdict.Dropped)})
+			if e, _, _ := f.At(k); m.mayExist(e.LogID) {
+				m.of(e.LogID).tail.addIntact(&f, k, i >= len(r.verdict.Dropped))
 			}
 		}
 	}
 }
 
-// dropped returns the frames past the journal's end. The run or the sequence of a rescued frame may be corrupt, so either
-// one counts. If it was stale after all, its batches are below their logs' ends or of an older generation.
+// dropped returns the frames past the journal's end, and the rescued ones. The run or the sequence of those may be corrupt, so
+// either one counts. If one was stale after all, its batches are below their logs' ends or of an older generation.
 func (r *ring) dropped() (frames []journal.Frame) {
 	v := &r.verdict
 	for _, i := range v.Dropped {
@@ -47,7 +65,7 @@ func (r *ring) dropped() (frames []journal.Frame) {
 	}
 	for _, f := range r.rescued {
 		reported := slices.ContainsFunc(v.Damaged, func(d journal.Range) bool { return d.From <= f.Sequence && f.Sequence < d.To })
-		if !reported && (f.Run == v.Run || f.Sequence > r.checkpoint.Flushed && f.Sequence <= v.Next) {
+		if reported || f.Run == v.Run || f.Sequence > r.checkpoint.Flushed && f.Sequence <= v.Next {
 			frames = append(frames, f)
 		}
 	}
@@ -58,6 +76,12 @@ func (r *ring) dropped() (frames []journal.Frame) {
 func (m *merging) keepTails(j *job) error {
 	s := m.shard
 	for _, g := range m.logs {
+		for _, e := range g.tail.doubtful {
+			if !g.gone && e.Gen >= g.tail.gen && e.LastOffset >= g.tail.end {
+				s.logger.Warn("dropping staged batches that are torn or corrupt, as after a power loss; they may have been acknowledged",
+					"id", g.id, "from", max(e.FirstOffset, g.tail.end), "to", e.LastOffset)
+			}
+		}
 		batches := g.unreplayed()
 		if len(batches) == 0 || s.options.KeepTail == nil {
 			continue
@@ -87,15 +111,18 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 		// A staged entry may have been acknowledged, whatever became of the batches before it. So may one in a spill.
 		unused := slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return !g.tail.torn && !e.staged && !e.salvageable })
 		entries = slices.Concat(entries, unused)
-	} else if g.unreadable && g.failed == nil { // putAside adds nothing to that spill
-		entries = slices.Concat(entries, slices.DeleteFunc(slices.Clone(g.entries[g.at:]), func(e mergeEntry) bool { return e.salvageable }))
+	} else if g.unreadable { // putAside adds nothing to that spill
+		entries = slices.Concat(entries, slices.DeleteFunc(slices.Clone(g.entries), func(e mergeEntry) bool { return e.salvageable }))
+		if g.failed != nil { // what the replay wrote may not be durable
+			next = 0
+		}
 	}
 	for i := range entries {
 		if !entries[i].rescued { // a corrupt generation would exclude all other entries
 			gen = max(gen, entries[i].Gen)
 		}
 	}
-	slices.SortStableFunc(entries, func(a, b mergeEntry) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	var found []record.Batch
 	for _, e := range entries {
 		for data := e.data; e.Gen >= gen; {
 			batch, rest, err := record.Next(data)
@@ -103,9 +130,16 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 				break
 			}
 			// The checksum of a batch omits its base offset.
-			if data = rest; batch.BaseOffset() >= max(next, e.FirstOffset) && batch.LastOffset() <= e.LastOffset && batch.Check() == nil {
-				batches, next = append(batches, batch), batch.LastOffset()+1
+			if data = rest; batch.BaseOffset() >= e.FirstOffset && batch.LastOffset() <= e.LastOffset && batch.Check() == nil {
+				found = append(found, batch)
 			}
+		}
+	}
+	// The journal and the staging file can have the same batches, each with other gaps.
+	slices.SortStableFunc(found, func(a, b record.Batch) int { return cmp.Compare(a.BaseOffset(), b.BaseOffset()) })
+	for _, batch := range found {
+		if batch.BaseOffset() >= next {
+			batches, next = append(batches, batch), batch.LastOffset()+1
 		}
 	}
 	return batches

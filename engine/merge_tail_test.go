@@ -43,10 +43,7 @@ func TestIntactBatchesOfADroppedFrameAreKept(t *testing.T) {
 	if err := restart(); err != nil {
 		t.Fatal(err)
 	}
-	if len(kept[numbered(0)]) != 0 {
-		t.Error("the corrupt batch is kept")
-	}
-	for n := 1; n < 3; n++ {
+	for n := range 3 { // the flipped bit is corrected
 		b.expect(b.sent[n][len(b.sent[n])-1:], kept[numbered(n)])
 	}
 	clear(kept)

@@ -102,6 +102,9 @@ func (m *merging) readSpills(j *job) error {
 			for k := range f.Len() {
 				e, data, whole := f.At(k)
 				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole, salvageable: !m.boot.accepting})
+				if !whole {
+					g.tail.addIntact(&f, k, false)
+				}
 			}
 			content = content[f.Bytes():]
 		}
@@ -126,7 +129,7 @@ func (m *merging) putAside(j *job) error {
 			continue
 		}
 		grown := g.last.ring != nil || slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return e.staged })
-		if g.spilled && (!grown || g.unreadable && g.failed == nil) {
+		if g.spilled && (!grown || g.unreadable) {
 			continue // what was put aside before stays as it is
 		}
 		var whole []mergeEntry

@@ -134,7 +134,7 @@ func (g *stage) close(j *job) error {
 }
 
 // takeStaged adds the batches in a shard's staging file to the replay. The file is never fsynced, so any frame may be
-// missing, torn or outdated: intact entries can only extend a log, and nothing else counts as damage.
+// missing, torn or outdated: intact entries can only extend a log, and the others can only become salvage.
 func (m *merging) takeStaged(j *job, shard int) error {
 	r := m.ringOf(shard)
 	r.checkpoint.From = 0
@@ -162,12 +162,25 @@ func (m *merging) takeStaged(j *job, shard int) error {
 	for i := range r.frames {
 		f := &r.frames[i]
 		for k := range f.Len() {
-			if e, data, whole := f.At(k); whole && m.mayExist(e.LogID) && !m.shard.faults.ignoreStaged {
-				g := m.of(e.LogID)
-				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
-				if !slices.Contains(m.boot.rings, shard) { // staging needs a journal, so a gap before the entry was in that
-					g.doubt = &segment.CorruptError{File: segment.JournalName(shard), Reason: "the file is missing, and the log lacks the batches before its staged ones"}
-				}
+			e, data, whole := f.At(k)
+			if !m.mayExist(e.LogID) || m.shard.faults.ignoreStaged {
+				continue
+			}
+			g := m.of(e.LogID)
+			if !whole {
+				g.tail.addStaged(f, k, false)
+				continue
+			}
+			g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
+			if !slices.Contains(m.boot.rings, shard) { // staging needs a journal, so a gap before the entry was in that
+				g.doubt = &segment.CorruptError{File: segment.JournalName(shard), Reason: "the file is missing, and the log lacks the batches before its staged ones"}
+			}
+		}
+	}
+	for _, f := range r.rescued {
+		for k := range f.Len() {
+			if e, _, _ := f.At(k); m.mayExist(e.LogID) {
+				m.of(e.LogID).tail.addStaged(&f, k, true)
 			}
 		}
 	}

@@ -313,6 +313,7 @@ func TestStagedBatchesAfterACorruptFrameAreKept(t *testing.T) {
 			d = d.Kill(1)
 			all := frames(t, d)
 			spoil(t, d, all[len(all)-1].dataOf(t, r.id)+100)
+			spoil(t, d, all[len(all)-1].dataOf(t, r.id)+101) // one bit would be corrected
 			var kept []record.Batch
 			r.keepTailsIn(&kept)
 			if tune := r.tune; replayedAt == "the open" {

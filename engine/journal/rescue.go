@@ -23,9 +23,16 @@ func Resembles(data []byte, store [16]byte) bool {
 // Rescue reads a frame that Resembles one although Skim rejects it. Neither the header nor the rows are verified, so the
 // result is fit for salvage but not for a replay. It refers to data, and has no entries if no table is found.
 func Rescue(data []byte) (f Frame) {
-	announced := f.take(data).dataBytes
+	x := f.take(data)
 	body := data[headerBytes:min(len(data), FrameBytesMax)]
-	if f.rows = rowsAfter(body, announced); f.rows != nil {
+	if x.sound() && x.dataBytes+x.tableBytes <= len(body) {
+		if table := withBitCorrected(body[x.dataBytes:][:x.tableBytes], x.tableCRC); table != nil {
+			if f.rows, _ = parseTable(table, x.entries, body[:x.dataBytes]); f.rows != nil {
+				return f
+			}
+		}
+	}
+	if f.rows = rowsAfter(body, x.dataBytes); f.rows != nil {
 		return f
 	}
 	// That length may be the corrupt field. The table then follows one of the batches.

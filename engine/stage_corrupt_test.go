@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/engine/journal"
+	"ringlog/engine/plan"
+	"ringlog/engine/segment"
+	"ringlog/record"
+)
+
+// killedWithStagedEntry returns a disk whose staging file has the only copy of three batches, in one entry, and its frame's position.
+func killedWithStagedEntry(t *testing.T) (r *rig, d *crash.Disk, staged []record.Batch, at int) {
+	r, d = stagingRig(t, relaxedConfig)
+	r.pass(time.Second)
+	d.AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
+	for i := range uint64(3) {
+		staged = append(staged, batchOf(1000+i, 2, 200, r.millis))
+		r.submit(staged[i])
+	}
+	for range 5 {
+		if err := r.step.Turn(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d = d.Kill(1)
+	content, err := d.ReadFile(segment.StageName(0))
+	if at = bytes.Index(content, slices.Concat(staged...)) - journal.HeaderBytes; err != nil || at%plan.BlockBytes != 0 {
+		t.Fatalf("the batches are staged at %d: %v", at, err)
+	}
+	return r, d, staged, at
+}
+
+func TestIntactBatchesOfACorruptStagedFrameAreKept(t *testing.T) {
+	size := len(batchOf(1001, 2, 200, 1))
+	second, table := journal.HeaderBytes+size, journal.HeaderBytes+3*size
+	for name, c := range map[string]struct {
+		at   int
+		mask byte
+		kept []int
+	}{
+		"run in the header":       {24, 0xff, []int{0, 1, 2}},
+		"data length":             {68, 0xff, []int{0, 1, 2}},
+		"one bit of the log's id": {table + 3, 1, []int{0, 1, 2}},
+		"one bit of an offset":    {second + 7, 1, []int{0, 1, 2}},
+		"one bit of a length":     {second + 11, 1, []int{0, 1, 2}},
+		"one bit of a record":     {second + 100, 1, []int{0, 1, 2}},
+		"a byte of a record":      {second + 100, 0xff, []int{0, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, d, staged, at := killedWithStagedEntry(t)
+			if err := d.Corrupt(segment.StageName(0), int64(at+c.at), c.mask); err != nil {
+				t.Fatal(err)
+			}
+			var kept, want []record.Batch
+			for _, i := range c.kept {
+				want = append(want, staged[i])
+			}
+			r.keepTailsIn(&kept)
+			r.startAfter(d)
+			r.expect(want, kept)
+		})
+	}
+}
+
+func TestBatchOfAnotherLogInATornStagedFrameIsNotKept(t *testing.T) {
+	r, d, staged, at := killedWithStagedEntry(t)
+	other := batchOf(7, 2, 200, r.millis)
+	other.SetBaseOffset(staged[1].BaseOffset())
+	content, err := d.ReadFile(segment.StageName(0))
+	if copy(content[at+journal.HeaderBytes+len(staged[0]):], other); err != nil || len(other) != len(staged[1]) {
+		t.Fatal(len(other), err)
+	}
+	if err := d.WriteFile(segment.StageName(0), content); err != nil {
+		t.Fatal(err)
+	}
+	var kept []record.Batch
+	var logged strings.Builder
+	r.keepTailsIn(&kept)
+	tune := r.tune
+	r.tune = func(o *Options) {
+		tune(o)
+		o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	}
+	r.startAfter(d)
+	if len(kept) > 0 || !strings.Contains(logged.String(), "dropping staged batches") || !strings.Contains(logged.String(), "from=2 to=7") {
+		t.Errorf("%d batches are kept; the log has %s", len(kept), &logged)
+	}
+}
+
+func TestStagedCopyOfACorruptJournaledBatchIsKept(t *testing.T) {
+	var batches []record.Batch
+	for offset := range int64(3) {
+		batches = append(batches, batchOf(1, 1, 100, 1))
+		batches[offset].SetBaseOffset(offset)
+	}
+	journaled := mergeEntry{Entry: journal.Entry{LastOffset: 2}, data: slices.Concat(batches[0], batches[2])}
+	staged := mergeEntry{Entry: journal.Entry{FirstOffset: 1, LastOffset: 1}, data: batches[1], staged: true}
+	g := merge{entries: []mergeEntry{staged}, tail: journalTail{entries: []mergeEntry{journaled}}}
+	if kept := g.unreplayed(); !slices.EqualFunc(kept, batches, sameBatch) {
+		t.Errorf("%d of 3 batches are kept", len(kept))
+	}
+}
+
+func TestCorruptSpillIsNotReplacedAfterAFailedReplay(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second) // the first batch is in the journal only
+	r.spillJournalEntries()
+	staged := r.produceWithHungDevice(d, 2)
+	d = d.Kill(1)
+	if err := d.Corrupt(spillName(r.id), 0, 1); err != nil || len(staged) != 2 {
+		t.Fatalf("%d batches were acknowledged: %v", len(staged), err)
+	}
+	before, _ := d.ReadFile(spillName(r.id))
+	var kept []record.Batch
+	r.keepTailsIn(&kept)
+	d.AddFault(crash.Fault{Kind: disk.Open, Path: "*/" + segment.ManifestName, Err: errInjected})
+	r.startAfter(d)
+	if after, err := d.ReadFile(spillName(r.id)); err != nil || !bytes.Equal(before, after) || len(kept) < 2 {
+		t.Fatalf("the spill has changed, or only %d batches are kept: %v", len(kept), err)
+	}
+	r.expect(staged, kept[len(kept)-2:])
+}
+
+// Such a log is quarantined, and the next run overwrites the journal.
+func TestIntactBatchesOfACorruptDurableFrameAreKept(t *testing.T) {
+	for name, at := range map[string]int64{"header": 40, "entry": journal.HeaderBytes + 100} {
+		r, d := journalRig(t, storyRing, LogConfig{})
+		sent := r.fill(3, 200)
+		d = d.Kill(1)
+		spoil(t, d, frames(t, d)[0].at+at)
+		var kept []record.Batch
+		r.keepTailsIn(&kept)
+		r.startAfter(d)
+		if !slices.EqualFunc(kept, sent[:1], sameBatch) {
+			t.Errorf("%s: %d batches are kept", name, len(kept))
+		}
+	}
+}
