@@ -12,6 +12,7 @@ import (
 // KeptOnFailure returns a temporary directory that outlives a failed test.
 // A data race in a node's log there fails the test.
 func KeptOnFailure(t testing.TB) string {
+	t.TempDir() // the first call registers the removal of all later ones, which must follow the end of the nodes
 	dir, err := os.MkdirTemp("", "ringlog-cluster-")
 	if err != nil {
 		t.Fatal(err)
