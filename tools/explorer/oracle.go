@@ -69,6 +69,7 @@ type entry struct {
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
 	adopted      bool // under another name
+	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored
 
 	transactional bool
 	aborted       bool // its producer never asked for a commit
@@ -321,6 +322,9 @@ func (l *ledger) replaced(m mark) bool {
 func (l *ledger) mustBeServed(m mark) bool {
 	e := l.entries[m]
 	if e.partition == offsetsLog && e.adopted { // an internal topic can only be adopted under another name
+		return false
+	}
+	if e.unlisted { // no node is left that knows it
 		return false
 	}
 	for at, held := range l.held { // it is itself part of a divergent history

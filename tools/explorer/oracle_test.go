@@ -174,6 +174,14 @@ func TestOracle(t *testing.T) {
 		"older commit": {lost, func(s *scene) { s.end.state["group1"] = s.commitOffset(); s.commitOffset() }},
 
 		"salvaged after one fault": {lost, func(s *scene) { s.entries[s.write(0, true)].salvaged, s.faulty[1] = true, true }},
+		"salvaged after a restore of the only metadata": {fine, func(s *scene) {
+			m := s.write(0, true)
+			s.entries[m].salvaged, s.entries[m].unlisted, s.faulty[1] = true, true, true
+		}},
+		"not reported after a restore of the only metadata": {lost, func(s *scene) {
+			m := s.write(0, true)
+			s.entries[m].unlisted, s.end.stored[m], s.faulty[1] = true, true, true
+		}},
 		"salvaged after two faults": {fine, func(s *scene) {
 			s.entries[s.write(0, true)].salvaged, s.faulty[1], s.faulty[2] = true, true, true
 		}},

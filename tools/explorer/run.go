@@ -60,6 +60,8 @@ type run struct {
 	reassigned map[string]bool
 	// adopted are the topics that the operator made of logs whose name was taken.
 	adopted []string
+	// uploaded is what the remote store had at each snapshot.
+	uploaded map[string]marks
 	// commands counts the launches of the CLI.
 	commands   int
 	commandCPU time.Duration
@@ -227,7 +229,10 @@ func (r *run) step(s Step) error {
 	case Snapshot:
 		return r.snapshot(nodes, s)
 	case Restore:
-		return r.changeDisks(nodes, s.Disk, func(_ *node, path string) error { return restore(path, s.What) })
+		return r.changeDisks(nodes, s.Disk, func(n *node, path string) error {
+			r.noteUnlisted(n, path, s.What)
+			return restore(path, s.What)
+		})
 	case Wipe:
 		return r.changeDisks(nodes, s.Disk, wipe)
 	case Unmount:

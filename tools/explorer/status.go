@@ -62,7 +62,7 @@ func (r *run) acceptDisputes(s status) {
 
 // noteSalvage records what the cluster has set aside or evicted, if status reports it.
 func (r *run) noteSalvage(s status) {
-	if s.reports("tier-records-set-aside") || s.reports("tier-objects-held") || s.reports("tier-store-mismatch") {
+	if s.reports("tier-records-set-aside") || s.reports("tier-objects-held") || s.reports("tier-store-superseded") {
 		remote := marks{}
 		remote.addTree(r.dir, remoteDir)
 		for m := range remote {

@@ -53,12 +53,31 @@ func (r *run) snapshot(nodes []*node, s Step) (err error) {
 	for _, n := range nodes {
 		defer n.suspend(r.ctx)()
 	}
+	if r.uploaded == nil {
+		r.uploaded = map[string]marks{}
+	}
+	r.uploaded[s.What] = marks{}
+	r.uploaded[s.What].addTree(r.dir, remoteDir)
 	for _, n := range nodes {
 		for _, path := range n.paths(s.Disk) {
 			err = errors.Join(err, copyTree(path, snapshotPath(path, s.What)))
 		}
 	}
 	return err
+}
+
+// noteUnlisted marks the later uploads of a standalone broker whose metadata is about to be restored.
+func (r *run) noteUnlisted(n *node, path, snapshot string) {
+	if r.plan.Deployment.clustered() || path != n.paths("")[0] || !exists(snapshotPath(path, snapshot)) {
+		return
+	}
+	remote := marks{}
+	remote.addTree(r.dir, remoteDir)
+	for m := range remote {
+		if !r.uploaded[snapshot][m] {
+			r.ledger.entries[m].unlisted = true
+		}
+	}
 }
 
 func restore(path, name string) error {
