@@ -38,7 +38,7 @@ func (s *Server) healthFacts() *health.Broker {
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
-		facts.TierUnreadable = remote.Unreadable()
+		facts.TierUnreadable, facts.TierSuperseded = remote.Unreadable(), remote.Superseded()
 		facts.TierUnclaimed = !image.Allows(meta.FeatureStoreClaims) && image.UsesRemoteStore()
 	}
 	return facts

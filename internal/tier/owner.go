@@ -250,6 +250,13 @@ func (t *Tier) logMismatch(err error) {
 	t.log.Error("tiered storage does not match the metadata; local segments are kept", "error", err)
 }
 
+// Superseded reports whether a later state or another copy of the cluster has used the store. It may then have the only
+// copy of records that this cluster does not serve.
+func (t *Tier) Superseded() bool {
+	err := t.Mismatch()
+	return errors.Is(err, errOtherOwner) || errors.Is(err, errUnknownSegments)
+}
+
 // Mismatch returns an ErrMismatch while this broker finds that its store is not the cluster's.
 func (t *Tier) Mismatch() error {
 	t.mu.Lock()

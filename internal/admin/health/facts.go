@@ -47,6 +47,7 @@ type Broker struct {
 	DiskWaitSeconds    int                    `json:"disk_wait_seconds,omitempty"`
 	TransactionSeconds int                    `json:"transaction_seconds,omitempty"` // for which one has blocked consumers
 	TierMismatch       bool                   `json:"tier_mismatch,omitempty"`
+	TierSuperseded     bool                   `json:"tier_superseded,omitempty"`
 	TierUnclaimed      bool                   `json:"tier_unclaimed,omitempty"` // the feature level has no claims
 	TierFailing        int64                  `json:"tier_failing,omitempty"`   // partitions
 	BelowFactor        int                    `json:"below_factor,omitempty"`   // partitions of the whole cluster that await an intended replica
