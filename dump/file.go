@@ -29,6 +29,9 @@ const (
 	SpillFile
 )
 
+// keptPrefix begins the names of spills that a startup has left to the operator.
+const keptPrefix = "kept-"
+
 // KindOf says what a file is, by its name and, where that tells nothing, by its first bytes.
 func KindOf(fsys fs.FS, name string) (Kind, error) {
 	base := path.Base(name)
@@ -36,7 +39,7 @@ func KindOf(fsys fs.FS, name string) (Kind, error) {
 		return JournalFile, nil
 	}
 	if id, isSpill := strings.CutSuffix(base, spillSuffix); isSpill {
-		if _, ok := parseLogID(id); ok {
+		if _, ok := parseLogID(id); ok || strings.HasPrefix(id, keptPrefix) {
 			return SpillFile, nil
 		}
 	}

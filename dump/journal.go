@@ -173,7 +173,11 @@ func (r *Ring) Taken() (frames []*FrameAt) {
 
 // Spill reads the journal entries of a log that were put aside. A damaged frame ends them; it is the error.
 func (s *Store) Spill(id meta.LogID, store [16]byte) ([]FrameAt, error) {
-	name := id.String() + spillSuffix
+	return s.SpillNamed(id.String()+spillSuffix, store)
+}
+
+// SpillNamed is Spill for a file in the same format, such as one that a startup has kept.
+func (s *Store) SpillNamed(name string, store [16]byte) ([]FrameAt, error) {
 	content, err := s.readFile(name)
 	if err != nil {
 		return nil, err

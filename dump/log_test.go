@@ -99,7 +99,8 @@ func TestFilesAreKnown(t *testing.T) {
 	w.put("note.txt", []byte(strings.Repeat("not a file of ours. ", 10)))
 	w.put(worldLog.String()+spillSuffix, nil)
 	for name, wanted := range map[string]Kind{
-		w.log(0, segment.LogSuffix): SegmentFile, "elsewhere": SegmentFile, w.log(0, segment.IndexSuffix): StoredFile,
+		"kept-doubtful-0000000002" + spillSuffix: SpillFile,
+		w.log(0, segment.LogSuffix):              SegmentFile, "elsewhere": SegmentFile, w.log(0, segment.IndexSuffix): StoredFile,
 		segment.CheckpointName(0): StoredFile, segment.JournalName(0): JournalFile, worldLog.String() + spillSuffix: SpillFile,
 	} {
 		if kind, err := KindOf(w.files, name); err != nil || kind != wanted {

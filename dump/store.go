@@ -40,7 +40,7 @@ type Store struct {
 	Spills []meta.LogID
 	// Deleted are directories of deleted logs whose files go.
 	Deleted []string
-	// Salvage are the directories of records that were set aside.
+	// Salvage are the directories and files of records that were set aside.
 	Salvage []string
 	// Moves are directories of moves between disks.
 	Moves []segment.MoveName
@@ -84,6 +84,8 @@ func (s *Store) sort(name string, directory bool) {
 		s.Strangers = append(s.Strangers, name)
 	case isSpill && isSpillOfLog:
 		s.Spills = append(s.Spills, spillOf)
+	case isSpill && strings.HasPrefix(name, keptPrefix):
+		s.Salvage = append(s.Salvage, name)
 	case isShard && kind == segment.CheckpointKind:
 		s.Checkpoints = append(s.Checkpoints, shard)
 	case isShard && kind == segment.JournalKind:

@@ -33,6 +33,7 @@ type boot struct {
 	spills      []LogID       // logs with entries that were put aside
 	reserves    map[int]int64 // bytes of those that were found, by their shards
 	stored      []storedCheckpoint
+	doubtful    []string
 	accepting   bool // AcceptEndsName was found
 
 	unmerged  []LogID // logs whose journal entries could not be replayed
@@ -172,6 +173,9 @@ func (b *boot) syncNames(j *job) error {
 
 func (b *boot) listFile(entry disk.Entry) {
 	b.accepting = b.accepting || entry.Name == AcceptEndsName
+	if isDoubtful(entry.Name) {
+		b.doubtful = append(b.doubtful, entry.Name)
+	}
 	if id, ok := isSpill(entry.Name); ok {
 		b.spills = append(b.spills, id)
 	}

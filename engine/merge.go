@@ -160,7 +160,7 @@ func (m *merging) take(r *ring) {
 			g.last = place{ring: r, sequence: f.Sequence}
 			g.entries = append(g.entries, mergeEntry{Entry: e, at: g.last, data: data, whole: whole})
 			if !whole {
-				g.tail.addIntact(f, k, false)
+				g.tail.addIntact(f, k)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ type merge struct {
 	entries    []mergeEntry // in order of sequence
 	at         int          // the first that is not done
 	spilled    bool         // some come from a spill
-	unreadable bool         // a part of the spill cannot be parsed
+	unreadable bool         // a part of the spill is corrupt
 	highest    int64        // highest D that an entry of the log's generation recorded
 	last       place        // where its last entry was found
 	problem    error        // why the log cannot be proven complete, or nil
@@ -42,11 +42,10 @@ type merge struct {
 // mergeEntry is an entry and its batches.
 type mergeEntry struct {
 	journal.Entry
-	at      place
-	data    []byte
-	whole   bool
-	rescued bool // its row has no valid checksum
-	staged  bool // it may be older than a compaction, so it is not compared with the segments
+	at     place
+	data   []byte
+	whole  bool
+	staged bool // it may be older than a compaction, so it is not compared with the segments
 	// salvageable: it is from a spill that the replay removes, and may have been staged.
 	salvageable bool
 }

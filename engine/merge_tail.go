@@ -21,24 +21,17 @@ type journalTail struct {
 	end int64
 	// torn says that the segments have an incomplete batch, which may be what keeps later entries from following.
 	torn bool
-	// doubtful are the staged entries whose content may belong to other logs.
-	doubtful []journal.Entry
+	// doubtful are entries with intact batches that may belong to other logs.
+	doubtful []mergeEntry
 }
 
 // addIntact keeps what is intact of an entry that the replay cannot use.
-func (t *journalTail) addIntact(f *journal.Frame, k int, rescued bool) {
-	e, _, _ := f.At(k)
-	batches, _ := f.Intact(k)
-	t.entries = append(t.entries, mergeEntry{Entry: e, data: batches, rescued: rescued})
-}
-
-// addStaged is addIntact for a staging file. A power loss tears most of its recent frames, so only proven batches count.
-func (t *journalTail) addStaged(f *journal.Frame, k int, rescued bool) {
+func (t *journalTail) addIntact(f *journal.Frame, k int) {
 	e, _, _ := f.At(k)
 	if batches, proven := f.Intact(k); proven {
-		t.entries = append(t.entries, mergeEntry{Entry: e, data: batches, rescued: rescued})
-	} else {
-		t.doubtful = append(t.doubtful, e)
+		t.entries = append(t.entries, mergeEntry{Entry: e, data: batches})
+	} else if len(batches) > 0 {
+		t.doubtful = append(t.doubtful, mergeEntry{Entry: e, data: batches, whole: true})
 	}
 }
 
@@ -47,10 +40,10 @@ func (m *merging) takeDropped(r *ring) {
 	if m.shard.options.KeepTail == nil {
 		return
 	}
-	for i, f := range r.dropped() {
+	for _, f := range r.dropped() {
 		for k := range f.Len() {
 			if e, _, _ := f.At(k); m.mayExist(e.LogID) {
-				m.of(e.LogID).tail.addIntact(&f, k, i >= len(r.verdict.Dropped))
+				m.of(e.LogID).tail.addIntact(&f, k)
 			}
 		}
 	}
@@ -76,12 +69,6 @@ func (r *ring) dropped() (frames []journal.Frame) {
 func (m *merging) keepTails(j *job) error {
 	s := m.shard
 	for _, g := range m.logs {
-		for _, e := range g.tail.doubtful {
-			if !g.gone && e.Gen >= g.tail.gen && e.LastOffset >= g.tail.end {
-				s.logger.Warn("dropping staged batches that are torn or corrupt, as after a power loss; they may have been acknowledged",
-					"id", g.id, "from", max(e.FirstOffset, g.tail.end), "to", e.LastOffset)
-			}
-		}
 		batches := g.unreplayed()
 		if len(batches) == 0 || s.options.KeepTail == nil {
 			continue
@@ -98,7 +85,7 @@ func (m *merging) keepTails(j *job) error {
 		s.logger.Warn("commit journal has intact batches after an incomplete write; the log does not get them", "id", g.id,
 			"from", tail.Offset, "to", batches[len(batches)-1].LastOffset())
 	}
-	return nil
+	return m.keepDoubtful(j)
 }
 
 // unreplayed returns the intact batches that only the journal has after the log's end, and that no spill will keep.
@@ -118,9 +105,7 @@ func (g *merge) unreplayed() (batches []record.Batch) {
 		}
 	}
 	for i := range entries {
-		if !entries[i].rescued { // a corrupt generation would exclude all other entries
-			gen = max(gen, entries[i].Gen)
-		}
+		gen = max(gen, entries[i].Gen)
 	}
 	var found []record.Batch
 	for _, e := range entries {

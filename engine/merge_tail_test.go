@@ -9,7 +9,6 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/engine/journal"
 	"ringlog/engine/segment"
 	"ringlog/record"
 )
@@ -174,17 +173,5 @@ func TestTailWithoutRoomDoesNotFailTheStartup(t *testing.T) {
 		if len(kept) == 0 || kept[0].Offset != all[torn].BaseOffset() || kept[0].Limit < int64(at+len(all[torn])) || rolled != (len(kept[0].Files) > 1) {
 			t.Errorf("rolled %t: the tails are %+v", rolled, kept)
 		}
-	}
-}
-
-func TestRescuedRowExcludesNoIntactBatch(t *testing.T) {
-	entry := func(offset int64, gen uint64) mergeEntry {
-		batch := batchOf(1, 1, 100, 1)
-		batch.SetBaseOffset(offset)
-		return mergeEntry{Entry: journal.Entry{Gen: gen, FirstOffset: offset, LastOffset: offset}, data: batch, rescued: gen > 0}
-	}
-	g := &merge{tail: journalTail{end: 5, entries: []mergeEntry{entry(7, 0), entry(6, 4)}}}
-	if got := g.unreplayed(); len(got) != 2 {
-		t.Errorf("%d batches are kept", len(got))
 	}
 }

@@ -42,6 +42,9 @@ func (q *commitJournal) spill(j *job, l *Log) error {
 		}
 		for k := range frame.Len() {
 			if e, data, whole := frame.At(k); LogID(e.LogID) == l.id {
+				if corrected, proven := frame.Intact(k); proven && len(corrected) == len(data) { // the spill gets new checksums
+					data = corrected
+				}
 				entries = append(entries, mergeEntry{Entry: e, data: append([]byte(nil), data...), whole: whole})
 			}
 		}
@@ -54,9 +57,7 @@ func (q *commitJournal) spill(j *job, l *Log) error {
 	return nil
 }
 
-// writeSpill writes the file and returns when it and its name are durable.
-func writeSpill(j *job, store [16]byte, id LogID, entries []mergeEntry) error {
-	var content []byte
+func spillFrames(store [16]byte, entries []mergeEntry) (content []byte) {
 	var b journal.Builder
 	sequence := uint64(1)
 	for len(entries) > 0 {
@@ -72,8 +73,13 @@ func writeSpill(j *job, store [16]byte, id LogID, entries []mergeEntry) error {
 		entries = entries[n:]
 		sequence++
 	}
+	return content
+}
+
+// writeSpill writes the file and returns when it and its name are durable.
+func writeSpill(j *job, store [16]byte, id LogID, entries []mergeEntry) error {
 	name := spillName(id)
-	err := j.replaceFile(".", name, name+segment.NewSuffix, content, true)
+	err := j.replaceFile(".", name, name+segment.NewSuffix, spillFrames(store, entries), true)
 	if err == nil {
 		j.shard.counters.spills.Add(1)
 	}
@@ -102,9 +108,7 @@ func (m *merging) readSpills(j *job) error {
 			for k := range f.Len() {
 				e, data, whole := f.At(k)
 				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole, salvageable: !m.boot.accepting})
-				if !whole {
-					g.tail.addIntact(&f, k, false)
-				}
+				g.unreadable = g.unreadable || !whole && m.shard.options.KeepTail != nil
 			}
 			content = content[f.Bytes():]
 		}
@@ -129,7 +133,7 @@ func (m *merging) putAside(j *job) error {
 			continue
 		}
 		grown := g.last.ring != nil || slices.ContainsFunc(g.entries, func(e mergeEntry) bool { return e.staged })
-		if g.spilled && (!grown || g.unreadable) {
+		if g.spilled && (!grown || g.unreadable && (g.failed == nil || m.shard.options.KeepTail != nil)) {
 			continue // what was put aside before stays as it is
 		}
 		var whole []mergeEntry

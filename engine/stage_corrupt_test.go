@@ -2,9 +2,9 @@ package engine
 
 import (
 	"bytes"
-	"log/slog"
+	"errors"
 	"slices"
-	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -70,7 +70,7 @@ func TestIntactBatchesOfACorruptStagedFrameAreKept(t *testing.T) {
 	}
 }
 
-func TestBatchOfAnotherLogInATornStagedFrameIsNotKept(t *testing.T) {
+func TestBatchOfAnotherLogInATornStagedFrameIsNoSalvage(t *testing.T) {
 	r, d, staged, at := killedWithStagedEntry(t)
 	other := batchOf(7, 2, 200, r.millis)
 	other.SetBaseOffset(staged[1].BaseOffset())
@@ -82,16 +82,27 @@ func TestBatchOfAnotherLogInATornStagedFrameIsNotKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	var kept []record.Batch
-	var logged strings.Builder
 	r.keepTailsIn(&kept)
-	tune := r.tune
-	r.tune = func(o *Options) {
-		tune(o)
-		o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	for run := range uint64(doubtfulFilesMax) {
+		if err := d.WriteFile(doubtfulName(100+run), nil); err != nil {
+			t.Fatal(err)
+		}
 	}
-	r.startAfter(d)
-	if len(kept) > 0 || !strings.Contains(logged.String(), "dropping staged batches") || !strings.Contains(logged.String(), "from=2 to=7") {
-		t.Errorf("%d batches are kept; the log has %s", len(kept), &logged)
+	d.AddFault(crash.Fault{Kind: disk.Write, Path: doubtfulPrefix + "*", Err: syscall.ENOSPC})
+	r.step.Abandon()
+	r.on(d)
+	if err := r.tryStart(); !errors.Is(err, syscall.ENOSPC) || len(files(d, spillSuffix+segment.NewSuffix)) > 0 {
+		t.Fatalf("startup on a full disk: %v, files %v", err, d.List())
+	}
+	d.ClearFaults()
+	d = d.Kill(1)
+	r.on(d)
+	r.start()
+	if names := files(d, spillSuffix); len(names) != doubtfulFilesMax || slices.Contains(names, doubtfulName(100)) {
+		t.Errorf("the disk has %v", names)
+	}
+	if file, err := d.ReadFile(doubtfulName(2)); len(kept) > 0 || !bytes.Contains(file, staged[0]) || !bytes.Contains(file, staged[2]) {
+		t.Errorf("%d batches are salvage, and the file of doubtful ones has %d bytes: %v", len(kept), len(file), err)
 	}
 }
 
@@ -110,12 +121,18 @@ func TestStagedCopyOfACorruptJournaledBatchIsKept(t *testing.T) {
 }
 
 func TestCorruptSpillIsNotReplacedAfterAFailedReplay(t *testing.T) {
+	for name, at := range map[string]int64{"header": 0, "entry": journal.HeaderBytes + 100} {
+		t.Run(name, func(t *testing.T) { failReplayOfCorruptSpill(t, at) })
+	}
+}
+
+func failReplayOfCorruptSpill(t *testing.T, at int64) {
 	r, d := stagingRig(t, relaxedConfig)
 	r.pass(time.Second) // the first batch is in the journal only
 	r.spillJournalEntries()
 	staged := r.produceWithHungDevice(d, 2)
 	d = d.Kill(1)
-	if err := d.Corrupt(spillName(r.id), 0, 1); err != nil || len(staged) != 2 {
+	if err := d.Corrupt(spillName(r.id), at, 1); err != nil || len(staged) != 2 {
 		t.Fatalf("%d batches were acknowledged: %v", len(staged), err)
 	}
 	before, _ := d.ReadFile(spillName(r.id))
@@ -142,5 +159,15 @@ func TestIntactBatchesOfACorruptDurableFrameAreKept(t *testing.T) {
 		if !slices.EqualFunc(kept, sent[:1], sameBatch) {
 			t.Errorf("%s: %d batches are kept", name, len(kept))
 		}
+	}
+}
+
+func TestSpillCorrectsAFlippedBitOfTheJournal(t *testing.T) {
+	r, d := journalRig(t, storyRing, LogConfig{})
+	sent := r.fill(1, 200)
+	spoil(t, d, frames(t, d)[0].dataOf(t, r.id)+100)
+	r.spillJournalEntries()
+	if spill, err := d.ReadFile(spillName(r.id)); !bytes.Contains(spill, sent[0]) {
+		t.Errorf("the spill lacks the batch: %v", err)
 	}
 }

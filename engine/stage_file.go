@@ -158,6 +158,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 	r.frames = slices.DeleteFunc(r.frames, func(f journal.Frame) bool { return r.known && f.Run > r.checkpoint.Run })
 	if len(r.frames) < count {
 		m.shard.logger.Warn("ignoring a staging file that is newer than the checkpoint", "file", segment.StageName(shard))
+		r.rescued = nil
 	}
 	for i := range r.frames {
 		f := &r.frames[i]
@@ -168,7 +169,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 			}
 			g := m.of(e.LogID)
 			if !whole {
-				g.tail.addStaged(f, k, false)
+				g.tail.addIntact(f, k)
 				continue
 			}
 			g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: true, staged: true})
@@ -180,7 +181,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 	for _, f := range r.rescued {
 		for k := range f.Len() {
 			if e, _, _ := f.At(k); m.mayExist(e.LogID) {
-				m.of(e.LogID).tail.addStaged(&f, k, true)
+				m.of(e.LogID).tail.addIntact(&f, k)
 			}
 		}
 	}

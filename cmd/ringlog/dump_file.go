@@ -252,8 +252,7 @@ func (d *dumper) showSpill(ctx context.Context, output *bufio.Writer, path strin
 	if !ok {
 		return fmt.Errorf("%s: cannot identify frames: no checkpoint or journal in the same directory has the store id", path)
 	}
-	id, _ := dump.SpillOf(path)
-	frames, damage := s.Spill(id, store)
+	frames, damage := s.SpillNamed(filepath.Base(path), store)
 	if err := d.showFrames(ctx, output, s, filepath.Base(path), frames, store); err != nil {
 		return err
 	}

@@ -10,18 +10,18 @@ import (
 // Intact returns the batches of the i-th entry that are intact or differ by one bit, which it corrects in a copy.
 //
 // A torn write leaves older batches of other logs in a frame, and they can fit the entry by chance. proven says that the
-// entry's checksum rules this out.
+// checksums of the table and the entry rule this out.
 func (f *Frame) Intact(i int) (batches []byte, proven bool) {
 	r := &f.rows[i]
 	if r.whole {
-		return r.data, true
+		return r.data, f.tabled
 	}
 	// A large entry has so many bits that one may match by chance. The batches' own checksums then fail.
 	if mended := withBitCorrected(r.data, r.crc); mended != nil && r.chainStart(mended) == 0 && len(r.intactFrom(mended)) == len(mended) {
-		return mended, true
+		return mended, f.tabled
 	}
 	if announcedChecksum(r.data) == r.crc {
-		return r.intactFrom(r.data), true
+		return r.intactFrom(r.data), f.tabled
 	}
 	// A corrupt length hides the later batches from a walk that starts at the front.
 	back := r.chainStart(r.data)

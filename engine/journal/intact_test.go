@@ -68,9 +68,23 @@ func TestChanceMatchOfTheChecksumProvesNothing(t *testing.T) {
 		torn := slices.Concat(batchAt(0, 9), batchAt(1, 2))
 		match := slices.Clone(torn)
 		match[at] ^= 1
-		f := Frame{rows: []row{{entry: Entry{LastOffset: 1}, data: torn, crc: crc32.Checksum(match, castagnoli)}}}
+		f := Frame{tabled: true, rows: []row{{entry: Entry{LastOffset: 1}, data: torn, crc: crc32.Checksum(match, castagnoli)}}}
 		if _, proven := f.Intact(0); proven {
 			t.Errorf("a bit of a %s proves the entry", name)
+		}
+	}
+}
+
+func TestRowOfAnUnverifiedTableProvesNothing(t *testing.T) {
+	for mask, want := range map[byte]bool{1: true, 3: false} {
+		for _, at := range []int{atTableCRC, headerBytes + 128} { // the second is in the log's id
+			frame := build(new(Builder), 1, Header{Store: store, Sequence: 1}, []written{{Entry{}, [][]byte{batchAt(0, 1)}}})
+			frame[at] ^= mask
+			rescued := Rescue(frame)
+			f := rescued.Clone()
+			if batches, proven := f.Intact(0); len(batches) != 128 || proven != want {
+				t.Errorf("byte %d, mask %d: %d bytes, proven %t", at, mask, len(batches), proven)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package journal
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/crc32"
 
 	"ringlog/record"
 )
@@ -20,46 +21,51 @@ func Resembles(data []byte, store [16]byte) bool {
 	return false
 }
 
-// Rescue reads a frame that Resembles one although Skim rejects it. Neither the header nor the rows are verified, so the
-// result is fit for salvage but not for a replay. It refers to data, and has no entries if no table is found.
+// Rescue reads a frame that Resembles one although Skim rejects it. It corrects one flipped bit in the header and one in the
+// table. With more damage neither is verified, so the result is fit for salvage but not for a replay. It refers to data, and
+// has no entries if no table is found.
 func Rescue(data []byte) (f Frame) {
 	x := f.take(data)
+	if header := withBitCorrected(data[:atHeaderCRC], binary.LittleEndian.Uint32(data[atHeaderCRC:])); header != nil {
+		x = f.take(header)
+	}
 	body := data[headerBytes:min(len(data), FrameBytesMax)]
 	if x.sound() && x.dataBytes+x.tableBytes <= len(body) {
 		if table := withBitCorrected(body[x.dataBytes:][:x.tableBytes], x.tableCRC); table != nil {
 			if f.rows, _ = parseTable(table, x.entries, body[:x.dataBytes]); f.rows != nil {
+				f.tabled = true
 				return f
 			}
 		}
 	}
-	if f.rows = rowsAfter(body, x.dataBytes); f.rows != nil {
-		return f
-	}
+	var table []byte
+	f.rows, table = rowsAfter(body, x.dataBytes)
 	// That length may be the corrupt field. The table then follows one of the batches.
 	for rest := body; f.rows == nil; {
 		var err error
 		if _, rest, err = record.Next(rest); err != nil {
 			break
 		}
-		f.rows = rowsAfter(body, len(body)-len(rest))
+		f.rows, table = rowsAfter(body, len(body)-len(rest))
 	}
+	f.tabled = f.rows != nil && crc32.Checksum(table, castagnoli) == x.tableCRC
 	return f
 }
 
 // rowsAfter returns the table at body[dataBytes:], or nil if the rows there do not add up to exactly that much data.
-func rowsAfter(body []byte, dataBytes int) (rows []row) {
+func rowsAfter(body []byte, dataBytes int) (rows []row, table []byte) {
 	if dataBytes <= 0 || dataBytes > len(body) {
-		return nil
+		return nil, nil
 	}
 	c := rowCursor{rest: body[dataBytes:]}
 	for data := body[:dataBytes]; len(data) > 0; {
 		var r row
 		length, crc := c.row(&r.entry)
 		if c.bad || !r.entry.sound() || length < record.HeaderBytes || length > uint64(len(data)) {
-			return nil
+			return nil, nil
 		}
 		r.crc, r.data, data = crc, data[:length:length], data[length:]
 		rows = append(rows, r)
 	}
-	return rows
+	return rows, body[dataBytes : len(body)-len(c.rest)]
 }

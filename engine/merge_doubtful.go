@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/segment"
+)
+
+// Intact batches of unproven origin are left to an operator with access to the disk. As salvage they could show one topic's
+// records to the readers of another. Their files have the format of a spill, and no startup reads them.
+
+const (
+	doubtfulPrefix = "kept-doubtful-"
+	// doubtfulFilesMax bounds the files on a disk. Most have only the remains of a torn write.
+	doubtfulFilesMax = 16
+)
+
+// doubtfulName sorts by run.
+func doubtfulName(run uint64) string {
+	return fmt.Sprintf("%s%010d%s", doubtfulPrefix, run, spillSuffix)
+}
+
+func isDoubtful(name string) bool {
+	return strings.HasPrefix(name, doubtfulPrefix) && strings.HasSuffix(name, spillSuffix)
+}
+
+// keepDoubtful must succeed before a checkpoint gives up the frames.
+func (m *merging) keepDoubtful(j *job) error {
+	var entries []mergeEntry
+	for _, g := range m.logs {
+		for _, e := range g.tail.doubtful {
+			if !g.gone && e.Gen >= g.tail.gen && e.LastOffset >= g.tail.end {
+				entries = append(entries, e)
+			}
+		}
+	}
+	if len(entries) == 0 {
+		return nil
+	}
+	s, name, content := m.shard, doubtfulName(m.boot.runNow), spillFrames(m.boot.store, entries)
+	err := j.replaceFile(".", name, name+segment.NewSuffix, content, true)
+	if isFull(err) && s.reserve.give(j) {
+		err = j.replaceFile(".", name, name+segment.NewSuffix, content, true)
+	}
+	if err != nil {
+		_ = j.simple(disk.Unlink, name+segment.NewSuffix) // the next attempt overwrites it otherwise
+		return fmt.Errorf("engine: replay the journal: %w; nothing is lost, and the next startup tries again: "+
+			"do not delete the journal or other files in %s", err, s.volume.options.Directory)
+	}
+	s.logger.Warn("a torn or corrupt journal or staging frame has intact batches whose log cannot be verified; no log gets them",
+		"entries", len(entries), "file", name)
+	older := slices.DeleteFunc(slices.Sorted(slices.Values(m.boot.doubtful)), func(other string) bool { return other == name })
+	for _, old := range older[:max(0, len(older)+1-doubtfulFilesMax)] {
+		s.logger.Warn("removing the oldest file of unverified batches", "file", old, "error", j.simple(disk.Unlink, old))
+	}
+	return nil
+}
