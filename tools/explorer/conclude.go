@@ -72,7 +72,11 @@ func (r *run) conclude() error {
 			if repeated < defectRounds {
 				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Class == FalseHealth || f.Class == Skipped })
 			}
-			if repeated >= lossRounds && len(findings) > 0 && r.status().Healthy {
+			patience := lossRounds
+			if s.reports("tier-store-mismatch") { // status fails only once that has lasted
+				patience = defectRounds
+			}
+			if repeated >= patience && len(findings) > 0 && r.status().Healthy {
 				r.findings = append(r.findings, findings...)
 				return nil
 			}

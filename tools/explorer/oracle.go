@@ -69,7 +69,8 @@ type entry struct {
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
 	adopted      bool // under another name
-	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored
+	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored, and on no disk
+	failedStatus bool // status has failed because of the remote object that holds it
 
 	transactional bool
 	aborted       bool // its producer never asked for a commit
@@ -324,7 +325,7 @@ func (l *ledger) mustBeServed(m mark) bool {
 	if e.partition == offsetsLog && e.adopted { // an internal topic can only be adopted under another name
 		return false
 	}
-	if e.unlisted { // no node is left that knows it
+	if e.unlisted && e.failedStatus { // no node is left that knows it
 		return false
 	}
 	for at, held := range l.held { // it is itself part of a divergent history

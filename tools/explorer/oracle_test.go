@@ -176,11 +176,11 @@ func TestOracle(t *testing.T) {
 		"salvaged after one fault": {lost, func(s *scene) { s.entries[s.write(0, true)].salvaged, s.faulty[1] = true, true }},
 		"salvaged after a restore of the only metadata": {fine, func(s *scene) {
 			m := s.write(0, true)
-			s.entries[m].salvaged, s.entries[m].unlisted, s.faulty[1] = true, true, true
+			s.entries[m].salvaged, s.entries[m].unlisted, s.entries[m].failedStatus, s.faulty[1] = true, true, true, true
 		}},
-		"not reported after a restore of the only metadata": {lost, func(s *scene) {
+		"only a warning after a restore of the only metadata": {lost, func(s *scene) {
 			m := s.write(0, true)
-			s.entries[m].unlisted, s.end.stored[m], s.faulty[1] = true, true, true
+			s.entries[m].unlisted, s.entries[m].salvaged, s.faulty[1] = true, true, true
 		}},
 		"salvaged after two faults": {fine, func(s *scene) {
 			s.entries[s.write(0, true)].salvaged, s.faulty[1], s.faulty[2] = true, true, true

@@ -229,10 +229,10 @@ func (r *run) step(s Step) error {
 	case Snapshot:
 		return r.snapshot(nodes, s)
 	case Restore:
-		return r.changeDisks(nodes, s.Disk, func(n *node, path string) error {
-			r.noteUnlisted(n, path, s.What)
-			return restore(path, s.What)
-		})
+		if metadata := r.nodes[0].paths("")[0]; !r.plan.Deployment.clustered() && slices.Contains(r.nodes[0].paths(s.Disk), metadata) && exists(snapshotPath(metadata, s.What)) {
+			defer r.noteUnlisted(s.What)
+		}
+		return r.changeDisks(nodes, s.Disk, func(_ *node, path string) error { return restore(path, s.What) })
 	case Wipe:
 		return r.changeDisks(nodes, s.Disk, wipe)
 	case Unmount:

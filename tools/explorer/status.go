@@ -62,11 +62,13 @@ func (r *run) acceptDisputes(s status) {
 
 // noteSalvage records what the cluster has set aside or evicted, if status reports it.
 func (r *run) noteSalvage(s status) {
-	if s.reports("tier-records-set-aside") || s.reports("tier-objects-held") || s.reports("tier-store-superseded") {
+	failing := s.reports("tier-records-set-aside") || s.reports("tier-store-superseded")
+	if failing || s.reports("tier-objects-held") {
 		remote := marks{}
 		remote.addTree(r.dir, remoteDir)
 		for m := range remote {
-			r.ledger.entries[m].salvaged, r.ledger.reported[r.ledger.entries[m].partition] = true, true
+			e := &r.ledger.entries[m]
+			e.salvaged, e.failedStatus, r.ledger.reported[e.partition] = true, e.failedStatus || failing, true
 		}
 	}
 	if !s.reports("salvage") {

@@ -66,15 +66,12 @@ func (r *run) snapshot(nodes []*node, s Step) (err error) {
 	return err
 }
 
-// noteUnlisted marks the later uploads of a standalone broker whose metadata is about to be restored.
-func (r *run) noteUnlisted(n *node, path, snapshot string) {
-	if r.plan.Deployment.clustered() || path != n.paths("")[0] || !exists(snapshotPath(path, snapshot)) {
-		return
-	}
-	remote := marks{}
+// noteUnlisted marks the later uploads that a standalone broker no longer has after its metadata was restored.
+func (r *run) noteUnlisted(snapshot string) {
+	remote, local := marks{}, r.copies(r.nodes)
 	remote.addTree(r.dir, remoteDir)
 	for m := range remote {
-		if !r.uploaded[snapshot][m] {
+		if !r.uploaded[snapshot][m] && !local[m] {
 			r.ledger.entries[m].unlisted = true
 		}
 	}
