@@ -33,6 +33,8 @@ type owner struct {
 	mayAcceptLoss bool
 	place         place
 	unused        unusedCheck
+	// supersededSince is zero unless a later state or another copy of the cluster has used the store.
+	supersededSince time.Time
 }
 
 // periodOf returns the time between two renewals of the claim.
@@ -46,6 +48,7 @@ func (t *Tier) watchStore(ctx context.Context, interval time.Duration) {
 }
 
 func (o *owner) step(ctx context.Context, now time.Time) {
+	defer o.noteSuperseded(now)
 	fresh := o.mayAcceptLoss || o.options.Image().RemoteStore().Takeover != meta.TakeoverAcceptingLoss
 	if o.mayAcceptLoss = fresh; !o.options.Image().UsesRemoteStore() { // a claim would keep an upgraded standalone broker from rolling back
 		o.watchUnusedStore(ctx, now)
@@ -253,8 +256,17 @@ func (t *Tier) logMismatch(err error) {
 // Superseded reports whether a later state or another copy of the cluster has used the store. It may then have the only
 // copy of records that this cluster does not serve.
 func (t *Tier) Superseded() bool {
-	err := t.Mismatch()
-	return errors.Is(err, errOtherOwner) || errors.Is(err, errUnknownSegments)
+	return t.superseded.Load() && t.Mismatch() != nil
+}
+
+// noteSuperseded waits for the mismatch to last, because a broker whose metadata lags finds one too.
+func (o *owner) noteSuperseded(now time.Time) {
+	if err := o.Mismatch(); errors.Is(err, errOtherOwner) || errors.Is(err, errUnknownSegments) {
+		o.supersededSince = cmp.Or(o.supersededSince, now)
+	} else {
+		o.supersededSince = time.Time{}
+	}
+	o.superseded.Store(!o.supersededSince.IsZero() && now.Sub(o.supersededSince) >= startPeriods*o.period)
 }
 
 // Mismatch returns an ErrMismatch while this broker finds that its store is not the cluster's.

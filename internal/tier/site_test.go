@@ -151,8 +151,11 @@ func TestRebootedBrokerWhoseMetadataLagsHoldsNothing(t *testing.T) {
 	if lagging.pass(2 * time.Second); lagging.Mismatch() == nil {
 		t.Fatal("no mismatch")
 	}
-	if h := must(r.loadHolds(t.Context())); len(h.objects) > 0 {
-		t.Errorf("holds %v", h.objects)
+	if h := must(r.loadHolds(t.Context())); len(h.objects) > 0 || lagging.Superseded() {
+		t.Errorf("holds %v, superseded %t", h.objects, lagging.Superseded())
+	}
+	if lagging.pass(time.Minute); !lagging.Superseded() {
+		t.Error("a lasting mismatch is not reported")
 	}
 }
 

@@ -93,8 +93,9 @@ type Tier struct {
 	confirmations map[partitionKey]*confirmation
 	suspects      map[objectID]int64     // where reads have failed
 	unreadable    []features.RemoteFault // immutable
-	storeErr      error                  // of the last comparison of claims
-	missingErr    error                  // of the last check of missing
+	superseded    atomic.Bool
+	storeErr      error // of the last comparison of claims
+	missingErr    error // of the last check of missing
 }
 
 // New returns a Tier whose downloads end with ctx.

@@ -212,9 +212,10 @@ func TestRestoredBrokerResumesAfterTakingTheStore(t *testing.T) {
 	s = s.startCopy(backup)
 	s.produced = produced
 	s.awaitMismatch("a later state", before.LocalStart)
-	output, err := s.cli("cluster", "status", "--json")
-	s.contains(err, "exit status")
-	s.contains(output, "tier-store-superseded")
+	s.awaitStatus("a failing cluster status", func(tier.Status) bool {
+		output, err := s.cli("cluster", "status", "--json")
+		return err != nil && strings.Contains(output, "tier-store-superseded")
+	})
 	check(t, s.take())
 	s.expectAll(0)
 	s.produce(2 * perSegment)
