@@ -120,6 +120,13 @@ func TestStagedCopyOfACorruptJournaledBatchIsKept(t *testing.T) {
 	}
 }
 
+func TestBatchesOfAFailedReplayAreKeptBesideACorruptSpill(t *testing.T) {
+	g := merge{entries: []mergeEntry{{data: batchOf(1, 1, 100, 1)}}, at: 1, unreadable: true, failed: errInjected, tail: journalTail{end: 1}}
+	if len(g.unreplayed()) != 1 {
+		t.Error("a batch that may not have reached the device is dropped")
+	}
+}
+
 func TestCorruptSpillIsNotReplacedAfterAFailedReplay(t *testing.T) {
 	for name, at := range map[string]int64{"header": 0, "entry": journal.HeaderBytes + 100} {
 		t.Run(name, func(t *testing.T) { failReplayOfCorruptSpill(t, at) })

@@ -215,13 +215,16 @@ func TestAStagingFileNewerThanARestoredBackupIsIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := loadDisk(t, backup, segment.StageName(0))
+	newer[segment.RingHeadBytes] ^= 1 // the magic of the first frame
 	if err := restored.WriteFile(segment.StageName(0), newer); err != nil {
 		t.Fatal(err)
 	}
+	var kept []record.Batch
+	r.keepTailsIn(&kept)
 	r.startAfter(restored)
 	r.open()
-	if end := r.log.Frontiers().HighWatermark; end != 2 {
-		t.Errorf("the log ends at %d: it has batches from after the backup", end)
+	if end := r.log.Frontiers().HighWatermark; end != 2 || len(kept) > 0 {
+		t.Errorf("the log ends at %d, and %d batches are salvage: they are from after the backup", end, len(kept))
 	}
 }
 
