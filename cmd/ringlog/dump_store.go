@@ -177,7 +177,7 @@ func (d *dumper) printStore(report *storeReport) {
 		fmt.Fprintf(d.output, "%s.spill: journal entries saved from a failed log\n", id)
 	}
 	for _, name := range report.Salvage {
-		fmt.Fprintf(d.output, "%s: salvage; dump its *.log files to see the records\n", name)
+		fmt.Fprintf(d.output, "%s: salvage; dump its *.log or *.spill files to see the records\n", name)
 	}
 	for _, name := range report.Unknown {
 		fmt.Fprintf(d.output, "%s: unrecognized file name\n", name)
