@@ -150,6 +150,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 // rejoinable returns the nodes whose metadata may replace this node's, and an error if a seed was left out because it
 // founded the cluster again. A node that cannot read its metadata does not know its generation, and accepts any.
 func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error) {
+	var restored []sighting
 	for _, s := range v.seen {
 		switch {
 		case s.ClusterID != v.self.ClusterID:
@@ -158,12 +159,22 @@ func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error)
 		case !anyGeneration || !s.listed && !v.recoveredInPlace(s):
 		case s.Recovered || !v.image.Clustered():
 			nodes = append(nodes, s)
+		case v.knowsDirectory(s): // restored to before the recovery; a cluster that is founded again has new directories
+			restored = append(restored, s)
 		default:
 			refounded = fmt.Errorf("peer %s belongs to a cluster that was founded separately with the same id, not recovered, and lacks this node's topics; "+
 				"stop its nodes, move their data directories aside and start them with the recovered node in peers, or, to do without this node's data, move its directory aside", s.dialed)
 		}
 	}
+	if !slices.ContainsFunc(nodes, func(s sighting) bool { return s.HasQuorum }) {
+		nodes = append(nodes, restored...)
+	}
 	return nodes, refounded
+}
+
+func (v view) knowsDirectory(s sighting) bool {
+	m, known := v.image.Member(s.NodeID)
+	return known && m.DirectoryID == s.DirectoryID
 }
 
 // recoveredInPlace reports whether a member was recovered at its recorded address, and this node is not a copy elsewhere.

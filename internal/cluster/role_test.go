@@ -24,7 +24,8 @@ func TestRoleIsCheckedBeforeJoining(t *testing.T) {
 
 func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 	stored, founded, recovered := threeVoters(t), see(2, "foreign serving"), see(3, "foreign serving")
-	recovered.Recovered = true
+	restored := founded
+	recovered.Recovered, founded.DirectoryID = true, [16]byte{0xff}
 	for _, c := range []struct {
 		name   string
 		stored *meta.Image
@@ -34,6 +35,8 @@ func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 		want   string
 	}{
 		{"founded again", stored, founded, true, false, "founded separately"},
+		{"restored to before the recovery", stored, restored, true, true, ""},
+		{"restored, without --join", stored, restored, false, false, ""},
 		{"recovered", stored, recovered, true, true, ""},
 		{"recovered, without --join", stored, recovered, false, false, ""},
 		{"same generation", stored, see(2, "serving"), true, true, ""},
@@ -43,6 +46,9 @@ func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 		if expect(t, c.name, err, c.want); (len(nodes) > 0) != c.joins {
 			t.Errorf("%s: it would join %v", c.name, nodes)
 		}
+	}
+	if nodes, _ := (view{member(1), stored, []sighting{restored, recovered}}).rejoinable(true); len(nodes) != 1 || !nodes[0].Recovered {
+		t.Errorf("beside a recovered quorum it would join %v", nodes)
 	}
 }
 
