@@ -155,6 +155,15 @@ groups:
           why: "The voters probably lost their disks and founded a new cluster, which lacks the data."
           action: "`ringlog cluster status` names the nodes and the way out."
 
+      - alert: RinglogClusterSplit
+        expr: ringlog_problems{kind="cluster-split"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} reports a second running generation of the cluster"
+          why: "Nodes from before a recovery have a quorum again, and both sides accept writes at the same offsets."
+          action: "`ringlog cluster status` names the nodes. Stop one side and make it join the other."
+
       - alert: RinglogMetadataReplaced
         expr: ringlog_problems{kind=~"metadata-replaced|metadata-changed"} > 0
         for: 1m

@@ -110,6 +110,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="broker-unhealthy"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-conflict"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="metadata-conflict"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="cluster-split"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="cluster-split"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="cluster-refounded"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="cluster-refounded"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="metadata-replaced"}', values: '1x600'}
@@ -200,6 +202,7 @@ tests:
           - {labels: '{alertname="RinglogBrokerUnhealthy", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogLogsUnlisted", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogClusterRefounded", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogClusterSplit", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataReplaced", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogMetadataConflict", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogRecordsSalvaged", instance="sick"}', value: 1}

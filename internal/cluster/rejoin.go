@@ -156,31 +156,35 @@ func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error)
 		case s.ClusterID != v.self.ClusterID:
 		case s.Generation == v.self.Generation:
 			nodes = append(nodes, s)
-		case !anyGeneration || !s.listed && !v.recoveredInPlace(s):
+		case !anyGeneration || !s.listed && !v.isInPlace(s):
 		case s.Recovered || !v.image.Clustered():
 			nodes = append(nodes, s)
-		case v.knowsDirectory(s): // restored to before the recovery; a cluster that is founded again has new directories
+		case v.wasFellow(s): // restored to before the recovery
 			restored = append(restored, s)
 		default:
 			refounded = fmt.Errorf("peer %s belongs to a cluster that was founded separately with the same id, not recovered, and lacks this node's topics; "+
+				"if it was restored from before a recovery instead, run ringlog cluster recover --join on its nodes; otherwise "+
 				"stop its nodes, move their data directories aside and start them with the recovered node in peers, or, to do without this node's data, move its directory aside", s.dialed)
 		}
 	}
-	if !slices.ContainsFunc(nodes, func(s sighting) bool { return s.HasQuorum }) {
+	if !slices.ContainsFunc(nodes, func(s sighting) bool { return s.HasQuorum || s.Generation != v.self.Generation }) {
 		nodes = append(nodes, restored...)
 	}
 	return nodes, refounded
 }
 
-func (v view) knowsDirectory(s sighting) bool {
+// wasFellow is false for a cluster that was founded again, which has new directories, and for the original of a recovered
+// copy, whose addresses that has forgotten.
+func (v view) wasFellow(s sighting) bool {
 	m, known := v.image.Member(s.NodeID)
-	return known && m.DirectoryID == s.DirectoryID
+	b, registered := v.image.Node(s.NodeID)
+	return known && m.DirectoryID == s.DirectoryID && (m.PeerAddress == s.Address || m.PeerAddress == "" && registered && b.Host != "")
 }
 
-// recoveredInPlace reports whether a member was recovered at its recorded address, and this node is not a copy elsewhere.
-func (v view) recoveredInPlace(s sighting) bool {
+// isInPlace reports whether a member runs at its recorded address, and this node is not a copy elsewhere.
+func (v view) isInPlace(s sighting) bool {
 	m, known := v.image.Member(s.NodeID)
-	return s.Recovered && known && m.DirectoryID == s.DirectoryID && m.PeerAddress == s.Address && !moved(v.image, v.self)
+	return known && m.DirectoryID == s.DirectoryID && m.PeerAddress == s.Address && !moved(v.image, v.self)
 }
 
 // knownAddresses returns the seeds and the recorded addresses of the other voters, except those that may be the originals of a copy.

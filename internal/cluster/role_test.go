@@ -25,6 +25,7 @@ func TestRoleIsCheckedBeforeJoining(t *testing.T) {
 func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 	stored, founded, recovered := threeVoters(t), see(2, "foreign serving"), see(3, "foreign serving")
 	restored := founded
+	original := see(2, "foreign serving moved")
 	recovered.Recovered, founded.DirectoryID = true, [16]byte{0xff}
 	for _, c := range []struct {
 		name   string
@@ -36,6 +37,7 @@ func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 	}{
 		{"founded again", stored, founded, true, false, "founded separately"},
 		{"restored to before the recovery", stored, restored, true, true, ""},
+		{"the original of a copy", stored, original, true, false, "founded separately"},
 		{"restored, without --join", stored, restored, false, false, ""},
 		{"recovered", stored, recovered, true, true, ""},
 		{"recovered, without --join", stored, recovered, false, false, ""},
@@ -47,8 +49,9 @@ func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 			t.Errorf("%s: it would join %v", c.name, nodes)
 		}
 	}
+	recovered.HasQuorum = false
 	if nodes, _ := (view{member(1), stored, []sighting{restored, recovered}}).rejoinable(true); len(nodes) != 1 || !nodes[0].Recovered {
-		t.Errorf("beside a recovered quorum it would join %v", nodes)
+		t.Errorf("beside a recovered node it would join %v", nodes)
 	}
 }
 

@@ -43,16 +43,33 @@ func supplants(self, caller peer.Identity, sought int32) bool {
 
 // noteSought is peer.Options.Sought.
 func (n *Node) noteSought(caller peer.Identity, sought int32) {
-	if !supplants(n.identity(), caller, sought) {
-		return
+	self := n.identity()
+	if split := sought == self.NodeID && splits(self, caller); split || supplants(self, caller, sought) {
+		n.noteStranger(features.Stranger{NodeID: caller.NodeID, Address: caller.Address, ClusterID: caller.ClusterID, Voter: sought, Split: split})
 	}
+}
+
+// noteFound is peer.Options.Found.
+func (n *Node) noteFound(node peer.Identity, sought int32) {
+	if sought == node.NodeID && splits(n.identity(), node) {
+		n.noteStranger(features.Stranger{NodeID: node.NodeID, Address: node.Address, ClusterID: node.ClusterID, Voter: sought, Split: true})
+	}
+}
+
+// splits reports whether other serves the same cluster on the other side of a recovery. A node that was merely left behind
+// has no quorum.
+func splits(self, other peer.Identity) bool {
+	return self.ClusterID != "" && other.ClusterID == self.ClusterID && other.Generation != self.Generation && other.HasQuorum &&
+		(self.Recovered || other.Recovered)
+}
+
+func (n *Node) noteStranger(stranger features.Stranger) {
 	s := &n.strangers
 	s.Lock()
 	defer s.Unlock()
 	if s.seen == nil {
 		s.seen = make(map[features.Stranger]time.Duration)
 	}
-	stranger := features.Stranger{NodeID: caller.NodeID, Address: caller.Address, ClusterID: caller.ClusterID, Voter: sought}
 	if _, known := s.seen[stranger]; known || len(s.seen) < meta.MembersMax {
 		s.seen[stranger] = n.now()
 	}

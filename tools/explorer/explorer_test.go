@@ -90,6 +90,15 @@ func TestRecoveredNodeJoinsAMajorityFromBeforeTheRecovery(t *testing.T) {
 			{Action: Stop, Nodes: all}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}, write}})
 }
 
+// The recovered node is the only voter of its generation, so both sides have a quorum.
+func TestSplitClusterIsReportedAndJoinedAgain(t *testing.T) {
+	t.Parallel()
+	majority, write := []int32{1, 2}, Step{Action: Write, What: acksAll}
+	ledgerOf(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 3}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, write, {Action: Snapshot, Nodes: majority, What: "old"}, write,
+			{Action: Kill, Nodes: majority}, {Action: Recover}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}, write}})
+}
+
 // The remedy that a node names for its corrupt metadata must keep the logs that only it has.
 func TestCorruptMetadataCostsNoLog(t *testing.T) {
 	t.Parallel()

@@ -42,7 +42,7 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	if acted, err := o.undoFounding(s); acted {
 		return true, errors.Join(err, o.start(o.members()))
 	}
-	acted = o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
+	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
 		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s) || o.finishMirror(s)
 	}
@@ -80,8 +80,7 @@ func (o *operator) undoFounding(s status) (bool, error) {
 		if p.Kind != "cluster-refounded" || !o.may(2, "give up one of the two clusters") {
 			continue
 		}
-		ids, _, _ := strings.Cut(strings.TrimPrefix(p.Summary, "nodes ["), "]")
-		named := o.filter(func(n *node) bool { return slices.Contains(strings.Fields(ids), fmt.Sprint(n.ID)) })
+		named := o.namedIn(p.Summary)
 		serving := o.filter(func(n *node) bool { return n.Running() && !slices.Contains(named, n) })
 		o.halt(o.members(), (*node).stop) // also so that they forget the callers
 		o.forgetRestarts()
@@ -93,6 +92,25 @@ func (o *operator) undoFounding(s status) (bool, error) {
 		return true, err
 	}
 	return false, nil
+}
+
+func (o *operator) namedIn(summary string) []*node {
+	ids, _, _ := strings.Cut(strings.TrimPrefix(summary, "nodes ["), "]")
+	return o.filter(func(n *node) bool { return slices.Contains(strings.Fields(ids), fmt.Sprint(n.ID)) })
+}
+
+// endSplit makes the nodes of another generation join the one that reports them.
+func (o *operator) endSplit(s status) bool {
+	for _, p := range s.Findings {
+		if named := o.namedIn(p.Summary); p.Kind == "cluster-split" && o.may(2, "make the other generation join") {
+			o.halt(named, (*node).stop)
+			for _, n := range named {
+				o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
+			}
+			return true
+		}
+	}
+	return false
 }
 
 // resolveConflict keeps or discards the metadata of a node that knows more than the quorum.

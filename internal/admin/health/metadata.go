@@ -18,18 +18,39 @@ var (
 	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
 	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
 
+	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, cluster: split,
+		remedy: "One side was recovered, and the other has returned or was restored. Both accept writes, at the same offsets. Decide which side to keep. " +
+			"Stop all nodes of the other, run `ringlog cluster recover --data-dir DIRECTORY --join` on each, and start them. They keep their logs, and set aside the records that differ."}
 	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded,
 		remedy: "Voters that started without their disks have probably founded one of the two clusters. If `ringlog topic list` shows that this one has your data, stop those nodes and move their data directories aside. " +
 			"If not, stop all nodes, and mount the disks if they exist. Otherwise move this cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes " +
 			"and the same with `--join` on the others, and start all nodes with the recovered one in their peers."}
 )
 
+func split(f *Facts) []string {
+	var ids []int32
+	for _, b := range f.Brokers {
+		for _, s := range b.Strangers {
+			if s.Split {
+				ids = append(ids, s.NodeID)
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	return []string{fmt.Sprintf("nodes %v serve another generation of this cluster, with a quorum of their own", slices.Compact(ids))}
+}
+
 func refounded(f *Facts) []string {
 	var all []features.Stranger
 	var ids []int32
 	for _, b := range f.Brokers {
 		for _, s := range b.Strangers {
-			all, ids = append(all, s), append(ids, s.NodeID)
+			if !s.Split {
+				all, ids = append(all, s), append(ids, s.NodeID)
+			}
 		}
 	}
 	if len(all) == 0 {

@@ -30,7 +30,7 @@ const (
 var Rules = []Rule{
 	{Kind: MetadataConflict, Severity: Critical, Unhealthy: true, problems: metadataConflicts},
 	metadataReplacedRule,
-	refoundedRule,
+	refoundedRule, splitRule,
 	{Kind: "no-controller", Severity: Critical, Unhealthy: true,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
 		remedy:  "The metadata quorum has no leader, so topics and leaders cannot change. Bring a majority of the voters back. If their disks are lost, see `ringlog cluster recover --help`."},

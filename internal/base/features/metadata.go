@@ -28,4 +28,6 @@ type Stranger struct {
 	Address   string `json:"address"`
 	ClusterID string `json:"cluster_id"`
 	Voter     int32  `json:"voter"`
+	// Split says that the node serves another generation of this cluster, with a quorum of its own.
+	Split bool `json:"split,omitempty"`
 }

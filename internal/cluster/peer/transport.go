@@ -70,6 +70,8 @@ type Options struct {
 	// Seeking, if set, returns the voter that this node expects at an address, or nil. The node there gets it through Sought.
 	Seeking func(address string) *int32
 	Sought  func(from Identity, voter int32)
+	// Found, if set, gets the node that has responded in that voter's place.
+	Found func(node Identity, voter int32)
 	// TLS, if set, secures connections in both directions.
 	TLS    *tls.Config
 	Logger *ratelog.Logger
@@ -164,6 +166,9 @@ func (t *Transport) Connect(ctx context.Context, address, channel string) (net.C
 	var response hello
 	if err = WriteJSON(conn, request); err == nil {
 		response, err = ReadJSON[hello](conn, GreetingBytesMax)
+	}
+	if err == nil && request.Voter != nil && t.options.Found != nil {
+		t.options.Found(response.Identity, *request.Voter)
 	}
 	switch {
 	case !keep():
