@@ -219,7 +219,7 @@ func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
 	s.fill("late", 1, 1)
 	second.Kill()
 	s.loseDisks(s.Nodes[2])
-	s.recover(first)
+	report := s.recover(first)
 	must(t, first.Start(t.Context()))
 	s.fails(s.recoverArgv(second), "already recovered from another node")
 	s.fails(second.Argv, "recover --join")
@@ -227,6 +227,9 @@ func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
 	must(t, second.Start(t.Context()))
 	must(t, s.Nodes[2].Start(t.Context()))
 	s.run("cluster elect --unclean local", "broker 2 leads")
+	if strings.Contains(report, "__consumer_offsets") { // the metadata changed during node 1's shutdown, so it may have missed records
+		s.eventually("cluster elect --unclean __consumer_offsets orders late", "")
+	}
 	s.expectOrders()
 	s.run("consume local --until end --json", `"offset":3`)
 	s.run("consume late --until end --json", `"offset":0`)
