@@ -227,7 +227,8 @@ func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
 	must(t, second.Start(t.Context()))
 	must(t, s.Nodes[2].Start(t.Context()))
 	s.run("cluster elect --unclean local", "broker 2 leads")
-	if strings.Contains(report, "__consumer_offsets") { // the metadata changed during node 1's shutdown, so it may have missed records
+	if _, named, _ := strings.Cut(report, "elect --unclean"); strings.Contains(strings.SplitN(named, "\n", 2)[0], "__consumer_offsets") {
+		// The metadata changed during node 1's shutdown, so it may have missed records.
 		s.eventually("cluster elect --unclean __consumer_offsets orders late", "")
 	}
 	s.expectOrders()
