@@ -34,7 +34,7 @@ func TestOnlyAVoterInAnotherClustersPlaceSupplantsIt(t *testing.T) {
 func TestOnlyAServingGenerationSplitsTheCluster(t *testing.T) {
 	recovered := peer.Identity{ClusterID: "c", Generation: [16]byte{1}, Recovered: true, HasQuorum: true}
 	restored, leftBehind := peer.Identity{ClusterID: "c", HasQuorum: true}, peer.Identity{ClusterID: "c"}
-	if !splits(recovered, restored) || !splits(restored, recovered) || splits(recovered, leftBehind) || splits(recovered, recovered) {
+	if !splits(recovered, restored) || !splits(restored, recovered) || splits(recovered, leftBehind) || splits(leftBehind, recovered) || splits(recovered, recovered) {
 		t.Error("want a split only between two generations that have a quorum")
 	}
 }

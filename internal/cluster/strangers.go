@@ -43,7 +43,7 @@ func supplants(self, caller peer.Identity, sought int32) bool {
 
 // noteSought is peer.Options.Sought.
 func (n *Node) noteSought(caller peer.Identity, sought int32) {
-	self := n.identity()
+	self := n.greeting()
 	if split := sought == self.NodeID && splits(self, caller); split || supplants(self, caller, sought) {
 		n.noteStranger(features.Stranger{NodeID: caller.NodeID, Address: caller.Address, ClusterID: caller.ClusterID, Voter: sought, Split: split})
 	}
@@ -51,7 +51,7 @@ func (n *Node) noteSought(caller peer.Identity, sought int32) {
 
 // noteFound is peer.Options.Found.
 func (n *Node) noteFound(node peer.Identity, sought int32) {
-	if sought == node.NodeID && splits(n.identity(), node) {
+	if sought == node.NodeID && splits(n.greeting(), node) {
 		n.noteStranger(features.Stranger{NodeID: node.NodeID, Address: node.Address, ClusterID: node.ClusterID, Voter: sought, Split: true})
 	}
 }
@@ -59,7 +59,7 @@ func (n *Node) noteFound(node peer.Identity, sought int32) {
 // splits reports whether other serves the same cluster on the other side of a recovery. A node that was merely left behind
 // has no quorum.
 func splits(self, other peer.Identity) bool {
-	return self.ClusterID != "" && other.ClusterID == self.ClusterID && other.Generation != self.Generation && other.HasQuorum &&
+	return self.ClusterID != "" && other.ClusterID == self.ClusterID && other.Generation != self.Generation && self.HasQuorum && other.HasQuorum &&
 		(self.Recovered || other.Recovered)
 }
 
