@@ -81,7 +81,8 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		}
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
 		if free && !preview {
-			if s.joined = snapshot; quorum.LacksChangesOf(stored.Image) {
+			// A quorum from before this node's recovery may have issued its leader epochs again.
+			if s.joined = snapshot; quorum.LacksChangesOf(stored.Image) || quorum.ProducerIDFloor() < stored.Image.ProducerIDFloor() {
 				if err := s.doubtStoredLogs(stored.Image); err != nil {
 					return err
 				}

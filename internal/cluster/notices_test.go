@@ -37,6 +37,14 @@ func TestOnlyAServingGenerationSplitsTheCluster(t *testing.T) {
 	if !splits(recovered, restored) || !splits(restored, recovered) || splits(recovered, leftBehind) || splits(leftBehind, recovered) || splits(recovered, recovered) {
 		t.Error("want a split only between two generations that have a quorum")
 	}
+	for name, other := range map[string]peer.Identity{
+		"founded again":   {ClusterID: "c", Generation: [16]byte{2}, HasQuorum: true},
+		"another cluster": {ClusterID: "d", Generation: [16]byte{2}, Recovered: true, HasQuorum: true},
+	} {
+		if splits(restored, other) {
+			t.Errorf("%s counts as a split", name)
+		}
+	}
 }
 
 func TestBrokerLearnsWhatOnlyTheControllerWasTold(t *testing.T) {

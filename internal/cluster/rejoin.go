@@ -119,8 +119,11 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			addresses = append(addresses, m.PeerAddress)
 		}
 	}
-	for self := n.identity(); ; {
+	for self, began := n.identity(), n.now(); ; {
 		seen, cause := n.survey(ctx, addresses...)
+		if n.now() < began+attemptTimeout {
+			seen = view{self, n.options.Stored, seen}.withoutOlderGenerations()
+		}
 		seen, refounded := view{self, n.options.Stored, seen}.rejoinable(options.AnyGeneration)
 		cause = errors.Join(refounded, cause)
 		members, err := chooseMembers(self, self.ClusterID, seen)
@@ -171,6 +174,16 @@ func (v view) rejoinable(anyGeneration bool) (nodes []sighting, refounded error)
 		nodes = append(nodes, restored...)
 	}
 	return nodes, refounded
+}
+
+// withoutOlderGenerations gives the other voters of a recovered node time to elect a leader, before it gives up the recovery.
+func (v view) withoutOlderGenerations() []sighting {
+	if !v.self.Recovered || !slices.ContainsFunc(v.image.Members(), func(m meta.Member) bool { return m.Voter && m.ID != v.self.NodeID }) {
+		return v.seen
+	}
+	return slices.DeleteFunc(slices.Clone(v.seen), func(s sighting) bool {
+		return s.ClusterID == v.self.ClusterID && s.Generation != v.self.Generation && !s.Recovered
+	})
 }
 
 // wasFellow is false for a cluster that was founded again, which has new directories, and for the original of a recovered

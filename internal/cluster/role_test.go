@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 
 	"ringlog/meta"
@@ -52,6 +53,48 @@ func TestRejoinIgnoresAClusterThatWasFoundedAgain(t *testing.T) {
 	recovered.HasQuorum = false
 	if nodes, _ := (view{member(1), stored, []sighting{restored, recovered}}).rejoinable(true); len(nodes) != 1 || !nodes[0].Recovered {
 		t.Errorf("beside a recovered node it would join %v", nodes)
+	}
+}
+
+func TestRecoveredNodeJoinsOnlyItsOwnPast(t *testing.T) {
+	recoverWith := func(r meta.Recovery, brokers bool) *meta.Image {
+		stored := threeVoters(t)
+		if brokers {
+			stored = applied(t, stored, meta.StartBroker{ID: 2, Host: "two", Port: 9092, DirectoryID: member(2).DirectoryID})
+		}
+		r.DirectoryID, r.Generation = member(1).DirectoryID, [16]byte{1}
+		image, err := meta.NewSurvivorHistory(1, stored).Recover(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return image
+	}
+	self, restored := member(1), see(2, "foreign serving")
+	self.Generation, self.Recovered = [16]byte{1}, true
+	own, image := see(3, "serving"), recoverWith(meta.Recovery{}, true)
+	own.Generation = self.Generation
+	for _, c := range []struct {
+		name  string
+		image *meta.Image
+		seen  []sighting
+		joins bool
+	}{
+		{"restored", image, []sighting{restored}, true},
+		{"not among the peers", image, []sighting{see(2, "foreign serving unlisted")}, false},
+		{"its own generation serves", image, []sighting{restored, own}, false},
+		{"the original of a copy", recoverWith(meta.Recovery{Copy: true}, true), []sighting{restored}, false},
+		{"never registered", recoverWith(meta.Recovery{}, false), []sighting{restored}, false},
+	} {
+		nodes, _ := view{self, c.image, c.seen}.rejoinable(true)
+		if joins := slices.ContainsFunc(nodes, func(s sighting) bool { return s.NodeID == 2 }); joins != c.joins {
+			t.Errorf("%s: joins is %t", c.name, joins)
+		}
+	}
+	if alone := (view{self, image, []sighting{restored}}).withoutOlderGenerations(); len(alone) != 1 {
+		t.Error("the only voter waits for an election")
+	}
+	if left := (view{self, threeVoters(t), []sighting{restored, own}}).withoutOlderGenerations(); len(left) != 1 || left[0].NodeID != own.NodeID {
+		t.Errorf("while its voters may be electing, it considers %v", left)
 	}
 }
 

@@ -190,7 +190,7 @@ func (v view) checkGeneration() error {
 		if s.ClusterID == v.self.ClusterID && s.Generation != v.self.Generation && s.HasQuorum && m.Voter && m.ID != v.self.NodeID && !replaced {
 			return fmt.Errorf("%w: node %d at %s serves another generation of cluster %s, which was recovered or founded again without this data directory; "+
 				"this directory may have the only copy of some records, so do not delete it; if the other nodes started without their disks, stop them all and mount the disks; "+
-				"if the cluster was recovered, run ringlog cluster recover --join, which discards the metadata and keeps the logs; otherwise move the directory aside to join with a new one",
+				"if the cluster was recovered or restored, run ringlog cluster recover --join on the side to give up, which discards its metadata and keeps its logs; otherwise move the directory aside to join with a new one",
 				raftctl.ErrWrongCluster, s.NodeID, s.dialed, s.ClusterID)
 		}
 	}
