@@ -306,7 +306,9 @@ func (o *operator) runRemedy(s status, line, confirm string) bool {
 	if strings.HasPrefix(line, "topic trim") {
 		o.trimmed(arguments[2], int32(numberAfter(arguments, "--partition", "-p")), numberAfter(arguments, "--to"))
 	}
-	o.command(remedyTimeout, arguments...)
+	if o.command(remedyTimeout, arguments...).ok && slices.Contains(arguments, "--log-ends") {
+		o.ledger.acceptEnds(func(p partition) bool { return len(logsOf(arguments[len(arguments)-1], p)) > 0 })
+	}
 	return true
 }
 

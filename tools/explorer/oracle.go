@@ -70,6 +70,7 @@ type entry struct {
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
 	adopted      bool // under another name
 	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored, and on no disk
+	endAccepted  bool // the operator accepted the end of its only replica, whose journal was missing or damaged
 	failedStatus bool // status has failed because of the remote object that holds it
 
 	transactional bool
@@ -194,6 +195,13 @@ func (l *ledger) stated(p partition, first, last int64) {
 	l.excuse(func(_ mark, e entry) bool {
 		return e.topic == p.topic && (e.partition == offsetsLog || e.index == p.index && e.offset >= first && e.offset <= last)
 	})
+}
+
+// acceptEnds lets the records so far end as salvage if their only replica is on the accepted disk. It excuses no loss.
+func (l *ledger) acceptEnds(onDisk func(partition) bool) {
+	for m, e := range l.entries {
+		l.entries[m].endAccepted = e.endAccepted || e.replicas == 1 && e.offset >= 0 && onDisk(e.partition)
+	}
 }
 
 // ending is what clients and the explorer see at the end of a history.
@@ -326,6 +334,9 @@ func (l *ledger) mustBeServed(m mark) bool {
 		return false
 	}
 	if e.unlisted && e.failedStatus { // no node is left that knows it
+		return false
+	}
+	if e.endAccepted { // the records before it may be gone
 		return false
 	}
 	for at, held := range l.held { // it is itself part of a divergent history

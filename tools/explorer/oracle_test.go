@@ -182,6 +182,10 @@ func TestOracle(t *testing.T) {
 			m := s.write(0, true)
 			s.entries[m].unlisted, s.entries[m].salvaged, s.faulty[1] = true, true, true
 		}},
+		"salvaged after an accepted end":     {fine, func(s *scene) { s.acceptEnd(1, true).salvaged = true }},
+		"gone after an accepted end":         {lost, func(s *scene) { s.acceptEnd(1, true) }},
+		"salvaged, end of another disk":      {lost, func(s *scene) { s.acceptEnd(1, false).salvaged = true }},
+		"salvaged, end of one of 3 replicas": {lost, func(s *scene) { s.acceptEnd(3, true).salvaged = true }},
 		"salvaged after two faults": {fine, func(s *scene) {
 			s.entries[s.write(0, true)].salvaged, s.faulty[1], s.faulty[2] = true, true, true
 		}},
@@ -260,4 +264,11 @@ func TestOracle(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, findings, c.want)
 		}
 	}
+}
+
+func (s *scene) acceptEnd(replicas int, onDisk bool) *entry {
+	m := s.write(0, true)
+	s.entries[m].replicas, s.faulty[1] = replicas, true
+	s.acceptEnds(func(partition) bool { return onDisk })
+	return &s.entries[m]
 }
