@@ -91,6 +91,9 @@ func (s *salvager) run() {
 	}
 }
 
+// KeptFiles returns the paths of the files in which recovery has left batches to the operator. It does no I/O.
+func (b *Broker) KeptFiles() []string { return b.salvage.store.KeptFiles() }
+
 // judgeTail keeps the torn tail of a log that may have committed records without a second replica.
 func (s *salvager) judgeTail(id meta.LogID) (r salvage.Request, _ salvage.TailVerdict) {
 	image, self := s.broker.Image(), s.broker.options.NodeID

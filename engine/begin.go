@@ -79,6 +79,7 @@ func (e *Engine) begin(ctx context.Context) error {
 	for _, b := range boots {
 		e.recovered.Records += b.recovered.Records
 		e.recovered.Witnessed = e.recovered.Witnessed && b.recovered.Witnessed
+		e.recovered.SetAside = e.recovered.SetAside || b.recovered.SetAside
 		if b.phases.since > slowest.phases.since {
 			slowest = b
 		}

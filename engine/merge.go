@@ -36,6 +36,9 @@ type merging struct {
 	byID    map[LogID]*merge
 	harmed  []harm
 	trouble error // the first failure of a worker
+
+	unassigned []mergeEntry // intact batches from frames whose tables are corrupt
+	setAside   bool         // some batches went to KeepTail or to a kept file
 }
 
 // harm is damage in a ring whose checkpoint is known.

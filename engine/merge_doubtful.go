@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +14,8 @@ import (
 // records to the readers of another. Their files have the format of a spill, and no startup reads them.
 
 const (
-	doubtfulPrefix = "kept-doubtful-"
+	keptPrefix     = "kept-"
+	doubtfulPrefix = keptPrefix + "doubtful-"
 	// doubtfulFilesMax bounds the files on a disk. Most have only the remains of a torn write.
 	doubtfulFilesMax = 16
 )
@@ -23,13 +25,18 @@ func doubtfulName(run uint64) string {
 	return fmt.Sprintf("%s%010d%s", doubtfulPrefix, run, spillSuffix)
 }
 
+// IsKeptFile reports whether a name in a disk's directory is that of batches which a startup has left to the operator.
+func IsKeptFile(name string) bool {
+	return strings.HasPrefix(name, keptPrefix) && strings.HasSuffix(name, spillSuffix)
+}
+
 func isDoubtful(name string) bool {
 	return strings.HasPrefix(name, doubtfulPrefix) && strings.HasSuffix(name, spillSuffix)
 }
 
 // keepDoubtful must succeed before a checkpoint gives up the frames.
 func (m *merging) keepDoubtful(j *job) error {
-	var entries []mergeEntry
+	entries := slices.Clone(m.unassigned)
 	for _, g := range m.logs {
 		for _, e := range g.tail.doubtful {
 			if !g.gone && e.Gen >= g.tail.gen && e.LastOffset >= g.tail.end {
@@ -40,7 +47,13 @@ func (m *merging) keepDoubtful(j *job) error {
 	if len(entries) == 0 {
 		return nil
 	}
+	m.setAside = true
 	s, name, content := m.shard, doubtfulName(m.boot.runNow), spillFrames(m.boot.store, entries)
+	if len(m.boot.doubtful) > 0 { // a corrupt frame stays until it is overwritten, and a crash loop must not evict other files
+		if last, err := j.readFile(slices.Max(m.boot.doubtful), spillBytesMax); err == nil && bytes.Equal(last, content) {
+			return j.simple(disk.SyncDirectory, ".")
+		}
+	}
 	err := j.replaceFile(".", name, name+segment.NewSuffix, content, true)
 	if isFull(err) && s.reserve.give(j) {
 		err = j.replaceFile(".", name, name+segment.NewSuffix, content, true)

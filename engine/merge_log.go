@@ -35,6 +35,8 @@ type merge struct {
 	records    int64   // that were written to the segments, which lacked them
 	survey     *survey // what opening the log need not look for again, or nil
 
+	corruptEntry bool // the spill has an entry that fails its checksum
+
 	tail      journalTail
 	tailStays bool // what follows the end in the segments could not be kept, so it was not erased
 }

@@ -86,7 +86,7 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 			if errors.Is(err, segment.ErrNewerFormat) {
 				return err
 			}
-			if err != nil && short == nil && journal.Resembles(data[next:], r.checkpoint.Store) {
+			if err != nil && short == nil && (f.Bytes() == 0 || !r.isStale(&f)) && journal.Resembles(data[next:], r.checkpoint.Store) {
 				if f.Bytes() == 0 && next > 0 {
 					break // its length is unknown, so it gets a whole window
 				}
@@ -109,11 +109,16 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 	return nil
 }
 
+// isStale reports whether the checkpoint has given up a frame whose header is intact.
+func (r *ring) isStale(f *journal.Frame) bool {
+	p := &r.checkpoint
+	return r.known && (f.Run < p.Run || f.Run == p.Run && f.Sequence < p.From)
+}
+
 // keep takes a frame that can matter. It refers to memory that is read into again, so
 // what is kept is a copy. Of the others, half of the ring or more, nobody looks at the batches.
 func (r *ring) keep(f *journal.Frame) {
-	p := &r.checkpoint
-	if r.known && (f.Run < p.Run || f.Run == p.Run && f.Sequence < p.From) {
+	if r.isStale(f) {
 		return
 	}
 	kept := f.Clone()

@@ -40,9 +40,16 @@ func (m *merging) takeDropped(r *ring) {
 	if m.shard.options.KeepTail == nil {
 		return
 	}
-	for _, f := range r.dropped() {
+	m.takeIntact(r.dropped())
+}
+
+// takeIntact keeps the intact batches of frames that the replay cannot use.
+func (m *merging) takeIntact(frames []journal.Frame) {
+	for _, f := range frames {
 		for k := range f.Len() {
-			if e, _, _ := f.At(k); m.mayExist(e.LogID) {
+			if e, data, _ := f.At(k); !f.Verified() {
+				m.unassigned = append(m.unassigned, mergeEntry{Entry: e, data: data, whole: true})
+			} else if m.mayExist(e.LogID) {
 				m.of(e.LogID).tail.addIntact(&f, k)
 			}
 		}
@@ -82,6 +89,7 @@ func (m *merging) keepTails(j *job) error {
 			return fmt.Errorf("engine: replay the journal into log %s: %w; nothing is lost, and the next startup tries again: "+
 				"do not delete the journal or other files in %s", g.id, err, s.volume.options.Directory)
 		}
+		m.setAside = true
 		s.logger.Warn("commit journal has intact batches after an incomplete write; the log does not get them", "id", g.id,
 			"from", tail.Offset, "to", batches[len(batches)-1].LastOffset())
 	}

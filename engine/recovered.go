@@ -8,6 +8,8 @@ type Recovered struct {
 	// Witnessed: every checkpoint and every journal of that run was there to be read. Then a log of which something durable is missing
 	// is poisoned, but for what the last commit before the end had (docs/durability.md).
 	Witnessed bool
+	// SetAside says that the journals had intact batches which no log got. They may have been acknowledged.
+	SetAside bool
 }
 
 // Recovered says what New recovered. Safe for use by any goroutine.
@@ -15,6 +17,7 @@ func (e *Engine) Recovered() Recovered { return e.recovered }
 
 // recovered sums up what was merged. REQUIRES: run is at its end.
 func (m *merging) recovered() (r Recovered) {
+	r.SetAside = m.setAside
 	for _, g := range m.logs {
 		r.Records += g.records
 	}

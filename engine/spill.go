@@ -22,6 +22,10 @@ const spillBytesMax = 4 << 30
 
 func spillName(id LogID) string { return id.String() + spillSuffix }
 
+func keptSpillName(run uint64, id LogID) string {
+	return fmt.Sprintf("%s%d-%s", keptPrefix, run, spillName(id))
+}
+
 // spill puts aside what the ring holds of a log that has failed.
 func (q *commitJournal) spill(j *job, l *Log) error {
 	var entries []mergeEntry
@@ -107,8 +111,9 @@ func (m *merging) readSpills(j *job) error {
 			}
 			for k := range f.Len() {
 				e, data, whole := f.At(k)
-				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole, salvageable: !m.boot.accepting})
+				g.entries = append(g.entries, mergeEntry{Entry: e, data: data, whole: whole, salvageable: true})
 				g.unreadable = g.unreadable || !whole && m.shard.options.KeepTail != nil
+				g.corruptEntry = g.corruptEntry || !whole
 			}
 			content = content[f.Bytes():]
 		}
@@ -145,11 +150,29 @@ func (m *merging) putAside(j *job) error {
 		if len(whole) == 0 {
 			continue
 		}
-		if err := writeSpill(j, m.boot.store, g.id, whole); err != nil {
+		err := m.keepCorruptSpill(j, g)
+		if err == nil {
+			err = writeSpill(j, m.boot.store, g.id, whole)
+		}
+		if err != nil {
 			return fmt.Errorf("engine: spill the journal entries of log %s: %w", g.id, err)
 		}
 	}
 	return nil
+}
+
+// keepCorruptSpill copies a spill that is about to lose the intact batches in and after its corrupt parts.
+func (m *merging) keepCorruptSpill(j *job, g *merge) error {
+	if !g.unreadable && !g.corruptEntry {
+		return nil
+	}
+	content, err := j.readFile(spillName(g.id), spillBytesMax)
+	if err != nil {
+		return err
+	}
+	kept := keptSpillName(m.boot.runNow, g.id)
+	j.shard.logger.Warn("keeping a copy of a corrupt spill", "id", g.id, "file", kept)
+	return j.replaceFile(".", kept, kept+segment.NewSuffix, content, true)
 }
 
 // removeSpills removes those that were merged. REQUIRES: the checkpoint says so.
@@ -159,9 +182,9 @@ func (m *merging) removeSpills(j *job) error {
 		if !g.spilled || (g.problem != nil || g.failed != nil) && !g.gone {
 			continue
 		}
-		if m.boot.accepting && !g.gone && g.at < len(g.entries) {
-			kept := fmt.Sprintf("kept-%d-%s", m.boot.runNow, spillName(g.id))
-			j.shard.logger.Warn("keeping journal entries that do not follow the accepted end of their log", "id", g.id, "file", kept)
+		if (m.boot.accepting || g.corruptEntry) && !g.gone && g.at < len(g.entries) {
+			kept := keptSpillName(m.boot.runNow, g.id)
+			j.shard.logger.Warn("keeping journal entries that do not follow the end of their log", "id", g.id, "file", kept)
 			if err := j.rename(spillName(g.id), kept); err != nil {
 				return err
 			}

@@ -95,6 +95,7 @@ func (g *stage) addFrame(logs []*Log) {
 // build copies what fits of logs into a frame and returns its size, or 0.
 func (g *stage) build(memory []byte, logs []*Log) (bytes int64) {
 	defer g.file.catchFault(g.shard, debug.SetPanicOnFault(true))
+	clear(memory[:journal.HeaderBytes]) // a kill must not leave an older header in front of these batches
 	g.builder.Begin(memory)
 	for _, l := range logs {
 		from := l.staged.seen

@@ -106,6 +106,136 @@ func TestBatchOfAnotherLogInATornStagedFrameIsNoSalvage(t *testing.T) {
 	}
 }
 
+func TestBatchesOfAFrameWithACorruptTableAreKept(t *testing.T) {
+	const tableBytes = 24 // the shortest row
+	for at := range int64(tableBytes) {
+		r, d, staged, frame := killedWithStagedEntry(t)
+		all := slices.Concat(staged...)
+		if err := d.Corrupt(segment.StageName(0), int64(frame+journal.HeaderBytes+len(all))+at, 0xff); err != nil {
+			t.Fatal(err)
+		}
+		var kept []record.Batch
+		r.keepTailsIn(&kept)
+		r.startAfter(d)
+		if found := r.doubtfulBatches(d); len(kept) > 0 || !bytes.Equal(found, all) {
+			t.Errorf("byte %d of the table: %d batches are salvage, and %d of %d bytes are kept", at, len(kept), len(found), len(all))
+		}
+	}
+}
+
+func TestBatchesOfTheLastJournalFrameAreKeptIfItsTableIsGone(t *testing.T) {
+	r, d := journalRig(t, storyRing, LogConfig{})
+	sent := r.fill(3, 200)
+	d = d.Kill(1)
+	content, err := d.ReadFile(segment.JournalName(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	clear(content[bytes.Index(content, sent[2])+len(sent[2]):][:64])
+	content[bytes.Index(content, sent[2])-journal.HeaderBytes+24] ^= 0xff // with a corrupt run the frame is never stale
+	if err := d.WriteFile(segment.JournalName(0), content); err != nil {
+		t.Fatal(err)
+	}
+	var kept []record.Batch
+	r.keepTailsIn(&kept)
+	r.startAfter(d)
+	if found := r.doubtfulBatches(d); !bytes.Equal(found, sent[2]) {
+		t.Errorf("%d of %d bytes are kept", len(found), len(sent[2]))
+	}
+	d = d.Kill(1)
+	r.startAfter(d)
+	if names := files(d, spillSuffix); len(names) != 1 {
+		t.Errorf("after another crash the disk has %v", names)
+	}
+}
+
+func TestBatchesAfterACorruptLengthAreKeptWithoutATable(t *testing.T) {
+	r, d, staged, frame := killedWithStagedEntry(t)
+	for _, at := range []int{10, len(slices.Concat(staged...)) + 3} {
+		if err := d.Corrupt(segment.StageName(0), int64(frame+journal.HeaderBytes+at), 0xff); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.startAfter(d)
+	if found := r.doubtfulBatches(d); !bytes.Equal(found, slices.Concat(staged[1:]...)) {
+		t.Errorf("%d bytes are kept", len(found))
+	}
+}
+
+func TestStaleFrameWithAnOverwrittenTableLeavesNoFile(t *testing.T) {
+	r, d := journalRig(t, storyRing, LogConfig{})
+	sent := r.fill(3, 200)
+	r.pass(time.Minute) // a checkpoint gives up the frames
+	r.fill(1, 200)
+	d = d.Kill(1)
+	content, _ := d.ReadFile(segment.JournalName(0))
+	if err := d.Corrupt(segment.JournalName(0), int64(bytes.Index(content, sent[1])+len(sent[1])), 0xff); err != nil {
+		t.Fatal(err)
+	}
+	r.keepTailsIn(new([]record.Batch))
+	r.startAfter(d)
+	if names := files(d, spillSuffix); len(names) > 0 {
+		t.Errorf("the disk has %v", names)
+	}
+}
+
+// doubtfulBatches returns the batches that the second run has kept.
+func (r *rig) doubtfulBatches(d *crash.Disk) (batches []byte) {
+	content, _ := d.ReadFile(doubtfulName(2))
+	store, _ := journal.StoreOf(content)
+	for len(content) > 0 {
+		f, err := journal.Parse(content, store)
+		if err != nil {
+			r.Fatal(err)
+		}
+		for k := range f.Len() {
+			_, data, _ := f.At(k)
+			batches = append(batches, data...)
+		}
+		content = content[f.Bytes():]
+	}
+	return batches
+}
+
+func TestCorruptSpillIsCopiedBeforeItIsReplaced(t *testing.T) {
+	for name, at := range map[string]int64{"header": 0, "entry": journal.HeaderBytes + 100} {
+		r, d := stagingRig(t, relaxedConfig)
+		r.pass(time.Second)
+		r.spillJournalEntries()
+		r.produceWithHungDevice(d, 2)
+		d = d.Kill(1)
+		if err := d.Corrupt(spillName(r.id), at, 1); err != nil {
+			t.Fatal(err)
+		}
+		before, _ := d.ReadFile(spillName(r.id))
+		d.AddFault(crash.Fault{Kind: disk.Open, Path: "*/" + segment.ManifestName, Err: errInjected})
+		r.startAfter(d)
+		if kept, err := d.ReadFile(keptSpillName(2, r.id)); err != nil || !bytes.Equal(before, kept) {
+			t.Errorf("%s: the copy has %d of %d bytes: %v", name, len(kept), len(before), err)
+		}
+	}
+}
+
+func TestStagedBatchesAfterAnAcceptedEndAreSalvage(t *testing.T) {
+	r, d := stagingRig(t, relaxedConfig)
+	r.pass(time.Second) // the first batch is in the journal only
+	staged := r.produceWithHungDevice(d, 2)
+	d = d.Kill(1)
+	d.Submit(&disk.Operation{Kind: disk.Unlink, Path: segment.JournalName(0)})
+	if done, err := d.Wait(nil, time.Second); err != nil || len(done) != 1 {
+		t.Fatal(err, done)
+	}
+	var kept []record.Batch
+	r.keepTailsIn(&kept)
+	r.startAfter(d)
+	d = d.Kill(1)
+	if err := d.WriteFile(AcceptEndsName, nil); err != nil || len(kept) > 0 {
+		t.Fatal(err, len(kept))
+	}
+	r.startAfter(d)
+	r.expect(staged, kept)
+}
+
 func TestStagedCopyOfACorruptJournaledBatchIsKept(t *testing.T) {
 	var batches []record.Batch
 	for offset := range int64(3) {

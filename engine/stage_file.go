@@ -178,13 +178,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 			}
 		}
 	}
-	for _, f := range r.rescued {
-		for k := range f.Len() {
-			if e, _, _ := f.At(k); m.mayExist(e.LogID) {
-				m.of(e.LogID).tail.addIntact(&f, k)
-			}
-		}
-	}
+	m.takeIntact(r.rescued)
 	return nil
 }
 

@@ -29,7 +29,7 @@ func (s *Server) healthFacts() *health.Broker {
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
 		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
 	}
-	facts.Salvage = s.broker.Salvage().Counts()
+	facts.Salvage, facts.KeptFiles = s.broker.Salvage().Counts(), s.broker.KeptFiles()
 	disks, _ := s.describeDisks()
 	unproven := s.engine.UnprovenDisks()
 	for i, d := range disks {

@@ -248,6 +248,19 @@ func (d *dumper) showSpill(ctx context.Context, output *bufio.Writer, path strin
 	if err != nil {
 		return err
 	}
+	if d.records {
+		var failed error
+		var heading string
+		damage := s.SpillBatches(filepath.Base(path), func(log string, at dump.Located) bool {
+			if !d.json && log != heading {
+				heading = log
+				fmt.Fprintln(output, "log", log)
+			}
+			failed = errors.Join(ctx.Err(), d.shower(output, log)(at))
+			return failed == nil && !d.enough()
+		})
+		return errors.Join(failed, damage)
+	}
 	store, ok := s.StoreID()
 	if !ok {
 		return fmt.Errorf("%s: cannot identify frames: no checkpoint or journal in the same directory has the store id", path)

@@ -22,8 +22,8 @@ func Resembles(data []byte, store [16]byte) bool {
 }
 
 // Rescue reads a frame that Resembles one although Skim rejects it. It corrects one flipped bit in the header and one in the
-// table. With more damage neither is verified, so the result is fit for salvage but not for a replay. It refers to data, and
-// has no entries if no table is found.
+// table. With more damage neither is verified, so the result is fit for salvage but not for a replay. It refers to data;
+// without a verified table its entries are single batches whose logs are unknown or a guess.
 func Rescue(data []byte) (f Frame) {
 	x := f.take(data)
 	if header := withBitCorrected(data[:atHeaderCRC], binary.LittleEndian.Uint32(data[atHeaderCRC:])); header != nil {
@@ -48,8 +48,53 @@ func Rescue(data []byte) (f Frame) {
 		}
 		f.rows, table = rowsAfter(body, len(body)-len(rest))
 	}
-	f.tabled = f.rows != nil && crc32.Checksum(table, castagnoli) == x.tableCRC
+	if f.tabled = f.rows != nil && crc32.Checksum(table, castagnoli) == x.tableCRC; f.tabled {
+		return f
+	}
+	var rows []row
+	for i, r := range f.rows {
+		if corrected, _ := f.Intact(i); len(corrected) == len(r.data) {
+			r.data = corrected
+		}
+		rows = append(rows, byBatch(r.entry.LogID, r.data, true)...)
+	}
+	if bounded := x.sound() && x.dataBytes <= len(body); f.rows == nil && bounded {
+		rows = byBatch([16]byte{}, body[:x.dataBytes], true)
+	} else if f.rows == nil { // a search would reach the next frame
+		rows = byBatch([16]byte{}, body, false)
+	}
+	f.rows = rows
 	return f
+}
+
+// Verified reports whether the table of the frame matches its checksum.
+func (f *Frame) Verified() bool { return f.tabled }
+
+// searchPassesMax bounds the checksum work of a search, as a multiple of its data. Records can look like batch headers.
+const searchPassesMax = 8
+
+// byBatch returns a row for each intact batch at the start of data. With search it also finds those after a corrupt one.
+func byBatch(log [16]byte, data []byte, search bool) (rows []row) {
+	for budget := searchPassesMax * len(data); len(data) >= record.HeaderBytes && budget > 0; {
+		batch, intact := record.Batch(data), false
+		if size := batch.SizeBytes(); batch.Magic() == record.Magic && size >= record.HeaderBytes && size <= len(data) {
+			batch, budget = batch[:size:size], budget-size
+			intact = batch.Check() == nil
+		}
+		if !intact && !search {
+			break
+		}
+		if !intact {
+			data = data[1:]
+			continue
+		}
+		e := Entry{LogID: log, FirstOffset: batch.BaseOffset(), LastOffset: batch.LastOffset()}
+		if !e.sound() { // the checksum of a batch omits its base offset
+			e.FirstOffset, e.LastOffset = 0, 0
+		}
+		rows, data = append(rows, row{entry: e, data: batch, crc: crc32.Checksum(batch, castagnoli)}), data[len(batch):]
+	}
+	return rows
 }
 
 // rowsAfter returns the table at body[dataBytes:], or nil if the rows there do not add up to exactly that much data.

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 )
 
@@ -78,6 +79,8 @@ type storeDisk struct {
 	// holders counts the entries that take space, and releasedAt is when one last ceased to.
 	holders    atomic.Int64
 	releasedAt atomic.Pointer[time.Time]
+	// keptFiles has the paths of the engine's kept files, under Store.mu.
+	keptFiles []string
 }
 
 // NewStore lists the entries on the online disks and removes what a crash has left. It logs what it cannot read.
@@ -93,6 +96,9 @@ func NewStore(options Options) *Store {
 			options.Logger.Error("cannot list the salvage of a disk", "directory", d.directory, "error", err)
 		}
 		for _, name := range names {
+			if engine.IsKeptFile(name.Name()) {
+				d.keptFiles = append(d.keptFiles, filepath.Join(d.directory, name.Name()))
+			}
 			if err := s.load(i, name.Name()); err != nil {
 				options.Logger.Warn("cannot remove leftover salvage files", "directory", filepath.Join(d.directory, name.Name()), "error", err)
 			}

@@ -189,7 +189,10 @@ func (s *Store) SettleTails(ctx context.Context, judge func(meta.LogID) (Request
 	work := chores{}
 	for disk, condition := range s.options.Disks() {
 		if !condition.Offline && s.disks[disk].listed {
-			work.add(disk, func() { s.settleTailsOn(ctx, disk, judge) })
+			work.add(disk, func() {
+				s.forgetRemovedFiles(s.disks[disk])
+				s.settleTailsOn(ctx, disk, judge)
+			})
 		}
 	}
 	work.run(s.settling)

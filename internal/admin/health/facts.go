@@ -57,6 +57,7 @@ type Broker struct {
 	Withheld           []Withheld             `json:"withheld,omitempty"`
 	RejectedTLS        []string               `json:"rejected_tls,omitempty"` // ports
 	Salvage            features.SalvageCounts `json:"salvage,omitzero"`
+	KeptFiles          []string               `json:"kept_files,omitempty"`
 	Settings           map[string]string      `json:"settings,omitempty"` // only for those who may describe them
 
 	TierUnreadable []features.RemoteFault `json:"tier_unreadable,omitempty"`

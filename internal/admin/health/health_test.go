@@ -73,6 +73,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 			"metadata-replaced: node 1 was away while the metadata changed (user: 1), and cannot tell which side is newer; " +
 				"metadata-changed: node 3 was away while the metadata changed (quota: 1), and cannot tell which side is newer"},
 		{broker(Broker{Disks: []Disk{{Path: "/d", Unproven: true}}}), ""},
+		{broker(Broker{KeptFiles: []string{"/d/a", "/d/b"}}), "batches-kept: broker 2 keeps batches that recovery could not give to a log in 2 file(s), such as /d/a"},
 		{broker(Broker{FailedLogs: 1, Disks: []Disk{{Path: "/d", Unproven: true}}}),
 			"logs-unproven: broker 2 has logs on /d that may lack their last records, because a commit journal was missing or damaged; logs-failed: broker 2 has 1 log(s) that reject appends"},
 		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3}, {NodeID: 1, Address: "a:1", ClusterID: "old", Voter: 101}, {NodeID: 3}}}),

@@ -116,7 +116,7 @@ var Rules = []Rule{
 			return when(b.LeftOverLogs > 0, "has %d left-over log(s)", b.LeftOverLogs)
 		},
 		remedy: "They come from a restored disk or from metadata that was given up, and take space. " + unlistedRemedy},
-	salvageAccepted, salvageUnconfirmed, salvageEvicted,
+	salvageAccepted, filesKept, salvageUnconfirmed, salvageEvicted,
 	{Kind: "tier-store-mismatch", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")

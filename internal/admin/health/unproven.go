@@ -5,6 +5,16 @@ import (
 	"path/filepath"
 )
 
+var filesKept = Rule{Kind: "batches-kept", Severity: Warning,
+	broker: func(_ *Facts, b *Broker) string {
+		if len(b.KeptFiles) == 0 {
+			return ""
+		}
+		return fmt.Sprintf("keeps batches that recovery could not give to a log in %d file(s), such as %s", len(b.KeptFiles), b.KeptFiles[0])
+	},
+	remedy: "A crash interrupted their write, or a journal was corrupt or missing; in that case they may have been acknowledged. " +
+		"On the broker's host, `ringlog dump --live --records FILE` shows a file named kept-*.spill. Delete the files when you no longer need them."}
+
 func unprovenLogs(b *Broker) (found []finding) {
 	for _, d := range b.Disks {
 		if d.Unproven && b.FailedLogs > withheldCount(b) {
