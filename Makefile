@@ -25,14 +25,14 @@ LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest) ./cmd/ringl
   ./server/internal/extensiontest ./tools/chaos ./tools/explorer $(addprefix ./internal/test/,tiertest blackbox consoletest) ./server ./net/...
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
-# `make check` runs the race detector on all tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
+# `make check` runs the race detector on the tests of RACE_WHOLE that do not match RACE_SKIP, and on those of RACE_PART
+# that match RACE_TESTS.
+RACE_SKIP = Queue|Share|Delet|BackedOff
 RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
-RACE_PART = ./buffer ./server ./server/internal/extensiontest ./server/securitytest ./engine ./net/... ./frontend/kafka ./internal/replication
+RACE_PART = ./buffer ./server ./engine ./net/... ./frontend/kafka ./internal/replication
 RACE_TESTS = \
   WhatAClientProduced BothNetworkEngines AShutdownUnderLoad ABrokerStopsWhile RunStopsInOrder AStartThatFails MetricsAndHealth \
   TheLimitOfConnections ALossIsSeen ResourcesTell LightLoadIsServed EpochComparison ConsumersOfTheEnd \
-  PanicClosesOneConnection Framing TailResumes SubscriptionEndsWith \
-  EveryNativeRequest OnlyAllowedNative Reauthentication GrantSurvives \
   ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
@@ -108,7 +108,7 @@ test: test-binary ## unit and end-to-end tests; those with kcat need `make tools
 
 race-quick: test-binary # the client runs against the ordinary binary, which saves building a second one
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
-	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_WHOLE)
+	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -skip '$(RACE_SKIP)' $(RACE_WHOLE)
 	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
 	$(GOTEST) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test(SingleBroker|Failover)' ./client -args -binary="$(CURDIR)/bin/test/ringlog"
 

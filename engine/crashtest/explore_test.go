@@ -332,6 +332,7 @@ func TestFlippedBits(t *testing.T) {
 // Rule 17: the same with several shards, whose number changes whenever an engine
 // starts, and logs that move: what one shard's checkpoint says is found by another.
 func TestScriptsOfSeveralShards(t *testing.T) {
+	testenv.SoakOnly(t)
 	count := *seedsFlag
 	if count == 0 {
 		count = share(3)

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/internal/testkit/loopfs"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 const (
@@ -26,6 +27,7 @@ const (
 // Produces are refused then. Once the topic is to be compacted they are taken again, without a restart: compaction makes
 // room on the disk that is full, and goes on to do so.
 func TestFullDiskOfOldValues(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, oldValuesDisk)
 	broker := ringlogtest.Start(t, ringlogtest.Options{

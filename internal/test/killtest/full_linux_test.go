@@ -22,6 +22,7 @@ import (
 
 	"ringlog/internal/testkit/loopfs"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // TestFullDisk fills a file system and lets a broker work on it. Scenario 14 of
@@ -34,6 +35,7 @@ func TestFullDisk(t *testing.T) {
 		testFullDisk(t, loopfs.Ext4, func(v *victims, _ *ballast) { v.delete(largeVictim) })
 	})
 	t.Run("xfs, somebody else makes room", func(t *testing.T) {
+		testenv.SoakOnly(t)
 		testFullDisk(t, loopfs.XFS, func(_ *victims, b *ballast) { b.remove() })
 	})
 }
@@ -93,6 +95,7 @@ func testFullDisk(t *testing.T, kind loopfs.Kind, makeRoom func(*victims, *balla
 // there is still room for everything else, the broker says so, and what a deleted topic
 // gives back is used at once.
 func TestNearlyFullDisk(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
 	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data"), Flags: []string{"--set", fmt.Sprint("ringlog.disk.free.min.bytes=", keptBytes)}})

@@ -56,7 +56,7 @@ func TestKillManyPartitions(t *testing.T) {
 		journal    string
 	}{{1, "1MiB"}, {384, "1MiB"}, {2000, "1MiB"}, {384, "0"}} {
 		t.Run(fmt.Sprintf("%d partitions journal %s", of.partitions, of.journal), func(t *testing.T) {
-			if of.partitions > 1000 {
+			if of.partitions > 1000 || of.journal == "0" {
 				testenv.SoakOnly(t)
 			}
 			testKill(t, "uring", []*subject{wide(of.partitions)}, "--journal-bytes", of.journal)

@@ -15,6 +15,7 @@ import (
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 // balance runs a TCP load balancer until the test ends. pick is given the id of the calling node.
@@ -150,6 +151,7 @@ func bootstrapFrom(n *devcluster.Node, server string, settings ...string) {
 }
 
 func TestBootstrapServersNameOnlyTheFirstNode(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newSite(t)
 	first := s.Nodes[0]

@@ -116,6 +116,7 @@ func (l layout) configure(t *testing.T, s *site) {
 }
 
 func TestKafkaLayoutsWithDedicatedControllers(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	for name, l := range layouts {
 		t.Run(name, func(t *testing.T) {

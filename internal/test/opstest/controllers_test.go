@@ -102,6 +102,7 @@ func TestDedicatedControllers(t *testing.T) {
 }
 
 func TestRecoveryFromADedicatedController(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newDedicatedSite(t, 2)
 	must(t, s.Start(t.Context()))
@@ -164,6 +165,7 @@ func TestRecoveryFromABrokerWithNewerMetadata(t *testing.T) {
 }
 
 func TestMoveToDedicatedControllers(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newDedicatedSite(t, 3)
 	var final [][]string

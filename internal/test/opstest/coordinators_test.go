@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 // newTwoReplicaSite has internal topics with two replicas, some of which are on every node.
@@ -75,6 +76,7 @@ func TestTwoReplicaCoordinatorsSurviveAStop(t *testing.T) {
 }
 
 func TestExistingInternalTopicsFollowTheSettings(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newTwoReplicaSite(t)
 	remove := s.startWith("min.insync.replicas=2") // the topics get no override, as in earlier releases

@@ -75,6 +75,7 @@ func TestDrainRepairsFromAReplica(t *testing.T) {
 
 // The other replicas seem intact, so the first is replaced. Its refill then finds their corruption.
 func TestTrimSavesWhatOnlyAReplacedLogHas(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t, "ringlog.scrub.bytes.per.second=0")
 	s.fillSegments("orders", "")

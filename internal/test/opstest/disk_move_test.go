@@ -90,6 +90,7 @@ func moveDirectories(dirs []string, state string) (found []string) {
 
 // The broker is killed while it copies, while it commits and while it cleans up.
 func TestKillsDuringDiskMoves(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s, n, dirs := startBrokerWithDisks(t)
 	s.run("topic create orders -p 4 --config segment.bytes=1048576", "")
@@ -228,6 +229,7 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 
 // Leaders and followers move under load without an election or a change of an ISR.
 func TestDrainInCluster(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newSite(t, "ringlog.disk.free.min.bytes=0", "replica.lag.time.max.ms=120000", "broker.session.timeout.ms=120000")
 	for _, n := range s.Nodes {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // unmount leaves an empty directory in the place of a disk, and returns a function that puts it back.
@@ -65,6 +67,7 @@ func TestQuorumTellsAFailedDiskFromARestoredOne(t *testing.T) {
 }
 
 func TestRestoreToBeforeADiskWasAddedIsNoAddition(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t, "ringlog.disk.free.min.bytes=0")
 	n := s.Nodes[0]

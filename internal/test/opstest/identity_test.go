@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 var originalBinary = flag.String("original", "", "run the clusters that are copied with this binary, such as an older release")
@@ -81,6 +82,7 @@ func TestCopyOfRunningClusterIsRefused(t *testing.T) {
 
 // Two copies start while their originals are down, which cannot be told from a move. They leave the third original alone.
 func TestCopyStartedDuringAnOutageStaysApart(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s, backup := backedUpSite(t)
 	s.Nodes[0].Kill()
@@ -106,6 +108,7 @@ func TestCopyStartedDuringAnOutageStaysApart(t *testing.T) {
 }
 
 func TestOneNodeMoves(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	must(t, s.spare.Start(t.Context()))

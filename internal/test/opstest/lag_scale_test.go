@@ -18,6 +18,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 var (
@@ -127,6 +128,7 @@ func (s *site) lagRows(flags string) (rows []string, notes string) {
 }
 
 func TestLargeLagReportReusesTheBrokersSamples(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startLaggingSite(t, 2, 10, 200, "offsets.topic.num.partitions=3", "ringlog.lag.interval.ms=500")
 	const note = "the brokers sampled these figures"

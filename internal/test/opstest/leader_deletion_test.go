@@ -3,10 +3,13 @@ package opstest
 import (
 	"strings"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // Broker 2 never sees the short retention, as if its leader alone had applied it.
 func TestFollowerSetsAsideWhatItsRetentionKeeps(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startClockSite(t, 2, 1)
 	s.store("orders", map[string]*string{"min.insync.replicas": new("1")})

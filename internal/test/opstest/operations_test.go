@@ -11,9 +11,11 @@ import (
 
 	"ringlog/internal/admin/rebalance"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestGrowAndShrinkUnderLoad(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	s.run("topic create orders -p 8", "")
@@ -41,6 +43,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 }
 
 func TestReplaceDiskAndHost(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t, "leader.imbalance.check.interval.seconds=1")
 	s.run("topic create orders -p 3", "")

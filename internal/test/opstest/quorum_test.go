@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/raftctl"
 )
 
 // A voter that misses a membership change and a compaction of the metadata log catches up from a snapshot.
 func TestVoterCatchesUpFromSnapshot(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	s.run("topic create orders", "")
@@ -38,6 +40,7 @@ func TestVoterCatchesUpFromSnapshot(t *testing.T) {
 }
 
 func TestFiveVoters(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := &site{Cluster: ringlogtest.StartCluster(t, 5), t: t}
 	s.run("cluster voters remove 1 2 3 4", "Voters: 5 ")

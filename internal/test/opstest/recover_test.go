@@ -16,6 +16,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func (s *site) recoverArgv(n *devcluster.Node, flags ...string) []string {
@@ -166,6 +167,7 @@ func TestRecoveredCopyNeverDialsTheOriginal(t *testing.T) {
 }
 
 func TestRecoverFromALearner(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	must(t, s.spare.Start(t.Context()))

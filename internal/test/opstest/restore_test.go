@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -77,6 +78,7 @@ func (s *restoreSite) expect(want []string) {
 }
 
 func TestStaleNodeAfterPowerLoss(t *testing.T) {
+	testenv.SoakOnly(t)
 	s := startRestoreSite(t)
 	first, intact, stale := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	for _, order := range [][]*devcluster.Node{{stale, first, intact}, {stale, intact, first}, {first, intact, stale}} {
@@ -130,6 +132,7 @@ func (s *restoreSite) restoreAll() (lostProducer int64) {
 }
 
 func TestNewestSnapshotStartsLast(t *testing.T) {
+	testenv.SoakOnly(t)
 	s := startRestoreSite(t)
 	s.restoreAll()
 	must(t, s.Nodes[2].Launch())
@@ -142,6 +145,7 @@ func TestNewestSnapshotStartsLast(t *testing.T) {
 }
 
 func TestSnapshotsConflictWithNewRecords(t *testing.T) {
+	testenv.SoakOnly(t)
 	s := startRestoreSite(t, "ringlog.salvage.max.bytes=1") // nothing can be set aside
 	lostProducer := s.restoreAll()
 	if producer := s.write(); producer < lostProducer+1000 && producer > lostProducer-1000 {

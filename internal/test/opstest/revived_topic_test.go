@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/raftctl"
 )
 
@@ -39,6 +40,7 @@ func TestDeletionReachesANodeThatWasDownOrRestored(t *testing.T) {
 
 // Only its disk shows that node 1 has served the topic after the deletion.
 func TestRevivedTopicOutlastsItsDeletionAfterAMetadataRestore(t *testing.T) {
+	testenv.SoakOnly(t)
 	s := startRestoreSite(t)
 	s.run("topic create revived -p 1", "")
 	s.fill("revived", 2, 1)
@@ -73,6 +75,7 @@ func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
 }
 
 func TestWritesToARevivedTopicOutlastCorruptMetadata(t *testing.T) {
+	testenv.SoakOnly(t)
 	testRevivedTopicAfterJoin(t, true)
 }
 

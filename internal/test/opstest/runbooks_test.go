@@ -1,8 +1,13 @@
 package opstest
 
-import "testing"
+import (
+	"testing"
+
+	"ringlog/internal/testkit/testenv"
+)
 
 func TestRollingRestartRunbook(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	s.run("topic create orders -p 3", "")

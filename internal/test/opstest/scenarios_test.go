@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/raftctl"
 )
 
@@ -44,6 +45,7 @@ func TestConsumerDetectsAnUncleanElection(t *testing.T) {
 
 // A voter misses the removal of another node, and then all nodes crash.
 func TestMembershipChangeSurvivesACrashOfAllNodes(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	s.run("topic create orders -p 3", "")

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 type platform struct{ os, arch, tags string }
@@ -25,7 +27,8 @@ func TestEveryPlatformTypeChecksAndKeepsTheGoAPI(t *testing.T) {
 	c := typeChecker{t, sourceDir(t), token.NewFileSet(), map[string]*ast.File{}}
 	expectCompatibleAPI(t, c.checkModule(apiPlatform))
 	if *record == "" {
-		for _, target := range []platform{{"darwin", "arm64", ""}, {"freebsd", "amd64", ""}, {"linux", "amd64", "giouring"}} {
+		others := []platform{{"darwin", "arm64", ""}, {"freebsd", "amd64", ""}, {"linux", "amd64", "giouring"}}
+		for _, target := range testenv.Volume(others[:1], others) {
 			c.checkModule(target)
 		}
 	}

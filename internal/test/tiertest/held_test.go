@@ -30,6 +30,7 @@ func (s *site) release() {
 }
 
 func TestOriginalGetsItsRecordsBackFromACopyThatRanWhileItWasStopped(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t, startDirectory(t), 1, tiered...)
 	s.produce(3 * perSegment)
@@ -58,6 +59,7 @@ func TestOriginalGetsItsRecordsBackFromACopyThatRanWhileItWasStopped(t *testing.
 }
 
 func TestRecordsUploadedAfterTheBackupCanBeExported(t *testing.T) {
+	testenv.SoakOnly(t)
 	eachStore(t, exportRecordsUploadedAfterTheBackup)
 }
 

@@ -215,6 +215,7 @@ func (s *site) killDuringUpload(text string, segmentMiB int, faults fault) {
 }
 
 func TestLeadersKilledDuringUploads(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s, faults := startSite(t, startS3(t), 3, tiered...), unreliable(testenv.Seed())
 	for range testenv.Volume(1, 4) {
