@@ -308,3 +308,52 @@ func TestSpillCorrectsAFlippedBitOfTheJournal(t *testing.T) {
 		t.Errorf("the spill lacks the batch: %v", err)
 	}
 }
+
+func TestBatchesThatTheNewestKeptFileHasAreNotKeptAgain(t *testing.T) {
+	r, d, staged, frame := killedWithStagedEntry(t)
+	if err := d.Corrupt(segment.StageName(0), int64(frame+journal.HeaderBytes+len(slices.Concat(staged...))), 0xff); err != nil {
+		t.Fatal(err)
+	}
+	stage, _ := d.ReadFile(segment.StageName(0))
+	again := d.Kill(1)
+	first := d.Kill(1)
+	r.startAfter(first)
+	kept, err := first.ReadFile(doubtfulName(2))
+	if err = errors.Join(err, again.WriteFile(doubtfulName(1), kept), again.WriteFile(segment.StageName(0), stage)); err != nil {
+		t.Fatal(err)
+	}
+	r.startAfter(again)
+	if names := files(again, spillSuffix); !slices.Equal(names, []string{doubtfulName(1)}) {
+		t.Errorf("the disk has %v", names)
+	}
+}
+
+func TestSpillWithACorruptEntryAfterAGapIsNotDeleted(t *testing.T) {
+	r, d := journalRig(t, storyRing, LogConfig{})
+	r.fill(1, 200)
+	batch := batchOf(9, 1, 200, r.millis)
+	batch.SetBaseOffset(100)
+	entry := mergeEntry{Entry: journal.Entry{LogID: r.id, Gen: r.log.gen, PreviousEnd: 100, FirstOffset: 100, LastOffset: 100}, data: batch}
+	spill := spillFrames(r.log.shard.journal.store, []mergeEntry{entry, entry})
+	spill[journal.HeaderBytes+len(batch)+10] ^= 0xff
+	r.close()
+	d = d.Kill(1)
+	if err := d.WriteFile(spillName(r.id), spill); err != nil {
+		t.Fatal(err)
+	}
+	r.keepTailsIn(new([]record.Batch))
+	r.on(d)
+	r.start()
+	if kept, err := d.ReadFile(keptSpillName(2, r.id)); !bytes.Equal(kept, spill) {
+		t.Errorf("the disk has %v: %v", files(d, spillSuffix), err)
+	}
+}
+
+func TestStagingErasesAnOlderHeaderBeforeItCopies(t *testing.T) {
+	r, _ := stagingRig(t, relaxedConfig)
+	memory := bytes.Repeat([]byte{0xff}, plan.BlockBytes)
+	(&stage{shard: r.log.shard}).build(memory, nil)
+	if !bytes.Equal(memory[:journal.HeaderBytes], make([]byte, journal.HeaderBytes)) {
+		t.Error("a kill now would leave the header in front of newer batches")
+	}
+}
