@@ -90,6 +90,19 @@ func TestRecoveredNodeJoinsAMajorityFromBeforeTheRecovery(t *testing.T) {
 			{Action: Stop, Nodes: all}, {Action: Restore, Nodes: majority, What: "old"}, {Action: Start, Nodes: majority}, {Action: Settle}, write}})
 }
 
+func TestStandaloneBrokerRunsWithoutPeers(t *testing.T) {
+	t.Parallel()
+	plan := Generate(40055, false)
+	if !plan.Deployment.Standalone || Generate(34670, false).Deployment.Standalone {
+		t.Fatal("want both a standalone broker and a cluster of one among the seeds")
+	}
+	r := &run{ctx: t.Context(), plan: plan, binaries: Binaries{Current: ringlogtest.Binary(t)}, dir: filepath.Join(ringlogtest.KeptOnFailure(t), "history"),
+		ledger: newLedger(), unread: map[partition]int64{}}
+	if err := r.execute(); err != nil || len(r.findings) > 0 || slices.Contains(r.nodes[0].argv, "--peers") {
+		t.Fatal(err, r.findings, r.nodes[0].argv)
+	}
+}
+
 // The recovered node is the only voter of its generation, so both sides have a quorum.
 func TestSplitClusterIsReportedAndJoinedAgain(t *testing.T) {
 	t.Parallel()

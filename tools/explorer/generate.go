@@ -150,6 +150,7 @@ func (g *generator) deploy(mixed bool) {
 			d.Previous = append(previous, d.controllers()[0])
 		}
 	}
+	d.Standalone = d.Brokers == 1 && g.plan.Seed%2 == 1
 	g.plan.Deployment, g.down = d, slices.Clone(d.Late)
 }
 

@@ -21,6 +21,8 @@ type Plan struct {
 
 // Deployment is the cluster that a history starts with.
 type Deployment struct {
+	// Standalone runs a single broker without peers. Otherwise it is a cluster of one.
+	Standalone  bool `json:"standalone,omitempty"`
 	Brokers     int  `json:"brokers"`
 	Controllers int  `json:"controllers,omitempty"` // dedicated ones
 	Disks       int  `json:"disks"`
@@ -213,7 +215,7 @@ func (p phrase) with(condition bool, format string, arguments ...any) phrase {
 }
 
 func (d Deployment) String() string {
-	return strings.Join(phrase{}.with(true, "%d broker(s)", d.Brokers).
+	return strings.Join(phrase{}.with(true, "%d broker(s)", d.Brokers).with(d.Standalone, "standalone").
 		with(d.Controllers > 0, "%d dedicated controller(s)", d.Controllers).
 		with(d.Disks > 1, "disks a and b").with(d.MetadataDir, "metadata on disk m").
 		with(d.Shards > 1, "%d shards", d.Shards).with(d.NoJournal, "no journal").with(d.Rebalance, "leader rebalancing").

@@ -158,6 +158,11 @@ func (r *run) deploy(basePort int) (err error) {
 		return errors.Join(layoutErr, err)
 	}
 	for _, n := range r.nodes {
+		for _, flag := range []string{"--peer-addr", "--peers"} {
+			if at := slices.Index(n.Argv, flag); r.plan.Deployment.Standalone {
+				n.Argv = slices.Delete(n.Argv, at, at+2)
+			}
+		}
 		if n.argv = n.Argv; n.disks[0] == "m" {
 			n.argv = append(n.argv, "--set", "metadata.log.dir="+n.paths("m")[0])
 		}
