@@ -17,6 +17,7 @@ type ring struct {
 	frames     []journal.Frame
 	found      []journal.Found
 	rescued    []journal.Frame // with a corrupt header or table; only for salvage
+	headerless []headerlessFrame
 	verdict    journal.Verdict
 	headless   bool // its head is damaged
 }
@@ -71,6 +72,8 @@ func (r *ring) readHead(j *job, file disk.File) error {
 // somewhere.
 func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 	window := disk.AlignedBytes(int(min(plan.RoundUp(size), ringReadBytes)))
+	var gaps gapFinder
+	gaps.begin(segment.RingHeadBytes)
 	for at := int64(segment.RingHeadBytes); at < size; {
 		data := window[:min(int64(len(window)), plan.RoundUp(size-at))]
 		if err := j.readPieces(file, data, at); err != nil {
@@ -93,6 +96,14 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 				rescued := journal.Rescue(data[next:])
 				r.rescued = append(r.rescued, rescued.Clone())
 			}
+			switch {
+			case err == nil && r.mayPrecede(&f):
+				gaps.begin(at + int64(next+f.Bytes()))
+			case err == nil:
+				gaps.end()
+			default:
+				gaps.skip(at+int64(next), data[next:])
+			}
 			if f.Bytes() == 0 {
 				next += plan.BlockBytes
 				continue
@@ -106,7 +117,7 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 		}
 		at += int64(next)
 	}
-	return nil
+	return r.readGaps(j, file, &gaps, window)
 }
 
 // isStale reports whether the checkpoint has given up a frame whose header is intact.

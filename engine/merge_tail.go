@@ -41,6 +41,7 @@ func (m *merging) takeDropped(r *ring) {
 		return
 	}
 	m.takeIntact(r.dropped())
+	m.takeCorrupt(r.needed(), r.headerless)
 }
 
 // takeIntact keeps the intact batches of frames that the replay cannot use.
@@ -56,13 +57,18 @@ func (m *merging) takeIntact(frames []journal.Frame) {
 	}
 }
 
-// dropped returns the frames past the journal's end, and the rescued ones. The run or the sequence of those may be corrupt, so
-// either one counts. If one was stale after all, its batches are below their logs' ends or of an older generation.
+// dropped returns the frames past the journal's end.
 func (r *ring) dropped() (frames []journal.Frame) {
-	v := &r.verdict
-	for _, i := range v.Dropped {
+	for _, i := range r.verdict.Dropped {
 		frames = append(frames, r.frames[i])
 	}
+	return frames
+}
+
+// needed returns the rescued frames that are not stale. Their run or their sequence may be corrupt, so either one counts.
+// If one was stale after all, its batches are below their logs' ends or of an older generation.
+func (r *ring) needed() (frames []journal.Frame) {
+	v := &r.verdict
 	for _, f := range r.rescued {
 		reported := slices.ContainsFunc(v.Damaged, func(d journal.Range) bool { return d.From <= f.Sequence && f.Sequence < d.To })
 		if reported || f.Run == v.Run || f.Sequence > r.checkpoint.Flushed && f.Sequence <= v.Next {

@@ -158,7 +158,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 	r.frames = slices.DeleteFunc(r.frames, func(f journal.Frame) bool { return r.known && f.Run > r.checkpoint.Run })
 	if len(r.frames) < count {
 		m.shard.logger.Warn("ignoring a staging file that is newer than the checkpoint", "file", segment.StageName(shard))
-		r.rescued = nil
+		r.rescued, r.headerless = nil, nil
 	}
 	for i := range r.frames {
 		f := &r.frames[i]
@@ -178,7 +178,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 			}
 		}
 	}
-	m.takeIntact(r.rescued)
+	m.takeCorrupt(r.rescued, r.headerless)
 	return nil
 }
 

@@ -76,15 +76,11 @@ const searchPassesMax = 8
 // byBatch returns a row for each intact batch at the start of data. With search it also finds those after a corrupt one.
 func byBatch(log [16]byte, data []byte, search bool) (rows []row) {
 	for budget := searchPassesMax * len(data); len(data) >= record.HeaderBytes && budget > 0; {
-		batch, intact := record.Batch(data), false
-		if size := batch.SizeBytes(); batch.Magic() == record.Magic && size >= record.HeaderBytes && size <= len(data) {
-			batch, budget = batch[:size:size], budget-size
-			intact = batch.Check() == nil
-		}
-		if !intact && !search {
+		batch := intactBatchAt(data, &budget)
+		if batch == nil && !search {
 			break
 		}
-		if !intact {
+		if batch == nil {
 			data = data[1:]
 			continue
 		}
@@ -95,6 +91,19 @@ func byBatch(log [16]byte, data []byte, search bool) (rows []row) {
 		rows, data = append(rows, row{entry: e, data: batch, crc: crc32.Checksum(batch, castagnoli)}), data[len(batch):]
 	}
 	return rows
+}
+
+// intactBatchAt returns the batch at the start of data, which has room for a header, or nil. Its checksum is charged to budget.
+func intactBatchAt(data []byte, budget *int) record.Batch {
+	batch := record.Batch(data)
+	size := batch.SizeBytes()
+	if batch.Magic() != record.Magic || size < record.HeaderBytes || size > len(data) {
+		return nil
+	}
+	if *budget -= size; batch[:size].Check() != nil {
+		return nil
+	}
+	return batch[:size:size]
 }
 
 // rowsAfter returns the table at body[dataBytes:], or nil if the rows there do not add up to exactly that much data.
