@@ -45,6 +45,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	n.conflicts.current.Store(true)
 	n.running.Go(n.watchConflicts)
 	n.running.Go(n.watchNotices)
+	n.running.Go(n.watchSplit)
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}

@@ -237,3 +237,17 @@ func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
 	s.run("consume local --until end --json", `"offset":3`)
 	s.run("consume late --until end --json", `"offset":0`)
 }
+
+// The voters know the recovered node only as a learner, and it has forgotten their addresses.
+func TestSplitFromALearnerIsReportedOnBothSides(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	must(t, s.spare.Start(t.Context()))
+	s.only(s.spare).eventually("cluster voters", "Voters: 1, 2, 3 ")
+	(&devcluster.Cluster{Nodes: append(slices.Clone(s.Nodes), s.spare)}).Kill()
+	s.recover(s.spare)
+	must(t, s.spare.Start(t.Context()))
+	must(t, s.Start(t.Context()))
+	s.awaitRemedy("cluster-split", "--join")
+	s.only(s.spare).awaitRemedy("cluster-split", "--join")
+}
