@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+	"time"
 
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/journal"
@@ -137,5 +138,61 @@ func TestRemainsOfEarlierLapsAreNotKept(t *testing.T) {
 		}
 		b.openAll()
 		b.lead()
+	}
+}
+
+func TestLastFrameIsFoundAfterACorruptTrimmedOne(t *testing.T) {
+	b := newBurst(t, storyRing, 8)
+	keeping(b)
+	var last found
+	for checkpointed := false; !checkpointed; {
+		b.round++
+		b.submit(1500)
+		b.settle()
+		content, _ := b.disk.ReadFile(segment.CheckpointName(0))
+		p, err := segment.DecodeCheckpoint(content)
+		if last = lastFrame(t, b.disk); err != nil || b.round > 200 {
+			t.Fatal("no checkpoint gives up all frames but the last: ", err)
+		}
+		if checkpointed = p.From == last.Sequence && p.From > 1; b.round == 3 {
+			b.pass(time.Hour)
+		}
+	}
+	want := last.batchesFrom(0)
+	b.kill(func(d *crash.Disk) {
+		overwrite(t, d, segment.JournalName(0), last.at-plan.BlockBytes, last.at+journal.HeaderBytes, 0xa5)
+	})
+	if got := b.doubtfulBatches(b.disk); !sameBatches(got, want) {
+		t.Errorf("%d bytes are kept, want %d", len(got), len(want))
+	}
+}
+
+// Later laps can leave a frame without its first block at the start of a gap.
+func TestRemainsOfALostOrDeletedLogAreNotKept(t *testing.T) {
+	var builder journal.Builder
+	builder.Begin(make([]byte, 4*plan.BlockBytes))
+	first, second := batchOf(1, 1, 5000, 1), batchOf(2, 1, 100, 1)
+	second.SetBaseOffset(1)
+	builder.Entry(journal.Entry{LogID: numbered(0), Gen: 1, LastOffset: 1})
+	builder.Append(first)
+	builder.Append(second)
+	data := builder.Finish(journal.Header{Sequence: 1})
+	clear(data[:plan.BlockBytes])
+	remains := journal.FindHeaderless(data)
+	for name, c := range map[string]struct {
+		logs []segment.CheckpointLog
+		kept bool
+	}{
+		"deleted":          {},
+		"checkpointed":     {logs: []segment.CheckpointLog{{LogID: numbered(0), Gen: 1, Durable: 2}}},
+		"truncated":        {logs: []segment.CheckpointLog{{LogID: numbered(0), Gen: 2}}},
+		"not checkpointed": {logs: []segment.CheckpointLog{{LogID: numbered(0), Gen: 1, Durable: 1}}, kept: true},
+	} {
+		m := merging{shard: new(shard), boot: new(boot), byID: map[LogID]*merge{}}
+		m.shard.keeper.setLoaded(c.logs)
+		m.takeCorrupt(nil, []journal.Frame{remains[0].Clone()})
+		if kept := len(m.logs) > 0 && len(m.logs[0].tail.doubtful) > 0; kept != c.kept || len(m.unassigned) > 0 {
+			t.Errorf("%s: kept %t, %d entries without a log", name, kept, len(m.unassigned))
+		}
 	}
 }

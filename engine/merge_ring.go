@@ -17,7 +17,7 @@ type ring struct {
 	frames     []journal.Frame
 	found      []journal.Found
 	rescued    []journal.Frame // with a corrupt header or table; only for salvage
-	headerless []headerlessFrame
+	headerless []journal.Frame // found by their tables; only for a kept file
 	verdict    journal.Verdict
 	headless   bool // its head is damaged
 }
@@ -95,6 +95,9 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 				}
 				rescued := journal.Rescue(data[next:])
 				r.rescued = append(r.rescued, rescued.Clone())
+			}
+			if !gaps.open && at+int64(next) == r.firstNeeded(size) { // the frame before it may be corrupt too
+				gaps.begin(at + int64(next))
 			}
 			switch {
 			case err == nil && r.mayPrecede(&f):

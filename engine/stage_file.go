@@ -137,7 +137,7 @@ func (g *stage) close(j *job) error {
 // missing, torn or outdated: intact entries can only extend a log, and the others can only become salvage.
 func (m *merging) takeStaged(j *job, shard int) error {
 	r := m.ringOf(shard)
-	r.checkpoint.From = 0
+	r.checkpoint.From, r.checkpoint.FromPosition = 0, 0
 	for _, other := range m.rings {
 		if r.mute() {
 			r.checkpoint.Store = other.checkpoint.Store

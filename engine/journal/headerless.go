@@ -2,16 +2,13 @@ package journal
 
 import "ringlog/record"
 
-// Headerless is a frame that was found by its table, which nothing verifies.
-type Headerless struct {
-	Frame
-	Position int // of its header
-}
+// searchBytesMin is the least work that FindHeaderless may do, so that false batch headers do not end the search of a small frame.
+const searchBytesMin = 16 << 20
 
 // FindHeaderless returns the frames that lie entirely in data, which begins at a block. It needs only their last batches
-// and their tables, whose lengths lead back to the start of a block. The frames refer to data.
-func FindHeaderless(data []byte) (frames []Headerless) {
-	budget := searchPassesMax * len(data)
+// and their tables, whose lengths lead back to the start of a block. Nothing verifies those tables. The frames refer to data.
+func FindHeaderless(data []byte) (frames []Frame) {
+	budget := max(searchPassesMax*len(data), searchBytesMin)
 	for at := 0; len(data)-at >= record.HeaderBytes && budget > 0; {
 		batch := intactBatchAt(data[at:], &budget)
 		if batch == nil {
@@ -22,8 +19,8 @@ func FindHeaderless(data []byte) (frames []Headerless) {
 		dataBytes := dataBytesOfTable(data[at:], at, batch.LastOffset(), &budget)
 		if start := at - dataBytes - headerBytes; dataBytes > 0 && start >= 0 {
 			rows, table := rowsAfter(data[start+headerBytes:], dataBytes)
-			frames = append(frames, Headerless{Frame{rows: rows}, start})
-			at += len(table)
+			frames = append(frames, Frame{rows: rows})
+			at, budget = at+len(table), budget-dataBytes // records can imitate many frames that overlap
 		}
 	}
 	return frames

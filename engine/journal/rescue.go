@@ -97,7 +97,7 @@ func byBatch(log [16]byte, data []byte, search bool) (rows []row) {
 func intactBatchAt(data []byte, budget *int) record.Batch {
 	batch := record.Batch(data)
 	size := batch.SizeBytes()
-	if batch.Magic() != record.Magic || size < record.HeaderBytes || size > len(data) {
+	if batch.Magic() != record.Magic || size < record.HeaderBytes || size > len(data) || batch.RecordCount() < 0 || batch.RecordCount()-1 > batch.LastOffsetDelta() {
 		return nil
 	}
 	if *budget -= size; batch[:size].Check() != nil {
