@@ -41,6 +41,20 @@ const (
 	producerIDsPerSecond = 1 << 20
 )
 
+// copyGenerationPrefix replaces the first random bytes of a copy's generation, which all of its nodes send in handshakes.
+const copyGenerationPrefix = "copy"
+
+// CopyGeneration marks a random generation as that of a rehearsal.
+func CopyGeneration(random [16]byte) [16]byte {
+	copy(random[:], copyGenerationPrefix)
+	return random
+}
+
+// IsCopyGeneration reports whether a generation comes from CopyGeneration.
+func IsCopyGeneration(generation [16]byte) bool {
+	return string(generation[:len(copyGenerationPrefix)]) == copyGenerationPrefix
+}
+
 // Advance returns a value beyond any that lost metadata can have given to a counter, which grows by less than
 // perSecond. The result follows the clock, so two recoveries from one backup do not repeat each other either.
 func (r Recovery) Advance(last, perSecond uint64) uint64 {

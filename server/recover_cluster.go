@@ -206,6 +206,9 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 	if _, err := io.ReadFull(randomness, r.recovery.Generation[:]); err != nil {
 		return nil, fmt.Errorf("server: generating a cluster generation: %w", err)
 	}
+	if options.Copy {
+		r.recovery.Generation = meta.CopyGeneration(r.recovery.Generation)
+	}
 	if r.image, err = r.survivor.Recover(r.recovery); err != nil {
 		return nil, err
 	}

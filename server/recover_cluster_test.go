@@ -130,6 +130,16 @@ func TestRecoverDryRunChangesNothing(t *testing.T) {
 	}
 }
 
+func TestRecoverMarksTheGenerationOfACopy(t *testing.T) {
+	dir := survivorDirectory(t)
+	_, err := RecoverCluster(t.Context(), dir, copyOptions)
+	mustSucceed(t, err)
+	stored, err := raftctl.Inspect(raftctl.Path(dir))
+	if mustSucceed(t, err); !meta.IsCopyGeneration(stored.Image.Generation()) {
+		t.Errorf("generation %x", stored.Image.Generation())
+	}
+}
+
 func TestRecoverRejectsOtherDirectories(t *testing.T) {
 	empty, standalone := t.TempDir(), t.TempDir()
 	expect := func(dir string, want error) {

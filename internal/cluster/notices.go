@@ -33,7 +33,22 @@ func (n *Node) fetchNotices(ctx context.Context) {
 	if controller := n.image().ControllerID; controller >= 0 && controller != n.id() {
 		found, _ = n.calls.notices.Call(ctx, controller, struct{}{}) // watchNotices repeats it
 	}
+	if n.conflicts.current.Load() { // a startup does not wait for these
+		found.Strangers = append(found.Strangers, n.standbyStrangers(ctx)...)
+	}
 	n.takeNotices(found)
+}
+
+// standbyStrangers asks the dedicated controllers that do not lead.
+func (n *Node) standbyStrangers(ctx context.Context) (all []features.Stranger) {
+	image := n.image()
+	for _, c := range image.Controllers() {
+		if id := c.Session.ID; id != n.id() && id != image.ControllerID && image.Alive(id) {
+			found, _ := n.calls.notices.Call(ctx, id, struct{}{}) // watchNotices repeats it
+			all = append(all, found.Strangers...)
+		}
+	}
+	return all
 }
 
 func (n *Node) takeNotices(found notices) {

@@ -31,7 +31,6 @@ var (
 
 func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
 	n.noteCaller(from)
-	n.noteSplitCaller(from)
 	switch self := n.identity(); {
 	case channel == channelProbe:
 		return nil, nil

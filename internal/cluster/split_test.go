@@ -1,66 +1,95 @@
 package cluster
 
 import (
+	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 )
 
-// otherSide responds to probes as a node of a recovered generation, and returns its address.
-func otherSide(t *testing.T, n *Node, hasQuorum bool) string {
+var copyGeneration = [16]byte{'c', 'o', 'p', 'y', 1}
+
+// listenAs responds to probes as self. It returns its address and counts the probes.
+func listenAs(t *testing.T, self peer.Identity) (string, *atomic.Int32) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	self := peer.Identity{ClusterID: "c", NodeID: 7, Generation: [16]byte{1}, Recovered: true, HasQuorum: hasQuorum, Address: listener.Addr().String()}
-	go peer.New(peer.Options{Self: func() peer.Identity { return self }, Logger: n.warn,
-		Route: func(peer.Identity, string) (peer.Handler, error) { return nil, nil }}).Serve(t.Context(), listener)
-	return self.Address
+	var probes atomic.Int32
+	self.Address = listener.Addr().String()
+	go peer.New(peer.Options{Self: func() peer.Identity { return self }, Observed: func(peer.Identity) { probes.Add(1) }}).Serve(t.Context(), listener)
+	return self.Address, &probes
 }
 
 func TestSplitIsFoundWithoutAVoterAddress(t *testing.T) {
-	for _, c := range []struct {
-		seed, member, hasQuorum bool
-		want                    int
-	}{{true, false, true, 1}, {false, true, true, 1}, {true, true, false, 0}, {false, false, true, 0}} {
+	for name, c := range map[string]struct {
+		seed, member, running, noQuorum bool
+		own, other                      [16]byte
+		probes, reports                 int
+	}{
+		"at a seed":                {seed: true, probes: 1, reports: 1},
+		"at a member that is down": {member: true, probes: 1, reports: 1},
+		"at both":                  {seed: true, member: true, probes: 1, reports: 1},
+		"at a running member":      {seed: true, member: true, running: true},
+		"without a quorum":         {seed: true, noQuorum: true, probes: 1},
+		"a rehearsal at a seed":    {seed: true, other: copyGeneration, probes: 1},
+		"from a rehearsal":         {seed: true, own: copyGeneration},
+	} {
 		n := revisedNode(t, "k")
-		n.transport, n.options.Stored = peer.New(peer.Options{Self: n.greeting}), meta.NewImage()
-		address := otherSide(t, n, c.hasQuorum)
+		n.self.Store(&peer.Identity{ClusterID: "c", Generation: c.own})
+		n.transport, n.options.Self.Address, n.options.Seeds = peer.New(peer.Options{Self: n.greeting}), "a", []string{"a"}
+		c.other[15] = 1
+		address, probes := listenAs(t, peer.Identity{ClusterID: "c", NodeID: 7, Generation: c.other, Recovered: true, HasQuorum: !c.noQuorum})
 		if c.seed {
-			n.options.Seeds = []string{address}
+			n.options.Seeds = append(n.options.Seeds, address)
 		}
 		if c.member {
 			mustPropose(t, n, meta.JoinCluster{ID: 2, DirectoryID: [16]byte{2}, PeerAddress: address})
 		}
-		if n.findSplit(t.Context()); len(n.Strangers()) != c.want || c.want > 0 && !n.Strangers()[0].Split {
-			t.Errorf("%+v: reported %+v", c, n.Strangers())
+		if c.running {
+			mustPropose(t, n, meta.StartBroker{ID: 2, DirectoryID: [16]byte{2}})
+		}
+		n.findSplit(t.Context())
+		if got := n.Strangers(); int(probes.Load()) != c.probes || len(got) != c.reports || len(got) > 0 && !got[0].Split {
+			t.Errorf("%s: %d probes, reported %+v", name, probes.Load(), got)
 		}
 	}
 }
 
-func TestDialedSideReportsASplitButNoRehearsal(t *testing.T) {
-	for name, c := range map[string]struct {
-		caller             peer.Identity
-		recovered, running bool
-		want               int
-	}{
-		"recovered member":              {caller: peer.Identity{NodeID: 1, Recovered: true}, want: 1},
-		"node before the recovery":      {caller: peer.Identity{NodeID: 9}, recovered: true, want: 1},
-		"copy of a running member":      {caller: peer.Identity{NodeID: 1, Recovered: true}, running: true},
-		"new node of a rehearsal":       {caller: peer.Identity{NodeID: 9, Recovered: true}},
-		"rehearsal node with its id":    {caller: peer.Identity{NodeID: 1, Recovered: true, DirectoryID: [16]byte{9}}},
-		"member that was not recovered": {caller: peer.Identity{NodeID: 1}},
-	} {
-		n := revisedNode(t, "k")
-		n.self.Store(&peer.Identity{ClusterID: "c", Recovered: c.recovered})
-		if c.running {
-			mustPropose(t, n, meta.StartBroker{ID: 1})
+func TestProbedRehearsalReportsNoSplit(t *testing.T) {
+	n := revisedNode(t, "k")
+	n.self.Store(&peer.Identity{ClusterID: "c", Generation: copyGeneration, Recovered: true})
+	if n.noteObserved(peer.Identity{ClusterID: "c", NodeID: 7, HasQuorum: true}); len(n.Strangers()) > 0 {
+		t.Errorf("reported %+v", n.Strangers())
+	}
+}
+
+func TestSplitProbeDoesNotRecruitAnEmptyNode(t *testing.T) {
+	empty := emptyNode(t, 1, "127.0.0.1:0", "")
+	prober := peer.New(peer.Options{Self: func() peer.Identity { return peer.Identity{ClusterID: "c", NodeID: 2, Address: "a"} }})
+	if _, err := prober.Observe(t.Context(), empty.options.Seeds[0], channelProbe); err != nil || len(empty.callingMembers("")) > 0 {
+		t.Errorf("it would join %v: %v", empty.callingMembers(""), err)
+	}
+}
+
+func TestBrokerLearnsOfASplitFromAStandbyController(t *testing.T) {
+	standby, broker := revisedNode(t, "k"), revisedNode(t, "k")
+	standby.noteSplit(peer.Identity{NodeID: 7})
+	standby.conflicts.current.Store(true)
+	broker.conflicts.current.Store(true)
+	mustPropose(t, broker, meta.JoinCluster{ID: 101, PeerAddress: "b"})
+	mustPropose(t, broker, meta.SetRole{ID: 101, Role: meta.RoleController})
+	mustPropose(t, broker, meta.StartController{ID: 101})
+	broker.calls.endpoint.Send = func(ctx context.Context, to int32, method string, body []byte) ([]byte, error) {
+		if to != 101 {
+			return nil, errStarting
 		}
-		c.caller.ClusterID, c.caller.Generation, c.caller.HasQuorum, c.caller.Address = "c", [16]byte{1}, true, "elsewhere"
-		if _, err := n.route(c.caller, channelProbe); err != nil || len(n.Strangers()) != c.want {
-			t.Errorf("%s: reported %+v, %v", name, n.Strangers(), err)
-		}
+		return standby.calls.endpoint.Serve(ctx, 2, method, body)
+	}
+	if broker.fetchNotices(t.Context()); len(broker.Strangers()) != 1 {
+		t.Errorf("reported %+v", broker.Strangers())
 	}
 }

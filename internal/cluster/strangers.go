@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -11,9 +10,6 @@ import (
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 )
-
-// splitCheckInterval is the pause between the probes of watchSplit.
-const splitCheckInterval = 2 * time.Second
 
 // strangers has the nodes of other clusters that have lately dialed this node as one of their voters, and those on the
 // other side of a split.
@@ -66,52 +62,6 @@ func (n *Node) noteFound(node peer.Identity, sought int32) {
 func splits(self, other peer.Identity) bool {
 	return self.ClusterID != "" && other.ClusterID == self.ClusterID && other.Generation != self.Generation && self.HasQuorum && other.HasQuorum &&
 		(self.Recovered || other.Recovered)
-}
-
-// watchSplit looks for the other side of a split at the addresses that no running member has. The links dial only voters,
-// at their recorded addresses, and a recovery erases those.
-func (n *Node) watchSplit() {
-	for sleep(n.ctx, splitCheckInterval) {
-		n.findSplit(n.ctx)
-	}
-}
-
-func (n *Node) findSplit(ctx context.Context) {
-	image, addresses := n.image(), slices.Clone(n.options.Seeds)
-	running := []string{"", n.options.Self.Address}
-	for _, m := range image.Members() {
-		if image.Alive(m.ID) {
-			running = append(running, m.PeerAddress)
-		} else if n.mayDial(image, m) && !slices.Contains(addresses, m.PeerAddress) {
-			addresses = append(addresses, m.PeerAddress)
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	var probes sync.WaitGroup
-	for _, address := range addresses {
-		if slices.Contains(running, address) {
-			continue
-		}
-		probes.Go(func() {
-			if other, _ := n.probe(ctx, address); splits(n.greeting(), other) {
-				n.noteSplit(other)
-			}
-		})
-	}
-	probes.Wait()
-}
-
-// noteSplitCaller reports a split on the side that is dialed. A recovered caller must be a member that is down here,
-// because a rehearsal that lists this node by mistake must not fail the status of the original.
-func (n *Node) noteSplitCaller(caller peer.Identity) {
-	if caller.Generation == n.identity().Generation || !splits(n.greeting(), caller) {
-		return
-	}
-	image := n.image()
-	if m, known := image.Member(caller.NodeID); !caller.Recovered || known && m.DirectoryID == caller.DirectoryID && !image.Alive(m.ID) {
-		n.noteSplit(caller)
-	}
 }
 
 func (n *Node) noteSplit(other peer.Identity) {

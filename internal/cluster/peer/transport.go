@@ -50,6 +50,8 @@ type hello struct {
 	Rejection Rejection `json:",omitempty"`
 	// Voter is the voter that the dialer's metadata has at the dialed address. Older releases omit it.
 	Voter *int32 `json:",omitempty"`
+	// Passive marks a dialer that only compares identities. Older releases ignore it.
+	Passive bool `json:",omitempty"`
 }
 
 // Rejection is the reason for which a peer rejected a connection or a call.
@@ -72,6 +74,8 @@ type Options struct {
 	Sought  func(from Identity, voter int32)
 	// Found, if set, gets the node that has responded in that voter's place.
 	Found func(node Identity, voter int32)
+	// Observed, if set, gets the callers of Observe instead of Route.
+	Observed func(from Identity)
 	// TLS, if set, secures connections in both directions.
 	TLS    *tls.Config
 	Logger *ratelog.Logger
@@ -126,6 +130,8 @@ func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
 	var handler Handler
 	if request.Version != protocolVersion {
 		response.Rejection = Rejection(fmt.Sprintf("peer protocol version %d is unsupported, want %d", request.Version, protocolVersion))
+	} else if request.Passive && t.options.Observed != nil {
+		t.options.Observed(request.Identity)
 	} else if handler, err = t.options.Route(request.Identity, request.Channel); err != nil {
 		response.Rejection = Rejection(err.Error())
 	}
@@ -152,6 +158,20 @@ func (t *Transport) dial(ctx context.Context, address string) (conn net.Conn, er
 
 // Connect opens a channel to the node at address. The identity is also returned with a Rejection.
 func (t *Transport) Connect(ctx context.Context, address, channel string) (net.Conn, Identity, error) {
+	return t.connect(ctx, address, hello{Channel: channel})
+}
+
+// Observe exchanges identities with the node at address, which does not take that for a call from its own cluster.
+// Older releases route it to channel.
+func (t *Transport) Observe(ctx context.Context, address, channel string) (Identity, error) {
+	conn, found, err := t.connect(ctx, address, hello{Channel: channel, Passive: true})
+	if err == nil {
+		_ = conn.Close()
+	}
+	return found, err
+}
+
+func (t *Transport) connect(ctx context.Context, address string, request hello) (net.Conn, Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := t.dial(ctx, address)
@@ -159,8 +179,8 @@ func (t *Transport) Connect(ctx context.Context, address, channel string) (net.C
 		return nil, Identity{}, err
 	}
 	keep := CloseWith(ctx, conn)
-	request := hello{Version: protocolVersion, Identity: t.options.Self(), Channel: channel}
-	if t.options.Seeking != nil {
+	request.Version, request.Identity = protocolVersion, t.options.Self()
+	if t.options.Seeking != nil && !request.Passive {
 		request.Voter = t.options.Seeking(address)
 	}
 	var response hello
