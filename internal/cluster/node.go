@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -152,8 +153,13 @@ func (n *Node) now() time.Duration      { return time.Since(n.began) }
 func (n *Node) greeting() peer.Identity {
 	quorum := n.quorum.Load() // first: Attach completes the identity before it sets this
 	self := n.identity()
-	self.HasQuorum = quorum != nil && quorum.Status().LeaderID >= 0
+	self.HasQuorum = quorum != nil && n.inTouch(quorum.Status())
 	return self
+}
+
+// inTouch reports whether this node has a leader. A learner never campaigns, so it remembers one whose host is gone.
+func (n *Node) inTouch(status raftctl.Status) bool {
+	return status.LeaderID >= 0 && (slices.Contains(status.Voters, n.id()) || n.lease.Load() == 0 || n.LeaseValid())
 }
 
 func (n *Node) fail(err error) {

@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"math"
 	"net"
 	"sync/atomic"
 	"testing"
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 var copyGeneration = [16]byte{'c', 'o', 'p', 'y', 1}
@@ -64,6 +66,28 @@ func TestProbedRehearsalReportsNoSplit(t *testing.T) {
 	n.self.Store(&peer.Identity{ClusterID: "c", Generation: copyGeneration, Recovered: true})
 	if n.noteObserved(peer.Identity{ClusterID: "c", NodeID: 7, HasQuorum: true}); len(n.Strangers()) > 0 {
 		t.Errorf("reported %+v", n.Strangers())
+	}
+}
+
+func TestLearnerWithAnExpiredLeaseClaimsNoQuorum(t *testing.T) {
+	n := revisedNode(t, "k")
+	voter, learner := raftctl.Status{LeaderID: 5, Voters: []int32{5, n.id()}}, raftctl.Status{LeaderID: 5, Voters: []int32{5}}
+	for lease, want := range map[int64]bool{0: true, 1: false, math.MaxInt64: true} {
+		if n.lease.Store(lease); n.inTouch(learner) != want || !n.inTouch(voter) {
+			t.Errorf("lease until %d: learner %t, voter %t", lease, n.inTouch(learner), n.inTouch(voter))
+		}
+	}
+}
+
+// The hint would make an unrelated cluster at a reused address report that it was founded again.
+func TestSplitProbeSeeksNoVoter(t *testing.T) {
+	address, _ := listenAs(t, peer.Identity{})
+	prober := peer.New(peer.Options{Self: func() peer.Identity { return peer.Identity{} }, Seeking: func(string) *int32 {
+		t.Error("the probe names a voter")
+		return nil
+	}})
+	if _, err := prober.Observe(t.Context(), address, channelProbe); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -90,10 +90,6 @@ func (n *Node) Image() *meta.Image { return n.image }
 // Applied returns the term and the configuration at the image's index, as a snapshot needs them.
 func (n *Node) Applied() (term uint64, conf *raftpb.ConfState) { return n.appliedTerm, n.conf }
 
-// learnerPatienceTicks is how long a learner believes in a silent leader. It never campaigns, so it would otherwise report
-// a quorum forever after the voters' hosts are gone.
-const learnerPatienceTicks = 3 * electionTicks
-
 // Tick advances time by a tenth of the election timeout. A sole voter campaigns without waiting for that.
 func (n *Node) Tick() {
 	n.Raft.Tick()
@@ -104,9 +100,6 @@ func (n *Node) Tick() {
 	n.campaignIn = max(n.campaignIn-1, 0)
 	if n.led, n.silent = n.led+1, n.silent+1; status.Lead != status.ID {
 		n.led = 0
-	}
-	if n.silent >= learnerPatienceTicks && status.Lead != raft.None && !slices.Contains(n.conf.GetVoters(), status.ID) {
-		_ = n.Raft.ForgetLeader()
 	}
 }
 
