@@ -34,6 +34,9 @@ func (s *Server) findCluster(ctx context.Context) error {
 	id := cmp.Or(s.config.Cluster.ID, s.identity.clusterID)
 	if s.joined != nil {
 		id = s.joined.ClusterID
+		if err := s.resumeMembership(); err != nil {
+			return err
+		}
 	}
 	if id == s.identity.clusterID {
 		return nil
@@ -147,6 +150,9 @@ func (s *Server) awaitQuorum(ctx context.Context) error {
 
 // register records this process in the metadata, which grants it new leader epochs.
 func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
+	if err := s.skipProducerIDs(ctx); err != nil {
+		return err
+	}
 	if s.cluster == nil {
 		result, err := s.controller.Propose(ctx, command)
 		if err == nil {
@@ -166,9 +172,6 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 		if s.lock.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
-	}
-	if err := s.skipProducerIDs(ctx); err != nil {
-		return err
 	}
 	err := s.cluster.Register(ctx, command)
 	if err == nil && s.empty {

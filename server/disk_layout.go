@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"ringlog/engine"
 )
@@ -89,6 +90,11 @@ func (c *Config) Layout() (Layout, error) {
 	id, err := readIdentity(r.DataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Layout{}, err
+	}
+	if err != nil && slices.ContainsFunc(probes, probe.labelled) {
+		if id, err = identityOfKeptDisks(r.DataDir, probes, randomness); err != nil {
+			return Layout{}, err
+		}
 	}
 	layout := Layout{MetadataDir: r.DataDir}
 	if r.singleDirectory() && id.disks == "" {

@@ -92,7 +92,9 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		if at := m.find(d.id); at >= 0 {
 			p.label = &diskLabel{id: d.id, owner: m.owner.directoryID, run: m.missing[at].run}
 		} else {
-			d.isNew = true
+			if d.isNew = true; !m.owner.formatted && m.owner.disks != "" { // it replaces the disk that had this id
+				d.id = engine.DiskID{}
+			}
 			return nil
 		}
 	}

@@ -23,8 +23,10 @@ type probe struct {
 	other    string // a file that a new disk would not have, or ""
 	replace  bool   // it has a ringlog.replace
 	markedAt int64  // when that was written, in Unix nanoseconds
-	logsDir  bool   // it has the engine's directory
-	logs     bool   // with at least one log in it
+	// labelledAt is when the label was written, in Unix nanoseconds.
+	labelledAt int64
+	logsDir    bool // it has the engine's directory
+	logs       bool // with at least one log in it
 }
 
 // empty reports whether the directory is missing or has no data. So is a mount point without its disk.
@@ -103,6 +105,9 @@ func probeDirectory(path string) (probe, error) {
 			if err != nil {
 				return p, err
 			}
+			if p.labelledAt, err = modifiedAt(filepath.Join(path, name)); err != nil {
+				return p, err
+			}
 			p.label = &label
 		}
 		p.other = entry.Name()
@@ -125,18 +130,21 @@ func (r *resolved) probeDirectories() ([]probe, error) {
 		return nil, nil
 	}
 	probes := probeAll(r.LogDirs)
+	kept := isNew && slices.ContainsFunc(probes, probe.labelled)
 	var paths []string
 	for _, p := range probes {
 		switch {
 		case errors.Is(p.err, meta.ErrNewerFormat):
 			return nil, fmt.Errorf("%s: %w", p.path, p.err)
-		case isNew && p.label != nil:
-			return nil, fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; mount that directory and list it in log.dirs or %s, "+
-				"or, if it is lost, empty all directories of the node", ErrNotOurs, p.path, p.label.nodeID, p.label.metadataDir, metadataDirSetting)
-		case isNew && !p.empty():
+		case isNew && !kept && !p.empty():
 			return nil, p.notNew()
 		}
 		paths = append(paths, p.real)
+	}
+	if kept {
+		if err := checkKeptDisks(probeAll([]string{r.DataDir})[0], probes); err != nil {
+			return nil, err
+		}
 	}
 	if err := checkDisjoint(paths, realPath(r.DataDir)); err != nil {
 		return nil, fmt.Errorf("server: %w", err)

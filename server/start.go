@@ -150,6 +150,9 @@ func (s *Server) openDirectory(context.Context) error {
 	if s.lock, err = lockDirectory(dir); err != nil {
 		return err
 	}
+	if err := s.keepDisks(probes); err != nil {
+		return err
+	}
 	if s.identity, err = openIdentity(dir, s.config.nodeID, randomness); err != nil {
 		return err
 	}

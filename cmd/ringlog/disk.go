@@ -76,7 +76,10 @@ mounted, and leaves it alone.
 
 At its next startup the broker formats the directory and gives up the old disk.
 Replicas are copied from other brokers; partitions without another replica stay
-offline. To cancel, delete the file ringlog.replace in the directory.`,
+offline. To cancel, delete the file ringlog.replace in the directory.
+If the lost disk held the metadata, the logs on the other disks are kept. The node
+fetches the metadata from its cluster. Without one it starts with no topics, users
+or ACLs, and ringlog cluster logs adopt serves those logs again.`,
 		Example:           "  ringlog disk replace /mnt/disk2",
 		Args:              exactly("DIRECTORY"),
 		ValidArgsFunction: completeDirectories,

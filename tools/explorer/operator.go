@@ -66,7 +66,7 @@ func (o *operator) revive(n *node) bool {
 		n.settings = []string{"ringlog.discard.last.copies=true"}
 	case strings.Contains(words, "--join") && o.plan.Deployment.clustered() && o.may(1, "make node %d join", n.ID):
 		o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
-	case strings.Contains(words, "no disk is online") && o.may(1, "replace the disks of node %d", n.ID):
+	case (strings.Contains(words, "no disk is online") || strings.Contains(words, "run ringlog disk replace")) && o.may(2, "replace the disks of node %d", n.ID):
 		o.replaceEmptyDisks(n)
 	default:
 		return false

@@ -1,0 +1,111 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// A node that has lost its metadata directory keeps its other disks, once the operator has marked a replacement. It takes its
+// directory id from their labels. So its cluster knows it and keeps its replicas, and the old directory still works if it is found.
+
+func (p probe) labelled() bool { return p.label != nil }
+
+// checkKeptDisks returns an error unless a node without an identity may start with the labelled disks among listed.
+// metadata is what its metadata directory holds.
+func checkKeptDisks(metadata probe, listed []probe) error {
+	first := listed[slices.IndexFunc(listed, probe.labelled)]
+	var lastUse diskRecord
+	for _, p := range listed {
+		switch {
+		case !p.labelled():
+		case p.label.owner != first.label.owner:
+			return fmt.Errorf("%w: %s and %s are disks of different nodes; mount the right disks", ErrWrongNode, first.path, p.path)
+		default:
+			lastUse.seen = max(lastUse.seen, p.labelledAt)
+		}
+	}
+	if !metadata.replaces(lastUse) {
+		remedy := "mount an empty one at " + metadata.path + " and run ringlog disk replace " + metadata.path
+		if metadata.labelled() {
+			remedy = "set " + metadataDirSetting + " to an empty directory and run ringlog disk replace on that"
+		}
+		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; mount that directory and list it in log.dirs or %s, "+
+			"or, if it is lost, %s, which keeps the logs on the other disks", ErrNotOurs, first.path, first.label.nodeID, first.label.metadataDir, metadataDirSetting, remedy)
+	}
+	for _, p := range listed {
+		switch {
+		case p.labelled(), p.replaces(lastUse):
+		case p.empty():
+			return fmt.Errorf("%w: %s is empty or missing, and may be a disk of node %d that is not mounted; mount it, or run ringlog disk replace %s",
+				ErrNotOurs, p.path, first.label.nodeID, p.path)
+		default:
+			return p.notNew()
+		}
+	}
+	return nil
+}
+
+// identityOfKeptDisks returns the identity of the node that owns the labelled disks among listed. Its cluster id is new,
+// and holds only if the node founds a cluster.
+func identityOfKeptDisks(metadataDir string, listed []probe, random io.Reader) (id identity, err error) {
+	label := listed[slices.IndexFunc(listed, probe.labelled)].label
+	id = identity{nodeID: label.nodeID, directoryID: label.owner, level: meta.FeatureDisks.Level(), readsEnvironment: true}
+	if id.clusterID, err = meta.DrawClusterID(random); err != nil {
+		return id, fmt.Errorf("server: %w", err)
+	}
+	lost := diskRecord{path: absolute(metadataDir)} // stands for the lost disks, which startup then gives up
+	if _, err := io.ReadFull(random, lost.id[:]); err != nil {
+		return id, fmt.Errorf("server: generating a disk id: %w", err)
+	}
+	records := []diskRecord{lost}
+	for _, p := range listed {
+		if p.labelled() {
+			records = append(records, diskRecord{id: p.label.id, run: p.label.run, path: p.path, seen: p.labelledAt})
+		}
+	}
+	id.disks = formatDiskRecords(records)
+	return id, nil
+}
+
+// keepDisks writes the identity of a node that has labelled disks and none of its own. probeDirectories has checked them.
+func (s *Server) keepDisks(listed []probe) error {
+	dir := s.config.DataDir
+	if _, err := os.Stat(filepath.Join(dir, propertiesName)); !errors.Is(err, fs.ErrNotExist) || !slices.ContainsFunc(listed, probe.labelled) {
+		return nil
+	}
+	id, err := identityOfKeptDisks(dir, listed, randomness)
+	if err != nil {
+		return err
+	}
+	if id.nodeID != s.config.nodeID {
+		return fmt.Errorf("%w: the disks in log.dirs belong to node %d, this broker has node.id=%d", ErrWrongNode, id.nodeID, s.config.nodeID)
+	}
+	if _, err := planDisks(id, dir, listed, probeAll); err != nil {
+		return err
+	}
+	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir)
+	if err := id.write(dir); err != nil {
+		return err
+	}
+	return removeDurably(dir, replaceName)
+}
+
+// resumeMembership treats a node without metadata as a restarted member if the cluster that it has joined knows its directory.
+func (s *Server) resumeMembership() error {
+	quorum, err := meta.DecodeImage(s.joined.Image)
+	if err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	if b, registered := quorum.Broker(s.config.nodeID); !registered || b.DirectoryID != s.identity.directoryID {
+		return nil
+	}
+	s.empty, s.lock.interrupted = false, true
+	return s.distrustRemovals(nil, quorum, false)
+}
