@@ -7,6 +7,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/internal/cluster"
+	"ringlog/raftctl"
 )
 
 const replicationChannel = "replication"
@@ -54,4 +55,12 @@ func (s *Server) quorumStatus() broker.QuorumStatus {
 	}
 	return broker.QuorumStatus{LeaderID: status.LeaderID, Term: status.Term, Committed: status.Committed, Applied: s.controller.Image().Index,
 		Voters: status.Voters, Matched: status.Matched, Silent: silent}
+}
+
+// metadataStatus is this node's own view of the quorum. It waits for no peer.
+func (s *Server) metadataStatus() raftctl.Status {
+	if s.cluster != nil && s.started.Load() {
+		return s.cluster.Status()
+	}
+	return s.controller.Status()
 }

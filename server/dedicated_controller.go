@@ -87,7 +87,7 @@ func (s *Server) awaitMetadata(ctx context.Context, index uint64) error {
 
 // controllerHealth is health after startup.
 func (s *Server) controllerHealth() admin.Health {
-	quorum := s.controller.Status()
+	quorum := s.metadataStatus()
 	health := admin.Health{Alive: true, Ready: true, Details: map[string]any{
 		"node": s.config.nodeID, "cluster": s.identity.clusterID, "role": meta.RoleController.String(), "leader": quorum.LeaderID,
 		"metadata_index": quorum.Applied, "voter": slices.Contains(quorum.Voters, s.config.nodeID),

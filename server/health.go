@@ -30,7 +30,7 @@ func (s *Server) health(context.Context) admin.Health {
 	if s.config.isController() {
 		return s.controllerHealth()
 	}
-	quorum, logs, rejectedTLS := s.controller.Status(), s.engine.Metrics(), s.config.authority.RejectedTLS()
+	quorum, logs, rejectedTLS := s.metadataStatus(), s.engine.Metrics(), s.config.authority.RejectedTLS()
 	health := admin.Health{Alive: true, Ready: true, Healthy: true, Sentence: "serving", Details: map[string]any{
 		"node": s.config.nodeID, "cluster": s.identity.clusterID, "leader": quorum.LeaderID, "metadata_index": quorum.Applied,
 		"topics": s.controller.Image().TopicCount(), "logs": logs.Logs, "poisoned_logs": logs.PoisonedLogs, "offline_logs": s.broker.OfflineLogs(),

@@ -217,7 +217,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	health := s.health(context.Background())
-	look := sample{engine: s.engine.Metrics(), stream: s.listener.Metrics(), quorum: s.controller.Status(), image: s.controller.Image(), offline: s.broker.OfflineLogs(), fetching: s.kafka.FetchSessions(), requests: s.kafka.RequestMemory(),
+	look := sample{engine: s.engine.Metrics(), stream: s.listener.Metrics(), quorum: s.metadataStatus(), image: s.controller.Image(), offline: s.broker.OfflineLogs(), fetching: s.kafka.FetchSessions(), requests: s.kafka.RequestMemory(),
 		nodeID: s.broker.NodeID(), healthy: health.Healthy, ready: health.Ready, topics: s.topics.look(s.broker, time.Now())}
 	ctx, cancel := context.WithTimeout(context.Background(), groupsCountTimeout)
 	defer cancel()

@@ -162,6 +162,15 @@ func (n *Node) inTouch(status raftctl.Status) bool {
 	return status.LeaderID >= 0 && (slices.Contains(status.Voters, n.id()) || n.lease.Load() == 0 || n.LeaseValid())
 }
 
+// Status is the quorum's status, without a leader that this node has lost touch with. It must follow Attach.
+func (n *Node) Status() raftctl.Status {
+	status := n.quorum.Load().Status()
+	if !n.inTouch(status) {
+		status.LeaderID = -1
+	}
+	return status
+}
+
 func (n *Node) fail(err error) {
 	if n.ctx.Err() == nil {
 		n.cancel(err)

@@ -126,5 +126,5 @@ func (n *Node) QuorumStatus() raftctl.Status {
 	if status, err := n.calls.progress.Call(ctx, n.image().ControllerID, struct{}{}); err == nil {
 		return status
 	}
-	return n.quorum.Load().Status()
+	return n.Status()
 }
