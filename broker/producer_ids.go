@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 
 	"ringlog/meta"
@@ -16,6 +17,8 @@ type producerIDs struct {
 	turn  chan struct{}
 	next  int64
 	limit int64 // exclusive
+	// unskipped says that startup could not skip ids, because the feature level was too low.
+	unskipped bool
 
 	// recovered are the ids that logs remember and the metadata had not given out when the broker started: an older copy of them
 	// was put back. A new producer under such an id would have its records taken for repeated ones.
@@ -44,7 +47,7 @@ func (b *Broker) RecoveredProducer(id int64) {
 func (p *producerIDs) begin(image *meta.Image) {
 	p.recovered.Lock()
 	defer p.recovered.Unlock()
-	p.recovered.from = image.NextProducerID()
+	p.recovered.from, p.unskipped = image.NextProducerID(), !image.Finalized(meta.FeatureRecovery)
 }
 
 func (p *producerIDs) isRecovered(id int64) bool {
@@ -90,6 +93,9 @@ func (p *producerIDs) allocate(ctx context.Context, b *Broker) error {
 		return err
 	}
 	block := result.(meta.AllocateProducerIDsResult)
+	if p.unskipped && len(b.UnlistedLogs()) > 0 { // their producers are unknown until they are adopted, and may have these ids
+		block.First += (1 + rand.Int64N(1<<20)) << 40
+	}
 	p.next, p.limit = block.First, block.First+int64(block.Count)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"ringlog/engine/disk"
@@ -204,6 +205,19 @@ func (q *mover) keep(id LogID, directories ...leftover) {
 		q.unresolved = make(map[LogID][]leftover)
 	}
 	q.unresolved[id] = append(q.unresolved[id], directories...)
+}
+
+// InterruptedMoves returns, for each log that only has a directory of an interrupted move, the path of one.
+func (e *Engine) InterruptedMoves() map[LogID]string {
+	e.mover.mu.Lock()
+	defer e.mover.mu.Unlock()
+	paths := map[LogID]string{}
+	for id, kept := range e.mover.unresolved {
+		if i := slices.IndexFunc(kept, func(x leftover) bool { return !x.beside }); i >= 0 {
+			paths[id] = filepath.Join(kept[i].volume.options.Directory, kept[i].path)
+		}
+	}
+	return paths
 }
 
 // undecided returns the directories of a log that has none of its own for certain.

@@ -55,15 +55,19 @@ func ReadLayout(dir string) (Layout, error) {
 	}
 	records := id.diskRecords(dir)
 	paths := make([]string, len(records))
+	own := engine.DiskID(id.directoryID)
+	if p, _ := probeDirectory(absolute(dir)); p.labelled() {
+		own = p.label.id
+	}
 	for i, r := range records {
-		if paths[i] = r.path; r.id == id.directoryID {
+		if paths[i] = r.path; r.id == own {
 			paths[i] = dir // it may be a copy
 		}
 	}
 	for i, p := range probeAll(paths) {
 		d := Disk{ID: records[i].id, Path: p.path, Err: p.err}
 		switch {
-		case d.Err != nil, d.ID == id.directoryID:
+		case d.Err != nil, d.ID == own:
 		case p.label == nil || !p.logsDir:
 			d.Err = errors.New("the disk is missing or not mounted")
 		case p.label.id != d.ID:

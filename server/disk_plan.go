@@ -104,6 +104,9 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	case p.label == nil:
 		m.open[i] = true
 		return nil
+	case p.label.owner != m.owner.directoryID && p.label.nodeID == m.owner.nodeID && !m.owner.formatted:
+		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; the %s there now is from a startup without its disks: "+
+			"mount the real directory, or empty that one and run ringlog disk replace on it", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, propertiesName)
 	case p.label.owner != m.owner.directoryID:
 		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; remove it from log.dirs, or mount the right disk",
 			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner)
@@ -119,6 +122,11 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	} else {
 		r := m.take(at)
 		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
+	}
+	// Only a replaced metadata directory and its original share a disk. Either may be the one below a mount point.
+	if d.ahead && p.label.clusterID != m.owner.clusterID && !p.accepted {
+		return fmt.Errorf("%w: %s was last used with other metadata, of cluster %s in %s; mount that directory, or, to go on with the topics, users and ACLs "+
+			"of cluster %s instead, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.clusterID, p.label.metadataDir, m.owner.clusterID)
 	}
 	if !p.logsDir {
 		d.err = fmt.Errorf("its directory %s is missing", logsName)

@@ -23,6 +23,7 @@ type probe struct {
 	other    string // a file that a new disk would not have, or ""
 	replace  bool   // it has a ringlog.replace
 	markedAt int64  // when that was written, in Unix nanoseconds
+	accepted bool   // it has a ringlog.accept
 	// labelledAt is when the label was written, in Unix nanoseconds.
 	labelledAt int64
 	logsDir    bool // it has the engine's directory
@@ -83,6 +84,8 @@ func probeDirectory(path string) (probe, error) {
 			continue
 		case name == propertiesName:
 			p.identity = true
+		case name == acceptName:
+			p.accepted = true
 		case name == logsName:
 			logs, err := os.ReadDir(filepath.Join(path, name))
 			if err != nil {

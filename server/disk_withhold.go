@@ -95,7 +95,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	replicas := s.replicaCounts(image)
 	missed := witnessed < image.LastDiskMove(s.config.nodeID)
 	var added bool
-	t.unverified, added = unverifiedDisks(s.disks.disks, dirs, stored, missed)
+	t.unverified, added = unverifiedDisks(s.disks.disks, s.identity.directoryID, dirs, stored, missed)
 	if len(offline) == 0 {
 		if witnessed = image.LastDiskMove(s.config.nodeID); witnessed == 0 {
 			witnessed, _ = s.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
@@ -278,7 +278,9 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 	slices.SortFunc(all, func(a, b health.Withheld) int { return slices.Compare(a.Copies, b.Copies) })
 	missing := s.offlineDisks()
 	for _, d := range s.disks.locations.unverified {
-		missing = append(missing, d.path)
+		if !d.metadata {
+			missing = append(missing, d.path)
+		}
 	}
 	for i, logs := range counts {
 		if logs > 0 {

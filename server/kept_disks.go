@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"ringlog/meta"
 )
@@ -33,6 +34,10 @@ func checkKeptDisks(metadata probe, listed []probe) error {
 	}
 	if !metadata.replaces(lastUse) {
 		remedy := "mount an empty one at " + metadata.path + " and run ringlog disk replace " + metadata.path
+		if metadata.replace && metadata.empty() {
+			remedy = fmt.Sprintf("run ringlog disk replace %s again with a correct clock (its mark of %s is older than the disks' last use at %s)", metadata.path,
+				time.Unix(0, metadata.markedAt).Format(time.RFC3339), time.Unix(0, lastUse.seen).Format(time.RFC3339))
+		}
 		if metadata.labelled() {
 			remedy = "set " + metadataDirSetting + " to an empty directory and run ringlog disk replace on that"
 		}
@@ -87,10 +92,16 @@ func (s *Server) keepDisks(listed []probe) error {
 	if id.nodeID != s.config.nodeID {
 		return fmt.Errorf("%w: the disks in log.dirs belong to node %d, this broker has node.id=%d", ErrWrongNode, id.nodeID, s.config.nodeID)
 	}
+	for _, p := range listed {
+		if _, err := os.Stat(filepath.Join(p.path, historyName)); err == nil && s.config.peering == nil {
+			return errNeedsPeers
+		}
+	}
 	if _, err := planDisks(id, dir, listed, probeAll); err != nil {
 		return err
 	}
-	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir)
+	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir,
+		"cluster", listed[slices.IndexFunc(listed, probe.labelled)].label.clusterID)
 	if err := id.write(dir); err != nil {
 		return err
 	}

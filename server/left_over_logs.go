@@ -4,8 +4,10 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"ringlog/internal/admin/health"
 	"ringlog/meta"
 )
 
@@ -74,4 +76,20 @@ func (s *Server) countUnlistedLogs() (unexplained, leftOver int) {
 		}
 	}
 	return unexplained, leftOver
+}
+
+// unlistedMoves describes the directories of interrupted moves whose log no metadata lists. They may be its only copy.
+func (s *Server) unlistedMoves(image *meta.Image) (all []health.Withheld) {
+	moves := s.engine.InterruptedMoves()
+	if len(moves) == 0 {
+		return nil
+	}
+	listed := image.ListedLogs()
+	for id, path := range moves {
+		if !listed[meta.LogID(id)] {
+			all = append(all, health.Withheld{Path: path, Logs: 1, RenameTo: meta.LogID(id).String()})
+		}
+	}
+	slices.SortFunc(all, func(a, b health.Withheld) int { return strings.Compare(a.Path, b.Path) })
+	return all
 }

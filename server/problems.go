@@ -20,7 +20,7 @@ func (s *Server) healthFacts() *health.Broker {
 		FailedLogs: logs.PoisonedLogs + int64(s.broker.OfflineLogs()), CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
 		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
-	facts.Damage, facts.Withheld = s.broker.Damage(), s.withheldLogs(image)
+	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.withheldLogs(image), s.unlistedMoves(image)...)
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.Expiry = s.expiryStatus()
 	if probe := s.health(context.Background()); !probe.Healthy {

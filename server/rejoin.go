@@ -150,15 +150,15 @@ func (s *Server) finishRejoin() error {
 
 // skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another
 // broker's log already has. The number is random because the lost history may have skipped too, which also makes it
-// a meta.Restart. A new cluster skips too, and so does a standalone broker that has lost a disk: they may adopt the logs
-// of metadata that is lost.
+// a meta.Restart. A new cluster skips too, and so does a standalone broker that has lost its metadata: they may adopt
+// the logs of other metadata.
 func (s *Server) skipProducerIDs(ctx context.Context) error {
 	image, skip := s.controller.Image(), meta.SkipProducerIDs{Count: 1<<24 + rand.Uint32N(1<<31)}
 	switch {
 	case !image.Finalized(meta.FeatureRecovery):
 	case s.cluster != nil && (!s.empty || image.NextProducerID() == 0):
 		return s.cluster.Insist(ctx, skip)
-	case s.cluster == nil && s.diskLost():
+	case s.cluster == nil && (!s.empty || s.diskLost()):
 		_, err := s.controller.Propose(ctx, skip)
 		return err
 	}

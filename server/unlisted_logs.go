@@ -158,6 +158,7 @@ func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlist
 	if len(all.Missing) > 0 && !r.Partial {
 		return unlisted.Response{Missing: all.Missing}, fmt.Errorf("brokers %v did not respond and may have more complete logs; start them, or add --partial", all.Missing)
 	}
+	r.Authorizing = u.server.config.authority.Enforcing()
 	plan, err := unlisted.Plan(u.server.broker.Image(), all.Logs, r)
 	if plan.Missing = all.Missing; err != nil || r.DryRun {
 		return plan, err

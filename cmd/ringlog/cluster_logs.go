@@ -93,6 +93,8 @@ func (app *application) printAdoption(r unlisted.Response, request unlisted.Requ
 	if len(r.EmptyPartitions) > 0 {
 		fmt.Fprintf(app.output, "No log was found for partitions %s, which start empty.\n", joinNumbers(r.EmptyPartitions))
 	}
+	fmt.Fprintf(app.output, "The topic gets %s. If it had more, no log was found for them: add them with ringlog topic alter --partitions before you write keyed records.\n",
+		count(len(r.Logs)+len(r.EmptyPartitions), "partition"))
 	for _, other := range r.Remaining {
 		if slices.ContainsFunc(r.Logs, func(l unlisted.Log) bool {
 			return l.Partition == other.Partition && (other.EndOffset > l.EndOffset || other.StartOffset < l.StartOffset)

@@ -50,6 +50,8 @@ type Withheld struct {
 	// Copies is set instead of Path for one log that is on several disks. It has the directories other than the one that
 	// was last in use, or all if that is not recorded.
 	Copies []string `json:"copies,omitempty"`
+	// RenameTo is set if Path is a directory of an interrupted move. It is the name under which the broker uses it.
+	RenameTo string `json:"rename_to,omitempty"`
 }
 
 func withheldCount(b *Broker) (logs int64) {
@@ -61,6 +63,11 @@ func withheldCount(b *Broker) (logs int64) {
 
 func withheldLogs(b *Broker) (found []finding) {
 	for _, w := range b.Withheld {
+		if w.RenameTo != "" {
+			found = append(found, finding{fmt.Sprintf("has %s from an interrupted move, and no metadata lists that log", w.Path),
+				fmt.Sprintf("Restart the broker with all its disks. If one is lost, stop the broker and rename that directory to %s, which makes it an unlisted log.", w.RenameTo)})
+			continue
+		}
 		if len(w.Copies) > 0 {
 			if len(found) < damagesNamedMax {
 				found = append(found, duplicateLog(w.Copies))

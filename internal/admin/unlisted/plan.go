@@ -54,11 +54,11 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 		}
 	}
 	plan.Remaining = slices.DeleteFunc(candidates, func(l Log) bool { return l == chosen[l.Partition] })
-	plan.Warnings = warnings(image, r.Topic, plan)
+	plan.Warnings = warnings(image, r.Topic, r.Authorizing, plan)
 	return plan, nil
 }
 
-func warnings(image *meta.Image, former string, plan Response) (found []string) {
+func warnings(image *meta.Image, former string, authorizing bool, plan Response) (found []string) {
 	partial := slices.Clone(plan.EmptyPartitions)
 	for _, l := range plan.Logs {
 		if l.StartOffset > 0 {
@@ -72,7 +72,7 @@ func warnings(image *meta.Image, former string, plan Response) (found []string) 
 	if former == meta.OffsetsTopic {
 		found = append(found, "Groups do not use the adopted offsets. On a broker's host, ringlog dump "+meta.OffsetsTopic+" --records decodes them; set them with ringlog group reset.")
 	}
-	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && len(image.Access().ACLs) > 0 {
+	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && (authorizing || len(image.Access().ACLs) > 0) {
 		found = append(found, fmt.Sprintf("No ACL applies to %s. ACLs that were lost with the topic are not restored, so allow.everyone.if.no.acl.found decides who may read it.", plan.Topic))
 	}
 	return found

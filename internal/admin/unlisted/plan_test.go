@@ -91,4 +91,7 @@ func TestPlanSaysWhatItDoesNotRestore(t *testing.T) {
 	if plan, err = Plan(imageWith(t), logs[:1], Request{Topic: "a"}); err != nil || len(plan.Warnings) > 0 {
 		t.Errorf("a complete log: %q, %v", plan.Warnings, err)
 	}
+	if plan, err = Plan(imageWith(t), logs[:1], Request{Topic: "a", Authorizing: true}); err != nil || len(plan.Warnings) != 1 {
+		t.Errorf("all ACLs are lost: %q, %v", plan.Warnings, err)
+	}
 }

@@ -63,6 +63,8 @@ type Request struct {
 	// Partial adopts although some brokers do not respond.
 	Partial bool `json:"partial,omitempty"`
 	DryRun  bool `json:"dry_run,omitempty"`
+	// Authorizing is set by the broker if it enforces ACLs.
+	Authorizing bool `json:"-"`
 }
 
 // Response has the logs that were listed, adopted or dropped.

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -13,15 +16,23 @@ import (
 	"ringlog/internal/testkit/ringlogtest"
 )
 
+// onHost runs a command that needs no broker.
+func (s *site) onHost(arguments ...string) string {
+	s.t.Helper()
+	output, err := s.exec(append([]string{ringlogtest.Binary(s.t)}, arguments...))
+	if err != nil {
+		s.t.Fatalf("%s: %v: %s", arguments, err, output)
+	}
+	return output
+}
+
 // replaceMetadataDisk kills a node and marks an empty directory in the place of its first disk.
 func (s *site) replaceMetadataDisk(n *devcluster.Node) (mount func()) {
 	s.t.Helper()
 	n.Kill()
 	must(s.t, errors.Join(os.Rename(n.DataDir, n.DataDir+".lost"), os.Mkdir(n.DataDir, 0o700)))
 	s.fails(n.Argv, "run ringlog disk replace "+n.DataDir)
-	if output, err := s.exec([]string{ringlogtest.Binary(s.t), "disk", "replace", n.DataDir}); err != nil {
-		s.t.Fatalf("disk replace: %v: %s", err, output)
-	}
+	s.onHost("disk", "replace", n.DataDir)
 	return func() { must(s.t, errors.Join(os.RemoveAll(n.DataDir), os.Rename(n.DataDir+".lost", n.DataDir))) }
 }
 
@@ -37,16 +48,14 @@ func TestLogsOutliveTheOnlyMetadata(t *testing.T) {
 			mount := s.replaceMetadataDisk(n)
 			must(t, n.Start(t.Context()))
 			s.awaitRemedy("logs-unlisted", "")
-			client := s.client() // it gets its producer id before the log's producers are known
-			_, _, err := client.ProducerID(t.Context())
-			must(t, err)
-			s.run("cluster logs adopt orders", "")
-			must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+			s.adoptAndWrite("orders")
 			s.expectRecords("orders", 2)
 			s.run("cluster status", "")
 
 			n.Kill() // the disk was only unmounted
 			mount()
+			s.fails(n.Argv, "run ringlog disk accept "+dirs[1])
+			s.onHost("disk", "accept", dirs[1])
 			must(t, n.Start(t.Context()))
 			s.expectRecords("orders", 2)
 		})
@@ -69,6 +78,7 @@ func TestNodeKeepsItsReplicasWithoutItsMetadataDisk(t *testing.T) {
 	}
 
 	s.replaceMetadataDisk(n)
+	s.fails([]string{n.Argv[0], "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", strings.Join(dirs, ","), "--kafka-addr", n.Kafka, "--admin-addr", "off"}, "belongs to a cluster")
 	must(t, n.Start(t.Context()))
 	s.expectRecords("kept", 10)
 	s.expectRecords("replicated", 10)
@@ -78,4 +88,89 @@ func TestNodeKeepsItsReplicasWithoutItsMetadataDisk(t *testing.T) {
 		_, err := s.exec(s.argv("cluster status"))
 		return err
 	}))
+}
+
+func TestOutdatedLogStaysOfflineWithoutTheMetadataDisk(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "ringlog.disk.free.min.bytes=0")
+	n := s.Nodes[0]
+	first, second := n.DataDir, n.DataDir+"b"
+	setDisks(n, first, second)
+	must(t, s.Start(t.Context()))
+	s.createOn("orders", n.ID)
+	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", second, n.ID), "")
+	s.fill("orders", 3, 1)
+	n.Pause()
+	must(t, os.CopyFS(second+".snapshot", os.DirFS(second)))
+	n.Resume()
+	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", first, n.ID), "")
+	s.fill("orders", 3, 1)
+	n.Kill()
+	must(t, errors.Join(os.RemoveAll(second), os.Rename(second+".snapshot", second)))
+	s.replaceMetadataDisk(n)
+	must(t, n.Start(t.Context()))
+	s.awaitRemedy("logs-withheld", "disk accept "+second)
+	must(t, n.Stop())
+	s.onHost("disk", "accept", second)
+	must(t, n.Start(t.Context()))
+	s.expectRecords("orders", 3)
+}
+
+func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 2, false)
+	s.run("topic create orders -p 1", "")
+	s.run("disk move orders --to "+dirs[1], "")
+	s.fill("orders", 3, 1)
+	must(t, n.Stop())
+	logs, err := filepath.Glob(filepath.Join(dirs[1], "logs", strings.Repeat("?", 32)))
+	must(t, err)
+	moved := logs[0] + ".0123456789abcdef.moved"
+	must(t, os.Rename(logs[0], moved))
+	s.replaceMetadataDisk(n)
+	must(t, n.Start(t.Context()))
+	s.awaitRemedy("logs-withheld", "rename that directory to "+filepath.Base(logs[0]))
+	must(t, n.Stop())
+	must(t, os.Rename(moved, logs[0]))
+	must(t, n.Start(t.Context()))
+	s.run("cluster logs adopt orders", "gets 1 partition.")
+	s.expectRecords("orders", 3)
+
+	s.run("disk move orders --to "+dirs[0], "")
+	must(t, n.Stop())
+	must(t, os.Rename(dirs[0], dirs[0]+".aside"))
+	if output := s.onHost("dump", "--data-dir", dirs[0]+".aside"); !strings.Contains(output, "orders-0") {
+		t.Errorf("the replacement disk cannot be read at another path:\n%s", output)
+	}
+}
+
+func TestAdoptedLogTakesNoNewRecordForADuplicate(t *testing.T) {
+	for name, archive := range map[string]string{"current": "", "level 1": "../releasetest/testdata/616ddf1/stopped.tar.gz"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 1, false)
+			must(t, n.Stop())
+			if archive != "" {
+				must(t, errors.Join(os.RemoveAll(dirs[0]), os.Mkdir(dirs[0], 0o700), exec.Command("tar", "-xzof", archive, "-C", dirs[0]).Run()))
+			}
+			metadata := filepath.Join(dirs[0], "metadata.db")
+			old, err := os.ReadFile(metadata)
+			must(t, errors.Join(err, n.Start(t.Context())))
+			s.run("topic create late -p 1", "")
+			s.fill("late", 1, 1)
+			must(t, errors.Join(n.Stop(), os.WriteFile(metadata, old, 0o600), n.Start(t.Context())))
+			s.adoptAndWrite("late")
+			s.expectRecords("late", 2)
+		})
+	}
+}
+
+// adoptAndWrite writes a record with a producer that gets its id before the producers of the adopted log are known.
+func (s *site) adoptAndWrite(topic string) {
+	s.t.Helper()
+	client := s.client()
+	_, _, err := client.ProducerID(s.t.Context())
+	must(s.t, err)
+	s.run("cluster logs adopt "+topic, "")
+	must(s.t, client.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic}).FirstErr())
 }
