@@ -37,6 +37,9 @@ func (n *Node) heartbeat() bool {
 		Process: controller.Process{ID: n.id(), Epoch: n.epoch.Load()},
 		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: services != nil && services.Stalled(), Gone: n.gone(),
 	})
+	if err == nil && lease == 0 {
+		n.denied.Store(int64(sent + n.options.Controller.SessionTimeout))
+	}
 	if err != nil || lease == 0 {
 		return false
 	}

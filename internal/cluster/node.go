@@ -83,6 +83,7 @@ type Node struct {
 	returning atomic.Bool  // preferred elections are in progress
 	epoch     atomic.Int64 // broker epoch, 0 before Register
 	lease     atomic.Int64 // time since began at which it expires
+	denied    atomic.Int64 // until when a response without a lease shows that there is a controller
 	beat      signal       // asks for a heartbeat now
 
 	mu        sync.Mutex
@@ -159,7 +160,7 @@ func (n *Node) greeting() peer.Identity {
 
 // inTouch reports whether this node has a leader. A learner never campaigns, so it remembers one whose host is gone.
 func (n *Node) inTouch(status raftctl.Status) bool {
-	return status.LeaderID >= 0 && (slices.Contains(status.Voters, n.id()) || n.lease.Load() == 0 || n.LeaseValid())
+	return status.LeaderID >= 0 && (slices.Contains(status.Voters, n.id()) || n.lease.Load() == 0 || n.LeaseValid() || int64(n.now()) < n.denied.Load())
 }
 
 // Status is the quorum's status, without a leader that this node has lost touch with. It must follow Attach.

@@ -77,6 +77,10 @@ func TestLearnerWithAnExpiredLeaseClaimsNoQuorum(t *testing.T) {
 			t.Errorf("lease until %d: learner %t, voter %t", lease, n.inTouch(learner), n.inTouch(voter))
 		}
 	}
+	n.lease.Store(1)
+	if n.denied.Store(math.MaxInt64); !n.inTouch(learner) {
+		t.Error("a fenced learner that hears from the controller claims no quorum")
+	}
 }
 
 // The hint would make an unrelated cluster at a reused address report that it was founded again.
