@@ -94,7 +94,7 @@ func (p *producerIDs) allocate(ctx context.Context, b *Broker) error {
 	}
 	block := result.(meta.AllocateProducerIDsResult)
 	if p.unskipped && len(b.UnlistedLogs()) > 0 { // their producers are unknown until they are adopted, and may have these ids
-		block.First += (1 + rand.Int64N(1<<20)) << 40
+		block.First += 1<<24 + rand.Int64N(1<<35) // below the ProducerIDFloor of any later recovery
 	}
 	p.next, p.limit = block.First, block.First+int64(block.Count)
 	return nil

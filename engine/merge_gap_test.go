@@ -196,3 +196,16 @@ func TestRemainsOfALostOrDeletedLogAreNotKept(t *testing.T) {
 		}
 	}
 }
+
+func TestGapIncludesOneBlockOfZeros(t *testing.T) {
+	var g gapFinder
+	g.begin(0)
+	for i, first := range []byte{1, 0, 0} {
+		block := make([]byte, plan.BlockBytes)
+		block[0] = first
+		g.skip(int64(i)*plan.BlockBytes, block)
+	}
+	if g.end(); !slices.Equal(g.gaps, []gap{{0, 2 * plan.BlockBytes}}) {
+		t.Errorf("gaps: %v", g.gaps)
+	}
+}

@@ -25,6 +25,8 @@ type diskLabel struct {
 	owner [16]byte // the directory.id in the node's ringlog.properties
 	// run rises at each startup and shutdown, first here and then in the diskRecord. A lower one here is a restored disk.
 	run uint64
+	// replacement is that of the identity that wrote the label.
+	replacement string
 
 	// For messages and tools.
 	clusterID   string
@@ -33,9 +35,13 @@ type diskLabel struct {
 }
 
 func (l diskLabel) text() string {
-	return fmt.Sprintf("# Which disk this directory is. Written by the broker; do not edit.\n"+
+	text := fmt.Sprintf("# Which disk this directory is. Written by the broker; do not edit.\n"+
 		"format.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%x\ndisk.id=%s\nrun=%d\nmetadata.dir=%q\n",
 		labelVersion, l.clusterID, l.nodeID, l.owner, l.id, l.run, l.metadataDir)
+	if l.replacement != "" {
+		text += "replacement=" + l.replacement + "\n"
+	}
+	return text
 }
 
 func parseLabel(text string) (l diskLabel, err error) {
@@ -48,7 +54,7 @@ func parseLabel(text string) (l diskLabel, err error) {
 	node, nodeErr := strconv.ParseInt(values["node.id"], 10, 32)
 	run, runErr := strconv.ParseUint(values["run"], 10, 64)
 	dir, dirErr := strconv.Unquote(values["metadata.dir"])
-	l = diskLabel{run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir}
+	l = diskLabel{run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir, replacement: values["replacement"]}
 	if errors.Join(err, nodeErr, runErr, dirErr) != nil || !parseID(l.id[:], values["disk.id"]) || !parseID(l.owner[:], values["directory.id"]) {
 		return diskLabel{}, fmt.Errorf("%s is damaged", labelName)
 	}

@@ -67,7 +67,7 @@ func TestUnverifiedDiskMatchesTheFixture(t *testing.T) {
 	if all.merge(text); all.text()+witnessLine(witnessedIndex(text))+unverifiedLine(c.id) != text {
 		t.Errorf("written again:\n%s", all.text())
 	}
-	got, added := unverifiedDisks([]plannedDisk{{diskRecord: b}, {diskRecord: c}}, engine.DiskID{}, []string{"b", "c"}, []string{text, text}, false)
+	got, added := unverifiedDisks([]plannedDisk{{diskRecord: b}, {diskRecord: c}}, []string{"b", "c"}, []string{text, text}, false)
 	if len(got) != 1 || got[0].id != c.id || added {
 		t.Errorf("unverified %+v, added %t", got, added)
 	}

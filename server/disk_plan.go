@@ -124,9 +124,9 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
 	}
 	// Only a replaced metadata directory and its original share a disk. Either may be the one below a mount point.
-	if d.ahead && p.label.clusterID != m.owner.clusterID && !p.accepted {
-		return fmt.Errorf("%w: %s was last used with other metadata, of cluster %s in %s; mount that directory, or, to go on with the topics, users and ACLs "+
-			"of cluster %s instead, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.clusterID, p.label.metadataDir, m.owner.clusterID)
+	if d.ahead && p.label.replacement != m.owner.replacement && !p.accepted {
+		return fmt.Errorf("%w: %s was last used with other metadata, in %s, because that directory was replaced; mount the one that was last in use, "+
+			"or, to do without it and its logs, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.metadataDir)
 	}
 	if !p.logsDir {
 		d.err = fmt.Errorf("its directory %s is missing", logsName)

@@ -95,7 +95,11 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	replicas := s.replicaCounts(image)
 	missed := witnessed < image.LastDiskMove(s.config.nodeID)
 	var added bool
-	t.unverified, added = unverifiedDisks(s.disks.disks, s.identity.directoryID, dirs, stored, missed)
+	candidates := s.disks.disks
+	if s.identity.replacement != "" { // one without an id stands for the disks that were lost with the metadata
+		candidates = append(slices.Clip(candidates), plannedDisk{diskRecord: diskRecord{path: dirs[0]}})
+	}
+	t.unverified, added = unverifiedDisks(candidates, dirs, stored, missed)
 	if len(offline) == 0 {
 		if witnessed = image.LastDiskMove(s.config.nodeID); witnessed == 0 {
 			witnessed, _ = s.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
@@ -278,7 +282,7 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 	slices.SortFunc(all, func(a, b health.Withheld) int { return slices.Compare(a.Copies, b.Copies) })
 	missing := s.offlineDisks()
 	for _, d := range s.disks.locations.unverified {
-		if !d.metadata {
+		if d.id != (engine.DiskID{}) {
 			missing = append(missing, d.path)
 		}
 	}

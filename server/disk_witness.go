@@ -71,11 +71,10 @@ func unverifiedLine(id engine.DiskID) string { return fmt.Sprintf("\nunverified 
 // unverifiedDisks returns the disks that were added while the node lacked a move that the quorum has recorded. A restore to
 // before a disk was added erases its record, so its empty mount point looks like a new disk. stored has the ringlog.locations
 // of dirs, missed says that they lack a move, and added that this startup is the first to find such a disk.
-// The metadata directory counts only if it replaces the original one.
-func unverifiedDisks(disks []plannedDisk, original engine.DiskID, dirs, stored []string, missed bool) (unverified []plannedDisk, added bool) {
+func unverifiedDisks(disks []plannedDisk, dirs, stored []string, missed bool) (unverified []plannedDisk, added bool) {
 	for _, d := range disks {
 		at := slices.Index(dirs, d.path)
-		if at < 0 || d.metadata && d.id == original {
+		if at < 0 || d.metadata {
 			continue
 		}
 		isNew := missed && stored[at] == ""

@@ -297,7 +297,7 @@ func TestLayoutOfDirectories(t *testing.T) {
 		{"metadata replaced elsewhere", "log.dirs=b metadata.log.dir=m", changes{write("m/"+replaceName, "")}, "b -m"},
 		{"metadata marked before the last run", "log.dirs=a,b", changes{remove("a"), write("a/"+replaceName, ""),
 			func() error { return os.Chtimes("a/"+replaceName, time.Time{}, time.Unix(1, 0)) }}, "error: again with a correct clock"},
-		{"used with other metadata", "log.dirs=a,b", changes{edit("b/"+labelName, "run=4", "run=5"), edit("b/"+labelName, "cluster.id=", "cluster.id=x")}, "error: run ringlog disk accept"},
+		{"used with other metadata", "log.dirs=a,b", changes{edit("b/"+labelName, "run=4", "run=5\nreplacement=01")}, "error: run ringlog disk accept"},
 		{"metadata from a startup without disks", "log.dirs=a,b", changes{remove("a/" + labelName), edit("a/"+propertiesName, "directory.id=01", "directory.id=02"),
 			edit("a/"+propertiesName, "=formatted", "=formatting")}, "error: mount the real directory"},
 		{"metadata replaced, and a disk unmounted", "log.dirs=a,b,c", changes{remove("a"), write("a/"+replaceName, "")}, "error: that is not mounted"},

@@ -57,6 +57,8 @@ type identity struct {
 	level       meta.FeatureLevel // stored as format.version; 0 for version 1
 	// readsEnvironment is the optional key environment=true: see predatesEnvironment.
 	readsEnvironment bool
+	// replacement is the optional random id of a directory that replaces a lost one.
+	replacement string
 	// disks are the disk.N lines of a node that has more than this directory: see diskRecords.
 	disks string
 }
@@ -141,6 +143,9 @@ func (id identity) text() string {
 	if id.readsEnvironment {
 		state += "\nenvironment=true"
 	}
+	if id.replacement != "" {
+		state += "\nreplacement=" + id.replacement
+	}
 	return fmt.Sprintf("# Whose data this directory holds. Written by the broker; do not edit.\nformat.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\nstate=%s\n",
 		max(id.level, meta.LevelInitial), id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state) + id.disks
 }
@@ -175,7 +180,7 @@ func parseIdentity(text string) (identity, error) {
 		return identity{}, fmt.Errorf("%w: the directory has format %d, this version reads up to %d; upgrade this broker, or give it a data directory of its own version", meta.ErrNewerFormat, version, propertiesVersion)
 	}
 	id := identity{clusterID: values["cluster.id"], formatted: values["state"] == "formatted", readsEnvironment: values["environment"] == "true"}
-	if version > 1 {
+	if id.replacement = values["replacement"]; version > 1 {
 		id.level = meta.FeatureLevel(version)
 	}
 	node, err := strconv.ParseInt(values["node.id"], 10, 32)

@@ -69,6 +69,7 @@ func identityOfKeptDisks(metadataDir string, listed []probe, random io.Reader) (
 	if _, err := io.ReadFull(random, lost.id[:]); err != nil {
 		return id, fmt.Errorf("server: generating a disk id: %w", err)
 	}
+	id.replacement = lost.id.String()
 	records := []diskRecord{lost}
 	for _, p := range listed {
 		if p.labelled() {

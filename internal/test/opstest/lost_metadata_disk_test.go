@@ -71,19 +71,23 @@ func TestNodeKeepsItsReplicasWithoutItsMetadataDisk(t *testing.T) {
 	must(t, s.Start(t.Context()))
 	s.createOn("kept", n.ID)
 	s.createOn("lost", n.ID)
+	s.createOn("deleted", n.ID)
 	s.createOn("replicated", n.ID, s.Nodes[1].ID)
-	for topic, dir := range map[string]string{"kept": dirs[1], "lost": dirs[0], "replicated": dirs[0]} {
+	for topic, dir := range map[string]string{"kept": dirs[1], "deleted": dirs[1], "lost": dirs[0], "replicated": dirs[0]} {
 		s.run(fmt.Sprintf("disk move %s --to %s --broker %d", topic, dir, n.ID), "")
 		s.fill(topic, 10, 1)
 	}
 
 	s.replaceMetadataDisk(n)
+	s.run("topic delete deleted --yes", "")
 	s.fails([]string{n.Argv[0], "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", strings.Join(dirs, ","), "--kafka-addr", n.Kafka, "--admin-addr", "off"}, "belongs to a cluster")
 	must(t, n.Start(t.Context()))
 	s.expectRecords("kept", 10)
 	s.expectRecords("replicated", 10)
 	s.fails(s.argv("cluster status"), "1 log(s) that reject appends") // the lost one is not created again
 	s.run("topic delete lost --yes", "")
+	s.awaitRemedy("logs-unlisted", "") // nothing shows any more that the log and its deletion are from one history
+	s.run("cluster logs drop deleted --yes", "")
 	must(t, devcluster.Await(t.Context(), "health", func(context.Context) error {
 		_, err := s.exec(s.argv("cluster status"))
 		return err
