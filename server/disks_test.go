@@ -427,3 +427,14 @@ func TestClusterSurvivesADiskAndRefillsItsReplacement(t *testing.T) {
 		t.Errorf("%d records, offline disks %v", len(got), servers[2].offlineDisks())
 	}
 }
+
+func TestReplacementMatchesTheFixtures(t *testing.T) {
+	identityText, err := readProperties("testdata/disks/replaced.properties")
+	labelText, labelErr := readProperties("testdata/disks/replaced.disk")
+	id, parseErr := parseIdentity(identityText)
+	label, parseLabelErr := parseLabel(labelText)
+	mustSucceed(t, errors.Join(err, labelErr, parseErr, parseLabelErr))
+	if id.replacement == "" || label.replacement != id.replacement || id.text() != identityText || label.text() != labelText {
+		t.Errorf("written again:\n%s\n%s", id.text(), label.text())
+	}
+}

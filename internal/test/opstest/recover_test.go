@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -250,4 +251,26 @@ func TestSplitFromALearnerIsReportedOnBothSides(t *testing.T) {
 	must(t, s.Start(t.Context()))
 	s.awaitRemedy("cluster-split", "--join")
 	s.only(s.spare).awaitRemedy("cluster-split", "--join")
+}
+
+// The restored majority may issue the recovered node's leader epochs again.
+func TestRecoveredNodeDoubtsItsLogsInARestoredMajority(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t)
+	survivor, old := s.Nodes[0], &devcluster.Cluster{Nodes: s.Nodes[1:]}
+	s.createOn("orders", survivor.ID)
+	s.fill("orders", 3, 1)
+	s.Kill()
+	s.recover(survivor)
+	must(t, survivor.Start(t.Context())) // it registers its address
+	must(t, survivor.Stop())
+	must(t, old.Start(t.Context()))
+	s.recover(survivor, "--join")
+	obstacle := filepath.Join(survivor.DataDir, "doubted-logs.new") // it must not join unless it has recorded the doubts
+	must(t, os.Mkdir(obstacle, 0o700))
+	s.fails(survivor.Argv, "doubted-logs")
+	must(t, os.Remove(obstacle))
+	must(t, survivor.Start(t.Context()))
+	s.expectRecords("orders", 3)
 }
