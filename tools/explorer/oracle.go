@@ -176,16 +176,16 @@ func (l *ledger) holdsKey(set marks, tombstone mark) bool {
 	return false
 }
 
-// forgetCompacted takes the copies after a fault that hit all brokers. It excuses the compacted tombstones whose key
-// is back, unless a record from after the tombstone is left, whose replica would know better.
-func (l *ledger) forgetCompacted(after marks) {
+// forgetCompacted takes the copies after a fault. In the partitions of which it hit every replica, it excuses the compacted
+// tombstones whose key is back, unless a record from after the tombstone is left, whose replica would know better.
+func (l *ledger) forgetCompacted(after marks, hitAll func(partition) bool) {
 	l.excuse(func(m mark, e entry) bool {
 		for other, o := range l.entries {
 			if e.compacted && o.partition == e.partition && o.offset > e.offset && after[mark(other)] {
 				return false
 			}
 		}
-		return e.compacted && !after[m] && l.holdsKey(after, m)
+		return e.compacted && !after[m] && l.holdsKey(after, m) && hitAll(e.partition)
 	})
 }
 
@@ -231,7 +231,7 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 		l.commit(m, at.offset)
 	}
 	details := map[Class][]string{Diverged: l.divergences()}
-	missing := map[partition][]int64{}
+	missing, tombstones := map[partition][]int64{}, map[partition]int{}
 	for i, e := range l.entries {
 		m := mark(i)
 		switch {
@@ -247,11 +247,17 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 		case e.partition == offsetsLog:
 			details[Lost] = append(details[Lost], "the last commit of "+e.key)
 		default:
-			missing[e.partition] = append(missing[e.partition], e.offset)
+			if missing[e.partition] = append(missing[e.partition], e.offset); e.deletes {
+				tombstones[e.partition]++
+			}
 		}
 	}
 	for p, offsets := range missing {
-		details[Lost] = append(details[Lost], fmt.Sprintf("%d record(s) of %v at offsets %d to %d", len(offsets), p, slices.Min(offsets), slices.Max(offsets)))
+		detail := fmt.Sprintf("%d record(s) of %v at offsets %d to %d", len(offsets), p, slices.Min(offsets), slices.Max(offsets))
+		if tombstones[p] > 0 {
+			detail += fmt.Sprintf(", %d of them tombstones", tombstones[p])
+		}
+		details[Lost] = append(details[Lost], detail)
 	}
 	if end.healthy {
 		details[FalseHealth] = slices.Clone(end.defects)

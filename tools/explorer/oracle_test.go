@@ -128,7 +128,7 @@ func TestOracle(t *testing.T) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
 			s.noteCompacted(nil)
-			s.forgetCompacted(marks{value: true})
+			s.forgetCompacted(marks{value: true}, everyReplica)
 			s.serve(value)
 		}},
 		"key revived by some replicas, and then the others are restored": {fine, func(s *scene) {
@@ -136,7 +136,7 @@ func TestOracle(t *testing.T) {
 			s.keyed(1, true)
 			s.noteCompacted(nil)
 			s.noteCompacted(marks{value: true})
-			s.forgetCompacted(marks{value: true})
+			s.forgetCompacted(marks{value: true}, everyReplica)
 			s.serve(value)
 		}},
 		"compacted by an unacknowledged record that is destroyed": {fine, func(s *scene) {
@@ -147,11 +147,18 @@ func TestOracle(t *testing.T) {
 			s.keyed(0, false)
 			s.destroyed(marks{s.send(entry{partition: orders, key: "other"}): true}, nil)
 		}},
+		"key revived although another node has a replica": {lost, func(s *scene) {
+			value := s.keyed(0, false)
+			s.keyed(1, true)
+			s.noteCompacted(nil)
+			s.forgetCompacted(marks{value: true}, func(partition) bool { return false })
+			s.serve(value)
+		}},
 		"key revived after an unrelated fault": {lost, func(s *scene) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
 			s.noteCompacted(nil)
-			s.forgetCompacted(nil)
+			s.forgetCompacted(nil, everyReplica)
 			s.serve(value)
 		}},
 		"key revived although a replica is current": {lost, func(s *scene) {
@@ -159,7 +166,7 @@ func TestOracle(t *testing.T) {
 			s.keyed(1, true)
 			later := s.write(2, true)
 			s.noteCompacted(marks{later: true})
-			s.forgetCompacted(marks{value: true, later: true})
+			s.forgetCompacted(marks{value: true, later: true}, everyReplica)
 			s.serve(value)
 			s.serve(later)
 		}},
@@ -167,7 +174,7 @@ func TestOracle(t *testing.T) {
 			value := s.keyed(0, false)
 			s.keyed(1, true)
 			s.noteCompacted(marks{value: true})
-			s.forgetCompacted(marks{value: true})
+			s.forgetCompacted(marks{value: true}, everyReplica)
 			s.serve(value)
 		}},
 		"last commit":  {fine, func(s *scene) { s.commitOffset(); s.end.state["group1"] = s.commitOffset() }},
@@ -272,3 +279,5 @@ func (s *scene) acceptEnd(replicas int, onDisk bool) *entry {
 	s.acceptEnds(func(partition) bool { return onDisk })
 	return &s.entries[m]
 }
+
+func everyReplica(partition) bool { return true }

@@ -27,11 +27,11 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 		before.addTree(r.dir, remoteDir) // the next cluster has another id, and so another part of the store
 	}
 	r.ledger.destroyed(before, after)
-	if !slices.ContainsFunc(r.members(), func(n *node) bool {
-		return !slices.Contains(nodes, n) && len(glob(n.dir, "*", "logs", "*", manifestFile)) > 0
-	}) {
-		r.ledger.forgetCompacted(after)
-	}
+	r.ledger.forgetCompacted(after, func(p partition) bool {
+		return !slices.ContainsFunc(r.members(), func(n *node) bool {
+			return !slices.Contains(nodes, n) && len(logsOf(filepath.Join(n.dir, "*"), p)) > 0
+		})
+	})
 	return err
 }
 
