@@ -29,10 +29,8 @@ export RAPID_SEED ?= 1
 # that match RACE_TESTS.
 RACE_SKIP = Queue|Share|Delet|BackedOff
 RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
-RACE_PART = ./buffer ./server ./engine ./net/... ./frontend/kafka ./internal/replication
+RACE_PART = ./buffer ./engine ./net/... ./frontend/kafka ./internal/replication
 RACE_TESTS = \
-  WhatAClientProduced BothNetworkEngines AShutdownUnderLoad ABrokerStopsWhile RunStopsInOrder AStartThatFails MetricsAndHealth \
-  TheLimitOfConnections ALossIsSeen ResourcesTell LightLoadIsServed EpochComparison ConsumersOfTheEnd \
   ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
@@ -106,11 +104,10 @@ check-programs: # in one command, which keeps every core busy and compiles each 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
 	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
 
-race-quick: test-binary # the client runs against the ordinary binary, which saves building a second one
+race-quick: # the server and the client are left to `race`, which saves compiling a hundred packages again
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
 	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -skip '$(RACE_SKIP)' $(RACE_WHOLE)
 	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
-	$(GOTEST) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test(SingleBroker|Failover)' ./client -args -binary="$(CURDIR)/bin/test/ringlog"
 
 race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
