@@ -104,7 +104,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		if witnessed = image.LastDiskMove(s.config.nodeID); witnessed == 0 {
 			witnessed, _ = s.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
 		}
-		maps.DeleteFunc(t.all, func(id engine.LogID, _ location) bool { return replicas[id] == 0 })
+		s.forgetRemovedLogs(replicas)
 	}
 	s.settleLocations(replicas, offline, added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere)))
 	text := t.all.text() + witnessLine(witnessed)
@@ -121,6 +121,30 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	}
 	t.seal(dirs[0])
 	return nil
+}
+
+// forgetRemovedLogs drops the locations of the logs that are neither listed nor on a disk. Those on a disk that was given up
+// stay, because a restore may bring back an older copy. REQUIRES: no disk is offline.
+func (s *Server) forgetRemovedLogs(replicas map[engine.LogID]int) {
+	present := make(map[engine.DiskID]bool)
+	for _, status := range s.engine.Disks() {
+		present[status.ID] = true
+	}
+	maps.DeleteFunc(s.disks.locations.all, func(id engine.LogID, last location) bool {
+		_, found := s.engine.DiskOf(id)
+		return replicas[id] == 0 && !found && present[last.disk]
+	})
+}
+
+// outdatedOn returns the disk of a log that is withheld, or "".
+func (s *Server) outdatedOn(id engine.LogID) string {
+	if s.disks == nil {
+		return ""
+	}
+	if i, withheld := s.disks.locations.withheld[id]; withheld {
+		return s.disks.disks[i].path
+	}
+	return ""
 }
 
 // replicaCounts returns the number of replicas of the partition of each log of this broker.
@@ -146,6 +170,7 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 			copies[id] = append(copies[id], i)
 		}
 	}
+	listed := 0 // of the withheld logs
 	anyAhead := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.ahead })
 	for i, d := range s.disks.disks {
 		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored || d.metadata && anyAhead}
@@ -155,7 +180,7 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 		}
 		for _, id := range held[i] {
 			at, _ := s.engine.DiskOf(id)
-			if replicas[id] == 0 || at != i || s.noteDuplicate(id, copies[id]) { // the engine opens neither a duplicate nor what a move has left
+			if at != i || s.noteDuplicate(id, copies[id]) { // the engine opens neither a duplicate nor what a move has left
 				continue
 			}
 			found.replicated = replicas[id] > 1
@@ -163,15 +188,16 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 			now, withhold := found.settle(last, ids, len(offline) > 0 || len(t.unverified) > 0 && !found.accepted)
 			if t.all[id] = now; withhold {
 				t.withheld[id] = i
-				t.doubted[i] = t.doubted[i] || now.doubted && now.disk == d.id
+				t.doubted[i] = t.doubted[i] || replicas[id] > 0 && now.doubted && now.disk == d.id
+				listed += min(replicas[id], 1)
 				s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
 			} else if last.sequence > 0 && !slices.Contains(ids, last.disk) {
 				s.config.Logger.Warn("using an older copy of a log that last lived on a disk that was given up", "id", id, "directory", d.path)
 			}
 		}
 	}
-	if len(t.withheld) > 0 {
-		s.config.Logger.Error("logs stay offline because a missing disk may have newer copies", "logs", len(t.withheld), "remedy", "run ringlog cluster status")
+	if listed > 0 {
+		s.config.Logger.Error("logs stay offline because a missing disk may have newer copies", "logs", listed, "remedy", "run ringlog cluster status")
 	}
 }
 

@@ -50,7 +50,7 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (logs []unlist
 				maps.Copy(described, u.described) // a repeated request goes on from here
 				break
 			}
-			log = unlisted.Log{Broker: s.config.nodeID, ID: id.String()}
+			log = unlisted.Log{Broker: s.config.nodeID, ID: id.String(), OutdatedOn: s.outdatedOn(engine.LogID(id))}
 			var err error
 			if stores[disk] == nil {
 				stores[disk], err = dump.Open(os.DirFS(s.engine.Disks()[disk].Directory))

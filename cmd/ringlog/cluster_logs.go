@@ -162,6 +162,9 @@ func (app *application) printUnlisted(logs []unlisted.Log) {
 		if !l.LastTimestamp.IsZero() {
 			last = l.LastTimestamp.Format(time.RFC3339)
 		}
+		if l.Error == "" && l.OutdatedOn != "" {
+			l.Error = "may be outdated"
+		}
 		rows = append(rows, []string{l.Topic, fmt.Sprint(l.Partition), fmt.Sprint(l.Broker), fmt.Sprint(l.StartOffset), fmt.Sprint(l.EndOffset),
 			fmt.Sprint(l.LastEpoch), fmt.Sprint(l.Bytes), last, l.ID, l.Error})
 	}

@@ -47,7 +47,11 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 		return plan, err
 	}
 	for partition := range last + 1 {
-		if l, ok := chosen[partition]; ok {
+		if l, ok := chosen[partition]; l.OutdatedOn != "" {
+			return plan, fmt.Errorf("log %s of partition %d may be outdated: another disk of broker %d, which is missing or was given up, may have a newer copy. "+
+				"Start the broker with that disk, or give the disk up, run `ringlog disk accept %s` on the broker's host and restart it, which loses the newer records",
+				l.ID, partition, l.Broker, l.OutdatedOn)
+		} else if ok {
 			plan.Logs = append(plan.Logs, l)
 		} else {
 			plan.EmptyPartitions = append(plan.EmptyPartitions, partition)
@@ -82,7 +86,8 @@ func warnings(image *meta.Image, former string, authorizing bool, plan Response)
 func compareCompleteness(a, b Log) int {
 	rank := map[bool]int{true: 1}
 	return cmp.Or(rank[a.EndOffset > a.StartOffset]-rank[b.EndOffset > b.StartOffset], rank[a.Error == ""]-rank[b.Error == ""],
-		cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.EndOffset, b.EndOffset), cmp.Compare(b.StartOffset, a.StartOffset))
+		cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.EndOffset, b.EndOffset), cmp.Compare(b.StartOffset, a.StartOffset),
+		rank[a.OutdatedOn == ""]-rank[b.OutdatedOn == ""])
 }
 
 // readRule is an ACL on reading, without its resource.

@@ -59,6 +59,16 @@ func TestPlanChoosesTheMostCompleteLogs(t *testing.T) {
 	}
 }
 
+func TestPlanRejectsAnOutdatedCopy(t *testing.T) {
+	outdated := Log{ID: "old", Topic: "a", EndOffset: 5, OutdatedOn: "/b"}
+	for end, want := range map[int64]string{4: "ringlog disk accept /b", 5: "[replica]", 6: "[replica]"} {
+		logs := []Log{outdated, {ID: "replica", Topic: "a", EndOffset: end}}
+		if got := describe(Plan(imageWith(t), logs, Request{Topic: "a"})); !strings.Contains(got, want) {
+			t.Errorf("a replica that ends at %d: %s, want %s", end, got, want)
+		}
+	}
+}
+
 func TestANewNameGivesNobodyAccess(t *testing.T) {
 	acl := func(topic string, op meta.Operation, deny bool) meta.ACL {
 		return meta.ACL{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: topic, Prefixed: topic != "*"}, Principal: "User:eve", Host: "*", Operation: op, Deny: deny}

@@ -30,6 +30,8 @@ type Log struct {
 	LastEpoch     int32     `json:"last_epoch"`
 	Bytes         int64     `json:"bytes"`
 	LastTimestamp time.Time `json:"last_timestamp,omitzero"`
+	// OutdatedOn is the log's disk, if one that is missing or was given up may have a newer copy.
+	OutdatedOn string `json:"outdated_on,omitempty"`
 	// Error says why the log could not be read to its end.
 	Error string `json:"error,omitempty"`
 }

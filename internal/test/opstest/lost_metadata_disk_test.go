@@ -120,6 +120,43 @@ func TestOutdatedLogStaysOfflineWithoutTheMetadataDisk(t *testing.T) {
 	s.expectRecords("orders", 3)
 }
 
+func TestOutdatedLogIsNotAdopted(t *testing.T) {
+	for name, restoredLater := range map[string]bool{"restored before the replacement": false, "restored after it": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 3, false)
+			s.run("topic create orders -p 1", "")
+			s.run("disk move orders --to "+dirs[1], "")
+			s.fill("orders", 3, 1)
+			must(t, errors.Join(n.Stop(), os.CopyFS(dirs[1]+".snapshot", os.DirFS(dirs[1])), n.Start(t.Context())))
+			s.run("disk move orders --to "+dirs[0], "")
+			s.fill("orders", 3, 1)
+			s.replaceMetadataDisk(n)
+			if restoredLater {
+				must(t, errors.Join(n.Start(t.Context()), n.Stop()))
+			}
+			must(t, errors.Join(os.RemoveAll(dirs[1]), os.Rename(dirs[1]+".snapshot", dirs[1])))
+			for range 2 {
+				must(t, n.Start(t.Context()))
+				s.run("cluster logs list", "may be outdated")
+				s.fails(s.argv("cluster logs adopt orders"), "ringlog disk accept "+dirs[1])
+				must(t, n.Stop())
+			}
+			if restoredLater {
+				must(t, n.Start(t.Context()))
+				s.run("cluster logs drop orders --yes", "Deleted 1 log")
+				s.eventually("cluster status", "healthy")
+				return
+			}
+			s.onHost("disk", "accept", dirs[1])
+			must(t, n.Start(t.Context()))
+			s.run("cluster logs adopt orders", "")
+			must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			s.expectRecords("orders", 3)
+		})
+	}
+}
+
 func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 2, false)
