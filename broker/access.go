@@ -9,7 +9,7 @@ import (
 
 // AlterAccess changes ACLs, users and quotas, and returns once this broker enforces the change.
 func (b *Broker) AlterAccess(ctx context.Context, command meta.AlterAccess) error {
-	if len(command.Credentials) > 0 {
+	if len(command.Credentials) > 0 && command.DecoyKey == "" {
 		command.DecoyKey = meta.Secret(rand.Text())
 	}
 	_, err := b.proposeChange(ctx, command)

@@ -54,7 +54,7 @@ type Access struct {
 	ACLs        []ACL
 	Credentials []Credential
 	Quotas      []Quota
-	// DecoyKey derives the salts of unknown users. It is empty until the first user is created.
+	// DecoyKey derives the salts of unknown users. It is empty until the first user is created or the bootstrap user is disabled.
 	DecoyKey Secret
 
 	byPattern     map[ACLPattern][]ACL

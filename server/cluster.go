@@ -23,6 +23,7 @@ func (s *Server) findCluster(ctx context.Context) error {
 	dir := s.config.DataDir
 	_, err := os.Stat(raftctl.Path(dir))
 	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); !s.empty {
+		s.keptFrom = ""
 		return s.verifyCluster(ctx)
 	}
 	if err := s.discoverCluster(ctx); err != nil {
@@ -37,6 +38,8 @@ func (s *Server) findCluster(ctx context.Context) error {
 		if err := s.resumeMembership(); err != nil {
 			return err
 		}
+	} else if err := s.checkNewMetadata(); err != nil {
+		return err
 	}
 	if id == s.identity.clusterID {
 		return nil
@@ -71,12 +74,19 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	if s.config.peering == nil {
 		return nil
 	}
+	want, err := clusterToJoin(s.config.Cluster.ID, s.keptFrom, s.config.value(lostClusterSetting))
+	if err != nil {
+		return err
+	}
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
 	const setting = "initial.broker.registration.timeout.ms"
 	timeout := s.config.millis(setting)
-	s.joined, err = s.cluster.Discover(ctx, s.config.Cluster.ID, timeout, fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting))
+	s.joined, err = s.cluster.Discover(ctx, want, timeout, fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting))
+	if errors.Is(err, raftctl.ErrWrongCluster) && want == s.keptFrom && want != "" {
+		return fmt.Errorf("%w; check peers, %s", err, lostClusterRemedy(want))
+	}
 	return err
 }
 
@@ -117,6 +127,9 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	}
 	if !s.empty {
 		options.Self.ClusterID = s.identity.clusterID
+	}
+	if s.keptFrom != "" {
+		options.KeptLogs = &cluster.KeptLogs{OpenByDefault: c.authority.OpenByDefault()}
 	}
 	s.cluster = cluster.New(options)
 	return nil

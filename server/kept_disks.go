@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,11 +11,16 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/cluster"
+	"ringlog/internal/security"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 // A node that has lost its metadata directory keeps its other disks, once the operator has marked a replacement. It takes its
 // directory id from their labels. So its cluster knows it and keeps its replicas, and the old directory still works if it is found.
+
+const lostClusterSetting = "ringlog.lost.cluster.id"
 
 func (p probe) labelled() bool { return p.label != nil }
 
@@ -101,12 +107,55 @@ func (s *Server) keepDisks(listed []probe) error {
 	if _, err := planDisks(id, dir, listed, probeAll); err != nil {
 		return err
 	}
-	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir,
-		"cluster", listed[slices.IndexFunc(listed, probe.labelled)].label.clusterID)
+	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir, "cluster", clusterOfDisks(listed))
 	if err := id.write(dir); err != nil {
 		return err
 	}
 	return removeDurably(dir, replaceName)
+}
+
+// clusterOfDisks returns the cluster that the newest label among listed names, or "".
+func clusterOfDisks(listed []probe) (id string) {
+	var run uint64
+	for _, p := range listed {
+		if p.labelled() && p.label.run >= run {
+			id, run = p.label.clusterID, p.label.run
+		}
+	}
+	return id
+}
+
+// clusterToJoin returns the only cluster that a node without metadata may join, or "" for any. configured is the setting
+// cluster-id, keptFrom the cluster of the node's disks, and lost the one that the operator has given up.
+func clusterToJoin(configured, keptFrom, lost string) (string, error) {
+	switch {
+	case keptFrom == "" || keptFrom == lost:
+		return configured, nil
+	case cmp.Or(configured, keptFrom) != keptFrom:
+		return "", fmt.Errorf("%w: the disks have cluster id %s, but cluster-id is %s; correct it, %s", raftctl.ErrWrongCluster, keptFrom, configured, lostClusterRemedy(keptFrom))
+	}
+	return keptFrom, nil
+}
+
+func lostClusterRemedy(id string) string {
+	return fmt.Sprintf("or, if that cluster has lost all its metadata and the other one is to get this node's logs, start with --set %s=%s", lostClusterSetting, id)
+}
+
+// checkNewMetadata precedes the founding of a cluster.
+func (s *Server) checkNewMetadata() error {
+	if err := security.CheckAccessToKeptLogs(meta.NewImage().Access(), s.config.authority.OpenByDefault()); err != nil && s.keptFrom != "" {
+		return fmt.Errorf("server: %w: %w", cluster.ErrKeptLogsExposed, err)
+	}
+	return nil
+}
+
+// foundingAccess keeps new metadata from creating the bootstrap user, whose password the lost metadata may have revoked.
+func (s *Server) foundingAccess() *meta.AlterAccess {
+	if s.keptFrom == "" {
+		return nil
+	}
+	command := security.DisableBootstrapUser()
+	return &command
 }
 
 // resumeMembership treats a node without metadata as a restarted member if the cluster that it has joined knows its directory.

@@ -176,10 +176,19 @@ func (s *Server) bootstrapUser(ctx context.Context) error {
 		s.config.Logger.Warn("the cluster has ACLs, but this broker does not enforce them: set authorizer.class.name")
 	}
 	command, err := s.config.security.BootstrapUser()
-	if err != nil || len(command.Credentials) == 0 || access.DecoyKey != "" {
+	if err != nil || len(command.Credentials) == 0 {
 		return err
 	}
-	return inSetting("creating the first user", s.broker.AlterAccess(ctx, command))
+	if access.DecoyKey == "" {
+		if err := s.broker.AlterAccess(ctx, command); err != nil {
+			return inSetting("creating the first user", err)
+		}
+	}
+	if len(s.broker.Image().Access().Credentials) == 0 {
+		s.config.Logger.Warn("the bootstrap user is not created because the cluster has had users or has logs from lost metadata",
+			"remedy", "add a PLAIN user to the configuration and run ringlog user create")
+	}
+	return nil
 }
 
 func (s *Server) protectAdmin(next http.Handler) http.Handler {

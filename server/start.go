@@ -156,6 +156,9 @@ func (s *Server) openDirectory(context.Context) error {
 	if s.identity, err = openIdentity(dir, s.config.nodeID, randomness); err != nil {
 		return err
 	}
+	if s.identity.replacement != "" {
+		s.keptFrom = clusterOfDisks(probes)
+	}
 	s.lock.interrupted = s.lock.interrupted && s.identity.formatted // a new directory had no earlier run
 	if !s.config.isController() && (!s.config.singleDirectory() || s.identity.disks != "") {
 		return s.findDisks(probes)
@@ -321,7 +324,7 @@ func (s *Server) openController(ctx context.Context) error {
 	}
 	opened, err := raftctl.Open(ctx, dir, options)
 	if errors.Is(err, raftctl.ErrMissing) && !s.identity.formatted {
-		options.Create = true
+		options.Create, options.Access = true, s.foundingAccess()
 		if err := s.foundAtLevel(&options); err != nil {
 			return err
 		}

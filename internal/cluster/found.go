@@ -204,11 +204,12 @@ func (n *Node) noteCaller(from peer.Identity) {
 }
 
 // callingMembers returns the addresses of the callers that belong to a cluster, which must be clusterID if that is set.
+// A node with kept logs heeds all, because its disks may be older than its cluster.
 func (n *Node) callingMembers(clusterID string) (addresses []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, caller := range n.callers {
-		if caller.ClusterID != "" && (clusterID == "" || caller.ClusterID == clusterID) {
+		if caller.ClusterID != "" && (clusterID == "" || caller.ClusterID == clusterID || n.options.KeptLogs != nil) {
 			addresses = append(addresses, caller.Address)
 		}
 	}

@@ -42,6 +42,17 @@ func TestSoleFounderOutlastsAShortTimeout(t *testing.T) {
 	}
 }
 
+func TestNodeWithKeptLogsHeedsEveryCluster(t *testing.T) {
+	n := emptyNode(t, 1, "127.0.0.1:0", "")
+	n.options.KeptLogs = &KeptLogs{}
+	n.mu.Lock()
+	n.callers[2] = peer.Identity{NodeID: 2, ClusterID: "new", Address: "caller"}
+	n.mu.Unlock()
+	if got := n.callingMembers("former"); len(got) != 1 {
+		t.Errorf("callers: %v", got)
+	}
+}
+
 func TestInterruptedAttemptDoesNotFound(t *testing.T) {
 	n := emptyNode(t, 1, "127.0.0.1:0", "")
 	ctx, cancel := context.WithCancel(t.Context())

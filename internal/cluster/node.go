@@ -43,6 +43,8 @@ type Options struct {
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
 	Role              Role
+	// KeptLogs is set if the data directory is new and the node's other disks are not.
+	KeptLogs *KeptLogs
 	// Voters is meta.JoinCluster.Voters.
 	Voters            int32
 	Controller        controller.Config

@@ -6,7 +6,6 @@ import (
 	"crypto/hkdf"
 	"crypto/hmac"
 	"crypto/pbkdf2"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -80,26 +79,6 @@ func withPassword(c meta.Credential, password string) (meta.Credential, error) {
 		return meta.Credential{}, err
 	}
 	return NewCredential(c.User, c.Mechanism, c.Iterations, []byte(c.Salt), salted)
-}
-
-// BootstrapUser returns the command that creates the first user. It has no credentials if none is configured,
-// or if the value contains a placeholder.
-func (s Settings) BootstrapUser() (meta.AlterAccess, error) {
-	command := meta.AlterAccess{Bootstrap: true}
-	if s[bootstrapUser] == "" || placeholder.MatchString(s[bootstrapUser]) {
-		return command, nil
-	}
-	user, password, _ := strings.Cut(s[bootstrapUser], ":")
-	for mechanism := range scramMechanisms {
-		salt := make([]byte, saltBytes)
-		rand.Read(salt)
-		c, err := withPassword(meta.Credential{User: user, Mechanism: mechanism, Iterations: iterationsMin, Salt: meta.Secret(salt)}, password)
-		if err != nil || password == "" {
-			return command, errors.New(bootstrapUser + ": the value must be NAME:PASSWORD")
-		}
-		command.Credentials = append(command.Credentials, c)
-	}
-	return command, nil
 }
 
 // credential returns a user's verifier. An unknown user gets a decoy that matches no password,

@@ -55,6 +55,8 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	return acted, err
 }
 
+var lostCluster = regexp.MustCompile(`ringlog\.lost\.cluster\.id=\S+`)
+
 // revive handles a node that has exited: first as a service manager would, then as its error says.
 func (o *operator) revive(n *node) bool {
 	words := n.lastWords()
@@ -63,7 +65,9 @@ func (o *operator) revive(n *node) bool {
 		o.retire(n)
 	case o.may(2, "start node %d again", n.ID):
 	case strings.Contains(words, "discard.last.copies") && o.may(1, "let node %d discard its last copies", n.ID):
-		n.settings = []string{"ringlog.discard.last.copies=true"}
+		n.settings = append(n.settings, "ringlog.discard.last.copies=true")
+	case lostCluster.MatchString(words) && o.may(2, "give up the former cluster of node %d", n.ID):
+		n.settings = append(n.settings, lostCluster.FindString(words))
 	case strings.Contains(words, "--join") && o.plan.Deployment.clustered() && o.may(1, "make node %d join", n.ID):
 		o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
 	case (strings.Contains(words, "no disk is online") || strings.Contains(words, "run ringlog disk replace")) && o.may(2, "replace the disks of node %d", n.ID):
@@ -210,8 +214,13 @@ func (o *operator) adopt(topic string) {
 		o.adopted = append(o.adopted, fmt.Sprint("adopted", len(o.adopted)+1))
 		arguments = append(arguments, "--as", o.adopted[len(o.adopted)-1])
 	}
-	o.command(remedyTimeout, arguments...)
+	refusal := outdatedCopy.FindSubmatch(o.command(remedyTimeout, arguments...).errors)
+	if refusal != nil && o.command(remedyTimeout, "disk", "accept", string(refusal[2])).ok {
+		o.halt(o.filter(func(n *node) bool { return fmt.Sprint(n.ID) == string(refusal[1]) }), (*node).stop)
+	}
 }
+
+var outdatedCopy = regexp.MustCompile("another disk of broker (\\d+).*`ringlog disk accept ([^`]+)`")
 
 var logPath = regexp.MustCompile(`/\S+/logs/[0-9a-f]{32}`)
 
