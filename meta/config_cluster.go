@@ -15,7 +15,7 @@ var clusterConfigs = []*ConfigKey{
 	{Name: "ringlog.discard.last.copies", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether an empty data directory may replace one that has the only complete replica of a partition. Set it for one startup, after a disk is lost for good."},
 	{Name: "ringlog.lost.cluster.id", Type: ConfigString, Default: "",
-		Documentation: "Id of a cluster that has lost all its metadata. A node with a replaced metadata directory and disks of that cluster may then join another."},
+		Documentation: "Id of a cluster that has lost all its metadata. A node may then bring its logs into a new cluster, under that one's users and ACLs. Set it for one startup."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
 	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1),

@@ -76,11 +76,7 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 	if options.Join != nil {
 		err = createJoined(dir, who, options.Join, options.Replace)
 	} else if options.Create {
-		commands := []meta.Command{meta.RaiseLevel{Level: options.Level, Generation: options.Generation}}
-		if options.Access != nil {
-			commands = append(commands, *options.Access)
-		}
-		err = create(dir, who, options.Voters, commands...)
+		err = create(dir, who, options.Voters, meta.RaiseLevel{Level: options.Level, Generation: options.Generation})
 	}
 	if err != nil {
 		return nil, err
@@ -100,12 +96,10 @@ func Open(ctx context.Context, dir string, options Options) (*Controller, error)
 
 // create makes the file whose first snapshot is the formatted cluster. All
 // voters that found a cluster make the same one.
-func create(dir string, who identity, voters []int32, commands ...meta.Command) error {
+func create(dir string, who identity, voters []int32, level meta.RaiseLevel) error {
 	image, _, _, err := meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: who.clusterID})
-	for _, command := range commands {
-		if err == nil {
-			image, _, _, err = meta.Apply(image, 1, command)
-		}
+	if err == nil {
+		image, _, _, err = meta.Apply(image, 1, level)
 	}
 	if err != nil {
 		return fmt.Errorf("raftctl: %w", err)

@@ -35,8 +35,6 @@ type Options struct {
 	// Level and Generation are those of the cluster that Create founds. The default is meta.LevelInitial.
 	Level      meta.FeatureLevel
 	Generation [16]byte
-	// Access, if set, is applied to the cluster that Create founds.
-	Access *meta.AlterAccess
 	// Join, like Create, makes the file, for a node that an existing cluster has admitted.
 	Join *Snapshot
 	// Replace makes Join replace an existing file, which is kept at DiscardedPath.

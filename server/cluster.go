@@ -23,8 +23,11 @@ func (s *Server) findCluster(ctx context.Context) error {
 	dir := s.config.DataDir
 	_, err := os.Stat(raftctl.Path(dir))
 	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); !s.empty {
-		s.keptFrom = ""
 		return s.verifyCluster(ctx)
+	}
+	replaced := s.identity.replacement != ""
+	if replaced && s.keptFrom == "" {
+		return fmt.Errorf("%w: %s replaces a lost metadata directory, but none of the node's other disks is there; mount them, or empty it if they are lost too", ErrNotOurs, dir)
 	}
 	if err := s.discoverCluster(ctx); err != nil {
 		if s.identity.level == 0 && (s.disks != nil || os.Remove(filepath.Join(dir, logsName)) == nil) { // leave the directory empty, for any node id
@@ -38,10 +41,12 @@ func (s *Server) findCluster(ctx context.Context) error {
 		if err := s.resumeMembership(); err != nil {
 			return err
 		}
-	} else if err := s.checkNewMetadata(); err != nil {
+	} else if err := s.checkFounding(); err != nil {
 		return err
 	}
-	if id == s.identity.clusterID {
+	if replaced {
+		s.identity.level = meta.FeatureDisks.Level()
+	} else if id == s.identity.clusterID {
 		return nil
 	}
 	s.identity.clusterID = id
@@ -121,15 +126,13 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
+		KeptLogs:          s.empty && s.keptFrom != "",
 	}
 	if c.boolean("auto.leader.rebalance.enable") {
 		options.Controller.RebalanceInterval = 1000 * c.millis("leader.imbalance.check.interval.seconds")
 	}
 	if !s.empty {
 		options.Self.ClusterID = s.identity.clusterID
-	}
-	if s.keptFrom != "" {
-		options.KeptLogs = &cluster.KeptLogs{OpenByDefault: c.authority.OpenByDefault()}
 	}
 	s.cluster = cluster.New(options)
 	return nil

@@ -61,6 +61,8 @@ type foundLog struct {
 	disk engine.DiskID
 	// replicated says that other brokers have replicas, with which this one is compared before it leads.
 	replicated bool
+	// unlisted says that the log will not be served, so that this copy does not become the current one.
+	unlisted bool
 	// unwitnessed says that nothing rules out a move that the recorded locations lack.
 	unwitnessed bool
 	// restored says that the disk is older than another directory. accepted is the operator's ringlog.accept.
@@ -81,6 +83,8 @@ func (f foundLog) settle(last location, disks []engine.DiskID, missing bool) (no
 		return location{disk: f.disk, sequence: max(last.sequence, 1), doubted: true}, true
 	case recorded && !elsewhere && !last.doubted:
 		return last, false
+	case f.unlisted && !f.accepted:
+		return location{disk: last.disk, sequence: last.sequence}, false
 	}
 	return location{disk: f.disk, sequence: last.sequence + 1}, false
 }

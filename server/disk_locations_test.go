@@ -59,6 +59,15 @@ func TestWhichLogsAreWithheld(t *testing.T) {
 	}
 }
 
+func TestUnlistedCopyDoesNotBecomeCurrent(t *testing.T) {
+	a, b := engine.DiskID{1}, engine.DiskID{2}
+	for last, want := range map[location]location{{}: {}, {b, 1, false}: {b, 1, false}, {a, 1, true}: {a, 1, false}} {
+		if now, withhold := (foundLog{disk: a, unlisted: true}).settle(last, []engine.DiskID{a, b}, false); now != want || withhold {
+			t.Errorf("%v became %v, withheld %t", last, now, withhold)
+		}
+	}
+}
+
 func TestUnverifiedDiskMatchesTheFixture(t *testing.T) {
 	content, err := os.ReadFile("testdata/disks/unverified.locations")
 	mustSucceed(t, err)

@@ -147,6 +147,11 @@ func (s *Server) outdatedOn(id engine.LogID) string {
 	return ""
 }
 
+// duplicated reports whether a log was on several disks at startup.
+func (s *Server) duplicated(id engine.LogID) bool {
+	return s.disks != nil && s.disks.locations.duplicates[id] != nil
+}
+
 // replicaCounts returns the number of replicas of the partition of each log of this broker.
 func (s *Server) replicaCounts(image *meta.Image) map[engine.LogID]int {
 	counts := make(map[engine.LogID]int)
@@ -183,10 +188,13 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 			if at != i || s.noteDuplicate(id, copies[id]) { // the engine opens neither a duplicate nor what a move has left
 				continue
 			}
-			found.replicated = replicas[id] > 1
+			found.replicated, found.unlisted = replicas[id] > 1, replicas[id] == 0
 			last := t.all[id]
 			now, withhold := found.settle(last, ids, len(offline) > 0 || len(t.unverified) > 0 && !found.accepted)
-			if t.all[id] = now; withhold {
+			if now != last {
+				t.all[id] = now
+			}
+			if withhold {
 				t.withheld[id] = i
 				t.doubted[i] = t.doubted[i] || replicas[id] > 0 && now.doubted && now.disk == d.id
 				listed += min(replicas[id], 1)
@@ -213,7 +221,7 @@ func (s *Server) noteDuplicate(id engine.LogID, disks []int) bool {
 		return false
 	}
 	t := &s.disks.locations
-	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return s.disks.disks[i].id == t.all[id].disk })
+	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return s.disks.disks[i].id == t.all[id].disk && !t.all[id].doubted })
 	return true
 }
 

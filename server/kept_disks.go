@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/internal/cluster"
-	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -108,6 +106,7 @@ func (s *Server) keepDisks(listed []probe) error {
 		return err
 	}
 	s.config.Logger.Warn("metadata directory replaced; the logs on the other disks are kept", "directory", dir, "cluster", clusterOfDisks(listed))
+	id.level = meta.LevelMax // until it has found its cluster, because older releases would take it for a new node
 	if err := id.write(dir); err != nil {
 		return err
 	}
@@ -138,24 +137,15 @@ func clusterToJoin(configured, keptFrom, lost string) (string, error) {
 }
 
 func lostClusterRemedy(id string) string {
-	return fmt.Sprintf("or, if that cluster has lost all its metadata and the other one is to get this node's logs, start with --set %s=%s", lostClusterSetting, id)
+	return fmt.Sprintf("or, if that cluster has lost all its metadata and a new one is to get this node's logs, start with --set %s=%s", lostClusterSetting, id)
 }
 
-// checkNewMetadata precedes the founding of a cluster.
-func (s *Server) checkNewMetadata() error {
-	if err := security.CheckAccessToKeptLogs(meta.NewImage().Access(), s.config.authority.OpenByDefault()); err != nil && s.keptFrom != "" {
-		return fmt.Errorf("server: %w: %w", cluster.ErrKeptLogsExposed, err)
-	}
-	return nil
-}
-
-// foundingAccess keeps new metadata from creating the bootstrap user, whose password the lost metadata may have revoked.
-func (s *Server) foundingAccess() *meta.AlterAccess {
-	if s.keptFrom == "" {
+// checkFounding keeps a wrong address or absent peers from making a node with kept disks found a cluster.
+func (s *Server) checkFounding() error {
+	if s.cluster == nil || s.keptFrom == "" || s.config.value(lostClusterSetting) == s.keptFrom {
 		return nil
 	}
-	command := security.DisableBootstrapUser()
-	return &command
+	return fmt.Errorf("server: found no member of cluster %s, to which the disks belong; check peers and start the other nodes, %s", s.keptFrom, lostClusterRemedy(s.keptFrom))
 }
 
 // resumeMembership treats a node without metadata as a restarted member if the cluster that it has joined knows its directory.

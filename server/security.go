@@ -175,6 +175,10 @@ func (s *Server) bootstrapUser(ctx context.Context) error {
 	if len(access.ACLs) > 0 && !s.config.authority.Enforcing() {
 		s.config.Logger.Warn("the cluster has ACLs, but this broker does not enforce them: set authorizer.class.name")
 	}
+	if security.LostACLs(access) && s.config.authority.AllowsByDefault() {
+		s.config.Logger.Warn("allow.everyone.if.no.acl.found does not apply to the cluster resource, because the ACLs of kept logs were lost",
+			"remedy", "as one of super.users, create the ACLs again and delete that of user "+security.KeptLogsUser)
+	}
 	command, err := s.config.security.BootstrapUser()
 	if err != nil || len(command.Credentials) == 0 {
 		return err

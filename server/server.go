@@ -63,7 +63,7 @@ type Server struct {
 	empty      bool              // the data directory had no metadata at startup
 	joined     *raftctl.Snapshot // what an empty directory received from the cluster
 	stored     *meta.Image       // the metadata on disk at startup, until the broker has it
-	keptFrom   string            // the cluster of the other disks, if the metadata directory is a replacement without metadata
+	keptFrom   string            // the cluster of the other disks, if the metadata directory is a replacement
 	rejoining  bool              // the stored metadata is replaced by joined
 	forked     bool              // raft has found that the stored metadata is not merely behind
 	doubted    doubtedLogs

@@ -84,7 +84,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 	for _, step := range []func(context.Context) error{
 		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
-		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.loadForeignDeletions, s.findLeftOverLogs, s.loadDoubts, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
+		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.findLeftOverLogs, s.loadDoubts, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)
@@ -324,7 +324,7 @@ func (s *Server) openController(ctx context.Context) error {
 	}
 	opened, err := raftctl.Open(ctx, dir, options)
 	if errors.Is(err, raftctl.ErrMissing) && !s.identity.formatted {
-		options.Create, options.Access = true, s.foundingAccess()
+		options.Create = true
 		if err := s.foundAtLevel(&options); err != nil {
 			return err
 		}

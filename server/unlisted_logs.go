@@ -25,11 +25,18 @@ import (
 // unlistedLogs serves `ringlog cluster logs`.
 type unlistedLogs struct {
 	server *Server
-	list   rpc.Stub[struct{}, []unlisted.Log]
+	list   rpc.Stub[struct{}, localLogs]
 	drop   rpc.Stub[[]string, []string]
 
 	mu        sync.Mutex
 	described map[meta.LogID]unlisted.Log // an unlisted log does not change
+}
+
+// localLogs are the unlisted logs of one broker.
+type localLogs struct {
+	Logs []unlisted.Log
+	// DiskOffline says that there may be more.
+	DiskOffline bool
 }
 
 func (s *Server) serveUnlistedLogs() *unlistedLogs {
@@ -39,7 +46,8 @@ func (s *Server) serveUnlistedLogs() *unlistedLogs {
 	return u
 }
 
-func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (logs []unlisted.Log, err error) {
+func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (localLogs, error) {
+	var logs []unlisted.Log
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	s, stores, described := u.server, map[int]*dump.Store{}, map[meta.LogID]unlisted.Log{}
@@ -58,6 +66,9 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (logs []unlist
 			if err == nil {
 				err = describeUnlisted(stores[disk], id, &log)
 			}
+			if s.duplicated(engine.LogID(id)) {
+				err = errors.New("it is on several disks, and only one copy is shown")
+			}
 			if err != nil {
 				log.Error = err.Error()
 			}
@@ -65,7 +76,7 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (logs []unlist
 		described[id], logs = log, append(logs, log)
 	}
 	u.described = described
-	return logs, ctx.Err()
+	return localLogs{logs, len(s.offlineDisks()) > 0}, ctx.Err()
 }
 
 // describeUnlisted reads a log's files, into which startup has replayed the journal.
@@ -137,7 +148,13 @@ func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.
 		brokers = append(brokers, b.ID)
 	}
 	listed, failures := u.list.CallEach(ctx, brokers, struct{}{})
-	all := unlisted.Response{Logs: slices.Concat(slices.Collect(maps.Values(listed))...), Missing: slices.Sorted(maps.Keys(failures))}
+	all := unlisted.Response{Missing: slices.Collect(maps.Keys(failures))}
+	for id, local := range listed {
+		if all.Logs = append(all.Logs, local.Logs...); local.DiskOffline {
+			all.Missing = append(all.Missing, id)
+		}
+	}
+	slices.Sort(all.Missing)
 	slices.SortFunc(all.Logs, func(a, b unlisted.Log) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.ID, b.ID))
 	})
@@ -156,7 +173,7 @@ func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.
 
 func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlisted.Response) (unlisted.Response, error) {
 	if len(all.Missing) > 0 && !r.Partial {
-		return unlisted.Response{Missing: all.Missing}, fmt.Errorf("brokers %v did not respond and may have more complete logs; start them, or add --partial", all.Missing)
+		return unlisted.Response{Missing: all.Missing}, fmt.Errorf("brokers %v did not respond or have an offline disk, and may have more complete logs; start them with all their disks, or add --partial", all.Missing)
 	}
 	r.Authorizing = u.server.config.authority.Enforcing()
 	plan, err := unlisted.Plan(u.server.broker.Image(), all.Logs, r)

@@ -60,7 +60,7 @@ func missingBrokers(r unlisted.Response) error {
 	if len(r.Missing) == 0 {
 		return nil
 	}
-	return &failure{exitUnreachable, fmt.Errorf("brokers %v did not respond, and may have further logs", r.Missing), "start or upgrade them, and repeat the command"}
+	return &failure{exitUnreachable, fmt.Errorf("brokers %v did not respond or have an offline disk, and may have further logs", r.Missing), "start or upgrade them, mount their disks, and repeat the command"}
 }
 
 func newClusterLogsAdopt(app *application) *cobra.Command {
@@ -75,7 +75,7 @@ func newClusterLogsAdopt(app *application) *cobra.Command {
 	request, flags := unlisted.Request{Op: unlisted.OpAdopt}, command.Flags()
 	flags.StringVar(&request.As, "as", "", "`name` of the new topic, if the former one is taken")
 	flags.StringSliceVar(&request.IDs, "log", nil, "`id` of a log to adopt in place of the most complete one (repeatable)")
-	flags.BoolVar(&request.Partial, "partial", false, "go on although some brokers do not respond")
+	flags.BoolVar(&request.Partial, "partial", false, "go on although some brokers do not respond or have an offline disk")
 	flags.BoolVar(&request.DryRun, "dry-run", false, "show the chosen logs, but change nothing")
 	app.runsOnUnlistedLogs(command, func(send sendUnlisted, arguments []string) error {
 		request.Topic = arguments[0]

@@ -209,7 +209,7 @@ func (n *Node) callingMembers(clusterID string) (addresses []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, caller := range n.callers {
-		if caller.ClusterID != "" && (clusterID == "" || caller.ClusterID == clusterID || n.options.KeptLogs != nil) {
+		if caller.ClusterID != "" && (clusterID == "" || caller.ClusterID == clusterID || n.options.KeptLogs) {
 			addresses = append(addresses, caller.Address)
 		}
 	}

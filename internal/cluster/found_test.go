@@ -44,7 +44,7 @@ func TestSoleFounderOutlastsAShortTimeout(t *testing.T) {
 
 func TestNodeWithKeptLogsHeedsEveryCluster(t *testing.T) {
 	n := emptyNode(t, 1, "127.0.0.1:0", "")
-	n.options.KeptLogs = &KeptLogs{}
+	n.options.KeptLogs = true
 	n.mu.Lock()
 	n.callers[2] = peer.Identity{NodeID: 2, ClusterID: "new", Address: "caller"}
 	n.mu.Unlock()

@@ -20,7 +20,6 @@ type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
 	Role              Role
-	KeptLogs          *KeptLogs `json:",omitempty"`
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
@@ -33,7 +32,6 @@ type joinResponse struct {
 	Duplicate bool // retrying will not help
 	LastCopy  bool // nor here
 	WrongRole bool // nor here
-	Exposed   bool `json:",omitempty"` // nor here
 }
 
 var errEmptyDirectory = errors.New("the data directory is empty; check its mount and the node id, " +
@@ -42,7 +40,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrKeptLogsExposed)
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -138,8 +136,7 @@ func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, KeptLogs: n.options.KeptLogs, Preview: preview}
-	if err := peer.WriteJSON(conn, request); err != nil {
+	if err := peer.WriteJSON(conn, joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview}); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -151,8 +148,6 @@ func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl
 		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
 	case response.WrongRole:
 		return nil, fmt.Errorf("%w%s", meta.ErrRole, strings.TrimPrefix(string(response.Rejection), meta.ErrRole.Error()))
-	case response.Exposed:
-		return nil, fmt.Errorf("%w%s", ErrKeptLogsExposed, strings.TrimPrefix(string(response.Rejection), ErrKeptLogsExposed.Error()))
 	case response.Rejection != "":
 		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
 	default:
@@ -181,7 +176,6 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
 		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
-		response.Exposed = errors.Is(err, ErrKeptLogsExposed)
 	}
 	return peer.WriteJSON(conn, response)
 }
@@ -208,11 +202,6 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {
 		return raftctl.Snapshot{}, err
-	}
-	if request.KeptLogs != nil {
-		if err := n.protectKeptLogs(ctx, node, *request.KeptLogs); err != nil {
-			return raftctl.Snapshot{}, err
-		}
 	}
 	command := meta.JoinCluster{
 		ID: node.NodeID, DirectoryID: node.DirectoryID, PeerAddress: node.Address, Voters: request.Voters, KeepLastCopies: !request.DiscardLastCopies,

@@ -44,7 +44,7 @@ type Options struct {
 	DiscardLastCopies bool
 	Role              Role
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
-	KeptLogs *KeptLogs
+	KeptLogs bool
 	// Voters is meta.JoinCluster.Voters.
 	Voters            int32
 	Controller        controller.Config

@@ -55,6 +55,9 @@ type Metrics struct{ AuthenticationFailures, Denials, Throttles, ThrottledMicros
 // Enforcing reports whether ACLs are on.
 func (a *Authority) Enforcing() bool { return a.enforcing }
 
+// AllowsByDefault reports whether a resource without an ACL is open to everyone.
+func (a *Authority) AllowsByDefault() bool { return a.allowByDefault }
+
 // Listener is the security configuration of one port.
 type Listener struct {
 	// TLS is nil without encryption.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -121,6 +122,10 @@ func checkAccess(access *meta.Access, former, name string) error {
 		if !r.deny && !slices.Contains(before, r) {
 			return fmt.Errorf("%s may read %s but has no such ACL for %s; add that ACL first, or choose another name", r.principal, name, former)
 		}
+	}
+	if !guarded && security.LostACLs(access) {
+		return fmt.Errorf("the ACLs of %s were lost with the metadata, and %s has none, which may open it to everyone; add an ACL for it first, "+
+			"or delete that of user %s once the ACLs are complete", former, name, security.KeptLogsUser)
 	}
 	if wasGuarded && !guarded { // allow.everyone.if.no.acl.found may differ between brokers
 		return fmt.Errorf("%s has ACLs and %s has none, which may open it to everyone; add an ACL for %[2]s first", former, name)

@@ -62,7 +62,7 @@ type Request struct {
 	As    string `json:"as,omitempty"`
 	// IDs are the logs to drop, or those to adopt in preference to the most complete ones.
 	IDs []string `json:"ids,omitempty"`
-	// Partial adopts although some brokers do not respond.
+	// Partial adopts although some brokers are Missing.
 	Partial bool `json:"partial,omitempty"`
 	DryRun  bool `json:"dry_run,omitempty"`
 	// Authorizing is set by the broker if it enforces ACLs.
@@ -72,7 +72,7 @@ type Request struct {
 // Response has the logs that were listed, adopted or dropped.
 type Response struct {
 	Logs []Log `json:"logs"`
-	// Missing are the brokers that did not respond.
+	// Missing are the brokers that did not respond or have an offline disk.
 	Missing []int32 `json:"missing_brokers,omitempty"`
 	// Topic is the adopted topic. EmptyPartitions are those for which there was no log, and Remaining the other logs
 	// with the same former topic.

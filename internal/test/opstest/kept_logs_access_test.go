@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,14 +15,15 @@ import (
 const (
 	asBootstrap = " -X sasl.mechanism=SCRAM-SHA-256 -X user=admin -X pass=first"
 	asRescue    = " -X sasl.mechanism=PLAIN -X user=rescue -X pass=rescue"
+	asEve       = " -X sasl.mechanism=PLAIN -X user=eve -X pass=eve"
 	openToAll   = "allow.everyone.if.no.acl.found=true"
 )
 
-// requireLogin gives a node the users of asBootstrap and asRescue.
+// requireLogin gives a node the super users of asBootstrap and asRescue, and the ordinary one of asEve.
 func requireLogin(n *devcluster.Node) {
 	n.Argv[slices.Index(n.Argv, "--kafka-addr")+1] = "SASL_PLAINTEXT://" + n.Kafka
 	n.Argv = argvWith(n, "listener.security.protocol.map=PEER:PLAINTEXT", "sasl.enabled.mechanisms=SCRAM-SHA-256,PLAIN",
-		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_rescue="rescue";`,
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_rescue="rescue" user_eve="eve";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin;User:rescue", "ringlog.bootstrap.user=admin:first")
 }
 
@@ -33,17 +35,24 @@ func argvWith(n *devcluster.Node, settings ...string) []string {
 	return argv
 }
 
-func (s *site) changeAdminPassword() {
+func (s *site) setAdminPassword(password string) {
 	s.t.Helper()
 	argv := s.argv("user create admin --password-stdin" + asRescue)
 	command := exec.CommandContext(s.t.Context(), argv[0], argv[1:]...)
-	command.Stdin = strings.NewReader("second")
+	command.Stdin = strings.NewReader(password)
 	if output, err := command.CombinedOutput(); err != nil {
 		s.t.Fatalf("%v: %s", err, output)
 	}
 }
 
-func TestRevokedBootstrapPasswordStaysRevoked(t *testing.T) {
+// relaunch starts a node with an empty log file, and does not wait for it.
+func (s *site) relaunch(n *devcluster.Node) {
+	s.t.Helper()
+	n.Kill()
+	must(s.t, errors.Join(os.Truncate(n.Log, 0), n.Launch()))
+}
+
+func TestRevokedAccessStaysRevokedWithoutTheMetadata(t *testing.T) {
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,65 +62,91 @@ func TestRevokedBootstrapPasswordStaysRevoked(t *testing.T) {
 			must(t, n.Start(t.Context()))
 			s.run("topic create orders -p 1"+asBootstrap, "")
 			s.run("disk move orders --to "+dirs[1]+asBootstrap, "")
-			s.changeAdminPassword()
+			s.setAdminPassword("second")
 
-			s.replaceMetadataDisk(n)
-			s.fails(argvWith(n, openToAll), "every user could adopt")
-			for range 2 {
-				must(t, errors.Join(n.Stop(), n.Start(t.Context())))
-				s.fails(s.argv("cluster logs list"+asBootstrap), "SASL_AUTHENTICATION_FAILED")
+			if s.replaceMetadataDisk(n); cluster {
+				s.giveUpCluster(n)
+				if text, _ := os.ReadFile(filepath.Join(dirs[0], "ringlog.properties")); strings.Contains(string(text), "format.version=2") {
+					t.Error("an older release would take the directory for a new one")
+				}
+				must(t, os.Rename(dirs[1], dirs[1]+".unmounted"))
+				s.fails(n.Argv, "none of the node's other disks")
+				must(t, os.Rename(dirs[1]+".unmounted", dirs[1]))
 			}
-			if log, _ := os.ReadFile(n.Log); !strings.Contains(string(log), "the bootstrap user is not created") {
-				t.Errorf("the setting is ignored silently:\n%s", log)
-			}
+			must(t, n.Start(t.Context()))
+			s.fails(s.argv("cluster logs list"+asBootstrap), "SASL_AUTHENTICATION_FAILED")
+			s.awaitLog(n, "the bootstrap user is not created")
+
+			n.Argv = argvWith(n, openToAll)
+			must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			s.awaitLog(n, "does not apply to the cluster resource")
+			s.fails(s.argv("cluster logs list"+asBootstrap), "SASL_AUTHENTICATION_FAILED")
+			s.fails(s.argv("cluster logs adopt orders"+asEve), "CLUSTER_AUTHORIZATION_FAILED")
+			s.fails(s.argv("acl create --allow-principal eve --operation alter --cluster"+asEve), "CLUSTER_AUTHORIZATION_FAILED")
+			s.fails(s.argv("cluster logs adopt orders"+asRescue), "add an ACL for it first")
+			s.run("acl create --allow-principal alice --operation read --topic orders"+asRescue, "")
 			s.run("cluster logs adopt orders"+asRescue, "")
 		})
 	}
 }
 
-func TestKeptLogsJoinOnlyAClusterThatProtectsThem(t *testing.T) {
-	for name, bootstrapped := range map[string]bool{"the founder has a bootstrap user": true, "it gets one later": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, "ringlog.disk.free.min.bytes=0")
-			s.Nodes = s.Nodes[:2]
-			founder, n := s.Nodes[0], s.Nodes[1]
-			setDisks(n, n.DataDir, n.DataDir+"b")
-			for _, each := range s.Nodes {
-				each.Argv = append(each.Argv, "--peers", founder.Peer)
-				requireLogin(each)
-			}
-			configured := founder.Argv
-			founder.Argv = argvWith(founder, "cluster-id=former")
-			must(t, s.Start(t.Context()))
-
-			s.replaceMetadataDisk(n) // its own cluster takes it back as it is
-			must(t, n.Start(t.Context()))
-
-			must(t, os.RemoveAll(n.DataDir+".lost"))
-			s.replaceMetadataDisk(n)
-			founder.Kill()
-			must(t, os.RemoveAll(founder.DataDir))
-			if founder.Argv = configured; !bootstrapped {
-				founder.Argv = argvWith(founder, "ringlog.bootstrap.user=")
-			}
-			must(t, founder.Start(t.Context()))
-			const lost = "ringlog.lost.cluster.id=former"
-			s.fails(n.Argv, lost)
-			s.fails(argvWith(n, "ringlog.lost.cluster.id=another"), lost)
-			s.fails(argvWith(n, "cluster-id=another"), lost)
-			n.Argv = argvWith(n, lost)
-			if bootstrapped {
-				s.fails(n.Argv, `user "admin" still has the password`)
-				s.changeAdminPassword()
-			}
-			s.fails(argvWith(n, openToAll), "every user could adopt")
-			founder.Argv = configured
-			must(t, errors.Join(founder.Stop(), founder.Start(t.Context())))
-			s.run("acl create --allow-principal admin --operation alter --cluster"+asRescue, "")
-			n.Argv = argvWith(n, openToAll)
-			must(t, n.Start(t.Context()))
-			s.fails(s.argv("cluster logs list"+asBootstrap), "SASL_AUTHENTICATION_FAILED")
-		})
+// startFounderAndMember starts the cluster "former", whose second node has two disks and a log.
+func startFounderAndMember(t *testing.T) (s *site, founder, n *devcluster.Node) {
+	s = newSite(t, "ringlog.disk.free.min.bytes=0")
+	s.Nodes = s.Nodes[:2]
+	founder, n = s.Nodes[0], s.Nodes[1]
+	setDisks(n, n.DataDir, n.DataDir+"b")
+	for _, each := range s.Nodes {
+		each.Argv = append(each.Argv, "--peers", founder.Peer)
+		requireLogin(each)
 	}
+	founder.Argv = argvWith(founder, "cluster-id=former")
+	must(t, s.Start(t.Context()))
+	s.run("topic create orders -p 1 --replication-factor 2"+asBootstrap, "")
+	return s, founder, n
+}
+
+func TestKeptLogsJoinAnotherClusterOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	s, founder, n := startFounderAndMember(t)
+	s.replaceMetadataDisk(n) // its own cluster takes it back as it is
+	must(t, errors.Join(n.Start(t.Context()), os.RemoveAll(n.DataDir+".lost")))
+	if acls := s.run("acl list"+asBootstrap, ""); strings.Contains(acls, "kept-logs") {
+		t.Errorf("ACLs: %s", acls)
+	}
+
+	s.replaceMetadataDisk(n)
+	founder.Kill()
+	founder.Argv = argvWith(founder, "cluster-id=new")
+	must(t, errors.Join(os.RemoveAll(founder.DataDir), founder.Start(t.Context())))
+	const lost = "ringlog.lost.cluster.id=former"
+	s.fails(n.Argv, lost)
+	s.fails(argvWith(n, "ringlog.lost.cluster.id=another"), lost)
+	s.fails(argvWith(n, "cluster-id=new"), "but cluster-id is new")
+
+	n.Argv = argvWith(n, lost, "ringlog.bootstrap.user=")
+	s.relaunch(n)
+	s.awaitLog(n, "has the password from")
+	s.setAdminPassword("second")
+	s.awaitLog(n, "users or ACLs of its own")
+	n.Kill()
+	must(t, n.Start(t.Context()))
+}
+
+func TestRejoinWithoutMetadataProtectsTheLogs(t *testing.T) {
+	t.Parallel()
+	s, founder, n := startFounderAndMember(t)
+	s.Kill()
+	must(t, errors.Join(os.RemoveAll(founder.DataDir), os.Remove(filepath.Join(n.DataDir, "metadata.db")), founder.Start(t.Context())))
+	s.onHost("cluster", "recover", "--join", "--data-dir", n.DataDir+","+n.DataDir+"b")
+	s.setAdminPassword("first") // as a provisioning script would
+	s.relaunch(n)
+	s.awaitLog(n, "has the password from")
+	s.setAdminPassword("second")
+	s.relaunch(n)
+	s.awaitLog(n, "ringlog.lost.cluster.id=former")
+	n.Kill()
+	n.Argv = argvWith(n, "ringlog.lost.cluster.id=former")
+	must(t, n.Start(t.Context()))
+	s.run("acl list"+asRescue, "ringlog-kept-logs")
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,6 +37,17 @@ func (s *site) replaceMetadataDisk(n *devcluster.Node) (mount func()) {
 	return func() { must(s.t, errors.Join(os.RemoveAll(n.DataDir), os.Rename(n.DataDir+".lost", n.DataDir))) }
 }
 
+// giveUpCluster adds the setting without which a node does not start, as its error states it.
+func (s *site) giveUpCluster(n *devcluster.Node) {
+	s.t.Helper()
+	output, err := s.exec(n.Argv)
+	setting := regexp.MustCompile(`ringlog\.lost\.cluster\.id=\S+`).FindString(output)
+	if err == nil || setting == "" {
+		s.t.Fatalf("%v: %s", err, output)
+	}
+	n.Argv = argvWith(n, setting)
+}
+
 func TestLogsOutliveTheOnlyMetadata(t *testing.T) {
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
@@ -46,6 +58,9 @@ func TestLogsOutliveTheOnlyMetadata(t *testing.T) {
 			s.fill("orders", 1, 1)
 
 			mount := s.replaceMetadataDisk(n)
+			if cluster {
+				s.giveUpCluster(n)
+			}
 			must(t, n.Start(t.Context()))
 			s.awaitRemedy("logs-unlisted", "")
 			s.adoptAndWrite("orders")
@@ -155,6 +170,39 @@ func TestOutdatedLogIsNotAdopted(t *testing.T) {
 			s.expectRecords("orders", 3)
 		})
 	}
+}
+
+func TestAdoptionWaitsForAnOfflineDisk(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 3, false)
+	s.run("topic create orders -p 1", "")
+	s.run("disk move orders --to "+dirs[1], "")
+	s.fill("orders", 3, 1)
+	s.replaceMetadataDisk(n)
+	must(t, errors.Join(n.Start(t.Context()), n.Stop(), os.Rename(dirs[2], dirs[2]+".unmounted"), n.Start(t.Context())))
+	s.fails(s.argv("cluster logs adopt orders"), "have an offline disk")
+}
+
+func TestUnlistedLogOnTwoDisksHasNoCurrentCopy(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 2, false)
+	s.run("topic create orders -p 1", "")
+	s.run("disk move orders --to "+dirs[1], "")
+	s.fill("orders", 3, 1)
+	s.replaceMetadataDisk(n)
+	must(t, errors.Join(n.Start(t.Context()), n.Stop()))
+	logs, err := filepath.Glob(filepath.Join(dirs[1], "logs", strings.Repeat("?", 32)))
+	must(t, err)
+	id := filepath.Base(logs[0])
+	other := filepath.Join(dirs[0], "logs", id)
+	must(t, os.CopyFS(other, os.DirFS(logs[0])))
+	recorded, err := os.ReadFile(filepath.Join(dirs[1], "ringlog.locations"))
+	must(t, err)
+	doubted := strings.ReplaceAll(string(recorded), "known", "doubted")
+	must(t, errors.Join(os.WriteFile(filepath.Join(dirs[1], "ringlog.locations"), []byte(doubted), 0o600), n.Start(t.Context())))
+	s.run("cluster logs list", "on several disks")
+	s.fails(s.argv("cluster logs adopt orders"), "several disks")
+	s.awaitRemedy("logs-withheld", other+" and "+logs[0])
 }
 
 func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
