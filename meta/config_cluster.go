@@ -15,7 +15,9 @@ var clusterConfigs = []*ConfigKey{
 	{Name: "ringlog.discard.last.copies", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether an empty data directory may replace one that has the only complete replica of a partition. Set it for one startup, after a disk is lost for good."},
 	{Name: "ringlog.lost.cluster.id", Type: ConfigString, Default: "",
-		Documentation: "Id of a cluster that has lost all its metadata. A node may then bring its logs into a new cluster, under that one's users and ACLs. Set it for one startup."},
+		Documentation: "Id of a cluster that has lost all its metadata. A node with its disks may then found or join a new cluster. Set it for one startup."},
+	{Name: ReviewedAccessConfig, Type: ConfigString, Default: "",
+		Documentation: "Approves a cluster's users and ACLs for logs whose metadata is lost. A node that waits for this logs the value."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
 	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1),
@@ -41,3 +43,6 @@ func cordons(value string) string {
 func CordonsBroker(value string) bool {
 	return value == "*" || strings.Contains(value, "/") && slices.Contains(ParseConfigList(value), "*")
 }
+
+// ReviewedAccessConfig is the broker setting by which the operator approves users and ACLs for the logs of lost metadata.
+const ReviewedAccessConfig = "ringlog.reviewed.access"

@@ -31,6 +31,16 @@ func (i *Image) Clustered() bool { return len(i.members) > 0 }
 // Members returns all members in id order. The slice must not be changed.
 func (i *Image) Members() []Member { return i.members }
 
+// Unregistered returns the ids of the members that are neither a broker nor a dedicated controller yet.
+func (i *Image) Unregistered() (ids []int32) {
+	for _, m := range i.members {
+		if _, registered := i.Node(m.ID); !registered && m.Role != RoleController {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
 // Member returns the member with that node id.
 func (i *Image) Member(id int32) (Member, bool) {
 	at, found := slices.BinarySearchFunc(i.members, id, compareMemberID)

@@ -45,6 +45,9 @@ func (s *Server) findCluster(ctx context.Context) error {
 		return err
 	}
 	if replaced {
+		if err := s.noteLostMetadata(); err != nil {
+			return err
+		}
 		s.identity.level = meta.FeatureDisks.Level()
 	} else if id == s.identity.clusterID {
 		return nil

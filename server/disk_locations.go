@@ -80,7 +80,10 @@ func (f foundLog) settle(last location, disks []engine.DiskID, missing bool) (no
 	case elsewhere && !slices.Contains(disks, last.disk) && !f.replicated && !f.accepted:
 		return last, true
 	case missing && !f.replicated && !f.accepted && (f.unwitnessed || f.restored && !recorded):
-		return location{disk: f.disk, sequence: max(last.sequence, 1), doubted: true}, true
+		if !f.unlisted { // otherwise any other record of the log takes precedence
+			last.sequence = max(last.sequence, 1)
+		}
+		return location{disk: f.disk, sequence: last.sequence, doubted: true}, true
 	case recorded && !elsewhere && !last.doubted:
 		return last, false
 	case f.unlisted && !f.accepted:

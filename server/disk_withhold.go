@@ -221,7 +221,7 @@ func (s *Server) noteDuplicate(id engine.LogID, disks []int) bool {
 		return false
 	}
 	t := &s.disks.locations
-	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return s.disks.disks[i].id == t.all[id].disk && !t.all[id].doubted })
+	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return s.disks.disks[i].id == t.all[id].disk && t.all[id].sequence > 0 })
 	return true
 }
 

@@ -1,54 +1,59 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 
 	"ringlog/internal/base/ratelog"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
-const keptLogsPollInterval = 500 * time.Millisecond
+const (
+	// lostName is an empty file that says that the node has lost its metadata, and has not yet protected its logs in the new.
+	lostName = "metadata.lost"
 
-// bringsLogs reports whether this node may have logs from before image knew its directory.
-func (s *Server) bringsLogs(image *meta.Image) bool {
-	if b, known := image.Node(s.config.nodeID); known && b.DirectoryID == s.identity.directoryID {
-		return false
-	}
-	return s.identity.replacement != "" || s.rejoining || len(s.engine.Unknown())+len(s.offlineDisks()) > 0
-}
+	keptLogsPollInterval = 500 * time.Millisecond
+)
 
-// protectKeptLogs holds up the startup until the metadata may receive this node's logs. Meanwhile the node stays in the
-// quorum, which the operator needs to change a password.
+// noteLostMetadata precedes the creation of metadata beside existing logs.
+func (s *Server) noteLostMetadata() error { return replaceFile(s.config.DataDir, lostName, "") }
+
+// protectKeptLogs follows the loss of this node's metadata. Metadata that knows its directory has the logs' own users and ACLs.
 func (s *Server) protectKeptLogs(ctx context.Context) error {
-	if !s.bringsLogs(s.controller.Image()) {
+	dir := s.config.DataDir
+	if _, err := os.Stat(filepath.Join(dir, lostName)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	logger := ratelog.New(s.config.Logger, 5*ratelog.Interval)
-	reviewed := s.config.value(lostClusterSetting) != "" // findCluster has compared it with the disks, if they name another cluster
-	for {
-		command, err := s.config.security.ProtectKeptLogs(s.controller.Image().Access(), reviewed)
-		if errors.Is(err, security.ErrUnreviewedAccess) {
-			err = fmt.Errorf("%w: check that they may have these logs, and restart this node with --set %s=%s", err, lostClusterSetting,
-				cmp.Or(s.config.value(lostClusterSetting), s.keptFrom, s.identity.clusterID))
+	if b, known := s.controller.Image().Node(s.config.nodeID); !known || b.DirectoryID != s.identity.directoryID {
+		if err := s.awaitProtection(ctx); err != nil {
+			return fmt.Errorf("server: protecting the logs of lost metadata: %w", err)
 		}
-		reviewed = reviewed && err == nil // whoever has the revoked password can change it, and add users
+	}
+	return removeDurably(dir, lostName)
+}
+
+// awaitProtection waits instead of failing, because the operator needs this node's vote to change a password.
+func (s *Server) awaitProtection(ctx context.Context) error {
+	logger := ratelog.New(s.config.Logger, 5*ratelog.Interval)
+	for {
+		command, err := s.config.security.ProtectKeptLogs(s.controller.Image().Access(), s.config.value(meta.ReviewedAccessConfig))
 		if command != nil {
 			if _, err = s.controller.Propose(ctx, *command); err == nil {
 				continue // a user may have been created just before
 			}
 		}
 		if err == nil || s.cluster == nil {
-			return inSetting("protecting the logs of lost metadata", err)
+			return err
 		}
 		logger.Warn("waiting because the cluster does not know this node's logs, whose users and ACLs may be lost", "reason", err)
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("server: %w: %w", context.Cause(ctx), err)
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		case err := <-s.failed:
 			return err
 		case <-time.After(keptLogsPollInterval):

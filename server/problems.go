@@ -28,6 +28,7 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
 		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
+		facts.Unregistered = image.Unregistered()
 	}
 	facts.Salvage, facts.KeptFiles = s.broker.Salvage().Counts(), s.broker.KeptFiles()
 	disks, _ := s.describeDisks()

@@ -53,7 +53,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return s.distrustRemovals(nil, quorum, false)
+		return errors.Join(s.distrustRemovals(nil, quorum, false), s.noteLostMetadata())
 	} else if err != nil {
 		return err
 	}

@@ -172,7 +172,7 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 // bootstrapUser creates the first user before clients are served.
 func (s *Server) bootstrapUser(ctx context.Context) error {
 	access := s.broker.Image().Access()
-	if len(access.ACLs) > 0 && !s.config.authority.Enforcing() {
+	if security.HasOwnACLs(access) && !s.config.authority.Enforcing() {
 		s.config.Logger.Warn("the cluster has ACLs, but this broker does not enforce them: set authorizer.class.name")
 	}
 	if security.LostACLs(access) && s.config.authority.AllowsByDefault() {

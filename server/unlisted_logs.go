@@ -148,7 +148,7 @@ func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.
 		brokers = append(brokers, b.ID)
 	}
 	listed, failures := u.list.CallEach(ctx, brokers, struct{}{})
-	all := unlisted.Response{Missing: slices.Collect(maps.Keys(failures))}
+	all := unlisted.Response{Missing: slices.AppendSeq(u.server.broker.Image().Unregistered(), maps.Keys(failures))}
 	for id, local := range listed {
 		if all.Logs = append(all.Logs, local.Logs...); local.DiskOffline {
 			all.Missing = append(all.Missing, id)

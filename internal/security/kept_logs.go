@@ -2,7 +2,7 @@ package security
 
 import (
 	"crypto/rand"
-	"errors"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 
@@ -11,9 +11,6 @@ import (
 
 // Kept logs were written under metadata that is lost, and which may have revoked a password or denied a user.
 // Alter on the cluster is enough to adopt them, so static settings alone must not grant it.
-
-// ErrUnreviewedAccess says that metadata has users or ACLs that nobody has chosen for the kept logs.
-var ErrUnreviewedAccess = errors.New("the cluster has users or ACLs of its own")
 
 // keptLogsACL grants nothing and denies nobody. Like any ACL on the cluster, it keeps allow.everyone.if.no.acl.found
 // from applying to that resource, on every broker.
@@ -28,22 +25,40 @@ const KeptLogsUser = "ringlog-kept-logs"
 // LostACLs reports whether the metadata has received logs without their ACLs, and the operator has not removed the mark of that.
 func LostACLs(access *meta.Access) bool { return slices.Contains(access.ACLs, keptLogsACL) }
 
+// HasOwnACLs reports whether there is any ACL besides that mark.
+func HasOwnACLs(access *meta.Access) bool {
+	return slices.ContainsFunc(access.ACLs, func(a meta.ACL) bool { return a != keptLogsACL })
+}
+
 // ProtectKeptLogs returns the change that the metadata needs before it receives kept logs, or nil if it is ready. An error
-// says what the operator must do first. reviewed is the operator's consent to the users and ACLs that exist.
-func (s Settings) ProtectKeptLogs(access *meta.Access, reviewed bool) (*meta.AlterAccess, error) {
-	for _, c := range access.Credentials {
-		if s.hasBootstrapPassword(access, c) {
-			return nil, fmt.Errorf("user %q has the password from %s, which may have been revoked: give it a new one with ringlog user create", c.User, bootstrapUser)
+// says what the operator must do first. reviewed is the accessDigest of the users and ACLs that the operator has approved.
+func (s Settings) ProtectKeptLogs(access *meta.Access, reviewed string) (*meta.AlterAccess, error) {
+	if digest := accessDigest(access); digest != reviewed && (len(access.Credentials) > 0 || HasOwnACLs(access)) {
+		approve := fmt.Sprintf("check ringlog user list and ringlog acl list, and restart this node with --set %s=%s", meta.ReviewedAccessConfig, digest)
+		for _, c := range access.Credentials {
+			if s.hasBootstrapPassword(access, c) {
+				return nil, fmt.Errorf("user %q has the password from %s: give it a new one with ringlog user create. Only if that password was never revoked, %s",
+					c.User, bootstrapUser, approve)
+			}
 		}
+		return nil, fmt.Errorf("the cluster has users or ACLs of its own, which will decide who gets these logs: %s", approve)
 	}
-	if !reviewed && (len(access.Credentials) > 0 || slices.ContainsFunc(access.ACLs, func(a meta.ACL) bool { return a != keptLogsACL })) {
-		return nil, ErrUnreviewedAccess
-	}
-	command := meta.AlterAccess{DecoyKey: meta.Secret(rand.Text())} // a key disables the bootstrap user
-	if s[authorizer] != "" && !LostACLs(access) {
-		command.AddACLs = []meta.ACL{keptLogsACL}
-	} else if access.DecoyKey != "" {
+	if access.DecoyKey != "" && LostACLs(access) {
 		return nil, nil
 	}
-	return &command, nil
+	return &meta.AlterAccess{AddACLs: []meta.ACL{keptLogsACL}, DecoyKey: meta.Secret(rand.Text())}, nil // a key disables the bootstrap user
+}
+
+// accessDigest identifies the users and ACLs. It is logged, so a password counts only by its salt, which any client is told.
+func accessDigest(access *meta.Access) string {
+	digest := sha256.New()
+	for _, c := range access.Credentials {
+		fmt.Fprintf(digest, "%q %d %x\n", c.User, c.Mechanism, []byte(c.Salt))
+	}
+	for _, a := range access.ACLs {
+		if a != keptLogsACL {
+			fmt.Fprintf(digest, "%d %q %t %q %q %d %t\n", a.Resource, a.Name, a.Prefixed, a.Principal, a.Host, a.Operation, a.Deny)
+		}
+	}
+	return fmt.Sprintf("%x", digest.Sum(nil)[:12])
 }

@@ -78,6 +78,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 			"logs-unproven: broker 2 has logs on /d that may lack their last records, because a commit journal was missing or damaged; logs-failed: broker 2 has 1 log(s) that reject appends"},
 		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3}, {NodeID: 1, Address: "a:1", ClusterID: "old", Voter: 101}, {NodeID: 3}}}),
 			"cluster-refounded: nodes [1 3] belong to another cluster with the same voters: node 1 at a:1 takes node 101 for a voter of cluster old"},
+		{broker(Broker{Unregistered: []int32{3}}), "node-unregistered: nodes [3] have joined the cluster but not finished their startup"},
 		{broker(Broker{Expiry: &features.Expiry{WrongClocks: map[int32]int64{9: -180_000}}}), "clock-skew: the clock of node 9 is 3 minutes behind the agreed time"},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 14}}), ""},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 15, Detail: "why"}}), "expiry-paused: broker 2 has paused expiry: why"},

@@ -21,6 +21,8 @@ var (
 	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, cluster: split,
 		remedy: "One side was recovered, and the other has returned or was restored. Both accept writes, at the same offsets. Decide which side to keep. " +
 			"Stop all nodes of the other and back up their directories, run `ringlog cluster recover --data-dir DIRECTORY --join` on each, and start them. They keep their logs, and set aside the records that differ as salvage, which is bounded: replay it soon."}
+	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, cluster: unregistered,
+		remedy: "Their logs say what they wait for. Until they start, `ringlog cluster logs list` lacks their logs."}
 	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded,
 		remedy: "Voters that started without their disks have probably founded one of the two clusters. If `ringlog topic list` shows that this one has your data, stop those nodes and move their data directories aside. " +
 			"If not, stop all nodes, and mount the disks if they exist. Otherwise move this cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes " +
@@ -41,6 +43,17 @@ func split(f *Facts) []string {
 	}
 	slices.Sort(ids)
 	return []string{fmt.Sprintf("nodes %v serve another generation of this cluster, with a quorum of their own", slices.Compact(ids))}
+}
+
+func unregistered(f *Facts) []string {
+	var ids []int32
+	for _, b := range f.Brokers {
+		ids = append(ids, b.Unregistered...)
+	}
+	if slices.Sort(ids); len(ids) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("nodes %v have joined the cluster but not finished their startup", slices.Compact(ids))}
 }
 
 func refounded(f *Facts) []string {

@@ -110,7 +110,7 @@ var Rules = []Rule{
 		remedy: "Wait for it before you stop a broker. If the backlog does not shrink, check its disk."},
 	{Kind: "disk-nearly-full", Severity: Warning, summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
 		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
-	metadataChangedRule,
+	metadataChangedRule, unregisteredRule,
 	{Kind: "logs-left-over", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.LeftOverLogs > 0, "has %d left-over log(s)", b.LeftOverLogs)

@@ -29,6 +29,10 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 	if err := checkAccess(image.Access(), r.Topic, plan.Topic); err != nil {
 		return plan, err
 	}
+	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && r.Authorizing && security.LostACLs(image.Access()) {
+		return plan, fmt.Errorf("the ACLs of %s were lost with the metadata, and %s has none, which may open it to everyone; add an ACL for it first, "+
+			"or delete that of user %s once the ACLs are complete", r.Topic, plan.Topic, security.KeptLogsUser)
+	}
 	chosen := map[int32]Log{}
 	for _, l := range candidates {
 		if best, ok := chosen[l.Partition]; !ok || compareCompleteness(l, best) > 0 {
@@ -122,10 +126,6 @@ func checkAccess(access *meta.Access, former, name string) error {
 		if !r.deny && !slices.Contains(before, r) {
 			return fmt.Errorf("%s may read %s but has no such ACL for %s; add that ACL first, or choose another name", r.principal, name, former)
 		}
-	}
-	if !guarded && security.LostACLs(access) {
-		return fmt.Errorf("the ACLs of %s were lost with the metadata, and %s has none, which may open it to everyone; add an ACL for it first, "+
-			"or delete that of user %s once the ACLs are complete", former, name, security.KeptLogsUser)
 	}
 	if wasGuarded && !guarded { // allow.everyone.if.no.acl.found may differ between brokers
 		return fmt.Errorf("%s has ACLs and %s has none, which may open it to everyone; add an ACL for %[2]s first", former, name)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,12 +53,18 @@ func (s *site) relaunch(n *devcluster.Node) {
 	must(s.t, errors.Join(os.Truncate(n.Log, 0), n.Launch()))
 }
 
+// approveAccess gives a waiting node's next startup the setting that it asks for.
+func (s *site) approveAccess(n *devcluster.Node) {
+	n.Argv = argvWith(n, regexp.MustCompile(`ringlog\.reviewed\.access=\w+`).FindString(n.LogTail(1000)))
+}
+
 func TestRevokedAccessStaysRevokedWithoutTheMetadata(t *testing.T) {
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
 			must(t, n.Stop())
+			plain := slices.Clone(n.Argv)
 			requireLogin(n)
 			must(t, n.Start(t.Context()))
 			s.run("topic create orders -p 1"+asBootstrap, "")
@@ -72,6 +79,12 @@ func TestRevokedAccessStaysRevokedWithoutTheMetadata(t *testing.T) {
 				must(t, os.Rename(dirs[1], dirs[1]+".unmounted"))
 				s.fails(n.Argv, "none of the node's other disks")
 				must(t, os.Rename(dirs[1]+".unmounted", dirs[1]))
+			}
+			if !cluster { // the first startup lacks the security settings
+				secure := n.Argv
+				n.Argv = plain
+				must(t, errors.Join(n.Start(t.Context()), n.Stop()))
+				n.Argv = secure
 			}
 			must(t, n.Start(t.Context()))
 			s.fails(s.argv("cluster logs list"+asBootstrap), "SASL_AUTHENTICATION_FAILED")
@@ -127,8 +140,18 @@ func TestKeptLogsJoinAnotherClusterOnlyOnRequest(t *testing.T) {
 	n.Argv = argvWith(n, lost, "ringlog.bootstrap.user=")
 	s.relaunch(n)
 	s.awaitLog(n, "has the password from")
+	s.eventually("cluster status"+asRescue, "have joined the cluster but not finished")
+	s.fails(s.argv("cluster logs adopt orders"+asRescue), "brokers [2] did not respond")
+
+	s.approveAccess(n)
 	s.setAdminPassword("second")
+	s.relaunch(n)
 	s.awaitLog(n, "users or ACLs of its own")
+	s.approveAccess(n)
+	s.run("acl create --allow-principal eve --operation alter --cluster"+asRescue, "")
+	s.relaunch(n)
+	s.awaitLog(n, "users or ACLs of its own")
+	s.approveAccess(n)
 	n.Kill()
 	must(t, n.Start(t.Context()))
 }
@@ -144,9 +167,9 @@ func TestRejoinWithoutMetadataProtectsTheLogs(t *testing.T) {
 	s.awaitLog(n, "has the password from")
 	s.setAdminPassword("second")
 	s.relaunch(n)
-	s.awaitLog(n, "ringlog.lost.cluster.id=former")
+	s.awaitLog(n, "users or ACLs of its own")
+	s.approveAccess(n)
 	n.Kill()
-	n.Argv = argvWith(n, "ringlog.lost.cluster.id=former")
 	must(t, n.Start(t.Context()))
 	s.run("acl list"+asRescue, "ringlog-kept-logs")
 }

@@ -198,8 +198,11 @@ func TestUnlistedLogOnTwoDisksHasNoCurrentCopy(t *testing.T) {
 	must(t, os.CopyFS(other, os.DirFS(logs[0])))
 	recorded, err := os.ReadFile(filepath.Join(dirs[1], "ringlog.locations"))
 	must(t, err)
-	doubted := strings.ReplaceAll(string(recorded), "known", "doubted")
-	must(t, errors.Join(os.WriteFile(filepath.Join(dirs[1], "ringlog.locations"), []byte(doubted), 0o600), n.Start(t.Context())))
+	doubted := regexp.MustCompile(`\d+ known`).ReplaceAll(recorded, []byte("0 doubted")) // as after a startup without a third disk
+	for _, dir := range dirs {
+		must(t, os.WriteFile(filepath.Join(dir, "ringlog.locations"), doubted, 0o600))
+	}
+	must(t, n.Start(t.Context()))
 	s.run("cluster logs list", "on several disks")
 	s.fails(s.argv("cluster logs adopt orders"), "several disks")
 	s.awaitRemedy("logs-withheld", other+" and "+logs[0])
