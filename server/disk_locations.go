@@ -80,10 +80,7 @@ func (f foundLog) settle(last location, disks []engine.DiskID, missing bool) (no
 	case elsewhere && !slices.Contains(disks, last.disk) && !f.replicated && !f.accepted:
 		return last, true
 	case missing && !f.replicated && !f.accepted && (f.unwitnessed || f.restored && !recorded):
-		if !f.unlisted { // otherwise any other record of the log takes precedence
-			last.sequence = max(last.sequence, 1)
-		}
-		return location{disk: f.disk, sequence: last.sequence, doubted: true}, true
+		return location{disk: f.disk, sequence: last.sequence, doubted: true}, true // any record of a move takes precedence
 	case recorded && !elsewhere && !last.doubted:
 		return last, false
 	case f.unlisted && !f.accepted:

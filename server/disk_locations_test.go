@@ -66,10 +66,14 @@ func TestUnlistedCopyDoesNotBecomeCurrent(t *testing.T) {
 			t.Errorf("%v became %v, withheld %t", last, now, withhold)
 		}
 	}
-	doubt, _ := foundLog{disk: a, unlisted: true, unwitnessed: true}.settle(location{}, []engine.DiskID{a, b}, true)
+}
+
+func TestDoubtYieldsToARecordedMove(t *testing.T) {
+	a, b := engine.DiskID{1}, engine.DiskID{2}
+	doubt, _ := foundLog{disk: a, unwitnessed: true}.settle(location{}, []engine.DiskID{a, b}, true)
 	all, moved := locations{}, location{b, 1, false}
 	all.merge(doubt.line(engine.LogID{}))
-	if _, withhold := (foundLog{disk: a, unlisted: true}).settle(all[engine.LogID{}], []engine.DiskID{a, b}, true); !withhold {
+	if _, withhold := (foundLog{disk: a}).settle(all[engine.LogID{}], []engine.DiskID{a, b}, true); !withhold {
 		t.Error("the doubt did not outlast a restart")
 	}
 	if all.merge(moved.line(engine.LogID{})); all[engine.LogID{}] != moved {

@@ -79,7 +79,11 @@ func newClusterDecommission(app *application) *cobra.Command {
 			return app.cancelMoves(ctx, cluster)
 		}
 		if dedicated, _ := cluster.IsController(ctx, ids[0]); dedicated { // planning reports an error
-			return app.removeController(ctx, cluster, ids[0], *dryRun)
+			return app.removeController(ctx, cluster, "Controller", ids[0], *dryRun)
+		}
+		if unregistered, _ := cluster.IsUnregistered(ctx, ids[0]); unregistered {
+			fmt.Fprintf(app.errorOutput, "warning: node %d never finished a startup, so its disks may have logs that the cluster does not know. Keep them.\n", ids[0])
+			return app.removeController(ctx, cluster, "Node", ids[0], *dryRun)
 		}
 		plan, err := app.planMoves(ctx, cluster, rebalance.Goal{Evacuate: ids}, *throttle)
 		if err != nil {
@@ -101,11 +105,11 @@ func newClusterDecommission(app *application) *cobra.Command {
 	})
 }
 
-func (app *application) removeController(ctx context.Context, cluster *rebalance.Cluster, id int32, dryRun bool) error {
+func (app *application) removeController(ctx context.Context, cluster *rebalance.Cluster, noun string, id int32, dryRun bool) error {
 	if err := cluster.RemoveController(ctx, id, dryRun); err != nil {
 		return err
 	}
-	sentence := fmt.Sprintf("Controller %d was removed from the cluster.", id)
+	sentence := fmt.Sprintf("%s %d was removed from the cluster.", noun, id)
 	if dryRun {
 		sentence = "Dry run: nothing was changed."
 	}

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
@@ -49,11 +50,13 @@ func (s Settings) ProtectKeptLogs(access *meta.Access, reviewed string) (*meta.A
 	return &meta.AlterAccess{AddACLs: []meta.ACL{keptLogsACL}, DecoyKey: meta.Secret(rand.Text())}, nil // a key disables the bootstrap user
 }
 
-// accessDigest identifies the users and ACLs. It is logged, so a password counts only by its salt, which any client is told.
+// accessDigest identifies the users and ACLs. It is logged, so a secret key keeps it from confirming a guessed password.
 func accessDigest(access *meta.Access) string {
 	digest := sha256.New()
 	for _, c := range access.Credentials {
-		fmt.Fprintf(digest, "%q %d %x\n", c.User, c.Mechanism, []byte(c.Salt))
+		password := hmac.New(sha256.New, []byte(access.DecoyKey))
+		password.Write([]byte(c.StoredKey))
+		fmt.Fprintf(digest, "%q %d %x\n", c.User, c.Mechanism, password.Sum(nil))
 	}
 	for _, a := range access.ACLs {
 		if a != keptLogsACL {

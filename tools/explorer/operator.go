@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -214,7 +215,12 @@ func (o *operator) adopt(topic string) {
 		o.adopted = append(o.adopted, fmt.Sprint("adopted", len(o.adopted)+1))
 		arguments = append(arguments, "--as", o.adopted[len(o.adopted)-1])
 	}
-	refusal := outdatedCopy.FindSubmatch(o.command(remedyTimeout, arguments...).errors)
+	output := o.command(remedyTimeout, arguments...).errors
+	if bytes.Contains(output, []byte("user ringlog-kept-logs")) {
+		o.command(remedyTimeout, "acl", "delete", "--deny-principal", "ringlog-kept-logs", "--operation", "alter", "--cluster")
+		output = o.command(remedyTimeout, arguments...).errors
+	}
+	refusal := outdatedCopy.FindSubmatch(output)
 	if refusal != nil && o.command(remedyTimeout, "disk", "accept", string(refusal[2])).ok {
 		o.halt(o.filter(func(n *node) bool { return fmt.Sprint(n.ID) == string(refusal[1]) }), (*node).stop)
 	}

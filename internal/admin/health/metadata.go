@@ -22,7 +22,7 @@ var (
 		remedy: "One side was recovered, and the other has returned or was restored. Both accept writes, at the same offsets. Decide which side to keep. " +
 			"Stop all nodes of the other and back up their directories, run `ringlog cluster recover --data-dir DIRECTORY --join` on each, and start them. They keep their logs, and set aside the records that differ as salvage, which is bounded: replay it soon."}
 	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, cluster: unregistered,
-		remedy: "Their logs say what they wait for. Until they start, `ringlog cluster logs list` lacks their logs."}
+		remedy: "Their logs say what they wait for. Until they start, `ringlog cluster logs list` lacks their logs. Remove one that is gone for good with `ringlog cluster decommission ID`."}
 	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded,
 		remedy: "Voters that started without their disks have probably founded one of the two clusters. If `ringlog topic list` shows that this one has your data, stop those nodes and move their data directories aside. " +
 			"If not, stop all nodes, and mount the disks if they exist. Otherwise move this cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes " +

@@ -10,7 +10,7 @@ import (
 
 // quorum is the metadata quorum and the roles of its members.
 type quorum struct {
-	voters []int32
+	voters, learners []int32
 	features.Roles
 }
 
@@ -41,7 +41,17 @@ func (c *Cluster) IsController(ctx context.Context, id int32) (bool, error) {
 	return slices.ContainsFunc(q.Controllers, func(c features.Controller) bool { return c.ID == id }), err
 }
 
-// RemoveController removes a dedicated controller from the cluster. With dryRun it only checks that a quorum would remain.
+// IsUnregistered reports whether the node has joined the cluster, but is no broker.
+func (c *Cluster) IsUnregistered(ctx context.Context, id int32) (bool, error) {
+	q, err := c.quorum(ctx)
+	if err != nil || !slices.Contains(slices.Concat(q.voters, q.learners), id) {
+		return false, err
+	}
+	brokers, err := c.brokers(ctx)
+	return err == nil && !slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == id }), err
+}
+
+// RemoveController removes a dedicated controller or an unregistered node from the cluster. With dryRun it only checks that a quorum would remain.
 func (c *Cluster) RemoveController(ctx context.Context, id int32, dryRun bool) error {
 	brokers, err := c.brokers(ctx)
 	if err != nil {

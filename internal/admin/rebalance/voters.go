@@ -35,6 +35,9 @@ func (c *Cluster) quorum(ctx context.Context) (q quorum, err error) {
 			for _, voter := range p.CurrentVoters {
 				q.voters = append(q.voters, voter.ReplicaID)
 			}
+			for _, learner := range p.Observers {
+				q.learners = append(q.learners, learner.ReplicaID)
+			}
 		}
 	}
 	return q, responseError(response.ErrorCode, response.ErrorMessage)

@@ -81,7 +81,7 @@ func warnings(image *meta.Image, former string, authorizing bool, plan Response)
 	if former == meta.OffsetsTopic {
 		found = append(found, "Groups do not use the adopted offsets. On a broker's host, ringlog dump "+meta.OffsetsTopic+" --records decodes them; set them with ringlog group reset.")
 	}
-	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && (authorizing || len(image.Access().ACLs) > 0) {
+	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && (authorizing || security.HasOwnACLs(image.Access())) {
 		found = append(found, fmt.Sprintf("No ACL applies to %s. ACLs that were lost with the topic are not restored, so allow.everyone.if.no.acl.found decides who may read it.", plan.Topic))
 	}
 	return found

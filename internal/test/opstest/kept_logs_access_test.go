@@ -156,6 +156,19 @@ func TestKeptLogsJoinAnotherClusterOnlyOnRequest(t *testing.T) {
 	must(t, n.Start(t.Context()))
 }
 
+func TestWaitingNodeCanBeDecommissioned(t *testing.T) {
+	t.Parallel()
+	s, founder, n := startFounderAndMember(t)
+	s.replaceMetadataDisk(n)
+	founder.Kill()
+	must(t, errors.Join(os.RemoveAll(founder.DataDir), founder.Start(t.Context())))
+	s.relaunch(n)
+	s.awaitLog(n, "has the password from")
+	n.Kill()
+	s.run("cluster decommission 2"+asRescue, "Node 2 was removed")
+	s.run("cluster logs list"+asRescue, "No unlisted logs")
+}
+
 func TestRejoinWithoutMetadataProtectsTheLogs(t *testing.T) {
 	t.Parallel()
 	s, founder, n := startFounderAndMember(t)
