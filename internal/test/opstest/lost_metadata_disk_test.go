@@ -183,29 +183,35 @@ func TestAdoptionWaitsForAnOfflineDisk(t *testing.T) {
 	s.fails(s.argv("cluster logs adopt orders"), "have an offline disk")
 }
 
-func TestUnlistedLogOnTwoDisksHasNoCurrentCopy(t *testing.T) {
-	t.Parallel()
-	s, n, dirs := newBrokerWithDisks(t, 2, false)
-	s.run("topic create orders -p 1", "")
-	s.run("disk move orders --to "+dirs[1], "")
-	s.fill("orders", 3, 1)
-	s.replaceMetadataDisk(n)
-	must(t, errors.Join(n.Start(t.Context()), n.Stop()))
-	logs, err := filepath.Glob(filepath.Join(dirs[1], "logs", strings.Repeat("?", 32)))
-	must(t, err)
-	id := filepath.Base(logs[0])
-	other := filepath.Join(dirs[0], "logs", id)
-	must(t, os.CopyFS(other, os.DirFS(logs[0])))
-	recorded, err := os.ReadFile(filepath.Join(dirs[1], "ringlog.locations"))
-	must(t, err)
-	doubted := regexp.MustCompile(`\d+ known`).ReplaceAll(recorded, []byte("0 doubted")) // as after a startup without a third disk
-	for _, dir := range dirs {
-		must(t, os.WriteFile(filepath.Join(dir, "ringlog.locations"), doubted, 0o600))
+func TestUnlistedLogOnTwoDisks(t *testing.T) {
+	for name, recorded := range map[string]bool{"its move is recorded": true, "only a doubt is": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 2, false)
+			s.run("topic create orders -p 1", "")
+			s.run("disk move orders --to "+dirs[0], "")
+			s.run("disk move orders --to "+dirs[1], "")
+			s.fill("orders", 3, 1)
+			s.replaceMetadataDisk(n)
+			must(t, errors.Join(n.Start(t.Context()), n.Stop()))
+			current := filepath.Dir(segmentFiles(t, "orders", dirs[1])[0])
+			other := filepath.Join(dirs[0], "logs", filepath.Base(current))
+			must(t, os.CopyFS(other, os.DirFS(current)))
+			want := "move " + other + ", which was not"
+			if !recorded {
+				want = other + " and " + current
+				for _, dir := range dirs {
+					path := filepath.Join(dir, "ringlog.locations")
+					text, err := os.ReadFile(path)
+					must(t, errors.Join(err, os.WriteFile(path, regexp.MustCompile(`\d+ known`).ReplaceAll(text, []byte("0 doubted")), 0o600)))
+				}
+			}
+			must(t, n.Start(t.Context()))
+			s.run("cluster logs list", "on several disks")
+			s.fails(s.argv("cluster logs adopt orders"), "several disks")
+			s.awaitRemedy("logs-withheld", want)
+		})
 	}
-	must(t, n.Start(t.Context()))
-	s.run("cluster logs list", "on several disks")
-	s.fails(s.argv("cluster logs adopt orders"), "several disks")
-	s.awaitRemedy("logs-withheld", other+" and "+logs[0])
 }
 
 func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
