@@ -81,6 +81,16 @@ func TestDoubtYieldsToARecordedMove(t *testing.T) {
 	}
 }
 
+func TestDoubtWithoutALocationMatchesTheFixture(t *testing.T) {
+	content, err := os.ReadFile("testdata/disks/doubt.locations")
+	mustSucceed(t, err)
+	doubt, _ := foundLog{disk: engine.DiskID{1, 15: 0xb}, unwitnessed: true}.settle(location{}, nil, true)
+	read, want := locations{}, locations{{0xab, 1}: doubt}
+	if read.merge(string(content)); !maps.Equal(read, want) || want.text() != string(content) {
+		t.Errorf("read %v, written:\n%s", read, want.text())
+	}
+}
+
 func TestUnverifiedDiskMatchesTheFixture(t *testing.T) {
 	content, err := os.ReadFile("testdata/disks/unverified.locations")
 	mustSucceed(t, err)
