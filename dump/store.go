@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
@@ -52,7 +53,7 @@ type Store struct {
 
 // Open lists the engine's directory, which fsys is the root of.
 func Open(fsys fs.FS) (*Store, error) {
-	entries, err := fs.ReadDir(fsys, ".")
+	entries, err := datadir.ReadFS(fsys, ".")
 	if err != nil {
 		return nil, fmt.Errorf("dump: %w", err)
 	}

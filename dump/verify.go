@@ -9,6 +9,7 @@ import (
 	"path"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/replica"
 )
@@ -75,7 +76,7 @@ func (v *verifier) run(ctx context.Context) error {
 
 // measure adds up what there is to read.
 func (v *verifier) measure() (total int64) {
-	_ = fs.WalkDir(v.store.fsys, ".", func(name string, entry fs.DirEntry, err error) error {
+	_ = datadir.Walk(v.store.fsys, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || path.Ext(name) != segment.LogSuffix && path.Ext(name) != "."+segment.JournalKind {
 			return nil // a file that went meanwhile is none to read
 		}

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -86,7 +87,7 @@ func (v *verifier) log(ctx context.Context, id meta.LogID) error {
 
 // list reads the names in the log's directory.
 func (c *logCheck) list() error {
-	entries, err := fs.ReadDir(c.store.fsys, c.log.ID.String())
+	entries, err := datadir.ReadFS(c.store.fsys, c.log.ID.String())
 	if err != nil {
 		return fmt.Errorf("dump: %w", err)
 	}

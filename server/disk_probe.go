@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -66,7 +67,7 @@ func probeAll(paths []string) []probe {
 
 func probeDirectory(path string) (probe, error) {
 	p := probe{path: path, real: realPath(path)}
-	entries, err := os.ReadDir(path)
+	entries, err := datadir.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, nil
 	} else if err != nil {
@@ -87,7 +88,7 @@ func probeDirectory(path string) (probe, error) {
 		case name == acceptName:
 			p.accepted = true
 		case name == logsName:
-			logs, err := os.ReadDir(filepath.Join(path, name))
+			logs, err := datadir.Read(filepath.Join(path, name))
 			if err != nil {
 				return p, err
 			}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -86,7 +87,7 @@ func openIdentity(dir string, nodeID int32, random io.Reader) (identity, error) 
 
 // formatIdentity starts a new cluster in a directory that must hold nothing else.
 func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := datadir.Read(dir)
 	if err != nil {
 		return identity{}, fmt.Errorf("server: %w", err)
 	}
@@ -106,9 +107,9 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 }
 
 // harmless names what may lie in a directory that nobody has formatted: our lock,
-// what an unfinished write of the properties left, a file system's own.
+// and what an unfinished write of the properties left. datadir.Read omits the file system's own entries.
 func harmless(name string) bool {
-	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" || name == "lost+found"
+	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new"
 }
 
 // finish records that the metadata log is there.

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"ringlog/internal/base/datadir"
 )
 
 // Owner says whose data a data directory holds.
@@ -42,7 +44,7 @@ func readIdentity(dir string) (identity, error) {
 
 // HasData says whether a directory holds what a broker would not take for its own to format.
 func HasData(dir string) (bool, error) {
-	entries, err := os.ReadDir(dir)
+	entries, err := datadir.Read(dir)
 	if err != nil {
 		return false, fmt.Errorf("server: %w", err)
 	}

@@ -21,6 +21,7 @@ import (
 	"ringlog/doctor"
 	"ringlog/engine/disk/backend"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 )
 
 // Options say what to look at. Config is what the broker's configuration comes to.
@@ -132,7 +133,7 @@ func nearest(path string) (string, error) {
 // them and no deeper: checkpoints and metadata are among them, and written often.
 func newestFile(directories ...string) (newest time.Time) {
 	for _, directory := range directories {
-		entries, err := os.ReadDir(directory)
+		entries, err := datadir.Read(directory)
 		if err != nil {
 			continue
 		}

@@ -88,7 +88,7 @@ const (
 	MakeDirectory
 	// RemoveDirectory removes the empty directory Path.
 	RemoveDirectory
-	// ReadDirectory lists directory Path into Entries, sorted by name.
+	// ReadDirectory lists directory Path into Entries, sorted by name, without the file system's own, such as .snapshot.
 	ReadDirectory
 	// FreeSpace says in Length how many bytes of the root's file system this process may still
 	// take, and in TotalBytes how many there are.

@@ -15,6 +15,7 @@ import (
 
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/fsinfo"
 	"ringlog/record"
 )
@@ -76,7 +77,7 @@ func (s *Store) stage(ctx context.Context, disk int, fill func(context.Context, 
 		if w.file != nil {
 			_ = w.file.Close() // fill has failed
 		}
-		_ = os.RemoveAll(w.directory) // else the next startup does
+		_ = datadir.RemoveAll(w.directory) // else the next startup does
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return errDiskFull

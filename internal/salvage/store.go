@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/ratelog"
 )
 
@@ -111,7 +112,7 @@ func NewStore(options Options) *Store {
 func (s *Store) load(disk int, name string) error {
 	directory := filepath.Join(s.disks[disk].directory, name)
 	if strings.HasSuffix(name, stagingSuffix) {
-		return os.RemoveAll(directory)
+		return datadir.RemoveAll(directory)
 	}
 	named, ok := parseDirectoryName(name)
 	if !ok {
@@ -287,13 +288,13 @@ func (s *Store) save(h *header) error {
 
 // discard deletes a published directory. The rename keeps a crash from leaving a part of it listed.
 func discard(directory string) error {
-	if err := os.RemoveAll(directory + stagingSuffix); err != nil {
+	if err := datadir.RemoveAll(directory + stagingSuffix); err != nil {
 		return err
 	}
 	if err := renameDurably(directory, directory+stagingSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.RemoveAll(directory + stagingSuffix)
+	return datadir.RemoveAll(directory + stagingSuffix)
 }
 
 // removeBatches leaves only the header in an entry's directory.

@@ -14,6 +14,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -42,7 +43,7 @@ func KeepTail(tail engine.TornTail) error {
 		return err
 	}
 	w := &staging{directory: kept + stagingSuffix, bytesMax: math.MaxInt64, checkAt: math.MaxInt64} // it may take the last free byte
-	err = os.RemoveAll(w.directory)
+	err = datadir.RemoveAll(w.directory)
 	write := func(batch record.Batch, _ int64) error {
 		if copied[headerOf(batch)] {
 			return nil
@@ -75,7 +76,7 @@ func KeepTail(tail engine.TornTail) error {
 			err = renameDurably(w.directory, kept)
 		}
 	}
-	return errors.Join(err, os.RemoveAll(w.directory))
+	return errors.Join(err, datadir.RemoveAll(w.directory))
 }
 
 // keepRestored links the files, because they can be larger than the free space.
@@ -90,7 +91,7 @@ func keepRestored(tail engine.TornTail, name string) error {
 		kept = fmt.Sprintf("%s-%d", name, n)
 	}
 	staged := kept + stagingSuffix
-	err := errors.Join(os.RemoveAll(staged), os.MkdirAll(staged, 0o755))
+	err := errors.Join(datadir.RemoveAll(staged), os.MkdirAll(staged, 0o755))
 	for i := 0; err == nil && i < len(tail.Files); i++ {
 		err = os.Link(filepath.Join(tail.Directory, tail.Files[i]), filepath.Join(staged, tail.Files[i]))
 	}
@@ -100,7 +101,7 @@ func keepRestored(tail engine.TornTail, name string) error {
 	if err == nil {
 		err = renameDurably(staged, kept)
 	}
-	return errors.Join(err, os.RemoveAll(staged))
+	return errors.Join(err, datadir.RemoveAll(staged))
 }
 
 type batchHeader [record.HeaderBytes]byte

@@ -5,6 +5,7 @@ import (
 	"path"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -15,6 +16,9 @@ import (
 // FileSystem is a file system that fails on command, mounted at Path.
 type FileSystem struct {
 	Path string
+
+	snapshots      atomic.Bool
+	snapshotVisits atomic.Int64
 
 	mu struct {
 		sync.Mutex

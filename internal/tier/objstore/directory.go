@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+
+	"ringlog/internal/base/datadir"
 )
 
 // partialSuffix marks the file of an unfinished upload.
@@ -83,7 +85,7 @@ func (d *directory) ReadAt(_ context.Context, key string, dst []byte, position i
 
 func (d *directory) List(ctx context.Context, prefix string) (objects []Object, err error) {
 	d.requests.List.Add(1)
-	err = fs.WalkDir(os.DirFS(d.root), strings.TrimSuffix(prefix, "/"), func(path string, entry fs.DirEntry, err error) error {
+	err = datadir.Walk(os.DirFS(d.root), strings.TrimSuffix(prefix, "/"), func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
 			key := strings.TrimSuffix(path, partialSuffix)
 			objects = append(objects, Object{key, path[len(key):]})

@@ -7,17 +7,19 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"ringlog/internal/base/datadir"
 )
 
 // syncTree fsyncs every file and directory below root, and then flushes the device's cache
 // through descriptor.
 func syncTree(root *os.Root, descriptor int) error {
-	err := fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
+	err := datadir.Walk(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && (entry.IsDir() || entry.Type().IsRegular()) {
 			err = syncName(root, name, entry.IsDir())
 		}
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-			return nil // removed meanwhile, or not ours, such as lost+found
+			return nil // removed meanwhile, or not ours
 		}
 		return err
 	})

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/fsinfo"
 )
 
@@ -47,7 +48,7 @@ func ReadDirectory(root *os.Root, name string, entries []disk.Entry) ([]disk.Ent
 	if err != nil {
 		return entries, err
 	}
-	for _, item := range found {
+	for _, item := range slices.DeleteFunc(found, datadir.IsSystem) {
 		entry := disk.Entry{Name: item.Name(), Directory: item.IsDir()}
 		if !entry.Directory {
 			information, err := item.Info()
