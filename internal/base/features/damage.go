@@ -2,6 +2,7 @@ package features
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -11,10 +12,10 @@ type DamageState string
 // The states of a Damage.
 const (
 	DamageChecking  DamageState = "checking"  // the other replicas have not been asked yet
-	DamageRepairing DamageState = "repairing" // another replica is intact, and this one is copied from it
+	DamageRepairing DamageState = "repairing" // the records are being copied from other replicas or tiered storage
 	DamageRepaired  DamageState = "repaired"  // that has just ended
-	DamageWaiting   DamageState = "waiting"   // only a broker that does not respond may have an intact replica
-	DamageLost      DamageState = "lost"      // no replica is intact
+	DamageWaiting   DamageState = "waiting"   // only a broker or a remote store that does not respond may have them
+	DamageLost      DamageState = "lost"      // no copy has some of them
 )
 
 // Damage describes a replica with corrupt or missing records.
@@ -28,6 +29,12 @@ type Damage struct {
 	State  DamageState `json:"state"`
 	// Absent lists the brokers that did not respond.
 	Absent []int32 `json:"absent,omitempty"`
+	// StoreAbsent says that tiered storage has the records and did not respond.
+	StoreAbsent bool `json:"store_absent,omitempty"`
+	// Lost has the offsets that no copy has. It is empty if the cluster cannot accept gaps yet; the remedy is then a trim.
+	Lost Spans `json:"lost,omitempty"`
+	// Error says why the last attempt at a repair failed.
+	Error string `json:"error,omitempty"`
 	// TrimTo is the lowest start offset at which some replica is intact. TrimDeletes says that records below it are readable.
 	TrimTo      int64 `json:"trim_to,omitempty"`
 	TrimDeletes bool  `json:"trim_deletes,omitempty"`
@@ -48,10 +55,28 @@ func (d *Damage) Offsets() string {
 
 // Remedy says what an operator can do, and marks commands with backquotes.
 func (d *Damage) Remedy() string {
-	trim := fmt.Sprintf("`ringlog topic trim %s --partition %d --to %d --yes`", d.Topic, d.Partition, d.TrimTo)
+	switch {
+	case d.State == DamageChecking:
+		return "The broker is looking for an intact replica."
+	case d.State == DamageWaiting && len(d.Absent) == 0:
+		return "Tiered storage has these records and does not respond. Restore access to it; `ringlog tier status` has the cause."
+	case d.State == DamageWaiting:
+		return fmt.Sprintf("Start broker %s, which may have an intact replica, or upgrade it if it runs an older release. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
+	case d.State == DamageLost && len(d.Lost) > 0:
+		return fmt.Sprintf("No copy has %s. Put removed segment files back, or give these offsets up with `%s`. All other records are kept.",
+			d.lostOffsets(), strings.Join(d.giveUp().Command, " "))
+	case d.State == DamageLost:
+		return "No replica is intact. Put removed segment files back and restart, or give these records up with " + d.trimRemedy() + "."
+	case d.Error != "":
+		return "The repair is tried again after an error: " + d.Error + "."
+	}
+	return "The records are copied again from an intact copy."
+}
+
+func (d *Damage) trimRemedy() string {
+	trim := "`" + strings.Join(d.giveUp().Command, " ") + "`"
 	dump := fmt.Sprintf("`ringlog dump %s-%d --records --live`", d.Topic, d.Partition)
 	if operand := Operands(d.Topic); operand != d.Topic {
-		trim = fmt.Sprintf("`ringlog topic trim --partition %d --to %d --yes %s`", d.Partition, d.TrimTo, operand)
 		dump = fmt.Sprintf("`ringlog dump --records --live %s-%d`", operand, d.Partition)
 	}
 	if d.TrimDeletes {
@@ -61,13 +86,57 @@ func (d *Damage) Remedy() string {
 	if d.TrimDeletesRemote {
 		trim += ". Those that only tiered storage has are neither set aside nor dumped: consume them first"
 	}
-	switch d.State {
-	case DamageChecking:
-		return "The broker is looking for an intact replica."
-	case DamageWaiting:
-		return fmt.Sprintf("Start broker %s, which may have an intact replica, or upgrade it if it runs an older release. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
-	case DamageLost:
-		return "No replica is intact. Put removed segment files back and restart, or give these records up with " + trim + "."
+	return trim
+}
+
+// spansNamedMax is how many lost ranges a remedy lists one by one.
+const spansNamedMax = 16
+
+func (d *Damage) namedSpans() Spans {
+	if len(d.Lost) > spansNamedMax {
+		return Spans{{d.Lost[0].First, d.Lost[len(d.Lost)-1].Last}}
 	}
-	return "The replica is copied again from an intact one."
+	return d.Lost
+}
+
+func (d *Damage) lostOffsets() string {
+	if len(d.Lost) > spansNamedMax {
+		return fmt.Sprintf("%d offsets within %s", d.Lost.Count(), d.namedSpans())
+	}
+	return "offsets " + d.Lost.String()
+}
+
+// giveUp returns the command for DamageLost.
+func (d *Damage) giveUp() Step {
+	verb, flags := "trim", []string{"--partition", fmt.Sprint(d.Partition), "--to", fmt.Sprint(d.TrimTo), "--yes"}
+	if len(d.Lost) > 0 {
+		verb, flags[2], flags[3] = "accept-gap", "--offsets", d.namedSpans().String()
+	}
+	if Operands(d.Topic) != d.Topic {
+		return Run(slices.Concat([]string{"topic", verb}, flags, []string{"--", d.Topic})...)
+	}
+	return Run(slices.Concat([]string{"topic", verb, d.Topic}, flags)...)
+}
+
+// Fixes is Remedy for programs. It is empty after a repair.
+func (d *Damage) Fixes() []Fix {
+	switch {
+	case d.State == DamageRepaired:
+		return nil
+	case d.State == DamageWaiting && len(d.Absent) == 0:
+		return []Fix{{Steps: []Step{{Action: ActionManual, Note: "restore access to tiered storage"}}}}
+	case d.State == DamageWaiting:
+		var start Fix
+		for _, broker := range d.Absent {
+			start.Steps = append(start.Steps, Step{Action: ActionStart, Note: "upgrade it if it runs an older release"}.On(broker))
+		}
+		return []Fix{start}
+	case d.State != DamageLost:
+		return []Fix{{Steps: []Step{{Action: ActionWait, Note: d.Remedy()}}}}
+	}
+	giveUp := Fix{Steps: []Step{d.giveUp()}, LosesData: true, Loss: fmt.Sprintf("all records of %s-%d below offset %d", d.Topic, d.Partition, d.TrimTo)}
+	if len(d.Lost) > 0 {
+		giveUp.Loss, giveUp.LostOffsets = fmt.Sprintf("%s of %s-%d, which no copy has", d.lostOffsets(), d.Topic, d.Partition), new(d.Lost.Count())
+	}
+	return []Fix{giveUp}
 }
