@@ -50,6 +50,7 @@ var commandTypes = map[commandKind]commandType{
 	kindGrowReplicas:        {FeatureReplicaGrowth, FeatureReplicaGrowth.Level().frameVersion(), decodeGrowReplicas},
 	kindRecordDeletion:      {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordDeletion},
 	kindRecordCompaction:    {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordCompaction},
+	kindReplaceLostLog:      {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeReplaceLostLog},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 }
 

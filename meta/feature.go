@@ -28,6 +28,7 @@ const (
 	FeatureReplicaGrowth
 	FeatureWitnessedMoves
 	FeatureRecordedDeletions
+	FeatureLostLogs
 	featureCount
 )
 
@@ -69,6 +70,7 @@ var featureTable = [featureCount]struct {
 	FeatureReplicaGrowth:     {"replica-growth", 3, whenFinalized, "Topics that were created while brokers were missing grow to their replication factor"},
 	FeatureWitnessedMoves:    {"witnessed-moves", 3, whenFinalized, "The quorum knows whether a restored disk has missed a move between disks"},
 	FeatureRecordedDeletions: {"recorded-deletions", 3, whenFinalized, "Replicas can tell a user's deletion of records from one broker's retention, and a restored one revives no compacted key"},
+	FeatureLostLogs:          {"lost-logs", 3, onDemand, "A partition whose last log is missing or corrupt can go on with the records that are left"},
 }
 
 // Features returns all features in the order of their levels.

@@ -40,6 +40,9 @@ var (
 
 	UnlistedLogs     = define("logs.unlisted", meta.FeatureAdoption.Level(), 0, readOnly)
 	DropUnlistedLogs = define("logs.drop", meta.FeatureAdoption.Level(), 0, 0)
+	LostLogs         = define("logs.lost", meta.FeatureLostLogs.Level(), 0, readOnly)
+	InspectLostLogs  = define("logs.inspect", meta.FeatureLostLogs.Level(), 0, readOnly)
+	ReplaceLostLogs  = define("logs.replace", meta.FeatureLostLogs.Level(), 0, 0)
 
 	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0) // an unreachable peer delays a shutdown this long
 	Handover    = define("broker.handover", meta.LevelMax, 8*time.Second, 0)
