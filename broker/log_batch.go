@@ -2,19 +2,21 @@ package broker
 
 import (
 	"context"
+	"slices"
+	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"ringlog/engine"
 	"ringlog/meta"
 )
 
 // logBatch makes the Topics for topics that are new or have changed: their logs are created, configured and led as the
-// image says, concurrently across topics. A log that fails is offline and does not hold up the others.
+// image says, concurrently across topics. A log that fails is offline and does not hold up the others, nor does one
+// whose disk hangs.
 // The reconciler's mu is held from newBatch to finish.
 type logBatch struct {
-	r     *reconciler
-	ctx   context.Context
-	group errgroup.Group
+	r       *reconciler
+	ctx     context.Context
+	changes []*logChange
 	// budget is how many more logs may be created; the others are deferred. Only a batch that resumes spends it on logs
 	// that were deferred before, so a small new topic does not wait for a large backlog.
 	budget  int
@@ -29,12 +31,11 @@ type openedTopic struct {
 
 func (r *reconciler) newBatch(ctx context.Context, budget int) *logBatch {
 	batch := &logBatch{r: r, ctx: ctx, budget: budget}
-	batch.group.SetLimit(logChangesParallel)
 	r.backlog.begin()
 	return batch
 }
 
-// add starts opening the logs of a topic. previous is what this broker has served of it so far, or nil.
+// add queues the logs of a topic. previous is what this broker has served of it so far, or nil.
 func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 	r, b := x.r, x.r.broker
 	opened := &Topic{Topic: topic, Config: r.defaults.Topic(topic), logs: make([]partitionLog, len(topic.Partitions))}
@@ -45,21 +46,33 @@ func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 		if !b.hosts(partition) {
 			continue
 		}
-		if log := previous.localLog(partition.ID); log != nil && b.options.Cluster != nil && log.ID() == b.logID(partition) && previous.Config == opened.Config {
+		id, log := b.logID(partition), previous.localLog(partition.ID)
+		current, _ := b.engine.Log(id)
+		served := log != nil && log == current
+		if served && b.options.Cluster != nil && previous.Config == opened.Config {
 			*at = previous.logs[i] // at most its role has changed
 			continue
 		}
 		if at.counters = previous.countersOf(partition.ID); at.counters == nil {
 			at.counters = new(partitionCounters)
 		}
+		open := func() (*engine.Log, error) { return r.openLog(x.ctx, previous, topic, partition, config) }
+		if served && (b.options.Cluster != nil || led(previous, partition)) {
+			at.log, at.err = open() // it needs no response from the shard
+			continue
+		}
+		if r.mustWait(id) {
+			r.postpone(id, at)
+			continue
+		}
+		if at.err = r.late.takeError(id); at.err != nil {
+			continue
+		}
 		if at.deferred = x.defers(previous, topic, partition); at.deferred {
 			deferred++
 			continue
 		}
-		x.group.Go(func() error {
-			at.log, at.err = r.openLog(x.ctx, previous, topic, partition, config)
-			return nil
-		})
+		x.changes = append(x.changes, &logChange{id: id, run: open, at: at, done: make(chan struct{})})
 	}
 	x.topics = append(x.topics, openedTopic{previous, opened, deferred})
 }
@@ -84,12 +97,59 @@ func (x *logBatch) defers(previous *Topic, topic *meta.Topic, partition *meta.Pa
 	return false
 }
 
+// runChanges runs the changes, logChangesParallel at a time. Startup waits for all of them.
+func (x *logBatch) runChanges() {
+	r, queue := x.r, x.changes
+	finished, running := make(chan *logChange, len(queue)), make(map[*logChange]bool)
+	for {
+		for ; len(queue) > 0 && len(running) < logChangesParallel; queue = queue[1:] {
+			change := queue[0]
+			if r.mustWait(change.id) {
+				r.postpone(change.id, change.at)
+				continue
+			}
+			running[change] = true
+			go func() {
+				change.log, change.err = change.run()
+				close(change.done)
+				finished <- change
+			}()
+		}
+		if len(running) == 0 {
+			return
+		}
+		var timeout <-chan time.Time
+		if r.started {
+			timeout = time.After(logChangeWait)
+		}
+		select {
+		case change := <-finished:
+			if running[change] {
+				change.at.log, change.at.err = change.log, change.err
+				delete(running, change)
+			}
+		case <-timeout:
+			for change := range running {
+				r.detach(change)
+				r.postpone(change.id, change.at)
+			}
+			clear(running)
+		}
+	}
+}
+
 // finish waits for the logs and puts the Topics into the table.
 func (x *logBatch) finish() {
 	r := x.r
-	_ = x.group.Wait() // failures stay with their partitions
+	x.runChanges()
 	for _, t := range x.topics {
 		opened := t.opened
+		if !slices.ContainsFunc(opened.logs, func(at partitionLog) bool { return at.late }) {
+			delete(r.late.topics, opened.ID)
+		} else if !r.late.topics[opened.ID] {
+			r.late.topics[opened.ID] = true
+			r.late.wakeUp()
+		}
 		r.setOffline(opened.ID, r.complain(x.ctx, opened))
 		r.backlog.setDeferred(opened.ID, t.deferred)
 		if opened.Config.FlushMessages > 1 && (t.previous == nil || t.previous.Config.FlushMessages <= 1) {

@@ -62,12 +62,16 @@ func (b *Broker) disks() []engine.DiskStatus {
 
 // diskOf returns the index of a log's disk, or 0 if it is on none.
 func (b *Broker) diskOf(id engine.LogID) int {
+	index, _ := b.placedOn(id)
+	return index
+}
+
+// placedOn returns the index of a log's disk. With one disk, every log is on it.
+func (b *Broker) placedOn(id engine.LogID) (index int, placed bool) {
 	if store, isEngine := b.engine.(*engine.Engine); isEngine {
-		if index, found := store.DiskOf(id); found {
-			return index
-		}
+		return store.DiskOf(id)
 	}
-	return 0
+	return 0, false
 }
 
 // emptyLogDirs describes the disks without their logs.

@@ -31,6 +31,7 @@ type reconciler struct {
 	// offlineLogs is the sum of offline, for who does not hold mu.
 	offlineLogs atomic.Int64
 	backlog     backlog
+	late        lateChanges
 	remover     remover
 	// uncertain has the ids of the logs that this run must not create, because the last one may have.
 	uncertain sync.Map
@@ -54,6 +55,7 @@ func (r *reconciler) init(b *Broker) {
 	r.setDefaults(meta.NewImage())
 	r.offline = make(map[meta.TopicID]complaints)
 	r.backlog.init()
+	r.late.init()
 	r.remover.init(b)
 }
 
@@ -76,8 +78,8 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	b.startTransactions(image)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.started = true
 	r.apply(ctx, delta, image, math.MaxInt)
+	r.started = true
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("broker: start: %w", context.Cause(ctx))
 	}
@@ -85,6 +87,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Add(1)
 	go r.retryOffline()
 	r.retry.Go(r.createDeferred)
+	r.retry.Go(r.finishLate)
 	r.retry.Go(r.remover.run)
 	r.retry.Go(b.salvage.run)
 	r.retry.Go(b.runTier)
@@ -104,11 +107,15 @@ func (b *Broker) Apply(delta meta.Delta, image *meta.Image) {
 	r := &b.reconciler
 	r.lockInTurn()
 	defer r.mu.Unlock()
-	budget := math.MaxInt
-	if b.options.Cluster != nil {
-		budget = createsPerBatch
+	r.apply(b.closing, delta, image, r.createBudget())
+}
+
+// createBudget is how many logs one batch may create.
+func (r *reconciler) createBudget() int {
+	if r.broker.options.Cluster != nil {
+		return createsPerBatch
 	}
-	r.apply(b.closing, delta, image, budget)
+	return math.MaxInt
 }
 
 // retryOffline tries topics with offline logs again from time to time, and puts
@@ -237,8 +244,8 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		if err != nil {
 			return nil, err
 		}
-	} else if previous == nil || logConfig(&previous.Config) != config {
-		if err := b.engine.Configure(ctx, id, config); err != nil {
+	} else if previous.localLog(partition.ID) != log || logConfig(&previous.Config) != config {
+		if err := b.configure(ctx, id, log, config); err != nil {
 			return nil, err
 		}
 	}
@@ -255,6 +262,16 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		return nil, err
 	}
 	return log, nil
+}
+
+// configure does not wait for the log's shard, which a hung disk may block.
+func (b *Broker) configure(ctx context.Context, id engine.LogID, log *engine.Log, config engine.LogConfig) error {
+	store, isEngine := b.engine.(*engine.Engine)
+	if !isEngine {
+		return b.engine.Configure(ctx, id, config)
+	}
+	store.SetConfig(log, config)
+	return log.DiskErr()
 }
 
 // openOrMake opens a log, and makes it when it may never have been made.

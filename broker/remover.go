@@ -153,6 +153,14 @@ func (b *Broker) isForeignDeletion(id meta.LogID) bool {
 
 // removeLog removes a log, be it open or left over; nil when there is none.
 func (b *Broker) removeLog(ctx context.Context, id engine.LogID) error {
+	if b.reconciler.late.isRunning(id) { // it would appear after its removal
+		return errDiskStalled
+	}
+	ctx, cancel := b.untilStalled(ctx, id)
+	defer cancel()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	err := b.engine.Delete(ctx, id)
 	if errors.Is(err, engine.ErrUnknownLog) {
 		if err = b.engine.Remove(ctx, id); errors.Is(err, engine.ErrUnknownLog) {

@@ -42,6 +42,8 @@ type partitionLog struct {
 	log      *engine.Log
 	err      error
 	deferred bool
+	// late says that the log waits for its disk. It is then deferred, or err is errDiskStalled.
+	late bool
 	// counters is nil when the partition has no replica here.
 	counters *partitionCounters
 }

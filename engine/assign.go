@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 )
 
 // ErrDuplicateLog is returned for a log that has a directory on several disks. The engine does not guess which is current.
@@ -147,6 +148,9 @@ func (e *Engine) DiskOf(id LogID) (index int, ok bool) {
 	return 0, false
 }
 
+// busyAfter is how long an operation may be pending before new logs prefer another disk. The disk may be about to stall.
+const busyAfter = time.Second
+
 // claim gives a log that is on no disk to wanted or, if that is nil, to the best disk. It reports whether it did.
 func (e *Engine) claim(id LogID, wanted *volume) bool {
 	a := &e.assigned
@@ -156,7 +160,12 @@ func (e *Engine) claim(id LogID, wanted *volume) bool {
 		return false
 	}
 	if wanted == nil {
-		wanted = e.volumes[chooseDisk(e.candidatesLocked())]
+		disks := e.candidatesLocked()
+		busy := func(d DiskStatus) bool { return d.handicap() > 0 || d.Pending >= busyAfter }
+		if ready := slices.DeleteFunc(slices.Clone(disks), busy); len(ready) > 0 {
+			disks = ready
+		}
+		wanted = e.volumes[chooseDisk(disks)]
 	}
 	a.disks[id] = wanted
 	a.counts[wanted]++

@@ -62,7 +62,9 @@ func (w *deviceWatch) submitted(op *disk.Operation) {
 	}
 	op.Era = w.era
 	w.count[at]++
-	w.flying++
+	if w.flying++; w.flying == 1 {
+		w.note() // a frozen file system may block the shard before its turn ends
+	}
 }
 
 // completed takes note of its end.

@@ -99,6 +99,7 @@ type logReplication struct {
 	mu      sync.Mutex
 	wanted  Role
 	pending bool // wanted is not in effect yet, and the shard has been told
+	config  *LogConfig // not in effect yet, or nil
 	state   LogState
 	changed func()
 }
@@ -131,19 +132,34 @@ func (e *Engine) SetRole(l *Log, role Role) {
 	}
 }
 
+// SetConfig is Configure without waiting for the shard. Appends submitted afterwards see this configuration or a later one.
+func (e *Engine) SetConfig(l *Log, config LogConfig) {
+	r := &l.replication
+	r.mu.Lock()
+	sent := r.config != nil
+	r.config = &config
+	r.mu.Unlock()
+	if !sent {
+		e.sendToLog(l, message{role: l})
+	}
+}
+
 // sendToLog sends m to the shard of l and reports whether that shard is running.
 func (e *Engine) sendToLog(l *Log, m message) bool {
 	defer e.pinRoutes(l.home.Load()).RUnlock()
 	return e.shards[l.home.Load()].inbox.send(m)
 }
 
-// takeRole puts the latest role into effect.
+// takeRole puts the latest configuration and role into effect.
 func (l *Log) takeRole() {
 	r := &l.replication
 	r.mu.Lock()
-	role, pending := r.wanted, r.pending
-	r.pending = false
+	role, pending, config := r.wanted, r.pending, r.config
+	r.pending, r.config = false, nil
 	r.mu.Unlock()
+	if config != nil && l.closed == nil {
+		l.configure(*config)
+	}
 	if !pending || l.closed != nil || role.Epoch < r.role.Epoch {
 		return
 	}

@@ -26,7 +26,10 @@ func (s *Server) applyStorageSettings(image *meta.Image) {
 	if cleaning == s.storage.cleaning {
 		return
 	}
-	if err := s.engine.SetCleanSettings(context.Background(), cleaning); err == nil { // fails only on a stopped engine
+	// A shard that a hung disk blocks takes the settings when it continues. Other errors mean that the engine has stopped.
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if err := s.engine.SetCleanSettings(ctx, cleaning); err == nil || ctx.Err() != nil {
 		s.storage.cleaning = cleaning
 	}
 }

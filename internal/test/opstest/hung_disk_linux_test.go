@@ -1,0 +1,67 @@
+package opstest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/faultfs"
+)
+
+// The disk hangs until the test ends, and goes offline only after a minute.
+func TestHungDiskDelaysNoMetadataChange(t *testing.T) {
+	t.Parallel()
+	hung := faultfs.New(t)
+	s := newSite(t, "ringlog.disk.free.min.bytes=0")
+	t.Cleanup(hung.Heal)
+	n, leaving := s.Nodes[0], s.Nodes[1]
+	setDisks(n, n.DataDir, hung.Path)
+	must(t, s.Start(t.Context()))
+	s.createOn("orders", leaving.ID, n.ID)
+	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", n.DataDir, n.ID), "")
+	s.fill("orders", 10, 1)
+
+	hung.Hang(faultfs.Flush, "*")
+	create := s.argv("topic create late -p 100 --replication-factor 3")
+	creating := exec.CommandContext(t.Context(), create[0], create[1:]...)
+	must(t, creating.Start())
+	t.Cleanup(func() { _ = creating.Wait() })
+	s.awaitMet(hung)
+
+	must(t, leaving.Stop())
+	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+	defer cancel()
+	must(t, s.client().ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("after")}).FirstErr())
+	s.run("config set topic orders retention.ms=3600000", "")
+	for i := range 4 {
+		topic := fmt.Sprint("new", i)
+		s.createOn(topic, n.ID)
+		s.fill(topic, 1, 1)
+	}
+	if disks := s.run("disk list", ""); strings.Contains(disks, "offline") {
+		t.Fatalf("the changes waited until the disk was offline:\n%s", disks)
+	}
+
+	hung.Heal()
+	must(t, leaving.Start(t.Context()))
+	s.eventually("cluster status", "is healthy")
+	s.fill("late", 100, 1)
+}
+
+// awaitMet waits until an operation has met a fault of the file system.
+func (s *site) awaitMet(faulty *faultfs.FileSystem) {
+	s.t.Helper()
+	must(s.t, devcluster.Await(s.t.Context(), "the fault", func(context.Context) error {
+		if faulty.Met() == 0 {
+			return errors.New("no operation has met it")
+		}
+		return nil
+	}))
+}
