@@ -124,7 +124,7 @@ func (b *Broker) LogEnd(topic meta.TopicID, partition int32) (epoch int32, end i
 		return -1, -1, false
 	}
 	state := t.localLog(partition).State()
-	return state.Epochs.Last(), state.Next, state.Err == nil
+	return state.Epochs.Last(), state.Next, state.Err == nil && !b.Image().OnOfflineDisk(&t.Partitions[partition], b.options.NodeID)
 }
 
 // ReplicationMetrics returns the current figures; they are zero on a standalone broker.

@@ -235,11 +235,14 @@ func (b *Broker) electPreferred(ctx context.Context, image *meta.Image, command 
 		e := command.Elections[0]
 		command.Elections = command.Elections[1:]
 		item := rpc.HandoverItem{Topic: e.Topic, Partition: e.Partition, Candidates: []int32{e.Leader}}
-		if p := item.PartitionIn(image); slices.Contains(p.ISR, e.Leader) {
+		switch p := item.PartitionIn(image); {
+		case !slices.Contains(p.ISR, e.Leader):
+			errs[i] = fmt.Errorf("%w: broker %d is down or not in sync", meta.ErrIneligibleReplica, e.Leader)
+		case image.ReachesFewer(p, e.Leader):
+			errs[i] = fmt.Errorf("%w: other replicas cannot connect to broker %d", meta.ErrIneligibleReplica, e.Leader)
+		default:
 			item.LeaderEpoch = p.LeaderEpoch
 			items, places = append(items, item), append(places, i)
-		} else {
-			errs[i] = fmt.Errorf("%w: broker %d is down or not in sync", meta.ErrIneligibleReplica, e.Leader)
 		}
 	}
 	for n, err := range b.handOver(ctx, image, items) {

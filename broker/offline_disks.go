@@ -7,26 +7,23 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/replication"
 	"ringlog/meta"
 )
 
-// offlineDisksInterval is how often a broker with several disks compares them with the metadata.
+// offlineDisksInterval is how often a broker compares its disks with the metadata.
 const offlineDisksInterval = time.Second
 
-// reportOfflineDisks records in the metadata which replicas are on offline disks, so that every broker can tell clients.
+// reportOfflineDisks records in the metadata which replicas are on offline disks, or have withdrawn because they cannot
+// store. Others then lead, and every broker can tell clients.
 func (b *Broker) reportOfflineDisks() {
-	self, registered := b.Image().Broker(b.options.NodeID)
-	if !registered || len(b.disks()) == 1 {
+	if _, registered := b.Image().Broker(b.options.NodeID); !registered || len(b.disks()) == 1 && b.options.Cluster == nil {
 		return
 	}
 	ticker := time.NewTicker(offlineDisksInterval)
 	defer ticker.Stop()
 	for {
-		if logs, stale := b.logsOnOfflineDisks(); stale {
-			ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
-			_, _ = b.options.Controller.Propose(ctx, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs}) // the next round repeats it
-			cancel()
-		}
+		_, _ = b.listOfflineLogs(b.closing, nil) // the next round repeats it
 		select {
 		case <-b.closing.Done():
 			return
@@ -35,22 +32,41 @@ func (b *Broker) reportOfflineDisks() {
 	}
 }
 
-// logsOnOfflineDisks also reports whether the metadata lists others.
-func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID, stale bool) {
+// listOfflineLogs brings the metadata up to date, with further logs, and returns the index from which it is. Those
+// logs then stay listed until they can store again.
+func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (index uint64, err error) {
+	image := b.Image() // read first: replication has then seen every log that it lists
+	self, _ := image.Broker(b.options.NodeID)
+	logs := slices.Concat(b.logsOnOfflineDisks(), b.withdrawnLogs(), further)
+	if self == nil || image.ListsOfflineLogs(self.ID, logs) {
+		return image.Index, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	defer cancel()
+	result, err := b.options.Controller.Propose(ctx, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs})
+	applied, _ := result.(meta.Applied)
+	return applied.Index, err
+}
+
+func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID) {
 	disks := b.disks()
 	if !slices.ContainsFunc(disks, func(d engine.DiskStatus) bool { return d.Err != nil }) {
-		return nil, false
+		return nil
 	}
-	image := b.Image()
 	for topic := range b.Topics() {
 		for i := range topic.logs {
 			at, p := &topic.logs[i], &topic.Partitions[i]
-			offline := errors.Is(at.err, engine.ErrDiskOffline) || b.hosts(p) && !at.deferred && disks[b.diskOf(b.logID(p))].Err != nil
-			if offline {
+			if errors.Is(at.err, engine.ErrDiskOffline) || b.hosts(p) && !at.deferred && disks[b.diskOf(b.logID(p))].Err != nil {
 				logs = append(logs, meta.LogID(b.logID(p)))
 			}
-			stale = stale || offline != image.OnOfflineDisk(p, b.options.NodeID)
 		}
 	}
-	return logs, stale
+	return logs
+}
+
+func (b *Broker) withdrawnLogs() (logs []meta.LogID) {
+	if service := b.replication.Load(); service != nil && b.Image().Finalized(meta.FeatureDisks) {
+		service.Do(func(n *replication.Node) { logs = n.Withdrawn() })
+	}
+	return logs
 }

@@ -19,6 +19,7 @@ type peerCalls struct {
 	drain          rpc.Stub[drainNotice, struct{}]
 	handover       rpc.HandoverStub
 	survivors      rpc.Stub[[]PartitionName, []survivor]
+	leaderFaults   rpc.Stub[leaderFaultsRequest, leaderFaultsResponse]
 	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
 	readable       rpc.Stub[[]readableQuery, []*readableLog]
 	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
@@ -48,6 +49,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.drain = rpc.Handle(e, rpc.Drain, b.serveDrain)
 	c.handover = rpc.Handle(e, rpc.Handover, b.serveHandover)
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
+	c.leaderFaults = rpc.Handle(e, rpc.LeaderFaults, b.serveLeaderFaults)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
 	c.readable = rpc.Handle(e, rpc.Readable, b.serveReadable)
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)

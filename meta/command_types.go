@@ -52,6 +52,8 @@ var commandTypes = map[commandKind]commandType{
 	kindRecordCompaction:    {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordCompaction},
 	kindReplaceLostLog:      {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeReplaceLostLog},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
+	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},
+	kindStepDown:            {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeStepDown},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

@@ -63,12 +63,12 @@ func (i *Image) elect(p *Partition) {
 	if slices.Contains(p.ISR, p.Leader) {
 		return
 	}
-	for _, broker := range i.withLogsFirst(p, p.ELR) { // in the order of leaving, so a leader that has just restarted comes last
+	for _, broker := range i.withLogsFirst(p, i.mostReachableFirst(p, p.ELR)) { // in the order of leaving, so a leader that has just restarted comes last
 		if len(p.ISR) == 0 && i.available(p, broker) && !slices.Contains(p.Unverified, broker) {
 			p.setISR([]int32{broker})
 		}
 	}
-	for _, broker := range i.withLogsFirst(p, p.Replicas) {
+	for _, broker := range i.withLogsFirst(p, i.mostReachableFirst(p, p.Replicas)) {
 		if slices.Contains(p.ISR, broker) {
 			p.lead(broker)
 			return

@@ -35,6 +35,7 @@ var sections = []section{
 	{30, FeatureRevisions, hasRevisions, encodeRevisions, decodeRevisions},
 	{32, FeatureWitnessedMoves, hasDiskMoves, encodeDiskMoves, decodeDiskMoves},
 	{33, FeatureRevisions, hasRestarts, encodeRestarts, decodeRestarts},
+	{41, FeatureStepDown, hasUnreachableLists, encodeUnreachableLists, decodeUnreachableLists},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

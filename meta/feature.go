@@ -29,6 +29,7 @@ const (
 	FeatureWitnessedMoves
 	FeatureRecordedDeletions
 	FeatureLostLogs
+	FeatureStepDown
 	featureCount
 )
 
@@ -71,6 +72,7 @@ var featureTable = [featureCount]struct {
 	FeatureWitnessedMoves:    {"witnessed-moves", 3, whenFinalized, "The quorum knows whether a restored disk has missed a move between disks"},
 	FeatureRecordedDeletions: {"recorded-deletions", 3, whenFinalized, "Replicas can tell a user's deletion of records from one broker's retention, and a restored one revives no compacted key"},
 	FeatureLostLogs:          {"lost-logs", 3, onDemand, "A partition whose last log is missing or corrupt can go on with the records that are left"},
+	FeatureStepDown:          {"step-down", 3, whenFinalized, "A leader that its followers cannot reach, or whose disk is full, passes the partition on"},
 }
 
 // Features returns all features in the order of their levels.

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// ReportOfflineLogs replaces the list of a broker's logs that are on offline disks. They leave their ISRs as if the
-// broker were fenced, unless they are the only replica, and cannot lead. The broker's next startup clears the list.
-// Its result is an Applied.
+// ReportOfflineLogs replaces the list of a broker's logs that are on offline disks or otherwise cannot store. They leave
+// their ISRs as if the broker were fenced, unless they are the only replica, and cannot lead. The broker's next startup
+// clears the list. Its result is an Applied.
 type ReportOfflineLogs struct {
 	Broker      int32
 	BrokerEpoch int64
@@ -50,6 +50,12 @@ func (b *Broker) offlineLogs() []LogID {
 		return nil
 	}
 	return *b.OfflineLogs
+}
+
+// ListsOfflineLogs reports whether a ReportOfflineLogs with these logs would list nothing else than the last one.
+func (i *Image) ListsOfflineLogs(broker int32, logs []LogID) bool {
+	b, registered := i.Broker(broker)
+	return registered && slices.Equal(slices.Compact(slices.Clone(b.offlineLogs())), slices.Compact(slices.SortedFunc(slices.Values(logs), orderLogIDs)))
 }
 
 // OnOfflineDisk reports whether a broker has reported its replica of the partition as being on an offline disk.

@@ -159,7 +159,7 @@ func (e *partitionsEdit) done() {
 	}
 }
 
-// newPartition returns an empty partition. Replicas on fenced brokers start outside its ISR.
+// newPartition returns an empty partition. Replicas on fenced brokers, or that cannot reach the leader, start outside its ISR.
 func (i *Image) newPartition(topic *Topic, id int, log LogID, replicas []int32) Partition {
 	p := Partition{ID: int32(id), LogID: log, Leader: replicas[0], LeaderEpoch: topic.firstLocalEpoch(), Replicas: replicas, ISR: replicas}
 	if !i.Clustered() {
@@ -171,7 +171,10 @@ func (i *Image) newPartition(topic *Topic, id int, log LogID, replicas []int32) 
 			p.leaveISR(broker)
 		}
 	}
-	p.Logs[0].ID = log
+	if p.Logs[0].ID = log; len(p.ISR) > 0 && i.HasUnreachable() {
+		p.Leader = i.mostReachableFirst(&p, p.ISR)[0]
+		i.dropUnreachable(&p)
+	}
 	i.settle(&p, i.MinISR(topic))
 	return p
 }

@@ -15,8 +15,9 @@ type placement struct {
 	brokers []int32
 	held    map[int32]int // replicas that each broker holds
 	next    uint64        // partitions ever placed
-	// In a cluster, ring has the same brokers in alternating racks, and alive those that are not fenced.
+	// In a cluster, ring has the same brokers in alternating racks, and alive those that are neither fenced nor cut off.
 	ring, alive []*Broker
+	cutOff      map[int32]bool
 }
 
 func (c *change) newPlacement() *placement {
@@ -34,7 +35,13 @@ func (c *change) newPlacement() *placement {
 		}
 	}
 	p.ring = alternateRacks(p.ring)
-	p.alive = slices.DeleteFunc(slices.Clone(p.ring), func(b *Broker) bool { return b.Fenced })
+	if c.next.HasUnreachable() {
+		p.cutOff = make(map[int32]bool)
+		for _, b := range p.ring {
+			p.cutOff[b.ID] = c.next.CutOff(b.ID)
+		}
+	}
+	p.alive = slices.DeleteFunc(slices.Clone(p.ring), p.avoids)
 	return p
 }
 

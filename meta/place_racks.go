@@ -28,7 +28,7 @@ func alternateRacks(brokers []*Broker) (ring []*Broker) {
 }
 
 // spread chooses the replicas of a partition in a cluster. Each follower is the next broker on the ring whose rack
-// has the fewest replicas so far. Fenced brokers are used only where the racks or the number of replicas require it.
+// has the fewest replicas so far. Fenced and cut-off brokers are used only where the racks or the number of replicas require it.
 func (p *placement) spread(replicas []int32, number uint64) {
 	size := uint64(len(p.ring))
 	leaders := p.ring
@@ -41,7 +41,7 @@ func (p *placement) spread(replicas []int32, number uint64) {
 		var best *Broker
 		for step := range size - 1 {
 			b := p.ring[(first+1+(number/size+step)%(size-1))%size]
-			if !slices.Contains(chosen, b) && (best == nil || placementCost(b, chosen) < placementCost(best, chosen)) {
+			if !slices.Contains(chosen, b) && (best == nil || p.cost(b, chosen) < p.cost(best, chosen)) {
 				best = b
 			}
 		}
@@ -52,13 +52,15 @@ func (p *placement) spread(replicas []int32, number uint64) {
 	}
 }
 
-func placementCost(b *Broker, chosen []*Broker) (cost int) {
+func (p *placement) avoids(b *Broker) bool { return b.Fenced || p.cutOff[b.ID] }
+
+func (p *placement) cost(b *Broker, chosen []*Broker) (cost int) {
 	for _, other := range chosen {
 		if other.RackName() == b.RackName() {
 			cost += 2
 		}
 	}
-	if b.Fenced {
+	if p.avoids(b) {
 		cost++
 	}
 	return cost

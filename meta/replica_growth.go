@@ -131,7 +131,7 @@ func (i *Image) nextReplica(placing *placement, replicas []int32) (best *Broker)
 		if slices.Contains(replicas, b.ID) || placing.held[b.ID] >= PartitionsPerBrokerMax {
 			continue
 		}
-		if best == nil || cmp.Or(placementCost(b, chosen)-placementCost(best, chosen), placing.held[b.ID]-placing.held[best.ID]) < 0 {
+		if best == nil || cmp.Or(placing.cost(b, chosen)-placing.cost(best, chosen), placing.held[b.ID]-placing.held[best.ID]) < 0 {
 			best = b
 		}
 	}

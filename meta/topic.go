@@ -119,6 +119,8 @@ type Broker struct {
 	Fenced, Stopped bool `json:",omitempty"`
 	// OfflineLogs are its logs on offline disks, in order, or nil: see Image.OnOfflineDisk.
 	OfflineLogs *[]LogID `json:",omitempty"`
+	// Unreachable are the brokers that it cannot connect to, in order, or nil: see Image.CannotReach.
+	Unreachable *[]int32 `json:",omitempty"`
 }
 
 // Endpoint is the advertised address of a named listener.

@@ -57,3 +57,9 @@ func (c *Controller) Resign(ctx context.Context) bool {
 	started := make(chan bool, 1)
 	return c.input(ctx, func(node *raftnode.Node) { defer close(started); started <- node.Resign() }) == nil && <-started
 }
+
+// ResignTo starts to transfer the leadership of the quorum to a voter. It returns false if this broker does not lead.
+func (c *Controller) ResignTo(ctx context.Context, voter int32) bool {
+	started := make(chan bool, 1)
+	return c.input(ctx, func(node *raftnode.Node) { defer close(started); started <- node.ResignTo(voter) }) == nil && <-started
+}

@@ -35,13 +35,7 @@ func electLeaders(ctx context.Context, c *call, asked *kmsg.ElectLeadersRequest,
 	defer cancel()
 	b := c.session.protocol.broker
 	names := electionNames(b.Image(), asked)
-	var losses []string
-	var errs []error
-	if asked.ElectionType == electionUnclean {
-		losses, errs = b.ElectUnclean(ctx, names)
-	} else {
-		errs = b.ElectPreferred(ctx, names)
-	}
+	losses, errs := b.Elect(ctx, names, asked.ElectionType == electionUnclean)
 	for i, name := range names {
 		if asked.Topics == nil && errors.Is(errs[i], meta.ErrElectionNotNeeded) {
 			continue

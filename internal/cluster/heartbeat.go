@@ -36,6 +36,7 @@ func (n *Node) heartbeat() bool {
 	lease, err := n.calls.heartbeat.Call(ctx, image.ControllerID, controller.Heartbeat{
 		Process: controller.Process{ID: n.id(), Epoch: n.epoch.Load()},
 		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: services != nil && services.Stalled(), Gone: n.gone(),
+		Links: n.linksForHeartbeat(image),
 	})
 	if err == nil && lease == 0 {
 		n.denied.Store(int64(sent + n.options.Controller.SessionTimeout))
@@ -100,12 +101,17 @@ func (n *Node) control() {
 			pause = time.Minute // follow wakes it when the image changes
 		}
 		var decision controller.Decision
-		var decided bool
+		var decided, resigning bool
+		var successor int32
 		_ = n.asController(func(c *controller.Controller) {
 			if decision, decided = c.Step(n.now(), n.image()); !decided {
 				pause = c.Pause()
+				successor, resigning = c.Successor(n.now(), n.image(), n.id())
 			}
 		})
+		if resigning && n.quorum.Load().ResignTo(n.ctx, successor) {
+			n.log.Warn("passing the leadership of the metadata quorum to a voter that reaches more brokers", "node", successor)
+		}
 		if !decided {
 			continue
 		}

@@ -46,6 +46,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	n.running.Go(n.watchConflicts)
 	n.running.Go(n.watchNotices)
 	n.running.Go(n.watchSplit)
+	n.running.Go(n.watchReachability)
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}
@@ -116,6 +117,7 @@ func (n *Node) register(ctx context.Context, command func(previousEpoch int64) m
 		return err
 	}
 	n.epoch.Store(result.(meta.StartBrokerResult).BrokerEpoch)
+	n.reach.notify()
 	n.heartbeat()
 	return nil
 }

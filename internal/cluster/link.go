@@ -35,7 +35,8 @@ type link struct {
 	redial signal
 	stop   context.CancelFunc
 	// gone is set while the node's port refuses connections. Timeouts prove nothing and never set it.
-	gone atomic.Pointer[controller.Process]
+	gone      atomic.Pointer[controller.Process]
+	connected atomic.Bool
 }
 
 // learn records a member's address and makes sure that raft can respond to it.
@@ -130,7 +131,10 @@ func (n *Node) runLink(ctx context.Context, l *link) {
 			}
 		}
 		if err == nil {
+			l.connected.Store(true)
 			n.pump(ctx, l, conn)
+			l.connected.Store(false)
+			n.reach.notify()
 			n.caller.Forget(l.node)
 			pause = 0
 			continue

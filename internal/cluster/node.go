@@ -87,6 +87,7 @@ type Node struct {
 	lease     atomic.Int64 // time since began at which it expires
 	denied    atomic.Int64 // until when a response without a lease shows that there is a controller
 	beat      signal       // asks for a heartbeat now
+	reach     signal       // wakes watchReachability
 
 	mu        sync.Mutex
 	links     map[int32]*link
@@ -120,7 +121,7 @@ func New(options Options) *Node {
 	options.Self.Recovered = options.Stored.ProducerIDFloor() > 0
 	options.Self.Level, options.Self.Run = int16(meta.LevelMax), rand.Uint64()|1
 	n := &Node{options: options, log: options.Logger, warn: ratelog.New(options.Logger, warnInterval), began: time.Now(),
-		beat: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity), callers: make(map[int32]peer.Identity)}
+		beat: make(signal, 1), reach: make(signal, 1), links: make(map[int32]*link), addresses: make(map[int32]peer.Identity), callers: make(map[int32]peer.Identity)}
 	n.leading.wake, n.levels = make(signal, 1), make(map[int32]meta.FeatureLevel)
 	n.conflicts.wake, n.conflicts.reports = make(signal, 1), make(map[int32]ConflictReport)
 	for _, r := range options.Conflicts {
@@ -195,6 +196,7 @@ func (n *Node) follow() {
 		}
 		n.leading.wake.notify()
 		n.conflicts.wake.notify()
+		n.reach.notify()
 		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
 			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {

@@ -47,7 +47,8 @@ func (n *Node) Propose(ctx context.Context, command meta.Command) (meta.Result, 
 func isBackground(command meta.Command) bool {
 	switch command.(type) {
 	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths, meta.ReportDisputes,
-		meta.ApplySurvey, meta.ApplyReviews, meta.ChangeRemoteLog, meta.GrowReplicas, meta.RecordDeletion, meta.RecordCompaction:
+		meta.ApplySurvey, meta.ApplyReviews, meta.ChangeRemoteLog, meta.GrowReplicas, meta.RecordDeletion, meta.RecordCompaction,
+		meta.StepDown:
 		return true
 	}
 	return false

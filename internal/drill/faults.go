@@ -26,6 +26,15 @@ var (
 			return nil
 		},
 		func(r *Run, _ *devcluster.Node) error { r.network.Cut(nil); return nil }}
+	// Firewall cuts a broker off from the other brokers only. It needs Options.Proxy and a dedicated controller.
+	Firewall = Fault{"cut off from the other brokers",
+		func(r *Run, n *devcluster.Node) error {
+			r.network.Cut(func(from, to int32) bool {
+				return (from == n.ID || to == n.ID) && max(from, to) < devcluster.FirstControllerID
+			})
+			return nil
+		},
+		Isolate.Heal}
 )
 
 func signal(send func(*devcluster.Node)) func(*Run, *devcluster.Node) error {
@@ -51,6 +60,8 @@ func (r *Run) Apply(fault Fault, node *devcluster.Node, during func() error) err
 type Scenario struct {
 	Fault Fault
 	Role  Role
+	// Controllers is the number of dedicated controllers.
+	Controllers int
 	// Script, if set, runs instead.
 	Script func(context.Context, *Run) error
 }
@@ -61,6 +72,7 @@ var Scenarios = map[string]Scenario{
 	"kill-controller":    {Fault: Kill, Role: Controller},
 	"pause":              {Fault: Pause, Role: Leader},
 	"partition":          {Fault: Isolate, Role: Leader},
+	"firewall-leader":    {Fault: Firewall, Role: Leader, Controllers: 1},
 	"rolling-restart":    {Fault: Terminate},
 	"lose-majority":      {Script: loseMajority},
 	"restore-stale-node": {Script: restoreStaleNode},
@@ -68,7 +80,8 @@ var Scenarios = map[string]Scenario{
 
 // Execute runs the drill. Each fault lasts until the other nodes have taken over.
 func (s Scenario) Execute(ctx context.Context, options Options) (Report, error) {
-	options.Proxy = s.Fault.Name == Isolate.Name
+	options.Proxy = s.Fault.Name == Isolate.Name || s.Fault.Name == Firewall.Name
+	options.Cluster.Controllers = s.Controllers
 	return Execute(ctx, options, func(ctx context.Context, r *Run) error {
 		if err := devcluster.Sleep(ctx, time.Second); err != nil { // have something to lose
 			return err

@@ -21,7 +21,7 @@ const (
 
 // Elector chooses leaders by comparing logs, where metadata alone cannot tell which replicas are complete: a
 // restarted broker may have come back from an older copy of its disk. It is a pure state machine, run by the live
-// broker with the lowest id. Call Plan, survey the brokers, and propose what Decide returns.
+// broker with the lowest id that is not cut off. Call Plan, survey the brokers, and propose what Decide returns.
 type Elector struct {
 	self int32
 	// session is broker.session.timeout.ms, which sets how long an election waits for absent replicas.
@@ -41,7 +41,7 @@ func NewElector(self int32, sessionTimeout time.Duration, random *rand.Rand) *El
 func (e *Elector) Plan(now time.Duration, image *meta.Image) (items []SurveyItem, brokers []int32) {
 	previous := e.since
 	e.since = nil
-	if at := slices.IndexFunc(image.Brokers(), func(b *meta.Broker) bool { return !b.Fenced }); at < 0 || image.Brokers()[at].ID != e.self {
+	if electingBroker(image) != e.self {
 		return nil, nil
 	}
 	e.since = make(map[SurveyItem]time.Duration)
@@ -66,6 +66,21 @@ func (e *Elector) Plan(now time.Duration, image *meta.Image) (items []SurveyItem
 		items, e.next = slices.Concat(items[first:], items[:first])[:surveyItemsMax], first+surveyItemsMax
 	}
 	return items, brokers
+}
+
+// electingBroker returns the first live broker, or -1. It passes over those that are cut off, unless all are.
+func electingBroker(image *meta.Image) int32 {
+	first := int32(-1)
+	for _, b := range image.Brokers() {
+		switch {
+		case b.Fenced:
+		case !image.CutOff(b.ID):
+			return b.ID
+		case first < 0:
+			first = b.ID
+		}
+	}
+	return first
 }
 
 // Decide turns the responses to a plan into a command, which may be empty. image and items are those of Plan.

@@ -103,7 +103,7 @@ func (f *feed) start() {
 
 // admit returns the replica that an open request is from, or nil if its view of the partition is not the leader's.
 func (p *partition) admit(broker int32, e *entry) *remote {
-	if p == nil || p.leader == nil || !p.leader.ready || p.state.Err != nil || e.leaderEpoch != p.meta.LeaderEpoch {
+	if p == nil || p.leader == nil || !p.leader.ready || p.state.Err != nil && !p.drains() || e.leaderEpoch != p.meta.LeaderEpoch {
 		return nil
 	}
 	b, registered := p.node.image.Broker(broker)

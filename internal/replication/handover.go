@@ -12,8 +12,9 @@ import (
 
 // yield is a leader's preparation for a handover.
 type yield struct {
-	holders     int  // handovers in progress
-	reassigning bool // the next ISR change may move the leadership
+	holders      int  // handovers in progress
+	reassigning  bool // the next ISR change may move the leadership
+	steppingDown bool
 	// id is engine.Role.Yield. Once the shard has taken that role, marked is set and all uncommitted acknowledgements lie below mark.
 	id     uint64
 	marked bool
@@ -69,7 +70,8 @@ func (n *Node) ExpectStrayElection(topic meta.TopicID, partition int32) {
 // noteDeposition runs before a leader resigns for the epoch of next. A leader that has failed leaves the ISR.
 func (p *partition) noteDeposition(next *meta.Partition) {
 	if p.leader != nil {
-		p.deposed = p.strayElection && !p.leader.yield.marked && slices.Contains(next.ISR, p.node.options.NodeID)
+		p.deposed = p.strayElection && !p.leader.yield.marked && slices.Contains(next.ISR, p.node.options.NodeID) ||
+			p.leader.succession != nil
 	}
 }
 
@@ -94,7 +96,7 @@ func (n *Node) Successor(topic meta.TopicID, m *meta.Partition, candidates []int
 			if log.Made {
 				end = max(r.end, p.state.HighWatermark)
 			}
-			s.Ready = log.Made && (l.yield.marked && end >= l.yield.mark || p.state.Err != nil)
+			s.Ready = log.Made && (l.yield.marked && end >= l.yield.mark || p.state.Err != nil) && (n.leaving || !r.unwritable)
 			s.Missing, s.Unused = max(l.yield.mark-max(end, 0), 0), l.yield.marked && l.yield.mark == 0
 		}
 		if s.Ready {
@@ -111,7 +113,7 @@ func (n *Node) Successor(topic meta.TopicID, m *meta.Partition, candidates []int
 func (l *leader) stepYield() uint64 {
 	y, p := &l.yield, l.p
 	switch {
-	case y.holders == 0 && !y.reassigning && !(p.node.leaving && len(p.meta.ISR) > 1):
+	case y.holders == 0 && !y.reassigning && !y.steppingDown && !(p.node.leaving && len(p.meta.ISR) > 1):
 		y.id, y.marked = 0, false
 	case y.id == 0:
 		y.id = p.node.newCursor()

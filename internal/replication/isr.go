@@ -30,7 +30,7 @@ func (q *proposal) adds(broker int32) bool { return slices.Contains(q.added, bro
 
 // track updates how far r lags in time.
 func (l *leader) track(r *remote) {
-	now, next := l.p.node.now, l.p.state.Next
+	now, next := l.p.node.now, l.goal(r)
 	// A follower that is still creating its log lacks nothing while the partition is empty.
 	level := r.feed != nil && r.end >= next || r.inISR && !r.made && next == 0
 	reached := level || r.feed != nil && r.end >= r.target
@@ -63,7 +63,7 @@ func (l *leader) eligible(r *remote) bool {
 func (l *leader) inSync(r *remote) bool {
 	n := l.p.node
 	if r.inISR {
-		return n.now-r.caughtUpAt <= n.settings.LagMax
+		return n.now-r.caughtUpAt <= n.settings.LagMax && !l.cut(r)
 	}
 	return n.now < r.joinBy && r.end >= l.limit
 }

@@ -21,7 +21,9 @@ type leader struct {
 	remotes  []*remote
 	proposal *proposal // at most one ISR change is outstanding
 	yield    yield
-	recordAt time.Duration // when the compacted offset may be proposed again
+	// succession is set while a proposal to step down is outstanding.
+	succession *succession
+	recordAt   time.Duration // when the compacted offset may be proposed again
 	// forgottenCompaction bounds the compacted offset that restored metadata may have lost, or is 0.
 	forgottenCompaction int64
 }
@@ -59,13 +61,17 @@ func (p *partition) lead() {
 			l.forgottenCompaction = p.state.Cleaned
 		}
 	}
-	if l.ready && p.replica.Made && p.state.Err == nil {
+	if l.ready && p.replica.Made && (p.state.Err == nil || p.drains()) {
 		for _, r := range l.remotes {
 			l.track(r)
 		}
-		l.reviseISR()
-		l.raiseLimit()
-		p.repeatDeletion()
+		if !l.stepDown() {
+			l.reviseISR()
+		}
+		if p.state.Err == nil {
+			l.raiseLimit()
+			p.repeatDeletion()
+		}
 	}
 	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Cleaned: l.cleaned(), Yield: l.stepYield()})
 	if p.state.HighWatermark < p.state.Next {
@@ -95,6 +101,9 @@ func (l *leader) reconcile() {
 	m, n := l.p.meta, l.p.node
 	if l.proposal != nil && m.PartitionEpoch > l.proposal.change.PartitionEpoch {
 		l.proposal = nil
+	}
+	if l.succession != nil && m.PartitionEpoch > l.succession.PartitionEpoch {
+		l.succession = nil
 	}
 	l.remotes = slices.DeleteFunc(l.remotes, func(r *remote) bool {
 		log, _ := m.Log(r.broker)

@@ -100,19 +100,23 @@ type Node struct {
 	sweepAt  time.Duration
 	disks    []DiskHealth
 
-	byKey      map[partitionKey]*partition
-	partitions []*partition
-	dirty      []*partition // to be stepped now
-	timed      []*partition // to be stepped at the next tick
-	confirming []*partition // to be stepped when a follower echoes a ticket
-	links      []*Link
-	doubted    map[meta.LogID]bool // see Doubts
+	byKey       map[partitionKey]*partition
+	partitions  []*partition
+	dirty       []*partition // to be stepped now
+	timed       []*partition // to be stepped at the next tick
+	confirming  []*partition // to be stepped when a follower echoes a ticket
+	links       []*Link
+	doubted     map[meta.LogID]bool // see Doubts
+	withdrawn   map[*partition]bool // see Withdrawn
+	unreachable bool                // the image has a broker that another cannot connect to
 
 	cursors        uint64 // the last cursor issued
 	ticket         uint64 // the last ticket issued
 	sent, received bucket // throttled bytes
 	proposals      []*proposal
 	proposing      bool // an AlterPartitions command is in flight
+	successions    []*succession
+	succeeding     bool // a StepDown command is in flight
 	reports        []*partition
 	reporting      bool // a ReportLogs command is in flight
 	disputes       []meta.DisputeReport
@@ -139,6 +143,7 @@ func (f eventFunc) handle() { f() }
 // NewNode returns a Node without partitions.
 func NewNode(options Options) *Node {
 	n := &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition), doubted: make(map[meta.LogID]bool)}
+	n.withdrawn = make(map[*partition]bool)
 	for _, log := range options.Doubted {
 		n.doubted[log] = true
 	}
@@ -173,6 +178,7 @@ func (n *Node) Apply(u Update) {
 	if len(n.partitions) > len(n.byKey) {
 		n.partitions = slices.DeleteFunc(n.partitions, func(p *partition) bool { return p.removed })
 	}
+	n.noteReachability()
 	n.options.Stored = nil // it says nothing about logs that are opened later
 }
 
@@ -203,6 +209,7 @@ func (n *Node) Step(now time.Duration) {
 	}
 	n.startBatchReads()
 	n.proposeISRs()
+	n.proposeSuccessions()
 	n.reportLogs()
 	n.reportDisputes()
 	n.reportCompactions()

@@ -24,18 +24,20 @@ type partition struct {
 	meta      *meta.Partition
 	replica   meta.ReplicaLog
 	relaxed   bool
+	internal  bool
 	remoteEnd int64 // of tiered storage, as of the last assignment
 	throttled throttledReplicas
 	log       *engine.Log // nil if openErr says why
 	openErr   error
 	outdated  error // why the log cannot catch up with the current leader, or nil
 
-	state    engine.LogState
-	role     engine.Role // the last one sent to the shard
-	leader   *leader     // nil unless this broker leads
-	follower *follower   // nil unless it copies from a leader
-	waits    []Wait
-	health   health
+	state     engine.LogState
+	role      engine.Role // the last one sent to the shard
+	leader    *leader     // nil unless this broker leads
+	follower  *follower   // nil unless it copies from a leader
+	waits     []Wait
+	health    health
+	unfitness unfitness
 	// knownEpoch is at least the last leader epoch in which this log followed, or led and could commit.
 	knownEpoch int32
 	ledEpoch   int32 // the last one in which this process led, or 0
@@ -53,7 +55,8 @@ type partition struct {
 	unmatched *meta.Review
 	// shown says that this process has summarized the log for a comparison, or has matched it with a leader's.
 	shown bool
-	// deposed says that a stray election may have ended its leadership, and the log has not matched a leader's since.
+	// deposed says that it stepped down, or that a stray election may have ended its leadership, and the log has not
+	// matched a leader's since.
 	strayElection, deposed bool
 
 	dirty, timed, confirming bool // membership in the Node's lists
@@ -77,7 +80,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	if p == nil || p.log != log || p.replica.ID != replica.ID {
 		p.remove()
-		p = &partition{node: n, key: key, topic: topic.Name, meta: m, replica: replica, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
+		p = &partition{node: n, key: key, topic: topic.Name, internal: topic.Internal, meta: m, replica: replica, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
 		p.recall(n.options.Stored)
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {
@@ -114,6 +117,7 @@ func (p *partition) remove() {
 	p.resign()
 	p.removed = true
 	delete(p.node.byKey, p.key)
+	delete(p.node.withdrawn, p)
 	if p.log != nil {
 		p.log.Watch(nil)
 		p.standBy()
@@ -167,6 +171,7 @@ func (p *partition) step() {
 	default:
 		p.follow()
 	}
+	p.checkFitness()
 	p.checkWaits()
 	p.ticked = false
 }

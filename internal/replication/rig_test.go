@@ -28,7 +28,8 @@ type rig struct {
 	hosts    [4]*host // by broker id
 	pipes    []*pipe
 	commands []func()
-	noQuorum bool // commands wait
+	severed  []route // frames on them wait
+	noQuorum bool    // commands wait
 	seed     uint64
 }
 
@@ -48,6 +49,7 @@ type host struct {
 	isolated  bool // its frames wait, and it gets no images
 	deaf      bool // frames to it wait
 	stalled   bool // its shard does not run
+	poisoned  bool // its log has failed and stays open
 }
 
 // pipe is one direction of a connection.
@@ -167,7 +169,7 @@ func (r *rig) cut(ids ...int32) {
 }
 
 func (r *rig) openLog(h *host) (log *engine.Log, err error) {
-	if h.stalled { // opening would run the shard
+	if h.stalled || h.poisoned { // opening would run the shard, or fail
 		return h.log, nil
 	}
 	assigned, _ := r.partition().Log(h.id)
@@ -203,7 +205,7 @@ func (r *rig) deliver(p *pipe) (ended bool) {
 			p.link.Close()
 		}
 		return true
-	case p.from.isolated || p.to.isolated || p.to.deaf:
+	case p.from.isolated || p.to.isolated || p.to.deaf || slices.Contains(r.severed, route{p.from.id, p.to.id}):
 		return false
 	case p.link == nil:
 		p.link = p.to.node.Accept(p.from.id, p.back)

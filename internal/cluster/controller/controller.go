@@ -38,6 +38,8 @@ type Heartbeat struct {
 	Fenced  bool      // it knows that it is fenced
 	Stalled bool      // its disk does not respond
 	Gone    []Process // peers whose port refuses connections
+	// Links are the nodes that it is connected to. Only a voter lists them, and only while a broker is fenced.
+	Links []int32 `json:",omitempty"`
 }
 
 // Urgent reports whether the heartbeat names a fault.
@@ -55,6 +57,9 @@ type Controller struct {
 	sessions           map[int32]*session
 	stepped, rebalance time.Duration
 	oldestRenewal      time.Duration // among the unfenced brokers, at the last step
+	// outlinked says that a better connected voter has been known since outlinkedAt.
+	outlinked   bool
+	outlinkedAt time.Duration
 }
 
 type session struct {
@@ -176,7 +181,7 @@ const electionsMax = 10_000
 func electPreferred(image *meta.Image) (Decision, bool) {
 	var command meta.ElectLeaders
 	for topic, p := range image.Partitions() {
-		if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.ISR, preferred) && len(command.Elections) < electionsMax {
+		if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.ISR, preferred) && !image.ReachesFewer(p, preferred) && len(command.Elections) < electionsMax {
 			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: preferred})
 		}
 	}

@@ -143,6 +143,15 @@ func (n *Node) Resign() bool {
 	return true
 }
 
+// ResignTo is Resign with a chosen voter.
+func (n *Node) ResignTo(voter int32) bool {
+	status := n.Raft.BasicStatus()
+	if status.Lead == status.ID {
+		n.Raft.TransferLeader(RaftID(n.image, voter))
+	}
+	return status.Lead == status.ID
+}
+
 // Step takes a message from another node. A forwarded proposal is valid only in the term in which it was made,
 // which lets its proposer tell for certain that it was lost.
 func (n *Node) Step(m *raftpb.Message) {

@@ -38,6 +38,8 @@ var (
 	Revision  = define("cluster.revision", meta.FeatureRevisions.Level(), 3*time.Second, anyNode)
 	Notices   = define("cluster.notices", meta.FeatureRevisions.Level(), time.Second, anyNode)
 
+	LeaderFaults = define("broker.leader-faults", meta.FeatureStepDown.Level(), 3*time.Second, readOnly) // a repeated withdrawal changes nothing
+
 	UnlistedLogs     = define("logs.unlisted", meta.FeatureAdoption.Level(), 0, readOnly)
 	DropUnlistedLogs = define("logs.drop", meta.FeatureAdoption.Level(), 0, 0)
 	LostLogs         = define("logs.lost", meta.FeatureLostLogs.Level(), 0, readOnly)
