@@ -42,7 +42,10 @@ type keeper struct {
 	retainer   retentionTick
 	removals   removalQueue
 	removing   bool
-	freeing    int // files that left a log and have not given their space back, and jobs that see to more of them
+	pause      sleeper        // of the job that removes, while nothing is due
+	emptied    []removal      // directories without files, which wait for the journal and the checkpoint
+	pending    map[string]int // removals of each directory that have not ended
+	freeing    int            // files that left a log and have not given their space back, and jobs that see to more of them
 }
 
 // removal is one directory or file that is to go.
@@ -311,7 +314,7 @@ func (k *keeper) remove(s *shard, id LogID, delay time.Duration) {
 	k.queue(s, removal{path: id.String() + deletedSuffix, id: id, whole: true, after: s.now + delay, sequence: s.journal.sequence, checkpoints: s.counters.checkpoints.Load()})
 }
 
-// removeFile queues one file for slow removal. It goes at once where space is scarce: who may have to read it has
+// removeFile queues one file for slow removal. It goes at once where space is tight: who may have to read it has
 // been waited for.
 func (k *keeper) removeFile(l *Log, path string, bytes int64, delay time.Duration) {
 	k.freeing++
@@ -319,8 +322,14 @@ func (k *keeper) removeFile(l *Log, path string, bytes int64, delay time.Duratio
 }
 
 func (k *keeper) queue(s *shard, r removal) {
-	k.removals.add(r)
+	if k.pending == nil {
+		k.pending = make(map[string]int)
+	}
+	if k.removals.add(r); r.whole {
+		k.pending[r.path]++
+	}
 	if k.removing {
+		k.wakeRemovals(s)
 		return
 	}
 	k.removing = true
@@ -333,25 +342,43 @@ func (k *keeper) queue(s *shard, r removal) {
 			if isClosed(err) {
 				break
 			}
-			if !next.whole {
-				k.freeing--
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				s.logger.Warn("cannot remove a deleted file; retrying at the next startup", "path", next.path, "error", err)
+			if next.whole && err == nil {
+				k.queueEmptied(s, next)
+			} else {
+				k.removalEnded(s, next, err)
 			}
 		}
 		k.removing = false
 	})
 }
 
+func (k *keeper) removalEnded(s *shard, r removal, err error) {
+	if !r.whole {
+		k.freeing--
+	} else if k.pending[r.path]--; k.pending[r.path] == 0 {
+		delete(k.pending, r.path)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.logger.Warn("cannot remove a deleted file; retrying at the next startup", "path", r.path, "error", err)
+	}
+}
+
+// wakeRemovals makes the job that removes look at its queue again.
+func (k *keeper) wakeRemovals(s *shard) {
+	if k.pause.job != nil {
+		s.timers.set(&k.pause.timer, s.now, &k.pause)
+	}
+}
+
 // nextRemoval waits for the first removal whose time comes, and takes it out of the queue.
 func (k *keeper) nextRemoval(j *job) (removal, error) {
 	for {
-		r, wait := k.removals.take(j.shard.now, j.shard.scarce)
+		r, wait := k.removals.take(j.shard.now, j.shard.spaceIsTight)
 		if wait <= 0 {
 			return r, nil
 		}
-		if err := j.sleep(min(wait, removeLook)); err != nil {
+		err := k.pause.sleep(j, min(wait, removeLook))
+		if k.pause.job = nil; err != nil {
 			return removal{}, err
 		}
 	}
@@ -370,12 +397,35 @@ func (k *keeper) runRemoval(j *job, r removal) error {
 			return err
 		}
 	}
+	return nil
+}
+
+// queueEmptied leaves a directory to a job of its own, so that a wait for the journal keeps no other files from going.
+func (k *keeper) queueEmptied(s *shard, r removal) {
+	if k.emptied = append(k.emptied, r); len(k.emptied) > 1 {
+		return
+	}
+	s.start("remove directories", func(j *job) {
+		for ; len(k.emptied) > 0; k.emptied = k.emptied[1:] {
+			err := k.removeEmptied(j, k.emptied[0])
+			if isClosed(err) {
+				return
+			}
+			k.removalEnded(s, k.emptied[0], err)
+		}
+	})
+}
+
+func (k *keeper) removeEmptied(j *job, r removal) error {
 	// The directory is the proof of the deletion: it must outlive the log's journal entries.
 	if err := j.shard.journal.trimBelow(j, r.sequence); err != nil {
 		return err
 	}
 	if err := k.forgetStaged(j, r); err != nil {
 		return err
+	}
+	if k.pending[r.path] > 1 { // it is now the proof of a later deletion
+		return nil
 	}
 	if err := j.simple(disk.RemoveDirectory, r.path); err != nil {
 		return err
@@ -403,10 +453,10 @@ func (k *keeper) forgetStaged(j *job, r removal) error {
 	return nil
 }
 
-// unlinkSlowly removes a file and waits as long as its size asks for. A large file is first
+// unlinkSlowly removes a file and waits as long as its size asks for, unless the disk is out of space. A large file is first
 // truncated in steps, so that commits never wait behind one long discard.
 func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) error {
-	for ; bytes > removeStep && !j.shard.scarce(); bytes -= removeStep {
+	for ; bytes > removeStep && !j.shard.outOfSpace(); bytes -= removeStep {
 		if owner != nil && j.shard.names[owner.id] != owner {
 			break // a reopened log may use the name again
 		}
@@ -421,6 +471,9 @@ func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) erro
 		return err
 	}
 	j.shard.counters.filesRemoved.Add(1)
+	if j.shard.spaceFreed(); j.shard.outOfSpace() {
+		return nil
+	}
 	return j.sleep(max(time.Duration(float64(removePause)*float64(bytes)/removeRate), removePauseMin))
 }
 

@@ -88,7 +88,7 @@ func TestRemovalsComeInTheOrderOfTheirTime(t *testing.T) {
 		scarce bool
 		path   string
 		wait   time.Duration
-	}{{0, false, "", 1}, {2, false, "a", 0}, {2, false, "b", 0}, {2, false, "c", 0}, {2, false, "", 6}, {2, true, "d", 0}, {2, true, "", 6}, {8, false, "e", 0}} {
+	}{{0, false, "", 1}, {2, false, "a", 0}, {2, false, "b", 0}, {2, false, "c", 0}, {2, false, "", 6}, {2, true, "e", 0}, {2, false, "", 7}, {2, true, "d", 0}} {
 		if r, wait := q.take(step.now, func() bool { return step.scarce }); r.path != step.path || wait != step.wait {
 			t.Fatalf("%+v: got %q, wait %v", step, r.path, wait)
 		}

@@ -20,17 +20,14 @@ func (q *removalQueue) add(r removal) {
 	*list = slices.Insert(*list, at, r)
 }
 
-// take removes and returns a removal that is due, or else returns a positive wait. When space is scarce, single files
+// take removes and returns a removal that is due, or else returns a positive wait. When space is tight, all
 // are due at once. REQUIRES: the queue is not empty.
-func (q *removalQueue) take(now time.Duration, scarce func() bool) (r removal, wait time.Duration) {
-	list, urgent := &q.files, false
+func (q *removalQueue) take(now time.Duration, tight func() bool) (r removal, wait time.Duration) {
+	list := &q.files
 	if len(q.files) == 0 || len(q.directories) > 0 && q.directories[0].after < q.files[0].after {
 		list = &q.directories
 	}
-	if len(q.files) > 0 && scarce() {
-		list, urgent = &q.files, true
-	}
-	if r = (*list)[0]; r.after > now && !urgent {
+	if r = (*list)[0]; r.after > now && !tight() {
 		return removal{}, r.after - now
 	}
 	(*list)[0], *list = removal{}, (*list)[1:]

@@ -31,6 +31,8 @@ type reserve struct {
 	bytes  int64 // of the file; 0: it is away
 	stored int64 // bytes of the last checkpoint
 	making bool
+	giving bool
+	given  int  // how often it was released
 	full   bool // it could not be made, because the disk is full
 	retry  timer
 }
@@ -114,7 +116,9 @@ func (r *reserve) give(j *job) bool {
 	s := r.shard
 	r.bytes, r.full = 0, true
 	s.timers.set(&r.retry, s.now+reserveRetry, r)
+	r.giving = true
 	err := j.simple(disk.Unlink, segment.ReserveName(s.slot))
+	r.giving, r.given = false, r.given+1
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.logger.Warn("cannot release the emergency disk reserve", "file", segment.ReserveName(s.slot), "error", err)
 		return false
@@ -125,9 +129,21 @@ func (r *reserve) give(j *job) bool {
 
 // replace is pair.replace for what has to find more space than was prepared.
 func (r *reserve) replace(j *job, p *pair, content []byte) error {
-	err := p.replace(j, content)
-	if isFull(err) && r.give(j) {
-		err = p.replace(j, content)
+	return r.use(j, func() error { return p.replace(j, content) })
+}
+
+// use repeats a step that found the disk full, once this job or a concurrent one has released the reserve.
+func (r *reserve) use(j *job, step func() error) error {
+	given := r.given
+	err := step()
+	if !isFull(err) {
+		return err
+	}
+	if err := j.until(func() bool { return !r.giving && !r.making }); err != nil {
+		return err
+	}
+	if r.give(j) || r.given != given {
+		return step()
 	}
 	return err
 }

@@ -26,8 +26,12 @@ func (l *Log) startRetention() {
 	l.runMeta("retention", func(j *job) error { return l.runRetention(j) }, func() { l.retaining = false })
 }
 
-// rollDue reports whether the active segment must be rolled because of its age.
+// rollDue reports whether the active segment must be rolled because of its age, or because all its records are
+// deleted and their space is needed.
 func (l *Log) rollDue(r plan.Retain) bool {
+	if l.next.position > 0 && l.start >= l.next.offset && l.shard.spaceIsTight() {
+		return true
+	}
 	return r.RollByTime(l.next.position, l.active.CreatedMillis, l.config.SegmentMillis) || r.RecordsExpired(l.active.maxTimestamp())
 }
 
@@ -255,9 +259,11 @@ func (l *Log) recycle(j *job, f *segmentFile) error {
 	}
 	switch {
 	case renamed != nil: // the disk needs the space at once
+		defer l.shard.spaceFreed()
 		return l.unlink(j, f.name)
 	case l.reusable(f):
 		l.spares = append(l.spares, spare)
+		l.shard.releaseSpares()
 	default:
 		l.shard.keeper.removeFile(l, spare.path(), f.prepared, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)
 	}
@@ -277,10 +283,10 @@ func (l *Log) reusable(f *segmentFile) bool {
 const leaseLook = 50 * time.Millisecond
 
 // awaitLeases waits for the answers that may have to read f again, for file.delete.delay.ms at
-// most, or until the log is about to close, leave or be cut: whoever needs it after that loses its connection.
+// most, or until the disk is out of space or the log is about to close, leave or be cut: whoever needs it after that loses its connection.
 func (l *Log) awaitLeases(j *job, f *segmentFile) error {
 	deadline := l.shard.now + time.Duration(l.config.FileDeleteMillis)*time.Millisecond
-	for f.leases.Load() > 0 && l.shard.now < deadline && l.usable() == nil && !l.leaving && !l.cut.active && !l.shard.closing {
+	for f.leases.Load() > 0 && l.shard.now < deadline && l.usable() == nil && !l.leaving && !l.cut.active && !l.shard.closing && !l.shard.outOfSpace() {
 		look := sleeper{job: j}
 		l.shard.timers.set(&look.timer, l.shard.now+leaseLook, &look)
 		err := j.until(func() bool { return look.fired || l.cut.active })
@@ -346,6 +352,9 @@ func (l *Log) advanceStart(j *job, offset int64) error {
 			l.fail(err)
 		}
 		l.shard.reads.wake(l)
+		if isShortage(err) {
+			return l.noSpace(err)
+		}
 		return err
 	}
 	l.startMoved()
@@ -378,7 +387,7 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 
 // removeLog takes the name of a log that is not open away, durably.
 func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
-	err := j.rename(id.String(), id.String()+deletedSuffix)
+	err := s.reserve.use(j, func() error { return j.rename(id.String(), id.String()+deletedSuffix) }) // the longer name may need a block
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, lost := s.keeper.find(id); lost {
 			s.keeper.forget(id)

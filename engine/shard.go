@@ -88,6 +88,7 @@ type shard struct {
 	cleaner  cleaner
 	reserve  reserve
 	space    watermark
+	relief   relief
 	scrubber scrubber
 	device   deviceWatch
 	short    error             // the lack of space for which the checkpoint, and with it the journal's trim, waits; nil for none

@@ -67,6 +67,9 @@ func (l *Log) metaEnded(what string, err error) {
 	case err == nil || isClosed(err) || l.usable() != nil:
 	case isShortage(err):
 		l.shard.logger.Warn("no space or no file descriptor: "+what+" waits", "log", l.label, "error", err)
+		if isFull(err) {
+			l.shard.askForSpace()
+		}
 		l.retryMeta()
 	default:
 		l.fail(err)

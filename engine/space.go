@@ -131,6 +131,9 @@ func (l *Log) prepared(err error) {
 			s.logger.Error("no space or no file descriptor to extend a log: its produce requests are rejected; other logs may be affected",
 				"log", l.label, "directory", s.options.Directory, "error", err)
 		}
+		if isFull(err) {
+			s.askForSpace()
+		}
 		l.space.full = l.noSpace(err)
 		l.space.log = l
 		s.timers.set(&l.space.retry, s.now+noSpaceRetry, &l.space)

@@ -55,6 +55,12 @@ func (w *watermark) enabled() bool { return w.shard.options.FreeBytesMin != 0 }
 // expire looks again, for those who watch and for those who are refused.
 func (w *watermark) expire(s *shard) {
 	s.timers.set(&w.timer, s.now+watermarkInterval, w)
+	w.poll()
+}
+
+// poll starts a look, unless one is under way.
+func (w *watermark) poll() {
+	s := w.shard
 	if w.looking || s.err != nil || s.closing {
 		return
 	}
@@ -97,6 +103,7 @@ func (w *watermark) judge() {
 		w.low = true
 		s.counters.space.low.Store(1)
 		w.say()
+		s.relief.begin(s)
 	case w.low:
 		w.low = false
 		s.counters.space.low.Store(0)

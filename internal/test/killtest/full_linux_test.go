@@ -251,7 +251,7 @@ type victims struct {
 	t       *testing.T
 	admin   *kadm.Client
 	address string
-	small   int // of those whose files stay for a while, the next to go
+	small   int // the next to go
 }
 
 const (
@@ -266,8 +266,8 @@ func newVictims(t *testing.T, address string) *victims {
 	t.Helper()
 	client := newClient(t, address, kgo.DefaultProduceTopic(largeVictim), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	v := &victims{t: t, address: address, admin: kadm.NewClient(client)}
-	now := "0"
-	if _, err := v.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"file.delete.delay.ms": &now}, largeVictim); err != nil {
+	day := "86400000" // a full disk does not wait for it
+	if _, err := v.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"file.delete.delay.ms": &day}, largeVictim); err != nil {
 		t.Fatal(err)
 	}
 	for i := range smallVictims {
@@ -285,7 +285,7 @@ func newVictims(t *testing.T, address string) *victims {
 
 func smallVictim(number int) string { return fmt.Sprint("small-victim-", number) }
 
-// deleteSmall deletes a topic whose files go later: metadata can be changed.
+// deleteSmall deletes a topic that frees next to nothing: metadata can be changed.
 func (v *victims) deleteSmall() {
 	v.t.Helper()
 	v.delete(smallVictim(v.small))
