@@ -30,6 +30,7 @@ const (
 	FeatureRecordedDeletions
 	FeatureLostLogs
 	FeatureStepDown
+	FeatureRangeRepair
 	featureCount
 )
 
@@ -73,6 +74,7 @@ var featureTable = [featureCount]struct {
 	FeatureRecordedDeletions: {"recorded-deletions", 3, whenFinalized, "Replicas can tell a user's deletion of records from one broker's retention, and a restored one revives no compacted key"},
 	FeatureLostLogs:          {"lost-logs", 3, onDemand, "A partition whose last log is missing or corrupt can go on with the records that are left"},
 	FeatureStepDown:          {"step-down", 3, whenFinalized, "A leader that its followers cannot reach, or whose disk is full, passes the partition on"},
+	FeatureRangeRepair:       {"range-repair", 3, whenFinalized, "Replicas repair corrupt or missing ranges from each other, and an operator can accept a gap"},
 }
 
 // Features returns all features in the order of their levels.

@@ -52,6 +52,8 @@ var (
 	LogSurvey   = define("broker.logs", meta.LevelRecovery, 3*time.Second, readOnly)
 	Readable    = define("broker.readable", meta.LevelMax, 3*time.Second, readOnly)
 	Trimmed     = define("broker.trimmed", meta.FeatureSalvage.Level(), 0, 0)
+	Range       = define("broker.range", meta.FeatureRangeRepair.Level(), 10*time.Second, readOnly)
+	Outcomes    = define("broker.outcomes", meta.FeatureRangeRepair.Level(), 10*time.Second, readOnly)
 	Salvage     = define("broker.salvage", meta.LevelMax, 3*time.Second, readOnly)
 	TxnVerify   = define("txn.verify", meta.LevelInitial, 3*time.Second, 0)
 	TxnMarkers  = define("txn.markers", meta.LevelInitial, 3*time.Second, 0)
