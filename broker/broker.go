@@ -55,6 +55,8 @@ type Options struct {
 	// DiskLost says that a disk was given up, removed or restored since the last run. Recover then creates no log on
 	// a standalone broker, where a log takes records before the metadata knows that it exists.
 	DiskLost bool
+	// KeepLeftOver, if set, is told of a damaged log whose files stay after its replacement.
+	KeepLeftOver func(meta.LogID)
 	// Quorum describes the metadata quorum; nil when there is none.
 	Quorum func() QuorumStatus
 	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.
@@ -117,6 +119,7 @@ type Broker struct {
 	lag            lagWatch
 	txns           transactions
 	salvage        salvager
+	lostLogs       lostLogs
 	deletions      deletionReviews
 	drains         drains
 	preferredDisks diskPreferences
@@ -170,6 +173,7 @@ func New(o Options) *Broker {
 	b.lag.init(b, givenNow)
 	b.calls.init(b)
 	b.salvage.init(b)
+	b.lostLogs.init(b)
 	b.deletions.init(b)
 	return b
 }

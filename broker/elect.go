@@ -162,9 +162,9 @@ func bestSurvivors(all []survivor) map[PartitionName]survivor {
 }
 
 func (b *Broker) serveSurvey(ctx context.Context, names []PartitionName) ([]survivor, error) {
-	groups, found := b.groupsByPartition(ctx), make([]survivor, len(names))
+	commits, found := b.commitsByPartition(ctx), make([]survivor, len(names))
 	for i, name := range names {
-		s := survivor{PartitionName: name, Broker: b.options.NodeID, Groups: groups[name]}
+		s := survivor{PartitionName: name, Broker: b.options.NodeID, Groups: commits[name].groups}
 		if topic, err := b.Topic([]byte(name.Topic)); err == nil {
 			b.describeLog(&s, topic)
 		}
@@ -194,23 +194,29 @@ func (b *Broker) describeLog(s *survivor, topic *Topic) {
 	s.Empty = s.End == state.Start && (s.End == 0 || replica.Previous != meta.LogID{})
 }
 
-// groupsByPartition lists the groups of this broker's loaded coordinators by the partitions they have committed in.
-func (b *Broker) groupsByPartition(ctx context.Context) map[PartitionName][]string {
+// partitionCommits are the groups that have committed in a partition, and their highest offset.
+type partitionCommits struct {
+	groups    []string
+	offsetMax int64
+}
+
+// commitsByPartition covers the groups of this broker's loaded coordinators.
+func (b *Broker) commitsByPartition(ctx context.Context) map[PartitionName]partitionCommits {
 	ctx, cancel := context.WithTimeout(ctx, rpc.Survivors.Timeout/2)
 	defer cancel()
 	pages, _ := AskAllGroups[*group.PositionsPage](ctx, b, func() any { return &group.Positions{OffsetsMax: lagOffsetsMax} })
-	groups := make(map[PartitionName][]string)
+	commits := make(map[PartitionName]partitionCommits)
 	for _, page := range pages {
 		for _, g := range page.Groups {
 			for _, topic := range g.Topics {
 				for _, position := range topic.Partitions {
 					name := PartitionName{topic.Topic, position.Partition}
-					groups[name] = append(groups[name], g.GroupID)
+					commits[name] = partitionCommits{append(commits[name].groups, g.GroupID), max(commits[name].offsetMax, position.Offset)}
 				}
 			}
 		}
 	}
-	return groups
+	return commits
 }
 
 // electUncleanWhereEnabled applies unclean.leader.election.enable while this is the lead broker.

@@ -3,10 +3,10 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 
 	"ringlog/engine"
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -67,9 +67,7 @@ func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, e
 		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err)
 		return
 	}
-	remedy := fmt.Sprintf("restore its files from a backup, or save the records before the damage: ringlog dump %s-%d --records --live --json "+
-		"| ringlog produce NEW-TOPIC --input json; then delete the topic, which also destroys the records after the damage, its other partitions, "+
-		"its salvage and its records in tiered storage, so export those first. To list all damage: ringlog dump --verify --live", topic.Name, partition.ID)
+	remedy := "restore its files from a backup and restart, or go on with its intact records: ringlog cluster accept-loss " + features.Operands(topic.Name)
 	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err, "do", remedy)
 }
 

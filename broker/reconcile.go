@@ -231,6 +231,9 @@ func (r *reconciler) publish(image *meta.Image) {
 func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (*engine.Log, error) {
 	b := r.broker
 	id := b.logID(partition)
+	if _, frozen := b.lostLogs.frozen.Load(meta.LogID(id)); frozen && previous.localLog(partition.ID) == nil {
+		return nil, errReplacing
+	}
 	log, open := b.engine.Log(id)
 	if !open {
 		label := fmt.Sprintf("%s-%d", topic.Name, partition.ID)
@@ -238,8 +241,7 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		var err error
 		log, err = b.openOrMake(ctx, partition, spec)
 		if errors.Is(err, engine.ErrUnknownLog) && len(partition.Replicas) == 1 {
-			return nil, fmt.Errorf("%w: it existed before the restart; mount its disk or restore its files. Deleting the topic ends this, but also destroys "+
-				"its other partitions, its salvage and its records in tiered storage, which may be the last copies", err)
+			return nil, fmt.Errorf("%w: it existed before the restart; mount its disk or restore its files, or give its records up with ringlog cluster accept-loss", err)
 		}
 		if err != nil {
 			return nil, err

@@ -373,15 +373,9 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 		entry, _ := l.checkpointEntry()
 		s.keeper.put(entry)
 	}
-	l.shut(ErrClosed)
-	s.engine.registry.remove(l.id)
-	delete(s.names, l.id)
-	s.logs = slices.DeleteFunc(s.logs, func(open *Log) bool { return open == l })
-	s.counters.logs.Add(-1)
-	if err := l.drain(j, 1); err != nil {
+	if err := s.detachLog(j, l); err != nil {
 		return err
 	}
-	l.giveUp(j)
 	return s.removeLog(j, l.id, time.Duration(l.config.FileDeleteMillis)*time.Millisecond)
 }
 

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"ringlog/internal/admin/health"
 	"ringlog/meta"
@@ -13,16 +14,43 @@ import (
 
 // leftOverName is the file with the ids of the left-over logs. Those are unlisted logs that this node's earlier metadata
 // listed, so that it is known why they left: the quorum deleted their topic while the disk was a backup, or the operator
-// discarded that metadata. Any other unlisted log may hold records that nobody has given up.
+// discarded that metadata or accepted their loss. Any other unlisted log may hold records that nobody has given up.
 const leftOverName = "left-over-logs"
+
+type leftOverLogs struct {
+	writing sync.Mutex // held while the file is written
+	ids     sync.Map   // of meta.LogID
+}
+
+func (l *leftOverLogs) has(id meta.LogID) bool {
+	_, found := l.ids.Load(id)
+	return found
+}
+
+// keepLeftOver implements broker.Options.KeepLeftOver.
+func (s *Server) keepLeftOver(id meta.LogID) {
+	s.leftOver.writing.Lock()
+	defer s.leftOver.writing.Unlock()
+	s.leftOver.ids.Store(id, true)
+	var lines strings.Builder
+	for id := range s.leftOver.ids.Range {
+		lines.WriteString(id.(meta.LogID).String() + "\n")
+	}
+	s.saveLeftOver(lines.String())
+}
+
+func (s *Server) saveLeftOver(lines string) {
+	if err := replaceFile(s.config.DataDir, leftOverName, lines); err != nil {
+		s.config.Logger.Warn("cannot record the left-over logs", "error", err)
+	}
+}
 
 // findLeftOverLogs runs when the metadata is current and no log is open.
 func (s *Server) findLeftOverLogs(context.Context) error {
-	dir := s.config.DataDir
-	text, _ := os.ReadFile(filepath.Join(dir, leftOverName)) // without it, the logs are reported more urgently
-	s.leftOver = map[meta.LogID]bool{}
+	text, _ := os.ReadFile(filepath.Join(s.config.DataDir, leftOverName)) // without it, the logs are reported more urgently
+	s.leftOver.ids.Clear()
 	for id := range strings.FieldsSeq(string(text)) {
-		s.leftOver[parseLogID(id)] = true
+		s.leftOver.ids.Store(parseLogID(id), true)
 	}
 	if s.stored == nil || s.unverified {
 		return nil
@@ -31,15 +59,14 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreign.contains), current.ListedLogs(), false
 	var lines strings.Builder
 	for _, found := range s.engine.Unknown() {
-		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver[id]) {
-			added, s.leftOver[id] = added || !s.leftOver[id], true
+		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver.has(id)) {
+			_, known := s.leftOver.ids.Swap(id, true)
+			added = added || !known
 			lines.WriteString(id.String() + "\n")
 		}
 	}
 	if added {
-		if err := replaceFile(dir, leftOverName, lines.String()); err != nil {
-			s.config.Logger.Warn("cannot record the left-over logs", "error", err)
-		}
+		s.saveLeftOver(lines.String())
 	}
 	return nil
 }
@@ -69,7 +96,7 @@ func explainedLogs(node int32, stored, current *meta.Image, foreign func(meta.Lo
 // countUnlistedLogs returns how many unlisted logs are unexplained, and how many are left over.
 func (s *Server) countUnlistedLogs() (unexplained, leftOver int) {
 	for _, id := range s.broker.UnlistedLogs() {
-		if s.leftOver[id] {
+		if s.leftOver.has(id) {
 			leftOver++
 		} else {
 			unexplained++

@@ -70,7 +70,7 @@ type Server struct {
 	foreign    foreignSet
 	hold       hold
 	replaced   replaced
-	leftOver   map[meta.LogID]bool // see leftOverName; not written once started is set
+	leftOver   leftOverLogs
 	controller *raftctl.Controller
 	engine     *engine.Engine
 	phases     []engine.StartPhase // of the start; not written any more once started is set

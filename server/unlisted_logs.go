@@ -140,8 +140,12 @@ func (u *unlistedLogs) Serve(ctx context.Context, body []byte) []byte {
 }
 
 func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.Response, error) {
-	if held := u.server.heldNodes(); len(held) > 0 && (r.Op == unlisted.OpDrop || r.Op == unlisted.OpAdopt && !r.DryRun) {
+	if held := u.server.heldNodes(); len(held) > 0 && (r.Op == unlisted.OpDrop || r.Op == unlisted.OpAdopt && !r.DryRun || r.Loss != nil && len(r.Loss.Accept) > 0) {
 		return unlisted.Response{}, fmt.Errorf("nodes %v hold metadata that may list these logs; keep or discard it first: see ringlog cluster status", held)
+	}
+	if r.Op == unlisted.OpAcceptLoss && r.Loss != nil {
+		loss, err := u.server.broker.AcceptLoss(ctx, *r.Loss)
+		return unlisted.Response{Loss: &loss}, err
 	}
 	var brokers []int32
 	for _, b := range u.server.broker.Image().Brokers() {

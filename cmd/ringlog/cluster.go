@@ -23,6 +23,7 @@ func newCluster(app *application) *cobra.Command {
 		newClusterRecover(app),
 		newClusterMetadata(app),
 		newClusterLogs(app),
+		newClusterAcceptLoss(app),
 	)
 	return command
 }

@@ -20,6 +20,15 @@ func HasFiles(directory string) (bool, error) {
 	return false, nil
 }
 
+// HasDirectory reports whether a log has that directory, which may be "".
+func HasDirectory(directory string) (bool, error) {
+	_, err := os.Stat(directory)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // InterruptedMoves returns the directories on a disk that belong to a move between disks and hold a whole log.
 func InterruptedMoves(root string) (map[meta.LogID]string, error) {
 	entries, err := os.ReadDir(root)

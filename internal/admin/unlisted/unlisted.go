@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/lostlogs"
 	"ringlog/internal/base/features"
 )
 
@@ -52,6 +53,8 @@ const (
 	OpList  Op = "list"
 	OpAdopt Op = "adopt"
 	OpDrop  Op = "drop"
+	// OpAcceptLoss carries a request of package lostlogs, which needs the same permission.
+	OpAcceptLoss Op = "accept-loss"
 )
 
 // Request selects logs and says what to do with them.
@@ -63,8 +66,9 @@ type Request struct {
 	// IDs are the logs to drop, or those to adopt in preference to the most complete ones.
 	IDs []string `json:"ids,omitempty"`
 	// Partial adopts although some brokers are Missing.
-	Partial bool `json:"partial,omitempty"`
-	DryRun  bool `json:"dry_run,omitempty"`
+	Partial bool              `json:"partial,omitempty"`
+	DryRun  bool              `json:"dry_run,omitempty"`
+	Loss    *lostlogs.Request `json:"loss,omitempty"`
 	// Authorizing is set by the broker if it enforces ACLs.
 	Authorizing bool `json:"-"`
 }
@@ -80,8 +84,9 @@ type Response struct {
 	EmptyPartitions []int32 `json:"empty_partitions,omitempty"`
 	Remaining       []Log   `json:"remaining,omitempty"`
 	// Warnings say what an adoption does not bring back.
-	Warnings []string `json:"warnings,omitempty"`
-	Error    string   `json:"error,omitempty"`
+	Warnings []string           `json:"warnings,omitempty"`
+	Error    string             `json:"error,omitempty"`
+	Loss     *lostlogs.Response `json:"loss,omitempty"`
 }
 
 // Select returns the logs whose former topic or id is one of names.
@@ -89,6 +94,19 @@ func Select(logs []Log, names ...string) []Log {
 	return slices.DeleteFunc(slices.Clone(logs), func(l Log) bool {
 		return !slices.Contains(names, l.ID) && (l.Topic == "" || !slices.Contains(names, l.Topic))
 	})
+}
+
+// Topics returns the former topics of logs in order, and counts the logs that name none.
+func Topics(logs []Log) (topics []string, unnamed int) {
+	for _, l := range logs {
+		if l.Topic == "" {
+			unnamed++
+		} else {
+			topics = append(topics, l.Topic)
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics), unnamed
 }
 
 // Send has a cluster carry out a request within timeout. Response.Error is not turned into an error.

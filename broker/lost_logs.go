@@ -1,0 +1,268 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/admin/lostlogs"
+	"ringlog/internal/base/features"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/salvage"
+	"ringlog/meta"
+)
+
+const (
+	// lostLogsParallel is how many lost logs are read or copied at once.
+	lostLogsParallel = 8
+	// lostLogsWait is how long a request waits for that work before it reports it as pending.
+	lostLogsWait = time.Second
+)
+
+// lostLogs inspects and replaces this broker's logs that are missing or corrupt, on an operator's request.
+type lostLogs struct {
+	broker  *Broker
+	list    rpc.Stub[[]string, []PartitionName]
+	inspect rpc.Stub[inspectRequest, []lostlogs.Replica]
+	replace rpc.Stub[[]replaceRequest, []replaceOutcome]
+	slots   chan struct{}
+	// frozen has the ids of the logs that must not open, because their replacement has begun.
+	frozen sync.Map
+
+	mu   sync.Mutex
+	logs map[meta.LogID]*lostLog
+}
+
+// lostLog is the work on one log. remains and hasFiles are set when inspection has ended.
+type lostLog struct {
+	inspection, replacement *lostLogTask
+	remains                 *salvage.Remains
+	hasFiles                bool
+}
+
+// lostLogTask runs in the background. err is set when done is closed.
+type lostLogTask struct {
+	done  chan struct{}
+	bytes atomic.Int64
+	err   error
+}
+
+func (t *lostLogTask) running() bool {
+	if t == nil {
+		return false
+	}
+	select {
+	case <-t.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// await reports whether the task has ended by the time that ctx does.
+func (t *lostLogTask) await(ctx context.Context) bool {
+	select {
+	case <-t.done:
+	case <-ctx.Done():
+	}
+	return !t.running()
+}
+
+type inspectRequest struct {
+	Partitions []PartitionName
+	Fresh      bool
+}
+
+func (l *lostLogs) init(b *Broker) {
+	l.broker, l.slots, l.logs = b, make(chan struct{}, lostLogsParallel), make(map[meta.LogID]*lostLog)
+	l.list = rpc.Handle(b.Peers(), rpc.LostLogs, l.serveList)
+	l.inspect = rpc.Handle(b.Peers(), rpc.InspectLostLogs, l.serveInspect)
+	l.replace = rpc.Handle(b.Peers(), rpc.ReplaceLostLogs, l.serveReplace)
+}
+
+func (l *lostLogs) start(run func(t *lostLogTask) error) *lostLogTask {
+	t := &lostLogTask{done: make(chan struct{})}
+	l.broker.reconciler.retry.Go(func() {
+		defer close(t.done)
+		l.slots <- struct{}{}
+		defer func() { <-l.slots }()
+		if t.err = context.Cause(l.broker.closing); t.err == nil {
+			t.err = run(t)
+		}
+	})
+	return t
+}
+
+// isLoss reports whether a log failed to open because of its files, and not because of its disk or this release.
+func isLoss(err error) bool {
+	return (errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrUnknownLog) || errors.Is(err, fs.ErrNotExist)) &&
+		!errors.Is(err, engine.ErrDiskOffline) && !errors.Is(err, engine.ErrNewerFormat)
+}
+
+// LostLogs returns the logs of this broker that are missing or corrupt, and that no leader can fill again. It does no I/O.
+func (b *Broker) LostLogs() (lost []features.LostLog) {
+	if b.OfflineLogs() == 0 {
+		return nil
+	}
+	for topic := range b.Topics() {
+		for i := range topic.logs {
+			p := &topic.Partitions[i]
+			if !isLoss(topic.logs[i].err) || p.Leader != meta.NoLeader && p.Leader != b.options.NodeID {
+				continue
+			}
+			log := features.LostLog{Topic: topic.Name, Partition: p.ID, Replicas: len(p.Replicas)}
+			if open, ok := b.engine.Log(b.logID(p)); ok {
+				log.IntactBelow = open.Frontiers().Next
+			} else {
+				log.Missing = errors.Is(topic.logs[i].err, engine.ErrUnknownLog)
+			}
+			lost = append(lost, log)
+		}
+	}
+	return lost
+}
+
+func (l *lostLogs) serveList(_ context.Context, topics []string) (names []PartitionName, err error) {
+	selected := make(map[string]bool, len(topics))
+	for _, topic := range topics {
+		selected[topic] = true
+	}
+	for _, log := range l.broker.LostLogs() {
+		if len(topics) == 0 || selected[log.Topic] {
+			names = append(names, PartitionName{log.Topic, log.Partition})
+		}
+	}
+	return names, nil
+}
+
+func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlogs.Replica, error) {
+	b, replicas := l.broker, make([]lostlogs.Replica, len(r.Partitions))
+	inspected := make([]*lostLog, len(r.Partitions))
+	l.forgetEnded()
+	for i, name := range r.Partitions {
+		replicas[i] = lostlogs.Replica{Topic: name.Topic, Partition: name.Partition, Broker: b.options.NodeID}
+		if topic, err := b.Topic([]byte(name.Topic)); err == nil {
+			inspected[i] = l.describe(&replicas[i], topic, r.Fresh)
+		}
+	}
+	wait, cancel := context.WithTimeout(ctx, lostLogsWait)
+	defer cancel()
+	commits := b.commitsByPartition(ctx)
+	for i, log := range inspected {
+		replica, commit := &replicas[i], commits[r.Partitions[i]]
+		switch replica.Groups, replica.CommittedMax = commit.groups, commit.offsetMax; {
+		case log == nil:
+		case !log.inspection.await(wait):
+			replica.Pending, replica.BytesDone = true, log.inspection.bytes.Load()
+		case log.inspection.err != nil:
+			replica.Error = log.inspection.err.Error()
+		default:
+			replica.Remains, replica.Token = log.describeRemains(), log.token(replica.Log)
+		}
+	}
+	return replicas, nil
+}
+
+// describe fills in the state of the local replica, and returns the work on its log if that is lost.
+func (l *lostLogs) describe(replica *lostlogs.Replica, topic *Topic, fresh bool) *lostLog {
+	b := l.broker
+	p, exists := topic.Partition(replica.Partition)
+	if !exists || !b.hosts(p) {
+		return nil
+	}
+	id, at := meta.LogID(b.logID(p)), topic.logs[p.ID]
+	switch replica.Log, replica.State = id.String(), lostlogs.StateOffline; {
+	case at.err == nil && at.log != nil && at.log.State().Err == nil:
+		f := at.log.Frontiers()
+		replica.State, replica.Remains = lostlogs.StateUsable, lostlogs.Remains{Start: f.Start, End: f.Next, KnownEnd: f.Next, GapOffsets: at.log.State().Unreadable}
+		return nil
+	case !isLoss(at.err):
+		return nil
+	}
+	replica.State, replica.Cause = lostlogs.StateLost, at.err.Error()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	log := l.logs[id]
+	if log == nil || fresh && !log.inspection.running() && !log.replacement.running() {
+		log = new(lostLog)
+		log.inspection = l.start(func(t *lostLogTask) error { return l.read(t, log, topic.Topic, p) })
+		l.logs[id] = log
+	}
+	return log
+}
+
+// forgetEnded drops the work on logs that no partition has any more.
+func (l *lostLogs) forgetEnded() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.logs) == 0 {
+		return
+	}
+	listed := l.broker.Image().ListedLogs()
+	for id := range l.logs {
+		if !listed[id] {
+			delete(l.logs, id)
+		}
+	}
+}
+
+// read finds the intact batches. Those that a user has deleted or that tiered storage has are not needed.
+func (l *lostLogs) read(t *lostLogTask, log *lostLog, topic *meta.Topic, p *meta.Partition) error {
+	b, image := l.broker, l.broker.Image()
+	directory, err := b.directoryOfLost(b.logID(p))
+	if err != nil {
+		return err
+	}
+	if log.hasFiles, err = salvage.HasDirectory(directory); err != nil {
+		return err
+	}
+	source, err := salvage.NewSource(directory, nil)
+	if err != nil {
+		return err
+	}
+	from := max(image.RemoteEnd(topic, p.ID), image.RemoteLog(topic.ID, p.ID).Start)
+	if p.Deleted.Epoch >= p.UncleanEpoch { // an unclean election may have used those offsets again
+		from = max(from, p.Deleted.Offset)
+	}
+	log.remains, err = source.Inspect(b.closing, from, topic.ReadOnly(), func(bytes int) { t.bytes.Add(int64(bytes)) })
+	return err
+}
+
+// directoryOfLost returns the path that a log has or had, or "" if no disk knows it.
+func (b *Broker) directoryOfLost(id engine.LogID) (string, error) {
+	store, isEngine := b.engine.(*engine.Engine)
+	if !isEngine {
+		return "", fmt.Errorf("%w: this storage engine cannot replace logs", meta.ErrInvalidRequest)
+	}
+	for _, disk := range b.disks() { // a directory that was put back after startup is known to no disk
+		path := b.logDirectory(disk.Index, id.String())
+		if disk.Err != nil || path == "" {
+			continue
+		}
+		if found, err := salvage.HasDirectory(path); found || err != nil {
+			return path, err
+		}
+	}
+	if disk, known := store.DiskOf(id); known {
+		return b.logDirectory(disk, id.String()), b.disks()[disk].Err
+	}
+	return "", nil
+}
+
+func (log *lostLog) token(id string) string { return id + ":" + log.remains.ID }
+
+func (log *lostLog) describeRemains() lostlogs.Remains {
+	r := log.remains
+	described := lostlogs.Remains{Start: r.Start, End: r.End, Transactions: r.Undecided, KnownEnd: r.KnownEnd, HasFiles: log.hasFiles}
+	for _, gap := range r.Gaps {
+		if described.GapOffsets += gap.To - gap.From; len(described.Gaps) < lostlogs.RangesMax {
+			described.Gaps = append(described.Gaps, lostlogs.Range(gap))
+		}
+	}
+	return described
+}

@@ -1,0 +1,152 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/admin/lostlogs"
+	"ringlog/internal/salvage"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+const (
+	// buildCursor is the engine.Role.Cursor of a log that is being built. Replication does not know that log yet.
+	buildCursor = 1 << 63
+	// buildBytes is how much one append copies.
+	buildBytes = 1 << 20
+	// fillerOffsetsMax is how many offsets one empty batch covers.
+	fillerOffsetsMax = 1 << 30
+	// buildPollInterval is how often a built log is checked for being durable.
+	buildPollInterval = 5 * time.Millisecond
+)
+
+// logBuilder appends batches at their own offsets, as a follower does, and covers the offsets between them with empty
+// batches. Consumers pass those as they pass what compaction has removed.
+type logBuilder struct {
+	broker *Broker
+	log    *engine.Log
+	next   int64
+	// epoch is that of the last batch, and epochMax the highest that a batch of the lost log can have. No checksum covers them.
+	epoch, epochMax int32
+	// gapEpoch, unless 0, replaces the epochs from the first gap on, so that other replicas diverge there and set their records aside.
+	gapEpoch int32
+	queued   []engine.Append
+	bytes    int
+}
+
+// build creates the new log of a command and makes it durable.
+func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog, nextOffset int64) error {
+	b, store, label := l.broker, l.broker.engine.(*engine.Engine), fmt.Sprintf("%s-%d", topic.Name, p.ID)
+	config := logConfig(&topic.Config)
+	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
+	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil})
+	if err != nil {
+		return err
+	}
+	w := logBuilder{broker: b, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch}
+	if len(p.Replicas) > 1 {
+		w.gapEpoch = command.LastEpoch
+	}
+	store.SetRole(log, engine.Role{Kind: engine.RoleFollower, Epoch: command.LastEpoch, Cursor: buildCursor})
+	if w.next > 0 {
+		reset := make(chan error, 1)
+		store.StartReset(log, engine.Reset{Offset: w.next}, func(err error) { reset <- err })
+		if err := <-reset; err != nil {
+			return err
+		}
+	}
+	err = remains.Each(ctx, func(batch record.Batch) error {
+		t.bytes.Add(int64(len(batch)))
+		return w.add(batch)
+	})
+	if err != nil {
+		return err
+	}
+	w.gapEpoch = command.LastEpoch
+	if err := w.fill(max(nextOffset, remains.End)); err != nil {
+		return err
+	}
+	if err := w.finish(ctx); err != nil {
+		return err
+	}
+	role := engine.Role{Kind: engine.RoleFollower, Epoch: command.LastEpoch}
+	if b.options.Cluster == nil {
+		role.Kind = engine.RoleSole
+	}
+	store.SetRole(log, role)
+	return nil
+}
+
+// startOfBuilt shortens a gap at the start of a log whose start offset is lost.
+func startOfBuilt(r *salvage.Remains) int64 {
+	if len(r.Gaps) > 0 && r.Gaps[0].From == r.Start {
+		return max(r.Start, r.Gaps[0].To-lostlogs.NextOffsetMax>>10)
+	}
+	return r.Start
+}
+
+func (w *logBuilder) add(batch record.Batch) error {
+	if batch.BaseOffset() < w.next || batch.BaseOffset()-w.next > lostlogs.NextOffsetMax {
+		return fmt.Errorf("%w: a batch at offset %d follows offset %d", engine.ErrCorrupt, batch.BaseOffset(), w.next)
+	}
+	if err := w.fill(batch.BaseOffset()); err != nil {
+		return err
+	}
+	w.epoch = max(w.epoch, min(batch.LeaderEpoch(), w.epochMax))
+	return w.queue(slices.Clone(batch))
+}
+
+// fill covers the offsets up to end with empty batches.
+func (w *logBuilder) fill(end int64) error {
+	for w.next < end {
+		var builder record.Builder
+		builder.Reset(record.BuilderOptions{BaseOffset: w.next})
+		builder.SetLastOffsetDelta(int32(min(end-w.next, fillerOffsetsMax) - 1))
+		filler, _ := builder.Build() // only compression fails
+		w.epoch = max(w.epoch, w.gapEpoch)
+		if err := w.queue(filler); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *logBuilder) queue(batch record.Batch) error {
+	batch.SetLeaderEpoch(w.epoch)
+	w.queued, w.bytes, w.next = append(w.queued, engine.Append{Log: w.log, Batch: batch, Cursor: buildCursor}), w.bytes+len(batch), batch.LastOffset()+1
+	if w.bytes < buildBytes {
+		return nil
+	}
+	return w.send()
+}
+
+func (w *logBuilder) send() error {
+	if len(w.queued) == 0 {
+		return nil
+	}
+	appended := make(chan error, 1)
+	w.broker.engine.Append(&engine.AppendGroup{Appends: w.queued, Owner: mirrorOwner{func() {}, func(err error) { appended <- err }}, Series: new(engine.Series)})
+	w.queued, w.bytes = nil, 0
+	return <-appended
+}
+
+// finish waits until all batches are durable.
+func (w *logBuilder) finish(ctx context.Context) error {
+	if err := w.send(); err != nil {
+		return err
+	}
+	for {
+		status, err := w.broker.engine.Status(ctx, w.log.ID())
+		if err != nil || status.Frontiers.Durable >= w.next {
+			return err
+		}
+		if status.Err != nil {
+			return status.Err
+		}
+		sleep(ctx, buildPollInterval)
+	}
+}

@@ -1,0 +1,173 @@
+package broker
+
+import (
+	"context"
+	crand "crypto/rand"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+
+	"ringlog/engine"
+	"ringlog/internal/salvage"
+	"ringlog/meta"
+)
+
+// A replacement is a new log, so that a failure at any step leaves the lost one as it was:
+//
+//	keep the lost log from opening ─▶ copy its remains, with empty batches for the rest ─▶ fsync ─▶ ReplaceLostLog
+//
+// A crash before the last step leaves the new log unlisted.
+
+// lostEpochSkipMin and lostEpochSkipMax bound the leader epochs that a replacement skips. Metadata that was restored
+// may not know all that consumers and other replicas have seen.
+const lostEpochSkipMin, lostEpochSkipMax = 100, 20_000
+
+// errReplacing is an ErrUnknownLog, so that the log still counts as lost if its replacement has to be repeated.
+var errReplacing = fmt.Errorf("%w: its loss was accepted; finish with ringlog cluster accept-loss, or restart the broker", engine.ErrUnknownLog)
+
+type replaceRequest struct {
+	Topic       meta.TopicID
+	Partition   int32
+	LeaderEpoch int32
+	Token       string
+	NextOffset  int64
+}
+
+type replaceOutcome struct {
+	Pending   bool   `json:",omitempty"`
+	BytesDone int64  `json:",omitempty"`
+	Error     string `json:",omitempty"`
+}
+
+// serveReplace starts the replacements that have not started yet, and reports on all.
+func (l *lostLogs) serveReplace(ctx context.Context, requests []replaceRequest) ([]replaceOutcome, error) {
+	tasks, outcomes := make([]*lostLogTask, len(requests)), make([]replaceOutcome, len(requests))
+	for i, r := range requests {
+		var err error
+		if tasks[i], err = l.startReplacement(r); err != nil {
+			outcomes[i].Error = err.Error()
+		}
+	}
+	wait, cancel := context.WithTimeout(ctx, lostLogsWait)
+	defer cancel()
+	for i, t := range tasks {
+		switch {
+		case t == nil:
+		case !t.await(wait):
+			outcomes[i] = replaceOutcome{Pending: true, BytesDone: t.bytes.Load()}
+		case t.err != nil:
+			outcomes[i].Error = t.err.Error()
+		}
+	}
+	return outcomes, nil
+}
+
+// startReplacement returns no task for a log that has been replaced already.
+func (l *lostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
+	b := l.broker
+	topic, err := b.TopicByID(r.Topic)
+	if err != nil {
+		return nil, err
+	}
+	p, exists := topic.Partition(r.Partition)
+	if !exists || !b.hosts(p) {
+		return nil, meta.ErrStalePartition
+	}
+	id := meta.LogID(b.logID(p))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch log := l.logs[id]; {
+	case log == nil && topic.logs[p.ID].err == nil:
+		return nil, nil
+	case log == nil || log.inspection.running() || log.inspection.err != nil || log.token(id.String()) != r.Token:
+		return nil, salvage.ErrChanged
+	default:
+		if log.replacement == nil {
+			log.replacement = l.start(func(t *lostLogTask) error { return l.replaceLog(t, log, topic, p, r) })
+		}
+		return log.replacement, nil
+	}
+}
+
+func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *meta.Partition, r replaceRequest) error {
+	b, ctx := l.broker, l.broker.closing
+	self, _ := b.Image().Broker(b.options.NodeID)
+	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
+		Lost: meta.LogID(b.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax)}
+	_, _ = crand.Read(command.New[:]) // it never fails
+	_, undecided := l.frozen.Swap(command.Lost, true)
+	b.reconciler.settle()
+	err := l.checkReplacement(command)
+	if err == nil {
+		err = l.build(ctx, t, log.remains, topic, p, command, r.NextOffset)
+	}
+	if err == nil {
+		err = l.checkReplacement(command)
+	}
+	if err != nil {
+		if !undecided { // otherwise an earlier proposal may still be committed
+			l.frozen.Delete(command.Lost)
+		}
+		return errors.Join(err, b.removeLog(ctx, engine.LogID(command.New)))
+	}
+	if log.hasFiles && b.options.KeepLeftOver != nil {
+		b.options.KeepLeftOver(command.Lost)
+	}
+	if err := l.commit(ctx, command); err != nil {
+		return err
+	}
+	b.log.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
+		"new_id", command.New, "from", log.remains.Start, "end", log.remains.End, "gaps", len(log.remains.Gaps), "next_offset", r.NextOffset)
+	return l.release(ctx, engine.LogID(command.Lost))
+}
+
+// checkReplacement fails if the log has become usable, or if the metadata would reject the command.
+func (l *lostLogs) checkReplacement(command meta.ReplaceLostLog) error {
+	b, image := l.broker, l.broker.Image()
+	topic, err := b.TopicByID(command.Topic)
+	if err != nil {
+		return err
+	}
+	status, err := b.engine.Status(b.closing, engine.LogID(command.Lost))
+	if !isLoss(topic.logs[command.Partition].err) || err == nil && status.Err == nil {
+		return errors.New("the log is no longer lost")
+	}
+	_, _, _, err = meta.Apply(image, image.Index+1, command)
+	return err
+}
+
+// commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
+func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) error {
+	b := l.broker
+	for ; ctx.Err() == nil; sleep(ctx, removalRetryMin) {
+		attempt, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+		_, err := b.proposeChange(attempt, command)
+		cancel()
+		image := b.Image()
+		if image.ListedLogs()[command.New] {
+			return nil
+		}
+		if _, _, _, rejected := meta.Apply(image, image.Index+1, command); rejected != nil && !errors.Is(rejected, meta.ErrStaleBroker) {
+			l.frozen.Delete(command.Lost)
+			return errors.Join(rejected, b.removeLog(ctx, engine.LogID(command.New)))
+		}
+		b.limitedLogger.Warn("cannot commit the replacement of a lost log; retrying", "id", command.Lost, "error", err)
+	}
+	return context.Cause(ctx)
+}
+
+// release makes the files of a replaced log an unlisted log. Without a directory, it only ends the engine's wait for one.
+func (l *lostLogs) release(ctx context.Context, id engine.LogID) error {
+	b := l.broker
+	if _, open := b.engine.Log(id); open {
+		return b.engine.(*engine.Engine).Abandon(ctx, id)
+	}
+	directory, err := b.directoryOfLost(id)
+	if err != nil {
+		return err
+	}
+	if found, err := salvage.HasDirectory(directory); found || err != nil {
+		return err
+	}
+	return b.removeLog(ctx, id)
+}
