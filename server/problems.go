@@ -30,7 +30,9 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
 		facts.Unregistered = image.Unregistered()
 	}
-	facts.Salvage, facts.KeptFiles = s.broker.Salvage().Counts(), s.broker.KeptFiles()
+	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
+	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
+	facts.Salvage, facts.SalvageLostIDs, facts.KeptFiles = salvaged.Counts(), salvaged.LostIDs(), s.broker.KeptFiles()
 	disks, _ := s.describeDisks()
 	unproven := s.engine.UnprovenDisks()
 	for i, d := range disks {

@@ -65,19 +65,24 @@ func missingBrokers(r unlisted.Response) error {
 
 func newClusterLogsAdopt(app *application) *cobra.Command {
 	command := &cobra.Command{
-		Use:   "adopt TOPIC",
+		Use:   "adopt TOPIC | --all",
 		Short: "Make the unlisted logs of a former topic a topic again",
 		Long:  `Create a topic from the most complete unlisted log of each partition. Records keep their offsets, and other brokers copy them. The topic has unlimited retention and no compaction until you change that. The other unlisted logs stay.`,
 		Example: `  ringlog cluster logs adopt orders
   ringlog cluster logs adopt orders --as orders-recovered --dry-run`,
-		Args: exactly("TOPIC"),
 	}
 	request, flags := unlisted.Request{Op: unlisted.OpAdopt}, command.Flags()
+	all := allOr(command, exactly("TOPIC"), "adopt the logs of every former topic whose name is free")
 	flags.StringVar(&request.As, "as", "", "`name` of the new topic, if the former one is taken")
 	flags.StringSliceVar(&request.IDs, "log", nil, "`id` of a log to adopt in place of the most complete one (repeatable)")
 	flags.BoolVar(&request.Partial, "partial", false, "go on although some brokers do not respond or have an offline disk")
 	flags.BoolVar(&request.DryRun, "dry-run", false, "show the chosen logs, but change nothing")
+	command.MarkFlagsMutuallyExclusive("all", "as")
+	command.MarkFlagsMutuallyExclusive("all", "log")
 	app.runsOnUnlistedLogs(command, func(send sendUnlisted, arguments []string) error {
+		if *all {
+			return app.adoptAll(send, request)
+		}
 		request.Topic = arguments[0]
 		r, err := send(request)
 		if err != nil {
@@ -86,6 +91,44 @@ func newClusterLogsAdopt(app *application) *cobra.Command {
 		return app.print(r, func() { app.printAdoption(r, request) })
 	})
 	return command
+}
+
+// allOr adds the flag --all, which takes the place of the operands.
+func allOr(command *cobra.Command, operands cobra.PositionalArgs, usage string) *bool {
+	all := command.Flags().Bool("all", false, usage)
+	command.Args = func(command *cobra.Command, arguments []string) error {
+		if *all {
+			return exactly()(command, arguments)
+		}
+		return operands(command, arguments)
+	}
+	return all
+}
+
+// adoptAll goes on after a topic is rejected, and fails at the end.
+func (app *application) adoptAll(send sendUnlisted, request unlisted.Request) error {
+	listed, err := send(unlisted.Request{Op: unlisted.OpList})
+	if err != nil {
+		return err
+	}
+	topics, unnamed := unlisted.Topics(listed.Logs)
+	adopted, failures := []unlisted.Response{}, []error{missingBrokers(listed)}
+	if unnamed > 0 {
+		failures = append(failures, &failure{exitRefused, fmt.Errorf("cannot adopt %s without a topic name", count(unnamed, "log")), "read them with ringlog dump ID --records --live"})
+	}
+	for _, request.Topic = range topics {
+		r, err := send(request)
+		if err != nil {
+			failures = append(failures, fmt.Errorf("%s: %w", request.Topic, err))
+		} else if adopted = append(adopted, r); !app.json {
+			app.printAdoption(r, request)
+		}
+	}
+	return errors.Join(app.print(adopted, func() {
+		if len(listed.Logs) == 0 {
+			app.printUnlisted(nil)
+		}
+	}), errors.Join(failures...))
 }
 
 func (app *application) printAdoption(r unlisted.Response, request unlisted.Request) {
@@ -117,12 +160,12 @@ func (app *application) printAdoption(r unlisted.Response, request unlisted.Requ
 
 func newClusterLogsDrop(app *application) *cobra.Command {
 	command := &cobra.Command{
-		Use:     "drop TOPIC|ID...",
+		Use:     "drop TOPIC|ID... | --all",
 		Short:   "Delete unlisted logs",
 		Long:    `Delete the unlisted logs with these former topics or log ids, after listing them. The logs of existing topics are not affected.`,
 		Example: "  ringlog cluster logs drop orders",
-		Args:    atLeastOne("TOPIC"),
 	}
+	everything := allOr(command, atLeastOne("TOPIC"), "delete all unlisted logs")
 	yes := command.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	app.runsOnUnlistedLogs(command, func(send sendUnlisted, names []string) error {
 		all, err := send(unlisted.Request{Op: unlisted.OpList})
@@ -133,6 +176,9 @@ func newClusterLogsDrop(app *application) *cobra.Command {
 			return errors.Join(&failure{exitNotFound, fmt.Errorf("no unlisted log matches %s", strings.Join(unknown, ", ")), "see ringlog cluster logs list"}, missingBrokers(all))
 		}
 		selected, request := unlisted.Select(all.Logs, names...), unlisted.Request{Op: unlisted.OpDrop}
+		if *everything {
+			selected = all.Logs
+		}
 		for _, l := range selected {
 			request.IDs = append(request.IDs, l.ID)
 		}

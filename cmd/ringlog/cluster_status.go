@@ -51,7 +51,7 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	if len(s.Brokers) == 0 && len(s.Findings) > 0 {
 		fmt.Fprintln(app.output, "The cluster is unhealthy: none of the given brokers serves clients")
 		for _, p := range s.Findings {
-			app.printProblem(p.Severity, p.Summary, p.Remedy)
+			app.printFinding(p)
 		}
 		return
 	}
@@ -67,7 +67,7 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
 	}
 	for _, p := range s.Findings {
-		app.printProblem(p.Severity, p.Summary, p.Remedy)
+		app.printFinding(p)
 	}
 	fmt.Fprintln(app.output)
 	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
@@ -80,6 +80,15 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
 	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
 	app.printDisputes(slices.Concat(s.Offline, s.UnderReplicated))
+}
+
+func (app *application) printFinding(p health.Problem) {
+	app.printProblem(p.Severity, p.Summary, p.Remedy)
+	for _, fix := range p.Fixes {
+		if fix.LosesData && p.Unhealthy {
+			fmt.Fprintf(app.output, "  Loses data: %s\n    Lost: %s\n", printable(fix.String()), printable(fix.Loss))
+		}
+	}
 }
 
 func (app *application) printProblem(severity health.Severity, summary, remedy string) {

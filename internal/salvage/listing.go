@@ -92,6 +92,19 @@ func (r Report) Counts() features.SalvageCounts {
 	return c
 }
 
+// lostIDsMax bounds the result of LostIDs.
+const lostIDsMax = 100
+
+// LostIDs names the first evictions of unresolved entries.
+func (r Report) LostIDs() (ids []string) {
+	for _, e := range r.Evictions {
+		if e.unresolved() && len(ids) < lostIDsMax {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids
+}
+
 var describedOutcomes = [...]features.SalvageOutcome{Committed: features.SalvageCommitted, Aborted: features.SalvageAborted, Open: features.SalvageOpen}
 
 // Describe returns a page as it is sent to clients, and its batches.

@@ -63,7 +63,11 @@ func (s *Status) judge(f health.Facts) {
 		f.Unchecked = max(slices.Min(counts)-s.Partitions, 0)
 	}
 	for i, p := range slices.Concat(s.Offline, s.UnderReplicated) {
-		f.Partitions = append(f.Partitions, health.Partition{Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
+		disputed := int64(0)
+		for _, d := range p.Disputes {
+			disputed = max(disputed, d.To-d.From+1)
+		}
+		f.Partitions = append(f.Partitions, health.Partition{DisputedOffsets: disputed, Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
 			InSync: len(p.InSync), BelowMinISR: p.replication.BelowMinISR, Established: p.replication.Established, Replicas: len(p.Replicas)})
 	}
 	s.Findings, s.DifferingSettings = health.Judge(f), f.DifferingSettings()

@@ -12,7 +12,7 @@ import (
 // FetchHeld is Fetch for seeds that serve no metadata. It reports whether any of them waits with a metadata conflict.
 func FetchHeld(ctx context.Context, client *kgo.Client) (Status, bool) {
 	seeds := client.SeedBrokers()
-	facts := health.Facts{Brokers: make([]health.Broker, len(seeds))}
+	facts := health.Facts{SeedsOnly: true, Brokers: make([]health.Broker, len(seeds))}
 	var probes sync.WaitGroup
 	for i, seed := range seeds {
 		probes.Go(func() { askFacts(ctx, seed, &facts.Brokers[i]) })

@@ -13,8 +13,10 @@ import (
 // Facts is what is known of a cluster.
 type Facts struct {
 	NoController bool
-	Brokers      []Broker
-	Controllers  []features.Controller
+	// SeedsOnly says that no broker serves metadata. Brokers then has the nodes that were asked, without their ids.
+	SeedsOnly   bool
+	Brokers     []Broker
+	Controllers []features.Controller
 	// Partitions may omit those with all replicas in sync. PartitionCount includes them.
 	Partitions     []Partition
 	PartitionCount int
@@ -64,6 +66,12 @@ type Broker struct {
 
 	Expiry *features.Expiry `json:"expiry,omitempty"`
 
+	// LostLogs counts the failed logs that no other replica can replace, and Lost has the first LostLogsMax.
+	LostLogs int                `json:"lost_logs,omitempty"`
+	Lost     []features.LostLog `json:"lost,omitempty"`
+	// SalvageLostIDs names some of the entries that Salvage.Lost counts.
+	SalvageLostIDs []string `json:"salvage_lost_ids,omitempty"`
+
 	// UnlistedLogs are in no metadata for an unknown reason, and LeftOverLogs for a known one.
 	UnlistedLogs int `json:"unlisted_logs,omitempty"`
 	LeftOverLogs int `json:"left_over_logs,omitempty"`
@@ -95,11 +103,17 @@ type Partition struct {
 	Offline, Disputed, BelowMinISR bool
 	// Replicas includes those that a reassignment is adding, and Established does not.
 	InSync, Established, Replicas int
+	// DisputedOffsets counts those that a follower has and the leader lacks.
+	DisputedOffsets int64
 }
 
 // DescribePartition reads a partition's facts from the metadata.
 func DescribePartition(image *meta.Image, p *meta.Partition) Partition {
-	return Partition{ID: p.ID, Offline: image.Leaderless(p), Disputed: p.Disputed(), BelowMinISR: len(p.ISR) < int(p.MinISR),
+	disputed := int64(0)
+	for _, d := range p.Disputes {
+		disputed = max(disputed, d.To-d.From)
+	}
+	return Partition{DisputedOffsets: disputed, ID: p.ID, Offline: image.Leaderless(p), Disputed: p.Disputed(), BelowMinISR: len(p.ISR) < int(p.MinISR),
 		InSync: len(p.ISR), Established: len(p.Established()), Replicas: len(p.Replicas)}
 }
 

@@ -33,6 +33,8 @@ type Problem struct {
 	Summary   string `json:"summary"`
 	// Remedy marks commands with backquotes.
 	Remedy string `json:"remedy"`
+	// Fixes has the ways out, in the order of preference. Every problem that fails the status has some.
+	Fixes []features.Fix `json:"fixes,omitempty"`
 	// Broker is set if the problem is that of one broker, and Example if it counts partitions of which one is visible.
 	Broker  *int32 `json:"broker,omitempty"`
 	Example string `json:"example,omitempty"`
@@ -50,6 +52,8 @@ type Rule struct {
 	// summary follows the subject for a disk, and is a format for the count and the total for partitions.
 	// remedy may have {broker} and {topics}.
 	summary, remedy string
+	// fixes is for the problems that bring none of their own.
+	fixes func(subject) []fix
 
 	cluster   func(*Facts) (summaries []string)
 	broker    func(*Facts, *Broker) (predicate string)
@@ -70,8 +74,12 @@ func Judge(f Facts) []Problem {
 }
 
 func (r *Rule) find(f *Facts) (found []Problem) {
-	add := func(summary, placeholder, value string) *Problem {
-		found = append(found, Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: strings.ReplaceAll(r.remedy, placeholder, value)})
+	add := func(summary, placeholder, value string, about subject) *Problem {
+		p := Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: strings.ReplaceAll(r.remedy, placeholder, value)}
+		if about.Facts = f; r.fixes != nil {
+			p.Fixes = r.fixes(about)
+		}
+		found = append(found, p)
 		return &found[len(found)-1]
 	}
 	if r.problems != nil {
@@ -83,32 +91,32 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 	if r.cluster != nil {
 		for _, summary := range r.cluster(f) {
 			if summary != "" {
-				add(summary, "", "")
+				add(summary, "", "", subject{})
 			}
 		}
 	}
 	for _, b := range f.Brokers {
 		if r.broker != nil && r.broker(f, &b) != "" {
-			add(fmt.Sprintf("broker %d %s", b.ID, r.broker(f, &b)), "{broker}", fmt.Sprint(b.ID)).Broker = &b.ID
+			add(fmt.Sprintf("broker %d %s", b.ID, r.broker(f, &b)), "{broker}", fmt.Sprint(b.ID), subject{broker: &b}).Broker = &b.ID
 		}
 		if r.findings != nil {
 			for _, x := range r.findings(&b) {
-				p := add(fmt.Sprintf("broker %d %s", b.ID, x.predicate), "", "")
-				p.Broker, p.Remedy = &b.ID, x.remedy
+				p := add(fmt.Sprintf("broker %d %s", b.ID, x.predicate), "", "", subject{broker: &b})
+				p.Broker, p.Remedy, p.Fixes = &b.ID, x.remedy, x.fixes
 			}
 		}
 		for _, d := range b.Disks {
 			if r.disk != nil && r.disk(d) {
-				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), "", "").Broker = &b.ID
+				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), "", "", subject{broker: &b, disk: d}).Broker = &b.ID
 			}
 		}
 	}
-	count, example, topics := 0, "", []string{}
+	example, topics, partitions := "", []string{}, []Partition{}
 	for _, p := range f.Partitions {
 		if r.partition == nil || !r.partition(p) {
 			continue
 		}
-		if count++; p.Topic != "" && len(topics) < topicsNamedMax && !slices.Contains(topics, p.Topic) {
+		if partitions = append(partitions, p); p.Topic != "" && len(topics) < topicsNamedMax && !slices.Contains(topics, p.Topic) {
 			if topics = append(topics, p.Topic); example == "" && !strings.HasPrefix(p.Topic, "__") {
 				example = fmt.Sprintf("%s-%d", p.Topic, p.ID)
 			}
@@ -117,8 +125,8 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 	if len(topics) == 0 {
 		topics = []string{"TOPIC"}
 	}
-	if count > 0 {
-		add(fmt.Sprintf(r.summary, count, f.PartitionCount), "{topics}", features.Operands(topics...)).Example = example
+	if len(partitions) > 0 {
+		add(fmt.Sprintf(r.summary, len(partitions), f.PartitionCount), "{topics}", features.Operands(topics...), subject{partitions: partitions, topics: topics}).Example = example
 	}
 	return found
 }

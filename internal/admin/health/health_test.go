@@ -26,6 +26,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{Facts{Controllers: []features.Controller{{ID: 8, State: features.ControllerUp}, {ID: 9, State: features.ControllerUnreachable}}}, "controller-down: controller 9 is unreachable"},
 		{broker(Broker{Failure: "offline", FailedLogs: 3, Disks: disk(features.DiskOffline, 1)}), "disk-offline: disk /a of broker 2 is offline"},
 		{broker(Broker{Failure: "poisoned", FailedLogs: 3}), "logs-failed: broker 2 has 3 log(s) that reject appends"},
+		{broker(Broker{FailedLogs: 1, LostLogs: 1, Lost: []features.LostLog{{Topic: "t"}}}), "logs-lost: broker 2 has 1 missing or corrupt log(s) that no other replica can replace"},
 		{broker(Broker{Failure: "stopping"}), "broker-unhealthy: broker 2 fails its health check: stopping"},
 		{partition(Partition{Offline: true, BelowMinISR: true, Established: 3, Replicas: 3}), "partitions-offline: 1 of 6 partitions offline"},
 		{partition(Partition{Disputed: true, InSync: 2, Established: 3, Replicas: 3}), "partitions-disputed: 1 partitions have a follower with committed records that the leader lacks"},
@@ -92,6 +93,14 @@ func TestFactsBecomeProblems(t *testing.T) {
 			got, covered[p.Kind] = append(got, fmt.Sprintf("%s: %s", p.Kind, p.Summary)), true
 			if p.Remedy == "" || strings.Contains(p.Remedy, "{") {
 				t.Errorf("%s has the remedy %q", p.Kind, p.Remedy)
+			}
+			if p.Unhealthy && len(p.Fixes) == 0 {
+				t.Errorf("%s fails the status and has no fix", p.Kind)
+			}
+			for _, fix := range p.Fixes {
+				if len(fix.Steps) == 0 || fix.LosesData != (fix.Loss != "") || fix.LostOffsets != nil && !fix.LosesData {
+					t.Errorf("%s has the fix %+v", p.Kind, fix)
+				}
 			}
 		}
 		if text := strings.Join(got, "; "); text != c.want {

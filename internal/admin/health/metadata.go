@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ringlog/internal/base/features"
 )
@@ -18,31 +17,52 @@ var (
 	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
 	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
 
-	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, cluster: split,
+	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, cluster: split, fixes: splitFixes,
 		remedy: "One side was recovered, and the other has returned or was restored. Both accept writes, at the same offsets. Decide which side to keep. " +
 			"Stop all nodes of the other and back up their directories, run `ringlog cluster recover --data-dir DIRECTORY --join` on each, and start them. They keep their logs, and set aside the records that differ as salvage, which is bounded: replay it soon."}
 	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, cluster: unregistered,
 		remedy: "Their logs say what they wait for. Until they start, `ringlog cluster logs list` lacks their logs. Remove one that is gone for good with `ringlog cluster decommission ID`."}
-	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded,
+	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded, fixes: refoundedFixes,
 		remedy: "Voters that started without their disks have probably founded one of the two clusters. If `ringlog topic list` shows that this one has your data, stop those nodes and move their data directories aside. " +
 			"If not, stop all nodes, and mount the disks if they exist. Otherwise move this cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes " +
 			"and the same with `--join` on the others, and start all nodes with the recovered one in their peers."}
 )
 
-func split(f *Facts) []string {
-	var ids []int32
+// strangers returns the nodes of another generation, or those of another cluster.
+func strangers(f *Facts, split bool) (ids []int32) {
 	for _, b := range f.Brokers {
 		for _, s := range b.Strangers {
-			if s.Split {
+			if s.Split == split {
 				ids = append(ids, s.NodeID)
 			}
 		}
 	}
-	if len(ids) == 0 {
-		return nil
-	}
 	slices.Sort(ids)
-	return []string{fmt.Sprintf("nodes %v serve another generation of this cluster, with a quorum of their own", slices.Compact(ids))}
+	return slices.Compact(ids)
+}
+
+func split(f *Facts) []string {
+	ids := strangers(f, true)
+	return []string{when(len(ids) > 0, "nodes %v serve another generation of this cluster, with a quorum of their own", ids)}
+}
+
+func splitFixes(s subject) []fix {
+	ids := strangers(s.Facts, true)
+	return []fix{lossy("you keep this side", "nothing at once: the other side's records become salvage, within its limits, and its nodes wait for you if their metadata is newer",
+		slices.Concat(each(features.ActionStop, ids), joinEach(ids), each(features.ActionStart, ids))...)}
+}
+
+func refoundedFixes(s subject) []fix {
+	ids := strangers(s.Facts, false)
+	all := s.nodes(ids...)
+	aside := manual("move their data directories aside")
+	recovery := run("cluster", "recover", "--data-dir", features.DataDirs).On(ids[0])
+	return []fix{
+		lossy("this cluster has your data", "all that the other cluster has, unless you export it from the moved directories",
+			slices.Concat(each(features.ActionStop, ids), []step{aside}, each(features.ActionStart, ids))...),
+		lossy("the other one has", "all that this cluster has, unless you export it from the moved directories",
+			slices.Concat(each(features.ActionStop, all), []step{manual("move this cluster's data directories aside"), recovery}, joinEach(ids[1:]), each(features.ActionStart, all))...),
+	}
 }
 
 func unregistered(f *Facts) []string {
@@ -58,23 +78,21 @@ func unregistered(f *Facts) []string {
 
 func refounded(f *Facts) []string {
 	var all []features.Stranger
-	var ids []int32
 	for _, b := range f.Brokers {
 		for _, s := range b.Strangers {
 			if !s.Split {
-				all, ids = append(all, s), append(ids, s.NodeID)
+				all = append(all, s)
 			}
 		}
 	}
 	if len(all) == 0 {
 		return nil
 	}
-	slices.Sort(ids)
 	first := slices.MinFunc(all, func(a, b features.Stranger) int {
 		return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Voter, b.Voter))
 	})
 	return []string{fmt.Sprintf("nodes %v belong to another cluster with the same voters: node %d at %s takes node %d for a voter of cluster %s",
-		slices.Compact(ids), first.NodeID, first.Address, first.Voter, first.ClusterID)}
+		strangers(f, false), first.NodeID, first.Address, first.Voter, first.ClusterID)}
 }
 
 // metadataReports returns one report for each node, however many brokers have it.
@@ -97,6 +115,7 @@ func replacedMetadata(f *Facts, minor bool) (found []Problem) {
 			Summary: fmt.Sprintf("node %d was away while the metadata changed (%s), and cannot tell which side is newer", c.NodeID, c.Summary),
 			Remedy: fmt.Sprintf("The quorum's side applies. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists both. If the quorum was restored, repeat the lost changes. "+
 				"Then acknowledge with `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory)),
+			Fixes: []fix{discardMetadata(c, "you have repeated any change that the quorum lacks")},
 		})
 	}
 	return found
@@ -110,6 +129,17 @@ func metadataConflicts(f *Facts) (found []Problem) {
 	newest := slices.MaxFunc(all, func(a, b features.MetadataConflict) int {
 		return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Index, b.Index))
 	})
+	var held []int32
+	for _, c := range all {
+		held = append(held, c.NodeID)
+	}
+	nodes := f.nodes(held...)
+	others := slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return id == newest.NodeID })
+	keep := lossless("you keep the changes", slices.Concat(each(features.ActionStop, nodes),
+		[]step{run("cluster", "recover", "--data-dir", newest.Directory).On(newest.NodeID)}, joinEach(others), each(features.ActionStart, nodes))...)
+	if f.SeedsOnly {
+		keep.Steps = []step{manual("stop all nodes"), keep.Steps[len(nodes)], manual("run ringlog cluster recover --join on every other node, and start all nodes")}
+	}
 	for _, c := range all {
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
@@ -117,15 +147,15 @@ func metadataConflicts(f *Facts) (found []Problem) {
 			Remedy: fmt.Sprintf("The quorum was probably restored, and lacks these changes; its brokers pause expiry and deny the access that the changes took away. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
 				"To keep them, stop all nodes, run `ringlog cluster recover --data-dir %[3]s` on node %[2]d and `ringlog cluster recover --join --data-dir DIRECTORY` on every other node, and start all nodes. "+
 				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
+			Fixes: []fix{keep, discardMetadata(c, "you give the changes up")},
 		})
 	}
 	return found
 }
 
-// shellWord quotes a path if a shell would split or expand it.
-func shellWord(path string) string {
-	if !strings.ContainsAny(path, " \t\n'\"\\$`*?[]{}()<>|&;!#~") {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+func discardMetadata(c features.MetadataConflict, when string) fix {
+	return lossy(when, fmt.Sprintf("the metadata that only node %d has (%s)", c.NodeID, c.Summary),
+		run("cluster", "metadata", "discard", "--data-dir", c.Directory, "--yes").On(c.NodeID))
 }
+
+var shellWord = features.ShellWord

@@ -13,11 +13,20 @@ import (
 const damagesNamedMax = 20
 
 // finding is a problem of a broker that has a remedy of its own.
-type finding struct{ predicate, remedy string }
+type finding struct {
+	predicate, remedy string
+	fixes             []fix
+}
 
 // HideTopics replaces the names of the topics that are not visible by a placeholder. It leaves copies of b unchanged.
 func (b *Broker) HideTopics(visible func(topic string) bool) {
 	b.Damage, b.TierUnreadable = slices.Clone(b.Damage), slices.Clone(b.TierUnreadable)
+	b.Lost = slices.Clone(b.Lost)
+	for i := range b.Lost {
+		if log := &b.Lost[i]; !visible(log.Topic) {
+			log.Topic = "TOPIC"
+		}
+	}
 	for i := range b.TierUnreadable {
 		if f := &b.TierUnreadable[i]; !visible(f.Topic) {
 			f.Topic = "TOPIC"
@@ -33,7 +42,7 @@ func (b *Broker) HideTopics(visible func(topic string) bool) {
 func unreadableRecords(b *Broker) (found []finding) {
 	for i := range b.Damage {
 		if d := &b.Damage[i]; d.State != features.DamageRepaired && len(found) < damagesNamedMax {
-			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d", d.Offsets(), d.Topic, d.Partition), d.Remedy()})
+			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d", d.Offsets(), d.Topic, d.Partition), d.Remedy(), d.Fixes()})
 		}
 	}
 	return found
@@ -62,36 +71,45 @@ func withheldCount(b *Broker) (logs int64) {
 }
 
 func withheldLogs(b *Broker) (found []finding) {
+	stop, start, restart := do(features.ActionStop, b.ID), do(features.ActionStart, b.ID), do(features.ActionRestart, b.ID)
 	for _, w := range b.Withheld {
 		if w.RenameTo != "" {
 			found = append(found, finding{fmt.Sprintf("has %s from an interrupted move, and no metadata lists that log", w.Path),
-				fmt.Sprintf("Restart the broker with all its disks. If one is lost, stop the broker and rename that directory to %s, which makes it an unlisted log.", w.RenameTo)})
+				fmt.Sprintf("Restart the broker with all its disks. If one is lost, stop the broker and rename that directory to %s, which makes it an unlisted log.", w.RenameTo), []fix{
+					lossless("", manual("mount all its disks").On(b.ID), restart),
+					lossless("a disk is lost", stop, manual(fmt.Sprintf("rename %s to %s", w.Path, w.RenameTo)).On(b.ID), start)}})
 			continue
 		}
 		if len(w.Copies) > 0 {
 			if len(found) < damagesNamedMax {
-				found = append(found, duplicateLog(w.Copies))
+				found = append(found, duplicateLog(b.ID, w.Copies))
 			}
 			continue
 		}
 		remedy := fmt.Sprintf("They last lived on a disk that was given up. List that disk again and restart. To serve these copies without the newer records, "+
 			"run `ringlog disk accept %s` on the broker's host and restart.", shellWord(w.Path))
+		accept, loss := run("disk", "accept", w.Path).On(b.ID), fmt.Sprintf("the records that only the other disk has, in %d log(s)", w.Logs)
+		fixes := []fix{lossless("", manual("list the disk that was given up in log.dirs").On(b.ID), restart), lossy("that disk is lost", loss, accept, restart)}
 		if w.Missing != "" {
+			fixes = []fix{lossless("", manual("mount "+w.Missing).On(b.ID), restart), lossy("that disk is lost", loss, manual("remove "+w.Missing+" from log.dirs").On(b.ID), restart)}
 			remedy = fmt.Sprintf("Mount %s and restart the broker. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing)
 			if w.Doubted {
+				fixes = append(fixes, lossy(w.Path+" was not restored from a backup or snapshot", "nothing if that is so, and otherwise "+loss, accept, restart))
 				remedy += fmt.Sprintf(" If %s was not restored from a backup or snapshot, run `ringlog disk accept %s` and restart to serve its logs meanwhile.", w.Path, shellWord(w.Path))
 			}
 		}
-		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy})
+		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy, fixes})
 	}
 	return found
 }
 
-func duplicateLog(copies []string) finding {
+func duplicateLog(broker int32, copies []string) finding {
 	which := copies[0] + ", which was not the last in use,"
 	if len(copies) > 1 {
 		which = "the outdated ones of " + strings.Join(copies, " and ")
 	}
 	return finding{"keeps log " + path.Base(copies[0]) + " offline, because it is on several disks",
-		"Stop the broker, move " + which + " out of the logs directory, and start it. Keep what you move: it may have records that the remaining copy lacks."}
+		"Stop the broker, move " + which + " out of the logs directory, and start it. Keep what you move: it may have records that the remaining copy lacks.", []fix{
+			lossy("", "the records that only the moved copy has, unless you export them from it",
+				do(features.ActionStop, broker), manual("move "+which+" out of the logs directory").On(broker), do(features.ActionStart, broker))}}
 }

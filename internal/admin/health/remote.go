@@ -8,7 +8,7 @@ import (
 
 var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical, Unhealthy: true, findings: func(b *Broker) (found []finding) {
 	for _, f := range b.TierUnreadable {
-		found = append(found, finding{fmt.Sprintf("cannot read offsets %d to %d of %s-%d from tiered storage", f.From, f.To-1, f.Topic, f.Partition), remoteRemedy(f)})
+		found = append(found, finding{fmt.Sprintf("cannot read offsets %d to %d of %s-%d from tiered storage", f.From, f.To-1, f.Topic, f.Partition), remoteRemedy(f), remoteFixes(f)})
 	}
 	return found
 }}
@@ -27,4 +27,22 @@ func remoteRemedy(f features.RemoteFault) string {
 			"Or delete all records before the local ones with `ringlog topic trim %s --partition %d --to %d`.", f.Topic, f.Partition, f.To)
 	}
 	return fmt.Sprintf("Check the store, the network and the credentials: %s", f.Detail)
+}
+
+func remoteFixes(f features.RemoteFault) []fix {
+	offsets, acceptLoss := fmt.Sprintf("offsets %d to %d of %s-%d", f.From, f.To-1, f.Topic, f.Partition), run("tier", "take", "--accept-loss")
+	const lost, others = "it is lost and no other copy of the cluster uses the store", ", and all other remote records that the store lacks and no broker has"
+	switch f.Cause {
+	case features.RemoteOutdated:
+		return []fix{lossless("no other copy of the cluster uses the store", run("tier", "take"))}
+	case features.RemoteMissing:
+		return []fix{lossless("", manual("mount the store or restore "+f.Detail)), counted(lossy(lost, offsets+others, acceptLoss), f.To-f.From)}
+	case features.RemoteCorrupt:
+		return []fix{lossless("", manual("restore "+f.Detail)), counted(lossy(lost, offsets+others, manual("move "+f.Detail+" out of the store"), acceptLoss), f.To-f.From)}
+	case features.RemoteGap:
+		trim := runOn([]string{f.Topic}, "topic", "trim", "--partition", fmt.Sprint(f.Partition), "--to", fmt.Sprint(f.To), "--yes")
+		return []fix{lossless("`ringlog tier held` lists them", wait("the leader copies them back")),
+			lossy("it does not", fmt.Sprintf("all records of %s-%d below offset %d", f.Topic, f.Partition, f.To), trim)}
+	}
+	return []fix{lossless("", manual("restore access to the store"))}
 }

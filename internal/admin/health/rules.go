@@ -31,43 +31,43 @@ var Rules = []Rule{
 	{Kind: MetadataConflict, Severity: Critical, Unhealthy: true, problems: metadataConflicts},
 	metadataReplacedRule,
 	refoundedRule, splitRule,
-	{Kind: "no-controller", Severity: Critical, Unhealthy: true,
+	{Kind: "no-controller", Severity: Critical, Unhealthy: true, fixes: noControllerFixes,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
 		remedy:  "The metadata quorum has no leader, so topics and leaders cannot change. Bring a majority of the voters back. If their disks are lost, see `ringlog cluster recover --help`."},
-	{Kind: "broker-down", Severity: Critical, Unhealthy: true, Gathered: true,
+	{Kind: "broker-down", Severity: Critical, Unhealthy: true, fixes: brokerDownFixes, Gathered: true,
 		broker: func(_ *Facts, b *Broker) string { return when(b.Down != "", "is %s", b.Down) },
 		remedy: "Check its process, log and network, and start it again. If it is gone for good, run `ringlog cluster decommission {broker}`."},
-	{Kind: "controller-down", Severity: Critical, Unhealthy: true, Gathered: true, cluster: controllersDown,
+	{Kind: "controller-down", Severity: Critical, Unhealthy: true, fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
 		remedy: "Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory."},
-	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, summary: "is offline", disk: isOffline,
+	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, fixes: diskOfflineFixes, summary: "is offline", disk: isOffline,
 		remedy: "Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there."},
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, findings: withheldLogs},
 	{Kind: "records-unreadable", Severity: Critical, Unhealthy: true, findings: unreadableRecords},
 	remoteUnreadable,
 	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, findings: unprovenLogs},
-	{Kind: "logs-failed", Severity: Critical, Unhealthy: true,
+	logsLost,
+	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, fixes: restartFixes("find the first error in its log, and repair the disk"),
 		broker: func(_ *Facts, b *Broker) string {
-			return when(b.FailedLogs > withheldCount(b) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
+			return when(b.FailedLogs > withheldCount(b)+int64(b.LostLogs) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
 		},
-		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker. " +
-			"A log whose directory is missing may be on a disk that was given up or that a mount hides: add that directory to log.dirs."},
-	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true,
+		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker."},
+	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, fixes: restartFixes("find the cause in its log or with ringlog doctor"),
 		broker: func(f *Facts, b *Broker) string {
 			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)
 			return when(b.Failure != "" && !explained, "fails its health check: %s", b.Failure)
 		},
 		remedy: "Read its log, and run `ringlog doctor` on its host."},
-	{Kind: "partitions-offline", Severity: Critical, Unhealthy: true, Condition: "offline", summary: "%d of %d partitions offline",
+	{Kind: "partitions-offline", Severity: Critical, Unhealthy: true, fixes: offlineFixes, Condition: "offline", summary: "%d of %d partitions offline",
 		partition: func(p Partition) bool { return p.Offline },
-		remedy:    "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean` elects another replica, and may lose records."},
-	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
+		remedy:    "They accept no reads or writes. Start a broker that holds them, or repair its disk. As a last resort `ringlog cluster elect --unclean {topics}` elects another replica, and may lose records."},
+	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, fixes: disputedFixes, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
 		remedy:    "That follower stays out of sync until it can set them aside, which needs a finalized upgrade and room for salvage; its log gives the cause. `ringlog cluster status` lists the offsets. Otherwise export them on its host with `ringlog dump`, then give them up with `ringlog cluster elect --unclean {topics}`."},
 	recordsSalvaged, salvageHeld, salvageLost,
-	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
+	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, fixes: catchUpFixes, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
 		remedy:    "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync."},
-	{Kind: "logs-unlisted", Severity: Critical, Unhealthy: true,
+	{Kind: "logs-unlisted", Severity: Critical, Unhealthy: true, fixes: unlistedFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.UnlistedLogs > 0, "has %d log(s) that no metadata lists", b.UnlistedLogs)
 		},
@@ -90,17 +90,17 @@ var Rules = []Rule{
 		remedy: "Find it with `ringlog txn list`."},
 	{Kind: MirrorFailing, Severity: Critical, Gathered: true, cluster: mirrorsFailing, remedy: "`ringlog mirror status` gives the cause and the remedy."},
 
-	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
+	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, fixes: catchUpFixes, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
 		partition: func(p Partition) bool { return !p.Offline && !p.Disputed && p.InSync < p.Established },
 		remedy:    "They have fewer copies than configured. Replicas catch up once their broker runs; if they stay behind, check its disk and network."},
-	{Kind: "partitions-reassigning", Severity: Warning, Unhealthy: true, Condition: "reassigning", summary: "%d of %d partitions have new replicas that are not in sync yet",
+	{Kind: "partitions-reassigning", Severity: Warning, Unhealthy: true, fixes: catchUpFixes, Condition: "reassigning", summary: "%d of %d partitions have new replicas that are not in sync yet",
 		partition: func(p Partition) bool {
 			return !p.Offline && !p.Disputed && p.InSync >= p.Established && p.InSync < p.Replicas
 		},
 		remedy: "A reassignment is copying them. Wait for it before you stop a broker."},
-	{Kind: "partitions-below-factor", Severity: Warning, Unhealthy: true, cluster: belowFactor,
+	{Kind: "partitions-below-factor", Severity: Warning, Unhealthy: true, fixes: catchUpFixes, cluster: belowFactor,
 		remedy: "They were created while brokers were missing, and get their other replicas by themselves, a few at a time. Wait for that before you stop a broker, or choose a factor with `ringlog cluster balance --replication-factor`."},
-	{Kind: "metadata-backlog", Severity: Warning, Unhealthy: true,
+	{Kind: "metadata-backlog", Severity: Warning, Unhealthy: true, fixes: always(lossless("", wait("the broker creates and opens its logs"))),
 		broker: func(_ *Facts, b *Broker) string {
 			if b.Backlog.Logs >= backlogLogsMax {
 				return fmt.Sprintf("is behind the metadata: it has yet to create %d logs", b.Backlog.Logs)
@@ -111,25 +111,25 @@ var Rules = []Rule{
 	{Kind: "disk-nearly-full", Severity: Warning, summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
 		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
 	metadataChangedRule, unregisteredRule,
-	{Kind: "logs-left-over", Severity: Warning,
+	{Kind: "logs-left-over", Severity: Warning, fixes: unlistedFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.LeftOverLogs > 0, "has %d left-over log(s)", b.LeftOverLogs)
 		},
 		remedy: "They come from a restored disk or from metadata that was given up, and take space. " + unlistedRemedy},
 	salvageAccepted, filesKept, salvageUnconfirmed, salvageEvicted,
-	{Kind: "tier-store-mismatch", Severity: Warning,
+	{Kind: "tier-store-mismatch", Severity: Warning, fixes: supersededFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")
 		},
 		remedy: "It uploads nothing, so its disks fill. `ringlog tier status` gives the cause. After a restore, see `ringlog tier take --help`."},
-	{Kind: "tier-store-superseded", Severity: Warning, Unhealthy: true,
+	{Kind: "tier-store-superseded", Severity: Warning, Unhealthy: true, fixes: supersededFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierSuperseded, "has a tiered store that a later state or another copy of the cluster has used")
 		},
 		remedy: "It may have committed records that no topic serves. If this cluster was restored and the original is gone, or the other copy is stopped for good, run `ringlog tier take`, which sets them aside. Never run it on a rehearsal that shares the original's store. After an upgrade it needs `ringlog cluster upgrade finalize` first."},
-	{Kind: "tier-records-set-aside", Severity: Warning, Unhealthy: true, cluster: tierSetAside,
+	{Kind: "tier-records-set-aside", Severity: Warning, Unhealthy: true, fixes: always(releaseHeld), cluster: tierSetAside,
 		remedy: "They may be the only copy of committed records. List them with `ringlog tier held`, get them back with `ringlog tier export`, then delete them with `ringlog tier release --execute`."},
-	{Kind: "tier-objects-held", Severity: Warning, cluster: tierHeld,
+	{Kind: "tier-objects-held", Severity: Warning, fixes: always(releaseHeld), cluster: tierHeld,
 		remedy: "Retention and topic deletion do not erase them. `ringlog tier held` says why. If no other copy of the cluster needs the store, run `ringlog tier release --execute`."},
 	{Kind: "tier-store-unclaimed", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
@@ -154,7 +154,7 @@ var Rules = []Rule{
 	clockSkewRule, expiryPausedRule, retentionHeldRule,
 	{Kind: "settings-differ", Severity: Warning, Gathered: true, cluster: settingsDiffer,
 		remedy: "Each broker applies its own value, except that for retention and expiry the longest applies. Unless a rolling change is under way, set the same value on all."},
-	{Kind: "upgrade-pending", Severity: Warning,
+	{Kind: "upgrade-pending", Severity: Warning, fixes: always(lossless("every node is upgraded", finalize)),
 		cluster: func(f *Facts) []string {
 			return []string{when(f.PendingLevel > 0, "finalization of level %d is pending: upgrade every node, then run ringlog cluster upgrade finalize", f.PendingLevel)}
 		},

@@ -2,19 +2,20 @@ package health
 
 import (
 	"fmt"
+	"strings"
 
 	"ringlog/internal/base/features"
 )
 
 // The rules about salvage. Their kinds contain "salvage", by which the console links them to its page.
 var (
-	recordsSalvaged = Rule{Kind: "records-salvaged", Severity: Critical, Unhealthy: true,
+	recordsSalvaged = Rule{Kind: "records-salvaged", Severity: Critical, Unhealthy: true, fixes: salvagedFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage")
 		},
 		remedy: "They may have been acknowledged, and consumers cannot read them. `ringlog salvage list` shows them. Append them to their partitions with `ringlog salvage replay --all --execute`, or save them with `ringlog salvage export --all` and then run `ringlog salvage drop --all --execute`."}
 	salvageHeld = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, findings: heldLogs}
-	salvageLost = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true,
+	salvageLost = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, fixes: evictedFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Lost, "has evicted %d record(s) in %d salvaged range(s) that nobody had replayed or given up")
 		},
@@ -41,17 +42,45 @@ func countSalvage(c features.SalvageCount, format string) string {
 }
 
 func heldLogs(b *Broker) (found []finding) {
-	add := func(logs int, why, remedy string) {
+	add := func(logs int, why, remedy string, first step) {
 		if logs > 0 {
-			found = append(found, finding{fmt.Sprintf("keeps %d removed log(s) %s", logs, why), "`ringlog salvage list` names them. " + remedy + " The broker keeps trying."})
+			found = append(found, finding{fmt.Sprintf("keeps %d removed log(s) %s", logs, why), "`ringlog salvage list` names them. " + remedy + " The broker keeps trying.",
+				[]fix{lossless("", first, wait("the broker sets the records aside"))}})
 		}
 	}
 	c := b.Salvage
 	add(c.Uncompared, "that it cannot compare with their partitions' leaders",
-		"They may have records that the other replicas lack. Start the brokers of those partitions, or restore the network to them. If a partition stays without a leader, follow the remedy for partitions-offline.")
+		"They may have records that the other replicas lack. Start the brokers of those partitions, or restore the network to them. If a partition stays without a leader, follow the remedy for partitions-offline.",
+		manual("give those partitions a leader"))
 	add(c.LeaderDamaged, "whose partitions' leaders have corrupt records",
-		"They may have the only intact copy. Export their records with the command that the list gives, then follow the remedy for records-unreadable.")
+		"They may have the only intact copy. Export their records with the command that the list gives, then follow the remedy for records-unreadable.",
+		manual("export their records, then follow the remedy for records-unreadable"))
 	add(c.Held-c.Uncompared-c.LeaderDamaged, "with records that it cannot set aside",
-		"The partitions lack those records. Finish an upgrade with `ringlog cluster upgrade finalize`, or free disk space.")
+		"The partitions lack those records. Finish an upgrade with `ringlog cluster upgrade finalize`, or free disk space.",
+		finalize)
+	if c.Held > c.Uncompared+c.LeaderDamaged {
+		last := &found[len(found)-1]
+		last.fixes[0].When = "an upgrade is not finalized"
+		last.fixes = append(last.fixes, lossless("it is", manual("free disk space, or raise ringlog.salvage.max.bytes").On(b.ID)))
+	}
 	return found
+}
+
+func salvagedFixes(s subject) []fix {
+	records := s.broker.Salvage.Unresolved.Records
+	return []fix{
+		lossless("", run("salvage", "replay", "--all", "--execute")),
+		counted(lossy("they cannot be replayed, or you have exported them", fmt.Sprintf("all salvage of the cluster, with %d unresolved record(s) on broker %d", records, s.broker.ID),
+			run("salvage", "drop", "--all", "--execute")), records),
+	}
+}
+
+// evictedFixes only acknowledges a loss that has happened.
+func evictedFixes(s subject) []fix {
+	ids, records := s.broker.SalvageLostIDs, s.broker.Salvage.Lost.Records
+	if len(ids) == 0 {
+		return []fix{lossless("", manual("run ringlog salvage drop --execute with the --id of each evicted range"))}
+	}
+	return []fix{counted(lossy("no other broker has a copy", fmt.Sprintf("%d record(s) that were evicted already", records),
+		run("salvage", "drop", "--execute", "--id", strings.Join(ids, ","))), records)}
 }

@@ -2,7 +2,8 @@ package health
 
 import (
 	"fmt"
-	"path/filepath"
+
+	"ringlog/internal/base/features"
 )
 
 var filesKept = Rule{Kind: "batches-kept", Severity: Warning,
@@ -22,7 +23,10 @@ func unprovenLogs(b *Broker) (found []finding) {
 				fmt.Sprintf("has logs on %s that may lack their last records, because a commit journal was missing or damaged", d.Path),
 				fmt.Sprintf("Start all other brokers: a log with an intact replica is copied again. Otherwise restore a complete copy of the directory, or run "+
 					"`ringlog disk accept --log-ends %s` on the broker's host and restart. Acknowledged records may then be lost, and their offsets used again.",
-					shellWord(filepath.Dir(d.Path))), // d.Path is the subdirectory logs
+					shellWord(d.dataDir())),
+				[]fix{lossless("another broker has a replica", manual("start all other brokers"), wait("the logs are copied again")),
+					lossy("there is no other replica and no complete backup", "the records that only the journal had, whose number is unknown",
+						run("disk", "accept", "--log-ends", d.dataDir()).On(b.ID), do(features.ActionRestart, b.ID))},
 			})
 		}
 	}

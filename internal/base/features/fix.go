@@ -1,5 +1,10 @@
 package features
 
+import (
+	"fmt"
+	"strings"
+)
+
 // Fix is a remedy in a form that a program can follow.
 type Fix struct {
 	// When is the condition under which this fix is the right one. It is empty if there is no other.
@@ -44,4 +49,55 @@ func Run(arguments ...string) Step {
 func (s Step) On(node int32) Step {
 	s.Node = &node
 	return s
+}
+
+// DataDirs is an argument that stands for the data directories of a step's node, which the other nodes do not know.
+const DataDirs = "DATA_DIR"
+
+// String describes the step, and marks its command with backquotes.
+func (s Step) String() string {
+	var text string
+	switch s.Action {
+	case ActionRun:
+		words := make([]string, len(s.Command))
+		for i, word := range s.Command {
+			words[i] = ShellWord(word)
+		}
+		text = "`" + strings.Join(words, " ") + "`"
+	case ActionManual:
+		text, s.Note = s.Note, ""
+	case ActionWait:
+		text = "wait"
+	default:
+		if text = string(s.Action); s.Node != nil {
+			text, s.Node = fmt.Sprintf("%s node %d", text, *s.Node), nil
+		}
+	}
+	if s.Node != nil {
+		text = fmt.Sprintf("on node %d, %s", *s.Node, text)
+	}
+	if s.Note != "" {
+		text += " (" + s.Note + ")"
+	}
+	return text
+}
+
+// String lists the steps after their condition.
+func (f Fix) String() string {
+	steps := make([]string, len(f.Steps))
+	for i, step := range f.Steps {
+		steps[i] = step.String()
+	}
+	if f.When == "" {
+		return strings.Join(steps, "; ")
+	}
+	return "if " + f.When + ": " + strings.Join(steps, "; ")
+}
+
+// ShellWord quotes an argument if a shell would split or expand it.
+func ShellWord(word string) string {
+	if !strings.ContainsAny(word, " \t\n'\"\\$`*?[]{}()<>|&;!#~") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

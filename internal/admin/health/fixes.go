@@ -1,0 +1,177 @@
+package health
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ringlog/internal/base/features"
+)
+
+type (
+	fix  = features.Fix
+	step = features.Step
+)
+
+// subject is what a problem is about. Only the fields that its rule has looked at are set.
+type subject struct {
+	*Facts
+	broker *Broker
+	disk   Disk
+	// partitions have the problem, and topics names the first of those that the user may see.
+	partitions []Partition
+	topics     []string
+}
+
+var run = features.Run
+
+func do(action features.Action, node int32) step { return step{Action: action}.On(node) }
+func manual(note string) step                    { return step{Action: features.ActionManual, Note: note} }
+func wait(note string) step                      { return step{Action: features.ActionWait, Note: note} }
+
+func lossless(when string, steps ...step) fix { return fix{When: when, Steps: steps} }
+
+func lossy(when, loss string, steps ...step) fix {
+	return fix{When: when, Steps: steps, LosesData: true, Loss: loss}
+}
+
+func counted(f fix, offsets int64) fix {
+	f.LostOffsets = &offsets
+	return f
+}
+
+// always is for fixes that depend on no fact.
+func always(fixes ...fix) func(subject) []fix { return func(subject) []fix { return fixes } }
+
+// runOn appends topics, whose names may look like flags, to a command.
+func runOn(topics []string, arguments ...string) step {
+	return run(append(arguments, strings.Fields(features.Operands(topics...))...)...)
+}
+
+// dataDir returns the directory that commands take for a disk, whose Path is its subdirectory logs.
+func (d Disk) dataDir() string { return filepath.Dir(d.Path) }
+
+// nodes returns the ids of all brokers and dedicated controllers, and the further ones, in order.
+func (f *Facts) nodes(further ...int32) []int32 {
+	for _, b := range f.Brokers {
+		further = append(further, b.ID)
+	}
+	for _, c := range f.Controllers {
+		further = append(further, c.ID)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(further)))
+}
+
+func each(action features.Action, nodes []int32) (steps []step) {
+	for _, node := range nodes {
+		steps = append(steps, do(action, node))
+	}
+	return steps
+}
+
+func joinEach(nodes []int32) (steps []step) {
+	for _, node := range nodes {
+		steps = append(steps, run("cluster", "recover", "--data-dir", features.DataDirs, "--join").On(node))
+	}
+	return steps
+}
+
+// startDown starts the brokers that are down. If there are none, the cluster is left to do what the note says.
+func (s subject) startDown(note string) fix {
+	var down []int32
+	for _, b := range s.Brokers {
+		if b.Down != "" {
+			down = append(down, b.ID)
+		}
+	}
+	return lossless("", append(each(features.ActionStart, down), wait(note))...)
+}
+
+func catchUpFixes(s subject) []fix { return []fix{s.startDown("the replicas catch up")} }
+
+func noControllerFixes(s subject) []fix {
+	return []fix{
+		lossless("a majority of the voters can return", manual("start the voters that are down, and restore the network between them")),
+		lossy("their disks are lost", "what was acknowledged after the surviving node stopped, and partitions that no surviving broker holds; --dry-run lists them",
+			manual("stop every node"), step{Action: features.ActionRun, Command: []string{"ringlog", "cluster", "recover", "--data-dir", features.DataDirs}, Note: "on a node that has its data"},
+			manual("start all nodes, the lost ones with empty data directories")),
+	}
+}
+
+func brokerDownFixes(s subject) []fix {
+	id := s.broker.ID
+	return []fix{
+		lossless("", do(features.ActionStart, id)),
+		lossless("its disks are lost", manual("give it empty data directories").On(id), do(features.ActionStart, id)),
+		lossless("it is gone for good", run("cluster", "decommission", fmt.Sprint(id))),
+	}
+}
+
+func controllerDownFixes(s subject) []fix {
+	var down []int32
+	for _, c := range s.Controllers {
+		if c.State != features.ControllerUp {
+			down = append(down, c.ID)
+		}
+	}
+	return []fix{lossless("", each(features.ActionStart, down)...)}
+}
+
+func diskOfflineFixes(s subject) []fix {
+	id := s.broker.ID
+	return []fix{
+		lossless("", manual("repair the device and mount it").On(id), do(features.ActionRestart, id)),
+		lossy("the disk is lost", "the records of the partitions that have no other replica, once you accept that; the others are copied again",
+			do(features.ActionStop, id), manual("mount an empty disk in its place").On(id), run("disk", "replace", s.disk.dataDir()).On(id), do(features.ActionStart, id)),
+	}
+}
+
+func restartFixes(note string) func(subject) []fix {
+	return func(s subject) []fix {
+		return []fix{lossless("", manual(note).On(s.broker.ID), do(features.ActionRestart, s.broker.ID))}
+	}
+}
+
+func offlineFixes(s subject) []fix {
+	return []fix{
+		s.startDown("a replica that has all committed records takes over"),
+		lossy("no such replica can return", fmt.Sprintf("in %d partition(s), the committed records that the elected replica lacks; the command prints their first offsets, "+
+			"and a replica that returns sets them aside as salvage", len(s.partitions)), runOn(s.topics, "cluster", "elect", "--unclean")),
+	}
+}
+
+func disputedFixes(s subject) []fix {
+	offsets := int64(0)
+	for _, p := range s.partitions {
+		if len(s.topics) < topicsNamedMax || slices.Contains(s.topics, p.Topic) {
+			offsets += p.DisputedOffsets
+		}
+	}
+	setAside := lossless("", manual("free disk space on the follower, or raise ringlog.salvage.max.bytes"), wait("it sets the records aside"))
+	if s.PendingLevel > 0 {
+		setAside.Steps[0] = finalize
+	}
+	return []fix{setAside, counted(lossy("they cannot be set aside", fmt.Sprintf("%d offsets that only a follower has", offsets), runOn(s.topics, "cluster", "elect", "--unclean")), offsets)}
+}
+
+var finalize = run("cluster", "upgrade", "finalize")
+
+func unlistedFixes(s subject) []fix {
+	return []fix{
+		lossless("their topics no longer exist", run("cluster", "logs", "adopt", "--all")),
+		lossy("the topics have all records that you need", fmt.Sprintf("the records of all unlisted logs, %d of them on broker %d; `ringlog cluster logs list` has their offsets",
+			s.broker.UnlistedLogs+s.broker.LeftOverLogs, s.broker.ID), run("cluster", "logs", "drop", "--all", "--yes")),
+	}
+}
+
+func supersededFixes(s subject) []fix {
+	take := lossless("no other copy of the cluster uses the store", run("tier", "take"))
+	if s.PendingLevel > 0 {
+		take.Steps = slices.Insert(take.Steps, 0, finalize)
+	}
+	return []fix{take}
+}
+
+var releaseHeld = lossy("no other copy of the cluster needs the store, and you have exported what you need", "the records in the held objects; `ringlog tier held` has their offsets",
+	run("tier", "release", "--execute"))

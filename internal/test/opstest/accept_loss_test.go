@@ -1,0 +1,212 @@
+package opstest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/health"
+	"ringlog/internal/admin/lostlogs"
+	"ringlog/internal/base/features"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
+)
+
+// awaitLossyFix returns the fix of a problem that gives up data.
+func (s *site) awaitLossyFix(kind health.Kind) (fix features.Fix) {
+	s.t.Helper()
+	must(s.t, devcluster.Await(s.t.Context(), string(kind), func(ctx context.Context) error {
+		argv := s.argv("cluster status --json")
+		output, _ := exec.CommandContext(ctx, argv[0], argv[1:]...).Output()
+		var status struct{ Findings []health.Problem }
+		_ = json.Unmarshal(output, &status)
+		for _, p := range status.Findings {
+			if at := slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return f.LosesData }); p.Kind == kind && at >= 0 {
+				fix = p.Fixes[at]
+				return nil
+			}
+		}
+		return fmt.Errorf("no such fix in %s", output)
+	}))
+	return fix
+}
+
+// valuesFrom reads a topic from the given offsets up to the records with the value "last". Any reset is a failure.
+func (s *site) valuesFrom(topic string, offsets map[int32]kgo.Offset, options ...kgo.Opt) (values []string) {
+	s.t.Helper()
+	client := s.client(append(options, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: offsets}), kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
+	ctx, cancel := context.WithTimeout(s.t.Context(), devcluster.Timeout)
+	defer cancel()
+	for open := len(offsets); open > 0; {
+		fetches := client.PollFetches(ctx)
+		must(s.t, fetches.Err())
+		for _, r := range fetches.Records() {
+			if values = append(values, string(r.Value)); string(r.Value) == "last" {
+				open--
+			}
+		}
+	}
+	return values
+}
+
+// produceToEach writes a value to each of the first partitions.
+func (s *site) produceToEach(topic string, partitions int32, value string) {
+	s.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	must(s.t, err)
+	defer client.Close()
+	for p := range partitions {
+		must(s.t, client.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Partition: p, Key: []byte(value), Value: []byte(value)}).FirstErr())
+	}
+}
+
+func TestOneCommandAcceptsTheLossOfAStandaloneDisk(t *testing.T) {
+	t.Parallel()
+	const partitions, groups = 4, 12
+	s, n, dirs := newBrokerWithDisks(t, 2, false)
+	s.run("topic create orders -p 4", "")
+	s.fill("orders", 10*partitions, 10)
+	admin, committed, from := kadm.NewClient(s.client()), kadm.Offsets{}, map[int32]kgo.Offset{}
+	for p := range int32(partitions) {
+		committed.AddOffset("orders", p, 10, -1)
+		from[p] = kgo.NewOffset().At(10)
+	}
+	commitAll := func() {
+		for group := range groups {
+			must(t, admin.CommitAllOffsets(t.Context(), fmt.Sprint("g", group), committed))
+		}
+	}
+	commitAll()
+	must(t, n.Stop())
+	must(t, errors.Join(os.Rename(dirs[1], dirs[1]+".lost"), os.Mkdir(dirs[1], 0o700)))
+	must(t, s.Start(t.Context()))
+	s.run("cluster accept-loss --yes", "No partition has lost") // the disk may only be unmounted
+	must(t, n.Stop())
+	s.onHost("disk", "replace", dirs[1])
+	must(t, s.Start(t.Context()))
+
+	fix := s.awaitLossyFix("logs-lost")
+	if len(fix.Steps) != 1 || !strings.Contains(fix.Loss, "all local group offsets of __consumer_offsets-") {
+		t.Fatalf("the fix is %+v", fix)
+	}
+	s.fails(s.argv("cluster accept-loss"), "nothing was changed")
+	s.run("cluster accept-loss --dry-run", "all from 0 on (at least 10)")
+	s.awaitLossyFix("logs-lost")
+	s.run(strings.Join(fix.Steps[0].Command[1:], " "), "Brought back")
+	s.run("cluster status", "is healthy")
+	commitAll()
+	for range 15 { // more than were lost, so a reused offset would hide some
+		s.produceToEach("orders", partitions, "new")
+	}
+	n.Kill()
+	must(t, s.Start(t.Context()))
+	s.produceToEach("orders", partitions, "last")
+	if got := len(s.valuesFrom("orders", from)); got != 16*partitions {
+		t.Errorf("a consumer at the committed offsets reads %d new records, want %d", got, 16*partitions)
+	}
+
+	must(t, n.Stop())
+	setDisks(n, dirs[0], dirs[1], dirs[1]+".lost")
+	must(t, s.Start(t.Context()))
+	s.awaitRemedy("logs-unlisted", "")
+	s.run("cluster logs adopt orders --as found", "Adopted")
+	s.expectRecords("found", 20)
+}
+
+func TestAcceptedLossKeepsIntactRecordsAndDecidesNoTransaction(t *testing.T) {
+	t.Parallel()
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	s.run("topic create t -p 1 --config segment.bytes=1048576", "")
+	producer := s.client(kgo.TransactionalID("p"))
+	transact := func(value string, end kgo.TransactionEndTry, between int) {
+		must(t, producer.BeginTransaction())
+		must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr())
+		s.produceLarge(s.client(), "t", between)
+		must(t, producer.EndTransaction(t.Context(), end))
+	}
+	transact("committed", kgo.TryCommit, 1)
+	transact("aborted", kgo.TryAbort, 150) // its marker is in the second segment
+	s.produceLarge(s.client(), "t", 100)
+	transact("committed", kgo.TryCommit, 1)
+	s.produceLarge(s.client(), "t", 100)
+	must(t, n.Stop())
+	files := segmentFiles(t, "t", n.DataDir)
+	removeSegment(t, files, 1, ".log")
+	removeSegment(t, files, 3, ".log")
+	must(t, s.Start(t.Context()))
+
+	s.awaitLossyFix("logs-lost")
+	plan := runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss t --yes --next-offset 5000000000").Partitions[0]
+	if len(files) != 4 || len(plan.Gaps) != 1 || plan.Transactions != 1 || plan.NextOffset != 5e9 {
+		t.Fatalf("the plan for %d segments is %+v", len(files), plan)
+	}
+	check := func() {
+		s.run("cluster status", "1 left-over log")
+		values := s.valuesFrom("t", map[int32]kgo.Offset{0: kgo.NewOffset().At(0)}, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		const markers, undecided, last = 2, 1, 1
+		if want := plan.Kept() - markers - undecided + last; int64(len(values)) != want || slices.Contains(values, "aborted") {
+			t.Errorf("read %d records, want %d; with the aborted one: %t", len(values), want, slices.Contains(values, "aborted"))
+		}
+	}
+	s.produceToEach("t", 1, "last")
+	check()
+	n.Kill()
+	must(t, s.Start(t.Context()))
+	check()
+	if _, err := os.Stat(files[0]); err != nil {
+		t.Errorf("the damaged log is not kept: %v", err)
+	}
+	s.run("cluster logs drop --all --yes", "Deleted 1 log")
+}
+
+func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t)
+	s.fillSegments("t", "")
+	s.fillSegments("single", "--replication-factor 1")
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, s.Stop())
+	intact := 0
+	for i, n := range s.Nodes {
+		files := segmentFiles(t, "t", n.DataDir)
+		removeSegment(t, files, i%2, ".log")
+		intact, _ = strconv.Atoi(filepath.Base(files[len(files)-1])[:20])
+		removeSegment(t, files, len(files)-1, ".log")
+		if files := segmentFiles(t, "single", n.DataDir); len(files) > 0 {
+			must(t, os.RemoveAll(filepath.Dir(files[0])))
+		}
+	}
+	must(t, s.Start(t.Context()))
+	s.awaitLossyFix("logs-lost")
+	must(t, s.Nodes[2].Stop())
+	s.eventually("cluster accept-loss t --yes", "cannot be inspected")
+	must(t, s.Start(t.Context()))
+	s.eventually("cluster accept-loss t --yes", "Brought back 1 partition")
+	s.eventually("cluster accept-loss single --yes", "Brought back 1 partition")
+	must(t, s.AwaitInSync(t.Context()))
+	s.eventually("cluster status", "broker 2 keeps")
+	s.eventually("cluster status", "broker 3 keeps")
+	s.fails(s.argv("salvage replay --all --execute"), "corrupt records were left out") // each entry lacks a segment
+	s.eventually("cluster status", "is healthy")
+	s.produceToEach("t", 1, "last")
+	s.produceToEach("single", 1, "last")
+	start := map[int32]kgo.Offset{0: kgo.NewOffset().At(0)}
+	if got := len(s.valuesFrom("t", start)); got != intact+1 {
+		t.Errorf("read %d records, and %d are intact on some replica", got, intact)
+	}
+	if got := s.valuesFrom("single", map[int32]kgo.Offset{0: kgo.NewOffset().At(fourSegments)}); len(got) != 1 {
+		t.Errorf("read %d records after the lost ones, want 1", len(got))
+	}
+}
