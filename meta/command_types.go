@@ -54,6 +54,7 @@ var commandTypes = map[commandKind]commandType{
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},
 	kindStepDown:            {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeStepDown},
+	kindRestartLogs:         {FeatureDiskRecovery, FeatureDiskRecovery.Level().frameVersion(), decodeRestartLogs},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

@@ -31,6 +31,7 @@ const (
 	FeatureLostLogs
 	FeatureStepDown
 	FeatureRangeRepair
+	FeatureDiskRecovery
 	featureCount
 )
 
@@ -75,6 +76,7 @@ var featureTable = [featureCount]struct {
 	FeatureLostLogs:          {"lost-logs", 3, onDemand, "A partition whose last log is missing or corrupt can go on with the records that are left"},
 	FeatureStepDown:          {"step-down", 3, whenFinalized, "A leader that its followers cannot reach, or whose disk is full, passes the partition on"},
 	FeatureRangeRepair:       {"range-repair", 3, whenFinalized, "Replicas repair corrupt or missing ranges from each other, and an operator can accept a gap"},
+	FeatureDiskRecovery:      {"disk-recovery", 3, whenFinalized, "A failed disk returns without a restart, and interrupted moves between disks resume"},
 }
 
 // Features returns all features in the order of their levels.

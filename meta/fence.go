@@ -40,24 +40,34 @@ func (c *change) registerBroker(command StartBroker) (Result, error) {
 	}
 	broker := command.broker(c.next.Index, 0)
 	c.putBroker(broker)
-	unsynced := make(map[TopicID]bool, len(command.Unsynced))
-	for _, id := range command.Unsynced {
-		unsynced[id] = true
-	}
+	unsynced := topicSet(command.Unsynced)
 	c.updateAll(func(t *Topic, p *Partition) {
-		if p.leaveISR(broker.ID); c.next.Finalized(FeatureComparedElections) {
-			p.distrust(broker.ID, command.LogsEpochMax)
-		}
-		switch {
-		case !unsynced[t.ID] || !slices.Contains(p.ELR, broker.ID):
-		case len(p.Replicas) > 1 && c.next.Finalized(FeatureReviewedReplicas): // it is unverified, so the logs are compared
-		case p.lastCopy(broker.ID):
-			c.next.electUnclean(p, broker.ID)
-		default:
-			p.ELR = except(p.ELR, broker.ID)
-		}
+		c.next.restartReplica(p, broker.ID, command.LogsEpochMax, unsynced[t.ID])
 	})
 	return StartBrokerResult{BrokerEpoch: broker.Epoch}, nil
+}
+
+func topicSet(ids []TopicID) map[TopicID]bool {
+	set := make(map[TopicID]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
+}
+
+// restartReplica accounts for a log that was recovered from its disk. If unsynced, it may lack committed records.
+func (i *Image) restartReplica(p *Partition, broker, logsEpochMax int32, unsynced bool) {
+	if p.leaveISR(broker); i.Finalized(FeatureComparedElections) {
+		p.distrust(broker, logsEpochMax)
+	}
+	switch {
+	case !unsynced || !slices.Contains(p.ELR, broker):
+	case len(p.Replicas) > 1 && i.Finalized(FeatureReviewedReplicas): // it is unverified, so the logs are compared
+	case p.lastCopy(broker):
+		i.electUnclean(p, broker)
+	default:
+		p.ELR = except(p.ELR, broker)
+	}
 }
 
 // distrust accounts for a restarted broker whose disk may be older, or newer, than the metadata.
