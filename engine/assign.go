@@ -31,6 +31,13 @@ func (a *assignments) of(id LogID) (*volume, bool) {
 	return v, ok
 }
 
+// holds reports whether v has the log or a duplicate of it.
+func (a *assignments) holds(id LogID, v *volume) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.disks[id] == v || slices.Contains(a.copies[id], v)
+}
+
 func (a *assignments) count(v *volume) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -90,7 +97,7 @@ func (a *assignments) duplicate(id LogID) error {
 func (e *Engine) assign(boots []*boot) {
 	var all []LogID
 	for _, b := range boots {
-		b.volume.listed = true
+		b.volume.listed.Store(true)
 		all = append(all, b.logs...)
 		for _, id := range b.logs {
 			e.assigned.found(id, b.volume)
@@ -100,26 +107,35 @@ func (e *Engine) assign(boots []*boot) {
 	if e.unlisted() != nil {
 		return // a log without a directory may have moved to that disk
 	}
-	// A log whose directory is gone stays with the disk that remembers it, which refuses to create it again.
 	for _, b := range boots {
-		remembered := slices.Clone(b.unmerged)
-		for i := range b.merged {
-			if entry := &b.merged[i]; entry.Durable > 0 || entry.Limit > 0 {
-				remembered = append(remembered, entry.LogID)
-			}
-		}
-		for _, id := range remembered {
-			if _, ok := e.assigned.of(id); !ok {
-				e.assigned.put(id, b.volume)
-			}
+		e.assignRemembered(b)
+	}
+}
+
+// assignRemembered keeps a log whose directory is gone with the disk that remembers it, which refuses to create it again.
+func (e *Engine) assignRemembered(b *boot) {
+	for _, id := range b.remembered() {
+		if _, ok := e.assigned.of(id); !ok {
+			e.assigned.put(id, b.volume)
 		}
 	}
+}
+
+// remembered returns the logs that had records or were open for writes, by the disk's checkpoints and journals.
+func (b *boot) remembered() []LogID {
+	remembered := slices.Clone(b.unmerged)
+	for i := range b.merged {
+		if entry := &b.merged[i]; entry.Durable > 0 || entry.Limit > 0 {
+			remembered = append(remembered, entry.LogID)
+		}
+	}
+	return remembered
 }
 
 // unlisted returns a disk whose logs are unknown, or nil.
 func (e *Engine) unlisted() *volume {
 	for _, v := range e.volumes {
-		if !v.listed {
+		if !v.listed.Load() {
 			return v
 		}
 	}

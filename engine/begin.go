@@ -7,14 +7,25 @@ import (
 	"slices"
 )
 
-// dropUnopened takes the result of openDisk for each shard, and removes the shards of the disks that failed.
+// openAtStartup opens the shard's disk, unless that is offline from the start.
+func (s *shard) openAtStartup() error {
+	if s.volume.options.Err != nil {
+		s.idleWithout(s.volume.err())
+		return nil
+	}
+	return s.openDisk()
+}
+
+// dropUnopened takes the result of openDisk for each shard, and removes the shards of the disks that failed for good.
 // REQUIRES: no shard runs yet.
 func (e *Engine) dropUnopened(errs []error) error {
 	for i, s := range e.shards {
 		if errs[i] == nil {
 			continue
 		}
-		if e.several() {
+		if s.volume.options.Reopenable {
+			s.idleWithout(errs[i])
+		} else if e.several() {
 			s.volume.shards = nil
 		}
 		if err := e.failAtStartup(s.volume, errs[i]); err != nil {
@@ -23,7 +34,9 @@ func (e *Engine) dropUnopened(errs []error) error {
 	}
 	e.shards = slices.DeleteFunc(slices.Clone(e.shards), func(s *shard) bool { return s.volume.shards == nil })
 	for n, s := range e.shards {
-		s.number = n
+		if s.number = n; e.info.Name == "" {
+			e.info = s.info
+		}
 	}
 	e.over.running = len(e.shards)
 	return nil
@@ -48,7 +61,7 @@ func (e *Engine) begin(ctx context.Context) error {
 	all := make([]*boot, len(e.volumes))
 	var first []*shard
 	for i, v := range e.volumes {
-		if len(v.shards) > 0 {
+		if v.err() == nil {
 			all[i] = &boot{engine: e, volume: v}
 			all[i].phases.begin(e.options.Monotonic)
 			first = append(first, v.shards[0])

@@ -93,7 +93,7 @@ func (b *boot) run(j *job) error {
 	if err := b.distribute(j); err != nil {
 		return err
 	}
-	b.volume.unproven = slices.ContainsFunc(b.merged, func(l segment.CheckpointLog) bool { return l.Unproven })
+	b.volume.unproven.Store(slices.ContainsFunc(b.merged, func(l segment.CheckpointLog) bool { return l.Unproven }))
 	b.giveSurveys(m.logs)
 	if err := m.removeSpills(j); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (b *boot) run(j *job) error {
 
 // list sorts what the data directory holds.
 func (b *boot) list(j *job) error {
-	b.reserves = make(map[int]int64)
+	b.reserves, b.volume.namesDurable = make(map[int]int64), false
 	j.one = disk.Operation{Kind: disk.ReadDirectory, Path: "."}
 	if err := j.do(&j.one); err != nil {
 		return fmt.Errorf("engine: list the data directory: %w", err)

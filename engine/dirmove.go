@@ -79,7 +79,7 @@ func (e *Engine) MoveToDisk(id LogID, index int) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if earlier := q.wanted[id]; earlier != nil {
-		if earlier.to == to {
+		if earlier.to == to && earlier.log == l { // the log is another one after its disk was reopened
 			return nil
 		}
 		earlier.canceled.Store(true)
@@ -122,6 +122,7 @@ func (e *Engine) startMoves() {
 		}
 		random := e.options.NewStore()
 		q.tokens++
+		m.startedOn = m.log.Disk()
 		m.name.LogID, m.name.Token = m.log.id, binary.BigEndian.Uint64(random[:])+q.tokens
 		c := &call{run: m.run, ended: make(chan struct{}), done: func(err error) { e.moveEnded(m, err) }}
 		if e.sendToLog(m.log, message{call: c}) {

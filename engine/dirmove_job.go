@@ -26,6 +26,7 @@ const (
 type dirMove struct {
 	log                       *Log
 	to                        *volume
+	startedOn                 int // index of the log's disk when the move left the queue; under mover.mu
 	name                      segment.MoveName
 	canceled, aborted         atomic.Bool
 	copiedBytes, copiedOffset atomic.Int64

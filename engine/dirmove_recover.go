@@ -173,9 +173,9 @@ func (x leftover) forget() {
 }
 
 // discard removes the directory at path, which belongs to the move of that name, in the background. It is renamed
-// first, so that half of it is never taken for a copy. On an offline disk that is left to the next startup.
+// first, so that half of it is never taken for a copy. On an offline disk that is left to its recovery.
 func (s *shard) discard(j *job, path string, name segment.MoveName) error {
-	if err := s.volume.err(); err != nil {
+	if err := s.volume.life.Load().err(); err != nil {
 		return err
 	}
 	if stale := name.In(segment.MoveStale).String(); path != stale {

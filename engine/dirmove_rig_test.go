@@ -28,6 +28,7 @@ type moveRig struct {
 	inFlight int
 	refused  error // the last error that the producer saw
 	quiet    bool  // turn does not produce
+	mounts   bool  // the disk that is absent at boot can be reopened
 }
 
 const bothDisks = -1
@@ -68,13 +69,13 @@ func (r *moveRig) boot(absent int) {
 			opened := false
 			options := DiskOptions{ID: DiskID{byte(i + 1)}, Directory: fmt.Sprint("disk", i), Shards: r.shards, Open: func() (disk.Disk, error) {
 				if opened {
-					return d.Sibling(), nil
+					return r.disks[i].Sibling(), nil
 				}
 				opened = true
 				return d, nil
 			}}
 			if i == absent {
-				options.Err = errors.New("not mounted")
+				options.Err, options.Reopenable = errors.New("not mounted"), r.mounts
 			}
 			o.Disks = append(o.Disks, options)
 		}

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -21,6 +22,7 @@ type Engine struct {
 	assigned  assignments
 	mover     mover
 	withheld  sync.Map     // LogID to *offlineError
+	info      disk.Info    // of the first disk that New could open
 	phases    []StartPhase // of New
 	recovered Recovered    // by New
 
@@ -55,7 +57,7 @@ func newEngine(options Options) (*Engine, error) {
 	}
 	options.Shards = 0
 	for _, d := range disks {
-		if d.Err == nil {
+		if d.Err == nil || d.Reopenable {
 			options.Shards += max(d.Shards, 1)
 		}
 	}
@@ -67,7 +69,7 @@ func newEngine(options Options) (*Engine, error) {
 	for _, d := range disks {
 		e.addVolume(d)
 	}
-	if len(e.shards) == 0 {
+	if !slices.ContainsFunc(e.volumes, func(v *volume) bool { return v.err() == nil }) {
 		return nil, fmt.Errorf("%w: %w", errNoDisk, e.volumes[0].err())
 	}
 	return e, nil
@@ -151,14 +153,15 @@ func (c *call) finish(err error) {
 // call runs f as a job on s and waits for its end. If the context ends or the disk goes
 // offline first, the job goes on alone.
 func (e *Engine) call(ctx context.Context, s *shard, f func(j *job) error) error {
-	if err := s.volume.err(); err != nil {
+	life := s.volume.life.Load()
+	if err := life.err(); err != nil {
 		return err
 	}
 	c := &call{run: f, ended: make(chan struct{})}
 	if !s.inbox.send(message{call: c}) {
 		return ErrClosed
 	}
-	return e.await(ctx, c, s.volume)
+	return e.await(ctx, c, life)
 }
 
 // callEach runs f on the shards at the same time, waits for all, and returns the result of each.
@@ -172,7 +175,7 @@ func (e *Engine) callEach(ctx context.Context, shards []*shard, f func(j *job, s
 	}
 	for i, s := range shards {
 		if errs[i] == nil {
-			errs[i] = e.await(ctx, calls[i], s.volume)
+			errs[i] = e.await(ctx, calls[i], s.volume.life.Load())
 		}
 	}
 	return errs
@@ -203,15 +206,15 @@ func askLog[T any](ctx context.Context, e *Engine, id LogID, f func(j *job, l *L
 	return found, nil
 }
 
-// await waits for the end of c, which runs on a shard of v.
-func (e *Engine) await(ctx context.Context, c *call, v *volume) error {
+// await waits for the end of c, or for the failure of the disk on which it runs.
+func (e *Engine) await(ctx context.Context, c *call, life *volumeLife) error {
 	for e.drive != nil {
 		select {
 		case <-c.ended:
 			return c.err
 		default:
 		}
-		if err := v.err(); err != nil {
+		if err := life.err(); err != nil {
 			return err
 		}
 		if err := e.drive(); err != nil {
@@ -228,8 +231,8 @@ func (e *Engine) await(ctx context.Context, c *call, v *volume) error {
 		return c.err
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-v.offline:
-		return v.err()
+	case <-life.offline:
+		return life.err()
 	case <-e.done:
 		select {
 		case <-c.ended:
@@ -319,6 +322,11 @@ func (e *Engine) ReplicaSnapshot(ctx context.Context, id LogID) ([]byte, error) 
 
 // Close implements API.
 func (e *Engine) Close(ctx context.Context) error {
+	for _, v := range e.volumes {
+		if v.err() != nil { // a disk that is being reopened may hang
+			e.takeOffline(v, ErrClosed, func() {})
+		}
+	}
 	err := e.callAll(ctx, func(j *job, s *shard) error {
 		if err := s.volume.err(); err != nil {
 			s.failLogs(err) // it must not write a checkpoint: its recovery may have failed
@@ -332,4 +340,4 @@ func (e *Engine) Close(ctx context.Context) error {
 }
 
 // Info describes the I/O backend of the first disk.
-func (e *Engine) Info() disk.Info { return e.shards[0].info }
+func (e *Engine) Info() disk.Info { return e.info }

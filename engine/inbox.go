@@ -21,7 +21,7 @@ type message struct {
 // first out. A mutex around two slices that swap is all it takes: a sender
 // holds it for an append, the receiver once a turn for a swap.
 type inbox struct {
-	wake func() // ends the receiver's sleep; may be called after close
+	wake func() // ends the receiver's sleep; may be called after close; replaced under mu
 
 	// routing is this shard's stripe of the routing lock: see Engine.pinRoutes.
 	routing sync.RWMutex
@@ -42,11 +42,11 @@ func (b *inbox) send(m message) bool {
 		return false
 	}
 	b.mu.messages = append(b.mu.messages, m)
-	sleeping := b.mu.sleeping
+	sleeping, wake := b.mu.sleeping, b.wake
 	b.mu.sleeping = false
 	b.mu.Unlock()
 	if sleeping {
-		b.wake() // without mu, which is the first thing that the receiver needs
+		wake() // without mu, which is the first thing that the receiver needs
 	}
 	return true
 }

@@ -31,7 +31,7 @@ func New(options Options) (*Engine, error) {
 			// Never unlocked: the thread goes with the goroutine, and its ring's
 			// pending work with it.
 			runtime.LockOSThread()
-			errs[i] = s.openDisk()
+			errs[i] = s.openAtStartup()
 			opened.Done()
 			<-decided
 			runs := err == nil && s.volume.shards != nil

@@ -33,6 +33,16 @@ func (p *placement) init(shards int) {
 	p.file = pair{directory: ".", name: segment.PlacementName}
 }
 
+// reset forgets everything, for a disk that is closed. It runs on shard 0.
+func (p *placement) reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	clear(p.mu.shards)
+	clear(p.mu.counts)
+	p.mu.version, p.durable, p.saving = 0, 0, jobLock{}
+	p.file = pair{directory: ".", name: segment.PlacementName}
+}
+
 // of returns the shard of a log; ok is false when it has none.
 func (p *placement) of(id LogID) (shard int, ok bool) {
 	p.mu.Lock()

@@ -57,6 +57,6 @@ func (s *shard) reclaimable() (Reclaimer, []*volume) {
 		return nil, nil
 	}
 	return *r, slices.DeleteFunc(slices.Clone(s.engine.volumes), func(v *volume) bool {
-		return v.syncFailed != s.volume.syncFailed || v.err() != nil || !(*r).Reclaimable(v.index)
+		return v.fileSystem.Load() != s.volume.fileSystem.Load() || v.err() != nil || !(*r).Reclaimable(v.index)
 	})
 }

@@ -40,7 +40,7 @@ func (s *shard) spaceIsTight() bool {
 func (s *shard) onFileSystem(f func(*shard)) {
 	f(s)
 	for _, v := range s.engine.volumes {
-		if v.syncFailed != s.volume.syncFailed || v.err() != nil {
+		if v.fileSystem.Load() != s.volume.fileSystem.Load() || v.err() != nil {
 			continue
 		}
 		for _, other := range v.shards {

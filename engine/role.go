@@ -98,7 +98,7 @@ type logReplication struct {
 
 	mu      sync.Mutex
 	wanted  Role
-	pending bool // wanted is not in effect yet, and the shard has been told
+	pending bool       // wanted is not in effect yet, and the shard has been told
 	config  *LogConfig // not in effect yet, or nil
 	state   LogState
 	changed func()

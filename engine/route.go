@@ -126,7 +126,7 @@ func (e *Engine) callOwner(ctx context.Context, id LogID, f func(j *job) error) 
 		if err != nil {
 			return err
 		}
-		if err := e.await(ctx, c, s.volume); !errors.Is(err, errMoved) {
+		if err := e.await(ctx, c, s.volume.life.Load()); !errors.Is(err, errMoved) {
 			return err
 		}
 	}

@@ -53,7 +53,22 @@ type shard struct {
 	taken    []message // messages of this turn, from takenAt on not handled yet
 	takenAt  int
 	timers   timers
+	joins    joins
+	info     disk.Info
 
+	swap     *diskSwap // waits for the operations in flight, or nil
+	detached bool      // the disk is closed, or about to be: operations are not submitted and never end
+
+	closing bool // no log is opened any more
+	ending  bool // everything is at rest: the next turn closes the disk
+	closed  bool // it is over
+	counted bool // the engine counts it no more among those that run
+
+	shardRun
+}
+
+// shardRun is what a shard has between the opening and the closing of its disk. A disk that is reopened begins with none of it.
+type shardRun struct {
 	jobs       []*job // all that live and jobsEnded that have ended, in order of their start
 	jobsEnded  int
 	firstSteps jobSlots // see firstStepsMax
@@ -74,14 +89,12 @@ type shard struct {
 	effects    []Effect // reused by every Step
 	zeros      []byte   // what prewrite writes
 	scratch    scratch
-	info       disk.Info
 
 	tail     tailCache
 	commit   commit
 	journal  commitJournal
 	stage    stage
 	reads    readers
-	joins    joins
 	files    fileCache
 	indexes  indexCache
 	keeper   keeper
@@ -100,13 +113,9 @@ type shard struct {
 	unrebuildable map[LogID]error   // why their manifests cannot be rebuilt
 	openedBefore  map[LogID]bool    // not with success: what was renamed then may be in memory only
 
-	err     error // why the whole shard is poisoned, or nil
-	closing bool  // no log is opened any more
+	err error // why the whole shard is poisoned, or nil
 	// flushesLater: side files are written and not flushed, because everything will be.
 	flushesLater bool
-	ending       bool  // everything is at rest: the next turn closes the disk
-	closed       bool  // it is over
-	counted      bool  // the engine counts it no more among those that run
 	owed         int64 // bytes of cache to be given up for other shards
 	ahead        int64 // see lookAhead
 	begged       bool  // the other shards were asked for memory since some came back last
@@ -117,6 +126,20 @@ func newShard(e *Engine, v *volume) *shard {
 	s := &shard{
 		engine: e, volume: v, number: len(e.shards), slot: len(v.shards), ended: make(chan struct{}),
 		options: e.options, logger: e.options.Logger, faults: e.options.faults,
+	}
+	s.options.OpenDisk, s.options.Directory, s.options.SyncEachFile = v.options.Open, v.options.Directory, v.options.SyncEachFile
+	if e.several() {
+		s.logger = s.logger.With("disk", v.options.Directory)
+	}
+	s.joins.init(s)
+	s.beginRun()
+	return s
+}
+
+// beginRun gives the shard the state that precedes the recovery of its disk.
+func (s *shard) beginRun() {
+	e := s.engine
+	s.shardRun = shardRun{
 		names:   make(map[LogID]*Log),
 		opening: make(map[LogID]bool),
 
@@ -124,19 +147,13 @@ func newShard(e *Engine, v *volume) *shard {
 		unrebuildable: make(map[LogID]error),
 		arrivals:      make(map[LogID]*moving),
 	}
-	s.options.OpenDisk, s.options.Directory, s.options.SyncEachFile = v.options.Open, v.options.Directory, v.options.SyncEachFile
-	if e.several() {
-		s.logger = s.logger.With("disk", v.options.Directory)
-	}
 	s.tail.init(s)
 	s.journal.shard, s.reserve.shard, s.space.shard, s.cleaner.shard = s, s, s, s
 	s.stage.shard = s
 	s.reads.init(s)
-	s.joins.init(s)
 	s.scrubber.init(s)
 	s.device.init(s)
 	s.files.init(max(e.options.FilesOpenMax/e.options.Shards, filesOpenMin))
-	return s
 }
 
 // openDisk gives the shard its disk, on the thread that will drive it.
@@ -145,13 +162,19 @@ func (s *shard) openDisk() error {
 	if err != nil {
 		return fmt.Errorf("engine: open the disk: %w", err)
 	}
+	s.useDisk(d)
+	return nil
+}
+
+func (s *shard) useDisk(d disk.Disk) {
 	s.disk, s.info = d, d.Info()
 	writer, ok := d.(disk.DurableWriter)
 	s.journal.durableWrites = ok && writer.DurableWrites()
+	s.inbox.mu.Lock()
 	s.inbox.wake = d.Wake
+	s.inbox.mu.Unlock()
 	s.readClocks()
 	s.tail.missesUntil(s.now) // what came before this start is in no memory
-	return nil
 }
 
 // turn is one iteration. wait bounds how long it sleeps when there is nothing to
@@ -185,6 +208,8 @@ func (s *shard) turn(wait time.Duration) error {
 	s.device.note()
 	if s.ending {
 		s.closeDisk()
+	} else if s.swap != nil {
+		s.trySwap()
 	}
 	return nil
 }
@@ -343,6 +368,9 @@ func (s *shard) handle(m message) {
 }
 
 func (s *shard) submit(op *disk.Operation) {
+	if s.detached {
+		return
+	}
 	s.device.submitted(op)
 	s.disk.Submit(op)
 }
@@ -376,7 +404,7 @@ func (s *shard) doubtFlush(op *disk.Operation) {
 	switch op.Kind {
 	case disk.SyncFilesystem:
 		if err := op.Err; err != nil && !isClosed(err) && !s.faults.retryFailedFlush {
-			s.volume.syncFailed.CompareAndSwap(nil, &err)
+			s.volume.fileSystem.Load().syncFailed.CompareAndSwap(nil, &err)
 		}
 	case disk.Flush, disk.SyncDirectory:
 	default:
@@ -384,7 +412,7 @@ func (s *shard) doubtFlush(op *disk.Operation) {
 			return
 		}
 	}
-	if failed := s.volume.syncFailed.Load(); failed != nil && op.Err == nil {
+	if failed := s.volume.fileSystem.Load().syncFailed.Load(); failed != nil && op.Err == nil {
 		op.Err = *failed
 	}
 }
@@ -405,7 +433,7 @@ func (s *shard) report() {
 // journal is broken.
 func (s *shard) poison(cause error) {
 	if s.err == nil {
-		s.logger.Error("fsync of the file system or the commit journal failed: every log of the shard is poisoned until restart",
+		s.logger.Error("fsync of the file system or the commit journal failed: every log of the shard is poisoned until the disk is reopened",
 			"shard", s.number, "error", cause)
 		s.failDisk(cause)
 	}

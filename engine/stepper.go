@@ -20,7 +20,7 @@ func NewStepper(options Options) (*Stepper, error) {
 	}
 	shards, errs := e.shards, make([]error, len(e.shards))
 	for i, s := range shards {
-		errs[i] = s.openDisk()
+		errs[i] = s.openAtStartup()
 	}
 	err = e.dropUnopened(errs)
 	for i, s := range shards {

@@ -61,7 +61,7 @@ func (b *boot) acceptEnds(j *job) error {
 // concurrent use.
 func (e *Engine) UnprovenDisks() (indexes []int) {
 	for i, v := range e.volumes {
-		if v.unproven {
+		if v.unproven.Load() {
 			indexes = append(indexes, i)
 		}
 	}

@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +39,8 @@ type DiskOptions struct {
 	SyncEachFile bool
 	// FileSystem is equal for disks on one file system, where a failed syncfs concerns them all; 0 is unknown.
 	FileSystem uint64
+	// Reopenable gives the disk its shards even if it is offline from the start, so that ReopenDisk can call Open later.
+	Reopenable bool
 }
 
 // DiskStatus is the condition of one disk.
@@ -45,7 +49,7 @@ type DiskStatus struct {
 	Index     int
 	ID        DiskID
 	Directory string
-	// Err is why the disk is offline, or nil. A disk stays offline until the next startup.
+	// Err is why the disk is offline, or nil. A disk stays offline until Engine.AdmitDisk or the next startup.
 	Err error
 	// Full: free space is below the minimum. Stalled: Pending has reached SlowAfter. Cordoned: see Engine.Cordon.
 	Full, Stalled, Cordoned bool
@@ -55,8 +59,12 @@ type DiskStatus struct {
 	TotalBytes, FreeBytes int64
 	// Logs counts its logs, open or not. It is 0 if the disk could not be read at startup.
 	Logs int
-	// Shards are indexes into Metrics.Shards. A disk that could not be opened has none.
+	// Shards are indexes into Metrics.Shards. A disk that could not be opened has none, unless it is Reopenable.
 	Shards []int
+	// Reopened counts the calls of Engine.ReopenDisk.
+	Reopened int
+	// NeedsRestart is what Engine.ExplainDisk has last said of an offline disk.
+	NeedsRestart bool
 }
 
 // volume is one disk: a directory with its own shards, journals, checkpoints and placement table.
@@ -66,16 +74,59 @@ type volume struct {
 	shards    []*shard
 	placement placement
 
-	// Set during startup.
-	namesDurable bool // the directories of all its logs are synced
-	listed       bool // the engine knows which logs it holds
-	unproven     bool // some of them may lack their last batches
+	// Set during its recovery.
+	namesDurable bool        // the directories of all its logs are synced
+	listed       atomic.Bool // the engine knows which logs it holds
+	unproven     atomic.Bool // some of them may lack their last batches
 
-	// syncFailed is the first failure of a syncfs on its file system. No flush is believed after it (rule 13).
-	syncFailed *atomic.Pointer[error]
+	fileSystem atomic.Pointer[fileSystem]
 	cordoned   atomic.Bool
-	failure    atomic.Pointer[offlineError]
-	offline    chan struct{} // closed after failure is set
+	life       atomic.Pointer[volumeLife]
+	// ends has a durableEnd for each log that was open when the disk was closed, until the disk is online again.
+	ends sync.Map
+}
+
+// fileSystem is shared by the disks on it.
+type fileSystem struct {
+	id uint64
+	// syncFailed is the first failure of a syncfs. No flush is believed after it (rule 13), until a disk is reopened.
+	syncFailed atomic.Pointer[error]
+}
+
+// fileSystem returns the one with that id, unless the id is unknown or a syncfs has failed there.
+func (e *Engine) fileSystem(id uint64) *fileSystem {
+	for _, v := range e.volumes {
+		if f := v.fileSystem.Load(); id != 0 && f.id == id && f.syncFailed.Load() == nil {
+			return f
+		}
+	}
+	return &fileSystem{id: id}
+}
+
+// volumeLife lasts from the opening of a disk until it is reopened.
+type volumeLife struct {
+	reopened int // how many came before
+	failure  atomic.Pointer[offlineError]
+	offline  chan struct{} // closed after failure is set
+
+	// recovering is the failure of the previous life, until AdmitDisk. That also takes the lists of the logs which have a
+	// directory on the disk, and of those which only its checkpoints know.
+	recovering        atomic.Pointer[offlineError]
+	found, remembered []LogID
+
+	explanation atomic.Pointer[diskExplanation]
+}
+
+func newVolumeLife(reopened int) *volumeLife {
+	return &volumeLife{reopened: reopened, offline: make(chan struct{})}
+}
+
+// err returns why the disk's shards must not use it, or nil.
+func (l *volumeLife) err() error {
+	if failure := l.failure.Load(); failure != nil {
+		return failure
+	}
+	return nil
 }
 
 // offlineError does not wrap its cause: callers must not mistake a missing disk for a missing or corrupt log.
@@ -89,25 +140,24 @@ func (e *offlineError) Is(target error) bool {
 
 // err returns why the disk is offline, or nil.
 func (v *volume) err() error {
-	if failure := v.failure.Load(); failure != nil {
+	life := v.life.Load()
+	if failure := cmp.Or(life.failure.Load(), life.recovering.Load()); failure != nil {
 		return failure
 	}
 	return nil
 }
 
-// addVolume adds a disk and, unless it is offline, its shards.
+// addVolume adds a disk and, unless it is offline for good, its shards.
 func (e *Engine) addVolume(options DiskOptions) {
-	v := &volume{index: len(e.volumes), options: options, syncFailed: new(atomic.Pointer[error]), offline: make(chan struct{})}
-	for _, other := range e.volumes {
-		if options.FileSystem != 0 && options.FileSystem == other.options.FileSystem {
-			v.syncFailed = other.syncFailed
-		}
-	}
+	v := &volume{index: len(e.volumes), options: options}
+	v.life.Store(newVolumeLife(0))
+	v.fileSystem.Store(e.fileSystem(options.FileSystem))
 	e.volumes = append(e.volumes, v)
 	v.placement.init(max(options.Shards, 1))
 	if options.Err != nil {
-		e.failVolume(v, options.Err)
-		return
+		if e.failVolume(v, options.Err); !options.Reopenable {
+			return
+		}
 	}
 	for range max(options.Shards, 1) {
 		s := newShard(e, v)
@@ -119,14 +169,23 @@ func (e *Engine) addVolume(options DiskOptions) {
 // a single disk stay readable.
 func (e *Engine) several() bool { return len(e.options.Disks) > 1 }
 
-// FailDisk takes a disk offline until the next startup. Its logs reject appends, and calls that concern them return
+// FailDisk takes a disk offline. Its logs reject appends, and calls that concern them return
 // ErrDiskOffline. It does not block.
 func (e *Engine) FailDisk(index int, cause error) { e.failVolume(e.volumes[index], cause) }
 
-// failVolume leaves the shards running, because they also lead reads that span other disks.
 func (e *Engine) failVolume(v *volume, cause error) {
-	failure := &offlineError{fmt.Sprintf("disk %s is offline: %v", v.options.Directory, cause)}
-	if !v.failure.CompareAndSwap(nil, failure) {
+	e.takeOffline(v, cause, func() {
+		if e.options.DiskFailed != nil {
+			e.options.DiskFailed(v.index, cause)
+		}
+	})
+}
+
+// takeOffline leaves the shards running, because they also lead reads that span other disks. It calls announce before
+// waiting calls fail, unless the disk was offline already.
+func (e *Engine) takeOffline(v *volume, cause error, announce func()) {
+	life, failure := v.life.Load(), &offlineError{fmt.Sprintf("disk %s is offline: %v", v.options.Directory, cause)}
+	if !life.failure.CompareAndSwap(nil, failure) {
 		return
 	}
 	e.options.Logger.Error("disk is offline: its partitions are unavailable on this broker", "directory", v.options.Directory, "id", v.options.ID, "error", cause)
@@ -136,10 +195,8 @@ func (e *Engine) failVolume(v *volume, cause error) {
 			return nil
 		}}})
 	}
-	if e.options.DiskFailed != nil {
-		e.options.DiskFailed(v.index, cause)
-	}
-	close(v.offline)
+	announce()
+	close(life.offline)
 }
 
 // failDisk takes the shard's disk offline if it is one of several.
@@ -191,7 +248,11 @@ func (v *volume) pending(now time.Duration) (age time.Duration) {
 // status leaves out Logs and Shards.
 func (v *volume) status(now time.Duration) DiskStatus {
 	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load(), Pending: v.pending(now)}
-	d.Stalled = d.Pending >= SlowAfter
+	life := v.life.Load()
+	d.Stalled, d.Reopened = d.Pending >= SlowAfter, life.reopened
+	if x := life.explanation.Load(); x != nil && d.Err != nil {
+		d.Err, d.NeedsRestart = &offlineError{d.Err.Error() + "; " + x.text}, x.needsRestart
+	}
 	for _, s := range v.shards {
 		space := &s.counters.space
 		d.Full = d.Full || space.low.Load() != 0
@@ -260,7 +321,7 @@ func (e *Engine) awaitShards(ctx context.Context) error {
 	for _, s := range e.shards {
 		select {
 		case <-s.ended:
-		case <-s.volume.offline:
+		case <-s.volume.life.Load().offline:
 			abandon = time.After(offlineCloseWait)
 		case <-ctx.Done():
 			return context.Cause(ctx)

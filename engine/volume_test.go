@@ -33,8 +33,8 @@ func newDisksRig(t *testing.T, count int, journal int64) *disksRig {
 	r.tune = func(o *Options) {
 		o.JournalBytes, o.DiskTimeout, r.failed = journal, 20*time.Second, nil
 		o.DiskFailed = func(index int, _ error) { r.failed = append(r.failed, index) }
-		for n, d := range r.disks {
-			options := DiskOptions{Directory: fmt.Sprint("disk", n), Shards: 2, Open: func() (disk.Disk, error) { return d.Sibling(), nil }}
+		for n := range r.disks {
+			options := DiskOptions{Directory: fmt.Sprint("disk", n), Shards: 2, Open: func() (disk.Disk, error) { return r.disks[n].Sibling(), nil }}
 			if r.missing[n] {
 				options.Err = syscall.ENOENT
 			}

@@ -1,0 +1,257 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/internal/testkit/testenv"
+)
+
+func (r *disksRig) closeDisk(index int) {
+	r.Helper()
+	if err := r.step.CloseDisk(r.Context(), index); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// reopenDisk brings a closed disk back with those of the first count logs that are on it.
+func (r *disksRig) reopenDisk(index, count int) error {
+	err := r.step.ReopenDisk(r.Context(), index, DiskOptions{})
+	for n := 0; n < count && err == nil; n++ {
+		if at, _ := r.step.DiskOf(numbered(n)); at == index {
+			spec := numberedSpec(n)
+			spec.Config = r.config
+			_, err = r.step.RecoverLog(r.Context(), index, spec)
+		}
+	}
+	if err != nil {
+		r.step.FailDisk(index, err)
+		return err
+	}
+	expectOffline(r.TB.(*testing.T), "before the admission", r.step.Disks()[index].Err)
+	return r.step.AdmitDisk(index)
+}
+
+func TestFailedDiskIsReopened(t *testing.T) {
+	for name, fault := range map[string]crash.Fault{
+		"every operation": {Err: syscall.EIO},
+		"fsync":           {Kind: disk.Flush, Err: syscall.EIO},
+		"write":           {Kind: disk.Write, Err: syscall.EROFS},
+	} {
+		for _, count := range []int{1, 2} {
+			for _, journal := range []int64{0, JournalBytesMin} {
+				r := newDisksRig(t, count, journal)
+				r.start()
+				logs := r.openLogs(6)
+				for round := range uint64(3) {
+					r.mustWrite(logs...)
+					r.disks[0].AddFault(fault)
+					if errors.Join(r.write(logs...)...) == nil {
+						t.Fatalf("%s: the appends succeeded", name)
+					}
+					if cause := r.step.WriteFailure(t.Context(), 0); cause != nil {
+						r.step.SuspendDisk(0, cause)
+					}
+					r.closeDisk(0)
+					if err := r.reopenDisk(0, 6); err == nil {
+						t.Fatalf("%s: the disk is admitted while it fails", name)
+					}
+					r.closeDisk(0)
+					for i, err := range r.write(logs...) {
+						if errors.Is(err, ErrPoisoned) != (logs[i].Disk() == 0) {
+							t.Fatalf("%s: an append to disk %d: %v", name, logs[i].Disk(), err)
+						}
+					}
+					r.disks[0].ClearFaults()
+					r.disks[0] = r.disks[0].Crash(round) // only the device counts
+					if err := r.reopenDisk(0, 6); err != nil {
+						t.Fatalf("%s, %d disks, journal %d: %v", name, count, journal, err)
+					}
+					logs = r.openLogs(6)
+					r.expectKept(logs...)
+					for _, r.log = range logs {
+						r.kept[r.log.id] = r.readAll(0) // with what was stored but not acknowledged
+					}
+					if m := r.step.Metrics(); m.Logs != 6 || m.PoisonedLogs+m.PoisonedShards+m.WaitingAppends != 0 {
+						t.Fatalf("%s: %+v", name, m)
+					}
+				}
+				r.mustWrite(logs...)
+				r.powerOff()
+				r.start()
+				r.expectKept(r.openLogs(6)...)
+				if r.close(); r.tail.InUseBytes() != 0 {
+					t.Errorf("%s: %d bytes are still in use", name, r.tail.InUseBytes())
+				}
+			}
+		}
+	}
+}
+
+func TestHungDiskIsClosedOnlyAfterItsOperations(t *testing.T) {
+	r := newDisksRig(t, 2, JournalBytesMin)
+	r.start()
+	logs := r.openLogs(4)
+	r.mustWrite(logs...)
+	r.disks[0].AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
+	r.step.Append(&groupOf(9, 300, logs...).AppendGroup)
+	r.run(21 * time.Second)
+	expectOffline(t, "the hung disk", r.step.Disks()[0].Err)
+	turns := 0
+	r.step.drive = func() error {
+		if turns++; turns == 100 {
+			if _, open := r.step.Log(logs[0].id); !open || logs[0].Disk() != 0 {
+				t.Error("the disk was closed under a write")
+			}
+			r.disks[0].ClearFaults()
+		}
+		return r.step.Turn()
+	}
+	if r.closeDisk(0); turns < 100 {
+		t.Fatal("CloseDisk did not wait for the device")
+	}
+	if err := r.reopenDisk(0, 4); err != nil {
+		t.Fatal(err)
+	}
+	r.expectKept(r.openLogs(4)...)
+	if d := r.step.Disks()[0]; d.Pending != 0 || d.Reopened != 1 || d.Logs != 2 {
+		t.Errorf("the reopened disk: %+v", d)
+	}
+	r.close()
+}
+
+func TestOlderCopyOfADiskIsNotAdmitted(t *testing.T) {
+	r := newDisksRig(t, 2, JournalBytesMin)
+	r.start()
+	empty := r.disks[0].Kill(1)
+	logs := r.openLogs(4)
+	r.mustWrite(logs...)
+	snapshot := r.disks[0].Kill(1)
+	r.mustWrite(logs...)
+	r.step.FailDisk(0, syscall.EIO)
+	r.closeDisk(0)
+	current := r.disks[0]
+	for _, r.disks[0] = range []*crash.Disk{snapshot, empty, snapshot} {
+		if err := r.reopenDisk(0, 4); !errors.Is(err, ErrDiskOutdated) {
+			t.Fatalf("got %v", err)
+		}
+		r.closeDisk(0)
+		_, err := r.step.Create(t.Context(), numberedSpec(0))
+		expectOffline(t, "Create", err)
+	}
+	r.disks[0] = current
+	if err := r.reopenDisk(0, 4); err != nil {
+		t.Fatal(err)
+	}
+	r.expectKept(r.openLogs(4)...)
+	r.close()
+}
+
+func TestLateDiskWithADuplicateIsNotAdmitted(t *testing.T) {
+	r := newDisksRig(t, 2, JournalBytesMin)
+	tune := r.tune
+	r.tune = func(o *Options) { tune(o); o.Disks[0].Reopenable = true }
+	r.start()
+	r.mustWrite(r.openLogs(4)...)
+	r.powerOff()
+	r.missing[0] = true
+	r.start()
+	if _, err := r.step.Create(t.Context(), numberedSpec(0)); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.reopenDisk(0, 4); !errors.Is(err, ErrDuplicateLog) {
+		t.Errorf("got %v", err)
+	}
+	r.close()
+}
+
+// bringBack reopens a disk, and the log if it is not open on the other one. The error is why the log stays offline.
+func (r *moveRig) bringBack(index int) error {
+	r.Helper()
+	err := r.step.ReopenDisk(r.Context(), index, DiskOptions{})
+	if _, open := r.step.Log(r.id); err == nil && !open {
+		r.alone = new(aloneReplica)
+		spec := LogSpec{ID: r.id, Label: "orders-3", Config: r.config, Replica: r.alone}
+		if at, _ := r.step.DiskOf(r.id); at == index {
+			if _, err := r.step.RecoverLog(r.Context(), index, spec); errors.Is(err, ErrDiskOutdated) {
+				r.Fatal(err)
+			}
+		}
+	}
+	if err = errors.Join(err, r.step.AdmitDisk(index)); err != nil {
+		r.Fatalf("after %d turns, with %v: %v", r.turns, r.directories(), err)
+	}
+	log, open := r.step.Log(r.id)
+	if !open {
+		return r.reopen()
+	}
+	r.log = log
+	return r.step.Lead(r.Context(), r.id, max(log.lastEpoch(), log.epochLead)+1)
+}
+
+func TestDiskFailsAndReturnsAtAnyPointOfAMove(t *testing.T) {
+	relaxed := smallSegments
+	relaxed.FlushMessages = 1000
+	for _, config := range []LogConfig{smallSegments, relaxed} {
+		for index := range 2 {
+			for steps, done := index, false; !done; steps += testenv.Volume(19, 1) {
+				r := newMoveRig(t, config, 2, uint64(steps))
+				r.moveTo(1)
+				for range steps {
+					r.turn()
+				}
+				done = !r.moving()
+				r.step.FailDisk(index, syscall.EIO)
+				if err := r.step.CloseDisk(t.Context(), index); err != nil {
+					t.Fatal(err)
+				}
+				r.disks[index] = r.disks[index].Kill(uint64(steps))
+				if err := r.bringBack(index); err == nil {
+					r.finish()
+					r.verify()
+					r.moveTo(1 - r.log.Disk())
+					r.finish()
+					r.verify()
+				} else if !r.step.mover.switchFailed(r.id) {
+					t.Fatalf("disk %d after %d steps, with %v: %v", index, steps, r.directories(), err)
+				} else {
+					r.crashed(true, 1).recovers(bothDisks)
+				}
+				r.stop()
+			}
+		}
+	}
+}
+
+func TestLateDiskCompletesAnInterruptedMove(t *testing.T) {
+	r := newMoveRig(t, smallSegments, 2, 1)
+	r.moveTo(1)
+	var last []string
+	for n := 0; r.moving(); n++ {
+		if r.turn(); n%testenv.Volume(19, 1) != 0 && slices.Equal(last, r.directories()) {
+			continue
+		}
+		last = r.directories()
+		for absent := range 2 {
+			after := r.crashed(n%2 == 0, uint64(n))
+			after.mounts = true
+			after.boot(absent)
+			if err := after.reopen(); err != nil && !errors.Is(err, ErrDiskOffline) {
+				t.Fatal(err)
+			}
+			after.pass(200 * time.Millisecond)
+			if err := after.bringBack(absent); err != nil {
+				t.Fatalf("with %v and disk %d late: %v", last, absent, err)
+			}
+			after.verify()
+			after.stop()
+		}
+	}
+	r.finish()
+	r.stop()
+}
