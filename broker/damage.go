@@ -12,6 +12,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 )
 
@@ -25,12 +26,14 @@ const (
 // damageWatch has the last verdicts on the replicas with quarantined records. Only watchDamage replaces them.
 type damageWatch struct {
 	verdicts atomic.Pointer[map[engine.LogID]damageVerdict]
+	repairs  rangeRepairs
 }
 
 type damageVerdict struct {
 	features.Damage
 	topic      meta.TopicID
 	replace    bool
+	patching   bool // its ranges can be repaired, or were
 	repairedAt time.Time
 }
 
@@ -60,9 +63,18 @@ type damagedLog struct {
 	readable readableLog
 }
 
+func newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
+	return damagedLog{PartitionName: name, topic: topic, log: log, readable: readable(log)}
+}
+
+func (x *damagedLog) partition() *meta.Partition { return &x.topic.Partitions[x.Partition] }
+
+func (x *damagedLog) query() readableQuery { return readableQuery{x.topic.ID, x.Partition} }
+
 func readable(log *engine.Log) readableLog {
-	f := log.Frontiers()
-	return readableLog{Start: f.Start, End: f.Next, Quarantined: log.Quarantined(), Bytes: log.Usage().StoredBytes, Retained: log.LastRetention()}
+	f, state, narrowed := log.Frontiers(), log.State(), log.Narrowed()
+	return readableLog{Start: f.Start, End: f.Next, Quarantined: log.Quarantined(), Bytes: log.Usage().StoredBytes, Retained: log.LastRetention(),
+		Committed: f.HighWatermark, Cleaned: state.Cleaned, MatchedUnder: matchedEpoch(state) + 1, Narrowed: narrowed && log.Narrowed()}
 }
 
 func (b *Broker) damagedLogs() (found []damagedLog) {
@@ -71,9 +83,9 @@ func (b *Broker) damagedLogs() (found []damagedLog) {
 	}
 	for topic := range b.Topics() {
 		for i := range topic.logs {
-			if log := topic.logs[i].log; log != nil {
-				if r := readable(log); len(r.Quarantined) > 0 {
-					found = append(found, damagedLog{PartitionName{topic.Name, int32(i)}, topic, log, r})
+			if log := topic.logs[i].log; log != nil && len(log.Quarantined()) > 0 {
+				if x := newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
+					found = append(found, x)
 				}
 			}
 		}
@@ -87,13 +99,13 @@ func (b *Broker) Damage() (all []features.Damage) {
 	verdicts, listed := b.damage.load(), make(map[PartitionName]bool)
 	for _, x := range b.damagedLogs() {
 		d := describeDamage(x.PartitionName, x.readable.Quarantined)
-		if v, ok := verdicts[x.log.ID()]; ok && v.From == d.From && v.To == d.To {
+		if v, ok := verdicts[x.log.ID()]; ok && v.From == d.From && v.To == d.To && v.State != features.DamageRepaired {
 			d = v.Damage
 		}
 		all, listed[x.PartitionName] = append(all, d), true
 	}
 	for _, v := range verdicts {
-		if v.replace && !listed[PartitionName{v.Topic, v.Partition}] {
+		if (v.replace || v.patching) && !listed[PartitionName{v.Topic, v.Partition}] {
 			all = append(all, v.Damage)
 		}
 	}
@@ -104,28 +116,59 @@ func (b *Broker) Damage() (all []features.Damage) {
 }
 
 func (b *Broker) watchDamage() {
-	for ; b.closing.Err() == nil; sleep(b.closing, damageInterval) {
-		damaged, before := b.damagedLogs(), b.damage.load()
-		if len(damaged)+len(before) == 0 {
-			continue
+	defer b.damage.repairs.jobs.Wait()
+	wake, ticker := make(chan struct{}, 1), time.NewTicker(damageInterval)
+	defer ticker.Stop()
+	for {
+		b.checkDamage(wake)
+		select {
+		case <-b.closing.Done():
+			return
+		case <-ticker.C:
+		case <-wake:
 		}
-		verdicts := b.followRepairs(before)
-		for i, logs := range b.askReplicas(damaged) {
-			x := &damaged[i]
-			v := damageVerdict{topic: x.topic.ID}
-			v.Damage, v.replace = judgeDamage(x.PartitionName, &x.topic.Partitions[x.Partition], b.options.NodeID, logs)
-			if b.readFromTier(x, &v.Damage) {
-				continue
-			}
-			if verdicts[x.log.ID()] = v; v.State == features.DamageLost && before[x.log.ID()].State != v.State {
-				b.log.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
-			}
-		}
-		b.damage.verdicts.Store(&verdicts)
 	}
 }
 
-// followRepairs returns the verdicts on the logs that have been replaced.
+// checkDamage replaces the verdicts and starts the repairs that are due.
+func (b *Broker) checkDamage(wake chan<- struct{}) {
+	damaged, before := b.damagedLogs(), b.damage.load()
+	if b.damage.repairs.keep(damaged); len(damaged)+len(before) == 0 {
+		return
+	}
+	verdicts, situations := b.followRepairs(before), make([]repair.Situation, len(damaged))
+	for i, logs := range b.askReplicas(damaged) {
+		x := &damaged[i]
+		var v damageVerdict
+		v, situations[i] = b.judge(x, logs)
+		if was := before[x.log.ID()]; v.State == features.DamageLost && was.State != v.State {
+			b.log.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
+		}
+		verdicts[x.log.ID()] = v
+	}
+	b.damage.verdicts.Store(&verdicts)
+	for i := range damaged {
+		b.startRepair(&damaged[i], situations[i], wake)
+	}
+}
+
+// judge returns the verdict on a damaged log, and the situation for the next attempt at its repair.
+func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog) (damageVerdict, repair.Situation) {
+	state, ranges := b.damage.repairs.of(x.log.ID()), b.repairsRanges()
+	v, s := damageVerdict{topic: x.topic.ID}, b.situationOf(x, logs)
+	s.Rejected = state.rejected
+	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, withoutRejected(logs, s.Rejected))
+	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
+	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
+		v.TrimDeletes, v.TrimDeletesRemote = true, true
+	}
+	stalled := time.Since(state.since)
+	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
+	v.patching, v.replace = v.Pending(), v.replace && (!ranges || !state.running && stalled >= replaceAfter)
+	return v, s
+}
+
+// followRepairs returns the verdicts on the logs that have been patched or replaced.
 func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine.LogID]damageVerdict {
 	image, verdicts := b.Image(), make(map[engine.LogID]damageVerdict)
 	for id, v := range before {
@@ -134,11 +177,12 @@ func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine
 			continue
 		}
 		log, hosted := topic.Partitions[v.Partition].Log(b.options.NodeID)
-		if !hosted || engine.LogID(log.ID) == id {
+		replaced := engine.LogID(log.ID) != id
+		if !hosted || !replaced && !v.patching {
 			continue
 		}
-		if v.replace = true; v.State != features.DamageRepaired {
-			if v.State, v.repairedAt = features.DamageRepairing, time.Now(); log.Previous == (meta.LogID{}) {
+		if v.replace = replaced; v.State != features.DamageRepaired {
+			if v.State, v.Error, v.repairedAt = features.DamageRepairing, "", time.Now(); !replaced || log.Previous == (meta.LogID{}) {
 				v.State = features.DamageRepaired
 			}
 		}
@@ -153,7 +197,7 @@ func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine
 func (b *Broker) askReplicas(damaged []damagedLog) []map[int32]readableLog {
 	queries, others := make([]readableQuery, len(damaged)), []int32(nil)
 	for i, x := range damaged {
-		queries[i] = readableQuery{x.topic.ID, x.Partition}
+		queries[i] = x.query()
 		for _, broker := range x.topic.Partitions[x.Partition].Replicas {
 			if broker != b.options.NodeID && !slices.Contains(others, broker) {
 				others = append(others, broker)
@@ -194,28 +238,4 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 		}
 	}
 	return logs, nil
-}
-
-// readFromTier moves the start of the local log past missing records that tiered storage has, and reports whether it did.
-func (b *Broker) readFromTier(x *damagedLog, d *features.Damage) bool {
-	remote := b.remoteLog(x.topic, x.Partition)
-	if remote.Empty() || d.TrimTo == 0 {
-		return false
-	}
-	leads := x.topic.Partitions[x.Partition].Leader == b.options.NodeID
-	if leads && d.State == features.DamageLost && remote.End >= d.TrimTo && (!d.TrimDeletes || b.storeHas(remote, x.readable.Start, d.TrimTo)) &&
-		b.engine.AdvanceStart(b.closing, x.log.ID(), d.TrimTo) == nil {
-		b.log.Warn("unreadable local records are served from tiered storage", "topic", x.Topic, "partition", x.Partition, "from", d.From, "to", d.TrimTo-1)
-		return true
-	}
-	d.TrimDeletesRemote = remote.Start < d.TrimTo
-	d.TrimDeletes = d.TrimDeletes || d.TrimDeletesRemote
-	return false
-}
-
-// storeHas reports whether the offsets [from, to) can be read from the remote store. Followers check that for themselves.
-func (b *Broker) storeHas(remote meta.RemoteLog, from, to int64) bool {
-	ctx, cancel := context.WithTimeout(b.closing, rpc.TierConfirm.Timeout)
-	defer cancel()
-	return b.tier != nil && remote.Start <= from && b.tier.Confirm(ctx, remote, from, to) == nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/repair"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
@@ -32,7 +33,7 @@ func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, 
 	if offset <= local.Start || offset > local.intactFrom() {
 		return nil
 	}
-	logs := b.askReplicas([]damagedLog{{PartitionName{topic.Name, partition}, topic, log, local}})[0]
+	logs := b.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, partition}, topic: topic, log: log, readable: local}})[0]
 	if !slices.ContainsFunc(slices.Collect(maps.Values(logs)), func(l readableLog) bool { return l.endsQuarantine(offset) }) {
 		return nil
 	}
@@ -43,23 +44,26 @@ func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, 
 // that the leader cannot read. It goes on if the request is canceled, so that a repeated one finds the copies made.
 func (b *Broker) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
 	local := trim.logs[b.options.NodeID]
-	request := trimmedRanges{readableQuery: readableQuery{topic.ID, partition}}
-	for _, r := range local.Quarantined {
-		if r.From < trim.offset {
-			request.Ranges = append(request.Ranges, engine.OffsetRange{From: r.From, To: min(r.To, trim.offset)})
-		}
-	}
-	if len(request.Ranges) > 0 {
-		others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == b.options.NodeID })
-		_, errs := b.calls.trimmed.CallEach(b.closing, others, request)
-		for _, broker := range others {
-			if err := errs[broker]; err != nil {
-				return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
-					"start or upgrade it, or reassign the partition", ErrLogOffline, broker, err)
-			}
-		}
+	if err := b.setAsideOnOthers(topic, partition, repair.Ranges(local.Quarantined).Within(repair.Between(0, trim.offset))); err != nil {
+		return err
 	}
 	return b.setAsideRanges(topic, partition, log.ID(), []engine.OffsetRange{{From: local.Start, To: trim.offset}})
+}
+
+// setAsideOnOthers has every other replica set aside what it has of ranges that the leader cannot read.
+func (b *Broker) setAsideOnOthers(topic *Topic, partition int32, ranges []engine.OffsetRange) error {
+	if len(ranges) == 0 {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == b.options.NodeID })
+	_, errs := b.calls.trimmed.CallEach(b.closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges})
+	for _, broker := range others {
+		if err := errs[broker]; err != nil {
+			return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
+				"start or upgrade it, or reassign the partition", ErrLogOffline, broker, err)
+		}
+	}
+	return nil
 }
 
 // serveTrimmed also searches a replaced log: its refill stops at the leader's quarantined range.

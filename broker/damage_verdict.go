@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"errors"
+	"maps"
 	"slices"
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 )
 
@@ -18,6 +21,16 @@ type readableLog struct {
 	Retained engine.RetentionOutcome `json:",omitzero"`
 	// Deleted is a deletion by a user that the metadata could not record.
 	Deleted meta.Deletion `json:",omitzero"`
+	// Committed, Cleaned and Narrowed are those of repair.Copy. MatchedUnder is its matchedEpoch plus one.
+	Committed, Cleaned int64 `json:",omitempty"`
+	MatchedUnder       int32 `json:",omitempty"`
+	Narrowed           bool  `json:",omitempty"`
+}
+
+// copyUnder describes the replica to a repair under a leader epoch.
+func (l readableLog) copyUnder(epoch int32) repair.Copy {
+	return repair.Copy{Start: l.Start, End: l.End, Committed: l.Committed, Quarantined: l.Quarantined, Cleaned: l.Cleaned,
+		Matched: l.MatchedUnder == epoch+1, Narrowed: l.Narrowed}
 }
 
 // intactFrom returns the offset from which the log has no quarantined range.
@@ -78,4 +91,41 @@ func judgeDamage(name PartitionName, p *meta.Partition, self int32, logs map[int
 		d.TrimDeletes = d.TrimDeletes || log.readsBelow(d.TrimTo)
 	}
 	return d, false
+}
+
+// withoutRejected returns logs in which the offsets for which a replica has supplied other records count as unreadable.
+func withoutRejected(logs map[int32]readableLog, rejected map[int32]repair.Ranges) map[int32]readableLog {
+	logs = maps.Clone(logs)
+	for broker, log := range logs {
+		log.Quarantined = rejected[broker].Union(log.Quarantined)
+		logs[broker] = log
+	}
+	return logs
+}
+
+// judgeRanges corrects a verdict of judgeDamage, which counts only wholly intact replicas, by what a repair can do.
+// gaps says that lost offsets can be accepted. failure is that of the last attempt.
+func judgeRanges(d *features.Damage, s repair.Situation, leader int32, gaps bool, failure error) {
+	s.Uncommitted = true
+	plan := s.Plan()
+	lost := plan.Missing
+	if l, follows := s.Others[leader]; follows && s.Own.Matched { // at the latest the leader's log replaces this one, once it is intact
+		lost = lost.Without(l.Readable().Without(s.Rejected[leader]))
+	}
+	if failure != nil {
+		d.Error = failure.Error()
+	}
+	switch {
+	case d.State == features.DamageRepairing:
+	case len(lost) == 0:
+		*d = features.Damage{Topic: d.Topic, Partition: d.Partition, From: d.From, To: d.To, Ranges: d.Ranges, Error: d.Error, State: features.DamageRepairing}
+		if errors.Is(failure, errStoreAbsent) {
+			d.State, d.StoreAbsent = features.DamageWaiting, true
+		}
+	case d.State == features.DamageWaiting, !gaps:
+	case len(plan.Unsettled) > 0 || !s.Own.Matched || !s.Own.Narrowed && failure == nil:
+		d.State = features.DamageChecking
+	case s.Own.Narrowed:
+		d.Lost = spansOf(lost)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"ringlog/group"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/repair"
 	"ringlog/internal/replication"
 	"ringlog/internal/tier"
 	"ringlog/internal/txn"
@@ -24,6 +25,8 @@ type peerCalls struct {
 	readable       rpc.Stub[[]readableQuery, []*readableLog]
 	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
 	trimmed        rpc.Stub[trimmedRanges, rpc.Raw]
+	ranges         rpc.Stub[rangeQuery, rpc.Raw]
+	outcomes       rpc.Stub[outcomesQuery, *repair.Witness]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
 	tierStatus     rpc.Stub[rpc.Raw, []tier.Status]
@@ -54,6 +57,8 @@ func (c *peerCalls) init(b *Broker) {
 	c.readable = rpc.Handle(e, rpc.Readable, b.serveReadable)
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
 	c.trimmed = rpc.Handle(e, rpc.Trimmed, b.serveTrimmed)
+	c.ranges = rpc.Handle(e, rpc.Range, b.serveRange)
+	c.outcomes = rpc.Handle(e, rpc.Outcomes, b.serveOutcomes)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
 	c.tierStatus = rpc.Handle(e, rpc.TierStatus, func(_ context.Context, topic rpc.Raw) ([]tier.Status, error) { return b.localTierStatus(topic), nil })

@@ -44,10 +44,14 @@ func (f *segmentFile) age() time.Duration {
 
 // stable returns the last stable offset.
 func (l *Log) stable() int64 {
-	if !l.hasUnstable {
-		return l.highWatermark
+	stable := l.highWatermark
+	if l.hasUnstable {
+		stable = min(max(l.unstable, l.startDurable), stable)
 	}
-	return min(max(l.unstable, l.startDurable), l.highWatermark)
+	if l.repair.stale {
+		stable = min(max(l.repair.staleFrom, l.startDurable), stable)
+	}
+	return stable
 }
 
 // UnstableSince returns when the transaction that holds back the last stable offset began to do so, in Unix

@@ -46,7 +46,12 @@ func (w *cleanedFile) create(j *job, l *Log, base int64) error {
 // take moves what the copier has ready into memory, and indexes it. Called on the goroutine that
 // copies, while nothing is written.
 func (w *cleanedFile) take(c *compact.Copier, interval int64) error {
-	ready := c.Ready()
+	defer c.Drained()
+	return w.add(c.Ready(), interval)
+}
+
+// add appends whole batches to memory, and indexes them.
+func (w *cleanedFile) add(ready []byte, interval int64) error {
 	if need := w.have + len(ready); need > len(w.memory) {
 		grown := disk.AlignedBytes(int(plan.PowerOfTwo(int64(max(need, coldBytesMax)))))
 		copy(grown, w.memory[:w.have])
@@ -64,7 +69,6 @@ func (w *cleanedFile) take(c *compact.Copier, interval int64) error {
 		w.index.Add(batch.BaseOffset(), batch.LastOffset()+1, batch.MaxTimestamp(), len(batch), interval)
 		rest = behind
 	}
-	c.Drained()
 	return nil
 }
 
@@ -87,7 +91,11 @@ func (w *cleanedFile) write(p *cleanPass, unit int) (int64, error) {
 	copy(w.memory, w.memory[whole:w.have])
 	w.have -= whole
 	w.position += int64(whole)
-	j.shard.counters.cleanWriteBytes.Add(int64(whole))
+	if p.mayNotRepair != nil {
+		j.shard.counters.patchWritten.Add(int64(whole))
+	} else {
+		j.shard.counters.cleanWriteBytes.Add(int64(whole))
+	}
 	return int64(whole), nil
 }
 

@@ -27,6 +27,8 @@ type cleanPass struct {
 	decision compact.Decision
 	epochs   []segment.Epoch
 	file     cleanedFile // its memory is used again
+	// mayNotRepair is set if the pass belongs to a repair, and then replaces Log.mayNotClean.
+	mayNotRepair func() error
 
 	// What was read, and what became of it.
 	segments                int
@@ -38,6 +40,9 @@ type cleanPass struct {
 func (p *cleanPass) stopped() error {
 	if p.log.gen != p.gen {
 		return errCleanStopped
+	}
+	if p.mayNotRepair != nil {
+		return p.mayNotRepair()
 	}
 	return p.log.mayNotClean()
 }

@@ -40,6 +40,9 @@ type damage struct {
 	file     *segmentFile
 	from, to mark // to is the segment's end when nothing behind the damage can be trusted
 	err      error
+	vanished bool         // the file has lost its name
+	narrowed bool         // see Engine.Narrow
+	header   record.Batch // see Defect
 }
 
 func (f *segmentFile) begin() mark { return mark{segment: f, offset: f.BaseOffset} }
@@ -53,17 +56,21 @@ func (l *Log) noteDamage(f *segmentFile, from, to mark, reason error) error {
 	if len(l.damages) >= damagesMax {
 		to = f.end()
 	}
-	err := &segment.CorruptError{
-		File: f.path(), Offset: from.position,
-		Reason: fmt.Sprintf("offsets [%d, %d) of %s are quarantined: %v", from.offset, to.offset, l.label, reason),
-	}
-	l.damages = append(l.damages, damage{file: f, from: from, to: to, err: err})
+	err := l.quarantineError(f, from, to, reason)
+	l.damages = append(l.damages, damage{file: f, from: from, to: to, err: err, vanished: reason == errVanished})
 	l.shard.counters.corruptions.Add(1)
 	l.noteDamages()
 	l.shard.logger.Error("stored batches are damaged and quarantined; other offsets are still served",
 		"log", l.label, "from", from.offset, "to", to.offset-1, "error", err)
 	l.remember()
 	return err
+}
+
+func (l *Log) quarantineError(f *segmentFile, from, to mark, reason error) error {
+	return &segment.CorruptError{
+		File: f.path(), Offset: from.position,
+		Reason: fmt.Sprintf("offsets [%d, %d) of %s are quarantined: %v", from.offset, to.offset, l.label, reason),
+	}
 }
 
 // noteDamages counts the ranges that are fenced now.

@@ -29,6 +29,7 @@ type Log struct {
 		unstableMillis                                       atomic.Int64 // when unstable got its value
 		transactions                                         atomic.Pointer[TransactionView]
 		quarantined                                          atomic.Pointer[[]OffsetRange]
+		coarse                                               atomic.Bool // see Narrowed
 	}
 	usage usage // see Usage
 
@@ -52,6 +53,7 @@ type Log struct {
 	damages        []damage // ranges that were found corrupt; readers of others go on
 	damagesCounted int64    // of them in counters.damages
 	damageLock     jobLock  // held by the job that looks for them
+	repair         logRepair
 	memory         logMemory
 	assumedStart   int64   // the offset of its start marker, or 0
 	scrubbed       uint64  // the pass of its shard's scrubber that has looked at it
@@ -128,6 +130,7 @@ type segmentFile struct {
 	limit    int64 // no write may pass it before a checkpoint with a higher one is durable
 	recycled bool  // the file holds older batches behind the end
 	absent   bool  // the file was missing or empty when the log was opened
+	short    bool  // it was truncated then
 
 	appendedAt time.Duration // on the shard's clock: the last append, if it was witnessed; else when the file became known
 	witnessed  bool          // by this life of the broker

@@ -39,26 +39,27 @@ type counters struct {
 	recoveredBytes           atomic.Int64
 	recoveredNanos           atomic.Int64
 
-	stagedAppends                      atomic.Int64
-	relaxedAppends                     atomic.Int64
-	journalAppends, journalAppendBytes atomic.Int64 // that went into entries
-	commitTimes, flushTimes            durationCounters
-	backBytes                          atomic.Int64
-	preparedBytes, otherBytes          atomic.Int64
-	dirtyBytes                         atomic.Int64
-	spills                             atomic.Int64
-	spaceRefusals                      atomic.Int64
-	cleans, cleanFailures, cleanNanos  atomic.Int64
-	cleanReadBytes, cleanWriteBytes    atomic.Int64
-	cleanDropped, segmentsCleaned      atomic.Int64
-	compactedLogs, uncleanable         atomic.Int64
-	cleanOverdue                       atomic.Int64  // milliseconds
-	dirtyRatio                         atomic.Uint64 // a float64
-	space                              diskGauges
-	shardPoisoned                      atomic.Int64 // 0 or 1
-	journal                            journalGauges
-	scrub                              scrubGauges
-	device                             deviceGauges
+	stagedAppends                       atomic.Int64
+	relaxedAppends                      atomic.Int64
+	journalAppends, journalAppendBytes  atomic.Int64 // that went into entries
+	commitTimes, flushTimes             durationCounters
+	backBytes                           atomic.Int64
+	preparedBytes, otherBytes           atomic.Int64
+	dirtyBytes                          atomic.Int64
+	spills                              atomic.Int64
+	spaceRefusals                       atomic.Int64
+	cleans, cleanFailures, cleanNanos   atomic.Int64
+	cleanReadBytes, cleanWriteBytes     atomic.Int64
+	cleanDropped, segmentsCleaned       atomic.Int64
+	patches, patchFetched, patchWritten atomic.Int64
+	compactedLogs, uncleanable          atomic.Int64
+	cleanOverdue                        atomic.Int64  // milliseconds
+	dirtyRatio                          atomic.Uint64 // a float64
+	space                               diskGauges
+	shardPoisoned                       atomic.Int64 // 0 or 1
+	journal                             journalGauges
+	scrub                               scrubGauges
+	device                              deviceGauges
 }
 
 // scrubGauges is how far the scrubber of a shard has come.
@@ -187,6 +188,11 @@ type Metrics struct {
 	DirtyRatioMax   float64       // the largest dirty share of one of them
 	CleanOverdue    time.Duration // for how long the oldest record has waited beyond max.compaction.lag.ms
 
+	// Engine.Patch.
+	Patches           int64 // total ranges
+	PatchFetchedBytes int64 // total
+	PatchWrittenBytes int64 // total, to segment files
+
 	SpaceRefusals int64 // total appends that were refused with ErrNoSpace
 	// The disk, where Options.FreeBytesMin asks for something of it; else 0.
 	DiskBytes     int64 // size of its file system
@@ -289,6 +295,7 @@ func (g *scrubGauges) metrics(m *Metrics, now time.Duration) {
 func (c *counters) cleanMetrics(m *Metrics) {
 	m.Cleans, m.CleanFailures, m.CleanTime = c.cleans.Load(), c.cleanFailures.Load(), time.Duration(c.cleanNanos.Load())
 	m.CleanReadBytes, m.CleanWriteBytes = c.cleanReadBytes.Load(), c.cleanWriteBytes.Load()
+	m.Patches, m.PatchFetchedBytes, m.PatchWrittenBytes = c.patches.Load(), c.patchFetched.Load(), c.patchWritten.Load()
 	m.CleanDropped, m.SegmentsCleaned = c.cleanDropped.Load(), c.segmentsCleaned.Load()
 	m.CompactedLogs, m.Uncleanable = c.compactedLogs.Load(), c.uncleanable.Load()
 	m.DirtyRatioMax = math.Float64frombits(c.dirtyRatio.Load())
@@ -396,6 +403,9 @@ func (m *Metrics) addCleaning(o *Metrics) {
 	m.Cleans += o.Cleans
 	m.CleanFailures += o.CleanFailures
 	m.CleanTime += o.CleanTime
+	m.Patches += o.Patches
+	m.PatchFetchedBytes += o.PatchFetchedBytes
+	m.PatchWrittenBytes += o.PatchWrittenBytes
 	m.CleanReadBytes += o.CleanReadBytes
 	m.CleanWriteBytes += o.CleanWriteBytes
 	m.CleanDropped += o.CleanDropped

@@ -153,6 +153,8 @@ func (r *recovery) takeFiles(j *job) error {
 		case (!there || emptied) && r.takeAbsent(f, i):
 		case !there:
 			r.miss(f, "is missing")
+		case f.Sealed && size < f.Bytes && r.mayLack(i):
+			f.short = true
 		case f.Sealed && size < f.Bytes:
 			r.miss(f, fmt.Sprintf("has %d bytes instead of %d", size, f.Bytes))
 		}
@@ -191,6 +193,9 @@ func (r *recovery) removeStrangers(j *job) error {
 			return err
 		}
 	}
+	if err := r.removePatchOutputs(j, named); err != nil {
+		return err
+	}
 	keptBelow := r.keepRestored(j)
 	for _, entry := range r.entries {
 		stranger := segment.IsPrepared(entry.Name) || strings.HasSuffix(entry.Name, segment.NewSuffix) && entry.Name != segment.ManifestNewName
@@ -205,7 +210,7 @@ func (r *recovery) removeStrangers(j *job) error {
 			stranger = !named[segment.PassName(offset, pass, segment.LogSuffix)] && offset >= keptBelow
 		}
 		if stranger && r.missing == nil {
-			if err := j.simple(disk.Unlink, l.directory+"/"+entry.Name); err != nil {
+			if err := l.unlink(j, entry.Name); err != nil {
 				return err
 			}
 			r.changed = true

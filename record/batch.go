@@ -60,6 +60,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // allocate nothing. The view owns nothing: it lives as long as its bytes.
 type Batch []byte
 
+// GapProducerEpoch in a batch without records and without a producer id says that its offsets had records that were lost.
+const GapProducerEpoch int16 = -2
+
 // BaseOffset is the offset of the first record, also when that record is gone.
 func (b Batch) BaseOffset() int64 { return int64(binary.BigEndian.Uint64(b[baseOffsetAt:])) }
 

@@ -25,7 +25,9 @@ func (p *Partition) mirrored(epoch int32) bool { return epoch < p.mirroredBelow 
 
 // applyStored updates the side state for a batch that has its leader epoch.
 func (p *Partition) applyStored(batch record.Batch, baseOffset, nowMillis int64) {
-	if p.mirrored(batch.LeaderEpoch()) {
+	if batch.ProducerEpoch() == record.GapProducerEpoch && batch.RecordCount() == 0 { // a producer's last batches may have been there
+		p.producers.miss()
+	} else if p.mirrored(batch.LeaderEpoch()) {
 		p.applyMirrored(batch, baseOffset)
 	} else {
 		p.apply(batch, baseOffset, nowMillis)

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"maps"
+	"math"
 	"slices"
 
 	"ringlog/engine"
@@ -85,6 +87,21 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 		}
 	}
 	return t, producers.restore(snapshot[end:])
+}
+
+// ReadTransactions returns, from a snapshot that AppendSnapshot made, the first offset of each producer's open transaction,
+// and the aborted transactions whose markers lie at or after the offset from. It fails with ErrSnapshot for anything else.
+func ReadTransactions(snapshot []byte, from int64) (open map[int64]int64, aborted []engine.AbortedTxn, err error) {
+	table := newProducerTable(1, func() int64 { return math.MaxInt64 })
+	t, err := restoreSnapshot(snapshot, &table)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
+	}
+	open = make(map[int64]int64, len(t.open))
+	for id, txn := range t.open { // the result is the same in any order
+		open[id] = txn.first
+	}
+	return open, t.Aborted(nil, from, math.MaxInt64), nil
 }
 
 // describe adds transactions to the producers of a table, including those of producers that the table does not have.

@@ -23,6 +23,7 @@ func (app *application) complete(root *cobra.Command) {
 	arguments := map[string]cobra.CompletionFunc{
 		"consume":             app.completeTopics,
 		"topic trim":          atFirst(app.completeTopics),
+		"topic accept-gap":    atFirst(app.completeTopics),
 		"group export":        atFirst(app.completeGroups),
 		"group offset-delete": atFirst(app.completeGroups),
 		"produce":             atFirst(app.completeTopics),

@@ -31,7 +31,7 @@ func newTopic(app *application) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newTopicCreate(app), newTopicList(app), newTopicDescribe(app), newTopicAlter(app), newTopicTrim(app), newTopicHot(app), newTopicDelete(app))
+	command.AddCommand(newTopicCreate(app), newTopicList(app), newTopicDescribe(app), newTopicAlter(app), newTopicTrim(app), newTopicAcceptGap(app), newTopicHot(app), newTopicDelete(app))
 	return command
 }
 

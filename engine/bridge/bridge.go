@@ -195,6 +195,9 @@ func (s *Search) inside(at Place) bool {
 
 // begins says whether a batch may begin with header.
 func begins(header []byte) bool {
+	if record.Batch(header).Magic() != record.Magic { // without the cost of an error
+		return false
+	}
 	_, _, err := record.Next(header)
 	return err == nil || errors.Is(err, record.ErrShort)
 }

@@ -26,6 +26,7 @@ func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsReques
 	serveSalvageTag(c, &asked.UnknownTags, &answer.UnknownTags, true)
 	ctx, cancel := within(ctx, asked.TimeoutMillis)
 	defer cancel()
+	serveGapTag(ctx, c, &asked.UnknownTags, &answer.UnknownTags)
 	last := make(map[broker.PartitionName]*kmsg.DeleteRecordsRequestTopicPartition) // of duplicates the last applies
 	for _, topic := range asked.Topics {
 		for j := range topic.Partitions {

@@ -50,6 +50,20 @@ func (t *Tier) Read(log meta.RemoteLog, offset int64, bytesMax, ahead int) (Chun
 	return chunk, nil
 }
 
+// Copy returns the first batches that overlap the offsets [from, to), in memory of their own. It waits for the store.
+func (t *Tier) Copy(ctx context.Context, log meta.RemoteLog, from, to int64) ([]byte, error) {
+	chunk, err := await(ctx, t, func() (Chunk, error) { return t.Read(log, from, blockBytes, NoScan) })
+	if err != nil {
+		return nil, err
+	}
+	defer chunk.Release()
+	overlapping, _ := cut(chunk.Batches, from, to, len(chunk.Batches))
+	return slices.Clone(overlapping), nil
+}
+
+// IsDamage reports whether an error says that the store has lost or corrupted an object.
+func IsDamage(err error) bool { return isDamage(err) }
+
 // readAhead starts downloads. Their errors surface when a reader gets there.
 func (t *Tier) readAhead(log meta.RemoteLog, segments catalogue, offset int64, count int) {
 	for segments = segments.from(offset); count > 0 && len(segments) > 0; segments = segments[1:] {

@@ -1,0 +1,194 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"ringlog/engine"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/repair"
+	"ringlog/internal/tier"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// rangeBytesMax bounds one response with batches for a patch. A single larger batch is still sent.
+const rangeBytesMax = 1 << 20
+
+// errNotMatched is returned by a replica that cannot vouch for its log under the caller's leader epoch.
+var errNotMatched = errors.New("the replica has not matched the leader's log under this leader epoch")
+
+// errStoreAbsent marks a failure of tiered storage that may pass.
+var errStoreAbsent = errors.New("tiered storage does not respond")
+
+// rangeQuery asks a replica for stored batches. The response has the offset below which the replica is compacted, in
+// 8 bytes, and then the first batches that overlap the range.
+type rangeQuery struct {
+	readableQuery
+	engine.OffsetRange
+	LeaderEpoch int32
+}
+
+// matchedEpoch returns the leader epoch under which a log leads, or is a prefix of the leader's. It is -1 if there is none.
+func matchedEpoch(s engine.LogState) int32 {
+	if s.Err != nil || s.Role.Kind == engine.RoleFollower && s.Role.Limit == 0 {
+		return -1
+	}
+	return s.Role.Epoch
+}
+
+// matchedLog returns the local log of a partition if its matchedEpoch is epoch.
+func (b *Broker) matchedLog(q readableQuery, epoch int32) (*engine.Log, error) {
+	topic, err := b.TopicByID(q.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if log := topic.localLog(q.Partition); log != nil && (b.options.Cluster == nil || epoch >= 0 && matchedEpoch(log.State()) == epoch) {
+		return log, nil
+	}
+	return nil, errNotMatched
+}
+
+func (b *Broker) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, error) {
+	log, err := b.matchedLog(q.readableQuery, q.LeaderEpoch)
+	if err != nil {
+		return nil, err
+	}
+	before := log.State()
+	response, err := b.readStored(ctx, make([]byte, 8), log, q.OffsetRange)
+	if err != nil {
+		return nil, err
+	}
+	after := log.State()
+	if matchedEpoch(after) != q.LeaderEpoch || after.Role.Cursor != before.Role.Cursor {
+		return nil, errNotMatched
+	}
+	binary.BigEndian.PutUint64(response, uint64(min(before.Cleaned, after.Cleaned)))
+	return response, nil
+}
+
+// readStored appends the first batches of a local log that overlap r, committed or not.
+func (b *Broker) readStored(ctx context.Context, dst []byte, log *engine.Log, r engine.OffsetRange) ([]byte, error) {
+	for size := len(dst); len(dst) == size; {
+		if r.From >= min(r.To, log.Frontiers().Next) {
+			return nil, fmt.Errorf("%w: %d of %s", ErrOffsetOutOfRange, r.From, log.Label())
+		}
+		part := engine.ReadPart{Log: log, Offset: r.From, BytesMax: rangeBytesMax, Bound: engine.BoundNext}
+		read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: rangeBytesMax, Aside: true}
+		if err := b.awaitRead(ctx, read); err != nil {
+			return nil, err
+		}
+		_, _, err := visitAll(read.Parts[0].Batches, r.From, func(batch record.Batch) (bool, error) {
+			if batch.BaseOffset() < r.To {
+				dst = append(dst, batch...)
+			}
+			return batch.LastOffset()+1 < r.To, nil
+		})
+		if read.Release(); err != nil {
+			return nil, err
+		}
+		if len(dst) == size {
+			sleep(ctx, emptyAnswerPause)
+		}
+	}
+	return dst, nil
+}
+
+// rangeFetcher gets the batches for one log's patch from the sources of a plan.
+type rangeFetcher struct {
+	broker    *Broker
+	damaged   *damagedLog
+	situation repair.Situation
+	plan      repair.Plan
+	// rejected collects the offsets for which a source has supplied other records or corrupt ones.
+	rejected map[int32]repair.Ranges
+}
+
+func (f *rangeFetcher) target(defect engine.Defect, offset, to int64) repair.Target {
+	return repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: min(to, defect.To)}, Start: f.situation.Own.Start,
+		Epochs: defect.Epochs, Header: defect.Header}
+}
+
+// fetch implements engine.Patch.Fetch. It tries each source that has the offset.
+func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
+	first, failures := max(offset, f.situation.Own.Start), error(nil)
+	for _, source := range f.plan.Sources {
+		r, has := source.Find(first)
+		if _, rejected := f.rejected[source.ID].Find(first); !has || rejected {
+			continue
+		}
+		target := f.target(defect, offset, r.To)
+		got, err := f.read(ctx, source.ID, engine.OffsetRange{From: first, To: target.To})
+		if err == nil && !f.keepsDeletions(first, got.Cleaned) {
+			err = errors.New("compaction has moved on")
+		}
+		if err == nil {
+			got.Batches, err = target.Fit(got.Batches)
+		}
+		switch {
+		case err == nil:
+			return got, nil
+		case errors.Is(err, repair.ErrMismatch), source.ID == repair.Store && tier.IsDamage(err):
+			f.rejected[source.ID] = f.rejected[source.ID].Union(repair.Between(defect.From, defect.To))
+		case source.ID == repair.Store:
+			err = fmt.Errorf("%w: %w", errStoreAbsent, err)
+		}
+		if source.ID != repair.Store {
+			err = fmt.Errorf("broker %d: %w", source.ID, err)
+		}
+		failures = errors.Join(failures, err)
+	}
+	return engine.PatchBatches{}, fmt.Errorf("fetch offset %d: %w", first, cmp.Or(failures, errors.New("no usable copy")))
+}
+
+// keepsDeletions repeats the plan's check with current values. The damaged log is not compacted during a patch.
+func (f *rangeFetcher) keepsDeletions(offset, cleaned int64) bool {
+	s, state := f.situation, f.damaged.log.State()
+	s.Compacted, s.Own.Cleaned = max(s.Compacted, state.Role.Cleaned), state.Cleaned
+	r, _ := s.Own.Quarantined.Find(offset)
+	return s.KeepsDeletions(r.From, r.To, cleaned)
+}
+
+func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRange) (engine.PatchBatches, error) {
+	b, x := f.broker, f.damaged
+	if source == repair.Store {
+		ctx, cancel := context.WithTimeout(ctx, rpc.TierConfirm.Timeout)
+		defer cancel()
+		batches, err := b.tier.Copy(ctx, b.remoteLog(x.topic, x.Partition), r.From, r.To)
+		return engine.PatchBatches{Batches: batches}, err
+	}
+	response, err := b.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch})
+	if err != nil {
+		return engine.PatchBatches{}, err
+	}
+	if len(response) < 8 {
+		return engine.PatchBatches{}, record.ErrShort
+	}
+	return engine.PatchBatches{Batches: response[8:], Cleaned: int64(binary.BigEndian.Uint64(response))}, nil
+}
+
+// repairsRanges reports whether replicas may supply each other and gaps may be accepted.
+func (b *Broker) repairsRanges() bool {
+	image := b.Image()
+	return !image.Clustered() || image.Finalized(meta.FeatureRangeRepair)
+}
+
+// situationOf describes a damaged log and the copies that may supply it. logs is a result of askReplicas.
+func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
+	p := x.partition()
+	s := repair.Situation{Own: x.readable.copyUnder(p.LeaderEpoch), Others: make(map[int32]repair.Copy), Compacted: p.Compacted.Offset}
+	s.Own.Matched = s.Own.Matched || b.options.Cluster == nil
+	for broker, log := range logs {
+		if broker != b.options.NodeID && b.repairsRanges() {
+			s.Others[broker] = log.copyUnder(p.LeaderEpoch)
+		}
+	}
+	if remote := b.remoteLog(x.topic, x.Partition); b.tier != nil && !remote.Empty() {
+		s.Others[repair.Store] = repair.Copy{Start: remote.Start, End: remote.End, Committed: math.MaxInt64, Matched: true, Narrowed: true}
+	}
+	return s
+}

@@ -1,0 +1,245 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
+	"ringlog/meta"
+	"ringlog/record"
+	"ringlog/replica"
+)
+
+// AcceptGap checks the other replicas every gapPoll, and waits for them for gapWait at each step.
+const (
+	gapPoll = 100 * time.Millisecond
+	gapWait = 30 * time.Second
+)
+
+// AcceptGap gives up the offsets of a partition that no copy has. The leader stores batches without records in their
+// place, and the other replicas get those by repair or replication. It needs no high watermark, so it also works below
+// min.insync.replicas.
+func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequest) (gaps features.Gaps, err error) {
+	log, err := b.leaderLog(topic, q.Partition, LeaderEpochAny)
+	store, isEngine := b.engine.(*engine.Engine)
+	if err != nil || !isEngine {
+		return gaps, err
+	}
+	if !b.repairsRanges() {
+		return gaps, b.Image().RequireFeature(meta.FeatureRangeRepair)
+	}
+	if err := b.confirmLeader(ctx, topic.Topic, q.Partition); err != nil {
+		return gaps, fmt.Errorf("%w: %v", ErrNotLeader, err)
+	}
+	f, err := b.findLoss(ctx, store, PartitionName{topic.Name, q.Partition}, topic, log)
+	if err != nil || len(f.plan.Missing) == 0 {
+		return gaps, err
+	}
+	lost := f.plan.Missing
+	var allowed repair.Ranges
+	for _, span := range q.Within {
+		allowed = allowed.Union(repair.Between(span.First, span.Last+1))
+	}
+	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(allowed)) > 0 {
+		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
+	}
+	markers, undecided, err := f.gapMarkers(ctx, store)
+	if errors.Is(err, repair.ErrNoRoomForMarkers) {
+		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
+	}
+	for _, u := range undecided {
+		gaps.Aborted = append(gaps.Aborted, features.AbortedByGap{ProducerID: u.ProducerID, Span: features.Span{First: u.First, Last: u.Last}})
+	}
+	if err != nil || q.DryRun {
+		return gaps, err
+	}
+	if err := f.fillGaps(store, markers); err != nil {
+		return gaps, err
+	}
+	b.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
+	return gaps, b.awaitGap(ctx, f.damaged, lost)
+}
+
+func spansOf(ranges repair.Ranges) (spans features.Spans) {
+	for _, r := range ranges {
+		spans = append(spans, features.Span{First: r.From, Last: r.To - 1})
+	}
+	return spans
+}
+
+// findLoss repairs what can be repaired, and returns a plan whose missing offsets are lost.
+func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name PartitionName, topic *Topic, log *engine.Log) (*rangeFetcher, error) {
+	if _, err := store.Narrow(ctx, log.ID(), true); err != nil { // a file may have been put back
+		return nil, err
+	}
+	deadline := time.Now().Add(gapWait)
+	for rejected := make(map[int32]repair.Ranges); ; sleep(ctx, gapPoll) {
+		x := newDamagedLog(name, topic, log)
+		f := &rangeFetcher{broker: b, damaged: &x, rejected: rejected}
+		if len(x.readable.Quarantined) == 0 {
+			return f, nil
+		}
+		logs := b.askReplicas([]damagedLog{x})[0]
+		f.situation = b.situationOf(&x, logs)
+		f.situation.Uncommitted, f.situation.Rejected = true, rejected
+		patched, err := b.attemptRepair(ctx, &x, f.situation, rejected)
+		if err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0 || errors.Is(err, errStoreAbsent) {
+			return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
+		}
+		if f.plan = f.situation.Plan(); len(f.plan.Missing) == 0 {
+			return f, nil
+		}
+		for _, broker := range x.partition().Replicas {
+			if _, responded := logs[broker]; !responded {
+				return nil, fmt.Errorf("%w: broker %d may have offsets %s of %s-%d and does not respond; start it, or reassign the partition if it is lost",
+					ErrLogOffline, broker, spansOf(f.plan.Missing), x.Topic, x.Partition)
+			}
+		}
+		if !f.situation.Own.Matched {
+			return nil, ErrNotLeader
+		}
+		if !patched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
+			return f, nil
+		}
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			return nil, fmt.Errorf("%w: brokers %v may have offsets %s of %s-%d and have not been compared with the leader yet; see ringlog cluster status",
+				ErrLogOffline, f.plan.Unsettled, spansOf(f.plan.Missing), x.Topic, x.Partition)
+		}
+	}
+}
+
+// fillGaps patches the leader's log. It goes on if the request is canceled, because a large segment takes a while.
+func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) error {
+	b, x, lost := f.broker, f.damaged, f.plan.Missing
+	// A replaced log, or a copy that could not be used, may have records at these offsets.
+	if err := b.setAsideOnOthers(x.topic, x.Partition, lost); err != nil {
+		return err
+	}
+	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
+		return err
+	}
+	_, err := store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined,
+		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
+			state := x.log.State()
+			if b.options.Cluster != nil && matchedEpoch(state) != x.partition().LeaderEpoch {
+				return engine.PatchBatches{}, ErrNotLeader
+			}
+			if gap, isLost := lost.Find(max(offset, f.situation.Own.Start)); isLost {
+				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(markers), Cleaned: state.Cleaned}, nil
+			}
+			return f.fetch(ctx, defect, offset)
+		}})
+	if left := lost.Within(x.log.Quarantined()); err == nil && len(left) > 0 {
+		err = errors.New("more records have become unreadable")
+	}
+	if err != nil && !errors.Is(err, ErrNotLeader) {
+		return fmt.Errorf("%w: cannot replace the lost offsets: %v; run the command again", ErrLogOffline, err)
+	}
+	return err
+}
+
+// awaitGap waits until no replica has the offsets quarantined, so that any of them can lead.
+func (b *Broker) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) error {
+	for deadline := time.Now().Add(gapWait); ; sleep(ctx, gapPoll) {
+		logs := b.askReplicas([]damagedLog{*x})[0]
+		behind := slices.DeleteFunc(slices.Clone(x.partition().Replicas), func(broker int32) bool {
+			log, responded := logs[broker]
+			return broker == b.options.NodeID || responded && len(lost.Within(log.Quarantined)) == 0
+		})
+		if len(behind) == 0 {
+			return nil
+		}
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			return fmt.Errorf("%w: the leader has given the offsets up, and brokers %v have not followed yet; see ringlog cluster status", ErrLogOffline, behind)
+		}
+	}
+}
+
+// outcomesQuery asks a replica what it knows about transactions.
+type outcomesQuery struct {
+	readableQuery
+	LeaderEpoch int32
+	// From is the first offset of interest.
+	From int64
+}
+
+// serveOutcomes responds with nil if the replica has missed batches.
+func (b *Broker) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
+	log, err := b.matchedLog(q.readableQuery, q.LeaderEpoch)
+	store, isEngine := b.engine.(*engine.Engine)
+	if err != nil || !isEngine {
+		return nil, nil
+	}
+	state, err := store.ReplicaState(ctx, log.ID())
+	if err != nil || !state.Complete {
+		return nil, err
+	}
+	w := &repair.Witness{Start: state.From, End: state.To}
+	w.Open, w.Aborted, err = replica.ReadTransactions(state.Snapshot, q.From)
+	return w, err
+}
+
+// gapMarkers returns the transaction markers that the lost offsets need. It reads the log up to the end of the transactions
+// that reach into them, unless the log has none.
+func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]repair.Marker, []repair.Undecided, error) {
+	b, x := f.broker, f.damaged
+	state, err := store.ReplicaState(ctx, x.log.ID())
+	if err != nil {
+		return nil, nil, err
+	}
+	t := repair.Transactions{Lost: f.plan.Missing, Numbered: !state.Mirrored}
+	witnesses, errs := b.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
+	for _, broker := range slices.Concat([]int32{b.options.NodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
+		if err := errs[broker]; err != nil {
+			return nil, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
+		}
+		if w := witnesses[broker]; w != nil {
+			t.Witnesses = append(t.Witnesses, *w)
+			delete(witnesses, broker)
+		}
+	}
+	if !state.Transactional && (state.Complete || len(f.plan.Available) == 0) {
+		return t.Markers()
+	}
+	defects, err := store.Narrow(ctx, x.log.ID(), false)
+	var epochs engine.Epochs
+	for _, d := range defects {
+		epochs = d.Epochs
+		if repair.HeldNoMarker(d) {
+			t.DataOnly = t.DataOnly.Union(repair.Between(d.From, d.To))
+		}
+	}
+	for offset := state.From; err == nil && offset < state.To && !t.Settled(); {
+		offset, err = f.followTransactions(ctx, &t, epochs, max(offset, x.log.Frontiers().Start), state.To)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return t.Markers()
+}
+
+// followTransactions shows t the next batches from offset on, and returns the offset after them.
+func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transactions, epochs engine.Epochs, offset, end int64) (next int64, err error) {
+	var got engine.PatchBatches
+	if gap, isLost := t.Lost.Find(offset); isLost {
+		return gap.To, nil
+	} else if r, elsewhere := f.plan.Available.Find(offset); elsewhere {
+		got, err = f.fetch(ctx, engine.Defect{OffsetRange: r, Epochs: epochs}, offset)
+	} else {
+		got.Batches, err = f.broker.readStored(ctx, nil, f.damaged.log, engine.OffsetRange{From: offset, To: end})
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%w: cannot read the transactions of the partition: %v; run the command again", ErrLogOffline, err)
+	}
+	next, _, err = visitAll([][]byte{got.Batches}, offset, func(batch record.Batch) (bool, error) {
+		t.Add(batch)
+		return true, nil
+	})
+	return next, err
+}

@@ -1,0 +1,145 @@
+package repair
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/engine/segment"
+	"ringlog/record"
+)
+
+// ErrMismatch is returned for batches that cannot be the ones that the damaged log had.
+var ErrMismatch = errors.New("the copy has other records")
+
+// Target is the part of a damaged log that batches are fitted to.
+type Target struct {
+	engine.OffsetRange
+	// Start is the log's start offset. A source need not have the offsets below it.
+	Start  int64
+	Epochs engine.Epochs
+	// Header is engine.Defect.Header.
+	Header record.Batch
+}
+
+// Fit returns batches that begin at t.From and end at or before t.To, made from consecutive batches of another copy of
+// which the first has t.From or t.Start. Compaction extends batches over the offsets of those that it removes, so the
+// first and the last may reach outside. It may change data.
+func (t Target) Fit(data []byte) (fitted []byte, err error) {
+	for next := t.From; len(data) > 0 && next < t.To; {
+		var batch record.Batch
+		if batch, data, err = record.Next(data); err == nil {
+			err = batch.Check()
+		}
+		if err != nil {
+			return nil, err
+		}
+		base, end := batch.BaseOffset(), min(batch.LastOffset()+1, t.To)
+		if base > next && base <= t.Start && base < t.To {
+			fitted, next = t.appendEmpty(fitted, next, base, record.NoProducerEpoch), base
+		}
+		epoch, epochEnd := t.epochAt(max(next, min(t.Start, end-1)))
+		switch {
+		case base > next || end <= next:
+			return nil, fmt.Errorf("%w: its batch at offset %d does not follow offset %d", ErrMismatch, base, next-1)
+		case batch.LeaderEpoch() != epoch || end > epochEnd:
+			return nil, fmt.Errorf("%w: offset %d has leader epoch %d there and %d here", ErrMismatch, next, batch.LeaderEpoch(), epoch)
+		case base < next && hasRecordFrom(batch, next), end <= batch.LastOffset() && base == next && hasRecordFrom(batch, end):
+			return nil, fmt.Errorf("%w: its batch at offset %d has other boundaries", ErrMismatch, base)
+		case contradicts(t.Header, batch):
+			return nil, fmt.Errorf("%w: its batch at offset %d has another checksum and timestamp", ErrMismatch, base)
+		case base < next:
+			fitted = t.appendEmpty(fitted, next, end, record.NoProducerEpoch)
+		default:
+			if end <= batch.LastOffset() {
+				batch.Extend(int32(end - 1 - base))
+			}
+			fitted = append(fitted, batch...)
+		}
+		next = end
+	}
+	if len(fitted) == 0 {
+		return nil, fmt.Errorf("no batch at offset %d", t.From)
+	}
+	return fitted, nil
+}
+
+// contradicts reports whether the stored header of a corrupt batch is that of another batch. Corruption that changes
+// the checksum and both timestamps but spares the fields between them is not plausible. Compaction keeps the base
+// timestamp and the number of records only if it keeps the batch.
+func contradicts(header, batch record.Batch) bool {
+	if header == nil || header.BaseOffset() != batch.BaseOffset() {
+		return false
+	}
+	original := func(b record.Batch) bool {
+		_, hasHorizon := b.DeleteHorizon()
+		return b.RecordCount() == b.LastOffsetDelta()+1 && !hasHorizon
+	}
+	return original(header) && original(batch) && header.CRC() != batch.CRC() &&
+		header.BaseTimestamp() != batch.BaseTimestamp() && header.MaxTimestamp() != batch.MaxTimestamp()
+}
+
+func hasRecordFrom(batch record.Batch, offset int64) bool {
+	var reader record.Reader
+	defer reader.Close()
+	for reader.Skim(batch); reader.Next(); {
+		if reader.Record().Offset >= offset {
+			return true
+		}
+	}
+	return reader.Err() != nil
+}
+
+// epochAt returns the leader epoch of an offset and where that epoch ends, at the latest at t.To.
+func (t Target) epochAt(offset int64) (epoch int32, end int64) {
+	at := slices.IndexFunc(t.Epochs, func(e segment.Epoch) bool { return e.Start > offset })
+	switch {
+	case len(t.Epochs) == 0:
+		return 0, t.To
+	case at < 0:
+		return t.Epochs.Last(), t.To
+	case at == 0 && len(t.Epochs) == 1: // older epochs are forgotten
+		return t.Epochs[0].Epoch, t.To
+	}
+	at = max(at, 1)
+	return t.Epochs[at-1].Epoch, min(t.Epochs[at].Start, t.To)
+}
+
+// appendEmpty appends batches without records for the offsets [from, to), one for each leader epoch.
+func (t Target) appendEmpty(dst []byte, from, to int64, producerEpoch int16) []byte {
+	var b record.Builder
+	for from < to {
+		epoch, end := t.epochAt(from)
+		b.Reset(record.BuilderOptions{BaseOffset: from, LeaderEpoch: epoch,
+			Idempotent: true, ProducerID: record.NoProducerID, ProducerEpoch: producerEpoch, BaseSequence: record.NoSequence})
+		b.SetLastOffsetDelta(int32(min(end, to) - 1 - from))
+		dst, from = append(dst, build(&b)...), min(end, to)
+	}
+	return dst
+}
+
+func build(b *record.Builder) record.Batch {
+	batch, err := b.Build()
+	if err != nil {
+		panic("repair: building an uncompressed batch: " + err.Error()) // only a compressor fails
+	}
+	return batch
+}
+
+// Fill returns the batches that stand for the lost offsets of t: the markers, which ascend, and gap batches between them.
+func (t Target) Fill(markers []Marker) (filled []byte) {
+	next := t.From
+	var b record.Builder
+	for _, m := range markers {
+		if m.Offset < next || m.Offset >= t.To {
+			continue
+		}
+		epoch, _ := t.epochAt(m.Offset)
+		b.Reset(record.BuilderOptions{BaseOffset: m.Offset, LeaderEpoch: epoch, Transactional: true, Control: true,
+			Idempotent: true, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: record.NoSequence})
+		b.AppendEndTransaction(m.Millis, m.Kind, m.Serial)
+		filled, next = append(t.appendEmpty(filled, next, m.Offset, record.GapProducerEpoch), build(&b)...), m.Offset+1
+	}
+	return t.appendEmpty(filled, next, t.To, record.GapProducerEpoch)
+}

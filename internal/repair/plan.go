@@ -1,0 +1,94 @@
+package repair
+
+import (
+	"maps"
+	"math"
+	"slices"
+)
+
+// Store stands for tiered storage where a broker id is expected.
+const Store int32 = math.MaxInt32
+
+// Copy describes a replica, or what tiered storage has.
+type Copy struct {
+	Start, End, Committed int64
+	Quarantined           Ranges
+	// Cleaned is the offset below which it is compacted.
+	Cleaned int64
+	// Matched says that it leads, or that the leader has confirmed that it has a prefix of the leader's log. Equal epochs do
+	// not prove that, because restored metadata can issue an epoch twice.
+	Matched bool
+	// Narrowed says that Quarantined has no intact batches.
+	Narrowed bool
+}
+
+// Readable returns the offsets that the copy can supply.
+func (c Copy) Readable() Ranges { return Between(c.Start, c.End).Without(c.Quarantined) }
+
+// Situation is what is known about a damaged replica and the other copies that have responded.
+type Situation struct {
+	Own    Copy
+	Others map[int32]Copy
+	// Compacted is the offset below which any replica may have removed tombstones and transaction markers.
+	Compacted int64
+	// Rejected has the offsets for which a copy has supplied other records or corrupt ones.
+	Rejected map[int32]Ranges
+	// Uncommitted allows offsets above either high watermark.
+	Uncommitted bool
+}
+
+// Plan says where the quarantined offsets of a replica come from.
+type Plan struct {
+	Sources []Source // replicas come before the store
+	// Available and Missing divide the quarantined offsets.
+	Available, Missing Ranges
+	// Unsettled lists the copies, other than the damaged one, that may yet turn out to have missing offsets.
+	Unsettled []int32
+}
+
+// Source is a copy and the offsets that may be taken from it.
+type Source struct {
+	ID int32
+	Ranges
+}
+
+// Plan assigns the quarantined offsets to the copies that can safely supply them.
+func (s *Situation) Plan() (p Plan) {
+	ids := slices.Sorted(maps.Keys(s.Others))
+	for _, id := range ids {
+		other := s.Others[id]
+		if !s.Own.Matched || !other.Matched {
+			continue
+		}
+		var usable Ranges
+		for _, r := range s.Own.Quarantined {
+			if s.KeepsDeletions(r.From, r.To, other.Cleaned) {
+				usable = append(usable, r)
+			}
+		}
+		if usable = usable.Within(other.Readable()).Without(s.Rejected[id]); !s.Uncommitted {
+			usable = usable.Within(Between(0, min(s.Own.Committed, other.Committed)))
+		}
+		if len(usable) > 0 {
+			p.Sources, p.Available = append(p.Sources, Source{id, usable}), p.Available.Union(usable)
+		}
+	}
+	p.Missing = s.Own.Quarantined.Without(p.Available)
+	for _, id := range ids {
+		other := s.Others[id]
+		if !other.Narrowed && len(p.Missing.Within(other.Quarantined)) > 0 || !other.Matched && len(p.Missing.Within(other.Readable())) > 0 {
+			p.Unsettled = append(p.Unsettled, id)
+		}
+	}
+	return p
+}
+
+// KeepsDeletions reports whether the offsets [from, to) can be taken from a copy that is compacted below cleaned without
+// reviving a key or leaving a transaction undecided.
+//
+// Tombstones and markers are removed only below Compacted, which every replica had compacted by then. A replica that
+// was restored since has compacted less. As the source it may have records whose tombstones the damaged log has removed.
+// As the damaged log it may have earlier records whose tombstones the source has removed.
+func (s *Situation) KeepsDeletions(from, to, cleaned int64) bool {
+	return s.Compacted <= from || cleaned >= s.Compacted && (from <= s.Own.Start || s.Own.Cleaned >= min(to, s.Compacted))
+}
