@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -73,8 +71,8 @@ func TestDrainRepairsFromAReplica(t *testing.T) {
 	}
 }
 
-// The other replicas seem intact, so the first is replaced. Its refill then finds their corruption.
-func TestTrimSavesWhatOnlyAReplacedLogHas(t *testing.T) {
+// The other replicas seem intact. Their corruption is found only when they supply the first.
+func TestRepairFindsTheCorruptionOfItsSources(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t, "ringlog.scrub.bytes.per.second=0")
@@ -82,25 +80,14 @@ func TestTrimSavesWhatOnlyAReplacedLogHas(t *testing.T) {
 	must(t, s.AwaitInSync(t.Context()))
 	must(t, s.Stop())
 	removeSegment(t, segmentFiles(t, "orders", s.Nodes[0].DataDir), 0, ".*")
-	for _, n := range s.Nodes[1:] {
-		corrupt(t, segmentFiles(t, "orders", n.DataDir)[1], 5_000)
-	}
+	flipBit(t, "orders", 20, s.Nodes[1].DataDir)
+	flipBit(t, "orders", 80, s.Nodes[2].DataDir)
 	must(t, s.Start(t.Context()))
 
-	trim := regexp.MustCompile("`ringlog (topic trim .* --to ([0-9]+) .*?)`").FindStringSubmatch(s.awaitRemedy("records-unreadable", "topic trim"))
-	must(t, s.Nodes[0].Stop())
-	_, _ = s.exec(append(s.only(s.Nodes[1]).argv(trim[1]), "--timeout", "1s")) // it must delete nothing without that replica
-	must(t, s.Nodes[0].Start(t.Context()))
-	s.eventually(trim[1], "NEW-START")
-	start, _ := strconv.Atoi(trim[2])
+	s.awaitTotal("ringlog_engine_damaged_ranges", 0)
+	s.eventually("consume orders --until end --json", fmt.Sprintf(`"offset":%d,`, fourSegments-1))
+	s.expectRecords("orders", fourSegments)
 	s.eventually("cluster status", "is healthy")
-	s.expectRecords("orders", fourSegments-start)
-	output, _ := s.exec(s.argv("salvage export orders")) // it fails because the leader's entry has a gap
-	for offset := range start {
-		if !strings.Contains(output, fmt.Sprintf(`"offset":%d,`, offset)) {
-			t.Fatalf("offset %d is not in salvage:\n%s", offset, s.run("salvage list", ""))
-		}
-	}
 }
 
 func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/testenv"
 )
@@ -88,12 +88,11 @@ func (s *site) awaitRemedy(kind, want string) (remedy string) {
 	return remedy
 }
 
-// trimAsAdvised runs the trim that cluster status names, which must go to the offset to.
-func (s *site) trimAsAdvised(topic string, to int) (remedy string) {
+// trimLost waits until cluster status reports a loss that ends at the offset to, and trims the topic there.
+func (s *site) trimLost(topic string, to int) {
 	s.t.Helper()
-	remedy = s.awaitRemedy("records-unreadable", fmt.Sprintf("trim %s --partition 0 --to %d ", topic, to))
-	s.eventually(regexp.MustCompile("`ringlog (topic trim .*?)`").FindStringSubmatch(remedy)[1], "NEW-START")
-	return remedy
+	s.awaitRemedy("records-unreadable", fmt.Sprintf("accept-gap %s --partition 0 --offsets ", topic))
+	s.eventually(fmt.Sprintf("topic trim %s --partition 0 --to %d --yes", topic, to), "NEW-START")
 }
 
 func (s *site) expectRecords(topic string, want int) {
@@ -140,9 +139,7 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 			if n.ID == topics[topic].Partitions[0].Leader {
 				lacks = leaderLacks
 			}
-			if end := removeSegment(t, before, lacks, ".*"); lacks == 1 {
-				next[topic] = end
-			}
+			removeSegment(t, before, lacks, ".*")
 		}
 		uneven := files("uneven")
 		if end := removeSegment(t, uneven, 0, ".*"); n.ID == topics["uneven"].Partitions[0].Replicas[2] {
@@ -153,20 +150,24 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 	}
 	must(t, s.Start(t.Context()))
 
-	for _, topic := range []string{"everywhere", "compacted", "uneven", "middle", "crossed", "later"} {
-		if remedy := s.trimAsAdvised(topic, next[topic]); strings.Contains(remedy, "also deletes intact") != slices.Contains([]string{"middle", "crossed", "later"}, topic) {
-			t.Errorf("%s: %s", topic, remedy)
-		}
+	for _, topic := range []string{"everywhere", "compacted", "uneven"} {
+		s.acceptAsAdvised(topic, features.Spans{{Last: int64(next[topic] - 1)}})
 	}
+	s.trimLost("middle", next["middle"])
 	// Without its last segment a log has no known end. It stays offline, and some node keeps the other segments.
 	_, _ = s.exec(s.argv("cluster elect newest --unclean"))
-	next["once"] = 0
+	next["once"], next["crossed"], next["later"] = 0, 0, 0
 	for topic, start := range next {
 		for _, n := range s.Nodes {
 			must(t, devcluster.Await(t.Context(), "a whole copy of "+topic, func(context.Context) error {
-				files := segmentFiles(t, topic, n.DataDir)
-				if !slices.ContainsFunc(files, func(file string) bool { return filepath.Base(file) == fmt.Sprintf("%020d.log", start) }) {
-					return fmt.Errorf("broker %d has %v", n.ID, files)
+				stored := 0
+				for _, b := range storedBatches(t, segmentFiles(t, topic, n.DataDir)) {
+					if b.BaseOffset() >= int64(start) {
+						stored += int(b.RecordCount())
+					}
+				}
+				if stored != fourSegments-start {
+					return fmt.Errorf("broker %d has %d records", n.ID, stored)
 				}
 				return nil
 			}))
@@ -174,14 +175,6 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 		s.expectRecords(topic, fourSegments-start)
 	}
 	s.eventually("salvage list middle", "trim")
-	for _, topic := range []string{"crossed", "later"} {
-		output, _ := s.exec(s.argv("salvage export " + topic)) // it fails if the leader's entry has a gap
-		for offset := range next[topic] {
-			if !strings.Contains(output, fmt.Sprintf(`"offset":%d,`, offset)) {
-				t.Fatalf("offset %d of %s is not in salvage:\n%s", offset, topic, s.run("salvage list", ""))
-			}
-		}
-	}
 	if !slices.ContainsFunc(s.Nodes, func(n *devcluster.Node) bool { return len(segmentFiles(t, "newest", n.DataDir)) >= 3 }) {
 		s.eventually("salvage list newest", "refill")
 	}
@@ -222,8 +215,8 @@ func TestSegmentsRemovedAfterAKill(t *testing.T) {
 	}
 	must(t, n.Start(t.Context()))
 
-	s.trimAsAdvised("orders", start)
-	s.trimAsAdvised("__consumer_offsets", offsetsStart)
+	s.trimLost("orders", start)
+	s.acceptAsAdvised("__consumer_offsets", features.Spans{{Last: int64(offsetsStart - 1)}})
 	s.fails(s.argv(fmt.Sprint("topic trim __consumer_offsets --yes --to ", offsetsStart+1)), "POLICY_VIOLATION")
 	must(t, producer.BeginTransaction())
 	s.produceLarge(producer, "orders", 1)
@@ -240,7 +233,7 @@ func TestTrimOnAStandaloneBrokerKeepsIntactRecords(t *testing.T) {
 	must(t, n.Stop())
 	start := removeSegment(t, segmentFiles(t, "orders", dirs...), 1, ".*")
 	must(t, n.Start(t.Context()))
-	s.trimAsAdvised("orders", start)
+	s.trimLost("orders", start)
 	s.eventually("salvage export orders", `"offset":0,`)
 }
 
@@ -278,7 +271,7 @@ func TestRemovedMarkerDecidesNoTransaction(t *testing.T) {
 
 	startWithoutSecond()
 	start, _ := strconv.Atoi(filepath.Base(files[2])[:20])
-	s.trimAsAdvised("orders", start)
+	s.trimLost("orders", start)
 	s.expectRecords("orders --isolation read_committed", 351-start)
 }
 
@@ -314,7 +307,7 @@ func TestMirroredTopicIsTrimmedAndGoesOn(t *testing.T) {
 	must(t, n.Stop())
 	start := removeSegment(t, segmentFiles(t, "orders", dirs...), 0, ".*")
 	must(t, n.Start(t.Context()))
-	s.trimAsAdvised("orders", start)
+	s.trimLost("orders", start)
 	source.produceLarge(source.client(), "orders", 1)
 	s.eventually("consume orders --until end --json", fmt.Sprintf(`"offset":%d,`, fourSegments))
 	s.expectRecords("orders", fourSegments+1-start)

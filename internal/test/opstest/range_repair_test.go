@@ -3,6 +3,7 @@ package opstest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -31,7 +32,9 @@ func storedBatches(t testing.TB, files []string) (all []storedBatch) {
 	t.Helper()
 	for _, file := range files {
 		content, err := os.ReadFile(file)
-		must(t, err)
+		if !errors.Is(err, os.ErrNotExist) { // a running broker may have replaced it
+			must(t, err)
+		}
 		for position := 0; ; {
 			batch, _, err := record.Next(content[position:])
 			if err != nil {
