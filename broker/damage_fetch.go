@@ -35,7 +35,7 @@ type rangeQuery struct {
 
 // matchedEpoch returns the leader epoch under which a log leads, or is a prefix of the leader's. It is -1 if there is none.
 func matchedEpoch(s engine.LogState) int32 {
-	if s.Err != nil || s.Role.Kind == engine.RoleFollower && s.Role.Limit == 0 {
+	if s.Err != nil || s.Role.Kind == engine.RoleFollower && !s.Role.Matched {
 		return -1
 	}
 	return s.Role.Epoch

@@ -38,6 +38,8 @@ type Role struct {
 	Cursor uint64
 	// Yield, if not 0, identifies a handover of the leadership, during which Append.LeaderOnly is ignored.
 	Yield uint64
+	// Matched says that the leader has confirmed that a follower's log is a prefix of its own.
+	Matched bool
 }
 
 // Epochs lists where each leader epoch begins in a log, in ascending order.

@@ -56,7 +56,7 @@ func (p *partition) follow() {
 		p.follower = &follower{p: p, cursor: n.newCursor()}
 	}
 	f := p.follower
-	p.setRole(engine.Role{Kind: engine.RoleFollower, Cursor: f.cursor, Limit: f.leader.highWatermark, Cleaned: f.leader.cleaned})
+	p.setRole(engine.Role{Kind: engine.RoleFollower, Cursor: f.cursor, Limit: f.leader.highWatermark, Cleaned: f.leader.cleaned, Matched: f.accepted})
 	switch {
 	case f.link == nil && p.state.Role.Cursor == f.cursor:
 		f.openCompared()
