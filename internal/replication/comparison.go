@@ -29,7 +29,7 @@ func (c comparison) response(broker int32) *LogSummary {
 
 // log returns a replica's summary, or nil if it did not respond or is unusable.
 func (c comparison) log(broker int32) *LogSummary {
-	if s := c.response(broker); s != nil && !s.Failed && !c.image.OnOfflineDisk(c.p, broker) {
+	if s := c.response(broker); s != nil && !s.Failed {
 		return s
 	}
 	return nil
@@ -37,7 +37,15 @@ func (c comparison) log(broker int32) *LogSummary {
 
 // silent reports whether a running replica has yet to respond.
 func (c comparison) silent(broker int32) bool {
-	return c.response(broker) == nil && c.image.Alive(broker) && !c.image.OnOfflineDisk(c.p, broker)
+	return c.response(broker) == nil && c.image.Alive(broker)
+}
+
+// refuted reports whether a former leader whose log has failed shows that s lacks committed records.
+func (c comparison) refuted(s *LogSummary) bool {
+	return slices.ContainsFunc(c.responses, func(failed *LogSummary) bool {
+		current := slices.Contains(c.p.ELR, failed.Broker) && !c.missed(failed.Broker) && s.Epochs.Last() <= failed.Led
+		return failed.Failed && current && c.commonEnd(failed, s) < failed.HighWatermark
+	})
 }
 
 // missed reports whether a replica has not been compared since an earlier election.

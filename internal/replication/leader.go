@@ -55,7 +55,7 @@ func (p *partition) lead() {
 	}
 	l := p.leader
 	if !l.ready && p.state.Role.Cursor == l.cursor {
-		l.ready, l.limit, p.ledEpoch = true, p.state.HighWatermark, p.meta.LeaderEpoch
+		l.ready, l.limit, p.ledEpoch, p.hasLed = true, p.state.HighWatermark, p.meta.LeaderEpoch, true
 		_, l.epochStart = p.state.Epochs.End(p.meta.LeaderEpoch-1, p.state.Next)
 		if p.node.Doubts(p.replica.ID) {
 			l.forgottenCompaction = p.state.Cleaned

@@ -41,6 +41,7 @@ type partition struct {
 	// knownEpoch is at least the last leader epoch in which this log followed, or led and could commit.
 	knownEpoch int32
 	ledEpoch   int32 // the last one in which this process led, or 0
+	hasLed     bool  // tells a ledEpoch of 0 from none
 	// activeUnder is the partition as it was when this log could last receive records, or nil if that is unknown.
 	activeUnder *meta.Partition
 

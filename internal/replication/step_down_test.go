@@ -327,6 +327,21 @@ func TestLeaderThatCannotStoreWithdrawsForAnEligibleReplica(t *testing.T) {
 	}
 }
 
+// The eligible replica returns from a snapshot, and only the failed leader knows what it lacks.
+func TestStaleReplicaDoesNotReplaceAFailedLeader(t *testing.T) {
+	r := newCutRig(t, "2")
+	snapshot := r.hosts[2].disk.Crash(1)
+	r.produce(plain("a", "2"))
+	r.cut(3, 2)
+	r.hosts[1].health.Stalled, r.hosts[2].disk, r.severed = true, snapshot, between(1, 2)
+	r.start(2)
+	r.listWithdrawnFor(10 * restoreSession)
+	r.expectLeader(meta.NoLeader)
+	r.hosts[1].health, r.severed = DiskHealth{}, nil
+	r.listWithdrawn("both to be in sync", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
+	r.expectPrefix("a=1", "a=2")
+}
+
 func TestHungLeaderWithdrawsOnceAndReturns(t *testing.T) {
 	r := newCutRig(t, "2")
 	r.cut(3)

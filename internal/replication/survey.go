@@ -20,7 +20,7 @@ type LogSummary struct {
 	SurveyItem
 	Broker      int32
 	BrokerEpoch int64
-	// Failed says that the log cannot be used; the remaining fields are then unset.
+	// Failed says that the log cannot be used. Only a former leader then sets Epochs, HighWatermark, End and Led.
 	Failed                    bool
 	Epochs                    engine.Epochs
 	Start, HighWatermark, End int64
@@ -46,7 +46,9 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			continue
 		}
 		summary := LogSummary{SurveyItem: item, Broker: n.options.NodeID, BrokerEpoch: n.options.BrokerEpoch, Failed: p.log == nil || p.log.State().Err != nil}
-		if !summary.Failed {
+		if summary.Failed = summary.Failed || n.image.OnOfflineDisk(p.meta, n.options.NodeID); summary.Failed {
+			p.testify(&summary)
+		} else {
 			s := p.log.State()
 			if p.rewinding || s.Role.Epoch != item.LeaderEpoch || p.meta.Leader == meta.NoLeader && s.Stored < s.Next {
 				continue
@@ -63,6 +65,16 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 		summaries = append(summaries, summary)
 	}
 	return summaries
+}
+
+// testify adds what a failed log has committed as the leader. The records of a relaxed topic may be lost with a disk.
+func (p *partition) testify(summary *LogSummary) {
+	if p.log == nil || !p.hasLed {
+		return
+	}
+	if s := p.log.State(); s.Err == nil || !p.relaxed {
+		summary.Epochs, summary.HighWatermark, summary.End, summary.Led = s.Epochs, s.HighWatermark, s.Next, p.ledEpoch
+	}
 }
 
 // recall takes what this broker's disk knew at startup; stored may be nil. A broker stores an epoch before it acts

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"time"
@@ -104,10 +105,11 @@ func (p *partition) standbysAre(match func(*remote) bool) bool {
 	})
 }
 
-// Withdrawn returns, in no order, the logs that the broker should list with meta.ReportOfflineLogs because they cannot store.
+// Withdrawn returns the logs that the broker should list with meta.ReportOfflineLogs because they cannot store.
 func (n *Node) Withdrawn() (logs []meta.LogID) {
 	for p := range n.withdrawn {
 		logs = append(logs, p.replica.ID)
 	}
+	slices.SortFunc(logs, func(a, b meta.LogID) int { return bytes.Compare(a[:], b[:]) })
 	return logs
 }

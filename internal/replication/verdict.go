@@ -74,7 +74,7 @@ func (c comparison) ready(waited patience, ambiguous bool) bool {
 // elect chooses the leader of a leaderless partition, and says which replicas may not simply follow it.
 func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 	best, ambiguous := c.best()
-	if best == nil || !c.ready(waited, ambiguous) {
+	if best == nil || c.refuted(best) || !c.ready(waited, ambiguous) {
 		return v, false
 	}
 	v = verdictFor(meta.VerdictElect, best)

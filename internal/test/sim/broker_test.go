@@ -44,6 +44,7 @@ func (p *process) serve(epoch int64) {
 	p.node.Step(w.now)
 	p.applyImage()
 	p.every(replication.TickInterval, p.stepCoordinators)
+	p.every(sessionTimeout/9, p.reportFaults)
 	p.runElector(replication.NewElector(p.id, sessionTimeout, w.random))
 }
 

@@ -1,0 +1,130 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/peerproxy"
+	"ringlog/internal/testkit/testenv"
+)
+
+func TestFirewalledLeaderStepsDown(t *testing.T) {
+	t.Parallel()
+	options := testOptions(t)
+	options.Partitions, options.Interval = 3, 200*time.Millisecond
+	report, err := Scenarios["firewall-leader"].Execute(t.Context(), options)
+	expectIntact(t, report, err)
+}
+
+// leadership returns the leader and the leader epoch of every partition, also of internal topics.
+func (r *Run) leadership(ctx context.Context) (leaders []int32, epochs int32, err error) {
+	topics, err := r.Admin.ListTopicsWithInternal(ctx)
+	topics.EachPartition(func(p kadm.PartitionDetail) { leaders, epochs = append(leaders, p.Leader), epochs+p.LeaderEpoch })
+	return leaders, epochs, err
+}
+
+// expectTakeover waits until a broker leads nothing, and checks that no leadership moves during several rounds of
+// preferred elections.
+func (r *Run) expectTakeover(ctx context.Context, cut int32) error {
+	var before int32
+	err := devcluster.Await(ctx, "the followers to lead", func(ctx context.Context) error {
+		leaders, epochs, err := r.leadership(ctx)
+		if before = epochs; err == nil && slices.Contains(leaders, cut) {
+			return fmt.Errorf("the leaders are %v", leaders)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for range 3 {
+		if err := r.AwaitWrites(); err != nil {
+			return err
+		}
+		if err := devcluster.Sleep(ctx, 2*time.Second); err != nil {
+			return err
+		}
+	}
+	if leaders, after, err := r.leadership(ctx); err != nil || slices.Contains(leaders, cut) {
+		return fmt.Errorf("the leaders are %v after %d elections: %v", leaders, after-before, err)
+	}
+	return nil
+}
+
+func TestCutLeaderStaysDeposed(t *testing.T) {
+	testenv.SoakOnly(t)
+	const cut = 1
+	isBroker := func(id int32) bool { return id < devcluster.FirstControllerID }
+	both := func(from, to int32) bool { return isBroker(from) && isBroker(to) && (from == cut || to == cut) }
+	for name, c := range map[string]struct {
+		rule     peerproxy.Rule
+		settings []string
+	}{
+		"both directions":     {rule: both},
+		"inbound":             {rule: func(from, to int32) bool { return isBroker(from) && to == cut }},
+		"outbound":            {rule: func(from, to int32) bool { return from == cut && isBroker(to) }},
+		"a minimum of 1":      {both, []string{"min.insync.replicas=1"}},
+		"the ISR has shrunk":  {both, []string{"replica.lag.time.max.ms=2000"}},
+		"with relaxed topics": {both, []string{"log.flush.interval.messages=1000"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			options := testOptions(t)
+			options.Proxy, options.Transactions, options.Cluster.Controllers = true, true, 1
+			options.Cluster.Settings = append(c.settings, "ringlog.journal.bytes=4MiB", "leader.imbalance.check.interval.seconds=1")
+			report, err := Execute(t.Context(), options, func(ctx context.Context, r *Run) error {
+				r.network.Cut(c.rule)
+				defer r.network.Cut(nil)
+				if err := r.expectTakeover(ctx, cut); err != nil {
+					return err
+				}
+				if _, err := r.Admin.CreateTopic(ctx, 3, Replicas, nil, "new"); err != nil {
+					return err
+				}
+				return r.expectTakeover(ctx, cut)
+			})
+			expectIntact(t, report, err)
+		})
+	}
+}
+
+// The leader is also the controller and keeps its quorum, so it fences the followers that it cannot hear.
+func TestControllerThatIsCutFromItsFollowersStepsDown(t *testing.T) {
+	testenv.SoakOnly(t)
+	options := testOptions(t)
+	options.Proxy, options.Partitions, options.Cluster.Nodes = true, 1, 5
+	options.Cluster.Settings = []string{"ringlog.journal.bytes=4MiB", "broker.session.timeout.ms=5000", "leader.imbalance.check.interval.seconds=1"}
+	report, err := Execute(t.Context(), options, func(ctx context.Context, r *Run) error {
+		controller, err := r.Find(Controller, 0)
+		if err != nil {
+			return err
+		}
+		// One follower is no voter, and the other leaves the controller a majority.
+		followers := []int32{5, 1 + controller.ID%3}
+		if _, err := r.Admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{Topic: {0: append([]int32{controller.ID}, followers...)}}); err != nil {
+			return err
+		}
+		err = devcluster.Await(ctx, "the controller to lead", func(ctx context.Context) error {
+			topics, err := r.Admin.ListTopics(ctx, Topic)
+			if p := topics[Topic].Partitions[0]; err == nil && (p.Leader != controller.ID || len(p.Replicas) != Replicas || len(p.ISR) != Replicas) {
+				return fmt.Errorf("%+v", p)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		r.network.Cut(func(from, to int32) bool {
+			return from == controller.ID && slices.Contains(followers, to) || to == controller.ID && slices.Contains(followers, from)
+		})
+		defer r.network.Cut(nil)
+		return r.AwaitWrites()
+	})
+	expectIntact(t, report, err)
+	t.Logf("%+v", report)
+}
