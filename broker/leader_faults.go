@@ -147,8 +147,8 @@ func (t *Topic) storageFault(partition int32, disks []engine.DiskStatus) (reason
 		return at.err.Error(), true
 	case at.log == nil:
 		return "", false
-	case at.log.State().Err != nil:
-		return at.log.State().Err.Error(), true
+	case at.log.Failure() != nil:
+		return at.log.Failure().Error(), true
 	case disks[at.log.Disk()].Stalled:
 		return "its disk is not responding", true
 	case disks[at.log.Disk()].Full:

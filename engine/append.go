@@ -84,7 +84,10 @@ func (l *Log) tryAppend(a *Append) bool {
 	if a.Cursor != 0 {
 		l.appendCopy(a)
 	} else {
-		l.step(Event{Kind: EventProduce, Append: a})
+		leaderOnly := a.LeaderOnly
+		if l.step(Event{Kind: EventProduce, Append: a}); leaderOnly && l.replication.role.Kind == RoleLeader {
+			l.replication.leaderOnlyEnd = l.next.offset
+		}
 	}
 	group.consumed()
 	return true

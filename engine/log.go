@@ -28,6 +28,7 @@ type Log struct {
 		start, stable, highWatermark, durable, written, next atomic.Int64
 		unstableMillis                                       atomic.Int64 // when unstable got its value
 		transactions                                         atomic.Pointer[TransactionView]
+		failure                                              atomic.Pointer[error]
 		quarantined                                          atomic.Pointer[[]OffsetRange]
 		coarse                                               atomic.Bool // see Narrowed
 	}
@@ -156,6 +157,15 @@ func (l *Log) ID() LogID { return l.id }
 
 // Label returns the name for people: "orders-3".
 func (l *Log) Label() string { return l.label }
+
+// Failure returns why the log is poisoned, or nil. Unlike State it covers logs without replication. It is safe for
+// concurrent use.
+func (l *Log) Failure() error {
+	if err := l.published.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
 
 // Frontiers returns the log's positions as of the last turn of its shard. Safe
 // for use by any goroutine. They are read one by one, lower ones first, so
@@ -316,6 +326,7 @@ func (l *Log) fail(cause error) {
 		return
 	}
 	l.failed = fmt.Errorf("%w: %s: %w", ErrPoisoned, l.label, cause)
+	l.published.failure.Store(new(l.failed))
 	l.shard.counters.poisoned.Add(1)
 	l.noteDirty()
 	l.shard.logger.Error("log is poisoned: appends are rejected until it is reopened", "log", l.label, "id", l.id, "error", cause)

@@ -86,17 +86,20 @@ type LogState struct {
 	Unreadable int64
 	// NoSpace counts the appends that were rejected for lack of space.
 	NoSpace int64
+	// LeaderOnlyEnd is the log end after the last produce with Append.LeaderOnly under the present leader epoch, or 0.
+	LeaderOnlyEnd int64
 }
 
 // logReplication connects a log to the code that replicates it.
 type logReplication struct {
 	// Owned by the shard.
-	enabled    bool
-	listed     bool // in shard.restated
-	noSpace    int64
-	role       Role
-	unstored   deque[unstoredBatch]
-	readErrors readErrors
+	enabled       bool
+	listed        bool // in shard.restated
+	noSpace       int64
+	leaderOnlyEnd int64
+	role          Role
+	unstored      deque[unstoredBatch]
+	readErrors    readErrors
 
 	mu      sync.Mutex
 	wanted  Role
@@ -170,6 +173,9 @@ func (l *Log) takeRole() {
 		return
 	}
 	replaced := role.Cursor != r.role.Cursor
+	if role.Epoch != r.role.Epoch {
+		r.leaderOnlyEnd = 0
+	}
 	r.role, l.epochLead = role, role.Epoch
 	l.step(Event{Kind: EventRole, Role: &r.role})
 	if replaced {
@@ -200,7 +206,7 @@ func (l *Log) publishState() {
 	r := &l.replication
 	state := LogState{
 		Frontiers: l.frontiers(), Role: r.role, Epochs: r.state.Epochs, Stored: l.durable, TailStart: l.tail.startOffset(l),
-		Cleaned: l.cleaning.cleaned, Err: l.usable(), Damage: r.readErrors.persistent, NoSpace: r.noSpace,
+		Cleaned: l.cleaning.cleaned, Err: l.usable(), Damage: r.readErrors.persistent, NoSpace: r.noSpace, LeaderOnlyEnd: r.leaderOnlyEnd,
 	}
 	if l.config.relaxed() {
 		state.Stored = l.written

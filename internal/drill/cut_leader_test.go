@@ -2,6 +2,7 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -22,39 +23,23 @@ func TestFirewalledLeaderStepsDown(t *testing.T) {
 	expectIntact(t, report, err)
 }
 
-// leadership returns the leader and the leader epoch of every partition, also of internal topics.
-func (r *Run) leadership(ctx context.Context) (leaders []int32, epochs int32, err error) {
-	topics, err := r.Admin.ListTopicsWithInternal(ctx)
-	topics.EachPartition(func(p kadm.PartitionDetail) { leaders, epochs = append(leaders, p.Leader), epochs+p.LeaderEpoch })
-	return leaders, epochs, err
-}
-
-// expectTakeover waits until a broker leads nothing, and checks that no leadership moves during several rounds of
-// preferred elections.
-func (r *Run) expectTakeover(ctx context.Context, cut int32) error {
-	var before int32
-	err := devcluster.Await(ctx, "the followers to lead", func(ctx context.Context) error {
-		leaders, epochs, err := r.leadership(ctx)
-		if before = epochs; err == nil && slices.Contains(leaders, cut) {
-			return fmt.Errorf("the leaders are %v", leaders)
-		}
-		return err
-	})
-	if err != nil {
+// expectTakeover waits until a broker leads no partition of the topics, or of any topic, and checks that this holds
+// for several rounds of preferred elections.
+func (r *Run) expectTakeover(ctx context.Context, cut int32, topics ...string) error {
+	deposed := func(ctx context.Context) error {
+		details, err := r.Admin.ListTopicsWithInternal(ctx, topics...)
+		details.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader == cut {
+				err = fmt.Errorf("broker %d leads %s-%d", cut, p.Topic, p.Partition)
+			}
+		})
 		return err
 	}
-	for range 3 {
-		if err := r.AwaitWrites(); err != nil {
-			return err
-		}
-		if err := devcluster.Sleep(ctx, 2*time.Second); err != nil {
-			return err
-		}
+	err := devcluster.Await(ctx, "the followers to lead", deposed)
+	for round := 0; err == nil && round < 3; round++ {
+		err = errors.Join(r.AwaitWrites(), devcluster.Sleep(ctx, 2*time.Second), deposed(ctx))
 	}
-	if leaders, after, err := r.leadership(ctx); err != nil || slices.Contains(leaders, cut) {
-		return fmt.Errorf("the leaders are %v after %d elections: %v", leaders, after-before, err)
-	}
-	return nil
+	return err
 }
 
 func TestCutLeaderStaysDeposed(t *testing.T) {
@@ -104,8 +89,7 @@ func TestControllerThatIsCutFromItsFollowersStepsDown(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		// One follower is no voter, and the other leaves the controller a majority.
-		followers := []int32{5, 1 + controller.ID%3}
+		followers := []int32{1 + controller.ID%5, 1 + (controller.ID+1)%5}
 		if _, err := r.Admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{Topic: {0: append([]int32{controller.ID}, followers...)}}); err != nil {
 			return err
 		}
@@ -123,8 +107,7 @@ func TestControllerThatIsCutFromItsFollowersStepsDown(t *testing.T) {
 			return from == controller.ID && slices.Contains(followers, to) || to == controller.ID && slices.Contains(followers, from)
 		})
 		defer r.network.Cut(nil)
-		return r.AwaitWrites()
+		return r.expectTakeover(ctx, controller.ID, Topic)
 	})
 	expectIntact(t, report, err)
-	t.Logf("%+v", report)
 }

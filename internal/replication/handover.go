@@ -71,7 +71,7 @@ func (n *Node) ExpectStrayElection(topic meta.TopicID, partition int32) {
 func (p *partition) noteDeposition(next *meta.Partition) {
 	if p.leader != nil {
 		p.deposed = p.strayElection && !p.leader.yield.marked && slices.Contains(next.ISR, p.node.options.NodeID) ||
-			p.leader.succession != nil
+			p.leader.succession != nil && p.state.LeaderOnlyEnd > p.state.HighWatermark
 	}
 }
 

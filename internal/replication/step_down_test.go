@@ -102,6 +102,7 @@ func TestCutLeaderStepsDown(t *testing.T) {
 			}
 			r.sever()
 			r.expect(want...)
+			r.expectSalvage()
 		})
 	}
 }

@@ -26,3 +26,11 @@ func (p *process) reportFaults() {
 		p.propose(meta.ReportOfflineLogs{Broker: p.id, BrokerEpoch: p.epoch, Logs: logs}, ignoreOutcome)
 	}
 }
+
+// steppedDown reports whether a leader of the topic has proposed a successor.
+func (w *world) steppedDown(topic meta.TopicID) bool {
+	return slices.ContainsFunc(w.commands, func(c meta.Command) bool {
+		command, _ := c.(meta.StepDown)
+		return slices.ContainsFunc(command.Successions, func(s meta.Succession) bool { return s.Topic == topic })
+	})
+}
