@@ -30,6 +30,7 @@ func newDrill(app *application) *cobra.Command {
   pause               freeze a leader with SIGSTOP
   partition           cut a leader off from its peers, but not from clients
   firewall-leader     cut a leader off from its followers, but not from a dedicated controller
+  corrupt-replicas    flip a bit in each replica of a partition, in different batches
   restore-stale-node  kill -9 every broker and restore one from an older snapshot
   lose-majority       erase two disks and rebuild the cluster with cluster recover
   rolling-restart     stop and restart each broker in turn

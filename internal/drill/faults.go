@@ -74,6 +74,7 @@ var Scenarios = map[string]Scenario{
 	"partition":          {Fault: Isolate, Role: Leader},
 	"firewall-leader":    {Fault: Firewall, Role: Leader, Controllers: 1},
 	"rolling-restart":    {Fault: Terminate},
+	"corrupt-replicas":   {Script: corruptReplicas},
 	"lose-majority":      {Script: loseMajority},
 	"restore-stale-node": {Script: restoreStaleNode},
 }
