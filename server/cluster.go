@@ -25,6 +25,9 @@ func (s *Server) findCluster(ctx context.Context) error {
 	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); !s.empty {
 		return s.verifyCluster(ctx)
 	}
+	if s.identity.resetFrom != 0 {
+		return s.findClusterAfterReset(ctx)
+	}
 	replaced := s.identity.replacement != ""
 	if replaced && s.keptFrom == "" {
 		return fmt.Errorf("%w: %s replaces a lost metadata directory, but none of the node's other disks is there; mount them, or empty it if they are lost too", ErrNotOurs, dir)
@@ -82,7 +85,11 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	if s.config.peering == nil {
 		return nil
 	}
-	want, err := clusterToJoin(s.config.Cluster.ID, s.keptFrom, s.config.value(lostClusterSetting))
+	lost := s.config.value(lostClusterSetting)
+	if s.identity.resetFrom != 0 {
+		lost = s.keptFrom
+	}
+	want, err := clusterToJoin(s.config.Cluster.ID, s.keptFrom, lost)
 	if err != nil {
 		return err
 	}
@@ -91,18 +98,21 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	}
 	const setting = "initial.broker.registration.timeout.ms"
 	timeout := s.config.millis(setting)
-	s.joined, err = s.cluster.Discover(ctx, want, timeout, fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting))
+	expired := fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting)
+	s.joined, err = s.cluster.Discover(ctx, want, timeout, expired)
 	if errors.Is(err, raftctl.ErrWrongCluster) && want == s.keptFrom && want != "" {
 		return fmt.Errorf("%w; check peers, %s", err, lostClusterRemedy(want))
 	}
-	return err
+	return s.wait.explain(err, expired)
 }
 
 func (s *Server) listenPeers(ctx context.Context) error {
 	c, p := s.config, s.config.peering
+	var lost bool
 	if !s.empty {
-		if stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID); err == nil { // openController reports errors
-			s.stored, s.storedCommitted = stored.Image, stored.Committed
+		stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID)
+		if lost = unreadable(err); err == nil { // openController reports errors
+			s.stored, s.storedCommitted, s.wait.storedTerm = stored.Image, stored.Committed, stored.LastTerm
 		}
 	}
 	conflicts, err := s.loadConflictReports()
@@ -124,7 +134,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Stored:    s.stored,
-		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports,
+		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
 		Role:              c.clusterRole(),
 		Controller:        controller.Config{SessionTimeout: session},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
@@ -135,7 +145,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		options.Controller.RebalanceInterval = 1000 * c.millis("leader.imbalance.check.interval.seconds")
 	}
 	if !s.empty {
-		options.Self.ClusterID = s.identity.clusterID
+		options.Self.ClusterID, options.Self.NoMetadata = s.identity.clusterID, lost
 	}
 	s.cluster = cluster.New(options)
 	return nil

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,7 +31,7 @@ type diskPlan struct {
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on
 // record. An empty directory is a new disk only if no disk on record can be missing from it.
 func planDisks(id identity, metadataDir string, listed []probe, former func(paths []string) []probe) (diskPlan, error) {
-	m := diskMatch{owner: id, missing: id.diskRecords(metadataDir), listed: listed, open: make([]bool, len(listed))}
+	m := diskMatch{owner: id, metadataDir: absolute(metadataDir), missing: id.diskRecords(metadataDir), listed: listed, open: make([]bool, len(listed))}
 	m.plan.disks = make([]plannedDisk, len(listed))
 	metadata := realPath(metadataDir)
 	for i := range listed {
@@ -66,11 +67,12 @@ func planDisks(id identity, metadataDir string, listed []probe, former func(path
 }
 
 type diskMatch struct {
-	owner   identity
-	listed  []probe
-	open    []bool       // listed directories that are not identified yet
-	missing []diskRecord // disks on record that are not found yet
-	plan    diskPlan
+	owner       identity
+	metadataDir string
+	listed      []probe
+	open        []bool       // listed directories that are not identified yet
+	missing     []diskRecord // disks on record that are not found yet
+	plan        diskPlan
 }
 
 func (m *diskMatch) take(at int) diskRecord {
@@ -104,16 +106,16 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	case p.label == nil:
 		m.open[i] = true
 		return nil
-	case p.label.owner != m.owner.directoryID && p.label.nodeID == m.owner.nodeID && !m.owner.formatted:
+	case p.label.owner != m.owner.directoryID && p.label.nodeID == m.owner.nodeID && !m.owner.formatted && m.owner.resetFrom == 0:
 		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; the %s there now is from a startup without its disks: "+
-			"mount the real directory, or empty that one and run ringlog disk replace on it", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, propertiesName)
+			"mount the real directory, or, if it is lost, %s", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, propertiesName, replaceInPlace(m.metadataDir))
 	case p.label.owner != m.owner.directoryID:
-		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; remove it from log.dirs, or mount the right disk",
-			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner)
+		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; remove it from log.dirs, or mount the right disk, or, to do without its logs, %s",
+			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner, replaceInPlace(p.path))
 	}
-	for _, other := range m.plan.disks[:i] {
+	for j, other := range m.plan.disks[:i] {
 		if other.id == p.label.id {
-			return fmt.Errorf("server: %s and %s are the same disk, or copies of it; list only one of them in log.dirs", other.path, p.path)
+			return sameDisk(m.listed[j], p)
 		}
 	}
 	d.id, d.run = p.label.id, p.label.run
@@ -132,6 +134,23 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		d.err = fmt.Errorf("its directory %s is missing", logsName)
 	}
 	return nil
+}
+
+// replaceInPlace is the remedy for a listed directory whose contents cannot be used.
+func replaceInPlace(path string) string {
+	return fmt.Sprintf("move the contents of %s aside and run ringlog disk replace %[1]s", path)
+}
+
+// sameDisk offers a replacement only for a copy that is provably the older one: two paths may also lead to the same files.
+func sameDisk(a, b probe) error {
+	remedy := "list only one of them in log.dirs"
+	if a.labelled() && b.labelled() && a.label.run != b.label.run {
+		older := slices.MinFunc([]probe{a, b}, func(x, y probe) int { return cmp.Compare(x.label.run, y.label.run) })
+		if !older.identity {
+			remedy += ", or mount the right disk in the place of the older copy, or, if that disk is lost, " + replaceInPlace(older.path)
+		}
+	}
+	return fmt.Errorf("server: %s and %s are the same disk, or copies of it; %s", a.path, b.path, remedy)
 }
 
 // expect handles a listed directory that should be the disk r and is not.

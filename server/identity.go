@@ -60,6 +60,8 @@ type identity struct {
 	readsEnvironment bool
 	// replacement is the optional random id of a directory that replaces a lost one.
 	replacement string
+	// resetFrom is the level that the directory had before ResetMetadata, until it is formatted again, and otherwise 0.
+	resetFrom meta.FeatureLevel
 	// disks are the disk.N lines of a node that has more than this directory: see diskRecords.
 	disks string
 }
@@ -117,7 +119,7 @@ func (id *identity) finish(dir string) error {
 	if id.formatted {
 		return nil
 	}
-	id.formatted = true
+	id.formatted, id.resetFrom = true, 0
 	return id.write(dir)
 }
 
@@ -143,6 +145,9 @@ func (id identity) text() string {
 	}
 	if id.readsEnvironment {
 		state += "\nenvironment=true"
+	}
+	if id.resetFrom != 0 {
+		state += fmt.Sprintf("\nreset=%d", id.resetFrom)
 	}
 	if id.replacement != "" {
 		state += "\nreplacement=" + id.replacement
@@ -199,6 +204,13 @@ func parseIdentity(text string) (identity, error) {
 	}
 	if !id.formatted && values["state"] != "formatting" {
 		return identity{}, fmt.Errorf("%w: state is %q", ErrBadProperties, values["state"])
+	}
+	if text, reset := values["reset"]; reset {
+		level, err := strconv.Atoi(text)
+		if err != nil || level < 1 || level > propertiesVersion {
+			return identity{}, fmt.Errorf("%w: reset is %q", ErrBadProperties, text)
+		}
+		id.resetFrom = meta.FeatureLevel(level)
 	}
 	records, err := parseDiskRecords(values)
 	if err != nil {

@@ -31,7 +31,11 @@ func checkKeptDisks(metadata probe, listed []probe) error {
 		switch {
 		case !p.labelled():
 		case p.label.owner != first.label.owner:
-			return fmt.Errorf("%w: %s and %s are disks of different nodes; mount the right disks", ErrWrongNode, first.path, p.path)
+			spare := p
+			if p.logs && !first.logs {
+				spare = first
+			}
+			return fmt.Errorf("%w: %s and %s are disks of different nodes; mount the right disks, or, to do without the logs of one, %s", ErrWrongNode, first.path, p.path, replaceInPlace(spare.path))
 		default:
 			lastUse.seen = max(lastUse.seen, p.labelledAt)
 		}

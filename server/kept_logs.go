@@ -20,8 +20,14 @@ const (
 	keptLogsPollInterval = 500 * time.Millisecond
 )
 
-// noteLostMetadata precedes the creation of metadata beside existing logs.
-func (s *Server) noteLostMetadata() error { return replaceFile(s.config.DataDir, lostName, "") }
+// noteLostMetadata precedes the creation of metadata beside existing logs. A dedicated controller has none, but when it founds
+// a cluster it stands for the brokers and the remote store.
+func (s *Server) noteLostMetadata() error {
+	if s.config.isController() && s.joined != nil {
+		return nil
+	}
+	return replaceFile(s.config.DataDir, lostName, "")
+}
 
 // protectKeptLogs follows the loss of this node's metadata. Metadata that knows its directory has the logs' own users and ACLs.
 func (s *Server) protectKeptLogs(ctx context.Context) error {

@@ -130,7 +130,7 @@ func JoinRecoveredCluster(dir string) (Owner, error) {
 // checkMayRejoin keeps a node from discarding the only metadata that there is.
 func checkMayRejoin(dir string, owner Owner) error {
 	survivor, err := raftctl.ReadSurvivor(dir, owner.NodeID, owner.ClusterID)
-	if errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) {
+	if unreadable(err) {
 		return nil
 	}
 	if err != nil {
@@ -159,6 +159,11 @@ func lockSurvivor(dir string, readOnly bool) (release func() error, err error) {
 	case readOnly:
 		return HoldDirectory(dir)
 	}
+	return lockToReplace(dir)
+}
+
+// lockToReplace locks a directory in which a command will replace files.
+func lockToReplace(dir string) (release func() error, err error) {
 	denied := &fs.PathError{Op: "replacing", Path: filepath.Join(dir, propertiesName), Err: fs.ErrPermission}
 	if gather.DeniedBy(denied) != "" { // root could write, but the broker could then not open its own files
 		return nil, fmt.Errorf("server: %w", denied)

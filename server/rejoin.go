@@ -45,7 +45,7 @@ func markedForRejoin(dir string) bool {
 func (s *Server) rejoinCluster(ctx context.Context) error {
 	dir := s.config.DataDir
 	stored, err := raftctl.ReadSurvivor(dir, s.config.nodeID, s.identity.clusterID)
-	if errors.Is(err, raftctl.ErrCorrupt) || errors.Is(err, raftctl.ErrMissing) { // there is nothing to lose
+	if unreadable(err) { // there is nothing to lose
 		if s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{}, false); err != nil {
 			return err
 		}
@@ -117,11 +117,13 @@ func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOption
 	if held && options.Preview {
 		timeout = holdInterval
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
-		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, setting))
+	expired := fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
+		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, setting)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, expired)
 	defer cancel()
 	options.AnyGeneration = markedForRejoin(s.config.DataDir)
-	return s.cluster.Rejoin(ctx, options)
+	snapshot, err := s.cluster.Rejoin(ctx, options)
+	return snapshot, s.wait.explain(err, expired)
 }
 
 // keepDiscarded saves metadata that the operator has given up, under a name that no later rejoin reuses.
@@ -158,7 +160,7 @@ func (s *Server) skipProducerIDs(ctx context.Context) error {
 	case !image.Finalized(meta.FeatureRecovery):
 	case s.cluster != nil && (!s.empty || image.NextProducerID() == 0):
 		return s.cluster.Insist(ctx, skip)
-	case s.cluster == nil && (!s.empty || s.diskLost()):
+	case s.cluster == nil && (!s.empty || s.diskLost() || s.keptFrom != ""):
 		_, err := s.controller.Propose(ctx, skip)
 		return err
 	}

@@ -149,6 +149,9 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 		if held := s.hold.current.Load(); held != nil {
 			return held.image
 		}
+		if image := s.wait.accessImage(); image != nil {
+			return image
+		}
 		return s.broker.Image()
 	}
 	brokerLogger := ratelog.New(c.Logger, ratelog.Interval)

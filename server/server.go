@@ -69,6 +69,7 @@ type Server struct {
 	doubted    doubtedLogs
 	foreign    foreignSet
 	hold       hold
+	wait       startupWait
 	replaced   replaced
 	leftOver   leftOverLogs
 	controller *raftctl.Controller

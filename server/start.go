@@ -117,7 +117,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 func (s *Server) abandonStart(ctx context.Context, cause error) error {
 	ctx, cancel := context.WithTimeout(ctx, s.config.ShutdownTimeout)
 	defer cancel()
-	return errors.Join(cause, s.Shutdown(ctx))
+	return errors.Join(s.explainUnreadable(cause), s.Shutdown(ctx))
 }
 
 // describePhases is one line for people.

@@ -17,8 +17,8 @@ import (
 func newClusterMetadata(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:     "metadata",
-		Short:   "Show or give up metadata changes that a restored quorum lacks",
-		Long:    `A node that has metadata changes which its quorum lacks stays out of the cluster until you decide. Run these commands on its host; it may be running or stopped. To keep its changes instead, see ringlog cluster recover.`,
+		Short:   "Show or give up metadata that conflicts with the quorum's or is lost",
+		Long:    `A node that has metadata changes which its quorum lacks stays out of the cluster until you decide. Run show and discard on its host; it may be running or stopped. To keep its changes instead, see ringlog cluster recover. If no node can read its metadata, see reset.`,
 		Example: "  ringlog cluster metadata show --data-dir /var/lib/ringlog",
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
@@ -56,7 +56,7 @@ func newClusterMetadata(app *application) *cobra.Command {
 			fmt.Fprintf(app.output, "\nNode %d takes the quorum's metadata now, or at its next startup. Then check ringlog cluster status.\n", c.NodeID)
 		})
 	})
-	command.AddCommand(show, discard)
+	command.AddCommand(show, discard, newMetadataReset(app))
 	return command
 }
 
@@ -103,7 +103,7 @@ func (app *application) printDifferences(c server.MetadataConflict) {
 	}
 }
 
-// heldStatus returns the status of brokers that serve no clients because of a metadata conflict, or else cause.
+// heldStatus returns the status of brokers that serve no clients because their startup waits, or else cause.
 func (app *application) heldStatus(ctx context.Context, cause error) (clusterstatus.Status, error) {
 	client, err := app.newKafkaClient(kgo.SeedBrokers(app.brokerList()...), kgo.ClientID("ringlog-cli"))
 	if err != nil {

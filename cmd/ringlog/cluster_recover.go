@@ -91,7 +91,9 @@ func explainRecover(err error) error {
 		f.hint = "a standalone broker needs no recovery: start it with ringlog serve"
 	case errors.Is(err, meta.ErrRecoveredAlready):
 		f.hint = "start all nodes as usual; ringlog cluster status then shows the partitions that are offline"
-	case errors.Is(err, meta.ErrNotMember), errors.Is(err, raftctl.ErrCorrupt), errors.Is(err, raftctl.ErrMissing):
+	case errors.Is(err, raftctl.ErrCorrupt), errors.Is(err, raftctl.ErrMissing):
+		f.hint = "recover from another node or from a backup, and use --join here; if no node has intact metadata, run ringlog cluster metadata reset on each"
+	case errors.Is(err, meta.ErrNotMember):
 		f.hint = "recover from another node or from a backup; ringlog dump can still export this directory's records"
 	default:
 		return err

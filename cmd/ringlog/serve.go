@@ -21,7 +21,6 @@ import (
 	"ringlog/internal/base/crashexit"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security"
-	"ringlog/raftctl"
 	"ringlog/server"
 )
 
@@ -128,6 +127,7 @@ func (f *serveFlags) config(environ []string) (server.Config, error) {
 func explainServe(err error, config server.Config) error {
 	f := &failure{code: exitFailed, cause: err}
 	var locked *server.LockedError
+	var lost *server.UnreadableMetadataError
 	switch {
 	case errors.Is(err, context.Canceled):
 		return &failure{code: exitInterrupted, cause: errors.New("interrupted before the broker was ready")}
@@ -135,9 +135,8 @@ func explainServe(err error, config server.Config) error {
 		f.hint = "start the broker when ringlog dump has ended, or run dump with --live, which takes no lock"
 	case errors.Is(err, server.ErrLocked):
 		f.hint = fmt.Sprintf("another broker runs on %s: stop it, or choose another directory with --data-dir", directoryAtFault(err, config))
-	case errors.Is(err, raftctl.ErrCorrupt), errors.Is(err, raftctl.ErrMissing):
-		f.hint = "keep the directory, whose logs may be the last copies: in a cluster, run ringlog cluster recover --join on it and start the node again; " +
-			"a standalone broker needs its metadata.db from a backup"
+	case errors.As(err, &lost):
+		f.hint = "keep the directory, whose logs may be the last copies\n" + lost.Remedy
 	case errors.Is(err, admin.ErrNotLoopback):
 		f.code = exitUsage
 		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote with a secured ADMIN listener or on a trusted network"

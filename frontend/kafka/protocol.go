@@ -48,6 +48,9 @@ type Options struct {
 	UnlistedLogs UnlistedLogs
 	// StatusOnly serves only logins and Health. Any other request closes its connection, so that clients try another broker.
 	StatusOnly bool
+	// CloseOnFailedLogin closes the connection instead of reporting the failure, which clients do not retry. It is for a broker
+	// that does not know all credentials.
+	CloseOnFailedLogin bool
 	// Health encodes the broker's facts for `ringlog cluster status`. It may be nil.
 	Health json.Marshaler
 	// ResumeExpiry serves `ringlog cluster expiry resume`. It may be nil.
@@ -63,24 +66,25 @@ const FetchSessionsOff = -1
 // Protocol is the Kafka protocol of one listener: frontend.Protocol. Safe for
 // concurrent use.
 type Protocol struct {
-	broker           *broker.Broker
-	frameBytesMax    int
-	controlBytesMax  int
-	autoCreateTopics bool
-	deleteTopics     bool
-	consumerProtocol bool
-	mirrors          Mirrors
-	unlistedLogs     UnlistedLogs
-	statusOnly       bool
-	resumeExpiry     ExpiryResumer
-	health           json.Marshaler
-	log              *ratelog.Logger
-	clockLogger      *ratelog.Logger
-	metrics          Metrics
-	sessions         fetchSessions
-	shares           *shareSessions
-	memory           *admission.Memory
-	copies           atomic.Int64 // bytes of requests that wait as copies
+	broker             *broker.Broker
+	frameBytesMax      int
+	controlBytesMax    int
+	autoCreateTopics   bool
+	deleteTopics       bool
+	consumerProtocol   bool
+	mirrors            Mirrors
+	unlistedLogs       UnlistedLogs
+	statusOnly         bool
+	closeOnFailedLogin bool
+	resumeExpiry       ExpiryResumer
+	health             json.Marshaler
+	log                *ratelog.Logger
+	clockLogger        *ratelog.Logger
+	metrics            Metrics
+	sessions           fetchSessions
+	shares             *shareSessions
+	memory             *admission.Memory
+	copies             atomic.Int64 // bytes of requests that wait as copies
 }
 
 // New returns the protocol.
@@ -101,22 +105,23 @@ func New(o Options) *Protocol {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Protocol{
-		broker:           o.Broker,
-		shares:           new(shareSessions),
-		frameBytesMax:    o.FrameBytesMax,
-		controlBytesMax:  cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
-		autoCreateTopics: o.AutoCreateTopics,
-		deleteTopics:     !o.TopicDeletionDisabled,
-		consumerProtocol: !o.ConsumerProtocolDisabled,
-		mirrors:          o.Mirrors,
-		unlistedLogs:     o.UnlistedLogs,
-		statusOnly:       o.StatusOnly,
-		resumeExpiry:     o.ResumeExpiry,
-		health:           o.Health,
-		log:              ratelog.New(o.Logger, ratelog.Interval),
-		clockLogger:      ratelog.New(o.Logger, clockLogInterval),
-		sessions:         newFetchSessions(max(o.FetchSessionsMax, 0)),
-		memory:           admission.New(o.RequestMemoryBytes),
+		broker:             o.Broker,
+		shares:             new(shareSessions),
+		frameBytesMax:      o.FrameBytesMax,
+		controlBytesMax:    cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
+		autoCreateTopics:   o.AutoCreateTopics,
+		deleteTopics:       !o.TopicDeletionDisabled,
+		consumerProtocol:   !o.ConsumerProtocolDisabled,
+		mirrors:            o.Mirrors,
+		unlistedLogs:       o.UnlistedLogs,
+		statusOnly:         o.StatusOnly,
+		closeOnFailedLogin: o.CloseOnFailedLogin,
+		resumeExpiry:       o.ResumeExpiry,
+		health:             o.Health,
+		log:                ratelog.New(o.Logger, ratelog.Interval),
+		clockLogger:        ratelog.New(o.Logger, clockLogInterval),
+		sessions:           newFetchSessions(max(o.FetchSessionsMax, 0)),
+		memory:             admission.New(o.RequestMemoryBytes),
 	}
 }
 

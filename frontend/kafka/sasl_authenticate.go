@@ -16,6 +16,9 @@ func allowedBeforeAuthentication(key kmsg.Key) bool {
 
 func saslAuthenticate(ctx context.Context, c *call, request *kmsg.SASLAuthenticateRequest, response *kmsg.SASLAuthenticateResponse) {
 	token, lifetime, err := c.session.security.Step(ctx, request.SASLAuthBytes)
+	if err != nil && c.session.protocol.closeOnFailedLogin {
+		c.session.conn.Close(err)
+	}
 	response.SASLAuthBytes, response.SessionLifetimeMillis = token, lifetime.Milliseconds()
 	response.ErrorCode, response.ErrorMessage = c.answerTo(err)
 }

@@ -186,9 +186,9 @@ func checkAdvertised(self peer.Identity, s sighting) error {
 }
 
 // listensForMembers reports whether a cluster may exist although all seeds are empty: the only seed has lost its disk,
-// or all dedicated controllers have while their brokers run.
+// all dedicated controllers have while their brokers run, or this node's logs show that there was one.
 func (n *Node) listensForMembers() bool {
-	return len(n.options.Seeds) < 2 || n.options.Role.Wanted == meta.RoleController
+	return len(n.options.Seeds) < 2 || n.options.Role.Wanted == meta.RoleController || n.options.KeptLogs
 }
 
 // noteCaller remembers who connects to a node that listens for members.
@@ -198,7 +198,8 @@ func (n *Node) noteCaller(from peer.Identity) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.callers) < meta.MembersMax && (from.ClusterID != "" || n.callers[from.NodeID].ClusterID == "") {
+	before := n.callers[from.NodeID] // a member that returns with its directory id and no cluster has given up its metadata
+	if len(n.callers) < meta.MembersMax && (from.ClusterID != "" || before.ClusterID == "" || before.DirectoryID == from.DirectoryID) {
 		n.callers[from.NodeID] = from
 	}
 }

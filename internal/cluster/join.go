@@ -47,6 +47,7 @@ func final(err error) bool {
 // this node is to found the cluster: see mayFound. clusterID, if set, is the only one to be joined. After timeout, but
 // not before a founder has had the time to listen, it fails with expired.
 func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Duration, expired error) (*raftctl.Snapshot, error) {
+	defer n.endWait()
 	var founding candidacy
 	for cause := error(nil); ; {
 		limited, cancel := context.WithTimeout(ctx, max(timeout-n.now(), 2*attemptTimeout))
@@ -67,7 +68,7 @@ func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Dura
 			return nil, fmt.Errorf("%w: %w", expired, cause)
 		}
 		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
-			n.warn.Warn("waiting to join the cluster", "error", cause)
+			n.reportWait("waiting to join the cluster", cause)
 		}
 		if !sleep(ctx, retryInterval) {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)

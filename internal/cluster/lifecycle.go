@@ -24,7 +24,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	self := n.identity()
 	member, _ := quorum.Image().Member(self.NodeID)
 	self.ClusterID, self.Generation, self.Incarnation = quorum.Image().ClusterID, quorum.Image().Generation(), member.Incarnation
-	self.Recovered = quorum.Image().ProducerIDFloor() > 0
+	self.Recovered, self.NoMetadata = quorum.Image().ProducerIDFloor() > 0, false
 	n.self.Store(&self)
 	if err := n.checkHistory(ctx, quorum); err != nil {
 		return err
@@ -74,6 +74,7 @@ func (n *Node) catchUp(ctx context.Context) error {
 
 // insist proposes a command until its outcome is known. The command must be safe to repeat.
 func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, error) {
+	defer n.endWait()
 	for next := n.now() + attemptTimeout; ; {
 		result, err := n.attempt(ctx, command)
 		if !errors.Is(err, raftctl.ErrNoLeader) && !errors.Is(err, raftctl.ErrUnknownOutcome) && !errors.Is(err, context.DeadlineExceeded) {
@@ -81,7 +82,7 @@ func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, e
 		}
 		if n.now() > next {
 			voters, _ := n.image().Voters()
-			n.warn.Warn("waiting for a majority of the metadata quorum", "voters", fmt.Sprint(voters), "error", errors.Join(err, n.resurvey(ctx)))
+			n.reportWait("waiting for a majority of the metadata quorum", errors.Join(err, n.resurvey(ctx)), "voters", fmt.Sprint(voters))
 			next = n.now() + attemptTimeout
 		}
 		if !sleep(ctx, retryInterval/4) || n.ctx.Err() != nil {

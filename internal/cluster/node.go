@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/peer"
@@ -52,6 +53,8 @@ type Options struct {
 	// Conflicts are the reports that an earlier run has passed to ConflictsChanged, which is called again if it fails.
 	Conflicts        []ConflictReport
 	ConflictsChanged func([]ConflictReport) error
+	// Waiting, if set, is called repeatedly while the startup waits for other nodes, and with nil when that has ended.
+	Waiting func(*features.StartupWait)
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -95,8 +98,9 @@ type Node struct {
 	callers   map[int32]peer.Identity     // nodes that connected before Attach
 	levels    map[int32]meta.FeatureLevel // the highest that each node supported when it was last dialed
 
-	verified []sighting  // set by Verify
-	vouched  atomic.Bool // see view.vouched
+	verified []sighting                 // set by Verify
+	vouched  atomic.Bool                // see view.vouched
+	surveyed atomic.Pointer[[]sighting] // the result of the last survey
 
 	foundingLevel meta.FeatureLevel // set by Discover
 

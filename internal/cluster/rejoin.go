@@ -113,6 +113,7 @@ type RejoinOptions struct {
 // The node may keep its raft id. The other voters commit its join without it, so the snapshot holds every entry that
 // it ever acknowledged and that counts, and starts in a term in which no election is left to decide.
 func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snapshot, error) {
+	defer n.endWait()
 	addresses := n.knownAddresses()
 	if options.AnyGeneration && !moved(n.options.Stored, n.identity()) { // the recovered node need not have been a voter
 		for _, m := range n.options.Stored.Members() {
@@ -142,7 +143,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			cause = errors.New("no peer belongs to this cluster")
 		}
 		if n.now() > attemptTimeout {
-			n.warn.Warn("waiting for a majority of the other voters, to rejoin the cluster", "error", cause)
+			n.reportWait("waiting for a majority of the other voters, to rejoin the cluster", cause)
 		}
 		if !sleep(ctx, retryInterval) {
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)

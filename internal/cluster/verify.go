@@ -74,7 +74,9 @@ func (n *Node) survey(ctx context.Context, others ...string) ([]sighting, error)
 		})
 	}
 	probes.Wait()
-	return slices.DeleteFunc(seen, func(s sighting) bool { return s.dialed == "" }), errors.Join(errs...)
+	seen = slices.DeleteFunc(seen, func(s sighting) bool { return s.dialed == "" })
+	n.surveyed.Store(new(slices.Clone(seen)))
+	return seen, errors.Join(errs...)
 }
 
 // recordedAddresses returns where the image has the voters and this node.

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"sync"
 
 	"ringlog/meta"
 )
@@ -25,6 +26,19 @@ const KeptLogsUser = "ringlog-kept-logs"
 
 // LostACLs reports whether the metadata has received logs without their ACLs, and the operator has not removed the mark of that.
 func LostACLs(access *meta.Access) bool { return slices.Contains(access.ACLs, keptLogsACL) }
+
+// UnknownAccess is the metadata for a node that knows no current users and ACLs. With an authorizer, only super users may
+// use the cluster resource.
+var UnknownAccess = sync.OnceValue(func() *meta.Image {
+	image := meta.NewImage()
+	for i, command := range []meta.Command{meta.FormatCluster{ClusterID: "unknown"}, meta.AlterAccess{AddACLs: []meta.ACL{keptLogsACL}, DecoyKey: meta.Secret(rand.Text())}} {
+		var err error
+		if image, _, _, err = meta.Apply(image, uint64(i+1), command); err != nil {
+			panic(err) // the commands are constant
+		}
+	}
+	return image
+})
 
 // HasOwnACLs reports whether there is any ACL besides that mark.
 func HasOwnACLs(access *meta.Access) bool {

@@ -78,6 +78,8 @@ type Broker struct {
 	// MetadataConflicts are those that nodes have reported to this broker, or its own.
 	MetadataConflicts []features.MetadataConflict `json:"metadata_conflicts,omitempty"`
 	Strangers         []features.Stranger         `json:"strangers,omitempty"`
+	// Waiting is all that a node sends while its startup waits for other nodes.
+	Waiting *features.StartupWait `json:"waiting,omitempty"`
 	// Unregistered are the nodes of the whole cluster that have joined it and never finished a startup.
 	Unregistered []int32 `json:"unregistered,omitempty"`
 }

@@ -29,7 +29,7 @@ const (
 // Rules has every kind of problem, the critical ones first.
 var Rules = []Rule{
 	{Kind: MetadataConflict, Severity: Critical, Unhealthy: true, problems: metadataConflicts},
-	metadataReplacedRule,
+	startupWaitingRule, metadataReplacedRule,
 	refoundedRule, splitRule,
 	{Kind: "no-controller", Severity: Critical, Unhealthy: true, fixes: noControllerFixes,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },

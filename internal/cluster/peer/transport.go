@@ -40,6 +40,8 @@ type Identity struct {
 	Run uint64 `json:",omitempty"`
 	// HasQuorum is set while the node knows a leader of the metadata quorum. Older releases omit it.
 	HasQuorum bool `json:",omitempty"`
+	// NoMetadata is set while a member cannot read its metadata. Older releases omit it.
+	NoMetadata bool `json:",omitempty"`
 }
 
 // hello is the first frame in each direction.

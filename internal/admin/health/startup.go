@@ -1,0 +1,143 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ringlog/internal/base/features"
+)
+
+// StartupWaiting is the kind of nodes that do not serve because their startup waits for other nodes.
+const StartupWaiting Kind = "startup-waiting"
+
+var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, Gathered: true, problems: func(f *Facts) []Problem {
+	var reports []features.StartupWait
+	for _, b := range f.Brokers {
+		if b.Waiting != nil {
+			reports = append(reports, *b.Waiting)
+		}
+	}
+	if len(reports) == 0 {
+		return nil
+	}
+	return []Problem{mergeWaits(reports).problem()}
+}}
+
+// WaitRemedy is what one waiting node can advise from its own report.
+func WaitRemedy(report features.StartupWait) string {
+	return mergeWaits([]features.StartupWait{report}).problem().Remedy
+}
+
+// waits is what the reports of waiting nodes say together.
+type waits struct {
+	reports []features.StartupWait // by node id
+	holds   map[int32]features.Holding
+	silent  []string
+}
+
+func mergeWaits(reports []features.StartupWait) waits {
+	slices.SortStableFunc(reports, func(a, b features.StartupWait) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	w := waits{reports: slices.CompactFunc(reports, func(a, b features.StartupWait) bool { return a.NodeID == b.NodeID }), holds: map[int32]features.Holding{}}
+	for _, r := range w.reports {
+		maps.Copy(w.holds, r.Others)
+		w.silent = append(w.silent, r.Silent...)
+	}
+	for _, r := range w.reports {
+		w.holds[r.NodeID] = r.Holds
+	}
+	slices.Sort(w.silent)
+	w.silent = slices.Compact(w.silent)
+	return w
+}
+
+// with returns the nodes that have one of the holdings, in order.
+func (w waits) with(holdings ...features.Holding) []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.holds)), func(id int32) bool { return !slices.Contains(holdings, w.holds[id]) })
+}
+
+func (w waits) directory(node int32) string {
+	for _, r := range w.reports {
+		if r.NodeID == node {
+			return r.Directory
+		}
+	}
+	return features.DataDirs
+}
+
+func (w waits) problem() (p Problem) {
+	var ids []int32
+	for _, r := range w.reports {
+		ids = append(ids, r.NodeID)
+	}
+	p.Summary = fmt.Sprintf("nodes %v wait at startup", ids)
+	if lost := w.with(features.HoldsUnreadable); len(lost) > 0 {
+		p.Summary += fmt.Sprintf(", and the metadata of nodes %v is missing or corrupt", lost)
+	}
+	p.Summary += fmt.Sprintf(" (node %d: %s)", ids[0], strings.ReplaceAll(w.reports[0].Reason, "\n", "; "))
+
+	var remedies []string
+	add := func(fix features.Fix, remedy string) {
+		p.Fixes, remedies = append(p.Fixes, fix), append(remedies, "If "+fix.When+", "+remedy+".")
+	}
+	if len(w.silent) > 0 {
+		start := "start the nodes at " + strings.Join(w.silent, ", ") + ", and check their mounts and the network"
+		add(lossless("the absent nodes can return", manual(start)), start)
+	}
+	switch {
+	case len(w.with(features.HoldsQuorum)) > 0:
+		const follow = "do what the reason in each waiting node's log says"
+		add(lossless("a quorum is running and does not admit them", manual(follow)), follow)
+	case len(w.with(features.HoldsMetadata)) > 0:
+		add(w.recovery(), "stop all nodes, run `ringlog cluster recover --dry-run --data-dir "+features.DataDirs+"` on each broker and controller, repeat it without `--dry-run` on the one with the highest term and index "+
+			"and with `--join` on the others that have data, and start all nodes with the recovered one in their peers; that loses what the recovered node lacks")
+	case len(w.with(features.HoldsUnreadable)) > 0:
+		const prefer = "If any broker or controller has intact metadata, stop all nodes, run `ringlog cluster recover --data-dir " + features.DataDirs + "` on it, and start all nodes with it in their peers."
+		remedies = append(remedies, prefer)
+		add(w.reset(), "stop all nodes, run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each that has data, with its own directory, and start all nodes; "+
+			"that keeps the logs and loses users, ACLs, settings and group offsets")
+	default:
+		const correct = "correct the peers of every node, which must list exactly the founding nodes, and restart them"
+		add(lossless("a node in peers is gone for good, or has another address", manual(correct)), correct)
+	}
+	p.Remedy = strings.Join(remedies, " ")
+	return p
+}
+
+// recovery starts from the reported metadata that knows the most. A node that knows more then waits with a conflict.
+func (w waits) recovery() features.Fix {
+	survivor := w.with(features.HoldsMetadata)[0]
+	best := slices.MaxFunc(w.reports, func(a, b features.StartupWait) int {
+		return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
+	})
+	if best.Holds == features.HoldsMetadata {
+		survivor = best.NodeID
+	}
+	first := features.Run("cluster", "recover", "--data-dir", w.directory(survivor)).On(survivor)
+	first.Note = "or on a node for which --dry-run shows a higher term or index"
+	steps := []features.Step{first}
+	for _, id := range w.with(features.HoldsMetadata, features.HoldsUnreadable) {
+		if id != survivor {
+			steps = append(steps, features.JoinStep(w.directory(id)).On(id))
+		}
+	}
+	steps = append(steps, manual(fmt.Sprintf("add node %d to the peers of the nodes that lack it", survivor)))
+	return lossy("a majority of the voters cannot return with their metadata", "the metadata changes that the recovered node lacks, and the records that only lost nodes had", w.whileStopped(steps)...)
+}
+
+func (w waits) reset() features.Fix {
+	var steps []features.Step
+	for _, id := range w.with(features.HoldsUnreadable) {
+		step := features.ResetStep(w.directory(id), w.reports[0].Peers).On(id)
+		step.Command = append(step.Command, "--yes")
+		steps = append(steps, step)
+	}
+	return lossy("no broker or controller has intact metadata", features.ResetLoss, w.whileStopped(steps)...)
+}
+
+func (w waits) whileStopped(steps []features.Step) []features.Step {
+	nodes := slices.Sorted(maps.Keys(w.holds))
+	return slices.Concat(each(features.ActionStop, nodes), steps, each(features.ActionStart, nodes))
+}

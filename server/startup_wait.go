@@ -1,0 +1,101 @@
+package server
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/internal/admin/health"
+	"ringlog/internal/base/features"
+	"ringlog/internal/security"
+	"ringlog/meta"
+)
+
+// startupWait is the state of a node whose startup waits for other nodes. If that lasts for a session timeout, the node logs
+// the remedy, and its Kafka listeners report it to `cluster status`, since no other broker may be running.
+//
+// The node's own metadata may be outdated, so it admits nobody: only users from the configuration can log in, and an
+// authorizer allows only super users.
+type startupWait struct {
+	current    atomic.Pointer[features.StartupWait] // nil unless the wait is announced
+	storedTerm uint64                               // of the last entry of Server.stored
+
+	mu        sync.Mutex
+	since     time.Time // zero unless the node waits
+	remedy    string    // of the latest report, also after the wait has ended
+	logged    string
+	listeners listenerGroup
+}
+
+// MarshalJSON responds to features.HealthTag.
+func (w *startupWait) MarshalJSON() ([]byte, error) {
+	return json.Marshal(health.Broker{Waiting: w.current.Load()})
+}
+
+// noteWait implements cluster.Options.Waiting.
+func (s *Server) noteWait(report *features.StartupWait) {
+	w := &s.wait
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if report == nil {
+		w.end()
+		return
+	}
+	if s.started.Load() || s.hold.current.Load() != nil {
+		return
+	}
+	s.describeSelf(report)
+	w.remedy = health.WaitRemedy(*report)
+	if w.since.IsZero() {
+		w.since = time.Now()
+	}
+	if time.Since(w.since) < s.config.millis("broker.session.timeout.ms") {
+		return
+	}
+	if w.remedy != w.logged {
+		s.config.Logger.Error("startup waits for other nodes", "reason", report.Reason, "remedy", w.remedy)
+		w.logged = w.remedy
+	}
+	w.current.Store(report)
+}
+
+func (s *Server) describeSelf(report *features.StartupWait) {
+	report.Directory, report.Peers = absolute(s.config.DataDir), s.peerList()
+	switch {
+	case s.stored != nil:
+		report.Holds, report.LastTerm, report.LastIndex = features.HoldsMetadata, s.wait.storedTerm, s.stored.Index
+	case s.controller != nil: // it has joined in this run
+		report.Holds = features.HoldsMetadata
+	case s.empty:
+		report.Holds = features.HoldsNothing
+	default:
+		report.Holds = features.HoldsUnreadable
+	}
+}
+
+// end frees the ports. REQUIRES: w.mu is held.
+func (w *startupWait) end() {
+	w.current.Store(nil)
+	w.since, w.listeners = time.Time{}, nil
+}
+
+// explain adds the remedy to the error that has ended a wait, if that is a timeout.
+func (w *startupWait) explain(err, timeout error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !errors.Is(err, timeout) || w.remedy == "" {
+		return err
+	}
+	return fmt.Errorf("%w\n%s", err, w.remedy)
+}
+
+// accessImage returns the metadata that decides about access while the wait is announced, or else nil.
+func (w *startupWait) accessImage() *meta.Image {
+	if w.current.Load() == nil {
+		return nil
+	}
+	return security.UnknownAccess()
+}
