@@ -45,7 +45,7 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	}
 	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
 	if !acted && unchanged >= remedyRounds {
-		acted = o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s) || o.finishMirror(s)
+		acted = o.endWait(s) || o.removeAbsent(s) || o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s) || o.finishMirror(s)
 	}
 	if !acted && unchanged >= 3*remedyRounds/2 {
 		acted, err = o.lastResort(s)
@@ -69,7 +69,8 @@ func (o *operator) revive(n *node) bool {
 		n.settings = append(n.settings, "ringlog.discard.last.copies=true")
 	case lostCluster.MatchString(words) && o.may(2, "give up the former cluster of node %d", n.ID):
 		n.settings = append(n.settings, lostCluster.FindString(words))
-	case strings.Contains(words, "--join") && o.plan.Deployment.clustered() && o.may(1, "make node %d join", n.ID):
+	case o.resetAlone(n, words), o.moveDiskAside(n, words):
+	case strings.Contains(words, "--join") && o.may(1, "make node %d join", n.ID):
 		o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
 	case (strings.Contains(words, "no disk is online") || strings.Contains(words, "run ringlog disk replace")) && o.may(2, "replace the disks of node %d", n.ID):
 		o.replaceEmptyDisks(n)
@@ -363,7 +364,7 @@ func (o *operator) lastResort(s status) (bool, error) {
 		return true, nil
 	}
 	for _, n := range o.filter(func(n *node) bool { return !n.Running() }) {
-		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) || noQuorum && lacksMetadata(n) && o.may(1, "empty node %d, which has no metadata", n.ID) {
+		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) {
 			o.emptied++
 			o.forgetRestarts()
 			return true, o.changeDisks([]*node{n}, "", wipe)
@@ -371,8 +372,6 @@ func (o *operator) lastResort(s status) (bool, error) {
 	}
 	return false, nil
 }
-
-func lacksMetadata(n *node) bool { return len(intactMetadata(n.paths("")[0])) == 0 }
 
 // forgetRestarts gives every node new attempts to start.
 func (o *operator) forgetRestarts() {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"ringlog/internal/base/features"
 )
 
 // status is the output of `ringlog cluster status --json`. Older releases have no findings.
@@ -32,6 +34,7 @@ type problem struct {
 	Kind, Summary, Remedy string
 	Unhealthy             bool
 	Broker                *int32
+	Fixes                 []features.Fix
 }
 
 // reports tells whether the kind of some problem contains the text.

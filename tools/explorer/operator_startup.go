@@ -1,0 +1,113 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"ringlog/internal/base/features"
+)
+
+// The remedies for nodes that exit or wait at startup. None of the commands excuses an entry: what they give up had no copy left.
+
+var (
+	resetCommand = regexp.MustCompile("restore a backup of the node, or run `ringlog (cluster metadata reset [^`]+)`")
+	asideRemedy  = regexp.MustCompile(`move the contents of (\S+) aside and run ringlog disk replace`)
+)
+
+const discardLastCopies = "ringlog.discard.last.copies=true"
+
+// resetAlone gives up the metadata of a standalone broker.
+func (o *operator) resetAlone(n *node, words string) bool {
+	match := resetCommand.FindStringSubmatch(words)
+	if match == nil || !o.may(1, "reset the metadata of node %d", n.ID) {
+		return false
+	}
+	o.command(remedyTimeout, append(strings.Fields(match[1]), "--yes")...)
+	return true
+}
+
+// moveDiskAside empties the directory that a node's error names, which states that its logs are given up.
+func (o *operator) moveDiskAside(n *node, words string) bool {
+	match := asideRemedy.FindStringSubmatch(words)
+	if match == nil || !slices.Contains(n.paths(""), match[1]) || !o.may(1, "move the contents of %s aside", match[1]) {
+		return false
+	}
+	if err := o.destroy([]*node{n}, func(n *node) error { return wipe(n, match[1]) }); err != nil {
+		o.logf("  %v", err)
+	}
+	o.replaceEmptyDisks(n)
+	return true
+}
+
+// endWait follows what the nodes that wait at startup advise. Every node that can return is running by now, so the last
+// fix applies. That for a lost majority is left to lastResort.
+func (o *operator) endWait(s status) bool {
+	refused := o.filter(func(n *node) bool {
+		return n.Running() && strings.Contains(n.lastWords(), discardLastCopies) && o.may(1, "let node %d discard its last copies", n.ID)
+	})
+	o.halt(refused, (*node).stop)
+	for _, n := range refused {
+		n.settings = append(n.settings, discardLastCopies)
+	}
+	for _, p := range s.Findings {
+		if p.Kind != "startup-waiting" || len(refused) > 0 {
+			continue
+		}
+		switch fix := p.Fixes[len(p.Fixes)-1]; {
+		case fix.Loss == features.ResetLoss && o.may(2, "reset the metadata of the cluster"):
+			o.resetCluster(fix)
+			return true
+		case strings.Contains(fix.When, "gone for good") && o.may(1, "take the removed nodes out of peers"):
+			o.dropRemovedPeers()
+			return true
+		}
+	}
+	return len(refused) > 0
+}
+
+func (o *operator) resetCluster(fix features.Fix) {
+	o.halt(o.members(), (*node).stop)
+	o.forgetRestarts()
+	for _, step := range fix.Steps {
+		if step.Action != features.ActionRun {
+			continue
+		}
+		for _, n := range o.selected([]int32{*step.Node}) {
+			arguments := slices.Clone(step.Command[1:])
+			if at := slices.Index(arguments, features.DataDirs); at >= 0 {
+				arguments[at] = n.dataDirs()
+			}
+			o.command(remedyTimeout, arguments...)
+		}
+	}
+}
+
+func (o *operator) dropRemovedPeers() {
+	removed := func(peer string) bool {
+		_, address, _ := strings.Cut(peer, "@")
+		return slices.ContainsFunc(o.nodes, func(n *node) bool {
+			return n.removed && slices.ContainsFunc([]string{n.Peer, n.PeerAdvertised}, func(own string) bool { return own != "" && (own == peer || own == address) })
+		})
+	}
+	o.halt(o.members(), (*node).stop)
+	o.forgetRestarts()
+	for _, n := range o.members() {
+		peers := &n.argv[slices.Index(n.argv, "--peers")+1]
+		*peers = strings.Join(slices.DeleteFunc(strings.Split(*peers, ","), removed), ",")
+	}
+}
+
+// removeAbsent decommissions a node again that restored metadata has brought back, although it is switched off for good.
+func (o *operator) removeAbsent(s status) bool {
+	for _, p := range s.Findings {
+		gone := p.Broker != nil && slices.ContainsFunc(o.nodes, func(n *node) bool { return n.removed && n.ID == *p.Broker })
+		for _, match := range printedCommand.FindAllStringSubmatch(p.Remedy, -1) {
+			if gone && strings.HasPrefix(match[1], "cluster decommission") && o.may(2, "%s", match[1]) {
+				o.command(remedyTimeout, strings.Fields(match[1])...)
+				return true
+			}
+		}
+	}
+	return false
+}
