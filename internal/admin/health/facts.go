@@ -82,6 +82,8 @@ type Broker struct {
 	Waiting *features.StartupWait `json:"waiting,omitempty"`
 	// Unregistered are the nodes of the whole cluster that have joined it and never finished a startup.
 	Unregistered []int32 `json:"unregistered,omitempty"`
+	// Unreachable are the running brokers that this one cannot connect to.
+	Unreachable []int32 `json:"unreachable,omitempty"`
 }
 
 // Disk is one data directory.
