@@ -156,6 +156,9 @@ func (f *rangeFetcher) keepsDeletions(offset, cleaned int64) bool {
 func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRange) (engine.PatchBatches, error) {
 	b, x := f.broker, f.damaged
 	if source == repair.Store {
+		if b.tier == nil {
+			return engine.PatchBatches{}, errNoRemoteStore
+		}
 		ctx, cancel := context.WithTimeout(ctx, rpc.TierConfirm.Timeout)
 		defer cancel()
 		batches, err := b.tier.Copy(ctx, b.remoteLog(x.topic, x.Partition), r.From, r.To)
@@ -187,7 +190,7 @@ func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.S
 			s.Others[broker] = log.copyUnder(p.LeaderEpoch)
 		}
 	}
-	if remote := b.remoteLog(x.topic, x.Partition); b.tier != nil && !remote.Empty() {
+	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() {
 		s.Others[repair.Store] = repair.Copy{Start: remote.Start, End: remote.End, Committed: math.MaxInt64, Matched: true, Narrowed: true}
 	}
 	return s

@@ -34,9 +34,6 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 	if !b.repairsRanges() {
 		return gaps, b.Image().RequireFeature(meta.FeatureRangeRepair)
 	}
-	if err := b.confirmLeader(ctx, topic.Topic, q.Partition); err != nil {
-		return gaps, fmt.Errorf("%w: %v", ErrNotLeader, err)
-	}
 	f, err := b.findLoss(ctx, store, PartitionName{topic.Name, q.Partition}, topic, log)
 	if err != nil || len(f.plan.Missing) == 0 {
 		return gaps, err
@@ -96,16 +93,18 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 			return f, nil
 		}
 		for _, broker := range x.partition().Replicas {
-			if _, responded := logs[broker]; !responded {
+			if log, responded := logs[broker]; log.MatchedUnder > x.partition().LeaderEpoch+1 {
+				return nil, ErrNotLeader
+			} else if !responded {
 				return nil, fmt.Errorf("%w: broker %d may have offsets %s of %s-%d and does not respond; start it, or reassign the partition if it is lost",
 					ErrLogOffline, broker, spansOf(f.plan.Missing), x.Topic, x.Partition)
 			}
 		}
-		if !f.situation.Own.Matched {
-			return nil, ErrNotLeader
-		}
-		if !patched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
+		if !patched && f.situation.Own.Matched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
 			return f, nil
+		}
+		if x.readable.MatchedUnder > x.partition().LeaderEpoch+1 {
+			return nil, ErrNotLeader
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
 			return nil, fmt.Errorf("%w: brokers %v may have offsets %s of %s-%d and have not been compared with the leader yet; see ringlog cluster status",

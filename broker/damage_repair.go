@@ -37,6 +37,7 @@ type rangeRepair struct {
 	retryAt  time.Time
 	pause    time.Duration
 	tried    repair.Ranges // what was available to the last attempt
+	coarse   bool          // it has left ranges that are not narrowed
 	rejected map[int32]repair.Ranges
 	err      error
 }
@@ -77,7 +78,7 @@ func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- stru
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	state := r.entry(x.log.ID())
-	fresh := !slices.Equal(available, state.tried) || !s.Own.Narrowed && state.err == nil
+	fresh := !slices.Equal(available, state.tried) || !s.Own.Narrowed && !state.coarse
 	if state.running || r.running == repairsParallel || !fresh && time.Now().Before(state.retryAt) {
 		return
 	}
@@ -86,14 +87,18 @@ func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- stru
 	r.jobs.Go(func() {
 		rejected := make(map[int32]repair.Ranges)
 		patched, err := b.attemptRepair(b.closing, x, s, rejected)
-		progress := patched || !slices.Equal(x.log.Quarantined(), x.readable.Quarantined) || !s.Own.Narrowed && err == nil
+		coarse := !x.log.Narrowed()
+		progress := patched || !slices.Equal(x.log.Quarantined(), x.readable.Quarantined) || !s.Own.Narrowed && !coarse
+		if errors.Is(err, engine.ErrRepairInterrupted) {
+			err = nil
+		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if err != nil && state.err == nil && b.closing.Err() == nil && !errors.Is(err, engine.ErrRepairInterrupted) {
+		if err != nil && state.err == nil && b.closing.Err() == nil {
 			b.log.Warn("cannot repair unreadable records; retrying", "topic", x.Topic, "partition", x.Partition, "error", err)
 		}
 		r.running--
-		state.running, state.rejected, state.err = false, rejected, err
+		state.running, state.coarse, state.rejected, state.err = false, coarse, rejected, err
 		if state.pause = min(max(2*state.pause, damageInterval), repairPauseMax); progress {
 			state.since, state.pause = time.Now(), 0
 		}

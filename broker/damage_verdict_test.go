@@ -5,6 +5,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 )
 
@@ -35,6 +36,36 @@ func TestDamagedReplicaIsReplacedOnlyFromAnIntactOne(t *testing.T) {
 		d, replace := judgeDamage(PartitionName{}, &meta.Partition{Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}}, 1, c.others)
 		if d.State != c.state || d.TrimTo != c.trimTo || d.TrimDeletes != c.deletes || replace != c.replace {
 			t.Errorf("%s: %+v, replace %t", name, d, replace)
+		}
+	}
+}
+
+func TestOffsetsAreLostOnlyIfNoCopyCanTurnUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(s *repair.Situation, other *repair.Copy, failure *error)
+		state  features.DamageState
+		lost   string
+	}{
+		"the other lacks a part": {func(*repair.Situation, *repair.Copy, *error) {}, features.DamageLost, "50-99"},
+		"it lacks other offsets": {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Quarantined = repair.Between(100, 200) }, features.DamageRepairing, ""},
+		"it is not narrowed":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Narrowed = false }, features.DamageChecking, ""},
+		"it is not compared":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Matched = false }, features.DamageChecking, ""},
+		"this is not narrowed":   {func(s *repair.Situation, _ *repair.Copy, _ *error) { s.Own.Narrowed = false }, features.DamageChecking, ""},
+		"the store is down": {func(_ *repair.Situation, o *repair.Copy, failure *error) {
+			o.Quarantined, *failure = nil, errStoreAbsent
+		},
+			features.DamageWaiting, ""},
+	} {
+		var failure error
+		other := repair.Copy{End: 400, Matched: true, Narrowed: true, Quarantined: repair.Between(50, 150)}
+		s := repair.Situation{Own: other}
+		s.Own.Quarantined = repair.Between(0, 100)
+		c.change(&s, &other, &failure)
+		s.Others = map[int32]repair.Copy{2: other}
+		d := features.Damage{State: features.DamageLost}
+		judgeRanges(&d, s, 1, true, failure)
+		if fixes := d.Fixes(); d.State != c.state || d.Lost.String() != c.lost || fixes[0].LosesData != (c.lost != "") || c.lost != "" && *fixes[0].LostOffsets != 50 {
+			t.Errorf("%s: %+v, %+v", name, d, fixes)
 		}
 	}
 }

@@ -136,6 +136,11 @@ func (f *Fetch) readRemotePart(i int) (err error) {
 		if err != nil {
 			return err
 		}
+		if f.SkipRemoved && !chunk.SkipEmpty() && (chunk.Next < remote.End || part.Bytes > 0) {
+			offset, more = chunk.Next, part.Bytes == 0
+			chunk.Release()
+			continue
+		}
 		for _, a := range chunk.Aborted {
 			if part.Bytes == 0 || a.First >= offset { // the others overlap the previous chunk
 				aborted = append(aborted, a)

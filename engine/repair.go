@@ -59,16 +59,20 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 		if err = j.until(func() bool { return !l.cleaning.running }); err == nil {
 			err = r.stopped()
 		}
+		var fork *forkedReplay
 		if err == nil {
 			l.cleaning.running = true // a truncation waits for this
 			result, err = work(r)
-			l.cleaning.running, l.cleaning.retryAt = false, 0
+			fork = r.replayAhead()
+			if l.cleaning.running = false; len(l.damages) == 0 {
+				l.cleaning.retryAt = 0
+			}
 		}
 		watching = false
 		if errors.Is(err, errCleanStopped) {
 			err = cmp.Or(l.usable(), fmt.Errorf("%w: %s", ErrRepairInterrupted, l.label))
 		}
-		err = cmp.Or(l.replayRepaired(j), err)
+		err = cmp.Or(r.finishReplay(fork), err)
 		l.publishState()
 		return result, err
 	})
@@ -143,37 +147,6 @@ func (r *repair) saveManifest() error {
 		}
 		return err
 	})
-}
-
-// expose must be called before quarantined batches from offset on become readable.
-func (l *Log) expose(offset int64) {
-	if x := &l.repair; l.incomplete() && offset < l.side.missedBelow && (!x.stale || offset < x.staleFrom) {
-		x.stale, x.staleFrom = true, offset
-		l.publish()
-	}
-}
-
-// replayRepaired rebuilds the replica's state if it had missed batches that are readable now. Appends wait meanwhile.
-func (l *Log) replayRepaired(j *job) error {
-	if !l.repair.stale {
-		return nil
-	}
-	if err := j.until(func() bool { return !l.cut.active }); err != nil || l.usable() != nil || j.shard.closing {
-		return cmp.Or(err, l.usable(), ErrClosed)
-	}
-	err := l.holdAppends(l.next.offset, func() error {
-		return l.quiesced(j, func() error { return (&recovery{log: l, snapshots: l.side.snapshots}).replay(j) })
-	})
-	if err != nil {
-		return err
-	}
-	l.repair.stale = false
-	l.publish()
-	j.shard.reads.wake(l)
-	if !l.side.saving {
-		l.startSave()
-	}
-	return nil
 }
 
 // ReplicaState is the side state of a log's replica, with the offsets that the log had at that moment.

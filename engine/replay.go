@@ -111,7 +111,9 @@ func (r *recovery) noteSide(from int64, restored bool) {
 }
 
 // restore hands one snapshot to the replica and says whether that worked.
-func (l *Log) restore(j *job, offset int64) bool {
+func (l *Log) restore(j *job, offset int64) bool { return l.restoreTo(j, l.replica, offset) }
+
+func (l *Log) restoreTo(j *job, replica Replica, offset int64) bool {
 	name := segment.FileName(offset, segment.SnapshotSuffix)
 	content, err := j.readFile(l.directory+"/"+name, sideFileBytesMax)
 	var snapshot *segment.Snapshot
@@ -122,7 +124,7 @@ func (l *Log) restore(j *job, offset int64) bool {
 		err = &segment.CorruptError{File: l.directory + "/" + name, Reason: "offset mismatch"}
 	}
 	if err == nil {
-		err = l.replica.Restore(snapshot.State)
+		err = replica.Restore(snapshot.State)
 	}
 	if err != nil {
 		l.shard.logger.Warn("a snapshot cannot be used: more of the log is replayed", "log", l.label, "offset", offset, "error", err)
@@ -141,71 +143,80 @@ func (r *recovery) replayFrom(j *job, from int64) error {
 		if f == l.next.segment {
 			limit = l.next.position
 		}
-		if limit == 0 && !f.absent || f.NextOffset <= from {
-			continue
-		}
-		if f.absent {
-			l.miss(f.NextOffset)
-			continue
-		}
-		position, next := int64(0), f.BaseOffset
-		if from > f.BaseOffset {
-			x, err := l.indexOf(j, f)
-			if err != nil {
-				return err
-			}
-			position, next = x.Find(from)
-		}
-		var end int64
-		var reason error
-		for doubts := 0; ; {
-			var err error
-			end, reason, err = r.walker.walk(j, f, position, limit, func(batch record.Batch, _ int64) bool {
-				if batch.BaseOffset() != next {
-					return false
-				}
-				next = batch.LastOffset() + 1
-				if batch.BaseOffset() >= from {
-					l.replica.Replay(batch)
-				}
-				l.shard.counters.recoveredBytes.Add(int64(len(batch)))
-				return true
-			})
-			if err != nil {
-				return err
-			}
-			if end >= limit {
-				break
-			}
-			to, known := l.fencedTo(f, next)
-			if !known && doubts < doubtsMax {
-				// The scan does not read what is sealed, and notes no damage of records that are deleted.
-				doubts++
-				if err := l.findDamage(j, f, next); err != nil && !errors.Is(err, ErrCorrupt) {
-					return err
-				}
-				if to, known = l.fencedTo(f, next); !known {
-					position = end
-					continue
-				}
-			}
-			if !known {
-				break
-			}
-			position, next, doubts = to.position, to.offset, 0
-			if next > from {
-				l.miss(next)
-			}
-		}
-		if end < limit {
-			if reason == nil {
-				reason = errMisplaced
-			}
-			l.noteDamage(f, mark{position: end, offset: max(from, next)}, f.end(), reason)
-			l.miss(f.NextOffset)
+		if err := r.replaySegment(j, f, from, limit, l.replica, l.miss); err != nil {
+			return err
 		}
 	}
 	l.keepDamages()
+	return nil
+}
+
+// replaySegment shows a replica the batches of f from the offset from up to the position limit, and calls miss for those that it skips.
+func (r *recovery) replaySegment(j *job, f *segmentFile, from, limit int64, replica Replica, miss func(to int64)) error {
+	l := r.log
+	if limit == 0 && !f.absent || f.NextOffset <= from {
+		return nil
+	}
+	if f.absent {
+		miss(f.NextOffset)
+		return nil
+	}
+	position, next := int64(0), f.BaseOffset
+	if from > f.BaseOffset {
+		x, err := l.indexOf(j, f)
+		if err != nil {
+			return err
+		}
+		position, next = x.Find(from)
+	}
+	var end int64
+	var reason error
+	for doubts := 0; ; {
+		var err error
+		end, reason, err = r.walker.walk(j, f, position, limit, func(batch record.Batch, _ int64) bool {
+			if batch.BaseOffset() != next {
+				return false
+			}
+			next = batch.LastOffset() + 1
+			if batch.BaseOffset() >= from {
+				replica.Replay(batch)
+			}
+			l.shard.counters.recoveredBytes.Add(int64(len(batch)))
+			return true
+		})
+		if err != nil {
+			return err
+		}
+		if end >= limit {
+			break
+		}
+		to, known := l.fencedTo(f, next)
+		if !known && doubts < doubtsMax {
+			// The scan does not read what is sealed, and notes no damage of records that are deleted.
+			doubts++
+			if err := l.findDamage(j, f, next); err != nil && !errors.Is(err, ErrCorrupt) {
+				return err
+			}
+			if to, known = l.fencedTo(f, next); !known {
+				position = end
+				continue
+			}
+		}
+		if !known {
+			break
+		}
+		position, next, doubts = to.position, to.offset, 0
+		if next > from {
+			miss(next)
+		}
+	}
+	if end < limit {
+		if reason == nil {
+			reason = errMisplaced
+		}
+		l.noteDamage(f, mark{position: end, offset: max(from, next)}, f.end(), reason)
+		miss(f.NextOffset)
+	}
 	return nil
 }
 

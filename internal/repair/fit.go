@@ -50,7 +50,7 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 		case contradicts(t.Header, batch):
 			return nil, fmt.Errorf("%w: its batch at offset %d has another checksum and timestamp", ErrMismatch, base)
 		case base < next:
-			fitted = t.appendEmpty(fitted, next, end, record.NoProducerEpoch)
+			fitted = t.appendEmpty(fitted, next, end, min(batch.ProducerEpoch(), record.NoProducerEpoch)) // a gap stays one
 		default:
 			if end <= batch.LastOffset() {
 				batch.Extend(int32(end - 1 - base))
@@ -66,15 +66,15 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 }
 
 // contradicts reports whether the stored header of a corrupt batch is that of another batch. Corruption that changes
-// the checksum and both timestamps but spares the fields between them is not plausible. Compaction keeps the base
-// timestamp and the number of records only if it keeps the batch.
+// the checksum and both timestamps but spares the fields between them is not plausible. Batches that
+// compaction has changed, and markers, which may stand in a gap, are not compared.
 func contradicts(header, batch record.Batch) bool {
 	if header == nil || header.BaseOffset() != batch.BaseOffset() {
 		return false
 	}
 	original := func(b record.Batch) bool {
 		_, hasHorizon := b.DeleteHorizon()
-		return b.RecordCount() == b.LastOffsetDelta()+1 && !hasHorizon
+		return b.RecordCount() == b.LastOffsetDelta()+1 && !hasHorizon && !b.Control()
 	}
 	return original(header) && original(batch) && header.CRC() != batch.CRC() &&
 		header.BaseTimestamp() != batch.BaseTimestamp() && header.MaxTimestamp() != batch.MaxTimestamp()

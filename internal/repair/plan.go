@@ -42,7 +42,8 @@ type Plan struct {
 	Sources []Source // replicas come before the store
 	// Available and Missing divide the quarantined offsets.
 	Available, Missing Ranges
-	// Unsettled lists the copies, other than the damaged one, that may yet turn out to have missing offsets.
+	// Unsettled lists the copies, other than the damaged one, that may yet turn out to have missing offsets, or to
+	// know the outcome of transactions there.
 	Unsettled []int32
 }
 
@@ -76,7 +77,7 @@ func (s *Situation) Plan() (p Plan) {
 	p.Missing = s.Own.Quarantined.Without(p.Available)
 	for _, id := range ids {
 		other := s.Others[id]
-		if !other.Narrowed && len(p.Missing.Within(other.Quarantined)) > 0 || !other.Matched && len(p.Missing.Within(other.Readable())) > 0 {
+		if !other.Narrowed && len(p.Missing.Within(other.Quarantined)) > 0 || !other.Matched && len(p.Missing.Within(Between(other.Start, other.End))) > 0 {
 			p.Unsettled = append(p.Unsettled, id)
 		}
 	}

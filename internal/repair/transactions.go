@@ -154,10 +154,11 @@ func (t *Transactions) Markers() (markers []Marker, undecided []Undecided, err e
 func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, undecided []Undecided) {
 	following, before := fateOpen, int64(math.MaxInt64)
 	var marker *step // the next one that is readable
+	guessed := false // following is a guess
 	for i := len(steps) - 1; i >= 0; before, i = steps[i].first, i-1 {
 		s := &steps[i]
 		if !s.run {
-			if following, marker = fateAbort, s; s.Kind == record.ControlCommit {
+			if following, marker, guessed = fateAbort, s, false; s.Kind == record.ControlCommit {
 				following = fateCommit
 			}
 			continue
@@ -168,19 +169,19 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 		}
 		for _, m := range aborts {
 			if m.ProducerID == s.ProducerID && s.Offset < m.Offset && m.Offset < before {
-				following, before = fateAbort, m.Offset
+				following, before, guessed = fateAbort, m.Offset, false
 			}
 		}
 		own, known := t.witnessed(s, between[len(between)-1].To)
 		if !known {
-			if len(between.Without(t.DataOnly)) == 0 || t.Numbered && marker != nil && marker.Serial == s.Serial+1 {
+			if !guessed && (len(between.Without(t.DataOnly)) == 0 || t.Numbered && marker != nil && marker.Serial == s.Serial+1) {
 				continue // no marker was lost
 			}
 			own, undecided = fateAbort, append(undecided, Undecided{s.ProducerID, s.first, s.Offset})
 		} else if own != fateCommit {
 			continue // its marker is among aborts, or follows the gap
 		}
-		if own != following {
+		if guessed = !known; own != following {
 			m := s.Marker
 			if m.Kind = record.ControlAbort; own == fateCommit {
 				m.Kind = record.ControlCommit

@@ -38,6 +38,23 @@ func (c *Chunk) Retain() bool {
 	return c.memory != nil
 }
 
+// SkipEmpty shortens the chunk to its first run of batches that have records, because several clients cannot decode
+// others. If there is none, it leaves the last batch and returns false.
+func (c *Chunk) SkipEmpty() (found bool) {
+	from, to := 0, 0
+	for batch := range batches(c.Batches) {
+		if batch.RecordCount() == 0 && found {
+			break
+		}
+		if !found {
+			from = to
+		}
+		found, to, c.Next = batch.RecordCount() > 0, to+len(batch), batch.LastOffset()+1
+	}
+	c.Batches, c.skipped = c.Batches[from:to], c.skipped+from
+	return found
+}
+
 // Reload returns a copy of a released chunk that is in memory again.
 func (t *Tier) Reload(ctx context.Context, c Chunk) (_ Chunk, err error) {
 	if c.memory, err = t.awaitBlock(ctx, c.key, c.block); err == nil {

@@ -1,6 +1,7 @@
 package securitytest
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,8 +9,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/gaps"
+	"ringlog/internal/base/features"
 	"ringlog/server"
 )
 
@@ -28,7 +32,7 @@ func TestConsoleNamesDamagedTopicsOnlyToThoseWhoMayDescribeThem(t *testing.T) {
 	f.server = must(server.Start(f.ctx, f.config))
 	client, base := consoleClient(t, f.tls()), "https://"+f.server.AdminAddr().String()+"/v1/console/"
 	for poll := time.Tick(20 * time.Millisecond); ; <-poll {
-		if _, text := f.console(client, "admin", "GET", base+"overview", ""); strings.Contains(text, "topic trim merger") {
+		if _, text := f.console(client, "admin", "GET", base+"overview", ""); strings.Contains(text, "topic accept-gap merger") {
 			break
 		} else if f.ctx.Err() != nil {
 			t.Fatalf("a super user sees no remedy: %s", text)
@@ -38,5 +42,12 @@ func TestConsoleNamesDamagedTopicsOnlyToThoseWhoMayDescribeThem(t *testing.T) {
 		if _, text := f.console(client, "alice", "GET", base+page, ""); strings.Contains(text, "merger") || !strings.Contains(text, "records-unreadable") {
 			t.Errorf("%s names the topic, or omits the problem: %s", page, text)
 		}
+	}
+
+	alice, request := f.client(f.sasl, f.as("alice")), features.GapRequest{Topic: "merger"}
+	check(must(kadm.NewClient(f.client(f.sasl, f.as("admin"))).CreateACLs(f.ctx,
+		kadm.NewACLs().Allow("User:alice").Topics("merger").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpWrite)))[0].Err)
+	if _, err := gaps.Accept(f.ctx, alice, request, time.Minute); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("a gap was accepted without the right to delete: %v", err)
 	}
 }

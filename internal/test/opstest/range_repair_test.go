@@ -4,16 +4,21 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/features"
 	"ringlog/internal/drill/devcluster"
@@ -301,3 +306,253 @@ func TestCompactedReplicasRepairEachOther(t *testing.T) {
 		t.Errorf("%d logs were replaced", got)
 	}
 }
+
+// A restored log still has a value whose tombstone is corrupt there, and which the other replicas have removed with it.
+func TestRestoredLogThatNeedsATombstoneIsReplaced(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t, "log.cleaner.backoff.ms=50")
+	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config delete.retention.ms=1 "+
+		"--config min.cleanable.dirty.ratio=0.01 --config min.compaction.lag.ms=3600000", "")
+	client := s.client()
+	for _, value := range [][]byte{[]byte("old"), nil} {
+		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("deleted"), Value: value}).FirstErr())
+	}
+	s.produceLarge(client, "orders", fourSegments)
+	must(t, s.AwaitInSync(t.Context()))
+	n := s.Nodes[0]
+	must(t, n.Stop())
+	log, backup := filepath.Dir(segmentFiles(t, "orders", n.DataDir)[0]), t.TempDir()
+	must(t, os.CopyFS(backup, os.DirFS(log)))
+	must(t, n.Start(t.Context()))
+	s.run("config set topic orders min.compaction.lag.ms=0", "")
+	s.awaitTotal("ringlog_engine_compaction_dropped_records_total", 3*2)
+	must(t, n.Stop())
+	must(t, errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(backup))))
+	flipBit(t, "orders", 1, n.DataDir)
+	must(t, n.Start(t.Context()))
+
+	s.awaitTotal("ringlog_replication_repairs_total", 1)
+	s.eventually("cluster status", "is healthy")
+	must(t, devcluster.Await(t.Context(), "the removal of the old value", func(context.Context) error {
+		if slices.ContainsFunc(storedBatches(t, segmentFiles(t, "orders", n.DataDir)), func(b storedBatch) bool { return bytes.Contains(b.Batch, []byte("deleted")) }) {
+			return errors.New("the key is still stored")
+		}
+		return nil
+	}))
+}
+
+// The lost segment has the marker of the first transaction. The second one has the other outcome.
+func TestGapKeepsTheOutcomeOfTransactions(t *testing.T) {
+	for name, c := range map[string]struct {
+		first      kgo.TransactionEndTry
+		remembered bool
+	}{"aborted": {kgo.TryAbort, true}, "committed": {kgo.TryCommit, true}, "aborted and forgotten": {kgo.TryAbort, false}, "committed and forgotten": {kgo.TryCommit, false}} {
+		t.Run(name, func(t *testing.T) {
+			if c.remembered || c.first == kgo.TryCommit {
+				testenv.SoakOnly(t)
+			}
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 1, false)
+			s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+			producer := s.client(kgo.TransactionalID("t"))
+			for _, commit := range []kgo.TransactionEndTry{c.first, !c.first} {
+				must(t, producer.BeginTransaction())
+				s.produceLarge(producer, "orders", 160)
+				must(t, producer.EndTransaction(t.Context(), commit))
+			}
+			s.expectRecords("orders --isolation read_committed", 160)
+			must(t, n.Stop())
+			files := segmentFiles(t, "orders", dirs...)
+			forget := func() {
+				snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(files[0]), "*.snapshot"))
+				for _, snapshot := range snapshots {
+					must(t, os.Remove(snapshot))
+				}
+			}
+			from := storedBatches(t, files[1:2])[0].BaseOffset()
+			to := removeSegment(t, files, 1, ".*")
+			if !c.remembered {
+				forget()
+			}
+			must(t, n.Start(t.Context()))
+
+			output := s.acceptAsAdvised("orders", features.Spans{{First: from, Last: int64(to - 1)}})
+			if strings.Contains(output, fmt.Sprintf("offsets 0-%d is unknown", from-1)) == c.remembered {
+				t.Errorf("accept-gap: %s", output)
+			}
+			want := 0
+			if c.first == kgo.TryAbort {
+				want = 321 - to
+			} else if c.remembered {
+				want = int(from)
+			}
+			for range 2 { // the second time, the log alone must lead to the same result
+				must(t, producer.BeginTransaction())
+				s.produceLarge(producer, "orders", 1)
+				must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+				want++
+				s.eventually("cluster status", "is healthy")
+				s.expectRecords("orders --isolation read_committed", want)
+				must(t, n.Stop())
+				forget()
+				must(t, n.Start(t.Context()))
+			}
+		})
+	}
+}
+
+// Every replica has forgotten an aborted transaction that lies within its missing segment.
+func TestRepairRestoresAbortedTransactions(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t)
+	s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+	producer := s.client(kgo.TransactionalID("t"))
+	for i := range 18 {
+		must(t, producer.BeginTransaction())
+		s.produceLarge(producer, "orders", 20)
+		must(t, producer.EndTransaction(t.Context(), i%2 == 0))
+	}
+	s.expectRecords("orders --isolation read_committed", 180)
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, s.Stop())
+	for i, n := range s.Nodes {
+		files := segmentFiles(t, "orders", n.DataDir)
+		snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(files[0]), "*.snapshot"))
+		for _, file := range append(snapshots, files[i]) {
+			must(t, os.Remove(file))
+		}
+	}
+	must(t, s.Start(t.Context()))
+	s.awaitTotal("ringlog_engine_repaired_ranges_total", 3)
+	s.eventually("cluster status", "is healthy")
+	s.expectRecords("orders --isolation read_committed", 180)
+	s.expectEqualReplicas("orders")
+}
+
+func TestQueueAndTieredReadsPassAGap(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	s.fillSegments("orders", "")
+	must(t, n.Stop())
+	lost := features.Spans{flipBit(t, "orders", 0, dirs...), flipBit(t, "orders", 150, dirs...)}
+	n.Argv = append(n.Argv, "--set", "ringlog.remote.url=file://"+t.TempDir(), "--set", "remote.log.manager.task.interval.ms=50")
+	must(t, n.Start(t.Context()))
+	for _, span := range lost {
+		_, _ = s.exec(append(s.argv(fmt.Sprint("consume orders --until end --from ", span.First)), "--timeout", "300ms"))
+	}
+	s.acceptAsAdvised("orders", lost)
+	want := fourSegments - int(lost.Count())
+	s.run("config set group workers share.auto.offset.reset=earliest", "")
+	if got := strings.Count(s.run(fmt.Sprint("consume orders --queue workers -n ", want), ""), "x\n"); got != want {
+		t.Errorf("the queue has %d records, want %d", got, want)
+	}
+
+	s.run("config set topic orders remote.storage.enable=true local.retention.bytes=1", "")
+	must(t, devcluster.Await(t.Context(), "the deletion of local segments", func(ctx context.Context) error {
+		offsets, err := kadm.NewClient(s.client()).ListLocalLogStartOffsets(ctx, "orders")
+		if start, _ := offsets.Lookup("orders", 0); err == nil && start.Offset <= lost[1].Last {
+			return fmt.Errorf("the local log starts at %d", start.Offset)
+		}
+		return err
+	}))
+	s.expectRecords("orders", want)
+	request := kmsg.NewPtrFetchRequest()
+	topics, err := kadm.NewClient(s.client()).ListTopics(t.Context(), "orders")
+	must(t, err)
+	for _, offset := range []int64{0, lost[1].First - 1} {
+		request.MaxWaitMillis, request.MinBytes = 30_000, 1
+		request.Topics = []kmsg.FetchRequestTopic{{Topic: "orders", TopicID: topics["orders"].ID,
+			Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: offset, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, PartitionMaxBytes: 4 << 20}}}}
+		response, err := request.RequestWith(t.Context(), s.client().Broker(int(n.ID)))
+		must(t, err)
+		for rest, first := response.Topics[0].Partitions[0].RecordBatches, true; first || len(rest) > 0; first = false {
+			var batch record.Batch
+			if batch, rest, err = record.Next(rest); err != nil || batch.RecordCount() == 0 || batch.Control() {
+				t.Fatalf("a fetch at %d has no batch, or one without records: %v", offset, err)
+			}
+		}
+	}
+}
+
+func TestAdoptedLogWithACorruptBatch(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	s.fillSegments("orders", "")
+	must(t, n.Stop())
+	lost := features.Spans{flipBit(t, "orders", 150, dirs...)}
+	log := filepath.Dir(segmentFiles(t, "orders", dirs...)[0])
+
+	s = startSite(t)
+	n = s.Nodes[0]
+	must(t, n.Stop())
+	must(t, os.CopyFS(filepath.Join(n.DataDir, "logs", filepath.Base(log)), os.DirFS(log)))
+	must(t, n.Start(t.Context()))
+	s.eventually("cluster logs list", "orders")
+	_, _ = s.exec(append(s.argv("cluster logs adopt orders"), "--timeout", "2s"))
+	s.acceptAsAdvised("orders", lost)
+	s.eventually("cluster status", "is healthy")
+	s.fill("orders", 1, 1)
+	s.expectRecords("orders", fourSegments+1-int(lost.Count()))
+}
+
+// BenchmarkRepairOneBatch corrupts one batch of a leader's 2 GB log while a producer writes with acks=all.
+func BenchmarkRepairOneBatch(b *testing.B) {
+	s := startSite(b)
+	s.run("topic create orders -p 1", "")
+	client := s.client(kgo.RecordRetries(1))
+	for range *repairLogBytes / 50_000_000 {
+		s.fill("orders", 500, 100_000)
+	}
+	must(b, s.AwaitInSync(b.Context()))
+	topics, err := kadm.NewClient(client).ListTopics(b.Context(), "orders")
+	must(b, err)
+	before := topics["orders"].Partitions[0]
+	file := segmentFiles(b, "orders", s.Nodes[before.Leader-1].DataDir)[0]
+	header := make(record.Batch, record.HeaderBytes)
+	stored, err := os.Open(file)
+	must(b, err)
+	defer stored.Close()
+	_, err = stored.ReadAt(header, 0)
+	must(b, err)
+
+	var longest time.Duration
+	var failures int
+	ctx, stop := context.WithCancel(b.Context())
+	var producer sync.WaitGroup
+	must(b, client.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).FirstErr())
+	producer.Go(func() {
+		for ctx.Err() == nil {
+			began := time.Now()
+			if client.ProduceSync(b.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 1000)}).FirstErr() != nil {
+				failures++
+			}
+			longest = max(longest, time.Since(began))
+		}
+	})
+	var repairs int64
+	for b.Loop() {
+		repairs++
+		offset := 100 * repairs // each batch has one record
+		corrupt(b, file, offset*int64(header.SizeBytes())+5000)
+		s.eventually(fmt.Sprint("consume orders -n 1 --json --from ", offset), fmt.Sprintf(`"offset":%d,`, offset))
+		s.awaitTotal("ringlog_engine_repaired_ranges_total", repairs)
+	}
+	stop()
+	producer.Wait()
+	topics, err = kadm.NewClient(client).ListTopics(b.Context(), "orders")
+	must(b, err)
+	after, fetched := topics["orders"].Partitions[0], s.total("ringlog_engine_repair_fetched_bytes_total")/repairs
+	b.ReportMetric(float64(fetched), "fetched-B/op")
+	b.ReportMetric(float64(s.total("ringlog_engine_repair_written_bytes_total")/repairs), "written-B/op")
+	b.ReportMetric(float64(longest)/float64(time.Millisecond), "longest-produce-ms")
+	b.ReportMetric(float64(failures), "produce-errors")
+	if fetched >= 10_000_000 || failures > 0 || after.LeaderEpoch != before.LeaderEpoch || len(after.ISR) != 3 || s.total("ringlog_replication_repairs_total") > 0 {
+		b.Errorf("%d bytes fetched, %d failed produces; the partition was %+v and is %+v", fetched, failures, before, after)
+	}
+}
+
+var repairLogBytes = flag.Int("repair-log-bytes", 2_000_000_000, "size of the log in BenchmarkRepairOneBatch, at least 500000000")
