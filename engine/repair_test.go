@@ -396,3 +396,46 @@ func TestPatchFromACompactedCopyRemovesEarlierSnapshots(t *testing.T) {
 		t.Errorf("snapshots %v", s.log.side.snapshots)
 	}
 }
+
+// forkingReplica counts the batches that its fork is shown while appends wait.
+type forkingReplica struct {
+	*aloneReplica
+	log  *Log
+	held *int
+}
+
+func (r forkingReplica) Fork() Replica      { return forkingReplica{new(aloneReplica), r.log, r.held} }
+func (r forkingReplica) Adopt(fork Replica) { r.batches = fork.(forkingReplica).batches }
+
+func (r forkingReplica) Replay(batch record.Batch) {
+	if r.aloneReplica.Replay(batch); r.log.cut.active {
+		*r.held++
+	} else if batch.BaseOffset() == 100 {
+		p := new(produced)
+		p.Owner, p.Appends = p, []Append{{Log: r.log, Batch: batchOf(1, 2, 400, 1)}}
+		r.log.engine.Append(&p.AppendGroup)
+	}
+}
+
+func TestAppendsDoNotWaitForTheReplayAfterAPatch(t *testing.T) {
+	s := newDamageScene(t)
+	s.flip(45, 100)
+	s.flip(90, 100)
+	for _, name := range files(s.disk, segment.SnapshotSuffix) {
+		s.shorten(name, 0)
+	}
+	s.detect()
+	s.narrow()
+	held := 0
+	s.log.replica = forkingReplica{s.alone, s.log, &held}
+	for i, end := range []int64{100, 200} {
+		patch := copyOf(s.all, 0)
+		patch.Available[0].To = end
+		if _, err := s.step.Patch(t.Context(), s.id, patch); err != nil {
+			t.Fatal(err)
+		}
+		if want := uint64(130 + 2*i); s.alone.batches != want || held > i+1 || s.log.incomplete() != (i == 0) {
+			t.Errorf("the replica has seen %d batches, want %d; appends waited for %d; incomplete: %t", s.alone.batches, want, held, s.log.incomplete())
+		}
+	}
+}

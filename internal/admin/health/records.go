@@ -34,7 +34,7 @@ func (b *Broker) HideTopics(visible func(topic string) bool) {
 	}
 	for i := range b.Damage {
 		if d := &b.Damage[i]; !visible(d.Topic) {
-			d.Topic = "TOPIC"
+			d.Topic, d.Error = "TOPIC", ""
 		}
 	}
 }

@@ -82,7 +82,7 @@ var Rules = []Rule{
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.CorruptRanges > 0, "has %d corrupt range(s)", b.CorruptRanges)
 		},
-		remedy: "Consumers that reach them stop. Its log lists the offsets. Move consumers past them with `ringlog group reset`, and replace the disk."},
+		remedy: "Consumers that reach them stop. The broker repairs them from other copies; if none has them, records-unreadable names the `ringlog topic accept-gap` to run. Check the disk."},
 	{Kind: "transaction-stuck", Severity: Critical,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TransactionSeconds > transactionSecondsMax, "has a transaction that has blocked read-committed consumers for %d s", b.TransactionSeconds)
