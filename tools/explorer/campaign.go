@@ -97,9 +97,7 @@ func (c Campaign) explore(ctx context.Context, plan Plan, dir string, t *tally) 
 	defer t.Unlock()
 	t.histories, t.wall = t.histories+1, t.wall+took
 	for _, class := range slices.Compact(classes(findings)) {
-		if class != Stuck || failure < 0 {
-			t.seeds[class] = append(t.seeds[class], plan.Seed)
-		}
+		t.seeds[class] = append(t.seeds[class], plan.Seed)
 	}
 	if failure >= 0 {
 		t.failed++

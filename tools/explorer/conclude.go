@@ -133,7 +133,11 @@ func (r *run) heal() (err error) {
 		}
 	}
 	unmounted := r.filter(func(n *node) bool { return len(glob(n.dir, "*"+unmountedSuffix)) > 0 })
-	return errors.Join(err, r.changeDisks(unmounted, "", mount), r.start(r.members()))
+	change := r.changeDisks
+	if slices.ContainsFunc(r.plan.Steps, func(s Step) bool { return s.Live }) {
+		change = r.changeLiveDisks
+	}
+	return errors.Join(err, change(unmounted, "", mount), r.start(r.members()))
 }
 
 // inspect reads everything as a client. If status succeeds it also writes everywhere.
@@ -169,6 +173,9 @@ func (r *run) inspect(s status) ending {
 	}
 	if _, found := v.topicIDs[r.plan.Topics[0].Name]; found && r.plan.has(Commit) {
 		defect(offsetsLog, "unreadable", r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) error { return r.readOffsets(ctx, client, &end) }))
+	}
+	if _, found := v.topicIDs[r.plan.Topics[0].Name]; found && s.Healthy {
+		defect(offsetsLog, "unwritable", r.probeCoordinators(v))
 	}
 	if s.Healthy && r.plan.has(TakeJobs) {
 		end.queue = r.plan.Topics[0].Name
@@ -207,6 +214,21 @@ func (r *run) probe(p partition, offset *int64) error {
 		}
 		return err
 	}, append(producerOptions(acksAll), kgo.RecordRetries(2))...)
+}
+
+// probeCoordinators uses every partition of the internal topics that exist.
+func (r *run) probeCoordinators(v view) error {
+	return r.withClient(checkTimeout, func(ctx context.Context, client *kgo.Client) (err error) {
+		if _, exists := v.topicIDs[offsetsLog.topic]; exists {
+			for _, group := range []string{"probe0", "probe1"} { // these hash to different partitions
+				err = errors.Join(err, commitOffset(ctx, client, group, r.plan.Topics[0].Name, ""))
+			}
+		}
+		if _, exists := v.topicIDs[transactionLog.topic]; exists && err == nil {
+			_, _, err = client.ProducerID(ctx)
+		}
+		return err
+	}, kgo.TransactionalID("probe"))
 }
 
 func (r *run) readAll(p partition, atLeast int64, end *ending) error {

@@ -25,10 +25,8 @@ func TestFixedSeeds(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			findings, report := execute(t, Generate(seed, false))
-			if slices.ContainsFunc(findings, func(f Finding) bool { return f.Class != Stuck }) {
+			if len(findings) > 0 {
 				t.Error(report)
-			} else if len(findings) > 0 {
-				t.Log(report)
 			}
 		})
 	}

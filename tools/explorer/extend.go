@@ -19,6 +19,9 @@ var extensions = []struct {
 	{4, func(d Deployment) bool { return manyBrokers(d) && oneRelease(d) }, (*generator).exchange},
 	{7, func(d Deployment) bool { return !d.NoJournal && oneRelease(d) }, func(g *generator) { g.corrupt(journalFile) }},
 	{4, func(d Deployment) bool { return d.clustered() && oneRelease(d) }, func(g *generator) { g.corrupt(metadataFile) }},
+	{10, func(d Deployment) bool { return manyBrokers(d) && oneRelease(d) }, (*generator).spreadDamage},
+	{12, func(d Deployment) bool { return d.Brokers >= 3 && oneRelease(d) && len(d.Late) == 0 }, (*generator).isolation},
+	{35, twoNewDisks, (*generator).liveUnmount},
 }
 
 func (g *generator) extend() {
@@ -95,4 +98,38 @@ func (g *generator) corrupt(file string) {
 		nodes = nodes[:1]
 	}
 	g.insert(at, Step{Action: Flip, What: file, Nodes: nodes, Pick: g.IntN(64)})
+}
+
+// spreadDamage leaves every replica damaged, and usually every record intact on one of them.
+func (g *generator) spreadDamage() {
+	flip := Step{Action: Flip, What: oneOf(g, oldestSegment, newestSegment), Nodes: g.plan.Deployment.brokers(), Topic: g.plan.Topics[0].Name,
+		Pick: g.IntN(8), Whole: g.chance(50), Spread: true}
+	if g.chance(50) {
+		g.amidWork(flip, Step{Action: Read})
+		return
+	}
+	g.amidWork(Step{Action: oneOf(g, Kill, Stop), Nodes: flip.Nodes}, flip, Step{Action: Start, Nodes: flip.Nodes}, Step{Action: Settle})
+}
+
+// isolation often comes first, because it checks the producers only if nothing else is wrong.
+func (g *generator) isolation() {
+	steps := []Step{{Action: Isolate, Nodes: g.broker(), What: oneOf(g, bothWays, bothWays, outbound, inbound)}, {Action: Write, What: oneOf(g, acksOne, idempotent)}}
+	if g.chance(70) {
+		steps = append(steps, Step{Action: Reconnect})
+	}
+	g.insert(oneOf(g, g.after(Write)[0], oneOf(g, g.after(Write, Read)...)), steps...)
+}
+
+// liveUnmount takes a disk from a running broker, and usually gives it back after more work.
+func (g *generator) liveUnmount() {
+	unmount := Step{Action: Unmount, Nodes: g.broker(), Disk: "b", Live: true}
+	if g.plan.Deployment.MetadataDir {
+		unmount.Disk = g.logDisk()
+	}
+	at := oneOf(g, g.after(Write, Read)...)
+	g.insert(at, unmount, Step{Action: oneOf(g, Settle, Read)}, Step{Action: Write, What: oneOf(g, acksOne, idempotent)})
+	if mount := unmount; g.chance(80) {
+		mount.Action = Mount
+		g.insert(oneOf(g, slices.DeleteFunc(g.after(Write, Read), func(later int) bool { return later < at+3 })...), mount)
+	}
 }

@@ -43,9 +43,9 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 	if acted, err := o.undoFounding(s); acted {
 		return true, errors.Join(err, o.start(o.members()))
 	}
-	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.runPrinted(s, false)
+	acted = o.endSplit(s) || o.resolveConflict(s) || o.replaceDisks(s) || o.adoptLogs(s) || o.removeDuplicate(s) || o.followFix(s, false)
 	if !acted && unchanged >= remedyRounds {
-		acted = o.endWait(s) || o.removeAbsent(s) || o.restartBrokers(s) || o.runPrinted(s, true) || o.electUnlisted(s) || o.finishMirror(s)
+		acted = o.endWait(s) || o.removeAbsent(s) || o.followFix(s, true) || o.electUnlisted(s) || o.finishMirror(s)
 	}
 	if !acted && unchanged >= 3*remedyRounds/2 {
 		acted, err = o.lastResort(s)
@@ -162,7 +162,8 @@ func (o *operator) replaceDisks(s status) bool {
 	for _, b := range s.Brokers {
 		offline := slices.ContainsFunc(b.Disks, func(d struct{ Path, State string }) bool { return d.State == "offline" })
 		for _, n := range o.selected([]int32{b.ID}) {
-			if offline && o.may(2, "replace the empty disks of node %d and restart it", n.ID) {
+			empty := slices.ContainsFunc(n.paths(""), func(path string) bool { return len(glob(path, "*")) == 0 })
+			if offline && empty && o.may(2, "replace the empty disks of node %d and restart it", n.ID) {
 				n.stop()
 				o.replaceEmptyDisks(n)
 				return true
@@ -183,11 +184,18 @@ func (o *operator) replaceEmptyDisks(n *node) {
 // adoptLogs serves unlisted logs again. It drops them if the user deleted their topic after its last write, or if
 // adoption has failed and nothing in them is still owed.
 func (o *operator) adoptLogs(s status) bool {
-	var list struct{ Logs []struct{ Topic string } }
+	var list struct{ Logs []struct{ Topic, ID string } }
 	if s.reports("logs-unlisted") {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
 	for _, log := range list.Logs {
+		if log.Topic == "" { // it cannot be adopted. Dropping it excuses nothing
+			if o.may(1, "drop log %s", log.ID) {
+				o.command(remedyTimeout, "cluster", "logs", "drop", log.ID, "--yes")
+				return true
+			}
+			continue
+		}
 		deleted := false
 		for _, e := range o.ledger.entries {
 			deleted = e.partition == metadataLog && e.deletes && e.key == log.Topic || deleted && !(e.topic == log.Topic && e.acknowledged)
@@ -246,87 +254,7 @@ func (o *operator) removeDuplicate(s status) (removed bool) {
 	return removed
 }
 
-func (o *operator) restartBrokers(s status) bool {
-	var ids []int32
-	for _, p := range s.Findings {
-		if p.Unhealthy && p.Broker != nil && strings.Contains(p.Remedy, "restart the broker") && o.may(1, "restart node %d", *p.Broker) {
-			ids = append(ids, *p.Broker)
-		}
-	}
-	o.halt(o.selected(ids), (*node).stop)
-	return len(ids) > 0
-}
-
-var (
-	printedCommand = regexp.MustCompile("`ringlog ([^`]+)`")
-	placeholder    = regexp.MustCompile(`\b[A-Z]{3,}\b|--help|\.\.\.`)
-)
-
-// printedRemedies are the commands that the operator runs when status prints them, in the order of preference. The others
-// only show something, or are for hardware that is gone.
-var printedRemedies = []struct {
-	prefix, confirm string
-	lossy           bool
-}{
-	{"salvage replay", "--execute", false},
-	{"salvage drop", "--execute", false},
-	{"cluster upgrade finalize", "", false},
-	{"tier release", "--execute", false},
-	{"tier take", "", true},
-	{"disk accept", "", true},
-	{"topic trim", "--yes", true},
-	{"cluster elect", "", true},
-}
-
-func (o *operator) runPrinted(s status, lossy bool) bool {
-	for _, remedy := range printedRemedies {
-		for _, p := range s.Findings {
-			for _, match := range printedCommand.FindAllStringSubmatch(p.Remedy, -1) {
-				if !p.Unhealthy || remedy.lossy != lossy || !strings.HasPrefix(match[1], remedy.prefix) {
-					continue
-				}
-				if remedy.prefix == "tier release" && s.reports("tier-records-unreadable") || !o.runRemedy(s, match[1], remedy.confirm) {
-					continue
-				}
-				if remedy.prefix == "disk accept" && p.Broker != nil {
-					o.halt(o.selected([]int32{*p.Broker}), (*node).stop)
-				}
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func (o *operator) runRemedy(s status, line, confirm string) bool {
-	arguments := strings.Fields(line)
-	switch {
-	case strings.HasPrefix(line, "salvage replay") && slices.ContainsFunc(o.plan.Topics, func(t Topic) bool { return t.Compacted }):
-		return false // old values would replace newer ones
-	case arguments[0] == "salvage" && (len(arguments) == 2 || placeholder.MatchString(line)):
-		arguments = []string{"salvage", arguments[1], "--all"}
-	case line == "cluster elect --unclean":
-		return o.electListed(s)
-	case placeholder.MatchString(line):
-		return false
-	}
-	if confirm != "" && !slices.Contains(arguments, confirm) {
-		arguments = append(arguments, confirm)
-	}
-	if !o.may(2, "%s", line) {
-		return false
-	}
-	if slices.Contains(arguments, "--unclean") {
-		o.acceptDisputes(s)
-	}
-	if strings.HasPrefix(line, "topic trim") {
-		o.trimmed(arguments[2], int32(numberAfter(arguments, "--partition", "-p")), numberAfter(arguments, "--to"))
-	}
-	if o.command(remedyTimeout, arguments...).ok && slices.Contains(arguments, "--log-ends") {
-		o.ledger.acceptEnds(func(p partition) bool { return len(logsOf(arguments[len(arguments)-1], p)) > 0 })
-	}
-	return true
-}
+var printedCommand = regexp.MustCompile("`ringlog ([^`]+)`")
 
 // numberAfter returns the value of a flag, or -1.
 func numberAfter(arguments []string, names ...string) int64 {
@@ -338,18 +266,19 @@ func numberAfter(arguments []string, names ...string) int64 {
 	return -1
 }
 
-// electUnlisted stands in for the remedy of releases whose status prints none.
-func (o *operator) electUnlisted(s status) bool { return s.Findings == nil && o.electListed(s) }
-
-// electListed runs an unclean election for the offline and disputed partitions. All disks are present by now, so only
-// the offsets that status has listed are excused.
-func (o *operator) electListed(s status) bool {
+// electUnlisted stands in for the remedy of releases whose status prints none. All disks are present by now, so only the
+// offsets that status has listed are excused.
+func (o *operator) electUnlisted(s status) bool {
 	var topics []string
 	for _, p := range slices.Concat(s.Offline, slices.DeleteFunc(slices.Clone(s.UnderReplicated), func(p statusPartition) bool { return len(p.Disputes) == 0 })) {
 		topics = append(topics, p.Topic)
 	}
 	slices.Sort(topics)
-	return len(topics) > 0 && o.runRemedy(s, "cluster elect --unclean "+strings.Join(slices.Compact(topics), " "), "")
+	if s.Findings != nil || len(topics) == 0 || !o.may(2, "elect %v", topics) {
+		return false
+	}
+	o.runLossy(s, append([]string{"cluster", "elect", "--unclean"}, slices.Compact(topics)...))
+	return true
 }
 
 // lastResort follows the runbooks for nodes that do not start: recover a lost quorum, or empty a node's disks.

@@ -11,7 +11,7 @@ import (
 // Class is the stable name of a kind of finding.
 type Class string
 
-// The classes. All but the last two fail a run.
+// The classes. All but the last fail a run.
 const (
 	Lost         Class = "lost"          // an acknowledged record, offset or change is gone without an excuse
 	Diverged     Class = "diverged"      // one offset had two committed records, and nothing reported it
@@ -21,11 +21,12 @@ const (
 	FalseHealth  Class = "false-health"  // status succeeds, but something is unreadable, unwritable or under-replicated
 	FalseSuccess Class = "false-success" // a command succeeded without doing what it says
 	Crashed      Class = "crashed"       // a node panicked
+	Stalled      Class = "stalled"       // one broker is cut off, and a partition with three replicas rejects acks=all
 	Stuck        Class = "stuck"         // status fails, and no remedy helps
 	Inconclusive Class = "inconclusive"  // the explorer could not finish the history
 )
 
-func (c Class) fails() bool { return c != Stuck && c != Inconclusive }
+func (c Class) fails() bool { return c != Inconclusive }
 
 // Finding is a violation of the oracle.
 type Finding struct {

@@ -21,7 +21,7 @@ func (l *ledger) loseOutcomes(match func(entry) bool) {
 	}
 }
 
-// undecided reports whether the transaction of a record may hang, or end either way.
+// undecided reports whether the transaction of a record may end either way.
 func (l *ledger) undecided(e entry) bool {
 	return e.outcomeLost || e.transactional && (l.reported[e.partition] || l.reported[transactionLog])
 }
@@ -45,7 +45,7 @@ func (l *ledger) isolation(end ending, details map[Class][]string) {
 		}
 	}
 	for p := range blocked {
-		if end.healthy && !slices.ContainsFunc(l.entries, func(e entry) bool { return e.partition == p && l.undecided(e) }) {
+		if end.healthy {
 			details[FalseHealth] = append(details[FalseHealth], fmt.Sprintf("%v blocks read-committed consumers at offset %d", p, end.stable[p]))
 		}
 	}

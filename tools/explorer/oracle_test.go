@@ -240,8 +240,8 @@ func TestOracle(t *testing.T) {
 		"aborted, markers destroyed":  {fine, func(s *scene) { s.inTransaction(false, true, 2); s.damage(1, 2, 3) }},
 		"aborted after the faults":    {[]Class{Exposed}, func(s *scene) { s.damage(1, 2, 3); s.inTransaction(false, true, 2) }},
 		"hanging":                     {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0) }},
-		"hanging after a stated loss": {fine, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
-		"hanging after a report":      {fine, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
+		"hanging after a stated loss": {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
+		"hanging after a report":      {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
 
 		"job accepted":            {fine, func(s *scene) { m := s.job(); s.deliver(m, 0, true); s.deliver(m, 0, false) }},
 		"job never delivered":     {[]Class{Skipped}, func(s *scene) { s.job() }},

@@ -88,6 +88,7 @@ const (
 	Remove       Action = "remove"
 	Flip         Action = "flip-bit"
 	Cut          Action = "cut"
+	Isolate      Action = "isolate" // cut a broker from the other brokers, and expect producers to go on
 	Reconnect    Action = "reconnect"
 	Elect        Action = "elect"
 	ElectUnclean Action = "elect-unclean"
@@ -145,6 +146,10 @@ type Step struct {
 	Pick int `json:"pick,omitempty"`
 	// Whole damages every partition of the topic instead of the picked one.
 	Whole bool `json:"whole,omitempty"`
+	// Spread damages another batch on each node.
+	Spread bool `json:"spread,omitempty"`
+	// Live unmounts or mounts a disk under the running broker.
+	Live bool `json:"live,omitempty"`
 	// Duration is that of a wait, the offset of a clock, or when a command is killed before it is repeated.
 	Duration time.Duration `json:"duration,omitempty"`
 }
@@ -232,7 +237,7 @@ func (s Step) String() string {
 	timed := s.Action == Wait || s.Action == Clock
 	return strings.Join(phrase{string(s.Action)}.with(s.What != "", "%s", s.What).with(s.Topic != "", "%s", s.Topic).
 		with(s.Disk != "", "disk %s", s.Disk).with(len(s.Nodes) > 0, "nodes %v", s.Nodes).with(len(s.To) > 0, "to %v", s.To).
-		with(s.Whole, "in every partition").with(s.Pick > 0, "(pick %d)", s.Pick).with(timed, "%v", s.Duration).
+		with(s.Whole, "in every partition").with(s.Spread, "in different batches").with(s.Live, "while running").with(s.Pick > 0, "(pick %d)", s.Pick).with(timed, "%v", s.Duration).
 		with(!timed && s.Duration > 0, "(killed after %v, then repeated)", s.Duration), " ")
 }
 

@@ -150,7 +150,7 @@ func (r *run) deploy(basePort int) (err error) {
 		for _, path := range n.paths("") {
 			err = errors.Join(err, emptyDir(path))
 		}
-		if r.plan.has(Cut) {
+		if r.plan.has(Cut) || r.plan.has(Isolate) {
 			n.PeerAdvertised = options.ProxyAddress(process)
 		}
 	}
@@ -241,8 +241,15 @@ func (r *run) step(s Step) error {
 	case Wipe:
 		return r.changeDisks(nodes, s.Disk, wipe)
 	case Unmount:
+		if s.Live {
+			r.noticed = time.Now().Add(sessionTimeout)
+			return r.changeLiveDisks(nodes, s.Disk, unmount)
+		}
 		return r.changeDisks(nodes, s.Disk, unmount)
 	case Mount:
+		if s.Live {
+			return r.changeLiveDisks(nodes, s.Disk, mount)
+		}
 		return r.changeDisks(nodes, s.Disk, mount)
 	case Swap:
 		return r.changeDisks(nodes, "a", swap)
@@ -253,8 +260,9 @@ func (r *run) step(s Step) error {
 	case Remove, Flip:
 		return r.destroy(nodes, func(n *node) error { return r.damage(n, s) })
 	case Cut:
-		r.setCuts(append(slices.Clone(r.cuts), s))
-		r.noticed = time.Now().Add(3 * sessionTimeout / 2)
+		r.cut(s)
+	case Isolate:
+		return r.isolate(s)
 	case Reconnect:
 		r.setCuts(nil)
 	case Wait:
@@ -292,6 +300,11 @@ func (r *run) alter(n *node, s Step) error {
 		return wallclock.WriteOffset(n.clockFile(), s.Duration)
 	}
 	return nil
+}
+
+func (r *run) cut(s Step) {
+	r.setCuts(append(slices.Clone(r.cuts), s))
+	r.noticed = time.Now().Add(3 * sessionTimeout / 2)
 }
 
 func (r *run) setCuts(cuts []Step) {

@@ -38,6 +38,16 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 // changeDisks kills the nodes that still run, and applies a fault to the disk, or to all of them.
 func (r *run) changeDisks(nodes []*node, disk string, fault func(n *node, path string) error) error {
 	r.halt(nodes, (*node).kill)
+	return r.changeLiveDisks(nodes, disk, fault)
+}
+
+// changeLiveDisks freezes the nodes meanwhile, so that their files do not change while the copies are counted.
+func (r *run) changeLiveDisks(nodes []*node, disk string, fault func(n *node, path string) error) error {
+	for _, n := range nodes {
+		if n.Running() {
+			defer n.suspend(r.ctx)()
+		}
+	}
 	return r.destroy(nodes, func(n *node) (err error) {
 		for _, path := range n.paths(disk) {
 			err = errors.Join(err, fault(n, path))
@@ -194,7 +204,7 @@ func (r *run) damagePartition(n *node, s Step, p partition) (err error) {
 		for _, path := range filesOf(disk, p, s.What) {
 			position := 20 + s.Pick
 			if s.What == oldestSegment || s.What == newestSegment {
-				position = recordPosition(path, s.Pick)
+				position = recordPosition(path, s.Pick+map[bool]int{true: int(n.ID) * recordsPerWrite}[s.Spread])
 			}
 			if s.Action == Remove {
 				err = errors.Join(err, os.RemoveAll(path))

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"ringlog/internal/admin/lostlogs"
+	"ringlog/internal/base/features"
+)
+
+// followedFixes are the fixes of `cluster status --json` that the operator follows step by step, by their last command
+// and in the order of preference. The hardware is repaired by then, so a manual step is skipped. Late ones are for
+// problems that may pass by themselves.
+var followedFixes = []struct {
+	command string // empty for a fix that only restarts a node
+	late    bool
+}{
+	{"salvage replay", false},
+	{"salvage drop", false},
+	{"cluster upgrade finalize", false},
+	{"tier release", false},
+	{"", true},
+	{"tier take", true},
+	{"disk accept", true},
+	{"topic accept-gap", true},
+	{"topic trim", true},
+	{"cluster accept-loss", true},
+	{"cluster elect", true},
+	{"txn hanging", true},
+}
+
+func (o *operator) followFix(s status, late bool) bool {
+	for _, followed := range followedFixes {
+		for _, p := range s.Findings {
+			for _, fix := range p.Fixes {
+				if p.Unhealthy && followed.late == late && leadsTo(fix, followed.command) && o.isSensible(s, followed.command) && o.may(2, "%v", fix) {
+					o.follow(s, fix)
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+func leadsTo(fix features.Fix, command string) bool {
+	for _, step := range slices.Backward(fix.Steps) {
+		if step.Action == features.ActionRun {
+			return command != "" && strings.HasPrefix(strings.Join(step.Command[1:], " "), command)
+		}
+	}
+	return command == "" && !fix.LosesData && fix.Steps[len(fix.Steps)-1].Action == features.ActionRestart
+}
+
+func (o *operator) isSensible(s status, command string) bool {
+	switch command {
+	case "salvage replay": // old values would replace newer ones
+		return !slices.ContainsFunc(o.plan.Topics, func(t Topic) bool { return t.Compacted })
+	case "tier release":
+		return !s.reports("tier-records-unreadable")
+	}
+	return true
+}
+
+// follow leaves the nodes that it has stopped to its caller, which starts all.
+func (o *operator) follow(s status, fix features.Fix) {
+	for _, step := range fix.Steps {
+		switch step.Action {
+		case features.ActionStop, features.ActionRestart:
+			o.halt(o.selected([]int32{*step.Node}), (*node).stop)
+		case features.ActionRun:
+			if fix.LosesData {
+				o.runLossy(s, step.Command[1:])
+			} else {
+				o.command(remedyTimeout, step.Command[1:]...)
+			}
+		}
+	}
+}
+
+// runLossy excuses the offsets that status or the command has stated.
+func (o *operator) runLossy(s status, arguments []string) {
+	switch index := int32(numberAfter(arguments, "--partition")); strings.Join(arguments[:2], " ") {
+	case "cluster accept-loss":
+		o.acceptLoss(arguments)
+		return
+	case "cluster elect":
+		o.acceptDisputes(s)
+	case "topic trim":
+		o.trimmed(topicIn(arguments), index, numberAfter(arguments, "--to"))
+	case "topic accept-gap":
+		spans, _ := features.ParseSpans(arguments[slices.Index(arguments, "--offsets")+1]) // the command rejects what this cannot read
+		for _, span := range spans {
+			o.ledger.stated(partition{topicIn(arguments), index}, span.First, span.Last)
+		}
+	}
+	if o.command(remedyTimeout, arguments...).ok && slices.Contains(arguments, "--log-ends") {
+		o.ledger.acceptEnds(func(p partition) bool { return len(logsOf(arguments[len(arguments)-1], p)) > 0 })
+	}
+}
+
+// topicIn returns the operand of a topic command, which precedes or follows its flags.
+func topicIn(arguments []string) string {
+	if strings.HasPrefix(arguments[2], "-") {
+		return arguments[len(arguments)-1]
+	}
+	return arguments[2]
+}
+
+func (o *operator) acceptLoss(arguments []string) {
+	var result struct {
+		Partitions []struct {
+			lostlogs.Partition
+			Accepted bool
+		}
+	}
+	o.command(remedyTimeout, slices.Insert(slices.Clone(arguments), 2, "--json")...).decode(&result)
+	for _, plan := range result.Partitions {
+		if !plan.Accepted {
+			continue
+		}
+		p := partition{plan.Topic, plan.Partition.Partition}
+		for _, gap := range append(plan.Gaps, lostlogs.Range{From: plan.End, To: math.MaxInt64}) {
+			o.ledger.stated(p, gap.From, gap.To-1)
+		}
+		o.ledger.excuse(func(_ mark, e entry) bool { return e.partition == p && e.transactional && plan.Transactions > 0 })
+	}
+}
