@@ -162,3 +162,19 @@ func TestElectionIsNeededWhenTheLastInSyncLogFails(t *testing.T) {
 	s.eventually("cluster elect orders --unclean", "broker 2 leads; records from offset")
 	s.fill("orders", 1, 1)
 }
+
+func TestElectNamesThePoisonedLogOfAStandaloneBroker(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	disk := faultfs.New(t)
+	site, n, _ := newBrokerWithDisks(t, 1, false)
+	must(t, n.Stop())
+	n.Argv = append(without(n.Argv, "--data-dir"), "--set", "log.dirs="+filepath.Join(disk.Path, "data"))
+	must(t, n.Start(t.Context()))
+	s := failingLeader{site, disk}
+	s.run("topic create orders", "")
+	s.run("cluster elect orders", "No election is needed")
+	disk.Fail(faultfs.Write, "*.journal*", syscall.EIO)
+	s.writeUntilRejected()
+	s.fails(s.argv("cluster elect orders"), "broker 1 leads but cannot store")
+}
