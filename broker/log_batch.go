@@ -48,13 +48,20 @@ func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 		}
 		id, log := b.logID(partition), previous.localLog(partition.ID)
 		current, _ := b.engine.Log(id)
-		served := log != nil && log == current
+		var offline error // also while its disk is being recovered
+		if current != nil {
+			offline = current.DiskErr()
+		}
+		served := log != nil && log == current && offline == nil
 		if served && b.options.Cluster != nil && previous.Config == opened.Config {
 			*at = previous.logs[i] // at most its role has changed
 			continue
 		}
 		if at.counters = previous.countersOf(partition.ID); at.counters == nil {
 			at.counters = new(partitionCounters)
+		}
+		if at.err = offline; offline != nil {
+			continue
 		}
 		open := func() (*engine.Log, error) { return r.openLog(x.ctx, previous, topic, partition, config) }
 		if served && (b.options.Cluster != nil || led(previous, partition)) {

@@ -212,7 +212,16 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 		}
 		return size, nil
 	}
-	status, err := b.engine.Status(ctx, size.id)
+	ctx, cancel := b.untilStalled(ctx, size.id)
+	defer cancel()
+	var status engine.LogStatus
+	if err = ctx.Err(); err == nil {
+		status, err = b.engine.Status(ctx, size.id)
+	}
+	if errors.Is(context.Cause(ctx), errDiskStalled) { // its shard may be blocked
+		size.Bytes = topic.logs[name.Partition].log.Usage().StoredBytes
+		return size, nil
+	}
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)

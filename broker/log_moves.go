@@ -96,7 +96,7 @@ func (b *Broker) MoveLog(name PartitionName, dir string) error {
 		b.preferredDisks.set(name, target.Index)
 		return err
 	}
-	if err = store.MoveToDisk(log.ID(), target.Index); errors.Is(err, engine.ErrUnknownLog) {
+	if err = b.requestMove(store, log, target); errors.Is(err, engine.ErrUnknownLog) {
 		return ErrNoReplica // deleted meanwhile
 	}
 	return err

@@ -33,6 +33,7 @@ type reconciler struct {
 	backlog     backlog
 	late        lateChanges
 	remover     remover
+	moves       moveResumer
 	// uncertain has the ids of the logs that this run must not create, because the last one may have.
 	uncertain sync.Map
 
@@ -84,6 +85,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 		return fmt.Errorf("broker: start: %w", context.Cause(ctx))
 	}
 	b.complainUnknown(image)
+	b.startMoveResumer()
 	r.retry.Add(1)
 	go r.retryOffline()
 	r.retry.Go(r.createDeferred)
@@ -132,20 +134,25 @@ func (r *reconciler) retryOffline() {
 		case <-ticker.C:
 		}
 		r.mu.Lock()
-		image, batch := r.broker.Image(), r.newBatch(ctx, 0)
-		for id := range r.offline {
-			topic, ok := image.TopicByID(id)
-			if !ok {
-				r.setOffline(id, nil)
-				continue
-			}
-			previous, _ := r.topics.get(topic)
-			batch.add(previous, topic)
-		}
-		batch.finish()
-		r.replicate(image, nil)
+		r.reopenOffline()
 		r.mu.Unlock()
 	}
+}
+
+// reopenOffline is one round of retryOffline. REQUIRES: mu is held.
+func (r *reconciler) reopenOffline() {
+	image, batch := r.broker.Image(), r.newBatch(r.broker.closing, 0)
+	for id := range r.offline {
+		topic, ok := image.TopicByID(id)
+		if !ok {
+			r.setOffline(id, nil)
+			continue
+		}
+		previous, _ := r.topics.get(topic)
+		batch.add(previous, topic)
+	}
+	batch.finish()
+	r.replicate(image, nil)
 }
 
 // apply carries out one change: logs are opened first, then the view is
@@ -236,10 +243,8 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 	}
 	log, open := b.engine.Log(id)
 	if !open {
-		label := fmt.Sprintf("%s-%d", topic.Name, partition.ID)
-		spec := engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)}
 		var err error
-		log, err = b.openOrMake(ctx, partition, spec)
+		log, err = b.openOrMake(ctx, partition, b.logSpec(topic, partition, config))
 		if errors.Is(err, engine.ErrUnknownLog) && len(partition.Replicas) == 1 {
 			return nil, fmt.Errorf("%w: it existed before the restart; mount its disk or restore its files, or give its records up with ringlog cluster accept-loss", err)
 		}
@@ -276,11 +281,18 @@ func (b *Broker) configure(ctx context.Context, id engine.LogID, log *engine.Log
 	return log.DiskErr()
 }
 
+// logSpec describes this broker's log of a partition to the engine.
+func (b *Broker) logSpec(topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) engine.LogSpec {
+	label := fmt.Sprintf("%s-%d", topic.Name, partition.ID)
+	isOther := func(broker int32) bool { return broker != b.options.NodeID }
+	return engine.LogSpec{
+		ID: b.logID(partition), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil,
+		LastCopy: !slices.ContainsFunc(partition.ISR, isOther) && !slices.ContainsFunc(partition.ELR, isOther),
+	}
+}
+
 // openOrMake opens a log, and makes it when it may never have been made.
 func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec engine.LogSpec) (*engine.Log, error) {
-	spec.Replicated = b.options.Cluster != nil
-	isOther := func(broker int32) bool { return broker != b.options.NodeID }
-	spec.LastCopy = !slices.ContainsFunc(partition.ISR, isOther) && !slices.ContainsFunc(partition.ELR, isOther)
 	_, uncertain := b.reconciler.uncertain.Load(spec.ID)
 	if log, _ := partition.Log(b.options.NodeID); log.Made || uncertain {
 		return b.engine.Open(ctx, spec)

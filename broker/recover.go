@@ -86,8 +86,7 @@ func (b *Broker) mayBeOnMissingDisk(id engine.LogID) bool {
 
 // recoverLog opens or makes one log and returns the highest epoch in it.
 func (b *Broker) recoverLog(ctx context.Context, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (int32, error) {
-	id, label := b.logID(partition), fmt.Sprintf("%s-%d", topic.Name, partition.ID)
-	spec := engine.LogSpec{ID: id, Label: label, Config: config, Replica: b.options.NewReplica(label)}
+	id, spec := b.logID(partition), b.logSpec(topic, partition, config)
 	if log, _ := partition.Log(b.options.NodeID); !log.Made && (b.assumesMade() || b.mayBeOnMissingDisk(id)) {
 		b.reconciler.uncertain.Store(id, true)
 	}

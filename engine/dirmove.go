@@ -62,7 +62,7 @@ type mover struct {
 
 // MoveToDisk queues the move of an open log to the disk with that index, in place of any earlier move of it. Naming the
 // log's own disk therefore cancels. It does not block. The outcome is logged and counted; a failed move leaves the log
-// where it was. Moves do not survive a restart.
+// where it was. The engine does not resume a move that a restart or an offline disk has ended.
 func (e *Engine) MoveToDisk(id LogID, index int) error {
 	if index < 0 || index >= len(e.volumes) {
 		return fmt.Errorf("engine: there is no disk %d", index)

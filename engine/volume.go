@@ -65,6 +65,8 @@ type DiskStatus struct {
 	Reopened int
 	// NeedsRestart is what Engine.ExplainDisk has last said of an offline disk.
 	NeedsRestart bool
+	// WriteFailed says that the last Engine.WriteFailure has found one.
+	WriteFailed bool
 }
 
 // volume is one disk: a directory with its own shards, journals, checkpoints and placement table.
@@ -115,6 +117,7 @@ type volumeLife struct {
 	found, remembered []LogID
 
 	explanation atomic.Pointer[diskExplanation]
+	writeFailed atomic.Bool
 }
 
 func newVolumeLife(reopened int) *volumeLife {
@@ -220,8 +223,7 @@ var errDiskStalled = errors.New("its disk is not responding")
 // responds either, the cause is elsewhere and may pass.
 func (s *shard) handleStall(stalled time.Duration) {
 	timeout := s.options.DiskTimeout
-	responds := func(v *volume) bool { return v != s.volume && v.err() == nil && v.pending(s.now) < SlowAfter }
-	if timeout == 0 || stalled < timeout/4 || !slices.ContainsFunc(s.engine.volumes, responds) {
+	if timeout == 0 || stalled < timeout/4 || !s.engine.otherResponds(s.volume, s.now) {
 		return
 	}
 	if !s.device.shedding {
@@ -231,8 +233,16 @@ func (s *shard) handleStall(stalled time.Duration) {
 		}
 	}
 	if stalled >= timeout {
-		s.failDisk(fmt.Errorf("it has not responded for %v", stalled))
+		s.failDisk(errNoResponse(stalled))
 	}
+}
+
+func errNoResponse(stalled time.Duration) error {
+	return fmt.Errorf("it has not responded for %v", stalled)
+}
+
+func (e *Engine) otherResponds(stalled *volume, now time.Duration) bool {
+	return slices.ContainsFunc(e.volumes, func(v *volume) bool { return v != stalled && v.err() == nil && v.pending(now) < SlowAfter })
 }
 
 // pending returns the age of the disk's oldest operation in flight.
@@ -249,7 +259,7 @@ func (v *volume) pending(now time.Duration) (age time.Duration) {
 func (v *volume) status(now time.Duration) DiskStatus {
 	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load(), Pending: v.pending(now)}
 	life := v.life.Load()
-	d.Stalled, d.Reopened = d.Pending >= SlowAfter, life.reopened
+	d.Stalled, d.Reopened, d.WriteFailed = d.Pending >= SlowAfter, life.reopened, life.writeFailed.Load()
 	if x := life.explanation.Load(); x != nil && d.Err != nil {
 		d.Err, d.NeedsRestart = &offlineError{d.Err.Error() + "; " + x.text}, x.needsRestart
 	}

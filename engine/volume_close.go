@@ -31,6 +31,7 @@ func (e *Engine) WriteFailure(ctx context.Context, index int) (cause error) {
 	if v.err() != nil {
 		return nil
 	}
+	defer func() { v.life.Load().writeFailed.Store(cause != nil) }()
 	for _, s := range v.shards {
 		if s.counters.poisoned.Load()+s.counters.shardPoisoned.Load() == 0 {
 			continue

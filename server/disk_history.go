@@ -100,8 +100,8 @@ func (s *Server) keepHistory(image *meta.Image) {
 func (s *Server) writeHistories(image *meta.Image) {
 	text, locks := historyText(s.config.nodeID, image, s.foreign.contains), map[string]*directoryLock{s.config.DataDir: s.lock}
 	for i, status := range s.engine.Disks() {
-		if s.disks != nil && status.Err == nil && s.disks.locks[i] != nil {
-			locks[s.disks.disks[i].path] = s.disks.locks[i]
+		if lock := s.diskLock(i); status.Err == nil && lock != nil {
+			locks[s.disks.disks[i].path] = lock
 		}
 	}
 	done := make(chan struct{}, len(locks))

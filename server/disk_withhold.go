@@ -32,10 +32,18 @@ type locationTable struct {
 	all locations
 	// incomplete says that the metadata directory's file lacks an entry, so that it must not be sealed.
 	incomplete bool
-	// withheld has the index of the disk of each log that stays offline. It does not change after startup.
+	// unwitnessed is foundLog.unwitnessed at startup.
+	unwitnessed bool
+
+	// verdicts guards the next four maps after startup. Unlike mu it is not held during I/O.
+	verdicts sync.RWMutex
+	// unread has the indexes of the disks that have been offline since startup, and returning those that are being reopened.
+	unread, returning map[int]bool
+	// withheld has the index of the disk of each log that stays offline.
 	withheld map[engine.LogID]int
 	// doubted has the indexes of the disks with a withheld log that is not known to have moved.
 	doubted map[int]bool
+
 	// duplicates has, for each log on several disks, the indexes of those on which it did not live last.
 	duplicates map[engine.LogID][]int
 	// unverified are the online disks that may be the empty mount points of disks that a restore has erased from the record.
@@ -58,7 +66,7 @@ func (s *Server) witnesses() []string {
 		return dirs
 	}
 	for i, status := range s.engine.Disks() {
-		if d := &s.disks.disks[i]; status.Err == nil && !d.metadata {
+		if d := &s.disks.disks[i]; (status.Err == nil || s.disks.locations.isReturning(i)) && !d.metadata {
 			dirs = append(dirs, d.path)
 		}
 	}
@@ -73,7 +81,12 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	}
 	t, dirs, offline := &s.disks.locations, s.witnesses(), s.offlineDisks()
 	t.all, t.withheld, t.duplicates = locations{}, make(map[engine.LogID]int), make(map[engine.LogID][]int)
-	t.doubted = make(map[int]bool)
+	t.doubted, t.unread, t.returning = make(map[int]bool), make(map[int]bool), make(map[int]bool)
+	for i, status := range s.engine.Disks() {
+		if status.Err != nil {
+			t.unread[i] = true
+		}
+	}
 	stored := make([]string, len(dirs))
 	for i, dir := range dirs {
 		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, locationsName)) })
@@ -106,13 +119,9 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		}
 		s.forgetRemovedLogs(replicas)
 	}
-	s.settleLocations(replicas, offline, added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere)))
-	text := t.all.text() + witnessLine(witnessed)
-	if len(t.withheld) > 0 {
-		for _, d := range t.unverified {
-			text += unverifiedLine(d.id)
-		}
-	}
+	t.unwitnessed = added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere))
+	s.settleLocations(replicas, offline, t.unwitnessed)
+	text := t.fileText(witnessed)
 	for i, dir := range dirs {
 		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {
 			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
@@ -121,6 +130,25 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	}
 	t.seal(dirs[0])
 	return nil
+}
+
+// fileText returns the content of a ringlog.locations.
+func (t *locationTable) fileText(witnessed uint64) string {
+	text := t.all.text() + witnessLine(witnessed)
+	if len(t.withheld) > 0 {
+		for _, d := range t.unverified {
+			text += unverifiedLine(d.id)
+		}
+	}
+	return text
+}
+
+// withhold keeps a log on the disk with that index offline. listed says that the metadata has it.
+func (s *Server) withhold(id engine.LogID, index int, listed bool) {
+	t, d := &s.disks.locations, &s.disks.disks[index]
+	t.withheld[id] = index
+	t.doubted[index] = t.doubted[index] || listed && t.all[id].doubted && t.all[id].disk == d.id
+	s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
 }
 
 // forgetRemovedLogs drops the locations of the logs that are neither listed nor on a disk. Those on a disk that was given up
@@ -141,6 +169,8 @@ func (s *Server) outdatedOn(id engine.LogID) string {
 	if s.disks == nil {
 		return ""
 	}
+	s.disks.locations.verdicts.RLock()
+	defer s.disks.locations.verdicts.RUnlock()
 	if i, withheld := s.disks.locations.withheld[id]; withheld {
 		return s.disks.disks[i].path
 	}
@@ -195,10 +225,8 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 				t.all[id] = now
 			}
 			if withhold {
-				t.withheld[id] = i
-				t.doubted[i] = t.doubted[i] || replicas[id] > 0 && now.doubted && now.disk == d.id
+				s.withhold(id, i, replicas[id] > 0)
 				listed += min(replicas[id], 1)
-				s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
 			} else if last.sequence > 0 && !slices.Contains(ids, last.disk) {
 				s.config.Logger.Warn("using an older copy of a log that last lived on a disk that was given up", "id", id, "directory", d.path)
 			}
@@ -297,7 +325,12 @@ func appendLocation(dir, line string) error {
 
 // withheldLogs describes the logs that stay offline and whose topics still exist.
 func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
-	if s.disks == nil || len(s.disks.locations.withheld)+len(s.disks.locations.duplicates) == 0 {
+	if s.disks == nil {
+		return nil
+	}
+	s.disks.locations.verdicts.RLock()
+	defer s.disks.locations.verdicts.RUnlock()
+	if len(s.disks.locations.withheld)+len(s.disks.locations.duplicates) == 0 {
 		return nil
 	}
 	counts := make([]int, len(s.disks.disks))

@@ -21,8 +21,7 @@ import (
 	"ringlog/meta"
 )
 
-// diskFailedAfter is how long one of several disks may hang before it goes offline. Until then, metadata changes that
-// concern its logs hold up all others.
+// diskFailedAfter is how long one of several disks may hang before it goes offline.
 const diskFailedAfter = time.Minute
 
 // ErrMetadataDisk is what Start and Run return, and Failed receives, when the disk that also holds the metadata is offline.
@@ -31,9 +30,14 @@ var ErrMetadataDisk = errors.New("server: the disk with the metadata directory h
 // diskSet is the disks of a node that has, or had, more than one directory. They are in the order of Engine.Disks.
 type diskSet struct {
 	diskPlan
-	locks           []*directoryLock // nil for the metadata directory and for disks that were offline at startup
+	locks           []atomic.Pointer[directoryLock] // nil for the metadata directory and for disks that are closed
 	metadataFailure atomic.Pointer[error]
 	locations       locationTable
+	keepers         sync.WaitGroup
+	// recording guards the runs of the disks and the writes of ringlog.properties after startup.
+	recording sync.Mutex
+	// attempted has, for each disk, the last run that may have reached its label without being recorded.
+	attempted []uint64
 }
 
 // findDisks matches the directories with the disks on record, and writes nothing.
@@ -43,7 +47,7 @@ func (s *Server) findDisks(probes []probe) error {
 	}
 	plan, err := planDisks(s.identity, s.config.DataDir, probes, probeAll)
 	if err == nil {
-		s.disks = &diskSet{diskPlan: plan, locks: make([]*directoryLock, len(plan.disks))}
+		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[directoryLock], len(plan.disks)), attempted: make([]uint64, len(plan.disks))}
 	}
 	return err
 }
@@ -144,7 +148,7 @@ func (s *Server) lockDisk(i int) error {
 		}
 		return lock, err
 	})
-	s.disks.locks[i] = lock
+	s.disks.locks[i].Store(lock)
 	return d.settle(err)
 }
 
@@ -259,10 +263,11 @@ func (s *Server) diskOptions() ([]engine.DiskOptions, error) {
 		disks = s.disks.disks
 	}
 	var all []engine.DiskOptions
-	for _, d := range disks {
+	for i, d := range disks {
 		root := LogsDirectory(d.path)
 		options := engine.DiskOptions{ID: d.id, Directory: root, Err: d.err, Shards: s.config.Shards / len(s.config.LogDirs),
-			Open: func() (disk.Disk, error) { return backend.Open(root, s.config.IO, backend.Options{}) }}
+			Reopenable: i < len(s.config.LogDirs),
+			Open:       func() (disk.Disk, error) { return backend.Open(root, s.config.IO, backend.Options{}) }}
 		if d.err != nil && d.metadata {
 			return nil, fmt.Errorf("%w: %s: %w", ErrMetadataDisk, d.path, d.err)
 		}
@@ -342,44 +347,14 @@ func (s *Server) stalledFor() time.Duration {
 	return slices.MinFunc(online, func(a, b engine.DiskStatus) int { return cmp.Compare(a.Pending, b.Pending) }).Pending
 }
 
-// watchDisks takes a disk offline when its directory is unmounted, removed or replaced. Open files would go on working.
-// The goroutines hold up no shutdown, because a disk may hang.
-func (s *Server) watchDisks() {
-	if s.disks == nil {
-		return
-	}
-	for i, lock := range s.disks.locks {
-		if lock == nil {
-			continue // watchDirectory has the metadata directory
-		}
-		logs := LogsDirectory(s.disks.disks[i].path)
-		go func() {
-			ticker := time.NewTicker(directoryInterval)
-			defer ticker.Stop()
-			for {
-				select {
-				case <-s.stopping:
-					return
-				case <-ticker.C:
-				}
-				_, err := os.Stat(logs)
-				if !lock.stands() {
-					err = errors.New("its directory was unmounted, removed or replaced")
-				}
-				if err != nil {
-					s.engine.FailDisk(i, err)
-					return
-				}
-			}
-		}()
-	}
-}
-
 // closeDisks advances the runs, so that a snapshot of this run is recognized as older, and releases the locks.
 func (s *Server) closeDisks() {
+	_, _ = within(time.Second, func() (struct{}, error) { s.disks.keepers.Wait(); return struct{}{}, nil })
+	s.disks.recording.Lock()
+	defer s.disks.recording.Unlock()
 	if s.started.Load() {
 		for i, status := range s.engine.Disks() {
-			if d, lock := &s.disks.disks[i], cmp.Or(s.disks.locks[i], s.lock); status.Err == nil && lock.stands() {
+			if d, lock := &s.disks.disks[i], cmp.Or(s.diskLock(i), s.lock); status.Err == nil && lock.stands() {
 				_ = s.advanceRun(d) // without it, only that check is lost
 			}
 		}
@@ -387,8 +362,8 @@ func (s *Server) closeDisks() {
 			_ = s.recordDisks()
 		}
 	}
-	for _, lock := range s.disks.locks {
-		if lock != nil {
+	for i := range s.disks.locks {
+		if lock := s.disks.locks[i].Swap(nil); lock != nil {
 			_, _ = within(time.Second, func() (struct{}, error) { return struct{}{}, lock.release() }) // the process's end releases it too
 		}
 	}

@@ -35,6 +35,10 @@ func (s *Server) recordLevel(image *meta.Image) error {
 }
 
 func (s *Server) raiseFormat(image *meta.Image) error {
+	if s.disks != nil {
+		s.disks.recording.Lock()
+		defer s.disks.recording.Unlock()
+	}
 	raised := s.identity
 	raised.level = image.Level()
 	if err := raised.write(s.config.DataDir); err != nil {

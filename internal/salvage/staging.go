@@ -48,7 +48,7 @@ type staging struct {
 // stage calls fill with a new directory on a disk, and removes the directory unless fill has renamed it.
 func (s *Store) stage(ctx context.Context, disk int, fill func(context.Context, *staging) error) error {
 	d, condition := s.disks[disk], s.options.Disks()[disk]
-	if condition.Offline || !d.listed {
+	if condition.Offline || !d.listed.Load() {
 		return fmt.Errorf("%w: %s", ErrUnavailable, d.directory)
 	}
 	select {

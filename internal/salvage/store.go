@@ -67,7 +67,7 @@ type Store struct {
 
 type storeDisk struct {
 	directory string
-	listed    bool // NewStore could read it
+	listed    atomic.Bool // its directory could be read
 	// changing is held while a published directory changes. One lock per disk keeps a hung disk from stopping the others.
 	changing sync.Mutex
 	// publishing is held from the search for a duplicate until the entry is listed. It is taken before changing.
@@ -89,33 +89,54 @@ func NewStore(options Options) *Store {
 	s := &Store{options: options, failures: ratelog.New(options.Logger, ratelog.Interval), entries: make(map[string]*header)}
 	for i, disk := range options.Disks() {
 		d := &storeDisk{directory: disk.Directory, slots: make(chan struct{}, stagingMax)}
-		if s.disks = append(s.disks, d); disk.Offline || disk.Directory == "" {
-			continue
-		}
-		names, err := os.ReadDir(d.directory)
-		if d.listed = err == nil; err != nil {
-			options.Logger.Error("cannot list the salvage of a disk", "directory", d.directory, "error", err)
-		}
-		for _, name := range names {
-			if engine.IsKeptFile(name.Name()) {
-				d.keptFiles = append(d.keptFiles, filepath.Join(d.directory, name.Name()))
-			}
-			if err := s.load(i, name.Name()); err != nil {
-				options.Logger.Warn("cannot remove leftover salvage files", "directory", filepath.Join(d.directory, name.Name()), "error", err)
-			}
+		if s.disks = append(s.disks, d); !disk.Offline {
+			s.ListDisk(i)
 		}
 	}
 	s.settling, s.evicting = make([]atomic.Bool, len(s.disks)), make([]atomic.Bool, len(s.disks))
 	return s
 }
 
+// ListDisk adds the entries of a disk that are not listed yet. It is for a disk that is about to come online.
+func (s *Store) ListDisk(disk int) {
+	d := s.disks[disk]
+	if d.directory == "" {
+		return
+	}
+	names, err := os.ReadDir(d.directory)
+	if err != nil {
+		s.options.Logger.Error("cannot list the salvage of a disk", "directory", d.directory, "error", err)
+	}
+	var kept []string
+	for _, name := range names {
+		if engine.IsKeptFile(name.Name()) {
+			kept = append(kept, filepath.Join(d.directory, name.Name()))
+		}
+		if err := s.load(disk, name.Name()); err != nil {
+			s.options.Logger.Warn("cannot remove leftover salvage files", "directory", filepath.Join(d.directory, name.Name()), "error", err)
+		}
+	}
+	if err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		d.keptFiles = kept
+		d.listed.Store(true)
+	}
+}
+
+func (s *Store) entry(id string) *header {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.entries[id]
+}
+
 func (s *Store) load(disk int, name string) error {
 	directory := filepath.Join(s.disks[disk].directory, name)
-	if strings.HasSuffix(name, stagingSuffix) {
+	if strings.HasSuffix(name, stagingSuffix) && !s.disks[disk].listed.Load() { // otherwise it may be in use
 		return datadir.RemoveAll(directory)
 	}
 	named, ok := parseDirectoryName(name)
-	if !ok {
+	if known := s.entry(named.ID); !ok || known != nil && known.Directory == directory {
 		return nil
 	}
 	h, err := inspect(directory, named)
@@ -123,7 +144,7 @@ func (s *Store) load(disk int, name string) error {
 		s.options.Logger.Error("a salvage entry is damaged; listing the records that can be read", "directory", directory, "error", err)
 	}
 	h.Broker, h.disk = s.options.Broker, disk
-	if other := s.entries[h.ID]; other != nil { // an interrupted move; either copy may have been damaged since
+	if other := s.entry(h.ID); other != nil { // an interrupted move; either copy may have been damaged since
 		if h.evicted() || !other.evicted() && other.Reason != ReasonUnknown && other.intact() {
 			return discard(directory)
 		}
@@ -198,9 +219,7 @@ func (s *Store) list() []*header {
 
 // find returns an entry or eviction on an online disk.
 func (s *Store) find(id string) (*header, error) {
-	s.mu.Lock()
-	h := s.entries[id]
-	s.mu.Unlock()
+	h := s.entry(id)
 	if h == nil {
 		return nil, fmt.Errorf("%w: %q", ErrNotFound, id)
 	}
@@ -233,7 +252,7 @@ func (s *Store) change(id string, f func(h *header) error) error {
 func (s *Store) Report() Report {
 	r, disks := Report{Evicted: s.evicted.Load()}, s.options.Disks()
 	for i, d := range s.disks {
-		if !d.listed && d.directory != "" {
+		if !d.listed.Load() && d.directory != "" {
 			r.OfflineDisks = append(r.OfflineDisks, disks[i].Directory)
 		}
 	}

@@ -189,7 +189,7 @@ const (
 func (s *Store) SettleTails(ctx context.Context, judge func(meta.LogID) (Request, TailVerdict)) {
 	work := chores{}
 	for disk, condition := range s.options.Disks() {
-		if !condition.Offline && s.disks[disk].listed {
+		if !condition.Offline && s.disks[disk].listed.Load() {
 			work.add(disk, func() {
 				s.forgetRemovedFiles(s.disks[disk])
 				s.settleTailsOn(ctx, disk, judge)

@@ -10,10 +10,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
 )
 
 const (
-	// moveTries is how often a move is requested. The broker forgets it after a failure and at a restart.
+	// moveTries is how often a move is requested. The broker forgets it after a failure.
 	moveTries = 3
 	// movePoll is the least time between two looks at the broker.
 	movePoll = 100 * time.Millisecond
@@ -146,24 +148,30 @@ func outcome(seen map[string]Move, disks []Disk) []Move {
 	return moves
 }
 
-// Cancel ends the running moves of the replicas that the goal selects, and returns them.
+// Cancel ends the moves of the replicas that the goal selects, and returns those that were running. It also reaches the
+// moves that wait for an offline target, which no disk lists.
 func (m Mover) Cancel(ctx context.Context, goal Goal) ([]Move, error) {
 	disks, err := m.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
-	running := slices.DeleteFunc(placements(disks), func(move Move) bool { return !move.running || !goal.selects(move) })
-	back := slices.Clone(running)
+	if offline := slices.IndexFunc(disks, func(d Disk) bool { return d.State == features.DiskOffline }); offline >= 0 && goal.From == "" {
+		if err := (Goal{Topic: goal.Topic, Partitions: goal.Partitions}).check(disks); err != nil {
+			return nil, fmt.Errorf("%w; a move from %s can be canceled when that disk is back", err, disks[offline].Path)
+		}
+	}
+	selected := slices.DeleteFunc(placements(disks), func(move Move) bool { return !goal.selects(move) })
+	back := slices.Clone(selected)
 	for i := range back {
 		back[i].To = back[i].From
 	}
 	if err := m.request(ctx, back); err != nil {
 		return nil, err
 	}
-	for i := range running {
-		running[i].Error = back[i].Error
+	for i := range selected {
+		selected[i].Error = back[i].Error
 	}
-	return running, nil
+	return slices.DeleteFunc(selected, func(move Move) bool { return !move.running }), nil
 }
 
 // request sends AlterReplicaLogDirs and sets the Error of each move that the broker rejects.

@@ -64,7 +64,6 @@ func testFailingWrites(t *testing.T, operation faultfs.Operation, pattern string
 	if fs.Met() == 0 {
 		t.Fatal("nothing has failed")
 	}
-	awaitRefusal(t, broker.Address, subjects[0]) // it does not heal by itself
 	for _, s := range subjects {
 		s.read(t, broker.Address)
 	}

@@ -13,11 +13,23 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/faultfs"
+	"ringlog/internal/testkit/testenv"
 )
 
 // The disk hangs until the test ends, and goes offline only after a minute.
 func TestHungDiskDelaysNoMetadataChange(t *testing.T) {
 	t.Parallel()
+	changeMetadataWhileHung(t, faultfs.Flush)
+}
+
+// A write to this file system blocks the thread of the shard.
+func TestBlockedShardDelaysNoMetadataChange(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	changeMetadataWhileHung(t, faultfs.Write)
+}
+
+func changeMetadataWhileHung(t *testing.T, operation faultfs.Operation) {
 	hung := faultfs.New(t)
 	s := newSite(t, "ringlog.disk.free.min.bytes=0")
 	t.Cleanup(hung.Heal)
@@ -28,7 +40,7 @@ func TestHungDiskDelaysNoMetadataChange(t *testing.T) {
 	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", n.DataDir, n.ID), "")
 	s.fill("orders", 10, 1)
 
-	hung.Hang(faultfs.Flush, "*")
+	hung.Hang(operation, "*")
 	create := s.argv("topic create late -p 100 --replication-factor 3")
 	creating := exec.CommandContext(t.Context(), create[0], create[1:]...)
 	must(t, creating.Start())

@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ringlog/engine"
+	"ringlog/internal/replication"
+	"ringlog/meta"
+)
+
+// restartLogsRetry is the pause before the quorum is asked again to restart the logs of a disk.
+const restartLogsRetry = time.Second
+
+// CloseDisk takes the logs of an offline disk from requests and replication, and closes the disk. It waits as long as the
+// device hangs. The methods in this file need an *engine.Engine, and calls for one disk must not overlap.
+func (b *Broker) CloseDisk(ctx context.Context, index int) error {
+	r := &b.reconciler
+	r.lockInTurn()
+	image, batch := b.Image(), r.newBatch(b.closing, 0)
+	for topic := range b.Topics() {
+		if slices.ContainsFunc(topic.logs, func(at partitionLog) bool { return at.log != nil && at.log.Disk() == index }) {
+			batch.add(topic, topic.Topic)
+		}
+	}
+	batch.finish()
+	r.replicate(image, nil)
+	r.publish(image)
+	r.mu.Unlock()
+	return b.engine.(*engine.Engine).CloseDisk(ctx, index)
+}
+
+// RecoverDisk opens the logs of a disk after engine.Engine.ReopenDisk, and returns the argument of AdmitDisk. As in Recover,
+// a log that cannot be opened stays offline alone.
+func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, error) {
+	store, view := b.engine.(*engine.Engine), b.view.Load()
+	self, registered := view.image.Broker(b.options.NodeID)
+	if !registered {
+		return meta.RestartLogs{}, fmt.Errorf("%w: %d", meta.ErrUnknownBroker, b.options.NodeID)
+	}
+	command := meta.RestartLogs{Broker: self.ID, BrokerEpoch: self.Epoch, LogsEpochMax: -1}
+	var mu sync.Mutex // guards LogsEpochMax
+	var group errgroup.Group
+	group.SetLimit(logOpensParallel)
+	for topic := range view.image.Topics() {
+		config, before := view.defaults.Topic(topic), len(command.Logs)
+		for i := range topic.Partitions {
+			partition := &topic.Partitions[i]
+			if disk, placed := store.DiskOf(b.logID(partition)); !b.hosts(partition) || !placed || disk != index {
+				continue
+			}
+			spec := b.logSpec(topic, partition, logConfig(&config))
+			command.Logs = append(command.Logs, meta.LogID(spec.ID))
+			group.Go(func() error {
+				status, err := store.RecoverLog(ctx, index, spec)
+				if errors.Is(err, engine.ErrDiskOutdated) {
+					return err
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				if err == nil {
+					command.LogsEpochMax = max(command.LogsEpochMax, status.Epoch)
+				}
+				return nil
+			})
+		}
+		if len(command.Logs) > before && config.FlushMessages > 1 {
+			command.Unsynced = append(command.Unsynced, topic.ID)
+		}
+	}
+	err := cmp.Or(group.Wait(), context.Cause(ctx))
+	return command, err
+}
+
+// AdmitDisk has the metadata treat the recovered logs as restarted, and then serves them. It waits for a quorum.
+func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartLogs) error {
+	before := b.Image()
+	if err := b.restartLogs(ctx, restart); err != nil {
+		return err
+	}
+	store, r := b.engine.(*engine.Engine), &b.reconciler
+	b.salvage.store.ListDisk(index)
+	r.lockInTurn()
+	defer r.mu.Unlock()
+	if err := store.AdmitDisk(index); err != nil {
+		return err
+	}
+	if service := b.replication.Load(); service != nil {
+		service.Do(func(n *replication.Node) { n.Recall(before) })
+		if !slices.ContainsFunc(b.disks(), func(d engine.DiskStatus) bool { return d.Err != nil }) {
+			r.uncertain.Clear() // in a cluster, a log has no records before the metadata knows of it
+		}
+	}
+	r.reopenOffline()
+	r.publish(r.broker.Image()) // wakes those who wait for the logs
+	return nil
+}
+
+func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) error {
+	for {
+		attempt, cancel := context.WithTimeout(ctx, tombstoneProposalTimeout)
+		result, err := b.options.Controller.Propose(attempt, command)
+		if cancel(); err == nil {
+			return b.awaitIndex(ctx, result.(meta.Applied).Index)
+		}
+		if ctx.Err() != nil || errors.Is(err, meta.ErrStaleBroker) || errors.Is(err, meta.ErrEpochsExhausted) {
+			return err
+		}
+		b.limitedLogger.Warn("cannot record the recovery of a disk in the metadata; retrying", "error", err)
+		sleep(ctx, restartLogsRetry)
+	}
+}

@@ -1,0 +1,45 @@
+package server
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
+)
+
+// probeWrite returns nil if the device of a directory stores a new file, or is merely full.
+func probeWrite(dir string) error {
+	file, err := os.CreateTemp(dir, ".write-probe-")
+	if err == nil {
+		removed := os.Remove(file.Name())
+		_, err = file.Write(make([]byte, 4096))
+		err = errors.Join(removed, err, file.Sync(), file.Close())
+	}
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		err = &fs.PathError{Op: "test " + pathErr.Op, Path: dir, Err: pathErr.Err} // the same text at every attempt
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return nil
+	}
+	return err
+}
+
+// dropCache makes the next reads of a disk's files come from the device. After a failed write-back the kernel keeps the
+// pages as if they were stored. Staging files are left alone: recovery only copies from them, and they were never fsynced.
+func dropCache(root string) error {
+	return datadir.Walk(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			if _, kind, ok := segment.ParseShardName(entry.Name()); !ok || kind != segment.StageKind {
+				err = dropPages(filepath.Join(root, path))
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+			return nil // the engine cannot read it either
+		}
+		return err
+	})
+}

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"ringlog/engine/segment"
+)
+
+// isCached reports whether the first page of a file is in the page cache.
+func isCached(t *testing.T, path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	page, err := unix.Mmap(int(file.Fd()), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = unix.Munmap(page) }()
+	var resident byte
+	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&page[0])), 1, uintptr(unsafe.Pointer(&resident))); errno != 0 {
+		t.Fatal(errno)
+	}
+	return resident&1 != 0
+}
+
+func TestDropCacheEvictsAllButStagingFiles(t *testing.T) {
+	dir := t.TempDir()
+	var status unix.Statfs_t
+	if unix.Statfs(dir, &status) != nil || status.Type != unix.EXT4_SUPER_MAGIC && status.Type != unix.XFS_SUPER_MAGIC {
+		t.Skip("the temporary directory is not on ext4 or XFS")
+	}
+	stays := map[string]bool{segment.JournalName(0): false, "log/0.log": false, segment.StageName(0): true}
+	if err := os.Mkdir(filepath.Join(dir, "log"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name := range stays {
+		if err := os.WriteFile(filepath.Join(dir, name), make([]byte, 1<<16), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := dropCache(dir); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range stays {
+		if got := isCached(t, filepath.Join(dir, name)); got != want {
+			t.Errorf("%s is cached: %v", name, got)
+		}
+	}
+}

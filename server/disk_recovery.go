@@ -1,0 +1,243 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// poisonedGrace is how long a poisoned log may stay before its whole disk is reopened. A cluster replaces it meanwhile if it can.
+const poisonedGrace = 5 * time.Second
+
+// errNeedsRestart marks what only a startup can decide about a disk that has returned.
+var errNeedsRestart = errors.New("restart the broker")
+
+// diskKeeper takes one disk offline when it is unmounted, and brings it back when it works again. It has a goroutine of its own,
+// which a hung device may block for any time.
+type diskKeeper struct {
+	server  *Server
+	index   int
+	logs    string // the engine's directory
+	began   time.Time
+	backoff reopenBackoff
+	// poisonedSince is when a write failure was first seen on the disk while it is online, or 0.
+	poisonedSince time.Duration
+	// said is the last explanation in the log.
+	said string
+}
+
+// watchDisks starts a keeper for each disk. A shutdown waits for them only briefly, because a disk may hang.
+func (s *Server) watchDisks() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.background.Go(func() {
+		<-s.stopping
+		cancel()
+	})
+	for _, d := range s.engine.Disks() {
+		k := &diskKeeper{server: s, index: d.Index, logs: d.Directory, began: time.Now()}
+		if s.disks != nil {
+			s.disks.keepers.Go(func() { k.run(ctx) })
+		} else {
+			go k.run(ctx)
+		}
+	}
+}
+
+func (k *diskKeeper) now() time.Duration        { return time.Since(k.began) }
+func (k *diskKeeper) status() engine.DiskStatus { return k.server.engine.Disks()[k.index] }
+
+// allowed reports whether the metadata can record that logs have restarted.
+func (k *diskKeeper) allowed() bool {
+	return k.server.controller.Image().Finalized(meta.FeatureDiskRecovery)
+}
+
+func (k *diskKeeper) run(ctx context.Context) {
+	for tick(ctx) {
+		if k.status().Err == nil {
+			k.checkMount()
+			k.checkWrites(ctx)
+		}
+		if k.status().Err != nil {
+			k.recover(ctx)
+		}
+	}
+}
+
+// tick waits for the next check, and is false at shutdown.
+func tick(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(directoryInterval):
+	}
+	return ctx.Err() == nil
+}
+
+// checkMount takes the disk offline if its directory is unmounted, removed or replaced. Open files would go on working.
+func (k *diskKeeper) checkMount() {
+	lock := k.server.diskLock(k.index)
+	if lock == nil {
+		return // watchDirectory has the metadata directory
+	}
+	_, err := os.Stat(k.logs)
+	if !lock.stands() {
+		err = errors.New("its directory was unmounted, removed or replaced")
+	}
+	if err != nil {
+		k.server.engine.FailDisk(k.index, err)
+	}
+}
+
+// checkWrites suspends a disk with a poisoned journal or log once its device takes writes. Until then its logs stay readable.
+func (k *diskKeeper) checkWrites(ctx context.Context) {
+	cause := k.server.engine.WriteFailure(ctx, k.index)
+	switch {
+	case cause == nil || !k.allowed() || !canDropCache:
+		k.poisonedSince = 0
+	case k.poisonedSince == 0:
+		k.poisonedSince = k.now()
+		k.backoff.failed(k.now())
+	case k.now()-k.poisonedSince >= poisonedGrace && k.backoff.due(k.now()) && k.server.metadataWorks() && probeWrite(k.logs) == nil && ctx.Err() == nil:
+		k.server.engine.SuspendDisk(k.index, cause)
+	}
+}
+
+// metadataWorks reports whether a reopened disk could be admitted now.
+func (s *Server) metadataWorks() bool {
+	return s.controller.Err() == nil && s.metadataStatus().LeaderID >= 0
+}
+
+// recover returns when the disk is online again, or at shutdown.
+func (k *diskKeeper) recover(ctx context.Context) {
+	s := k.server
+	if k.poisonedSince == 0 { // otherwise checkWrites has counted the failure
+		k.backoff.failed(k.now())
+	}
+	k.poisonedSince = 0
+	for closed := false; ctx.Err() == nil; tick(ctx) {
+		if err := k.obstacle(); err != nil {
+			k.explain(err)
+			continue
+		}
+		if !closed {
+			s.engine.ExplainDisk(k.index, "it is closed once the device has finished its operations", false)
+			if closed = k.close(ctx) == nil; !closed {
+				return // the broker stops
+			}
+		}
+		err := k.check()
+		if err == nil && !k.backoff.due(k.now()) {
+			s.engine.ExplainDisk(k.index, fmt.Sprintf("reopening it in %v", (k.backoff.notBefore-k.now()).Round(time.Second)), false)
+			continue
+		}
+		if err == nil {
+			if err = k.reopen(ctx); err == nil {
+				k.backoff.recovered(k.now())
+				k.said = ""
+				s.config.Logger.Info("disk is back online", "directory", k.logs)
+				return
+			}
+			if ctx.Err() != nil {
+				return
+			}
+			s.engine.FailDisk(k.index, err)
+			k.backoff.failed(k.now())
+			closed = k.close(ctx) == nil
+			if errors.Is(err, engine.ErrDiskOutdated) || errors.Is(err, engine.ErrDuplicateLog) || errors.Is(err, engine.ErrNewerFormat) {
+				err = fmt.Errorf("%w; mount the right disk or, to use this one, %w", err, errNeedsRestart)
+			}
+			k.explain(err)
+			for !k.backoff.due(k.now()) && tick(ctx) {
+				_ = k.identify() // notices an unmount
+			}
+			continue
+		}
+		k.explain(err)
+	}
+}
+
+// obstacle returns why the disk cannot be reopened whatever its device does, or nil.
+func (k *diskKeeper) obstacle() error {
+	s := k.server
+	switch {
+	case s.disks != nil && s.disks.metadataFailure.Load() != nil:
+		return fmt.Errorf("the disk with the metadata has failed; %w", errNeedsRestart)
+	case len(k.status().Shards) == 0:
+		return fmt.Errorf("it is not in log.dirs; list it and %w", errNeedsRestart)
+	case !canDropCache:
+		return fmt.Errorf("this system cannot discard cached pages; remount the disk and %w", errNeedsRestart)
+	case !k.allowed():
+		return fmt.Errorf("%s, or %w", s.controller.Image().Explain(meta.FeatureDiskRecovery), errNeedsRestart)
+	}
+	return nil
+}
+
+// explain publishes why the disk stays offline, and logs each new reason.
+func (k *diskKeeper) explain(err error) {
+	k.server.engine.ExplainDisk(k.index, "cannot reopen it: "+err.Error(), errors.Is(err, errNeedsRestart))
+	if err.Error() != k.said {
+		k.said = err.Error()
+		k.server.config.Logger.Warn("cannot reopen an offline disk", "directory", k.logs, "error", err)
+	}
+}
+
+// close leaves nothing open on the disk.
+func (k *diskKeeper) close(ctx context.Context) error {
+	s := k.server
+	if err := s.broker.CloseDisk(ctx, k.index); err != nil || s.disks == nil {
+		return err
+	}
+	s.disks.locations.setReturning(k.index, false)
+	if lock := s.disks.locks[k.index].Swap(nil); lock != nil {
+		_ = lock.release() // a failed device may report an error; the lock is gone anyway
+	}
+	return nil
+}
+
+// check returns nil if the directory has the right disk and that takes writes. It changes nothing.
+func (k *diskKeeper) check() error {
+	if err := k.identify(); err != nil {
+		return err
+	}
+	return probeWrite(k.logs)
+}
+
+func (k *diskKeeper) identify() error {
+	err := k.server.identifyReturnedDisk(k.index)
+	if errors.Is(err, errNotMounted) {
+		k.backoff.unmounted(k.now())
+	}
+	return err
+}
+
+// reopen takes the steps of a startup for one disk, in their order.
+func (k *diskKeeper) reopen(ctx context.Context) error {
+	s := k.server
+	if err := s.lockReturnedDisk(k.index); err != nil {
+		return err
+	}
+	if err := dropCache(k.logs); err != nil {
+		return fmt.Errorf("discarding cached pages: %w", err)
+	}
+	options := engine.DiskOptions{SyncEachFile: !s.checkFileSystem(k.logs).SyncfsDurable, FileSystem: fileSystemOf(k.logs)}
+	if err := s.engine.ReopenDisk(ctx, k.index, options); err != nil {
+		return err
+	}
+	s.engine.ExplainDisk(k.index, "it is being recovered", false)
+	if err := s.settleReturnedDisk(k.index); err != nil {
+		return err
+	}
+	restart, err := s.broker.RecoverDisk(ctx, k.index)
+	if err != nil {
+		return err
+	}
+	if err := s.labelReturnedDisk(k.index); err != nil {
+		return err
+	}
+	s.engine.ExplainDisk(k.index, "it is recovered, and waits for the metadata quorum", false)
+	return s.broker.AdmitDisk(ctx, k.index, restart)
+}
