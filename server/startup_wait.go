@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 	"ringlog/internal/security"
@@ -59,7 +62,12 @@ func (s *Server) noteWait(report *features.StartupWait) {
 		s.config.Logger.Error("startup waits for other nodes", "reason", report.Reason, "remedy", w.remedy)
 		w.logged = w.remedy
 	}
-	w.current.Store(report)
+	if w.current.Swap(report) == nil {
+		var err error
+		if w.listeners, err = s.listenForStatus(context.Background(), cmp.Or(s.stored, meta.NewImage()), kafka.Options{Health: w, CloseOnFailedLogin: true}); err != nil {
+			s.config.Logger.Warn("cannot report the wait to ringlog cluster status", "error", err)
+		}
+	}
 }
 
 func (s *Server) describeSelf(report *features.StartupWait) {
@@ -78,6 +86,7 @@ func (s *Server) describeSelf(report *features.StartupWait) {
 
 // end frees the ports. REQUIRES: w.mu is held.
 func (w *startupWait) end() {
+	closeStatusListeners(w.listeners)
 	w.current.Store(nil)
 	w.since, w.listeners = time.Time{}, nil
 }

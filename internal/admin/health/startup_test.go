@@ -1,0 +1,41 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"ringlog/internal/base/features"
+)
+
+func TestWaitingNodesGetTheLeastDestructiveFix(t *testing.T) {
+	type others = map[int32]features.Holding
+	const empty, lost, intact = features.HoldsNothing, features.HoldsUnreadable, features.HoldsMetadata
+	node := func(id int32, holds features.Holding, term uint64, seen others, silent ...string) Broker {
+		return Broker{Waiting: &features.StartupWait{NodeID: id, Directory: "/d", Peers: "p:1", Holds: holds, LastTerm: term, Others: seen, Silent: silent}}
+	}
+	for name, c := range map[string]struct {
+		brokers []Broker
+		want    string
+		loses   bool
+	}{
+		"all lost": {[]Broker{node(1, lost, 0, others{2: empty, 9: lost})},
+			"stop node 9; on node 1, `ringlog cluster metadata reset --data-dir /d --peers p:1 --yes`; on node 9, `ringlog cluster metadata reset --data-dir DATA_DIR --peers p:1 --yes`; start node 1", true},
+		"a broker is intact":     {[]Broker{node(1, lost, 0, others{9: lost}), node(2, intact, 1, others{9: lost})}, "on node 2, `ringlog cluster recover --data-dir /d`", true},
+		"a controller is intact": {[]Broker{node(1, lost, 0, others{9: intact})}, "on node 9, `ringlog cluster recover --data-dir DATA_DIR`", true},
+		"the later term":         {[]Broker{node(1, intact, 1, nil, "c:1"), node(2, intact, 2, nil, "c:1")}, "on node 2, `ringlog cluster recover --data-dir /d`", true},
+		"a quorum runs":          {[]Broker{node(1, lost, 0, others{2: lost, 9: features.HoldsQuorum})}, "reason", false},
+		"a founder is absent":    {[]Broker{node(1, empty, 0, others{2: empty}, "c:1")}, "correct the peers", false},
+	} {
+		p := startupWaitingRule.find(&Facts{Brokers: c.brokers})[0]
+		last := p.Fixes[len(p.Fixes)-1]
+		if !strings.Contains(last.String(), c.want) || last.LosesData != c.loses {
+			t.Errorf("%s: %v, loses data: %t", name, last, last.LosesData)
+		}
+		if silent := len(c.brokers[0].Waiting.Silent) > 0; silent != strings.Contains(p.Fixes[0].String(), "start the nodes at c:1,") {
+			t.Errorf("%s: the first fix is %v", name, p.Fixes[0])
+		}
+		if strings.Contains(p.Remedy, "metadata reset") != (name == "all lost") {
+			t.Errorf("%s: %s", name, p.Remedy)
+		}
+	}
+}
