@@ -238,7 +238,7 @@ func clusterIDAfterReset(configured, former string, level meta.FeatureLevel) (st
 	return meta.DrawClusterID(randomness)
 }
 
-// UnreadableMetadataError is what Start returns if metadata.db is missing or corrupt.
+// UnreadableMetadataError is what Start returns if metadata.db, or the ringlog.properties next to it, is missing or corrupt.
 type UnreadableMetadataError struct {
 	Err error
 	// Remedy has the commands for this node, in backquotes.
@@ -248,15 +248,20 @@ type UnreadableMetadataError struct {
 // Error implements error.
 func (e *UnreadableMetadataError) Error() string { return e.Err.Error() }
 
-// Unwrap returns raftctl.ErrMissing or raftctl.ErrCorrupt, with details.
+// Unwrap returns the cause.
 func (e *UnreadableMetadataError) Unwrap() error { return e.Err }
 
 // explainUnreadable adds the remedy to an error from opening the metadata.
 func (s *Server) explainUnreadable(err error) error {
+	dir := absolute(s.config.DataDir)
+	if errors.Is(err, ErrBadProperties) || errors.Is(err, ErrNotOurs) {
+		if remedy := identityRemedy(dir); remedy != "" {
+			return &UnreadableMetadataError{err, remedy}
+		}
+	}
 	if !unreadable(err) {
 		return err
 	}
-	dir := absolute(s.config.DataDir)
 	join, reset := features.JoinStep(dir).String(), features.ResetStep(dir, s.peerList()).String()
 	const loss = ", which keeps the logs and gives up users, ACLs, settings and group offsets"
 	switch {

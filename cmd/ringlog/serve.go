@@ -137,6 +137,8 @@ func explainServe(err error, config server.Config) error {
 		f.hint = fmt.Sprintf("another broker runs on %s: stop it, or choose another directory with --data-dir", directoryAtFault(err, config))
 	case errors.As(err, &lost):
 		f.hint = "keep the directory, whose logs may be the last copies\n" + lost.Remedy
+	case errors.Is(err, server.ErrMetadataDisk):
+		f.hint = "repair and mount that disk, and start the node again; if it is lost, mount an empty one in its place and run ringlog disk replace on it, which keeps the logs on the other disks"
 	case errors.Is(err, admin.ErrNotLoopback):
 		f.code = exitUsage
 		f.hint = "use a loopback address such as 127.0.0.1, or --admin-allow-remote with a secured ADMIN listener or on a trusted network"

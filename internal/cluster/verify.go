@@ -104,7 +104,8 @@ func (n *Node) Verify(ctx context.Context) error {
 		}
 	}
 	if foreign != nil {
-		return foreign
+		return fmt.Errorf("%w; check peers and the mount; if that cluster has taken the place of this node's, ringlog cluster status on it says what to do; "+
+			"to join it without this node's data, move the directory aside", foreign)
 	}
 	n.verified = seen
 	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.checkStored(stored, n.id()))

@@ -1,0 +1,103 @@
+package server
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ringlog/internal/security"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// stoppedBroker returns the directory of a standalone broker that has run once.
+func stoppedBroker(t *testing.T) (dir string, owner Owner) {
+	dir = t.TempDir()
+	stop(t, start(t, testConfig(t, dir)))
+	owner, err := ReadOwner(dir)
+	mustSucceed(t, err)
+	return dir, owner
+}
+
+func TestInterruptedResetStartsNothing(t *testing.T) {
+	dir, before := stoppedBroker(t)
+	mustSucceed(t, errors.Join(os.WriteFile(raftctl.Path(dir), []byte("torn"), 0o600), MarkForRejoin(dir)))
+	id, err := readIdentity(dir)
+	mustSucceed(t, err)
+	steps := resetSteps(dir, id, raftctl.Path(dir)+".corrupt-1")
+	for i, step := range steps[:len(steps)-1] {
+		mustSucceed(t, step())
+		if _, err := Start(t.Context(), testConfig(t, dir)); !unreadable(err) {
+			t.Fatalf("after step %d: %v", i, err)
+		}
+	}
+	for range 2 {
+		_, err = ResetMetadata(t.Context(), dir, ResetOptions{})
+		mustSucceed(t, err)
+	}
+	if id, _ := readIdentity(dir); id.level != meta.LevelMax || markedForRejoin(dir) {
+		t.Errorf("%+v", id)
+	}
+	s := start(t, testConfig(t, dir))
+	if image := s.controller.Image(); !security.LostACLs(image.Access()) || image.NextProducerID() < 1<<24 {
+		t.Errorf("ACLs %v, next producer id %d", image.Access().ACLs, image.NextProducerID())
+	}
+	stop(t, s)
+	if after, _ := ReadOwner(dir); after != before {
+		t.Errorf("the owner was %+v, and is %+v", before, after)
+	}
+
+	mustSucceed(t, os.Remove(raftctl.Path(dir))) // the consent was for one loss
+	if _, err := Start(t.Context(), testConfig(t, dir)); !unreadable(err) {
+		t.Fatal(err)
+	}
+}
+
+func TestResetKeepsStagedMetadata(t *testing.T) {
+	dir, _ := stoppedBroker(t)
+	mustSucceed(t, os.Rename(raftctl.Path(dir), raftctl.Path(dir)+".new"))
+	if _, err := ResetMetadata(t.Context(), dir, ResetOptions{}); !errors.Is(err, ErrMetadataExists) {
+		t.Fatal(err)
+	}
+	if _, err := ResetMetadata(t.Context(), t.TempDir(), ResetOptions{}); !errors.Is(err, ErrNoData) {
+		t.Fatal(err)
+	}
+}
+
+func TestClusterWithoutGenerationsGetsAnotherID(t *testing.T) {
+	for level, kept := range map[meta.FeatureLevel]bool{meta.LevelInitial: false, meta.LevelRecovery: true} {
+		if id, err := clusterIDAfterReset("", "former", level); err != nil || id == "" || (id == "former") != kept {
+			t.Errorf("level %d: %q, %v", level, id, err)
+		}
+	}
+}
+
+func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
+	dir, before := stoppedBroker(t)
+	path := filepath.Join(dir, propertiesName)
+	for _, fault := range []func() error{func() error { return os.Remove(path) }, func() error { return os.WriteFile(path, []byte("torn"), 0o600) }} {
+		if _, err := RebuildIdentity(dir); err == nil {
+			t.Fatal("an intact identity was replaced")
+		}
+		mustSucceed(t, fault())
+		_, err := Start(t.Context(), testConfig(t, dir))
+		if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, "ringlog disk identify "+dir) {
+			t.Fatal(err)
+		}
+		other := filepath.Join(dir, locationsName)
+		mustSucceed(t, os.WriteFile(other, nil, 0o600))
+		if _, err := RebuildIdentity(dir); err == nil {
+			t.Fatal("the list of disks was dropped")
+		}
+		mustSucceed(t, os.Remove(other))
+		if after, err := RebuildIdentity(dir); err != nil || after != before {
+			t.Fatalf("%+v, %v; want %+v", after, err, before)
+		}
+	}
+	stop(t, start(t, testConfig(t, dir)))
+	if kept, _ := os.ReadFile(path + ".damaged-1"); string(kept) != "torn" {
+		t.Errorf("kept file: %q", kept)
+	}
+}
