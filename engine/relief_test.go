@@ -12,6 +12,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
 )
 
 // reliefRig has the logs large, with 3 MB, and filler, which takes the rest of the disk.
@@ -89,7 +90,11 @@ func TestFullDiskGetsSpaceBackAtOnce(t *testing.T) {
 		{"trim of one segment, which could be a spare", 2 << 20, nil, func(r reliefRig) {
 			r.must(r.step.AdvanceStart(r.Context(), r.large.id, r.large.active.BaseOffset))
 		}, soon},
-		{"trim below a stalled consumer", 2 << 20, func(r reliefRig) { r.large.segments[0].leases.Add(1) }, reliefRig.trimAll, soon},
+		{"trim below a stalled consumer", 2 << 20, func(r reliefRig) {
+			for _, f := range r.large.segments {
+				f.leases.Add(1)
+			}
+		}, reliefRig.trimAll, soon},
 		{"shorter retention", 1 << 30, nil, func(r reliefRig) {
 			r.config.RetentionMillis = 1
 			r.must(r.step.Configure(r.Context(), r.large.id, r.config))
@@ -102,7 +107,7 @@ func TestFullDiskGetsSpaceBackAtOnce(t *testing.T) {
 		for _, v := range []struct {
 			shards int
 			kept   int64
-		}{{1, 1 << 20}, {2, 1 << 20}, {2, 0}} {
+		}{{2, 1 << 20}, {2, 0}, {1, 1 << 20}}[:testenv.Volume(2, 3)] {
 			t.Run(fmt.Sprintf("%s, %d shards, minimum %d", c.name, v.shards, v.kept), func(t *testing.T) {
 				r := newReliefRig(t, v.shards, v.kept, c.segmentBytes)
 				if c.before != nil {
@@ -164,6 +169,15 @@ func TestDeletionIsDelayedOnlyWhileThereIsRoom(t *testing.T) {
 		}
 		r.close()
 	}
+}
+
+func TestDeletionIsNotDelayedNearTheMinimum(t *testing.T) {
+	r := newReliefRig(t, 1, 3<<20, 512<<10)
+	r.must(r.step.Delete(t.Context(), r.large.id))
+	if r.passSlowly(time.Second); r.has(r.large.id.String()+deletedSuffix+"/0") || r.step.Metrics().SpaceRefusals > 0 {
+		t.Errorf("files are left, or the disk was full: %q", r.disk.List())
+	}
+	r.close()
 }
 
 func TestLogsDeletedAfterAShortageDoNotWait(t *testing.T) {
