@@ -129,7 +129,7 @@ func examineFiles(f *Facts, l *list) {
 	case limit == 0 || c.Files == 0:
 	case limit < c.FilesMin:
 		l.warn(check, fmt.Sprintf("at most %d files may be open, but connections and the broker may need %d", limit, c.FilesMin),
-			"with all connections in use logs cannot open their segments: reads and new segments wait or fail",
+			"storage keeps a reserve, so new connections wait before max.connections is reached",
 			fmt.Sprintf("ulimit -n %d, LimitNOFILE=%d of a systemd unit, --ulimit nofile=%d of a container; or lower max.connections", c.Files, c.Files, c.Files))
 	case limit < c.Files:
 		l.warn(check, fmt.Sprintf("at most %d files may be open; %d are recommended", limit, c.Files),

@@ -115,6 +115,9 @@ type Options struct {
 	// FilesOpenLimit bounds open segment files when busy logs exceed FilesOpenMax: at the limit,
 	// an append to an idle log waits until others are synced and closed. 0 is no limit.
 	FilesOpenLimit int
+	// FilesOpenAllowed, if set, lowers both while other parts of the process need the descriptors. It returns 0 for
+	// no change. Shards call it, so it must not block.
+	FilesOpenAllowed func() int
 	// SyncEachFile makes commits and journal trims fsync their files one by one. Set it where
 	// syncfs cannot be trusted: the disk's substitute for it visits every file.
 	SyncEachFile bool

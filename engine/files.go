@@ -13,6 +13,7 @@ import (
 // writes that no flush covers. So the bound may be passed by the number of busy logs.
 type fileCache struct {
 	max            int
+	configured     int // max, unless Options.FilesOpenAllowed lowers it
 	count          int
 	closing        int // descriptors that closeIdle has not released yet; not in count
 	oldest, newest *segmentFile
@@ -22,7 +23,7 @@ type fileCache struct {
 }
 
 func (c *fileCache) init(limit int) {
-	c.max = limit
+	c.max, c.configured = limit, limit
 	c.opening = make(map[*segmentFile]*jobLock)
 }
 
@@ -106,12 +107,32 @@ func (c *fileCache) closeIdle(j *job, looks int) error {
 	return err
 }
 
+// resize applies Options.FilesOpenAllowed to the bound, and returns the shard's limit for busy logs, or 0.
+func (c *fileCache) resize(s *shard) (limit int) {
+	shards := len(s.engine.shards)
+	c.max, limit = c.configured, s.options.FilesOpenLimit/shards
+	if s.options.FilesOpenAllowed == nil {
+		return limit
+	}
+	if allowed := s.options.FilesOpenAllowed() / shards; allowed > 0 && (limit == 0 || allowed < limit) {
+		c.max, limit = min(c.max, max(allowed-1, filesOpenMin)), allowed
+	}
+	return limit
+}
+
+// shrink gives descriptors back when fewer are allowed, also if no log opens a file.
+func (c *fileCache) shrink(s *shard) {
+	if limit := c.resize(s); limit > 0 && c.count > max(limit, c.max) && !c.room.held && s.err == nil && !s.closing {
+		s.start("close files", func(j *job) { _ = c.makeRoom(j) }) // the next tick tries again
+	}
+}
+
 // makeRoom closes idle files before a log that has none open opens one. At
 // Options.FilesOpenLimit it first syncs busy logs, so that their files become idle. It gives up
 // when that frees nothing: the open then succeeds or reports the shortage.
 func (c *fileCache) makeRoom(j *job) error {
 	s := j.shard
-	limit := s.options.FilesOpenLimit / len(s.engine.shards)
+	limit := c.resize(s)
 	full := func() bool { return limit > 0 && c.count+c.closing+len(c.opening) >= max(limit, c.max+1) }
 	if err := c.trim(j); err != nil || !full() {
 		return err

@@ -76,6 +76,7 @@ func (checkpointTick) expire(s *shard) {
 		k.wantCheckpoint(s)
 	}
 	s.reserve.keep()
+	s.files.shrink(s)
 }
 
 func (retentionTick) expire(s *shard) {

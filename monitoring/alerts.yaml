@@ -426,6 +426,15 @@ groups:
           why: "max.connections or max.connections.per.ip has been reached."
           action: "Look for a client that leaks connections, or raise the limit (no restart needed)."
 
+      - alert: RinglogConnectionsWaiting
+        expr: ringlog_problems{kind="connections-waiting"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "New connections to {{ $labels.instance }} wait for file descriptors"
+          why: The broker keeps its remaining descriptors for storage and replication. New clients time out, and connected ones are not affected.
+          action: Look for a client that leaks connections, or raise the broker's limit of open files.
+
       - alert: RinglogClocksApart
         expr: increase(ringlog_kafka_skewed_batches_total[1h]) > 0
         labels: {severity: hint}

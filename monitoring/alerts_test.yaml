@@ -148,6 +148,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="expiry-paused"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="retention-held"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="retention-held"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="connections-waiting"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="connections-waiting"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="upgrade-pending"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="upgrade-pending"}', values: '0x600'}
       - {series: 'ringlog_group_verdict{instance="sick", group="fraud", kind="not-committing"}', values: '1x600'}
@@ -161,6 +163,7 @@ tests:
           - {labels: '{alertname="RinglogClocksApart", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogCompactionFails", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogConnectionsRefused", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogConnectionsWaiting", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDamagedRecords", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDiskFillsUp", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDiskFull", instance="sick"}', value: 1}

@@ -286,7 +286,7 @@ func TestDescriptorsAreSharedOut(t *testing.T) {
 	}{
 		{1 << 20, 10_000, segmentFilesMax, true}, {1<<64 - 1, 10_000, segmentFilesMax, true}, {12_000, 10_000, 1744, true}, {1024, 10_000, segmentFilesMin, false}, {1024, 100, 668, true},
 	} {
-		if files, enough := shareDescriptors(test.limit, test.connections); files != test.files || enough != test.enough {
+		if files, enough := shareDescriptors(test.limit, descriptorsReserved, test.connections); files != test.files || enough != test.enough {
 			t.Errorf("%+v: %d, %t", test, files, enough)
 		}
 	}

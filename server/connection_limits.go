@@ -67,7 +67,7 @@ func (c *Config) setListenerLimit(name, value string) bool {
 	return true
 }
 
-// listenLimited is listen with the connection limits of a listener and of single addresses.
+// listenLimited is listen with the connection limits of a listener, of single addresses and of the process's descriptors.
 func (s *Server) listenLimited(ctx context.Context, e *endpoint, options stream.Options, listen listenFunc) (listener, error) {
 	limit, limited := s.config.listenerLimits[listenerLimitName(e.name)]
 	options.AddressLimit = func(address netip.Addr) (int, bool) {
@@ -77,6 +77,7 @@ func (s *Server) listenLimited(ctx context.Context, e *endpoint, options stream.
 		ofAddress, found := (*s.addressLimits.Load())[address.WithZone("")]
 		return ofAddress, found
 	}
+	options.HasRoom = func() bool { return s.hasRoomForClient(options.Metrics) }
 	if limit == 0 {
 		return listen(ctx, e.listen.String(), options)
 	}

@@ -135,6 +135,7 @@ func (s *Server) frontendOf(e *endpoint, options stream.Options) (f extension.Fr
 // listenFrontends starts a listener for each of clientEndpoints, in that order.
 func (s *Server) listenFrontends(ctx context.Context, options stream.Options) (listener, error) {
 	options.Metrics = new(stream.Metrics)
+	s.descriptors.serving.Store(true)
 	s.applyAddressLimits(ctx, s.config.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
 	var group listenerGroup
 	for i, e := range s.config.clientEndpoints() {

@@ -67,6 +67,8 @@ func (s *Server) health(context.Context) admin.Health {
 		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.OldestOperation.Round(time.Second))
 	case logs.DamagedRanges > 0:
 		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
+	case s.descriptors.connectionsWait():
+		health.Sentence = "serving; new connections wait for file descriptors: raise the limit of open files"
 	case len(rejectedTLS) > 0:
 		health.Sentence = describeRejectedTLS(rejectedTLS)
 	}

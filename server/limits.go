@@ -30,6 +30,7 @@ func (s *Server) followLimits() (cancel func()) {
 		}
 		inForce = now
 		s.config.Logger.Info("connection limits applied", "max.connections", total, "max.connections.per.ip", perAddress)
+		s.descriptors.connectionsMax.Store(int64(total))
 		s.listener.SetLimits(total, perAddress)
 	})
 }

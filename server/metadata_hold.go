@@ -116,6 +116,7 @@ func (s *Server) listenWhileHeld(ctx context.Context, own *meta.Image) error {
 	}
 	protocol := kafka.New(kafka.Options{StatusOnly: true, Health: &s.hold, FrameBytesMax: holdRequestBytesMax})
 	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true, Logger: s.config.Logger}
+	options.Metrics = new(stream.Metrics)
 	defaults := s.config.defaults.WithDynamic(own, s.config.nodeID)
 	options.ConnectionsMax, options.ConnectionsPerAddressMax = s.limit(defaults, "max.connections"), s.limit(defaults, "max.connections.per.ip")
 	overrides, _ := meta.BrokerConfigKey(addressLimitsSetting)

@@ -107,6 +107,8 @@ var metrics = append([]metric{
 			return float64(s.stream.ConnectionsRefused.Load() + s.stream.ConnectionsRefusedByAddress.Load())
 		}},
 	{"network_connections_delayed_total", "Connections delayed, by up to a second, because earlier ones from their address sent malformed requests or none.", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsDelayed.Load()) }},
+	{"network_connections_queued_total", "Connections that had to wait because the remaining file descriptors are reserved. Those behind them in the kernel's queue are not counted.", counter, func(s *sample) float64 { return float64(s.stream.ConnectionsQueued.Load()) }},
+	{"network_listeners_waiting", "Listeners on which new connections are waiting for a file descriptor.", gauge, func(s *sample) float64 { return float64(s.stream.ListenersWaiting.Load()) }},
 	{"network_accept_errors_total", "Failures to accept a connection, such as a lack of file descriptors.", counter, func(s *sample) float64 { return float64(s.stream.AcceptErrors.Load()) }},
 	{"network_received_bytes_total", "Bytes read from clients (Kafka: incoming-byte-total).", counter, func(s *sample) float64 { return float64(s.stream.BytesIn.Load()) }},
 	{"network_sent_bytes_total", "Bytes written to clients (Kafka: outgoing-byte-total).", counter, func(s *sample) float64 { return float64(s.stream.BytesOut.Load()) }},

@@ -16,8 +16,8 @@ type Needs struct {
 	MemoryBytes int64
 	// JournalBytes is what the commit journals of all shards take of the disk.
 	JournalBytes int64
-	// Files is how many descriptors it may come to; with less than FilesMin its clients can
-	// leave the logs without.
+	// Files is how many descriptors it may come to; with less than FilesMin clients wait
+	// before max.connections is reached.
 	Files, FilesMin int64
 	// Threads are busy ones: shards and event loops.
 	Threads int
@@ -36,13 +36,13 @@ func (c *Config) Needs() (Needs, error) {
 	if err != nil {
 		return Needs{}, err
 	}
-	connections := r.integer("max.connections")
+	reserved, connections := int64(r.reservedDescriptors()), r.integer("max.connections")
 	n := Needs{
 		LogsDir:      LogsDirectory(r.LogDirs[0]),
 		MemoryBytes:  r.MemoryBytes,
 		JournalBytes: max(r.JournalBytes, 0) * int64(r.Shards),
-		Files:        descriptorsReserved + segmentFilesMax + connections,
-		FilesMin:     descriptorsReserved + segmentFilesMin + connections,
+		Files:        reserved + segmentFilesMax + connections,
+		FilesMin:     reserved + segmentFilesMin + connections,
 		Threads:      r.busyThreads(),
 		Shards:       r.Shards,
 		Listen:       r.listen.String(),

@@ -22,6 +22,7 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.withheldLogs(image), s.unlistedMoves(image)...)
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
+	facts.ConnectionsWait = s.descriptors.connectionsWait()
 	facts.Expiry = s.expiryStatus()
 	if probe := s.health(context.Background()); !probe.Healthy {
 		facts.Failure = probe.Sentence

@@ -89,6 +89,7 @@ type Server struct {
 	view       *clusterview.View
 
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
+	descriptors   descriptorBudget
 	storage       storageSettings
 
 	// recordedLevel is the format version in ringlog.properties.

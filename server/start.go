@@ -234,6 +234,7 @@ func (s *Server) openEngine(context.Context) error {
 		Cold:              s.pools.cold,
 		FilesOpenMax:      s.segmentFiles(),
 		FilesOpenLimit:    s.segmentFilesLimit(),
+		FilesOpenAllowed:  s.descriptors.segmentFilesAllowed,
 		TrimFilesMax:      32,                            // more fsyncs would keep the I/O workers from commits for too long
 		JournalBytes:      max(s.config.JournalBytes, 0), // JournalOff is none
 		FreeBytesMin:      freeBytesMin(s.config.DiskFreeBytesMin),

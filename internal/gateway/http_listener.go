@@ -35,6 +35,9 @@ type httpListener struct {
 	handle  func(http.ResponseWriter, *http.Request, extension.Session)
 	server  http.Server
 	served  chan struct{}
+	// closing is canceled with the socket.
+	closing context.Context
+	cancel  context.CancelFunc
 
 	mu                            sync.Mutex
 	connectionsMax, perAddressMax int
@@ -52,6 +55,7 @@ func (p port) listenHTTP(ctx context.Context, addr string, handle func(http.Resp
 		return nil, fmt.Errorf("gateway: %w", err)
 	}
 	l := &httpListener{port: p, Listener: socket, options: options, handle: handle, served: make(chan struct{}), byAddress: map[netip.Addr]int{}}
+	l.closing, l.cancel = context.WithCancel(context.Background())
 	l.SetLimits(options.ConnectionsMax, options.ConnectionsPerAddressMax)
 	l.server = http.Server{
 		Handler: l, ReadTimeout: options.FrameTimeout, IdleTimeout: options.IdleTimeout, MaxHeaderBytes: headerBytesMax,
@@ -98,7 +102,12 @@ func (l *httpListener) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// Accept closes the connections that exceed a limit.
+func (l *httpListener) Close() error {
+	l.cancel()
+	return l.Listener.Close()
+}
+
+// Accept closes the connections that exceed a limit, and holds one for which the broker has no room.
 func (l *httpListener) Accept() (net.Conn, error) {
 	for {
 		socket, err := l.Listener.Accept()
@@ -111,6 +120,10 @@ func (l *httpListener) Accept() (net.Conn, error) {
 		c := &httpConn{Conn: socket, listener: l, address: socket.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()}
 		if victim := l.victim(c.address); victim != nil {
 			_ = victim.Close()
+		}
+		if !l.exceedsLimit(c.address) && !l.options.AwaitRoom(l.closing.Done(), l.evictSilent) {
+			_ = socket.Close()
+			return nil, net.ErrClosed
 		}
 		if err := l.register(c); err != nil {
 			l.g.log.Warn("connection refused", "remote", socket.RemoteAddr(), "reason", err)
@@ -137,13 +150,31 @@ func (l *httpListener) addressLimit(address netip.Addr) int {
 func (l *httpListener) victim(address netip.Addr) *httpConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open < l.connectionsMax || l.silent.Len() == 0 || l.byAddress[address] >= l.addressLimit(address) {
+	if l.open < l.connectionsMax || l.byAddress[address] >= l.addressLimit(address) {
 		return nil
 	}
-	if c := l.silent.Front().Value.(*httpConn); time.Since(c.accepted) >= silentMin {
-		return c
+	return l.oldestSilent()
+}
+
+// oldestSilent returns a connection that may be evicted, or nil. It requires l.mu.
+func (l *httpListener) oldestSilent() *httpConn {
+	if first := l.silent.Front(); first != nil && time.Since(first.Value.(*httpConn).accepted) >= silentMin {
+		return first.Value.(*httpConn)
 	}
 	return nil
+}
+
+func (l *httpListener) evictSilent() bool {
+	l.mu.Lock()
+	c := l.oldestSilent()
+	l.mu.Unlock()
+	return c != nil && c.Close() == nil
+}
+
+func (l *httpListener) exceedsLimit(address netip.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.open >= l.connectionsMax || l.byAddress[address] >= l.addressLimit(address)
 }
 
 func (l *httpListener) setSilent(c *httpConn, silent bool) {

@@ -22,6 +22,8 @@ const (
 	acceptPauseMax = time.Second
 )
 
+const carryingMax = 8
+
 // Listener accepts connections of one protocol at one address.
 type Listener struct {
 	options     Options
@@ -31,6 +33,8 @@ type Listener struct {
 
 	// stopping is closed when no connection is accepted any more, and stopped when sweep is to end.
 	stopping, stopped chan struct{}
+	// carrying bounds the connections on their way to a loop, which have up to three descriptors.
+	carrying chan struct{}
 	// serving counts the connections, running the accept and sweep goroutines.
 	serving, running sync.WaitGroup
 
@@ -80,6 +84,7 @@ func Listen(ctx context.Context, addr string, options Options) (*Listener, error
 		log:         ratelog.New(options.Logger.With("listener", socket.Addr().String(), "protocol", options.Protocol.Name()), ratelog.Interval),
 		stopping:    make(chan struct{}),
 		stopped:     make(chan struct{}),
+		carrying:    make(chan struct{}, carryingMax),
 	}
 	l.mu.connections = make(map[*connection]struct{})
 	l.mu.byAddress = make(map[netip.Addr]int)
@@ -218,10 +223,13 @@ func (l *Listener) sleep(pause time.Duration) bool {
 func (l *Listener) admit(socket *net.TCPConn) {
 	remote := socket.RemoteAddr()
 	address := socket.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	if !l.exceedsLimit(address) {
+		l.options.AwaitRoom(l.stopping, l.evictSilent) // register rejects it after a shutdown
+	}
 	c := newConnection(l, socket, address)
 	evicted, delay, err := l.register(c, time.Now())
 	if evicted != nil {
-		evicted.Close(fmt.Errorf("%w: evicted for a new connection", ErrSilent))
+		evicted.Close(errEvicted)
 	}
 	if err != nil {
 		if errors.Is(err, ErrShutdown) {
@@ -257,7 +265,9 @@ func (l *Listener) begin(c *connection, socket *net.TCPConn, delay time.Duration
 		l.sleep(delay)
 	}
 	if l.options.Loops != nil {
+		l.carrying <- struct{}{}
 		socket = l.options.Loops.Carry(&c.light, socket)
+		<-l.carrying
 	}
 	if socket != nil {
 		c.start(socket)
@@ -272,6 +282,33 @@ const (
 	fewConnections = 16
 )
 
+// fullFor reports whether ConnectionsMax keeps out an address with so many connections. REQUIRES: l.mu is held.
+func (l *Listener) fullFor(ofAddress int) bool {
+	open, most := len(l.mu.connections), l.mu.connectionsMax
+	return open >= most || open >= most-most/reservedShare && ofAddress >= fewConnections
+}
+
+// exceedsLimit reports whether a connection from address would be rejected or replace another, and so need not wait.
+func (l *Listener) exceedsLimit(address netip.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ofAddress := l.mu.byAddress[address]
+	return l.fullFor(ofAddress) || ofAddress >= l.addressLimit(address)
+}
+
+// evictSilent closes the oldest connection that never sent a frame, and reports whether there was one.
+func (l *Listener) evictSilent() bool {
+	l.mu.Lock()
+	c := l.mu.silent.evict(time.Now())
+	l.mu.Unlock()
+	if c != nil {
+		c.Close(errEvicted)
+	}
+	return c != nil
+}
+
+var errEvicted = fmt.Errorf("%w: evicted for a new connection", ErrSilent)
+
 // register counts c as served, unless a limit forbids it. evicted has to make place for it; delay is how long
 // it has to wait for what its address has done.
 func (l *Listener) register(c *connection, now time.Time) (evicted *connection, delay time.Duration, err error) {
@@ -283,7 +320,7 @@ func (l *Listener) register(c *connection, now time.Time) (evicted *connection, 
 	switch {
 	case l.mu.stopping:
 		return nil, 0, ErrShutdown
-	case open >= most, open >= most-most/reservedShare && ofAddress >= fewConnections:
+	case l.fullFor(ofAddress):
 		if ofAddress < perAddressMax && open < most+evictedMax {
 			evicted = l.mu.silent.evict(now)
 		}

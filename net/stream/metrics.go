@@ -8,7 +8,7 @@ import (
 )
 
 // Metrics count what a listener does. Every field may be read at any time; all
-// but ConnectionsOpen and ConnectionsLight only grow.
+// but ConnectionsOpen, ConnectionsLight and ListenersWaiting only grow.
 type Metrics struct {
 	// ConnectionsAccepted counts connections that were served.
 	ConnectionsAccepted atomic.Int64
@@ -25,6 +25,9 @@ type Metrics struct {
 	// ConnectionsDelayed counts those that had to wait before they were served, for what came from
 	// their address before.
 	ConnectionsDelayed atomic.Int64
+	// ConnectionsQueued counts those that had to wait for Options.HasRoom, and ListenersWaiting is how many do now:
+	// at most one for each listener.
+	ConnectionsQueued, ListenersWaiting atomic.Int64
 	// AcceptErrors counts failures to accept, such as a lack of file descriptors.
 	AcceptErrors atomic.Int64
 

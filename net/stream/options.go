@@ -48,6 +48,9 @@ type Options struct {
 	// AddressLimit, if set, returns a limit that replaces ConnectionsPerAddressMax for one address.
 	// It may be 0. The function must not block.
 	AddressLimit func(netip.Addr) (limit int, found bool)
+	// HasRoom, if set, is asked before a connection that the limits allow is served. While it returns false, new
+	// connections wait, silent ones are evicted and the timeouts are not extended. It must not block.
+	HasRoom func() bool
 
 	// IdleTimeout closes a connection on which nothing came and nothing is
 	// pending. Default 10 minutes.

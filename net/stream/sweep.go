@@ -117,7 +117,7 @@ func (c *connection) overdue(now time.Time) error {
 func (l *Listener) updateGrace() {
 	metrics := l.options.Metrics
 	l.mu.Lock()
-	crowded := 2*metrics.ConnectionsOpen.Load() >= int64(l.mu.connectionsMax)
+	crowded := 2*metrics.ConnectionsOpen.Load() >= int64(l.mu.connectionsMax) || metrics.ListenersWaiting.Load() > 0
 	l.mu.Unlock()
 	l.grace = 0
 	if l.options.TimeoutsNeedPressure && !l.acceptFailed.Swap(false) && !crowded && !l.options.Pool.Contended() {

@@ -64,6 +64,9 @@ type Broker struct {
 
 	TierUnreadable []features.RemoteFault `json:"tier_unreadable,omitempty"`
 
+	// ConnectionsWait says that new connections wait for file descriptors, or recently have.
+	ConnectionsWait bool `json:"connections_wait,omitempty"`
+
 	Expiry *features.Expiry `json:"expiry,omitempty"`
 
 	// LostLogs counts the failed logs that no other replica can replace, and Lost has the first LostLogsMax.

@@ -65,6 +65,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{TierUnclaimed: true}), "tier-store-unclaimed: broker 2 cannot claim its tiered store until the upgrade is finalized"},
 		{broker(Broker{TierFailing: 4}), "tier-failing: broker 2 cannot update the tiered storage of 4 partition(s)"},
 		{broker(Broker{UncleanableLogs: 1}), "compaction-failing: broker 2 cannot compact 1 log(s)"},
+		{broker(Broker{ConnectionsWait: true}), "connections-waiting: broker 2 makes new connections wait, because its remaining file descriptors are reserved"},
 		{broker(Broker{RejectedTLS: []string{"kafka"}}), "tls-files-rejected: broker 2 rejected the TLS files on disk for kafka"},
 		{Facts{Brokers: []Broker{{ID: 1, Settings: map[string]string{"a": "1", "b": "1"}}, {ID: 2, Settings: map[string]string{"a": "2"}}}},
 			"settings-differ: brokers differ: a is 1 on broker 1, 2 on broker 2"},

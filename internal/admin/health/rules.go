@@ -146,6 +146,11 @@ var Rules = []Rule{
 			return when(b.UncleanableLogs > 0, "cannot compact %d log(s)", b.UncleanableLogs)
 		},
 		remedy: "They grow meanwhile. Its log says which failed and why."},
+	{Kind: "connections-waiting", Severity: Warning,
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.ConnectionsWait, "makes new connections wait, because its remaining file descriptors are reserved")
+		},
+		remedy: "Connected clients are not affected. Look for a client that leaks connections, or raise the broker's limit of open files: `ringlog doctor` on its host says how far."},
 	{Kind: "tls-files-rejected", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(len(b.RejectedTLS) > 0, "rejected the TLS files on disk for %s", strings.Join(b.RejectedTLS, ", "))

@@ -95,6 +95,7 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 	defer handlers.Wait()
 	handlers.Go(func() { <-ctx.Done(); _ = listener.Close() })
 	slots := make(chan struct{}, connectionsMax)
+	unidentified := handshakes{max: handshakesMax()}
 	for ctx.Err() == nil {
 		slots <- struct{}{}
 		conn, err := listener.Accept()
@@ -105,8 +106,9 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 			}
 			continue
 		}
+		identified := unidentified.add(ctx, conn)
 		handlers.Go(func() {
-			if err := t.serve(ctx, conn); errors.Is(err, ErrMalformed) {
+			if err := t.serve(ctx, conn, identified); errors.Is(err, ErrMalformed) {
 				t.options.Logger.Warn("closed a peer connection", "address", conn.RemoteAddr().String(), "error", err)
 			}
 			<-slots
@@ -114,7 +116,7 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 	}
 }
 
-func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
+func (t *Transport) serve(ctx context.Context, conn net.Conn, identified func()) error {
 	if t.options.TLS != nil {
 		conn = tlsconn.Server(conn, t.options.TLS)
 	}
@@ -122,7 +124,7 @@ func (t *Transport) serve(ctx context.Context, conn net.Conn) error {
 	defer CloseWith(ctx, conn)()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	request, err := ReadJSON[hello](conn, GreetingBytesMax)
-	if err != nil {
+	if identified(); err != nil {
 		return err
 	}
 	if request.Voter != nil && t.options.Sought != nil {
