@@ -16,8 +16,32 @@ type Disk struct {
 	KeptFreeBytes      int64 `json:"kept_free_bytes"`
 }
 
+// MetadataMove is a move of the node's identity and metadata to another directory.
+type MetadataMove struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+	// Unfinished says that an earlier startup was interrupted in it.
+	Unfinished bool `json:"unfinished"`
+}
+
+func examineMetadataMove(f *Facts, l *list) {
+	const check = "metadata"
+	if m := f.MetadataMove; m != nil && m.Unfinished {
+		l.warn(check, "the next startup finishes moving the metadata from "+m.From+" to "+m.To, "an earlier startup was interrupted",
+			"keep both directories mounted until the node is ready")
+	} else if m != nil {
+		l.warn(check, "the next startup moves the metadata from "+m.From+" to "+m.To, "the node then needs "+m.To+", and the old copy is deleted",
+			"keep both directories mounted until the node is ready, and then back it up; to prevent the move, set metadata.log.dir to "+m.From)
+	}
+	for _, path := range f.OutdatedMetadata {
+		l.warn(check, path+" has metadata from before it moved to another directory", "the next startup sets that copy aside, and does not use it",
+			"to return to that state, restore all directories of the node as of one moment")
+	}
+}
+
 func examineDisks(f *Facts, l *list) {
 	const check = "disk"
+	examineMetadataMove(f, l)
 	if f.DisksFault != "" {
 		l.fail(check, f.DisksFault, "the broker does not start with these directories", "correct data-dir (log.dirs), or the mounts")
 	}

@@ -21,6 +21,9 @@ type Facts struct {
 	// DisksFault is why startup would reject the directories, and DisksGivenUp are the disks that it would give up.
 	DisksFault   string   `json:"disks_fault,omitempty"`
 	DisksGivenUp []string `json:"disks_given_up,omitempty"`
+	// MetadataMove is what startup would do with the metadata, and OutdatedMetadata are the old copies that it would set aside.
+	MetadataMove     *MetadataMove `json:"metadata_move,omitempty"`
+	OutdatedMetadata []string      `json:"outdated_metadata,omitempty"`
 }
 
 // Answer is yes, no, or not known.

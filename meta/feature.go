@@ -32,6 +32,7 @@ const (
 	FeatureStepDown
 	FeatureRangeRepair
 	FeatureDiskRecovery
+	FeatureMetadataMoves
 	featureCount
 )
 
@@ -77,6 +78,7 @@ var featureTable = [featureCount]struct {
 	FeatureStepDown:          {"step-down", 3, whenFinalized, "A leader that its followers cannot reach, or whose disk is full, passes the partition on"},
 	FeatureRangeRepair:       {"range-repair", 3, whenFinalized, "Replicas repair corrupt or missing ranges from each other, and an operator can accept a gap"},
 	FeatureDiskRecovery:      {"disk-recovery", 3, whenFinalized, "A failed disk returns without a restart, and interrupted moves between disks resume"},
+	FeatureMetadataMoves:     {"metadata-moves", 3, whenFinalized, "A startup moves a node's metadata to the directory that metadata.log.dir names"},
 }
 
 // Features returns all features in the order of their levels.

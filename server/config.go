@@ -28,8 +28,8 @@ type Config struct {
 	DataDir string
 	// LogDirs, if set, replaces DataDir by one directory for each disk.
 	LogDirs []string
-	// MetadataDir is where a new node stores its identity and the cluster's metadata. The default is the first
-	// log directory. An existing node keeps them where they are.
+	// MetadataDir is where the node stores its identity and the cluster's metadata. Start moves them there, from feature
+	// level 3. By default they stay in the log directory that has them, or else go to the first.
 	MetadataDir string
 	// KafkaAddr is where Kafka clients are served: "host:port", or Kafka's
 	// list of "NAME://host:port". An empty host is every address; port 0 is any free

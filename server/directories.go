@@ -29,13 +29,10 @@ func (c *Config) Directories() []string {
 	return []string{c.DataDir}
 }
 
-// MetadataDirectory returns the directory that holds the node's identity and metadata, or that will. If there is a
-// choice, it reads the directories.
+// MetadataDirectory returns the directory that holds the node's identity and metadata, or that will. It reads
+// the directories. A startup may first move the metadata from there: see Layout.
 func (c *Config) MetadataDirectory() string {
 	dirs := c.Directories()
-	if c.MetadataDir == "" && len(dirs) == 1 {
-		return dirs[0]
-	}
 	candidates := dirs
 	if c.MetadataDir != "" {
 		candidates = append([]string{c.MetadataDir}, dirs...)
@@ -44,6 +41,9 @@ func (c *Config) MetadataDirectory() string {
 		if _, err := within(lookupTimeout, func() (fs.FileInfo, error) { return os.Stat(filepath.Join(dir, propertiesName)) }); err == nil {
 			return dir
 		}
+	}
+	if current := c.locateMetadata().current; current != nil { // in a directory that is no longer configured
+		return current.path
 	}
 	if c.MetadataDir == "" {
 		return dirs[0]
@@ -110,7 +110,14 @@ func (r *resolved) directoryWarnings() []SettingWarning {
 	if r.MetadataDir == "" || isWithin(r.MetadataDir, r.DataDir) {
 		return nil
 	}
-	return []SettingWarning{{metadataDirSetting, "it applies only to a new node, and must name an empty, writable directory that does not contain data-dir",
+	if plan, err := r.planMetadata(); err != nil || plan.unfinished != nil { // startup stops, or decides after that move
+		return nil
+	} else if plan.obstacle != nil {
+		return []SettingWarning{*plan.obstacle}
+	} else if plan.current != nil {
+		return nil
+	}
+	return []SettingWarning{{metadataDirSetting, "it must name an empty, writable directory that does not contain data-dir",
 		"cluster metadata is stored in " + r.DataDir + ", and is lost with that disk", "remove the setting, and include that directory in backups", true}}
 }
 

@@ -14,7 +14,7 @@ import (
 // The files of a node with several directories. See docs/format/disks.md.
 const (
 	labelName    = "ringlog.disk"
-	labelVersion = 1
+	labelVersion = 2 // 1 until the metadata has moved
 	// replaceName is an empty file by which the operator says that an empty directory is a new disk.
 	replaceName = "ringlog.replace"
 )
@@ -27,6 +27,8 @@ type diskLabel struct {
 	run uint64
 	// replacement is that of the identity that wrote the label.
 	replacement string
+	// move is the last move of the metadata that the disk has seen.
+	move moveID
 
 	// For messages and tools.
 	clusterID   string
@@ -35,13 +37,17 @@ type diskLabel struct {
 }
 
 func (l diskLabel) text() string {
+	version := 1
+	if l.move.count > 0 { // older releases would take a restored copy for the metadata
+		version = labelVersion
+	}
 	text := fmt.Sprintf("# Which disk this directory is. Written by the broker; do not edit.\n"+
 		"format.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%x\ndisk.id=%s\nrun=%d\nmetadata.dir=%q\n",
-		labelVersion, l.clusterID, l.nodeID, l.owner, l.id, l.run, l.metadataDir)
+		version, l.clusterID, l.nodeID, l.owner, l.id, l.run, l.metadataDir)
 	if l.replacement != "" {
 		text += "replacement=" + l.replacement + "\n"
 	}
-	return text
+	return text + l.move.line()
 }
 
 func parseLabel(text string) (l diskLabel, err error) {
@@ -54,8 +60,9 @@ func parseLabel(text string) (l diskLabel, err error) {
 	node, nodeErr := strconv.ParseInt(values["node.id"], 10, 32)
 	run, runErr := strconv.ParseUint(values["run"], 10, 64)
 	dir, dirErr := strconv.Unquote(values["metadata.dir"])
-	l = diskLabel{run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir, replacement: values["replacement"]}
-	if errors.Join(err, nodeErr, runErr, dirErr) != nil || !parseID(l.id[:], values["disk.id"]) || !parseID(l.owner[:], values["directory.id"]) {
+	move, moveErr := parseMoveID(values)
+	l = diskLabel{move: move, run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir, replacement: values["replacement"]}
+	if errors.Join(err, nodeErr, runErr, dirErr, moveErr) != nil || !parseID(l.id[:], values["disk.id"]) || !parseID(l.owner[:], values["directory.id"]) {
 		return diskLabel{}, fmt.Errorf("%s is damaged", labelName)
 	}
 	return l, nil

@@ -18,6 +18,9 @@ func InspectLayout(dataDir string) (Layout, error) {
 	var c Config
 	if c.setDataDir(dataDir) == nil && len(c.LogDirs) > 1 {
 		layout, err := c.Layout()
+		if layout.MoveUnfinished {
+			return Layout{}, fmt.Errorf("server: the metadata is being moved from %s to %s; start the node to finish that", layout.MetadataDir, layout.MetadataMove)
+		}
 		layout.keepLeftOutDisks()
 		layout.Disks = slices.DeleteFunc(layout.Disks, func(d Disk) bool { return d.New })
 		return layout, err

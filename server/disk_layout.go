@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,6 +29,12 @@ type Layout struct {
 	Disks       []Disk
 	// GivenUp are the disks that startup would give up.
 	GivenUp []Disk
+	// MetadataMove is the directory to which startup would move the metadata, or "". If MoveUnfinished is set, it
+	// would finish an interrupted move from MetadataDir, and the disks are not known until then.
+	MetadataMove   string
+	MoveUnfinished bool
+	// OutdatedMetadata are the directories whose metadata startup would set aside, because it has moved since.
+	OutdatedMetadata []string
 }
 
 // ReadLayout finds all directories of a node from any one of them, at the paths that they had when it last ran. It
@@ -55,7 +62,10 @@ func ReadLayout(dir string) (Layout, error) {
 	}
 	records := id.diskRecords(dir)
 	paths := make([]string, len(records))
-	own := engine.DiskID(id.directoryID)
+	var own engine.DiskID
+	if id.move.count == 0 { // else that id has stayed with the first disk
+		own = id.directoryID
+	}
 	if p, _ := probeDirectory(absolute(dir)); p.labelled() {
 		own = p.label.id
 	}
@@ -65,6 +75,9 @@ func ReadLayout(dir string) (Layout, error) {
 		}
 	}
 	for i, p := range probeAll(paths) {
+		if p.labelled() && p.label.id == records[i].id && p.label.move.count > id.move.count {
+			return Layout{}, errOutdatedMetadata(dir, p.label.metadataDir)
+		}
 		d := Disk{ID: records[i].id, Path: p.path, Err: p.err}
 		switch {
 		case d.Err != nil, d.ID == own:
@@ -87,7 +100,31 @@ func (c *Config) Layout() (Layout, error) {
 	if err := r.resolveDirectories(); err != nil {
 		return Layout{}, err
 	}
-	probes, err := r.probeDirectories()
+	plan, err := c.planMetadata()
+	if err != nil {
+		return Layout{}, err
+	}
+	if plan.unfinished != nil {
+		return Layout{MetadataDir: plan.unfinished.incoming.from, MetadataMove: plan.unfinished.path, MoveUnfinished: true}, nil
+	}
+	if len(plan.outdated) > 0 {
+		r.DataDir = cmp.Or(plan.current, &plan.sites[0]).path
+	}
+	layout, err := r.layout(plan)
+	if plan.moves() {
+		layout.MetadataMove = plan.target
+	}
+	for _, s := range plan.outdated {
+		layout.OutdatedMetadata = append(layout.OutdatedMetadata, s.path)
+	}
+	return layout, err
+}
+
+func (r *resolved) layout(metadata *metadataPlan) (Layout, error) {
+	if r.isController() {
+		r.LogDirs = []string{r.DataDir}
+	}
+	probes, err := r.probeDirectories(metadata.probe)
 	if err != nil {
 		return Layout{}, err
 	}
@@ -106,7 +143,7 @@ func (c *Config) Layout() (Layout, error) {
 		return layout, nil
 	}
 	if probes == nil {
-		probes = probeAll(r.LogDirs)
+		probes = metadata.probe(r.LogDirs)
 	}
 	plan, err := planDisks(id, r.DataDir, probes, probeAll)
 	for _, d := range plan.disks {

@@ -91,8 +91,14 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	d.path, d.metadata = p.path, metadata
 	if metadata && p.label == nil && p.err == nil { // its ringlog.properties identifies it
 		d.id = m.owner.directoryID
+		if m.owner.move.count > 0 { // that id has stayed with the first disk
+			d.id = engine.DiskID{}
+			if at := slices.IndexFunc(m.missing, func(r diskRecord) bool { return r.path == p.path }); at >= 0 && p.logs {
+				d.id = m.missing[at].id
+			}
+		}
 		if at := m.find(d.id); at >= 0 {
-			p.label = &diskLabel{id: d.id, owner: m.owner.directoryID, run: m.missing[at].run}
+			p.label = &diskLabel{id: d.id, owner: m.owner.directoryID, run: m.missing[at].run, move: m.owner.move}
 		} else {
 			if d.isNew = true; !m.owner.formatted && m.owner.disks != "" { // it replaces the disk that had this id
 				d.id = engine.DiskID{}
@@ -125,9 +131,10 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		r := m.take(at)
 		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
 	}
-	// Only a replaced metadata directory and its original share a disk. Either may be the one below a mount point.
-	if d.ahead && p.label.replacement != m.owner.replacement && !p.accepted {
-		return fmt.Errorf("%w: %s was last used with other metadata, in %s, because that directory was replaced; mount the one that was last in use, "+
+	// Only a replaced or moved metadata directory and its original share a disk. Either may be the one below a mount point.
+	move, own := p.label.move, m.owner.move
+	if (d.ahead && p.label.replacement != m.owner.replacement || move != own && (d.ahead || move.count == own.count)) && !p.accepted {
+		return fmt.Errorf("%w: %s was last used with other metadata, in %s, because that directory was replaced or restored; mount the one that was last in use, "+
 			"or, to do without it and its logs, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.metadataDir)
 	}
 	if !p.logsDir {

@@ -81,7 +81,7 @@ func probeDirectory(path string) (probe, error) {
 			}
 			p.replace = true
 			continue
-		case harmless(name), name == labelName+".new":
+		case harmless(name), name == labelName+".new", name == incomingName:
 			continue
 		case name == propertiesName:
 			p.identity = true
@@ -127,13 +127,13 @@ func movingLog(entry fs.DirEntry) (id meta.LogID, ok bool) {
 
 // probeDirectories reads the log directories before anything is written to them. It rejects what is wrong whichever
 // node this is, and keeps a node whose metadata directory is not mounted from being formatted again.
-func (r *resolved) probeDirectories() ([]probe, error) {
+func (r *resolved) probeDirectories(read func(paths []string) []probe) ([]probe, error) {
 	_, err := os.Stat(filepath.Join(r.DataDir, propertiesName))
 	isNew := errors.Is(err, fs.ErrNotExist)
 	if _, err := os.Stat(filepath.Join(r.DataDir, labelName)); r.singleDirectory() && err != nil {
 		return nil, nil
 	}
-	probes := probeAll(r.LogDirs)
+	probes := read(r.LogDirs)
 	kept := isNew && slices.ContainsFunc(probes, probe.labelled)
 	var paths []string
 	for _, p := range probes {

@@ -311,7 +311,7 @@ func TestLayoutOfDirectories(t *testing.T) {
 		{"directory of another node", "log.dirs=a,b,c", changes{write("c/"+propertiesName, "")}, "error: belongs to another broker"},
 		{"Kafka's data", "log.dirs=a,b,c", changes{write("c/meta.properties", "")}, "error: Apache Kafka's data"},
 		{"other data", "log.dirs=a,b,c", changes{write("c/notes", "")}, "error: needs an empty directory"},
-		{"newer label", "log.dirs=a,b", changes{edit("b/"+labelName, "version=1", "version=2")}, "error: has format 2"},
+		{"newer label", "log.dirs=a,b", changes{edit("b/"+labelName, "version=1", "version=3")}, "error: has format 3"},
 		{"damaged record", "log.dirs=a,b", changes{edit("a/"+propertiesName, "disk.1", "disk.3")}, "error: is damaged"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -62,6 +62,8 @@ type identity struct {
 	replacement string
 	// resetFrom is the level that the directory had before ResetMetadata, until it is formatted again, and otherwise 0.
 	resetFrom meta.FeatureLevel
+	// move is the optional last move of the metadata to another directory.
+	move moveID
 	// disks are the disk.N lines of a node that has more than this directory: see diskRecords.
 	disks string
 }
@@ -111,7 +113,8 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 // harmless names what may lie in a directory that nobody has formatted: our lock,
 // and what an unfinished write of the properties left. datadir.Read omits the file system's own entries.
 func harmless(name string) bool {
-	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new"
+	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" ||
+		name == movedName || name == movedName+".new"
 }
 
 // finish records that the metadata log is there.
@@ -153,7 +156,7 @@ func (id identity) text() string {
 		state += "\nreplacement=" + id.replacement
 	}
 	return fmt.Sprintf("# Whose data this directory holds. Written by the broker; do not edit.\nformat.version=%d\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\nstate=%s\n",
-		max(id.level, meta.LevelInitial), id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state) + id.disks
+		max(id.level, meta.LevelInitial), id.clusterID, id.nodeID, hex.EncodeToString(id.directoryID[:]), state) + id.move.line() + id.disks
 }
 
 // parseProperties reads name=value lines.
@@ -211,6 +214,9 @@ func parseIdentity(text string) (identity, error) {
 			return identity{}, fmt.Errorf("%w: reset is %q", ErrBadProperties, text)
 		}
 		id.resetFrom = meta.FeatureLevel(level)
+	}
+	if id.move, err = parseMoveID(values); err != nil {
+		return identity{}, fmt.Errorf("%w: %w", ErrBadProperties, err)
 	}
 	records, err := parseDiskRecords(values)
 	if err != nil {

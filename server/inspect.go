@@ -39,7 +39,7 @@ func readIdentity(dir string) (identity, error) {
 	if err != nil {
 		return identity{}, fmt.Errorf("%s: %w", path, err)
 	}
-	return id, nil
+	return id, id.checkNotMoved(dir)
 }
 
 // HasData says whether a directory holds what a broker would not take for its own to format.

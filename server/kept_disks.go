@@ -81,6 +81,9 @@ func identityOfKeptDisks(metadataDir string, listed []probe, random io.Reader) (
 	records := []diskRecord{lost}
 	for _, p := range listed {
 		if p.labelled() {
+			if p.label.move.count > id.move.count {
+				id.move = p.label.move
+			}
 			records = append(records, diskRecord{id: p.label.id, run: p.label.run, path: p.path, seen: p.labelledAt})
 		}
 	}

@@ -65,7 +65,7 @@ var ownSettings = append([]Setting{
 		Documentation: "Directory for all stored data, or a comma-separated list with one directory for each disk.",
 		set:           (*Config).setDataDir},
 	{Name: metadataDirSetting, Default: "the first of data-dir",
-		Documentation: "Directory in which a new node stores its identity and the cluster's metadata. The node stops if it fails.",
+		Documentation: "Directory for the node's identity and the cluster's metadata. A startup moves them there from their last directory, which must still be mounted. The node stops if it fails.",
 		set:           func(c *Config, value string) error { c.MetadataDir = value; return nil }},
 	{Name: "kafka-addr", Kafka: "listeners", Default: "127.0.0.1:9092",
 		Documentation: "Kafka listeners: host:port, or a comma-separated list of NAME://host:port. An empty host binds all interfaces.",

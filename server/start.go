@@ -55,6 +55,9 @@ func startAfter(ctx context.Context, config Config, diverged error) (*Server, er
 func startOnce(ctx context.Context, config Config, diverged error) (*Server, error) {
 	resolved, err := config.resolve()
 	if err == nil {
+		if resolved, err = resolved.relocateMetadata(config); err != nil {
+			return nil, err
+		}
 		resolved, err = resolved.resolveBootstrap()
 	}
 	if err != nil {
@@ -140,7 +143,7 @@ func (s *Server) openDirectory(context.Context) error {
 	if err := rejectKafkaData(dir); err != nil {
 		return err
 	}
-	probes, err := s.config.probeDirectories()
+	probes, err := s.config.probeDirectories(probeAll)
 	if err != nil {
 		return err
 	}

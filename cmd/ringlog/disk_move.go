@@ -128,7 +128,8 @@ func (app *application) runDiskMoves(ctx context.Context, mover disks.Mover, goa
 		return app.reportDiskMoves(mover.ID, moves, "moved", "")
 	}
 	return app.reportDiskMoves(mover.ID, moves, "moved", printable(goal.From)+
-		" is drained and can be removed from log.dirs. If it holds metadata.db, set metadata.log.dir to it.")
+		" is drained and can be removed from log.dirs. If it holds metadata.db, also set metadata.log.dir to another directory,\n"+
+		"and keep this disk mounted until the broker has restarted and moved the metadata. ringlog doctor says what that startup will do.")
 }
 
 func (app *application) cancelDiskMoves(ctx context.Context, mover disks.Mover, goal disks.Goal) error {

@@ -18,6 +18,13 @@ func examineDisks(facts *doctor.Facts, config *server.Config) {
 		}
 		return
 	}
+	if facts.OutdatedMetadata = layout.OutdatedMetadata; layout.MetadataMove != "" {
+		from, _ := filepath.Abs(layout.MetadataDir) // only for the message
+		facts.MetadataMove = &doctor.MetadataMove{From: from, To: layout.MetadataMove, Unfinished: layout.MoveUnfinished}
+	}
+	if layout.MoveUnfinished { // neither directory can be read as the node's until then
+		facts.Directory.Error, facts.Directory.Owner = "", "a node whose metadata is being moved"
+	}
 	for _, d := range layout.GivenUp {
 		facts.DisksGivenUp = append(facts.DisksGivenUp, d.Path)
 	}

@@ -1,0 +1,106 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ringlog/meta"
+)
+
+// The files of a move of the metadata to another directory. See docs/format/disks.md.
+const (
+	// incomingName is the directory, in the target, that holds the copy until it is in use. It has a movedName.
+	incomingName = "ringlog.incoming"
+	// movedName is a moveRecord. In the source, it commits the move.
+	movedName    = "ringlog.moved"
+	movedVersion = 1
+	// outdatedName is the metadata.db of a copy from before a move that has turned up again. It is never read.
+	outdatedName = "ringlog.outdated"
+	moveProperty = "metadata.move"
+)
+
+// isMetadataFile reports whether a file moves with the metadata. The identity, and the files that disks also have, do not count.
+func isMetadataFile(name string) bool {
+	return strings.HasPrefix(name, "metadata.") || slices.Contains([]string{rejoinName, expiryName, leftOverName, doubtedName, foreignDeletionsName}, name)
+}
+
+// moveID names the last move of a node's metadata. It is zero if there was none.
+type moveID struct {
+	count uint64
+	// nonce tells apart the attempts, and the moves of a node that was restored.
+	nonce uint64
+}
+
+// line is empty for the zero value.
+func (m moveID) line() string {
+	if m.count == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s=%d-%016x\n", moveProperty, m.count, m.nonce)
+}
+
+func parseMoveID(values map[string]string) (m moveID, err error) {
+	text, found := values[moveProperty]
+	if !found {
+		return m, nil
+	}
+	if _, err := fmt.Sscanf(text, "%d-%x", &m.count, &m.nonce); err != nil || m.count == 0 {
+		return moveID{}, fmt.Errorf("%s is %.40q", moveProperty, text)
+	}
+	return m, nil
+}
+
+// moveRecord describes one move.
+type moveRecord struct {
+	owner    [16]byte // the node's directory.id
+	move     moveID
+	from, to string
+}
+
+func (r moveRecord) text() string {
+	return fmt.Sprintf("# The node's metadata has moved. Written by the broker; do not edit.\nformat.version=%d\ndirectory.id=%x\n%sfrom=%q\nto=%q\n",
+		movedVersion, r.owner, r.move.line(), r.from, r.to)
+}
+
+// readMoveRecord returns nil if dir has none.
+func readMoveRecord(dir string) (*moveRecord, error) {
+	path := filepath.Join(dir, movedName)
+	text, err := readProperties(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	values, err := parseProperties(text)
+	version, versionErr := strconv.Atoi(values["format.version"])
+	if version > movedVersion {
+		return nil, fmt.Errorf("%w: %s has format %d, this version reads up to %d", meta.ErrNewerFormat, path, version, movedVersion)
+	}
+	var r moveRecord
+	var moveErr, fromErr, toErr error
+	r.move, moveErr = parseMoveID(values)
+	r.from, fromErr = strconv.Unquote(values["from"])
+	r.to, toErr = strconv.Unquote(values["to"])
+	if errors.Join(err, versionErr, moveErr, fromErr, toErr) != nil || r.move.count == 0 || !parseID(r.owner[:], values["directory.id"]) {
+		return nil, fmt.Errorf("%s is damaged", path)
+	}
+	return &r, nil
+}
+
+// checkNotMoved fails if the identity in dir is from before a move that was committed there.
+func (id identity) checkNotMoved(dir string) error {
+	r, err := readMoveRecord(dir)
+	if r != nil && r.owner == id.directoryID && r.move.count > id.move.count {
+		return errOutdatedMetadata(dir, r.to)
+	}
+	return err
+}
+
+func errOutdatedMetadata(dir, movedTo string) error {
+	return fmt.Errorf("the metadata in %s is outdated: it has moved to %s", dir, movedTo)
+}
