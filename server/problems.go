@@ -30,6 +30,9 @@ func (s *Server) healthFacts() *health.Broker {
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
 		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
 		facts.Unregistered = image.Unregistered()
+		if self, registered := image.Broker(s.config.nodeID); registered {
+			facts.Unreachable = slices.DeleteFunc(slices.Clone(self.UnreachablePeers()), func(id int32) bool { return !image.Alive(id) })
+		}
 	}
 	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]

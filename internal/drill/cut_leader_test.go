@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -67,6 +68,9 @@ func TestCutLeaderStaysDeposed(t *testing.T) {
 				defer r.network.Cut(nil)
 				if err := r.expectTakeover(ctx, cut); err != nil {
 					return err
+				}
+				if _, err := r.command(ctx, "cluster", "status", "--brokers", r.Nodes[1].Kafka); err == nil || !strings.Contains(err.Error(), "broker 2 cannot connect to [1]") {
+					return fmt.Errorf("cluster status: %v", err)
 				}
 				if _, err := r.Admin.CreateTopic(ctx, 3, Replicas, nil, "new"); err != nil {
 					return err

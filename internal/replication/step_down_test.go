@@ -214,6 +214,71 @@ func TestSlowFollowersDoNotDeposeTheLeader(t *testing.T) {
 	r.expectLeader(1, 1)
 }
 
+// Until then the shard may still acknowledge a record by itself.
+func TestLeaderStepsDownOnlyAfterItsShardYields(t *testing.T) {
+	r := newCutRig(t, "2")
+	old := r.leader()
+	old.stalled = true
+	r.sever(between(1, 2, 3)...)
+	r.settle()
+	r.expectLeader(1, 1, 2, 3)
+	old.stalled = false
+	r.until("a successor", func() bool { return r.partition().Leader == 2 })
+}
+
+func TestConnectedSuccessorGetsAllAcknowledgedRecordsFirst(t *testing.T) {
+	r := newCutRig(t, "3")
+	r.hosts[3].deaf = true
+	r.sever(between(1, 2)...)
+	r.produceLeaderOnly("a", "2")
+	r.pass(cutLag + time.Second)
+	r.expectLeader(1, 1, 3)
+	r.hosts[3].deaf = false
+	r.expect("a=1", "a=2")
+	r.expectLeader(3, 1, 2, 3)
+}
+
+func TestFollowerThatCannotConnectLeavesTheISREarly(t *testing.T) {
+	r := newCutRig(t, "2")
+	r.settings.LagMax = time.Hour
+	r.sever(between(1, 2)...)
+	r.produce(plain("a", "2"))
+	r.expectLeader(1, 1, 3)
+}
+
+func TestBrokerThatIsCutOffRunsNoElections(t *testing.T) {
+	r := newCutRig(t, "2")
+	for want, routes := range map[int32][]route{2: between(1, 2, 3), 1: append(between(1, 2, 3), between(2, 3)...)} {
+		if r.sever(routes...); electingBroker(r.image) != want {
+			t.Errorf("without %v, broker %d runs the elections", routes, electingBroker(r.image))
+		}
+	}
+}
+
+func TestFullCoordinatorKeepsItsPartition(t *testing.T) {
+	r := newCutRig(t, "2")
+	r.cut(3)
+	r.hosts[1].node.partitions[0].internal = true
+	r.fill(r.hosts[1])
+	r.settle()
+	r.expectLeader(1, 1, 2)
+}
+
+func TestPoisonedLeaderWaitsUntilItsSuccessorHasWhatItAcknowledged(t *testing.T) {
+	r := newCutRig(t, "2")
+	r.cut(3, 2)
+	r.turn()
+	r.produceLeaderOnly("a", "alone")
+	r.poison(r.hosts[1])
+	r.start(2)
+	r.until("the first progress", func() bool { return r.leader().node.partitions[0].leader.remote(2).end >= 0 })
+	r.hosts[2].stalled = true
+	r.pass(time.Second)
+	r.expectLeader(1, 1)
+	r.hosts[2].stalled = false
+	r.listWithdrawn("the intact replica to lead", ledBy(2))
+}
+
 // fill makes a broker's disk reject an append.
 func (r *rig) fill(h *host) {
 	h.health.Full = true

@@ -81,6 +81,8 @@ func TestFactsBecomeProblems(t *testing.T) {
 			"logs-unproven: broker 2 has logs on /d that may lack their last records, because a commit journal was missing or damaged; logs-failed: broker 2 has 1 log(s) that reject appends"},
 		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3}, {NodeID: 1, Address: "a:1", ClusterID: "old", Voter: 101}, {NodeID: 3}}}),
 			"cluster-refounded: nodes [1 3] belong to another cluster with the same voters: node 1 at a:1 takes node 101 for a voter of cluster old"},
+		{Facts{Brokers: []Broker{{ID: 1, Unreachable: []int32{2, 3}}, {ID: 2, Unreachable: []int32{1}}, {ID: 3, Down: "fenced", Unreachable: []int32{1}}}},
+			"broker-down: broker 3 is fenced; brokers-unreachable: broker 1 cannot connect to [2 3], broker 2 cannot connect to [1]"},
 		{broker(Broker{Unregistered: []int32{3}}), "node-unregistered: nodes [3] have joined the cluster but not finished their startup"},
 		{broker(Broker{Expiry: &features.Expiry{WrongClocks: map[int32]int64{9: -180_000}}}), "clock-skew: the clock of node 9 is 3 minutes behind the agreed time"},
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 14}}), ""},

@@ -39,6 +39,7 @@ var Rules = []Rule{
 		remedy: "Check its process, log and network, and start it again. If it is gone for good, run `ringlog cluster decommission {broker}`."},
 	{Kind: "controller-down", Severity: Critical, Unhealthy: true, fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
 		remedy: "Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory."},
+	unreachableRule,
 	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, fixes: diskOfflineFixes, summary: "is offline", disk: isOffline,
 		remedy: "Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there."},
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, findings: withheldLogs},

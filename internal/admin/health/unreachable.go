@@ -1,0 +1,53 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+
+	"ringlog/internal/base/features"
+)
+
+// unreachableNamedMax bounds the brokers whose reports a summary lists.
+const unreachableNamedMax = 10
+
+var unreachableRule = Rule{Kind: "brokers-unreachable", Severity: Critical, Unhealthy: true, cluster: unreachableBrokers, fixes: unreachableFixes,
+	remedy: "They run and reach the controller, but cannot replicate from each other. Check firewalls, routes, certificates and the advertised peer addresses. " +
+		"Meanwhile leaders give way to in-sync replicas that enough others can reach. If partitions stay below min.insync.replicas, stop the broker that is cut off."}
+
+func unreachableBrokers(f *Facts) []string {
+	var reports []string
+	for _, b := range f.Brokers {
+		if len(b.Unreachable) > 0 && b.Down == "" {
+			reports = append(reports, fmt.Sprintf("broker %d cannot connect to %v", b.ID, b.Unreachable))
+		}
+	}
+	if more := len(reports) - unreachableNamedMax; more > 0 {
+		reports = append(reports[:unreachableNamedMax], fmt.Sprintf("and %d more", more))
+	}
+	return []string{strings.Join(reports, ", ")}
+}
+
+func unreachableFixes(s subject) []fix {
+	fixes := []fix{lossless("", manual("restore the connections between the peer ports of these brokers"), wait("the replicas catch up"))}
+	if id, found := mostReported(s.Brokers); found {
+		fixes = append(fixes, lossy("that takes long, and partitions that it leads stay below min.insync.replicas",
+			"records that only this broker has acknowledged with acks=1; partitions whose only complete replica it has are offline until it returns", do(features.ActionStop, id)))
+	}
+	return fixes
+}
+
+// mostReported returns the broker that more brokers cannot connect to than to any other.
+func mostReported(brokers []Broker) (id int32, found bool) {
+	counts, most := map[int32]int{}, 0
+	for _, b := range brokers {
+		for _, peer := range b.Unreachable {
+			switch counts[peer]++; {
+			case counts[peer] > most:
+				id, most, found = peer, counts[peer], true
+			case counts[peer] == most:
+				found = false
+			}
+		}
+	}
+	return id, found
+}
