@@ -225,8 +225,10 @@ func markedAfter(dir string, since int64) bool {
 // planMetadata changes nothing. The error is why a startup must stop.
 func (c *Config) planMetadata() (*metadataPlan, error) {
 	p := c.locateMetadata()
-	if s := p.current; s != nil && s.err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(s.path, propertiesName), s.err)
+	if s := p.current; s != nil && s.id.clusterID == "" { // the identity is unreadable, which startup reports
+		return new(metadataPlan), nil
+	} else if s != nil && s.err != nil {
+		return nil, fmt.Errorf("server: cannot tell whether the metadata has moved away from %s: %w", s.path, s.err)
 	}
 	switch wanted := c.wantedMetadataDirectory(); {
 	case p.unfinished != nil:

@@ -288,6 +288,10 @@ func TestMetadataStaysWhereItCannotMove(t *testing.T) {
 	stop(t, start(t, disksConfig(t, "log.dirs=a,b metadata.log.dir=b")))
 	mount()
 
+	mustSucceed(t, os.WriteFile("a/"+movedName, []byte("torn"), 0o600))
+	n.expectFailure("log.dirs=a,b", "cannot tell whether")
+	mustSucceed(t, os.Remove("a/"+movedName))
+
 	mustSucceed(t, os.CopyFS("copy", os.DirFS("b")))
 	n.expectFailure("log.dirs=copy metadata.log.dir=m", "whose metadata was in")
 	for settings, want := range map[string]error{"node.id=2": ErrWrongNode, "": ErrLocked} {
