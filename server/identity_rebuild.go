@@ -55,7 +55,7 @@ func isOnlyDirectory(dir string) bool {
 		_, err := os.Lstat(filepath.Join(dir, name))
 		return !errors.Is(err, fs.ErrNotExist)
 	}
-	return has(logsName) && !has(labelName) && !has(locationsName)
+	return has(logsName) && !has(labelName) && !has(locationsName) && !has(movedName) && !has(incomingName)
 }
 
 func identityInMetadata(dir string) (identity, error) {

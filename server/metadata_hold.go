@@ -13,13 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"ringlog/buffer"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/metadiff"
 	"ringlog/meta"
-	"ringlog/net/stream"
 	"ringlog/raftctl"
 )
 
@@ -88,7 +86,7 @@ func (s *Server) announceConflict(ctx context.Context, stored *raftctl.Survivor,
 	if h.written == nil {
 		s.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
 		s.registry.MustRegister(h)
-		err = s.listenWhileHeld(ctx, own)
+		h.listeners, err = s.listenForStatus(ctx, own, kafka.Options{Health: h})
 	}
 	h.written = c
 	if quorum != nil {
@@ -109,37 +107,9 @@ func (h *hold) withdrawal(stored *raftctl.Survivor, quorum *meta.Image) meta.Wit
 	return meta.NewWithdrawal(cmp.Or(h.shared, quorum).Access(), stored.Image.Access())
 }
 
-// listenWhileHeld applies the connection limits of own, because a limit of 0 keeps an address out.
-func (s *Server) listenWhileHeld(ctx context.Context, own *meta.Image) error {
-	if s.config.isController() {
-		return nil
-	}
-	protocol := kafka.New(kafka.Options{StatusOnly: true, Health: &s.hold, FrameBytesMax: holdRequestBytesMax})
-	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true, Logger: s.config.Logger}
-	options.Metrics = new(stream.Metrics)
-	defaults := s.config.defaults.WithDynamic(own, s.config.nodeID)
-	options.ConnectionsMax, options.ConnectionsPerAddressMax = s.limit(defaults, "max.connections"), s.limit(defaults, "max.connections.per.ip")
-	overrides, _ := meta.BrokerConfigKey(addressLimitsSetting)
-	s.applyAddressLimits(ctx, defaults.DescribeBroker(overrides).Value) // logWarnings has reported unknown hosts
-	listen := func(ctx context.Context, addr string, options stream.Options) (listener, error) {
-		return stream.Listen(ctx, addr, options)
-	}
-	for _, e := range s.config.listeners {
-		options.Protocol, options.TLS = protocol.ForListener(kafka.Listener{Name: e.name, Security: e.guard}), e.guard.TLS
-		l, err := s.listenLimited(ctx, e, options, listen)
-		if err != nil {
-			return inSetting("listener "+e.name, err)
-		}
-		s.hold.listeners = append(s.hold.listeners, l)
-	}
-	return nil
-}
-
 // release frees the ports for the broker.
 func (h *hold) release() {
-	ctx, cancel := context.WithTimeout(context.Background(), adminStopTimeout)
-	defer cancel()
-	_ = h.listeners.Shutdown(ctx) // an aborted status request does no harm
+	closeStatusListeners(h.listeners)
 	h.current.Store(nil)
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"ringlog/dump"
 	"ringlog/engine/segment"
@@ -25,7 +26,7 @@ func (d *dumper) showFile(ctx context.Context, path string) error {
 		return err
 	}
 	defer release()
-	if filepath.Base(path) == filepath.Base(raftctl.Path("")) {
+	if strings.HasPrefix(filepath.Base(path), filepath.Base(raftctl.Path(""))) { // or one of its copies
 		return d.showMetadata(ctx, path)
 	}
 	fsys, name := os.DirFS(filepath.Dir(path)), filepath.Base(path)

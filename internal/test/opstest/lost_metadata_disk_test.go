@@ -99,7 +99,7 @@ func TestNodeKeepsItsReplicasWithoutItsMetadataDisk(t *testing.T) {
 	must(t, n.Start(t.Context()))
 	s.expectRecords("kept", 10)
 	s.expectRecords("replicated", 10)
-	s.fails(s.argv("cluster status"), "1 log(s) that reject appends") // the lost one is not created again
+	s.fails(s.argv("cluster status"), "1 missing or corrupt log(s)") // the lost one is not created again
 	s.run("topic delete lost --yes", "")
 	s.awaitRemedy("logs-unlisted", "") // nothing shows any more that the log and its deletion are from one history
 	s.run("cluster logs drop deleted --yes", "")

@@ -152,6 +152,9 @@ func TestResetAdmitsNoRevokedUser(t *testing.T) {
 	if output := s.onHost(append(s.advised(n, "cluster metadata reset"), "--yes")...); !strings.Contains(output, "before-recovery is older metadata") {
 		t.Error(output)
 	}
+	if older := s.onHost("dump", file+".before-recovery"); !strings.Contains(older, "orders") {
+		t.Error(older)
+	}
 	must(t, n.Start(t.Context()))
 	s.fails(s.argv("cluster logs list"+asBootstrap), "SASL_AUTHENTICATION_FAILED")
 	s.fails(s.argv("cluster logs adopt orders"+asEve), "CLUSTER_AUTHORIZATION_FAILED")
@@ -189,6 +192,22 @@ func TestClusterOutlivesAllItsMetadata(t *testing.T) {
 			s.expectRecords("orders", 31)
 			s.eventually("cluster status --json", `"healthy": true`)
 		})
+	}
+}
+
+// Empty brokers would otherwise create the bootstrap user, in a cluster that can take the former remote store.
+func TestResetControllersProtectTheirNewCluster(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := newDedicatedSite(t, 1)
+	controllers := &devcluster.Cluster{Nodes: s.Controllers}
+	must(t, controllers.Start(t.Context()))
+	s.corruptMetadata(s.Controllers...)
+	for _, n := range s.Controllers {
+		s.onHost(append(s.advised(n, "cluster metadata reset"), "--yes")...)
+	}
+	if must(t, controllers.Start(t.Context())); !s.protectsKeptLogs(s.Controllers[0]) {
+		t.Error("the new metadata lacks the ACL for kept logs")
 	}
 }
 
