@@ -120,6 +120,7 @@ type Broker struct {
 	txns           transactions
 	salvage        salvager
 	lostLogs       lostLogs
+	hanging        hangingWatch
 	deletions      deletionReviews
 	drains         drains
 	preferredDisks diskPreferences
@@ -174,6 +175,7 @@ func New(o Options) *Broker {
 	b.calls.init(b)
 	b.salvage.init(b)
 	b.lostLogs.init(b)
+	b.hanging.init(b)
 	b.deletions.init(b)
 	return b
 }

@@ -43,6 +43,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 		HeldBytesMax: configInteger(d, "ringlog.transactions.max.bytes"),
 		Logger:       b.log.With("topic", meta.TransactionsTopic),
 	})
+	b.reconciler.retry.Go(b.hanging.run)
 }
 
 // applyTransactions follows the leadership of the transaction state topic.

@@ -100,7 +100,7 @@ func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []t
 			id := group.Transaction{ProducerID: m.Producer.ID, Epoch: m.Producer.Epoch, Serial: m.Serial}
 			results[i] = b.groups.ask(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit})
 		} else {
-			results[i] = b.appendMarker(p, m, false)
+			results[i] = b.appendMarker(p, m, engine.Append{})
 		}
 	}
 	for i, result := range results {
@@ -111,9 +111,9 @@ func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []t
 	return failed, nil
 }
 
-// appendMarker starts to append a marker. The result has the form of a group coordinator's.
-func (b *Broker) appendMarker(p txn.Partition, marker txn.Marker, forced bool) GroupAnswer {
-	a := engine.Append{Verified: forced, DeadlineMillis: b.Now() + rpc.TxnMarkers.Timeout.Milliseconds()}
+// appendMarker starts to append a marker, with the conditions in a. The result has the form of a group coordinator's.
+func (b *Broker) appendMarker(p txn.Partition, marker txn.Marker, a engine.Append) GroupAnswer {
+	a.DeadlineMillis = b.Now() + rpc.TxnMarkers.Timeout.Milliseconds()
 	topic, err := b.Topic([]byte(p.Topic))
 	if err == nil {
 		a.Log, err = b.leaderLog(topic, p.Number, LeaderEpochAny)
@@ -159,6 +159,6 @@ func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Ma
 		return txn.ErrCoordinatorFenced
 	}
 	marker.Producer.Epoch, marker.Serial = producers[at].Epoch, producers[at].MarkerSerial // higher ones would fence the coordinator
-	_, err = awaitAnswer[*group.TransactionEnded](ctx, b.appendMarker(p, marker, true))
+	_, err = awaitAnswer[*group.TransactionEnded](ctx, b.appendMarker(p, marker, engine.Append{Verified: true}))
 	return err
 }

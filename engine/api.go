@@ -209,6 +209,8 @@ type Append struct {
 	// Mirrored marks a batch from another cluster. It must begin at the log end, and its producer is not checked.
 	Mirrored bool
 	Serial   int32
+	// IdleSince, unless 0, rejects a marker if its producer has a batch at or above that offset.
+	IdleSince int64
 
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64

@@ -187,6 +187,9 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		return p.produceMirrored(nowMillis, request, effects)
 	}
 	if request.Batch.Control() {
+		if request.IdleSince > 0 && p.producers.appendedSince(request.Batch.ProducerID(), request.IdleSince) {
+			return append(effects, refusal(request, ErrInvalidTxnState))
+		}
 		if p.txns.obsolete(request) { // succeeds once the original is committed
 			return p.retry(parked{append: request, baseOffset: -1, end: p.frontiers.Next}, effects)
 		}

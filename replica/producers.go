@@ -259,6 +259,12 @@ func (t *producerTable) judge(b sequenced) (verdict, sequencedAt) {
 	return verdictOutOfOrder, sequencedAt{}
 }
 
+// appendedSince reports whether a producer has a batch at or above an offset.
+func (t *producerTable) appendedSince(producerID, offset int64) bool {
+	slot, known := t.slots[producerID]
+	return known && t.table[slot].kept > 0 && t.table[slot].batches[t.table[slot].kept-1].baseOffset >= offset
+}
+
 // startsLate reports whether b is the first batch that the table sees of its producer, but not the first that was sent.
 func (t *producerTable) startsLate(b sequenced) bool {
 	_, known := t.slots[b.producerID]

@@ -39,6 +39,11 @@ func forced(a engine.Append) engine.Append {
 	return a
 }
 
+func ifIdleSince(offset int64, a engine.Append) engine.Append {
+	a.IdleSince = offset
+	return forced(a)
+}
+
 // write appends and commits batches.
 func (l *replicatedLog) write(batches ...engine.Append) {
 	l.Helper()
@@ -104,6 +109,8 @@ func TestBatchesAndMarkersMustMatchTheProducersTransaction(t *testing.T) {
 
 		"marker of the open transaction":      {reopened, abort(7, 2, 6), nil},
 		"marker with a wrapped count":         {[]engine.Append{data(7, 0, 0, -5)}, abort(7, 0, -5), nil},
+		"abort of an idle producer":           {reopened, ifIdleSince(3, abort(7, 2, 5)), nil},
+		"abort of one that has written since": {reopened, ifIdleSince(2, abort(7, 2, 5)), ErrInvalidTxnState},
 		"repeated marker":                     {reopened, abort(7, 2, 5), ignored},
 		"marker of an older epoch":            {fenced, abort(7, 2, 9), ignored},
 		"marker of an older epoch while open": {open, abort(7, 1, 9), ignored},

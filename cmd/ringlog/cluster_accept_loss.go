@@ -119,7 +119,7 @@ func (app *application) printLostPartitions(partitions []lostlogs.Partition) {
 		fmt.Fprintln(app.output, "Groups and queues whose offsets are lost start again from an older commit, or by their auto.offset.reset.")
 	}
 	if has(meta.TransactionsTopic) {
-		fmt.Fprintln(app.output, "Transactions whose state is lost stay open and block read_committed consumers. Find them with ringlog txn list.")
+		fmt.Fprintln(app.output, "Transactions whose state is lost stay open and block read_committed consumers. A few seconds afterwards, ringlog txn hanging lists them.")
 	}
 }
 

@@ -22,7 +22,7 @@ func newTxn(app *application) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newTxnList(app), newTxnDescribe(app), newTxnAbort(app))
+	command.AddCommand(newTxnList(app), newTxnDescribe(app), newTxnAbort(app), newTxnHanging(app))
 	return command
 }
 

@@ -9,17 +9,26 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/txn"
 )
 
 func writeTxnMarkers(ctx context.Context, c *call, request *kmsg.WriteTxnMarkersRequest, response *kmsg.WriteTxnMarkersResponse) {
+	b, onlyHanging := c.session.protocol.broker, false
+	request.UnknownTags.Each(func(tag uint32, _ []byte) { onlyHanging = onlyHanging || tag == features.OnlyHangingTag })
+	end := b.ForceMarker
+	if onlyHanging {
+		end = func(ctx context.Context, p txn.Partition, marker txn.Marker) error {
+			return b.AbortHanging(ctx, p, marker.Producer)
+		}
+	}
 	for _, m := range request.Markers {
 		marker := txn.Marker{Producer: txn.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}, Serial: m.CoordinatorEpoch, Commit: m.Committed}
 		result := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 		for _, t := range m.Topics {
 			topic := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic}
 			for _, number := range once(t.Partitions) {
-				err := c.session.protocol.broker.ForceMarker(ctx, txn.Partition{Topic: t.Topic, Number: number}, marker)
+				err := end(ctx, txn.Partition{Topic: t.Topic, Number: number}, marker)
 				topic.Partitions = append(topic.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: number, ErrorCode: c.failed(err)})
 			}
 			result.Topics = append(result.Topics, topic)

@@ -28,6 +28,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Failure: "poisoned", FailedLogs: 3}), "logs-failed: broker 2 has 3 log(s) that reject appends"},
 		{broker(Broker{FailedLogs: 1, LostLogs: 1, Lost: []features.LostLog{{Topic: "t"}}}), "logs-lost: broker 2 has 1 missing or corrupt log(s) that no other replica can replace"},
 		{broker(Broker{Waiting: &features.StartupWait{NodeID: 2, Reason: "alone"}}), "startup-waiting: nodes [2] wait at startup (node 2: alone)"},
+		{broker(Broker{HangingCount: 1, Hanging: []features.Hanging{{Topic: "t"}}}), "transactions-hanging: broker 2 has 1 transaction(s) that no coordinator will end"},
 		{broker(Broker{Failure: "stopping"}), "broker-unhealthy: broker 2 fails its health check: stopping"},
 		{partition(Partition{Offline: true, BelowMinISR: true, Established: 3, Replicas: 3}), "partitions-offline: 1 of 6 partitions offline"},
 		{partition(Partition{Disputed: true, InSync: 2, Established: 3, Replicas: 3}), "partitions-disputed: 1 partitions have a follower with committed records that the leader lacks"},

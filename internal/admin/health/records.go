@@ -21,7 +21,12 @@ type finding struct {
 // HideTopics replaces the names of the topics that are not visible by a placeholder. It leaves copies of b unchanged.
 func (b *Broker) HideTopics(visible func(topic string) bool) {
 	b.Damage, b.TierUnreadable = slices.Clone(b.Damage), slices.Clone(b.TierUnreadable)
-	b.Lost = slices.Clone(b.Lost)
+	b.Lost, b.Hanging = slices.Clone(b.Lost), slices.Clone(b.Hanging)
+	for i := range b.Hanging {
+		if h := &b.Hanging[i]; !visible(h.Topic) {
+			h.Topic = "TOPIC"
+		}
+	}
 	for i := range b.Lost {
 		if log := &b.Lost[i]; !visible(log.Topic) {
 			log.Topic = "TOPIC"

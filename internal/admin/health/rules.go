@@ -64,7 +64,7 @@ var Rules = []Rule{
 	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, fixes: disputedFixes, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
 		remedy:    "That follower stays out of sync until it can set them aside, which needs a finalized upgrade and room for salvage; its log gives the cause. `ringlog cluster status` lists the offsets. Otherwise export them on its host with `ringlog dump`, then give them up with `ringlog cluster elect --unclean {topics}`."},
-	recordsSalvaged, salvageHeld, salvageLost,
+	recordsSalvaged, salvageHeld, salvageLost, transactionsHanging,
 	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, fixes: catchUpFixes, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
 		remedy:    "They reject producers with acks=all. Start the missing brokers; `ringlog cluster status` shows which replicas are out of sync."},

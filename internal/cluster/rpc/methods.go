@@ -57,6 +57,7 @@ var (
 	Salvage     = define("broker.salvage", meta.LevelMax, 3*time.Second, readOnly)
 	TxnVerify   = define("txn.verify", meta.LevelInitial, 3*time.Second, 0)
 	TxnMarkers  = define("txn.markers", meta.LevelInitial, 3*time.Second, 0)
+	TxnClaims   = define("txn.claims", meta.LevelMax, 3*time.Second, readOnly)
 	TierStatus  = define("tier-status", meta.LevelInitial, 2*time.Second, readOnly)
 	TierConfirm = define("tier-confirm", meta.LevelRecovery, 20*time.Second, 0)
 

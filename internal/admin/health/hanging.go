@@ -1,0 +1,21 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+)
+
+var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical, Unhealthy: true,
+	broker: func(_ *Facts, b *Broker) string {
+		return when(b.HangingCount > 0, "has %d transaction(s) that no coordinator will end", b.HangingCount)
+	},
+	remedy: "Their marker or their coordinator's state was lost, and they block read_committed consumers. `ringlog txn hanging` lists them, and `ringlog txn hanging --abort` ends them.",
+	fixes: func(s subject) []fix {
+		var named []string
+		for _, h := range s.broker.Hanging[:min(len(s.broker.Hanging), lostNamedMax)] {
+			named = append(named, fmt.Sprintf("%s-%d", h.Topic, h.Partition)+when(h.FirstOffset >= 0, " from offset %d", h.FirstOffset))
+		}
+		loss := fmt.Sprintf("for read_committed consumers, the records of all hanging transactions, which may have been committed: %d on broker %d, in %s",
+			s.broker.HangingCount, s.broker.ID, strings.Join(named, ", "))
+		return []fix{lossy("", loss, run("txn", "hanging", "--abort", "--yes"))}
+	}}
