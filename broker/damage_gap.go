@@ -107,7 +107,7 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 			return nil, ErrNotLeader
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return nil, fmt.Errorf("%w: brokers %v may have offsets %s of %s-%d and have not been compared with the leader yet; see ringlog cluster status",
+			return nil, fmt.Errorf("%w: brokers %v may have offsets %s of %s-%d and are still being compared or repaired; see ringlog cluster status",
 				ErrLogOffline, f.plan.Unsettled, spansOf(f.plan.Missing), x.Topic, x.Partition)
 		}
 	}

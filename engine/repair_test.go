@@ -382,10 +382,10 @@ func TestPatchFromALessCompactedCopyRevivesNoKey(t *testing.T) {
 // The source may have removed a marker that a replay from an earlier snapshot would wait for.
 func TestPatchFromACompactedCopyRemovesEarlierSnapshots(t *testing.T) {
 	s := newDamageScene(t)
-	s.flip(125, 100)
+	s.flip(129, 100)
 	s.detect()
 	s.narrow()
-	earlier := func() bool { return len(s.log.side.snapshots) > 0 && s.log.side.snapshots[0] <= 250 }
+	earlier := func() bool { return len(s.log.side.snapshots) > 0 && s.log.side.snapshots[0] <= 258 }
 	if !earlier() {
 		t.Fatalf("snapshots %v", s.log.side.snapshots)
 	}

@@ -54,9 +54,28 @@ type Source struct {
 }
 
 // Plan assigns the quarantined offsets to the copies that can safely supply them.
-func (s *Situation) Plan() (p Plan) {
-	ids := slices.Sorted(maps.Keys(s.Others))
-	for _, id := range ids {
+func (s *Situation) Plan() Plan {
+	p := s.assign()
+	for _, id := range slices.Sorted(maps.Keys(s.Others)) {
+		other := s.Others[id]
+		if !other.Narrowed && len(p.Missing.Within(other.Quarantined)) > 0 ||
+			!other.Matched && len(p.Missing.Within(Between(other.Start, other.End))) > 0 ||
+			len(p.Missing.Within(other.Readable()).Without(s.Rejected[id])) > 0 && s.mayReplace(id) {
+			p.Unsettled = append(p.Unsettled, id)
+		}
+	}
+	return p
+}
+
+// mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.
+func (s *Situation) mayReplace(id int32) bool {
+	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Uncommitted: true}
+	swapped.Others[id] = s.Own
+	return id != Store && len(s.Rejected[id]) == 0 && swapped.Own.End >= s.Own.Quarantined[len(s.Own.Quarantined)-1].To && len(swapped.assign().Missing) == 0
+}
+
+func (s *Situation) assign() (p Plan) {
+	for _, id := range slices.Sorted(maps.Keys(s.Others)) {
 		other := s.Others[id]
 		if !s.Own.Matched || !other.Matched {
 			continue
@@ -75,12 +94,6 @@ func (s *Situation) Plan() (p Plan) {
 		}
 	}
 	p.Missing = s.Own.Quarantined.Without(p.Available)
-	for _, id := range ids {
-		other := s.Others[id]
-		if !other.Narrowed && len(p.Missing.Within(other.Quarantined)) > 0 || !other.Matched && len(p.Missing.Within(Between(other.Start, other.End))) > 0 {
-			p.Unsettled = append(p.Unsettled, id)
-		}
-	}
 	return p
 }
 
