@@ -133,6 +133,6 @@ func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topic
 // damagedFailure says that the records of a partition from offset on are not what was written.
 func damagedFailure(topic string, partition int32, offset int64) error {
 	return &failure{exitDamaged, fmt.Errorf("partition %d of topic %q is damaged at offset %d: the broker does not serve what is stored there", partition, topic, offset),
-		fmt.Sprintf("find the corrupt offsets on the broker's machine: ringlog dump --verify --live\n"+
+		fmt.Sprintf("the broker repairs them if another copy is intact; for the offsets and the remedy: ringlog cluster status\n"+
 			"skip them: ringlog consume %s --partition %d --from OFFSET", topic, partition)}
 }
