@@ -65,7 +65,7 @@ func (l *leader) inSync(r *remote) bool {
 	if r.inISR {
 		return n.now-r.caughtUpAt <= n.settings.LagMax && !l.cut(r)
 	}
-	return n.now < r.joinBy && r.end >= l.limit
+	return n.now < r.joinBy && r.end >= l.limit && (l.p.state.Err == nil || r.end >= l.goal(r)) // it would lead at once
 }
 
 // reviseISR proposes a new ISR if one is due, or repeats the outstanding proposal.
