@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/frontend/kafka"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
 )
@@ -25,7 +26,8 @@ func TestHeldNodeKeepsItsConnectionLimits(t *testing.T) {
 		mustSucceed(t, err)
 		resolved.authority.Image = meta.NewImage
 		s := &Server{config: resolved}
-		mustSucceed(t, s.listenWhileHeld(t.Context(), meta.NewImage()))
+		s.hold.listeners, err = s.listenForStatus(t.Context(), meta.NewImage(), kafka.Options{Health: &s.hold})
+		mustSucceed(t, err)
 		conn, err := net.Dial("tcp", s.hold.listeners[0].Addr().String())
 		if err == nil {
 			_, err = ringlogtest.Exchange[*kmsg.ApiVersionsResponse](conn, kmsg.NewPtrApiVersionsRequest())
