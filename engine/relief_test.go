@@ -114,11 +114,16 @@ func TestFullDiskGetsSpaceBackAtOnce(t *testing.T) {
 					c.before(r)
 				}
 				r.fillUp()
+				files := slices.Clone(r.large.segments)
 				c.free(r)
 				r.pass(c.within)
 				for range 12 {
 					r.must(r.tryAppend())
 				}
+				for _, f := range files { // shutdown would wait for the simulated clock
+					f.leases.Store(0)
+				}
+				r.pass(leaseLook)
 				r.close()
 			})
 		}
