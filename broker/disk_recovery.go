@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/engine"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
 	"ringlog/meta"
 )
@@ -58,6 +59,9 @@ func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, 
 			}
 			spec := b.logSpec(topic, partition, logConfig(&config))
 			command.Logs = append(command.Logs, meta.LogID(spec.ID))
+			if _, frozen := b.lostLogs.frozen.Load(meta.LogID(spec.ID)); frozen {
+				continue
+			}
 			group.Go(func() error {
 				status, err := store.RecoverLog(ctx, index, spec)
 				if errors.Is(err, engine.ErrDiskOutdated) {
@@ -115,5 +119,22 @@ func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) erro
 		}
 		b.limitedLogger.Warn("cannot record the recovery of a disk in the metadata; retrying", "error", err)
 		sleep(ctx, restartLogsRetry)
+	}
+}
+
+// YieldDisk passes the leaderships of a disk's working logs to other replicas, as far as those catch up within a few
+// seconds. Suspending the disk then costs them no acks=1 record.
+func (b *Broker) YieldDisk(ctx context.Context, index int) {
+	var items []rpc.HandoverItem
+	for topic := range b.Topics() {
+		for i := range topic.logs {
+			log, p := topic.logs[i].log, &topic.Partitions[i]
+			if log != nil && log.Disk() == index && p.Leader == b.options.NodeID && len(p.ISR) > 1 && log.State().Err == nil {
+				items = append(items, rpc.HandoverItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, Candidates: p.Replicas})
+			}
+		}
+	}
+	if len(items) > 0 {
+		_, _ = b.serveHandover(ctx, items) // the others fail over as after a crash
 	}
 }

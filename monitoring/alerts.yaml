@@ -28,7 +28,7 @@ groups:
         annotations:
           summary: "{{ $value }} logs on {{ $labels.instance }} reject appends"
           why: "A write, fsync or open failed. Producers get KAFKA_STORAGE_ERROR; durable records stay readable unless the log is offline."
-          action: "Find the first error in the broker log, check the disk (dmesg, smartctl), then restart the broker."
+          action: "Find the first error in the broker log, and repair the disk (dmesg, smartctl). `ringlog cluster status` says whether the broker needs a restart."
 
       - alert: RinglogDamagedRecords
         expr: ringlog_engine_damaged_ranges > 0
@@ -252,7 +252,7 @@ groups:
         annotations:
           summary: "Disk {{ $labels.disk }} of {{ $labels.instance }} is offline"
           why: Its replicas are out of sync, and partitions without another replica are unavailable.
-          action: "`ringlog disk list` gives the cause. Repair or replace the disk, then restart the broker."
+          action: "`ringlog disk list` gives the cause. Repair the disk and mount it; `ringlog cluster status` says whether the broker needs a restart. A replacement always does."
 
       - alert: RinglogDiskFull
         expr: ringlog_engine_disk_low > 0

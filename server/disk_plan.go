@@ -172,11 +172,11 @@ func (m *diskMatch) expect(i int, r diskRecord) {
 	case p.err != nil:
 		d.err = p.err
 	case p.empty() && p.replace:
-		d.err = fmt.Errorf("the directory is empty, and its %s is older than the disk's last use: mount the disk and restart, or run ringlog disk replace again", replaceName)
+		d.err = fmt.Errorf("the directory is empty, and its %s is older than the disk's last use: mount the disk, or run ringlog disk replace again", replaceName)
 	case p.empty():
-		d.err = errors.New("the directory is empty or missing: mount the disk and restart, or, if a new disk replaces it, run ringlog disk replace")
+		d.err = errors.New("the directory is empty or missing: mount the disk, or, if a new disk replaces it, run ringlog disk replace")
 	default:
-		d.err = fmt.Errorf("the directory has %s but no %s: mount the disk and restart", p.other, labelName)
+		d.err = fmt.Errorf("the directory has %s but no %s: mount the disk", p.other, labelName)
 	}
 }
 

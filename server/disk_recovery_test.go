@@ -58,12 +58,13 @@ func TestReturnedDiskIsRecognized(t *testing.T) {
 		"restored":              {func(p *probe) { p.label.run = 4 }, restart},
 		"ahead":                 {func(p *probe) { p.label.run = 7 }, restart},
 		"of replaced metadata":  {func(p *probe) { p.label.replacement = "x" }, restart},
+		"of moved metadata":     {func(p *probe) { p.label.move.count++ }, restart},
 		"with an operator mark": {func(p *probe) { p.accepted = true }, restart},
 	} {
 		d := plannedDisk{diskRecord: diskRecord{id: engine.DiskID{1}, run: 5}}
 		p := probe{other: labelName, logsDir: true, label: &diskLabel{id: d.id, owner: owner, run: 5}}
 		c.change(&p)
-		got, err := same, d.recognize(p, owner, "", 6)
+		got, err := same, d.recognize(p, diskLabel{owner: owner, run: 6})
 		if errors.Is(err, errNeedsRestart) {
 			got = restart
 		} else if err != nil {

@@ -47,24 +47,25 @@ func (s *Server) identifyReturnedDisk(index int) error {
 	if err != nil {
 		return err
 	}
-	return d.recognize(p, s.identity.directoryID, s.identity.replacement, s.disks.attempted[index])
+	return d.recognize(p, diskLabel{owner: s.identity.directoryID, replacement: s.identity.replacement, move: s.identity.move, run: s.disks.attempted[index]})
 }
 
-// recognize compares a directory with the disk on record, for the node with that directory id and replacement.
-func (d plannedDisk) recognize(p probe, owner [16]byte, replacement string, attemptedRun uint64) error {
+// recognize compares a directory with the disk on record. own has what the node writes into labels, with the last run that
+// it has tried to write to this one.
+func (d plannedDisk) recognize(p probe, own diskLabel) error {
 	var problem string
 	switch {
 	case p.empty() && p.replace:
 		problem = "the directory is marked as a replacement"
 	case p.empty():
 		return errNotMounted
-	case p.identity || p.label == nil || p.label.id != d.id || p.label.owner != owner:
+	case p.identity || p.label == nil || p.label.id != d.id || p.label.owner != own.owner:
 		return fmt.Errorf("the directory holds something else than the disk %s: mount that disk", d.id)
 	case !p.logsDir:
 		return fmt.Errorf("its directory %s is missing", logsName)
 	case p.label.run < d.run || d.restored:
 		problem = "it was restored from an older copy"
-	case p.label.run > max(d.run, attemptedRun) || p.label.replacement != replacement:
+	case p.label.run > max(d.run, own.run) || p.label.replacement != own.replacement || p.label.move != own.move:
 		problem = "it was last used with other metadata"
 	case p.accepted:
 		problem = "it is marked by ringlog disk accept"

@@ -26,7 +26,7 @@ const (
 
 // isMetadataFile reports whether a file moves with the metadata. The identity, and the files that disks also have, do not count.
 func isMetadataFile(name string) bool {
-	return strings.HasPrefix(name, "metadata.") || slices.Contains([]string{rejoinName, expiryName, leftOverName, doubtedName, foreignDeletionsName}, name)
+	return strings.HasPrefix(name, "metadata.") || slices.Contains([]string{rejoinName, expiryName, leftOverName, doubtedName, foreignDeletionsName, movesName}, name)
 }
 
 // moveID names the last move of a node's metadata. It is zero if there was none.

@@ -386,6 +386,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		Clock:             s.expiryTime,
 		Logger:            s.config.Logger,
 	}))
+	s.broker.KeepMoves(moveStore(s.config.DataDir))
 	s.agreeOnTime(ctx)
 	began := time.Now()
 	recovered, err := s.broker.Recover(ctx, s.controller.Image())
