@@ -255,3 +255,28 @@ func TestLateDiskCompletesAnInterruptedMove(t *testing.T) {
 	r.finish()
 	r.stop()
 }
+
+func TestSourceIsClosedOnlyAfterTheSwitchOfAMove(t *testing.T) {
+	r := newMoveRig(t, smallSegments, 1, 1)
+	r.moveTo(1)
+	r.untilCommit()
+	rename := r.disks[1].AddFault(crash.Fault{Kind: disk.Rename, Effect: crash.Hang})
+	r.until("the target's rename", func() bool { return rename.Fired() > 0 })
+	r.step.FailDisk(0, syscall.EIO)
+	turns := 0
+	r.step.drive = func() error {
+		if turns++; turns == 100 {
+			r.disks[1].ClearFaults()
+		}
+		return r.step.Turn()
+	}
+	if err := r.step.CloseDisk(t.Context(), 0); err != nil || r.log.Disk() != 1 {
+		t.Fatalf("the log is on disk %d: %v", r.log.Disk(), err)
+	}
+	if err := r.bringBack(0); err != nil {
+		t.Fatal(err)
+	}
+	r.finish()
+	r.verify()
+	r.stop()
+}
