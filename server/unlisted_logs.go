@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/admin/unlisted"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -53,7 +55,7 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (localLogs, er
 	s, stores, described := u.server, map[int]*dump.Store{}, map[meta.LogID]unlisted.Log{}
 	for _, id := range s.broker.UnlistedLogs() {
 		log, known := u.described[id]
-		if disk, _ := s.engine.DiskOf(engine.LogID(id)); !known || log.Error != "" {
+		if disk, _ := s.engine.DiskOf(engine.LogID(id)); !known || log.Error != "" && log.Bytes == 0 {
 			if ctx.Err() != nil {
 				maps.Copy(described, u.described) // a repeated request goes on from here
 				break
@@ -65,6 +67,9 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (localLogs, er
 			}
 			if err == nil {
 				err = describeUnlisted(stores[disk], id, &log)
+			}
+			if err != nil && log.Topic == "" {
+				err = errors.Join(err, describeNameless(ctx, filepath.Join(s.engine.Disks()[disk].Directory, id.String()), &log))
 			}
 			if s.duplicated(engine.LogID(id)) {
 				err = errors.New("it is on several disks, and only one copy is shown")
@@ -102,6 +107,24 @@ func describeUnlisted(store *dump.Store, id meta.LogID, log *unlisted.Log) error
 		return errors.New(summary.Error)
 	}
 	return err
+}
+
+// describeNameless reads all of a log that has no usable manifest, so that it is not taken for an empty one.
+func describeNameless(ctx context.Context, directory string, log *unlisted.Log) error {
+	source, err := salvage.NewSource(directory, nil)
+	if err != nil {
+		return err
+	}
+	size := int64(0)
+	remains, err := source.Inspect(ctx, 0, false, func(bytes int) { size += int64(bytes) })
+	if err != nil {
+		return err
+	}
+	log.StartOffset, log.EndOffset, log.LastEpoch, log.Bytes = remains.Start, remains.End, max(remains.LastEpoch, 0), size
+	if len(remains.Gaps) > 0 && remains.Gaps[0].From == remains.Start {
+		log.StartOffset = remains.Gaps[0].To
+	}
+	return nil
 }
 
 func parseLogID(text string) (id meta.LogID) {

@@ -65,9 +65,9 @@ func missingBrokers(r unlisted.Response) error {
 
 func newClusterLogsAdopt(app *application) *cobra.Command {
 	command := &cobra.Command{
-		Use:   "adopt TOPIC | --all",
+		Use:   "adopt TOPIC|ID | --all",
 		Short: "Make the unlisted logs of a former topic a topic again",
-		Long:  `Create a topic from the most complete unlisted log of each partition. Records keep their offsets, and other brokers copy them. The topic has unlimited retention and no compaction until you change that. The other unlisted logs stay.`,
+		Long:  `Create a topic from the most complete unlisted log of each partition. Records keep their offsets, and other brokers copy them. The topic has unlimited retention and no compaction until you change that. The other unlisted logs stay. A log that does not name its topic is adopted by its id, with --as.`,
 		Example: `  ringlog cluster logs adopt orders
   ringlog cluster logs adopt orders --as orders-recovered --dry-run`,
 	}
@@ -114,7 +114,7 @@ func (app *application) adoptAll(send sendUnlisted, request unlisted.Request) er
 	topics, unnamed := unlisted.Topics(listed.Logs)
 	adopted, failures := []unlisted.Response{}, []error{missingBrokers(listed)}
 	if unnamed > 0 {
-		failures = append(failures, &failure{exitRefused, fmt.Errorf("cannot adopt %s without a topic name", count(unnamed, "log")), "read them with ringlog dump ID --records --live"})
+		failures = append(failures, &failure{exitRefused, fmt.Errorf("cannot adopt %s without a topic name", count(unnamed, "log")), "adopt each with ringlog cluster logs adopt ID --as NAME"})
 	}
 	for _, request.Topic = range topics {
 		r, err := send(request)

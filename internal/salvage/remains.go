@@ -18,6 +18,8 @@ type Remains struct {
 	Start, End int64
 	// KnownEnd is the offset that the log is known to have reached.
 	KnownEnd int64
+	// LastEpoch is the leader epoch of the last intact batch, or -1.
+	LastEpoch int32
 	// Gaps are the offsets below End that have no intact batch.
 	Gaps []Range
 	// Undecided counts the excluded transactions.
@@ -44,6 +46,7 @@ func (s *Source) Inspect(ctx context.Context, from int64, prefix bool, progress 
 		return nil, err
 	}
 	r.Start, r.End, r.Gaps, r.KnownEnd = r.header.From, r.header.To, r.header.Gaps, max(s.end, r.header.To)
+	r.LastEpoch = r.header.LastEpoch
 	for _, f := range s.segments {
 		r.KnownEnd = max(r.KnownEnd, f.base, f.sealedEnd)
 	}

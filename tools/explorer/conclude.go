@@ -272,6 +272,7 @@ func (r *run) readAdopted(v view) {
 				_, err = r.fetch(ctx, client, v, p, start, false, func(_ position, m mark) {
 					e := &r.ledger.entries[m]
 					e.salvaged, e.adopted, r.ledger.reported[e.partition] = true, true, true
+					e.nameless = e.nameless || slices.Contains(r.nameless, p.topic)
 				})
 			}
 			return err

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
@@ -189,13 +191,7 @@ func (o *operator) adoptLogs(s status) bool {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
 	for _, log := range list.Logs {
-		if log.Topic == "" { // it cannot be adopted. Dropping it excuses nothing
-			if o.may(1, "drop log %s", log.ID) {
-				o.command(remedyTimeout, "cluster", "logs", "drop", log.ID, "--yes")
-				return true
-			}
-			continue
-		}
+		log.Topic = cmp.Or(log.Topic, log.ID)
 		deleted := false
 		for _, e := range o.ledger.entries {
 			deleted = e.partition == metadataLog && e.deletes && e.key == log.Topic || deleted && !(e.topic == log.Topic && e.acknowledged)
@@ -220,13 +216,20 @@ const adoptionsMax = 4
 func (o *operator) adopt(topic string) {
 	arguments := []string{"cluster", "logs", "adopt", topic}
 	deleted := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.partition == metadataLog && e.deletes && e.key == topic })
-	if _, taken := o.view().topicIDs[topic]; taken || deleted || strings.HasPrefix(topic, "__") {
+	if _, taken := o.view().topicIDs[topic]; taken || deleted || !strings.HasPrefix(topic, "topic") {
 		o.adopted = append(o.adopted, fmt.Sprint("adopted", len(o.adopted)+1))
 		arguments = append(arguments, "--as", o.adopted[len(o.adopted)-1])
+		if parsed, err := hex.DecodeString(topic); err == nil && len(parsed) > 0 {
+			o.nameless = append(o.nameless, o.adopted[len(o.adopted)-1])
+		}
 	}
 	output := o.command(remedyTimeout, arguments...).errors
 	if bytes.Contains(output, []byte("user ringlog-kept-logs")) {
 		o.command(remedyTimeout, "acl", "delete", "--deny-principal", "ringlog-kept-logs", "--operation", "alter", "--cluster")
+		output = o.command(remedyTimeout, arguments...).errors
+	}
+	if name := arguments[len(arguments)-1]; bytes.Contains(output, []byte("add an ACL for it first")) {
+		o.command(remedyTimeout, "acl", "create", "--allow-principal", "owner", "--operation", "read", "--topic", name)
 		output = o.command(remedyTimeout, arguments...).errors
 	}
 	refusal := outdatedCopy.FindSubmatch(output)

@@ -70,6 +70,7 @@ type entry struct {
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
 	adopted      bool // under another name
+	nameless     bool // adopted from a log whose manifest and metadata were both destroyed
 	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored, and on no disk
 	endAccepted  bool // the operator accepted the end of its only replica, whose journal was missing or damaged
 	failedStatus bool // status has failed because of the remote object that holds it
@@ -337,7 +338,7 @@ func (l *ledger) replaced(m mark) bool {
 // mustBeServed reports whether salvage does not count: one node was faulty, and no divergent write was committed.
 func (l *ledger) mustBeServed(m mark) bool {
 	e := l.entries[m]
-	if e.partition == offsetsLog && e.adopted { // an internal topic can only be adopted under another name
+	if e.partition == offsetsLog && e.adopted || e.nameless { // these can only be adopted under another name
 		return false
 	}
 	if e.unlisted && e.failedStatus { // no node is left that knows it

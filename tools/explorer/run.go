@@ -60,6 +60,8 @@ type run struct {
 	reassigned map[string]bool
 	// adopted are the topics that the operator made of logs whose name was taken.
 	adopted []string
+	// nameless are those of them whose log named no topic.
+	nameless []string
 	// uploaded is what the remote store had at each snapshot.
 	uploaded map[string]marks
 	// commands counts the launches of the CLI.

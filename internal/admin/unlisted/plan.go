@@ -19,14 +19,19 @@ func AdoptedConfigs() map[string]string {
 // its topic, so they may be those of an earlier topic with the same name.
 func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 	plan.Topic = cmp.Or(r.As, r.Topic)
-	candidates := slices.DeleteFunc(slices.Clone(all), func(l Log) bool { return l.Topic != r.Topic || l.Topic == "" })
+	candidates := slices.DeleteFunc(slices.Clone(all), func(l Log) bool { return cmp.Or(l.Topic, l.ID) != r.Topic })
 	if len(candidates) == 0 {
 		return plan, fmt.Errorf("no broker has an unlisted log of topic %q", r.Topic)
 	}
 	if _, taken := image.Topic(plan.Topic); taken || meta.InternalTopicName(plan.Topic) {
 		return plan, fmt.Errorf("the topic name %s is taken; choose another with --as", plan.Topic)
 	}
-	if err := checkAccess(image.Access(), r.Topic, plan.Topic); err != nil {
+	if candidates[0].Topic == "" {
+		err = checkNameless(image.Access(), r)
+	} else {
+		err = checkAccess(image.Access(), r.Topic, plan.Topic)
+	}
+	if err != nil {
 		return plan, err
 	}
 	if _, guarded := readRules(image.Access(), plan.Topic); !guarded && r.Authorizing && security.LostACLs(image.Access()) {
@@ -111,6 +116,17 @@ func readRules(access *meta.Access, topic string) (rules []readRule, guarded boo
 		}
 	})
 	return rules, guarded
+}
+
+// checkNameless is for a log whose former topic, and so whose readers, are unknown.
+func checkNameless(access *meta.Access, r Request) error {
+	if r.As == "" {
+		return fmt.Errorf("log %s does not name its topic; choose a name with --as", r.Topic)
+	}
+	if _, guarded := readRules(access, r.As); !guarded && (r.Authorizing || security.HasOwnACLs(access)) {
+		return fmt.Errorf("log %s does not name its topic, and %s has no ACL, which may open it to everyone; add an ACL for it first", r.Topic, r.As)
+	}
+	return nil
 }
 
 // checkAccess rejects a new name under which somebody could read records that the ACLs of the former name deny them.

@@ -105,3 +105,16 @@ func TestPlanSaysWhatItDoesNotRestore(t *testing.T) {
 		t.Errorf("all ACLs are lost: %q, %v", plan.Warnings, err)
 	}
 }
+
+func TestLogWithoutANameIsAdoptedByItsID(t *testing.T) {
+	for want, r := range map[string]Request{
+		"choose a name with --as": {Topic: "unreadable"},
+		"add an ACL for it first": {Topic: "unreadable", As: "b", Authorizing: true},
+		"b[unreadable] []":        {Topic: "unreadable", As: "b"},
+		"no broker has":           {Topic: "complete", As: "b"},
+	} {
+		if got := describe(Plan(imageWith(t), found, r)); !strings.Contains(got, want) {
+			t.Errorf("%+v: got %q, want %q", r, got, want)
+		}
+	}
+}
