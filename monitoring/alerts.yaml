@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: "{{ $value }} stored ranges on {{ $labels.instance }} are corrupt"
           why: "Consumers that reach them get CORRUPT_MESSAGE and stop."
-          action: "The broker log lists the offsets. Move consumers past them (ringlog group reset) and replace the disk."
+          action: "They are repaired from other copies. If none has them, `ringlog cluster status` names the `ringlog topic accept-gap` to run. Check the disk."
 
       - alert: RinglogNoController
         expr: ringlog_metadata_leader < 0
