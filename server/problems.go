@@ -40,9 +40,10 @@ func (s *Server) healthFacts() *health.Broker {
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
 	facts.Salvage, facts.SalvageLostIDs, facts.KeptFiles = salvaged.Counts(), salvaged.LostIDs(), s.broker.KeptFiles()
 	disks, _ := s.describeDisks()
-	unproven := s.engine.UnprovenDisks()
+	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()
 	for i, d := range disks {
-		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i)})
+		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i),
+			Reopens: s.reopensByItself(status[i])})
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions

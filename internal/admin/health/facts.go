@@ -100,6 +100,8 @@ type Disk struct {
 	UsedShare float64            `json:"used_share"`
 	// Unproven says that startup found logs whose last records may have been in a missing or damaged journal.
 	Unproven bool `json:"unproven,omitempty"`
+	// Reopens says that the disk is offline or has failed a write, and that the broker recovers it once the device works.
+	Reopens bool `json:"reopens,omitempty"`
 }
 
 // UsedShare is how full a file system is, and 0 if its size is unknown.

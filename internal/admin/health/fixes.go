@@ -18,7 +18,6 @@ type (
 type subject struct {
 	*Facts
 	broker *Broker
-	disk   Disk
 	// partitions have the problem, and topics names the first of those that the user may see.
 	partitions []Partition
 	topics     []string
@@ -116,15 +115,6 @@ func controllerDownFixes(s subject) []fix {
 		}
 	}
 	return []fix{lossless("", each(features.ActionStart, down)...)}
-}
-
-func diskOfflineFixes(s subject) []fix {
-	id := s.broker.ID
-	return []fix{
-		lossless("", manual("repair the device and mount it").On(id), do(features.ActionRestart, id)),
-		lossy("the disk is lost", "the records of the partitions that have no other replica, once you accept that; the others are copied again",
-			do(features.ActionStop, id), manual("mount an empty disk in its place").On(id), run("disk", "replace", s.disk.dataDir()).On(id), do(features.ActionStart, id)),
-	}
 }
 
 func restartFixes(note string) func(subject) []fix {

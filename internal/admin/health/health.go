@@ -107,7 +107,7 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 		}
 		for _, d := range b.Disks {
 			if r.disk != nil && r.disk(d) {
-				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), "", "", subject{broker: &b, disk: d}).Broker = &b.ID
+				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), "", "", subject{broker: &b}).Broker = &b.ID
 			}
 		}
 	}

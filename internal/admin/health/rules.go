@@ -40,18 +40,13 @@ var Rules = []Rule{
 	{Kind: "controller-down", Severity: Critical, Unhealthy: true, fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
 		remedy: "Check its process, log and network, and start it again. If its disk is lost, start it with an empty data directory."},
 	unreachableRule,
-	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, fixes: diskOfflineFixes, summary: "is offline", disk: isOffline,
-		remedy: "Check the device and its mount, then restart the broker. `ringlog doctor` on its host says what it finds there."},
+	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, problems: offlineDisks},
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, findings: withheldLogs},
 	{Kind: "records-unreadable", Severity: Critical, Unhealthy: true, findings: unreadableRecords},
 	remoteUnreadable,
 	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, findings: unprovenLogs},
 	logsLost,
-	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, fixes: restartFixes("find the first error in its log, and repair the disk"),
-		broker: func(_ *Facts, b *Broker) string {
-			return when(b.FailedLogs > withheldCount(b)+int64(b.LostLogs) && !slices.ContainsFunc(b.Disks, isOffline), "has %d log(s) that reject appends", b.FailedLogs)
-		},
-		remedy: "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker."},
+	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, findings: failedLogs},
 	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, fixes: restartFixes("find the cause in its log or with ringlog doctor"),
 		broker: func(f *Facts, b *Broker) string {
 			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)
