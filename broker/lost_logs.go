@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/admin/lostlogs"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/lostlogs"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
 )

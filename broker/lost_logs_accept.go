@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/admin/lostlogs"
+	"ringlog/internal/lostlogs"
 	"ringlog/meta"
 )
 

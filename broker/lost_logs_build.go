@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ringlog/engine"
-	"ringlog/internal/admin/lostlogs"
+	"ringlog/internal/lostlogs"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/record"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ringlog/internal/admin/lostlogs"
 	"ringlog/internal/admin/unlisted"
+	"ringlog/internal/lostlogs"
 	"ringlog/meta"
 )
 

@@ -187,7 +187,7 @@ func (o *operator) replaceEmptyDisks(n *node) {
 // adoption has failed and nothing in them is still owed.
 func (o *operator) adoptLogs(s status) bool {
 	var list struct{ Logs []struct{ Topic, ID string } }
-	if s.reports("logs-unlisted") {
+	if s.reports("logs-unlisted") && !s.reports("no-controller") {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
 	for _, log := range list.Logs {

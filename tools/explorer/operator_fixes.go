@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/internal/admin/lostlogs"
 	"ringlog/internal/base/features"
+	"ringlog/internal/lostlogs"
 )
 
 // followedFixes are the fixes of `cluster status --json` that the operator follows step by step, by their last command
@@ -54,6 +54,9 @@ func leadsTo(fix features.Fix, command string) bool {
 }
 
 func (o *operator) isSensible(s status, command string) bool {
+	if s.reports("no-controller") && command != "" && command != "disk accept" { // it would only use up its attempts
+		return false
+	}
 	switch command {
 	case "salvage replay": // old values would replace newer ones
 		return !slices.ContainsFunc(o.plan.Topics, func(t Topic) bool { return t.Compacted })

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/admin/lostlogs"
 	"ringlog/internal/base/features"
+	"ringlog/internal/lostlogs"
 )
 
 // Log is an unlisted log on one broker.

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/health"
-	"ringlog/internal/admin/lostlogs"
 	"ringlog/internal/base/features"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/lostlogs"
 	"ringlog/internal/testkit/testenv"
 )
 
