@@ -104,14 +104,13 @@ func (r *Report) note(file, log, format string, values ...any) {
 
 // What to do about damage.
 const (
-	doSealed = "the broker serves all other offsets. Consumers stop at this range until they are moved past it or it is deleted. To recover " +
-		"the records, stop the broker and restore the file from a backup or another replica. Check the disk: smartctl, dmesg"
-	doRestore = "stop the broker and restore the directory from a backup or another replica. Without one, export the remaining records with ringlog " +
-		"dump TOPIC-PARTITION --records --json, load them into a new topic with ringlog produce --input json, then delete this topic. " +
-		"That also destroys its other partitions, its salvage and its records in tiered storage, so export those first"
+	doSealed = "the broker serves all other offsets, and repairs this range from another replica or tiered storage. Without a copy, consumers stop there " +
+		"until you restore the file from a backup or run ringlog topic accept-gap. Check the disk: smartctl, dmesg"
+	doRestore = "the broker copies the log again from an intact replica. Without one, stop it and restore the directory from a backup, " +
+		"or go on with the remaining records: ringlog cluster accept-loss"
 	doJournal   = "start the broker: it opens logs that may be incomplete read-only, preserves their data, and logs their names"
 	doNothing   = "nothing: the broker rebuilds it when it starts or reads there"
-	doMetadata  = "restore metadata.db from a backup; the broker does not start without it. Each log.meta names its partition (ringlog dump)"
+	doMetadata  = "the broker does not start without it, and its error names the ways out. Each log.meta names its partition (ringlog dump)"
 	doHardware  = "check the disk (smartctl, dmesg): data changed after it was fsynced"
 	doMountDisk = "mount or repair the disk; ringlog doctor says what the broker makes of it"
 	doDuplicate = "the partition is offline until one copy is removed: compare their ends with ringlog dump, and move the stale one away"

@@ -64,9 +64,9 @@ func (c *logCheck) open(f *file, s *segment.Summary, upTo int64, x *indexCheck) 
 }
 
 // bridge leads the check of a segment that is not sealed over damage, as far as a start would go on behind it, and reports what that
-// would fence. A broker that writes meanwhile is not judged.
+// would fence. While a broker writes, only what its checkpoint calls flushed is judged.
 func (c *logCheck) bridge(f *file, s *segment.Summary, x *indexCheck, reason error) (ok bool, err error) {
-	if c.options.Live || c.log.Manifest.State == segment.Cutting || c.merge.problem != nil || c.position >= f.size {
+	if c.options.Live && (!c.hasCheck || c.next >= c.checkpoint.Offset) || c.log.Manifest.State == segment.Cutting || c.merge.problem != nil || c.position >= f.size {
 		return false, nil
 	}
 	from := bridge.Place{Position: c.position, Offset: c.next}

@@ -242,11 +242,17 @@ func TestWhatNobodyWasToldIsNoDamage(t *testing.T) {
 // TestALiveDirectoryIsNotBlamedForItsEnd: what a broker is writing may look like anything.
 func TestALiveDirectoryIsNotBlamedForItsEnd(t *testing.T) {
 	w := newWorld(t)
-	w.flip(w.log(worldSealed, segment.LogSuffix), w.starts[45]+80)
+	w.flip(w.log(worldSealed, segment.LogSuffix), w.starts[50]+80)
 	clear(w.files[segment.JournalName(0)].Data[w.frames[8]:w.frames[9]])
 	if r := w.verify(Options{Live: true}); len(r.Damages) != 0 {
 		t.Errorf("%+v", r.Damages)
 	}
+	w = newWorld(t)
+	w.flip(w.log(worldSealed, segment.LogSuffix), w.starts[45]+80) // flushed, by the checkpoint
+	if r := w.verify(Options{Live: true}); r.Lost() != 1 {
+		t.Errorf("%+v", r.Damages)
+	}
+	w = newWorld(t)
 	w.flip(w.log(0, segment.LogSuffix), 100) // sealed: nobody writes there
 	if r := w.verify(Options{Live: true}); r.Lost() != 1 {
 		t.Errorf("%+v", r.Damages)

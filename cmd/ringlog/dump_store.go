@@ -292,7 +292,9 @@ func (d *dumper) printVerified(result *verifyReport) {
 	fmt.Fprintf(d.output, "%s, %s, %d batches with %d records, %s, %s, %s that may be needed: %d bytes in %.1f s\n",
 		count(result.Logs, "log"), count(result.Segments, "segment"), result.Batches, result.Records, count(result.Indexes, "index"), count(result.Snapshots, "snapshot"),
 		count(result.Frames, "journal frame"), result.Bytes, result.Seconds)
-	if result.Whole {
+	if result.Whole && d.live {
+		fmt.Fprintf(d.output, "%s is whole as far as --live can tell: the newest records of each log and the journal were not verified\n", result.Directory)
+	} else if result.Whole {
 		fmt.Fprintf(d.output, "%s is whole\n", result.Directory)
 	}
 }
