@@ -40,10 +40,10 @@ func (c comparison) silent(broker int32) bool {
 	return c.response(broker) == nil && c.image.Alive(broker)
 }
 
-// refuted reports whether a former leader whose log has failed shows that s lacks committed records.
+// refuted reports whether an eligible replica whose log has failed shows that s lacks committed records.
 func (c comparison) refuted(s *LogSummary) bool {
 	return slices.ContainsFunc(c.responses, func(failed *LogSummary) bool {
-		current := slices.Contains(c.p.ELR, failed.Broker) && !c.missed(failed.Broker) && s.Epochs.Last() <= failed.Led
+		current := slices.Contains(c.p.ELR, failed.Broker) && !c.missed(failed.Broker) && s.Epochs.Last() <= max(failed.Led, failed.Epochs.Last())
 		return failed.Failed && current && c.commonEnd(failed, s) < failed.HighWatermark
 	})
 }

@@ -70,8 +70,9 @@ func (n *Node) ExpectStrayElection(topic meta.TopicID, partition int32) {
 // noteDeposition runs before a leader resigns for the epoch of next. A leader that has failed leaves the ISR.
 func (p *partition) noteDeposition(next *meta.Partition) {
 	if p.leader != nil {
+		gaveUp := p.leader.succession != nil || p.node.image.OnOfflineDisk(next, p.node.options.NodeID)
 		p.deposed = p.strayElection && !p.leader.yield.marked && slices.Contains(next.ISR, p.node.options.NodeID) ||
-			p.leader.succession != nil && p.state.LeaderOnlyEnd > p.state.HighWatermark
+			gaveUp && p.state.LeaderOnlyEnd > p.state.HighWatermark
 	}
 }
 

@@ -23,7 +23,10 @@ type leader struct {
 	yield    yield
 	// succession is set while a proposal to step down is outstanding.
 	succession *succession
-	recordAt   time.Duration // when the compacted offset may be proposed again
+	// withdrawnUnder is the partition epoch under which it last asked to be listed as offline, or -1. That can take
+	// effect after the log works again.
+	withdrawnUnder int32
+	recordAt       time.Duration // when the compacted offset may be proposed again
 	// forgottenCompaction bounds the compacted offset that restored metadata may have lost, or is 0.
 	forgottenCompaction int64
 }
@@ -50,12 +53,12 @@ type remote struct {
 
 func (p *partition) lead() {
 	if p.leader == nil {
-		p.leader = &leader{p: p, cursor: p.node.newCursor()}
+		p.leader, p.inherited = &leader{p: p, cursor: p.node.newCursor(), withdrawnUnder: -1}, p.state.Stored
 		p.leader.reconcile()
 	}
 	l := p.leader
 	if !l.ready && p.state.Role.Cursor == l.cursor {
-		l.ready, l.limit, p.ledEpoch, p.hasLed = true, p.state.HighWatermark, p.meta.LeaderEpoch, true
+		l.ready, l.limit, p.ledEpoch = true, p.state.HighWatermark, p.meta.LeaderEpoch
 		_, l.epochStart = p.state.Epochs.End(p.meta.LeaderEpoch-1, p.state.Next)
 		if p.node.Doubts(p.replica.ID) {
 			l.forgottenCompaction = p.state.Cleaned

@@ -41,7 +41,9 @@ type partition struct {
 	// knownEpoch is at least the last leader epoch in which this log followed, or led and could commit.
 	knownEpoch int32
 	ledEpoch   int32 // the last one in which this process led, or 0
-	hasLed     bool  // tells a ledEpoch of 0 from none
+	// inherited is what the log had stored when this broker was elected, until another leads. Earlier leaders may have
+	// committed all of it.
+	inherited int64
 	// activeUnder is the partition as it was when this log could last receive records, or nil if that is unknown.
 	activeUnder *meta.Partition
 
@@ -56,8 +58,8 @@ type partition struct {
 	unmatched *meta.Review
 	// shown says that this process has summarized the log for a comparison, or has matched it with a leader's.
 	shown bool
-	// deposed says that it stepped down, or that a stray election may have ended its leadership, and the log has not
-	// matched a leader's since.
+	// deposed says that it stepped down or withdrew, or that a stray election may have ended its leadership, and the log
+	// has not matched a leader's since.
 	strayElection, deposed bool
 
 	dirty, timed, confirming bool // membership in the Node's lists
@@ -89,7 +91,9 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		}
 	}
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
-		p.noteDeposition(m)
+		if p.noteDeposition(m); m.Leader != meta.NoLeader {
+			p.inherited = 0
+		}
 		p.resign()
 		p.retryAt, p.backoff, p.insistAt, p.outdated = 0, 0, 0, nil
 	} else if p.leader != nil {

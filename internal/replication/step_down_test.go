@@ -489,3 +489,69 @@ func TestRandomCutsLoseNothing(t *testing.T) {
 		}
 	}
 }
+
+// Broker 2 has just taken over, so its high watermark does not show that the last record is committed.
+func TestStaleReplicaDoesNotReplaceAFailedSuccessor(t *testing.T) {
+	for name, hungBefore := range map[string]bool{"hung after its election": false, "hung before its election": true} {
+		t.Run(name, func(t *testing.T) {
+			r := newCutRig(t, "2")
+			r.cut(3)
+			r.pass(time.Second)
+			snapshot, successor := r.hosts[1].disk.Crash(1), r.hosts[2]
+			r.produce(plain("a", "2"))
+			r.severed, successor.stalled = between(1, 2), hungBefore
+			r.cut(1)
+			r.pass(time.Second)
+			r.expectLeader(2, 2)
+			successor.health.Stalled, r.hosts[1].disk = true, snapshot
+			r.start(1)
+			r.listWithdrawnFor(10 * restoreSession)
+			r.expectLeader(meta.NoLeader)
+			successor.health, successor.stalled, r.severed = DiskHealth{}, false, nil
+			r.listWithdrawn("both to be in sync", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
+			r.expectPrefix("a=1", "a=2")
+		})
+	}
+}
+
+// The leader is alone in the ISR and keeps its lease, so only its own proposal tells it that it may have a successor.
+func TestReplacedLeaderConfirmsNoReads(t *testing.T) {
+	for name, replace := range map[string]func(restoreRig, *host){
+		"stepped down": func(r restoreRig, old *host) {
+			r.reportCuts(1, 2, 3)
+			r.until("the proposal", func() bool { return old.node.succeeding })
+		},
+		"withdrawn": func(r restoreRig, old *host) {
+			old.health.Stalled = true
+			r.until("the withdrawal", func() bool { return len(old.node.Withdrawn()) > 0 })
+			r.commit(meta.ReportOfflineLogs{Broker: 1, BrokerEpoch: r.epochOf(1), Logs: old.node.Withdrawn()})
+			old.health.Stalled = false
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newCutRig(t, "2")
+			old := r.leader()
+			r.severed = between(1, 2, 3)
+			r.settle()
+			r.check(r.await(old, Wait{Ticket: old.node.Ticket()}))
+			replace(r, old)
+			old.isolated = true
+			r.until("two other replicas in sync", func() bool { return len(r.partition().ISR) == 2 })
+			r.produce(plain("a", "2"))
+			r.expectError(r.await(old, Wait{Ticket: old.node.Ticket()}), ErrUnconfirmed)
+		})
+	}
+}
+
+func TestHungLeaderKeepsWhatItAcknowledgedAlone(t *testing.T) {
+	r := newCutRig(t, "2")
+	r.severed = between(1, 2, 3)
+	r.settle()
+	r.produceLeaderOnly("a", "acks=1")
+	r.hosts[1].health.Stalled = true
+	r.listWithdrawn("an eligible replica to lead", ledBy(2))
+	r.hosts[1].health, r.severed = DiskHealth{}, nil
+	r.listWithdrawn("all to be in sync", func(p *meta.Partition) bool { return len(p.ISR) == 3 })
+	r.expect("a=1")
+	r.expectSalvage("1: a=acks=1 accepted as uncommitted")
+}

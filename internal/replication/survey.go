@@ -20,7 +20,8 @@ type LogSummary struct {
 	SurveyItem
 	Broker      int32
 	BrokerEpoch int64
-	// Failed says that the log cannot be used. Only a former leader then sets Epochs, HighWatermark, End and Led.
+	// Failed says that the log cannot be used. If it is open, Epochs, End and Led are still set, and HighWatermark is the
+	// end of the records that a successor must have.
 	Failed                    bool
 	Epochs                    engine.Epochs
 	Start, HighWatermark, End int64
@@ -67,13 +68,14 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 	return summaries
 }
 
-// testify adds what a failed log has committed as the leader. The records of a relaxed topic may be lost with a disk.
+// testify adds what a failed log knows to be committed. A new leader's high watermark lags behind its predecessor's, so
+// it also vouches for what it has inherited. The records of a relaxed topic may be lost with a disk.
 func (p *partition) testify(summary *LogSummary) {
-	if p.log == nil || !p.hasLed {
+	if p.log == nil {
 		return
 	}
 	if s := p.log.State(); s.Err == nil || !p.relaxed {
-		summary.Epochs, summary.HighWatermark, summary.End, summary.Led = s.Epochs, s.HighWatermark, s.Next, p.ledEpoch
+		summary.Epochs, summary.HighWatermark, summary.End, summary.Led = s.Epochs, max(s.HighWatermark, min(p.inherited, s.Next)), s.Next, p.ledEpoch
 	}
 }
 

@@ -60,6 +60,9 @@ func (p *partition) checkFitness() {
 		delete(n.withdrawn, p)
 		return
 	}
+	if p.leader != nil {
+		p.leader.withdrawnUnder = p.meta.PartitionEpoch
+	}
 	if n.withdrawn[p] = true; !u.logged && p.meta.Leader == n.options.NodeID && !p.diskOffline() {
 		u.logged = true
 		n.options.Logger.Warn("giving up the leadership of a partition", "topic", p.topic, "partition", p.key.id, "reason", p.fault().Error())

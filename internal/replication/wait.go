@@ -109,6 +109,7 @@ func (p *partition) satisfies(w *Wait) bool {
 func (l *leader) confirmed(ticket uint64) bool {
 	p, n := l.p, l.p.node
 	silent, successor := 0, false
+	leaving := l.succession != nil || l.withdrawnUnder == p.meta.PartitionEpoch // the ELR can take over despite the lease
 	for _, r := range l.remotes {
 		if r.feed != nil && r.feed.link.ticket >= ticket {
 			continue
@@ -117,7 +118,7 @@ func (l *leader) confirmed(ticket uint64) bool {
 			r.feed.link.pending()
 		}
 		silent++
-		successor = successor || l.electable(r)
+		successor = successor || l.electable(r) || leaving && slices.Contains(p.meta.ELR, r.broker)
 	}
 	if silent > 0 && !p.confirming {
 		p.confirming, n.confirming = true, append(n.confirming, p)
