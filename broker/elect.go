@@ -45,13 +45,10 @@ func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []er
 func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losses []string, errs []error) {
 	image := b.Image()
 	losses, errs = make([]string, len(names)), make([]error, len(names))
-	survivors := b.survey(ctx, image, slices.DeleteFunc(slices.Clone(names), func(name PartitionName) bool {
+	survivors, silent := b.survey(ctx, image, slices.DeleteFunc(slices.Clone(names), func(name PartitionName) bool {
 		_, p, err := findPartition(image, name)
 		return err != nil || p.Leader != meta.NoLeader && !p.Disputed()
 	}))
-	if survivors == nil {
-		survivors = make(map[PartitionName]survivor)
-	}
 	var command meta.ElectLeaders
 	for i, name := range names {
 		switch topic, p, err := findPartition(image, name); {
@@ -62,6 +59,8 @@ func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losse
 			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: p.Leader, Unclean: true})
 		case p.Leader != meta.NoLeader:
 			errs[i] = meta.ErrElectionNotNeeded
+		case awaitedReplica(image, p, silent) != nil:
+			errs[i] = awaitedReplica(image, p, silent)
 		case !survivors[name].HasLog:
 			errs[i] = ErrNoLiveReplica
 		default:
@@ -130,21 +129,30 @@ func (s survivor) loss() string {
 	return text
 }
 
-// survey asks all live brokers, and returns each partition's best replica together with all its groups.
-func (b *Broker) survey(ctx context.Context, image *meta.Image, names []PartitionName) map[PartitionName]survivor {
-	if len(names) == 0 || b.options.Cluster == nil {
-		return nil
-	}
-	nodes := unfenced(image)
-	responses, _ := b.calls.survivors.CallEach(ctx, nodes, names)
+// survey asks all live brokers, and returns each partition's best replica together with the groups of those that
+// responded. silent has the error of each other broker.
+func (b *Broker) survey(ctx context.Context, image *meta.Image, names []PartitionName) (bests map[PartitionName]survivor, silent map[int32]error) {
 	var all []survivor
-	for _, node := range nodes {
-		if responses[node] == nil {
-			return nil // it may have the best log: wait until it responds or is fenced
+	if len(names) > 0 && b.options.Cluster != nil {
+		nodes := unfenced(image)
+		var responses map[int32][]survivor
+		responses, silent = b.calls.survivors.CallEach(ctx, nodes, names)
+		for _, node := range nodes {
+			all = append(all, responses[node]...)
 		}
-		all = append(all, responses[node]...)
 	}
-	return bestSurvivors(all)
+	return bestSurvivors(all), silent
+}
+
+// awaitedReplica returns an error if a silent broker may have the best log.
+func awaitedReplica(image *meta.Image, p *meta.Partition, silent map[int32]error) error {
+	for _, id := range p.Replicas {
+		if err := silent[id]; err != nil && !image.OnOfflineDisk(p, id) {
+			text := fmt.Sprintf("broker %d has a replica but does not respond: %v; restore the connection to it or stop it, and repeat the election", id, err)
+			return leaderFaultError{text, ErrNoLiveReplica}
+		}
+	}
+	return nil
 }
 
 func bestSurvivors(all []survivor) map[PartitionName]survivor {

@@ -56,7 +56,10 @@ func (b *Broker) Elect(ctx context.Context, names []PartitionName, unclean bool)
 		switch reason := describeLeaderFault(image, p, faults[name], silent[p.Leader]); {
 		case p.Leader == old.Leader && reason != "":
 			errs[i] = leaderFaultError{fmt.Sprintf("broker %d leads but %s; run ringlog cluster status for the remedy", p.Leader, reason), kind}
-		case p.Leader != old.Leader && faults[name] != "" && unclean:
+		case p.Leader == old.Leader || faults[name] == "" || !unclean:
+		case p.UncleanEpoch > old.LeaderEpoch:
+			errs[i], losses[i] = nil, fmt.Sprintf("broker %d leads after another unclean election; records may be lost", p.Leader)
+		default:
 			errs[i], losses[i] = nil, fmt.Sprintf("broker %d leads; it has all committed records", p.Leader)
 		}
 	}

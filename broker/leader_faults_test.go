@@ -54,3 +54,28 @@ func TestPreferredReplicaThatOthersCannotReachIsNotElected(t *testing.T) {
 		c.check(c.electPreferred())
 	})
 }
+
+// Broker 2 has the only running replica, which is not eligible. Broker 3 has none.
+func TestUncleanElectionWaitsOnlyForBrokersWithAReplica(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		c.check(c.reassign(1, 2))
+		c.configure("min.insync.replicas", "1")
+		elect := func(asked, silent int32) error {
+			c.nodes[silent].calls.shut()
+			defer c.nodes[silent].calls.open()
+			_, errs := c.nodes[asked].Elect(c.Context(), []broker.PartitionName{firstOfOrders}, true)
+			settle()
+			return errs[0]
+		}
+		c.fence(2)
+		c.fence(1)
+		b, _ := c.nodes[2].Image().Broker(2)
+		c.commit(meta.UnfenceBroker{ID: 2, Epoch: b.Epoch})
+		if err := elect(3, 2); !errors.Is(err, broker.ErrNoLiveReplica) || !strings.Contains(err.Error(), "broker 2 has a replica but does not respond") {
+			t.Errorf("without a response from the replica: %v", err)
+		}
+		c.check(elect(2, 3))
+		c.expectLeader(2)
+	})
+}
