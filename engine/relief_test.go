@@ -228,3 +228,28 @@ func TestFilesAreRemovedWhileAnEarlierDeletionWaits(t *testing.T) {
 	}
 	r.close()
 }
+
+func TestDirectoryProvesTheLaterOfTwoDeletions(t *testing.T) {
+	r := newReliefRig(t, 1, 3<<20, 512<<10)
+	r.step.EnableStaging()
+	s := r.large.shard
+	r.disk.AddFault(crash.Fault{Kind: disk.Write, Path: "*.checkpoint*", Err: syscall.ENOSPC})
+	s.relief.recentUntil = time.Hour
+	r.must(r.step.Delete(t.Context(), r.large.id))
+	r.passSlowly(time.Second)
+	r.openLogs(1)
+	r.must(r.step.Delete(t.Context(), r.large.id))
+	if r.passSlowly(time.Second); len(s.keeper.emptied) != 2 {
+		t.Fatalf("%d deletions wait for a checkpoint", len(s.keeper.emptied))
+	}
+	s.keeper.emptied[1].checkpoints += 3 // as if it came later
+	needed := s.keeper.emptied[1].checkpoints + 2
+	r.disk.ClearFaults()
+	for r.now += 2 * removeLook; r.has(deletedSuffix); r.now += time.Millisecond {
+		r.must(r.step.Turn())
+	}
+	if written := s.counters.checkpoints.Load(); written < needed {
+		t.Errorf("the directory is gone after %d of %d checkpoints", written, needed)
+	}
+	r.close()
+}
