@@ -132,8 +132,7 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
 	}
 	// Only a replaced or moved metadata directory and its original share a disk. Either may be the one below a mount point.
-	move, own := p.label.move, m.owner.move
-	if (d.ahead && p.label.replacement != m.owner.replacement || move != own && (d.ahead || move.count == own.count)) && !p.accepted {
+	if (d.ahead && p.label.replacement != m.owner.replacement || p.label.move.contradicts(m.owner.move, d.ahead)) && !p.accepted {
 		return fmt.Errorf("%w: %s was last used with other metadata, in %s, because that directory was replaced or restored; mount the one that was last in use, "+
 			"or, to do without it and its logs, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.metadataDir)
 	}

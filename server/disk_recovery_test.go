@@ -41,7 +41,7 @@ func TestFlappingDiskIsReopenedLessAndLessOften(t *testing.T) {
 
 func TestReturnedDiskIsRecognized(t *testing.T) {
 	const same, wait, restart = "same", "wait", "restart"
-	owner := [16]byte{7}
+	owner, move := [16]byte{7}, moveID{1, 1}
 	for name, c := range map[string]struct {
 		change func(*probe)
 		want   string
@@ -60,11 +60,14 @@ func TestReturnedDiskIsRecognized(t *testing.T) {
 		"of replaced metadata":  {func(p *probe) { p.label.replacement = "x" }, restart},
 		"of moved metadata":     {func(p *probe) { p.label.move.count++ }, restart},
 		"with an operator mark": {func(p *probe) { p.accepted = true }, restart},
+		"of another move":       {func(p *probe) { p.label.move.nonce++ }, restart},
+		"missed a move":         {func(p *probe) { p.label.move = moveID{} }, same},
+		"ahead without a move":  {func(p *probe) { p.label.move, p.label.run = moveID{}, 6 }, restart},
 	} {
 		d := plannedDisk{diskRecord: diskRecord{id: engine.DiskID{1}, run: 5}}
-		p := probe{other: labelName, logsDir: true, label: &diskLabel{id: d.id, owner: owner, run: 5}}
+		p := probe{other: labelName, logsDir: true, label: &diskLabel{id: d.id, owner: owner, run: 5, move: move}}
 		c.change(&p)
-		got, err := same, d.recognize(p, diskLabel{owner: owner, run: 6})
+		got, err := same, d.recognize(p, diskLabel{owner: owner, run: 6, move: move})
 		if errors.Is(err, errNeedsRestart) {
 			got = restart
 		} else if err != nil {

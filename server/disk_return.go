@@ -65,7 +65,7 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 		return fmt.Errorf("its directory %s is missing", logsName)
 	case p.label.run < d.run || d.restored:
 		problem = "it was restored from an older copy"
-	case p.label.run > max(d.run, own.run) || p.label.replacement != own.replacement || p.label.move != own.move:
+	case p.label.run > max(d.run, own.run) || p.label.replacement != own.replacement || p.label.move.contradicts(own.move, p.label.run > d.run):
 		problem = "it was last used with other metadata"
 	case p.accepted:
 		problem = "it is marked by ringlog disk accept"

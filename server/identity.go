@@ -86,6 +86,9 @@ func openIdentity(dir string, nodeID int32, random io.Reader) (identity, error) 
 	if id.nodeID != nodeID {
 		return identity{}, fmt.Errorf("%w: %s says node.id=%d, this broker has node.id=%d; start it with the former, or give it a directory of its own", ErrWrongNode, path, id.nodeID, nodeID)
 	}
+	if err := id.checkNotMoved(dir); err != nil {
+		return identity{}, fmt.Errorf("server: %w", err)
+	}
 	return id, nil
 }
 

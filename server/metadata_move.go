@@ -105,6 +105,9 @@ func (m *metadataRelocation) carryOut(p *metadataPlan) error {
 			return fmt.Errorf("server: cannot finish moving the metadata from %s to %s; keep both directories, remove the cause and start again: %w", r.from, r.to, err)
 		}
 		m.config.Logger.Info("metadata moved; backups from before the move no longer start together with the current disks", "from", r.from, "to", p.unfinished.path)
+		if root := fileSystemOf("/"); fileSystemOf(p.unfinished.path) == root && fileSystemOf(r.from) != root {
+			m.config.Logger.Warn("the metadata has moved to the root file system; if a disk belongs there, move it back before you mount that", "directory", p.unfinished.path)
+		}
 	case len(p.outdated)+len(p.abandoned) > 0:
 		return m.cleanUp(p, locks)
 	default:

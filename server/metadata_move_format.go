@@ -36,6 +36,12 @@ type moveID struct {
 	nonce uint64
 }
 
+// contradicts reports whether a disk whose label has m was used with other metadata than that of the move own. A disk that
+// has only missed a move is not ahead of its record.
+func (m moveID) contradicts(own moveID, ahead bool) bool {
+	return m != own && (ahead || m.count >= own.count)
+}
+
 // line is empty for the zero value.
 func (m moveID) line() string {
 	if m.count == 0 {

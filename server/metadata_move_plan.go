@@ -248,6 +248,9 @@ func (c *Config) planMetadata() (*metadataPlan, error) {
 			return nil, err
 		}
 	}
+	if err := p.checkLastUsed(disks); err != nil {
+		return nil, err
+	}
 	if p.target != "" {
 		p.obstacle = p.findObstacle(c, disks)
 	}
@@ -256,6 +259,19 @@ func (c *Config) planMetadata() (*metadataPlan, error) {
 			ErrNotOurs, p.current.path, p.target, p.obstacle.Problem, metadataDirSetting, p.obstacle.Remedy)
 	}
 	return p, nil
+}
+
+// checkLastUsed rejects metadata that only an old label names, if a disk has since been used with another directory. A copy
+// by hand leaves such metadata behind, and nothing marks it as outdated.
+func (p *metadataPlan) checkLastUsed(disks diskPlan) error {
+	for _, s := range p.sites {
+		ahead := slices.ContainsFunc(disks.disks, func(d plannedDisk) bool { return d.ahead && d.path == s.path })
+		if !p.current.configured && ahead && s.label != nil && realPath(s.label.metadataDir) != p.current.real {
+			return fmt.Errorf("%w: %s was last used with the metadata in %s, and the one in %s is older; mount the former, or, if it is lost, "+
+				"set %s to an empty directory and run ringlog disk replace on that", ErrNotOurs, s.path, s.label.metadataDir, p.current.path, metadataDirSetting)
+		}
+	}
+	return nil
 }
 
 // checkReplaced keeps a node whose moved metadata is missing from starting as a new one, or with an old copy, unless
@@ -310,7 +326,7 @@ func (p *metadataPlan) findObstacle(c *Config, disks diskPlan) *SettingWarning {
 	stays := func(problem, remedy string) *SettingWarning {
 		return &SettingWarning{metadataDirSetting, problem, "cluster metadata stays in " + p.current.path + ", and is lost with that disk", remedy, true}
 	}
-	const feature, choose = meta.FeatureMetadataMoves, "choose a log directory that is online, or an empty, writable directory on a disk"
+	const feature, choose = meta.FeatureMetadataMoves, "choose a log directory that is online, or an empty, writable directory on a disk or mounted volume"
 	if id := p.current.id; !id.formatted {
 		return stays("the node has not completed its first startup", "restart it once it has")
 	} else if !id.level.Has(feature) {
@@ -354,8 +370,18 @@ func (p *metadataPlan) checkTarget(target *metadataSite) error {
 		return fmt.Errorf("cannot write to %s: %w", dir, err)
 	}
 	from, _ := fsinfo.Of(p.current.path)
-	if to, _ := fsinfo.Of(dir); to.Volatile && !from.Volatile {
-		return fmt.Errorf("%s is on a file system that is lost at a reboot", target.path)
+	to, _ := fsinfo.Of(dir)
+	return checkLasts(target.path, from, to)
+}
+
+// checkLasts rejects a target whose file system does not last as long as the source's.
+func checkLasts(target string, from, to fsinfo.Info) error {
+	switch {
+	case from.Volatile:
+	case to.Volatile:
+		return fmt.Errorf("%s is on a file system that is lost at a reboot", target)
+	case to.Overlay && !from.Overlay:
+		return fmt.Errorf("%s is in a container's writable layer, which is deleted with the container", target)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
@@ -313,6 +314,50 @@ func TestMetadataStaysWhereItCannotMove(t *testing.T) {
 	n.expectIn("a", "log.dirs=a,b metadata.log.dir=m")
 	if _, err := os.Stat("m"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the target was touched: %v", err)
+	}
+}
+
+func TestDiskThatMissedAMoveReturnsWithoutARestart(t *testing.T) {
+	testenv.SoakOnly(t)
+	newMovingNode(t, "log.dirs=a,b")
+	mount := unmount(t, "b")
+	s := start(t, disksConfig(t, "log.dirs=a,b metadata.log.dir=m"))
+	defer stop(t, s)
+	mount()
+	mustSucceed(t, s.identifyReturnedDisk(1))
+	waitUntil(t, "the disk to return", func() bool { return len(s.offlineDisks()) == 0 })
+}
+
+// The plan takes a directory that responds late for an empty one, and is made without its lock.
+func TestSourceOfACommittedMoveIsNotOpened(t *testing.T) {
+	dir := t.TempDir()
+	id, err := openIdentity(dir, 1, randomness)
+	record := moveRecord{owner: id.directoryID, move: moveID{1, 1}, from: dir, to: "/m"}
+	mustSucceed(t, errors.Join(err, replaceFile(dir, movedName, record.text())))
+	if _, err := openIdentity(dir, 1, randomness); err == nil || !strings.Contains(err.Error(), "has moved to /m") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestOldLabelDoesNotLeadToACopyThatWasLeftBehind(t *testing.T) {
+	const copied = "log.dirs=a,b metadata.log.dir=n"
+	n := newMovingNode(t, "log.dirs=a,b metadata.log.dir=m")
+	restoreB := n.backUp("b")
+	mustSucceed(t, os.CopyFS("n", os.DirFS("m")))
+	stop(t, start(t, disksConfig(t, copied)))
+	restoreB()
+	unmount(t, "n")
+	n.expectFailure(copied, "was last used with the metadata in "+absolute("n"))
+}
+
+func TestTargetLastsAsLongAsTheSource(t *testing.T) {
+	shortestFirst := []fsinfo.Info{{Volatile: true}, {Overlay: true}, {}}
+	for i, from := range shortestFirst {
+		for j, to := range shortestFirst {
+			if err := checkLasts("m", from, to); (err != nil) != (j < i) {
+				t.Errorf("from %+v to %+v: %v", from, to, err)
+			}
+		}
 	}
 }
 

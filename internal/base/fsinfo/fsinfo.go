@@ -12,6 +12,8 @@ type Info struct {
 	SyncfsDurable bool
 	// Volatile is set where the contents are lost at reboot.
 	Volatile bool
+	// Overlay is set for a union mount, which is usually a container's writable layer.
+	Overlay bool
 }
 
 // Of describes the file system that holds path.
