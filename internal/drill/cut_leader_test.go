@@ -115,3 +115,32 @@ func TestControllerThatIsCutFromItsFollowersStepsDown(t *testing.T) {
 	})
 	expectIntact(t, report, err)
 }
+
+// Only a comparison can show that a restarted follower is complete, and stopping the leader starts one.
+func TestStoppingACutLeaderElectsItsRestartedFollowers(t *testing.T) {
+	testenv.SoakOnly(t)
+	options := testOptions(t)
+	options.Proxy, options.Transactions, options.Cluster.Controllers = true, true, 1
+	report, err := Execute(t.Context(), options, func(ctx context.Context, r *Run) error {
+		cut, followers := r.Nodes[0], r.Nodes[1:]
+		if err := errors.Join(followers[0].Stop(), followers[1].Stop()); err != nil {
+			return err
+		}
+		return r.Apply(Firewall, cut, func() error {
+			if err := errors.Join(followers[0].Start(ctx), followers[1].Start(ctx)); err != nil {
+				return err
+			}
+			err := devcluster.Await(ctx, "status to name the cut", func(ctx context.Context) error {
+				if _, err := r.command(ctx, "cluster", "status", "--brokers", followers[0].Kafka); err == nil || !strings.Contains(err.Error(), "cannot connect to [1]") {
+					return fmt.Errorf("cluster status: %v", err)
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			return r.Apply(Terminate, cut, func() error { return r.expectTakeover(ctx, cut.ID) })
+		})
+	})
+	expectIntact(t, report, err)
+}
