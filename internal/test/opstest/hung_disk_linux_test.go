@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/disks"
+	"ringlog/internal/base/features"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/testenv"
@@ -57,8 +58,9 @@ func changeMetadataWhileHung(t *testing.T, operation faultfs.Operation) {
 		s.createOn(topic, n.ID)
 		s.fill(topic, 1, 1)
 	}
-	if disks := s.run("disk list", ""); strings.Contains(disks, "offline") {
-		t.Fatalf("the changes waited until the disk was offline:\n%s", disks)
+	found, err := disks.Describe(t.Context(), s.client().Broker(int(n.ID)), n.ID, true)
+	if must(t, err); found[1].State != features.DiskOnline {
+		t.Fatalf("the changes waited until the disk was offline: %s", found[1].Error)
 	}
 
 	hung.Heal()
