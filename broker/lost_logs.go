@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/group"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/lostlogs"
@@ -153,6 +154,7 @@ func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlo
 	wait, cancel := context.WithTimeout(ctx, lostLogsWait)
 	defer cancel()
 	commits := b.commitsByPartition(ctx)
+	b.addQueueStarts(ctx, commits)
 	for i, log := range inspected {
 		replica, commit := &replicas[i], commits[r.Partitions[i]]
 		switch replica.Groups, replica.CommittedMax = commit.groups, commit.offsetMax; {
@@ -166,6 +168,24 @@ func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlo
 		}
 	}
 	return replicas, nil
+}
+
+// addQueueStarts adds the queues of this broker's loaded coordinators, each with its oldest unfinished offset.
+func (b *Broker) addQueueStarts(ctx context.Context, commits map[PartitionName]partitionCommits) {
+	ctx, cancel := context.WithTimeout(ctx, lostLogsWait)
+	defer cancel()
+	pages, _ := AskAllGroups[*group.Listed](ctx, b, func() any { return &group.List{Types: []string{group.TypeShare}} })
+	for _, page := range pages {
+		for _, queue := range page.Groups {
+			stored, _ := b.shareStates(ctx, queue.GroupID) // it may have been deleted since
+			for _, s := range stored.States {
+				if topic, exists := b.Image().TopicByID(s.Topic); exists {
+					name := PartitionName{topic.Name, s.Partition}
+					commits[name] = partitionCommits{append(commits[name].groups, queue.GroupID), max(commits[name].offsetMax, describeStored(s, nil).Start)}
+				}
+			}
+		}
+	}
 }
 
 // describe fills in the state of the local replica, and returns the work on its log if that is lost.

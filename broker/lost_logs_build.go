@@ -39,7 +39,7 @@ type logBuilder struct {
 }
 
 // build creates the new log of a command and makes it durable.
-func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog, nextOffset int64) error {
+func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
 	b, store, label := l.broker, l.broker.engine.(*engine.Engine), fmt.Sprintf("%s-%d", topic.Name, p.ID)
 	config := logConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
@@ -67,7 +67,7 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 		return err
 	}
 	w.gapEpoch = command.LastEpoch
-	if err := w.fill(max(nextOffset, remains.End)); err != nil {
+	if err := w.fill(command.NextOffset); err != nil {
 		return err
 	}
 	if err := w.finish(ctx); err != nil {

@@ -93,13 +93,14 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	b, ctx := l.broker, l.broker.closing
 	self, _ := b.Image().Broker(b.options.NodeID)
 	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
-		Lost: meta.LogID(b.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax)}
+		Lost: meta.LogID(b.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
+		NextOffset: max(r.NextOffset, log.remains.End)}
 	_, _ = crand.Read(command.New[:]) // it never fails
 	_, undecided := l.frozen.Swap(command.Lost, true)
 	b.reconciler.settle()
 	err := l.checkReplacement(command)
 	if err == nil {
-		err = l.build(ctx, t, log.remains, topic, p, command, r.NextOffset)
+		err = l.build(ctx, t, log.remains, topic, p, command)
 	}
 	if err == nil {
 		err = l.checkReplacement(command)
@@ -116,6 +117,7 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	if err := l.commit(ctx, command); err != nil {
 		return err
 	}
+	defer l.frozen.Delete(command.Lost) // it can be adopted
 	b.log.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
 		"new_id", command.New, "from", log.remains.Start, "end", log.remains.End, "gaps", len(log.remains.Gaps), "next_offset", r.NextOffset)
 	return l.release(ctx, engine.LogID(command.Lost))

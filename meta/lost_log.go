@@ -18,6 +18,8 @@ type ReplaceLostLog struct {
 	Lost, New   LogID
 	// LastEpoch is at least the leader epoch of the new log's last batch.
 	LastEpoch int32
+	// NextOffset is the end of the new log.
+	NextOffset int64
 }
 
 const kindReplaceLostLog commandKind = 115
@@ -31,6 +33,7 @@ func (command ReplaceLostLog) apply(c *change) (Result, error) {
 	}
 	p := *old
 	p.raiseEpoch(command.LastEpoch)
+	p.ResumedAt = command.NextOffset
 	if !c.next.Clustered() {
 		p.lead(command.Broker)
 		p.LogID, p.PartitionEpoch = command.New, p.PartitionEpoch+1
@@ -85,9 +88,31 @@ func (command ReplaceLostLog) encode(e *encoder) {
 	e.id(command.Lost)
 	e.id(command.New)
 	e.signed(int64(command.LastEpoch))
+	e.signed(command.NextOffset)
 }
 
 func decodeReplaceLostLog(d *decoder) Command {
 	return ReplaceLostLog{Topic: d.id(), Partition: d.int32(), LeaderEpoch: d.int32(), Broker: d.int32(), BrokerEpoch: d.signed(),
-		Lost: d.id(), New: d.id(), LastEpoch: d.int32()}
+		Lost: d.id(), New: d.id(), LastEpoch: d.int32(), NextOffset: d.signed()}
+}
+
+func hasResumedOffsets(image *Image) bool {
+	for _, p := range image.Partitions() {
+		if p.ResumedAt != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func encodeResumedOffsets(e *encoder, image *Image) {
+	for _, p := range image.Partitions() {
+		e.signed(p.ResumedAt)
+	}
+}
+
+func decodeResumedOffsets(d *decoder, image *Image) {
+	for _, p := range image.Partitions() {
+		p.ResumedAt = d.signed()
+	}
 }

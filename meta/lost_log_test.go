@@ -8,10 +8,14 @@ import (
 )
 
 func TestReplaceLostLogFixture(t *testing.T) {
-	command := ReplaceLostLog{Topic: TopicID{1}, Partition: 2, LeaderEpoch: 3, Broker: 4, BrokerEpoch: 5, Lost: LogID{6}, New: LogID{7}, LastEpoch: 800}
-	frame := AppendCommand(nil, command)
-	if want, err := os.ReadFile("testdata/lost-log-8.hex"); err != nil || fmt.Sprintf("%x\n", frame) != string(want) {
-		t.Errorf("the stored format changed (%v):\n%x", err, frame)
+	command := ReplaceLostLog{Topic: TopicID{1}, Partition: 2, LeaderEpoch: 3, Broker: 4, BrokerEpoch: 5, Lost: LogID{6}, New: LogID{7}, LastEpoch: 800, NextOffset: 1e9}
+	frame, c := AppendCommand(nil, command), newCluster(t, 1)
+	c.create(topic(t, "t", 2, 1))
+	c.must(replaceFirstLog(c, c.topic("t").Partitions[0].Leader))
+	var section encoder
+	encodeResumedOffsets(&section, c.image)
+	if want, err := os.ReadFile("testdata/lost-log-8.hex"); err != nil || fmt.Sprintf("%x\n%x\n", frame, section.dst) != string(want) {
+		t.Errorf("the stored format changed (%v):\n%x\n%x", err, frame, section.dst)
 	}
 	if decoded, err := DecodeCommand(frame); err != nil || decoded != Command(command) {
 		t.Errorf("the command is read as %+v: %v", decoded, err)
@@ -23,7 +27,7 @@ func replaceFirstLog(c *cluster, broker int32) ReplaceLostLog {
 	p := &topic.Partitions[0]
 	log, _ := p.Log(broker)
 	b, _ := c.image.Broker(broker)
-	return ReplaceLostLog{Topic: topic.ID, LeaderEpoch: p.LeaderEpoch, Broker: broker, BrokerEpoch: b.Epoch, Lost: log.ID, New: LogID{9}, LastEpoch: 500}
+	return ReplaceLostLog{Topic: topic.ID, LeaderEpoch: p.LeaderEpoch, Broker: broker, BrokerEpoch: b.Epoch, Lost: log.ID, New: LogID{9}, LastEpoch: 500, NextOffset: 2e9}
 }
 
 func TestReplacedLostLogLeadsAndKeepsTheOldFiles(t *testing.T) {
@@ -58,6 +62,13 @@ func TestReplacedLostLogLeadsAndKeepsTheOldFiles(t *testing.T) {
 		}
 		if c.image.ListedLogs()[command.Lost] || !c.image.Finalized(FeatureLostLogs) {
 			t.Errorf("the lost log is listed, or the level is %d", c.image.Level())
+		}
+		stored, err := DecodeImage(AppendImage(nil, c.image))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if topic, _ := stored.Topic("t"); topic.Partitions[0].ResumedAt != command.NextOffset {
+			t.Errorf("the snapshot has %+v", topic.Partitions[0])
 		}
 		for _, broker := range except(p.Replicas, command.Broker) {
 			if r, _ := p.Review(broker); !r.Accepted {

@@ -20,7 +20,7 @@ const NextOffsetMax = 1 << 44
 func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) (plan Partition, needed bool) {
 	plan = Partition{Topic: topic.Name, Partition: p.ID}
 	var best, usable *Replica
-	var knownEnd int64
+	knownEnd := p.ResumedAt
 	unseen := slices.Clone(p.Replicas)
 	for i := range responses {
 		replica := &responses[i]

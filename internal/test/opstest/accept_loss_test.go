@@ -147,6 +147,9 @@ func TestAcceptedLossKeepsIntactRecordsAndDecidesNoTransaction(t *testing.T) {
 	must(t, s.Start(t.Context()))
 
 	s.awaitLossyFix("logs-lost")
+	if status, _ := s.exec(s.argv("cluster status")); strings.Contains(status, "reject appends") {
+		t.Errorf("the lost log is also reported as one that a restart repairs:\n%s", status)
+	}
 	plan := runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss t --yes --next-offset 5000000000").Partitions[0]
 	if len(files) != 4 || len(plan.Gaps) != 1 || plan.Transactions != 1 || plan.NextOffset != 5e9 {
 		t.Fatalf("the plan for %d segments is %+v", len(files), plan)
@@ -168,6 +171,46 @@ func TestAcceptedLossKeepsIntactRecordsAndDecidesNoTransaction(t *testing.T) {
 		t.Errorf("the damaged log is not kept: %v", err)
 	}
 	s.run("cluster logs drop --all --yes", "Deleted 1 log")
+}
+
+func TestReplacedLogCanBeAdoptedWithoutARestart(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	s.fillSegments("t", "")
+	must(t, n.Stop())
+	files := segmentFiles(t, "t", n.DataDir)
+	last := files[len(files)-1]
+	must(t, os.Rename(last, last+".lost"))
+	must(t, s.Start(t.Context()))
+	s.eventually("cluster accept-loss --yes", "Brought back")
+	must(t, os.Rename(last+".lost", last))
+	s.run("cluster logs adopt t --as found", "Adopted")
+	s.expectRecords("found", fourSegments)
+}
+
+func TestSecondLossUsesNoOffsetAgain(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	s.run("topic create t -p 1", "")
+	s.run("config set group q share.auto.offset.reset=earliest", "")
+	lose := func(listed string) lostlogs.Partition {
+		must(t, n.Stop())
+		must(t, os.RemoveAll(filepath.Dir(segmentFiles(t, "t", n.DataDir)[0])))
+		must(t, s.Start(t.Context()))
+		s.eventually("cluster accept-loss --dry-run", listed)
+		return runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss --yes").Partitions[0]
+	}
+	s.produceToEach("t", 1, "first")
+	s.run("consume t --queue q --until end", "first")
+	if plan := lose("(at least 1)"); plan.NextOffset != 1e9 || !slices.Equal(plan.Groups, []string{"q"}) {
+		t.Errorf("the first plan is %+v", plan)
+	}
+	s.produceToEach("t", 1, "second")
+	if plan := lose("t-0"); plan.NextOffset != 2e9 {
+		t.Errorf("the second plan is %+v", plan)
+	}
 }
 
 func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
