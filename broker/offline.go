@@ -111,6 +111,24 @@ func (r *reconciler) setOffline(id meta.TopicID, now complaints) {
 	}
 }
 
+// PoisonedOfflineLogs returns how many of OfflineLogs the engine has open, and also counts as poisoned. It does no I/O.
+func (b *Broker) PoisonedOfflineLogs() (count int) {
+	if b.OfflineLogs() == 0 {
+		return 0
+	}
+	for topic := range b.Topics() {
+		for i := range topic.logs {
+			if !errors.Is(topic.logs[i].err, engine.ErrPoisoned) {
+				continue
+			}
+			if _, open := b.engine.Log(b.logID(&topic.Partitions[i])); open {
+				count++
+			}
+		}
+	}
+	return count
+}
+
 // OfflineLogs returns how many logs of this broker could not be opened or made. Their
 // partitions answer ErrLogOffline; they are tried again from time to time.
 func (b *Broker) OfflineLogs() int { return int(b.reconciler.offlineLogs.Load()) }

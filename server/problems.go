@@ -17,7 +17,8 @@ func (s *Server) healthFacts() *health.Broker {
 	logs, backlog, image := s.engine.Metrics(), s.broker.Backlog(), s.broker.Image()
 	facts := &health.Broker{
 		ID: s.config.nodeID, PartitionCount: image.PartitionCount(), Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
-		FailedLogs: logs.PoisonedLogs + int64(s.broker.OfflineLogs()), CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
+		FailedLogs:    max(logs.PoisonedLogs-int64(s.broker.PoisonedOfflineLogs()), 0) + int64(s.broker.OfflineLogs()),
+		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
 		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.withheldLogs(image), s.unlistedMoves(image)...)

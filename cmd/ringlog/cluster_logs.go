@@ -67,7 +67,7 @@ func newClusterLogsAdopt(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "adopt TOPIC|ID | --all",
 		Short: "Make the unlisted logs of a former topic a topic again",
-		Long:  `Create a topic from the most complete unlisted log of each partition. Records keep their offsets, and other brokers copy them. The topic has unlimited retention and no compaction until you change that. The other unlisted logs stay. A log that does not name its topic is adopted by its id, with --as.`,
+		Long:  `Create a topic from the most complete unlisted log of each partition. Records keep their offsets, and other brokers copy them. The topic has unlimited retention and no compaction until you change that. The other unlisted logs stay. A log that does not name its topic is adopted by its id, with --as. If it is damaged, the topic stays offline until cluster accept-loss brings it back.`,
 		Example: `  ringlog cluster logs adopt orders
   ringlog cluster logs adopt orders --as orders-recovered --dry-run`,
 	}

@@ -124,9 +124,13 @@ func restartFixes(note string) func(subject) []fix {
 }
 
 func offlineFixes(s subject) []fix {
+	condition := "no such replica can return"
+	if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.LostLogs > 0 }) { // an election may choose an empty log, and use its offsets again
+		condition += ", and `ringlog cluster accept-loss` has not brought them back"
+	}
 	return []fix{
 		s.startDown("a replica that has all committed records takes over"),
-		lossy("no such replica can return", fmt.Sprintf("in %d partition(s), the committed records that the elected replica lacks; the command prints their first offsets, "+
+		lossy(condition, fmt.Sprintf("in %d partition(s), the committed records that the elected replica lacks; the command prints their first offsets, "+
 			"and a replica that returns sets them aside as salvage", len(s.partitions)), runOn(s.topics, "cluster", "elect", "--unclean")),
 	}
 }

@@ -61,7 +61,7 @@ func describeLoss(log features.LostLog) string {
 	case log.Missing:
 		return fmt.Sprintf("all local %s of %s", what, name)
 	case log.IntactBelow > 0:
-		return fmt.Sprintf("%s of %s from offset %d on", what, name, log.IntactBelow)
+		return fmt.Sprintf("the unreadable %s of %s, and its end from offset %d or later", what, name, log.IntactBelow)
 	}
 	return fmt.Sprintf("the unreadable %s of %s", what, name)
 }

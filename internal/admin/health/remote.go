@@ -36,9 +36,9 @@ func remoteFixes(f features.RemoteFault) []fix {
 	case features.RemoteOutdated:
 		return []fix{lossless("no other copy of the cluster uses the store", run("tier", "take"))}
 	case features.RemoteMissing:
-		return []fix{lossless("", manual("mount the store or restore "+f.Detail)), counted(lossy(lost, offsets+others, acceptLoss), f.To-f.From)}
+		return []fix{lossless("", manual("mount the store or restore "+f.Detail)), lossy(lost, offsets+others, acceptLoss)}
 	case features.RemoteCorrupt:
-		return []fix{lossless("", manual("restore "+f.Detail)), counted(lossy(lost, offsets+others, manual("move "+f.Detail+" out of the store"), acceptLoss), f.To-f.From)}
+		return []fix{lossless("", manual("restore "+f.Detail)), lossy(lost, offsets+others, manual("move "+f.Detail+" out of the store"), acceptLoss)}
 	case features.RemoteGap:
 		trim := runOn([]string{f.Topic}, "topic", "trim", "--partition", fmt.Sprint(f.Partition), "--to", fmt.Sprint(f.To), "--yes")
 		return []fix{lossless("`ringlog tier held` lists them", wait("the leader copies them back")),

@@ -67,11 +67,12 @@ func heldLogs(b *Broker) (found []finding) {
 }
 
 func salvagedFixes(s subject) []fix {
-	records := s.broker.Salvage.Unresolved.Records
 	return []fix{
-		lossless("", run("salvage", "replay", "--all", "--execute")),
-		counted(lossy("they cannot be replayed, or you have exported them", fmt.Sprintf("all salvage of the cluster, with %d unresolved record(s) on broker %d", records, s.broker.ID),
-			run("salvage", "drop", "--all", "--execute")), records),
+		lossless("none is of a compacted topic, where they would overwrite newer values", run("salvage", "replay", "--all", "--execute")),
+		// It has no count, because the entries of different brokers may overlap.
+		lossy("they cannot be replayed, or you have exported them",
+			fmt.Sprintf("all salvage of the cluster, with %d unresolved record(s) on broker %d", s.broker.Salvage.Unresolved.Records, s.broker.ID),
+			run("salvage", "drop", "--all", "--execute")),
 	}
 }
 
