@@ -233,6 +233,9 @@ func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*di
 			if source == nil {
 				return nil
 			}
+			if sealed(source.path) { // else an offline disk would keep the logs of the others offline
+				new(locationTable).seal(target.path)
+			}
 			return m.retire(source, locks[source], "")
 		},
 		func() error { return removeDurably(target.path, movedName) },

@@ -328,6 +328,23 @@ func TestDiskThatMissedAMoveReturnsWithoutARestart(t *testing.T) {
 	waitUntil(t, "the disk to return", func() bool { return len(s.offlineDisks()) == 0 })
 }
 
+func TestMoveWithAnOfflineDiskWithholdsOnlyRestoredLogs(t *testing.T) {
+	for restored, want := range map[bool]int{false: 0, true: 1} {
+		n := newMovingNode(t, "log.dirs=a,b")
+		if fileIdentity(".") == "" {
+			t.Skip(noFileIdentity)
+		}
+		if restored {
+			n.backUp("a")()
+		}
+		unmount(t, "b")
+		s := start(t, disksConfig(t, "log.dirs=a,b metadata.log.dir=m"))
+		if stop(t, s); len(s.disks.locations.withheld) != want || !samePath(s.config.DataDir, "m") {
+			t.Errorf("restored: %t; withheld %v with the metadata in %s", restored, s.disks.locations.withheld, s.config.DataDir)
+		}
+	}
+}
+
 // The plan takes a directory that responds late for an empty one, and is made without its lock.
 func TestSourceOfACommittedMoveIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
