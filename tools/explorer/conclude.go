@@ -133,11 +133,10 @@ func (r *run) heal() (err error) {
 		}
 	}
 	unmounted := r.filter(func(n *node) bool { return len(glob(n.dir, "*"+unmountedSuffix)) > 0 })
-	change := r.changeDisks
-	if slices.ContainsFunc(r.plan.Steps, func(s Step) bool { return s.Live }) {
-		change = r.changeLiveDisks
+	if !slices.ContainsFunc(r.plan.Steps, func(s Step) bool { return s.Live }) {
+		r.halt(unmounted, (*node).kill)
 	}
-	return errors.Join(err, change(unmounted, "", mount), r.start(r.members()))
+	return errors.Join(err, r.mountLive(unmounted, ""), r.start(r.members()))
 }
 
 // inspect reads everything as a client. If status succeeds it also writes everywhere.

@@ -250,7 +250,7 @@ func (r *run) step(s Step) error {
 		return r.changeDisks(nodes, s.Disk, unmount)
 	case Mount:
 		if s.Live {
-			return r.changeLiveDisks(nodes, s.Disk, mount)
+			return r.mountLive(nodes, s.Disk)
 		}
 		return r.changeDisks(nodes, s.Disk, mount)
 	case Swap:

@@ -56,6 +56,12 @@ func (r *run) changeLiveDisks(nodes []*node, disk string, fault func(n *node, pa
 	})
 }
 
+// mountLive kills the nodes that run without their metadata disk: they are new nodes, which use every mount point.
+func (r *run) mountLive(nodes []*node, disk string) error {
+	r.halt(slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !exists(n.paths("")[0] + unmountedSuffix) }), (*node).kill)
+	return r.changeLiveDisks(nodes, disk, mount)
+}
+
 func snapshotPath(disk, name string) string { return disk + "." + name }
 
 // snapshot copies disks as of one moment, by freezing their nodes.
