@@ -495,6 +495,11 @@ func TestStaleReplicaDoesNotReplaceAFailedSuccessor(t *testing.T) {
 	for name, hungBefore := range map[string]bool{"hung after its election": false, "hung before its election": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newCutRig(t, "2")
+			for _, leader := range []int32{3, 1} { // the last epoch is then above any in which broker 2 has led
+				r.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: r.topic().ID, Leader: leader}}})
+				r.converge()
+			}
+			r.produce(plain("a", "in the snapshot"))
 			r.cut(3)
 			r.pass(time.Second)
 			snapshot, successor := r.hosts[1].disk.Crash(1), r.hosts[2]
@@ -509,7 +514,7 @@ func TestStaleReplicaDoesNotReplaceAFailedSuccessor(t *testing.T) {
 			r.expectLeader(meta.NoLeader)
 			successor.health, successor.stalled, r.severed = DiskHealth{}, false, nil
 			r.listWithdrawn("both to be in sync", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
-			r.expectPrefix("a=1", "a=2")
+			r.expectPrefix("a=1", "a=in the snapshot", "a=2")
 		})
 	}
 }
