@@ -27,6 +27,8 @@ type hangingWatch struct {
 	broker *Broker
 	claims rpc.Stub[claimsRequest, []txn.Claim]
 	found  atomic.Pointer[[]txn.Open]
+	// unchecked says that the last round could not judge some transaction.
+	unchecked atomic.Bool
 }
 
 // claimsRequest goes to the leader of some partitions of the transaction state topic.
@@ -45,12 +47,14 @@ func (w *hangingWatch) run() {
 	for sleep(b.closing, hangingInterval); b.closing.Err() == nil; sleep(b.closing, hangingInterval) {
 		ctx, cancel := context.WithTimeout(b.closing, hangingCheckTimeout)
 		open, all := map[txn.Partition][]txn.Open{}, []txn.Open(nil)
-		for _, p := range suspects.Observe(time.Since(began), w.observe()) {
+		due := suspects.Observe(time.Since(began), w.observe())
+		for _, p := range due {
 			if listed, err := w.listOpen(ctx, p); err == nil { // otherwise it stays due
 				open[p], all = listed, append(all, listed...)
 			}
 		}
-		if claimed, err := w.askCoordinators(ctx, all); err == nil {
+		claimed, err := w.askCoordinators(ctx, all)
+		if w.unchecked.Store(err != nil || len(open) < len(due)); err == nil {
 			for p, listed := range open {
 				suspects.Judge(time.Since(began), p, listed, claimed)
 			}
@@ -160,12 +164,13 @@ func (w *hangingWatch) serveClaims(ctx context.Context, r claimsRequest) (claims
 	return claims, nil
 }
 
-// HangingTransactions returns those in the partitions that this broker leads. It waits for nothing.
-func (b *Broker) HangingTransactions() (hanging []features.Hanging) {
+// HangingTransactions returns those in the partitions that this broker leads. It waits for nothing. complete is false
+// while a coordinator is unavailable.
+func (b *Broker) HangingTransactions() (hanging []features.Hanging, complete bool) {
 	for _, o := range *b.hanging.found.Load() {
 		hanging = append(hanging, features.Hanging{Topic: o.Topic, Partition: o.Number, ProducerID: o.Producer.ID, Epoch: o.Producer.Epoch, FirstOffset: o.FirstOffset})
 	}
-	return hanging
+	return hanging, !b.hanging.unchecked.Load()
 }
 
 // AbortHanging aborts one of HangingTransactions. It fails if a coordinator or its producer has taken it up again.

@@ -51,6 +51,7 @@ var commandTypes = map[commandKind]commandType{
 	kindRecordDeletion:      {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordDeletion},
 	kindRecordCompaction:    {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordCompaction},
 	kindReplaceLostLog:      {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeReplaceLostLog},
+	kindRecordReached:       {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeRecordReached},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},
 	kindStepDown:            {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeStepDown},

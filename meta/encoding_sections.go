@@ -36,7 +36,7 @@ var sections = []section{
 	{32, FeatureWitnessedMoves, hasDiskMoves, encodeDiskMoves, decodeDiskMoves},
 	{33, FeatureRevisions, hasRestarts, encodeRestarts, decodeRestarts},
 	{41, FeatureStepDown, hasUnreachableLists, encodeUnreachableLists, decodeUnreachableLists},
-	{44, FeatureLostLogs, hasResumedOffsets, encodeResumedOffsets, decodeResumedOffsets},
+	{44, FeatureLostLogs, hasReachedOffsets, encodeReachedOffsets, decodeReachedOffsets},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

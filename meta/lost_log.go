@@ -33,7 +33,7 @@ func (command ReplaceLostLog) apply(c *change) (Result, error) {
 	}
 	p := *old
 	p.raiseEpoch(command.LastEpoch)
-	p.ResumedAt = command.NextOffset
+	p.Reached = max(p.Reached, command.NextOffset)
 	if !c.next.Clustered() {
 		p.lead(command.Broker)
 		p.LogID, p.PartitionEpoch = command.New, p.PartitionEpoch+1
@@ -96,23 +96,23 @@ func decodeReplaceLostLog(d *decoder) Command {
 		Lost: d.id(), New: d.id(), LastEpoch: d.int32(), NextOffset: d.signed()}
 }
 
-func hasResumedOffsets(image *Image) bool {
+func hasReachedOffsets(image *Image) bool {
 	for _, p := range image.Partitions() {
-		if p.ResumedAt != 0 {
+		if p.Reached != 0 {
 			return true
 		}
 	}
 	return false
 }
 
-func encodeResumedOffsets(e *encoder, image *Image) {
+func encodeReachedOffsets(e *encoder, image *Image) {
 	for _, p := range image.Partitions() {
-		e.signed(p.ResumedAt)
+		e.signed(p.Reached)
 	}
 }
 
-func decodeResumedOffsets(d *decoder, image *Image) {
+func decodeReachedOffsets(d *decoder, image *Image) {
 	for _, p := range image.Partitions() {
-		p.ResumedAt = d.signed()
+		p.Reached = d.signed()
 	}
 }

@@ -13,7 +13,7 @@ func TestReplaceLostLogFixture(t *testing.T) {
 	c.create(topic(t, "t", 2, 1))
 	c.must(replaceFirstLog(c, c.topic("t").Partitions[0].Leader))
 	var section encoder
-	encodeResumedOffsets(&section, c.image)
+	encodeReachedOffsets(&section, c.image)
 	if want, err := os.ReadFile("testdata/lost-log-8.hex"); err != nil || fmt.Sprintf("%x\n%x\n", frame, section.dst) != string(want) {
 		t.Errorf("the stored format changed (%v):\n%x\n%x", err, frame, section.dst)
 	}
@@ -67,7 +67,7 @@ func TestReplacedLostLogLeadsAndKeepsTheOldFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if topic, _ := stored.Topic("t"); topic.Partitions[0].ResumedAt != command.NextOffset {
+		if topic, _ := stored.Topic("t"); topic.Partitions[0].Reached != command.NextOffset {
 			t.Errorf("the snapshot has %+v", topic.Partitions[0])
 		}
 		for _, broker := range except(p.Replicas, command.Broker) {

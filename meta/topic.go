@@ -46,8 +46,8 @@ type Partition struct {
 	Replicas []int32
 	// ISR are the replicas that hold all that is committed.
 	ISR []int32
-	// ResumedAt is the offset at which the partition went on after the last ReplaceLostLog, or 0.
-	ResumedAt int64 `json:",omitempty"`
+	// Reached is an offset that the partition's log has reached, from ReplaceLostLog or RecordReached, or 0.
+	Reached int64 `json:",omitempty"`
 
 	// The remaining fields are set in clusters only.
 

@@ -35,8 +35,8 @@ func (s *Server) healthFacts() *health.Broker {
 			facts.Unreachable = slices.DeleteFunc(slices.Clone(self.UnreachablePeers()), func(id int32) bool { return !image.Alive(id) })
 		}
 	}
-	hanging := s.broker.HangingTransactions()
-	facts.FindsHanging, facts.HangingCount, facts.Hanging = true, len(hanging), hanging[:min(len(hanging), features.HangingMax)]
+	hanging, complete := s.broker.HangingTransactions()
+	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), features.HangingMax)]
 	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
 	facts.Salvage, facts.SalvageLostIDs, facts.KeptFiles = salvaged.Counts(), salvaged.LostIDs(), s.broker.KeptFiles()

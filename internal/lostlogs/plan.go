@@ -12,6 +12,10 @@ import (
 // offset that was used again would make a consumer skip the new record, or a sink take it for a duplicate.
 const offsetStep, offsetMargin = 1_000_000_000, 100_000_000
 
+// ShouldRecord reports whether a log that ends at end has grown so far beyond what the metadata knows that a replacement
+// might soon use its offsets again.
+func ShouldRecord(p *meta.Partition, end int64) bool { return end-p.Reached >= offsetMargin/2 }
+
 // NextOffsetMax bounds Request.NextOffset. Every 2^30 offsets of a gap take a segment.
 const NextOffsetMax = 1 << 44
 
@@ -20,7 +24,7 @@ const NextOffsetMax = 1 << 44
 func Plan(topic *meta.Topic, p *meta.Partition, responses []Replica, r Request) (plan Partition, needed bool) {
 	plan = Partition{Topic: topic.Name, Partition: p.ID}
 	var best, usable *Replica
-	knownEnd := p.ResumedAt
+	knownEnd := p.Reached
 	unseen := slices.Clone(p.Replicas)
 	for i := range responses {
 		replica := &responses[i]

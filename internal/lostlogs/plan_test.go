@@ -67,7 +67,7 @@ func TestOnlyAConfirmedReplacementIsASuccess(t *testing.T) {
 }
 
 func TestPlanGoesOnAboveAnEarlierReplacement(t *testing.T) {
-	p := &meta.Partition{Replicas: []int32{1}, LogID: meta.LogID{1}, ResumedAt: 1e9}
+	p := &meta.Partition{Replicas: []int32{1}, LogID: meta.LogID{1}, Reached: 1e9}
 	missing := Replica{Broker: 1, State: StateLost, Log: p.LogID.String()}
 	if plan, _ := Plan(new(meta.Topic), p, []Replica{missing}, Request{}); plan.NextOffset != 2e9 {
 		t.Errorf("the plan is %+v", plan)

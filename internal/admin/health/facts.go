@@ -72,7 +72,7 @@ type Broker struct {
 	// LostLogs counts the failed logs that no other replica can replace, and Lost has the first LostLogsMax.
 	LostLogs int                `json:"lost_logs,omitempty"`
 	Lost     []features.LostLog `json:"lost,omitempty"`
-	// FindsHanging says that the broker looks for hanging transactions. HangingCount counts them, and Hanging has the first.
+	// FindsHanging says that the broker can tell which are hanging transactions. HangingCount counts them, and Hanging has the first.
 	FindsHanging bool               `json:"finds_hanging,omitempty"`
 	HangingCount int                `json:"hanging_count,omitempty"`
 	Hanging      []features.Hanging `json:"hanging,omitempty"`

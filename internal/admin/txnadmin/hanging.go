@@ -58,7 +58,7 @@ func askFacts(ctx context.Context, broker *kgo.Broker) (facts health.Broker, err
 		}
 	})
 	if err == nil && !facts.FindsHanging {
-		err = errors.New("it does not look for hanging transactions; finish the upgrade")
+		err = errors.New("it cannot check all transactions, because a coordinator is unavailable or a broker runs an older release")
 	}
 	return facts, err
 }

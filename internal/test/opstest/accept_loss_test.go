@@ -213,6 +213,41 @@ func TestSecondLossUsesNoOffsetAgain(t *testing.T) {
 	}
 }
 
+func TestLostLogThatNoGroupReadUsesNoOffsetAgain(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	s.run("topic create t -p 1", "")
+	takeAway := func(topic string) (putBack func()) {
+		must(t, n.Stop())
+		dir, aside := filepath.Dir(segmentFiles(t, topic, n.DataDir)[0]), n.DataDir+".aside"
+		must(t, errors.Join(os.RemoveAll(aside), os.Rename(dir, aside), s.Start(t.Context())))
+		return func() { must(t, errors.Join(n.Stop(), os.Rename(aside, dir), s.Start(t.Context()))) }
+	}
+	s.produceToEach("t", 1, "first")
+	takeAway("t")
+	s.run("cluster accept-loss --yes --next-offset 7000000000", "Brought back")
+	putBack := takeAway("t")
+	s.run("cluster accept-loss --yes", "Brought back")
+	putBack()
+	s.run("cluster logs adopt t --as long", "7000000000") // only the log knows how long it is
+	must(t, devcluster.Await(t.Context(), "the offset in the metadata", func(context.Context) error {
+		if output := s.onHost("dump", "--live", filepath.Join(n.DataDir, "metadata.db")); !strings.Contains(output, "RecordReached") {
+			return errors.New(output)
+		}
+		return nil
+	}))
+	must(t, n.Stop())
+	logs, _ := filepath.Glob(filepath.Join(n.DataDir, "logs", strings.Repeat("?", 32)))
+	for _, log := range logs {
+		must(t, os.RemoveAll(log))
+	}
+	must(t, s.Start(t.Context()))
+	if plan := runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss long --yes").Partitions[0]; plan.NextOffset != 8e9 {
+		t.Errorf("the plan is %+v", plan)
+	}
+}
+
 func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()

@@ -1,0 +1,35 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"ringlog/internal/lostlogs"
+	"ringlog/meta"
+)
+
+// reachedInterval lets a partition take ten million records a second without outrunning its record in the metadata.
+const reachedInterval = 5 * time.Second
+
+// recordReached keeps meta.Partition.Reached near the ends of the logs that this broker leads.
+func (b *Broker) recordReached() {
+	for ; b.closing.Err() == nil; sleep(b.closing, reachedInterval) {
+		if !b.Image().Finalized(meta.FeatureLostLogs) {
+			continue
+		}
+		var command meta.RecordReached
+		for topic := range b.Topics() {
+			for i := range topic.logs {
+				log, p := topic.logs[i].log, &topic.Partitions[i]
+				if log != nil && p.Leader == b.options.NodeID && lostlogs.ShouldRecord(p, log.Frontiers().Next) {
+					command.Partitions = append(command.Partitions, meta.PartitionOffset{Topic: topic.ID, Partition: p.ID, Offset: log.Frontiers().Next})
+				}
+			}
+		}
+		if len(command.Partitions) > 0 {
+			ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+			_, _ = b.options.Controller.Propose(ctx, command) // the next round repeats it
+			cancel()
+		}
+	}
+}
