@@ -47,6 +47,9 @@ func (l *leader) track(r *remote) {
 	case reached && now-r.caughtUpAt < joinLag:
 		r.joinBy = now + joinLag
 	}
+	if !r.inISR && r.feed != nil && r.feed.link.ticketSent < l.joinTicket {
+		r.feed.link.pending()
+	}
 	if r.inISR && !level || !r.inISR && r.feed != nil {
 		l.p.later()
 	}
@@ -65,7 +68,13 @@ func (l *leader) inSync(r *remote) bool {
 	if r.inISR {
 		return n.now-r.caughtUpAt <= n.settings.LagMax && !l.cut(r)
 	}
-	return n.now < r.joinBy && r.end >= l.limit && (l.p.state.Err == nil || r.end >= l.goal(r)) // it would lead at once
+	return n.now < r.joinBy && l.confirmsProgress(r) && r.end >= l.limit && (l.p.state.Err == nil || r.end >= l.goal(r)) // it would lead at once
+}
+
+// confirmsProgress reports whether r has kept its cursor into the current partition epoch. That epoch may be from a
+// meta.RestartLogs, after which the log can be shorter. The follower then has closed the cursor before it echoes the ticket.
+func (l *leader) confirmsProgress(r *remote) bool {
+	return r.feed != nil && r.feed.link.ticket >= l.joinTicket
 }
 
 // reviseISR proposes a new ISR if one is due, or repeats the outstanding proposal.

@@ -20,7 +20,10 @@ type leader struct {
 	limit    int64
 	remotes  []*remote
 	proposal *proposal // at most one ISR change is outstanding
-	yield    yield
+	// joinTicket was issued when the leader learned of the partition epoch ticketUnder. See confirmsProgress.
+	joinTicket  uint64
+	ticketUnder int32
+	yield       yield
 	// succession is set while a proposal to step down is outstanding.
 	succession *succession
 	// withdrawnUnder is the partition epoch under which it last asked to be listed as offline, or -1. That can take
@@ -104,6 +107,9 @@ func (l *leader) reconcile() {
 	m, n := l.p.meta, l.p.node
 	if l.proposal != nil && m.PartitionEpoch > l.proposal.change.PartitionEpoch {
 		l.proposal = nil
+	}
+	if m.PartitionEpoch != l.ticketUnder {
+		l.joinTicket, l.ticketUnder = n.Ticket(), m.PartitionEpoch
 	}
 	if l.succession != nil && m.PartitionEpoch > l.succession.PartitionEpoch {
 		l.succession = nil
