@@ -142,11 +142,36 @@ func (s *Store) DropLog(log meta.LogID, topic meta.TopicID) error {
 		if h.Log != log && (topic == meta.TopicID{} || h.TopicID != topic) {
 			continue
 		}
-		if err := s.Drop(h.ID); err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrUnavailable) {
+		if err := s.dropUnlessHung(h); err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrUnavailable) {
 			return err
 		}
 	}
 	return nil
+}
+
+var errDiskHangs = errors.New("salvage: cannot drop an entry: its disk is not responding")
+
+// dropUnlessHung waits for Drop at most choreWait, and not at all while an earlier drop on the disk is overdue.
+func (s *Store) dropUnlessHung(h *header) error {
+	if _, err := s.find(h.ID); err != nil {
+		return err
+	}
+	d, done := s.disks[h.disk], make(chan error, 1)
+	if d.overdue.Load() > 0 {
+		return errDiskHangs
+	}
+	go func() { done <- s.Drop(h.ID) }()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(choreWait):
+	}
+	d.overdue.Add(1)
+	go func() {
+		<-done
+		d.overdue.Add(-1)
+	}()
+	return errDiskHangs
 }
 
 // Reclaimable reports, without blocking, whether Reclaim may help a disk.

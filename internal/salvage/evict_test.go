@@ -144,6 +144,34 @@ func TestHungDiskHoldsUpNoOtherEviction(t *testing.T) {
 	})
 }
 
+func TestDropLogDoesNotWaitForAHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, hung := newRig(t), make(chan struct{})
+		r.newLog(1, "11").add(0)
+		other := r.newLog(2, "11")
+		_, err := r.Add(t.Context(), 1, Request{TopicID: meta.TopicID(other.id), Log: other.id}, other.source())
+		r.check(err)
+		var calls atomic.Int32
+		disks := r.options.Disks
+		r.options.Disks = func() []Disk { // the third call is under the disk's lock
+			if calls.Add(1) == 3 {
+				<-hung
+			}
+			return disks()
+		}
+		for range 2 {
+			r.equal("the hung disk", r.DropLog(meta.LogID{1}, meta.TopicID{}), errDiskHangs)
+		}
+		r.check(r.DropLog(meta.LogID{2}, meta.TopicID{}))
+		r.equal("while it hangs", r.state(), "1")
+		close(hung)
+		synctest.Wait()
+		r.newLog(3, "11").add(0)
+		r.check(r.DropLog(meta.LogID{3}, meta.TopicID{}))
+		r.equal("afterwards", r.state(), "")
+	})
+}
+
 func TestDropLogCoversTheFormerLogsOfItsTopic(t *testing.T) {
 	r := newRig(t)
 	for id := range byte(3) {

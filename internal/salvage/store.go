@@ -80,6 +80,8 @@ type storeDisk struct {
 	// holders counts the entries that take space, and releasedAt is when one last ceased to.
 	holders    atomic.Int64
 	releasedAt atomic.Pointer[time.Time]
+	// overdue counts the drops that DropLog has left running.
+	overdue atomic.Int32
 	// keptFiles has the paths of the engine's kept files, under Store.mu.
 	keptFiles []string
 }
