@@ -86,6 +86,9 @@ type volume struct {
 	life       atomic.Pointer[volumeLife]
 	// ends has a durableEnd for each log that was open when the disk was closed, until the disk is online again.
 	ends sync.Map
+	// poisoned has the logs that the last WriteFailure found. It and reopenedFor belong to the caller of that method.
+	poisoned    []LogID
+	reopenedFor map[LogID]reopenings
 }
 
 // fileSystem is shared by the disks on it.
@@ -152,7 +155,7 @@ func (v *volume) err() error {
 
 // addVolume adds a disk and, unless it is offline for good, its shards.
 func (e *Engine) addVolume(options DiskOptions) {
-	v := &volume{index: len(e.volumes), options: options}
+	v := &volume{index: len(e.volumes), options: options, reopenedFor: make(map[LogID]reopenings)}
 	v.life.Store(newVolumeLife(0))
 	v.fileSystem.Store(e.fileSystem(options.FileSystem))
 	e.volumes = append(e.volumes, v)
@@ -178,7 +181,7 @@ func (e *Engine) FailDisk(index int, cause error) { e.failVolume(e.volumes[index
 
 func (e *Engine) failVolume(v *volume, cause error) {
 	e.takeOffline(v, cause, func() {
-		if e.options.DiskFailed != nil {
+		if e.options.DiskFailed != nil && v.life.Load().recovering.Load() == nil { // a failed reopening is no new failure
 			e.options.DiskFailed(v.index, cause)
 		}
 	})

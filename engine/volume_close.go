@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -24,41 +26,75 @@ import (
 // movePoll is how often CloseDisk checks whether the disk's moves have ended.
 const movePoll = 10 * time.Millisecond
 
+// A disk is reopened at most reopeningsMax times for one log, because that interrupts all others. The count ends when the
+// log works reopeningsMemory after the last time.
+const reopeningsMax, reopeningsMemory = 2, time.Hour
+
+// reopenings counts how often a disk was suspended while a log was poisoned.
+type reopenings struct {
+	count int
+	last  time.Duration
+}
+
 // WriteFailure returns the failed disk operation that has poisoned a shard or a log of an online disk, or nil. Reopening
-// the disk may end such a failure, unlike one that is caused by corrupt or missing files.
+// the disk may end such a failure, unlike one that is caused by corrupt or missing files, or that keeps returning.
+// Calls for one disk must not overlap with each other or with SuspendDisk.
 func (e *Engine) WriteFailure(ctx context.Context, index int) (cause error) {
 	v := e.volumes[index]
 	if v.err() != nil {
 		return nil
 	}
 	defer func() { v.life.Load().writeFailed.Store(cause != nil) }()
+	v.poisoned = nil
+	var open int64
+	var last error
 	for _, s := range v.shards {
-		if s.counters.poisoned.Load()+s.counters.shardPoisoned.Load() == 0 {
+		if open += s.counters.logs.Load(); s.counters.poisoned.Load()+s.counters.shardPoisoned.Load() == 0 {
 			continue
 		}
-		err := e.call(ctx, s, func(*job) error {
-			if s.err != nil {
-				return &writeFailure{s.err}
-			}
-			for _, l := range s.logs {
-				if _, failed := errors.AsType[*disk.OperationError](l.failed); failed && !errors.Is(l.failed, fs.ErrNotExist) && len(e.mover.undecided(l.id)) == 0 {
-					return &writeFailure{l.failed}
-				}
-			}
+		var whole error
+		var logs map[LogID]error
+		if e.call(ctx, s, func(*job) error { whole, logs = s.err, s.failedWriters(); return nil }) != nil {
 			return nil
-		})
-		if found, ok := errors.AsType[*writeFailure](err); ok {
-			return found.error
+		}
+		if whole != nil {
+			v.poisoned = nil
+			return whole
+		}
+		for _, id := range slices.SortedFunc(maps.Keys(logs), func(a, b LogID) int { return bytes.Compare(a[:], b[:]) }) {
+			if v.poisoned, last = append(v.poisoned, id), logs[id]; v.reopenedFor[id].count < reopeningsMax {
+				cause = last
+			}
 		}
 	}
-	return nil
+	if int64(len(v.poisoned)) >= open { // no other log would be interrupted
+		v.poisoned = nil
+		return last
+	}
+	maps.DeleteFunc(v.reopenedFor, func(id LogID, r reopenings) bool {
+		return e.options.Monotonic()-r.last >= reopeningsMemory && !slices.Contains(v.poisoned, id)
+	})
+	return cause
 }
 
-type writeFailure struct{ error }
+// failedWriters returns the logs that a disk operation has poisoned, with their errors.
+func (s *shard) failedWriters() map[LogID]error {
+	logs := make(map[LogID]error)
+	for _, l := range s.logs {
+		if _, failed := errors.AsType[*disk.OperationError](l.failed); failed && !errors.Is(l.failed, fs.ErrNotExist) && len(s.engine.mover.undecided(l.id)) == 0 {
+			logs[l.id] = l.failed
+		}
+	}
+	return logs
+}
 
-// SuspendDisk takes a disk offline in order to reopen it. Unlike FailDisk it does not call Options.DiskFailed.
+// SuspendDisk takes a disk offline in order to reopen it after a WriteFailure. Unlike FailDisk it does not call Options.DiskFailed.
 func (e *Engine) SuspendDisk(index int, cause error) {
-	e.takeOffline(e.volumes[index], fmt.Errorf("it is being reopened after a failure: %w", cause), func() {})
+	v := e.volumes[index]
+	for _, id := range v.poisoned {
+		v.reopenedFor[id] = reopenings{v.reopenedFor[id].count + 1, e.options.Monotonic()}
+	}
+	e.takeOffline(v, fmt.Errorf("it is being reopened after a failure: %w", cause), func() {})
 }
 
 type diskExplanation struct {

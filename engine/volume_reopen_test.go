@@ -280,3 +280,62 @@ func TestSourceIsClosedOnlyAfterTheSwitchOfAMove(t *testing.T) {
 	r.verify()
 	r.stop()
 }
+
+func TestOneBadLogInterruptsTheOthersOnlyTwice(t *testing.T) {
+	r := newDisksRig(t, 1, 0)
+	r.start()
+	logs := r.openLogs(3)
+	r.mustWrite(logs...)
+	poison := func(n int) (reopened bool) {
+		r.disks[0].AddFault(crash.Fault{Kind: disk.Flush, Path: numbered(n).String() + "/*.log", Err: syscall.EIO})
+		if r.write(logs[n])[0] == nil {
+			t.Fatal("the append succeeded")
+		}
+		r.disks[0].ClearFaults()
+		cause := r.step.WriteFailure(t.Context(), 0)
+		if cause == nil {
+			return false
+		}
+		r.step.SuspendDisk(0, cause)
+		r.closeDisk(0)
+		r.disks[0] = r.disks[0].Crash(1)
+		if err := r.reopenDisk(0, 3); err != nil {
+			t.Fatal(err)
+		}
+		logs = r.openLogs(3)
+		return true
+	}
+	if got := []bool{poison(0), poison(0), poison(0)}; !slices.Equal(got, []bool{true, true, false}) || r.step.Disks()[0].WriteFailed {
+		t.Fatalf("reopened: %v; %+v", got, r.step.Disks()[0])
+	}
+	if !poison(1) {
+		t.Fatal("the disk is not reopened for another log")
+	}
+	v := r.step.volumes[0]
+	v.reopenedFor[numbered(0)] = reopenings{reopeningsMax, r.step.options.Monotonic() - reopeningsMemory}
+	if r.step.WriteFailure(t.Context(), 0) != nil || !poison(0) {
+		t.Fatal("a log that has worked for long is not recovered")
+	}
+}
+
+// The server stops when it is told that the disk with the metadata has failed.
+func TestFailedReopeningIsNoNewDiskFailure(t *testing.T) {
+	r := newDisksRig(t, 2, JournalBytesMin)
+	r.start()
+	r.mustWrite(r.openLogs(4)...)
+	r.step.SuspendDisk(0, syscall.EIO)
+	r.closeDisk(0)
+	r.disks[0].AddFault(crash.Fault{Kind: disk.Flush, Err: syscall.EIO})
+	if err := r.reopenDisk(0, 4); err == nil || len(r.failed) > 0 {
+		t.Fatalf("reopening: %v; failed disks: %v", err, r.failed)
+	}
+	r.closeDisk(0)
+	r.disks[0].ClearFaults()
+	r.disks[0] = r.disks[0].Crash(1)
+	if err := r.reopenDisk(0, 4); err != nil {
+		t.Fatal(err)
+	}
+	if r.step.FailDisk(0, syscall.EIO); !slices.Equal(r.failed, []int{0}) {
+		t.Fatalf("failed disks: %v", r.failed)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"ringlog/engine/disk"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/datadir"
 )
@@ -23,6 +24,23 @@ func probeWrite(dir string) error {
 		err = &fs.PathError{Op: "test " + pathErr.Op, Path: dir, Err: pathErr.Err} // the same text at every attempt
 	}
 	if errors.Is(err, syscall.ENOSPC) {
+		return nil
+	}
+	return err
+}
+
+// probeFailedFile returns an error if the file that cause names still rejects an fsync, so that a recovery would fail too.
+// A success says nothing about what the file holds.
+func probeFailedFile(root string, cause error) error {
+	failed, ok := errors.AsType[*disk.OperationError](cause)
+	if !ok {
+		return nil
+	}
+	file, err := os.Open(filepath.Join(root, failed.Path))
+	if err == nil {
+		err = errors.Join(file.Sync(), file.Close())
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOSPC) {
 		return nil
 	}
 	return err

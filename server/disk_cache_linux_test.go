@@ -1,10 +1,10 @@
 package server
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -18,23 +18,20 @@ func isCached(t *testing.T, path string) bool {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	page, err := unix.Mmap(int(file.Fd()), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
-	if err != nil {
+	_, err = unix.Preadv2(int(file.Fd()), [][]byte{make([]byte, 1)}, 0, unix.RWF_NOWAIT)
+	if err != nil && !errors.Is(err, unix.EAGAIN) {
 		t.Fatal(err)
 	}
-	defer func() { _ = unix.Munmap(page) }()
-	var resident byte
-	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&page[0])), 1, uintptr(unsafe.Pointer(&resident))); errno != 0 {
-		t.Fatal(errno)
-	}
-	return resident&1 != 0
+	return err == nil
 }
+
+const needsPageCache = "needs a temporary directory on ext4 or XFS, which evict cached pages on request"
 
 func TestDropCacheEvictsAllButStagingFiles(t *testing.T) {
 	dir := t.TempDir()
 	var status unix.Statfs_t
 	if unix.Statfs(dir, &status) != nil || status.Type != unix.EXT4_SUPER_MAGIC && status.Type != unix.XFS_SUPER_MAGIC {
-		t.Skip("the temporary directory is not on ext4 or XFS")
+		t.Skip(needsPageCache)
 	}
 	stays := map[string]bool{segment.JournalName(0): false, "log/0.log": false, segment.StageName(0): true}
 	if err := os.Mkdir(filepath.Join(dir, "log"), 0o700); err != nil {

@@ -101,7 +101,8 @@ func (k *diskKeeper) checkWrites(ctx context.Context) {
 	case k.poisonedSince == 0:
 		k.poisonedSince = k.now()
 		k.backoff.failed(k.now())
-	case k.now()-k.poisonedSince >= poisonedGrace && k.backoff.due(k.now()) && k.server.metadataWorks() && probeWrite(k.logs) == nil:
+	case k.now()-k.poisonedSince >= poisonedGrace && k.backoff.due(k.now()) && k.server.metadataWorks() &&
+		probeWrite(k.logs) == nil && probeFailedFile(k.logs, cause) == nil:
 		if k.server.broker.YieldDisk(ctx, k.index); ctx.Err() == nil {
 			k.server.engine.SuspendDisk(k.index, cause)
 		}
