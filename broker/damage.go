@@ -140,7 +140,7 @@ func (b *Broker) checkDamage(wake chan<- struct{}) {
 	for i, logs := range b.askReplicas(damaged) {
 		x := &damaged[i]
 		var v damageVerdict
-		v, situations[i] = b.judge(x, logs)
+		v, situations[i] = b.judge(x, logs, wake)
 		if was := before[x.log.ID()]; v.State == features.DamageLost && was.State != v.State {
 			b.log.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
 		}
@@ -153,12 +153,19 @@ func (b *Broker) checkDamage(wake chan<- struct{}) {
 }
 
 // judge returns the verdict on a damaged log, and the situation for the next attempt at its repair.
-func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog) (damageVerdict, repair.Situation) {
+func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
 	state, ranges := b.damage.repairs.of(x.log.ID()), b.repairsRanges()
 	v, s := damageVerdict{topic: x.topic.ID}, b.situationOf(x, logs)
 	s.Rejected = state.rejected
 	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, withoutRejected(logs, s.Rejected))
 	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
+	leader := logs[x.partition().Leader]
+	if b.options.Cluster == nil || x.partition().Leader == b.options.NodeID {
+		leader = x.readable
+		leader.Outlook = b.previewGap(x, s, v.Lost, wake)
+	}
+	judgeGap(&v.Damage, leader)
+	v.Compacted = len(v.Lost) > 0 && x.topic.Config.Compact
 	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
 		v.TrimDeletes, v.TrimDeletesRemote = true, true
 	}
@@ -233,6 +240,7 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 		case at.log != nil && at.log.State().Err == nil:
 			logs[i] = new(readable(at.log))
 			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
+			logs[i].Outlook = b.damage.repairs.outlook(at.log.ID())
 		case at.deferred || errors.Is(at.err, engine.ErrCorrupt) || errors.Is(at.err, engine.ErrUnknownLog):
 			logs[i] = &readableLog{}
 		}

@@ -132,9 +132,9 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 		switch {
 		case err == nil:
 			return got, nil
-		case errors.Is(err, repair.ErrMismatch), source.ID == repair.Store && tier.IsDamage(err):
+		case errors.Is(err, repair.ErrMismatch):
 			f.rejected[source.ID] = f.rejected[source.ID].Union(repair.Between(defect.From, defect.To))
-		case source.ID == repair.Store:
+		case source.ID == repair.Store && !(tier.IsDamage(err) && f.rejectInStore(ctx, first, defect.To)):
 			err = fmt.Errorf("%w: %w", errStoreAbsent, err)
 		}
 		if source.ID != repair.Store {
@@ -143,6 +143,16 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 		failures = errors.Join(failures, err)
 	}
 	return engine.PatchBatches{}, fmt.Errorf("fetch offset %d: %w", first, cmp.Or(failures, errors.New("no usable copy")))
+}
+
+// rejectInStore rejects the parts of [from, to) that tiered storage has lost, and reports whether it has found any.
+func (f *rangeFetcher) rejectInStore(ctx context.Context, from, to int64) bool {
+	b, x := f.broker, f.damaged
+	damaged, err := b.tier.Damaged(ctx, b.remoteLog(x.topic, x.Partition), from, to)
+	for _, r := range damaged {
+		f.rejected[repair.Store] = f.rejected[repair.Store].Union(repair.Between(r.From, r.To))
+	}
+	return err == nil && len(damaged) > 0
 }
 
 // keepsDeletions repeats the plan's check with current values. The damaged log is not compacted during a patch.

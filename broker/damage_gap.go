@@ -193,12 +193,18 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 		return nil, nil, err
 	}
 	t := repair.Transactions{Lost: f.plan.Missing, Numbered: !state.Mirrored}
+	cleaned := f.situation.Compacted
+	for _, other := range f.situation.Others { // the maximum is the same in any order
+		cleaned = max(cleaned, other.Cleaned)
+	}
+	t.Uneven = repair.Between(f.situation.Own.Cleaned, cleaned)
 	witnesses, errs := b.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
 	for _, broker := range slices.Concat([]int32{b.options.NodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
 		if err := errs[broker]; err != nil {
 			return nil, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
 		}
 		if w := witnesses[broker]; w != nil {
+			w.Own = broker == b.options.NodeID
 			t.Witnesses = append(t.Witnesses, *w)
 			delete(witnesses, broker)
 		}

@@ -28,7 +28,9 @@ type rangeRepairs struct {
 	mu      sync.Mutex
 	byLog   map[engine.LogID]*rangeRepair
 	running int
-	jobs    sync.WaitGroup
+	// previews counts the outlooks that are being computed.
+	previews int
+	jobs     sync.WaitGroup
 }
 
 type rangeRepair struct {
@@ -40,6 +42,7 @@ type rangeRepair struct {
 	coarse   bool          // it has left ranges that are not narrowed
 	rejected map[int32]repair.Ranges
 	err      error
+	preview  *gapPreview
 }
 
 // of returns a copy of a log's state.

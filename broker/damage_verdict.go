@@ -25,6 +25,8 @@ type readableLog struct {
 	Committed, Cleaned int64 `json:",omitempty"`
 	MatchedUnder       int32 `json:",omitempty"`
 	Narrowed           bool  `json:",omitempty"`
+	// Outlook is set by a leader that has lost offsets.
+	Outlook *gapOutlook `json:",omitempty"`
 }
 
 // copyUnder describes the replica to a repair under a leader epoch.

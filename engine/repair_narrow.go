@@ -157,6 +157,7 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 	f.index, f.MaxTimestamp, f.MaxTimestampOffset = x, x.MaxTimestamp, x.MaxTimestampOffset
 	j.shard.indexes.add(f)
 	l.storeIndex(j, f, x)
+	f.cuts++ // a move may have copied the old index, or a corrupt file that has been replaced since
 	return r.saveManifest()
 }
 

@@ -66,6 +66,7 @@ type patcher struct {
 	cleaned        int64 // the highest offset that Log.cleaning.cleaned may keep
 	horizon        int64
 	compactedBelow int64 // their source may have removed markers below this offset
+	mayBeAborted   bool  // some are transactional, and their source has not compacted them
 }
 
 func (p *patcher) available(d damage) bool {
@@ -140,6 +141,7 @@ func (p *patcher) fetch(d damage, offset int64) ([]byte, error) {
 			p.horizon = earlierHorizon(p.horizon, horizon)
 		}
 		next = batch.LastOffset() + 1
+		p.mayBeAborted = p.mayBeAborted || next > got.Cleaned && batch.Transactional() && !batch.Control()
 	}
 	p.cleaned = min(p.cleaned, max(got.Cleaned, offset))
 	if got.Cleaned > offset {
@@ -184,6 +186,26 @@ func (p *patcher) prepareLog() error {
 		err = p.saveManifest()
 	}
 	return err
+}
+
+// doubtReplica has the log replayed from before the offsets [from, to), now and after a crash. The fetched batches may
+// belong to aborted transactions that compaction had removed from this log before its replica saw it.
+func (p *patcher) doubtReplica(from, to int64) error {
+	l, j := p.log, p.job
+	l.side.missedBelow = max(l.side.missedBelow, to)
+	l.expose(from)
+	if err := j.until(func() bool { return !l.side.saving && !l.side.sealing || p.stopped() != nil }); err != nil {
+		return err
+	}
+	return p.locked(func() error {
+		for n := len(l.side.snapshots) - 1; n >= 0 && l.side.snapshots[n] > from; n-- {
+			if err := l.removeSnapshot(j, l.side.snapshots[n]); err != nil {
+				return err
+			}
+			l.side.snapshots, l.side.saved, l.side.remembered = l.side.snapshots[:n], mark{}, 0
+		}
+		return l.syncDirectory(j)
+	})
 }
 
 // overwrite writes batches over d, which has their size. Other bytes of the first and the last block are written as they
@@ -262,6 +284,10 @@ func (p *patcher) rewrite(damages []damage, fetched []byte) error {
 	}
 	if err == nil {
 		err = p.prepareLog()
+	}
+	// A copy of the same size has the same batches. A smaller one has no others, unless a part of it is compacted further.
+	if err == nil && p.mayBeAborted && (out.index.Position > f.Bytes || out.index.Position < f.Bytes && p.compactedBelow > 0) {
+		err = p.doubtReplica(damages[0].from.offset, f.NextOffset)
 	}
 	if err == nil {
 		l.expose(damages[0].from.offset)

@@ -74,7 +74,7 @@ func contradicts(header, batch record.Batch) bool {
 	}
 	original := func(b record.Batch) bool {
 		_, hasHorizon := b.DeleteHorizon()
-		return b.RecordCount() == b.LastOffsetDelta()+1 && !hasHorizon && !b.Control()
+		return b.SizeBytes() > record.HeaderBytes && b.RecordCount() == b.LastOffsetDelta()+1 && !hasHorizon && !b.Control()
 	}
 	return original(header) && original(batch) && header.CRC() != batch.CRC() &&
 		header.BaseTimestamp() != batch.BaseTimestamp() && header.MaxTimestamp() != batch.MaxTimestamp()

@@ -33,6 +33,8 @@ type Witness struct {
 	Start, End int64
 	Open       map[int64]int64 // first offsets by producer id
 	Aborted    []engine.AbortedTxn
+	// Own says that it is the replica of the log that gets the markers.
+	Own bool `json:"-"`
 }
 
 // Undecided is the part of a transaction that is aborted because its outcome is not known.
@@ -54,6 +56,9 @@ type Transactions struct {
 	// Numbered says that markers have the serial numbers of this cluster's coordinators.
 	Numbered  bool
 	Witnesses []Witness
+	// Uneven has the offsets that another replica has compacted and this log has not. A witness may never have seen
+	// aborted records there.
+	Uneven Ranges
 
 	steps map[int64][]step // by producer id: the last one, preceded by those that a gap has left undecided
 	gaps  int              // that have been passed
@@ -207,7 +212,9 @@ func (t *Transactions) witnessed(s *step, end int64) (_ fate, known bool) {
 		}) {
 			return fateAbort, true
 		}
-		return fateCommit, true
+		if _, uneven := t.Uneven.Find(s.Offset); !uneven || w.Own {
+			return fateCommit, true
+		}
 	}
 	return 0, false
 }

@@ -134,3 +134,21 @@ func TestGapChangesNoOutcomeUnlessItSaysSo(t *testing.T) {
 		t.Errorf("%d guesses and %d rejections", guesses, rejections)
 	}
 }
+
+// A replica that has copied or replayed a compacted log does not know the transactions whose aborted records were gone.
+func TestWitnessOfACompactedLogProvesNoCommit(t *testing.T) {
+	var b record.Builder
+	b.Reset(record.BuilderOptions{BaseOffset: 5, Idempotent: true, Transactional: true})
+	b.Append(1, nil, nil)
+	for _, c := range []struct {
+		cleaned int64
+		own     bool
+		want    record.ControlType
+	}{{0, false, record.ControlAbort}, {0, true, record.ControlCommit}, {6, false, record.ControlCommit}} {
+		x := Transactions{Lost: Between(6, 7), Uneven: Between(c.cleaned, 9), Witnesses: []Witness{{End: 9, Own: c.own}}}
+		x.Add(build(&b))
+		if markers, _, err := x.Markers(); err != nil || len(markers) != 1 || markers[0].Kind != c.want {
+			t.Errorf("%+v: %+v, %v", c, markers, err)
+		}
+	}
+}

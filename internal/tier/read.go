@@ -61,6 +61,46 @@ func (t *Tier) Copy(ctx context.Context, log meta.RemoteLog, from, to int64) ([]
 	return slices.Clone(overlapping), nil
 }
 
+// Damaged downloads the offsets [from, to), and returns those of the blocks and objects that are corrupt or missing.
+func (t *Tier) Damaged(ctx context.Context, log meta.RemoteLog, from, to int64) (damaged []engine.OffsetRange, err error) {
+	note := func(base, next int64, err error) error {
+		if !isDamage(err) {
+			return err
+		}
+		damaged = append(damaged, engine.OffsetRange{From: base, To: next})
+		return nil
+	}
+	segments, err := t.awaitCatalogue(ctx, log)
+	if err != nil {
+		err = note(from, to, err)
+		return damaged, err
+	}
+	for _, s := range segments.from(from) {
+		if s.Base >= to {
+			break
+		}
+		key := t.segmentKey(log, s)
+		x, err := await(ctx, t, func() (index, error) { return t.index(key, s) })
+		if err != nil {
+			if err := note(s.Base, s.Next, err); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		for _, b := range x.from(from) {
+			if b.Base >= to {
+				break
+			}
+			if memory, err := t.awaitBlock(ctx, key, b); err == nil {
+				memory.Release()
+			} else if err := note(b.Base, b.Next, err); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return damaged, nil
+}
+
 // IsDamage reports whether an error says that the store has lost or corrupted an object.
 func IsDamage(err error) bool { return isDamage(err) }
 

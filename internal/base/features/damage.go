@@ -1,6 +1,7 @@
 package features
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,8 +32,12 @@ type Damage struct {
 	Absent []int32 `json:"absent,omitempty"`
 	// StoreAbsent says that tiered storage has the records and did not respond.
 	StoreAbsent bool `json:"store_absent,omitempty"`
-	// Lost has the offsets that no copy has. It is empty if the cluster cannot accept gaps yet; the remedy is then a trim.
+	// Lost has the offsets that no copy has. It is empty if they cannot be accepted as a gap; the remedy is then a trim.
 	Lost Spans `json:"lost,omitempty"`
+	// Aborts counts the transactions whose earlier records are aborted along with Lost. It is AbortsUnknown if the leader could not tell.
+	Aborts int `json:"aborts,omitempty"`
+	// Compacted says that older values of the lost keys may apply again.
+	Compacted bool `json:"compacted,omitempty"`
 	// Error says why the last attempt at a repair failed.
 	Error string `json:"error,omitempty"`
 	// TrimTo is the lowest start offset at which some replica is intact. TrimDeletes says that records below it are readable.
@@ -41,6 +46,9 @@ type Damage struct {
 	// TrimDeletesRemote says that tiered storage has some of those.
 	TrimDeletesRemote bool `json:"trim_deletes_remote,omitempty"`
 }
+
+// AbortsUnknown is a value of Damage.Aborts.
+const AbortsUnknown = -1
 
 // Pending reports whether the broker is still working on the damage.
 func (d *Damage) Pending() bool { return d.State == DamageChecking || d.State == DamageRepairing }
@@ -63,8 +71,8 @@ func (d *Damage) Remedy() string {
 	case d.State == DamageWaiting:
 		return fmt.Sprintf("Start broker %s, which may have an intact replica, or upgrade it if it runs an older release. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
 	case d.State == DamageLost && len(d.Lost) > 0:
-		return fmt.Sprintf("No copy has %s. Put removed segment files back, or give these offsets up with `%s`. All other records are kept.",
-			d.lostOffsets(), strings.Join(d.giveUp().Command, " "))
+		return fmt.Sprintf("No copy has %s. Put removed segment files back, or give these offsets up with `%s`. %s.",
+			d.lostOffsets(), strings.Join(d.giveUp().Command, " "), cmp.Or(d.furtherLoss(), "All other records are kept"))
 	case d.State == DamageLost:
 		return "No replica is intact. Put removed segment files back and restart, or give these records up with " + d.trimRemedy() + "."
 	case d.Error != "":
@@ -106,6 +114,21 @@ func (d *Damage) lostOffsets() string {
 	return "offsets " + d.Lost.String()
 }
 
+// furtherLoss says what else accepting the gap changes, or is empty.
+func (d *Damage) furtherLoss() string {
+	var sentences []string
+	switch {
+	case d.Aborts == AbortsUnknown:
+		sentences = append(sentences, "That may also abort earlier records of transactions, which --dry-run lists")
+	case d.Aborts > 0:
+		sentences = append(sentences, fmt.Sprintf("That also aborts the earlier records of %d transaction(s), which --dry-run lists", d.Aborts))
+	}
+	if d.Compacted {
+		sentences = append(sentences, "A key whose newest record or tombstone is lost may get an older value back")
+	}
+	return strings.Join(sentences, ". ")
+}
+
 // giveUp returns the command for DamageLost.
 func (d *Damage) giveUp() Step {
 	verb, flags := "trim", []string{"--partition", fmt.Sprint(d.Partition), "--to", fmt.Sprint(d.TrimTo), "--yes"}
@@ -137,6 +160,12 @@ func (d *Damage) Fixes() []Fix {
 	giveUp := Fix{Steps: []Step{d.giveUp()}, LosesData: true, Loss: fmt.Sprintf("all records of %s-%d below offset %d", d.Topic, d.Partition, d.TrimTo)}
 	if len(d.Lost) > 0 {
 		giveUp.Loss, giveUp.LostOffsets = fmt.Sprintf("%s of %s-%d, which no copy has", d.lostOffsets(), d.Topic, d.Partition), new(d.Lost.Count())
+		if further := d.furtherLoss(); further != "" {
+			giveUp.Loss += ". " + further
+		}
+		if d.Aborts != 0 {
+			giveUp.LostOffsets = nil
+		}
 	}
 	return []Fix{giveUp}
 }

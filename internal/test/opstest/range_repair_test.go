@@ -556,3 +556,185 @@ func BenchmarkRepairOneBatch(b *testing.B) {
 }
 
 var repairLogBytes = flag.Int("repair-log-bytes", 2_000_000_000, "size of the log in BenchmarkRepairOneBatch, at least 500000000")
+
+// The damaged replica has compacted an aborted transaction away and forgotten it. Its source still has the records.
+func TestPatchExposesNoAbortedRecord(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := newSite(t)
+	n := s.Nodes[0]
+	for _, other := range s.Nodes[1:] {
+		other.Argv = append(other.Argv, "--set", "log.cleaner.backoff.ms=3600000")
+	}
+	n.Argv = append(n.Argv, "--set", "log.cleaner.backoff.ms=50")
+	must(t, s.Start(t.Context()))
+	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config min.cleanable.dirty.ratio=0.01 "+
+		"--config min.compaction.lag.ms=3600000", "")
+	s.assign("orders", 1, 2, 3)
+	producer := s.client(kgo.TransactionalID("t"))
+	for _, value := range []string{"committed", "aborted"} {
+		must(t, producer.BeginTransaction())
+		must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("key"), Value: []byte(value)}).FirstErr())
+		must(t, producer.EndTransaction(t.Context(), value == "committed"))
+	}
+	s.produceLarge(s.client(), "orders", fourSegments)
+	must(t, s.AwaitInSync(t.Context()))
+	s.run("config set topic orders min.compaction.lag.ms=0", "")
+	hasAborted := func(n *devcluster.Node) bool {
+		return slices.ContainsFunc(storedBatches(t, segmentFiles(t, "orders", n.DataDir)), func(b storedBatch) bool { return bytes.Contains(b.Batch, []byte("aborted")) })
+	}
+	must(t, devcluster.Await(t.Context(), "compaction on one broker", func(context.Context) error {
+		if hasAborted(n) || !hasAborted(s.Nodes[1]) {
+			return fmt.Errorf("the aborted record is stored: %t and %t", hasAborted(n), hasAborted(s.Nodes[1]))
+		}
+		return nil
+	}))
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, n.Stop())
+	snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(segmentFiles(t, "orders", n.DataDir)[0]), "*.snapshot"))
+	for _, snapshot := range snapshots {
+		must(t, os.Remove(snapshot))
+	}
+	must(t, n.Start(t.Context()))
+	s.produceLarge(s.client(), "orders", fourSegments) // new segments bring new snapshots
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, n.Stop())
+	flipBit(t, "orders", 2, n.DataDir)
+	must(t, n.Start(t.Context()))
+
+	for range 2 {
+		must(t, devcluster.Await(t.Context(), "the repaired replica's leadership", func(ctx context.Context) error {
+			_, _ = s.exec(s.argv("cluster elect orders"))
+			if topics, err := kadm.NewClient(producer).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != int32(n.ID) {
+				return fmt.Errorf("broker %d does not lead: %v", n.ID, err)
+			}
+			return nil
+		}))
+		s.eventually("consume orders -n 4", "xxx")
+		if output := s.run("consume orders --isolation read_committed -n 2", ""); !strings.HasPrefix(output, "committed\n") || strings.Contains(output, "aborted") {
+			t.Fatalf("read_committed: %.40q", output)
+		}
+		n.Kill()
+		must(t, n.Start(t.Context()))
+	}
+}
+
+// One marker is corrupt, and the replica has forgotten the transactions that reach across it.
+func TestStatusStatesWhatAGapDoesToTransactions(t *testing.T) {
+	for name, c := range map[string]struct {
+		producers  int
+		verb, loss string
+	}{"aborted": {1, "accept-gap", "earlier records of 1 transaction"}, "no room for markers": {2, "trim", "all records of orders-0 below offset 3"}} {
+		t.Run(name, func(t *testing.T) {
+			if c.producers == 1 {
+				testenv.SoakOnly(t)
+			}
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 1, false)
+			s.run("topic create orders -p 1", "")
+			var producers []*kgo.Client
+			for i := range c.producers {
+				p := s.client(kgo.TransactionalID(fmt.Sprint("t", i)))
+				must(t, p.BeginTransaction())
+				s.produceLarge(p, "orders", 1)
+				producers = append(producers, p)
+			}
+			must(t, producers[0].EndTransaction(t.Context(), kgo.TryCommit))
+			s.eventually("consume orders --isolation read_committed -n 1", "x")
+			s.produceLarge(s.client(), "orders", 1)
+			must(t, n.Stop())
+			flipBit(t, "orders", int64(c.producers), dirs...)
+			snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(segmentFiles(t, "orders", dirs...)[0]), "*.snapshot"))
+			for _, snapshot := range snapshots {
+				must(t, os.Remove(snapshot))
+			}
+			must(t, n.Start(t.Context()))
+
+			remedy := s.awaitRemedy("records-unreadable", "--yes")
+			if output, _ := s.exec(s.argv("cluster status --json")); !strings.Contains(output, c.loss) || strings.Contains(output, "lost_offsets") {
+				t.Errorf("the loss is not %q: %s", c.loss, output)
+			}
+			command := regexp.MustCompile("`ringlog (topic ([a-z-]+) .*?)`").FindStringSubmatch(remedy)
+			if s.run(command[1], ""); command[2] != c.verb {
+				t.Errorf("the remedy: %s", remedy)
+			}
+			for _, p := range producers[1:] {
+				must(t, p.EndTransaction(t.Context(), kgo.TryCommit))
+			}
+			s.eventually("cluster status", "is healthy")
+			s.expectRecords("orders --isolation read_committed", 1)
+		})
+	}
+}
+
+func TestOnlyTheCorruptBlocksOfTieredStorageAreLost(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	must(t, n.Stop())
+	store := t.TempDir()
+	n.Argv = append(n.Argv, "--set", "ringlog.remote.url=file://"+store, "--set", "remote.log.manager.task.interval.ms=50")
+	must(t, n.Start(t.Context()))
+	s.run("topic create orders -p 1 --config segment.bytes=8388608 --config remote.storage.enable=true", "")
+	s.produceLarge(s.client(), "orders", 900)
+	must(t, devcluster.Await(t.Context(), "the upload", func(context.Context) error {
+		if s.total("ringlog_tier_remote_bytes") == 0 {
+			return errors.New("tiered storage is empty")
+		}
+		return nil
+	}))
+	must(t, n.Stop())
+	must(t, filepath.WalkDir(store, func(path string, _ os.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".segment") {
+			corrupt(t, path, 2_500_000)
+			corrupt(t, path, 6_500_000)
+		}
+		return err
+	}))
+	removeSegment(t, segmentFiles(t, "orders", dirs...), 0, ".*")
+	must(t, n.Start(t.Context()))
+
+	lost, err := features.ParseSpans(regexp.MustCompile(`--offsets (\S+)`).FindStringSubmatch(s.awaitRemedy("records-unreadable", "accept-gap"))[1])
+	if err != nil || len(lost) != 2 || lost.Count() > 400 {
+		t.Fatalf("offsets %s are called lost: %v", lost, err)
+	}
+	s.acceptAsAdvised("orders", lost)
+	s.expectRecords("orders", 900-int(lost.Count()))
+}
+
+// One replica is restored from before a compaction, so neither may patch the other.
+func TestGapSetsAsideWhatAReplicaCannotSupply(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t, "log.cleaner.backoff.ms=50")
+	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config delete.retention.ms=1 "+
+		"--config min.cleanable.dirty.ratio=0.01 --config min.compaction.lag.ms=3600000", "")
+	client := s.client()
+	for _, r := range []*kgo.Record{{Key: []byte("deleted"), Value: []byte("old")}, {Key: []byte("deleted")}, {Key: []byte("kept"), Value: []byte("value")}} {
+		r.Topic = "orders"
+		must(t, client.ProduceSync(t.Context(), r).FirstErr())
+	}
+	s.produceLarge(client, "orders", fourSegments)
+	must(t, s.AwaitInSync(t.Context()))
+	n := s.Nodes[0]
+	must(t, n.Stop())
+	log, backup := filepath.Dir(segmentFiles(t, "orders", n.DataDir)[0]), t.TempDir()
+	must(t, os.CopyFS(backup, os.DirFS(log)))
+	must(t, n.Start(t.Context()))
+	s.run("config set topic orders min.compaction.lag.ms=0", "")
+	s.awaitTotal("ringlog_engine_compaction_dropped_records_total", 3*2)
+	must(t, n.Stop())
+	must(t, s.Stop())
+	must(t, errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(backup))))
+	flipBit(t, "orders", 1, n.DataDir)
+	for _, other := range s.Nodes[1:] {
+		flipBit(t, "orders", 2, other.DataDir)
+	}
+	must(t, s.Start(t.Context()))
+	_, _ = s.exec(append(s.argv("consume orders --until end"), "--timeout", "1s"))
+
+	s.acceptAsAdvised("orders", features.Spans{{First: 2, Last: 2}})
+	s.eventually("cluster status", "is healthy")
+	s.eventually("salvage export orders", `"key":"kept"`)
+	s.expectRecords("orders", fourSegments)
+}
