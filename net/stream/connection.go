@@ -197,7 +197,7 @@ func (c *connection) finishReplies(reason error) {
 	if !c.waitFor(func() bool { return c.pending.Load() == 0 }, expired) {
 		return
 	}
-	if errors.Is(reason, ErrShutdown) && !c.writer.answered {
+	if (errors.Is(reason, ErrShutdown) || c.listener.options.ResetUnanswered) && !c.writer.answered {
 		reset(c.socket)
 		return
 	}

@@ -32,6 +32,9 @@ type Options struct {
 	// OversizedFrames lets FrameBytesMax exceed what the pool can hold. Such frames are received
 	// one at a time, in the pool's oversized buffer.
 	OversizedFrames bool
+	// ResetUnanswered resets a connection that its session ends before any reply other than a greeting, as a shutdown
+	// does. It is for a listener that turns clients away only for now.
+	ResetUnanswered bool
 	// InFlightBytesPerConnectionMax bounds the bytes of a connection's requests
 	// that wait for their answer; one request may exceed it alone. Default 32 MiB.
 	InFlightBytesPerConnectionMax int64
