@@ -255,7 +255,7 @@ func (e *UnreadableMetadataError) Unwrap() error { return e.Err }
 func (s *Server) explainUnreadable(err error) error {
 	dir := absolute(s.config.DataDir)
 	if errors.Is(err, ErrBadProperties) || errors.Is(err, ErrNotOurs) {
-		if remedy := identityRemedy(dir); remedy != "" {
+		if remedy := identityRemedy(dir, s.config.nodeID); remedy != "" {
 			return &UnreadableMetadataError{err, remedy}
 		}
 	}

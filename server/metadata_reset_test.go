@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -78,7 +80,7 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 	dir, before := stoppedBroker(t)
 	path := filepath.Join(dir, propertiesName)
 	for _, fault := range []func() error{func() error { return os.Remove(path) }, func() error { return os.WriteFile(path, []byte("torn"), 0o600) }} {
-		if _, err := RebuildIdentity(dir); err == nil {
+		if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil {
 			t.Fatal("an intact identity was replaced")
 		}
 		mustSucceed(t, fault())
@@ -88,16 +90,51 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 		}
 		other := filepath.Join(dir, locationsName)
 		mustSucceed(t, os.WriteFile(other, nil, 0o600))
-		if _, err := RebuildIdentity(dir); err == nil {
+		if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil {
 			t.Fatal("the list of disks was dropped")
 		}
 		mustSucceed(t, os.Remove(other))
-		if after, err := RebuildIdentity(dir); err != nil || after != before {
+		if after, err := RebuildIdentity(dir, IdentityOptions{}); err != nil || after != before {
 			t.Fatalf("%+v, %v; want %+v", after, err, before)
+		}
+		if predatesEnvironment(dir) {
+			t.Error("the broker would skip variables such as its node id and cleanup policy")
 		}
 	}
 	stop(t, start(t, testConfig(t, dir)))
 	if kept, _ := os.ReadFile(path + ".damaged-1"); string(kept) != "torn" {
 		t.Errorf("kept file: %q", kept)
+	}
+}
+
+func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
+	dir := t.TempDir()
+	s := start(t, testConfig(t, dir))
+	mustSucceed(t, client(t, s, kgo.AllowAutoTopicCreation()).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	stop(t, s)
+	mustSucceed(t, errors.Join(os.Remove(raftctl.Path(dir)), os.Remove(filepath.Join(dir, propertiesName))))
+	_, err := Start(t.Context(), testConfig(t, dir))
+	if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, dir+" --node-id 1") {
+		t.Fatal(err)
+	}
+	if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil {
+		t.Fatal("the node id was guessed")
+	}
+	options, history := IdentityOptions{NodeID: new(int32(1))}, filepath.Join(dir, historyName)
+	mustSucceed(t, os.WriteFile(history, nil, 0o600))
+	if _, err := RebuildIdentity(dir, options); err == nil {
+		t.Fatal("a member of a cluster got another directory id")
+	}
+	mustSucceed(t, os.Remove(history))
+	_, err = RebuildIdentity(dir, options)
+	mustSucceed(t, err)
+	if _, err := Start(t.Context(), testConfig(t, dir)); !unreadable(err) { // only a reset gives up the metadata
+		t.Fatal(err)
+	}
+	_, err = ResetMetadata(t.Context(), dir, ResetOptions{})
+	mustSucceed(t, err)
+	s = start(t, testConfig(t, dir))
+	if logs := s.broker.UnlistedLogs(); len(logs) == 0 || !security.LostACLs(s.controller.Image().Access()) {
+		t.Errorf("logs %v, ACLs %v", logs, s.controller.Image().Access().ACLs)
 	}
 }

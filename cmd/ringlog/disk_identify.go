@@ -10,17 +10,25 @@ import (
 )
 
 func newDiskIdentify(app *application) *cobra.Command {
-	return &cobra.Command{
+	var options server.IdentityOptions
+	var nodeID int32
+	var command *cobra.Command
+	command = &cobra.Command{
 		Use:   "identify DIRECTORY",
 		Short: "Write a missing or damaged ringlog.properties again",
-		Long: `Run this on the host of a stopped broker that has one data directory. It takes the cluster id, node id and directory id from metadata.db, and keeps a damaged file.
+		Long: `Run this on the host of a stopped node that has one data directory. It takes the cluster id, node id and directory id from metadata.db, and keeps a damaged file.
 
-The directory then counts as upgraded from an older release, so environment variables that could lose data are skipped with a warning.`,
+If a standalone broker has lost metadata.db too, pass --node-id and then run 'ringlog cluster metadata reset'. The broker keeps its logs and gets a new cluster id.
+
+Pass --skip-variables if the broker used to warn at startup that its directory was created by a release that ignored environment variables.`,
 		Example:           "  ringlog disk identify /var/lib/ringlog",
 		Args:              exactly("DIRECTORY"),
 		ValidArgsFunction: completeDirectories,
 		RunE: app.runs(func(_ context.Context, arguments []string) error {
-			owner, err := server.RebuildIdentity(arguments[0])
+			if command.Flags().Changed("node-id") {
+				options.NodeID = &nodeID
+			}
+			owner, err := server.RebuildIdentity(arguments[0], options)
 			if err != nil {
 				return err
 			}
@@ -33,4 +41,7 @@ The directory then counts as upgraded from an older release, so environment vari
 			})
 		}),
 	}
+	command.Flags().Int32Var(&nodeID, "node-id", 0, "the broker's node id, if metadata.db is lost too")
+	command.Flags().BoolVar(&options.SkipVariables, "skip-variables", false, "make the broker skip environment variables that could lose data, as after an upgrade")
+	return command
 }
