@@ -82,11 +82,17 @@ func identityInMetadata(dir string) (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
-	self, registered := stored.Image.Node(stored.NodeID)
-	if !registered {
-		return identity{}, fmt.Errorf("%w: its own metadata does not list node %d", meta.ErrNotMember, stored.NodeID)
+	id := identity{clusterID: stored.ClusterID, nodeID: stored.NodeID, formatted: true, level: stored.Image.Level()}
+	if self, registered := stored.Image.Broker(id.nodeID); registered {
+		id.directoryID = self.DirectoryID
+	} else if _, dedicated := stored.Image.Controller(id.nodeID); dedicated {
+		member, _ := stored.Image.Member(id.nodeID)
+		id.directoryID = member.DirectoryID
 	}
-	return identity{clusterID: stored.ClusterID, nodeID: stored.NodeID, directoryID: self.DirectoryID, formatted: true, level: stored.Image.Level()}, nil
+	if id.directoryID == ([16]byte{}) {
+		return identity{}, fmt.Errorf("%w: its own metadata does not list node %d", meta.ErrNotMember, id.nodeID)
+	}
+	return id, nil
 }
 
 // identityWithoutMetadata is that of a standalone broker whose metadata is missing. A member of a cluster would return

@@ -322,3 +322,14 @@ func TestWaitingNodeAdmitsOnlyConfiguredSuperUsers(t *testing.T) {
 	}
 	s.eventually("cluster status --json"+asBootstrap, `"healthy": true`)
 }
+
+func TestDedicatedControllerOutlivesItsIdentity(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := newDedicatedSite(t, 1)
+	n := s.Controllers[0]
+	must(t, (&devcluster.Cluster{Nodes: s.Controllers}).Start(t.Context()))
+	must(t, errors.Join(n.Stop(), os.Remove(filepath.Join(n.DataDir, "ringlog.properties"))))
+	s.onHost(s.advised(n, "disk identify")...)
+	must(t, n.Start(t.Context()))
+}
