@@ -81,6 +81,8 @@ func batchOf(base, next int64, records int, epoch int32, millis int64) record.Ba
 func TestFitFollowsOffsetsAndEpochs(t *testing.T) {
 	corrupt := batchOf(10, 20, 10, 3, 1)
 	corrupt[17]++ // the checksum
+	emptied := batchOf(10, 20, 0, 3, 1)
+	emptied[record.HeaderBytes-1] = 10 // the record count
 	for name, c := range map[string]struct {
 		start  int64
 		header record.Batch
@@ -90,6 +92,7 @@ func TestFitFollowsOffsetsAndEpochs(t *testing.T) {
 		"equal batches":            {0, corrupt, []record.Batch{batchOf(10, 20, 10, 3, 1), batchOf(20, 30, 10, 5, 1), batchOf(30, 31, 1, 5, 1)}, "[10,20)/10 [20,30)/10 "},
 		"extended over both ends":  {0, nil, []record.Batch{batchOf(5, 20, 5, 3, 1), batchOf(20, 40, 2, 5, 1)}, "[10,20)/0 [20,30)/2 "},
 		"deleted at the beginning": {25, nil, []record.Batch{batchOf(22, 30, 8, 5, 1)}, "[10,20)/0 [20,22)/0 [22,30)/8 "},
+		"a corrupt empty batch":    {0, emptied, []record.Batch{batchOf(10, 20, 10, 3, 2)}, "[10,20)/10 "},
 		"another epoch":            {0, nil, []record.Batch{batchOf(10, 20, 10, 4, 1)}, ""},
 		"an epoch that ends later": {0, nil, []record.Batch{batchOf(10, 21, 11, 3, 1)}, ""},
 		"records from before":      {0, nil, []record.Batch{batchOf(5, 20, 6, 3, 1)}, ""},
