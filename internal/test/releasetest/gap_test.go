@@ -18,7 +18,7 @@ func TestOlderReleaseServesALogWithAGap(t *testing.T) {
 		before.Restart()
 		before.client("", "topic create orders -p 1")
 		for _, value := range []string{"first", "corrupt", "last"} {
-			before.client(value+"\n", "produce orders --compression none")
+			before.client(value+"\n", "produce orders")
 		}
 		before.Stop()
 		segments, err := filepath.Glob(filepath.Join(before.DataDirectory, "logs", "*", "*.log"))
