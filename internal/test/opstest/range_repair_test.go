@@ -307,16 +307,15 @@ func TestCompactedReplicasRepairEachOther(t *testing.T) {
 	}
 }
 
-// A restored log still has a value whose tombstone is corrupt there, and which the other replicas have removed with it.
-func TestRestoredLogThatNeedsATombstoneIsReplaced(t *testing.T) {
-	testenv.SoakOnly(t)
-	t.Parallel()
+// siteWithARestoredLog returns a stopped node whose log is from before the others removed offsets 0 and 1.
+func siteWithARestoredLog(t *testing.T) (*site, *devcluster.Node) {
 	s := startSite(t, "log.cleaner.backoff.ms=50")
 	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config delete.retention.ms=1 "+
 		"--config min.cleanable.dirty.ratio=0.01 --config min.compaction.lag.ms=3600000", "")
 	client := s.client()
-	for _, value := range [][]byte{[]byte("old"), nil} {
-		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("deleted"), Value: value}).FirstErr())
+	for _, r := range []*kgo.Record{{Key: []byte("deleted"), Value: []byte("old")}, {Key: []byte("deleted")}, {Key: []byte("kept"), Value: []byte("value")}} {
+		r.Topic = "orders"
+		must(t, client.ProduceSync(t.Context(), r).FirstErr())
 	}
 	s.produceLarge(client, "orders", fourSegments)
 	must(t, s.AwaitInSync(t.Context()))
@@ -329,6 +328,14 @@ func TestRestoredLogThatNeedsATombstoneIsReplaced(t *testing.T) {
 	s.awaitTotal("ringlog_engine_compaction_dropped_records_total", 3*2)
 	must(t, n.Stop())
 	must(t, errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(backup))))
+	return s, n
+}
+
+// A restored log still has a value whose tombstone is corrupt there, and which the other replicas have removed with it.
+func TestRestoredLogThatNeedsATombstoneIsReplaced(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n := siteWithARestoredLog(t)
 	flipBit(t, "orders", 1, n.DataDir)
 	must(t, n.Start(t.Context()))
 
@@ -706,26 +713,8 @@ func TestOnlyTheCorruptBlocksOfTieredStorageAreLost(t *testing.T) {
 func TestGapSetsAsideWhatAReplicaCannotSupply(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
-	s := startSite(t, "log.cleaner.backoff.ms=50")
-	s.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576 --config delete.retention.ms=1 "+
-		"--config min.cleanable.dirty.ratio=0.01 --config min.compaction.lag.ms=3600000", "")
-	client := s.client()
-	for _, r := range []*kgo.Record{{Key: []byte("deleted"), Value: []byte("old")}, {Key: []byte("deleted")}, {Key: []byte("kept"), Value: []byte("value")}} {
-		r.Topic = "orders"
-		must(t, client.ProduceSync(t.Context(), r).FirstErr())
-	}
-	s.produceLarge(client, "orders", fourSegments)
-	must(t, s.AwaitInSync(t.Context()))
-	n := s.Nodes[0]
-	must(t, n.Stop())
-	log, backup := filepath.Dir(segmentFiles(t, "orders", n.DataDir)[0]), t.TempDir()
-	must(t, os.CopyFS(backup, os.DirFS(log)))
-	must(t, n.Start(t.Context()))
-	s.run("config set topic orders min.compaction.lag.ms=0", "")
-	s.awaitTotal("ringlog_engine_compaction_dropped_records_total", 3*2)
-	must(t, n.Stop())
+	s, n := siteWithARestoredLog(t)
 	must(t, s.Stop())
-	must(t, errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(backup))))
 	flipBit(t, "orders", 1, n.DataDir)
 	for _, other := range s.Nodes[1:] {
 		flipBit(t, "orders", 2, other.DataDir)
