@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"ringlog/engine/disk"
@@ -36,7 +37,7 @@ func probeFailedFile(root string, cause error) error {
 	if !ok {
 		return nil
 	}
-	file, err := os.Open(filepath.Join(root, failed.Path))
+	file, err := os.Open(filepath.Join(root, strings.TrimSuffix(failed.Path, ".new"))) // it was renamed while it was open
 	if err == nil {
 		err = errors.Join(file.Sync(), file.Close())
 	}
