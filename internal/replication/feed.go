@@ -196,7 +196,7 @@ func (l *Link) startRead(id laneID) {
 	if id == laneThrottled {
 		bytes = l.node.sent.allowance(min(bytes, lane.credit-l.withheld))
 	}
-	if lane.reading || len(lane.ready) == 0 || bytes <= 0 {
+	if lane.reading != nil || len(lane.ready) == 0 || bytes <= 0 {
 		return
 	}
 	if lane.ready = slices.DeleteFunc(lane.ready, (*feed).closed); len(lane.ready) == 0 {
@@ -204,7 +204,7 @@ func (l *Link) startRead(id laneID) {
 	}
 	f, count := newFrame(), min(len(lane.ready), readPartsMax)
 	f.link, f.lane, f.feeds = l, id, append(f.feeds, lane.ready[:count]...)
-	lane.ready, lane.reading = slices.Delete(lane.ready, 0, count), true
+	lane.ready, lane.reading = slices.Delete(lane.ready, 0, count), f
 	f.read.Parts = slices.Grow(f.read.Parts, count)[:count]
 	for i, feed := range f.feeds {
 		part := &f.read.Parts[i]
@@ -214,10 +214,36 @@ func (l *Link) startRead(id laneID) {
 	l.node.options.Engine.Read(&f.read)
 }
 
+// abandonStalledRead frees a lane whose read waits for a hung disk while partitions on other disks need it. The feeds of the
+// hung disk stay with the read, so that none of them blocks the lane again.
+func (l *Link) abandonStalledRead(id laneID) {
+	lane := &l.lanes[id]
+	stalled := func(f *feed) bool { return f.leader.p.disk().Stalled }
+	works := func(f *feed) bool { return !stalled(f) }
+	f := lane.reading
+	if f == nil || !slices.ContainsFunc(f.feeds, stalled) || !slices.ContainsFunc(f.feeds, works) && !slices.ContainsFunc(lane.ready, works) {
+		return
+	}
+	for _, feed := range f.feeds {
+		if works(feed) {
+			lane.ready = append(lane.ready, feed)
+		}
+	}
+	f.feeds, lane.reading = slices.DeleteFunc(f.feeds, works), nil
+}
+
 // finishRead sends what the engine has read.
 func (l *Link) finishRead(f *Frame) {
 	n, lane := l.node, &l.lanes[f.lane]
-	lane.reading = false
+	if lane.reading != f { // abandoned: its credit may have been used since
+		for _, feed := range f.feeds {
+			feed.queued = false
+			feed.leader.p.touch()
+		}
+		f.Release()
+		return
+	}
+	lane.reading = nil
 	progressed := false
 	for i, feed := range f.feeds {
 		part := &f.read.Parts[i]

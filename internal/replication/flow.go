@@ -28,7 +28,7 @@ type lane struct {
 	// One oversized batch can make it negative.
 	credit  int64
 	ready   []*feed // have batches to send
-	reading bool
+	reading *Frame  // the read that the lane waits for, or nil
 }
 
 // grant renews the leader's credit when a quarter of it is used. The follower's throttle withholds part of the window.

@@ -144,6 +144,9 @@ func (l *Link) flush() {
 
 func (l *Link) tick() {
 	l.requeueThrottled()
+	for id := range laneCount {
+		l.abandonStalledRead(id)
+	}
 	switch now := l.node.now; {
 	case l.closed:
 	case now-l.heardAt > linkTimeout:

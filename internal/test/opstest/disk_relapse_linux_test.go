@@ -1,11 +1,15 @@
 package opstest
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/testenv"
@@ -36,4 +40,41 @@ func TestOnlyDiskStaysReadableWhileItsJournalFails(t *testing.T) {
 	faulty.Heal()
 	s.eventually("cluster status", "is healthy")
 	must(t, s.sendOnce("orders"))
+}
+
+// A write to this file system blocks the thread of the shard, and with it the leader's read for its follower.
+func TestBlockedShardStopsNoReplicationFromOtherDisks(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	hung := faultfs.New(t)
+	s := newSite(t, "ringlog.disk.free.min.bytes=0")
+	t.Cleanup(hung.Heal)
+	n := s.Nodes[0]
+	setDisks(n, n.DataDir, hung.Path)
+	must(t, s.Start(t.Context()))
+	for topic, dir := range map[string]string{"good": n.DataDir, "hung": hung.Path} {
+		s.createOn(topic, n.ID, s.Nodes[1].ID)
+		s.run(fmt.Sprintf("disk move %s --to %s --broker %d", topic, dir, n.ID), "")
+		s.run("config set topic "+topic+" min.insync.replicas=2", "")
+		s.fill(topic, 1, 1)
+	}
+	hung.Hang(faultfs.Write, "*")
+	s.client().Produce(t.Context(), &kgo.Record{Topic: "hung", Value: []byte("x")}, nil)
+	s.awaitMet(hung)
+	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+	defer cancel()
+	client := s.client()
+	for range 3 {
+		done := make(chan error, 1)
+		client.Produce(ctx, &kgo.Record{Topic: "good", Value: []byte("x")}, func(_ *kgo.Record, err error) { done <- err })
+		select {
+		case err := <-done:
+			must(t, err)
+		case <-ctx.Done():
+			t.Fatalf("the partition on the good disk takes no writes:\n%s", n.LogTail(10))
+		}
+	}
+	hung.Heal()
+	s.eventually("cluster status", "is healthy")
+	s.fill("hung", 1, 1)
 }
