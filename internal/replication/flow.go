@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/meta"
 )
 
@@ -29,6 +30,47 @@ type lane struct {
 	credit  int64
 	ready   []*feed // have batches to send
 	reading *Frame  // the read that the lane waits for, or nil
+	// appending has the frames that a follower with several disks has passed to its engine, oldest first.
+	appending []pendingAppend
+}
+
+type pendingAppend struct {
+	frame *Frame
+	since time.Duration
+}
+
+// stalledAppendAge is how long a frame for a hung disk keeps its credit at least. It limits how fast such frames pile up.
+const stalledAppendAge = time.Second
+
+// releaseStalledAppends frees the credit of frames that wait for a hung disk, once they hold half of a lane's window.
+// Their partitions on that disk lose their cursors, so that the leader sends no more for them.
+func (l *Link) releaseStalledAppends(id laneID) {
+	n, lane := l.node, &l.lanes[id]
+	stalled := func(a *engine.Append) bool { return n.disks[a.Log.Disk()].Stalled }
+	var stuck []*Frame
+	var held int64
+	for _, p := range lane.appending {
+		if n.now-p.since < stalledAppendAge {
+			break
+		}
+		for i := range p.frame.group.Appends {
+			if stalled(&p.frame.group.Appends[i]) {
+				stuck, held = append(stuck, p.frame), held+p.frame.payloadBytes
+				break
+			}
+		}
+	}
+	if held < laneWindows[id]/2 {
+		return
+	}
+	for _, frame := range stuck {
+		lane.credit, frame.payloadBytes = lane.credit-frame.payloadBytes, 0
+		for i := range frame.group.Appends {
+			if a := &frame.group.Appends[i]; stalled(a) && l.followers[a.Cursor] != nil {
+				l.followers[a.Cursor].p.retry()
+			}
+		}
+	}
 }
 
 // grant renews the leader's credit when a quarter of it is used. The follower's throttle withholds part of the window.

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"ringlog/engine"
@@ -176,6 +177,9 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 		l.finishAppend(frame)
 		return
 	}
+	if lane := &l.lanes[frame.lane]; len(n.disks) > 1 {
+		lane.appending = append(lane.appending, pendingAppend{frame, n.now})
+	}
 	n.options.Engine.Append(&frame.group)
 }
 
@@ -239,7 +243,11 @@ func emptyRemainder(batch record.Batch, offset int64) record.Batch {
 
 // finishAppend frees the credit of a frame that the engine has taken.
 func (l *Link) finishAppend(frame *Frame) {
-	l.lanes[frame.lane].credit -= frame.payloadBytes
+	lane := &l.lanes[frame.lane]
+	lane.credit -= frame.payloadBytes
+	if at := slices.IndexFunc(lane.appending, func(p pendingAppend) bool { return p.frame == frame }); at >= 0 {
+		lane.appending = slices.Delete(lane.appending, at, at+1)
+	}
 	for i := range frame.group.Appends {
 		if a := &frame.group.Appends[i]; a.Err != nil && l.followers[a.Cursor] != nil {
 			l.followers[a.Cursor].p.fail(a.Err)

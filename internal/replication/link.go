@@ -146,6 +146,7 @@ func (l *Link) tick() {
 	l.requeueThrottled()
 	for id := range laneCount {
 		l.abandonStalledRead(id)
+		l.releaseStalledAppends(id)
 	}
 	switch now := l.node.now; {
 	case l.closed:

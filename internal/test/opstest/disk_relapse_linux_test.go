@@ -44,6 +44,16 @@ func TestOnlyDiskStaysReadableWhileItsJournalFails(t *testing.T) {
 
 // A write to this file system blocks the thread of the shard, and with it the leader's read for its follower.
 func TestBlockedShardStopsNoReplicationFromOtherDisks(t *testing.T) {
+	replicateWhileBlocked(t, 0, 1)
+}
+
+// The frames for the blocked shard of a follower fill the window of its link.
+func TestBlockedShardStopsNoReplicationToOtherDisks(t *testing.T) {
+	replicateWhileBlocked(t, 1, 0)
+}
+
+// replicateWhileBlocked hangs a disk of node 0. leader and follower are indexes of nodes.
+func replicateWhileBlocked(t *testing.T, leader, follower int) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	hung := faultfs.New(t)
@@ -53,7 +63,7 @@ func TestBlockedShardStopsNoReplicationFromOtherDisks(t *testing.T) {
 	setDisks(n, n.DataDir, hung.Path)
 	must(t, s.Start(t.Context()))
 	for topic, dir := range map[string]string{"good": n.DataDir, "hung": hung.Path} {
-		s.createOn(topic, n.ID, s.Nodes[1].ID)
+		s.createOn(topic, s.Nodes[leader].ID, s.Nodes[follower].ID)
 		s.run(fmt.Sprintf("disk move %s --to %s --broker %d", topic, dir, n.ID), "")
 		s.run("config set topic "+topic+" min.insync.replicas=2", "")
 		s.fill(topic, 1, 1)
@@ -61,6 +71,12 @@ func TestBlockedShardStopsNoReplicationFromOtherDisks(t *testing.T) {
 	hung.Hang(faultfs.Write, "*")
 	s.client().Produce(t.Context(), &kgo.Record{Topic: "hung", Value: []byte("x")}, nil)
 	s.awaitMet(hung)
+	if follower == 0 {
+		client := s.client(kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
+		for range 256 {
+			must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "hung", Value: make([]byte, 64<<10)}).FirstErr())
+		}
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 	defer cancel()
 	client := s.client()
