@@ -2,6 +2,7 @@ package opstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/testenv"
 )
@@ -30,9 +32,13 @@ func TestOnlyDiskStaysReadableWhileItsJournalFails(t *testing.T) {
 	if s.sendOnce("orders") == nil {
 		t.Fatal("a record was acknowledged without an fsync")
 	}
-	for met := faulty.Met(); faulty.Met() < met+2; { // the broker tries the file again
-		time.Sleep(100 * time.Millisecond)
-	}
+	met := faulty.Met()
+	must(t, devcluster.Await(t.Context(), "two more fsyncs of the journal", func(context.Context) error {
+		if faulty.Met() < met+2 {
+			return errors.New("the broker has not tried it again")
+		}
+		return nil
+	}))
 	if text, err := os.ReadFile(n.Log); err != nil || strings.Contains(string(text), "disk is offline") {
 		t.Fatalf("the disk was suspended (%v):\n%s", err, n.LogTail(10))
 	}
