@@ -38,10 +38,10 @@ func (p *process) runElector(elector *replication.Elector) {
 
 // setAside stands in for the salvage store, which is slow and sometimes full. A partition that has always had a
 // leader must not need it, unless one has stepped down with records that it acknowledged alone.
-func (p *process) setAside(_ *engine.Log, request salvage.Request, done func(undo func(), err error)) {
+func (p *process) setAside(log *engine.Log, request salvage.Request, done func(undo func(), err error)) {
 	w := p.world
 	w.trace("%d sets aside %s from %d", p.id, request.Topic, request.From)
-	steppedDown := request.Reason == salvage.ReasonUncommitted && w.steppedDown(request.TopicID)
+	steppedDown := request.Reason == salvage.ReasonUncommitted && w.steppedDown(request.TopicID, meta.LogID(log.ID()))
 	if !steppedDown && slices.ContainsFunc(w.histories, func(h *history) bool { return h.topic == request.TopicID && !h.interrupted }) {
 		w.violate(deletion, "broker %d sets aside records of %s after ordinary failovers", p.id, request.Topic)
 	}
