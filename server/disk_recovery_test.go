@@ -107,3 +107,12 @@ func TestMoveStoreFixture(t *testing.T) {
 		t.Errorf("loaded %v from a newer format", got)
 	}
 }
+
+func TestLateDiskIsNotSettledBesideAnUnverifiedOne(t *testing.T) {
+	s := &Server{config: new(resolved), disks: &diskSet{diskPlan: diskPlan{disks: make([]plannedDisk, 1)}}}
+	s.config.DataDir, s.disks.disks[0].path = t.TempDir(), t.TempDir()
+	s.disks.locations.unread, s.disks.locations.unverified = map[int]bool{0: true}, []plannedDisk{{}}
+	if err := s.settleReturnedDisk(0); !errors.Is(err, errNeedsRestart) {
+		t.Errorf("the disk is settled: %v", err)
+	}
+}

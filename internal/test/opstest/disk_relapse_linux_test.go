@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/faultfs"
@@ -99,4 +101,28 @@ func replicateWhileBlocked(t *testing.T, leader, follower int) {
 	hung.Heal()
 	s.eventually("cluster status", "is healthy")
 	s.fill("hung", 1, 1)
+}
+
+const needsEviction = "needs a temporary directory on ext4 or XFS, which evict cached pages on request"
+
+func TestReturnedDiskIsReadFromItsDevice(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, _, dirs := newBrokerWithDisks(t, 2, false)
+	var status unix.Statfs_t
+	if unix.Statfs(dirs[1], &status) != nil || status.Type != unix.EXT4_SUPER_MAGIC && status.Type != unix.XFS_SUPER_MAGIC {
+		t.Skip(needsEviction)
+	}
+	file, err := os.Create(filepath.Join(dirs[1], "logs", "cached"))
+	must(t, err)
+	defer file.Close()
+	_, err = file.Write(make([]byte, 1<<16))
+	must(t, err)
+	mount := unmount(t, dirs[1])
+	s.awaitRemedy("disk-offline", "without a restart")
+	mount()
+	s.eventually("cluster status", "is healthy")
+	if _, err := unix.Preadv2(int(file.Fd()), [][]byte{make([]byte, 1)}, 0, unix.RWF_NOWAIT); !errors.Is(err, unix.EAGAIN) {
+		t.Errorf("a page from before the failure is still cached: %v", err)
+	}
 }
