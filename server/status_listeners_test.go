@@ -46,7 +46,9 @@ func TestProducerOutlastsStatusListeners(t *testing.T) {
 
 	result := make(chan error, 1)
 	producer.Produce(ctx, kgo.StringRecord("after"), func(_ *kgo.Record, err error) { result <- err })
-	for ; dials.Load() < 5 && len(result) == 0 && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+	poll := time.NewTicker(10 * time.Millisecond)
+	defer poll.Stop()
+	for ; dials.Load() < 5 && len(result) == 0 && ctx.Err() == nil; <-poll.C {
 		producer.ForceMetadataRefresh()
 	}
 	start(t, config)

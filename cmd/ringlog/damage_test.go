@@ -49,7 +49,7 @@ func TestDamagedRecordsAreNamed(t *testing.T) {
 	if code != exitDamaged || stopped == 0 {
 		t.Fatalf("exit code %d after %d records: %s", code, stopped, complaint)
 	}
-	requireAll(t, complaint, fmt.Sprintf(`partition 0 of topic "events" is damaged at offset %d:`, stopped), "ringlog dump --verify", "ringlog consume events --partition 0 --from ")
+	requireAll(t, complaint, fmt.Sprintf(`partition 0 of topic "events" is damaged at offset %d:`, stopped), "ringlog cluster status", "ringlog consume events --partition 0 --from ")
 	behind := strconv.Itoa(stopped + 10_000)
 	if output := succeed(t, s, "", "consume", "events", "--from", behind, "--until", "end"); strings.Count(output, "\n") != 90_000-stopped {
 		t.Errorf("%d records from offset %s on", strings.Count(output, "\n"), behind)
@@ -149,7 +149,7 @@ func TestAPartitionWhoseEndIsGoneCanBeSaved(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 	requireAll(t, complaint, "Disk error when trying to access log file on the disk (KAFKA_STORAGE_ERROR)\n", "the broker's log says why", "ringlog dump --verify --live", "/healthz")
-	requireAll(t, broker.Log(), "a partition is damaged and offline", "ringlog dump events-0 --records --live --json", segment.LogSuffix+" at byte ")
+	requireAll(t, broker.Log(), "a partition is damaged and offline", "ringlog cluster accept-loss events", segment.LogSuffix+" at byte ")
 	if got := strings.Count(broker.Log(), "a partition is damaged and offline"); got != 1 {
 		t.Errorf("%d lines say that the partition is offline:\n%s", got, broker.Log())
 	}
@@ -167,7 +167,9 @@ func TestAPartitionWhoseEndIsGoneCanBeSaved(t *testing.T) {
 	if saved == 0 || saved != strings.Count(left, "\n") {
 		t.Errorf("%d records are saved of %d", saved, strings.Count(left, "\n"))
 	}
-	succeed(t, s, "", "topic", "delete", "events")
-	succeed(t, s, "", "topic", "create", "events")
+	succeed(t, s, "", "cluster", "accept-loss", "events", "--yes")
 	succeed(t, s, "a line\n", "produce", "events")
+	if got := strings.Count(succeed(t, s, "", "consume", "events", "--until", "end"), "\n"); got != saved+1 {
+		t.Errorf("%d records are served after the loss was accepted, want %d", got, saved+1)
+	}
 }
