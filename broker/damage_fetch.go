@@ -129,7 +129,13 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 		if err == nil {
 			got.Batches, err = target.Fit(got.Batches)
 		}
+		var givenUp repair.Ranges
+		if err == nil {
+			givenUp = repair.GivenUp(f.damaged.partition().Gaps, got.Batches)
+		}
 		switch {
+		case len(givenUp) > 0:
+			f.rejected[source.ID], err = f.rejected[source.ID].Union(givenUp), fmt.Errorf("%w: an operator has given them up", repair.ErrMismatch)
 		case err == nil:
 			return got, nil
 		case errors.Is(err, repair.ErrMismatch):

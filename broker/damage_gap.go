@@ -123,6 +123,9 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) e
 	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
 		return err
 	}
+	if err := b.recordGaps(x, lost); err != nil {
+		return err
+	}
 	_, err := store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined,
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			state := x.log.State()
@@ -192,7 +195,7 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 	if err != nil {
 		return nil, nil, err
 	}
-	t := repair.Transactions{Lost: f.plan.Missing, Numbered: !state.Mirrored}
+	t := repair.Transactions{Lost: f.plan.Missing}
 	cleaned := f.situation.Compacted
 	for _, other := range f.situation.Others { // the maximum is the same in any order
 		cleaned = max(cleaned, other.Cleaned)

@@ -95,6 +95,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.watchDamage)
+	r.retry.Go(b.watchGaps)
 	r.retry.Go(b.reportCreatedLogs)
 	r.retry.Go(b.recordReached)
 	r.retry.Go(b.resumeLetters)

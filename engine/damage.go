@@ -43,6 +43,8 @@ type damage struct {
 	vanished bool         // the file has lost its name
 	narrowed bool         // see Engine.Narrow
 	header   record.Batch // see Defect
+	// discarded says that the batches are intact; see Engine.Discard.
+	discarded bool
 }
 
 func (f *segmentFile) begin() mark { return mark{segment: f, offset: f.BaseOffset} }

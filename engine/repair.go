@@ -155,8 +155,8 @@ type ReplicaState struct {
 	Snapshot []byte
 	// Complete says that the replica has seen every batch, even those that are quarantined now.
 	Complete bool
-	// Transactional is false if it has seen no transaction. Mirrored says that batches may be from another cluster.
-	Transactional, Mirrored bool
+	// Transactional is false if it has seen no transaction and has no batches from another cluster.
+	Transactional bool
 }
 
 // ReplicaState is ReplicaSnapshot with what is needed to judge the snapshot.
@@ -165,6 +165,6 @@ func (e *Engine) ReplicaState(ctx context.Context, id LogID) (ReplicaState, erro
 		err := j.until(func() bool { return !l.cut.active })
 		mirrored := l.config.MirroredBelow > 0
 		return ReplicaState{OffsetRange{l.start, l.next.offset}, l.replica.AppendSnapshot(nil), !l.incomplete(),
-			mirrored || l.published.transactions.Load() != nil, mirrored}, err
+			mirrored || l.published.transactions.Load() != nil}, err
 	})
 }

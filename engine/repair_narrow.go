@@ -65,7 +65,7 @@ func (r *repair) narrowSegment(f *segmentFile, again bool) error {
 		return nil
 	}
 	again = again || plan.RoundDown(size) != f.prepared
-	due := slices.DeleteFunc(l.damagesOf(f), func(d damage) bool { return !again && d.narrowed && !d.vanished })
+	due := slices.DeleteFunc(l.damagesOf(f), func(d damage) bool { return d.discarded || !again && d.narrowed && !d.vanished })
 	if len(due) == 0 {
 		return nil
 	}

@@ -84,7 +84,7 @@ func (p *patcher) run() error {
 	var misfit []byte // the beginning of the first range that needs a rewrite
 	for _, d := range l.damagesOf(f) {
 		size := d.to.position - d.from.position
-		if !p.available(d) || d.vanished || f.absent || size > inPlaceBytesMax {
+		if !p.available(d) || d.vanished || d.discarded || f.absent || size > inPlaceBytesMax {
 			continue
 		}
 		var batches []byte
@@ -285,8 +285,9 @@ func (p *patcher) rewrite(damages []damage, fetched []byte) error {
 	if err == nil {
 		err = p.prepareLog()
 	}
+	discarded := slices.ContainsFunc(damages, func(d damage) bool { return d.discarded })
 	// A copy of the same size has the same batches. A smaller one has no others, unless a part of it is compacted further.
-	if err == nil && p.mayBeAborted && (out.index.Position > f.Bytes || out.index.Position < f.Bytes && p.compactedBelow > 0) {
+	if err == nil && (discarded || p.mayBeAborted && (out.index.Position > f.Bytes || out.index.Position < f.Bytes && p.compactedBelow > 0)) {
 		err = p.doubtReplica(damages[0].from.offset, f.NextOffset)
 	}
 	if err == nil {

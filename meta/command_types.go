@@ -52,6 +52,7 @@ var commandTypes = map[commandKind]commandType{
 	kindRecordCompaction:    {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordCompaction},
 	kindReplaceLostLog:      {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeReplaceLostLog},
 	kindRecordReached:       {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeRecordReached},
+	kindRecordGaps:          {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGaps},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},
 	kindStepDown:            {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeStepDown},

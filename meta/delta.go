@@ -141,5 +141,6 @@ func (p *Partition) equal(other *Partition) bool {
 		slices.Equal(p.Original, other.Original) && slices.Equal(p.Target, other.Target) &&
 		slices.Equal(p.Unverified, other.Unverified) && slices.Equal(p.Uncompared, other.Uncompared) && slices.Equal(p.Disputes, other.Disputes) &&
 		p.Resynced == other.Resynced && slices.Equal(p.Reviews, other.Reviews) && p.UnprovenEpoch == other.UnprovenEpoch &&
-		p.UncommittedEpoch == other.UncommittedEpoch && p.Deleted == other.Deleted && p.Compacted == other.Compacted && p.Reached == other.Reached
+		p.UncommittedEpoch == other.UncommittedEpoch && p.Deleted == other.Deleted && p.Compacted == other.Compacted && p.Reached == other.Reached &&
+		slices.Equal(p.Gaps, other.Gaps)
 }

@@ -37,6 +37,7 @@ var sections = []section{
 	{33, FeatureRevisions, hasRestarts, encodeRestarts, decodeRestarts},
 	{41, FeatureStepDown, hasUnreachableLists, encodeUnreachableLists, decodeUnreachableLists},
 	{44, FeatureLostLogs, hasReachedOffsets, encodeReachedOffsets, decodeReachedOffsets},
+	{45, FeatureRangeRepair, hasGaps, encodeGaps, decodeGaps},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

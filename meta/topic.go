@@ -51,6 +51,8 @@ type Partition struct {
 
 	// The remaining fields are set in clusters only.
 
+	// Gaps are the offsets that an operator has given up.
+	Gaps []Gap `json:",omitempty"`
 	// Logs has the log of each of Replicas.
 	Logs []ReplicaLog `json:",omitempty"`
 	// ELR are replicas outside the ISR that still hold all committed records and may lead (KIP-966).

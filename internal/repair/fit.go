@@ -137,7 +137,7 @@ func (t Target) Fill(markers []Marker) (filled []byte) {
 		}
 		epoch, _ := t.epochAt(m.Offset)
 		b.Reset(record.BuilderOptions{BaseOffset: m.Offset, LeaderEpoch: epoch, Transactional: true, Control: true,
-			Idempotent: true, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: record.NoSequence})
+			Idempotent: true, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: gapSequence})
 		b.AppendEndTransaction(m.Millis, m.Kind, m.Serial)
 		filled, next = append(t.appendEmpty(filled, next, m.Offset, record.GapProducerEpoch), build(&b)...), m.Offset+1
 	}

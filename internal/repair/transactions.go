@@ -52,9 +52,7 @@ type step struct {
 type Transactions struct {
 	Lost Ranges
 	// DataOnly has lost offsets that are known to have held no marker.
-	DataOnly Ranges
-	// Numbered says that markers have the serial numbers of this cluster's coordinators.
-	Numbered  bool
+	DataOnly  Ranges
 	Witnesses []Witness
 	// Uneven has the offsets that another replica has compacted and this log has not. A witness may never have seen
 	// aborted records there.
@@ -158,12 +156,11 @@ func (t *Transactions) Markers() (markers []Marker, undecided []Undecided, err e
 // decide goes backwards through the steps of one producer, because a run without a marker shares the fate of what follows.
 func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, undecided []Undecided) {
 	following, before := fateOpen, int64(math.MaxInt64)
-	var marker *step // the next one that is readable
 	guessed := false // following is a guess
 	for i := len(steps) - 1; i >= 0; before, i = steps[i].first, i-1 {
 		s := &steps[i]
 		if !s.run {
-			if following, marker, guessed = fateAbort, s, false; s.Kind == record.ControlCommit {
+			if following, guessed = fateAbort, false; s.Kind == record.ControlCommit {
 				following = fateCommit
 			}
 			continue
@@ -179,7 +176,8 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 		}
 		own, known := t.witnessed(s, between[len(between)-1].To)
 		if !known {
-			if !guessed && (len(between.Without(t.DataOnly)) == 0 || t.Numbered && marker != nil && marker.Serial == s.Serial+1) {
+			// Consecutive serial numbers prove nothing, because an operator's abort repeats the previous one.
+			if !guessed && len(between.Without(t.DataOnly)) == 0 {
 				continue // no marker was lost
 			}
 			own, undecided = fateAbort, append(undecided, Undecided{s.ProducerID, s.first, s.Offset})

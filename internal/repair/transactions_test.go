@@ -21,8 +21,12 @@ func transactionalLog(random *rand.Rand) (log []record.Batch) {
 		var b record.Builder
 		b.Reset(record.BuilderOptions{BaseOffset: offset, Idempotent: true, ProducerID: int64(id), Transactional: true, Control: ends})
 		if open[id] = !ends; ends {
-			serials[id] += 1 + random.Int32N(2) // other transactions do not write here
-			b.AppendEndTransaction(1, []record.ControlType{record.ControlAbort, record.ControlCommit}[random.IntN(2)], serials[id])
+			kind := record.ControlAbort
+			if forced := random.IntN(8) == 0; !forced { // an operator's abort repeats the serial number
+				serials[id] += 1 + random.Int32N(2) // other transactions do not write here
+				kind = []record.ControlType{record.ControlAbort, record.ControlCommit}[random.IntN(2)]
+			}
+			b.AppendEndTransaction(1, kind, serials[id])
 		} else {
 			b.Append(1, nil, nil)
 		}
@@ -71,7 +75,7 @@ func TestGapChangesNoOutcomeUnlessItSaysSo(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		log := transactionalLog(random)
 		truth, witness := replay(log)
-		x := Transactions{Numbered: seed%4 != 1}
+		var x Transactions
 		for range 1 + random.IntN(3) {
 			from := random.Int64N(40)
 			x.Lost = x.Lost.Union(Between(from, min(from+1+random.Int64N(8), 40)))

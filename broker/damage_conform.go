@@ -1,0 +1,131 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"ringlog/engine"
+	"ringlog/internal/repair"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// A restored replica may have the records of a gap, where the others have gap batches and other transaction markers. A
+// mixture of both could change the outcome of a transaction. So the metadata lists the gaps, and such a replica sets
+// its records aside and quarantines them. The ordinary repair then replaces them.
+
+// recordGaps stores the lost offsets in the metadata of a cluster. It precedes their replacement.
+func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges) error {
+	if !b.Image().Clustered() {
+		return nil
+	}
+	command := meta.RecordGaps{Topic: x.topic.ID, Partition: x.Partition, Start: x.readable.Start}
+	for _, r := range lost {
+		command.Gaps = append(command.Gaps, meta.Gap{From: r.From, To: r.To, Epoch: x.partition().LeaderEpoch})
+	}
+	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	defer cancel()
+	result, err := b.options.Controller.Propose(ctx, command)
+	if applied, ok := result.(meta.Applied); ok && err == nil {
+		err = errors.Join(applied.Errors...)
+	}
+	if errors.Is(err, meta.ErrStalePartition) {
+		return ErrNotLeader
+	} else if err != nil {
+		return fmt.Errorf("%w: cannot record the gap in the metadata: %v", ErrLogOffline, err)
+	}
+	return nil
+}
+
+// gapCheck has the offsets at which a log was found to agree with the gaps. A truncation needs another leader epoch.
+type gapCheck struct {
+	epoch  int32
+	agreed repair.Ranges
+	failed bool
+}
+
+// watchGaps compares each local log with its partition's gaps, once for each leader epoch.
+func (b *Broker) watchGaps() {
+	store, isEngine := b.engine.(*engine.Engine)
+	var checks map[*engine.Log]gapCheck
+	for ; isEngine && b.options.Cluster != nil && b.closing.Err() == nil; sleep(b.closing, damageInterval) {
+		before := checks
+		checks = make(map[*engine.Log]gapCheck)
+		for topic := range b.Topics() {
+			for i := range topic.logs {
+				log, p := topic.logs[i].log, &topic.Partitions[i]
+				if log == nil || len(p.Gaps) == 0 || log.State().Err != nil {
+					continue
+				}
+				check := before[log]
+				if check.epoch != p.LeaderEpoch {
+					check = gapCheck{epoch: p.LeaderEpoch}
+				}
+				x := newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
+				err := b.conform(store, &x, &check)
+				if err != nil && !check.failed && b.closing.Err() == nil {
+					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
+				}
+				check.failed = err != nil
+				checks[log] = check
+			}
+		}
+	}
+}
+
+// conform reads the offsets of gaps that check lacks, and discards the records that a log has there.
+func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (failures error) {
+	readable := x.readable.copyUnder(check.epoch).Readable()
+	check.agreed = check.agreed.Within(readable)
+	unchecked := readable.Without(check.agreed)
+	var agreed repair.Ranges
+	defer func() { check.agreed = check.agreed.Union(agreed) }()
+	var due repair.Ranges
+	for _, g := range x.partition().Gaps {
+		due = append(due, repair.Between(g.From, g.To).Within(unchecked)...)
+	}
+	for _, r := range due.Union(nil) {
+		givenUp, err := b.findGivenUp(x, r)
+		for _, part := range givenUp {
+			if err == nil {
+				err = b.setAsideRanges(x.topic, x.Partition, x.log.ID(), repair.Ranges{part})
+			}
+			if err == nil {
+				b.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
+				err = store.Discard(b.closing, x.log.ID(), part)
+			}
+		}
+		if failures = errors.Join(failures, err); err == nil && len(givenUp) == 0 {
+			agreed = append(agreed, r)
+		}
+	}
+	return failures
+}
+
+// findGivenUp returns the parts of r in which a log has what a gap has replaced. They end before any batch of a later epoch.
+func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.Ranges, err error) {
+	gaps, epoch := x.partition().Gaps, int32(0)
+	for _, g := range gaps {
+		if g.From < r.To && g.To > r.From {
+			epoch = max(epoch, g.Epoch)
+		}
+	}
+	for next := r.From; next < r.To; {
+		ctx, cancel := context.WithTimeout(b.closing, gapWait)
+		batches, err := b.readStored(ctx, nil, x.log, engine.OffsetRange{From: next, To: r.To})
+		if cancel(); err != nil {
+			return nil, err
+		}
+		found = found.Union(repair.GivenUp(gaps, batches))
+		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
+			if batch.LeaderEpoch() > epoch {
+				r.To = min(r.To, batch.BaseOffset())
+			}
+			return true, nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return found.Within(repair.Between(r.From, r.To)), nil
+}

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ringlog/record"
+)
+
+// errDiscarded is the reason for intact batches that Discard has quarantined.
+var errDiscarded = errors.New("an operator has given these records up")
+
+// Discard quarantines the batches that overlap offsets, although they are intact, so that Patch replaces them. Narrow
+// leaves them quarantined, as a rule until the log is opened again.
+func (e *Engine) Discard(ctx context.Context, id LogID, offsets OffsetRange) error {
+	_, err := repairLog(ctx, e, id, func(r *repair) (none struct{}, _ error) {
+		for _, f := range slices.Clone(r.log.segments) {
+			if f.BaseOffset < min(offsets.To, r.log.next.offset) && (f == r.log.active || f.NextOffset > offsets.From) {
+				if err := r.discardIn(f, offsets); err != nil {
+					return none, err
+				}
+			}
+		}
+		return none, nil
+	})
+	return err
+}
+
+func (r *repair) discardIn(f *segmentFile, offsets OffsetRange) error {
+	l, j := r.log, r.job
+	if err := r.seal(f); err != nil || f.NextOffset <= offsets.From {
+		return err
+	}
+	f.pins++
+	defer func() { f.pins-- }()
+	index, err := l.indexOf(j, f)
+	if err != nil {
+		return err
+	}
+	first, end := max(offsets.From, f.BaseOffset), min(offsets.To, f.NextOffset)
+	position, _ := index.Find(first)
+	for _, d := range l.damagesOf(f) { // the walk cannot pass them
+		if d.to.offset <= first {
+			position = max(position, d.to.position)
+		}
+	}
+	d := damage{file: f, narrowed: true, discarded: true}
+	var w walker
+	_, _, err = w.walk(j, f, position, f.Bytes, func(batch record.Batch, at int64) bool {
+		if batch.BaseOffset() <= first {
+			d.from = mark{position: at, offset: batch.BaseOffset()}
+		}
+		d.to = mark{position: at + int64(len(batch)), offset: batch.LastOffset() + 1}
+		return d.to.offset < end && r.check(f) == nil
+	})
+	if err := cmp.Or(r.check(f), err); err != nil {
+		return err
+	}
+	if d.to.offset > first {
+		d.err = l.quarantineError(f, d.from, d.to, errDiscarded)
+		l.damages = append(l.damages, d)
+		l.noteDamages()
+	}
+	if d.to.offset < end {
+		return cmp.Or(l.findDamage(j, f, max(first, d.to.offset)), fmt.Errorf("%w: %s", ErrRepairInterrupted, l.label))
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"testing"
+)
+
+func TestGapsAreRecordedByTheLeaderAndBounded(t *testing.T) {
+	r := newRestarted(t, LevelMax, -1)
+	r.reviewed()
+	record := func(start int64, gaps ...Gap) error {
+		return r.try(RecordGaps{Topic: r.image.topics[0].ID, Start: start, Gaps: gaps})
+	}
+	if err := errors.Join(record(0, Gap{5, 6, 100}, Gap{9, 12, 100}), record(0, Gap{4, 7, 100})); err != nil {
+		t.Fatal(err)
+	}
+	if err := record(0, Gap{20, 21, 99}); !errors.Is(err, ErrStalePartition) {
+		t.Errorf("a former leader: %v", err)
+	}
+	stored, err := DecodeImage(AppendImage(nil, r.image))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := stored.topics[0].Partitions[0].Gaps; !slices.Equal(got, []Gap{{9, 12, 100}, {4, 7, 100}}) {
+		t.Errorf("the snapshot has %v", got)
+	}
+	r.image.topics[0].Partitions[0].Gaps = slices.Repeat([]Gap{{4, 7, 100}}, GapsMax)
+	if err := record(6, Gap{20, 21, 100}); !errors.Is(err, ErrInvalidRequest) {
+		t.Errorf("one gap too many: %v", err)
+	}
+	if err := record(7, Gap{20, 21, 100}); err != nil || len(r.image.topics[0].Partitions[0].Gaps) != 1 {
+		t.Errorf("after a trim: %v", err)
+	}
+}
+
+func TestGapsFormat(t *testing.T) {
+	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5}}}
+	frame := AppendCommand(nil, command)
+	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
+		t.Errorf("the command is read as %+v: %v", decoded, err)
+	}
+	var section encoder
+	encodeGaps(&section, &Image{topics: []*Topic{{Partitions: []Partition{{}, {Gaps: command.Gaps}}}}})
+	got := fmt.Sprintf("%x\n%x\n", frame, section.dst)
+	if want, err := os.ReadFile("testdata/gaps-8.hex"); err != nil || got != string(want) {
+		t.Errorf("the stored format changed (%v):\n%s", err, got)
+	}
+}
