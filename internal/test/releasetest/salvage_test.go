@@ -81,7 +81,7 @@ func TestTrimKeepsIntactRecordsBeforeTheUpgradeIsFinalized(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(before.DataDirectory, "logs", "*", "00000000000000000001.log"))
 	must(t, os.Remove(files[0]))
 	after.Restart()
-	after.awaitOutput("cluster status", false, "topic trim orders --partition 0 --to 2 ")
+	after.awaitOutput("cluster status", false, "topic accept-gap orders --partition 0 --offsets 1 ")
 	after.client("", "topic trim orders --partition 0 --to 2 --yes")
 	if listed := after.client("", "salvage list"); !strings.Contains(listed, "trim") {
 		t.Errorf("after the trim: %s", listed)
