@@ -317,14 +317,21 @@ func (m *metadataRelocation) cleanUp(p *metadataPlan, locks map[*metadataSite]*d
 	var steps []func() error
 	for _, s := range p.abandoned {
 		steps = append(steps, func() error {
-			return errors.Join(datadir.RemoveAll(filepath.Join(s.path, incomingName)), syncDirectory(s.path))
+			staging := filepath.Join(s.path, incomingName)
+			if !p.hasOutlivedSource(staging) {
+				return errors.Join(datadir.RemoveAll(staging), syncDirectory(s.path))
+			}
+			kept := unusedPath(staging)
+			m.config.Logger.Warn("setting aside the copy of an interrupted move whose source is lost; the node does not use it", "kept_as", kept)
+			return errors.Join(os.Rename(staging, kept), syncDirectory(s.path))
 		})
 	}
 	if p.current == nil { // its replacement takes the move from the labels
 		steps = append(steps, func() error { return m.relabel(p, p.movedTo, nil) })
 	}
 	for _, s := range p.outdated {
-		m.config.Logger.Warn("setting aside metadata from before a move; it cannot be used again", "directory", s.path, "moved_to", p.movedTo, "kept_as", outdatedName)
+		kept := filepath.Base(unusedPath(filepath.Join(s.path, outdatedName)))
+		m.config.Logger.Warn("setting aside metadata from before a move; it cannot be used again", "directory", s.path, "moved_to", p.movedTo, "kept_as", kept)
 		record := moveRecord{owner: p.owner, move: p.latest, from: s.path, to: p.movedTo}
 		steps = append(steps,
 			func() error { return writeMovedOnce(s, record) },
@@ -336,7 +343,7 @@ func (m *metadataRelocation) cleanUp(p *metadataPlan, locks map[*metadataSite]*d
 				label.move, label.metadataDir = p.latest, p.movedTo
 				return rewriteLabel(s.path, *label)
 			},
-			func() error { return m.retire(s, locks[s], outdatedName) })
+			func() error { return m.retire(s, locks[s], kept) })
 	}
 	if err := m.steps(steps...); err != nil {
 		return fmt.Errorf("server: cannot remove an old copy of the metadata in %s: %w", cmp.Or(slices.Concat(p.abandoned, p.outdated)...).path, err)

@@ -15,11 +15,12 @@ import (
 // The files of a move of the metadata to another directory. See docs/format/disks.md.
 const (
 	// incomingName is the directory, in the target, that holds the copy until it is in use. It has a movedName.
+	// With a number, it is such a copy that has outlived its source, and is never read.
 	incomingName = "ringlog.incoming"
 	// movedName is a moveRecord. In the source, it commits the move.
 	movedName    = "ringlog.moved"
 	movedVersion = 1
-	// outdatedName is the metadata.db of a copy from before a move that has turned up again. It is never read.
+	// outdatedName, with a number, is the metadata.db of a copy from before a move that has turned up again. It is never read.
 	outdatedName = "ringlog.outdated"
 	moveProperty = "metadata.move"
 )

@@ -216,6 +216,12 @@ func (p *metadataPlan) sourceOf(r *moveRecord) *metadataSite {
 	return nil
 }
 
+// hasOutlivedSource reports whether staging has a complete copy of metadata that has since been lost or replaced.
+func (p *metadataPlan) hasOutlivedSource(staging string) bool {
+	id, err := readIdentity(staging)
+	return !errors.Is(err, fs.ErrNotExist) && (p.current == nil || err == nil && id.replacement != p.current.id.replacement)
+}
+
 // markedAfter reports whether the operator has run ringlog disk replace on dir since a time in Unix nanoseconds.
 func markedAfter(dir string, since int64) bool {
 	at, err := within(lookupTimeout, func() (int64, error) { return modifiedAt(filepath.Join(dir, replaceName)) })
@@ -277,7 +283,7 @@ func (p *metadataPlan) checkLastUsed(disks diskPlan) error {
 // checkReplaced keeps a node whose moved metadata is missing from starting as a new one, or with an old copy, unless
 // the operator has marked a replacement since.
 func (p *metadataPlan) checkReplaced() error {
-	where, since := p.movedTo, int64(0)
+	where, since, useCopy := p.movedTo, int64(0), ""
 	for _, s := range p.sites {
 		for _, path := range []string{filepath.Join(s.path, movedName), filepath.Join(s.path, incomingName, movedName)} {
 			if s.moved != nil || s.incoming != nil {
@@ -287,6 +293,10 @@ func (p *metadataPlan) checkReplaced() error {
 		}
 		if s.incoming != nil && s.incoming.move.count >= p.latest.count {
 			where = s.incoming.from + ", from where it was moving to " + s.path + ","
+			// A directory that knows of the move shows that the node went further than this copy.
+			if staging := filepath.Join(s.path, incomingName); s.incoming.move.count > p.latest.count && p.hasOutlivedSource(staging) {
+				useCopy = fmt.Sprintf(". If it is lost and the node has not run since the move began, move the files in %s to %s instead, which keeps the metadata", staging, s.path)
+			}
 		}
 	}
 	first := &p.sites[0]
@@ -298,7 +308,7 @@ func (p *metadataPlan) checkReplaced() error {
 		replace = "set " + metadataDirSetting + " to an empty directory and run ringlog disk replace on that"
 	}
 	return fmt.Errorf("%w: the node's metadata was in %s and no directory has it; copies from before it moved cannot be used. Mount that directory and list it in log.dirs or %s, "+
-		"or, if it is lost, %s, which keeps the logs on the other disks", ErrNotOurs, where, metadataDirSetting, replace)
+		"or, if it is lost, %s, which keeps the logs on the other disks%s", ErrNotOurs, where, metadataDirSetting, replace, useCopy)
 }
 
 // probe reads directories as they will be once the outdated identities are gone.

@@ -198,8 +198,10 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 	}
 	mount()
 
-	for _, c := range []struct{ settings, dir string }{{moved, "m"}, {"log.dirs=a,b metadata.log.dir=a", "a"}} {
-		restoreA()
+	for i, c := range []struct{ settings, dir string }{{moved, "m"}, {"log.dirs=a,b metadata.log.dir=a", "a"}} {
+		if restoreA(); i > 0 { // a restore that leaves other files alone
+			mustSucceed(t, os.WriteFile("a/"+outdatedName+"-1", nil, 0o600))
+		}
 		config := disksConfig(t, c.settings)
 		config.EnsureDefaults()
 		if layout, err := config.Layout(); err != nil || !samePath(layout.MetadataDir, "m") || !slices.Equal(layout.OutdatedMetadata, []string{absolute("a")}) {
@@ -208,8 +210,9 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 		if s := n.expectIn(c.dir, c.settings); !s.disks.disks[0].restored || s.identity.move.count == 0 {
 			t.Errorf("%s: %+v with %+v", c.settings, s.disks.disks[0], s.identity)
 		}
-		_, err := os.Stat("a/" + outdatedName)
-		mustSucceed(t, err)
+		if kept, _ := filepath.Glob("a/" + outdatedName + "*"); len(kept) != i+1 {
+			t.Errorf("%s: kept %v", c.settings, kept)
+		}
 	}
 }
 
@@ -269,6 +272,38 @@ func TestTargetRestoredToTheMiddleOfAMove(t *testing.T) {
 	n.expectIn("m", moved)
 	restore()
 	n.expectFailure(moved, "no directory has it")
+}
+
+func TestCopyOutlivesTheSourceOfAMove(t *testing.T) {
+	const moved = "log.dirs=a metadata.log.dir=m"
+	n := newMovingNode(t, "log.dirs=a metadata.log.dir=s")
+	config, killed := disksConfig(t, moved), errors.New("killed")
+	config.EnsureDefaults()
+	_, err := (&metadataRelocation{config: &config, nodeID: 1, interrupt: func() error {
+		if _, err := os.Stat("s/" + movedName); err == nil {
+			return killed
+		}
+		return nil
+	}}).run()
+	if !errors.Is(err, killed) {
+		t.Fatal(err)
+	}
+	mustSucceed(t, os.RemoveAll("s"))
+	n.expectFailure(moved, "move the files in "+absolute("m/"+incomingName))
+	restoreA, restoreM := n.backUp("a"), n.backUp("m")
+
+	files, _ := filepath.Glob("m/" + incomingName + "/*")
+	for _, file := range files {
+		mustSucceed(t, os.Rename(file, "m/"+filepath.Base(file)))
+	}
+	n.expectIn("m", moved)
+
+	restoreA()
+	restoreM()
+	mustSucceed(t, MarkDiskReplaced("m"))
+	stop(t, start(t, disksConfig(t, moved)))
+	_, err = os.Stat("m/" + incomingName + "-1/metadata.db")
+	mustSucceed(t, err)
 }
 
 func TestMetadataStaysWhereItCannotMove(t *testing.T) {
