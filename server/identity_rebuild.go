@@ -16,11 +16,17 @@ import (
 
 // IdentityOptions has what RebuildIdentity cannot find in the directory.
 type IdentityOptions struct {
-	// NodeID is needed if the metadata is lost too. The broker then gets a new cluster id, and needs ResetMetadata.
+	// NodeID is needed if the metadata is lost too. A standalone broker then gets a new cluster id, and needs ResetMetadata.
 	NodeID *int32
-	// SkipVariables says that the directory was created by a release that ignored environment variables.
-	SkipVariables bool
+	// PeerMetadata is a copy of another node's metadata.db, for a member of a cluster that has lost its own. The member
+	// then needs MarkForRejoin.
+	PeerMetadata string
+	// SkipVariables says that the directory was created by a release that ignored environment variables, and ApplyVariables
+	// that it was not. One is required: only the lost file knew, and either mistake can shorten the lifetime of records.
+	SkipVariables, ApplyVariables bool
 }
+
+const variablesChoice = "pass --skip-variables if the broker used to warn at startup that its directory was created by a release that ignored a variable, and otherwise --apply-variables"
 
 // RebuildIdentity writes the missing or damaged ringlog.properties of a stopped node again, from its metadata. It keeps
 // a damaged file. The node must have one directory, because the metadata does not list the disks.
@@ -45,7 +51,9 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 		return Owner{}, fmt.Errorf("server: cannot identify %s, which is not the only directory of a broker; put %s back from a backup", dir, propertiesName)
 	}
 	id, err := identityInMetadata(dir)
-	if errors.Is(err, raftctl.ErrMissing) {
+	if errors.Is(err, raftctl.ErrMissing) && options.NodeID != nil && options.PeerMetadata != "" {
+		id, err = identityInPeerMetadata(dir, *options.NodeID, options.PeerMetadata)
+	} else if errors.Is(err, raftctl.ErrMissing) {
 		id, err = identityWithoutMetadata(dir, options.NodeID, err)
 	} else if errors.Is(err, raftctl.ErrCorrupt) { // a reset could still read the former cluster id in it
 		err = fmt.Errorf("%w; restore a backup, or move that file to another directory and repeat this with --node-id", err)
@@ -56,7 +64,10 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	if options.NodeID != nil && *options.NodeID != id.nodeID {
 		return Owner{}, fmt.Errorf("%w: its metadata is that of node %d", ErrWrongNode, id.nodeID)
 	}
-	id.readsEnvironment = !options.SkipVariables
+	if options.SkipVariables == options.ApplyVariables {
+		return Owner{}, errors.New("server: cannot tell whether environment variables apply to this directory; " + variablesChoice)
+	}
+	id.readsEnvironment = options.ApplyVariables
 	if damaged {
 		if err := os.Rename(path, unusedPath(path+".damaged")); err != nil {
 			return Owner{}, fmt.Errorf("server: %w", err)
@@ -82,7 +93,36 @@ func identityInMetadata(dir string) (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
-	id := identity{clusterID: stored.ClusterID, nodeID: stored.NodeID, formatted: true, level: stored.Image.Level()}
+	return identityOfNode(stored, stored.NodeID)
+}
+
+// identityInPeerMetadata checks the operator's word against the logs, which name no node.
+func identityInPeerMetadata(dir string, nodeID int32, path string) (identity, error) {
+	stored, err := raftctl.InspectCopy(path)
+	if err != nil {
+		return identity{}, err
+	}
+	logs, matches := logsIn(dir), make(map[int32]int)
+	for _, p := range stored.Image.Partitions() {
+		for _, broker := range p.Replicas {
+			if log, _ := p.Log(broker); logs[log.ID] {
+				matches[broker]++
+			}
+		}
+	}
+	for broker, count := range matches {
+		if count > matches[nodeID] {
+			return identity{}, fmt.Errorf("%w: %d of the logs in %s are those of node %d, and %d those of node %d", ErrWrongNode, count, dir, broker, matches[nodeID], nodeID)
+		}
+	}
+	if len(matches) == 0 {
+		return identity{}, fmt.Errorf("server: %s lists none of the logs in %s; use a recent copy from the same cluster", path, dir)
+	}
+	return identityOfNode(stored, nodeID)
+}
+
+func identityOfNode(stored *raftctl.Inspection, nodeID int32) (identity, error) {
+	id := identity{clusterID: stored.ClusterID, nodeID: nodeID, formatted: true, level: stored.Image.Level()}
 	if self, registered := stored.Image.Broker(id.nodeID); registered {
 		id.directoryID = self.DirectoryID
 	} else if _, dedicated := stored.Image.Controller(id.nodeID); dedicated {
@@ -90,7 +130,7 @@ func identityInMetadata(dir string) (identity, error) {
 		id.directoryID = member.DirectoryID
 	}
 	if id.directoryID == ([16]byte{}) {
-		return identity{}, fmt.Errorf("%w: its own metadata does not list node %d", meta.ErrNotMember, id.nodeID)
+		return identity{}, fmt.Errorf("%w: the metadata does not list node %d", meta.ErrNotMember, id.nodeID)
 	}
 	return id, nil
 }
@@ -100,7 +140,7 @@ func identityInMetadata(dir string) (identity, error) {
 func identityWithoutMetadata(dir string, nodeID *int32, cause error) (id identity, err error) {
 	switch {
 	case servedCluster(dir):
-		return id, fmt.Errorf("server: cannot identify a member of a cluster without its metadata; %s: %w", memberRemedy(dir), cause)
+		return id, fmt.Errorf("server: cannot identify a member of a cluster without its metadata; %s: %w", memberRemedy(dir, "ID"), cause)
 	case nodeID == nil || *nodeID < 0:
 		return id, fmt.Errorf("server: the metadata is lost too, so the broker's node id is needed (--node-id): %w", cause)
 	}
@@ -111,31 +151,66 @@ func identityWithoutMetadata(dir string, nodeID *int32, cause error) (id identit
 	return id, err
 }
 
-func memberRemedy(dir string) string {
-	return "put " + propertiesName + " back from a backup, or move " + dir + " aside and start the node empty, which copies the partitions that have other replicas"
+func memberRemedy(dir, nodeID string, flags ...string) string {
+	return "copy another node's metadata.db to a FILE outside " + dir + ", and run " + identifyCommand(dir, flags, "--node-id", nodeID, "--peer-metadata", "FILE") +
+		" and " + features.JoinStep(dir).String() + ", which keep the logs"
 }
 
-func hasLogs(dir string) bool {
+func identifyCommand(dir string, flags []string, more ...string) string {
+	return features.Run(slices.Concat([]string{"disk", "identify", dir}, flags, more)...).String()
+}
+
+func logsIn(dir string) map[meta.LogID]bool {
 	entries, _ := os.ReadDir(LogsDirectory(dir))
-	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return parseLogID(e.Name()) != meta.LogID{} })
+	logs := make(map[meta.LogID]bool, len(entries))
+	for _, entry := range entries {
+		if id := parseLogID(entry.Name()); id != (meta.LogID{}) {
+			logs[id] = true
+		}
+	}
+	return logs
+}
+
+func hasLogs(dir string) bool { return len(logsIn(dir)) > 0 }
+
+// mismatchRemedy returns the way out for a directory whose identity and metadata belong to different nodes, or "".
+func mismatchRemedy(dir string) string {
+	id, idErr := readIdentity(dir)
+	stored, err := raftctl.InspectCopy(raftctl.Path(dir))
+	if idErr != nil || err != nil || stored.ClusterID == id.clusterID && stored.NodeID == id.nodeID {
+		return ""
+	}
+	logs, own := logsIn(dir), 0
+	for _, p := range stored.Image.Partitions() {
+		if log, hosted := p.Log(stored.NodeID); hosted && logs[log.ID] {
+			own++
+		}
+	}
+	return fmt.Sprintf("either %s or metadata.db in %s comes from another node; metadata.db lists %d of the %d logs there as its own. "+
+		"Put the right file back, or move the wrong one to another directory and start again, which names the next step", propertiesName, dir, own, len(logs))
 }
 
 // identityRemedy returns the way out for a directory whose identity cannot be read although it has metadata or logs, or "".
-func identityRemedy(dir string, nodeID int32) string {
+// If the process has no variables that are settings, the remedy makes the choice about them, which then changes nothing.
+func identityRemedy(dir string, nodeID int32, hasVariables bool) string {
 	if _, fault := readIdentity(dir); !errors.Is(fault, ErrBadProperties) && !errors.Is(fault, fs.ErrNotExist) {
 		return ""
+	}
+	flags, choice := []string{"--apply-variables"}, ""
+	if hasVariables {
+		flags, choice = nil, "; "+variablesChoice
 	}
 	_, err := os.Stat(raftctl.Path(dir))
 	switch only := isOnlyDirectory(dir); {
 	case err == nil && only:
-		return "run " + features.Run("disk", "identify", dir).String() + ", which writes " + propertiesName + " again and loses nothing"
+		return "run " + identifyCommand(dir, flags) + ", which writes " + propertiesName + " again and loses nothing" + choice
 	case err == nil:
 		return "put " + propertiesName + " back from a backup, or, to do without the metadata and the logs in that directory, " + replaceInPlace(dir)
 	case !only || !hasLogs(dir):
 		return ""
 	case servedCluster(dir):
-		return memberRemedy(dir)
+		return "the metadata is lost too: " + memberRemedy(dir, fmt.Sprint(nodeID), flags...) + choice
 	}
-	return "the metadata is lost too: restore a backup, or, for a standalone broker, run " + features.Run("disk", "identify", dir, "--node-id", fmt.Sprint(nodeID)).String() +
-		" and " + features.ResetStep(dir, "").String() + ", which keep the logs"
+	return "the metadata is lost too: restore a backup, or, for a standalone broker, run " + identifyCommand(dir, flags, "--node-id", fmt.Sprint(nodeID)) +
+		" and " + features.ResetStep(dir, "").String() + ", which keep the logs" + choice
 }

@@ -238,7 +238,8 @@ func clusterIDAfterReset(configured, former string, level meta.FeatureLevel) (st
 	return meta.DrawClusterID(randomness)
 }
 
-// UnreadableMetadataError is what Start returns if metadata.db, or the ringlog.properties next to it, is missing or corrupt.
+// UnreadableMetadataError is what Start returns if metadata.db, or the ringlog.properties next to it, is missing, corrupt or
+// another node's.
 type UnreadableMetadataError struct {
 	Err error
 	// Remedy has the commands for this node, in backquotes.
@@ -255,7 +256,12 @@ func (e *UnreadableMetadataError) Unwrap() error { return e.Err }
 func (s *Server) explainUnreadable(err error) error {
 	dir := absolute(s.config.DataDir)
 	if errors.Is(err, ErrBadProperties) || errors.Is(err, ErrNotOurs) {
-		if remedy := identityRemedy(dir, s.config.nodeID); remedy != "" {
+		if remedy := identityRemedy(dir, s.config.nodeID, len(s.config.notes.applied)+len(s.config.notes.skipped) > 0); remedy != "" {
+			return &UnreadableMetadataError{err, remedy}
+		}
+	}
+	if errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, raftctl.ErrWrongNode) {
+		if remedy := mismatchRemedy(dir); remedy != "" {
 			return &UnreadableMetadataError{err, remedy}
 		}
 	}

@@ -80,7 +80,7 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 	dir, before := stoppedBroker(t)
 	path := filepath.Join(dir, propertiesName)
 	for _, fault := range []func() error{func() error { return os.Remove(path) }, func() error { return os.WriteFile(path, []byte("torn"), 0o600) }} {
-		if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil {
+		if _, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err == nil {
 			t.Fatal("an intact identity was replaced")
 		}
 		mustSucceed(t, fault())
@@ -90,11 +90,20 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 		}
 		other := filepath.Join(dir, locationsName)
 		mustSucceed(t, os.WriteFile(other, nil, 0o600))
-		if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil {
+		if _, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err == nil {
 			t.Fatal("the list of disks was dropped")
 		}
 		mustSucceed(t, os.Remove(other))
-		if after, err := RebuildIdentity(dir, IdentityOptions{}); err != nil || after != before {
+		if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil || !strings.Contains(err.Error(), variablesChoice) {
+			t.Fatalf("without a choice about variables: %v", err)
+		}
+		config := testConfig(t, dir)
+		config.notes.applied = []string{"KAFKA_LOG_RETENTION_MS"}
+		_, err = Start(t.Context(), config)
+		if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, dir+"`") || !strings.Contains(advice.Remedy, variablesChoice) {
+			t.Fatalf("the remedy makes the choice about variables: %+v", advice)
+		}
+		if after, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err != nil || after != before {
 			t.Fatalf("%+v, %v; want %+v", after, err, before)
 		}
 		if predatesEnvironment(dir) {
@@ -107,6 +116,17 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 	}
 }
 
+func TestMismatchOfIdentityAndMetadataNamesAWayOut(t *testing.T) {
+	dir, _ := stoppedBroker(t)
+	id, err := readIdentity(dir)
+	id.clusterID = "another"
+	mustSucceed(t, errors.Join(err, id.write(dir)))
+	_, err = Start(t.Context(), testConfig(t, dir))
+	if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, "move the wrong one") {
+		t.Fatal(err)
+	}
+}
+
 func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
@@ -114,13 +134,13 @@ func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	stop(t, s)
 	mustSucceed(t, errors.Join(os.Remove(raftctl.Path(dir)), os.Remove(filepath.Join(dir, propertiesName))))
 	_, err := Start(t.Context(), testConfig(t, dir))
-	if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, dir+" --node-id 1") {
+	if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, dir+" --apply-variables --node-id 1") {
 		t.Fatal(err)
 	}
-	if _, err := RebuildIdentity(dir, IdentityOptions{}); err == nil {
+	if _, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err == nil {
 		t.Fatal("the node id was guessed")
 	}
-	options, history := IdentityOptions{NodeID: new(int32(1))}, filepath.Join(dir, historyName)
+	options, history := IdentityOptions{NodeID: new(int32(1)), ApplyVariables: true}, filepath.Join(dir, historyName)
 	mustSucceed(t, os.WriteFile(history, nil, 0o600))
 	if _, err := RebuildIdentity(dir, options); err == nil {
 		t.Fatal("a member of a cluster got another directory id")

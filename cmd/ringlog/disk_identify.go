@@ -20,8 +20,10 @@ func newDiskIdentify(app *application) *cobra.Command {
 
 If a standalone broker has lost metadata.db too, pass --node-id and then run 'ringlog cluster metadata reset'. The broker keeps its logs and gets a new cluster id.
 
-Pass --skip-variables if the broker used to warn at startup that its directory was created by a release that ignored environment variables.`,
-		Example:           "  ringlog disk identify /var/lib/ringlog",
+If a member of a cluster has, pass --node-id and, with --peer-metadata, a copy of another node's metadata.db. Then run 'ringlog cluster recover --join'. The broker keeps its replicas.
+
+Pass --skip-variables if the broker used to warn at startup that its directory was created by a release that ignored a variable, and otherwise --apply-variables. The wrong choice can change its retention or cleanup policy, so there is no default.`,
+		Example:           "  ringlog disk identify /var/lib/ringlog --apply-variables",
 		Args:              exactly("DIRECTORY"),
 		ValidArgsFunction: completeDirectories,
 		RunE: app.runs(func(_ context.Context, arguments []string) error {
@@ -43,5 +45,7 @@ Pass --skip-variables if the broker used to warn at startup that its directory w
 	}
 	command.Flags().Int32Var(&nodeID, "node-id", 0, "the broker's node id, if metadata.db is lost too")
 	command.Flags().BoolVar(&options.SkipVariables, "skip-variables", false, "make the broker skip environment variables that could lose data, as after an upgrade")
+	command.Flags().BoolVar(&options.ApplyVariables, "apply-variables", false, "make the broker apply all environment variables, as in a new directory")
+	command.Flags().StringVar(&options.PeerMetadata, "peer-metadata", "", "a copy of another node's metadata.db, if this member's is lost too")
 	return command
 }

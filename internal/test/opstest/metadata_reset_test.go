@@ -333,3 +333,22 @@ func TestDedicatedControllerOutlivesItsIdentity(t *testing.T) {
 	s.onHost(s.advised(n, "disk identify")...)
 	must(t, n.Start(t.Context()))
 }
+
+func TestMemberKeepsItsSoleReplicaWithoutIdentityAndMetadata(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t)
+	s.run("topic create orders -p 3 --replication-factor 1", "")
+	s.fill("orders", 30, 1)
+	n := s.Nodes[0]
+	n.Kill()
+	must(t, errors.Join(os.Remove(filepath.Join(n.DataDir, "ringlog.properties")), os.Remove(filepath.Join(n.DataDir, "metadata.db"))))
+	identify := s.advised(n, "disk identify")
+	identify[slices.Index(identify, "FILE")] = filepath.Join(s.Nodes[1].DataDir, "metadata.db")
+	s.failsOnHost(append(slices.Clone(identify), "--node-id", fmt.Sprint(s.Nodes[2].ID)), "are those of node")
+	s.onHost(identify...)
+	s.onHost(s.advised(n, "cluster recover --join")...)
+	must(t, n.Start(t.Context()))
+	s.eventually("cluster status --json", `"healthy": true`)
+	s.expectRecords("orders", 30)
+}
