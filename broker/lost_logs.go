@@ -128,6 +128,19 @@ func (b *Broker) LostLogs() (lost []features.LostLog) {
 	return lost
 }
 
+// GivenUpLogs counts the corrupt logs that this broker has replaced by empty ones, and keeps open until a leader has
+// filled those. The engine counts them as poisoned. It does no I/O.
+func (b *Broker) GivenUpLogs() (count int) {
+	for _, p := range b.Image().Partitions() {
+		if replica, _ := p.Log(b.options.NodeID); replica.Previous != (meta.LogID{}) {
+			if log, open := b.engine.Log(engine.LogID(replica.Previous)); open && isLoss(log.State().Err) {
+				count++
+			}
+		}
+	}
+	return count
+}
+
 func (l *lostLogs) serveList(_ context.Context, topics []string) (names []PartitionName, err error) {
 	selected := make(map[string]bool, len(topics))
 	for _, topic := range topics {

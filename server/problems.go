@@ -39,6 +39,9 @@ func (s *Server) healthFacts() *health.Broker {
 	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), features.HangingMax)]
 	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
+	if logs.PoisonedLogs > 0 {
+		facts.GivenUpLogs = s.broker.GivenUpLogs()
+	}
 	facts.Salvage, facts.SalvageLostIDs, facts.KeptFiles = salvaged.Counts(), salvaged.LostIDs(), s.broker.KeptFiles()
 	disks, _ := s.describeDisks()
 	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()

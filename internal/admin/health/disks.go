@@ -33,17 +33,31 @@ func offlineDisks(f *Facts) (problems []Problem) {
 	return problems
 }
 
-func failedLogs(b *Broker) []finding {
-	if b.FailedLogs <= withheldCount(b)+int64(b.LostLogs) || slices.ContainsFunc(b.Disks, isOffline) {
-		return nil
+func failedLogs(f *Facts) (problems []Problem) {
+	lacksLeader := slices.ContainsFunc(f.Partitions, func(p Partition) bool { return p.Offline }) ||
+		slices.ContainsFunc(f.Brokers, func(b Broker) bool { return b.LostLogs > 0 })
+	for _, b := range f.Brokers {
+		explained := withheldCount(&b) + int64(b.LostLogs)
+		if lacksLeader { // they wait for one, and a restart does not change that
+			explained += int64(b.GivenUpLogs)
+		}
+		if b.FailedLogs > explained && !slices.ContainsFunc(b.Disks, isOffline) {
+			p := Problem{Broker: &b.ID, Summary: fmt.Sprintf("broker %d has %d log(s) that reject appends", b.ID, b.FailedLogs)}
+			p.Remedy, p.Fixes = failedLogsRemedy(&b)
+			problems = append(problems, p)
+		}
 	}
-	predicate, repair := fmt.Sprintf("has %d log(s) that reject appends", b.FailedLogs), manual("find the first error in its log, and repair the disk").On(b.ID)
+	return problems
+}
+
+func failedLogsRemedy(b *Broker) (string, []fix) {
+	repair := manual("find the first error in its log, and repair the disk").On(b.ID)
 	restart := do(features.ActionRestart, b.ID)
 	if !slices.ContainsFunc(b.Disks, func(d Disk) bool { return d.Reopens }) {
-		return []finding{{predicate, "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker.", []fix{lossless("", repair, restart)}}}
+		return "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker.", []fix{lossless("", repair, restart)}
 	}
-	return []finding{{predicate, "A write or fsync failed. Find the first error in its log and repair the disk: once that takes writes, the broker recovers it without a restart.", []fix{
+	return "A write or fsync failed. Find the first error in its log and repair the disk: once that takes writes, the broker recovers it without a restart.", []fix{
 		lossless("", repair, wait("the broker reopens the disk")),
 		lossless("the file system must be unmounted for the repair", do(features.ActionStop, b.ID), repair, do(features.ActionStart, b.ID)),
-	}}}
+	}
 }

@@ -72,6 +72,8 @@ type Broker struct {
 	// LostLogs counts the failed logs that no other replica can replace, and Lost has the first LostLogsMax.
 	LostLogs int                `json:"lost_logs,omitempty"`
 	Lost     []features.LostLog `json:"lost,omitempty"`
+	// GivenUpLogs counts the failed logs that are corrupt, and whose replacements wait for a copy from a leader.
+	GivenUpLogs int `json:"given_up_logs,omitempty"`
 	// FindsHanging says that the broker can tell which are hanging transactions. HangingCount counts them, and Hanging has the first.
 	FindsHanging bool               `json:"finds_hanging,omitempty"`
 	HangingCount int                `json:"hanging_count,omitempty"`

@@ -27,6 +27,8 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Failure: "offline", FailedLogs: 3, Disks: disk(features.DiskOffline, 1)}), "disk-offline: disk /a of broker 2 is offline"},
 		{broker(Broker{Failure: "poisoned", FailedLogs: 3}), "logs-failed: broker 2 has 3 log(s) that reject appends"},
 		{broker(Broker{FailedLogs: 1, LostLogs: 1, Lost: []features.LostLog{{Topic: "t"}}}), "logs-lost: broker 2 has 1 missing or corrupt log(s) that no other replica can replace"},
+		{broker(Broker{FailedLogs: 1, GivenUpLogs: 1}), "logs-failed: broker 2 has 1 log(s) that reject appends"},
+		{Facts{Brokers: []Broker{{ID: 1, FailedLogs: 1, LostLogs: 1}, {ID: 2, FailedLogs: 1, GivenUpLogs: 1}}}, "logs-lost: broker 1 has 1 missing or corrupt log(s) that no other replica can replace"},
 		{broker(Broker{Waiting: &features.StartupWait{NodeID: 2, Reason: "alone"}}), "startup-waiting: nodes [2] wait at startup (node 2: alone)"},
 		{broker(Broker{HangingCount: 1, Hanging: []features.Hanging{{Topic: "t"}}}), "transactions-hanging: broker 2 has 1 transaction(s) that no coordinator will end"},
 		{broker(Broker{Failure: "stopping"}), "broker-unhealthy: broker 2 fails its health check: stopping"},

@@ -46,7 +46,7 @@ var Rules = []Rule{
 	remoteUnreadable,
 	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, findings: unprovenLogs},
 	logsLost,
-	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, findings: failedLogs},
+	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, problems: failedLogs},
 	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, fixes: restartFixes("find the cause in its log or with ringlog doctor"),
 		broker: func(f *Facts, b *Broker) string {
 			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)

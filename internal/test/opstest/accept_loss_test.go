@@ -268,6 +268,12 @@ func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
 	}
 	must(t, s.Start(t.Context()))
 	s.awaitLossyFix("logs-lost")
+	must(t, devcluster.Await(t.Context(), "a status that advises no restart", func(context.Context) error {
+		if status, _ := s.exec(s.argv("cluster status")); strings.Contains(status, "reject appends") || !strings.Contains(status, "missing or corrupt") {
+			return errors.New(status)
+		}
+		return nil
+	}))
 	must(t, s.Nodes[2].Stop())
 	s.eventually("cluster accept-loss t --yes", "cannot be inspected")
 	must(t, s.Start(t.Context()))
@@ -286,5 +292,29 @@ func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
 	}
 	if got := s.valuesFrom("single", map[int32]kgo.Offset{0: kgo.NewOffset().At(fourSegments)}); len(got) != 1 {
 		t.Errorf("read %d records after the lost ones, want 1", len(got))
+	}
+}
+
+func TestReplicaThatMissedAPartialAcceptanceSetsItsRecordsAside(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startSite(t, shortSession)
+	s.fillSegments("t", "--config min.insync.replicas=1")
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, s.Nodes[2].Stop()) // it has all records, and is no longer eligible
+	must(t, s.Stop())
+	for _, n := range s.Nodes[:2] {
+		files := segmentFiles(t, "t", n.DataDir)
+		removeSegment(t, files, len(files)-1, ".log")
+	}
+	must(t, (&devcluster.Cluster{Nodes: s.Nodes[:2]}).Start(t.Context()))
+	s.eventually("cluster accept-loss t --yes --partial", "Brought back 1 partition")
+	must(t, s.Start(t.Context()))
+	must(t, s.AwaitInSync(t.Context()))
+	s.eventually("cluster status", "broker 3 keeps")
+	s.run("salvage replay --all --execute", "")
+	s.produceToEach("t", 1, "last")
+	if got := len(s.valuesFrom("t", map[int32]kgo.Offset{0: kgo.NewOffset().At(0)})); got != fourSegments+1 {
+		t.Errorf("read %d records, want %d", got, fourSegments+1)
 	}
 }
