@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,8 @@ type lostLog struct {
 	inspection, replacement *lostLogTask
 	remains                 *salvage.Remains
 	hasFiles                bool
+	// givenUp says that remains are those of the replica's previous log, and that its current one is empty.
+	givenUp bool
 }
 
 // lostLogTask runs in the background. err is set when done is closed.
@@ -151,7 +154,29 @@ func (l *lostLogs) serveList(_ context.Context, topics []string) (names []Partit
 			names = append(names, PartitionName{log.Topic, log.Partition})
 		}
 	}
+	for topic := range l.broker.Topics() {
+		for i := range topic.logs {
+			if p := &topic.Partitions[i]; p.Leader == meta.NoLeader && (len(topics) == 0 || selected[topic.Name]) && l.hasGivenUp(topic, p) {
+				names = append(names, PartitionName{topic.Name, p.ID})
+			}
+		}
+	}
 	return names, nil
+}
+
+// hasGivenUp reports whether this broker has replaced its log by one that no leader has begun to fill, and still has the
+// former. A replica with a corrupt log does that as long as another one is eligible, which may turn out to have less.
+func (l *lostLogs) hasGivenUp(topic *Topic, p *meta.Partition) bool {
+	b, at := l.broker, topic.logs[p.ID]
+	replica, _ := p.Log(b.options.NodeID)
+	if replica.Previous == (meta.LogID{}) || replica.PreviousSince != 0 { // a log under review may be of another history
+		return false
+	}
+	if slices.Contains(p.ISR, b.options.NodeID) || slices.Contains(p.ELR, b.options.NodeID) || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
+		return false
+	}
+	directory, err := b.directoryOfLost(engine.LogID(replica.Previous))
+	return err == nil && directory != ""
 }
 
 func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlogs.Replica, error) {
@@ -174,6 +199,8 @@ func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlo
 		case log == nil:
 		case !log.inspection.await(wait):
 			replica.Pending, replica.BytesDone = true, log.inspection.bytes.Load()
+		case log.inspection.err != nil && log.givenUp: // --partial can do without it
+			replica.State = lostlogs.StateOffline
 		case log.inspection.err != nil:
 			replica.Error = log.inspection.err.Error()
 		default:
@@ -209,7 +236,10 @@ func (l *lostLogs) describe(replica *lostlogs.Replica, topic *Topic, fresh bool)
 		return nil
 	}
 	id, at := meta.LogID(b.logID(p)), topic.logs[p.ID]
+	givenUp := l.hasGivenUp(topic, p)
 	switch replica.Log, replica.State = id.String(), lostlogs.StateOffline; {
+	case givenUp:
+		at.err = errGivenUp
 	case at.err == nil && at.log != nil && at.log.State().Err == nil:
 		f := at.log.Frontiers()
 		replica.State, replica.Remains = lostlogs.StateUsable, lostlogs.Remains{Start: f.Start, End: f.Next, KnownEnd: f.Next, GapOffsets: at.log.State().Unreadable}
@@ -222,7 +252,7 @@ func (l *lostLogs) describe(replica *lostlogs.Replica, topic *Topic, fresh bool)
 	defer l.mu.Unlock()
 	log := l.logs[id]
 	if log == nil || fresh && !log.inspection.running() && !log.replacement.running() {
-		log = new(lostLog)
+		log = &lostLog{givenUp: givenUp}
 		log.inspection = l.start(func(t *lostLogTask) error { return l.read(t, log, topic.Topic, p) })
 		l.logs[id] = log
 	}
@@ -247,7 +277,11 @@ func (l *lostLogs) forgetEnded() {
 // read finds the intact batches. Those that a user has deleted or that tiered storage has are not needed.
 func (l *lostLogs) read(t *lostLogTask, log *lostLog, topic *meta.Topic, p *meta.Partition) error {
 	b, image := l.broker, l.broker.Image()
-	directory, err := b.directoryOfLost(b.logID(p))
+	replica, _ := p.Log(b.options.NodeID)
+	if log.givenUp {
+		replica.ID = replica.Previous
+	}
+	directory, err := b.directoryOfLost(engine.LogID(replica.ID))
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,8 @@ const lostEpochSkipMin, lostEpochSkipMax = 100, 20_000
 // errReplacing is an ErrUnknownLog, so that the log still counts as lost if its replacement has to be repeated.
 var errReplacing = fmt.Errorf("%w: its loss was accepted; finish with ringlog cluster accept-loss, or restart the broker", engine.ErrUnknownLog)
 
+var errGivenUp = errors.New("the log has failed, and no leader has filled its replacement")
+
 type replaceRequest struct {
 	Topic       meta.TopicID
 	Partition   int32
@@ -98,12 +100,12 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	_, _ = crand.Read(command.New[:]) // it never fails
 	_, undecided := l.frozen.Swap(command.Lost, true)
 	b.reconciler.settle()
-	err := l.checkReplacement(command)
+	err := l.checkReplacement(log, command)
 	if err == nil {
 		err = l.build(ctx, t, log.remains, topic, p, command)
 	}
 	if err == nil {
-		err = l.checkReplacement(command)
+		err = l.checkReplacement(log, command)
 	}
 	if err != nil {
 		if !undecided { // otherwise an earlier proposal may still be committed
@@ -111,7 +113,7 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 		}
 		return errors.Join(err, b.removeLog(ctx, engine.LogID(command.New)))
 	}
-	if log.hasFiles && b.options.KeepLeftOver != nil {
+	if log.hasFiles && !log.givenUp && b.options.KeepLeftOver != nil {
 		b.options.KeepLeftOver(command.Lost)
 	}
 	if err := l.commit(ctx, command); err != nil {
@@ -120,18 +122,26 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	defer l.frozen.Delete(command.Lost) // it can be adopted
 	b.log.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
 		"new_id", command.New, "from", log.remains.Start, "end", log.remains.End, "gaps", len(log.remains.Gaps), "next_offset", r.NextOffset)
+	if log.givenUp { // the previous log is compared and set aside as after any refill
+		b.reconciler.settle()
+		return b.removeLog(ctx, engine.LogID(command.Lost))
+	}
 	return l.release(ctx, engine.LogID(command.Lost))
 }
 
 // checkReplacement fails if the log has become usable, or if the metadata would reject the command.
-func (l *lostLogs) checkReplacement(command meta.ReplaceLostLog) error {
+func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) error {
 	b, image := l.broker, l.broker.Image()
 	topic, err := b.TopicByID(command.Topic)
 	if err != nil {
 		return err
 	}
 	status, err := b.engine.Status(b.closing, engine.LogID(command.Lost))
-	if !isLoss(topic.logs[command.Partition].err) || err == nil && status.Err == nil {
+	lost := isLoss(topic.logs[command.Partition].err) && (err != nil || status.Err != nil)
+	if log.givenUp {
+		lost = l.hasGivenUp(topic, &topic.Partitions[command.Partition])
+	}
+	if !lost {
 		return errors.New("the log is no longer lost")
 	}
 	_, _, _, err = meta.Apply(image, image.Index+1, command)

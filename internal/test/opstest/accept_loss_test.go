@@ -318,3 +318,47 @@ func TestReplicaThatMissedAPartialAcceptanceSetsItsRecordsAside(t *testing.T) {
 		t.Errorf("read %d records, want %d", got, fourSegments+1)
 	}
 }
+
+func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
+	for _, partial := range []bool{false, true} {
+		t.Run(fmt.Sprint("partial=", partial), func(t *testing.T) {
+			testenv.SoakOnly(t)
+			t.Parallel()
+			s := startSite(t, shortSession)
+			s.fillSegments("t", "")
+			must(t, s.AwaitInSync(t.Context()))
+			must(t, s.Stop())
+			intact := 0
+			for _, n := range s.Nodes[:2] {
+				files := segmentFiles(t, "t", n.DataDir)
+				intact, _ = strconv.Atoi(filepath.Base(files[len(files)-1])[:20])
+				removeSegment(t, files, len(files)-1, ".log")
+			}
+			first := &devcluster.Cluster{Nodes: s.Nodes[:2]}
+			must(t, first.Start(t.Context()))
+			s.eventually("cluster accept-loss t --dry-run --partial --json", "no leader has filled")
+			s.eventually("cluster accept-loss t --yes", "cannot be inspected")
+			if partial {
+				s.eventually("cluster accept-loss t --yes --partial", "Brought back 1 partition")
+				must(t, s.Start(t.Context()))
+			} else {
+				must(t, os.RemoveAll(filepath.Dir(segmentFiles(t, "t", s.Nodes[2].DataDir)[0])))
+				must(t, errors.Join(first.Stop(), s.Start(t.Context())))
+				s.awaitLossyFix("logs-lost")
+				s.eventually("cluster accept-loss t --yes", "Brought back 1 partition")
+			}
+			must(t, s.AwaitInSync(t.Context()))
+			s.eventually("cluster status", "is healthy")
+			s.produceToEach("t", 1, "last")
+			s.Kill()
+			must(t, s.Start(t.Context()))
+			s.eventually("cluster status", "is healthy")
+			if got := len(s.valuesFrom("t", map[int32]kgo.Offset{0: kgo.NewOffset().At(0)})); got != intact+1 {
+				t.Errorf("read %d records, and %d are intact on some replica", got, intact)
+			}
+			if partial {
+				s.eventually("cluster status", "broker 3 keeps")
+			}
+		})
+	}
+}
