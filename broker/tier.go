@@ -92,7 +92,7 @@ func (b *Broker) tieredPartitions() (led []tier.Partition) {
 			continue
 		}
 		if log, err := b.leaderLog(topic, p.ID, LeaderEpochAny); err == nil && b.hasTakenLead(log, topic.Partitions[p.ID].LeaderEpoch) {
-			led = append(led, tier.Partition{Topic: topic.Topic, ID: p.ID, Config: topic.Config, Log: tieredLog{b, log}})
+			led = append(led, tier.Partition{Topic: topic.Topic, ID: p.ID, Config: topic.Config, Log: tieredLog{b, log, topic.ID, p.ID}})
 		}
 	}
 	return led

@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"fmt"
 
 	"ringlog/engine"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 )
 
@@ -19,10 +21,12 @@ func tieredLogConfig(c meta.TopicConfig) engine.LogConfig {
 	return config
 }
 
-// tieredLog implements tier.Log.
+// tieredLog implements tier.Log. It must be comparable.
 type tieredLog struct {
-	broker *Broker
-	log    *engine.Log
+	broker    *Broker
+	log       *engine.Log
+	topic     meta.TopicID
+	partition int32
 }
 
 func (l tieredLog) Status(ctx context.Context) (engine.LogStatus, error) {
@@ -41,7 +45,13 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 			dst = append(dst, batches...)
 		}
 		final := part.Bytes > 0 || offset >= part.Frontiers.HighWatermark
-		if read.Release(); final {
+		read.Release()
+		if topic, exists := l.broker.Image().TopicByID(l.topic); exists {
+			if givenUp := repair.GivenUp(topic.Partitions[l.partition].Gaps, dst); len(givenUp) > 0 {
+				return nil, fmt.Errorf("%s still has offsets %s, which an operator has given up", l.log.Label(), spansOf(givenUp))
+			}
+		}
+		if final {
 			return dst, nil
 		}
 		sleep(ctx, emptyAnswerPause)

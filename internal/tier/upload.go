@@ -76,6 +76,12 @@ func (r *round) writeSegment(ctx context.Context, source Log, out io.Writer, key
 			return err
 		}
 	}
+	// A repair may have patched in transactions that Aborted does not know yet. It lowers the stable offset until then.
+	if status, err := r.Log.Status(ctx); err != nil {
+		return err
+	} else if stable := status.Frontiers.Stable; stable < s.Next {
+		return fmt.Errorf("the last stable offset fell to %d during the upload of offsets %d to %d", stable, s.Base, s.Next-1)
+	}
 	*state = w.state(r.options.NowMillis())
 	indexFrame := sealFrame(key, appendList(appendList(newFrame(), w.blocks), source.Aborted(s.Base, s.Next)))
 	stateFrame := sealFrame(key, appendList(appendList(newFrame(), state.Epochs), state.Snapshot))
