@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
@@ -111,6 +112,25 @@ type rangeFetcher struct {
 func (f *rangeFetcher) target(defect engine.Defect, offset, to int64) repair.Target {
 	return repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: min(to, defect.To)}, Start: f.situation.Own.Start,
 		Epochs: defect.Epochs, Header: defect.Header}
+}
+
+// patch returns only after its last fetch, which writes to rejected. The engine does not wait for that if the disk fails.
+func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engine.OffsetRange, error) {
+	var fetching sync.Mutex
+	ctx, cancel := context.WithCancel(ctx)
+	patched, err := store.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available,
+		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
+			fetching.Lock()
+			defer fetching.Unlock()
+			if err := ctx.Err(); err != nil {
+				return engine.PatchBatches{}, err
+			}
+			return f.fetch(ctx, defect, offset)
+		}})
+	cancel()
+	fetching.Lock()
+	defer fetching.Unlock()
+	return patched, err
 }
 
 // fetch implements engine.Patch.Fetch. It tries each source that has the offset.

@@ -127,7 +127,7 @@ func (b *Broker) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situ
 			return patched, err
 		}
 		var ranges []engine.OffsetRange
-		ranges, err = store.Patch(ctx, x.log.ID(), engine.Patch{Available: f.plan.Available, Fetch: f.fetch})
+		ranges, err = f.patch(ctx, store)
 		if n := len(ranges); n > 0 {
 			b.log.Warn("unreadable records were repaired from another copy", "topic", x.Topic, "partition", x.Partition,
 				"from", ranges[0].From, "to", ranges[n-1].To-1, "ranges", n)

@@ -222,7 +222,8 @@ func (p *patcher) overwrite(d damage, batches []byte) error {
 		return err
 	}
 	l.expose(d.from.offset)
-	f.cuts++ // a move to another disk copies the file again
+	l.leaveBehind(l.segments[:l.segmentAt(f.BaseOffset)+1]) // memory may have the original of what a gap replaces
+	f.cuts++                                                // a move to another disk copies the file again
 	err = p.writeBlocks(file, size, d.from.position, batches)
 	f.cuts++
 	if err := cmp.Or(err, j.close(file)); err != nil {
