@@ -1,0 +1,84 @@
+package engine
+
+import (
+	"slices"
+	"syscall"
+	"testing"
+
+	"ringlog/engine/disk"
+	"ringlog/internal/testkit/testenv"
+)
+
+func TestDiscardedBatchesAreReplacedAndReplayed(t *testing.T) {
+	for _, r := range []OffsetRange{{0, 1}, {45, 46}, {70, 90}, {125, 130}} {
+		s := newDamageScene(t)
+		s.detect()
+		offsets := OffsetRange{s.all[r.From].BaseOffset(), s.all[r.To-1].LastOffset() + 1}
+		if err := s.step.Discard(t.Context(), s.id, offsets); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.step.Narrow(t.Context(), s.id, true); err != nil || !slices.Equal(s.log.Quarantined(), []OffsetRange{offsets}) {
+			t.Fatalf("%v are quarantined instead of %v: %v", s.log.Quarantined(), offsets, err)
+		}
+		replayed := false
+		s.alone.truncated = func(int64) { replayed = true }
+		if s.patch(s.all); !replayed { // batches of the same size may have other markers
+			t.Errorf("%v: the replica keeps the state of the discarded batches", offsets)
+		}
+		s.again(s.disk, 1)
+		s.expect(s.all, s.readEach())
+	}
+}
+
+func TestDiskFailsAndReturnsAtAnyPointOfAPatch(t *testing.T) {
+	for _, name := range []string{"near batches", "emptied"} {
+		s := newDamageScene(t)
+		damageKinds[name].harm(s)
+		damaged, tune := s.disk, s.tune
+		s.tune = func(o *Options) {
+			if tune != nil {
+				tune(o)
+			}
+			o.Disks = []DiskOptions{{Directory: o.Directory, Shards: 1, Open: func() (disk.Disk, error) { return s.disk.Sibling(), nil }}}
+		}
+		for turns, done := 1, false; !done; turns += testenv.Volume(7, 1) {
+			s.disk = damaged.Crash(1)
+			s.detect()
+			s.narrow()
+			left := turns
+			s.step.drive = func() error {
+				if left--; left == 0 {
+					s.step.FailDisk(0, syscall.EIO)
+				}
+				return s.step.Turn()
+			}
+			_, _ = s.step.Patch(t.Context(), s.id, copyOf(s.all, 0))
+			if done = left > 0; !done {
+				if err := s.step.CloseDisk(t.Context(), 0); err != nil {
+					t.Fatal(err)
+				}
+				s.disk, s.alone = s.disk.Kill(uint64(turns)), new(aloneReplica)
+				err := s.step.ReopenDisk(t.Context(), 0, DiskOptions{})
+				if err == nil {
+					_, err = s.step.RecoverLog(t.Context(), 0, LogSpec{ID: s.id, Label: "orders-3", Config: s.config, Replica: s.alone})
+				}
+				if err == nil {
+					err = s.step.AdmitDisk(0)
+				}
+				if err != nil {
+					t.Fatalf("%s, after %d turns: %v", name, turns, err)
+				}
+				s.log, _ = s.step.Log(s.id)
+				s.readEach()
+				s.narrow()
+				s.patch(s.all)
+			}
+			left = -1
+			s.expect(s.all, s.readEach())
+			if n := s.metrics().DamagedRanges; n != 0 {
+				t.Errorf("%s, after %d turns: %d ranges are counted", name, turns, n)
+			}
+			s.step.Abandon()
+		}
+	}
+}
