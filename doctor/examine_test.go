@@ -171,6 +171,9 @@ var stories = []story{
 		f.Directory.Holder, f.Network.ListenFree = "", Yes
 		f.Broker = Broker{Asked: "log1.example.org:9092", Refusal: "connection refused", Named: true, Controller: -1}
 	}, "broker", Error, []string{"no response from log1.example.org:9092", "ringlog serve"}},
+	{"a move of the metadata", func(f *Facts) { f.MetadataMove = &MetadataMove{From: "/a", To: "/b"} }, "metadata", Warning, []string{"from /a to /b", "set metadata.log.dir to /a"}},
+	{"an unfinished move of the metadata", func(f *Facts) { f.MetadataMove = &MetadataMove{From: "/a", To: "/b", Unfinished: true} }, "metadata", Warning, []string{"finishes moving", "keep both"}},
+	{"metadata from before a move", func(f *Facts) { f.OutdatedMetadata = []string{"/a"} }, "metadata", Warning, []string{"/a has metadata from before", "does not use it"}},
 	{"an address behind a firewall", func(f *Facts) { f.Broker.Members[0].Refusal = "connection refused" }, "metadata", Error, []string{"cannot be reached from here"}},
 	{"a port that is forwarded to another broker", func(f *Facts) { f.Broker.Members[0].AnsweredAs = 2 }, "metadata", Error, []string{"where broker 2 answers"}},
 	{"two brokers of one number", func(f *Facts) { f.Broker.Members[0].Told = "log2.example.org:9092" }, "metadata", Error, []string{"log2.example.org:9092"}},

@@ -156,7 +156,7 @@ func TestDiskReturnsAfterItsMountPointWasUsed(t *testing.T) {
 	for range 2 {
 		must(t, n.Start(t.Context()))
 		s.awaitRemedy("logs-withheld", "move "+first)
-		s.awaitRemedy("logs-failed", "a mount hides")
+		s.awaitRemedy("logs-lost", "a mount hides")
 		must(t, n.Stop())
 	}
 	stale, err := filepath.Glob(filepath.Join(first, "logs", strings.Repeat("?", 32)))

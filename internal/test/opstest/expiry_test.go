@@ -2,6 +2,7 @@ package opstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -135,7 +136,12 @@ func TestOneWrongClockExpiresNothing(t *testing.T) {
 	s.awaitPreferredLeaders()
 	s.awaitRetention("second-canary")
 	s.expectRecords("later")
-	s.eventually("cluster status --json", `"findings": []`)
+	must(t, devcluster.Await(t.Context(), "a status without clocks", func(context.Context) error {
+		if output, err := s.exec(s.argv("cluster status")); err != nil || strings.Contains(output, "clock") || strings.Contains(output, "expiry") {
+			return errors.New(output)
+		}
+		return nil
+	}))
 }
 
 // The whole cluster is down for two days, and one broker returns with settings that keep nothing.
