@@ -56,7 +56,6 @@ func newSlots() slots {
 // Run uploads and deletes until ctx ends. led returns the partitions that this broker leads and that are or were tiered.
 func (t *Tier) Run(ctx context.Context, interval time.Duration, led func() []Partition) {
 	var workers sync.WaitGroup
-	defer workers.Wait()
 	workers.Go(func() { t.watchStore(ctx, interval) })
 	workers.Go(func() {
 		a := auditor{Tier: t, period: periodOf(interval)}
@@ -79,6 +78,7 @@ func (t *Tier) Run(ctx context.Context, interval time.Duration, led func() []Par
 			}
 		}
 	})
+	workers.Wait() // not deferred: it would turn a panic into a silent hang
 }
 
 func every(ctx context.Context, interval time.Duration, do func()) {
