@@ -47,6 +47,7 @@ func TestDrainFailsOnWhatItCannotSave(t *testing.T) {
 }
 
 func TestDrainRepairsFromAReplica(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newSite(t, "ringlog.disk.free.min.bytes=0", "ringlog.scrub.bytes.per.second=0")
 	n := s.Nodes[0]
@@ -91,6 +92,7 @@ func TestRepairFindsTheCorruptionOfItsSources(t *testing.T) {
 }
 
 func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
+	testenv.SoakOnly(t)
 	for name, c := range map[string]struct {
 		cluster, soak, together bool
 		disks, restored         int

@@ -58,6 +58,7 @@ func (s *site) refuses(n *devcluster.Node, want string, flags ...string) {
 }
 
 func TestCopyOfRunningClusterIsRefused(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	const hint = "ringlog cluster recover --copy"
 	s, backup := backedUpSite(t)
@@ -153,6 +154,7 @@ func TestOldGenerationDoesNotStopARecoveredNode(t *testing.T) {
 }
 
 func TestClusterFoundedWithoutItsDisksDoesNotMixWithThem(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t, "cluster-id=production")
 	s.run("topic create orders --replication-factor 3", "")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 const (
@@ -120,6 +121,7 @@ func startFounderAndMember(t *testing.T) (s *site, founder, n *devcluster.Node) 
 }
 
 func TestKeptLogsJoinAnotherClusterOnlyOnRequest(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s, founder, n := startFounderAndMember(t)
 	s.replaceMetadataDisk(n) // its own cluster takes it back as it is

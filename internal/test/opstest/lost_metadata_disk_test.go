@@ -15,6 +15,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // onHost runs a command that needs no broker.
@@ -136,6 +137,7 @@ func TestOutdatedLogStaysOfflineWithoutTheMetadataDisk(t *testing.T) {
 }
 
 func TestOutdatedLogIsNotAdopted(t *testing.T) {
+	testenv.SoakOnly(t)
 	for name, restoredLater := range map[string]bool{"restored before the replacement": false, "restored after it": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

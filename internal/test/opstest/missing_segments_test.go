@@ -103,6 +103,7 @@ func (s *site) expectRecords(topic string, want int) {
 }
 
 func TestSegmentsRemovedInACluster(t *testing.T) {
+	testenv.SoakOnly(t)
 	removeSegmentsInCluster(t, func(s *site) { must(t, s.Stop()) })
 }
 

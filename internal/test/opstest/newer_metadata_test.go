@@ -72,6 +72,7 @@ func (s *restoreSite) restoreControllers(change func()) {
 }
 
 func TestControllersReturnFromSnapshots(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := &restoreSite{site: newDedicatedSite(t, 2, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")}
 	must(t, s.Start(t.Context()))

@@ -89,6 +89,7 @@ func TestUpgradeReleasedDirectory(t *testing.T) {
 }
 
 func TestReassignmentResumesAndCancels(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	s.run("topic create big --replication-factor 1 -c follower.replication.throttled.replicas=*", "")

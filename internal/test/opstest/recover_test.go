@@ -210,6 +210,7 @@ func TestRecoverASecuredCluster(t *testing.T) {
 
 // Node 1 is recovered although node 2 has more: a later record, and the only replica of a topic.
 func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	first, second := s.Nodes[0], s.Nodes[1]

@@ -16,6 +16,7 @@ import (
 )
 
 func TestDeletionReachesANodeThatWasDownOrRestored(t *testing.T) {
+	testenv.SoakOnly(t)
 	s := startRestoreSite(t)
 	node := s.Nodes[2]
 	s.run("topic create first -p 1", "")
@@ -71,6 +72,7 @@ func TestRevivedTopicOutlastsItsDeletionAfterAMetadataRestore(t *testing.T) {
 // A restore brings back a deleted topic, which takes writes. The operator then keeps the history with the deletion.
 // The disks have no record of their history, as when it could not be written.
 func TestWritesToARevivedTopicOutlastItsEarlierDeletion(t *testing.T) {
+	testenv.SoakOnly(t)
 	testRevivedTopicAfterJoin(t, false)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 // createOn creates a topic with one partition and a minimum ISR of 1.
@@ -59,6 +60,7 @@ func (s *site) awaitSalvaged(dir string, want ...string) {
 }
 
 func TestReplacedAndRemovedLogsAreSalvaged(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newSite(t, "ringlog.disk.free.min.bytes=0")
 	first, second := s.Nodes[0], s.Nodes[1]

@@ -14,9 +14,11 @@ import (
 
 	"ringlog/internal/admin/salvageadmin"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestDivergenceIsExportedReplayedAndDropped(t *testing.T) {
+	testenv.SoakOnly(t)
 	const shared, lost = 100, 3000
 	// Small batches make the replay long enough to be killed.
 	s := startStaleSite(t, "-c min.insync.replicas=1 -c max.message.bytes=200000")
