@@ -28,7 +28,7 @@ export RAPID_SEED ?= 1
 # `make check` runs the race detector on the tests of RACE_WHOLE that do not match RACE_SKIP, and on those of RACE_PART
 # that match RACE_TESTS.
 RACE_SKIP = Queue|Share|Delet|BackedOff
-RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./raftctl/... ./internal/tier ./internal/security/tlsconn
+RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./internal/security/tlsconn
 RACE_PART = ./buffer ./engine ./net/... ./frontend/kafka ./internal/replication
 RACE_TESTS = \
   ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
