@@ -327,7 +327,8 @@ func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
 			s := startSite(t, shortSession)
 			s.fillSegments("t", "")
 			must(t, s.AwaitInSync(t.Context()))
-			must(t, s.Stop())
+			must(t, errors.Join(s.Nodes[0].Stop(), s.Nodes[1].Stop())) // so that the third stays eligible
+			s.Nodes[2].Kill()
 			intact := 0
 			for _, n := range s.Nodes[:2] {
 				files := segmentFiles(t, "t", n.DataDir)
