@@ -20,6 +20,8 @@ import (
 // logCheck is the check of one log: its segments in order, then the journal's part of it, then
 // the judgement that a start would come to.
 type logCheck struct {
+	// jumpedTo is where the log goes on if the last batch, which did not follow, had the right base offset. Otherwise it is 0.
+	jumpedTo int64
 	*verifier
 	log        *Log
 	label      string
@@ -259,7 +261,14 @@ func (c *logCheck) follow(f *file, s *segment.Summary, batch record.Batch, posit
 	c.report.Batches++
 	c.report.Records += int64(batch.RecordCount())
 	d := Damage{Severity: Lost, File: f.name, Position: position, Bytes: int64(len(batch)), Log: c.label, FromOffset: batch.BaseOffset(), ToOffset: batch.LastOffset() + 1, Do: doSealed}
-	expected, known := c.epochOf(batch.BaseOffset())
+	if c.jumpedTo > 0 && batch.BaseOffset() == c.jumpedTo { // the previous batch had the right offset after all
+		c.next = c.jumpedTo
+	}
+	start := c.next
+	if c.jumpedTo = 0; batch.BaseOffset() != start { // no checksum covers it
+		c.jumpedTo, d.FromOffset, d.ToOffset = batch.LastOffset()+1, start, start+int64(batch.LastOffsetDelta())+1
+	}
+	expected, known := c.epochOf(start)
 	switch {
 	case !follows(batch, c.next, c.epoch, s.BaseOffset):
 		d.What = fmt.Sprintf("the batch does not follow: offset %d of epoch %d, after offset %d of epoch %d", batch.BaseOffset(), batch.LeaderEpoch(), c.next, c.epoch)
@@ -268,7 +277,7 @@ func (c *logCheck) follow(f *file, s *segment.Summary, batch record.Batch, posit
 		d.What = fmt.Sprintf("the batch has leader epoch %d, and log.meta says %d (its checksum does not cover it)", batch.LeaderEpoch(), expected)
 		c.report.damage(d)
 	}
-	c.next = batch.LastOffset() + 1
+	c.next = d.ToOffset
 	if known {
 		c.epoch = max(c.epoch, expected) // one damaged epoch condemns one batch
 	} else {

@@ -87,7 +87,7 @@ var harms = []harm{
 		Lost, logFile(0, segment.LogSuffix), func(w *world) int64 { return w.starts[10] }, nil, 10, 15, "epoch"},
 	{"a base offset, which no checksum covers", func(w *world) {
 		binary.BigEndian.PutUint64(w.files[w.log(0, segment.LogSuffix)].Data[w.starts[10]:], 11)
-	}, Lost, logFile(0, segment.LogSuffix), func(w *world) int64 { return w.starts[10] }, nil, 11, 16, "does not follow"},
+	}, Lost, logFile(0, segment.LogSuffix), func(w *world) int64 { return w.starts[10] }, nil, 10, 15, "does not follow"},
 	{"a sealed segment that was cut short", func(w *world) {
 		f := w.files[w.log(0, segment.LogSuffix)]
 		f.Data = f.Data[:w.starts[30]]
