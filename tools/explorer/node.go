@@ -65,7 +65,8 @@ func (n *node) launch(binary string) error {
 	if n.PeerAdvertised != "" && n.endProxy == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		n.endProxy = cancel
-		if err := n.proxy.Add(ctx, n.Node, n.PeerAdvertised); err != nil {
+		// A child that this process has just forked holds the previous listener until it has executed its program.
+		if err := devcluster.Await(ctx, "the proxy's port", func(context.Context) error { return n.proxy.Add(ctx, n.Node, n.PeerAdvertised) }); err != nil {
 			return err
 		}
 	}
