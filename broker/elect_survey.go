@@ -28,11 +28,27 @@ func (b *Broker) runElector() {
 		if command := elector.Decide(asked, image, items, b.surveyLogs(items, brokers)); len(command.Verdicts) > 0 {
 			b.applySurvey(image, command)
 		}
+		b.electUncleanIfEnabled(elector.Blocked())
 		ctx, cancel := context.WithTimeout(b.closing, pause)
 		if pause = min(2*pause, surveyPauseMax); b.await(ctx, changed) == nil {
 			pause = surveyPauseMin
 		}
 		cancel()
+	}
+}
+
+// electUncleanIfEnabled applies unclean.leader.election.enable to partitions whose compared election is blocked.
+func (b *Broker) electUncleanIfEnabled(blocked []replication.SurveyItem) {
+	image := b.Image()
+	var names []PartitionName
+	for _, item := range blocked {
+		topic, exists := image.TopicByID(item.Topic)
+		if exists && topic.Partitions[item.Partition].LeaderEpoch == item.LeaderEpoch && b.Defaults().Topic(topic).UncleanLeaderElection {
+			names = append(names, PartitionName{topic.Name, item.Partition})
+		}
+	}
+	if len(names) > 0 {
+		b.ElectUnclean(b.closing, names)
 	}
 }
 
@@ -69,6 +85,8 @@ func (b *Broker) applySurvey(image *meta.Image, command meta.ApplySurvey) {
 			if elected++; len(v.Uncompared)+len(v.Reviews) > 0 {
 				incomplete++
 			}
+			fallthrough
+		case v.Op == meta.VerdictExclude:
 			for _, broker := range v.Stale {
 				b.log.Warn("a replica lacks committed records and is not elected; its disk may have been restored", "topic", topic.Name, "partition", v.Partition, "broker", broker)
 			}

@@ -57,13 +57,22 @@ func (b *Broker) Elect(ctx context.Context, names []PartitionName, unclean bool)
 		case p.Leader == old.Leader && reason != "":
 			errs[i] = leaderFaultError{fmt.Sprintf("broker %d leads but %s; run ringlog cluster status for the remedy", p.Leader, reason), kind}
 		case p.Leader == old.Leader || faults[name] == "" || !unclean:
-		case p.UncleanEpoch > old.LeaderEpoch:
-			errs[i], losses[i] = nil, fmt.Sprintf("broker %d leads after another unclean election; records may be lost", p.Leader)
 		default:
-			errs[i], losses[i] = nil, fmt.Sprintf("broker %d leads; it has all committed records", p.Leader)
+			errs[i], losses[i] = nil, describeSuccessor(before, old, p)
 		}
 	}
 	return losses, errs
+}
+
+// describeSuccessor says what was lost when another election replaced the withdrawn leader of old, a partition of before.
+func describeSuccessor(before *meta.Image, old, p *meta.Partition) string {
+	switch {
+	case p.UncleanEpoch > old.LeaderEpoch:
+		return fmt.Sprintf("broker %d leads after another unclean election; records may be lost", p.Leader)
+	case !before.Finalized(meta.FeatureStepDown) && !before.MaySucceed(old, p.Leader): // an older elector ignores the failed log
+		return fmt.Sprintf("broker %d leads; records may be lost if its disk was restored", p.Leader)
+	}
+	return fmt.Sprintf("broker %d leads; it has all committed records", p.Leader)
 }
 
 // describeLeaderFault returns what keeps the leader from serving, or "".

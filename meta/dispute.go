@@ -70,6 +70,7 @@ const (
 	VerdictElect    VerdictOp = iota // Broker leads a leaderless partition
 	VerdictWithdraw                  // Broker's log extends the leader's, which steps down so that the logs are compared at rest
 	VerdictDismiss                   // Broker's log does not extend the leader's; it may truncate uncommitted records
+	VerdictExclude                   // Broker has the best log, yet a failed one shows that it lacks committed records; only in ApplyReviews
 )
 
 // Verdict is the decision about one partition. Any change of the partition, or a restart of Broker, voids it.
@@ -81,7 +82,7 @@ type Verdict struct {
 	Broker         int32
 	BrokerEpoch    int64
 
-	// The next fields are for VerdictElect.
+	// The next fields are for VerdictElect. VerdictExclude uses only Stale.
 
 	// LeaderEpoch is the new epoch.
 	LeaderEpoch int32
@@ -121,7 +122,7 @@ func (i *Image) checkVerdict(v Verdict, p *Partition) error {
 	switch _, err := i.brokerAt(v.Broker, v.BrokerEpoch); {
 	case err != nil:
 		return err
-	case p.PartitionEpoch != v.PartitionEpoch || (v.Op == VerdictElect) != (p.Leader == NoLeader):
+	case p.PartitionEpoch != v.PartitionEpoch || (v.Op == VerdictElect || v.Op == VerdictExclude) != (p.Leader == NoLeader):
 		return ErrStalePartition
 	case !i.available(p, v.Broker) || !slices.Contains(p.Replicas, v.Broker):
 		return fmt.Errorf("%w: broker %d is down", ErrIneligibleReplica, v.Broker)

@@ -49,16 +49,18 @@ func (e *encoder) verdict(v Verdict) {
 	e.int32s(v.Uncompared)
 }
 
-func (d *decoder) verdict() Verdict {
+func (d *decoder) verdict(last VerdictOp) Verdict {
 	return Verdict{
-		Topic: d.id(), Partition: d.int32(), PartitionEpoch: d.int32(), Op: VerdictOp(d.enum("operation", uint64(VerdictDismiss))),
+		Topic: d.id(), Partition: d.int32(), PartitionEpoch: d.int32(), Op: VerdictOp(d.enum("operation", uint64(last))),
 		Broker: d.int32(), BrokerEpoch: d.signed(), LeaderEpoch: d.int32(), Stale: d.int32s(), Uncompared: d.int32s(),
 	}
 }
 
 func (command ApplySurvey) encode(e *encoder) { encodeList(e, command.Verdicts, e.verdict) }
 
-func decodeApplySurvey(d *decoder) Command { return ApplySurvey{Verdicts: decodeList(d, d.verdict)} }
+func decodeApplySurvey(d *decoder) Command {
+	return ApplySurvey{Verdicts: decodeList(d, func() Verdict { return d.verdict(VerdictDismiss) })}
+}
 
 func (command SkipProducerIDs) encode(e *encoder) { e.unsigned(uint64(command.Count)) }
 

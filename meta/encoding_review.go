@@ -42,7 +42,7 @@ func (command ApplyReviews) encode(e *encoder) {
 
 func decodeApplyReviews(d *decoder) Command {
 	return ApplyReviews{Verdicts: decodeList(d, func() Verdict {
-		v := d.verdict()
+		v := d.verdict(VerdictExclude)
 		v.Reviews, v.Foreign = decodeList(d, d.review), d.boolean()
 		return v
 	})}

@@ -129,6 +129,9 @@ func (command ApplyReviews) apply(c *change) (Result, error) {
 		case VerdictWithdraw:
 			p.withdrawLeader()
 			return nil
+		case VerdictExclude:
+			p.ELR = except(p.ELR, v.Stale...)
+			return nil
 		case VerdictElect:
 			p.electCompared(v)
 			if p.UncommittedEpoch == 0 || v.Foreign {

@@ -48,6 +48,18 @@ func (c comparison) refuted(s *LogSummary) bool {
 	})
 }
 
+// failedWitnesses returns the running eligible replicas whose logs are listed as offline. Each may refute a candidate.
+func (c comparison) failedWitnesses() []int32 {
+	return slices.DeleteFunc(slices.Clone(c.p.ELR), func(broker int32) bool {
+		return !c.image.Alive(broker) || !c.image.OnOfflineDisk(c.p, broker) || c.missed(broker)
+	})
+}
+
+// blocked reports whether a failed log keeps best from being elected, by refuting it or by not having responded.
+func (c comparison) blocked(best *LogSummary) bool {
+	return best != nil && (c.refuted(best) || slices.ContainsFunc(c.failedWitnesses(), c.silent))
+}
+
 // missed reports whether a replica has not been compared since an earlier election.
 func (c comparison) missed(broker int32) bool {
 	_, reviewed := c.p.Review(broker)

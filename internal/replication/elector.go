@@ -28,8 +28,15 @@ type Elector struct {
 	session   time.Duration
 	epochSkip int32
 	next      int // where the next survey begins, if it cannot cover all partitions
-	since     map[SurveyItem]time.Duration
+	waits     map[SurveyItem]electionWait
+	blocked   []SurveyItem
 	troubled  troubledTopics
+}
+
+// electionWait begins again when a failed witness stops or recovers, so that it has the usual time to return.
+type electionWait struct {
+	since           time.Duration
+	failedWitnesses int
 }
 
 // NewElector returns the Elector of a broker with the given broker.session.timeout.ms.
@@ -39,22 +46,22 @@ func NewElector(self int32, sessionTimeout time.Duration, random *rand.Rand) *El
 
 // Plan returns the partitions to survey and the live brokers that host them.
 func (e *Elector) Plan(now time.Duration, image *meta.Image) (items []SurveyItem, brokers []int32) {
-	previous := e.since
-	e.since = nil
+	previous := e.waits
+	e.waits, e.blocked = nil, nil
 	if electingBroker(image) != e.self {
 		return nil, nil
 	}
-	e.since = make(map[SurveyItem]time.Duration)
+	e.waits = make(map[SurveyItem]electionWait)
 	for topic, p := range e.troubled.partitions(image) {
 		if !image.AwaitsSurvey(p) && !awaitsJudgement(image, p) {
 			continue
 		}
 		item := SurveyItem{topic.ID, p.ID, p.LeaderEpoch}
-		since, known := previous[item]
-		if !known {
-			since = now
+		wait := electionWait{now, len(comparison{image: image, p: p}.failedWitnesses())}
+		if before, known := previous[item]; known && before.failedWitnesses <= wait.failedWitnesses {
+			wait.since = before.since
 		}
-		items, e.since[item] = append(items, item), since
+		items, e.waits[item] = append(items, item), wait
 		for _, broker := range p.Replicas {
 			if image.Alive(broker) && !slices.Contains(brokers, broker) {
 				brokers = append(brokers, broker)
@@ -100,7 +107,13 @@ func (e *Elector) Decide(now time.Duration, image *meta.Image, items []SurveyIte
 				s.Start = 0 // the records below the local start are not deleted, but remote
 			}
 		}
-		verdict, decided := c.decide(e.waited(now - e.since[item]))
+		waited := e.waited(now - e.waits[item].since)
+		verdict, decided := c.decide(waited)
+		if !decided && waited == overdue && c.p.Leader == meta.NoLeader {
+			if best, _ := c.best(); c.blocked(best) {
+				e.blocked = append(e.blocked, item)
+			}
+		}
 		if verdict.Op == meta.VerdictElect {
 			verdict.LeaderEpoch += e.epochSkip
 			for i := range verdict.Reviews {
@@ -116,6 +129,10 @@ func (e *Elector) Decide(now time.Duration, image *meta.Image, items []SurveyIte
 	}
 	return command
 }
+
+// Blocked returns the overdue elections of the last plan that Decide has left open because of a failed log. Unless that
+// log returns or responds, only an unclean election gives them a leader.
+func (e *Elector) Blocked() []SurveyItem { return e.blocked }
 
 // awaitsJudgement reports whether a running replica waits for a comparison with the partition's leader.
 func awaitsJudgement(image *meta.Image, p *meta.Partition) bool {

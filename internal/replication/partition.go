@@ -44,6 +44,8 @@ type partition struct {
 	// inherited is what the log had stored when this broker was elected, until another leads. Earlier leaders may have
 	// committed all of it.
 	inherited int64
+	// closed is the last state of a log that was open in this process, while log is nil.
+	closed *engine.LogState
 	// activeUnder is the partition as it was when this log could last receive records, or nil if that is unknown.
 	activeUnder *meta.Partition
 
@@ -82,8 +84,12 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		return
 	}
 	if p == nil || p.log != log || p.replica.ID != replica.ID {
+		old := p
 		p.remove()
 		p = &partition{node: n, key: key, topic: topic.Name, internal: topic.Internal, meta: m, replica: replica, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
+		if old != nil && old.replica.ID == replica.ID {
+			p.continueFrom(old)
+		}
 		p.recall(n.options.Stored)
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {
@@ -112,6 +118,17 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		p.leader.reconcile()
 	}
 	p.touch()
+}
+
+// continueFrom keeps what must outlast the closing and reopening of a log. A closed one still testifies.
+func (p *partition) continueFrom(old *partition) {
+	if p.deposed = old.deposed; p.log != nil {
+		return
+	}
+	p.closed, p.ledEpoch = old.lastState(), old.ledEpoch
+	if p.meta.Leader == meta.NoLeader || p.meta.LeaderEpoch == old.meta.LeaderEpoch {
+		p.inherited = old.inherited
+	}
 }
 
 // remove ends the replication of a partition, which may be nil.

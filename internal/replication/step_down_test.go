@@ -375,22 +375,20 @@ func TestLeaderThatCannotStoreWithdrawsForAnEligibleReplica(t *testing.T) {
 		"poisoned": func(r restoreRig, h *host) { r.poison(h) },
 		"hung":     func(_ restoreRig, h *host) { h.health.Stalled = true },
 	} {
-		for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-			t.Run(fmt.Sprint(name, " ", level), func(t *testing.T) {
-				r := withElectors(newRig(t, engine.LogConfig{}, nil), level)
-				r.produce(plain("a", "1"))
-				r.cut(3, 2)
-				fail(r, r.hosts[1])
-				r.severed = between(1, 2, 3) // it feeds nobody
-				r.start(3)
-				r.listWithdrawnFor(2 * drainWait)
-				r.expectLeader(1, 1) // broker 3 is not eligible
-				r.start(2)
-				r.listWithdrawn("the intact replica to lead", ledBy(2))
-				r.listWithdrawn("a second copy", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
-				r.expectPrefix("a=1")
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			r := withElectors(newRig(t, engine.LogConfig{}, nil), meta.LevelMax)
+			r.produce(plain("a", "1"))
+			r.cut(3, 2)
+			fail(r, r.hosts[1])
+			r.severed = between(1, 2, 3) // it feeds nobody
+			r.start(3)
+			r.listWithdrawnFor(2 * drainWait)
+			r.expectLeader(1, 1) // broker 3 is not eligible
+			r.start(2)
+			r.listWithdrawn("the intact replica to lead", ledBy(2))
+			r.listWithdrawn("a second copy", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
+			r.expectPrefix("a=1")
+		})
 	}
 }
 

@@ -20,7 +20,7 @@ type LogSummary struct {
 	SurveyItem
 	Broker      int32
 	BrokerEpoch int64
-	// Failed says that the log cannot be used. If it is open, Epochs, End and Led are still set, and HighWatermark is the
+	// Failed says that the log cannot be used. If it is or was open, Epochs, End and Led are still set, and HighWatermark is the
 	// end of the records that a successor must have.
 	Failed                    bool
 	Epochs                    engine.Epochs
@@ -47,7 +47,11 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			continue
 		}
 		summary := LogSummary{SurveyItem: item, Broker: n.options.NodeID, BrokerEpoch: n.options.BrokerEpoch, Failed: p.log == nil || p.log.State().Err != nil}
-		if summary.Failed = summary.Failed || n.image.OnOfflineDisk(p.meta, n.options.NodeID); summary.Failed {
+		listed := n.image.OnOfflineDisk(p.meta, n.options.NodeID)
+		if listed && !summary.Failed && !p.diskOffline() && !p.disk().Stalled {
+			continue // it works again, and will be a candidate as soon as the metadata says so
+		}
+		if summary.Failed = summary.Failed || listed; summary.Failed {
 			p.testify(&summary)
 		} else {
 			s := p.log.State()
@@ -71,12 +75,17 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 // testify adds what a failed log knows to be committed. A new leader's high watermark lags behind its predecessor's, so
 // it also vouches for what it has inherited. The records of a relaxed topic may be lost with a disk.
 func (p *partition) testify(summary *LogSummary) {
-	if p.log == nil {
-		return
-	}
-	if s := p.log.State(); s.Err == nil || !p.relaxed {
+	if s := p.lastState(); s != nil && (s.Err == nil || !p.relaxed) {
 		summary.Epochs, summary.HighWatermark, summary.End, summary.Led = s.Epochs, max(s.HighWatermark, min(p.inherited, s.Next)), s.Next, p.ledEpoch
 	}
+}
+
+// lastState returns the state of the log, also if it has been closed since, or nil if it has never been open.
+func (p *partition) lastState() *engine.LogState {
+	if p.log == nil {
+		return p.closed
+	}
+	return new(p.log.State())
 }
 
 // recall takes what this broker's disk knew at startup; stored may be nil. A broker stores an epoch before it acts

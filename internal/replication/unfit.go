@@ -79,6 +79,8 @@ func (p *partition) mustWithdraw() bool {
 		return false
 	case p.log == nil:
 		return len(m.ISR) == 1 && (p.replica.Made || n.image.HasStandby(m, self))
+	case !n.image.Finalized(meta.FeatureStepDown): // an older elector would ignore what this log knows to be committed
+		return false
 	case p.state.Err == nil:
 		return len(m.ISR) <= int(m.MinISR) && n.image.HasStandby(m, self) && !p.standbysAre(func(r *remote) bool { return r.feed != nil && r.unwritable })
 	}

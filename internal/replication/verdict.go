@@ -74,7 +74,10 @@ func (c comparison) ready(waited patience, ambiguous bool) bool {
 // elect chooses the leader of a leaderless partition, and says which replicas may not simply follow it.
 func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 	best, ambiguous := c.best()
-	if best == nil || c.refuted(best) || !c.ready(waited, ambiguous) {
+	if c.blocked(best) {
+		return c.exclude(best, waited)
+	}
+	if best == nil || !c.ready(waited, ambiguous) {
 		return v, false
 	}
 	v = verdictFor(meta.VerdictElect, best)
@@ -99,6 +102,21 @@ func (c comparison) elect(waited patience) (v meta.Verdict, decided bool) {
 		v.Foreign = c.foreign(best)
 	}
 	return v, true
+}
+
+// exclude ends the eligibility of refuted replicas, so that they are not elected once the failed log is gone. It
+// first waits for silent replicas, because one with all records can only be elected in place of an eligible one.
+func (c comparison) exclude(best *LogSummary, waited patience) (v meta.Verdict, decided bool) {
+	if !c.image.Finalized(meta.FeatureStepDown) || !c.refuted(best) || waited != overdue && slices.ContainsFunc(c.p.Replicas, c.silent) {
+		return v, false
+	}
+	v = verdictFor(meta.VerdictExclude, best)
+	for _, broker := range c.p.ELR {
+		if s := c.log(broker); s != nil && c.refuted(s) {
+			v.Stale = append(v.Stale, broker)
+		}
+	}
+	return v, len(v.Stale) > 0
 }
 
 // reviewAfterElection returns the review of a replica that was absent, or has records that the winner lacks.

@@ -2,8 +2,11 @@ package opstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -161,6 +164,38 @@ func TestElectionIsNeededWhenTheLastInSyncLogFails(t *testing.T) {
 	must(t, s.Nodes[1].Start(t.Context()))
 	s.eventually("cluster elect orders --unclean", "broker 2 leads; records from offset")
 	s.fill("orders", 1, 1)
+}
+
+// Broker 2 returns from a copy that lacks five committed records, while the leader's disk hangs.
+func TestRestoredReplicaReplacesAHungLeaderOnlyUncleanly(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := startFailingLeader(t, false, "")
+	n, backup := s.Nodes[1], filepath.Join(t.TempDir(), "backup")
+	must(t, n.Stop())
+	must(t, os.CopyFS(backup, os.DirFS(n.DataDir)))
+	must(t, n.Start(t.Context()))
+	must(t, s.AwaitInSync(t.Context()))
+	s.awaitLeader(1)
+	s.fill("orders", 5, 1)
+	must(t, n.Stop())
+	must(t, os.RemoveAll(n.DataDir))
+	must(t, os.CopyFS(n.DataDir, os.DirFS(backup)))
+	s.disk.Hang(faultfs.Write, "*")
+	s.writeUntilRejected()
+	must(t, n.Start(t.Context()))
+	must(t, devcluster.Await(t.Context(), "the objection", func(context.Context) error {
+		if log := s.Nodes[0].LogTail(1000); !strings.Contains(log, "a replica lacks committed records and is not elected") {
+			return errors.New(log)
+		}
+		return nil
+	}))
+	s.awaitLeader(-1)
+	s.awaitRemedy("partitions-offline", "elect --unclean orders")
+	s.run("topic alter orders --set unclean.leader.election.enable=true", "")
+	s.awaitLeader(2)
+	s.disk.Heal()
+	s.eventually("salvage list", "unclean-election")
 }
 
 func TestElectNamesThePoisonedLogOfAStandaloneBroker(t *testing.T) {
