@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,10 @@ const (
 type damageWatch struct {
 	verdicts atomic.Pointer[map[engine.LogID]damageVerdict]
 	repairs  rangeRepairs
+	// givenUp lists the replicas that watchGaps cannot rid of records. Only watchGaps replaces it.
+	givenUp atomic.Pointer[[]features.Damage]
+	// accepting has the engine.LogID of each log for which AcceptGap runs.
+	accepting sync.Map
 }
 
 type damageVerdict struct {
@@ -109,7 +114,10 @@ func (b *Broker) Damage() (all []features.Damage) {
 			all = append(all, v.Damage)
 		}
 	}
-	slices.SortFunc(all, func(a, b features.Damage) int {
+	if givenUp := b.damage.givenUp.Load(); givenUp != nil {
+		all = append(all, *givenUp...)
+	}
+	slices.SortStableFunc(all, func(a, b features.Damage) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all
@@ -165,6 +173,7 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 		leader.Outlook = b.previewGap(x, s, v.Lost, wake)
 	}
 	judgeGap(&v.Damage, leader)
+	v.Unusable = b.unusableCopies(x, s, rangesOf(v.Lost))
 	v.Compacted = len(v.Lost) > 0 && x.topic.Config.Compact
 	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
 		v.TrimDeletes, v.TrimDeletesRemote = true, true

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ringlog/engine"
+	"ringlog/internal/base/features"
 	"ringlog/internal/repair"
 	"ringlog/meta"
 	"ringlog/record"
@@ -15,14 +16,20 @@ import (
 // mixture of both could change the outcome of a transaction. So the metadata lists the gaps, and such a replica sets
 // its records aside and quarantines them. The ordinary repair then replaces them.
 
-// recordGaps stores the lost offsets in the metadata of a cluster. It precedes their replacement.
-func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges) error {
-	if !b.Image().Clustered() {
-		return nil
+// recordGaps stores the lost offsets in the metadata of a cluster. It precedes their replacement, and returns its number.
+func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges) (acceptance int32, err error) {
+	image := b.Image()
+	if !image.Clustered() {
+		return 0, nil
 	}
+	topic, exists := image.TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
+	if !exists {
+		return 0, ErrUnknownTopicID
+	}
+	acceptance = topic.Partitions[x.Partition].LastAcceptance() + 1
 	command := meta.RecordGaps{Topic: x.topic.ID, Partition: x.Partition, Start: x.readable.Start}
 	for _, r := range lost {
-		command.Gaps = append(command.Gaps, meta.Gap{From: r.From, To: r.To, Epoch: x.partition().LeaderEpoch})
+		command.Gaps = append(command.Gaps, meta.Gap{From: r.From, To: r.To, Epoch: x.partition().LeaderEpoch, Acceptance: acceptance})
 	}
 	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
 	defer cancel()
@@ -31,27 +38,41 @@ func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges) error {
 		err = errors.Join(applied.Errors...)
 	}
 	if errors.Is(err, meta.ErrStalePartition) {
-		return ErrNotLeader
+		return 0, ErrNotLeader
 	} else if err != nil {
-		return fmt.Errorf("%w: cannot record the gap in the metadata: %v", ErrLogOffline, err)
+		return 0, fmt.Errorf("%w: cannot record the gap in the metadata: %v", ErrLogOffline, err)
+	}
+	return acceptance, nil
+}
+
+// rejectGivenUp fails if batches of a local log have what a gap has replaced. Readers call it because watchGaps may not
+// have quarantined those yet.
+func rejectGivenUp(log *engine.Log, p *meta.Partition, batches ...[]byte) error {
+	for _, some := range batches {
+		if givenUp := repair.GivenUp(p.Gaps, some); len(givenUp) > 0 {
+			return fmt.Errorf("%w: %s still has offsets %s, which an operator has given up", ErrLogOffline, log.Label(), spansOf(givenUp))
+		}
 	}
 	return nil
 }
 
 // gapCheck has the offsets at which a log was found to agree with the gaps. A truncation needs another leader epoch.
 type gapCheck struct {
-	epoch  int32
-	agreed repair.Ranges
-	failed bool
+	epoch, acceptance int32
+	agreed            repair.Ranges
+	failed            bool
+	// kept has the offsets whose records were given up and could not be set aside, or quarantined.
+	kept repair.Ranges
 }
 
-// watchGaps compares each local log with its partition's gaps, once for each leader epoch.
+// watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
 func (b *Broker) watchGaps() {
 	store, isEngine := b.engine.(*engine.Engine)
 	var checks map[*engine.Log]gapCheck
 	for ; isEngine && b.options.Cluster != nil && b.closing.Err() == nil; sleep(b.closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
+		var kept []features.Damage
 		for topic := range b.Topics() {
 			for i := range topic.logs {
 				log, p := topic.logs[i].log, &topic.Partitions[i]
@@ -59,8 +80,8 @@ func (b *Broker) watchGaps() {
 					continue
 				}
 				check := before[log]
-				if check.epoch != p.LeaderEpoch {
-					check = gapCheck{epoch: p.LeaderEpoch}
+				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
+					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
 				x := newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
 				err := b.conform(store, &x, &check)
@@ -68,16 +89,21 @@ func (b *Broker) watchGaps() {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
 				check.failed = err != nil
-				checks[log] = check
+				if checks[log] = check; len(check.kept) > 0 {
+					d := describeDamage(x.PartitionName, check.kept)
+					d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()
+					kept = append(kept, d)
+				}
 			}
 		}
+		b.damage.givenUp.Store(&kept)
 	}
 }
 
 // conform reads the offsets of gaps that check lacks, and discards the records that a log has there.
 func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (failures error) {
 	readable := x.readable.copyUnder(check.epoch).Readable()
-	check.agreed = check.agreed.Within(readable)
+	check.agreed, check.kept = check.agreed.Within(readable), nil
 	unchecked := readable.Without(check.agreed)
 	var agreed repair.Ranges
 	defer func() { check.agreed = check.agreed.Union(agreed) }()
@@ -94,6 +120,9 @@ func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (
 			if err == nil {
 				b.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
 				err = store.Discard(b.closing, x.log.ID(), part)
+			}
+			if err != nil {
+				check.kept = check.kept.Union(repair.Ranges{part})
 			}
 		}
 		if failures = errors.Join(failures, err); err == nil && len(givenUp) == 0 {

@@ -34,16 +34,21 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 	if !b.repairsRanges() {
 		return gaps, b.Image().RequireFeature(meta.FeatureRangeRepair)
 	}
+	if !q.DryRun { // of two at once, one would make the other's batches look outdated
+		for _, busy := b.damage.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = b.damage.accepting.LoadOrStore(log.ID(), nil) {
+			if sleep(ctx, gapPoll); ctx.Err() != nil {
+				return gaps, fmt.Errorf("%w: another accept-gap is still running for %s-%d", ErrLogOffline, topic.Name, q.Partition)
+			}
+		}
+		defer b.damage.accepting.Delete(log.ID())
+	}
 	f, err := b.findLoss(ctx, store, PartitionName{topic.Name, q.Partition}, topic, log)
 	if err != nil || len(f.plan.Missing) == 0 {
 		return gaps, err
 	}
 	lost := f.plan.Missing
-	var allowed repair.Ranges
-	for _, span := range q.Within {
-		allowed = allowed.Union(repair.Between(span.First, span.Last+1))
-	}
-	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(allowed)) > 0 {
+	gaps.Unusable = b.unusableCopies(f.damaged, f.situation, lost)
+	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(rangesOf(q.Within))) > 0 {
 		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
 	}
 	markers, undecided, err := f.gapMarkers(ctx, store)
@@ -68,6 +73,31 @@ func spansOf(ranges repair.Ranges) (spans features.Spans) {
 		spans = append(spans, features.Span{First: r.From, Last: r.To - 1})
 	}
 	return spans
+}
+
+func rangesOf(spans features.Spans) (ranges repair.Ranges) {
+	for _, span := range spans {
+		ranges = append(ranges, repair.Between(span.First, span.Last+1)...)
+	}
+	return ranges.Union(nil)
+}
+
+// unusableCopies names the copies that may have records at lost offsets although no patch may use them.
+func (b *Broker) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u features.Unusable) {
+	if len(lost) == 0 {
+		return u
+	}
+	for _, broker := range x.partition().Replicas {
+		other := s.Others[broker]
+		if broker == b.options.NodeID {
+			other = s.Own
+		}
+		if log, _ := x.partition().Log(broker); log.Previous != (meta.LogID{}) || len(lost.Within(other.Readable())) > 0 {
+			u.Brokers = append(u.Brokers, broker)
+		}
+	}
+	u.Store = s.Compacted > 0 && len(lost.Within(s.Others[repair.Store].Readable()).Without(s.Rejected[repair.Store])) > 0
+	return u
 }
 
 // findLoss repairs what can be repaired, and returns a plan whose missing offsets are lost.
@@ -123,17 +153,18 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) e
 	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
 		return err
 	}
-	if err := b.recordGaps(x, lost); err != nil {
+	acceptance, err := b.recordGaps(x, lost)
+	if err != nil {
 		return err
 	}
-	_, err := store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined,
+	_, err = store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined,
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			state := x.log.State()
 			if b.options.Cluster != nil && matchedEpoch(state) != x.partition().LeaderEpoch {
 				return engine.PatchBatches{}, ErrNotLeader
 			}
 			if gap, isLost := lost.Find(max(offset, f.situation.Own.Start)); isLost {
-				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(markers), Cleaned: state.Cleaned}, nil
+				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(markers, acceptance), Cleaned: state.Cleaned}, nil
 			}
 			return f.fetch(ctx, defect, offset)
 		}})

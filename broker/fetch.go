@@ -259,6 +259,9 @@ func (f *Fetch) readDone(read *engine.Read) {
 	for i := range read.Parts {
 		from, to := &read.Parts[i], &f.Parts[f.partOf[i]]
 		err := from.Err
+		if p := &to.Topic.Partitions[to.Partition]; err == nil && len(p.Gaps) > 0 {
+			err = rejectGivenUp(from.Log, p, from.Batches...)
+		}
 		if f.ReadCommitted && err == nil {
 			to.Aborted, err = abortedIn(from)
 		}

@@ -9,6 +9,7 @@ import (
 	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/internal/replication"
+	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"
 )
@@ -63,7 +64,9 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	if err != nil {
 		return err
 	}
+	p := new(meta.Partition)
 	if topic, ok := l.broker.Image().Topic(l.topic); ok {
+		p = &topic.Partitions[partition]
 		if err := l.broker.awaitReplicas(ctx, topic, partition, replication.Wait{Committed: true, Timeout: replicaWaitTimeout}); err != nil {
 			return coordinatorError(err)
 		}
@@ -72,8 +75,8 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	var reader record.Reader
 	defer reader.Close()
 	return l.broker.scanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
-		if batch.Control() {
-			return true, nil
+		if err := rejectGivenUp(log, p, batch); err != nil || batch.Control() {
+			return true, err
 		}
 		reader.Reset(batch)
 		for reader.Next() {

@@ -2,10 +2,8 @@ package broker
 
 import (
 	"context"
-	"fmt"
 
 	"ringlog/engine"
-	"ringlog/internal/repair"
 	"ringlog/meta"
 )
 
@@ -47,8 +45,8 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 		final := part.Bytes > 0 || offset >= part.Frontiers.HighWatermark
 		read.Release()
 		if topic, exists := l.broker.Image().TopicByID(l.topic); exists {
-			if givenUp := repair.GivenUp(topic.Partitions[l.partition].Gaps, dst); len(givenUp) > 0 {
-				return nil, fmt.Errorf("%s still has offsets %s, which an operator has given up", l.log.Label(), spansOf(givenUp))
+			if err := rejectGivenUp(l.log, &topic.Partitions[l.partition], dst); err != nil {
+				return nil, err
 			}
 		}
 		if final {

@@ -13,6 +13,17 @@ const GapsMax = 16384
 type Gap struct {
 	From, To int64
 	Epoch    int32
+	// Acceptance is higher than in the partition's earlier gaps. The batches that replace the records carry it, because
+	// they can be lost in turn, and be replaced with other transaction markers.
+	Acceptance int32
+}
+
+// LastAcceptance returns the highest Gap.Acceptance, or 0.
+func (p *Partition) LastAcceptance() (last int32) {
+	for _, g := range p.Gaps {
+		last = max(last, g.Acceptance)
+	}
+	return last
 }
 
 // RecordGaps adds to Partition.Gaps, so that a restored replica learns of them. Its result is an Applied with one error.
@@ -67,11 +78,12 @@ func (e *encoder) gaps(gaps []Gap) {
 		e.signed(g.From)
 		e.signed(g.To)
 		e.signed(int64(g.Epoch))
+		e.signed(int64(g.Acceptance))
 	})
 }
 
 func (d *decoder) gaps() []Gap {
-	return decodeList(d, func() Gap { return Gap{d.signed(), d.signed(), d.int32()} })
+	return decodeList(d, func() Gap { return Gap{d.signed(), d.signed(), d.int32(), d.int32()} })
 }
 
 func hasGaps(image *Image) bool {

@@ -15,30 +15,30 @@ func TestGapsAreRecordedByTheLeaderAndBounded(t *testing.T) {
 	record := func(start int64, gaps ...Gap) error {
 		return r.try(RecordGaps{Topic: r.image.topics[0].ID, Start: start, Gaps: gaps})
 	}
-	if err := errors.Join(record(0, Gap{5, 6, 100}, Gap{9, 12, 100}), record(0, Gap{4, 7, 100})); err != nil {
+	if err := errors.Join(record(0, Gap{5, 6, 100, 1}, Gap{9, 12, 100, 1}), record(0, Gap{4, 7, 100, 1})); err != nil {
 		t.Fatal(err)
 	}
-	if err := record(0, Gap{20, 21, 99}); !errors.Is(err, ErrStalePartition) {
+	if err := record(0, Gap{20, 21, 99, 1}); !errors.Is(err, ErrStalePartition) {
 		t.Errorf("a former leader: %v", err)
 	}
 	stored, err := DecodeImage(AppendImage(nil, r.image))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := stored.topics[0].Partitions[0].Gaps; !slices.Equal(got, []Gap{{9, 12, 100}, {4, 7, 100}}) {
+	if got := stored.topics[0].Partitions[0].Gaps; !slices.Equal(got, []Gap{{9, 12, 100, 1}, {4, 7, 100, 1}}) {
 		t.Errorf("the snapshot has %v", got)
 	}
-	r.image.topics[0].Partitions[0].Gaps = slices.Repeat([]Gap{{4, 7, 100}}, GapsMax)
-	if err := record(6, Gap{20, 21, 100}); !errors.Is(err, ErrInvalidRequest) {
+	r.image.topics[0].Partitions[0].Gaps = slices.Repeat([]Gap{{4, 7, 100, 1}}, GapsMax)
+	if err := record(6, Gap{20, 21, 100, 1}); !errors.Is(err, ErrInvalidRequest) {
 		t.Errorf("one gap too many: %v", err)
 	}
-	if err := record(7, Gap{20, 21, 100}); err != nil || len(r.image.topics[0].Partitions[0].Gaps) != 1 {
+	if err := record(7, Gap{20, 21, 100, 1}); err != nil || len(r.image.topics[0].Partitions[0].Gaps) != 1 {
 		t.Errorf("after a trim: %v", err)
 	}
 }
 
 func TestGapsFormat(t *testing.T) {
-	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5}}}
+	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5, 6}}}
 	frame := AppendCommand(nil, command)
 	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
 		t.Errorf("the command is read as %+v: %v", decoded, err)

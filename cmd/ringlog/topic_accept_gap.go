@@ -74,7 +74,7 @@ func (app *application) acceptGap(ctx context.Context, client *kgo.Client, reque
 		if len(found.Lost) == 0 {
 			return app.printGaps(preview, found)
 		}
-		warning := fmt.Sprintf("This permanently gives up %s.%s", describeGaps(request, found), describeAborted(found))
+		warning := fmt.Sprintf("This permanently gives up %s.%s", describeGaps(request, found), describeEffects(found))
 		if err := app.confirmLoss(ctx, false, warning, fmt.Sprintf("offsets %s were not given up", found.Lost)); err != nil {
 			return err
 		}
@@ -91,7 +91,10 @@ func describeGaps(r features.GapRequest, found features.Gaps) string {
 	return fmt.Sprintf("%s of %s-%d: %s", count(int(found.Lost.Count()), "offset"), r.Topic, r.Partition, found.Lost)
 }
 
-func describeAborted(found features.Gaps) (text string) {
+func describeEffects(found features.Gaps) (text string) {
+	if unusable := found.Unusable.String(); unusable != "" {
+		text = "\n" + unusable + "."
+	}
 	for _, a := range found.Aborted {
 		text += fmt.Sprintf("\nThe outcome of producer %d's transaction at offsets %s is unknown, so it counts as aborted.", a.ProducerID, features.Spans{a.Span})
 	}
@@ -108,9 +111,9 @@ func (app *application) printGaps(r features.GapRequest, found features.Gaps) er
 		case len(found.Lost) == 0:
 			fmt.Fprintf(app.output, "No records of %s-%d are known to be lost.\n", r.Topic, r.Partition)
 		case r.DryRun:
-			fmt.Fprintf(app.output, "Would give up %s.%s\n", describeGaps(r, found), describeAborted(found))
+			fmt.Fprintf(app.output, "Would give up %s.%s\n", describeGaps(r, found), describeEffects(found))
 		default:
-			fmt.Fprintf(app.output, "Gave up %s.%s\n", describeGaps(r, found), describeAborted(found))
+			fmt.Fprintf(app.output, "Gave up %s.%s\n", describeGaps(r, found), describeEffects(found))
 		}
 	})
 }

@@ -37,7 +37,7 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 		}
 		base, end := batch.BaseOffset(), min(batch.LastOffset()+1, t.To)
 		if base > next && base <= t.Start && base < t.To {
-			fitted, next = t.appendEmpty(fitted, next, base, record.NoProducerEpoch), base
+			fitted, next = t.appendEmpty(fitted, next, base, record.NoSequence), base
 		}
 		epoch, epochEnd := t.epochAt(max(next, min(t.Start, end-1)))
 		switch {
@@ -49,8 +49,10 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 			return nil, fmt.Errorf("%w: its batch at offset %d has other boundaries", ErrMismatch, base)
 		case contradicts(t.Header, batch):
 			return nil, fmt.Errorf("%w: its batch at offset %d has another checksum and timestamp", ErrMismatch, base)
+		case isGapBatch(batch): // Extend would make it an ordinary empty batch
+			fitted = t.appendEmpty(fitted, next, end, batch.BaseSequence())
 		case base < next:
-			fitted = t.appendEmpty(fitted, next, end, min(batch.ProducerEpoch(), record.NoProducerEpoch)) // a gap stays one
+			fitted = t.appendEmpty(fitted, next, end, record.NoSequence)
 		default:
 			if end <= batch.LastOffset() {
 				batch.Extend(int32(end - 1 - base))
@@ -106,13 +108,18 @@ func (t Target) epochAt(offset int64) (epoch int32, end int64) {
 	return t.Epochs[at-1].Epoch, min(t.Epochs[at].Start, t.To)
 }
 
-// appendEmpty appends batches without records for the offsets [from, to), one for each leader epoch.
-func (t Target) appendEmpty(dst []byte, from, to int64, producerEpoch int16) []byte {
+// appendEmpty appends batches without records for the offsets [from, to), one for each leader epoch. They are gap batches
+// unless sequence is record.NoSequence.
+func (t Target) appendEmpty(dst []byte, from, to int64, sequence int32) []byte {
+	producerEpoch := record.GapProducerEpoch
+	if sequence == record.NoSequence {
+		producerEpoch = record.NoProducerEpoch
+	}
 	var b record.Builder
 	for from < to {
 		epoch, end := t.epochAt(from)
 		b.Reset(record.BuilderOptions{BaseOffset: from, LeaderEpoch: epoch,
-			Idempotent: true, ProducerID: record.NoProducerID, ProducerEpoch: producerEpoch, BaseSequence: record.NoSequence})
+			Idempotent: true, ProducerID: record.NoProducerID, ProducerEpoch: producerEpoch, BaseSequence: sequence})
 		b.SetLastOffsetDelta(int32(min(end, to) - 1 - from))
 		dst, from = append(dst, build(&b)...), min(end, to)
 	}
@@ -128,8 +135,8 @@ func build(b *record.Builder) record.Batch {
 }
 
 // Fill returns the batches that stand for the lost offsets of t: the markers, which ascend, and gap batches between them.
-func (t Target) Fill(markers []Marker) (filled []byte) {
-	next := t.From
+func (t Target) Fill(markers []Marker, acceptance int32) (filled []byte) {
+	next, sequence := t.From, gapSequence-acceptance
 	var b record.Builder
 	for _, m := range markers {
 		if m.Offset < next || m.Offset >= t.To {
@@ -137,9 +144,9 @@ func (t Target) Fill(markers []Marker) (filled []byte) {
 		}
 		epoch, _ := t.epochAt(m.Offset)
 		b.Reset(record.BuilderOptions{BaseOffset: m.Offset, LeaderEpoch: epoch, Transactional: true, Control: true,
-			Idempotent: true, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: gapSequence})
+			Idempotent: true, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: sequence})
 		b.AppendEndTransaction(m.Millis, m.Kind, m.Serial)
-		filled, next = append(t.appendEmpty(filled, next, m.Offset, record.GapProducerEpoch), build(&b)...), m.Offset+1
+		filled, next = append(t.appendEmpty(filled, next, m.Offset, sequence), build(&b)...), m.Offset+1
 	}
-	return t.appendEmpty(filled, next, t.To, record.GapProducerEpoch)
+	return t.appendEmpty(filled, next, t.To, sequence)
 }

@@ -2,32 +2,54 @@ package repair
 
 import "ringlog/record"
 
-// gapSequence is the base sequence of a marker that stands in a gap. Other markers have record.NoSequence.
+// The gap batches and markers that stand in a gap have the base sequence gapSequence minus the number of the acceptance
+// that wrote them. Other markers have record.NoSequence.
 const gapSequence int32 = -2
 
 // gap has the fields of meta.Gap.
 type gap = struct {
-	From, To int64
-	Epoch    int32
+	From, To          int64
+	Epoch, Acceptance int32
 }
 
-// GivenUp returns the gaps in which the batches have records or markers from before the gap was accepted.
+func isGapBatch(batch record.Batch) bool {
+	return batch.RecordCount() == 0 && batch.ProducerEpoch() == record.GapProducerEpoch
+}
+
+// GivenUp returns the gaps in which consecutive batches have records or markers from before the gap was accepted, or the
+// gap batches of an earlier acceptance.
 func GivenUp[G ~gap](gaps []G, batches []byte) (found Ranges) {
-	for len(gaps) > 0 {
-		batch, rest, err := record.Next(batches)
-		if err != nil {
-			break
-		}
-		if batches = rest; batch.RecordCount() == 0 || batch.Control() && batch.BaseSequence() == gapSequence {
+	if len(gaps) == 0 || len(batches) < record.HeaderBytes {
+		return nil
+	}
+	first, last := record.Batch(batches).BaseOffset(), int64(-1)
+	for batch, rest, err := record.Next(batches); err == nil; batch, rest, err = record.Next(rest) {
+		last = batch.LastOffset()
+	}
+	for _, listed := range gaps {
+		g := gap(listed)
+		if g.To <= first || g.From > last {
 			continue
 		}
-		for _, listed := range gaps {
-			if g := gap(listed); batch.LeaderEpoch() <= g.Epoch && batch.BaseOffset() < g.To && batch.LastOffset() >= g.From && hasRecordIn(batch, g.From, g.To) {
+		for batch, rest, err := record.Next(batches); err == nil && batch.BaseOffset() < g.To; batch, rest, err = record.Next(rest) {
+			if batch.LastOffset() >= g.From && precedes(batch, g) {
 				found = found.Union(Between(g.From, g.To))
+				break
 			}
 		}
 	}
 	return found
+}
+
+// precedes reports whether a batch that overlaps a gap has something that the gap has replaced.
+func precedes(batch record.Batch, g gap) bool {
+	switch {
+	case batch.LeaderEpoch() > g.Epoch:
+		return false
+	case isGapBatch(batch), batch.Control() && batch.RecordCount() > 0:
+		return gapSequence-batch.BaseSequence() < g.Acceptance
+	}
+	return hasRecordIn(batch, g.From, g.To)
 }
 
 // hasRecordIn is needed because compaction extends a batch over the gap batches that follow it.

@@ -106,7 +106,7 @@ func TestGapChangesNoOutcomeUnlessItSaysSo(t *testing.T) {
 			t.Fatalf("seed %d: %v, undecided %v", seed, err, undecided)
 		}
 		for _, r := range x.Lost {
-			filled = append(filled, split(t, Target{OffsetRange: r}.Fill(markers))...)
+			filled = append(filled, split(t, Target{OffsetRange: r}.Fill(markers, 1))...)
 		}
 		slices.SortFunc(filled, func(a, b record.Batch) int { return bytes.Compare(a[:8], b[:8]) })
 		next := int64(0)

@@ -32,8 +32,12 @@ type Damage struct {
 	Absent []int32 `json:"absent,omitempty"`
 	// StoreAbsent says that tiered storage has the records and did not respond.
 	StoreAbsent bool `json:"store_absent,omitempty"`
-	// Lost has the offsets that no copy has. It is empty if they cannot be accepted as a gap; the remedy is then a trim.
+	// GivenUp says that the records are intact, but lie in an accepted gap, and that Error keeps them from being replaced.
+	GivenUp bool `json:"given_up,omitempty"`
+	// Lost has the offsets that no copy can supply. It is empty if they cannot be accepted as a gap; the remedy is then a trim.
 	Lost Spans `json:"lost,omitempty"`
+	// Unusable names the copies that may have some of Lost nevertheless.
+	Unusable Unusable `json:"unusable,omitzero"`
 	// Aborts counts the transactions whose earlier records are aborted along with Lost. It is AbortsUnknown if the leader could not tell.
 	Aborts int `json:"aborts,omitempty"`
 	// Compacted says that older values of the lost keys may apply again.
@@ -64,6 +68,9 @@ func (d *Damage) Offsets() string {
 // Remedy says what an operator can do, and marks commands with backquotes.
 func (d *Damage) Remedy() string {
 	switch {
+	case d.GivenUp:
+		return "These offsets are an accepted gap. The replica still has their records, serves none of them, and cannot set them aside: " + d.Error +
+			". Free space on its disk, or correct that error. The broker keeps trying."
 	case d.State == DamageChecking:
 		return "The broker is looking for an intact replica."
 	case d.State == DamageWaiting && len(d.Absent) == 0:
@@ -71,8 +78,8 @@ func (d *Damage) Remedy() string {
 	case d.State == DamageWaiting:
 		return fmt.Sprintf("Start broker %s, which may have an intact replica, or upgrade it if it runs an older release. If it is lost, reassign the partition. Trim nothing before that.", strings.Trim(fmt.Sprint(d.Absent), "[]"))
 	case d.State == DamageLost && len(d.Lost) > 0:
-		return fmt.Sprintf("No copy has %s. Put removed segment files back, or give these offsets up with `%s`. %s.",
-			d.lostOffsets(), strings.Join(d.giveUp().Command, " "), cmp.Or(d.furtherLoss(), "All other records are kept"))
+		return fmt.Sprintf("No copy %s %s. Put removed segment files back, or give these offsets up with `%s`. %s.",
+			d.verb(), d.lostOffsets(), strings.Join(d.giveUp().Command, " "), cmp.Or(d.furtherLoss(), "All other records are kept"))
 	case d.State == DamageLost:
 		return "No replica is intact. Put removed segment files back and restart, or give these records up with " + d.trimRemedy() + "."
 	case d.Error != "":
@@ -114,9 +121,20 @@ func (d *Damage) lostOffsets() string {
 	return "offsets " + d.Lost.String()
 }
 
+// verb completes "no copy".
+func (d *Damage) verb() string {
+	if d.Unusable.String() != "" {
+		return "can supply"
+	}
+	return "has"
+}
+
 // furtherLoss says what else accepting the gap changes, or is empty.
 func (d *Damage) furtherLoss() string {
 	var sentences []string
+	if unusable := d.Unusable.String(); unusable != "" {
+		sentences = append(sentences, unusable)
+	}
 	switch {
 	case d.Aborts == AbortsUnknown:
 		sentences = append(sentences, "That may also abort earlier records of transactions, which --dry-run lists")
@@ -146,6 +164,8 @@ func (d *Damage) Fixes() []Fix {
 	switch {
 	case d.State == DamageRepaired:
 		return nil
+	case d.GivenUp:
+		return []Fix{{Steps: []Step{{Action: ActionManual, Note: "free space on the replica's disk, or correct this error: " + d.Error}}}}
 	case d.State == DamageWaiting && len(d.Absent) == 0:
 		return []Fix{{Steps: []Step{{Action: ActionManual, Note: "restore access to tiered storage"}}}}
 	case d.State == DamageWaiting:
@@ -159,7 +179,7 @@ func (d *Damage) Fixes() []Fix {
 	}
 	giveUp := Fix{Steps: []Step{d.giveUp()}, LosesData: true, Loss: fmt.Sprintf("all records of %s-%d below offset %d", d.Topic, d.Partition, d.TrimTo)}
 	if len(d.Lost) > 0 {
-		giveUp.Loss, giveUp.LostOffsets = fmt.Sprintf("%s of %s-%d, which no copy has", d.lostOffsets(), d.Topic, d.Partition), new(d.Lost.Count())
+		giveUp.Loss, giveUp.LostOffsets = fmt.Sprintf("%s of %s-%d, which no copy %s", d.lostOffsets(), d.Topic, d.Partition, d.verb()), new(d.Lost.Count())
 		if further := d.furtherLoss(); further != "" {
 			giveUp.Loss += ". " + further
 		}

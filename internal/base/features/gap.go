@@ -30,7 +30,27 @@ type GapResponse struct {
 type Gaps struct {
 	Lost Spans `json:"lost"`
 	// Aborted lists the transactions whose outcome may have been recorded among the lost offsets and is known nowhere else.
-	Aborted []AbortedByGap `json:"aborted_transactions,omitempty"`
+	Aborted  []AbortedByGap `json:"aborted_transactions,omitempty"`
+	Unusable Unusable       `json:"unusable,omitzero"`
+}
+
+// Unusable names the copies that may have records at lost offsets. A patch from them could revive a deleted key or mix two histories.
+type Unusable struct {
+	Brokers []int32 `json:"brokers,omitempty"`
+	Store   bool    `json:"store,omitempty"`
+}
+
+// String returns sentences without the last full stop, or nothing if there is no such copy.
+func (u Unusable) String() string {
+	var sentences []string
+	if len(u.Brokers) > 0 {
+		sentences = append(sentences, fmt.Sprintf("Broker %s may have records there that cannot be used safely, as after a restore; accept-gap keeps them as salvage, within its limits",
+			strings.ReplaceAll(strings.Trim(fmt.Sprint(u.Brokers), "[]"), " ", ", ")))
+	}
+	if u.Store {
+		sentences = append(sentences, "Tiered storage has records there that cannot be used safely, because the log was compacted")
+	}
+	return strings.Join(sentences, ". ")
 }
 
 // AbortedByGap is the part of a transaction that read_committed consumers will skip.

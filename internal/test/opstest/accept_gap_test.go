@@ -278,6 +278,14 @@ func TestGapSetsAsideWhatAReplicaCannotSupply(t *testing.T) {
 	must(t, s.Start(t.Context()))
 	_, _ = s.exec(append(s.argv("consume orders --until end"), "--timeout", "1s"))
 
+	const holder = "Broker 1 may have records there that cannot be used safely"
+	if remedy := s.awaitRemedy("records-unreadable", "accept-gap"); !strings.Contains(remedy, holder) {
+		t.Errorf("the remedy: %s", remedy)
+	}
+	if output, _ := s.exec(s.argv("cluster status --json")); strings.Contains(strings.ToLower(output), "no copy has offsets 2") {
+		t.Errorf("status denies the copy: %s", output)
+	}
+	s.run("topic accept-gap orders -p 0 --dry-run", holder)
 	s.acceptAsAdvised("orders", features.Spans{{First: 2, Last: 2}})
 	s.eventually("cluster status", "is healthy")
 	s.eventually("salvage export orders", `"key":"kept"`)

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/features"
@@ -84,4 +86,116 @@ func TestRestoredReplicaFollowsAnAcceptedGap(t *testing.T) {
 			}
 		})
 	}
+}
+
+// restorableGap has lost the second segment of "orders" on every replica. It had the marker of the first transaction,
+// which was committed. The second one was aborted.
+type restorableGap struct {
+	*site
+	lost        features.Spans
+	log, backup string
+}
+
+func newRestorableGap(t *testing.T) *restorableGap {
+	g := &restorableGap{site: startSite(t)}
+	g.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+	g.assign("orders", 1, 2, 3)
+	producer := g.client(kgo.TransactionalID("t"))
+	for _, commit := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+		must(t, producer.BeginTransaction())
+		g.produceLarge(producer, "orders", 160)
+		must(t, producer.EndTransaction(t.Context(), commit))
+	}
+	g.expectRecords("orders --isolation read_committed", 160)
+	g.stopInSync()
+	return g
+}
+
+func (g *restorableGap) stopInSync() {
+	must(g.t, g.AwaitInSync(g.t.Context()))
+	must(g.t, g.Stop())
+}
+
+// backUpAndLose copies the first node's log, removes the segment everywhere, and accepts that.
+func (g *restorableGap) backUpAndLose(forget bool) {
+	files := segmentFiles(g.t, "orders", g.Nodes[0].DataDir)
+	g.log, g.backup = filepath.Dir(files[0]), g.t.TempDir()
+	must(g.t, os.CopyFS(g.backup, os.DirFS(g.log)))
+	g.lost = features.Spans{{First: storedBatches(g.t, files[1:2])[0].BaseOffset(), Last: storedBatches(g.t, files[2:3])[0].BaseOffset() - 1}}
+	for _, n := range g.Nodes {
+		files := segmentFiles(g.t, "orders", n.DataDir)
+		snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(files[0]), "*.snapshot"))
+		if !forget {
+			snapshots = nil
+		}
+		for _, file := range append(snapshots, files[1]) {
+			must(g.t, os.Remove(file))
+		}
+	}
+	must(g.t, g.Start(g.t.Context()))
+	g.acceptAsAdvised("orders", g.lost)
+	g.stopInSync()
+}
+
+func (g *restorableGap) restore() {
+	must(g.t, errors.Join(os.RemoveAll(g.log), os.CopyFS(g.log, os.DirFS(g.backup))))
+}
+
+func (g *restorableGap) electRestored() {
+	must(g.t, devcluster.Await(g.t.Context(), "the restored replica's leadership", func(ctx context.Context) error {
+		_, _ = g.exec(g.argv("cluster elect orders"))
+		if topics, err := kadm.NewClient(g.client()).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != 1 {
+			return fmt.Errorf("broker 1 does not lead: %v", err)
+		}
+		return nil
+	}))
+}
+
+// The first acceptance keeps the commit. By the second one every replica has forgotten it.
+func TestRestoredReplicaFollowsTheLastAcceptance(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	g := newRestorableGap(t)
+	g.backUpAndLose(false)
+	g.backUpAndLose(true)
+	g.restore()
+	must(t, g.Start(t.Context()))
+	g.electRestored()
+	g.awaitTotal("ringlog_engine_repaired_ranges_total", 1)
+	g.eventually("cluster status", "is healthy")
+	g.expectRecords("orders --isolation read_committed", 0)
+	g.expectEqualReplicas("orders")
+}
+
+func TestRestoredLeaderServesNoRecordOfAGap(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	g := newRestorableGap(t)
+	g.backUpAndLose(false)
+	g.restore()
+	must(t, g.Start(t.Context()))
+	g.awaitTotal("ringlog_engine_repaired_ranges_total", 1)
+	g.stopInSync()
+
+	// After a second restore the broker must replace its salvage entry, which is corrupt and cannot be removed.
+	g.restore()
+	entry, _ := filepath.Glob(filepath.Join(filepath.Dir(g.log), "*.salvage", "*.log"))
+	corrupt(t, entry[0], 5000)
+	chattr := func(flag string) error { return exec.Command("chattr", flag, filepath.Dir(entry[0])).Run() }
+	if err := chattr("+i"); err != nil {
+		t.Skip("cannot make the salvage fail with an immutable directory: ", err)
+	}
+	defer func() { _ = chattr("-i") }() // it may be gone
+	must(t, g.Start(t.Context()))
+	g.electRestored()
+
+	read := fmt.Sprint("consume orders -n 1 --json --from ", g.lost[0].First)
+	if output, _ := g.exec(append(g.argv(read), "--timeout", "2s")); strings.Contains(output, `"offset":`) {
+		t.Errorf("a record of the gap is served: %.80s", output)
+	}
+	g.awaitRemedy("records-unreadable", "cannot set them aside")
+	must(t, chattr("-i"))
+	g.eventually(read, fmt.Sprintf(`"offset":%d,`, g.lost[0].Last+1))
+	g.eventually("cluster status", "is healthy")
+	g.expectEqualReplicas("orders")
 }

@@ -1,0 +1,211 @@
+package broker_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/engine"
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+// withFiveRecords commits the offsets 0 to 4 of "orders", each in its own batch.
+func withFiveRecords(t *testing.T, test func(c *clusterRig)) {
+	withCluster(t, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		for range 5 {
+			c.check(c.nodes[1].send(plainRecord()).result())
+		}
+		settle()
+		test(c)
+	})
+}
+
+func (n *rigNode) ordersLog() *engine.Log {
+	replica, _ := n.topic("orders").Partitions[0].Log(n.NodeID())
+	log, _ := n.store.Log(engine.LogID(replica.ID))
+	return log
+}
+
+// lose quarantines the batch at an offset on some brokers.
+func (c *clusterRig) lose(offset int64, brokers ...int32) {
+	c.Helper()
+	for _, id := range brokers {
+		n := c.nodes[id]
+		c.check(n.store.Discard(c.Context(), n.ordersLog().ID(), engine.OffsetRange{From: offset, To: offset + 1}))
+	}
+}
+
+// stored returns the batch at an offset, or nil if it cannot be read.
+func (n *rigNode) stored(offset int64) []byte {
+	done := make(chan struct{})
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: n.ordersLog(), Offset: offset, BytesMax: 1, Bound: engine.BoundNext}}, BytesMax: 1,
+		Done: func(*engine.Read) { close(done) }}
+	n.store.Read(read)
+	<-done
+	defer read.Release()
+	return slices.Concat(read.Parts[0].Batches...)
+}
+
+// overwrite replaces the batch at an offset. The broker does not notice that before the next leader epoch or acceptance.
+func (n *rigNode) overwrite(offset int64, batch []byte) {
+	n.rig.lose(offset, n.NodeID())
+	_, err := n.store.Patch(n.rig.Context(), n.ordersLog().ID(), engine.Patch{Available: []engine.OffsetRange{{From: offset, To: offset + 1}},
+		Fetch: func(context.Context, engine.Defect, int64) (engine.PatchBatches, error) {
+			return engine.PatchBatches{Batches: batch}, nil
+		}})
+	n.rig.check(err)
+}
+
+func (n *rigNode) acceptGap(q features.GapRequest) (features.Gaps, error) {
+	return n.AcceptGap(n.rig.Context(), n.topic("orders"), q)
+}
+
+// loseAndAccept makes a gap of one offset, and waits until every broker has compared its log with it.
+func (c *clusterRig) loseAndAccept(offset int64) {
+	c.Helper()
+	c.lose(offset, 1, 2, 3)
+	gaps, err := c.nodes[1].acceptGap(features.GapRequest{})
+	if c.check(err); gaps.Lost.Count() != 1 {
+		c.Fatalf("gave up %v", gaps.Lost)
+	}
+	for _, n := range c.nodes[1:] {
+		if left := n.ordersLog().Quarantined(); len(left) > 0 {
+			c.Fatalf("broker %d still lacks %v", n.NodeID(), left)
+		}
+	}
+	pass(2 * time.Second)
+}
+
+func (c *clusterRig) expectStored(offset int64, want []byte) {
+	c.Helper()
+	for _, n := range c.nodes[1:] {
+		if got := n.stored(offset); len(want) == 0 || !slices.Equal(got, want) {
+			c.Errorf("broker %d has %x at offset %d, want %x", n.NodeID(), got, offset, want)
+		}
+	}
+}
+
+// expectGivenUp checks that only one broker has found an outdated batch. A simulated disk cannot set it aside.
+func (c *clusterRig) expectGivenUp(id int32, offset int64) {
+	c.Helper()
+	for _, n := range c.nodes[1:] {
+		found := slices.DeleteFunc(n.Damage(), func(d features.Damage) bool { return d.State == features.DamageRepaired })
+		if n.NodeID() != id && len(found) > 0 || n.NodeID() == id && (len(found) != 1 || !found[0].GivenUp || found[0].From != offset || n.stored(offset) == nil) {
+			c.Errorf("broker %d reports %+v", n.NodeID(), found)
+		}
+	}
+}
+
+func TestRecordsOfAGapAreNeitherServedNorCopied(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		leader := c.nodes[1]
+		original := leader.stored(2)
+		c.loseAndAccept(2)
+		replacement := leader.stored(2)
+		leader.overwrite(2, original)
+		c.expectError(leader.fetch(2).Err, broker.ErrLogOffline)
+		c.expectBatches(leader.fetch(3), 3, 4)
+
+		c.lose(2, 2) // the leader is the first source
+		pass(2 * time.Second)
+		if got := c.nodes[2].stored(2); !slices.Equal(got, replacement) {
+			c.Errorf("the patch has stored %x", got)
+		}
+		c.elect("orders", 2)
+		pass(3 * time.Second)
+		c.expectGivenUp(1, 2)
+	})
+}
+
+func TestSecondAcceptanceReplacesTheFirst(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.loseAndAccept(2)
+		first := c.nodes[1].stored(2)
+		c.loseAndAccept(2)
+		c.nodes[3].overwrite(2, first)
+		c.loseAndAccept(4)
+		pass(2 * time.Second)
+		c.expectGivenUp(3, 2)
+	})
+}
+
+func TestGapIsAcceptedOnceByTwoCommands(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.lose(2, 1, 2, 3)
+		c.nodes[3].calls.shut()
+		var commands sync.WaitGroup
+		var gaps [2]features.Gaps
+		var errs [2]error
+		for i := range gaps {
+			commands.Go(func() { gaps[i], errs[i] = c.nodes[1].acceptGap(features.GapRequest{}) })
+		}
+		settle()
+		c.nodes[3].calls.open()
+		commands.Wait()
+		pass(2 * time.Second)
+		if c.check(errors.Join(errs[:]...)); gaps[0].Lost.Count()+gaps[1].Lost.Count() != 1 {
+			c.Errorf("gave up %v", gaps)
+		}
+		c.expectStored(2, c.nodes[1].stored(2))
+	})
+}
+
+func TestGapIsAcceptedOnlyIfItIsCertain(t *testing.T) {
+	for name, x := range map[string]struct {
+		prepare func(c *clusterRig)
+		request features.GapRequest
+		message string
+		lost    string
+	}{
+		"a dry run":          {func(*clusterRig) {}, features.GapRequest{DryRun: true}, "", "2"},
+		"other offsets":      {func(*clusterRig) {}, features.GapRequest{Within: features.Spans{{First: 3, Last: 4}}}, "more than 3-4", "2"},
+		"a broker is silent": {func(c *clusterRig) { c.nodes[3].calls.shut() }, features.GapRequest{}, "does not respond", ""},
+		"a follower is not compared": {func(c *clusterRig) {
+			c.nodes[3].frames.shut()
+			c.elect("orders", 2)
+			c.elect("orders", 1)
+		}, features.GapRequest{}, "still being compared", ""},
+		"the leader is deposed": {func(c *clusterRig) { c.depose(c.nodes[1]) }, features.GapRequest{}, broker.ErrNotLeader.Error(), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFiveRecords(t, func(c *clusterRig) {
+				c.lose(2, 1, 2, 3)
+				x.prepare(c)
+				gaps, err := c.nodes[1].acceptGap(x.request)
+				if (err == nil) != (x.message == "") || err != nil && !strings.Contains(err.Error(), x.message) || gaps.Lost.String() != x.lost {
+					c.Errorf("offsets %q: %v", gaps.Lost, err)
+				}
+				if c.nodes[1].stored(2) != nil || len(c.nodes[2].topic("orders").Partitions[0].Gaps) > 0 {
+					c.Error("the offset was given up")
+				}
+			})
+		})
+	}
+}
+
+func TestAcceptGapRepairsWhatAReplicaHas(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		original := c.nodes[1].stored(1)
+		c.lose(1, 1, 2)
+		c.loseAndAccept(3)
+		c.expectStored(1, original)
+	})
+}
+
+func TestAcceptGapNeedsItsFeatureLevel(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.check(c.nodes[1].send(plainRecord()).result())
+		c.lose(0, 1, 2, 3)
+		_, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+		if err == nil || !strings.Contains(err.Error(), "range-repair") {
+			c.Errorf("error %v", err)
+		}
+	})
+}
