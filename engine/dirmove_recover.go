@@ -22,6 +22,8 @@ type leftover struct {
 	entry segment.CheckpointLog
 	// beside says that the log has its own directory too. The leftover is removed once that has proved as recent.
 	beside bool
+	// guessed says that a switch has failed and the disk was not reopened since, so the directory may not exist.
+	guessed bool
 }
 
 // markMoved lets the replay forget the logs that have a directory of a move on this disk, but not their own. All their
@@ -135,7 +137,7 @@ func (e *Engine) promote(ctx context.Context, x leftover) bool {
 	id := LogID(x.name.LogID)
 	err := e.call(ctx, x.volume.shards[0], func(j *job) error { return j.renameLog(x.path, id.String()) })
 	if err != nil {
-		e.options.Logger.Error("cannot complete an interrupted move; retrying at the next startup", "id", id, "directory", x.volume.options.Directory, "error", err)
+		e.options.Logger.Error("cannot complete an interrupted move; retrying when its disk is reopened", "id", id, "directory", x.volume.options.Directory, "error", err)
 		return false
 	}
 	e.options.Logger.Info("interrupted move to another disk completed", "id", id, "directory", x.volume.options.Directory)
@@ -261,7 +263,7 @@ func (e *Engine) interruptedMove(spec LogSpec) error {
 	} else if len(kept) > 1 {
 		cause = ErrPoisoned // both halves are here, and the rename has failed
 	}
-	return fmt.Errorf("engine: the move of %s was interrupted, and %s/%s may be outdated; restart with both disks: %w",
+	return fmt.Errorf("engine: the move of %s was interrupted, and %s/%s may be outdated; it needs both disks reopened, or a restart with both: %w",
 		spec.Label, kept[0].volume.options.Directory, kept[0].path, cause)
 }
 

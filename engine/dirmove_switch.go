@@ -156,9 +156,12 @@ func (m *dirMove) commit(j *job) error {
 		l.directory = retired // for readers
 	}
 	m.keepCopy = true
-	s.engine.mover.keep(l.id, leftover{volume: m.from, path: retired, name: m.name},
-		leftover{volume: m.to, path: future, name: m.name}, leftover{volume: m.to, path: live, name: m.name})
-	l.fail(fmt.Errorf("the switch to %s was interrupted; a restart with both disks completes or undoes it: %w", m.to.options.Directory, err))
+	entry, _ := l.checkpointEntry()
+	copyName := m.name.In(segment.MoveFuture)
+	s.engine.mover.keep(l.id, leftover{volume: m.from, path: retired, name: m.name.In(segment.MoveRetired), guessed: true},
+		leftover{volume: m.to, path: future, name: copyName, entry: entry, guessed: true},
+		leftover{volume: m.to, path: live, name: copyName, guessed: true})
+	l.fail(fmt.Errorf("the switch to %s was interrupted; reopening both disks, or a restart, completes or undoes it: %w", m.to.options.Directory, err))
 	return err
 }
 

@@ -36,9 +36,9 @@ type reopenings struct {
 	last  time.Duration
 }
 
-// WriteFailure returns the failed disk operation that has poisoned a shard or a log of an online disk, or nil. Reopening
-// the disk may end such a failure, unlike one that is caused by corrupt or missing files, or that keeps returning.
-// Calls for one disk must not overlap with each other or with SuspendDisk.
+// WriteFailure returns the failed disk operation that has poisoned a shard or a log of an online disk, or has left a move
+// undecided, or nil. Reopening the disk may end such a failure, unlike one that is caused by corrupt or missing files, or that
+// keeps returning. Calls for one disk must not overlap with each other or with SuspendDisk.
 func (e *Engine) WriteFailure(ctx context.Context, index int) (cause error) {
 	v := e.volumes[index]
 	if v.err() != nil {
@@ -65,6 +65,15 @@ func (e *Engine) WriteFailure(ctx context.Context, index int) (cause error) {
 			if v.poisoned, last = append(v.poisoned, id), logs[id]; v.reopenedFor[id].count < reopeningsMax {
 				cause = last
 			}
+		}
+	}
+	for _, x := range e.mover.awaitingReopening(v) {
+		if !x.isGuessedSource() {
+			open++ // the source has counted its log
+		}
+		last = fmt.Errorf("engine: a move between disks has failed at the rename of %s", x.path)
+		if v.poisoned = append(v.poisoned, x.name.LogID); v.reopenedFor[x.name.LogID].count < reopeningsMax {
+			cause = last
 		}
 	}
 	if int64(len(v.poisoned)) >= open { // no other log would be interrupted

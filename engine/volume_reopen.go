@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"ringlog/engine/segment"
 )
 
 // ErrDiskOutdated is returned for a reopened disk that lacks what was durable on it, such as a snapshot in its place.
@@ -97,9 +95,7 @@ func (e *Engine) recoverDisk(ctx context.Context, v *volume, life *volumeLife) e
 	if err := v.checkPresent(b.logs); err != nil {
 		return err
 	}
-	// A switch that this process could not finish has left guesses, which only a startup can replace.
-	b.logs = slices.DeleteFunc(slices.Clone(b.logs), e.mover.switchFailed)
-	b.moves = slices.DeleteFunc(b.moves, func(name segment.MoveName) bool { return e.mover.switchFailed(name.LogID) })
+	e.replaceGuesses(b)
 	for _, id := range b.logs {
 		if other, assigned := e.assigned.of(id); assigned && !e.assigned.holds(id, v) {
 			return fmt.Errorf("%w: %s is in %s and in %s", ErrDuplicateLog, id, other.options.Directory, v.options.Directory)
@@ -120,11 +116,6 @@ func (e *Engine) recoverDisk(ctx context.Context, v *volume, life *volumeLife) e
 	return nil
 }
 
-// switchFailed reports whether a move of the log has failed between its renames since startup.
-func (q *mover) switchFailed(id LogID) bool {
-	return slices.ContainsFunc(q.undecided(id), func(x leftover) bool { return x.path == id.String() })
-}
-
 // resolveMovesAgain is resolveMoves for a reopened disk. The other disks take part with what is known of them.
 func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 	boots := make([]*boot, len(e.volumes))
@@ -133,14 +124,14 @@ func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 	}
 	boots[b.volume.index] = b
 	undecided := make(map[LogID]bool)
-	for _, x := range e.mover.takeLeftovers(b.volume) {
+	for _, x := range e.mover.takeLeftovers(b) {
 		undecided[x.name.LogID] = undecided[x.name.LogID] || !x.beside
 		if other := boots[x.volume.index]; other != b {
 			other.moves, other.merged = append(other.moves, x.name), append(other.merged, x.entry)
 		}
 	}
 	for _, name := range b.moves {
-		if v, ok := e.assigned.of(name.LogID); ok && v != b.volume && !undecided[name.LogID] {
+		if v, ok := e.assigned.of(name.LogID); ok && v != b.volume && !undecided[name.LogID] && len(e.mover.undecided(name.LogID)) == 0 {
 			boots[v.index].logs = append(boots[v.index].logs, name.LogID)
 		}
 	}
@@ -163,20 +154,21 @@ func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 	return nil
 }
 
-// takeLeftovers removes and returns the leftovers that are on v, which is about to list them again, and the undecided ones
-// on online disks.
-func (q *mover) takeLeftovers(v *volume) (taken []leftover) {
+// takeLeftovers removes and returns the leftovers that are on the disk which b has listed again, and the undecided ones
+// that are known to be on online disks.
+func (q *mover) takeLeftovers(b *boot) (taken []leftover) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for id, all := range q.unresolved {
-		if slices.ContainsFunc(all, func(x leftover) bool { return x.path == id.String() }) {
+		if slices.ContainsFunc(all, leftover.isGuessedSource) {
 			continue
 		}
 		var kept []leftover
 		for _, x := range all {
-			if x.volume == v || !x.beside && x.volume.err() == nil {
+			if x.volume == b.volume || !x.beside && !x.guessed && x.volume.err() == nil {
 				taken = append(taken, x)
 			} else {
+				x.beside = x.beside || slices.Contains(b.logs, id)
 				kept = append(kept, x)
 			}
 		}

@@ -211,17 +211,14 @@ func TestDiskFailsAndReturnsAtAnyPointOfAMove(t *testing.T) {
 					t.Fatal(err)
 				}
 				r.disks[index] = r.disks[index].Kill(uint64(steps))
-				if err := r.bringBack(index); err == nil {
-					r.finish()
-					r.verify()
-					r.moveTo(1 - r.log.Disk())
-					r.finish()
-					r.verify()
-				} else if !r.step.mover.switchFailed(r.id) {
+				if err := r.bringBack(index); err != nil && (len(r.reopenAsAsked(uint64(steps))) == 0 || r.log == nil) {
 					t.Fatalf("disk %d after %d steps, with %v: %v", index, steps, r.directories(), err)
-				} else {
-					r.crashed(true, 1).recovers(bothDisks)
 				}
+				r.finish()
+				r.verify()
+				r.moveTo(1 - r.log.Disk())
+				r.finish()
+				r.verify()
 				r.stop()
 			}
 		}
