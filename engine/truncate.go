@@ -12,6 +12,7 @@ import (
 type cutting struct {
 	active   bool // appends wait
 	recorded bool // manifests say so: everything up to the end was durable when the first did
+	failed   bool // the last one has poisoned the log, so the device may have either end
 	offset   int64
 }
 
@@ -41,7 +42,7 @@ func (l *Log) truncate(j *job, offset int64) error {
 func (l *Log) holdAppends(offset int64, change func() error) error {
 	l.cut = cutting{active: true, offset: offset}
 	err := change()
-	l.cut = cutting{}
+	l.cut = cutting{failed: err != nil}
 	if err != nil {
 		if !isClosed(err) {
 			l.highWatermark = min(l.highWatermark, l.next.offset)

@@ -23,7 +23,7 @@ func (v *volume) noteEnds(logs []*Log) {
 		return
 	}
 	for _, l := range logs {
-		if l.durable > 0 && l.fence == nil && !l.cut.active && len(l.engine.mover.undecided(l.id)) == 0 {
+		if l.durable > 0 && l.fence == nil && !l.cut.active && !l.cut.failed && len(l.engine.mover.undecided(l.id)) == 0 {
 			v.ends.Store(l.id, durableEnd{l.label, l.gen, l.durable})
 		}
 	}
@@ -32,7 +32,11 @@ func (v *volume) noteEnds(logs []*Log) {
 // checkEnd compares a recovered log with its durableEnd. A fenced log has reported its loss itself.
 func (v *volume) checkEnd(l *Log) error {
 	stored, _ := v.ends.Load(l.id)
-	if end, ok := stored.(durableEnd); ok && l.fence == nil && l.gen <= end.gen && l.next.offset < end.offset {
+	switch end, ok := stored.(durableEnd); {
+	case !ok || l.fence != nil:
+	case l.gen < end.gen:
+		return fmt.Errorf("%w: %s is from before its last truncation", ErrDiskOutdated, l.label)
+	case l.gen == end.gen && l.next.offset < end.offset:
 		return fmt.Errorf("%w: %s ends at offset %d instead of %d", ErrDiskOutdated, l.label, l.next.offset, end.offset)
 	}
 	return nil

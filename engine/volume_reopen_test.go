@@ -336,3 +336,43 @@ func TestFailedReopeningIsNoNewDiskFailure(t *testing.T) {
 		t.Fatalf("failed disks: %v", r.failed)
 	}
 }
+
+// The copy is longer than the log, but lacks the record that was acknowledged after the truncation.
+func TestCopyFromBeforeATruncationIsNotAdmitted(t *testing.T) {
+	r := newDisksRig(t, 1, JournalBytesMin)
+	r.start()
+	logs := r.openLogs(1)
+	for range 3 {
+		r.mustWrite(logs...)
+	}
+	snapshot := r.disks[0].Kill(1)
+	if err := r.step.Truncate(t.Context(), logs[0].id, 0); err != nil {
+		t.Fatal(err)
+	}
+	r.mustWrite(logs...)
+	r.step.FailDisk(0, syscall.EIO)
+	r.closeDisk(0)
+	r.disks[0] = snapshot
+	if err := r.reopenDisk(0, 1); !errors.Is(err, ErrDiskOutdated) {
+		t.Fatalf("got %v", err)
+	}
+}
+
+func TestDiskThatFailedDuringAResetIsAdmitted(t *testing.T) {
+	r := newDisksRig(t, 1, JournalBytesMin)
+	r.start()
+	logs := r.openLogs(1)
+	r.mustWrite(logs...)
+	r.disks[0].AddFault(crash.Fault{Path: "*/log.meta*", Err: syscall.EIO})
+	if r.step.onLog(t.Context(), logs[0].id, func(j *job, l *Log) error { return l.reset(j, Reset{Offset: 1000}) }) == nil || logs[0].gen == 0 {
+		t.Fatal("the reset has not failed at its manifest")
+	}
+	r.step.FailDisk(0, syscall.EIO)
+	r.closeDisk(0)
+	r.disks[0].ClearFaults()
+	r.disks[0] = r.disks[0].Crash(1)
+	if err := r.reopenDisk(0, 1); err != nil {
+		t.Fatal(err)
+	}
+	r.expectKept(r.openLogs(1)...)
+}
