@@ -14,19 +14,26 @@ func offlineDisks(f *Facts) (problems []Problem) {
 			if !isOffline(d) {
 				continue
 			}
-			last := do(features.ActionRestart, b.ID)
+			repair := manual("repair the device and mount it").On(b.ID)
+			fixes := []fix{lossless("", repair, do(features.ActionRestart, b.ID))}
 			remedy := "Check the device and its mount. The broker then needs a restart. `ringlog disk list` has the reason, and `ringlog doctor` on its host says what it finds there."
 			if d.Reopens {
-				last = wait("the broker reopens the disk")
+				fixes = []fix{
+					lossless("", repair, wait("the broker reopens the disk")),
+					lossless("it cannot be repaired while the broker runs", do(features.ActionStop, b.ID),
+						manual("repair the file system, or copy all its files to another disk and mount that in its place").On(b.ID), do(features.ActionStart, b.ID)),
+				}
 				remedy = "Repair the device and mount it: the broker reopens it without a restart. `ringlog disk list` says what it waits for."
+			}
+			if d.Error != "" {
+				remedy += " The broker reports: " + d.Error + "."
 			}
 			problems = append(problems, Problem{
 				Summary: fmt.Sprintf("disk %s of broker %d is offline", d.Path, b.ID), Remedy: remedy, Broker: &b.ID,
-				Fixes: []fix{
-					lossless("", manual("repair the device and mount it").On(b.ID), last),
+				Fixes: append(fixes,
 					lossy("the disk is lost", "the records of the partitions that have no other replica, once you accept that; the others are copied again",
 						do(features.ActionStop, b.ID), manual("mount an empty disk in its place").On(b.ID), run("disk", "replace", d.dataDir()).On(b.ID), do(features.ActionStart, b.ID)),
-				},
+				),
 			})
 		}
 	}

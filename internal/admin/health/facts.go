@@ -104,6 +104,8 @@ type Disk struct {
 	Unproven bool `json:"unproven,omitempty"`
 	// Reopens says that the disk is offline or has failed a write, and that the broker recovers it once the device works.
 	Reopens bool `json:"reopens,omitempty"`
+	// Error is why the disk is offline, and what the last attempt to reopen it has found.
+	Error string `json:"error,omitempty"`
 }
 
 // UsedShare is how full a file system is, and 0 if its size is unknown.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -124,5 +126,69 @@ func TestReturnedDiskIsReadFromItsDevice(t *testing.T) {
 	s.eventually("cluster status", "is healthy")
 	if _, err := unix.Preadv2(int(file.Fd()), [][]byte{make([]byte, 1)}, 0, unix.RWF_NOWAIT); !errors.Is(err, unix.EAGAIN) {
 		t.Errorf("a page from before the failure is still cached: %v", err)
+	}
+}
+
+// Both probes pass, because only writes to the journal fail.
+func TestStatusSaysWhyARecoveryFails(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	faulty := faultfs.New(t)
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	must(t, n.Stop())
+	setDisks(n, faulty.Path)
+	must(t, n.Start(t.Context()))
+	s.run("topic create orders -p 1", "")
+	s.fill("orders", 10, 1)
+	faulty.Fail(faultfs.Write, "*.journal", syscall.EIO)
+	faulty.Fail(faultfs.Write, "*.checkpoint*", syscall.EIO)
+	if s.sendOnce("orders") == nil {
+		t.Fatal("a record was acknowledged without a write")
+	}
+	if remedy := s.awaitRemedy("disk-offline", "cannot reopen it"); !strings.Contains(remedy, ".checkpoint") {
+		t.Errorf("the remedy does not name the file: %s", remedy)
+	}
+	faulty.Heal()
+	s.eventually("cluster status", "is healthy")
+	must(t, s.sendOnce("orders"))
+}
+
+func TestMoveResumesAfterAFailedRename(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	for name, clustered := range map[string]bool{"standalone": false, "cluster": true} {
+		for side, pattern := range []string{"*.moved", "*.future"} {
+			t.Run(name+pattern, func(t *testing.T) {
+				t.Parallel()
+				faulty := faultfs.New(t)
+				s, n, _ := newBrokerWithDisks(t, 1, clustered)
+				must(t, n.Stop())
+				setDisks(n, n.DataDir, faulty.Path)
+				must(t, n.Start(t.Context()))
+				dirs := []string{faulty.Path, n.DataDir}
+				move := func(dir string) string { return fmt.Sprintf("disk move orders --to %s --broker %d", dir, n.ID) }
+				s.run("topic create orders -p 1", "")
+				s.run(move(dirs[side]), "")
+				s.fill("orders", 10, 1)
+				faulty.Fail(faultfs.Rename, pattern, syscall.EIO)
+				argv := s.argv(move(dirs[1-side]))
+				moving := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+				must(t, moving.Start())
+				s.awaitRemedy("logs-failed", "without a restart")
+				_ = moving.Process.Kill()
+				_ = moving.Wait()
+				faulty.Heal()
+				s.eventually("cluster status", "is healthy")
+				client := s.client()
+				must(t, devcluster.Await(t.Context(), "the move", func(context.Context) error {
+					if found := s.replicasOn(client, n.ID, dirs[1-side]); !slices.Contains(found, "orders-0") {
+						return fmt.Errorf("the target has %v", found)
+					}
+					return nil
+				}))
+				s.expectRecords("orders", 10)
+				must(t, s.sendOnce("orders"))
+			})
+		}
 	}
 }
