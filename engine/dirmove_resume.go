@@ -34,8 +34,8 @@ func (q *mover) awaitingReopening(v *volume) (found []leftover) {
 	return found
 }
 
-// replaceGuesses takes what b has found on the source of a failed switch. On a target whose source was not reopened yet, it
-// hides the log from b instead.
+// replaceGuesses takes what b has found on the source of a failed switch. Until then it hides the log from every
+// other disk: the open log would be taken for its directory, and both halves be removed as leftovers.
 func (e *Engine) replaceGuesses(b *boot) {
 	q := &e.mover
 	q.mu.Lock()
@@ -47,10 +47,9 @@ func (e *Engine) replaceGuesses(b *boot) {
 		}
 		copied := all[source+1] // see dirMove.commit
 		switch {
-		case copied.volume == b.volume:
+		case all[source].volume != b.volume:
 			b.logs = slices.DeleteFunc(slices.Clone(b.logs), func(other LogID) bool { return other == id })
 			b.moves = slices.DeleteFunc(b.moves, func(name segment.MoveName) bool { return name.LogID == id })
-		case all[source].volume != b.volume:
 		case slices.Contains(b.logs, id):
 			copied.guessed, copied.beside = false, true
 			q.unresolved[id] = append(slices.DeleteFunc(all, func(x leftover) bool { return x.guessed }), copied)

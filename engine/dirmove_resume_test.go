@@ -3,11 +3,15 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/segment"
 )
 
 // cycle closes a disk and brings it back with what its device has.
@@ -152,4 +156,34 @@ func TestOlderSourceDoesNotReplaceTheCopyOfAFailedSwitch(t *testing.T) {
 	}
 	r.expectOnly("0:live", "1:future")
 	r.stop()
+}
+
+// The third disk has a copy from an earlier attempt, whose removal must spare the directories of the failed switch.
+func TestThirdDiskDecidesNoFailedSwitch(t *testing.T) {
+	r := newDisksRig(t, 3, JournalBytesMin)
+	r.start()
+	l := r.openLogs(1)[0]
+	r.mustWrite(l)
+	has := func(index int, suffix string) bool {
+		return slices.ContainsFunc(r.disks[index].List(), func(name string) bool { return strings.HasSuffix(name, suffix) })
+	}
+	r.step.FailDisk(2, syscall.EIO)
+	r.closeDisk(2)
+	r.disks[2] = r.disks[2].Kill(1)
+	if err := r.disks[2].WriteFile(segment.MoveName{LogID: l.id, Token: 1, State: segment.MoveFuture}.String()+"/part", nil); err != nil {
+		t.Fatal(err)
+	}
+	r.disks[1].AddFault(crash.Fault{Kind: disk.Rename, Path: "*.future", Err: syscall.EIO, Times: 1})
+	if err := r.step.MoveToDisk(l.id, 1); err != nil {
+		t.Fatal(err)
+	}
+	if r.run(time.Second); !has(0, ".moved/") {
+		t.Fatal("the switch has not failed")
+	}
+	if err := r.reopenDisk(2, 0); err != nil {
+		t.Fatal(err)
+	}
+	if r.run(time.Second); !has(0, ".moved/") || !has(1, ".future/") {
+		t.Fatalf("the source has %v, and the target %v", r.disks[0].List(), r.disks[1].List())
+	}
 }
