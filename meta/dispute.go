@@ -70,7 +70,7 @@ const (
 	VerdictElect    VerdictOp = iota // Broker leads a leaderless partition
 	VerdictWithdraw                  // Broker's log extends the leader's, which steps down so that the logs are compared at rest
 	VerdictDismiss                   // Broker's log does not extend the leader's; it may truncate uncommitted records
-	VerdictExclude                   // Broker has the best log, yet a failed one shows that it lacks committed records; only in ApplyReviews
+	VerdictExclude                   // Broker has the best log but cannot be elected, and a failed log shows which replicas are stale; only in ApplyReviews
 )
 
 // Verdict is the decision about one partition. Any change of the partition, or a restart of Broker, voids it.

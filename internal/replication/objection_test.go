@@ -21,11 +21,11 @@ func newObjectionRig(t *testing.T, level meta.FeatureLevel) restoreRig {
 	return r
 }
 
-// listLeader lists the log of broker 1 as offline, as the failure of a whole disk does at any level.
-func (r restoreRig) listLeader() {
+// listOffline lists the log of a broker as offline, as the failure of a whole disk does at any level.
+func (r restoreRig) listOffline(id int32) {
 	r.pass(2 * sweepInterval)
-	log, _ := r.partition().Log(1)
-	r.commit(meta.ReportOfflineLogs{Broker: 1, BrokerEpoch: r.epochOf(1), Logs: []meta.LogID{log.ID}})
+	log, _ := r.partition().Log(id)
+	r.commit(meta.ReportOfflineLogs{Broker: id, BrokerEpoch: r.epochOf(id), Logs: []meta.LogID{log.ID}})
 	r.turn()
 }
 
@@ -50,7 +50,7 @@ func TestElectionWaitsForASilentFailedLeader(t *testing.T) {
 	r.start(2)
 	r.pass(2 * sweepInterval)
 	r.hosts[1].isolated = true // it does not learn of the epoch that is surveyed
-	r.listLeader()
+	r.listOffline(1)
 	r.listWithdrawnFor(4 * restoreSession)
 	r.expectLeader(meta.NoLeader)
 	if len(r.electors[0].Blocked()) != 1 {
@@ -75,28 +75,35 @@ func TestObjectionOutlastsTheFailedLeader(t *testing.T) {
 
 // The time that the election has waited for the objection does not count against a restart.
 func TestFailedLeaderMayRestart(t *testing.T) {
-	r := newObjectionRig(t, meta.LevelRecovery)
-	r.listLeader()
+	r := newRestoreRig(t)
+	r.elect(3) // broker 2 then runs the elections throughout
+	r.produce(plain("a", "1"))
+	snapshot := r.hosts[2].disk.Crash(1)
+	r.produce(plain("a", "2"))
+	r.cut(1, 2)
+	r.hosts[3].health.Stalled, r.hosts[2].disk = true, snapshot
+	r.listOffline(3)
 	r.start(2)
 	r.listWithdrawnFor(restoreSession)
-	if len(r.electors[0].Blocked()) != 0 {
+	if len(r.electors[1].Blocked()) != 0 {
 		t.Error("the election is reported as blocked before it is overdue")
 	}
 	r.listWithdrawnFor(3 * restoreSession)
-	if len(r.electors[0].Blocked()) != 1 {
+	if len(r.electors[1].Blocked()) != 1 {
 		t.Error("the election is not reported as blocked")
 	}
-	r.cut(1)
+	r.cut(3)
 	r.listWithdrawnFor(restoreSession)
 	r.expectLeader(meta.NoLeader)
-	r.start(1)
+	r.hosts[3].health = DiskHealth{}
+	r.start(3)
 	r.expectRecovery()
 }
 
 // The recovery of a disk closes its logs first.
 func TestClosedLogStillObjects(t *testing.T) {
 	r := newObjectionRig(t, meta.LevelMax)
-	r.listLeader()
+	r.listOffline(1)
 	r.start(2)
 	r.failToOpen(r.hosts[1], engine.ErrDiskOffline)
 	r.failToOpen(r.hosts[1], engine.ErrDiskOffline)
@@ -143,7 +150,7 @@ func TestElectionWaitsForARecoveredLog(t *testing.T) {
 	r.cut(1)
 	r.hosts[1].health = DiskHealth{}
 	r.start(1)
-	r.listLeader()
+	r.listOffline(1)
 	r.start(2)
 	end := r.now + 3*restoreSession
 	r.electUntil("time to pass", func(*meta.Partition) bool { return r.now >= end })

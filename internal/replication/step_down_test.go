@@ -490,7 +490,9 @@ func TestRandomCutsLoseNothing(t *testing.T) {
 
 // Broker 2 has just taken over, so its high watermark does not show that the last record is committed.
 func TestStaleReplicaDoesNotReplaceAFailedSuccessor(t *testing.T) {
-	for name, hungBefore := range map[string]bool{"hung after its election": false, "hung before its election": true} {
+	for name, c := range map[string]struct{ hungBefore, closed bool }{
+		"hung after its election": {}, "hung before its election": {hungBefore: true}, "closed for a recovery": {closed: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			r := newCutRig(t, "2")
 			for _, leader := range []int32{3, 1} { // the last epoch is then above any in which broker 2 has led
@@ -502,15 +504,19 @@ func TestStaleReplicaDoesNotReplaceAFailedSuccessor(t *testing.T) {
 			r.pass(time.Second)
 			snapshot, successor := r.hosts[1].disk.Crash(1), r.hosts[2]
 			r.produce(plain("a", "2"))
-			r.severed, successor.stalled = between(1, 2), hungBefore
+			r.severed, successor.stalled = between(1, 2), c.hungBefore
 			r.cut(1)
 			r.pass(time.Second)
 			r.expectLeader(2, 2)
 			successor.health.Stalled, r.hosts[1].disk = true, snapshot
+			if c.closed {
+				r.listOffline(2)
+				r.failToOpen(successor, engine.ErrDiskOffline)
+			}
 			r.start(1)
 			r.listWithdrawnFor(10 * restoreSession)
 			r.expectLeader(meta.NoLeader)
-			successor.health, successor.stalled, r.severed = DiskHealth{}, false, nil
+			successor.health, successor.stalled, successor.isolated, r.severed = DiskHealth{}, false, false, nil
 			r.listWithdrawn("both to be in sync", func(p *meta.Partition) bool { return len(p.ISR) == 2 })
 			r.expectPrefix("a=1", "a=in the snapshot", "a=2")
 		})
