@@ -64,7 +64,7 @@ type Fetch struct {
 	SkipRemoved bool
 	// ReadCommitted stops at the last stable offset and lists aborted transactions.
 	ReadCommitted bool
-	// Done is called once, on a shard's thread or in the goroutine of Start; it must
+	// Done is called once, on a shard's thread, in the goroutine of Start or in that of a timer; it must
 	// not block.
 	Done func(*Fetch)
 
@@ -76,13 +76,16 @@ type Fetch struct {
 	started  atomic.Bool // read is handed to the engine
 	answered func(*engine.Read)
 
+	stall           stallWatch // used only with several disks
+	answeredWatched func(*engine.Read)
+
 	remoteParts []int // the places in Parts that tiered storage serves
 	remote      atomic.Pointer[remoteFetch]
 }
 
 var fetches = sync.Pool{New: func() any {
 	f := new(Fetch)
-	f.answered = f.readDone
+	f.answered, f.answeredWatched = f.readDone, f.watchedReadDone
 	return f
 }}
 
@@ -102,6 +105,9 @@ func (f *Fetch) Add() *FetchPart {
 // Release gives back the memory of all batches and the fetch itself. REQUIRES:
 // Done was called, or Start never was.
 func (f *Fetch) Release() {
+	if f.stall.abandoned {
+		return
+	}
 	if f.started.Swap(false) {
 		f.read.Release()
 	}
@@ -164,6 +170,7 @@ func (f *Fetch) Restore(part, slice int, done func(error)) {
 // LastFetchedEpoch: then the shard is asked first, within ctx.
 func (f *Fetch) Start(ctx context.Context) {
 	failed := false
+	stalled, watched := f.broker.stalledDisks()
 	for i := range f.Parts {
 		part := &f.Parts[i]
 		part.HighWatermark, part.LastStable, part.Start = -1, -1, -1
@@ -173,6 +180,9 @@ func (f *Fetch) Start(ctx context.Context) {
 			continue
 		}
 		log, err := f.source(part)
+		if stalled != 0 && err == nil && !part.Redirected && stalled.Has(log.Disk()) {
+			err = errFetchStalled
+		}
 		if err == nil && part.LastFetchedEpoch >= 0 && part.Topic.Partitions[part.Partition].Leader == f.broker.options.NodeID {
 			err = f.compareEpochs(ctx, part)
 		}
@@ -208,10 +218,10 @@ func (f *Fetch) Start(ctx context.Context) {
 		f.readOf[i] = len(f.partOf)
 		f.partOf = append(f.partOf, i)
 	}
-	f.startReads(failed)
+	f.startReads(failed, watched)
 }
 
-func (f *Fetch) startReads(failed bool) {
+func (f *Fetch) startReads(failed, watched bool) {
 	if len(f.read.Parts) == 0 && f.remoteParts == nil {
 		f.Done(f)
 		return
@@ -225,6 +235,9 @@ func (f *Fetch) startReads(failed bool) {
 	if f.remoteParts != nil {
 		f.startRemote(failed)
 		return
+	}
+	if watched {
+		f.watchRead()
 	}
 	f.started.Store(true)
 	f.broker.engine.Read(&f.read)

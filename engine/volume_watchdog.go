@@ -5,6 +5,18 @@ import "time"
 // watchdogSlack lets a shard that still runs notice its own stall first.
 const watchdogSlack = 2 * eraLength
 
+// DiskSet has a bit for the index of each of its disks.
+type DiskSet uint64
+
+// Has reports whether the disk with that index is in the set.
+func (s DiskSet) Has(index int) bool { return s>>index&1 != 0 }
+
+// StalledDisks returns the disks that were stalled within the last second while another one responded. Calls that concern
+// them may never return. watched is false if the set is always empty. It costs one atomic load.
+func (e *Engine) StalledDisks() (disks DiskSet, watched bool) {
+	return DiskSet(e.stalled.Load()), e.several() && e.options.DiskTimeout > 0
+}
+
 // watchStalls takes a disk offline whose shard cannot do so: a frozen file system may block the thread in a system call.
 // It counts ticks, so a paused process adds none.
 func (e *Engine) watchStalls() {
@@ -16,16 +28,20 @@ func (e *Engine) watchStalls() {
 			return
 		case <-ticker.C:
 		}
-		now := e.options.Monotonic()
+		now, set := e.options.Monotonic(), uint64(0)
 		for i, v := range e.volumes {
 			if v.pending(now) < SlowAfter {
 				stalled[i] = 0
 				continue
 			}
 			stalled[i] = max(stalled[i]+eraLength, SlowAfter)
-			if stalled[i] >= e.options.DiskTimeout+watchdogSlack && e.otherResponds(v, now) {
+			if !e.otherResponds(v, now) {
+				continue
+			}
+			if set |= 1 << i; stalled[i] >= e.options.DiskTimeout+watchdogSlack {
 				e.failVolume(v, errNoResponse(stalled[i]))
 			}
 		}
+		e.stalled.Store(set)
 	}
 }

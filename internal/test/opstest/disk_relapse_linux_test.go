@@ -192,3 +192,43 @@ func TestMoveResumesAfterAFailedRename(t *testing.T) {
 		}
 	}
 }
+
+// The consumer's fetch is parked when a write blocks the thread of one of its shards. Its client never gives up on a request.
+func TestBlockedShardStopsNoFetchFromOtherDisks(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	hung := faultfs.New(t)
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	t.Cleanup(hung.Heal)
+	must(t, n.Stop())
+	setDisks(n, n.DataDir, hung.Path)
+	must(t, n.Start(t.Context()))
+	for topic, dir := range map[string]string{"good": n.DataDir, "hung": hung.Path} {
+		s.run("topic create "+topic+" -p 1", "")
+		s.run(fmt.Sprintf("disk move %s --to %s --broker %d", topic, dir, n.ID), "")
+		s.fill(topic, 1, 1)
+	}
+	consumer := s.client(kgo.ConsumeTopics("good", "hung"), kgo.RequestTimeoutOverhead(10*time.Minute))
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second) // before the disk is offline
+	defer cancel()
+	seen := make(map[string]int)
+	consume := func(topic string, count int) {
+		t.Helper()
+		for seen[topic] < count {
+			if consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { seen[r.Topic]++ }); ctx.Err() != nil {
+				t.Fatalf("consumed %v, want %d of %s", seen, count, topic)
+			}
+		}
+	}
+	consume("good", 1)
+	consume("hung", 1)
+	hung.Hang(faultfs.Write, "*")
+	s.client().Produce(t.Context(), &kgo.Record{Topic: "hung", Value: []byte("x")}, nil)
+	s.awaitMet(hung)
+	for i := range 3 {
+		must(t, s.sendOnce("good"))
+		consume("good", 2+i)
+	}
+	hung.Heal()
+	consume("hung", 2)
+}
