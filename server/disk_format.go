@@ -15,7 +15,7 @@ import (
 const (
 	labelName    = "ringlog.disk"
 	labelVersion = 2 // 1 until the metadata has moved
-	// replaceName is an empty file by which the operator says that an empty directory is a new disk.
+	// replaceName is a file by which the operator says that an empty directory is a new disk. It may have a variableUse.
 	replaceName = "ringlog.replace"
 )
 
@@ -29,6 +29,8 @@ type diskLabel struct {
 	replacement string
 	// move is the last move of the metadata that the disk has seen.
 	move moveID
+	// variables is the node's use of the environment, for the replacement of its metadata directory.
+	variables variableUse
 
 	// For messages and tools.
 	clusterID   string
@@ -47,7 +49,7 @@ func (l diskLabel) text() string {
 	if l.replacement != "" {
 		text += "replacement=" + l.replacement + "\n"
 	}
-	return text + l.move.line()
+	return text + l.variables.line() + l.move.line()
 }
 
 func parseLabel(text string) (l diskLabel, err error) {
@@ -61,7 +63,8 @@ func parseLabel(text string) (l diskLabel, err error) {
 	run, runErr := strconv.ParseUint(values["run"], 10, 64)
 	dir, dirErr := strconv.Unquote(values["metadata.dir"])
 	move, moveErr := parseMoveID(values)
-	l = diskLabel{move: move, run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir, replacement: values["replacement"]}
+	l = diskLabel{move: move, run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir, replacement: values["replacement"],
+		variables: parseVariableUse(values)}
 	if errors.Join(err, nodeErr, runErr, dirErr, moveErr) != nil || !parseID(l.id[:], values["disk.id"]) || !parseID(l.owner[:], values["directory.id"]) {
 		return diskLabel{}, fmt.Errorf("%s is damaged", labelName)
 	}

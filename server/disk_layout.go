@@ -156,12 +156,20 @@ func (r *resolved) layout(metadata *metadataPlan) (Layout, error) {
 }
 
 // MarkDiskReplaced makes the next startup format the empty directory dir, and give up the disk that was mounted there.
-func MarkDiskReplaced(dir string) error {
+func MarkDiskReplaced(dir string) error { return markReplaced(dir, variablesUnknown) }
+
+// MarkMetadataDiskReplaced is MarkDiskReplaced that also says whether environment variables apply to the node, in case
+// its other disks do not record that.
+func MarkMetadataDiskReplaced(dir string, applyVariables bool) error {
+	return markReplaced(dir, variableUseOf(applyVariables))
+}
+
+func markReplaced(dir string, variables variableUse) error {
 	p, err := probeDirectory(absolute(dir))
 	if p.err = err; !p.empty() {
 		return p.notNew()
 	}
-	if err := writeFile(filepath.Join(dir, replaceName), ""); err != nil {
+	if err := writeFile(filepath.Join(dir, replaceName), variables.line()); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	return syncDirectory(dir)

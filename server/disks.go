@@ -176,7 +176,7 @@ func (d *plannedDisk) settle(err error) error {
 // advanceRun writes the disk's label with the next run.
 func (s *Server) advanceRun(d *plannedDisk) error {
 	path, label := d.path, diskLabel{id: d.id, owner: s.identity.directoryID, run: d.run + 1, replacement: s.identity.replacement, move: s.identity.move,
-		clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
+		variables: variableUseOf(s.identity.readsEnvironment), clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
 	seen, err := within(probeTimeout, func() (int64, error) {
 		// First, so that it cannot outlive a crash and apply to a later mount.
 		if err := os.Remove(filepath.Join(path, replaceName)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -14,14 +16,66 @@ import (
 // The first release did not read the environment. A variable that had no effect then must not
 // make the broker abandon, delete or expose its data, or fail to start, after an upgrade.
 
-// predatesEnvironment reports whether dir was formatted by a release that ignored variables.
-func predatesEnvironment(dir string) bool {
-	text, err := readProperties(filepath.Join(dir, propertiesName))
-	if err != nil {
-		return false
+// variableUse is the optional property environment of a disk's label or mark.
+type variableUse string
+
+const (
+	variablesUnknown variableUse = ""
+	variablesApplied variableUse = "true"
+	variablesSkipped variableUse = "false"
+)
+
+func variableUseOf(applied bool) variableUse { return variableUse(strconv.FormatBool(applied)) }
+
+func parseVariableUse(values map[string]string) variableUse {
+	if use := variableUse(values["environment"]); use == variablesApplied || use == variablesSkipped {
+		return use
 	}
-	id, _ := parseIdentity(text) // startup reports the error
-	return !id.readsEnvironment
+	return variablesUnknown
+}
+
+func (u variableUse) line() string {
+	if u == variablesUnknown {
+		return ""
+	}
+	return "environment=" + string(u) + "\n"
+}
+
+// variableUse returns variablesSkipped for a node that was created by a release that ignored variables. It returns
+// variablesUnknown if the node is about to replace its metadata directory, and nothing else records that.
+func (c *Config) variableUse() variableUse {
+	dir := c.MetadataDirectory()
+	text, err := readProperties(filepath.Join(dir, propertiesName))
+	if err == nil {
+		id, _ := parseIdentity(text) // startup reports the error
+		return variableUseOf(id.readsEnvironment)
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return variablesApplied
+	}
+	listed := probeAll(c.Directories())
+	if !slices.ContainsFunc(listed, probe.labelled) {
+		return variablesApplied
+	}
+	if use := keptVariableUse(dir, listed); use != variablesUnknown || markedAfter(dir, 0) {
+		return use
+	}
+	return variablesApplied // startup asks for the directory or the mark
+}
+
+// keptVariableUse returns what the newest label among listed records, or else the mark in the replaced metadataDir.
+func keptVariableUse(metadataDir string, listed []probe) variableUse {
+	if use := newestLabel(listed).variables; use != variablesUnknown {
+		return use
+	}
+	text, _ := readProperties(filepath.Join(metadataDir, replaceName))
+	values, _ := parseProperties(text)
+	return parseVariableUse(values)
+}
+
+func (c *Config) askAboutVariables() error {
+	return fmt.Errorf("cannot tell whether environment variables apply to this node, whose metadata directory was replaced; run ringlog disk replace %s again, and %s",
+		c.MetadataDirectory(), variablesChoice)
 }
 
 // Prefixes of the settings that say which data a broker owns, where it serves it and for how long it keeps it.

@@ -56,7 +56,7 @@ type identity struct {
 	directoryID [16]byte // drawn once: another one under the same node.id is a broker that lost its disk
 	formatted   bool
 	level       meta.FeatureLevel // stored as format.version; 0 for version 1
-	// readsEnvironment is the optional key environment=true: see predatesEnvironment.
+	// readsEnvironment is the optional key environment=true: see Config.variableUse.
 	readsEnvironment bool
 	// replacement is the optional random id of a directory that replaces a lost one.
 	replacement string

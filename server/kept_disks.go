@@ -69,7 +69,8 @@ func checkKeptDisks(metadata probe, listed []probe) error {
 // and holds only if the node founds a cluster.
 func identityOfKeptDisks(metadataDir string, listed []probe, random io.Reader) (id identity, err error) {
 	label := listed[slices.IndexFunc(listed, probe.labelled)].label
-	id = identity{nodeID: label.nodeID, directoryID: label.owner, level: meta.FeatureDisks.Level(), readsEnvironment: true}
+	id = identity{nodeID: label.nodeID, directoryID: label.owner, level: meta.FeatureDisks.Level()}
+	id.readsEnvironment = keptVariableUse(metadataDir, listed) != variablesSkipped // Sources.Load has asked if that matters
 	if id.clusterID, err = meta.DrawClusterID(random); err != nil {
 		return id, fmt.Errorf("server: %w", err)
 	}
@@ -121,14 +122,15 @@ func (s *Server) keepDisks(listed []probe) error {
 }
 
 // clusterOfDisks returns the cluster that the newest label among listed names, or "".
-func clusterOfDisks(listed []probe) (id string) {
-	var run uint64
+func clusterOfDisks(listed []probe) string { return newestLabel(listed).clusterID }
+
+func newestLabel(listed []probe) (newest diskLabel) {
 	for _, p := range listed {
-		if p.labelled() && p.label.run >= run {
-			id, run = p.label.clusterID, p.label.run
+		if p.labelled() && p.label.run >= newest.run {
+			newest = *p.label
 		}
 	}
-	return id
+	return newest
 }
 
 // clusterToJoin returns the only cluster that a node without metadata may join, or "" for any. configured is the setting

@@ -328,7 +328,8 @@ func (p *metadataPlan) probe(dirs []string) []probe {
 
 // firstLabel is for a directory that had the logs and the metadata of a node without other directories.
 func (s *metadataSite) firstLabel() *diskLabel {
-	return &diskLabel{id: s.id.directoryID, owner: s.id.directoryID, clusterID: s.id.clusterID, nodeID: s.id.nodeID, replacement: s.id.replacement, metadataDir: s.path}
+	return &diskLabel{id: s.id.directoryID, owner: s.id.directoryID, clusterID: s.id.clusterID, nodeID: s.id.nodeID, replacement: s.id.replacement, metadataDir: s.path,
+		variables: variableUseOf(s.id.readsEnvironment)}
 }
 
 // findObstacle returns why the metadata stays where it is, or nil.

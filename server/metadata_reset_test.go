@@ -106,7 +106,7 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 		if after, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err != nil || after != before {
 			t.Fatalf("%+v, %v; want %+v", after, err, before)
 		}
-		if predatesEnvironment(dir) {
+		if config.variableUse() != variablesApplied {
 			t.Error("the broker would skip variables such as its node id and cleanup policy")
 		}
 	}

@@ -57,18 +57,32 @@ func (s Sources) load(file Config, fileErr error, variables []variable) (Config,
 	if fileErr != nil {
 		return plain, errors.Join(fileErr, s.override(&file))
 	}
-	if plainErr == nil && predatesEnvironment(plain.MetadataDirectory()) {
+	plainUse := variablesApplied
+	if plainErr == nil {
+		plainUse = plain.variableUse()
+	}
+	if plainUse == variablesSkipped {
 		config := s.mergeForUpgrade(file, plain, variables)
 		return config, config.checkSecurityApplied(variables)
 	}
 	file.deriveListeners(variables)
 	config, err := s.merge(file, variables)
-	if err == nil && predatesEnvironment(config.MetadataDirectory()) { // a variable leads to an old directory
+	hasVariables := len(config.notes.applied) > 0
+	if plainUse == variablesUnknown && hasVariables {
+		return config, errors.Join(plain.askAboutVariables(), err)
+	}
+	if err != nil || !hasVariables {
+		return config, err
+	}
+	switch config.variableUse() {
+	case variablesUnknown:
+		return config, config.askAboutVariables()
+	case variablesSkipped: // a variable leads to an old directory
 		file.DataDir, plain.DataDir = config.DataDir, config.DataDir
 		kept := file.withoutDataLoss(plain, variables)
 		return s.merge(file, kept)
 	}
-	return config, err
+	return config, nil
 }
 
 // merge applies variables and overrides to a copy of config, and validates the result.

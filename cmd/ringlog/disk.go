@@ -67,7 +67,8 @@ use cluster status.`,
 }
 
 func newDiskReplace(app *application) *cobra.Command {
-	return &cobra.Command{
+	var apply, skip bool
+	command := &cobra.Command{
 		Use:   "replace DIRECTORY",
 		Short: "Mark an empty directory as the replacement of a lost disk",
 		Long: `Run this on the broker's host, after mounting a new disk in place of a lost one.
@@ -84,7 +85,16 @@ or ACLs, and ringlog cluster logs adopt serves those logs again.`,
 		Args:              exactly("DIRECTORY"),
 		ValidArgsFunction: completeDirectories,
 		RunE: app.runs(func(_ context.Context, arguments []string) error {
-			if err := server.MarkDiskReplaced(arguments[0]); err != nil {
+			var err error
+			switch {
+			case apply && skip:
+				return usageErrorf("--apply-variables and --skip-variables exclude each other")
+			case apply || skip:
+				err = server.MarkMetadataDiskReplaced(arguments[0], apply)
+			default:
+				err = server.MarkDiskReplaced(arguments[0])
+			}
+			if err != nil {
 				return err
 			}
 			return app.print(map[string]string{"marked": arguments[0]}, func() {
@@ -92,6 +102,9 @@ or ACLs, and ringlog cluster logs adopt serves those logs again.`,
 			})
 		}),
 	}
+	command.Flags().BoolVar(&skip, "skip-variables", false, "if startup asks: skip environment variables that could lose data, as after an upgrade")
+	command.Flags().BoolVar(&apply, "apply-variables", false, "if startup asks: apply all environment variables, as in a new directory")
+	return command
 }
 
 // runningBrokers checks that the named brokers run. Without names it returns all that do.
