@@ -93,6 +93,9 @@ func identityInMetadata(dir string) (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
+	if _, err := countOwnLogs(dir, stored.Image, stored.NodeID); err != nil {
+		return identity{}, fmt.Errorf("%w, whose metadata.db this is; move that file to another directory, and pass it with --peer-metadata and --node-id", err)
+	}
 	return identityOfNode(stored, stored.NodeID)
 }
 
@@ -102,8 +105,20 @@ func identityInPeerMetadata(dir string, nodeID int32, path string) (identity, er
 	if err != nil {
 		return identity{}, err
 	}
+	own, err := countOwnLogs(dir, stored.Image, nodeID)
+	if err != nil {
+		return identity{}, err
+	}
+	if own == 0 {
+		return identity{}, fmt.Errorf("server: %s lists none of the logs in %s; use a recent copy from the same cluster", path, dir)
+	}
+	return identityOfNode(stored, nodeID)
+}
+
+// countOwnLogs returns how many logs in dir the image lists for a node. It fails if another node has more of them.
+func countOwnLogs(dir string, image *meta.Image, nodeID int32) (int, error) {
 	logs, matches := logsIn(dir), make(map[int32]int)
-	for _, p := range stored.Image.Partitions() {
+	for _, p := range image.Partitions() {
 		for _, broker := range p.Replicas {
 			if log, _ := p.Log(broker); logs[log.ID] {
 				matches[broker]++
@@ -112,13 +127,10 @@ func identityInPeerMetadata(dir string, nodeID int32, path string) (identity, er
 	}
 	for broker, count := range matches {
 		if count > matches[nodeID] {
-			return identity{}, fmt.Errorf("%w: %d of the logs in %s are those of node %d, and %d those of node %d", ErrWrongNode, count, dir, broker, matches[nodeID], nodeID)
+			return 0, fmt.Errorf("%w: %d of the logs in %s are those of node %d, and %d those of node %d", ErrWrongNode, count, dir, broker, matches[nodeID], nodeID)
 		}
 	}
-	if len(matches) == 0 {
-		return identity{}, fmt.Errorf("server: %s lists none of the logs in %s; use a recent copy from the same cluster", path, dir)
-	}
-	return identityOfNode(stored, nodeID)
+	return matches[nodeID], nil
 }
 
 func identityOfNode(stored *raftctl.Inspection, nodeID int32) (identity, error) {
