@@ -325,7 +325,7 @@ func (log *lostLog) token(id string) string { return id + ":" + log.remains.ID }
 
 func (log *lostLog) describeRemains() lostlogs.Remains {
 	r := log.remains
-	described := lostlogs.Remains{Start: r.Start, End: r.End, Transactions: r.Undecided, KnownEnd: r.KnownEnd, HasFiles: log.hasFiles}
+	described := lostlogs.Remains{Start: r.Start, End: r.End, Transactions: r.Undecided, KnownEnd: r.KnownEnd, HasFiles: log.hasFiles && !log.givenUp}
 	for _, gap := range r.Gaps {
 		if described.GapOffsets += gap.To - gap.From; len(described.Gaps) < lostlogs.RangesMax {
 			described.Gaps = append(described.Gaps, lostlogs.Range(gap))

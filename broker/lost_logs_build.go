@@ -47,6 +47,10 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 	if err != nil {
 		return err
 	}
+	directory := b.logDirectory(log.Disk(), command.New.String())
+	if err := salvage.MarkUnfinished(directory, command.Lost); err != nil {
+		return err
+	}
 	w := logBuilder{broker: b, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch}
 	if len(p.Replicas) > 1 {
 		w.gapEpoch = command.LastEpoch
@@ -78,7 +82,31 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 		role.Kind = engine.RoleSole
 	}
 	store.SetRole(log, role)
-	return nil
+	return salvage.MarkFinished(directory)
+}
+
+// removeUnfinished removes the copies that a stop has interrupted, as long as their source is still listed.
+func (l *lostLogs) removeUnfinished(ctx context.Context, image *meta.Image) {
+	b := l.broker
+	for _, p := range image.Partitions() {
+		if log, open := b.engine.Log(b.logID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
+			_ = salvage.MarkFinished(b.logDirectory(log.Disk(), meta.LogID(log.ID()).String())) // else the next startup does
+		}
+	}
+	orphans := b.orphans(image)
+	if len(orphans) == 0 {
+		return
+	}
+	listed := image.ListedLogs()
+	for id := range orphans {
+		directory, err := b.directoryOfLost(id)
+		if err != nil || directory == "" {
+			continue
+		}
+		if source, marked := salvage.Unfinished(directory); marked && listed[source] && b.engine.Remove(ctx, id) == nil {
+			b.log.Info("removed the unfinished copy of a lost log", "id", meta.LogID(id), "source", source)
+		}
+	}
 }
 
 // startOfBuilt shortens a gap at the start of a log whose start offset is lost.

@@ -16,7 +16,8 @@ import (
 //
 //	keep the lost log from opening ─▶ copy its remains, with empty batches for the rest ─▶ fsync ─▶ ReplaceLostLog
 //
-// A crash before the last step leaves the new log unlisted.
+// The new log is marked as unfinished until the fsync, so that a startup can remove it. From then on it stays, because
+// the command may have been committed.
 
 // lostEpochSkipMin and lostEpochSkipMax bound the leader epochs that a replacement skips. Metadata that was restored
 // may not know all that consumers and other replicas have seen.
@@ -159,7 +160,9 @@ func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) erro
 		if image.ListedLogs()[command.New] {
 			return nil
 		}
-		if _, _, _, rejected := meta.Apply(image, image.Index+1, command); rejected != nil && !errors.Is(rejected, meta.ErrStaleBroker) {
+		self, _ := image.Broker(command.Broker)
+		onlyFenced := self != nil && self.Epoch == command.BrokerEpoch && self.Fenced // an epoch that has ended never returns
+		if _, _, _, rejected := meta.Apply(image, image.Index+1, command); rejected != nil && !onlyFenced {
 			l.frozen.Delete(command.Lost)
 			return errors.Join(rejected, b.removeLog(ctx, engine.LogID(command.New)))
 		}

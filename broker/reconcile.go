@@ -84,6 +84,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("broker: start: %w", context.Cause(ctx))
 	}
+	b.lostLogs.removeUnfinished(ctx, image)
 	b.complainUnknown(image)
 	b.startMoveResumer()
 	r.retry.Add(1)

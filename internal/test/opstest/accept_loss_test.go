@@ -340,6 +340,9 @@ func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
 			s.eventually("cluster accept-loss t --dry-run --partial --json", "no leader has filled")
 			s.eventually("cluster accept-loss t --yes", "cannot be inspected")
 			if partial {
+				if plan := runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss t --dry-run --partial").Partitions[0]; plan.HasFiles {
+					t.Error("the plan promises to keep files that are deleted after their comparison")
+				}
 				s.eventually("cluster accept-loss t --yes --partial", "Brought back 1 partition")
 				must(t, s.Start(t.Context()))
 			} else {
