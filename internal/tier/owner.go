@@ -259,14 +259,15 @@ func (t *Tier) Superseded() bool {
 	return t.superseded.Load() && t.Mismatch() != nil
 }
 
-// noteSuperseded waits for the mismatch to last, because a broker whose metadata lags finds one too.
+// noteSuperseded waits for the mismatch to last, because a broker whose metadata lags behind a renewal finds one too.
+// Metadata that has never used the store, as after a reset, has no claim to renew.
 func (o *owner) noteSuperseded(now time.Time) {
 	if err := o.Mismatch(); errors.Is(err, errOtherOwner) || errors.Is(err, errUnknownSegments) {
 		o.supersededSince = cmp.Or(o.supersededSince, now)
 	} else {
 		o.supersededSince = time.Time{}
 	}
-	o.superseded.Store(!o.supersededSince.IsZero() && now.Sub(o.supersededSince) >= startPeriods*o.period)
+	o.superseded.Store(!o.supersededSince.IsZero() && (now.Sub(o.supersededSince) >= startPeriods*o.period || !hasUsedStore(o.options.Image())))
 }
 
 // Mismatch returns an ErrMismatch while this broker finds that its store is not the cluster's.
