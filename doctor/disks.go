@@ -59,7 +59,7 @@ func examineDisks(f *Facts, l *list) {
 				"run doctor and broker as the user that it belongs to: "+AsUser(d.DeniedBy, "doctor …"))
 		case d.Offline != "":
 			l.fail(check, d.Path+" is offline: "+d.Offline, "the broker runs without it: its replicas are out of sync, and partitions without another replica are unavailable",
-				"mount or repair the disk and restart; for a new, empty disk in its place: ringlog disk replace "+d.Path)
+				"mount or repair the disk; a running broker reopens it, unless ringlog cluster status asks for a restart; for a new, empty disk in its place: ringlog disk replace "+d.Path)
 		case d.Error != "" || d.Writable == No || kernelFileSystems[d.FileSystem]:
 			l.fail(check, d.Path+": "+orElse(d.Error, "it cannot be written to"), "the broker cannot store logs there", "check the path, its owner and its permissions")
 		case d.Restored:

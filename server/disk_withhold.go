@@ -353,9 +353,11 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 			missing = append(missing, d.path)
 		}
 	}
+	needsRestart := func(d engine.DiskStatus) bool { return d.Err != nil && !s.reopensByItself(d) }
+	reopens := len(missing) > 0 && len(s.disks.locations.unverified) == 0 && !slices.ContainsFunc(s.engine.Disks(), needsRestart)
 	for i, logs := range counts {
 		if logs > 0 {
-			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Doubted: s.disks.locations.doubted[i]})
+			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Reopens: reopens, Doubted: s.disks.locations.doubted[i]})
 		}
 	}
 	return all

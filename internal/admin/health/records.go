@@ -59,6 +59,8 @@ type Withheld struct {
 	Logs int    `json:"logs"`
 	// Missing names the offline disks. It is empty if the logs last lived on a disk that was given up.
 	Missing string `json:"missing,omitempty"`
+	// Reopens says that the broker takes all those disks back without a restart.
+	Reopens bool `json:"reopens,omitempty"`
 	// Doubted says that some of the logs are not known to have moved: the broker only cannot rule it out.
 	Doubted bool `json:"doubted,omitempty"`
 	// Copies is set instead of Path for one log that is on several disks. It has the directories other than the one that
@@ -96,8 +98,12 @@ func withheldLogs(b *Broker) (found []finding) {
 		accept, loss := run("disk", "accept", w.Path).On(b.ID), fmt.Sprintf("the records that only the other disk has, in %d log(s)", w.Logs)
 		fixes := []fix{lossless("", manual("list the disk that was given up in log.dirs").On(b.ID), restart), lossy("that disk is lost", loss, accept, restart)}
 		if w.Missing != "" {
-			fixes = []fix{lossless("", manual("mount "+w.Missing).On(b.ID), restart), lossy("that disk is lost", loss, manual("remove "+w.Missing+" from log.dirs").On(b.ID), restart)}
-			remedy = fmt.Sprintf("Mount %s and restart the broker. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing)
+			last, then := restart, " and restart the broker"
+			if w.Reopens {
+				last, then = wait("the broker reopens the disk"), ": the broker needs no restart"
+			}
+			fixes = []fix{lossless("", manual("mount "+w.Missing).On(b.ID), last), lossy("that disk is lost", loss, manual("remove "+w.Missing+" from log.dirs").On(b.ID), restart)}
+			remedy = fmt.Sprintf("Mount %s%s. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing, then)
 			if w.Doubted {
 				fixes = append(fixes, lossy(w.Path+" was not restored from a backup or snapshot", "nothing if that is so, and otherwise "+loss, accept, restart))
 				remedy += fmt.Sprintf(" If %s was not restored from a backup or snapshot, run `ringlog disk accept %s` and restart to serve its logs meanwhile.", w.Path, shellWord(w.Path))

@@ -151,7 +151,9 @@ func TestLateDiskReleasesWithheldLogs(t *testing.T) {
 	mount := unmount(t, dirs[1])
 	forgetMount(t, dirs[0])
 	must(t, n.Start(t.Context()))
-	s.awaitRemedy("logs-withheld", "Mount "+dirs[1])
+	if remedy := s.awaitRemedy("logs-withheld", "Mount "+dirs[1]); !strings.Contains(remedy, "needs no restart") {
+		t.Errorf("the remedy is %q", remedy)
+	}
 	mount()
 	s.eventually("cluster status", "is healthy")
 	for _, topic := range []string{"first", "second"} {
