@@ -22,3 +22,12 @@ func TestDivisionOfDescriptors(t *testing.T) {
 		}
 	}
 }
+
+func TestDivisionOfDescriptorsFollowsTheRunningBroker(t *testing.T) {
+	s := start(t, testConfig(t, t.TempDir()))
+	mustSucceed(t, s.broker.AdoptLogs(t.Context(), "orders", 3, nil, nil))
+	s.descriptors.connectionsMax.Store(77)
+	if u := s.descriptorUse(1024); u.logs < 3 || u.connectionsMax != 77 {
+		t.Errorf("%+v", u)
+	}
+}

@@ -137,3 +137,13 @@ func TestNestedControlGroupsV1(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotDirectoryIsNoRecentWrite(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, ".snapshot"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if at := newestFile(dir); !at.IsZero() {
+		t.Errorf("last written at %v", at)
+	}
+}
