@@ -39,6 +39,10 @@ type clusterRig struct {
 	// elections holds back proposals of ElectLeaders until they time out.
 	elections    valve
 	lastElection atomic.Pointer[meta.Command] // proposed, but perhaps not committed
+	// recordingGaps, if set, handles the next proposal of RecordGaps.
+	recordingGaps atomic.Pointer[func(meta.Command) (meta.Result, error)]
+	// responding, if set, replaces the responses to peer calls.
+	responding atomic.Pointer[func(method string, response []byte) ([]byte, error)]
 }
 
 type rigNode struct {
@@ -194,12 +198,20 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	if strings.HasPrefix(method, "lag.observe") {
 		other.observed.Add(1)
 	}
-	return other.ServePeerCall(ctx, n.NodeID(), method, body)
+	response, err := other.ServePeerCall(ctx, n.NodeID(), method, body)
+	if responding := n.rig.responding.Load(); responding != nil && err == nil {
+		return (*responding)(method, response)
+	}
+	return response, err
 }
 
 // Propose implements broker.Controller.
 func (c *clusterRig) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
 	switch command.(type) {
+	case meta.RecordGaps:
+		if handle := c.recordingGaps.Swap(nil); handle != nil {
+			return (*handle)(command)
+		}
 	case meta.ElectLeaders, meta.ElectLeadersAt:
 		c.lastElection.Store(&command)
 		if err := c.elections.wait(ctx); err != nil {

@@ -131,7 +131,12 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 			}
 		}
 		if !patched && f.situation.Own.Matched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
-			return f, nil
+			missing := f.plan.Missing
+			if err := f.probe(ctx, store); err != nil {
+				return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
+			} else if slices.Equal(f.plan.Missing, missing) {
+				return f, nil
+			}
 		}
 		if x.readable.MatchedUnder > x.partition().LeaderEpoch+1 {
 			return nil, ErrNotLeader
@@ -141,6 +146,31 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 				ErrLogOffline, f.plan.Unsettled, spansOf(f.plan.Missing), x.Topic, x.Partition)
 		}
 	}
+}
+
+// probe fetches the available offsets, and counts those as missing that every source turns out to lack. A repair has not
+// tried them if their segment cannot be rewritten without the missing ones.
+func (f *rangeFetcher) probe(ctx context.Context, store *engine.Engine) error {
+	if len(f.plan.Available) == 0 {
+		return nil
+	}
+	defects, err := store.Narrow(ctx, f.damaged.log.ID(), false)
+	f.situation.Rejected = f.rejected
+	for _, d := range defects {
+		for offset := d.From; err == nil && offset < d.To; {
+			if gap, isLost := f.plan.Missing.Find(max(offset, f.situation.Own.Start)); isLost {
+				offset = gap.To
+				continue
+			}
+			var got engine.PatchBatches
+			if got, err = f.fetch(ctx, d, offset); err == nil {
+				offset, _, err = visitAll([][]byte{got.Batches}, offset, func(record.Batch) (bool, error) { return true, nil })
+			} else if plan := f.situation.Plan(); !slices.Equal(plan.Missing, f.plan.Missing) {
+				f.plan, err = plan, nil
+			}
+		}
+	}
+	return err
 }
 
 // fillGaps patches the leader's log. It goes on if the request is canceled, because a large segment takes a while.

@@ -1,7 +1,9 @@
 package broker_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -11,8 +13,10 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/group"
 	"ringlog/internal/base/features"
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 // withFiveRecords commits the offsets 0 to 4 of "orders", each in its own batch.
@@ -157,6 +161,20 @@ func TestGapIsAcceptedOnceByTwoCommands(t *testing.T) {
 	})
 }
 
+// changeResponses applies change to the responses of one peer method.
+func (c *clusterRig) changeResponses(method string, change func([]byte) ([]byte, error)) {
+	c.responding.Store(new(func(called string, response []byte) ([]byte, error) {
+		if called != method {
+			return response, nil
+		}
+		return change(response)
+	}))
+}
+
+func (c *clusterRig) failCalls(method string) {
+	c.changeResponses(method, func([]byte) ([]byte, error) { return nil, errors.New("injected") })
+}
+
 func TestGapIsAcceptedOnlyIfItIsCertain(t *testing.T) {
 	for name, x := range map[string]struct {
 		prepare func(c *clusterRig)
@@ -172,6 +190,21 @@ func TestGapIsAcceptedOnlyIfItIsCertain(t *testing.T) {
 			c.elect("orders", 2)
 			c.elect("orders", 1)
 		}, features.GapRequest{}, "still being compared", ""},
+		"a copy cannot be fetched": {func(c *clusterRig) {
+			c.failCalls("broker.range")
+			c.lose(1, 1)
+		}, features.GapRequest{}, "cannot repair", ""},
+		"a replica cannot set records aside": {func(c *clusterRig) { c.failCalls("broker.trimmed") }, features.GapRequest{}, "cannot set them aside", "2"},
+		"a witness is silent":                {func(c *clusterRig) { c.failCalls("broker.outcomes") }, features.GapRequest{}, "may know the outcome", "2"},
+		"the metadata does not change": {func(c *clusterRig) {
+			c.recordingGaps.Store(new(func(meta.Command) (meta.Result, error) { return nil, context.DeadlineExceeded }))
+		}, features.GapRequest{}, "cannot record the gap", "2"},
+		"the leader changes": {func(c *clusterRig) {
+			c.recordingGaps.Store(new(func(command meta.Command) (meta.Result, error) {
+				c.depose(c.nodes[1])
+				return c.Propose(c.Context(), command)
+			}))
+		}, features.GapRequest{}, broker.ErrNotLeader.Error(), "2"},
 		"the leader is deposed": {func(c *clusterRig) { c.depose(c.nodes[1]) }, features.GapRequest{}, broker.ErrNotLeader.Error(), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -206,6 +239,167 @@ func TestAcceptGapNeedsItsFeatureLevel(t *testing.T) {
 		_, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
 		if err == nil || !strings.Contains(err.Error(), "range-repair") {
 			c.Errorf("error %v", err)
+		}
+	})
+}
+
+func TestPatchFromReplicasNeedsItsFeatureLevel(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		for range 2 {
+			c.check(c.nodes[1].send(plainRecord()).result())
+		}
+		c.lose(0, 1)
+		c.lose(1, 2, 3)
+		pass(5 * time.Second)
+		if d := c.nodes[1].Damage(); len(d) != 1 || d[0].State != features.DamageLost || d[0].TrimTo != 1 {
+			c.Errorf("%+v", d)
+		}
+	})
+}
+
+func TestFormerLeaderFillsNoGap(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.lose(2, 1, 2, 3)
+		c.recordingGaps.Store(new(func(command meta.Command) (meta.Result, error) {
+			defer c.elect("orders", 2)
+			return c.Propose(c.Context(), command)
+		}))
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		if c.expectError(err, broker.ErrNotLeader); c.nodes[1].stored(2) != nil {
+			c.Error("the follower has filled the gap")
+		}
+	})
+}
+
+func TestAcceptGapFailsIfTheGapRemains(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.lose(2, 1, 2, 3)
+		c.recordingGaps.Store(new(func(command meta.Command) (meta.Result, error) {
+			c.lose(4, 1) // the segment cannot be rewritten without it
+			c.failCalls("broker.range")
+			return c.Propose(c.Context(), command)
+		}))
+		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), "more records have become unreadable") {
+			c.Errorf("error %v", err)
+		}
+	})
+}
+
+func TestAcceptGapFailsIfARepairFails(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.failCalls("broker.range")
+		c.lose(2, 1)
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		c.expectError(err, broker.ErrLogOffline)
+	})
+}
+
+// No repair fetches offset 1, because its segment cannot be rewritten without offset 2.
+func TestGapIncludesWhatACopyOnlySeemsToHave(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
+			record.Batch(response[8:]).SetLeaderEpoch(77)
+			return response, nil
+		})
+		c.lose(2, 1, 2, 3)
+		c.lose(1, 1, 3)
+		gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+		pass(5 * time.Second)
+		if d := c.nodes[1].Damage(); err != nil || gaps.Lost.String() != "1-2" || len(d) != 1 || d[0].Lost.String() != "1-2" {
+			c.Errorf("%+v, %v; status has %+v", gaps, err, d)
+		}
+	})
+}
+
+func TestReplicaWithOtherRecordsIsNamedBeforeAGap(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
+			record.Batch(response[8:]).SetLeaderEpoch(77)
+			return response, nil
+		})
+		c.lose(2, 1, 3)
+		gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true})
+		if c.check(err); gaps.Lost.String() != "2" || !slices.Equal(gaps.Unusable.Brokers, []int32{2}) {
+			c.Errorf("%+v", gaps)
+		}
+		pass(5 * time.Second)
+		if d := c.nodes[1].Damage(); len(d) != 1 || !strings.Contains(d[0].Remedy(), "No copy can supply offsets 2") || !strings.Contains(d[0].Fixes()[0].Loss, "Broker 2 may have") {
+			c.Errorf("%+v", d)
+		}
+	})
+}
+
+// The sources claim a compaction, and then supply batches from before it.
+func TestPatchChecksTheCompactionOfItsBatches(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.commit(meta.RecordCompaction{Partitions: []meta.PartitionDeletion{{Topic: c.nodes[1].topic("orders").ID, Deletion: meta.Deletion{Offset: 3}}}})
+		c.changeResponses("broker.readable", func(response []byte) ([]byte, error) {
+			return bytes.ReplaceAll(response, []byte(`"Committed"`), []byte(`"Cleaned":3,"Committed"`)), nil
+		})
+		c.lose(0, 1)
+		pass(3 * time.Second)
+		if d := c.nodes[1].Damage(); len(d) != 1 || !strings.Contains(d[0].Error, "compaction has moved on") {
+			c.Errorf("%+v", d)
+		}
+	})
+}
+
+func TestRangesAndOutcomesComeOnlyFromComparedReplicas(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.nodes[3].frames.shut()
+		c.elect("orders", 2)
+		topic := c.nodes[2].topic("orders")
+		query, err := json.Marshal(map[string]any{"Topic": [16]byte(topic.ID), "To": 1, "LeaderEpoch": topic.Partitions[0].LeaderEpoch})
+		c.check(err)
+		for id, compared := range map[int32]bool{1: true, 3: false} {
+			_, err := c.nodes[id].ServePeerCall(c.Context(), 2, "broker.range", query)
+			witness, _ := c.nodes[id].ServePeerCall(c.Context(), 2, "broker.outcomes", query)
+			if (err == nil) != compared || bytes.Contains(witness, []byte("End")) != compared {
+				c.Errorf("broker %d: %v, witness %s", id, err, witness)
+			}
+		}
+	})
+}
+
+// recordGap changes only the metadata, as if every replica were restored from before the acceptance.
+func (c *clusterRig) recordGap(name string, from, to int64) {
+	topic := c.nodes[1].topic(name)
+	c.commit(meta.RecordGaps{Topic: topic.ID, Gaps: []meta.Gap{{From: from, To: to, Epoch: topic.Partitions[0].LeaderEpoch, Acceptance: 1}}})
+}
+
+func TestGapSparesTheRecordsOfLaterEpochs(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.recordGap("orders", 4, 10)
+		c.elect("orders", 2)
+		c.check(c.nodes[2].send(plainRecord()).result())
+		pass(2 * time.Second)
+		c.expectBatches(c.nodes[2].fetch(5), 5)
+		if d := c.nodes[2].Damage(); len(d) != 1 || d[0].From != 4 || d[0].To != 4 {
+			c.Errorf("%+v", d)
+		}
+	})
+}
+
+func TestCoordinatorLoadsNoRecordOfAGap(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		n := c.coordinateGroups(1)
+		_, err := broker.AskGroup[*group.OffsetCommitted](c.Context(), n.Broker, "group", n.offsetCommit(5))
+		c.check(err)
+		c.recordGap(meta.OffsetsTopic, 0, 10)
+		c.elect(meta.OffsetsTopic, 2)
+		if offset, err := c.nodes[2].committedOffset(); err == nil {
+			c.Errorf("the committed offset is %d", offset)
+		}
+	})
+}
+
+func TestRecordsOfAGapAreNotUploaded(t *testing.T) {
+	withTieredCluster(t, meta.LevelMax, func(c tieredRig) {
+		c.recordGap("orders", 3, 4)
+		c.check(c.alter("segment.ms=1"))
+		c.check(c.nodes[1].send(plainRecord()).result())
+		if pass(20 * time.Second); c.remote().End != 3 {
+			c.Errorf("tiered storage ends at %d", c.remote().End)
 		}
 	})
 }
