@@ -412,13 +412,7 @@ func TestPatchExposesNoAbortedRecord(t *testing.T) {
 	must(t, n.Start(t.Context()))
 
 	for range 2 {
-		must(t, devcluster.Await(t.Context(), "the repaired replica's leadership", func(ctx context.Context) error {
-			_, _ = s.exec(s.argv("cluster elect orders"))
-			if topics, err := kadm.NewClient(producer).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != int32(n.ID) {
-				return fmt.Errorf("broker %d does not lead: %v", n.ID, err)
-			}
-			return nil
-		}))
+		s.electFirstBroker()
 		s.eventually("consume orders -n 4", "xxx")
 		if output := s.run("consume orders --isolation read_committed -n 2", ""); !strings.HasPrefix(output, "committed\n") || strings.Contains(output, "aborted") {
 			t.Fatalf("read_committed: %.40q", output)
