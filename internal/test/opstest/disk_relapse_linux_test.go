@@ -21,10 +21,8 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-// A test file can be written, but a recovery would fail.
-func TestOnlyDiskStaysReadableWhileItsJournalFails(t *testing.T) {
-	testenv.SoakOnly(t)
-	t.Parallel()
+// newBrokerOnFaultyDisk starts a standalone broker whose topic "orders" has 10 records.
+func newBrokerOnFaultyDisk(t *testing.T) (*site, *devcluster.Node, *faultfs.FileSystem) {
 	faulty := faultfs.New(t)
 	s, n, _ := newBrokerWithDisks(t, 1, false)
 	must(t, n.Stop())
@@ -32,6 +30,14 @@ func TestOnlyDiskStaysReadableWhileItsJournalFails(t *testing.T) {
 	must(t, n.Start(t.Context()))
 	s.run("topic create orders -p 1", "")
 	s.fill("orders", 10, 1)
+	return s, n, faulty
+}
+
+// A test file can be written, but a recovery would fail.
+func TestOnlyDiskStaysReadableWhileItsJournalFails(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s, n, faulty := newBrokerOnFaultyDisk(t)
 	faulty.Fail(faultfs.Flush, "*.journal", syscall.EIO)
 	if s.sendOnce("orders") == nil {
 		t.Fatal("a record was acknowledged without an fsync")
@@ -133,13 +139,7 @@ func TestReturnedDiskIsReadFromItsDevice(t *testing.T) {
 func TestStatusSaysWhyARecoveryFails(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
-	faulty := faultfs.New(t)
-	s, n, _ := newBrokerWithDisks(t, 1, false)
-	must(t, n.Stop())
-	setDisks(n, faulty.Path)
-	must(t, n.Start(t.Context()))
-	s.run("topic create orders -p 1", "")
-	s.fill("orders", 10, 1)
+	s, _, faulty := newBrokerOnFaultyDisk(t)
 	faulty.Fail(faultfs.Write, "*.journal", syscall.EIO)
 	faulty.Fail(faultfs.Write, "*.checkpoint*", syscall.EIO)
 	if s.sendOnce("orders") == nil {
