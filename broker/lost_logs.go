@@ -167,16 +167,25 @@ func (l *lostLogs) serveList(_ context.Context, topics []string) (names []Partit
 // hasGivenUp reports whether this broker has replaced its log by one that no leader has begun to fill, and still has the
 // former. A replica with a corrupt log does that as long as another one is eligible, which may turn out to have less.
 func (l *lostLogs) hasGivenUp(topic *Topic, p *meta.Partition) bool {
+	found, _ := l.findGivenUp(topic, p)
+	return found
+}
+
+// findGivenUp is hasGivenUp, and also reports whether the former log may be on a disk that cannot be read.
+func (l *lostLogs) findGivenUp(topic *Topic, p *meta.Partition) (found, unreadable bool) {
 	b, at := l.broker, topic.logs[p.ID]
 	replica, _ := p.Log(b.options.NodeID)
 	if replica.Previous == (meta.LogID{}) || replica.PreviousSince != 0 { // a log under review may be of another history
-		return false
+		return false, false
 	}
 	if slices.Contains(p.ISR, b.options.NodeID) || slices.Contains(p.ELR, b.options.NodeID) || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
-		return false
+		return false, false
 	}
 	directory, err := b.directoryOfLost(engine.LogID(replica.Previous))
-	return err == nil && directory != ""
+	if err == nil && directory != "" {
+		return true, false
+	}
+	return false, err != nil || slices.ContainsFunc(b.disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
 }
 
 func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlogs.Replica, error) {
@@ -236,8 +245,10 @@ func (l *lostLogs) describe(replica *lostlogs.Replica, topic *Topic, fresh bool)
 		return nil
 	}
 	id, at := meta.LogID(b.logID(p)), topic.logs[p.ID]
-	givenUp := l.hasGivenUp(topic, p)
+	givenUp, unreadable := l.findGivenUp(topic, p)
 	switch replica.Log, replica.State = id.String(), lostlogs.StateOffline; {
+	case unreadable:
+		return nil
 	case givenUp:
 		at.err = errGivenUp
 	case at.err == nil && at.log != nil && at.log.State().Err == nil:

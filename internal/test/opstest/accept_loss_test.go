@@ -329,9 +329,10 @@ func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
 			must(t, s.AwaitInSync(t.Context()))
 			must(t, errors.Join(s.Nodes[0].Stop(), s.Nodes[1].Stop())) // so that the third stays eligible
 			s.Nodes[2].Kill()
-			intact := 0
+			intact, givenUp := 0, ""
 			for _, n := range s.Nodes[:2] {
 				files := segmentFiles(t, "t", n.DataDir)
+				givenUp = filepath.Dir(files[0])
 				intact, _ = strconv.Atoi(filepath.Base(files[len(files)-1])[:20])
 				removeSegment(t, files, len(files)-1, ".log")
 			}
@@ -339,6 +340,9 @@ func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
 			must(t, first.Start(t.Context()))
 			s.eventually("cluster accept-loss t --dry-run --partial --json", "no leader has filled")
 			s.eventually("cluster accept-loss t --yes", "cannot be inspected")
+			must(t, errors.Join(os.Rename(givenUp, givenUp+".away"), os.Symlink(givenUp, givenUp))) // a loop cannot be read
+			s.eventually("cluster accept-loss t --dry-run --json", "brokers [2 3] cannot be inspected")
+			must(t, errors.Join(os.Remove(givenUp), os.Rename(givenUp+".away", givenUp)))
 			if partial {
 				if plan := runJSON[struct{ Partitions []lostlogs.Partition }](s, "cluster accept-loss t --dry-run --partial").Partitions[0]; plan.HasFiles {
 					t.Error("the plan promises to keep files that are deleted after their comparison")
