@@ -131,6 +131,7 @@ func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	mustSucceed(t, client(t, s, kgo.AllowAutoTopicCreation()).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	former := s.controller.Image().ClusterID
 	stop(t, s)
 	mustSucceed(t, errors.Join(os.Remove(raftctl.Path(dir)), os.Remove(filepath.Join(dir, propertiesName))))
 	_, err := Start(t.Context(), testConfig(t, dir))
@@ -153,7 +154,11 @@ func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	}
 	_, err = ResetMetadata(t.Context(), dir, ResetOptions{})
 	mustSucceed(t, err)
-	s = start(t, testConfig(t, dir))
+	config := testConfig(t, dir)
+	config.Cluster.ID = former // names the objects in tiered storage
+	if s = start(t, config); s.controller.Image().ClusterID != former {
+		t.Errorf("the cluster id is %s, want %s", s.controller.Image().ClusterID, former)
+	}
 	if logs := s.broker.UnlistedLogs(); len(logs) == 0 || !security.LostACLs(s.controller.Image().Access()) {
 		t.Errorf("logs %v, ACLs %v", logs, s.controller.Image().Access().ACLs)
 	}
