@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,6 +35,8 @@ type hungRig struct {
 }
 
 func withHungDisk(t *testing.T, test func(r *hungRig)) {
+	runtime.GC() // two collections empty the pool of fetches, whose timers belong to an earlier bubble
+	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
 		r := &hungRig{clusterRig: &clusterRig{T: t, image: meta.NewImage()}}
 		r.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
