@@ -107,13 +107,14 @@ func (b *boot) sharedEntry(id LogID) segment.CheckpointLog {
 }
 
 // settleLeftovers removes the other copies of a log that has just been recovered. If one of them is newer, a disk was
-// restored from a backup, and the log must not open. A fenced log keeps its copies.
+// restored from a backup, and the log must not open. A fenced log keeps its copies, and so does one whose switch has
+// failed: they are all that it has.
 func (s *shard) settleLeftovers(l *Log) error {
 	q := &s.engine.mover
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	kept := q.unresolved[l.id]
-	if l.fence != nil {
+	if l.fence != nil || slices.ContainsFunc(kept, leftover.isGuessedSource) {
 		return nil
 	}
 	for _, x := range kept {

@@ -160,6 +160,11 @@ func TestOlderSourceDoesNotReplaceTheCopyOfAFailedSwitch(t *testing.T) {
 
 // The third disk has a copy from an earlier attempt, whose removal must spare the directories of the failed switch.
 func TestThirdDiskDecidesNoFailedSwitch(t *testing.T) {
+	t.Run("after", func(t *testing.T) { returnThirdDisk(t, false) })
+	t.Run("during", func(t *testing.T) { returnThirdDisk(t, true) })
+}
+
+func returnThirdDisk(t *testing.T, duringSwitch bool) {
 	r := newDisksRig(t, 3, JournalBytesMin)
 	r.start()
 	l := r.openLogs(1)[0]
@@ -174,10 +179,20 @@ func TestThirdDiskDecidesNoFailedSwitch(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.disks[1].AddFault(crash.Fault{Kind: disk.Rename, Path: "*.future", Err: syscall.EIO, Times: 1})
+	if duringSwitch {
+		r.disks[0].AddFault(crash.Fault{Kind: disk.Rename, Path: "*.moved", Effect: crash.Hang})
+		turns := 0
+		r.step.drive = func() error {
+			if turns++; turns == 1000 { // the third disk waits for the paused log by now
+				r.disks[0].ClearFaults()
+			}
+			return r.step.Turn()
+		}
+	}
 	if err := r.step.MoveToDisk(l.id, 1); err != nil {
 		t.Fatal(err)
 	}
-	if r.run(time.Second); !has(0, ".moved/") {
+	if r.run(time.Second); !duringSwitch && !has(0, ".moved/") {
 		t.Fatal("the switch has not failed")
 	}
 	if err := r.reopenDisk(2, 0); err != nil {
