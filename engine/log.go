@@ -56,10 +56,11 @@ type Log struct {
 	damageLock     jobLock  // held by the job that looks for them
 	repair         logRepair
 	memory         logMemory
-	assumedStart   int64   // the offset of its start marker, or 0
-	scrubbed       uint64  // the pass of its shard's scrubber that has looked at it
-	cut            cutting // the truncation under way
-	leaving        bool    // it is about to live on another shard: appends wait
+	assumedStart   int64       // the offset of its start marker, or 0
+	scrubbed       uint64      // the pass of its shard's scrubber that has looked at it
+	cut            cutting     // the truncation under way
+	beforeCut      *durableEnd // set while the device may have the end from before a truncation or reset, or the new one
+	leaving        bool        // it is about to live on another shard: appends wait
 
 	// Segments, ascending; the last is active. prepared space for the next one
 	// is coming, and spares are freed segments that become coming ones.

@@ -58,6 +58,11 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		err = fmt.Errorf("%w: %w", ErrPoisoned, s.err)
 	}
 	if err == nil {
+		if err = s.volume.checkEnd(l); err != nil && s.volume.err() == nil {
+			err = fmt.Errorf("%w; the disk is an older copy, and a restart of the broker accepts the log without those records", err)
+		}
+	}
+	if err == nil {
 		err = s.settleLeftovers(l)
 	}
 	if err != nil {
@@ -65,6 +70,9 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		l.closed = fmt.Errorf("%w: %s", ErrClosed, l.label)
 		l.giveUp(j)
 		return nil, fmt.Errorf("engine: open %s (%s): %w", l.label, l.id, err)
+	}
+	if s.volume.err() == nil { // otherwise another copy of the disk may be mounted next
+		s.volume.ends.Delete(l.id)
 	}
 	s.counters.recoveredNanos.Add(int64(s.options.Monotonic() - began))
 	s.counters.logs.Add(1)

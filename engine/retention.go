@@ -380,6 +380,7 @@ func (s *shard) deleteLog(j *job, l *Log) error {
 
 // removeLog takes the name of a log that is not open away, durably.
 func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
+	s.volume.ends.Delete(id)
 	err := s.reserve.use(j, func() error { return j.rename(id.String(), id.String()+deletedSuffix) }) // the longer name may need a block
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, lost := s.keeper.find(id); lost {

@@ -12,7 +12,6 @@ import (
 type cutting struct {
 	active   bool // appends wait
 	recorded bool // manifests say so: everything up to the end was durable when the first did
-	failed   bool // the last one has poisoned the log, so the device may have either end
 	offset   int64
 }
 
@@ -42,7 +41,7 @@ func (l *Log) truncate(j *job, offset int64) error {
 func (l *Log) holdAppends(offset int64, change func() error) error {
 	l.cut = cutting{active: true, offset: offset}
 	err := change()
-	l.cut = cutting{failed: err != nil}
+	l.cut = cutting{}
 	if err != nil {
 		if !isClosed(err) {
 			l.highWatermark = min(l.highWatermark, l.next.offset)
@@ -126,9 +125,11 @@ func (l *Log) quiesced(j *job, change func() error) error {
 		return err
 	}
 	l.releaseStored(l.next.offset)
+	l.beforeCut = &durableEnd{l.label, l.gen, l.durable}
 	if err := change(); err != nil {
 		return err
 	}
+	l.beforeCut = nil
 	l.highWatermark = min(l.highWatermark, l.next.offset)
 	l.step(Event{Kind: EventTruncated})
 	l.publish()

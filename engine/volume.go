@@ -84,7 +84,8 @@ type volume struct {
 	fileSystem atomic.Pointer[fileSystem]
 	cordoned   atomic.Bool
 	life       atomic.Pointer[volumeLife]
-	// ends has a durableEnd for each log that was open when the disk was closed, until the disk is online again.
+	// ends has a durableEnd for each log that was open when the disk was closed, until the log is removed, or open
+	// again on the online disk.
 	ends sync.Map
 	// poisoned has the logs that the last WriteFailure found. It and reopenedFor belong to the caller of that method.
 	poisoned    []LogID

@@ -23,8 +23,12 @@ func (v *volume) noteEnds(logs []*Log) {
 		return
 	}
 	for _, l := range logs {
-		if l.durable > 0 && l.fence == nil && !l.cut.active && !l.cut.failed && len(l.engine.mover.undecided(l.id)) == 0 {
-			v.ends.Store(l.id, durableEnd{l.label, l.gen, l.durable})
+		end := durableEnd{l.label, l.gen, l.durable}
+		if l.beforeCut != nil {
+			end = *l.beforeCut
+		}
+		if (end.offset > 0 || end.gen > 0) && l.fence == nil && len(l.engine.mover.undecided(l.id)) == 0 {
+			v.ends.Store(l.id, end)
 		}
 	}
 }
@@ -184,7 +188,7 @@ func (q *mover) takeLeftovers(b *boot) (taken []leftover) {
 }
 
 // RecoverLog is Open for a log on a disk between ReopenDisk and AdmitDisk. Its Log.DiskErr is set until then.
-// After an ErrDiskOutdated the disk must not be admitted.
+// After an ErrDiskOutdated the disk must not be admitted. After any other error, Open makes that check later.
 func (e *Engine) RecoverLog(ctx context.Context, index int, spec LogSpec) (LogStatus, error) {
 	v := e.volumes[index]
 	if err := errors.Join(e.unavailable(spec), e.assigned.duplicate(spec.ID)); err != nil {
@@ -198,7 +202,7 @@ func (e *Engine) RecoverLog(ctx context.Context, index int, spec LogSpec) (LogSt
 			return err
 		}
 		status = l.status()
-		return v.checkEnd(l)
+		return nil
 	})
 	if err != nil {
 		return LogStatus{}, err
@@ -221,6 +225,8 @@ func (e *Engine) AdmitDisk(index int) error {
 		present[id] = true
 		if _, open := e.registry.get(id); !open {
 			e.registry.addUnknown(id)
+		} else {
+			v.ends.Delete(id)
 		}
 	}
 	for _, id := range e.LogsOn(index) {
@@ -230,7 +236,6 @@ func (e *Engine) AdmitDisk(index int) error {
 		}
 	}
 	life.found, life.remembered = nil, nil
-	v.ends.Clear()
 	v.listed.Store(true)
 	life.recovering.Store(nil)
 	return v.err()

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"syscall"
@@ -375,4 +376,128 @@ func TestDiskThatFailedDuringAResetIsAdmitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.expectKept(r.openLogs(1)...)
+}
+
+// admitWithoutLog brings the only disk back while its only log cannot be opened.
+func (r *disksRig) admitWithoutLog() {
+	r.Helper()
+	if err := r.step.ReopenDisk(r.Context(), 0, DiskOptions{}); err != nil {
+		r.Fatal(err)
+	}
+	r.disks[0].AddFault(crash.Fault{Path: "*/*.log", Err: syscall.EMFILE})
+	if _, err := r.step.RecoverLog(r.Context(), 0, numberedSpec(0)); !errors.Is(err, syscall.EMFILE) {
+		r.Fatalf("RecoverLog: %v", err)
+	}
+	r.disks[0].ClearFaults()
+	if err := r.step.AdmitDisk(0); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// failAndClose takes the first disk offline, and returns what its device has.
+func (r *disksRig) failAndClose() *crash.Disk {
+	r.Helper()
+	r.step.FailDisk(0, syscall.EIO)
+	r.closeDisk(0)
+	r.disks[0].ClearFaults()
+	r.disks[0] = r.disks[0].Crash(1)
+	return r.disks[0]
+}
+
+func TestOlderLogDoesNotOpenAfterItsDiskIsAdmitted(t *testing.T) {
+	r := newDisksRig(t, 1, JournalBytesMin)
+	r.start()
+	logs := r.openLogs(1)
+	r.mustWrite(logs...)
+	snapshot := r.disks[0].Kill(1)
+	r.mustWrite(logs...)
+	r.failAndClose()
+	r.disks[0] = snapshot
+	for range 2 {
+		r.admitWithoutLog()
+		for _, open := range []func(context.Context, LogSpec) (*Log, error){r.step.Open, r.step.Create} {
+			if _, err := open(t.Context(), numberedSpec(0)); !errors.Is(err, ErrDiskOutdated) {
+				t.Fatalf("got %v", err)
+			}
+		}
+		r.failAndClose()
+	}
+	r.admitWithoutLog()
+	if err := r.step.Remove(t.Context(), logs[0].id); err != nil {
+		t.Fatal(err)
+	}
+	r.failAndClose()
+	if err := r.reopenDisk(0, 0); err != nil {
+		t.Fatalf("after the removal of the log: %v", err)
+	}
+}
+
+func TestLogThatOpensLateCanLeaveItsDisk(t *testing.T) {
+	r := newDisksRig(t, 2, JournalBytesMin)
+	r.start()
+	r.mustWrite(r.openLogs(1)...)
+	r.failAndClose()
+	r.admitWithoutLog()
+	l := r.openLogs(1)[0]
+	r.expectKept(l)
+	if err := r.step.MoveToDisk(l.id, 1); err != nil {
+		t.Fatal(err)
+	}
+	r.run(time.Second)
+	r.failAndClose()
+	if err := r.reopenDisk(0, 1); err != nil || l.Disk() != 1 {
+		t.Fatalf("with the log on disk %d: %v", l.Disk(), err)
+	}
+}
+
+func TestOlderCopyIsNotAdmittedAfterAnAttemptThatOpenedTheLog(t *testing.T) {
+	r := newDisksRig(t, 1, JournalBytesMin)
+	r.start()
+	logs := r.openLogs(1)
+	snapshot := r.disks[0].Kill(1)
+	r.mustWrite(logs...)
+	r.failAndClose()
+	if err := r.step.ReopenDisk(t.Context(), 0, DiskOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.step.RecoverLog(t.Context(), 0, numberedSpec(0)); err != nil {
+		t.Fatal(err)
+	}
+	r.failAndClose()
+	r.disks[0] = snapshot
+	if err := r.reopenDisk(0, 1); !errors.Is(err, ErrDiskOutdated) {
+		t.Fatalf("got %v", err)
+	}
+}
+
+// The manifest is replaced twice. Without a fault, the truncation ends before the disk fails.
+func TestOlderCopyIsNotAdmittedAtAnyPointOfATruncation(t *testing.T) {
+	for nth := 1; nth <= 3; nth++ {
+		for _, keep := range []bool{true, false} {
+			r := newDisksRig(t, 1, JournalBytesMin)
+			r.start()
+			l := r.openLogs(1)[0]
+			r.mustWrite(l)
+			snapshot, offset := r.disks[0].Kill(1), int64(0)
+			if r.mustWrite(l); keep {
+				offset = l.next.offset
+			}
+			r.mustWrite(l)
+			r.disks[0].AddFault(crash.Fault{Kind: disk.Write, Path: "*/log.meta*", Nth: nth, Err: syscall.EIO})
+			if err := r.step.Truncate(t.Context(), l.id, offset); (err == nil) != (nth == 3) {
+				t.Fatalf("fault %d: %v", nth, err)
+			}
+			current := r.failAndClose()
+			r.disks[0] = snapshot
+			if err := r.reopenDisk(0, 1); !errors.Is(err, ErrDiskOutdated) {
+				t.Errorf("fault %d at offset %d: the copy returns with %v", nth, offset, err)
+				continue
+			}
+			r.closeDisk(0)
+			r.disks[0] = current
+			if err := r.reopenDisk(0, 1); err != nil {
+				t.Errorf("fault %d at offset %d: the disk returns with %v", nth, offset, err)
+			}
+		}
+	}
 }
