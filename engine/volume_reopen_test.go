@@ -432,21 +432,26 @@ func TestOlderLogDoesNotOpenAfterItsDiskIsAdmitted(t *testing.T) {
 	}
 }
 
-func TestLogThatOpensLateCanLeaveItsDisk(t *testing.T) {
-	r := newDisksRig(t, 2, JournalBytesMin)
-	r.start()
-	r.mustWrite(r.openLogs(1)...)
-	r.failAndClose()
-	r.admitWithoutLog()
-	l := r.openLogs(1)[0]
-	r.expectKept(l)
-	if err := r.step.MoveToDisk(l.id, 1); err != nil {
-		t.Fatal(err)
-	}
-	r.run(time.Second)
-	r.failAndClose()
-	if err := r.reopenDisk(0, 1); err != nil || l.Disk() != 1 {
-		t.Fatalf("with the log on disk %d: %v", l.Disk(), err)
+func TestLogCanLeaveADiskThatHasReturned(t *testing.T) {
+	for _, opensLate := range []bool{false, true} {
+		r := newDisksRig(t, 2, JournalBytesMin)
+		r.start()
+		r.mustWrite(r.openLogs(1)...)
+		if r.failAndClose(); opensLate {
+			r.admitWithoutLog()
+		} else if err := r.reopenDisk(0, 1); err != nil {
+			t.Fatal(err)
+		}
+		l := r.openLogs(1)[0]
+		r.expectKept(l)
+		if err := r.step.MoveToDisk(l.id, 1); err != nil {
+			t.Fatal(err)
+		}
+		r.run(time.Second)
+		r.failAndClose()
+		if err := r.reopenDisk(0, 1); err != nil || l.Disk() != 1 {
+			t.Fatalf("with the log on disk %d: %v", l.Disk(), err)
+		}
 	}
 }
 
