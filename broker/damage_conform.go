@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
@@ -16,8 +19,34 @@ import (
 // mixture of both could change the outcome of a transaction. So the metadata lists the gaps, and such a replica sets
 // its records aside and quarantines them. The ordinary repair then replaces them.
 
-// recordGaps stores the lost offsets in the metadata of a cluster. It precedes their replacement, and returns its number.
-func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges) (acceptance int32, err error) {
+// acceptedBefore returns the lost offsets that are gaps already, and their markers in ascending order.
+func (b *Broker) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted repair.Ranges, markers []repair.Marker, err error) {
+	topic, exists := b.Image().TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
+	if !exists {
+		return nil, nil, ErrUnknownTopicID
+	}
+	p, epochs := &topic.Partitions[x.Partition], x.log.State().Epochs
+	for _, g := range p.Gaps {
+		_, rewritten := epochs.End(g.Epoch, math.MaxInt64) // later epochs follow a truncation
+		accepted = append(accepted, repair.Between(g.From, min(g.To, rewritten))...)
+	}
+	accepted = accepted.Union(nil).Within(lost)
+	for _, m := range p.GapMarkers {
+		if _, found := accepted.Find(m.Offset); found {
+			kind := record.ControlAbort
+			if m.Commit {
+				kind = record.ControlCommit
+			}
+			markers = append(markers, repair.Marker{Offset: m.Offset, Kind: kind, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
+		}
+	}
+	slices.SortFunc(markers, func(a, b repair.Marker) int { return cmp.Compare(a.Offset, b.Offset) })
+	return accepted, markers, nil
+}
+
+// recordGaps stores the lost offsets and their markers in the metadata of a cluster. It precedes their replacement, and
+// returns its number.
+func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, markers []repair.Marker) (acceptance int32, err error) {
 	image := b.Image()
 	if !image.Clustered() {
 		return 0, nil
@@ -30,6 +59,10 @@ func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges) (acceptance int32
 	command := meta.RecordGaps{Topic: x.topic.ID, Partition: x.Partition, Start: x.readable.Start}
 	for _, r := range lost {
 		command.Gaps = append(command.Gaps, meta.Gap{From: r.From, To: r.To, Epoch: x.partition().LeaderEpoch, Acceptance: acceptance})
+	}
+	for _, m := range markers {
+		command.Markers = append(command.Markers, meta.GapMarker{Offset: m.Offset, Commit: m.Kind == record.ControlCommit,
+			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
 	}
 	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
 	defer cancel()

@@ -183,7 +183,7 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) e
 	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
 		return err
 	}
-	acceptance, err := b.recordGaps(x, lost)
+	acceptance, err := b.recordGaps(x, lost, markers)
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,11 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 	if err != nil {
 		return nil, nil, err
 	}
-	t := repair.Transactions{Lost: f.plan.Missing}
+	accepted, kept, err := b.acceptedBefore(x, f.plan.Missing)
+	t := repair.Transactions{Lost: f.plan.Missing.Without(accepted), Accepted: accepted, Kept: kept}
+	if err != nil || len(t.Lost) == 0 {
+		return kept, nil, err
+	}
 	cleaned := f.situation.Compacted
 	for _, other := range f.situation.Others { // the maximum is the same in any order
 		cleaned = max(cleaned, other.Cleaned)
@@ -298,6 +302,8 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 	var got engine.PatchBatches
 	if gap, isLost := t.Lost.Find(offset); isLost {
 		return gap.To, nil
+	} else if r, accepted := t.Accepted.Find(offset); accepted {
+		got.Batches = repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: r.To}}.Fill(t.Kept, 0)
 	} else if r, elsewhere := f.plan.Available.Find(offset); elsewhere {
 		got, err = f.fetch(ctx, engine.Defect{OffsetRange: r, Epochs: epochs}, offset)
 	} else {

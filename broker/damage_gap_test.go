@@ -15,6 +15,7 @@ import (
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -137,6 +138,67 @@ func TestSecondAcceptanceReplacesTheFirst(t *testing.T) {
 		c.loseAndAccept(4)
 		pass(2 * time.Second)
 		c.expectGivenUp(3, 2)
+	})
+}
+
+// Compaction may have applied the first markers to a replica, so other ones would make the replicas differ.
+func TestSecondAcceptanceKeepsTheMarkersOfTheFirst(t *testing.T) {
+	for name, lost := range map[string][]int64{"the commit": {1}, "the commit and a later offset": {1, 2}, "no marker": {3}} {
+		t.Run(name, func(t *testing.T) {
+			withFiveRecords(t, func(c *clusterRig) {
+				leader := c.nodes[1]
+				topic := leader.topic("orders")
+				epoch := topic.Partitions[0].LeaderEpoch
+				commit := repair.Marker{Offset: 1, Kind: record.ControlCommit, ProducerID: 7}
+				for _, n := range c.nodes[1:] {
+					for offset := range int64(4) {
+						batch := oneRecord(record.BuilderOptions{BaseOffset: offset, LeaderEpoch: epoch, Idempotent: true, Transactional: true, ProducerID: 7})
+						if offset%2 == 1 {
+							target := repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: offset + 1}, Epochs: n.ordersLog().State().Epochs}
+							batch = target.Fill([]repair.Marker{commit}, 1)
+						}
+						n.overwrite(offset, batch)
+					}
+				}
+				c.commit(meta.RecordGaps{Topic: topic.ID, Markers: []meta.GapMarker{{Offset: 1, Commit: true, ProducerID: 7}},
+					Gaps: []meta.Gap{{From: 1, To: 2, Epoch: epoch, Acceptance: 1}, {From: 3, To: 4, Epoch: epoch, Acceptance: 1}}})
+				settle()
+				for _, offset := range lost {
+					c.lose(offset, 1, 2, 3)
+				}
+				_, err := leader.acceptGap(features.GapRequest{})
+				c.check(err)
+				got := []byte("-----")
+				for offset := range got {
+					if kind, _, isMarker := record.Batch(leader.stored(int64(offset))).Marker(); isMarker {
+						got[offset] = "ac"[kind]
+					}
+				}
+				if recorded := leader.topic("orders").Partitions[0].GapMarkers; string(got) != "-c---" || len(recorded) != 1 {
+					c.Errorf("the log has the markers %s and the metadata %v", got, recorded)
+				}
+			})
+		})
+	}
+}
+
+// recordMarker records a gap of one offset that has a commit marker.
+func (c *clusterRig) recordMarker(offset int64) {
+	topic := c.nodes[1].topic("orders")
+	c.commit(meta.RecordGaps{Topic: topic.ID, Markers: []meta.GapMarker{{Offset: offset, Commit: true, ProducerID: 7}},
+		Gaps: []meta.Gap{{From: offset, To: offset + 1, Epoch: topic.Partitions[0].LeaderEpoch, Acceptance: 1}}})
+}
+
+func TestMarkersOfAGapDoNotOutliveATruncation(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.recordMarker(5)
+		c.elect("orders", 2)
+		c.elect("orders", 1)
+		c.check(c.nodes[1].send(plainRecord()).result())
+		settle()
+		if c.loseAndAccept(5); record.Batch(c.nodes[1].stored(5)).Control() {
+			t.Error("the new gap has the old marker")
+		}
 	})
 }
 

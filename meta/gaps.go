@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// GapsMax bounds Partition.Gaps.
+// GapsMax bounds Partition.Gaps, and Partition.GapMarkers.
 const GapsMax = 16384
 
 // Gap is a range of offsets [From, To) that an operator has given up. Records that were written there up to the leader
@@ -13,9 +13,19 @@ const GapsMax = 16384
 type Gap struct {
 	From, To int64
 	Epoch    int32
-	// Acceptance is higher than in the partition's earlier gaps. The batches that replace the records carry it, because
-	// they can be lost in turn, and be replaced with other transaction markers.
+	// Acceptance is higher than in the partition's earlier gaps. The batches that replace the records carry it.
 	Acceptance int32
+}
+
+// GapMarker is a transaction marker that stands in a gap. If the gap is lost again it gets the same markers, because
+// compaction may have applied them to the records of some replica, which cannot be undone.
+type GapMarker struct {
+	Offset        int64
+	Commit        bool
+	ProducerID    int64
+	ProducerEpoch int16
+	Serial        int32
+	Millis        int64
 }
 
 // LastAcceptance returns the highest Gap.Acceptance, or 0.
@@ -34,6 +44,8 @@ type RecordGaps struct {
 	Start int64
 	// Gaps have the proposer's leader epoch.
 	Gaps []Gap
+	// Markers ascend, and are all that Gaps have.
+	Markers []GapMarker
 }
 
 const kindRecordGaps commandKind = 117
@@ -44,20 +56,22 @@ func (command RecordGaps) partition() (TopicID, int32) { return command.Topic, c
 
 func (command RecordGaps) apply(c *change) (Result, error) {
 	return updateEach(c, []RecordGaps{command}, func(_ RecordGaps, p *Partition) error {
-		gaps := slices.Clone(p.Gaps)
+		gaps, markers := slices.Clone(p.Gaps), slices.Clone(p.GapMarkers)
 		for _, g := range command.Gaps {
 			if g.Epoch != p.LeaderEpoch {
 				return ErrStalePartition
 			}
 			gaps = append(slices.DeleteFunc(gaps, func(old Gap) bool { return g.From <= old.From && old.To <= g.To }), g)
+			markers = slices.DeleteFunc(markers, func(old GapMarker) bool { return g.From <= old.Offset && old.Offset < g.To })
 		}
-		if len(gaps) > GapsMax {
+		if markers = append(markers, command.Markers...); max(len(gaps), len(markers)) > GapsMax {
 			gaps = slices.DeleteFunc(gaps, func(g Gap) bool { return g.To <= command.Start })
+			markers = slices.DeleteFunc(markers, func(m GapMarker) bool { return m.Offset < command.Start })
 		}
-		if len(gaps) > GapsMax {
-			return fmt.Errorf("%w: a partition can have at most %d gaps; delete the first ones with ringlog topic trim", ErrInvalidRequest, GapsMax)
+		if max(len(gaps), len(markers)) > GapsMax {
+			return fmt.Errorf("%w: a partition can have at most %d gaps, and as many transaction markers in them; delete the first ones with ringlog topic trim", ErrInvalidRequest, GapsMax)
 		}
-		p.Gaps = gaps
+		p.Gaps, p.GapMarkers = gaps, markers
 		return nil
 	})
 }
@@ -67,10 +81,11 @@ func (command RecordGaps) encode(e *encoder) {
 	e.signed(int64(command.Partition))
 	e.signed(command.Start)
 	e.gaps(command.Gaps)
+	e.gapMarkers(command.Markers)
 }
 
 func decodeRecordGaps(d *decoder) Command {
-	return RecordGaps{Topic: d.id(), Partition: d.int32(), Start: d.signed(), Gaps: d.gaps()}
+	return RecordGaps{Topic: d.id(), Partition: d.int32(), Start: d.signed(), Gaps: d.gaps(), Markers: d.gapMarkers()}
 }
 
 func (e *encoder) gaps(gaps []Gap) {
@@ -86,6 +101,23 @@ func (d *decoder) gaps() []Gap {
 	return decodeList(d, func() Gap { return Gap{d.signed(), d.signed(), d.int32(), d.int32()} })
 }
 
+func (e *encoder) gapMarkers(markers []GapMarker) {
+	encodeList(e, markers, func(m GapMarker) {
+		e.signed(m.Offset)
+		e.boolean(m.Commit)
+		e.signed(m.ProducerID)
+		e.signed(int64(m.ProducerEpoch))
+		e.signed(int64(m.Serial))
+		e.signed(m.Millis)
+	})
+}
+
+func (d *decoder) gapMarkers() []GapMarker {
+	return decodeList(d, func() GapMarker {
+		return GapMarker{d.signed(), d.boolean(), d.signed(), d.int16(), d.int32(), d.signed()}
+	})
+}
+
 func hasGaps(image *Image) bool {
 	for _, p := range image.Partitions() {
 		if len(p.Gaps) > 0 {
@@ -98,11 +130,12 @@ func hasGaps(image *Image) bool {
 func encodeGaps(e *encoder, image *Image) {
 	for _, p := range image.Partitions() {
 		e.gaps(p.Gaps)
+		e.gapMarkers(p.GapMarkers)
 	}
 }
 
 func decodeGaps(d *decoder, image *Image) {
 	for _, p := range image.Partitions() {
-		p.Gaps = d.gaps()
+		p.Gaps, p.GapMarkers = d.gaps(), d.gapMarkers()
 	}
 }

@@ -37,14 +37,39 @@ func TestGapsAreRecordedByTheLeaderAndBounded(t *testing.T) {
 	}
 }
 
+func TestGapMarkersAreReplacedAndBounded(t *testing.T) {
+	r := newRestarted(t, LevelMax, -1)
+	r.reviewed()
+	record := func(start, from, to int64, markers ...GapMarker) error {
+		return r.try(RecordGaps{r.image.topics[0].ID, 0, start, []Gap{{from, to, 100, 1}}, markers})
+	}
+	if err := errors.Join(record(0, 4, 9, GapMarker{Offset: 4, Commit: true}, GapMarker{Offset: 6}), record(0, 6, 9, GapMarker{Offset: 7})); err != nil {
+		t.Fatal(err)
+	}
+	stored, err := DecodeImage(AppendImage(nil, r.image))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := stored.topics[0].Partitions[0].GapMarkers; !slices.Equal(got, []GapMarker{{Offset: 4, Commit: true}, {Offset: 7}}) {
+		t.Errorf("the snapshot has %v", got)
+	}
+	many := slices.Repeat([]GapMarker{{Offset: 20}}, GapsMax-1)
+	if err := record(4, 20, 21, many...); !errors.Is(err, ErrInvalidRequest) {
+		t.Errorf("one marker too many: %v", err)
+	}
+	if err := record(5, 20, 21, many...); err != nil {
+		t.Errorf("after a trim: %v", err)
+	}
+}
+
 func TestGapsFormat(t *testing.T) {
-	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5, 6}}}
+	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5, 6}}, []GapMarker{{301, true, 7, 8, 9, 10}}}
 	frame := AppendCommand(nil, command)
 	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
 		t.Errorf("the command is read as %+v: %v", decoded, err)
 	}
 	var section encoder
-	encodeGaps(&section, &Image{topics: []*Topic{{Partitions: []Partition{{}, {Gaps: command.Gaps}}}}})
+	encodeGaps(&section, &Image{topics: []*Topic{{Partitions: []Partition{{}, {Gaps: command.Gaps, GapMarkers: command.Markers}}}}})
 	got := fmt.Sprintf("%x\n%x\n", frame, section.dst)
 	if want, err := os.ReadFile("testdata/gaps-8.hex"); err != nil || got != string(want) {
 		t.Errorf("the stored format changed (%v):\n%s", err, got)

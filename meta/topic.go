@@ -53,6 +53,8 @@ type Partition struct {
 
 	// Gaps are the offsets that an operator has given up.
 	Gaps []Gap `json:",omitempty"`
+	// GapMarkers are the transaction markers in Gaps, in no order.
+	GapMarkers []GapMarker `json:",omitempty"`
 	// Logs has the log of each of Replicas.
 	Logs []ReplicaLog `json:",omitempty"`
 	// ELR are replicas outside the ISR that still hold all committed records and may lead (KIP-966).

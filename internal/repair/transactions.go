@@ -51,6 +51,10 @@ type step struct {
 // Transactions follows a log from its start to find the markers that its gaps need.
 type Transactions struct {
 	Lost Ranges
+	// Accepted has the earlier gaps that were lost again, and Kept their markers. They are not part of Lost, and their
+	// batches are added like readable ones.
+	Accepted Ranges
+	Kept     []Marker
 	// DataOnly has lost offsets that are known to have held no marker.
 	DataOnly  Ranges
 	Witnesses []Witness
@@ -149,6 +153,7 @@ func (t *Transactions) Markers() (markers []Marker, undecided []Undecided, err e
 		w.Offset = room[0].From
 		markers, free = append(markers, w.Marker), free.Without(Between(w.Offset, w.Offset+1))
 	}
+	markers = append(markers, t.Kept...)
 	slices.SortFunc(markers, func(a, b Marker) int { return cmp.Compare(a.Offset, b.Offset) })
 	return markers, undecided, nil
 }

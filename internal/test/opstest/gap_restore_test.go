@@ -151,7 +151,7 @@ func (s *site) electFirstBroker() {
 	}))
 }
 
-// The first acceptance keeps the commit. By the second one every replica has forgotten it.
+// The first acceptance keeps the commit. By the second one every replica has forgotten it, and only the metadata has it.
 func TestRestoredReplicaFollowsTheLastAcceptance(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
@@ -163,7 +163,7 @@ func TestRestoredReplicaFollowsTheLastAcceptance(t *testing.T) {
 	g.electFirstBroker()
 	g.awaitTotal("ringlog_engine_repaired_ranges_total", 1)
 	g.eventually("cluster status", "is healthy")
-	g.expectRecords("orders --isolation read_committed", 0)
+	g.expectRecords("orders --isolation read_committed", int(g.lost[0].First))
 	g.expectEqualReplicas("orders")
 }
 
