@@ -465,3 +465,28 @@ func TestRecordsOfAGapAreNotUploaded(t *testing.T) {
 		}
 	})
 }
+
+// One replica has the marker of a gap as its last record, and the other was restored with the original record.
+func TestMarkerOfAGapStartsNoDispute(t *testing.T) {
+	for name, restored := range map[string]int32{"the leader is restored": 1, "the follower is restored": 3} {
+		t.Run(name, func(t *testing.T) {
+			withFiveRecords(t, func(c *clusterRig) {
+				original := c.nodes[1].stored(4)
+				c.recordMarker(4)
+				c.loseAndAccept(4)
+				c.nodes[restored].overwrite(4, original)
+				c.fence(3)
+				c.elect("orders", 2)
+				c.nodes[3].frames.shut()
+				c.elect("orders", 1)
+				c.heal()
+				c.check(c.nodes[1].send(plainRecord()).result())
+				pass(5 * time.Second)
+				if p := c.nodes[1].topic("orders").Partitions[0]; len(p.Disputes)+len(p.Reviews) > 0 {
+					t.Errorf("disputes %v, reviews %v", p.Disputes, p.Reviews)
+				}
+				c.expectStored(5, c.nodes[1].stored(5))
+			})
+		})
+	}
+}

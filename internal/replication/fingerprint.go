@@ -31,13 +31,13 @@ type fingerprint struct{ batch, record int64 }
 func batchChecksum(batch record.Batch) int64 { return int64(batch.CRC()) + 1 }
 
 // firstFrom returns the first record of batch at or above offset. If there is none, it returns the offset after the
-// batch and a zero fingerprint.
+// batch and a zero fingerprint. The marker of a gap counts as none: a restored replica has the original record there.
 func firstFrom(batch record.Batch, offset int64) (int64, fingerprint) {
 	var reader record.Reader
 	defer reader.Close()
 	for reader.Reset(batch); ; {
 		size, ok := reader.NextWithin(fingerprintRecordBytesMax)
-		if !ok {
+		if !ok || batch.Control() && batch.BaseSequence() < record.NoSequence {
 			return max(batch.LastOffset(), offset) + 1, fingerprint{}
 		}
 		if r := reader.Record(); r.Offset >= offset {
