@@ -307,6 +307,11 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 	} else if r, elsewhere := f.plan.Available.Find(offset); elsewhere {
 		got, err = f.fetch(ctx, engine.Defect{OffsetRange: r, Epochs: epochs}, offset)
 	} else {
+		for _, r := range f.situation.Own.Quarantined { // a read from memory would go on into it
+			if r.From > offset {
+				end = min(end, r.From)
+			}
+		}
 		got.Batches, err = f.broker.readStored(ctx, nil, f.damaged.log, engine.OffsetRange{From: offset, To: end})
 	}
 	if err != nil {

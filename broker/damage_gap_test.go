@@ -141,6 +141,32 @@ func TestSecondAcceptanceReplacesTheFirst(t *testing.T) {
 	})
 }
 
+// storeTransactions stores a record at offset 0, its commit marker at 1, a record of an open transaction at 2 and a gap batch at 3.
+func (c *clusterRig) storeTransactions() {
+	epoch := c.nodes[1].topic("orders").Partitions[0].LeaderEpoch
+	commit := repair.Marker{Offset: 1, Kind: record.ControlCommit, ProducerID: 7}
+	for _, n := range c.nodes[1:] {
+		for offset := range int64(4) {
+			batch := oneRecord(record.BuilderOptions{BaseOffset: offset, LeaderEpoch: epoch, Idempotent: true, Transactional: true, ProducerID: 7})
+			if offset%2 == 1 {
+				target := repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: offset + 1}, Epochs: n.ordersLog().State().Epochs}
+				batch = target.Fill([]repair.Marker{commit}, 1)
+			}
+			n.overwrite(offset, batch)
+		}
+	}
+}
+
+func TestLostMarkerIsReplacedAlthoughMemoryHasIt(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.storeTransactions()
+		c.loseAndAccept(1)
+		if kind, _, isMarker := record.Batch(c.nodes[1].stored(1)).Marker(); !isMarker || kind != record.ControlCommit {
+			t.Error("the gap has no commit marker")
+		}
+	})
+}
+
 // Compaction may have applied the first markers to a replica, so other ones would make the replicas differ.
 func TestSecondAcceptanceKeepsTheMarkersOfTheFirst(t *testing.T) {
 	for name, lost := range map[string][]int64{"the commit": {1}, "the commit and a later offset": {1, 2}, "no marker": {3}} {
@@ -149,17 +175,7 @@ func TestSecondAcceptanceKeepsTheMarkersOfTheFirst(t *testing.T) {
 				leader := c.nodes[1]
 				topic := leader.topic("orders")
 				epoch := topic.Partitions[0].LeaderEpoch
-				commit := repair.Marker{Offset: 1, Kind: record.ControlCommit, ProducerID: 7}
-				for _, n := range c.nodes[1:] {
-					for offset := range int64(4) {
-						batch := oneRecord(record.BuilderOptions{BaseOffset: offset, LeaderEpoch: epoch, Idempotent: true, Transactional: true, ProducerID: 7})
-						if offset%2 == 1 {
-							target := repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: offset + 1}, Epochs: n.ordersLog().State().Epochs}
-							batch = target.Fill([]repair.Marker{commit}, 1)
-						}
-						n.overwrite(offset, batch)
-					}
-				}
+				c.storeTransactions()
 				c.commit(meta.RecordGaps{Topic: topic.ID, Markers: []meta.GapMarker{{Offset: 1, Commit: true, ProducerID: 7}},
 					Gaps: []meta.Gap{{From: 1, To: 2, Epoch: epoch, Acceptance: 1}, {From: 3, To: 4, Epoch: epoch, Acceptance: 1}}})
 				settle()
