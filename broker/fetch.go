@@ -105,15 +105,15 @@ func (f *Fetch) Add() *FetchPart {
 // Release gives back the memory of all batches and the fetch itself. REQUIRES:
 // Done was called, or Start never was.
 func (f *Fetch) Release() {
+	if f.remoteParts != nil {
+		f.remoteParts = nil
+		f.remote.Swap(nil).release()
+	}
 	if f.stall.abandoned {
 		return
 	}
 	if f.started.Swap(false) {
 		f.read.Release()
-	}
-	if f.remoteParts != nil {
-		f.remoteParts = nil
-		f.remote.Swap(nil).release()
 	}
 	clear(f.Parts)
 	for i := range f.read.Parts {
@@ -233,7 +233,7 @@ func (f *Fetch) startReads(failed, watched bool) {
 	}
 	f.read.Done, f.read.SkipRemoved = f.answered, f.SkipRemoved
 	if f.remoteParts != nil {
-		f.startRemote(failed)
+		f.startRemote(failed, watched)
 		return
 	}
 	if watched {

@@ -55,6 +55,8 @@ func (f *Fetch) watchedReadDone(read *engine.Read) {
 	w.mu.Unlock()
 	if abandoned {
 		read.Release()
+	} else if remote := f.remote.Load(); remote != nil {
+		close(remote.localDone)
 	} else {
 		f.readDone(read)
 	}
@@ -83,7 +85,11 @@ func (f *Fetch) checkStall() {
 		part.countFetch()
 	}
 	f.partOf = nil // Return must not touch the read
-	f.Done(f)
+	if remote := f.remote.Load(); remote != nil {
+		close(remote.localDone)
+	} else {
+		f.Done(f)
+	}
 }
 
 // abandonIf calls stalled if a read is under way, and abandons the read unless the result is empty.

@@ -59,7 +59,7 @@ func withHungDisk(t *testing.T, test func(r *hungRig)) {
 			}
 			_, _ = tail.Close(), cold.Close()
 		})
-		defaults, err := meta.NewDefaults(nil)
+		defaults, err := meta.NewDefaults(map[string]string{"ringlog.remote.url": "file://" + t.TempDir(), "remote.log.manager.task.interval.ms": "5000", "ringlog.remote.cache.bytes": "16777216"})
 		r.check(err)
 		r.startOn(1, store, defaults, nil)
 		t.Cleanup(r.valve.open)
@@ -131,6 +131,26 @@ func TestBlockedShardHoldsNoFetch(t *testing.T) {
 			if part.Bytes == 0 {
 				r.Fatalf("after the thaw: %+v", part)
 			}
+		}
+	})
+}
+
+func TestBlockedShardHoldsNoFetchFromTieredStorage(t *testing.T) {
+	withHungDisk(t, func(r *hungRig) {
+		r.check(tieredRig{clusterRig: r.clusterRig}.alter("remote.storage.enable=true", "segment.ms=1", "local.retention.bytes=0"))
+		for range 2 {
+			r.check(r.node.send(plainRecord()).result())
+			settle()
+		}
+		if pass(30 * time.Second); r.node.LocalStart("orders") == 0 {
+			r.Fatal("offset 0 is still local")
+		}
+		r.block()
+		result := r.startFetch("orders", "hung")
+		pass(engine.SlowAfter + 2*time.Second)
+		parts := result()
+		if r.expectError(parts[1].Err, broker.ErrLogOffline); parts[0].Err != nil || parts[0].Bytes == 0 {
+			r.Fatalf("the part in tiered storage: %+v", parts[0])
 		}
 	})
 }

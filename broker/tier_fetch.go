@@ -28,7 +28,7 @@ type sliceID struct{ part, slice int }
 // remoteFetch is the state of a fetch that has parts in tiered storage.
 type remoteFetch struct {
 	cancel    context.CancelFunc
-	localDone chan struct{}
+	localDone chan struct{} // closed when the local read has ended or is abandoned
 	chunks    map[sliceID]*tier.Chunk
 	// restored holds the result of Restore until the next Lend, which is for the same slice.
 	restored atomic.Pointer[tier.Chunk]
@@ -62,7 +62,7 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 }
 
 // startRemote starts the local read, and a goroutine that responds as soon as either tier has a result.
-func (f *Fetch) startRemote(failed bool) {
+func (f *Fetch) startRemote(failed, watched bool) {
 	wait := f.read.Wait
 	if len(f.read.Parts) == 0 && !failed {
 		wait = max(wait, remoteWaitMin)
@@ -73,6 +73,9 @@ func (f *Fetch) startRemote(failed bool) {
 	if len(f.read.Parts) > 0 {
 		remote.localDone = make(chan struct{})
 		f.read.Done = func(*engine.Read) { close(remote.localDone) }
+		if watched {
+			f.watchRead()
+		}
 		f.started.Store(true)
 		f.broker.engine.Read(&f.read)
 	}
@@ -83,8 +86,11 @@ func (f *Fetch) startRemote(failed bool) {
 			f.broker.engine.Cancel(&f.read)
 			<-remote.localDone
 		}
-		f.fitRemote()
-		f.readDone(&f.read)
+		if f.fitRemote(); f.stall.abandoned {
+			f.Done(f)
+		} else {
+			f.readDone(&f.read)
+		}
 	}()
 }
 
@@ -160,7 +166,7 @@ func (f *Fetch) readRemotePart(i int) (err error) {
 // fitRemote drops the remote results that exceed the limits, except in the first non-empty part (KIP-74).
 func (f *Fetch) fitRemote() {
 	room, first := f.read.BytesMax, slices.IndexFunc(f.Parts, func(p FetchPart) bool { return p.Bytes > 0 })
-	for i := range f.read.Parts {
+	for i := range f.partOf {
 		if bytes := f.read.Parts[i].Bytes; bytes > 0 {
 			room, first = room-bytes, min(first, f.partOf[i])
 		}
