@@ -85,7 +85,9 @@ func (e *Engine) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	e.resolveMoves(ctx, boots)
+	for _, x := range e.resolveMoves(ctx, boots) {
+		e.mover.keep(x.name.LogID, x)
+	}
 	e.assign(boots)
 	e.recovered.Witnessed = len(boots) == len(e.volumes)
 	slowest := boots[0]

@@ -49,6 +49,8 @@ type MoveCounters struct {
 type mover struct {
 	throttle moveThrottle
 	copied   atomic.Int64
+	// resolving is held by the one reopened disk that may decide interrupted moves.
+	resolving atomic.Bool
 
 	mu       sync.Mutex
 	wanted   map[LogID]*dirMove // the latest request for each log

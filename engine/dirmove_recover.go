@@ -44,11 +44,11 @@ func (m *merging) markMoved() {
 	}
 }
 
-// resolveMoves completes the moves that had committed, and removes what is certainly not needed. The rest is kept
+// resolveMoves completes the moves that had committed, and removes what is certainly not needed. The caller keeps the rest
 // until the log opens, the other disk is back or the log is deleted. REQUIRES: the names that boots have found are durable.
-func (e *Engine) resolveMoves(ctx context.Context, boots []*boot) {
+func (e *Engine) resolveMoves(ctx context.Context, boots []*boot) (rest []leftover) {
 	if !slices.ContainsFunc(boots, func(b *boot) bool { return len(b.moves) > 0 }) {
-		return
+		return nil
 	}
 	live, deleted := make(map[LogID]bool), make(map[LogID]bool)
 	found := make(map[segment.MoveName]bool)
@@ -63,7 +63,7 @@ func (e *Engine) resolveMoves(ctx context.Context, boots []*boot) {
 			found[name] = true
 		}
 	}
-	var rest, useless []leftover
+	var useless []leftover
 	for _, b := range boots {
 		for _, name := range b.moves {
 			x, id := leftover{volume: b.volume, path: name.String(), name: name}, LogID(name.LogID)
@@ -71,7 +71,7 @@ func (e *Engine) resolveMoves(ctx context.Context, boots []*boot) {
 			switch {
 			case name.State == segment.MoveStale || deleted[id] && !live[id] || e.incomplete(ctx, x):
 				useless = append(useless, x)
-			case name.State == segment.MoveFuture && !live[id] && found[name.In(segment.MoveRetired)] && e.promote(ctx, x):
+			case name.State == segment.MoveFuture && !live[id] && found[name.In(segment.MoveRetired)] && e.promote(ctx, b, x):
 				b.logs, live[id] = append(b.logs, id), true
 			default:
 				rest = append(rest, x)
@@ -87,15 +87,15 @@ func (e *Engine) resolveMoves(ctx context.Context, boots []*boot) {
 		}
 		x.discard()
 	}
-	for _, x := range rest {
+	for i, x := range rest {
 		id := LogID(x.name.LogID)
-		x.beside = live[id]
-		if e.mover.keep(id, x); x.beside {
+		if rest[i].beside = live[id]; live[id] {
 			continue
 		}
 		e.options.Logger.Warn("keeping a copy from an interrupted move: the log is offline until its other disk is back",
 			"id", id, "directory", x.volume.options.Directory, "name", x.path)
 	}
+	return rest
 }
 
 // sharedEntry returns the log's checkpoint entry on this disk, or an empty one.
@@ -107,14 +107,14 @@ func (b *boot) sharedEntry(id LogID) segment.CheckpointLog {
 }
 
 // settleLeftovers removes the other copies of a log that has just been recovered. If one of them is newer, a disk was
-// restored from a backup, and the log must not open. A fenced log keeps its copies, and so does one whose switch has
-// failed: they are all that it has.
+// restored from a backup, and the log must not open. A fenced log keeps its copies, and so does one that has no
+// directory of its own for certain. Only this function and the deletion of the log remove a kept directory that is complete.
 func (s *shard) settleLeftovers(l *Log) error {
 	q := &s.engine.mover
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	kept := q.unresolved[l.id]
-	if l.fence != nil || slices.ContainsFunc(kept, leftover.isGuessedSource) {
+	if l.fence != nil || slices.ContainsFunc(kept, func(x leftover) bool { return !x.beside }) {
 		return nil
 	}
 	for _, x := range kept {
@@ -134,9 +134,14 @@ func (s *shard) settleLeftovers(l *Log) error {
 }
 
 // promote makes a committed copy the log.
-func (e *Engine) promote(ctx context.Context, x leftover) bool {
+func (e *Engine) promote(ctx context.Context, b *boot, x leftover) bool {
 	id := LogID(x.name.LogID)
-	err := e.call(ctx, x.volume.shards[0], func(j *job) error { return j.renameLog(x.path, id.String()) })
+	err := e.call(ctx, x.volume.shards[0], func(j *job) error {
+		if err := x.volume.err(); err != nil && b.isStandIn() { // its own recovery may have listed the old name
+			return err
+		}
+		return j.renameLog(x.path, id.String())
+	})
 	if err != nil {
 		e.options.Logger.Error("cannot complete an interrupted move; retrying when its disk is reopened", "id", id, "directory", x.volume.options.Directory, "error", err)
 		return false

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,53 +104,8 @@ func (e *Engine) recoverDisk(ctx context.Context, v *volume, life *volumeLife) e
 	if err := v.checkPresent(b.logs); err != nil {
 		return err
 	}
-	e.replaceGuesses(b)
-	for _, id := range b.logs {
-		if other, assigned := e.assigned.of(id); assigned && !e.assigned.holds(id, v) {
-			return fmt.Errorf("%w: %s is in %s and in %s", ErrDuplicateLog, id, other.options.Directory, v.options.Directory)
-		}
-	}
 	if err := e.resolveMovesAgain(ctx, b); err != nil {
 		return err
-	}
-	life.found = slices.Clone(b.logs)
-	for _, id := range b.logs {
-		if !e.assigned.holds(id, v) {
-			e.assigned.put(id, v)
-		}
-	}
-	if life.remembered = b.remembered(); !slices.ContainsFunc(e.volumes, func(other *volume) bool { return other != v && !other.listed.Load() }) {
-		e.assignRemembered(b)
-	}
-	return nil
-}
-
-// resolveMovesAgain is resolveMoves for a reopened disk. The other disks take part with what is known of them.
-func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
-	boots := make([]*boot, len(e.volumes))
-	for i, v := range e.volumes {
-		boots[i] = &boot{volume: v}
-	}
-	boots[b.volume.index] = b
-	undecided := make(map[LogID]bool)
-	for _, x := range e.mover.takeLeftovers(b) {
-		undecided[x.name.LogID] = undecided[x.name.LogID] || !x.beside
-		if other := boots[x.volume.index]; other != b {
-			other.moves, other.merged = append(other.moves, x.name), append(other.merged, x.entry)
-		}
-	}
-	for _, name := range b.moves {
-		if v, ok := e.assigned.of(name.LogID); ok && v != b.volume && !undecided[name.LogID] && len(e.mover.undecided(name.LogID)) == 0 {
-			boots[v.index].logs = append(boots[v.index].logs, name.LogID)
-		}
-	}
-	e.resolveMoves(ctx, boots)
-	for _, other := range boots {
-		for _, id := range other.logs {
-			if undecided[id] || !e.assigned.holds(id, other.volume) && other != b { // it may have been promoted
-				e.assigned.put(id, other.volume)
-			}
-		}
 	}
 	for _, name := range b.moves {
 		if l, open := e.registry.get(name.LogID); open && l.DiskErr() == nil {
@@ -159,33 +115,114 @@ func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 			}
 		}
 	}
+	life.found = slices.Clone(b.logs)
+	if life.remembered = b.remembered(); !slices.ContainsFunc(e.volumes, func(other *volume) bool { return other != v && !other.listed.Load() }) {
+		e.assignRemembered(b)
+	}
 	return nil
 }
 
-// takeLeftovers removes and returns the leftovers that are on the disk which b has listed again, and the undecided ones
-// that are known to be on online disks.
-func (q *mover) takeLeftovers(b *boot) (taken []leftover) {
+// resolveMovesAgain is resolveMoves for a reopened disk, and assigns its logs to it. The other disks take part with what is
+// known of them. The leftovers stay in mover.unresolved meanwhile, so a log is never opened or created before it is decided.
+func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
+	q := &e.mover
+	for !q.resolving.CompareAndSwap(false, true) { // not a mutex, which would block a Stepper
+		if err := cmp.Or(b.volume.life.Load().err(), e.pause(ctx, movePoll)); err != nil {
+			return err
+		}
+	}
+	defer q.resolving.Store(false)
+	e.replaceGuesses(b)
+	for _, id := range b.logs {
+		if other, assigned := e.assigned.of(id); assigned && !e.assigned.holds(id, b.volume) {
+			return fmt.Errorf("%w: %s is in %s and in %s", ErrDuplicateLog, id, other.options.Directory, b.volume.options.Directory)
+		}
+	}
+	boots := make([]*boot, len(e.volumes))
+	for i, v := range e.volumes {
+		boots[i] = &boot{volume: v}
+	}
+	boots[b.volume.index] = b
+	var reviewed []leftover
+	undecided := make(map[LogID]bool)
+	for _, x := range q.leftoversFor(b) {
+		undecided[x.name.LogID] = undecided[x.name.LogID] || !x.beside
+		if other := boots[x.volume.index]; other == b {
+			reviewed = append(reviewed, x)
+		} else if !x.beside && !x.guessed && x.volume.err() == nil {
+			reviewed, other.moves, other.merged = append(reviewed, x), append(other.moves, x.name), append(other.merged, x.entry)
+		}
+	}
+	for _, name := range b.moves {
+		if v, ok := e.assigned.of(name.LogID); ok && v != b.volume && !undecided[name.LogID] {
+			boots[v.index].logs = append(boots[v.index].logs, name.LogID)
+		}
+	}
+	rest := e.resolveMoves(ctx, boots)
+	live := make(map[LogID]bool)
+	for _, other := range boots {
+		for _, id := range other.logs {
+			if live[id] = true; undecided[id] || other == b && !e.assigned.holds(id, b.volume) { // it may have been promoted
+				e.assigned.put(id, other.volume)
+			}
+		}
+	}
+	q.replaceLeftovers(b.volume, reviewed, rest, live)
+	return nil
+}
+
+// isStandIn reports whether b only has what resolveMovesAgain knows of a disk that is not being recovered.
+func (b *boot) isStandIn() bool { return b.engine == nil }
+
+// leftoversFor returns all leftovers of the logs that have or had a directory on b's disk.
+func (q *mover) leftoversFor(b *boot) (found []leftover) {
+	here := make(map[LogID]bool, len(b.logs))
+	for _, id := range b.logs {
+		here[id] = true
+	}
+	for _, name := range b.moves {
+		here[name.LogID] = true
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	for id, all := range q.unresolved {
+		if here[id] || slices.ContainsFunc(all, func(x leftover) bool { return x.volume == b.volume }) {
+			found = append(found, all...)
+		}
+	}
+	return found
+}
+
+// replaceLeftovers enters the outcome of the reopening of v in one step. Of the reviewed leftovers only rest remains,
+// and the live logs have their own directories.
+func (q *mover) replaceLeftovers(v *volume, reviewed, rest []leftover, live map[LogID]bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.unresolved == nil {
+		q.unresolved = make(map[LogID][]leftover)
+	}
 	for id, all := range q.unresolved {
 		if slices.ContainsFunc(all, leftover.isGuessedSource) {
 			continue
 		}
-		var kept []leftover
-		for _, x := range all {
-			if x.volume == b.volume || !x.beside && !x.guessed && x.volume.err() == nil {
-				taken = append(taken, x)
-			} else {
-				x.beside = x.beside || slices.Contains(b.logs, id)
-				kept = append(kept, x)
-			}
+		all = slices.DeleteFunc(all, func(x leftover) bool {
+			return slices.Contains(reviewed, x) && (x.volume == v || !slices.ContainsFunc(rest, x.sameDirectory))
+		})
+		for i := range all {
+			all[i].beside = all[i].beside || live[id]
 		}
-		if q.unresolved[id] = kept; kept == nil {
+		if q.unresolved[id] = all; len(all) == 0 {
 			delete(q.unresolved, id)
 		}
 	}
-	return taken
+	for _, x := range rest {
+		if x.volume == v {
+			q.unresolved[x.name.LogID] = append(q.unresolved[x.name.LogID], x)
+		}
+	}
 }
+
+func (x leftover) sameDirectory(y leftover) bool { return x.volume == y.volume && x.path == y.path }
 
 // RecoverLog is Open for a log on a disk between ReopenDisk and AdmitDisk. Its Log.DiskErr is set until then.
 // After an ErrDiskOutdated the disk must not be admitted. After any other error, Open makes that check later.
