@@ -134,7 +134,8 @@ func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 	defer q.resolving.Store(false)
 	e.replaceGuesses(b)
 	for _, id := range b.logs {
-		if other, assigned := e.assigned.of(id); assigned && !e.assigned.holds(id, b.volume) {
+		// The assignment of an undecided log is a guess, and b may have found the result of a promotion that seemed to fail.
+		if other, assigned := e.assigned.of(id); assigned && !e.assigned.holds(id, b.volume) && len(q.undecided(id)) == 0 {
 			return fmt.Errorf("%w: %s is in %s and in %s", ErrDuplicateLog, id, other.options.Directory, b.volume.options.Directory)
 		}
 	}
