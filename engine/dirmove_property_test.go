@@ -23,7 +23,7 @@ func TestFailedSwitchKeepsTheLog(t *testing.T) {
 	for seed := range testenv.Volume[uint64](100, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newSwitchWorld(t, seed)
-			w.prepare()
+			w.prepare(earlierMove(w.random.IntN(4)))
 			w.moveWithFault(1)
 			for range 5 + w.random.IntN(25) {
 				w.event()
@@ -37,6 +37,52 @@ func TestFailedSwitchKeepsTheLog(t *testing.T) {
 			w.step.Abandon()
 		})
 	}
+}
+
+// The log's own disk returns while another one examines an old copy.
+func TestDisksResolveAMoveInTurn(t *testing.T) {
+	w := newSwitchWorld(t, 1)
+	w.prepare(leftCompleteCopy)
+	w.restart(1<<0 | 1<<2)
+	w.spawn(2, func() { w.keep(2, crash.Fault{Kind: disk.ReadDirectory, Path: "*.future", Effect: crash.Hang}) })
+	w.turns(500)
+	w.spawn(0, func() { w.judge(w.reopenDisk(0, 0)) }) // the log is opened later
+	w.turns(500)
+	w.heal()
+	w.step.Abandon()
+}
+
+func TestHungDiskHoldsUpNoOtherReopening(t *testing.T) {
+	w := newSwitchWorld(t, 1)
+	w.prepare(leftCompleteCopy)
+	w.fail(0)
+	w.fail(1)
+	w.spawn(2, func() { w.keep(2, crash.Fault{Kind: disk.ReadDirectory, Path: "*.future", Effect: crash.Hang}) })
+	w.turns(500)
+	w.spawn(0, func() { w.keep(0) })
+	w.until("the healthy disk", func() bool { return w.step.volumes[0].err() == nil })
+	w.heal()
+	w.step.Abandon()
+}
+
+// The target fails while it promotes the copy, and the rename takes effect.
+func TestLatePromotionIsNoDuplicate(t *testing.T) {
+	w := newSwitchWorld(t, 1)
+	w.prepare(leftNothing)
+	w.addFault(1, crash.Fault{Kind: disk.Rename, Path: "*.future", Err: syscall.EIO})
+	w.move(1)
+	w.turns(500)
+	w.restart(1<<0 | 1<<1)
+	w.keep(0)
+	w.spawn(1, func() { w.keep(1, crash.Fault{Kind: disk.Rename, Path: "*.future", Effect: crash.Hang}) })
+	w.turns(500)
+	w.step.assigned.put(w.id, w.step.volumes[0]) // as after a startup, if only the source's checkpoint has the log
+	w.fail(1)
+	w.clearFaults()
+	w.turns(50)
+	w.disks[1] = w.disks[1].Kill(1)
+	w.heal()
+	w.step.Abandon()
 }
 
 // switchWorld is one log on three disks. Calls that wait run as coroutines, so that they interleave as the server's goroutines do.
@@ -191,11 +237,20 @@ func (w *switchWorld) mustProduce() {
 	w.until("an acknowledgement", func() bool { return w.end > end })
 }
 
-// prepare creates the log on disk 0. Disk 2 may be offline with a leftover of an earlier move.
-func (w *switchWorld) prepare() {
-	const none, retired, partial, complete = 0, 1, 2, 3
-	leftover, from, to := w.random.IntN(4), 0, 2
-	if leftover == retired {
+// earlierMove is what an earlier move has left on disk 2, which is then offline.
+type earlierMove int
+
+const (
+	leftNothing earlierMove = iota
+	leftSource
+	leftPartialCopy
+	leftCompleteCopy
+)
+
+// prepare creates the log on disk 0.
+func (w *switchWorld) prepare(leftover earlierMove) {
+	from, to := 0, 2
+	if leftover == leftSource {
 		from, to = 2, 0
 	}
 	l, err := w.step.CreateOn(w.Context(), w.spec(), from)
@@ -203,13 +258,13 @@ func (w *switchWorld) prepare() {
 		w.Fatal(err)
 	}
 	w.open()
-	if w.mustProduce(); leftover == none {
+	if w.mustProduce(); leftover == leftNothing {
 		return
 	}
 	w.move(to)
 	w.until("the earlier move", func() bool {
 		running := w.step.mover.running
-		return l.Disk() == to || leftover == partial && running[0].copiedBytes.Load() > 0 || leftover == complete && running[0].committing != nil
+		return l.Disk() == to || leftover == leftPartialCopy && running[0].copiedBytes.Load() > 0 || leftover == leftCompleteCopy && running[0].committing != nil
 	})
 	w.fail(2)
 	w.until("the end of the earlier move", func() bool { return len(w.step.mover.running) == 0 })
@@ -384,8 +439,12 @@ func (w *switchWorld) judge(err error) {
 // heal ends all faults and expects the log back, with every acknowledged record.
 func (w *switchWorld) heal() {
 	w.clearFaults()
-	w.awaitActors()
-	w.clearFaults()
+	w.until("the calls", func() bool {
+		for _, d := range w.disks { // a reopening that has begun may still add one
+			d.ClearFaults()
+		}
+		return w.actors == [4]*switchActor{}
+	})
 	w.until("the moves", func() bool { return len(w.step.mover.running) == 0 })
 	for range 5 {
 		for i := range w.disks {

@@ -126,10 +126,8 @@ func (e *Engine) recoverDisk(ctx context.Context, v *volume, life *volumeLife) e
 // known of them. The leftovers stay in mover.unresolved meanwhile, so a log is never opened or created before it is decided.
 func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 	q := &e.mover
-	for !q.resolving.CompareAndSwap(false, true) { // not a mutex, which would block a Stepper
-		if err := cmp.Or(b.volume.life.Load().err(), e.pause(ctx, movePoll)); err != nil {
-			return err
-		}
+	if err := e.beginResolving(ctx, b.volume); err != nil {
+		return err
 	}
 	defer q.resolving.Store(false)
 	e.replaceGuesses(b)
@@ -169,6 +167,22 @@ func (e *Engine) resolveMovesAgain(ctx context.Context, b *boot) error {
 		}
 	}
 	q.replaceLeftovers(b.volume, reviewed, rest, live)
+	return nil
+}
+
+// beginResolving waits until the recovered disk v holds mover.resolving. It fails the disks that exceed Options.DiskTimeout
+// meanwhile: the holder may wait for one, and handleStall does not count v as a disk that responds.
+func (e *Engine) beginResolving(ctx context.Context, v *volume) error {
+	for !e.mover.resolving.CompareAndSwap(false, true) { // not a mutex, which would block a Stepper
+		for _, other := range e.volumes {
+			if stalled := other.pending(e.options.Monotonic()); e.options.DiskTimeout > 0 && stalled >= e.options.DiskTimeout {
+				e.failVolume(other, errNoResponse(stalled))
+			}
+		}
+		if err := cmp.Or(v.life.Load().err(), e.pause(ctx, movePoll)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
