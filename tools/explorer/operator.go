@@ -190,6 +190,10 @@ func (o *operator) adoptLogs(s status) bool {
 	if s.reports("logs-unlisted") && !s.reports("no-controller") {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
+	circumstance := "" // both commands refuse while a disk is offline, which must not use up their attempts
+	if s.reports("disk-offline") {
+		circumstance = ", although a disk is offline"
+	}
 	for _, log := range list.Logs {
 		log.Topic = cmp.Or(log.Topic, log.ID)
 		deleted := false
@@ -197,11 +201,11 @@ func (o *operator) adoptLogs(s status) bool {
 			deleted = e.partition == metadataLog && e.deletes && e.key == log.Topic || deleted && !(e.topic == log.Topic && e.acknowledged)
 		}
 		owed := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.topic == log.Topic && e.acknowledged && !e.excused })
-		if !deleted && o.may(adoptionsMax, "adopt the logs of %s", log.Topic) {
+		if !deleted && o.may(adoptionsMax, "adopt the logs of %s%s", log.Topic, circumstance) {
 			o.adopt(log.Topic)
 			return true
 		}
-		if (deleted || !owed) && o.may(2, "drop the logs of %s", log.Topic) {
+		if (deleted || !owed) && o.may(2, "drop the logs of %s%s", log.Topic, circumstance) {
 			o.command(remedyTimeout, "cluster", "logs", "drop", log.Topic, "--yes")
 			return true
 		}

@@ -138,10 +138,10 @@ func (l *ledger) excuse(match func(mark, entry) bool) {
 }
 
 // destroyed excuses what had a copy before a storage event and has none after it. It also excuses what had
-// expired by then, because a restore takes back the start offset that showed it.
+// expired by then, because a restore takes back the start offset that showed it, and aborted records that compaction had removed.
 func (l *ledger) destroyed(before, after marks) {
 	l.excuse(func(m mark, e entry) bool {
-		return !after[m] && (before[m] || e.offset >= 0 && l.mayExpire(e) || l.compactedBy(before, after, m))
+		return !after[m] && (before[m] || e.offset >= 0 && (l.mayExpire(e) || e.aborted) || l.compactedBy(before, after, m))
 	})
 	l.loseOutcomes(func(e entry) bool { return len(l.damaged) >= min(e.replicas, 3) }) // markers have no marks
 }

@@ -211,6 +211,12 @@ func TestOracle(t *testing.T) {
 			s.noteCompacted(nil)
 			s.serve(s.write(0, true))
 		}},
+		"offset of a compacted aborted record reused after a restore": {fine, func(s *scene) {
+			m := s.write(0, true)
+			s.entries[m].aborted = true
+			s.destroyed(nil, nil)
+			s.serve(s.write(0, true))
+		}},
 		"offset reused after destruction": {fine, func(s *scene) {
 			s.destroyed(marks{s.write(0, true): true}, nil)
 			s.serve(s.write(0, true))
