@@ -48,7 +48,8 @@ func TestKillWhileALostLogIsCopiedLeavesNoPartialLog(t *testing.T) {
 	n.Kill()
 	_, _ = accept.Process.Kill(), accept.Wait()
 	if segments, _ := filepath.Glob(filepath.Join(partial, "*.log")); len(segments) >= len(files)-1 {
-		t.Skip("the copy may have ended before the kill")
+		const tooFast = "the copy may have ended before the kill; this runs on a machine with a slower disk"
+		t.Skip(tooFast)
 	}
 	mark, err := os.ReadFile(filepath.Join(partial, "unfinished"))
 	must(t, errors.Join(err, s.Start(t.Context())))

@@ -183,7 +183,8 @@ func TestRestoredLeaderServesNoRecordOfAGap(t *testing.T) {
 	corrupt(t, entry[0], 5000)
 	chattr := func(flag string) error { return exec.Command("chattr", flag, filepath.Dir(entry[0])).Run() }
 	if err := chattr("+i"); err != nil {
-		t.Skip("cannot make the salvage fail with an immutable directory: ", err)
+		const noChattr = "an immutable directory needs chattr, root, and a file system such as ext4 or XFS: "
+		t.Skip(noChattr, err)
 	}
 	defer func() { _ = chattr("-i") }() // it may be gone
 	must(t, g.Start(t.Context()))
