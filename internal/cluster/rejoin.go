@@ -122,6 +122,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 	}
 	for self, began := n.identity(), n.now(); ; {
 		seen, cause := n.survey(ctx, addresses...)
+		sighted := seen
 		if n.now() < began+attemptTimeout {
 			seen = view{self, n.options.Stored, seen}.withoutOlderGenerations()
 		}
@@ -139,7 +140,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			}
 			cause = err
 		}
-		if cause == nil {
+		if cause = errors.Join(foreignPeer(self.ClusterID, sighted), cause); cause == nil {
 			cause = errors.New("no peer belongs to this cluster")
 		}
 		if n.now() > attemptTimeout {
@@ -149,6 +150,17 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
 		}
 	}
+}
+
+// foreignPeer names a listed peer that serves another cluster. The errors of peers that wait for the same reason would hide it.
+func foreignPeer(clusterID string, seen []sighting) error {
+	for _, s := range seen {
+		if s.listed && s.HasQuorum && s.ClusterID != clusterID {
+			return fmt.Errorf("this node has cluster id %s, but peer %s serves %s; check peers and the mount, or, to join that cluster without this node's data, move the directory aside",
+				clusterID, s.dialed, s.ClusterID)
+		}
+	}
+	return nil
 }
 
 // rejoinable returns the nodes whose metadata may replace this node's, and an error if a seed was left out because it
