@@ -293,6 +293,14 @@ func (o *operator) lastResort(s status) (bool, error) {
 	if !o.plan.Deployment.clustered() {
 		return false, nil
 	}
+	foreign := o.filter(func(n *node) bool {
+		words := n.lastWords()
+		return !n.Running() && strings.Contains(words, "this node has cluster id") && strings.Contains(words, "move the directory aside")
+	})
+	if len(s.Brokers) == 0 && len(foreign) > 0 && o.may(1, "move the directories of another cluster aside") { // no broker can give advice
+		o.forgetRestarts()
+		return true, o.changeDisks(foreign, "", wipe)
+	}
 	noQuorum := len(s.Brokers) == 0 || slices.Contains(s.Problems, "no controller")
 	if noQuorum && o.may(1, "recover the cluster, with %d nodes emptied", o.emptied) {
 		o.recoverCluster(Step{}, nil)

@@ -352,6 +352,12 @@ func (l *ledger) mustBeServed(m mark) bool {
 			return false
 		}
 	}
+	for i, before := range l.entries[:m] { // so it is after an acks=1 record that nobody has read, and whose offset another one held
+		held := l.held[position{e.partition, before.offset}]
+		if before.partition == e.partition && before.acknowledged && before.offset < e.offset && slices.ContainsFunc(held, func(other mark) bool { return other < mark(i) }) {
+			return false
+		}
+	}
 	return e.committed && len(l.faulty) <= 1 && !slices.ContainsFunc(l.entries[m+1:], func(later entry) bool {
 		return later.partition == e.partition && (e.partition == offsetsLog || later.committed && later.offset <= e.offset)
 	})

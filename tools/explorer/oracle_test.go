@@ -200,6 +200,12 @@ func TestOracle(t *testing.T) {
 			s.entries[s.write(0, true)].salvaged, s.reported[orders] = true, true
 			s.serve(s.write(0, true))
 		}},
+		"salvaged after an unread divergent write": {fine, func(s *scene) {
+			s.serve(s.write(0, false))
+			s.write(0, false)
+			m := s.write(1, true)
+			s.entries[m].salvaged, s.faulty[1], s.reported[orders] = true, true, true
+		}},
 		"salvaged as a divergent write": {fine, func(s *scene) {
 			s.serve(s.write(0, true))
 			divergent := s.write(0, true)
