@@ -186,13 +186,28 @@ func (o *operator) replaceEmptyDisks(n *node) {
 // adoptLogs serves unlisted logs again. It drops them if the user deleted their topic after its last write, or if
 // adoption has failed and nothing in them is still owed.
 func (o *operator) adoptLogs(s status) bool {
-	var list struct{ Logs []struct{ Topic, ID string } }
+	var list struct {
+		Logs []struct {
+			Topic, ID string
+			Bytes     int64
+		}
+	}
 	if s.reports("logs-unlisted") && !s.reports("no-controller") {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
 	circumstance := "" // both commands refuse while a disk is offline, which must not use up their attempts
 	if s.reports("disk-offline") {
 		circumstance = ", although a disk is offline"
+	}
+	var unfinished []string
+	for _, log := range list.Logs {
+		if log.Topic == "" && log.Bytes == 0 {
+			unfinished = append(unfinished, log.ID)
+		}
+	}
+	if len(unfinished) > 0 && o.may(2, "drop %d logs without a name or a record%s", len(unfinished), circumstance) { // that excuses nothing
+		o.command(remedyTimeout, slices.Concat([]string{"cluster", "logs", "drop", "--yes"}, unfinished)...)
+		return true
 	}
 	for _, log := range list.Logs {
 		log.Topic = cmp.Or(log.Topic, log.ID)

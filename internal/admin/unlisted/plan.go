@@ -26,9 +26,12 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 	if _, taken := image.Topic(plan.Topic); taken || meta.InternalTopicName(plan.Topic) {
 		return plan, fmt.Errorf("the topic name %s is taken; choose another with --as", plan.Topic)
 	}
-	if candidates[0].Topic == "" {
+	switch first := candidates[0]; {
+	case first.Topic == "" && first.Bytes == 0: // the new topic would be offline
+		err = fmt.Errorf("log %s has neither a manifest nor a readable record, as after an interrupted creation; if it has no files to keep, drop it: %s", first.ID, first.Error)
+	case first.Topic == "":
 		err = checkNameless(image.Access(), r)
-	} else {
+	default:
 		err = checkAccess(image.Access(), r.Topic, plan.Topic)
 	}
 	if err != nil {

@@ -29,7 +29,8 @@ var found = []Log{
 	{ID: "empty", Topic: "a", Partition: 2, LastEpoch: 7},
 	{ID: "only", Topic: "a", Partition: 2, EndOffset: 1},
 	{ID: "other", Topic: "taken", EndOffset: 99},
-	{ID: "unreadable", Error: "x"},
+	{ID: "unreadable", Error: "x", Bytes: 70},
+	{ID: "unfinished", Error: "x"},
 }
 
 func describe(plan Response, err error) string {
@@ -112,6 +113,7 @@ func TestLogWithoutANameIsAdoptedByItsID(t *testing.T) {
 		"add an ACL for it first": {Topic: "unreadable", As: "b", Authorizing: true},
 		"b[unreadable] []":        {Topic: "unreadable", As: "b"},
 		"no broker has":           {Topic: "complete", As: "b"},
+		"nor a readable record":   {Topic: "unfinished", As: "b"},
 	} {
 		if got := describe(Plan(imageWith(t), found, r)); !strings.Contains(got, want) {
 			t.Errorf("%+v: got %q, want %q", r, got, want)
