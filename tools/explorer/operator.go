@@ -251,6 +251,9 @@ func (o *operator) adopt(topic string) {
 		o.command(remedyTimeout, "acl", "create", "--allow-principal", "owner", "--operation", "read", "--topic", name)
 		output = o.command(remedyTimeout, arguments...).errors
 	}
+	if cancel := printedCommand.FindSubmatch(output); cancel != nil && bytes.Contains(output, []byte("is cordoned")) {
+		o.command(remedyTimeout, strings.Fields(string(cancel[1]))...)
+	}
 	refusal := outdatedCopy.FindSubmatch(output)
 	if refusal != nil && o.command(remedyTimeout, "disk", "accept", string(refusal[2])).ok {
 		o.halt(o.filter(func(n *node) bool { return fmt.Sprint(n.ID) == string(refusal[1]) }), (*node).stop)

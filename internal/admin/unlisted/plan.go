@@ -64,6 +64,9 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 			return plan, fmt.Errorf("log %s of partition %d may be outdated: another disk of broker %d, which is missing or was given up, may have a newer copy. "+
 				"Start the broker with that disk, or give the disk up, run `ringlog disk accept %s` on the broker's host and restart it, which loses the newer records",
 				l.ID, partition, l.Broker, l.OutdatedOn)
+		} else if ok && image.Cordoned(l.Broker) {
+			return plan, fmt.Errorf("log %s of partition %d is on broker %d, which is cordoned and takes no new replicas. "+
+				"Run `ringlog cluster decommission %d --cancel`, adopt the logs, and then decommission it again", l.ID, partition, l.Broker, l.Broker)
 		} else if ok {
 			plan.Logs = append(plan.Logs, l)
 		} else {

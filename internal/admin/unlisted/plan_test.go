@@ -120,3 +120,18 @@ func TestLogWithoutANameIsAdoptedByItsID(t *testing.T) {
 		}
 	}
 }
+
+func TestAdoptionOnACordonedBrokerNamesTheWayOut(t *testing.T) {
+	image := meta.NewImage()
+	cordon := meta.ConfigAlteration{Scope: meta.ConfigOfBroker, Broker: 1, Changes: []meta.ConfigChange{{Name: "cordoned.log.dirs", Op: meta.ConfigSet, Value: "*"}}}
+	for _, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, DirectoryID: [16]byte{1}, PeerAddress: "peer:1", Voters: 3},
+		meta.StartBroker{ID: 1, Host: "h", Port: 1, DirectoryID: [16]byte{1}, MinISR: 1}, meta.AlterConfigs{Resources: []meta.ConfigAlteration{cordon}}} {
+		var err error
+		if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := describe(Plan(image, []Log{{Broker: 1, ID: "x", Topic: "a"}}, Request{Topic: "a"})); !strings.Contains(got, "`ringlog cluster decommission 1 --cancel`") {
+		t.Errorf("got %q", got)
+	}
+}
