@@ -9,6 +9,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/base/stalls"
 	"ringlog/internal/replication"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -125,6 +126,8 @@ type Broker struct {
 	drains         drains
 	preferredDisks diskPreferences
 	produceStages  stages.Recorder
+	uploads        stages.Activity
+	stalls         *stalls.Monitor
 
 	closing context.Context
 	close   context.CancelCauseFunc
@@ -166,6 +169,7 @@ func New(o Options) *Broker {
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)
 	b.producers.turn = make(chan struct{}, 1)
 	b.followerReads = o.Cluster != nil && configText(o.Defaults, "replica.selector.class") != "none"
+	b.stalls = b.newStallMonitor()
 	b.recompressors.init()
 	b.reconciler.init(b)
 	b.checkers.init(b)

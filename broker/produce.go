@@ -256,6 +256,9 @@ func notEnoughReplicas(topic *Topic, inSync int, minimum int32) error {
 // would take more than what inPlace has left.
 func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err error) {
 	v, cost := &p.validator, record.CostOf(part.Records)
+	if cost != record.CostNothing {
+		p.timing.Check = stages.Decompression
+	}
 	if !v.Busy() {
 		if inPlace && cost != record.CostNothing {
 			if cost == record.CostBlock || p.inPlace <= 0 || !p.broker.checkers.enter() {
@@ -352,12 +355,11 @@ func (p *Produce) launch() {
 		return
 	}
 	p.timing.End(stages.Validation)
-	p.group.Timed = p.timing.Timed()
+	p.group.Timed, p.group.SentAt = true, p.timing.Ended[stages.Validation]
 	p.broker.engine.Append(&p.group)
 }
 
 func (p *Produce) consumed() {
-	p.timing.End(stages.Queue)
 	if p.recompressed > 0 {
 		p.broker.recompressors.give(p.recompressed)
 		p.recompressed = 0

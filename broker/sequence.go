@@ -1,6 +1,10 @@
 package broker
 
-import "sync"
+import (
+	"sync"
+
+	"ringlog/internal/base/stages"
+)
 
 // Sequence keeps the produces of one connection in order while some of them are checked
 // elsewhere: what is started behind one that is not checked yet waits for it, unchecked. The
@@ -33,6 +37,7 @@ func (s *Sequence) wait(p *Produce) bool {
 	if !s.mu.lent {
 		return false
 	}
+	p.timing.Check = stages.EarlierRequest
 	s.pushLocked(p)
 	return true
 }

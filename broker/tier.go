@@ -71,6 +71,7 @@ func (b *Broker) openTier(image *meta.Image) error {
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, ExpiryTime: b.ExpiryTime, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   newReplica,
+		Activity:     &b.uploads,
 		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
 		DownloadRate: func() int64 { return configInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ringlog/internal/base/stages"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
@@ -79,6 +80,7 @@ func (p *Produce) opensTransaction() (txn.Producer, bool) {
 func (p *Produce) launchVerified(producer txn.Producer) {
 	c, s := &p.broker.checkers, p.Sequence
 	c.countVerifying(1)
+	p.timing.Check = stages.Coordinator
 	go func() {
 		defer c.countVerifying(-1)
 		p.verify(producer)

@@ -11,6 +11,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 	"ringlog/record"
 )
 
@@ -217,9 +218,11 @@ type Append struct {
 	MaxTimestamp int64 // of the batch that is stored: of the original if this one repeats it
 	StartOffset  int64
 	Err          error
-	// StoredAt, in a Timed group, is when the batch was stored locally or else answered, as a reading of stages.Now.
+	// StoredAt, in a Timed group, is when the batch was stored locally or else answered, on Options.Monotonic.
 	// The caller resets it.
 	StoredAt time.Duration
+	// Timing has the other measurements of a Timed group. The caller resets it.
+	Timing stages.Storage
 
 	timedEnd  int64 // end offset while it is in Log.timed, else 0
 	nextTimed *Append
@@ -237,8 +240,9 @@ type AppendGroup struct {
 	Owner   AppendOwner
 	// Series is what all of its appends belong to, or nil.
 	Series *Series
-	// Timed asks for Append.StoredAt.
-	Timed bool
+	// Timed asks for Append.StoredAt and Append.Timing. SentAt is when the caller passed such a group on, or 0.
+	Timed  bool
+	SentAt time.Duration
 
 	unconsumed, unanswered atomic.Int32 // see group.go
 }

@@ -6,6 +6,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine/plan"
+	"ringlog/internal/base/stages"
 	"ringlog/record"
 )
 
@@ -144,7 +145,7 @@ func (l *Log) answer(a *Append) {
 		group.Series.broken = a.Err
 	}
 	if group.Timed {
-		l.timed.stop(a)
+		l.noteAnswered(a)
 	}
 	l.shard.unanswered -= int64(a.size)
 	group.answered()
@@ -155,12 +156,14 @@ func (l *Log) answer(a *Append) {
 // returns an error when room cannot be made.
 func (l *Log) room(batch record.Batch) (bool, error) {
 	if l.cut.active || l.leaving {
+		l.lacks = stages.LogChange
 		return false, nil
 	}
 	if l.side.unnamed != nil {
 		return false, l.noSpace(l.side.unnamed)
 	}
 	if l.way != direct && l.shard.journal.full() {
+		l.lacks = stages.JournalFull
 		return false, l.starve() // until a trim has made room
 	}
 	size := int64(len(batch))
@@ -169,12 +172,14 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	}
 	roll := l.rolls(batch)
 	if !l.reserve(size, roll) {
+		l.lacks = stages.SegmentSpace
 		return false, l.space.full
 	}
 	if roll {
 		l.roll()
 	}
 	if !l.tail.room(l, size) {
+		l.lacks = stages.Memory
 		return false, l.starve()
 	}
 	return true, nil
@@ -204,6 +209,9 @@ func (l *Log) append(a *Append, epoch int32) {
 	batch.SetLeaderEpoch(epoch)
 	a.BaseOffset = l.next.offset
 	l.place(batch)
+	if a.group.Timed {
+		l.noteAppended(a)
+	}
 	if r := &l.replication; r.enabled {
 		r.unstored.push(unstoredBatch{l.next.offset, int64(len(batch))})
 		if a.group.Timed {

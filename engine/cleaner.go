@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine/compact"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -128,7 +129,7 @@ func (c *cleaner) start(l *Log, d compact.Decision) {
 	s := c.shard
 	c.running, c.now, l.cleaning.running = true, l, true
 	l.jobs++
-	s.start("compact "+l.label, func(j *job) {
+	s.startWork(stages.Compaction, "compact "+l.label, func(j *job) {
 		began := s.now
 		p := cleanPass{log: l, gen: l.gen, decision: d}
 		err := p.run(j)

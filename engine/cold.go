@@ -4,6 +4,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -114,7 +115,7 @@ func (r *readers) freeWorker() *coldWorker {
 	}
 	w := &coldWorker{readers: r}
 	q.workers = append(q.workers, w)
-	w.job = r.shard.start("cold read", w.run)
+	w.job = r.shard.startWork(stages.ColdRead, "cold read", w.run)
 	return w
 }
 

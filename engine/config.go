@@ -7,6 +7,7 @@ import (
 
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 // Defaults of LogConfig (Kafka 4.4, but for FlushMessages) and of Options.
@@ -82,9 +83,6 @@ func (c LogConfig) withDefaults() LogConfig {
 
 func (c LogConfig) relaxed() bool { return c.FlushMessages > 1 }
 
-// started is when the system's monotonic clock reads zero.
-var started = time.Now()
-
 // withDefaults replaces zero values.
 func (o Options) withDefaults() Options {
 	if o.CheckpointInterval <= 0 {
@@ -122,7 +120,7 @@ func (o Options) withDefaults() Options {
 		o.NowMillis = func() int64 { return time.Now().UnixMilli() }
 	}
 	if o.Monotonic == nil {
-		o.Monotonic = func() time.Duration { return time.Since(started) }
+		o.Monotonic = stages.Now
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

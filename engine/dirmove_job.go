@@ -9,6 +9,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -68,6 +69,7 @@ func (x *moveEnd) closeFile(j *job) error {
 
 // run is the job.
 func (m *dirMove) run(j *job) error {
+	j.work = stages.DiskMove
 	s, l := j.shard, m.log
 	if err := j.awaitArrival(l.id); err != nil {
 		return err

@@ -1,5 +1,9 @@
 package engine
 
+import (
+	"ringlog/internal/base/stages"
+)
+
 // How the appends of a group are counted, by the threads of all its shards:
 //
 //	unconsumed   one for each append until its bytes are copied or refused, one for
@@ -18,11 +22,16 @@ func (s *shard) takeGroup(group *AppendGroup) {
 			continue
 		}
 		a.group, a.next, a.size, a.BaseOffset, a.StartOffset, a.Err = group, nil, 0, -1, -1, nil
+		if group.Timed {
+			s.noteTaken(a)
+		}
 		if s.hold(a) {
+			a.Timing.Room = stages.LogChange
 			continue
 		}
 		l := a.Log
 		if l.waiting.head != nil || !l.tryAppend(a) {
+			l.noteWaiting(a)
 			l.waiting.push(a)
 			s.counters.waiting.Add(1)
 		}

@@ -11,6 +11,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 // job is work of several steps, written as straight-line code: open, roll,
@@ -22,6 +23,7 @@ import (
 type job struct {
 	shard     *shard
 	name      string
+	work      stages.Work // what its operations count as; set before the first
 	next      func() (struct{}, bool)
 	stop      func()
 	yield     func(struct{}) bool
@@ -44,6 +46,13 @@ func (s *shard) start(name string, f func(j *job)) *job {
 	})
 	s.jobs = append(s.jobs, j)
 	s.wakeJob(j)
+	return j
+}
+
+// startWork is start for background work that can delay appends.
+func (s *shard) startWork(work stages.Work, name string, f func(j *job)) *job {
+	j := s.start(name, f)
+	j.work = work
 	return j
 }
 
@@ -121,7 +130,7 @@ func (j *job) parallel(count, workers int, f func(j *job, i int)) error {
 				f(worker, i)
 			}
 			running--
-		})
+		}).work = j.work
 	}
 	return j.until(func() bool { return running == 0 })
 }

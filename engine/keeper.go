@@ -10,6 +10,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -334,7 +335,7 @@ func (k *keeper) queue(s *shard, r removal) {
 		return
 	}
 	k.removing = true
-	s.start("remove files", func(j *job) {
+	s.startWork(stages.Deletion, "remove files", func(j *job) {
 		for !k.removals.empty() {
 			next, err := k.nextRemoval(j)
 			if err == nil {
@@ -406,7 +407,7 @@ func (k *keeper) queueEmptied(s *shard, r removal) {
 	if k.emptied = append(k.emptied, r); len(k.emptied) > 1 {
 		return
 	}
-	s.start("remove directories", func(j *job) {
+	s.startWork(stages.Deletion, "remove directories", func(j *job) {
 		for ; len(k.emptied) > 0; k.emptied = k.emptied[1:] {
 			err := k.removeEmptied(j, k.emptied[0])
 			if isClosed(err) {

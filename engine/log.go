@@ -7,6 +7,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 // Log is one open log: the batches of one replica of one partition. A *Log is a
@@ -50,10 +51,11 @@ type Log struct {
 	recycling      int   // jobs that recycle files which have left the log
 	cleaning       logCleaning
 	timed          timedAppends
-	fence          error    // why recovery fenced the log, or nil
-	damages        []damage // ranges that were found corrupt; readers of others go on
-	damagesCounted int64    // of them in counters.damages
-	damageLock     jobLock  // held by the job that looks for them
+	lacks          stages.Cause // why the last append that had to wait found no room
+	fence          error        // why recovery fenced the log, or nil
+	damages        []damage     // ranges that were found corrupt; readers of others go on
+	damagesCounted int64        // of them in counters.damages
+	damageLock     jobLock      // held by the job that looks for them
 	repair         logRepair
 	memory         logMemory
 	assumedStart   int64       // the offset of its start marker, or 0

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/stages"
 )
 
 // yieldInterval is how often a busy shard passes through the Go scheduler. After 10 ms without that, the runtime's
@@ -73,13 +74,18 @@ func (e *Engine) loop(s *shard) {
 		e.finish(s, err)
 		return
 	}
+	usage, release := stages.OpenUsage()
+	defer release()
+	s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
 	for yieldedAt := s.now; ; {
 		var err error
 		if s.now-yieldedAt < yieldInterval {
 			err = s.turn(-1)
 		} else {
 			err = s.turn(0) // submit first, so that the device works meanwhile
+			s.thread.Sleep(s.options.Monotonic(), false)
 			runtime.Gosched()
+			s.thread.Yielded(s.options.Monotonic())
 			yieldedAt = s.now
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 // startRetention starts a job that rolls and deletes what is due, if anything is.
@@ -202,7 +203,7 @@ func (l *Log) recycleAll(gone []*segmentFile) {
 	l.jobs++
 	l.recycling++
 	l.shard.keeper.freeing++
-	l.shard.start("recycle "+l.label, func(j *job) {
+	l.shard.startWork(stages.Deletion, "recycle "+l.label, func(j *job) {
 		var err error
 		for _, f := range gone {
 			if err == nil {

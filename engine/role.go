@@ -40,6 +40,8 @@ type Role struct {
 	Yield uint64
 	// Matched says that the leader has confirmed that a follower's log is a prefix of its own.
 	Matched bool
+	// Awaited is the follower for which Limit has waited. It only explains delays.
+	Awaited int32
 }
 
 // Epochs lists where each leader epoch begins in a log, in ascending order.

@@ -10,6 +10,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 	"ringlog/record"
 )
 
@@ -81,7 +82,7 @@ func (x *scrubber) expire(s *shard) {
 	g := &s.counters.scrub
 	g.done.Store(0)
 	g.total.Store(x.bytes())
-	s.start("scrub", func(j *job) {
+	s.startWork(stages.Scrub, "scrub", func(j *job) {
 		err := x.run(j)
 		x.running = false
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -55,6 +56,12 @@ type shard struct {
 	timers   timers
 	joins    joins
 	info     disk.Info
+
+	// These explain slow appends: see timing.go.
+	thread    *stages.Thread // nil under a Stepper
+	activity  stages.Activity
+	writing   busyClock
+	submitted bool // since the last wait
 
 	swap     *diskSwap // waits for the operations in flight, or nil
 	detached bool      // the disk is closed, or about to be: operations are not submitted and never end
@@ -190,8 +197,10 @@ func (s *shard) turn(wait time.Duration) error {
 
 	timeout := s.sleepFor(wait)
 	var err error
+	s.noteSleep()
 	s.finished, err = s.disk.Wait(s.finished[:0], timeout)
 	s.now = s.options.Monotonic()
+	s.thread.Wake(s.now)
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)
@@ -372,12 +381,14 @@ func (s *shard) submit(op *disk.Operation) {
 		return
 	}
 	s.device.submitted(op)
+	s.noteSubmitted(op)
 	s.disk.Submit(op)
 }
 
 // complete hands a finished operation to what submitted it.
 func (s *shard) complete(op *disk.Operation) {
 	s.device.completed(op)
+	s.noteCompleted(op)
 	s.doubtFlush(op)
 	switch owner := op.Owner.(type) {
 	case *write:

@@ -6,6 +6,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -105,7 +106,7 @@ func (l *Log) prepare() {
 	}
 	l.space.preparing = true
 	l.jobs++
-	l.shard.start("prepare "+l.label, func(j *job) {
+	l.shard.startWork(stages.Preallocation, "prepare "+l.label, func(j *job) {
 		err := l.runPrepare(j)
 		l.jobs--
 		l.space.preparing = false

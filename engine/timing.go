@@ -1,6 +1,11 @@
 package engine
 
-import "ringlog/internal/base/stages"
+import (
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/internal/base/stages"
+)
 
 // timedAppends lists a log's appends of timed groups that are not stored yet, in offset order.
 type timedAppends struct{ head, tail *Append }
@@ -16,11 +21,8 @@ func (t *timedAppends) add(a *Append, end int64) {
 	t.tail = a
 }
 
-// stop sets a.StoredAt, unless it is set, and takes a off the list.
-func (t *timedAppends) stop(a *Append) {
-	if a.StoredAt == 0 {
-		a.StoredAt = stages.Now()
-	}
+// remove takes a off the list, if it is there.
+func (t *timedAppends) remove(a *Append) {
 	if a.timedEnd == 0 {
 		return
 	}
@@ -42,6 +44,95 @@ func (l *Log) noteStoredAppends() {
 		stored = l.written
 	}
 	for l.timed.head != nil && l.timed.head.timedEnd <= stored {
-		l.timed.stop(l.timed.head)
+		l.noteBatchStored(l.timed.head)
 	}
+}
+
+// noteTaken starts the timing of an append on its shard.
+func (s *shard) noteTaken(a *Append) {
+	if a.Timing.Thread, a.Timing.TakenAt = s.thread, s.now; a.group.SentAt != 0 {
+		s.thread.Waited(a.group.SentAt)
+	}
+}
+
+// noteWaiting records why a cannot be appended yet.
+func (l *Log) noteWaiting(a *Append) {
+	if a.Timing.Room == stages.Unattributed {
+		a.Timing.Room = l.lacks
+	}
+}
+
+func (l *Log) noteAppended(a *Append) {
+	a.Timing.AppendedAt, a.Timing.Device = l.shard.now, -l.shard.writing.total(l.shard.now)
+}
+
+// noteBatchStored ends the wait of a for the local disk, unless that has ended.
+func (l *Log) noteBatchStored(a *Append) {
+	l.timed.remove(a)
+	if s, t := l.shard, &a.Timing; a.StoredAt == 0 {
+		if a.StoredAt, t.StoredAt = s.now, s.now; t.AppendedAt != 0 {
+			t.Device += s.writing.total(s.now)
+			s.thread.Waited(t.AppendedAt)
+		}
+	}
+}
+
+func (l *Log) noteAnswered(a *Append) {
+	l.noteBatchStored(a)
+	role := &l.replication.role
+	a.Timing.AnsweredAt, a.Timing.Follower, a.Timing.Replicated = l.shard.now, role.Awaited, role.Kind == RoleLeader
+	l.shard.thread.Waited(a.Timing.TakenAt)
+}
+
+// busyClock runs while at least one operation is in flight.
+type busyClock struct {
+	inFlight   int
+	since, sum time.Duration
+}
+
+func (c *busyClock) add(operations int, now time.Duration) {
+	c.sum, c.since, c.inFlight = c.total(now), now, c.inFlight+operations
+}
+
+func (c *busyClock) total(now time.Duration) time.Duration {
+	if c.inFlight == 0 {
+		return c.sum
+	}
+	return c.sum + now - c.since
+}
+
+// noteSubmitted and noteCompleted follow what keeps the disk busy.
+func (s *shard) noteSubmitted(op *disk.Operation) {
+	if s.submitted = true; op.Kind != disk.Read {
+		s.writing.add(1, s.now)
+	}
+	if j, ok := op.Owner.(*job); ok && j.work != stages.NoWork {
+		s.activity.Begin(j.work, s.now)
+	}
+}
+
+func (s *shard) noteCompleted(op *disk.Operation) {
+	if op.Kind != disk.Read {
+		s.writing.add(-1, s.now)
+	}
+	if j, ok := op.Owner.(*job); ok && j.work != stages.NoWork {
+		s.activity.End(j.work, s.now)
+	}
+}
+
+// noteSleep is called before the shard waits for its disk. Only a ring does I/O on the shard's own thread.
+func (s *shard) noteSleep() {
+	if s.thread != nil {
+		s.thread.Sleep(s.options.Monotonic(), s.submitted && s.info.Name != "portable")
+		s.submitted = false
+	}
+}
+
+// Activities returns the records of the shards' background work.
+func (e *Engine) Activities() []*stages.Activity {
+	all := make([]*stages.Activity, len(e.shards))
+	for i, s := range e.shards {
+		all[i] = &s.activity
+	}
+	return all
 }

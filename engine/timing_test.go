@@ -3,6 +3,10 @@ package engine
 import (
 	"slices"
 	"testing"
+	"time"
+
+	"ringlog/engine/plan"
+	"ringlog/internal/base/stages"
 )
 
 // A timeout can answer any append before it is stored, and its memory is then reused.
@@ -15,8 +19,8 @@ func TestTimedAppendsLeaveTheListInAnyOrder(t *testing.T) {
 		}
 		want := []int64{1, 2, 3, 4}
 		for n, i := range order {
-			list.stop(&appends[i])
-			list.stop(&appends[i])
+			list.remove(&appends[i])
+			list.remove(&appends[i])
 			if n == 0 {
 				list.add(&appends[3], 4)
 			}
@@ -24,9 +28,42 @@ func TestTimedAppendsLeaveTheListInAnyOrder(t *testing.T) {
 			for a := list.head; a != nil; a = a.nextTimed {
 				got = append(got, a.timedEnd)
 			}
-			if want = slices.DeleteFunc(want, func(end int64) bool { return end == int64(i+1) }); !slices.Equal(got, want) || appends[i].StoredAt == 0 {
+			if want = slices.DeleteFunc(want, func(end int64) bool { return end == int64(i+1) }); !slices.Equal(got, want) {
 				t.Fatalf("order %v, after %d: the list is %v, want %v", order, i, got, want)
 			}
 		}
+	}
+}
+
+func TestTimedAppendsSayWhatTheyWaitedFor(t *testing.T) {
+	b := newBurst(t, plan.JournalBytesMin, 20)
+	var groups []*produced
+	for round := range uint64(200) {
+		p := groupOf(round, 300, b.logs...)
+		p.Timed, groups = true, append(groups, p)
+		if b.step.Append(&p.AppendGroup); round%16 == 0 {
+			b.settle()
+		} else if round%4 == 0 {
+			b.turn()
+		}
+		b.now += time.Millisecond
+	}
+	b.settle()
+	var rooms [stages.Causes]int
+	var device time.Duration
+	for _, p := range groups[1:] {
+		timing := p.Appends[0].Timing
+		rooms[timing.Room]++
+		device += timing.Device
+		if !slices.IsSorted([]time.Duration{1, timing.TakenAt, timing.AppendedAt, timing.AppendedAt + timing.Device, timing.StoredAt, timing.AnsweredAt}) {
+			t.Fatalf("the timing is %+v", timing)
+		}
+	}
+	if rooms[stages.JournalFull] == 0 || rooms[stages.Unattributed] == 0 || rooms[stages.Memory] > 0 || device == 0 {
+		t.Errorf("the appends waited for %v, and for the device for %v", rooms, device)
+	}
+	s := b.step.shards[0]
+	if work := s.activity.Between(0, s.now); !work.Has(stages.Trim) || work.Has(stages.Compaction) || s.writing.inFlight != 0 {
+		t.Errorf("the work was %b, and %d writes are in flight", work, s.writing.inFlight)
 	}
 }

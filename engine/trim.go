@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine/plan"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -54,6 +55,8 @@ func (s *shard) trimTo(position uint64) {
 	q := &s.journal
 	q.trim.running = true
 	s.start("trim the journal", func(j *job) {
+		s.activity.Begin(stages.Trim, s.now) // its write-back and fsync are not operations of the job
+		defer func() { s.activity.End(stages.Trim, s.now) }()
 		err := q.runTrim(j, position)
 		q.trim.running = false
 		if err != nil && !isClosed(err) && s.err == nil {

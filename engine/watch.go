@@ -19,7 +19,12 @@ func (e *Engine) Watch(descriptor int, ready func() (again bool)) {
 	}
 	e.shards[0].inbox.send(message{call: &call{ended: make(chan struct{}), run: func(j *job) error {
 		if watcher, ok := j.shard.disk.(disk.Watcher); ok {
-			watcher.Watch(descriptor, ready)
+			s := j.shard
+			watcher.Watch(descriptor, func() bool { // called inside the shard's wait
+				s.thread.Wake(s.options.Monotonic())
+				defer s.noteSleep()
+				return ready()
+			})
 		}
 		return nil
 	}}})

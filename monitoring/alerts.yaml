@@ -415,7 +415,7 @@ groups:
         annotations:
           summary: "p99 produce latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           why: Producers fill their buffers and then block, or drop records at delivery.timeout.ms.
-          action: Compare with ringlog_engine_journal_flush_seconds (the disk) and ringlog_engine_waiting_appends (memory or disk space).
+          action: Run ringlog stalls, which names the cause.
 
       - alert: RinglogConnectionsRefused
         expr: increase(ringlog_network_connections_refused_total[10m]) > 0

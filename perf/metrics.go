@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"ringlog/internal/base/stalls"
 )
 
 const (
@@ -22,9 +24,10 @@ const (
 
 // metricsReader reads what a broker's engine counted from its /metrics.
 type metricsReader struct {
-	url     string // "" for none
-	guessed bool   // nobody said that it is this broker's
-	before  *EngineCounts
+	url          string // "" for none
+	guessed      bool   // nobody said that it is this broker's
+	before       *EngineCounts
+	stallsBefore stallCounts
 }
 
 // newMetricsReader takes the address that was given or, for a broker on this
@@ -49,62 +52,66 @@ func (r *metricsReader) begin(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	if r.before, err = readMetrics(ctx, r.url); err != nil && !r.guessed {
+	if r.before, r.stallsBefore, err = readMetrics(ctx, r.url); err != nil && !r.guessed {
 		return err
 	}
 	return nil
 }
 
-// end looks again and reports what happened since begin: nil when nobody answered, or
+// end looks again and adds what happened since begin to the report: nothing when nobody answered, or
 // somebody who has not got the bytes that the run sent.
-func (r *metricsReader) end(ctx context.Context, bytes int64, seconds float64) (*EngineReport, error) {
+func (r *metricsReader) end(ctx context.Context, report *Report) error {
 	if r.before == nil {
-		return nil, nil
+		return nil
 	}
-	after, err := readMetrics(ctx, r.url)
+	if len(r.stallsBefore) > 0 {
+		time.Sleep(stalls.Delay)
+	}
+	after, stallsAfter, err := readMetrics(ctx, r.url)
 	if err != nil {
 		if r.guessed {
-			return nil, nil
+			return nil
 		}
-		return nil, err
+		return err
 	}
-	report := after.Since(r.before, seconds)
-	if report.AppendBytes < bytes {
+	engine := after.Since(r.before, report.Seconds)
+	if engine.AppendBytes < report.Bytes {
 		if r.guessed {
-			return nil, nil
+			return nil
 		}
-		return nil, fmt.Errorf("perf: the broker at %s counted %d bytes of %d: it is another one, or not the only one", r.url, report.AppendBytes, bytes)
+		return fmt.Errorf("perf: the broker at %s counted %d bytes of %d: it is another one, or not the only one", r.url, engine.AppendBytes, report.Bytes)
 	}
-	return report, nil
+	report.Engine, report.Stalls = engine, stallsAfter.since(r.stallsBefore)
+	return nil
 }
 
 // readMetrics gets the counts of the engine behind url.
-func readMetrics(ctx context.Context, url string) (*EngineCounts, error) {
+func readMetrics(ctx context.Context, url string) (*EngineCounts, stallCounts, error) {
 	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, fmt.Errorf("perf: metrics: %w", err)
+		return nil, nil, fmt.Errorf("perf: metrics: %w", err)
 	}
 	transport := &http.Transport{DisableKeepAlives: true}
 	response, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("perf: metrics: %w", err)
+		return nil, nil, fmt.Errorf("perf: metrics: %w", err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("perf: metrics: %s answers %s", url, response.Status)
+		return nil, nil, fmt.Errorf("perf: metrics: %s answers %s", url, response.Status)
 	}
-	counts, err := parseMetrics(io.LimitReader(response.Body, metricsBytesMax))
+	counts, stalled, err := parseMetrics(io.LimitReader(response.Body, metricsBytesMax))
 	if err != nil {
-		return nil, fmt.Errorf("perf: metrics: %s: %w", url, err)
+		return nil, nil, fmt.Errorf("perf: metrics: %s: %w", url, err)
 	}
-	return counts, nil
+	return counts, stalled, nil
 }
 
 // parseMetrics takes the engine's figures from Prometheus' text format.
-func parseMetrics(text io.Reader) (*EngineCounts, error) {
-	c := new(EngineCounts)
+func parseMetrics(text io.Reader) (*EngineCounts, stallCounts, error) {
+	c, stalled := new(EngineCounts), stallCounts{}
 	integers := map[string]*int64{
 		"appends_total": &c.Appends, "append_bytes_total": &c.AppendBytes,
 		"journal_appends_total": &c.JournalAppends, "journal_append_bytes_total": &c.JournalAppendBytes, "relaxed_appends_total": &c.RelaxedAppends,
@@ -119,13 +126,16 @@ func parseMetrics(text io.Reader) (*EngineCounts, error) {
 	lines := bufio.NewScanner(text)
 	for lines.Scan() {
 		name, figure, ok := strings.Cut(lines.Text(), " ")
+		if series, is := strings.CutPrefix(name, "ringlog_stall_"); is {
+			stalled[series], _ = strconv.ParseFloat(figure, 64) // 0 leaves it out of the report
+		}
 		name, ours := strings.CutPrefix(name, "ringlog_engine_")
 		if !ok || !ours {
 			continue
 		}
 		value, err := strconv.ParseFloat(figure, 64)
 		if err != nil {
-			return nil, fmt.Errorf("%s is %q, no number", name, figure)
+			return nil, nil, fmt.Errorf("%s is %q, no number", name, figure)
 		}
 		if field := integers[name]; field != nil {
 			*field = int64(value)
@@ -137,21 +147,21 @@ func parseMetrics(text io.Reader) (*EngineCounts, error) {
 			if limit, is := strings.CutPrefix(name, prefix); is {
 				seconds, err := strconv.ParseFloat(strings.Trim(limit, `"}`), 64)
 				if err != nil {
-					return nil, fmt.Errorf("%s has no limit: %w", name, err)
+					return nil, nil, fmt.Errorf("%s has no limit: %w", name, err)
 				}
 				*times = append(*times, TimeClass{Limit: seconds, Count: int64(value)})
 			}
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if found < len(integers) {
-		return nil, fmt.Errorf("%d of %d figures of the storage engine are there", found, len(integers))
+		return nil, nil, fmt.Errorf("%d of %d figures of the storage engine are there", found, len(integers))
 	}
 	c.CommitTimes.apart()
 	c.FlushTimes.apart()
-	return c, nil
+	return c, stalled, nil
 }
 
 // apart turns Prometheus' classes, each of which counts those below it too, into ours.

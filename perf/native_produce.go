@@ -50,7 +50,7 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	if err := generateNative(ctx, c, &options, &report); err != nil {
 		return report, err
 	}
-	report.Engine, err = metrics.end(ctx, report.Bytes, report.Seconds)
+	err = metrics.end(ctx, &report)
 	return report, err
 }
 

@@ -40,6 +40,6 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if err := generate(ctx, &report, &options.Load, targets, version, options.Topic, options.ServerPID); err != nil {
 		return report, err
 	}
-	report.Engine, err = metrics.end(ctx, report.Bytes, report.Seconds)
+	err = metrics.end(ctx, &report)
 	return report, err
 }

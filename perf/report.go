@@ -41,6 +41,8 @@ type Report struct {
 	Errors map[string]int64 `json:"errors,omitempty"`
 	// Engine is what the broker's storage engine did meanwhile, where its metrics could be read.
 	Engine *EngineReport `json:"engine,omitempty"`
+	// Stalls is from the same metrics, and absent if no request was slow.
+	Stalls *StallReport `json:"stalls,omitempty"`
 
 	CPU         CPU         `json:"cpu"`
 	Environment Environment `json:"environment"`

@@ -22,6 +22,7 @@ func (s *Server) startView() {
 	}
 	s.view.Start(source)
 	s.background.Go(func() { s.view.Run(s.stopping) })
+	s.background.Go(func() { s.broker.Stalls().Run(s.stopping) })
 }
 
 func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {

@@ -186,7 +186,7 @@ var (
 	poolLimitBytes   = prometheus.NewDesc("ringlog_memory_limit_bytes", "Memory budget, by pool.", []string{"pool"}, nil)
 	poolInUseBytes   = prometheus.NewDesc("ringlog_memory_in_use_bytes", "Memory in use, by pool.", []string{"pool"}, nil)
 	startSeconds     = prometheus.NewDesc("ringlog_start_seconds", "Duration of each startup phase.", []string{"phase"}, nil)
-	labelled         = slices.Concat([]*prometheus.Desc{problemsMetric, startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes}, engineDescriptions(), diskDescriptions(), topicDescriptions())
+	labelled         = slices.Concat([]*prometheus.Desc{problemsMetric, startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes}, engineDescriptions(), diskDescriptions(), topicDescriptions(), stallDescriptions)
 	_                = prometheus.Collector(&collector{})
 	metricNamePrefix = "ringlog_"
 )
@@ -246,6 +246,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	s.collectProblems(&look, out)
 	collectEngine(&look.engine, out)
 	collectDisks(s.sampleDisks(), out)
+	collectStalls(s.broker.Stalls(), out)
 	counted := s.kafka.Metrics()
 	c.collectTopics(&look.topics, out)
 	counted.ByAPI(func(name string, requests, errors int64, took kafka.Latencies) {

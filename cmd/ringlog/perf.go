@@ -85,16 +85,13 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 	flags.BoolVar(&options.Stamp, "stamp", false, "embed the scheduled send time in each batch, for perf consume --end-to-end")
 	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
-	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for storage engine statistics, or off (default: with --json, the default admin address of a local broker)")
+	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for the causes of stalls and storage engine statistics, or off (default: the default admin address of a local broker; the statistics then need --json)")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
 		if err := topicGiven(command, topics, &options.Topic); err != nil {
 			return err
 		}
 		if options.Acks, err = acksNamed(acks); err != nil {
 			return err
-		}
-		if options.MetricsURL == "" && !app.json { // a dozen figures that only who knows the engine can read
-			options.MetricsURL = "off"
 		}
 		produce := perf.Produce
 		options.Dial = app.perfDialer(protocol.useKafka())
@@ -115,7 +112,11 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 			return usageErrorf("%w", err)
 		}
 		err = app.measureLoad(ctx, "produce", &options.Load, func(ctx context.Context) (perf.Report, error) {
-			return produce(ctx, options)
+			report, err := produce(ctx, options)
+			if options.MetricsURL == "" && !app.json { // a dozen figures that only who knows the engine can read
+				report.Engine = nil
+			}
+			return report, err
 		})
 		if !app.json {
 			fmt.Fprintf(app.errorOutput, farewell, options.Topic)

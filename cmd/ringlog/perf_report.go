@@ -33,6 +33,9 @@ func printReport(output io.Writer, report perf.Report) {
 	if report.Engine != nil {
 		printEngine(output, report.Engine)
 	}
+	if report.Stalls != nil {
+		printRunStalls(output, report.Stalls)
+	}
 	fmt.Fprintf(output, "  CPU         load %.0f %%", report.CPU.User+report.CPU.System)
 	if server := report.CPU.Server; server != nil {
 		fmt.Fprintf(output, ", server %.0f %%", server.User+server.System)

@@ -4,40 +4,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"ringlog/doctor"
 )
-
-const mountinfo = `22 27 0:20 / /proc rw,nosuid,nodev shared:13 - proc proc rw
-27 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw,errors=remount-ro
-40 27 259:2 / /var/lib rw,noatime shared:20 - xfs /dev/nvme0n1p2 rw,attr2,discard
-41 40 0:33 / /var/lib/with\040space ro,relatime shared:21 - tmpfs tmpfs rw,size=1024k
-broken line
-`
-
-func TestTheMountOfADirectoryIsFound(t *testing.T) {
-	for at, wanted := range map[string]string{
-		"/srv/me": "/", "/var/lib": "/var/lib", "/var/lib/ringlog": "/var/lib", "/var/library": "/", "/var/lib/with space/x": "/var/lib/with space",
-	} {
-		if m, ok := mountOf(mountinfo, at); !ok || m.point != wanted {
-			t.Errorf("%s is on %+v", at, m)
-		}
-	}
-	m, _ := mountOf(mountinfo, "/var/lib/ringlog")
-	if m.kind != "xfs" || m.device != "259:2" || m.source != "/dev/nvme0n1p2" || len(m.options) != 4 || m.options[3] != "discard" {
-		t.Errorf("%+v", m)
-	}
-	// The mount is read-only although its file system is not.
-	if m, _ := mountOf(mountinfo, "/var/lib/with space"); m.options[0] != "ro" || len(m.options) != 3 {
-		t.Errorf("%+v", m)
-	}
-	if _, ok := mountOf("", "/"); ok {
-		t.Error("a mount was found in nothing")
-	}
-}
 
 func TestWhatTheKernelWritesIsRead(t *testing.T) {
 	if mode := seccompMode("Name:\tx\nSeccomp:\t2\nSeccomp_filters:\t1\n"); mode != 2 {
@@ -55,10 +26,6 @@ func TestWhatTheKernelWritesIsRead(t *testing.T) {
 	}
 	if word := chosen(""); word != "" {
 		t.Errorf("huge pages are %q", word)
-	}
-	groups := controlGroups("1:name=systemd:/x\n0::/system.slice/ringlog.service\n")
-	if len(groups) != 3 || groups[0] != "/system.slice/ringlog.service" || groups[2] != "/" {
-		t.Errorf("%q", groups)
 	}
 }
 
@@ -121,20 +88,6 @@ func TestATakenPortIsNamed(t *testing.T) {
 	f := Facts(t.Context(), Options{Config: doctor.Config{Listen: taken.Addr().String()}})
 	if f.Network.ListenFree != doctor.No || f.Network.ListenError == "" || len(f.Network.AdvertisedHosts) != 1 {
 		t.Errorf("%+v", f.Network)
-	}
-}
-
-func TestNestedControlGroupsV1(t *testing.T) {
-	const cgroup = "5:cpu,cpuacct:/other\n4:memory:/pods/a\n0::/\n"
-	for root, want := range map[string][]string{
-		"/":       {"/cg/memory/pods/a", "/cg/memory/pods", "/cg/memory"},
-		"/pods":   {"/cg/memory/a", "/cg/memory"},
-		"/pods/a": {"/cg/memory"},
-	} {
-		mounts := "30 25 0:26 " + root + " /cg/memory rw - cgroup cgroup rw,memory\n31 25 0:27 / /cg/cpu rw - cgroup cgroup rw,cpu,cpuacct\n"
-		if got := controlGroupsV1(cgroup, mounts, "memory"); !slices.Equal(got, want) {
-			t.Errorf("with %s mounted: %q, want %q", root, got, want)
-		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/doctor"
+	"ringlog/internal/base/procfs"
 )
 
 func gatherSystem(f *doctor.Facts) {
@@ -19,7 +20,7 @@ func gatherSystem(f *doctor.Facts) {
 	f.System.Container = container()
 	f.Ring.Disabled = readNumber("/proc/sys/kernel/io_uring_disabled")
 	f.Ring.Seccomp = seccompMode(readText("/proc/self/status"))
-	f.Processor.Quota = groupProcessors(controlGroups(readText("/proc/self/cgroup")))
+	f.Processor.Quota = groupProcessors(procfs.ControlGroups(readText("/proc/self/cgroup")))
 	f.Clock.Source = readText("/sys/devices/system/clocksource/clocksource0/current_clocksource")
 	var clock unix.Timex // modes 0: only asks
 	if _, err := unix.Adjtimex(&clock); err == nil {
@@ -30,7 +31,7 @@ func gatherSystem(f *doctor.Facts) {
 func gatherMemory(m *doctor.Memory) {
 	meminfo := readText("/proc/meminfo")
 	m.PhysicalBytes, m.AvailableBytes = meminfoBytes(meminfo, "MemTotal"), meminfoBytes(meminfo, "MemAvailable")
-	m.GroupBytes = groupMemory(controlGroups(readText("/proc/self/cgroup")))
+	m.GroupBytes = groupMemory(procfs.ControlGroups(readText("/proc/self/cgroup")))
 	m.Overcommit = readNumber("/proc/sys/vm/overcommit_memory")
 	m.HugePages = chosen(readText("/sys/kernel/mm/transparent_hugepage/enabled"))
 }
@@ -40,14 +41,14 @@ func gatherFileSystem(f *doctor.Facts, at string) {
 	if _, err := gatherSpace(d, at); err != nil {
 		return
 	}
-	m, found := mountOf(readText("/proc/self/mountinfo"), at)
+	m, found := procfs.MountOf(readText("/proc/self/mountinfo"), at)
 	if !found {
 		return
 	}
-	d.FileSystem, d.MountPoint, d.MountOptions = m.kind, m.point, m.options
-	device := filepath.Join("/sys/dev/block", m.device)
+	d.FileSystem, d.MountPoint, d.MountOptions = m.Kind, m.Point, m.Options
+	device := filepath.Join("/sys/dev/block", m.Device)
 	if _, err := os.Stat(device); err != nil { // some file systems have a number of their own
-		source, err := filepath.EvalSymlinks(m.source)
+		source, err := filepath.EvalSymlinks(m.Source)
 		if err != nil {
 			return
 		}
@@ -120,7 +121,7 @@ func groupProcessors(groups []string) (share float64) {
 }
 
 func ownGroupsV1(controller string) []string {
-	return controlGroupsV1(readText("/proc/self/cgroup"), readText("/proc/self/mountinfo"), controller)
+	return procfs.ControlGroupsV1(readText("/proc/self/cgroup"), readText("/proc/self/mountinfo"), controller)
 }
 
 // lesser is share or quota through period, whichever is less; 0 and what is no number

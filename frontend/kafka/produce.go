@@ -36,6 +36,7 @@ import (
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
@@ -61,6 +62,7 @@ type produceCall struct {
 	turn          frontend.Turn
 	clientID      string
 	receivedAt    time.Duration
+	origin        stages.Origin
 
 	consumed func() // the method values, bound once
 	done     func(*broker.Produce)
@@ -93,6 +95,7 @@ func receiveProduce(s *session, r *request) error {
 	c.session, c.version, c.correlationID, c.flexible = s, r.version, r.correlationID, r.flexible()
 	c.produce = s.protocol.broker.NewProduce()
 	c.frame, c.clientID, c.receivedAt = r.frame, s.clientID, r.receivedAt
+	c.origin = stages.NewOrigin(s.clientID, s.timed)
 	if err := c.decode(r.body); err != nil {
 		r.frame.Release()
 		c.release()
@@ -227,6 +230,7 @@ func (c *produceCall) answer(p *broker.Produce) {
 	}
 	out := c.session.protocol.newReply(int16(kmsg.Produce), c.correlationID, c.flexible, c.receivedAt)
 	out.buf, out.timing = c.appendResponse(out.buf), p.Timing()
+	out.timing.SetOrigin(c.origin)
 	out.send(c.turn, nil)
 	c.release()
 }

@@ -12,6 +12,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/base/stages"
 )
 
 // frameBytesMaxDefault is socket.request.max.bytes of Kafka.
@@ -137,6 +138,7 @@ func (p *Protocol) Metrics() *Metrics { return &p.metrics }
 // NewSession implements frontend.Protocol.
 func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s := &session{protocol: p, conn: conn}
+	s.timed, _ = conn.(stages.Conn)
 	s.waiting.copies = &p.copies
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	p.metrics.Sessions.Add(1)

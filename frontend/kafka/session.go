@@ -15,6 +15,7 @@ import (
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/security"
 )
 
@@ -55,6 +56,7 @@ type session struct {
 	protocol *Protocol
 	listener *Listener // nil unless created through ForListener
 	conn     frontend.Conn
+	timed    stages.Conn     // conn, or nil
 	ctx      context.Context // ends with the connection
 	cancel   context.CancelCauseFunc
 

@@ -23,6 +23,7 @@ type produceCall struct {
 	response wire.Produced
 	parts    [1][]byte
 	timing   stages.Sample
+	origin   stages.Origin
 	began    time.Time
 
 	// Bound once, so that a request does not allocate.
@@ -41,7 +42,7 @@ func newProduceCall() *produceCall {
 	c.consumed = func() { c.frame.Release() }
 	c.release = func() {
 		c.timing.Finish()
-		c.session, c.frame, c.request.Batch = nil, nil, nil
+		c.session, c.frame, c.request.Batch, c.origin = nil, nil, nil, stages.Origin{}
 		produceCalls.Put(c)
 	}
 	return c
@@ -53,7 +54,7 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 		return err
 	}
 	frame.Retain()
-	c.began = time.Now()
+	c.began, c.origin = time.Now(), stages.NewOrigin(s.clientID, s.timed)
 	c.session, c.header, c.frame = s, h, frame
 	p := s.broker.NewProduce()
 	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
@@ -81,6 +82,7 @@ func (c *produceCall) respond(p *broker.Produce) {
 		reply.Parts = nil
 	} else {
 		c.timing = p.Timing()
+		c.timing.SetOrigin(c.origin)
 	}
 	c.count(part)
 	p.Release()

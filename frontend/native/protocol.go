@@ -14,6 +14,7 @@ import (
 	"ringlog/internal/admission"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/base/stages"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
 )
@@ -56,6 +57,7 @@ func (p *Protocol) PrefixBytes() int { return wire.HeaderBytes }
 // NewSession implements frontend.Protocol.
 func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s := &session{protocol: p, broker: p.options.Broker, conn: conn, pusher: conn.(frontend.Pusher)}
+	s.timed, _ = conn.(stages.Conn)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.security = p.options.Security.NewSession(conn)
 	s.stream.init(s)

@@ -12,6 +12,7 @@ import (
 	"ringlog/broker"
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
 )
@@ -23,6 +24,7 @@ type session struct {
 	protocol *Protocol
 	broker   *broker.Broker
 	conn     frontend.Conn
+	timed    stages.Conn       // conn, or nil
 	security *security.Session // nil allows everything
 	pusher   frontend.Pusher
 	ctx      context.Context // ends with the connection

@@ -11,6 +11,7 @@ import (
 	"ringlog/extension"
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/keyhash"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
@@ -273,6 +274,9 @@ func (g *Gateway) serveAppend(ctx context.Context, request message[appendRequest
 				g.Stats.Skew(topic.Name, part.Partition, request.Body.ClientID, part.SkewMillis)
 			}
 		}
+		timing := p.Timing()
+		timing.SetOrigin(stages.NewOrigin(request.Body.ClientID, nil))
+		timing.Finish()
 		p.Release()
 		done <- results
 	}

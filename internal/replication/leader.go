@@ -17,9 +17,11 @@ type leader struct {
 	// epochStart is where this epoch begins. Everything that earlier leaders committed lies below it.
 	epochStart int64
 	// limit is an upper bound of the high watermark. It never decreases.
-	limit    int64
-	remotes  []*remote
-	proposal *proposal // at most one ISR change is outstanding
+	limit int64
+	// holding is the follower that holds limit back now, and awaited the one that did before it last rose.
+	holding, awaited int32
+	remotes          []*remote
+	proposal         *proposal // at most one ISR change is outstanding
 	// joinTicket was issued when the leader learned of the partition epoch ticketUnder. See confirmsProgress.
 	joinTicket  uint64
 	ticketUnder int32
@@ -79,7 +81,7 @@ func (p *partition) lead() {
 			p.repeatDeletion()
 		}
 	}
-	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Cleaned: l.cleaned(), Yield: l.stepYield()})
+	p.setRole(engine.Role{Kind: engine.RoleLeader, Cursor: l.cursor, BelowMinISR: l.belowMinISR(), Isolated: l.isolated(), Limit: l.limit, Awaited: l.awaited, Cleaned: l.cleaned(), Yield: l.stepYield()})
 	if p.state.HighWatermark < p.state.Next {
 		if p.later(); p.ticked {
 			p.node.options.Engine.SetRole(p.log, p.role) // expires produces
@@ -162,11 +164,16 @@ func (l *leader) raiseLimit() {
 	if l.belowMinISR() {
 		return
 	}
-	limit := l.p.state.Next
+	limit, held := l.p.state.Next, l.holding
 	for _, r := range l.remotes {
-		if l.required(r) {
-			limit = min(limit, r.end)
+		if l.required(r) && r.end < limit {
+			limit, l.holding = r.end, r.broker
 		}
 	}
-	l.limit = max(l.limit, limit)
+	switch { // a new role wakes the shard, so awaited changes only when one is sent anyway
+	case limit > l.limit:
+		l.limit, l.awaited = limit, held
+	case l.p.ticked:
+		l.awaited = l.holding
+	}
 }

@@ -27,6 +27,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
 )
@@ -64,7 +65,9 @@ type Options struct {
 	NowMillis                func() int64
 	// ExpiryTime returns NowMillis, and whether anything may be deleted because of its age.
 	ExpiryTime func() (nowMillis int64, ok bool)
-	Logger     *slog.Logger
+	// Activity, if set, records when segments are uploaded.
+	Activity *stages.Activity
+	Logger   *slog.Logger
 }
 
 // Tier is one broker's access to tiered storage. It is safe for concurrent use.

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/engine"
 	local "ringlog/engine/segment"
+	"ringlog/internal/base/stages"
 	"ringlog/record"
 )
 
@@ -26,6 +27,10 @@ type segmentWriter struct {
 
 // upload stores the offsets of s in a new object and completes s. It advances state to the end of s.
 func (r *round) upload(ctx context.Context, source Log, s *segment, state *engine.Reset) error {
+	if activity := r.options.Activity; activity != nil {
+		activity.Begin(stages.Upload, stages.Now())
+		defer func() { activity.End(stages.Upload, stages.Now()) }()
+	}
 	reader, writer := io.Pipe()
 	key, stored := r.segmentKey(r.remote, *s), make(chan error, 1)
 	go func() {

@@ -54,6 +54,7 @@ func (w *writer) writeDirectly(t *turn, size int) bool {
 		return false
 	}
 	t.state.Store(turnDone)
+	w.delivery.writingAt, w.delivery.full = time.Duration(w.delivery.readyAt.Load()), false
 	heavy := c.heavy.Load()
 	if size > 0 {
 		if heavy {

@@ -194,6 +194,8 @@ func (l *Light) receive() (failure error, heavy bool) {
 	}
 	if r.start == r.end {
 		r.releaseBlock()
+	} else if !heavy {
+		r.arrival.awaitBytes()
 	}
 	r.notePartial()
 	// A large frame has begun, or has come.
@@ -292,6 +294,7 @@ func (l *Light) flush() (heavy bool) {
 		return false // a direct write is in progress, and signals if anything is left
 	}
 	defer c.writer.mu.Unlock()
+	defer func() { c.writer.delivery.writing = heavy }()
 	for !c.closed.Load() {
 		parts, count := c.writer.list(l.scratch.parts[:0], true)
 		l.scratch.parts = parts
@@ -328,7 +331,7 @@ func (l *Light) write(parts [][]byte, count int) bool {
 		bytes += len(part)
 	}
 	var err error
-	if bytes > 0 {
+	if c.writer.delivery.beginWrite(); bytes > 0 {
 		var spliced int
 		sent, spliced, err = l.writev(parts, bytes)
 		metrics.countSent(sent, spliced)
@@ -343,6 +346,7 @@ func (l *Light) write(parts [][]byte, count int) bool {
 		c.end(os.NewSyscallError("writev", err))
 	case sent < bytes:
 		c.writer.sentBytes += sent
+		c.writer.delivery.full = true
 		return false
 	default:
 		metrics.Replies.Add(int64(count))

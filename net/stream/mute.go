@@ -1,6 +1,10 @@
 package stream
 
-import "time"
+import (
+	"time"
+
+	"ringlog/internal/base/stages"
+)
 
 // Mute implements frontend.SecureConn.
 func (c *connection) Mute(until time.Time) { c.mutedUntil.Store(&until) }
@@ -14,6 +18,7 @@ func (c *connection) awaitUnmuted() error {
 	if !c.heavy.Load() {
 		return errHeavy
 	}
+	defer addSince(&c.reader.arrival.Quota, stages.Now())
 	c.progress.stalled.Store(true)
 	defer c.progress.stalled.Store(false)
 	c.waitFor(c.draining.Load, time.After(time.Until(*until)))

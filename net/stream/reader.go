@@ -11,6 +11,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 )
 
 const (
@@ -87,6 +88,8 @@ type reader struct {
 	// partial mirrors progress.partial.
 	partial bool
 
+	arrival arrival
+
 	// attempt is readOnce as a func value, made once; its results follow.
 	attempt func(descriptor uintptr) bool
 	count   int
@@ -129,6 +132,7 @@ func (r *reader) deliver() error {
 		if delivered > 0 {
 			c.listener.options.Metrics.Requests.Add(delivered)
 			c.progress.frames.Add(1)
+			r.arrival = arrival{}
 		}
 	}()
 	for {
@@ -136,6 +140,7 @@ func (r *reader) deliver() error {
 		if err != nil || !whole {
 			return err
 		}
+		r.arrival.stopAwaiting()
 		if err := r.admit(); err != nil {
 			return err
 		}
@@ -214,6 +219,7 @@ func (r *reader) admit() error {
 		return c.light.admit()
 	}
 	c.listener.options.Metrics.BudgetWaits.Add(1)
+	defer addSince(&r.arrival.Earlier, stages.Now())
 	c.progress.stalled.Store(true)
 	defer c.progress.stalled.Store(false)
 	c.waitFor(func() bool { return r.withinBudget() || c.draining.Load() }, nil)
@@ -259,10 +265,12 @@ func (r *reader) fill() error {
 			if err := r.waitForBlock(readAheadBytesMin); err != nil {
 				return err
 			}
+			r.arrival.grantedAt = stages.Now()
 			continue
 		}
 		break
 	}
+	r.arrival.gotBytes()
 	if r.err != nil {
 		return r.err
 	}
@@ -325,6 +333,8 @@ func (r *reader) readOnce(descriptor uintptr) bool {
 		case syscall.EAGAIN:
 			if r.start == r.end {
 				r.releaseBlock()
+			} else {
+				r.arrival.awaitBytes()
 			}
 			return false
 		}
@@ -472,6 +482,8 @@ func (r *reader) waitForMemory(size int, holding bool) (*buffer.Buffer, error) {
 	c := r.connection
 	options := &c.listener.options
 	options.Metrics.MemoryWaits.Add(1)
+	r.arrival.stopAwaiting()
+	defer addSince(&r.arrival.Memory, stages.Now())
 	c.progress.stalled.Store(true)
 	defer c.progress.stalled.Store(false)
 	ctx := c.memoryContext

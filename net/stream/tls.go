@@ -56,6 +56,7 @@ func (r *reader) read() (err error) {
 		return r.connection.raw.Read(r.attempt)
 	case len(r.early) > 0:
 	case r.start < r.end:
+		r.arrival.awaitBytes()
 		if r.count, err = t.Read(r.block.Bytes()[r.end:r.limit]); r.count > 0 {
 			return nil // the next read repeats any error
 		}
@@ -74,10 +75,20 @@ func (r *reader) read() (err error) {
 
 func (w *writer) writeParts() (int64, error) {
 	if t := w.connection.tls; t != nil {
+		w.delivery.full = true // TLS hides whether it waits
 		return t.WriteParts(w.parts, 0)
 	}
-	w.buffers = w.parts
-	return w.buffers.WriteTo(w.connection.socket)
+	sent := w.tryWrite()
+	skip := sent
+	for w.buffers = w.parts; len(w.buffers) > 0 && len(w.buffers[0]) <= skip; w.buffers = w.buffers[1:] {
+		skip -= len(w.buffers[0])
+	}
+	if len(w.buffers) == 0 {
+		return int64(sent), nil
+	}
+	w.delivery.full, w.buffers[0] = true, w.buffers[0][skip:]
+	n, err := w.buffers.WriteTo(w.connection.socket)
+	return int64(sent) + n, err
 }
 
 // transmit is send with or without TLS. A TLS write blocks, and holds batchBytesMax or one larger part meanwhile.

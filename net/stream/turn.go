@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/frontend"
+	"ringlog/internal/base/stages"
 )
 
 // States of a turn.
@@ -49,6 +50,9 @@ type turn struct {
 func (t *turn) Complete(reply frontend.Reply) {
 	c := t.connection // after the Swap the turn may already be somebody else's
 	t.reply = reply
+	if t.state.Load() == turnAwaited {
+		c.writer.delivery.readyAt.Store(int64(stages.Now()))
+	}
 	if c.completeDirectly(t) {
 		return
 	}

@@ -10,6 +10,9 @@ type vector struct {
 	buffers net.Buffers
 }
 
+// tryWrite writes nothing: the standard library hides whether a write waits.
+func (*writer) tryWrite() int { return 0 }
+
 // send writes until the reply is out, a part has to be waited for, or the connection is over. The
 // standard library waits for the peer inside of a write, so batchBytesMax, or one larger
 // part, is held meanwhile.

@@ -41,6 +41,11 @@ type writer struct {
 	lent lentWrite
 	// large is created by sender.
 	large Sender
+
+	delivery delivery
+	// try is the attempt of tryWrite as a func value, made once, and tried its result.
+	try   func(descriptor uintptr) bool
+	tried int
 }
 
 // run writes replies in order until the connection closes.
@@ -63,6 +68,7 @@ func (w *writer) run() {
 		}
 		if head.state.Load() == turnDone {
 			if head.reply.Loan != nil { // gather left it alone
+				w.delivery.beginWrite()
 				err := w.lent.write(w, head)
 				w.finish(1, err)
 				if err != nil {
@@ -99,6 +105,7 @@ func (w *writer) sleepIdle() {
 }
 
 func (w *writer) sleep() {
+	w.delivery.writing = false
 	w.mu.Unlock()
 	<-w.connection.writerWake
 	w.mu.Lock()
@@ -137,6 +144,7 @@ func (w *writer) list(parts [][]byte, lent bool) (list [][]byte, count int) {
 func (w *writer) write(count int) error {
 	c := w.connection
 	metrics := c.listener.options.Metrics
+	w.delivery.beginWrite()
 	c.progress.writes.Add(1) // odd: a batch is under way
 	var err error
 	if len(w.parts) > 0 {

@@ -16,6 +16,7 @@ import (
 	"ringlog/broker"
 	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/stalls"
 	"ringlog/internal/cluster/rpc"
 )
 
@@ -41,6 +42,7 @@ type View struct {
 	replicas     *Query[string, []replicaReport]
 	intervals    *Query[time.Duration, []interval]
 	stages       *Query[time.Duration, *stageHistograms]
+	stalls       *Query[stalls.Query, stalls.Report]
 	topicHistory *Query[seriesRequest, []TopicPoint]
 	groupHistory *Query[seriesRequest, []GroupPoint]
 	lag          *Query[lagSelection, lagReport]
@@ -55,6 +57,7 @@ func New() *View {
 	v.replicas = Register(v, rpc.ViewReplicas, v.serveReplicas)
 	v.intervals = Register(v, rpc.ViewHistory, v.serveIntervals)
 	v.stages = Register(v, rpc.ViewStages, v.serveStages)
+	v.stalls = Register(v, rpc.ViewStalls, v.serveStalls)
 	v.topicHistory = Register(v, rpc.ViewTopicHistory, v.serveTopicHistory)
 	v.groupHistory = Register(v, rpc.ViewGroupHistory, v.serveGroupHistory)
 	v.lag = Register(v, rpc.ViewLag, v.serveLag)

@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/stalls"
 	"ringlog/meta"
 )
+
+const stallsListed = 10
 
 type latency struct {
 	// Stages and Total cover the cluster. They are empty if no produce request was sampled.
@@ -17,6 +20,7 @@ type latency struct {
 	Total   clusterview.Stage   `json:"total"`
 	Brokers []brokerStages      `json:"brokers"`
 	History []clusterview.Point `json:"history"`
+	Stalls  stalls.Report       `json:"stalls"`
 }
 
 type stageRow struct {
@@ -60,8 +64,13 @@ func (c *Console) latency(r *request) (*latency, error) {
 	gather(&calls, r, &history, func(ctx context.Context) (clusterview.History, []clusterview.Missing) {
 		return c.View.History(ctx, window)
 	})
+	var slow stalls.Report
+	gather(&calls, r, &slow, func(ctx context.Context) (stalls.Report, []clusterview.Missing) {
+		return c.View.Stalls(ctx, stalls.Query{Window: window, Limit: stallsListed})
+	})
 	calls.Wait()
 	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster}
+	l.Stalls = slow.Visible(r.seesTopic)
 	if last := len(stages.Cluster) - 1; last > 0 && stages.Cluster[last].Mean > 0 {
 		l.Total = stages.Cluster[last]
 		before := 0.0
@@ -81,6 +90,25 @@ func (l *latency) Advice() string {
 	longest := slices.MaxFunc(l.Stages, by(func(s stageRow) float64 { return s.Share }))
 	return "The longest stage is " + longest.Name + ", with " + formatPercent(longest.Share) + " of the time. " + stageTexts[longest.Name][1]
 }
+
+// causeRow is a cause of the slow requests, with its description.
+type causeRow struct {
+	stalls.Share
+	Meaning string
+}
+
+// Causes returns those with a noticeable share.
+func (l *latency) Causes() (rows []causeRow) {
+	for _, share := range l.Stalls.Causes {
+		if share.Share >= 0.005 {
+			rows = append(rows, causeRow{share, stalls.Describe(share.Cause).Meaning})
+		}
+	}
+	return rows
+}
+
+// Background lists the work that ran during slow requests.
+func (l *latency) Background() string { return stalls.SummarizeWork(l.Stalls.Background) }
 
 // Plots draws the history.
 func (l *latency) Plots() []plot {

@@ -1,5 +1,6 @@
-// Package stages measures where produce requests spend their time. It times a random sample of them, without
-// allocating, and weights the sample so that counts of different brokers and times can be added.
+// Package stages measures where produce requests spend their time, without allocating. It times all of them, keeps the
+// slow ones for package stalls, and counts a random sample in histograms. The sample is weighted, so that counts of
+// different brokers and times can be added.
 package stages
 
 import (
@@ -46,9 +47,12 @@ const (
 
 // Recorder collects samples. The zero value is ready, and safe for concurrent use.
 type Recorder struct {
-	skip atomic.Int64 // one request in skip+1 is timed
-	_    [56]byte     // every request reads skip, so it does not share a cache line with the counters
+	skip      atomic.Int64 // one request in skip+1 is sampled
+	threshold atomic.Int64
+	wake      atomic.Pointer[chan struct{}]
+	_         [64]byte // every request reads the fields above, so they share no cache line with the counters
 
+	slow    slowQueue
 	samples atomic.Int64
 	stages  [Count]struct {
 		counts [classes]atomic.Int64
@@ -58,23 +62,38 @@ type Recorder struct {
 
 // Sample is the timing of one request. The zero value is a request that is not timed, and ignores every call.
 type Sample struct {
+	Request
 	recorder *Recorder
-	weight   int64
-	began    time.Duration
-	ended    [Response]time.Duration // since began
+	conn     Conn // or nil
 }
 
-// Begin decides whether a request is timed, and starts its first stage.
+// Begin starts the first stage of a request.
 func (r *Recorder) Begin() Sample {
-	period := r.skip.Load() + 1
-	if period > 1 && rand.Int64N(period) != 0 {
-		return Sample{}
-	}
-	return Sample{recorder: r, weight: period, began: Now()}
+	r.notify()
+	now := Now()
+	return Sample{recorder: r, Request: Request{Began: now, Ended: [Total]time.Duration{now, now, now, now}}}
 }
 
-// Timed reports whether the request is in the sample.
+// Timed reports whether the request is timed.
 func (s *Sample) Timed() bool { return s.recorder != nil }
+
+// Origin is the client of a request, and what its connection has measured so far.
+type Origin struct {
+	client  string
+	conn    Conn
+	arrival Arrival
+}
+
+// NewOrigin describes the current request of conn, which is nil if it measures nothing. REQUIRES: as Conn.Arrival.
+func NewOrigin(client string, conn Conn) Origin {
+	if conn == nil {
+		return Origin{client: client}
+	}
+	return Origin{client, conn, conn.Arrival()}
+}
+
+// SetOrigin may be called at any time before Finish.
+func (s *Sample) SetOrigin(o Origin) { s.Client, s.conn, s.Arrival = o.client, o.conn, o.arrival }
 
 // End ends a stage before Response now.
 func (s *Sample) End(stage Stage) {
@@ -84,27 +103,42 @@ func (s *Sample) End(stage Stage) {
 }
 
 // EndAt ends a stage before Response at a reading of Now. Of several readings the latest counts.
-func (s *Sample) EndAt(stage Stage, at time.Duration) {
-	s.ended[stage] = max(s.ended[stage], at-s.began)
-}
+func (s *Sample) EndAt(stage Stage, at time.Duration) { s.Ended[stage] = max(s.Ended[stage], at) }
 
-// Finish ends the Response stage, records the sample and resets it.
+// Finish ends the Response stage, records the sample and resets it. With a connection, it must be called inside Reply.Release.
 func (s *Sample) Finish() {
 	if !s.Timed() {
 		return
 	}
-	r, from, total := s.recorder, time.Duration(0), Now()-s.began
-	for stage, at := range s.ended {
-		at = min(max(at, from), total) // one partition may be stored before another is copied
-		r.add(Stage(stage), at-from, s.weight)
+	r, from, now := s.recorder, s.Began, Now()
+	s.Ended[Response] = now
+	for stage, at := range s.Ended {
+		from = min(max(at, from), now) // one partition may be stored before another is copied
+		s.Ended[stage] = from
+	}
+	if period := r.skip.Load() + 1; period == 1 || rand.Int64N(period) == 0 {
+		r.count(&s.Request, period)
+	}
+	if took, threshold := s.Took(), time.Duration(r.threshold.Load()); took >= threshold && threshold > 0 {
+		if s.conn != nil {
+			s.Delivery = s.conn.Delivery()
+		}
+		r.addSlow(&s.Request, took)
+	}
+	*s = Sample{}
+}
+
+func (r *Recorder) count(request *Request, weight int64) {
+	from := request.Began
+	for stage, at := range request.Ended {
+		r.add(Stage(stage), at-from, weight)
 		from = at
 	}
-	r.add(Response, total-from, s.weight)
-	r.add(Total, total, s.weight)
+	r.add(Total, from-request.Began, weight)
+	r.slow.durations[classOf(request.Took())].Add(weight)
 	if r.samples.Add(1)%samplesMax == 0 {
 		r.skip.Store(min(2*(r.skip.Load()+1), periodMax) - 1)
 	}
-	*s = Sample{}
 }
 
 func (r *Recorder) add(stage Stage, took time.Duration, weight int64) {

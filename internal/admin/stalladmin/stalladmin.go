@@ -1,0 +1,82 @@
+// Package stalladmin gathers the slow produce requests of all brokers over the Kafka protocol.
+package stalladmin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/features"
+	"ringlog/internal/base/stalls"
+)
+
+// Result is the merged report of the brokers that responded.
+type Result struct {
+	stalls.Report
+	Remedies []stalls.Remedy `json:"remedies" about:"for the causes with a tenth of the time or more"`
+	Missing  []Missing       `json:"missing" about:"brokers whose requests are not included"`
+}
+
+// Missing is a broker without a report.
+type Missing struct {
+	Broker int32  `json:"broker"`
+	Error  string `json:"error"`
+}
+
+// Gather asks all brokers at once, each for at most timeout. A stalled broker is likely to be missing, so that is an
+// error only if all are.
+func Gather(ctx context.Context, client *kgo.Client, q stalls.Query, timeout time.Duration) (Result, error) {
+	brokers, err := kadm.NewClient(client).ListBrokers(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	ids := brokers.NodeIDs()
+	reports, failures := make([]stalls.Report, len(ids)), make([]error, len(ids))
+	var calls sync.WaitGroup
+	for i, id := range ids {
+		calls.Go(func() { reports[i], failures[i] = ask(ctx, client.Broker(int(id)), q) })
+	}
+	calls.Wait()
+	result := Result{Report: stalls.Merge(q.Limit, reports...), Missing: []Missing{}}
+	result.Remedies = result.Report.Remedies()
+	for i, failure := range failures {
+		if failure != nil {
+			result.Missing = append(result.Missing, Missing{ids[i], failure.Error()})
+		}
+	}
+	if len(ids) > 0 && len(result.Missing) == len(ids) {
+		return result, fmt.Errorf("broker %d: %w", ids[0], failures[0])
+	}
+	return result, nil
+}
+
+func ask(ctx context.Context, broker *kgo.Broker, q stalls.Query) (report stalls.Report, err error) {
+	body, _ := json.Marshal(q) // numbers cannot fail
+	request := kmsg.NewPtrListPartitionReassignmentsRequest()
+	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
+	request.UnknownTags.Set(features.StallsTag, body)
+	response, err := request.RequestWith(ctx, broker)
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if err != nil {
+		return report, err
+	}
+	err = errors.New("it keeps no record of stalls: it runs an older release, or is not Ringlog")
+	response.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == features.StallsTag {
+			err = json.Unmarshal(value, &report)
+		}
+	})
+	return report, err
+}

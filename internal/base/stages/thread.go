@@ -1,0 +1,155 @@
+package stages
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// Noticeable is the shortest delay that is worth two system calls to explain.
+	Noticeable = time.Millisecond
+	// runMin is the shortest run that is recorded, and the shortest sleep that can hide a wait for a CPU.
+	runMin = 200 * time.Microsecond
+	// Without a noticeable delay, the counters are read after this many runs and this much time, so that old waits for a
+	// CPU are not blamed for a new delay.
+	refreshRuns = 16
+	refreshTime = 4 * time.Millisecond
+)
+
+// Usage is the kernel's counters of a thread.
+type Usage struct {
+	CPU, System time.Duration // System is part of CPU
+	RunQueue    time.Duration // runnable without a CPU
+	Faults      int64
+}
+
+// Thread records when a shard's thread was busy, blocked or waiting for a CPU. The thread alternates between runs and
+// sleeps, and calls Wake and Sleep between them. Only Between is safe for concurrent use. A nil Thread records nothing.
+//
+// The kernel gives sums, so the lengths of the spans are measured and their order within a run is a guess.
+type Thread struct {
+	// Disk is the shard's data directory.
+	Disk string
+
+	usage     func() (Usage, bool)
+	last      Usage
+	sampledAt time.Duration
+	runs      int           // since sampledAt
+	shortRuns time.Duration // their total length
+	wokeAt    time.Duration
+	slept     Span // the latest sleep of at least runMin since sampledAt
+	sleptAt   time.Duration
+	mayBlock  bool // the latest sleep began by submitting I/O
+	wanted    bool
+	pending   []Span // short runs and yields since sampledAt; a wait for a CPU may precede them
+
+	mu       sync.Mutex
+	timeline Timeline
+	submits  Timeline
+}
+
+// NewThread returns a Thread that is running. usage reads the counters of the calling thread.
+func NewThread(disk string, now time.Duration, usage func() (Usage, bool)) *Thread {
+	t := &Thread{Disk: disk, usage: usage, sampledAt: now, wokeAt: now}
+	t.last, _ = usage()
+	return t
+}
+
+// Wake begins a run.
+func (t *Thread) Wake(now time.Duration) {
+	if t == nil {
+		return
+	}
+	if t.wokeAt = now; now-t.sleptAt >= runMin {
+		t.slept = Span{From: t.sleptAt, To: now}
+	}
+	if t.mayBlock && now-t.sleptAt >= Noticeable {
+		t.mu.Lock()
+		t.submits.Add(Span{t.sleptAt, now, ShardBlocked})
+		t.mu.Unlock()
+	}
+}
+
+// Yielded begins a run after the thread has let other goroutines run instead of sleeping.
+func (t *Thread) Yielded(now time.Duration) {
+	if t.wokeAt = now; now-t.sleptAt >= runMin {
+		t.pending = append(t.pending, Span{t.sleptAt, now, CPU})
+	}
+}
+
+// Waited says that a request has been waiting since the given time. A noticeable wait is explained at the next Sleep.
+func (t *Thread) Waited(since time.Duration) {
+	if t != nil && t.wokeAt-since >= Noticeable {
+		t.wanted = true
+	}
+}
+
+// Sleep ends a run. submits says that the thread passes I/O to the kernel before it sleeps, which can block.
+func (t *Thread) Sleep(now time.Duration, submits bool) {
+	if t == nil {
+		return
+	}
+	run := Span{t.wokeAt, now, ShardBusy}
+	if run.To-run.From < Noticeable {
+		t.runs, t.shortRuns = t.runs+1, t.shortRuns+run.To-run.From
+		if run.To-run.From >= runMin {
+			t.pending = append(t.pending, run)
+		}
+		run.From = now
+	}
+	if run.From < now || t.wanted || t.runs >= refreshRuns && now-t.sampledAt >= refreshTime {
+		t.sample(run)
+	}
+	t.sleptAt, t.mayBlock = now, submits
+}
+
+// sample explains a noticeable run, or an empty one, and what came before it.
+func (t *Thread) sample(run Span) {
+	usage, known := t.usage()
+	length := run.To - run.From
+	waited := usage.RunQueue - t.last.RunQueue
+	busy := min(max(usage.CPU-t.last.CPU-t.shortRuns, 0), length)
+	preempted := min(waited, length-busy)
+	if usage.Faults > t.last.Faults && 2*(usage.System-t.last.System) >= usage.CPU-t.last.CPU {
+		busy = 0 // the kernel spent the time on page faults
+	}
+	late := max(t.slept.To-(waited-preempted), t.slept.From)
+
+	t.mu.Lock()
+	pending := t.pending
+	for ; len(pending) > 0 && pending[0].From < t.slept.To; pending = pending[1:] {
+		t.timeline.Add(pending[0])
+	}
+	t.timeline.Add(Span{late, t.slept.To, CPU})
+	for _, span := range pending {
+		t.timeline.Add(span)
+	}
+	if known {
+		t.timeline.Add(Span{run.From, run.From + preempted, CPU})
+		t.timeline.Add(Span{run.From + preempted, run.To - busy, ShardBlocked})
+		run.From = run.To - busy
+	}
+	t.timeline.Add(run)
+	t.mu.Unlock()
+
+	t.last, t.sampledAt, t.runs, t.shortRuns = usage, run.To, 0, 0
+	t.slept, t.wanted, t.pending = Span{}, false, t.pending[:0]
+}
+
+// Spans is what a Thread has recorded of a period, in order.
+type Spans struct {
+	// Delays has the times in which the thread was busy, blocked or waiting for a CPU.
+	Delays []Span
+	// Submits has those in which it was either asleep or blocked in the submission of I/O.
+	Submits []Span
+}
+
+// Between replaces the contents of dst by the spans that overlap a period.
+func (t *Thread) Between(dst *Spans, from, to time.Duration) {
+	if dst.Delays, dst.Submits = dst.Delays[:0], dst.Submits[:0]; t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	dst.Delays, dst.Submits = t.timeline.Between(dst.Delays, from, to), t.submits.Between(dst.Submits, from, to)
+}

@@ -1,0 +1,43 @@
+package stages
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// OpenUsage returns a function that reads the counters of the calling thread, and one that releases it. Where the kernel
+// does not report the run queue, the first reports false. REQUIRES: the goroutine is locked to its thread.
+func OpenUsage() (read func() (Usage, bool), release func()) {
+	fd, err := unix.Open("/proc/thread-self/schedstat", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return func() (Usage, bool) { return Usage{}, false }, func() {}
+	}
+	text, counters := make([]byte, 64), new(unix.Rusage)
+	read = func() (Usage, bool) {
+		if unix.Getrusage(unix.RUSAGE_THREAD, counters) != nil { // first: it brings the thread's run time up to date
+			return Usage{}, false
+		}
+		n, err := unix.Pread(fd, text, 0)
+		if err != nil {
+			return Usage{}, false
+		}
+		cpu, runQueue := parseSchedstat(text[:n])
+		return Usage{CPU: cpu, System: time.Duration(counters.Stime.Nano()), RunQueue: runQueue, Faults: int64(counters.Minflt) + int64(counters.Majflt)}, cpu > 0
+	}
+	return read, func() { _ = unix.Close(fd) } // it was only read
+}
+
+// parseSchedstat reads the first two numbers, without allocating.
+func parseSchedstat(text []byte) (cpu, runQueue time.Duration) {
+	var fields [2]time.Duration
+	field := 0
+	for _, c := range text {
+		if '0' <= c && c <= '9' {
+			fields[field] = 10*fields[field] + time.Duration(c-'0')
+		} else if field++; field == len(fields) {
+			break
+		}
+	}
+	return fields[0], fields[1]
+}

@@ -1,0 +1,69 @@
+package stream
+
+import (
+	"sync/atomic"
+	"time"
+
+	"ringlog/internal/base/stages"
+)
+
+// arrival measures how long the reader has held up the frames in its block. Owner: the reader.
+type arrival struct {
+	stages.Arrival
+	// awaitingSince is when the socket first lacked the rest of a frame, or 0.
+	awaitingSince time.Duration
+	// grantedAt is when a wait for memory ended that no bytes had asked for, or 0.
+	grantedAt time.Duration
+}
+
+// awaitBytes notes that the rest of a frame has not arrived.
+func (a *arrival) awaitBytes() {
+	if a.awaitingSince == 0 {
+		a.awaitingSince = stages.Now()
+	}
+}
+
+// stopAwaiting ends that wait, because the frame is whole or the reader waits for something else.
+func (a *arrival) stopAwaiting() {
+	if a.awaitingSince != 0 {
+		a.Socket, a.awaitingSince = a.Socket+stages.Now()-a.awaitingSince, 0
+	}
+}
+
+// gotBytes forgets a wait for memory if the connection was idle during it.
+func (a *arrival) gotBytes() {
+	if a.grantedAt != 0 && stages.Now()-a.grantedAt > stages.Noticeable {
+		a.Memory = 0
+	}
+	a.grantedAt = 0
+}
+
+// addSince adds the time since began to a wait. It is meant for defer.
+func addSince(wait *time.Duration, began time.Duration) { *wait += stages.Now() - began }
+
+// Arrival implements stages.Conn.
+func (c *connection) Arrival() stages.Arrival {
+	a := c.reader.arrival.Arrival
+	a.OnLoop = !c.heavy.Load()
+	return a
+}
+
+// delivery measures the writes since the writer last had nothing to do. Owner: the writer, except for readyAt.
+type delivery struct {
+	readyAt   atomic.Int64
+	writingAt time.Duration
+	writing   bool
+	full      bool
+}
+
+func (d *delivery) beginWrite() {
+	if !d.writing {
+		d.writing, d.writingAt, d.full = true, stages.Now(), false
+	}
+}
+
+// Delivery implements stages.Conn.
+func (c *connection) Delivery() stages.Delivery {
+	d := &c.writer.delivery
+	return stages.Delivery{ReadyAt: time.Duration(d.readyAt.Load()), WritingAt: d.writingAt, Full: d.full}
+}

@@ -1,0 +1,20 @@
+package perf
+
+import (
+	"testing"
+
+	"ringlog/internal/base/stalls"
+)
+
+func TestStallReportCoversOnlyTheRun(t *testing.T) {
+	const device, follower, work = `seconds_total{cause="device",follower=""}`, `seconds_total{cause="follower",follower="3"}`, `background_seconds_total{work="deletion"}`
+	before := stallCounts{"requests_total": 5, device: 10, work: 1}
+	after := stallCounts{"requests_total": 9, device: 11, follower: 3, work: 3, "threshold_seconds": 0.1}
+	r := after.since(before)
+	if r.SlowRequests != 4 || stalls.Summarize(r.Causes) != "follower 3 (75 %), device (25 %)" || stalls.SummarizeWork(r.Background) != "deletion (50 %)" || len(r.Remedies) != 2 {
+		t.Errorf("the report is %+v", r)
+	}
+	if r := before.since(after); r != nil {
+		t.Errorf("across a restart of the broker: %+v", r)
+	}
+}
