@@ -91,6 +91,7 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 	}
 	update := replication.Update{Image: image, Deleted: deleted, Settings: replication.Settings{
 		LagMax:       time.Duration(configInteger(r.defaults, "replica.lag.time.max.ms")) * time.Millisecond,
+		StallMax:     stallMax(r.defaults),
 		LeaderRate:   configInteger(r.defaults, "leader.replication.throttled.rate"),
 		FollowerRate: configInteger(r.defaults, "follower.replication.throttled.rate"),
 	}}
@@ -106,6 +107,26 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 		})
 	}
 	service.Do(func(n *replication.Node) { n.Apply(update) })
+}
+
+// stallMax is ringlog.replica.stall.ms. Its default does not override a lag that an operator has chosen to tolerate.
+func stallMax(d *meta.Defaults) time.Duration {
+	isSet := func(name string) bool {
+		key, _ := meta.BrokerConfigKey(name)
+		return d.DescribeBroker(key).Source != meta.ConfigSourceDefault
+	}
+	if isSet("replica.lag.time.max.ms") && !isSet("ringlog.replica.stall.ms") {
+		return 0
+	}
+	return time.Duration(configInteger(d, "ringlog.replica.stall.ms")) * time.Millisecond
+}
+
+// StalledFollowers returns the brokers that have recently stalled commits of partitions that this broker leads.
+func (b *Broker) StalledFollowers() (brokers []int32) {
+	if service := b.replication.Load(); service != nil {
+		service.Do(func(n *replication.Node) { brokers = n.StalledFollowers() })
+	}
+	return brokers
 }
 
 // ServeReplication serves the follower broker at the other end of conn until the connection ends, and closes it.

@@ -86,8 +86,12 @@ func (l *Log) tryAppend(a *Append) bool {
 		l.appendCopy(a)
 	} else {
 		leaderOnly := a.LeaderOnly
-		if l.step(Event{Kind: EventProduce, Append: a}); leaderOnly && l.replication.role.Kind == RoleLeader {
+		switch l.step(Event{Kind: EventProduce, Append: a}); {
+		case l.replication.role.Kind != RoleLeader:
+		case leaderOnly:
 			l.replication.leaderOnlyEnd = l.next.offset
+		default:
+			l.replication.awaitedEnd = l.next.offset
 		}
 	}
 	group.consumed()

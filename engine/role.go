@@ -90,6 +90,8 @@ type LogState struct {
 	NoSpace int64
 	// LeaderOnlyEnd is the log end after the last produce with Append.LeaderOnly under the present leader epoch, or 0.
 	LeaderOnlyEnd int64
+	// AwaitedEnd is the same for produces without it.
+	AwaitedEnd int64
 }
 
 // logReplication connects a log to the code that replicates it.
@@ -99,6 +101,7 @@ type logReplication struct {
 	listed        bool // in shard.restated
 	noSpace       int64
 	leaderOnlyEnd int64
+	awaitedEnd    int64
 	role          Role
 	unstored      deque[unstoredBatch]
 	readErrors    readErrors
@@ -176,7 +179,7 @@ func (l *Log) takeRole() {
 	}
 	replaced := role.Cursor != r.role.Cursor
 	if role.Epoch != r.role.Epoch {
-		r.leaderOnlyEnd = 0
+		r.leaderOnlyEnd, r.awaitedEnd = 0, 0
 	}
 	r.role, l.epochLead = role, role.Epoch
 	l.step(Event{Kind: EventRole, Role: &r.role})
@@ -209,6 +212,7 @@ func (l *Log) publishState() {
 	state := LogState{
 		Frontiers: l.frontiers(), Role: r.role, Epochs: r.state.Epochs, Stored: l.durable, TailStart: l.tail.startOffset(l),
 		Cleaned: l.cleaning.cleaned, Err: l.usable(), Damage: r.readErrors.persistent, NoSpace: r.noSpace, LeaderOnlyEnd: r.leaderOnlyEnd,
+		AwaitedEnd: r.awaitedEnd,
 	}
 	if l.config.relaxed() {
 		state.Stored = l.written

@@ -9,6 +9,9 @@ const (
 var brokerReplicationConfigs = []*ConfigKey{
 	{Name: "replica.lag.time.max.ms", Type: ConfigLong, Default: "10000", check: between(100, 1<<31-1), Dynamic: true,
 		Documentation: "How long a follower may lag before its leader removes it from the ISR, in milliseconds."},
+	{Name: "ringlog.replica.stall.ms", Type: ConfigLong, Default: "300", check: between(0, 1<<31-1),
+		Documentation: "How long acks=all records may wait only for a follower that makes no progress before its leader removes it from the ISR, in milliseconds. " +
+			"At least two replicas and min.insync.replicas remain. 0 turns this off, and is the default if replica.lag.time.max.ms is set."},
 	{Name: "replica.selector.class", Type: ConfigString, Default: rackAwareSelector, check: oneOf(rackAwareSelector, noSelector),
 		Documentation: "By default a consumer that sets client.rack reads from an in-sync replica in that rack. With none it reads from the leader."},
 	{Name: "leader.replication.throttled.rate", Type: ConfigLong, Default: "9223372036854775807", check: atLeast(1), Dynamic: true,

@@ -12,6 +12,8 @@ var replicationMetrics = []metric{
 		func(s *sample) float64 { return float64(s.replication.ThrottledBytes) }},
 	{"replication_isr_shrinks_total", "Followers that left the ISR of a partition led by this broker (Kafka: IsrShrinksPerSec).", counter,
 		func(s *sample) float64 { return float64(s.replication.ISRShrinks) }},
+	{"replication_stall_removals_total", "Proposals to remove a follower from an ISR because commits waited only for it (ringlog.replica.stall.ms).", counter,
+		func(s *sample) float64 { return float64(s.replication.StallRemovals) }},
 	{"replication_isr_expands_total", "Followers that joined the ISR of a partition led by this broker (Kafka: IsrExpandsPerSec).", counter,
 		func(s *sample) float64 { return float64(s.replication.ISRExpands) }},
 	{"replication_truncations_total", "Truncations of local logs that diverged from their leader.", counter,

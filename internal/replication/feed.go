@@ -47,6 +47,9 @@ func (l *Link) receiveFromFollower(f *Frame) {
 		case feed == nil:
 		case (e.kind == kindProgress || e.kind == kindUnwritable) && e.end <= feed.next:
 			r := feed.remote
+			if e.end > r.end {
+				l.progressAt = l.node.running
+			}
 			r.start, r.end, r.cleaned, r.unwritable = e.start, e.end, e.cleaned, e.kind == kindUnwritable
 			feed.leader.p.touch()
 		case e.kind == kindClose:

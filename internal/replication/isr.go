@@ -58,7 +58,7 @@ func (l *leader) track(r *remote) {
 // eligible reports whether r may join the ISR once it has caught up.
 func (l *leader) eligible(r *remote) bool {
 	b, ok := l.p.node.image.Broker(r.broker)
-	return ok && !b.Fenced && r.feed != nil && r.feed.brokerEpoch == b.Epoch && !r.unwritable &&
+	return ok && !b.Fenced && r.feed != nil && r.feed.brokerEpoch == b.Epoch && !r.unwritable && !l.heldBack(r) &&
 		r.end >= l.epochStart && r.start >= l.p.node.image.RequiredStart(l.p.key.topic, l.p.key.id, l.p.state.Start)
 }
 
@@ -66,7 +66,7 @@ func (l *leader) eligible(r *remote) bool {
 func (l *leader) inSync(r *remote) bool {
 	n := l.p.node
 	if r.inISR {
-		return n.now-r.caughtUpAt <= n.settings.LagMax && !l.cut(r)
+		return n.now-r.caughtUpAt <= n.settings.LagMax && !l.cut(r) && !r.stall.stalled
 	}
 	return n.now < r.joinBy && l.confirmsProgress(r) && r.end >= l.limit && (l.p.state.Err == nil || r.end >= l.goal(r)) // it would lead at once
 }
@@ -111,6 +111,11 @@ func (l *leader) fillProposal(member func(*remote) bool) {
 		case member(r):
 			q.change.ISR = append(q.change.ISR, meta.ISRMember{Broker: broker, BrokerEpoch: r.feed.brokerEpoch, LogID: r.log})
 			q.added = append(q.added, broker)
+		case r.inISR && r.stall.stalled:
+			r.stall.removed = true
+			p.node.metrics.StallRemovals++
+			p.node.options.Logger.Warn("removing a follower from the ISR because commits wait only for it", "topic", p.topic, "partition", p.key.id,
+				"broker", broker, "age", p.node.running-r.stall.quietSince)
 		case r.inISR:
 			p.node.options.Logger.Warn("removing a lagging follower from the ISR", "topic", p.topic, "partition", p.key.id,
 				"broker", broker, "age", p.node.now-r.caughtUpAt)

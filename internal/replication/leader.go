@@ -54,6 +54,7 @@ type remote struct {
 	level                bool // it had the whole log at the last step
 	// joinBy, while in the future, makes the high watermark wait for it so that it can be proposed for the ISR.
 	joinBy time.Duration
+	stall  stallWatch
 }
 
 func (p *partition) lead() {
@@ -70,6 +71,7 @@ func (p *partition) lead() {
 		}
 	}
 	if l.ready && p.replica.Made && (p.state.Err == nil || p.drains()) {
+		l.watchStalls()
 		for _, r := range l.remotes {
 			l.track(r)
 		}
@@ -130,7 +132,10 @@ func (l *leader) reconcile() {
 	}
 	for _, r := range l.remotes {
 		log, _ := m.Log(r.broker)
-		r.inISR, r.made = slices.Contains(m.ISR, r.broker), log.Made
+		wasInISR := r.inISR
+		if r.inISR, r.made = slices.Contains(m.ISR, r.broker), log.Made; r.inISR && !wasInISR {
+			r.stall.removed = false
+		}
 	}
 }
 

@@ -30,7 +30,8 @@ type Link struct {
 	dialed          bool // this is the follower's end
 	closed          bool
 	heardAt, sentAt time.Duration
-	out             *Frame // control entries that flush will send
+	progressAt      time.Duration // on Node.running: when a follower last reported a higher end
+	out             *Frame        // control entries that flush will send
 	lanes           [laneCount]lane
 	withheld        int64 // credit of the throttled lane that the follower does not allow to be used now
 	// ticket is the last one received: the one to echo on a follower, the one echoed on a leader.

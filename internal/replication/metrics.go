@@ -6,6 +6,8 @@ type Metrics struct {
 	SentBytes, ReceivedBytes, CrossRackBytes, ThrottledBytes int64
 	ISRShrinks, ISRExpands                                   int64
 	Truncations, Resets, Repairs                             int64
+	// StallRemovals counts the proposals to remove a follower that stalls commits.
+	StallRemovals int64
 	// Leaders and Followers count the local replicas by role.
 	Leaders, Followers int64
 	// LagMax is the most offsets that a follower lacks, over the partitions that this broker leads.

@@ -69,6 +69,8 @@ type Options struct {
 type Settings struct {
 	// LagMax is replica.lag.time.max.ms.
 	LagMax time.Duration
+	// StallMax is how long commits may wait only for a follower that makes no progress; 0 leaves that to LagMax.
+	StallMax time.Duration
 	// LeaderRate and FollowerRate limit throttled replicas, in bytes per second; 0 is no limit.
 	LeaderRate, FollowerRate int64
 }
@@ -92,13 +94,15 @@ type Update struct {
 
 // Node is the replication state of one broker. Its methods are not safe for concurrent use. Call Step after any of them.
 type Node struct {
-	options  Options
-	image    *meta.Image
-	settings Settings
-	now      time.Duration
-	tickAt   time.Duration
-	sweepAt  time.Duration
-	disks    []DiskHealth
+	options   Options
+	image     *meta.Image
+	settings  Settings
+	now       time.Duration
+	running   time.Duration // now without the long gaps between steps, so that a pause of this process blames no follower
+	steppedAt time.Duration
+	tickAt    time.Duration
+	sweepAt   time.Duration
+	disks     []DiskHealth
 
 	byKey       map[partitionKey]*partition
 	partitions  []*partition
@@ -108,6 +112,7 @@ type Node struct {
 	links       []*Link
 	doubted     map[meta.LogID]bool // see Doubts
 	withdrawn   map[*partition]bool // see Withdrawn
+	probations  map[int32]probation // by broker
 	unreachable bool                // the image has a broker that another cannot connect to
 
 	cursors        uint64 // the last cursor issued
@@ -143,7 +148,7 @@ func (f eventFunc) handle() { f() }
 // NewNode returns a Node without partitions.
 func NewNode(options Options) *Node {
 	n := &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition), doubted: make(map[meta.LogID]bool)}
-	n.withdrawn = make(map[*partition]bool)
+	n.withdrawn, n.probations = make(map[*partition]bool), make(map[int32]probation)
 	for _, log := range options.Doubted {
 		n.doubted[log] = true
 	}
@@ -184,7 +189,7 @@ func (n *Node) Apply(u Update) {
 
 // Step handles everything that has happened, at the monotonic time now.
 func (n *Node) Step(now time.Duration) {
-	n.now = now
+	n.now, n.running, n.steppedAt = now, n.running+min(now-n.steppedAt, 2*TickInterval), now
 	n.mu.Lock()
 	events := n.events
 	n.events = n.spares[:0]

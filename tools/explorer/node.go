@@ -61,6 +61,9 @@ func (n *node) launch(binary string) error {
 	for _, setting := range n.settings {
 		n.Argv = append(n.Argv, "--set", setting)
 	}
+	if !n.previous { // replica.lag.time.max.ms would turn it off
+		n.Argv = append(n.Argv, "--set", "ringlog.replica.stall.ms=300")
+	}
 	n.frozen, n.logStart = false, len(n.log())
 	if n.PeerAdvertised != "" && n.endProxy == nil {
 		ctx, cancel := context.WithCancel(context.Background())

@@ -93,6 +93,8 @@ type Broker struct {
 	Unregistered []int32 `json:"unregistered,omitempty"`
 	// Unreachable are the running brokers that this one cannot connect to.
 	Unreachable []int32 `json:"unreachable,omitempty"`
+	// StalledFollowers are the brokers that it keeps out of ISRs, because they have stalled commits.
+	StalledFollowers []int32 `json:"stalled_followers,omitempty"`
 }
 
 // Disk is one data directory.

@@ -31,6 +31,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{Facts{Brokers: []Broker{{ID: 1, FailedLogs: 1, LostLogs: 1}, {ID: 2, FailedLogs: 1, GivenUpLogs: 1}}}, "logs-lost: broker 1 has 1 missing or corrupt log(s) that no other replica can replace"},
 		{broker(Broker{Waiting: &features.StartupWait{NodeID: 2, Reason: "alone"}}), "startup-waiting: nodes [2] wait at startup (node 2: alone)"},
 		{broker(Broker{HangingCount: 1, Hanging: []features.Hanging{{Topic: "t"}}}), "transactions-hanging: broker 2 has 1 transaction(s) that no coordinator will end"},
+		{Facts{Brokers: []Broker{{ID: 1, StalledFollowers: []int32{2}}, {ID: 2}}}, "follower-stalled: broker 2 has stalled commits as a follower, so leaders keep it out of their ISRs"},
 		{broker(Broker{Failure: "stopping"}), "broker-unhealthy: broker 2 fails its health check: stopping"},
 		{partition(Partition{Offline: true, BelowMinISR: true, Established: 3, Replicas: 3}), "partitions-offline: 1 of 6 partitions offline"},
 		{partition(Partition{Disputed: true, InSync: 2, Established: 3, Replicas: 3}), "partitions-disputed: 1 partitions have a follower with committed records that the leader lacks"},

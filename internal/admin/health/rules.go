@@ -86,6 +86,12 @@ var Rules = []Rule{
 		remedy: "Find it with `ringlog txn list`."},
 	{Kind: MirrorFailing, Severity: Critical, Gathered: true, cluster: mirrorsFailing, remedy: "`ringlog mirror status` gives the cause and the remedy."},
 
+	{Kind: "follower-stalled", Severity: Warning, Gathered: true,
+		broker: func(f *Facts, b *Broker) string {
+			reported := slices.ContainsFunc(f.Brokers, func(leader Broker) bool { return slices.Contains(leader.StalledFollowers, b.ID) })
+			return when(reported && b.Down == "", "has stalled commits as a follower, so leaders keep it out of their ISRs")
+		},
+		remedy: "Producers no longer wait for it. Check its disk, CPU and network; `ringlog stalls` may show which. It returns by itself once it has kept up for a while."},
 	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, fixes: catchUpFixes, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
 		partition: func(p Partition) bool { return !p.Offline && !p.Disputed && p.InSync < p.Established },
 		remedy:    "They have fewer copies than configured. Replicas catch up once their broker runs; if they stay behind, check its disk and network."},

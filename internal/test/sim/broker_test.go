@@ -70,7 +70,7 @@ func (p *process) advanceBroker() {
 
 func (p *process) applyImage() {
 	p.view, p.logs = p.quorum.Image(), make(map[*history]*engine.Log)
-	update := replication.Update{Image: p.view, Settings: replication.Settings{LagMax: p.world.lagMax}}
+	update := replication.Update{Image: p.view, Settings: replication.Settings{LagMax: p.world.lagMax, StallMax: p.world.stallMax}}
 	for _, h := range p.world.histories {
 		topic, _ := p.view.TopicByID(h.topic)
 		update.Topics = append(update.Topics, replication.Topic{Topic: topic, Log: func(int32) (*engine.Log, error) { return p.openLog(h) }})

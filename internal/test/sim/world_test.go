@@ -35,6 +35,7 @@ type world struct {
 	faulty       bool    // faults are being injected
 	quiet        bool    // clients start nothing new
 	lagMax       time.Duration
+	stallMax     time.Duration
 	blocked      map[route]time.Duration // until when
 
 	metadataChecker
@@ -70,6 +71,7 @@ func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.Ne
 		blocked: make(map[route]time.Duration), shadows: make(map[meta.LogID]*shadow),
 	}
 	w.lagMax = pick(w, time.Second, 3*time.Second, 10*time.Second)
+	w.stallMax = []time.Duration{0, 50 * time.Millisecond, 300 * time.Millisecond}[seed%3]
 	w.bootstrap(meta.FormatCluster{ClusterID: "AAAAAAAAAAAAAAAAAAAAAg"})
 	w.bootstrap(meta.RaiseLevel{Level: pick(w, meta.LevelInitial, meta.LevelMax, meta.LevelMax, meta.LevelMax)})
 	for id := range brokers {

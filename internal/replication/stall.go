@@ -1,0 +1,164 @@
+package replication
+
+import (
+	"slices"
+	"time"
+)
+
+// A follower stalls a partition if acks=all records wait only for it, and it makes no progress. The leader then proposes
+// its removal long before replica.lag.time.max.ms. That is an ordinary ISR change, so the times here affect no guarantee.
+
+const (
+	// stallFactor raises Settings.StallMax to this multiple of the time that the other replicas have recently needed.
+	stallFactor = 3
+	// commitTimeMemory is how long such a time counts at least.
+	commitTimeMemory = 2 * time.Second
+	// connectGrace is the least time for a follower that has not copied anything from this leader yet.
+	connectGrace = 2 * time.Second
+
+	// A removed follower returns after a probation without a stall. That doubles each time it stalls again within probationMemory.
+	probationMin    = 2 * time.Second
+	probationMax    = 64 * time.Second
+	probationMemory = 5 * time.Minute
+)
+
+// stallWatch is what a leader knows of one follower's pauses. Its times are on Node.running.
+type stallWatch struct {
+	end        int64 // its last reported end
+	reported   bool
+	owes       bool // it lacks records that enough other replicas have
+	quietSince time.Duration
+	stalled    bool
+	removed    bool // from the ISR, because of a stall
+	times      commitTimes
+}
+
+// commitTimes samples how long the leader and one follower take to store a record.
+type commitTimes struct {
+	end   int64 // of the current sample, or 0
+	began time.Duration
+	// longest counts until that time. Then next, the longest in the second half of that period, takes its place.
+	longest, next, until time.Duration
+}
+
+func (c *commitTimes) update(now time.Duration, wanted, stored int64) {
+	if took := now - c.began; c.end != 0 && stored >= c.end {
+		if c.end = 0; now >= c.until {
+			c.remember(now, c.next)
+		}
+		if took >= c.longest {
+			c.remember(now, took)
+		} else if c.until-now < c.memory()/2 {
+			c.next = max(c.next, took)
+		}
+	}
+	if c.end == 0 && stored < wanted {
+		c.end, c.began = wanted, now
+	}
+}
+
+func (c *commitTimes) remember(now, took time.Duration) {
+	c.longest, c.next = took, 0
+	c.until = now + c.memory()
+}
+
+func (c *commitTimes) memory() time.Duration { return max(commitTimeMemory, 2*stallFactor*c.longest) }
+
+// probation is the record of a follower broker that has stalled any partition of this leader.
+type probation struct{ stalledAt, length time.Duration }
+
+func (n *Node) noteStall(broker int32) {
+	p, known := n.probations[broker]
+	switch quiet := n.now - p.stalledAt; {
+	case !known || quiet > probationMemory:
+		p.length = probationMin
+	case quiet >= p.length:
+		p.length = min(2*p.length, probationMax)
+	}
+	n.probations[broker] = probation{n.now, p.length}
+}
+
+func (n *Node) onProbation(broker int32) bool {
+	p, known := n.probations[broker]
+	return known && n.now-p.stalledAt < p.length
+}
+
+// StalledFollowers returns the brokers that stall partitions of this leader, or are kept out of their ISRs because they did.
+func (n *Node) StalledFollowers() (brokers []int32) {
+	for _, b := range n.image.Brokers() {
+		if !b.Fenced && n.onProbation(b.ID) {
+			brokers = append(brokers, b.ID)
+		}
+	}
+	return brokers
+}
+
+// isrFloor is how many replicas must remain after the removal of those that stall.
+func (l *leader) isrFloor() int { return max(int(l.p.meta.MinISR), 2) }
+
+// stallMax returns how long r may pause, given the recent delays of the in-sync followers that are ahead of it.
+func (l *leader) stallMax(r *remote) time.Duration {
+	limit := l.p.node.settings.StallMax
+	for _, other := range l.remotes {
+		if other.inISR && other.end > r.end {
+			limit = max(limit, stallFactor*other.stall.times.longest)
+		}
+	}
+	return limit
+}
+
+// storedByEnough returns the end of the acks=all records that the leader and enough in-sync followers have to make up isrFloor.
+func (l *leader) storedByEnough() (end int64) {
+	for _, r := range l.remotes {
+		holders := 1
+		for _, other := range l.remotes {
+			if other.inISR && other.end >= r.end {
+				holders++
+			}
+		}
+		if holders >= l.isrFloor() {
+			end = max(end, r.end)
+		}
+	}
+	return min(end, l.p.state.Stored, l.p.state.AwaitedEnd)
+}
+
+// watchStalls decides which followers stall the partition now. Those below storedByEnough can all be spared.
+func (l *leader) watchStalls() {
+	n, stored := l.p.node, int64(-1)
+	if n.settings.StallMax > 0 && len(l.remotes) >= l.isrFloor() {
+		stored = l.storedByEnough()
+		for _, r := range l.remotes {
+			r.stall.times.update(n.running, l.p.state.AwaitedEnd, min(r.end, l.p.state.Stored))
+		}
+	}
+	for _, r := range l.remotes {
+		w := &r.stall
+		owed, progressed := w.owes, r.end > w.end
+		if r.end >= 0 {
+			w.end, w.reported = r.end, true
+		}
+		switch w.owes = r.end < stored && (r.inISR && l.limit < stored || !r.inISR && w.removed); {
+		case !owed || progressed:
+			w.quietSince = n.running
+		case r.feed != nil && r.feed.next <= r.end: // other partitions have the link
+			w.quietSince = max(w.quietSince, r.feed.link.progressAt)
+		}
+		quiet := n.running - w.quietSince
+		if w.stalled = w.owes && quiet >= l.stallMax(r) && (w.reported || quiet >= connectGrace); w.stalled {
+			w.times = commitTimes{} // its own stall is no excuse for another's
+			n.noteStall(r.broker)
+		}
+	}
+}
+
+// heldBack reports whether r has to wait with its return to the ISR. It does not if the others need it.
+func (l *leader) heldBack(r *remote) bool {
+	n := l.p.node
+	if !r.stall.removed || n.settings.StallMax == 0 || !n.onProbation(r.broker) || len(l.p.meta.ISR) < l.isrFloor() {
+		return false
+	}
+	return r.stall.stalled || !slices.ContainsFunc(l.remotes, func(other *remote) bool {
+		return other.inISR && !other.level && n.now-other.caughtUpAt > max(n.settings.StallMax, stallFactor*other.stall.times.longest)
+	})
+}
