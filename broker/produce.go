@@ -179,6 +179,9 @@ func (p *Produce) checkInPlace() (done bool) {
 
 // check goes on with the checks; in place it returns false when the rest would take long.
 func (p *Produce) check(inPlace bool) (done bool) {
+	if p.timing.QueuedUntil != 0 {
+		p.timing.QueuedUntil = stages.Now()
+	}
 	for ; p.at < len(p.Parts); p.at++ {
 		part := &p.Parts[p.at]
 		if part.Err != nil {
@@ -360,6 +363,7 @@ func (p *Produce) launch() {
 }
 
 func (p *Produce) consumed() {
+	p.timing.End(stages.Queue)
 	if p.recompressed > 0 {
 		p.broker.recompressors.give(p.recompressed)
 		p.recompressed = 0

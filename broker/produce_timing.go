@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stalls"
 )
@@ -24,16 +26,20 @@ func (p *Produce) Timing() stages.Sample { return p.timing }
 
 // endStorageStages is called when the engine has answered every append.
 func (p *Produce) endStorageStages() {
-	last := 0
+	last, storedAt := 0, time.Duration(0)
 	for i := range p.group.Appends {
 		t := &p.group.Appends[i].Timing
-		p.timing.EndAt(stages.Queue, t.AppendedAt)
-		p.timing.EndAt(stages.Fsync, t.StoredAt)
+		storedAt = max(storedAt, t.StoredAt)
 		if t.AnsweredAt >= p.group.Appends[last].Timing.AnsweredAt {
 			last = i
 		}
 	}
 	part := &p.Parts[p.partOf[last]]
 	p.timing.Storage, p.timing.Topic, p.timing.Partition = p.group.Appends[last].Timing, part.Topic.Name, part.Partition
+	if len(part.Topic.Partitions[part.Partition].ISR) < 2 { // the shard names the last follower that it ever waited for
+		p.timing.Storage.Replicated = false
+	}
 	p.timing.End(stages.Replication)
+	// Only a difference of the shard's marks is used: they are from the start of its turn, and may be on another clock.
+	p.timing.EndAt(stages.Fsync, p.timing.Ended[stages.Replication]-(p.timing.Storage.AnsweredAt-storedAt))
 }

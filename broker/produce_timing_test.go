@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/brokertest"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/txn"
 )
 
 func TestWaitingForAFollowerCountsAsReplication(t *testing.T) {
@@ -30,6 +32,52 @@ func TestWaitingForAFollowerCountsAsReplication(t *testing.T) {
 		timed := leader.ProduceStages().Drain()
 		if replication, total := timed[stages.Replication].Mean(), timed[stages.Total].Mean(); timed[stages.Total].Requests() != 2 || replication < 1 || math.Abs(total-replication) > 0.1 {
 			c.Errorf("acks=all: %d requests, %g of %g s are replication", timed[stages.Total].Requests(), replication, total)
+		}
+	})
+}
+
+func TestSingleBrokerSpendsNoTimeOnReplication(t *testing.T) {
+	b, _ := brokertest.Start(t, simulatedEngine(t), brokertest.Options{})
+	brokertest.CreateTopic(t, b, "orders", 1, nil)
+	p := startProduce(b, plainRecord())
+	<-p.done
+	if ended := p.Timing().Ended; ended[stages.Fsync] != ended[stages.Replication] {
+		t.Errorf("the stages ended at %v", ended)
+	}
+}
+
+func TestNoFollowerIsNamedAfterTheLastHasLeft(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		c.check(tieredRig{clusterRig: c}.alter("min.insync.replicas=1"))
+		storage := func() stages.Storage {
+			p := c.nodes[1].send(plainRecord())
+			<-p.done
+			c.check(p.Parts[0].Err)
+			return p.Timing().Storage
+		}
+		c.depose(c.nodes[2])
+		if s := storage(); !s.Replicated || s.Follower != 3 {
+			c.Errorf("with one follower: %+v", s)
+		}
+		c.depose(c.nodes[3])
+		if s := storage(); s.Replicated {
+			c.Errorf("without followers: %+v", s)
+		}
+	})
+}
+
+func TestWaitingBehindAVerificationIsTimed(t *testing.T) {
+	withProducer(t, func(c *clusterRig, leader, coordinator *rigNode, p txn.Producer) {
+		var sequence broker.Sequence
+		inSequence := func(p *broker.Produce) { p.Sequence = &sequence }
+		coordinator.calls.shut()
+		first, second := leader.send(transactionalRecord(p, 0), inTransaction, inSequence), leader.send(plainRecord(), inSequence)
+		pass(time.Second)
+		c.heal()
+		<-first.done
+		<-second.done
+		if timing := second.Timing(); timing.QueuedUntil-timing.Began < time.Second || timing.Check != stages.Unattributed {
+			c.Errorf("the timing is %+v", timing.Request)
 		}
 	})
 }

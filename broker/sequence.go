@@ -1,10 +1,6 @@
 package broker
 
-import (
-	"sync"
-
-	"ringlog/internal/base/stages"
-)
+import "sync"
 
 // Sequence keeps the produces of one connection in order while some of them are checked
 // elsewhere: what is started behind one that is not checked yet waits for it, unchecked. The
@@ -37,7 +33,7 @@ func (s *Sequence) wait(p *Produce) bool {
 	if !s.mu.lent {
 		return false
 	}
-	p.timing.Check = stages.EarlierRequest
+	p.timing.QueuedUntil = p.timing.Began // a checker sets the real time
 	s.pushLocked(p)
 	return true
 }

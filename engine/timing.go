@@ -101,9 +101,18 @@ func (c *busyClock) total(now time.Duration) time.Duration {
 	return c.sum + now - c.since
 }
 
+// writes reports whether an operation can write to the device.
+func writes(kind disk.Kind) bool {
+	switch kind {
+	case disk.Read, disk.ReadDirectory, disk.FreeSpace, disk.Map, disk.Prefault, disk.Unmap:
+		return false
+	}
+	return true
+}
+
 // noteSubmitted and noteCompleted follow what keeps the disk busy.
 func (s *shard) noteSubmitted(op *disk.Operation) {
-	if s.submitted = true; op.Kind != disk.Read {
+	if s.submitted = true; writes(op.Kind) {
 		s.writing.add(1, s.now)
 	}
 	if j, ok := op.Owner.(*job); ok && j.work != stages.NoWork {
@@ -112,7 +121,7 @@ func (s *shard) noteSubmitted(op *disk.Operation) {
 }
 
 func (s *shard) noteCompleted(op *disk.Operation) {
-	if op.Kind != disk.Read {
+	if writes(op.Kind) {
 		s.writing.add(-1, s.now)
 	}
 	if j, ok := op.Owner.(*job); ok && j.work != stages.NoWork {

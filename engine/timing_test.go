@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/internal/base/stages"
 )
@@ -65,5 +66,46 @@ func TestTimedAppendsSayWhatTheyWaitedFor(t *testing.T) {
 	s := b.step.shards[0]
 	if work := s.activity.Between(0, s.now); !work.Has(stages.Trim) || work.Has(stages.Compaction) || s.writing.inFlight != 0 {
 		t.Errorf("the work was %b, and %d writes are in flight", work, s.writing.inFlight)
+	}
+}
+
+func TestBackgroundWorkIsNamed(t *testing.T) {
+	expect := func(r *rig, work stages.Work, cause func()) {
+		t.Helper()
+		r.pass(time.Millisecond)
+		s, from := r.step.shards[0], r.now
+		if s.activity.Between(0, from+1).Has(work) {
+			t.Errorf("work %d is named before it ran", work)
+		}
+		r.now += time.Millisecond
+		cause()
+		if !s.activity.Between(from, r.now+1).Has(work) {
+			t.Errorf("work %d is not named", work)
+		}
+		if later := s.activity.Between(r.now+1, r.now+time.Hour); later != 0 || s.writing.inFlight != 0 {
+			t.Errorf("after work %d, %b still runs, and %d writes are in flight", work, later, s.writing.inFlight)
+		}
+	}
+	r, _ := crashRig(t, compacted(), nil)
+	r.fillKeys(40, 7)
+	expect(r, stages.Compaction, func() { r.pass(2 * defaultCleanInterval) })
+
+	config := LogConfig{SegmentBytes: 16 << 10, RetentionBytes: 20 << 10, RetentionMillis: -1, Delete: true, FileDeleteMillis: 1}
+	r, _ = crashRig(t, config, func(o *Options) { o.RetentionInterval = time.Second })
+	r.fill(60, 1000)
+	expect(r, stages.Deletion, func() { r.pass(3 * time.Second) })
+
+	r, _ = behind(t, 20, 60_000)
+	expect(r, stages.ColdRead, func() { r.readAll(0) })
+}
+
+func TestOnlyWritesCountAsTimeOfTheDevice(t *testing.T) {
+	for kind, want := range map[disk.Kind]time.Duration{disk.Flush: time.Second, disk.Read: 0, disk.FreeSpace: 0, disk.Prefault: 0} {
+		s, op := new(shard), &disk.Operation{Kind: kind}
+		s.noteSubmitted(op)
+		s.now += time.Second
+		if s.noteCompleted(op); s.writing.total(time.Hour) != want {
+			t.Errorf("%s: %v", kind, s.writing.total(time.Hour))
+		}
 	}
 }

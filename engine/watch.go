@@ -21,7 +21,7 @@ func (e *Engine) Watch(descriptor int, ready func() (again bool)) {
 		if watcher, ok := j.shard.disk.(disk.Watcher); ok {
 			s := j.shard
 			watcher.Watch(descriptor, func() bool { // called inside the shard's wait
-				s.thread.Wake(s.options.Monotonic())
+				s.thread.Host(s.options.Monotonic())
 				defer s.noteSleep()
 				return ready()
 			})

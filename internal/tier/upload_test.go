@@ -3,6 +3,9 @@ package tier
 import (
 	"context"
 	"testing"
+	"time"
+
+	"ringlog/internal/base/stages"
 )
 
 // patchedLog is repaired during an upload, and has yet to replay the transactions in the patch.
@@ -23,4 +26,15 @@ func TestUploadFailsIfItsRecordsAreNoLongerStable(t *testing.T) {
 	}
 	r.stable = 5
 	r.expect(0, 4)
+}
+
+func TestUploadsAreRecordedAsBackgroundWork(t *testing.T) {
+	r := newRig(t)
+	r.options.Activity = new(stages.Activity)
+	r.produce(5)
+	r.expect(0, 4)
+	now := stages.Now()
+	if during, after := r.options.Activity.Between(0, now), r.options.Activity.Between(now, now+time.Hour); during != 1<<stages.Upload || after != 0 {
+		t.Errorf("the work was %b, and afterwards %b", during, after)
+	}
 }

@@ -179,6 +179,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 	if c.closed.Load() || c.draining.Load() {
 		return nil, false
 	}
+	r.arrival.resume()
 	if !l.makeRoom() {
 		return l.readEarly()
 	}
@@ -194,7 +195,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 	}
 	if r.start == r.end {
 		r.releaseBlock()
-	} else if !heavy {
+	} else if !heavy && r.end < r.limit { // with a full block, the rest may be in the socket
 		r.arrival.awaitBytes()
 	}
 	r.notePartial()

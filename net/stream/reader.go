@@ -168,6 +168,7 @@ func (r *reader) deliver() error {
 		r.charge = int64(n)
 		err = c.session.Receive(frame, data)
 		r.charge = 0
+		r.arrival.Socket, r.arrival.Reading = 0, 0 // the next frame may have just been sent
 		if err != nil {
 			r.refused = true
 			return err
@@ -307,6 +308,7 @@ func (r *reader) adaptReadAhead() {
 // in between, it sleeps until the socket is readable. A connection with nothing
 // half read gives its block back before it sleeps.
 func (r *reader) readOnce(descriptor uintptr) bool {
+	r.arrival.resume()
 	if r.block == nil {
 		r.block = r.tryBlock(readAheadBytesMin, r.readAhead)
 		if r.block == nil {

@@ -12,6 +12,8 @@ type arrival struct {
 	stages.Arrival
 	// awaitingSince is when the socket first lacked the rest of a frame, or 0.
 	awaitingSince time.Duration
+	// readingSince is when the reader went on during that wait, or 0 while it sleeps.
+	readingSince time.Duration
 	// grantedAt is when a wait for memory ended that no bytes had asked for, or 0.
 	grantedAt time.Duration
 }
@@ -20,12 +22,22 @@ type arrival struct {
 func (a *arrival) awaitBytes() {
 	if a.awaitingSince == 0 {
 		a.awaitingSince = stages.Now()
+	} else if a.readingSince != 0 {
+		a.Reading, a.readingSince = a.Reading+stages.Now()-a.readingSince, 0
+	}
+}
+
+// resume notes that the reader takes more bytes. Copies and page faults are not the client's doing.
+func (a *arrival) resume() {
+	if a.awaitingSince != 0 && a.readingSince == 0 {
+		a.readingSince = stages.Now()
 	}
 }
 
 // stopAwaiting ends that wait, because the frame is whole or the reader waits for something else.
 func (a *arrival) stopAwaiting() {
 	if a.awaitingSince != 0 {
+		a.awaitBytes() // ends the reading
 		a.Socket, a.awaitingSince = a.Socket+stages.Now()-a.awaitingSince, 0
 	}
 }
@@ -54,6 +66,7 @@ type delivery struct {
 	writingAt time.Duration
 	writing   bool
 	full      bool
+	own       bool // the reply that is being released has set readyAt
 }
 
 func (d *delivery) beginWrite() {
@@ -65,5 +78,5 @@ func (d *delivery) beginWrite() {
 // Delivery implements stages.Conn.
 func (c *connection) Delivery() stages.Delivery {
 	d := &c.writer.delivery
-	return stages.Delivery{ReadyAt: time.Duration(d.readyAt.Load()), WritingAt: d.writingAt, Full: d.full}
+	return stages.Delivery{ReadyAt: time.Duration(d.readyAt.Load()), Own: d.own, WritingAt: d.writingAt, Full: d.full}
 }

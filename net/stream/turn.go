@@ -42,6 +42,8 @@ type turn struct {
 	state atomic.Uint32
 	// pushed marks a turn made by prepend until it is taken. Owner: the writer.
 	pushed bool
+	// woke says that the writer was waiting for this turn. It is written and read like reply.
+	woke bool
 	// next is the link toward the tail; also the link in the freed list.
 	next atomic.Pointer[turn]
 }
@@ -50,7 +52,7 @@ type turn struct {
 func (t *turn) Complete(reply frontend.Reply) {
 	c := t.connection // after the Swap the turn may already be somebody else's
 	t.reply = reply
-	if t.state.Load() == turnAwaited {
+	if t.woke = t.state.Load() == turnAwaited; t.woke {
 		c.writer.delivery.readyAt.Store(int64(stages.Now()))
 	}
 	if c.completeDirectly(t) {

@@ -189,6 +189,7 @@ func (w *writer) settle(count int) {
 		}
 		requestBytes += t.requestBytes
 		t.onTurn = nil // completed before its turn came
+		w.delivery.own = t.woke
 		t.releaseReply()
 	}
 	c.pendingBytes.Add(-requestBytes)

@@ -8,7 +8,9 @@ type Request struct {
 	Began   time.Duration
 	// Ended is when each stage ended.
 	Ended [Total]time.Duration
-	// Check is what the Validation stage waited for, if anything.
+	// QueuedUntil is when it stopped waiting for the validation of earlier requests, or 0.
+	QueuedUntil time.Duration
+	// Check is what the rest of the Validation stage waited for, if anything.
 	Check Cause
 	// Storage, Topic and Partition describe the batch that was answered last.
 	Storage   Storage
@@ -30,6 +32,7 @@ func (r *Request) Took() time.Duration { return r.Ended[Response] - r.Start() }
 // Arrival is how long a connection waited before it passed a request on.
 type Arrival struct {
 	Socket  time.Duration // for the rest of its bytes
+	Reading time.Duration // the part of Socket in which bytes had arrived and the connection was taking them
 	Memory  time.Duration
 	Quota   time.Duration
 	Earlier time.Duration // for responses to earlier requests, at the limit of requests in flight
@@ -55,6 +58,8 @@ type Storage struct {
 type Delivery struct {
 	// ReadyAt is when a completed response last woke the writer. Responses that were complete before waited for that one.
 	ReadyAt time.Duration
+	// Own says that it was this response.
+	Own bool
 	// WritingAt is when the writer began to write after that.
 	WritingAt time.Duration
 	// Full says that the socket has been full since WritingAt.

@@ -2,6 +2,7 @@ package stages
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -41,7 +42,10 @@ type Thread struct {
 	sleptAt   time.Duration
 	mayBlock  bool // the latest sleep began by submitting I/O
 	wanted    bool
+	hosting   bool   // the current run is for an event loop
 	pending   []Span // short runs and yields since sampledAt; a wait for a CPU may precede them
+
+	hostedAt atomic.Int64 // the end of the latest run for an event loop
 
 	mu       sync.Mutex
 	timeline Timeline
@@ -70,6 +74,14 @@ func (t *Thread) Wake(now time.Duration) {
 	}
 }
 
+// Host is Wake for a run in which the thread serves the connections of an event loop.
+func (t *Thread) Host(now time.Duration) {
+	if t != nil {
+		t.Wake(now)
+		t.hosting = true
+	}
+}
+
 // Yielded begins a run after the thread has let other goroutines run instead of sleeping.
 func (t *Thread) Yielded(now time.Duration) {
 	if t.wokeAt = now; now-t.sleptAt >= runMin {
@@ -88,6 +100,10 @@ func (t *Thread) Waited(since time.Duration) {
 func (t *Thread) Sleep(now time.Duration, submits bool) {
 	if t == nil {
 		return
+	}
+	if t.hosting {
+		t.hosting = false
+		t.hostedAt.Store(int64(now))
 	}
 	run := Span{t.wokeAt, now, ShardBusy}
 	if run.To-run.From < Noticeable {
@@ -142,13 +158,16 @@ type Spans struct {
 	Delays []Span
 	// Submits has those in which it was either asleep or blocked in the submission of I/O.
 	Submits []Span
+	// Hosted says that the thread has served an event loop since the period began.
+	Hosted bool
 }
 
 // Between replaces the contents of dst by the spans that overlap a period.
 func (t *Thread) Between(dst *Spans, from, to time.Duration) {
-	if dst.Delays, dst.Submits = dst.Delays[:0], dst.Submits[:0]; t == nil {
+	if *dst = (Spans{Delays: dst.Delays[:0], Submits: dst.Submits[:0]}); t == nil {
 		return
 	}
+	dst.Hosted = time.Duration(t.hostedAt.Load()) > max(from, 0)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	dst.Delays, dst.Submits = t.timeline.Between(dst.Delays, from, to), t.submits.Between(dst.Submits, from, to)

@@ -87,3 +87,17 @@ func TestAFloodOfSlowRequestsIsCountedAndKeepsTheSlowest(t *testing.T) {
 		t.Errorf("%d requests, of which %d are kept", slow.Count, len(slow.Kept))
 	}
 }
+
+func TestThreadSaysWhetherItHostedALoop(t *testing.T) {
+	thread := NewThread("", 0, func() (Usage, bool) { return Usage{}, false })
+	thread.Host(10)
+	thread.Sleep(20, false)
+	thread.Wake(30)
+	thread.Sleep(40, false)
+	var spans Spans
+	for _, from := range []time.Duration{15, 25} {
+		if thread.Between(&spans, from, 50); spans.Hosted != (from < 20) {
+			t.Errorf("from %d: Hosted is %v", from, spans.Hosted)
+		}
+	}
+}

@@ -61,35 +61,57 @@ const (
 func attribute(r *stages.Request, e *evidence) split {
 	a := attribution{evidence: e, at: r.Began - r.Arrival.Socket, end: r.Ended[stages.Response]}
 	a.split[stages.Memory], a.split[stages.Quota], a.split[stages.EarlierRequest] = r.Arrival.Memory, r.Arrival.Quota, r.Arrival.Earlier
-	connection, waking, writing := offShard, stages.CPU, stages.Unattributed
-	if r.Arrival.OnLoop { // a loop that was woken may be serving other connections
-		connection, waking = onShard, stages.Unattributed
+	receiving, connection := offShard, offShard
+	if r.Arrival.OnLoop && e.shard.Hosted {
+		receiving, connection = besideShard, onShard
 	}
-	if r.Delivery.Full {
-		writing = stages.Socket
+	a.advance(r.Began, receiving, stages.Socket)
+	a.disown(stages.Socket, r.Arrival.Reading)
+	a.advance(r.QueuedUntil, offShard, stages.EarlierRequest)
+	if r.Check == stages.Unattributed && r.QueuedUntil == 0 {
+		a.advance(r.Ended[stages.Validation], connection, stages.Unattributed)
+	} else {
+		a.advance(r.Ended[stages.Validation], offShard, r.Check)
 	}
-	a.advance(r.Began, offShard, stages.Socket)
-	a.advance(r.Ended[stages.Validation], connection, r.Check)
 	a.store(&r.Storage)
 	a.advance(r.Ended[stages.Replication], onShard, stages.Unattributed)
-	a.advance(r.Delivery.ReadyAt, offShard, stages.EarlierRequest)
-	a.advance(r.Delivery.WritingAt, connection, waking)
-	a.advance(a.end, connection, writing)
+	a.deliver(r, connection)
 	return a.split
+}
+
+func (a *attribution) deliver(r *stages.Request, connection shardUse) {
+	d, completing, waking := &r.Delivery, stages.EarlierRequest, stages.CPU
+	if d.Own {
+		completing = stages.Unattributed
+	}
+	if r.Arrival.OnLoop { // a loop that was woken may be serving other connections
+		waking = stages.Unattributed
+	}
+	a.advance(d.ReadyAt, offShard, completing)
+	a.advance(d.WritingAt, connection, waking)
+	if d.Full { // a full socket takes the connection off its loop
+		a.advance(a.end, offShard, stages.Socket)
+	} else {
+		a.advance(a.end, connection, stages.Unattributed)
+	}
+}
+
+// disown makes some of a cause's time unattributed.
+func (a *attribution) disown(cause stages.Cause, took time.Duration) {
+	took = min(max(took, 0), a.split[cause])
+	a.split[cause] -= took
+	a.split[stages.Unattributed] += took
 }
 
 func (a *attribution) store(s *stages.Storage) {
 	a.advance(s.TakenAt, inInbox, stages.Unattributed)
-	if s.AppendedAt == 0 && s.Room != stages.Unattributed { // it was rejected while it waited
+	if s.AppendedAt == 0 { // it was rejected, or it repeats a batch whose waits it has not measured
 		a.advance(s.AnsweredAt, besideShard, s.Room)
+		return
 	}
 	a.advance(s.AppendedAt, besideShard, s.Room)
-	if s.AppendedAt != 0 {
-		a.advance(s.StoredAt, besideShard, stages.Device)
-		idle := max(a.split[stages.Device]-max(s.Device, 0), 0)
-		a.split[stages.Device] -= idle
-		a.split[stages.Unattributed] += idle
-	}
+	a.advance(s.StoredAt, besideShard, stages.Device)
+	a.disown(stages.Device, a.split[stages.Device]-s.Device)
 	if s.Replicated {
 		a.advance(s.AnsweredAt, besideShard, stages.Follower)
 	}

@@ -1,6 +1,7 @@
 package stalls
 
 import (
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -18,7 +19,7 @@ type collector struct {
 }
 
 // update adds the cycles that have ended since its last call. The runtime gives the end of each, the sum of its two
-// pauses, and the CPU time of all together, which serves as the length of the concurrent phase.
+// pauses, and the CPU time of all together. Spread over all processors, that is the least length of the concurrent phase.
 func (c *collector) update(now time.Duration, wall time.Time) {
 	if c.samples == nil {
 		c.samples = []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/cpu/classes/gc/total:cpu-seconds"}}
@@ -29,7 +30,7 @@ func (c *collector) update(now time.Duration, wall time.Time) {
 		return
 	}
 	debug.ReadGCStats(&c.stats)
-	each := time.Duration((cpuSeconds - c.cpuSeconds) / float64(cycles-c.cycles) * float64(time.Second))
+	each := time.Duration((cpuSeconds - c.cpuSeconds) / float64(cycles-c.cycles) / float64(runtime.GOMAXPROCS(0)) * float64(time.Second))
 	for i := int(min(uint64(c.stats.NumGC)-c.cycles, uint64(len(c.stats.Pause)))) - 1; i >= 0; i-- {
 		if end := now - wall.Sub(c.stats.PauseEnd[i]); end <= stages.Now() { // or the clock was set back
 			c.pauses.Add(stages.Span{From: end - c.stats.Pause[i], To: end, Cause: stages.GC})

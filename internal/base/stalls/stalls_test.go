@@ -48,6 +48,27 @@ func TestTimeGoesToTheCauseWithEvidence(t *testing.T) {
 		"a slow write": {change: func(r *stages.Request) {
 			r.Ended[stages.Response], r.Delivery = 99*ms, stages.Delivery{ReadyAt: 92 * ms, WritingAt: 95 * ms}
 		}, want: split{none: 14, device: 30, follower: 40, stages.EarlierRequest: 2, stages.CPU: 3}},
+		"a retry that waits for its original": {change: func(r *stages.Request) { r.Storage.AppendedAt, r.Storage.StoredAt = 0, 90*ms },
+			want: split{none: 80}},
+		"a late completion": {change: func(r *stages.Request) {
+			r.Ended[stages.Response], r.Delivery = 99*ms, stages.Delivery{ReadyAt: 99 * ms, Own: true}
+		}, want: split{none: 19, device: 30, follower: 40}},
+		"a slow reader": {change: func(r *stages.Request) { r.Arrival = stages.Arrival{Socket: 8 * ms, Reading: 5 * ms} },
+			want: split{none: 15, stages.Socket: 3, device: 30, follower: 40}},
+		"a blocked host": {change: func(r *stages.Request) { r.Arrival = stages.Arrival{Socket: 8 * ms, OnLoop: true} },
+			seen: evidence{shard: stages.Spans{Delays: spans(4, 10, stages.ShardBlocked), Hosted: true}},
+			want: split{none: 10, stages.Socket: 2, stages.ShardBlocked: 6, device: 30, follower: 40}},
+		"a loop on another thread": {change: func(r *stages.Request) { r.Began, r.Arrival.OnLoop = 4*ms, true },
+			seen: evidence{shard: stages.Spans{Delays: spans(4, 10, stages.ShardBusy)}},
+			want: split{none: 16, device: 30, follower: 40}},
+		"checks beside a busy host": {change: func(r *stages.Request) {
+			r.Began, r.QueuedUntil, r.Check, r.Arrival.OnLoop = 2*ms, 7*ms, stages.Coordinator, true
+		}, seen: evidence{shard: stages.Spans{Delays: spans(0, 10, stages.ShardBusy), Hosted: true}},
+			want: split{none: 10, stages.EarlierRequest: 5, stages.Coordinator: 3, device: 30, follower: 40}},
+		"a full socket beside a busy host": {change: func(r *stages.Request) {
+			r.Ended[stages.Response], r.Delivery.Full, r.Arrival.OnLoop = 99*ms, true, true
+		}, seen: evidence{shard: stages.Spans{Delays: spans(90, 99, stages.ShardBusy), Hosted: true}},
+			want: split{none: 10, device: 30, follower: 40, stages.Socket: 9}},
 		"a full socket": {change: func(r *stages.Request) {
 			r.Ended[stages.Response], r.Delivery = 99*ms, stages.Delivery{ReadyAt: ms, WritingAt: ms, Full: true}
 		}, want: split{none: 10, device: 30, follower: 40, stages.Socket: 9}},
@@ -79,11 +100,11 @@ func TestCausesAddUpWhateverTheMarks(t *testing.T) {
 	}
 	for range 2000 {
 		r := replicated()
-		r.Arrival = stages.Arrival{Socket: at(), Memory: at(), Quota: at(), Earlier: at(), OnLoop: at() < 50*ms}
+		r.Arrival = stages.Arrival{Socket: at(), Reading: at(), Memory: at(), Quota: at(), Earlier: at(), OnLoop: at() < 50*ms}
 		r.Storage = stages.Storage{TakenAt: at(), AppendedAt: at(), StoredAt: at(), AnsweredAt: at(), Device: at() - 10*ms, Replicated: at() < 50*ms}
 		r.Delivery = stages.Delivery{ReadyAt: at(), WritingAt: at()}
 		got := attribute(&r, &evidence{timeline(stages.GC), timeline(stages.CPU), timeline(stages.GC), timeline(stages.Throttled),
-			stages.Spans{Delays: timeline(stages.ShardBusy), Submits: timeline(stages.ShardBlocked)}})
+			stages.Spans{Delays: timeline(stages.ShardBusy), Submits: timeline(stages.ShardBlocked), Hosted: at() < 50*ms}})
 		var sum time.Duration
 		for _, took := range got {
 			sum += took
