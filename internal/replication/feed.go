@@ -175,7 +175,7 @@ func (f *feed) lane() laneID {
 	switch required := f.leader.required(f.remote); {
 	case required && f.offset() >= p.state.TailStart:
 		return laneLive
-	case !required && (p.throttled.leaders.has(p.key.id, p.meta.Leader) || p.throttled.followers.has(p.key.id, f.remote.broker)):
+	case !required && !f.leader.suspended(f.remote) && (p.throttled.leaders.has(p.key.id, p.meta.Leader) || p.throttled.followers.has(p.key.id, f.remote.broker)):
 		return laneThrottled
 	}
 	return laneCatchUp

@@ -62,11 +62,16 @@ func (l *leader) eligible(r *remote) bool {
 		r.end >= l.epochStart && r.start >= l.p.node.image.RequiredStart(l.p.key.topic, l.p.key.id, l.p.state.Start)
 }
 
+// lags reports whether r has been behind for too long to stay in the ISR.
+func (l *leader) lags(r *remote) bool {
+	return l.p.node.now-r.caughtUpAt > l.p.node.settings.LagMax || l.cut(r)
+}
+
 // inSync reports whether r belongs in the ISR.
 func (l *leader) inSync(r *remote) bool {
 	n := l.p.node
 	if r.inISR {
-		return n.now-r.caughtUpAt <= n.settings.LagMax && !l.cut(r) && !r.stall.stalled
+		return !l.lags(r) && !r.stall.stalled
 	}
 	return n.now < r.joinBy && l.confirmsProgress(r) && r.end >= l.limit && (l.p.state.Err == nil || r.end >= l.goal(r)) // it would lead at once
 }

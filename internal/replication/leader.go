@@ -71,10 +71,10 @@ func (p *partition) lead() {
 		}
 	}
 	if l.ready && p.replica.Made && (p.state.Err == nil || p.drains()) {
-		l.watchStalls()
 		for _, r := range l.remotes {
 			l.track(r)
 		}
+		l.watchStalls()
 		if !l.stepDown() {
 			l.reviseISR()
 		}

@@ -27,6 +27,7 @@ type stallWatch struct {
 	end        int64 // its last reported end
 	reported   bool
 	owes       bool // it lacks records that enough other replicas have
+	unsent     bool // it has stored all that it was sent
 	quietSince time.Duration
 	stalled    bool
 	removed    bool // from the ISR, because of a stall
@@ -64,22 +65,45 @@ func (c *commitTimes) remember(now, took time.Duration) {
 
 func (c *commitTimes) memory() time.Duration { return max(commitTimeMemory, 2*stallFactor*c.longest) }
 
-// probation is the record of a follower broker that has stalled any partition of this leader.
-type probation struct{ stalledAt, length time.Duration }
+// worst returns the longest recent time, including that of an unfinished sample.
+func (c *commitTimes) worst(now time.Duration) time.Duration {
+	if c.end == 0 {
+		return c.longest
+	}
+	return max(c.longest, now-c.began)
+}
+
+// probation is the record of a follower broker that has stalled any partition of this leader. Its restart voids it.
+type probation struct {
+	brokerEpoch       int64
+	stalledAt, length time.Duration
+}
+
+func (n *Node) probationOf(broker int32) (p probation, known bool) {
+	b, registered := n.image.Broker(broker)
+	if !registered {
+		return probation{}, false
+	}
+	if p, known = n.probations[broker]; !known || p.brokerEpoch != b.Epoch {
+		return probation{brokerEpoch: b.Epoch}, false
+	}
+	return p, true
+}
 
 func (n *Node) noteStall(broker int32) {
-	p, known := n.probations[broker]
+	p, known := n.probationOf(broker)
 	switch quiet := n.now - p.stalledAt; {
 	case !known || quiet > probationMemory:
 		p.length = probationMin
 	case quiet >= p.length:
 		p.length = min(2*p.length, probationMax)
 	}
-	n.probations[broker] = probation{n.now, p.length}
+	p.stalledAt = n.now
+	n.probations[broker] = p
 }
 
 func (n *Node) onProbation(broker int32) bool {
-	p, known := n.probations[broker]
+	p, known := n.probationOf(broker)
 	return known && n.now-p.stalledAt < p.length
 }
 
@@ -101,18 +125,29 @@ func (l *leader) stallMax(r *remote) time.Duration {
 	limit := l.p.node.settings.StallMax
 	for _, other := range l.remotes {
 		if other.inISR && other.end > r.end {
-			limit = max(limit, stallFactor*other.stall.times.longest)
+			limit = max(limit, stallFactor*other.stall.times.worst(l.p.node.running))
 		}
 	}
 	return limit
 }
 
-// storedByEnough returns the end of the acks=all records that the leader and enough in-sync followers have to make up isrFloor.
+// dependable reports whether r is in the ISR, and nothing shows that it is about to leave.
+func (l *leader) dependable(r *remote) bool {
+	return r.inISR && r.feed != nil && !r.unwritable && !l.lags(r)
+}
+
+// suspended reports whether r is outside the ISR only because of a stall. It is watched for further stalls, and not throttled.
+// One that cannot copy is not, because it would keep all logs of its broker on probation.
+func (l *leader) suspended(r *remote) bool {
+	return !r.inISR && r.stall.removed && r.feed != nil && !l.lags(r)
+}
+
+// storedByEnough returns the end of the acks=all records that the leader and enough dependable followers have to make up isrFloor.
 func (l *leader) storedByEnough() (end int64) {
 	for _, r := range l.remotes {
 		holders := 1
 		for _, other := range l.remotes {
-			if other.inISR && other.end >= r.end {
+			if other.end >= r.end && l.dependable(other) {
 				holders++
 			}
 		}
@@ -129,19 +164,22 @@ func (l *leader) watchStalls() {
 	if n.settings.StallMax > 0 && len(l.remotes) >= l.isrFloor() {
 		stored = l.storedByEnough()
 		for _, r := range l.remotes {
-			r.stall.times.update(n.running, l.p.state.AwaitedEnd, min(r.end, l.p.state.Stored))
+			if r.stall.times.update(n.running, l.p.state.AwaitedEnd, min(r.end, l.p.state.Stored)); !r.inISR {
+				r.stall.times = commitTimes{} // the time to catch up says nothing about commits
+			}
 		}
 	}
 	for _, r := range l.remotes {
 		w := &r.stall
-		owed, progressed := w.owes, r.end > w.end
+		owed, wasUnsent, progressed := w.owes, w.unsent, r.end > w.end
+		w.unsent = r.feed != nil && r.feed.next <= r.end
 		if r.end >= 0 {
 			w.end, w.reported = r.end, true
 		}
-		switch w.owes = r.end < stored && (r.inISR && l.limit < stored || !r.inISR && w.removed); {
+		switch w.owes = r.end < stored && (r.inISR && l.limit < stored || l.suspended(r)); {
 		case !owed || progressed:
 			w.quietSince = n.running
-		case r.feed != nil && r.feed.next <= r.end: // other partitions have the link
+		case r.feed != nil && (w.unsent || wasUnsent): // other partitions have had the link
 			w.quietSince = max(w.quietSince, r.feed.link.progressAt)
 		}
 		quiet := n.running - w.quietSince

@@ -93,7 +93,7 @@ func TestStalledFollowerReturnsAtOnceIfItIsNeeded(t *testing.T) {
 			r := newStallRig(t, nil)
 			r.produceFor(time.Second, time.Hour, 3)
 			r.pass(4 * TickInterval)
-			r.leader().node.probations[3] = probation{r.now, probationMax}
+			r.extendProbation(3)
 			lose(r)
 			r.pass(4 * TickInterval)
 			r.produceFor(1500*time.Millisecond, 0)
@@ -170,5 +170,129 @@ func TestNewLeaderGivesItsFollowersTimeToConnect(t *testing.T) {
 	r.produceFor(connectGrace/2, 0)
 	r.expectISR(1, 2, 3)
 	r.produceFor(connectGrace, 0)
+	r.expectISR(1, 2)
+}
+
+// stallAhead leaves broker 3 without a record that broker 2 has stored.
+func (r *rig) stallAhead() {
+	r.hosts[3].isolated = true
+	r.leader().submit(engine.Append{Batch: plain("k", "v")})
+	r.pass(TickInterval)
+}
+
+func TestFollowerIsNotRemovedInFavourOfOneThatFailsToo(t *testing.T) {
+	for name, fail := range map[string]func(*rig){
+		"frozen": func(r *rig) {
+			r.hosts[2].isolated = true
+			r.leader().submit(engine.Append{Batch: plain("k", "v")})
+		},
+		"disconnected": func(r *rig) {
+			r.hosts[2].isolated = true
+			r.leader().node.findLink(2, false).Close()
+		},
+		"unwritable": func(r *rig) {
+			r.hosts[2].isolated = true
+			r.leader().node.partitions[0].leader.remote(2).unwritable = true
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newStallRig(t, nil)
+			r.stallAhead()
+			fail(r)
+			r.pass(3 * time.Second)
+			r.expectISR(1, 2, 3)
+		})
+	}
+}
+
+func TestStalledAndLaggingFollowersAreNotRemovedTogether(t *testing.T) {
+	r := newStallRig(t, map[string]string{"min.insync.replicas": "1"})
+	r.stallAhead()
+	r.hosts[2].isolated = true
+	r.leader().submit(engine.Append{Batch: plain("k", "v"), LeaderOnly: true})
+	r.pass(TickInterval)
+	l := r.leader().node.partitions[0].leader
+	l.remote(2).caughtUpAt -= r.settings.LagMax
+	l.remote(3).stall.quietSince -= testStallMax
+	r.pass(2 * TickInterval)
+	r.expectISR(1, 3)
+}
+
+// The probation is that of the broker, so a log that never recovers would keep all its other logs out of their ISRs.
+func TestLogThatCannotCopyDoesNotExtendTheProbation(t *testing.T) {
+	for name, c := range map[string]struct {
+		disconnect bool
+		within     time.Duration
+	}{"its disk hangs": {false, 10*time.Second + probationMin}, "it has no cursor": {true, probationMin}} {
+		t.Run(name, func(t *testing.T) {
+			r := newStallRig(t, nil)
+			r.produceFor(time.Second, time.Hour, 3)
+			if c.disconnect {
+				r.leader().node.partitions[0].leader.remote(3).feed.reject()
+			}
+			r.produceFor(c.within+TickInterval, time.Hour, 3)
+			if stalled := r.leader().node.StalledFollowers(); stalled != nil {
+				t.Errorf("brokers %v are still on probation", stalled)
+			}
+		})
+	}
+}
+
+func TestRestartEndsTheProbation(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.produceFor(time.Second, time.Hour, 3)
+	r.extendProbation(3)
+	r.cut(3)
+	r.start(3)
+	r.pass(time.Second)
+	r.expectISR(1, 2, 3)
+	r.produceFor(time.Second, time.Hour, 3)
+	r.pass(2 * probationMin)
+	r.expectISR(1, 2, 3)
+}
+
+func (r *rig) extendProbation(broker int32) {
+	p := r.leader().node.probations[broker]
+	p.stalledAt, p.length = r.now, probationMax
+	r.leader().node.probations[broker] = p
+}
+
+func TestStallDoesNotSubjectAFollowerToTheThrottle(t *testing.T) {
+	r := newStallRig(t, map[string]string{"leader.replication.throttled.replicas": "*"})
+	r.settings.LeaderRate = 100
+	r.leader().node.settings = r.settings
+	r.produceFor(time.Second, time.Hour, 3)
+	r.expectISR(1, 2)
+	r.produceFor(2*probationMin, 0)
+	r.expectISR(1, 2, 3)
+
+	r.produceFor(r.settings.LagMax+time.Second, time.Hour, 3)
+	if r.leader().node.metrics.ThrottledBytes == 0 {
+		t.Error("a follower that lags is not throttled")
+	}
+}
+
+// With thousands of waiting partitions, the last step before a partition's turn on the link can be long ago.
+func TestWaitForTheLinkDoesNotCountOnceTheRecordsAreSent(t *testing.T) {
+	r := newStallRig(t, nil)
+	n := r.leader().node
+	link := n.findLink(3, false)
+	link.lanes[laneLive].credit = 0
+	r.stallAhead()
+	for n.timed = nil; n.running-n.partitions[0].leader.remote(3).stall.quietSince < 2*testStallMax; r.turn() {
+		link.progressAt = n.running // as by another partition
+	}
+	link.lanes[laneLive].credit = laneWindows[laneLive]
+	r.pass(TickInterval)
+	r.expectISR(1, 2, 3)
+}
+
+func TestAbsenceOfOneFollowerDoesNotExcuseAStallOfTheOther(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.cut(2)
+	r.produceFor(5*time.Second, 0)
+	r.start(2)
+	r.converge()
+	r.produceFor(time.Second, time.Hour, 3)
 	r.expectISR(1, 2)
 }
