@@ -61,7 +61,7 @@ func (p *process) advanceBroker() {
 		return
 	}
 	p.turning = true
-	p.after(max(w.upTo(2*ms), p.diskStall-w.now), func() {
+	p.after(max(w.upTo(2*ms)+p.slowness.disk, p.diskStall-w.now), func() {
 		p.turning = false
 		w.must(p.engine.Turn())
 		p.checkFrontiers()

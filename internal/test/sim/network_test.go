@@ -78,7 +78,8 @@ func (p *process) dial(link *replication.Link) replication.Conn {
 func (c *pipe) carry(deliver func()) {
 	if c.to != nil {
 		w := c.to.world
-		c.arrival = max(c.arrival, w.now+w.latency(), w.blocked[c.route])
+		slow := w.hosts[c.route.from].slowness.link + w.hosts[c.route.to].slowness.link
+		c.arrival = max(c.arrival, w.now+w.latency()+slow, w.blocked[c.route])
 		c.to.after(c.arrival-w.now, deliver)
 	}
 }

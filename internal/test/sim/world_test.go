@@ -61,6 +61,7 @@ type host struct {
 	process   *process   // nil while it is down
 	stale     bool       // its disk was restored from a copy
 	refusing  bool       // it is down and refuses connections
+	slowness  slowness
 }
 
 // newWorld returns a formed cluster whose brokers have yet to start.
