@@ -296,3 +296,97 @@ func TestAbsenceOfOneFollowerDoesNotExcuseAStallOfTheOther(t *testing.T) {
 	r.produceFor(time.Second, time.Hour, 3)
 	r.expectISR(1, 2)
 }
+
+func TestReplicaOutsideTheISRNeitherReplacesAMemberNorStalls(t *testing.T) {
+	r := newStallRig(t, map[string]string{"min.insync.replicas": "1"})
+	r.fence(3)
+	r.pass(4 * TickInterval)
+	if r.produceFor(time.Second, time.Hour, 3); len(r.leader().node.probations) != 0 {
+		t.Errorf("probations: %v", r.leader().node.probations)
+	}
+	r.produceFor(time.Second, time.Hour, 2)
+	r.expectISR(1, 2)
+}
+
+func TestFollowerThatWorksThroughABacklogStays(t *testing.T) {
+	r := newStallRig(t, nil)
+	for range 10 {
+		r.stallAhead()
+		r.leader().node.partitions[0].leader.remote(3).stall.quietSince = r.leader().node.running
+	}
+	for range 9 {
+		r.leader().node.partitions[0].leader.remote(3).end++
+		r.pass(testStallMax / 2)
+	}
+	r.expectISR(1, 2, 3)
+}
+
+func TestProgressOfOtherPartitionsDoesNotHideAStall(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.stallAhead()
+	for range 2 * testStallMax / TickInterval {
+		r.leader().node.findLink(3, false).progressAt = r.leader().node.running
+		r.pass(TickInterval)
+	}
+	r.expectISR(1, 2)
+}
+
+func TestProbationHoldsOnlyAFollowerThatWasRemovedForAStall(t *testing.T) {
+	for name, release := range map[string]func(*Node){
+		"it left for another reason": func(n *Node) { n.partitions[0].leader.remote(3).stall.removed = false },
+		"it is turned off":           func(n *Node) { n.settings.StallMax = 0 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newStallRig(t, nil)
+			r.produceFor(time.Second, time.Hour, 3)
+			r.extendProbation(3)
+			release(r.leader().node)
+			r.pass(time.Second)
+			r.expectISR(1, 2, 3)
+		})
+	}
+}
+
+func TestProbationIsBoundedAndForgotten(t *testing.T) {
+	n := newStallRig(t, nil).leader().node
+	for range 10 {
+		n.now += probationMax
+		n.noteStall(3)
+	}
+	longest := n.probations[3].length
+	n.now += probationMemory + 1
+	if n.noteStall(3); longest != probationMax || n.probations[3].length != probationMin {
+		t.Errorf("the probation grew to %v, and began again with %v", longest, n.probations[3].length)
+	}
+}
+
+func TestSlowCommitsAreRememberedForAWhile(t *testing.T) {
+	var c commitTimes
+	var now time.Duration
+	var end int64
+	commit := func(count int, took time.Duration) time.Duration {
+		for range count {
+			end++
+			c.update(now, end, end-1)
+			now += took
+			c.update(now, end, end)
+		}
+		return c.longest
+	}
+	const fast = 10 * time.Millisecond
+	got := []time.Duration{commit(1, time.Second), commit(400, fast), commit(1, 500*time.Millisecond), commit(200, fast), commit(400, fast)}
+	if want := []time.Duration{time.Second, time.Second, time.Second, 500 * time.Millisecond, fast}; !slices.Equal(got, want) {
+		t.Errorf("the longest times are %v, want %v", got, want)
+	}
+}
+
+func TestFollowerStaysWhileTheLeaderHasNotStoredTheRecords(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.stallAhead()
+	l := r.leader().node.partitions[0].leader
+	l.p.state.Stored--
+	l.p.node.running += time.Second
+	if l.watchStalls(); l.remote(3).stall.stalled {
+		t.Error("broker 3 counts as stalled")
+	}
+}
