@@ -31,7 +31,7 @@ func TestStallsHideTopicsAndClientsWithoutDescribe(t *testing.T) {
 		Topics: []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batchOf(nil)}}}}}, 1)
 	for conn := must(f.dial(f.sasl, f.as("admin"))); !strings.Contains(gather("admin"), `"client-socket","meaning"`); { // until it is a main cause
 		must(conn.Write(frame[:20]))
-		time.Sleep(stalls.Delay) // makes the request slow
+		<-time.After(stalls.Delay) // makes the request slow
 		must(conn.Write(frame[20:]))
 		var length uint32
 		check(binary.Read(conn, binary.BigEndian, &length))

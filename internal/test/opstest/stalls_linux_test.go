@@ -224,7 +224,8 @@ func TestStallsNameTheCPUQuota(t *testing.T) {
 	s.run("topic create t -p 1", "")
 	group := fmt.Sprint("/sys/fs/cgroup/cpu/ringlog-test-", os.Getpid())
 	if err := os.Mkdir(group, 0o700); err != nil {
-		t.Skipf("%v; this needs the cpu controller of cgroup v1, and root", err)
+		const noGroups = "a CPU quota needs the cpu controller of cgroup v1, and root: "
+		t.Skip(noGroups, err)
 	}
 	t.Cleanup(func() {
 		n.Kill()
