@@ -21,6 +21,8 @@ type latency struct {
 	Brokers []brokerStages      `json:"brokers"`
 	History []clusterview.Point `json:"history"`
 	Stalls  stalls.Report       `json:"stalls"`
+	// WithoutStalls are the brokers whose release keeps no record of them.
+	WithoutStalls []int32 `json:"without_stalls,omitempty"`
 }
 
 type stageRow struct {
@@ -65,11 +67,21 @@ func (c *Console) latency(r *request) (*latency, error) {
 		return c.View.History(ctx, window)
 	})
 	var slow stalls.Report
+	var older []int32
 	gather(&calls, r, &slow, func(ctx context.Context) (stalls.Report, []clusterview.Missing) {
-		return c.View.Stalls(ctx, stalls.Query{Window: window, Limit: stallsListed})
+		report, missing := c.View.Stalls(ctx, stalls.Query{Window: window, Limit: stallsListed})
+		var absent []clusterview.Missing
+		for _, m := range missing {
+			if m.Reason == clusterview.OlderRelease { // the rest of the page may have its figures
+				older = append(older, m.Node)
+			} else {
+				absent = append(absent, m)
+			}
+		}
+		return report, absent
 	})
 	calls.Wait()
-	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster}
+	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster, WithoutStalls: older}
 	l.Stalls = slow.Visible(r.seesTopic)
 	if last := len(stages.Cluster) - 1; last > 0 && stages.Cluster[last].Mean > 0 {
 		l.Total = stages.Cluster[last]
