@@ -40,6 +40,18 @@ func (o *operator) moveDiskAside(n *node, words string) bool {
 	return true
 }
 
+// relocateLostMetadata serves a node whose metadata disk is gone, and whose path has another of its disks now.
+func (o *operator) relocateLostMetadata(n *node, words string) bool {
+	paths := n.paths("")
+	empty := slices.IndexFunc(paths, func(path string) bool { return len(glob(path, "*")) == 0 })
+	if !strings.Contains(words, "set metadata.log.dir to an empty directory") || empty < 0 || !o.may(1, "give node %d a new metadata directory", n.ID) {
+		return false
+	}
+	n.settings = append(n.settings, "metadata.log.dir="+paths[empty])
+	o.replaceEmptyDisks(n)
+	return true
+}
+
 // endWait follows what the nodes that wait at startup advise. Every node that can return is running by now, so the last
 // fix applies. That for a lost majority is left to lastResort.
 func (o *operator) endWait(s status) bool {
