@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -25,6 +26,9 @@ type FileSystem struct {
 		rules  []rule
 		met    int
 		healed chan struct{} // closed by Heal: what hangs goes on
+
+		writeTime time.Duration // see SlowWrites
+		busyUntil time.Time
 	}
 }
 
@@ -81,6 +85,28 @@ func (f *FileSystem) Hang(operation Operation, pattern string) {
 	f.add(rule{operation, pattern, 0})
 }
 
+// SlowWrites makes writes run one at a time and take this long each, until Heal.
+func (f *FileSystem) SlowWrites(each time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.writeTime, f.mu.busyUntil = each, time.Time{}
+}
+
+func (f *FileSystem) delayWrite() {
+	f.mu.Lock()
+	if f.mu.writeTime == 0 {
+		f.mu.Unlock()
+		return
+	}
+	wait, healed := max(time.Until(f.mu.busyUntil), 0)+f.mu.writeTime, f.mu.healed
+	f.mu.busyUntil = time.Now().Add(wait)
+	f.mu.Unlock()
+	select {
+	case <-time.After(wait):
+	case <-healed:
+	}
+}
+
 func (f *FileSystem) add(r rule) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,7 +117,7 @@ func (f *FileSystem) add(r rule) {
 func (f *FileSystem) Heal() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.rules = nil
+	f.mu.rules, f.mu.writeTime = nil, 0
 	close(f.mu.healed)
 	f.mu.healed = make(chan struct{})
 }

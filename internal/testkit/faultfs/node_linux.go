@@ -111,6 +111,7 @@ func (f *file) Write(ctx context.Context, data []byte, offset int64) (uint32, sy
 	if errno := f.node.files.check(Write, f.node.name()); errno != 0 {
 		return 0, errno
 	}
+	f.node.files.delayWrite()
 	return f.FileHandle.(fs.FileWriter).Write(ctx, data, offset)
 }
 
