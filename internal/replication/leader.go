@@ -132,8 +132,7 @@ func (l *leader) reconcile() {
 	}
 	for _, r := range l.remotes {
 		log, _ := m.Log(r.broker)
-		wasInISR := r.inISR
-		if r.inISR, r.made = slices.Contains(m.ISR, r.broker), log.Made; r.inISR && !wasInISR {
+		if r.inISR, r.made = slices.Contains(m.ISR, r.broker), log.Made; r.inISR && l.proposal == nil {
 			r.stall.removed = false
 		}
 	}

@@ -11,12 +11,13 @@ import (
 const (
 	// stallFactor raises Settings.StallMax to this multiple of the time that the other replicas have recently needed.
 	stallFactor = 3
-	// commitTimeMemory is how long such a time counts at least.
-	commitTimeMemory = 2 * time.Second
+	// commitTimeMemory is how long such a time counts at least, and commitTimeMemoryMax at most.
+	commitTimeMemory, commitTimeMemoryMax = 2 * time.Second, time.Minute
 	// connectGrace is the least time for a follower that has not copied anything from this leader yet.
 	connectGrace = 2 * time.Second
 
-	// A removed follower returns after a probation without a stall. That doubles each time it stalls again within probationMemory.
+	// A removed follower returns after a probation, which also lasts until probationMin after its last stall. One that
+	// begins within probationMemory of a stall is twice as long as the one before.
 	probationMin    = 2 * time.Second
 	probationMax    = 64 * time.Second
 	probationMemory = 5 * time.Minute
@@ -30,6 +31,7 @@ type stallWatch struct {
 	unsent     bool // it has stored all that it was sent
 	quietSince time.Duration
 	stalled    bool
+	stalledAt  time.Duration
 	removed    bool // from the ISR, because of a stall
 	times      commitTimes
 }
@@ -63,7 +65,9 @@ func (c *commitTimes) remember(now, took time.Duration) {
 	c.until = now + c.memory()
 }
 
-func (c *commitTimes) memory() time.Duration { return max(commitTimeMemory, 2*stallFactor*c.longest) }
+func (c *commitTimes) memory() time.Duration {
+	return min(max(commitTimeMemory, 2*stallFactor*c.longest), commitTimeMemoryMax)
+}
 
 // worst returns the longest recent time, including that of an unfinished sample.
 func (c *commitTimes) worst(now time.Duration) time.Duration {
@@ -75,8 +79,8 @@ func (c *commitTimes) worst(now time.Duration) time.Duration {
 
 // probation is the record of a follower broker that has stalled any partition of this leader. Its restart voids it.
 type probation struct {
-	brokerEpoch       int64
-	stalledAt, length time.Duration
+	brokerEpoch                int64
+	beganAt, stalledAt, length time.Duration
 }
 
 func (n *Node) probationOf(broker int32) (p probation, known bool) {
@@ -92,11 +96,11 @@ func (n *Node) probationOf(broker int32) (p probation, known bool) {
 
 func (n *Node) noteStall(broker int32) {
 	p, known := n.probationOf(broker)
-	switch quiet := n.now - p.stalledAt; {
-	case !known || quiet > probationMemory:
-		p.length = probationMin
-	case quiet >= p.length:
-		p.length = min(2*p.length, probationMax)
+	switch {
+	case !known || n.now-p.stalledAt > probationMemory:
+		p.beganAt, p.length = n.now, probationMin
+	case !n.onProbation(broker):
+		p.beganAt, p.length = n.now, min(2*p.length, probationMax)
 	}
 	p.stalledAt = n.now
 	n.probations[broker] = p
@@ -104,13 +108,17 @@ func (n *Node) noteStall(broker int32) {
 
 func (n *Node) onProbation(broker int32) bool {
 	p, known := n.probationOf(broker)
-	return known && n.now-p.stalledAt < p.length
+	return known && n.now < max(p.beganAt+p.length, p.stalledAt+probationMin)
 }
 
-// StalledFollowers returns the brokers that stall partitions of this leader, or are kept out of their ISRs because they did.
+// StalledFollowers returns the running brokers that this leader has removed from an ISR for a stall, and that have neither
+// returned to it nor restarted.
 func (n *Node) StalledFollowers() (brokers []int32) {
 	for _, b := range n.image.Brokers() {
-		if !b.Fenced && n.onProbation(b.ID) {
+		excludes := func(p *partition) bool {
+			return p.leader != nil && slices.ContainsFunc(p.leader.remotes, func(r *remote) bool { return r.broker == b.ID && r.stall.removed && !r.inISR })
+		}
+		if _, known := n.probationOf(b.ID); known && !b.Fenced && slices.ContainsFunc(n.partitions, excludes) {
 			brokers = append(brokers, b.ID)
 		}
 	}
@@ -122,10 +130,13 @@ func (l *leader) isrFloor() int { return max(int(l.p.meta.MinISR), 2) }
 
 // stallMax returns how long r may pause, given the recent delays of the in-sync followers that are ahead of it.
 func (l *leader) stallMax(r *remote) time.Duration {
-	limit := l.p.node.settings.StallMax
+	limit, factor := l.p.node.settings.StallMax, time.Duration(stallFactor)
+	if !r.inISR { // a short delay of the others must not readmit a follower that is still slower
+		factor = 1
+	}
 	for _, other := range l.remotes {
 		if other.inISR && other.end > r.end {
-			limit = max(limit, stallFactor*other.stall.times.worst(l.p.node.running))
+			limit = max(limit, factor*other.stall.times.worst(l.p.node.running))
 		}
 	}
 	return limit
@@ -161,12 +172,15 @@ func (l *leader) storedByEnough() (end int64) {
 // watchStalls decides which followers stall the partition now. Those below storedByEnough can all be spared.
 func (l *leader) watchStalls() {
 	n, stored := l.p.node, int64(-1)
-	if n.settings.StallMax > 0 && len(l.remotes) >= l.isrFloor() {
+	watching := n.settings.StallMax > 0 && len(l.remotes) >= l.isrFloor()
+	if watching {
 		stored = l.storedByEnough()
-		for _, r := range l.remotes {
-			if r.stall.times.update(n.running, l.p.state.AwaitedEnd, min(r.end, l.p.state.Stored)); !r.inISR {
-				r.stall.times = commitTimes{} // the time to catch up says nothing about commits
-			}
+	}
+	for _, r := range l.remotes {
+		if watching && r.inISR {
+			r.stall.times.update(n.running, l.p.state.AwaitedEnd, min(r.end, l.p.state.Stored))
+		} else {
+			r.stall.times = commitTimes{} // a sample that spans this time says nothing about commits
 		}
 	}
 	for _, r := range l.remotes {
@@ -185,9 +199,17 @@ func (l *leader) watchStalls() {
 		quiet := n.running - w.quietSince
 		if w.stalled = w.owes && quiet >= l.stallMax(r) && (w.reported || quiet >= connectGrace); w.stalled {
 			w.times = commitTimes{} // its own stall is no excuse for another's
+			w.stalledAt = n.running
 			n.noteStall(r.broker)
 		}
 	}
+}
+
+// completesReassignment reports whether a reassignment has copied everything else, and waits for r.
+func (l *leader) completesReassignment(r *remote) bool {
+	m := l.p.meta
+	copying := func(broker int32) bool { return broker != r.broker && !slices.Contains(m.ISR, broker) }
+	return slices.Contains(m.Target, r.broker) && !slices.ContainsFunc(m.Target, copying)
 }
 
 // heldBack reports whether r has to wait with its return to the ISR. It does not if the others need it.
@@ -196,7 +218,10 @@ func (l *leader) heldBack(r *remote) bool {
 	if !r.stall.removed || n.settings.StallMax == 0 || !n.onProbation(r.broker) || len(l.p.meta.ISR) < l.isrFloor() {
 		return false
 	}
-	return r.stall.stalled || !slices.ContainsFunc(l.remotes, func(other *remote) bool {
+	if n.running-r.stall.stalledAt >= probationMax { // the logs that still stall may be on another disk
+		return false
+	}
+	return r.stall.stalled || !l.completesReassignment(r) && !slices.ContainsFunc(l.remotes, func(other *remote) bool {
 		return other.inISR && !other.level && n.now-other.caughtUpAt > max(n.settings.StallMax, stallFactor*other.stall.times.longest)
 	})
 }

@@ -231,8 +231,8 @@ func TestLogThatCannotCopyDoesNotExtendTheProbation(t *testing.T) {
 				r.leader().node.partitions[0].leader.remote(3).feed.reject()
 			}
 			r.produceFor(c.within+TickInterval, time.Hour, 3)
-			if stalled := r.leader().node.StalledFollowers(); stalled != nil {
-				t.Errorf("brokers %v are still on probation", stalled)
+			if n := r.leader().node; n.onProbation(3) || !slices.Equal(n.StalledFollowers(), []int32{3}) {
+				t.Errorf("on probation: %v; reported: %v", n.onProbation(3), n.StalledFollowers())
 			}
 		})
 	}
@@ -253,7 +253,7 @@ func TestRestartEndsTheProbation(t *testing.T) {
 
 func (r *rig) extendProbation(broker int32) {
 	p := r.leader().node.probations[broker]
-	p.stalledAt, p.length = r.now, probationMax
+	p.beganAt, p.length = r.now, probationMax
 	r.leader().node.probations[broker] = p
 }
 
