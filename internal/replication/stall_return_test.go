@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -195,5 +196,40 @@ func TestReassignmentDoesNotWaitForAProbation(t *testing.T) {
 		r.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: r.topic().ID, Replicas: target}}})
 		r.pass(time.Second)
 		r.expectISR(target...)
+	}
+}
+
+func TestFollowersThatStallInTurnReplaceEachOther(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.removeThird()
+	r.produceFor(1500*time.Millisecond, time.Hour, 2)
+	if stalled := r.leader().node.StalledFollowers(); !slices.Equal(stalled, []int32{2}) {
+		t.Errorf("brokers %v are reported with the ISR %v", stalled, r.partition().ISR)
+	}
+}
+
+func TestStallWithoutARemovalDoesNotExcuseTheOtherFollower(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.noQuorum = true
+	r.stallAhead()
+	r.pass(2 * time.Second)
+	l := r.leader().node.partitions[0].leader
+	if took := l.remote(3).stall.times.worst(l.p.node.running); took >= testStallMax {
+		t.Errorf("the stall counts as a commit time of %v", took)
+	}
+}
+
+func TestProbationGoesOnIfAReturnWouldNotHelp(t *testing.T) {
+	for name, change := range map[string]func(*leader){
+		"it still stalls":                     func(l *leader) { l.p.meta.Target, l.remote(3).stall.stalled = []int32{1, 3}, true },
+		"a reassignment is still copying":     func(l *leader) { l.p.meta.Target = []int32{3, 4} },
+		"a replica outside the ISR is behind": func(l *leader) { l.remotes = append(l.remotes, &remote{broker: 4}) },
+	} {
+		r := newStallRig(t, nil)
+		r.removeThird()
+		l := r.leader().node.partitions[0].leader
+		if change(l); !l.heldBack(l.remote(3)) {
+			t.Errorf("broker 3 may return although %s", name)
+		}
 	}
 }
