@@ -64,6 +64,7 @@ func (c *connection) Arrival() stages.Arrival {
 type delivery struct {
 	readyAt   atomic.Int64
 	writingAt time.Duration
+	writtenAt time.Duration // while the replies of one write are released, or 0
 	writing   bool
 	full      bool
 	own       bool // the reply that is being released has set readyAt
@@ -79,4 +80,18 @@ func (d *delivery) beginWrite() {
 func (c *connection) Delivery() stages.Delivery {
 	d := &c.writer.delivery
 	return stages.Delivery{ReadyAt: time.Duration(d.readyAt.Load()), Own: d.own, WritingAt: d.writingAt, Full: d.full}
+}
+
+// WrittenAt implements stages.Conn.
+func (c *connection) WrittenAt() time.Duration {
+	if at := c.writer.delivery.writtenAt; at != 0 {
+		return at
+	}
+	return stages.Now()
+}
+
+func (d *delivery) beginRelease(replies int) {
+	if replies > 1 {
+		d.writtenAt = stages.Now()
+	}
 }

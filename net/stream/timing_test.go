@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"time"
 
 	"ringlog/buffer"
 	"ringlog/frontend"
@@ -76,5 +77,21 @@ func TestResponseKnowsWhetherItWaitedForAnEarlierOne(t *testing.T) {
 	}
 	if m.light.Signalled(&m.scratch); !slices.Equal(own, []bool{true, false}) {
 		t.Errorf("Own is %v", own)
+	}
+}
+
+func TestOnlyResponsesOfOneWriteShareAClockReading(t *testing.T) {
+	m, conn, turns, _ := startTimedLoop(t)
+	m.Write(bytes.Repeat(frontendtest.Line(10), 4))
+	m.light.Received(&m.scratch)
+	for write := range slices.Chunk(*turns, 3) {
+		var readings []time.Duration
+		before := stages.Now()
+		for _, turn := range slices.Backward(write) {
+			turn.Complete(frontend.Reply{Release: func() { readings = append(readings, (*conn).WrittenAt()) }})
+		}
+		if m.light.Signalled(&m.scratch); len(readings) != len(write) || readings[0] < before || readings[0] != slices.Max(readings) {
+			t.Errorf("%d responses that were completed after %v read %v", len(write), before, readings)
+		}
 	}
 }

@@ -178,6 +178,7 @@ func (w *writer) settle(count int) {
 	c := w.connection
 	w.wrote = true
 	var requestBytes int64
+	w.delivery.beginRelease(count)
 	for range count {
 		w.pushedLast = c.turns.first().pushed
 		t := c.turns.take()
@@ -192,6 +193,7 @@ func (w *writer) settle(count int) {
 		w.delivery.own = t.woke
 		t.releaseReply()
 	}
+	w.delivery.writtenAt = 0
 	c.pendingBytes.Add(-requestBytes)
 	c.countPending(int64(-count))
 	if c.readerWaits.Load() && c.readerWaits.Swap(false) {

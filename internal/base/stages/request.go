@@ -72,4 +72,6 @@ type Conn interface {
 	Arrival() Arrival
 	// Delivery describes the writes of a response. REQUIRES: called inside its Reply.Release.
 	Delivery() Delivery
+	// WrittenAt is Now, read once for all responses of one write. REQUIRES: as Delivery.
+	WrittenAt() time.Duration
 }

@@ -64,14 +64,18 @@ type Recorder struct {
 type Sample struct {
 	Request
 	recorder *Recorder
-	conn     Conn // or nil
+	conn     Conn  // or nil
+	weight   int64 // in the histograms; 0 if it is not in their sample
 }
 
 // Begin starts the first stage of a request.
 func (r *Recorder) Begin() Sample {
 	r.notify()
-	now := Now()
-	return Sample{recorder: r, Request: Request{Began: now, Ended: [Total]time.Duration{now, now, now, now}}}
+	now, weight := Now(), r.skip.Load()+1
+	if weight > 1 && rand.Int64N(weight) != 0 {
+		weight = 0
+	}
+	return Sample{recorder: r, weight: weight, Request: Request{Began: now, Ended: [Total]time.Duration{now, now, now, now}}}
 }
 
 // Timed reports whether the request is timed.
@@ -95,9 +99,9 @@ func NewOrigin(client string, conn Conn) Origin {
 // SetOrigin may be called at any time before Finish.
 func (s *Sample) SetOrigin(o Origin) { s.Client, s.conn, s.Arrival = o.client, o.conn, o.arrival }
 
-// End ends a stage before Response now.
+// End ends a stage before Response now. Only the histograms need the end of Queue.
 func (s *Sample) End(stage Stage) {
-	if s.Timed() {
+	if s.Timed() && (stage != Queue || s.weight > 0) {
 		s.EndAt(stage, Now())
 	}
 }
@@ -110,14 +114,14 @@ func (s *Sample) Finish() {
 	if !s.Timed() {
 		return
 	}
-	r, from, now := s.recorder, s.Began, Now()
+	r, from, now := s.recorder, s.Began, s.writtenAt()
 	s.Ended[Response] = now
 	for stage, at := range s.Ended {
 		from = min(max(at, from), now) // one partition may be stored before another is copied
 		s.Ended[stage] = from
 	}
-	if period := r.skip.Load() + 1; period == 1 || rand.Int64N(period) == 0 {
-		r.count(&s.Request, period)
+	if s.weight > 0 {
+		r.count(&s.Request, s.weight)
 	}
 	if took, threshold := s.Took(), time.Duration(r.threshold.Load()); took >= threshold && threshold > 0 {
 		if s.conn != nil {
@@ -126,6 +130,13 @@ func (s *Sample) Finish() {
 		r.addSlow(&s.Request, took)
 	}
 	*s = Sample{}
+}
+
+func (s *Sample) writtenAt() time.Duration {
+	if s.conn == nil {
+		return Now()
+	}
+	return s.conn.WrittenAt()
 }
 
 func (r *Recorder) count(request *Request, weight int64) {
