@@ -32,6 +32,7 @@ type Engine struct {
 
 	staging   atomic.Bool // see EnableStaging
 	reclaimer atomic.Pointer[Reclaimer]
+	relay     atomic.Pointer[Relay]
 	stalled   atomic.Uint64 // a DiskSet; see StalledDisks
 
 	spare spareReads // answers that wait for their consumers

@@ -188,12 +188,12 @@ func (s *shard) useDisk(d disk.Disk) {
 // do; 0 polls. The error is that the disk is broken or closed: the shard is over.
 func (s *shard) turn(wait time.Duration) error {
 	s.readClocks()
-	s.takeMessages()
-	s.publishStates() // followers copy while this shard writes
+	s.takeAndRelay()
 	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {
 		target.expire(s)
 	}
 	s.settle()
+	s.relay()
 
 	timeout := s.sleepFor(wait)
 	var err error
@@ -228,6 +228,7 @@ func (s *shard) turn(wait time.Duration) error {
 // of 200 KiB takes as long as writing it.)
 func (s *shard) hurry() error {
 	s.report()
+	s.relay()
 	flushing, rounds := s.journal.flushing, s.commit.front.pending
 	s.startJournalFlush()
 	s.startFlush()

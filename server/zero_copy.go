@@ -91,6 +91,12 @@ type followerConn struct {
 	err        error
 }
 
+// Unwrap implements replication.CountingConn.
+func (c *followerConn) Unwrap() net.Conn { return c.Conn }
+
+// CountWritten implements replication.CountingConn.
+func (c *followerConn) CountWritten(bytes int) { c.counters.followerCopied.Add(int64(bytes)) }
+
 // WriteBuffers implements tlsconn.BuffersWriter.
 func (c *followerConn) WriteBuffers(parts *net.Buffers) (int64, error) {
 	if c.sender == nil {

@@ -68,6 +68,7 @@ type Frame struct {
 	feeds           []*feed // of each part of read
 	payload         [][]byte
 	vector, writing net.Buffers
+	sent            int // bytes that a direct write has sent
 
 	// Incoming batches.
 	memory   *[]byte
@@ -82,7 +83,7 @@ func newFrame() *Frame {
 	if !pooled {
 		f = new(Frame)
 		f.group.Owner = frameOwner{f}
-		f.read.Done = func(*engine.Read) { f.link.node.post(f) }
+		f.read.Done = func(*engine.Read) { f.link.node.postFromShard(f) }
 	}
 	return f
 }
@@ -102,7 +103,7 @@ type frameOwner struct{ frame *Frame }
 func (frameOwner) Consumed(*engine.AppendGroup) {}
 
 // Answered implements engine.AppendOwner.
-func (o frameOwner) Answered(*engine.AppendGroup) { o.frame.link.node.post(o.frame) }
+func (o frameOwner) Answered(*engine.AppendGroup) { o.frame.link.node.postFromShard(o.frame) }
 
 // Release frees the frame and its batches. It may be called from any goroutine.
 func (f *Frame) Release() {
@@ -116,7 +117,7 @@ func (f *Frame) Release() {
 		putPayload(f.memory)
 	}
 	f.lane, f.grants, f.payloadBytes, f.link, f.memory, f.received = 0, [laneCount]int64{}, 0, nil, nil, nil
-	f.withheld, f.entries, f.read.Parts = 0, f.entries[:0], f.read.Parts[:0]
+	f.sent, f.withheld, f.entries, f.read.Parts = 0, 0, f.entries[:0], f.read.Parts[:0]
 	f.feeds, f.payload, f.vector, f.group.Appends = emptied(f.feeds), emptied(f.payload), emptied(f.vector), emptied(f.group.Appends)
 	frames.Put(f)
 }

@@ -23,6 +23,9 @@ const TickInterval = 50 * time.Millisecond
 // that wait. The others keep their place in the queue, so each is stepped at least every timedShare ticks.
 const timedPerTick, timedShare = 1024, 16
 
+// relayEventsMax bounds the work of Relay.
+const relayEventsMax = 32
+
 // ErrDeferred is returned by Topic.Log for a log that the broker will create later. A later Update must repeat the topic.
 var ErrDeferred = errors.New("replication: the log is not created yet")
 
@@ -61,8 +64,10 @@ type Options struct {
 	// DoubtChanged, if set, is called when the result of Doubts changes.
 	DoubtChanged func(log meta.LogID, doubted bool)
 	// Wake asks for a call of Step. It is called from any goroutine.
-	Wake   func()
-	Logger *slog.Logger
+	Wake func()
+	// WakeFromShard, if set, replaces Wake in the engine's callbacks. It asks for a call of Relay or Step.
+	WakeFromShard func()
+	Logger        *slog.Logger
 }
 
 // Settings are the broker configurations that concern replication.
@@ -134,8 +139,9 @@ type Node struct {
 	leaving        bool // the broker is shutting down
 	metrics        Metrics
 
-	mu             sync.Mutex // guards events
+	mu             sync.Mutex // guards the next fields
 	events, spares []event
+	woken          bool // Wake was called for events
 }
 
 // event is a completion that arrived from another thread.
@@ -159,11 +165,24 @@ func NewNode(options Options) *Node {
 func (n *Node) post(e event) {
 	n.mu.Lock()
 	n.events = append(n.events, e)
-	first := len(n.events) == 1
+	first := !n.woken
+	n.woken = true
 	n.mu.Unlock()
 	if first {
 		n.options.Wake()
 	}
+}
+
+// postFromShard is post for the events that each batch causes.
+func (n *Node) postFromShard(e event) {
+	if n.options.WakeFromShard == nil {
+		n.post(e)
+		return
+	}
+	n.mu.Lock()
+	n.events = append(n.events, e)
+	n.mu.Unlock()
+	n.options.WakeFromShard()
 }
 
 // Apply takes the next image. The following Step sends the new roles to the shards.
@@ -188,18 +207,28 @@ func (n *Node) Apply(u Update) {
 }
 
 // Step handles everything that has happened, at the monotonic time now.
-func (n *Node) Step(now time.Duration) {
-	n.now, n.running, n.steppedAt = now, n.running+min(now-n.steppedAt, 2*TickInterval), now
+func (n *Node) Step(now time.Duration) { n.step(now, true) }
+
+// Relay is a Step that is short enough for a shard's thread: it handles a few of the engine's events and no timeouts.
+// If there is more to do, it does nothing and returns false.
+func (n *Node) Relay(now time.Duration) bool { return n.step(now, false) }
+
+func (n *Node) step(now time.Duration, full bool) bool {
 	n.mu.Lock()
 	events := n.events
-	n.events = n.spares[:0]
+	if !full && (n.woken || len(events)+len(n.dirty) > relayEventsMax) {
+		n.mu.Unlock()
+		return false
+	}
+	n.events, n.woken = n.spares[:0], false
 	n.mu.Unlock()
+	n.now, n.running, n.steppedAt = now, n.running+min(now-n.steppedAt, 2*TickInterval), now
 	for _, e := range events {
 		e.handle()
 	}
 	clear(events)
 	n.spares = events
-	if now >= n.tickAt {
+	if full && now >= n.tickAt {
 		n.tick()
 	}
 	for i := 0; i < len(n.dirty); i++ {
@@ -218,6 +247,7 @@ func (n *Node) Step(now time.Duration) {
 	n.reportLogs()
 	n.reportDisputes()
 	n.reportCompactions()
+	return true
 }
 
 func (n *Node) tick() {

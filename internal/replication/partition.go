@@ -93,7 +93,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		p.recall(n.options.Stored)
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {
-			log.Watch(func() { n.post(p) })
+			log.Watch(func() { n.postFromShard(p) })
 		}
 	}
 	if m.LeaderEpoch != p.meta.LeaderEpoch {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/internal/base/logqueue"
@@ -13,24 +14,21 @@ import (
 	"ringlog/replica"
 )
 
-const (
-	// sendQueueMax bounds the frames queued for a peer that does not read. One more closes the connection.
-	sendQueueMax = 4096
-	// pauseMax is the most time that one step counts. A process that was suspended must not blame its peers.
-	pauseMax = time.Second
-)
+// pauseMax is the most time that one step counts. A process that was suspended must not blame its peers.
+const pauseMax = time.Second
 
 // Dialer connects to the Serve method of another broker.
 type Dialer func(ctx context.Context, broker int32) (net.Conn, error)
 
 // Service runs a Node over real connections and a real clock. It is safe for concurrent use.
 type Service struct {
-	dial    Dialer
-	logger  *ratelog.Logger
-	wake    chan struct{}
-	ctx     context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	dial     Dialer
+	logger   *ratelog.Logger
+	wake     chan struct{}
+	ctx      context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	relayDue atomic.Bool // a shard has posted an event without waking run
 
 	mu        sync.Mutex
 	node      *Node
@@ -41,12 +39,13 @@ type Service struct {
 	dueAt     time.Duration // when timer fires
 }
 
-// Start starts a Service, which supplies options.Dial and options.Wake.
+// Start starts a Service, which supplies options.Dial, options.Wake and options.WakeFromShard.
 func Start(options Options, dial Dialer) *Service {
 	s := &Service{dial: dial, logger: ratelog.New(options.Logger, ratelog.Interval), wake: make(chan struct{}, 1), steppedAt: time.Now()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	options.Dial, options.Wake = s.connect, s.signal
+	options.Dial, options.Wake, options.WakeFromShard = s.connect, s.signal, s.signalFromShard
 	s.node, s.timer = NewNode(options), time.NewTimer(0)
+	options.Engine.SetRelay(s.relay)
 	s.running.Go(s.run)
 	return s
 }
@@ -62,11 +61,39 @@ func (s *Service) Do(f func(*Node)) bool {
 		f(s.node)
 	}
 	s.node.Step(s.advance())
-	if pause := s.node.Pause(); s.now >= s.dueAt || s.now+pause < s.dueAt {
+	s.schedule(s.now >= s.dueAt)
+	return !s.closed
+}
+
+// schedule sets the timer for the next step. It postpones that step only if the one that was due is done.
+func (s *Service) schedule(done bool) {
+	if pause := s.node.Pause(); done || s.now+pause < s.dueAt {
 		s.dueAt = s.now + pause
 		s.timer.Reset(pause)
 	}
-	return !s.closed
+}
+
+func (s *Service) signalFromShard() {
+	if s.relayDue.Store(true); s.ctx.Err() != nil { // the shard may be ending too
+		s.signal()
+	}
+}
+
+// relay implements engine.Relay.
+func (s *Service) relay(idle bool) (ran bool) {
+	if !s.relayDue.Load() || !s.relayDue.Swap(false) {
+		return false
+	}
+	if idle && s.mu.TryLock() {
+		if ran = s.node.Relay(s.advance()); ran {
+			s.schedule(false)
+		}
+		s.mu.Unlock()
+	}
+	if !ran {
+		s.signal()
+	}
+	return ran
 }
 
 // advance moves the Service's time to the present.
@@ -127,38 +154,8 @@ func (s *Service) run() {
 	}
 }
 
-// connection implements Conn.
-type connection struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	queue  chan *Frame
-}
-
-func (s *Service) newConnection() *connection {
-	ctx, cancel := context.WithCancel(s.ctx)
-	return &connection{ctx: ctx, cancel: cancel, queue: make(chan *Frame, sendQueueMax)}
-}
-
-// Send implements Conn.
-func (c *connection) Send(f *Frame) {
-	if len(c.queue) == cap(c.queue) {
-		c.cancel()
-	}
-	if c.ctx.Err() != nil { // no frame may follow one that was dropped
-		f.Release()
-		return
-	}
-	c.queue <- f
-}
-
-// Close implements Conn.
-func (c *connection) Close() {
-	c.cancel()
-	close(c.queue)
-}
-
 func (s *Service) connect(link *Link) Conn {
-	c := s.newConnection()
+	c := newConnection(s.ctx)
 	s.running.Go(func() {
 		socket, err := s.dial(c.ctx, link.Broker)
 		if err == nil {
@@ -175,7 +172,7 @@ func (s *Service) connect(link *Link) Conn {
 
 // Serve replicates to a follower until the connection ends, and closes it.
 func (s *Service) Serve(broker int32, socket net.Conn) {
-	c := s.newConnection()
+	c := newConnection(s.ctx)
 	var link *Link
 	if !s.Do(func(n *Node) { link = n.Accept(broker, c); s.running.Add(1) }) {
 		_ = socket.Close() // nothing was written
@@ -189,7 +186,7 @@ func (s *Service) Serve(broker int32, socket net.Conn) {
 func (s *Service) pump(link *Link, c *connection, socket net.Conn) {
 	context.AfterFunc(c.ctx, func() { _ = socket.Close() })
 	s.running.Go(func() { c.write(socket) })
-	reader := bufio.NewReader(socket)
+	reader := bufio.NewReaderSize(socket, directBytesMax)
 	for {
 		f, err := ReadFrame(reader)
 		if errors.Is(err, errMalformed) {
@@ -199,16 +196,5 @@ func (s *Service) pump(link *Link, c *connection, socket net.Conn) {
 			s.Do(func(*Node) { link.Close() })
 			return
 		}
-	}
-}
-
-func (c *connection) write(socket net.Conn) {
-	for f := range c.queue {
-		if c.ctx.Err() == nil {
-			if _, err := f.WriteTo(socket); err != nil {
-				c.cancel()
-			}
-		}
-		f.Release()
 	}
 }

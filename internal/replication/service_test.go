@@ -8,17 +8,18 @@ import (
 	"log/slog"
 	"testing"
 
+	"ringlog/engine"
 	"ringlog/replica"
 )
 
 func startIdleService() *Service {
-	return Start(Options{Logger: slog.New(slog.DiscardHandler), Disk: func() DiskHealth { return DiskHealth{} }}, nil)
+	return Start(Options{Engine: new(engine.Engine), Logger: slog.New(slog.DiscardHandler), Disk: func() DiskHealth { return DiskHealth{} }}, nil)
 }
 
 func TestNoFrameFollowsOneThatWasDropped(t *testing.T) {
 	s := startIdleService()
 	defer s.Close()
-	c := s.newConnection()
+	c := newConnection(s.ctx)
 	for range sendQueueMax + 1 {
 		c.Send(newFrame())
 	}

@@ -50,6 +50,18 @@ func putPayload(memory *[]byte) { payloads[bits.Len(uint(len(*memory)-1))].Put(m
 
 // WriteTo writes the frame without copying its batches.
 func (f *Frame) WriteTo(w io.Writer) (int64, error) {
+	f.encode()
+	f.writing = f.vector
+	skip := f.sent
+	for ; skip > len(f.writing[0]); f.writing = f.writing[1:] {
+		skip -= len(f.writing[0])
+	}
+	f.writing[0] = f.writing[0][skip:]
+	return tlsconn.WriteBuffers(w, &f.writing)
+}
+
+// encode lists the bytes of the frame in vector.
+func (f *Frame) encode() {
 	b := slices.Grow(f.encoded[:0], headerBytes)[:headerBytes]
 	b = appendNumbers(b, wireVersion, int64(f.lane), int64(f.ticket), f.withheld)
 	b = appendNumbers(b, f.grants[:]...)
@@ -74,8 +86,6 @@ func (f *Frame) WriteTo(w io.Writer) (int64, error) {
 	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[headerBytes:], castagnoli))
 	binary.LittleEndian.PutUint32(b[8:], prefixes)
 	f.encoded, f.vector = b, append(append(f.vector[:0], b), f.payload...)
-	f.writing = f.vector
-	return tlsconn.WriteBuffers(w, &f.writing)
 }
 
 func appendNumbers(b []byte, numbers ...int64) []byte {

@@ -37,10 +37,14 @@ func (p *process) serve(epoch int64) {
 	p.engine, p.coordinators = stepper, make(map[*history]*coordinator)
 	p.node = replication.NewNode(replication.Options{
 		NodeID: p.id, BrokerEpoch: epoch, Engine: stepper.Engine, Stored: p.stored, Logger: p.logger, Dial: p.dial, Propose: p.propose, LeaseValid: p.leaseValid,
-		SetAside: p.setAside,
-		Wake:     func() {}, // every input is followed by a step
-		Disk:     func() replication.DiskHealth { return replication.DiskHealth{Stalled: w.now < p.diskStall} },
+		SetAside:      p.setAside,
+		Wake:          func() {}, // every input is followed by a step
+		WakeFromShard: func() {},
+		Disk:          func() replication.DiskHealth { return replication.DiskHealth{Stalled: w.now < p.diskStall} },
 	})
+	if node := p.node; p.id%2 == 1 { // the others behave like shards that are too busy
+		stepper.SetRelay(func(idle bool) bool { return idle && p.running() && node.Relay(w.now) })
+	}
 	p.node.Step(w.now)
 	p.applyImage()
 	p.every(replication.TickInterval, p.stepCoordinators)

@@ -1,0 +1,32 @@
+package engine
+
+const (
+	// relayMessagesMax is the most messages that a turn may have taken for its shard to count as idle.
+	relayMessagesMax = 8
+	// relayRoundsMax covers the longest chain: an append, the reads for its followers, and their frames.
+	relayRoundsMax = 2
+)
+
+// Relay continues, on a shard's thread, the work that the shard's callbacks have left for it. That saves a thread
+// handoff in each direction. Unless idle is set, it should pass the work to another goroutine. It reports whether it has
+// done any. It must not block or wait for the engine, and several shards may call it at once.
+type Relay func(idle bool) (ran bool)
+
+// SetRelay makes every shard call relay after it has run callbacks and before it sleeps.
+func (e *Engine) SetRelay(relay Relay) { e.relay.Store(&relay) }
+
+func (s *shard) relay() (ran bool) {
+	relay := s.engine.relay.Load()
+	return relay != nil && (*relay)(len(s.taken) <= relayMessagesMax)
+}
+
+// takeAndRelay handles the messages, and those that the relay sends in response. Followers thus get a batch before this
+// shard writes it.
+func (s *shard) takeAndRelay() {
+	for range relayRoundsMax {
+		s.takeMessages()
+		if s.publishStates(); !s.relay() {
+			return
+		}
+	}
+}
