@@ -3,6 +3,7 @@ package buffer
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 )
 
@@ -16,6 +17,8 @@ type oversized struct {
 	slot    chan struct{} // full while the buffer is out; guards arena
 	arena   arena
 	waiters atomic.Int32
+	// unmapping frees the previous buffer. That takes milliseconds, and it is usually a shard that releases it.
+	unmapping sync.WaitGroup
 }
 
 // TryGetOversized returns a page-aligned buffer of exactly sizeBytes outside of the budget, or nil
@@ -52,6 +55,7 @@ func (p *Pool) Contended() bool {
 
 // mapOversized creates the buffer. REQUIRES: the caller has filled the slot.
 func (p *Pool) mapOversized(sizeBytes int) (*Buffer, error) {
+	p.oversized.unmapping.Wait()
 	if err := ProbeAddressSpace(int64(sizeBytes) + hugePageBytes); err != nil {
 		<-p.oversized.slot
 		return nil, err
@@ -63,7 +67,8 @@ func (p *Pool) mapOversized(sizeBytes int) (*Buffer, error) {
 }
 
 func (p *Pool) giveBackOversized(b *Buffer) {
-	_ = p.oversized.arena.close() // fails only for an invalid range
+	released := p.oversized.arena
+	p.oversized.unmapping.Go(func() { _ = released.close() }) // fails only for an invalid range
 	b.memory, p.oversized.arena = nil, arena{}
 	<-p.oversized.slot
 	p.mu.Lock()

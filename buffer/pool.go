@@ -54,7 +54,9 @@ type Pool struct {
 		touchedCount int
 		// emptied are free chunks in touched whose page was replaced, and so is missing until refill.
 		emptied bitset
-		closed  bool
+		// replacingBytes is released and waits for replaceQueued. It counts as in use.
+		replacingBytes int64
+		closed         bool
 
 		// refused says that TryGet sent somebody away since the last call
 		// of the notify functions.
@@ -276,16 +278,22 @@ func (p *Pool) giveBack(b *Buffer) {
 		p.giveBackOversized(b)
 		return
 	}
-	replaced, reusable := p.replaceExposed(b)
-	if !reusable {
+	if p.queueReplacement(b) {
 		return
 	}
+	if replaced, reusable := p.replaceExposed(b); reusable {
+		p.free(b, replaced)
+	}
+}
+
+// free makes the block of b available. emptied says that its pages are missing.
+func (p *Pool) free(b *Buffer, emptied bool) {
 	if p.poison != nil {
 		p.poison.freed(b.memory, b.page)
 	}
 	p.mu.Lock()
 	p.mu.buddy.give(b.page, b.order)
-	if replaced && p.poison == nil { // poisoning has filled the new pages
+	if emptied && p.poison == nil { // poisoning has filled the new pages
 		p.noteEmptiedLocked(b)
 	}
 	p.inUseBytes.Add(-int64(len(b.memory)))

@@ -1,6 +1,9 @@
 package buffer
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
 // A page that is touched for the first time costs its zeroing there and then:
 // measured here, 2 ms for a huge page, which holds up whoever appends and
@@ -17,12 +20,15 @@ const (
 	// memory first: 2 to 4 ms, so the pool grows by 100 to 200 MB/s. With a fixed pause of 6 ms that was a third of what a busy broker
 	// used. With 15 times as long it grew so slowly that consumers a quarter of a second behind were served from the disk.)
 	warmPauses = 4
+	// warmPauseMax keeps one slow page from leaving the next ones to those who append.
+	warmPauseMax = 16 * time.Millisecond
 )
 
 // warmth is the state of a pool that is kept warm; guarded by Pool.mu.
 type warmth struct {
 	aheadBytes int64         // touched and free memory to keep ready; 0 is a pool that is not kept warm
 	wanted     chan struct{} // has one element when there is less
+	exposed    chan *Buffer  // see queueReplacement
 }
 
 // KeepWarm touches free memory of the pool ahead of its use until stop is closed:
@@ -31,13 +37,18 @@ type warmth struct {
 func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 	wanted := make(chan struct{}, 1)
 	wanted <- struct{}{}
+	exposed := make(chan *Buffer, aheadBytes/hugePageBytes)
+	var replacing sync.WaitGroup
+	replacing.Go(func() { p.replaceQueued(exposed) })
 	p.mu.Lock()
-	p.mu.warmth = warmth{aheadBytes: aheadBytes, wanted: wanted}
+	p.mu.warmth = warmth{aheadBytes: aheadBytes, wanted: wanted, exposed: exposed}
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
 		p.mu.warmth = warmth{}
 		p.mu.Unlock()
+		close(exposed)
+		replacing.Wait()
 	}()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -52,7 +63,7 @@ func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 			if !p.warm() {
 				break
 			}
-			pause.Reset(warmPauses * time.Since(began))
+			pause.Reset(min(warmPauses*time.Since(began), warmPauseMax))
 			select {
 			case <-stop:
 				return

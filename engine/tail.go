@@ -235,6 +235,9 @@ func (t *tailCache) init(s *shard) {
 // than to wait for the zeroing of fresh pages. So the cache grows at the pace
 // at which the pool is warmed.
 func (t *tailCache) get(want, need int64) *buffer.Buffer {
+	for given := int64(0); given < 2*want && t.oldest != nil && t.pool.WantsEarlyRelease(t.oldest.buffer); t.evict() {
+		given += int64(len(t.oldest.bytes))
+	}
 	for {
 		if b := t.getWarm(want); b != nil {
 			return b

@@ -80,7 +80,8 @@ func (s *Server) trim() {
 			return
 		case <-ticker.C:
 		}
-		requests := s.listener.Metrics().Requests.Load()
+		m := s.engine.Metrics() // also sees replication and the other frontends
+		requests := s.listener.Metrics().Requests.Load() + m.Commits + m.RelaxedAppends + m.TailReads + m.ColdReads
 		if requests == last {
 			for _, pool := range []*buffer.Pool{s.pools.frames, s.pools.tail, s.pools.cold} {
 				pool.Trim()

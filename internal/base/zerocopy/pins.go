@@ -48,9 +48,14 @@ func (p *pins) count() int {
 	return len(p.pages)
 }
 
-// add pins a page for h, or returns false at the limit.
+// add pins a page for h, or returns false at the limit. The caller may be a shard, so the scan, which asks the kernel
+// about every holder, runs in the background and starts early.
 func (p *pins) add(h *holder, page uint64, end int64) bool {
-	return p.tryAdd(h, page, end) || p.reclaim() && p.tryAdd(h, page, end)
+	added := p.tryAdd(h, page, end)
+	if 2*p.count() >= p.pagesMax && p.beginScan() {
+		go p.finishScan()
+	}
+	return added
 }
 
 func (p *pins) tryAdd(h *holder, page uint64, end int64) bool {
@@ -80,19 +85,29 @@ func (p *pins) clamp(h *holder) {
 	}
 }
 
-// reclaim unpins the pages whose bytes have left the kernel. It returns false if a scan is running or was too recent.
-func (p *pins) reclaim() bool {
+// reclaim unpins the pages whose bytes have left the kernel, unless a scan is running or was too recent.
+func (p *pins) reclaim() {
+	if p.beginScan() {
+		p.finishScan()
+	}
+}
+
+func (p *pins) beginScan() bool {
 	if !p.scanning.TryLock() {
 		return false
 	}
+	due := !time.Now().Before(p.nextScan)
+	if !due {
+		p.scanning.Unlock()
+	}
+	return due
+}
+
+func (p *pins) finishScan() {
 	defer p.scanning.Unlock()
 	start := time.Now()
-	if start.Before(p.nextScan) {
-		return false
-	}
 	p.scan()
 	p.nextScan = time.Now().Add(min(reclaimPause*time.Since(start), time.Second))
-	return true
 }
 
 func (p *pins) scan() {

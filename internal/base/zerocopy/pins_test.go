@@ -35,3 +35,18 @@ func TestBytesThatTheSocketDidNotTakePinNothing(t *testing.T) {
 		t.Error("the page stays pinned")
 	}
 }
+
+func TestSendersDoNotWaitForAScan(t *testing.T) {
+	respond := make(chan struct{})
+	p, h := newPins(2, func(endpoints) (int64, bool) { <-respond; return 0, true }), new(holder)
+	h.sent.Store(100)
+	if !p.add(h, 1, 50) || !p.add(h, 2, 100) || p.add(h, 3, 150) {
+		t.Fatal("two pages should fit while the scan waits, and not a third")
+	}
+	close(respond)
+	p.scanning.Lock()
+	defer p.scanning.Unlock()
+	if p.count() != 0 {
+		t.Errorf("%d pages are pinned after the scan", p.count())
+	}
+}

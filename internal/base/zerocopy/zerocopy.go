@@ -44,7 +44,11 @@ func New(memory *buffer.Pool, pinnedBytesMax int64) (*Splicer, error) {
 }
 
 // Close releases the descriptors. No Sender may be in use.
-func (s *Splicer) Close() { s.kernel.close() }
+func (s *Splicer) Close() {
+	s.pins.scanning.Lock()
+	defer s.pins.scanning.Unlock()
+	s.kernel.close()
+}
 
 // PinnedBytes is the size of the pages that sockets may still refer to.
 func (s *Splicer) PinnedBytes() int64 {
