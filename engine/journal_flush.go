@@ -85,8 +85,8 @@ func (q *commitJournal) flushed() {
 // gain more from overlapping the next frame's write with their fsync.
 const durableWriteMax = 32 << 10
 
-// combineFlush makes the write of f its flush too, which saves a round trip through the shard
-// and a kernel worker. Such a write covers only itself, so all earlier frames must be durable.
+// combineFlush makes the write of f its flush too, which saves a round trip through the shard.
+// Such a write covers only itself, so all earlier frames must be durable.
 func (q *commitJournal) combineFlush(f *frame) {
 	op, now := &f.ops[0].op, q.shard.now
 	if q.durableWrites && q.first == f && f.flushBy <= now && len(f.ops) == 1 && len(op.Buffer) <= durableWriteMax {

@@ -309,12 +309,9 @@ func (d *Disk) InFlight() int { return d.inFlight }
 // Info describes this implementation.
 func (d *Disk) Info() disk.Info { return d.info }
 
-// DurableWrites implements disk.DurableWriter. It trusts RWF_DSYNC only on ext4 and XFS, where
-// the kernel issues a FUA write or runs the fsync itself.
+// DurableWrites implements disk.DurableWriter.
 func (d *Disk) DurableWrites() bool {
-	var status unix.Statfs_t
-	return d.info.Direct && unix.Fstatfs(d.rootFD, &status) == nil &&
-		(status.Type == unix.EXT4_SUPER_MAGIC || status.Type == unix.XFS_SUPER_MAGIC)
+	return d.info.Direct && system.TakesDurableWrites(d.root)
 }
 
 // Close waits for what the kernel and the helper have, ends the rest with

@@ -13,15 +13,14 @@ import (
 // times when nothing of it is in memory, and a start reads those of all logs.
 const listers = 16
 
-// helper makes the calls io_uring has no opcode for, on goroutines of its own. One makes one at a
-// time: they are rare, and two syncfs at once only slow each other down. Directories
-// have others.
+// helper makes the calls that io_uring has no opcode for, on its own goroutines. syncfs can take seconds, and two at once
+// only slow each other down, so it has one to itself. So has statfs, for which appends wait when they reserve space.
 type helper struct {
 	root  *os.Root
 	waker *waker
-	jobs  chan helperJob // as long as there are slots: handing over never blocks
-	lists chan helperJob // the same, of directories to be read, files to shrink and mappings to prefault
-	ended sync.WaitGroup
+	// Each is as long as there are slots, so that handing over never blocks.
+	syncs, space, others chan helperJob
+	ended                sync.WaitGroup
 
 	finished struct {
 		sync.Mutex
@@ -40,18 +39,20 @@ type helperJob struct {
 
 // newHelper starts a helper for a Disk with slots slots.
 func newHelper(root *os.Root, slots int, w *waker) *helper {
-	h := &helper{root: root, waker: w, jobs: make(chan helperJob, slots), lists: make(chan helperJob, slots)}
-	h.ended.Go(func() { h.work(h.jobs) })
+	h := &helper{root: root, waker: w, syncs: make(chan helperJob, slots), space: make(chan helperJob, slots), others: make(chan helperJob, slots)}
+	h.ended.Go(func() { h.work(h.syncs) })
+	h.ended.Go(func() { h.work(h.space) })
 	for range listers {
-		h.ended.Go(func() { h.work(h.lists) })
+		h.ended.Go(func() { h.work(h.others) })
 	}
 	return h
 }
 
 // close waits for what the helper has and ends it.
 func (h *helper) close() {
-	close(h.jobs)
-	close(h.lists)
+	close(h.syncs)
+	close(h.space)
+	close(h.others)
 	h.ended.Wait()
 }
 
@@ -66,10 +67,13 @@ func (h *helper) take() []helperJob {
 
 // give hands an operation over.
 func (h *helper) give(job helperJob) {
-	if job.op.Kind == disk.ReadDirectory || job.op.Kind == disk.Shrink || job.op.Kind == disk.Prefault {
-		h.lists <- job
-	} else {
-		h.jobs <- job
+	switch job.op.Kind {
+	case disk.SyncFilesystem:
+		h.syncs <- job
+	case disk.FreeSpace:
+		h.space <- job
+	default:
+		h.others <- job
 	}
 }
 
@@ -94,6 +98,9 @@ func (h *helper) run(job helperJob) (err error) {
 	case disk.Preallocate:
 		return system.Preallocate(job.fd, op.Offset, op.Length)
 	case disk.ZeroRange:
+		if system.IsZero(job.fd, op.Offset, op.Length) { // usual at startup; saves a file system transaction for each log
+			return nil
+		}
 		return system.ZeroRange(job.fd, op.Offset, op.Length)
 	case disk.Exchange:
 		return system.Exchange(h.root, op.Path, op.NewPath)

@@ -3,6 +3,8 @@ package uring
 import (
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"ringlog/engine/disk"
 )
 
@@ -10,11 +12,15 @@ import (
 type watchedRing struct {
 	Ring
 	reads []uint8
+	write Entry // the last one
 }
 
 func (r *watchedRing) Push(e Entry) {
 	if e.Opcode == opRead {
 		r.reads = append(r.reads, e.EntryFlags)
+	}
+	if e.Opcode == opWrite {
+		r.write = e
 	}
 	r.Ring.Push(e)
 }
@@ -22,19 +28,7 @@ func (r *watchedRing) Push(e Entry) {
 // The first read of a file may have to find out where its blocks are, by another read. The owner's thread, which has all others
 // to serve, leaves that to the kernel's workers; from then on, and for a file too small for that, a read is submitted directly.
 func TestOwnerDoesNotWaitForTheMapOfAFile(t *testing.T) {
-	if err := Probe(); err != nil {
-		t.Skipf(noRing, err)
-	}
-	var watched *watchedRing
-	maker := Maker{Name: "watched", New: func(entries int) (Ring, error) {
-		r, err := own.New(entries)
-		watched = &watchedRing{Ring: r}
-		return watched, err
-	}}
-	d, err := Over(maker, t.TempDir(), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	d, watched := openWatched(t)
 	defer closeDisk(t, d)
 	for _, c := range []struct {
 		name  string
@@ -57,5 +51,32 @@ func TestOwnerDoesNotWaitForTheMapOfAFile(t *testing.T) {
 			t.Errorf("%s file: reads have the flags %v, want %v", c.name, watched.reads, c.want)
 		}
 		must(t, d, &disk.Operation{Kind: disk.Close, File: file})
+	}
+}
+
+func openWatched(t *testing.T) (disk.Disk, *watchedRing) {
+	if err := Probe(); err != nil {
+		t.Skipf(noRing, err)
+	}
+	var watched *watchedRing
+	maker := Maker{Name: "watched", New: func(entries int) (Ring, error) {
+		r, err := own.New(entries)
+		watched = &watchedRing{Ring: r}
+		return watched, err
+	}}
+	d, err := Over(maker, t.TempDir(), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d, watched
+}
+
+func TestOwnerDoesNotRunTheFsyncOfADurableWrite(t *testing.T) {
+	d, watched := openWatched(t)
+	defer closeDisk(t, d)
+	file := must(t, d, &disk.Operation{Kind: disk.Open, Path: "journal", Flags: disk.Create}).File
+	must(t, d, &disk.Operation{Kind: disk.Write, Flags: disk.Durable, File: file, Buffer: disk.AlignedBytes(disk.BlockBytes)})
+	if e := watched.write; e.Flags != unix.RWF_DSYNC || e.EntryFlags != entryAsync {
+		t.Errorf("the write was submitted as %+v", e)
 	}
 }

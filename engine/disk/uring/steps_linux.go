@@ -61,7 +61,7 @@ func (s *slot) closeParents() {
 func (d *Disk) begin(s *slot) {
 	op := s.op
 	switch op.Kind {
-	case disk.SyncFilesystem, disk.ReadDirectory, disk.Exchange, disk.FreeSpace, disk.Shrink, disk.Map, disk.Prefault, disk.Unmap:
+	case disk.SyncFilesystem, disk.ReadDirectory, disk.Exchange, disk.FreeSpace, disk.Shrink, disk.ZeroRange, disk.Map, disk.Prefault, disk.Unmap:
 		d.giveToHelper(s)
 	case disk.Rename, disk.Unlink, disk.MakeDirectory, disk.RemoveDirectory:
 		// Their opcodes follow symbolic links in the directories above, so these
@@ -132,23 +132,14 @@ func (d *Disk) act(s *slot) {
 				e.EntryFlags = entryAsync
 			}
 		} else if op.Flags&disk.Durable != 0 {
-			e.Flags = unix.RWF_DSYNC
+			// If the device finishes the write before its submission returns, the submitting thread does the fsync.
+			e.Flags, e.EntryFlags = unix.RWF_DSYNC, entryAsync
 		}
 		d.push(s, s.target.fd, e)
 	case disk.Flush:
 		d.push(s, s.target.fd, Entry{Opcode: opFsync, Flags: fsyncDatasync})
-	case disk.Preallocate, disk.ZeroRange:
-		if op.Kind == disk.ZeroRange && system.IsZero(s.target.fd, op.Offset, op.Length) {
-			// Else it is a transaction of the file system. A start asks for it once for each log,
-			// and mostly there is nothing.
-			d.finish(s.index, 0, nil)
-			return
-		}
-		e := Entry{Opcode: opFallocate, Offset: uint64(op.Offset), Address: uint64(op.Length)}
-		if op.Kind == disk.ZeroRange {
-			e.Length = unix.FALLOC_FL_ZERO_RANGE
-		}
-		d.push(s, s.target.fd, e)
+	case disk.Preallocate:
+		d.push(s, s.target.fd, Entry{Opcode: opFallocate, Offset: uint64(op.Offset), Address: uint64(op.Length)})
 	case disk.Open:
 		d.open(s, d.info.Direct)
 	case disk.Close:
@@ -257,7 +248,7 @@ func (d *Disk) onFailure(s *slot, cause syscall.Errno) {
 		s.step = openBuffered
 		d.open(s, false)
 		return
-	case (kind == disk.Preallocate || kind == disk.ZeroRange) && (cause == syscall.EOPNOTSUPP || cause == syscall.ENOSYS),
+	case kind == disk.Preallocate && (cause == syscall.EOPNOTSUPP || cause == syscall.ENOSYS),
 		kind == disk.MakeDirectory && s.step == act && cause == syscall.EEXIST:
 		d.giveToHelper(s) // which knows what replaces it, and whether a directory is there
 		return

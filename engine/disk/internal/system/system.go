@@ -145,3 +145,11 @@ func Cause(err error) error {
 	}
 	return err
 }
+
+func writeAndFlush(descriptor int, data []byte, offset int64) (int, error) {
+	n, err := Retry(func() (int, error) { return unix.Pwrite(descriptor, data, offset) })
+	if err == nil {
+		err = Flush(descriptor)
+	}
+	return n, err
+}

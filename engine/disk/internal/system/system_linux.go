@@ -33,6 +33,27 @@ func TakesDirect(root *os.Root) bool {
 	return err == nil
 }
 
+// TakesDurableWrites reports whether RWF_DSYNC can be trusted below root. That is so only on ext4 and XFS, where the
+// kernel issues a FUA write or runs the fsync itself.
+func TakesDurableWrites(root *os.Root) bool {
+	directory, err := root.Open(".")
+	if err != nil {
+		return false
+	}
+	defer directory.Close()
+	var status unix.Statfs_t
+	return unix.Fstatfs(int(directory.Fd()), &status) == nil && (status.Type == unix.EXT4_SUPER_MAGIC || status.Type == unix.XFS_SUPER_MAGIC)
+}
+
+// WriteDurably is pwrite with RWF_DSYNC. Where the kernel or a seccomp profile rejects that call, it writes and fsyncs.
+func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
+	n, err := Retry(func() (int, error) { return unix.Pwritev2(descriptor, [][]byte{data}, offset, unix.RWF_DSYNC) })
+	if notSupported(err) || err == syscall.EPERM {
+		return writeAndFlush(descriptor, data, offset)
+	}
+	return n, err
+}
+
 // Flush is fdatasync.
 func Flush(descriptor int) error {
 	_, err := Retry(func() (int, error) { return 0, unix.Fdatasync(descriptor) })

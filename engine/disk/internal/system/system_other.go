@@ -16,6 +16,14 @@ const DirectFlag = 0
 // TakesDirect says whether the root's file system opens files with O_DIRECT.
 func TakesDirect(*os.Root) bool { return false }
 
+// TakesDurableWrites reports whether WriteDurably needs only one system call.
+func TakesDurableWrites(*os.Root) bool { return false }
+
+// WriteDurably writes and fsyncs.
+func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
+	return writeAndFlush(descriptor, data, offset)
+}
+
 // fullFlush is F_FULLFSYNC of macOS, where fsync leaves the device's cache alone.
 const fullFlush = 51
 
