@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/engine/disk"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/stages"
 )
@@ -14,9 +15,9 @@ import (
 // monitor thread takes the shard's P away in every system call that it sees, and so keeps waking every 20 µs.
 const yieldInterval = 5 * time.Millisecond
 
-// New opens the disks and drives each shard with a goroutine locked to its
-// thread, on which the shard's disk is opened, used and closed (a ring belongs to one
-// thread). Logs are opened one by one with Open and Create.
+// New opens the disks and drives each shard with a goroutine. Unless the disk is a disk.Parker,
+// that goroutine is locked to its thread, because a ring belongs to one thread.
+// Logs are opened one by one with Open and Create.
 func New(options Options) (*Engine, error) {
 	e, err := newEngine(options)
 	if err != nil {
@@ -29,8 +30,7 @@ func New(options Options) (*Engine, error) {
 	decided := make(chan struct{})
 	for i, s := range shards {
 		go func() {
-			// Never unlocked: the thread goes with the goroutine, and its ring's
-			// pending work with it.
+			// A thread that stays locked ends with the goroutine, and so does its ring's pending work.
 			runtime.LockOSThread()
 			errs[i] = s.openAtStartup()
 			opened.Done()
@@ -74,9 +74,14 @@ func (e *Engine) loop(s *shard) {
 		e.finish(s, err)
 		return
 	}
-	usage, release := stages.OpenUsage()
-	defer release()
-	s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
+	if _, parks := s.disk.(disk.Parker); parks {
+		runtime.UnlockOSThread()
+		s.thread = stages.NewRoamingThread(s.options.Directory, s.options.Monotonic(), stages.CurrentUsage)
+	} else {
+		usage, release := stages.OpenUsage()
+		defer release()
+		s.thread = stages.NewThread(s.options.Directory, s.options.Monotonic(), usage)
+	}
 	for yieldedAt := s.now; ; {
 		var err error
 		if s.now-yieldedAt < yieldInterval {

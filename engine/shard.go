@@ -200,7 +200,7 @@ func (s *shard) turn(wait time.Duration) error {
 	s.noteSleep()
 	s.finished, err = s.disk.Wait(s.finished[:0], timeout)
 	s.now = s.options.Monotonic()
-	s.thread.Wake(s.now)
+	s.noteWake()
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)

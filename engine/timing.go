@@ -137,6 +137,14 @@ func (s *shard) noteSleep() {
 	}
 }
 
+func (s *shard) noteWake() {
+	var delay time.Duration
+	if parker, ok := s.disk.(disk.Parker); ok {
+		delay = parker.WakeDelay()
+	}
+	s.thread.Resume(s.now, delay)
+}
+
 // Activities returns the records of the shards' background work.
 func (e *Engine) Activities() []*stages.Activity {
 	all := make([]*stages.Activity, len(e.shards))

@@ -152,6 +152,13 @@ type Watcher interface {
 	Watch(descriptor int, ready func() (again bool))
 }
 
+// Parker is a Disk whose Wait parks the goroutine instead of blocking in the kernel. Its owner should not be locked to a
+// thread, which would add two thread switches to each wake-up.
+type Parker interface {
+	// WakeDelay returns how long the last Wait took to resume after it was woken. REQUIRES: called by the owner.
+	WakeDelay() time.Duration
+}
+
 // Entry is one name in a directory.
 type Entry struct {
 	Name      string

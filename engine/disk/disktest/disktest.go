@@ -39,6 +39,7 @@ var cases = []struct {
 	{"overwriting keeps the neighbours", overwriteKeepsNeighbours},
 	{"empty buffers move nothing", emptyBuffers},
 	{"two files do not share bytes", filesAreSeparate},
+	{"a durable write is read back", durableWriteIsReadBack},
 	{"flushes succeed", flushesSucceed},
 	{"preallocate extends with zeros and keeps what is there", preallocateExtends},
 	{"zero range wipes the range only", zeroRangeWipes},

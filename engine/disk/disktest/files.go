@@ -23,6 +23,18 @@ func writeIsReadBack(r *rig) {
 	}
 }
 
+func durableWriteIsReadBack(r *rig) {
+	if _, ok := r.disk.(disk.DurableWriter); !ok {
+		return
+	}
+	file, offset := r.open("log", disk.Create), int64(blocks(2))
+	op := r.do(&disk.Operation{Kind: disk.Write, Flags: disk.Durable, File: file, Offset: offset, Buffer: pattern(blocks(1), 1)})
+	if op.Err != nil || op.Done != blocks(1) {
+		r.Fatalf("wrote %d bytes: %v", op.Done, op.Err)
+	}
+	r.expect(file, offset, op.Buffer)
+}
+
 func readsAreShortAtTheEnd(r *rig) {
 	file := r.open("log", disk.Create)
 	data := pattern(blocks(3), 1)

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -47,6 +48,9 @@ type Disk struct {
 	jobs    chan job      // closed by Close
 	wake    chan struct{} // holds one token: wakes before the next Wait merge
 	arrived chan struct{} // holds one token: the done list is not empty
+
+	openedAt    time.Time
+	signalledAt atomic.Int64 // of the first token since Wait began, counted from openedAt; or 0
 
 	finished struct {
 		sync.Mutex
@@ -89,7 +93,7 @@ func New(root string, options Options) (disk.Disk, error) {
 		options.Workers = DefaultWorkers
 	}
 	d := &Disk{
-		root: handleRoot,
+		root: handleRoot, openedAt: time.Now(),
 		info: disk.Info{
 			Name:   "portable",
 			Direct: !options.Buffered && system.TakesDirect(handleRoot),
@@ -128,6 +132,7 @@ func (d *Disk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.
 	if d.closed {
 		return d.takeFinished(finished), disk.ErrClosed
 	}
+	d.signalledAt.Store(0)
 	d.handOver()
 	before := len(finished)
 	finished = d.takeFinished(finished)
@@ -150,6 +155,7 @@ func (d *Disk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.
 				return finished, nil
 			}
 			// A token of operations that an earlier Wait has taken.
+			d.signalledAt.Store(0)
 		case <-d.wake:
 			return finished, nil
 		case <-expired:
@@ -159,18 +165,35 @@ func (d *Disk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.
 }
 
 // Wake makes a Wait return.
-func (d *Disk) Wake() {
-	select {
-	case d.wake <- struct{}{}:
-	default: // one is waiting already
-	}
-}
+func (d *Disk) Wake() { d.signal(d.wake) }
 
 // InFlight is the number of operations not yet returned by Wait.
 func (d *Disk) InFlight() int { return d.inFlight }
 
 // Info describes this implementation.
 func (d *Disk) Info() disk.Info { return d.info }
+
+// DurableWrites implements disk.DurableWriter.
+func (d *Disk) DurableWrites() bool { return d.info.Direct && system.TakesDurableWrites(d.root) }
+
+// WakeDelay implements disk.Parker.
+func (d *Disk) WakeDelay() time.Duration {
+	if at := d.signalledAt.Load(); at != 0 {
+		return time.Since(d.openedAt) - time.Duration(at)
+	}
+	return 0
+}
+
+// signal puts a token into wake or arrived, unless one is there.
+func (d *Disk) signal(tokens chan<- struct{}) {
+	if d.signalledAt.Load() == 0 {
+		d.signalledAt.CompareAndSwap(0, int64(time.Since(d.openedAt)))
+	}
+	select {
+	case tokens <- struct{}{}:
+	default:
+	}
+}
 
 // Close waits for the workers, closes every file and the root. What the
 // workers did not start ends with ErrClosed; one last Wait returns it all.
@@ -303,9 +326,6 @@ func (d *Disk) work() {
 		d.finished.jobs = append(d.finished.jobs, next)
 		d.finished.Unlock()
 		// From here on the operation is the owner's.
-		select {
-		case d.arrived <- struct{}{}:
-		default:
-		}
+		d.signal(d.arrived)
 	}
 }

@@ -23,6 +23,10 @@ func (d *Disk) run(j *job) {
 	var err error
 	switch op.Kind {
 	case disk.Write:
+		if op.Flags&disk.Durable != 0 {
+			op.Done, err = system.WriteDurably(j.descriptor(), op.Buffer, op.Offset)
+			break
+		}
 		op.Done, err = system.Retry(func() (int, error) { return unix.Pwrite(j.descriptor(), op.Buffer, op.Offset) })
 	case disk.Read:
 		// One call and no loop: behind the end of a file whose length is no

@@ -22,6 +22,7 @@ type Usage struct {
 	CPU, System time.Duration // System is part of CPU
 	RunQueue    time.Duration // runnable without a CPU
 	Faults      int64
+	Sleeps      int64 // voluntary context switches
 }
 
 // Thread records when a shard's thread was busy, blocked or waiting for a CPU. The thread alternates between runs and
@@ -33,6 +34,7 @@ type Thread struct {
 	Disk string
 
 	usage     func() (Usage, bool)
+	roaming   bool // see NewRoamingThread
 	last      Usage
 	sampledAt time.Duration
 	runs      int           // since sampledAt
@@ -84,7 +86,9 @@ func (t *Thread) Host(now time.Duration) {
 
 // Yielded begins a run after the thread has let other goroutines run instead of sleeping.
 func (t *Thread) Yielded(now time.Duration) {
-	if t.wokeAt = now; now-t.sleptAt >= runMin {
+	if t.roaming {
+		t.Resume(now, now-t.sleptAt)
+	} else if t.wokeAt = now; now-t.sleptAt >= runMin {
 		t.pending = append(t.pending, Span{t.sleptAt, now, CPU})
 	}
 }
@@ -106,6 +110,10 @@ func (t *Thread) Sleep(now time.Duration, submits bool) {
 		t.hostedAt.Store(int64(now))
 	}
 	run := Span{t.wokeAt, now, ShardBusy}
+	if t.sleptAt, t.mayBlock = now, submits; t.roaming {
+		t.explainRoaming(run)
+		return
+	}
 	if run.To-run.From < Noticeable {
 		t.runs, t.shortRuns = t.runs+1, t.shortRuns+run.To-run.From
 		if run.To-run.From >= runMin {
@@ -116,7 +124,6 @@ func (t *Thread) Sleep(now time.Duration, submits bool) {
 	if run.From < now || t.wanted || t.runs >= refreshRuns && now-t.sampledAt >= refreshTime {
 		t.sample(run)
 	}
-	t.sleptAt, t.mayBlock = now, submits
 }
 
 // sample explains a noticeable run, or an empty one, and what came before it.

@@ -28,6 +28,14 @@ func OpenUsage() (read func() (Usage, bool), release func()) {
 	return read, func() { _ = unix.Close(fd) } // it was only read
 }
 
+// CurrentUsage reads the counters of whichever thread calls it, except RunQueue, with one system call.
+func CurrentUsage() (Usage, bool) {
+	var c unix.Rusage
+	err := unix.Getrusage(unix.RUSAGE_THREAD, &c)
+	system := time.Duration(c.Stime.Nano())
+	return Usage{CPU: system + time.Duration(c.Utime.Nano()), System: system, Faults: int64(c.Minflt) + int64(c.Majflt), Sleeps: int64(c.Nvcsw)}, err == nil
+}
+
 // parseSchedstat reads the first two numbers, without allocating.
 func parseSchedstat(text []byte) (cpu, runQueue time.Duration) {
 	var fields [2]time.Duration

@@ -6,3 +6,6 @@ package stages
 func OpenUsage() (read func() (Usage, bool), release func()) {
 	return func() (Usage, bool) { return Usage{}, false }, func() {}
 }
+
+// CurrentUsage reports false.
+func CurrentUsage() (Usage, bool) { return Usage{}, false }
