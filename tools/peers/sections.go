@@ -36,15 +36,15 @@ const (
 )
 
 var sections = []section{
-	{"data-path", "Data path", "Of the brokers, only `ringlog` and `baseline` fsync before acknowledging. Kafka has its default settings. With 1,000-byte records,\nMB/s is also thousands of records per second.", []definition{
-		{name: "bulk-new", workload: "bulk", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog ringlog-written baseline kafka bare-new"},
+	{"data-path", "Data path", "Of the brokers, only `ringlog`, `ringlog-portable` (without io_uring) and `baseline` fsync before acknowledging. Kafka has its default settings. With 1,000-byte records,\nMB/s is also thousands of records per second.", []definition{
+		{name: "bulk-new", workload: "bulk", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written baseline kafka bare-new"},
 		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=3s", systems: "ringlog bare", fullSystems: "baseline kafka"},
 		{name: "million", set: recycledBlocks, short: "warm_up=5s duration=4s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare"},
 		{name: "read", short: "warm_up=500ms duration=2s", systems: "ringlog kafka", fullSystems: "baseline"},
 		{name: "read-bbr", workload: "read", short: "warm_up=500ms duration=2s", systems: "ringlog baseline", fullSystems: "kafka", congestion: "bbr"},
 		{name: "fanout", workload: "tail", set: "partitions=1 producers=1 depth=16 batch_bytes=65536 groups=4 rate=200000", short: brief, systems: "ringlog baseline", fullSystems: "kafka"},
 		{name: "connections", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog kafka"},
-		{name: "ping", set: newBlocks, short: "warm_up=1s duration=2s", full: newBlocksFull, systems: "ringlog ringlog-written kafka", fullSystems: "bare"},
+		{name: "ping", set: newBlocks, short: "warm_up=1s duration=2s", full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written kafka", fullSystems: "bare"},
 		{name: "latency", set: newBlocks, short: "warm_up=1s duration=3s", systems: "ringlog-written kafka"},
 		{name: "latency-durable", workload: "latency", set: newBlocks, short: "warm_up=500ms duration=10s", systems: "ringlog bare", congestion: "bbr"},
 		{name: "replicated-latency", set: "retention_bytes=0", short: "warm_up=500ms duration=4s", systems: "ringlog", rounds: 5},

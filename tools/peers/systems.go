@@ -23,6 +23,7 @@ var systems = []system{
 	{"ringlog", "ringlog", perf.Durable, startCandidate()},
 	{"ringlog-written", "ringlog", perf.Written, startCandidate()},
 	{"ringlog-512m", "ringlog-512m", perf.Durable, startCandidate("memory=512MiB")},
+	{"ringlog-portable", "ringlog-portable", perf.Durable, startCandidate("io=portable")},
 	{"baseline", "baseline", perf.Durable, startBaseline},
 	{"baseline-written", "baseline", perf.Written, startBaseline},
 	{"kafka", "kafka", perf.Written, startKafka},
@@ -41,7 +42,7 @@ var systems = []system{
 var pairings = [][2]string{
 	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"},
 	{"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
-	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"},
+	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"}, {"ringlog-portable", "ringlog"},
 	{"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 }
