@@ -2,8 +2,9 @@ package stages
 
 import "time"
 
-// clockSlack allows for the difference between the kernel's CPU clock and Now over one run.
-const clockSlack = 100 * time.Microsecond
+// clockSlack is the longest scheduler tick. The CPU time at the start of a run can be that old, because updating it would
+// add a system call to every wake-up.
+const clockSlack = 10 * time.Millisecond
 
 // NewRoamingThread is NewThread for a goroutine that is not locked to a thread. The counters then also include other
 // goroutines, so they are read at the start of each run and explain only that run. Its owner calls Resume instead of Wake.
@@ -30,6 +31,7 @@ func (t *Thread) explainRoaming(run Span) {
 	if length < runMin {
 		return
 	}
+	updateCPUTime()
 	usage, known := t.usage()
 	busy, rest := usage.CPU-t.last.CPU, CPU
 	switch {

@@ -14,6 +14,7 @@ func TestRoamingThreadExplainsOnlyItsOwnRuns(t *testing.T) {
 		want    []Span
 	}{
 		"work":               {after: Usage{CPU: before + 5*ms}, want: []Span{{3 * ms, 4 * ms, CPU}, {4 * ms, 9 * ms, ShardBusy}}},
+		"an outdated start":  {after: Usage{CPU: before + 8*ms}, want: []Span{{3 * ms, 4 * ms, CPU}, {4 * ms, 9 * ms, ShardBusy}}},
 		"no kernel counters": {unknown: true, want: []Span{{3 * ms, 4 * ms, CPU}, {4 * ms, 9 * ms, ShardBusy}}},
 		"preempted":          {after: Usage{CPU: before + ms}, want: []Span{{3 * ms, 8 * ms, CPU}, {8 * ms, 9 * ms, ShardBusy}}},
 		"an older thread":    {after: Usage{CPU: 2 * before, Sleeps: 9}, want: []Span{{3 * ms, 9 * ms, CPU}}},

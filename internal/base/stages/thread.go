@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// Noticeable is the shortest delay that is worth two system calls to explain.
+	// Noticeable is the shortest delay that is worth three system calls to explain.
 	Noticeable = time.Millisecond
 	// runMin is the shortest run that is recorded, and the shortest sleep that can hide a wait for a CPU.
 	runMin = 200 * time.Microsecond

@@ -15,7 +15,7 @@ func OpenUsage() (read func() (Usage, bool), release func()) {
 	}
 	text, counters := make([]byte, 64), new(unix.Rusage)
 	read = func() (Usage, bool) {
-		if unix.Getrusage(unix.RUSAGE_THREAD, counters) != nil { // first: it brings the thread's run time up to date
+		if updateCPUTime(); unix.Getrusage(unix.RUSAGE_THREAD, counters) != nil {
 			return Usage{}, false
 		}
 		n, err := unix.Pread(fd, text, 0)
@@ -26,6 +26,12 @@ func OpenUsage() (read func() (Usage, bool), release func()) {
 		return Usage{CPU: cpu, System: time.Duration(counters.Stime.Nano()), RunQueue: runQueue, Faults: int64(counters.Minflt) + int64(counters.Majflt)}, cpu > 0
 	}
 	return read, func() { _ = unix.Close(fd) } // it was only read
+}
+
+// updateCPUTime brings the calling thread's counters up to date. Otherwise they end at its last scheduler tick or switch.
+func updateCPUTime() {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &now) // a failure only costs precision
 }
 
 // CurrentUsage reads the counters of whichever thread calls it, except RunQueue, with one system call.

@@ -7,5 +7,7 @@ func OpenUsage() (read func() (Usage, bool), release func()) {
 	return func() (Usage, bool) { return Usage{}, false }, func() {}
 }
 
+func updateCPUTime() {}
+
 // CurrentUsage reports false.
 func CurrentUsage() (Usage, bool) { return Usage{}, false }
