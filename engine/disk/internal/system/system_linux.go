@@ -48,7 +48,7 @@ func TakesDurableWrites(root *os.Root) bool {
 // WriteDurably is pwrite with RWF_DSYNC. Where the kernel or a seccomp profile rejects that call, it writes and fsyncs.
 func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
 	n, err := Retry(func() (int, error) { return unix.Pwritev2(descriptor, [][]byte{data}, offset, unix.RWF_DSYNC) })
-	if notSupported(err) || err == syscall.EPERM {
+	if notSupported(err) || errors.Is(err, os.ErrPermission) {
 		return writeAndFlush(descriptor, data, offset)
 	}
 	return n, err
