@@ -20,6 +20,13 @@ func (s *shard) relay() (ran bool) {
 	return relay != nil && (*relay)(len(s.taken) <= relayMessagesMax)
 }
 
+// relayElsewhere passes on the work of a shard that ends, or that may block while it closes its disk.
+func (s *shard) relayElsewhere() {
+	if relay := s.engine.relay.Load(); relay != nil {
+		(*relay)(false)
+	}
+}
+
 // takeAndRelay handles the messages, and those that the relay sends in response. Followers thus get a batch before this
 // shard writes it.
 func (s *shard) takeAndRelay() {

@@ -497,6 +497,7 @@ func (s *shard) end() {
 	s.reads.end()
 	s.tail.end()
 	s.journal.end()
+	s.relayElsewhere()
 }
 
 func refuseRead(read *Read, err error) {

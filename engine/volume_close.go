@@ -207,6 +207,7 @@ func (s *shard) trySwap() {
 	}
 	cause := s.volume.err()
 	s.dropRun(cause)
+	s.relayElsewhere()
 	if err := s.disk.Close(); err != nil {
 		s.logger.Warn("the disk does not close cleanly", "shard", s.number, "error", err)
 	}
