@@ -14,10 +14,15 @@ const (
 
 // The kernel refuses to unmap locked memory, while a socket may still be sending from it.
 func TestExposedPageThatCannotBeUnmappedIsNeverReused(t *testing.T) {
+	t.Run("at its release", func(t *testing.T) { releaseLockedPage(t, 0) })
+	t.Run("in the background", func(t *testing.T) { releaseLockedPage(t, hugePageBytes) })
+}
+
+func releaseLockedPage(t *testing.T, aheadBytes int64) {
 	if !arenaDiscards {
 		t.Skip(needsZeroCopy)
 	}
-	const pages = 3
+	const pages = 4
 	p := NewPool(t.Name(), pages*hugePageBytes)
 	defer p.arena.close()
 	sent := p.TryGet(hugePageBytes)
@@ -28,7 +33,11 @@ func TestExposedPageThatCannotBeUnmappedIsNeverReused(t *testing.T) {
 	if unix.Mlock(inSocket) != nil {
 		t.Skip(needsMlock)
 	}
+	exposed := make(chan *Buffer, 1)
+	p.mu.warmth = warmth{aheadBytes: aheadBytes, exposed: exposed}
 	sent.Release()
+	close(exposed)
+	p.replaceQueued(exposed)
 
 	taken := 0
 	for b := p.TryGet(hugePageBytes); b != nil; b = p.TryGet(hugePageBytes) {
