@@ -438,3 +438,14 @@ func TestReplacementMatchesTheFixtures(t *testing.T) {
 		t.Errorf("written again:\n%s\n%s", id.text(), label.text())
 	}
 }
+
+func TestLabelEnvironmentMatchesTheFixtures(t *testing.T) {
+	for name, want := range map[string]variableUse{"environment.disk": variablesSkipped, "b/" + labelName: variablesUnknown} {
+		text, err := readProperties("testdata/disks/" + name)
+		label, parseErr := parseLabel(text)
+		mustSucceed(t, errors.Join(err, parseErr))
+		if label.variables != want || label.text() != text {
+			t.Errorf("%s has environment=%q, and is written again as:\n%s", name, label.variables, label.text())
+		}
+	}
+}
