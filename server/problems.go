@@ -51,6 +51,7 @@ func (s *Server) healthFacts() *health.Broker {
 			Reopens: s.reopensByItself(status[i]), Error: d.Error})
 	}
 	if remote := s.broker.Tier(); remote != nil {
+		facts.TierUnchecked = !remote.Checked()
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
 		facts.TierUnreadable, facts.TierSuperseded = remote.Unreadable(), remote.Superseded()

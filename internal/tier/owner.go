@@ -61,6 +61,7 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 	}
 	if err == nil && o.matchingSince.IsZero() {
 		o.matchingSince = now
+		o.checked.Store(true)
 	}
 	switch node := o.options.NodeID; {
 	case image.RemoteStore().Takeover != meta.NoTakeover:
@@ -268,7 +269,14 @@ func (o *owner) noteSuperseded(now time.Time) {
 		o.supersededSince = time.Time{}
 	}
 	o.superseded.Store(!o.supersededSince.IsZero() && (now.Sub(o.supersededSince) >= startPeriods*o.period || !hasUsedStore(o.options.Image())))
+	if o.superseded.Load() || o.supersededSince.IsZero() && o.Mismatch() != nil {
+		o.checked.Store(true)
+	}
 }
+
+// Checked reports whether a comparison of the store with the metadata has had a result since startup. Until then a false
+// Superseded means nothing, so call this first.
+func (t *Tier) Checked() bool { return t.checked.Load() }
 
 // Mismatch returns an ErrMismatch while this broker finds that its store is not the cluster's.
 func (t *Tier) Mismatch() error {

@@ -97,6 +97,7 @@ type Tier struct {
 	suspects      map[objectID]int64     // where reads have failed
 	unreadable    []features.RemoteFault // immutable
 	superseded    atomic.Bool
+	checked       atomic.Bool
 	storeErr      error // of the last comparison of claims
 	missingErr    error // of the last check of missing
 }

@@ -44,6 +44,7 @@ func (o *owner) watchUnusedStore(ctx context.Context, now time.Time) {
 		o.report(err)
 	case err == nil:
 		o.report(ErrWaiting) // the first tiered topic still needs a whole comparison
+		o.checked.Store(true)
 	}
 }
 

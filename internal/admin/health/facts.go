@@ -63,6 +63,8 @@ type Broker struct {
 	Settings           map[string]string      `json:"settings,omitempty"` // only for those who may describe them
 
 	TierUnreadable []features.RemoteFault `json:"tier_unreadable,omitempty"`
+	// TierUnchecked says that the broker has not compared its store with the metadata since startup.
+	TierUnchecked bool `json:"tier_unchecked,omitempty"`
 
 	// ConnectionsWait says that new connections wait for file descriptors, or recently have.
 	ConnectionsWait bool `json:"connections_wait,omitempty"`

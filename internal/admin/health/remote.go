@@ -13,6 +13,13 @@ var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical,
 	return found
 }}
 
+var remoteUnchecked = Rule{Kind: "tier-store-unchecked", Severity: Warning, Unhealthy: true,
+	broker: func(_ *Facts, b *Broker) string {
+		return when(b.TierUnchecked, "has not finished comparing its tiered store with the metadata since it started")
+	},
+	fixes:  always(lossless("", wait("the broker has compared them")), lossless("its log says that tiered storage is unavailable", manual("restore access to the store"))),
+	remedy: "The store may have records that no topic serves. Wait. If this lasts, check the store, the network and the credentials: the broker's log has the error."}
+
 func remoteRemedy(f features.RemoteFault) string {
 	const acceptLoss = "`ringlog tier take --accept-loss`, which drops what the store lacks."
 	switch f.Cause {
