@@ -136,6 +136,11 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		return fmt.Errorf("%w: %s was last used with other metadata, in %s, because that directory was replaced or restored; mount the one that was last in use, "+
 			"or, to do without it and its logs, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.metadataDir)
 	}
+	if p.rejected && !metadata {
+		if d.restored = p.accepted; !p.accepted {
+			d.err = needsAccept(errRejected, p.path)
+		}
+	}
 	if !p.logsDir {
 		d.err = fmt.Errorf("its directory %s is missing", logsName)
 	}

@@ -25,6 +25,7 @@ type probe struct {
 	replace  bool   // it has a ringlog.replace
 	markedAt int64  // when that was written, in Unix nanoseconds
 	accepted bool   // it has a ringlog.accept
+	rejected bool   // it has a ringlog.rejected
 	// labelledAt is when the label was written, in Unix nanoseconds.
 	labelledAt int64
 	logsDir    bool // it has the engine's directory
@@ -85,6 +86,9 @@ func probeDirectory(path string) (probe, error) {
 			continue
 		case name == propertiesName:
 			p.identity = true
+		case name == rejectedName:
+			p.rejected = true
+			continue
 		case name == acceptName:
 			p.accepted = true
 		case name == logsName:

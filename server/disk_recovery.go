@@ -41,6 +41,7 @@ func (s *Server) watchDisks() {
 	for _, d := range s.engine.Disks() {
 		k := &diskKeeper{server: s, index: d.Index, logs: d.Directory, began: time.Now()}
 		if s.disks != nil {
+			k.noteOlderCopy(s.disks.disks[d.Index].err)
 			s.disks.keepers.Go(func() { k.run(ctx) })
 		} else {
 			go k.run(ctx)
@@ -141,18 +142,22 @@ func (k *diskKeeper) recover(ctx context.Context) {
 			if err = k.reopen(ctx); err == nil {
 				k.backoff.recovered(k.now())
 				k.said = ""
+				k.noteOlderCopy(nil)
 				s.config.Logger.Info("disk is back online", "directory", k.logs)
 				return
+			}
+			cause := err
+			if lock := s.diskLock(k.index); errors.Is(err, engine.ErrDiskOutdated) && lock != nil && lock.stands() {
+				err = k.reject(needsAccept(err, s.disks.disks[k.index].path))
+			} else if errors.Is(err, engine.ErrDiskOutdated) || errors.Is(err, engine.ErrDuplicateLog) || errors.Is(err, engine.ErrNewerFormat) {
+				err = fmt.Errorf("%w; mount the right disk or, to use this one, %w", err, errNeedsRestart)
 			}
 			if ctx.Err() != nil {
 				return
 			}
-			s.engine.FailDisk(k.index, err)
+			s.engine.FailDisk(k.index, cause)
 			k.backoff.failed(k.now())
 			closed = k.close(ctx) == nil
-			if errors.Is(err, engine.ErrDiskOutdated) || errors.Is(err, engine.ErrDuplicateLog) || errors.Is(err, engine.ErrNewerFormat) {
-				err = fmt.Errorf("%w; mount the right disk or, to use this one, %w", err, errNeedsRestart)
-			}
 			k.explain(err)
 			for !k.backoff.due(k.now()) && tick(ctx) {
 				_ = k.identify() // notices an unmount
@@ -181,6 +186,7 @@ func (k *diskKeeper) obstacle() error {
 
 // explain publishes why the disk stays offline, and logs each new reason.
 func (k *diskKeeper) explain(err error) {
+	k.noteOlderCopy(err)
 	k.server.engine.ExplainDisk(k.index, "cannot reopen it: "+err.Error(), errors.Is(err, errNeedsRestart))
 	if err.Error() != k.said {
 		k.said = err.Error()
@@ -201,7 +207,7 @@ func (k *diskKeeper) close(ctx context.Context) error {
 	return nil
 }
 
-// check returns nil if the directory has the right disk and that takes writes. It changes nothing.
+// check returns nil if the directory has the right disk and that takes writes. It only marks an older copy.
 func (k *diskKeeper) check() error {
 	if err := k.identify(); err != nil {
 		return err
@@ -213,6 +219,8 @@ func (k *diskKeeper) identify() error {
 	err := k.server.identifyReturnedDisk(k.index)
 	if errors.Is(err, errNotMounted) {
 		k.backoff.unmounted(k.now())
+	} else if errors.Is(err, errOlderLabel) {
+		return k.reject(err)
 	}
 	return err
 }

@@ -63,8 +63,12 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 		return fmt.Errorf("the directory holds something else than the disk %s: mount that disk", d.id)
 	case !p.logsDir:
 		return fmt.Errorf("its directory %s is missing", logsName)
-	case p.label.run < d.run || d.restored:
-		problem = "it was restored from an older copy"
+	case p.label.run < d.run:
+		return needsAccept(errOlderLabel, d.path)
+	case p.rejected && d.err != nil: // otherwise the engine knows where its logs ended, and checks them again
+		return needsAccept(errRejected, d.path)
+	case d.restored:
+		problem = "startup found that it was restored"
 	case p.label.run > max(d.run, own.run) || p.label.replacement != own.replacement || p.label.move.contradicts(own.move, p.label.run > d.run):
 		problem = "it was last used with other metadata"
 	case p.accepted:

@@ -51,7 +51,7 @@ type locationTable struct {
 }
 
 // AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given
-// up, or may have moved to one that is missing.
+// up, or may have moved to one that is missing, or if the disk was rejected as an older copy.
 func AcceptDiskCopies(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, labelName)); err != nil {
 		return fmt.Errorf("server: %s is not a disk of a broker with several: %w", dir, err)

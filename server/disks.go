@@ -178,9 +178,11 @@ func (s *Server) advanceRun(d *plannedDisk) error {
 	path, label := d.path, diskLabel{id: d.id, owner: s.identity.directoryID, run: d.run + 1, replacement: s.identity.replacement, move: s.identity.move,
 		variables: variableUseOf(s.identity.readsEnvironment), clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
 	seen, err := within(probeTimeout, func() (int64, error) {
-		// First, so that it cannot outlive a crash and apply to a later mount.
-		if err := os.Remove(filepath.Join(path, replaceName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return 0, fmt.Errorf("server: %w", err)
+		// First, so that they cannot outlive a crash and apply to a later mount.
+		for _, mark := range []string{replaceName, rejectedName} {
+			if err := os.Remove(filepath.Join(path, mark)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return 0, fmt.Errorf("server: %w", err)
+			}
 		}
 		if err := replaceFile(path, labelName, label.text()); err != nil {
 			return 0, err

@@ -275,6 +275,8 @@ func TestLayoutOfDirectories(t *testing.T) {
 		want           string
 	}{
 		{"unchanged", "log.dirs=a,b", nil, "a b"},
+		{"rejected", "log.dirs=a,b", changes{write("b/ringlog.rejected", "")}, "a b:offline"},
+		{"rejected and accepted", "log.dirs=a,b", changes{write("b/ringlog.rejected", ""), write("b/ringlog.accept", "")}, "a b:restored"},
 		{"reordered and added", "log.dirs=c,b,a", nil, "c:new b a"},
 		{"mount points swapped", "log.dirs=a,b", changes{move("a", "x"), move("b", "a"), move("x", "b")}, "a b"},
 		{"unmounted", "log.dirs=a,b,c", changes{remove("b")}, "a b:offline c:new"},
@@ -447,5 +449,20 @@ func TestLabelEnvironmentMatchesTheFixtures(t *testing.T) {
 		if label.variables != want || label.text() != text {
 			t.Errorf("%s has environment=%q, and is written again as:\n%s", name, label.variables, label.text())
 		}
+	}
+}
+
+func TestOnlyLogDiskIsRejectedUntilAccepted(t *testing.T) {
+	t.Chdir(t.TempDir())
+	config := disksConfig(t, "log.dirs=a metadata.log.dir=m")
+	stop(t, start(t, config))
+	mustSucceed(t, writeFile("a/"+rejectedName, ""))
+	if _, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), "ringlog disk accept "+absolute("a")) {
+		t.Fatalf("got %v", err)
+	}
+	mustSucceed(t, AcceptDiskCopies("a"))
+	stop(t, start(t, config))
+	if p, err := probeDirectory("a"); err != nil || p.rejected || p.accepted {
+		t.Errorf("the marks remain: %+v, %v", p, err)
 	}
 }

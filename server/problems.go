@@ -48,7 +48,7 @@ func (s *Server) healthFacts() *health.Broker {
 	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()
 	for i, d := range disks {
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i),
-			Reopens: s.reopensByItself(status[i]), Error: d.Error})
+			Reopens: s.reopensByItself(status[i]), Error: d.Error, Older: s.holdsOlderCopy(i), NeedsAccept: s.holdsOlderCopy(i) && s.canReject(i)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierUnchecked = !remote.Checked()

@@ -108,6 +108,9 @@ type Server struct {
 
 	storedCommitted *meta.Image // the part of stored that is known to be committed, until the metadata is current
 	unverified      bool        // a snapshot has replaced stored, and nothing shows that it has all of its changes
+
+	// olderCopies has a bit for each disk that is offline because it lacks records that it had.
+	olderCopies atomic.Uint64
 }
 
 // state is where a Server is in its life.

@@ -71,7 +71,7 @@ func (o *operator) revive(n *node) bool {
 		n.settings = append(n.settings, "ringlog.discard.last.copies=true")
 	case lostCluster.MatchString(words) && o.may(2, "give up the former cluster of node %d", n.ID):
 		n.settings = append(n.settings, lostCluster.FindString(words))
-	case o.resetAlone(n, words), o.moveDiskAside(n, words), o.relocateLostMetadata(n, words):
+	case o.resetAlone(n, words), o.acceptOlderDisk(n, words), o.moveDiskAside(n, words), o.relocateLostMetadata(n, words):
 	case strings.Contains(words, "--join") && o.may(1, "make node %d join", n.ID):
 		o.command(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--join")
 	case (strings.Contains(words, "no disk is online") || strings.Contains(words, "run ringlog disk replace")) && o.may(2, "replace the disks of node %d", n.ID):

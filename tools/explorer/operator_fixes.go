@@ -50,7 +50,7 @@ func leadsTo(fix features.Fix, command string) bool {
 			return command != "" && strings.HasPrefix(strings.Join(step.Command[1:], " "), command)
 		}
 	}
-	return command == "" && !fix.LosesData && fix.Steps[len(fix.Steps)-1].Action == features.ActionRestart
+	return command == "" && (!fix.LosesData || len(fix.Steps) == 1) && fix.Steps[len(fix.Steps)-1].Action == features.ActionRestart
 }
 
 func (o *operator) isSensible(s status, command string) bool {

@@ -12,6 +12,7 @@ import (
 
 var (
 	resetCommand = regexp.MustCompile("restore a backup of the node, or run `ringlog (cluster metadata reset [^`]+)`")
+	olderDisk    = regexp.MustCompile("rejected as an older copy[^`]*`ringlog disk accept ([^`]+)`")
 	asideRemedy  = regexp.MustCompile(`move the contents of (\S+) aside and run ringlog disk replace`)
 )
 
@@ -24,6 +25,16 @@ func (o *operator) resetAlone(n *node, words string) bool {
 		return false
 	}
 	o.command(remedyTimeout, append(strings.Fields(match[1]), "--yes")...)
+	return true
+}
+
+// acceptOlderDisk serves a node that cannot start without a disk that it has rejected.
+func (o *operator) acceptOlderDisk(n *node, words string) bool {
+	match := olderDisk.FindStringSubmatch(words)
+	if match == nil || !o.may(2, "accept the older disk of node %d", n.ID) {
+		return false
+	}
+	o.command(remedyTimeout, "disk", "accept", match[1])
 	return true
 }
 

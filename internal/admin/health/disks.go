@@ -17,7 +17,9 @@ func offlineDisks(f *Facts) (problems []Problem) {
 			repair := manual("repair the device and mount it").On(b.ID)
 			fixes := []fix{lossless("", repair, do(features.ActionRestart, b.ID))}
 			remedy := "Check the device and its mount. The broker then needs a restart. `ringlog disk list` has the reason, and `ringlog doctor` on its host says what it finds there."
-			if d.Reopens {
+			if d.Older {
+				remedy, fixes = olderDiskRemedy(b.ID, d)
+			} else if d.Reopens {
 				fixes = []fix{
 					lossless("", repair, wait("the broker reopens the disk")),
 					lossless("it cannot be repaired while the broker runs", do(features.ActionStop, b.ID),
@@ -38,6 +40,19 @@ func offlineDisks(f *Facts) (problems []Problem) {
 		}
 	}
 	return problems
+}
+
+func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
+	const loss = "the acknowledged records that this copy lacks and no other replica has"
+	how, steps := "restart the broker", []features.Step{do(features.ActionRestart, broker)}
+	if d.NeedsAccept {
+		accept := run("disk", "accept", d.dataDir())
+		how, steps = fmt.Sprintf("run %s on its host and %s", accept, how), slices.Insert(steps, 0, accept.On(broker))
+	}
+	return fmt.Sprintf("It is an older copy. Mount the right disk. If that is lost, %s, which loses %s.", how, loss), []fix{
+		lossless("", manual("mount the right disk").On(broker), wait("the broker reopens the disk")),
+		lossy("only this copy is left", loss, steps...),
+	}
 }
 
 func failedLogs(f *Facts) (problems []Problem) {

@@ -108,6 +108,9 @@ type Disk struct {
 	Unproven bool `json:"unproven,omitempty"`
 	// Reopens says that the disk is offline or has failed a write, and that the broker recovers it once the device works.
 	Reopens bool `json:"reopens,omitempty"`
+	// Older says that the disk is offline because it lacks records that it had, and NeedsAccept that a restart does not change that.
+	Older       bool `json:"older,omitempty"`
+	NeedsAccept bool `json:"needs_accept,omitempty"`
 	// Error is why the disk is offline, and what the last attempt to reopen it has found.
 	Error string `json:"error,omitempty"`
 }

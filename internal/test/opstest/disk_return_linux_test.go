@@ -17,6 +17,7 @@ import (
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/testenv"
+	"ringlog/server"
 )
 
 // leaderEpoch returns that of partition 0.
@@ -128,13 +129,75 @@ func TestOnlyTheSameDiskReturns(t *testing.T) {
 	for _, older := range []struct{ suffix, want string }{{".backup", "restored from an older copy"}, {".snapshot", "lacks records that it had"}} {
 		must(t, errors.Join(os.Remove(disk), os.Rename(disk+older.suffix, disk)))
 		s.eventually("disk list", older.want)
-		s.awaitRemedy("disk-offline", "needs a restart")
+		s.awaitRemedy("disk-offline", "which loses")
 		must(t, errors.Join(os.Rename(disk, disk+older.suffix), os.Mkdir(disk, 0o700)))
 	}
 	mount()
 	s.eventually("cluster status", "is healthy")
 	s.fill("orders", 10, 1)
 	s.expectRecords("orders", 30)
+}
+
+func TestRestartDoesNotAcceptARejectedDisk(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		replicas, want        int // no replicas: standalone
+		olderLabel, rightDisk bool
+	}{
+		"standalone":     {want: 10},
+		"older label":    {want: 10, olderLabel: true},
+		"right disk":     {want: 20, rightDisk: true},
+		"one replica":    {replicas: 1, want: 10},
+		"three replicas": {replicas: 3, want: 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var s *site
+			disk := t.TempDir() + "/disk"
+			if c.replicas == 0 {
+				var dirs []string
+				s, _, dirs = newBrokerWithDisks(t, 2, false)
+				disk = dirs[1]
+				s.run("topic create orders -p 1", "")
+			} else {
+				s = newSite(t)
+				setDisks(s.Nodes[0], s.Nodes[0].DataDir, disk)
+				must(t, s.Start(t.Context()))
+				s.createOn("orders", []int32{s.Nodes[0].ID, s.Nodes[1].ID, s.Nodes[2].ID}[:c.replicas]...)
+			}
+			n := s.Nodes[0]
+			s.run(fmt.Sprintf("disk move orders --to %s --broker %d", disk, n.ID), "")
+			s.fill("orders", 10, 1)
+			n.Pause()
+			must(t, os.CopyFS(disk+".snapshot", os.DirFS(disk)))
+			n.Resume()
+			if c.olderLabel {
+				must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			}
+			s.fill("orders", 10, 1)
+			mount := unmount(t, disk)
+			s.eventually("disk list", "the directory is empty or missing")
+			must(t, errors.Join(os.Remove(disk), os.Rename(disk+".snapshot", disk)))
+			s.awaitRemedy("disk-offline", "which loses")
+
+			n.Kill()
+			must(t, n.Start(t.Context()))
+			s.eventually("disk list", "cannot reopen it")
+			s.awaitRemedy("disk-offline", "which loses")
+			if c.rightDisk {
+				must(t, errors.Join(os.Rename(disk, disk+".snapshot"), os.Mkdir(disk, 0o700)))
+				mount()
+			} else {
+				must(t, server.AcceptDiskCopies(disk))
+				must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			}
+			s.eventually("cluster status", "is healthy")
+			must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			s.eventually("cluster status", "is healthy")
+			s.expectRecords("orders", c.want)
+		})
+	}
 }
 
 func TestLateDiskReleasesWithheldLogs(t *testing.T) {
