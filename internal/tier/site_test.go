@@ -154,7 +154,10 @@ func TestRebootedBrokerWhoseMetadataLagsHoldsNothing(t *testing.T) {
 	if h := must(r.loadHolds(t.Context())); len(h.objects) > 0 || lagging.Superseded() {
 		t.Errorf("holds %v, superseded %t", h.objects, lagging.Superseded())
 	}
-	if lagging.pass(time.Minute); !lagging.Superseded() {
+	if lagging.Checked() || !r.Checked() {
+		t.Errorf("checked: %t with an undecided mismatch, %t with a match", lagging.Checked(), r.Checked())
+	}
+	if lagging.pass(time.Minute); !lagging.Superseded() || !lagging.Checked() {
 		t.Error("a lasting mismatch is not reported")
 	}
 }

@@ -63,3 +63,17 @@ func TestHeldSegmentsOfAnUnusedStoreAreNoMismatch(t *testing.T) {
 		t.Error("the hold is not reported")
 	}
 }
+
+func TestUnusedStoreIsUncheckedUntilItIsListed(t *testing.T) {
+	r := newRig(t).withRemoteSegment().restoreBeforeTheTopic()
+	for dir, superseded := range map[string]bool{r.store.dir: true, t.TempDir(): false} {
+		r.store.mount(os.DevNull) // not a directory
+		if r.restart(1); r.Checked() {
+			t.Error("a store that cannot be listed counts as checked")
+		}
+		r.store.mount(dir)
+		if r.pass(0); !r.Checked() || r.Superseded() != superseded {
+			t.Errorf("checked %t, superseded %t, want %t", r.Checked(), r.Superseded(), superseded)
+		}
+	}
+}
