@@ -26,6 +26,19 @@ type IdentityOptions struct {
 	SkipVariables, ApplyVariables bool
 }
 
+// drawnIDPrefix and a cluster id name an empty file, which says that this id has replaced one that was lost.
+const drawnIDPrefix = "metadata.new-id-"
+
+// findDrawnID returns the path of that file for a cluster id, or "". The broker cannot find the former id itself: the other
+// directories in a tiered store may be those of other clusters.
+func findDrawnID(dir, clusterID string) string {
+	path := filepath.Join(absolute(dir), drawnIDPrefix+clusterID)
+	if _, err := os.Stat(path); err != nil {
+		return ""
+	}
+	return path
+}
+
 const variablesChoice = "pass --skip-variables if the broker used to warn at startup that its directory was created by a release that ignored a variable, and otherwise --apply-variables"
 
 // RebuildIdentity writes the missing or damaged ringlog.properties of a stopped node again, from its metadata. It keeps
@@ -50,11 +63,13 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	case !isOnlyDirectory(dir):
 		return Owner{}, fmt.Errorf("server: cannot identify %s, which is not the only directory of a broker; put %s back from a backup", dir, propertiesName)
 	}
+	drawn := false
 	id, err := identityInMetadata(dir)
 	if errors.Is(err, raftctl.ErrMissing) && options.NodeID != nil && options.PeerMetadata != "" {
 		id, err = identityInPeerMetadata(dir, *options.NodeID, options.PeerMetadata)
 	} else if errors.Is(err, raftctl.ErrMissing) {
 		id, err = identityWithoutMetadata(dir, options.NodeID, err)
+		drawn = true
 	} else if errors.Is(err, raftctl.ErrCorrupt) { // a reset could still read the former cluster id in it
 		err = fmt.Errorf("%w; restore a backup, or move that file to another directory and repeat this with --node-id", err)
 	}
@@ -68,6 +83,11 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 		return Owner{}, errors.New("server: cannot tell whether environment variables apply to this directory; " + variablesChoice)
 	}
 	id.readsEnvironment = options.ApplyVariables
+	if drawn {
+		if err := replaceFile(dir, drawnIDPrefix+id.clusterID, ""); err != nil {
+			return Owner{}, err
+		}
+	}
 	if damaged {
 		if err := os.Rename(path, unusedPath(path+".damaged")); err != nil {
 			return Owner{}, fmt.Errorf("server: %w", err)

@@ -155,9 +155,21 @@ func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	_, err = ResetMetadata(t.Context(), dir, ResetOptions{})
 	mustSucceed(t, err)
 	config := testConfig(t, dir)
+	mustSucceed(t, applySettings(&config, "ringlog.remote.url=file://"+t.TempDir()))
+	s = start(t, config)
+	if got, want := s.healthFacts().TierNewIDFile, filepath.Join(dir, "metadata.new-id-"+s.identity.clusterID); got != want {
+		t.Errorf("the new cluster id is reported with %q, want %q", got, want)
+	}
+	stop(t, s)
+	mustSucceed(t, os.Remove(raftctl.Path(dir)))
+	_, err = ResetMetadata(t.Context(), dir, ResetOptions{})
+	mustSucceed(t, err)
 	config.Cluster.ID = former // names the objects in tiered storage
 	if s = start(t, config); s.controller.Image().ClusterID != former {
 		t.Errorf("the cluster id is %s, want %s", s.controller.Image().ClusterID, former)
+	}
+	if file := s.healthFacts().TierNewIDFile; file != "" {
+		t.Errorf("%s is still reported", file)
 	}
 	if logs := s.broker.UnlistedLogs(); len(logs) == 0 || !security.LostACLs(s.controller.Image().Access()) {
 		t.Errorf("logs %v, ACLs %v", logs, s.controller.Image().Access().ACLs)

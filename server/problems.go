@@ -51,7 +51,7 @@ func (s *Server) healthFacts() *health.Broker {
 			Reopens: s.reopensByItself(status[i]), Error: d.Error, Older: s.holdsOlderCopy(i), NeedsAccept: s.holdsOlderCopy(i) && s.canReject(i)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
-		facts.TierUnchecked = !remote.Checked()
+		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.drawnIDFile
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
 		facts.TierUnreadable, facts.TierSuperseded = remote.Unreadable(), remote.Superseded()

@@ -111,6 +111,8 @@ type Server struct {
 
 	// olderCopies has a bit for each disk that is offline because it lacks records that it had.
 	olderCopies atomic.Uint64
+	// drawnIDFile is the result of findDrawnID at startup.
+	drawnIDFile string
 }
 
 // state is where a Server is in its life.

@@ -318,6 +318,7 @@ func (s *Server) raiseProcs() {
 func (s *Server) openController(ctx context.Context) error {
 	began := time.Now()
 	dir := s.config.DataDir
+	s.drawnIDFile = findDrawnID(dir, s.identity.clusterID)
 	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.joined, Replace: s.rejoining, Logger: s.config.Logger}
 	if s.cluster != nil {
 		options.Transport, options.Replacing = s.cluster, s.prepareForSnapshot

@@ -65,6 +65,8 @@ type Broker struct {
 	TierUnreadable []features.RemoteFault `json:"tier_unreadable,omitempty"`
 	// TierUnchecked says that the broker has not compared its store with the metadata since startup.
 	TierUnchecked bool `json:"tier_unchecked,omitempty"`
+	// TierNewIDFile is the file in the metadata directory that says that the former cluster id was lost, if there is a tiered store.
+	TierNewIDFile string `json:"tier_new_id_file,omitempty"`
 
 	// ConnectionsWait says that new connections wait for file descriptors, or recently have.
 	ConnectionsWait bool `json:"connections_wait,omitempty"`

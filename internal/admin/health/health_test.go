@@ -64,6 +64,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{TierMismatch: true}), "tier-store-mismatch: broker 2 has a tiered store that does not match the metadata"},
 		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3, Split: true}}}), "cluster-split: nodes [3] serve another generation of this cluster, with a quorum of their own"},
 		{broker(Broker{TierUnchecked: true}), "tier-store-unchecked: broker 2 has not finished comparing its tiered store with the metadata since it started"},
+		{broker(Broker{TierNewIDFile: "/a/f"}), "tier-cluster-id-changed: broker 2 lost its cluster id, and does not see what it uploaded to tiered storage before that"},
 		{broker(Broker{TierSuperseded: true}), "tier-store-superseded: broker 2 has a tiered store that a later state or another copy of the cluster has used"},
 		{broker(Broker{TierHeld: true, TierSetAside: 2}), "tier-records-set-aside: tiered storage has 2 segment(s) with records that no topic serves"},
 		{broker(Broker{TierHeld: true}), "tier-objects-held: tiered storage holds objects that this cluster would otherwise delete"},

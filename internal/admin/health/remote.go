@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"ringlog/internal/base/features"
 )
@@ -19,6 +20,24 @@ var remoteUnchecked = Rule{Kind: "tier-store-unchecked", Severity: Warning, Unhe
 	},
 	fixes:  always(lossless("", wait("the broker has compared them")), lossless("its log says that tiered storage is unavailable", manual("restore access to the store"))),
 	remedy: "The store may have records that no topic serves. Wait. If this lasts, check the store, the network and the credentials: the broker's log has the error."}
+
+var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, findings: func(b *Broker) []finding {
+	if b.TierNewIDFile == "" {
+		return nil
+	}
+	dir := filepath.Dir(b.TierNewIDFile)
+	aside, dismiss := "move metadata.db out of "+dir, "delete "+b.TierNewIDFile
+	const setID = "set --cluster-id to the former id, which is the name of the broker's earlier directory in the store"
+	const loss = "the users, ACLs, settings and group offsets since the last reset, and access to what was uploaded under the new id"
+	reset := features.ResetStep(dir, "")
+	remedy := fmt.Sprintf("If it had tiered topics, stop it, %s, run %s, %s, and start it. That loses %s. Never use the id of another cluster that shares the store. "+
+		"If it had none, %s and restart.", aside, reset, setID, loss, dismiss)
+	reset.Command = append(reset.Command, "--yes")
+	return []finding{{"lost its cluster id, and does not see what it uploaded to tiered storage before that", remedy, []fix{
+		lossless("it had no tiered topic", manual(dismiss).On(b.ID), do(features.ActionRestart, b.ID)),
+		lossy("it had tiered topics", loss, do(features.ActionStop, b.ID), manual(aside).On(b.ID), reset.On(b.ID), manual(setID).On(b.ID), do(features.ActionStart, b.ID)),
+	}}}
+}}
 
 func remoteRemedy(f features.RemoteFault) string {
 	const acceptLoss = "`ringlog tier take --accept-loss`, which drops what the store lacks."

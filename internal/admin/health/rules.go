@@ -119,7 +119,7 @@ var Rules = []Rule{
 		},
 		remedy: "They come from a restored disk or from metadata that was given up, and take space. " + unlistedRemedy},
 	salvageAccepted, filesKept, salvageUnconfirmed, salvageEvicted,
-	remoteUnchecked,
+	remoteUnchecked, remoteIDChanged,
 	{Kind: "tier-store-mismatch", Severity: Warning, fixes: supersededFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")
