@@ -26,10 +26,13 @@ func TestStatusFailsFromAMetadataResetUntilTheStoreIsTaken(t *testing.T) {
 	s.brokers, s.adminAPI = []string{s.single.Address}, s.single.AdminAddress
 	_, err = s.cli("cluster", "logs", "adopt", "--all")
 	check(t, err)
-	s.awaitProblem("tiered store")
-	if output, err := s.cli("cluster", "status"); err == nil || !strings.Contains(output, "`ringlog tier take`") {
-		t.Fatalf("status: %v\n%s", err, output)
-	}
+	s.await("the remedy", func() (bool, any) {
+		output, err := s.cli("cluster", "status")
+		if err == nil {
+			t.Fatalf("status succeeded:\n%s", output)
+		}
+		return strings.Contains(output, "`ringlog tier take`"), output
+	})
 	check(t, s.take())
 	s.awaitProblem("records that no topic serves")
 }
