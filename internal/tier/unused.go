@@ -45,6 +45,8 @@ func (o *owner) watchUnusedStore(ctx context.Context, now time.Time) {
 	case err == nil:
 		o.report(ErrWaiting) // the first tiered topic still needs a whole comparison
 		o.checked.Store(true)
+	case !o.Checked(): // status refers to this
+		o.log.Error("tiered storage is unavailable", "error", err)
 	}
 }
 

@@ -14,7 +14,10 @@ var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical,
 	return found
 }}
 
-var remoteUnchecked = Rule{Kind: "tier-store-unchecked", Severity: Warning, Unhealthy: true,
+// TierStoreUnchecked is a problem that every startup with a tiered store has briefly.
+const TierStoreUnchecked Kind = "tier-store-unchecked"
+
+var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true,
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.TierUnchecked, "has not finished comparing its tiered store with the metadata since it started")
 	},
