@@ -180,10 +180,13 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 		Index uint64 `json:"last_index"`
 	}
 	r.halt(r.members(), (*node).kill)
+	if survivor != nil {
+		r.previewRecovery(survivor)
+	}
 	var best report
 	for _, n := range slices.Backward(r.filter(func(*node) bool { return survivor == nil })) { // among equals, a controller
 		var found report
-		c := r.query(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--dry-run", "--json")
+		c := r.previewRecovery(n)
 		if bytes.Contains(slices.Concat(c.output, c.errors), []byte("is already recovered")) {
 			survivor = n
 			break
@@ -216,6 +219,18 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 		if peers := slices.Index(n.argv, "--peers") + 1; !n.isBroker() && survivor.isBroker() && !strings.Contains(n.argv[peers], cmp.Or(survivor.PeerAdvertised, survivor.Peer)) {
 			n.argv[peers] += "," + cmp.Or(survivor.PeerAdvertised, survivor.Peer)
 		}
+	}
+}
+
+// previewRecovery makes the dry run of cluster recover, and accepts the older disks that its errors name.
+func (r *run) previewRecovery(n *node) result {
+	for left := len(n.paths("")); ; left-- {
+		c := r.query(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--dry-run", "--json")
+		match := olderDisk.FindSubmatch(slices.Concat(c.output, c.errors))
+		if match == nil || left == 0 {
+			return c
+		}
+		r.command(remedyTimeout, "disk", "accept", string(match[1]))
 	}
 }
 
