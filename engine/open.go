@@ -59,7 +59,8 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	}
 	if err == nil {
 		if err = s.volume.checkEnd(l); err != nil && s.volume.err() == nil {
-			err = fmt.Errorf("%w; the disk is an older copy, and a restart of the broker accepts the log without those records", err)
+			outdated := err
+			s.volume.life.Load().outdated.Store(&outdated)
 		}
 	}
 	if err == nil {

@@ -122,6 +122,8 @@ type volumeLife struct {
 
 	explanation atomic.Pointer[diskExplanation]
 	writeFailed atomic.Bool
+	// outdated is the result of Engine.OutdatedLog.
+	outdated atomic.Pointer[error]
 }
 
 func newVolumeLife(reopened int) *volumeLife {

@@ -420,6 +420,9 @@ func TestOlderLogDoesNotOpenAfterItsDiskIsAdmitted(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 		}
+		if err := r.step.OutdatedLog(0); !errors.Is(err, ErrDiskOutdated) {
+			t.Fatalf("the disk reports %v", err)
+		}
 		r.failAndClose()
 	}
 	r.admitWithoutLog()

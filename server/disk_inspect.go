@@ -97,6 +97,10 @@ func metadataDirOf(dataDir string) (string, error) {
 func (l *Layout) hasLog(id meta.LogID) (bool, error) {
 	var unreadable error
 	for _, d := range l.Disks {
+		if errors.Is(d.Err, errRejected) {
+			unreadable = fmt.Errorf("server: cannot use %s: %w; mount the right disk or, to lose the newer records, run `ringlog disk accept %[1]s`; then repeat this command", d.Path, errRejected)
+			continue
+		}
 		if d.Err != nil {
 			unreadable = fmt.Errorf("server: cannot read the disk %s: %v; if it is lost, run ringlog disk replace on the empty directory", d.Path, d.Err)
 			continue

@@ -86,7 +86,7 @@ func ReadLayout(dir string) (Layout, error) {
 		case p.label.id != d.ID:
 			d.Err = errors.New("the directory holds another disk")
 		default:
-			d.Restored = p.label.run < records[i].run
+			d.Restored = p.label.run < records[i].run || p.rejected
 		}
 		layout.Disks = append(layout.Disks, d)
 	}
@@ -146,6 +146,9 @@ func (r *resolved) layout(metadata *metadataPlan) (Layout, error) {
 		probes = metadata.probe(r.LogDirs)
 	}
 	plan, err := planDisks(id, r.DataDir, probes, probeAll)
+	if err == nil {
+		err = plan.loadEnds(r.DataDir, probes)
+	}
 	for _, d := range plan.disks {
 		layout.Disks = append(layout.Disks, Disk{ID: d.id, Path: d.path, Err: d.err, New: d.isNew, Restored: d.restored})
 	}

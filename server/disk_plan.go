@@ -18,6 +18,8 @@ type plannedDisk struct {
 	restored bool  // it is older than the metadata says
 	ahead    bool  // it is newer than the metadata says
 	unknown  bool  // it is this node's, but not on record
+	// ends is what its logs must have, if an older copy of it has appeared.
+	ends *diskEnds
 }
 
 // diskPlan matches the configured directories with the disks on record.

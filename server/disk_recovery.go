@@ -29,6 +29,8 @@ type diskKeeper struct {
 	poisonedSince time.Duration
 	// said is the last explanation in the log.
 	said string
+	// savedEnds is the content of the disk's file of log ends, or "".
+	savedEnds string
 }
 
 // watchDisks starts a keeper for each disk. A shutdown waits for them only briefly, because a disk may hang.
@@ -42,6 +44,9 @@ func (s *Server) watchDisks() {
 		k := &diskKeeper{server: s, index: d.Index, logs: d.Directory, began: time.Now()}
 		if s.disks != nil {
 			k.noteOlderCopy(s.disks.disks[d.Index].err)
+			if ends := s.disks.disks[d.Index].ends; ends != nil {
+				k.savedEnds = ends.text()
+			}
 			s.disks.keepers.Go(func() { k.run(ctx) })
 		} else {
 			go k.run(ctx)
@@ -60,12 +65,16 @@ func (k *diskKeeper) allowed() bool {
 func (k *diskKeeper) run(ctx context.Context) {
 	for tick(ctx) {
 		if k.status().Err == nil {
+			k.checkLateLogs()
 			k.checkMount()
 			k.checkWrites(ctx)
 		}
 		if k.status().Err != nil {
 			k.recover(ctx)
 		}
+	}
+	if err := k.server.engine.OutdatedLog(k.index); err != nil && k.server.canReject(k.index) {
+		k.explain(k.reject(err)) // it may have been found since the last tick
 	}
 }
 
@@ -143,11 +152,12 @@ func (k *diskKeeper) recover(ctx context.Context) {
 				k.backoff.recovered(k.now())
 				k.said = ""
 				k.noteOlderCopy(nil)
+				k.trimEnds()
 				s.config.Logger.Info("disk is back online", "directory", k.logs)
 				return
 			}
 			cause := err
-			if lock := s.diskLock(k.index); errors.Is(err, engine.ErrDiskOutdated) && lock != nil && lock.stands() {
+			if errors.Is(err, engine.ErrDiskOutdated) && s.canReject(k.index) {
 				err = k.reject(needsAccept(err, s.disks.disks[k.index].path))
 			} else if errors.Is(err, engine.ErrDiskOutdated) || errors.Is(err, engine.ErrDuplicateLog) || errors.Is(err, engine.ErrNewerFormat) {
 				err = fmt.Errorf("%w; mount the right disk or, to use this one, %w", err, errNeedsRestart)
@@ -207,7 +217,7 @@ func (k *diskKeeper) close(ctx context.Context) error {
 	return nil
 }
 
-// check returns nil if the directory has the right disk and that takes writes. It only marks an older copy.
+// check returns nil if the directory has the right disk and that takes writes. It changes nothing on the disk.
 func (k *diskKeeper) check() error {
 	if err := k.identify(); err != nil {
 		return err

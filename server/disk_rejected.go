@@ -4,14 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 )
 
-// rejectedName is an empty file on a disk that returned without records that it had. Only the running broker knows where the
-// logs ended, so this keeps a restart from accepting the loss. The mark is on the older copy, so the right disk needs no command.
+// rejectedName is an empty file on a disk that returned without records that it had. It lets startup keep that copy
+// offline without opening its logs. The mark is on the older copy, so the right disk needs no command.
 const rejectedName = "ringlog.rejected"
 
 var (
@@ -33,17 +32,44 @@ func needsAccept(cause error, path string) error {
 // canReject is false for the metadata directory, which cannot be swapped while the broker runs or be offline at startup.
 func (s *Server) canReject(index int) bool { return s.disks != nil && !s.disks.disks[index].metadata }
 
-// reject marks the disk as an older copy, and returns cause with any failure to do so.
+// reject makes the verdict on an older copy last beyond a restart, and returns cause with any failure to do so.
 func (k *diskKeeper) reject(cause error) error {
-	dir := filepath.Dir(k.logs)
-	path := filepath.Join(dir, rejectedName)
-	if _, err := os.Stat(path); err == nil {
-		return cause
-	}
-	if err := errors.Join(writeFile(path, ""), syncDirectory(dir)); err != nil {
-		return fmt.Errorf("%w (any restart may accept this copy, because it cannot be marked: %w)", cause, err)
+	err := k.saveEnds()
+	if markErr := markRejected(k.server.disks.disks[k.index].path, k.server.diskLock(k.index)); err != nil && markErr != nil {
+		return fmt.Errorf("%w (a restart may accept this copy, because that cannot be recorded: %w)", cause, err)
 	}
 	return cause
+}
+
+// markRejected writes only to the directory that has lock, whatever is mounted at path meanwhile.
+func markRejected(path string, lock *directoryLock) error {
+	root, err := os.OpenRoot(path)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if lock == nil || !lock.stands() {
+		return errNotMounted
+	}
+	if err := root.WriteFile(rejectedName, nil, 0o600); err != nil {
+		return err
+	}
+	return syncDirectory(path)
+}
+
+// checkLateLogs takes the disk offline if a log that could not be compared when it returned has turned out to be older.
+func (k *diskKeeper) checkLateLogs() {
+	s := k.server
+	err := s.engine.OutdatedLog(k.index)
+	if err == nil {
+		k.trimEnds()
+		return
+	}
+	if s.canReject(k.index) {
+		err = k.reject(needsAccept(err, s.disks.disks[k.index].path))
+	}
+	k.noteOlderCopy(err)
+	s.engine.SuspendDisk(k.index, err)
 }
 
 // noteOlderCopy records whether err, the reason why the disk is offline, is that it is an older copy.

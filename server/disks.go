@@ -47,6 +47,9 @@ func (s *Server) findDisks(probes []probe) error {
 	}
 	plan, err := planDisks(s.identity, s.config.DataDir, probes, probeAll)
 	if err == nil {
+		err = plan.loadEnds(s.config.DataDir, probes)
+	}
+	if err == nil {
 		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[directoryLock], len(plan.disks)), attempted: make([]uint64, len(plan.disks))}
 	}
 	return err
@@ -157,6 +160,9 @@ func (s *Server) labelDisk(i int) error {
 	if d.restored { // it keeps its label until acceptDiskLosses
 		return nil
 	}
+	if d.ends != nil { // a new label on an older copy would make the right disk look older
+		return nil
+	}
 	err := s.advanceRun(d)
 	if errors.Is(err, syscall.ENOSPC) && !d.isNew { // a full disk keeps its old label
 		return nil
@@ -216,8 +222,11 @@ func (s *Server) acceptDiskLosses() {
 	var err error
 	for i := range s.disks.disks {
 		if d := &s.disks.disks[i]; d.restored && d.err == nil {
-			err = errors.Join(err, s.advanceRun(d))
+			err = errors.Join(err, s.forgetEnds(d.id), s.advanceRun(d))
 		}
+	}
+	for _, r := range slices.Concat(s.disks.givenUp, s.disks.drained) {
+		err = errors.Join(err, s.forgetEnds(r.id))
 	}
 	s.disks.givenUp, s.disks.drained = nil, nil
 	if err := errors.Join(err, s.recordDisks()); err != nil {

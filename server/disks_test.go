@@ -460,6 +460,11 @@ func TestOnlyLogDiskIsRejectedUntilAccepted(t *testing.T) {
 	if _, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), "ringlog disk accept "+absolute("a")) {
 		t.Fatalf("got %v", err)
 	}
+	layout, err := config.Layout()
+	mustSucceed(t, err)
+	if _, err := layout.hasLog([16]byte{1}); !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "repeat this command") {
+		t.Errorf("cluster recover would report %v", err)
+	}
 	mustSucceed(t, AcceptDiskCopies("a"))
 	stop(t, start(t, config))
 	if p, err := probeDirectory("a"); err != nil || p.rejected || p.accepted {

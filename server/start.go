@@ -356,6 +356,9 @@ func (s *Server) openController(ctx context.Context) error {
 // openBroker opens the logs, has this start granted a leader epoch above all that is in
 // them (architecture rule 11), and carries the metadata out.
 func (s *Server) openBroker(ctx context.Context) error {
+	if err := s.expectEnds(); err != nil {
+		return err
+	}
 	if err := s.withholdOutdatedLogs(s.controller.Image()); err != nil {
 		return err
 	}
@@ -391,6 +394,9 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.agreeOnTime(ctx)
 	began := time.Now()
 	recovered, err := s.broker.Recover(ctx, s.controller.Image())
+	if err == nil {
+		err = s.checkEnds()
+	}
 	if err != nil {
 		return err
 	}

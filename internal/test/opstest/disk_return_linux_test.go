@@ -144,12 +144,18 @@ func TestRestartDoesNotAcceptARejectedDisk(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas, want        int // no replicas: standalone
 		olderLabel, rightDisk bool
+		unmarked              bool // as another snapshot, or one that could not be written
+		swappedWhileStopped   bool
 	}{
-		"standalone":     {want: 10},
-		"older label":    {want: 10, olderLabel: true},
-		"right disk":     {want: 20, rightDisk: true},
-		"one replica":    {replicas: 1, want: 10},
-		"three replicas": {replicas: 3, want: 20},
+		"standalone":            {want: 10},
+		"older label":           {want: 10, olderLabel: true},
+		"right disk":            {want: 20, rightDisk: true},
+		"right disk at startup": {want: 20, swappedWhileStopped: true},
+		"unmarked":              {want: 10, unmarked: true},
+		"unmarked then right":   {want: 20, unmarked: true, rightDisk: true},
+		"unmarked in a cluster": {replicas: 1, want: 10, unmarked: true},
+		"one replica":           {replicas: 1, want: 10},
+		"three replicas":        {replicas: 3, want: 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -182,6 +188,20 @@ func TestRestartDoesNotAcceptARejectedDisk(t *testing.T) {
 			s.awaitRemedy("disk-offline", "which loses")
 
 			n.Kill()
+			if c.swappedWhileStopped {
+				must(t, errors.Join(os.Rename(disk, disk+".snapshot"), os.Mkdir(disk, 0o700)))
+				mount()
+				must(t, n.Start(t.Context()))
+				s.eventually("cluster status", "is healthy")
+				s.expectRecords("orders", c.want)
+				return
+			}
+			if c.unmarked {
+				must(t, os.Remove(disk+"/ringlog.rejected"))
+				if n.Start(t.Context()) == nil {
+					t.Fatal("the broker has started on an older copy")
+				}
+			}
 			must(t, n.Start(t.Context()))
 			s.eventually("disk list", "cannot reopen it")
 			s.awaitRemedy("disk-offline", "which loses")
