@@ -180,6 +180,9 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 	}
 	stalled := time.Since(state.since)
 	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
+	if (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
+		s.Others = nil // a patch is the last resort
+	}
 	v.patching, v.replace = v.Pending(), v.replace && (!ranges || !state.running && stalled >= replaceAfter)
 	return v, s
 }

@@ -115,6 +115,9 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 		logs := b.askReplicas([]damagedLog{x})[0]
 		f.situation = b.situationOf(&x, logs)
 		f.situation.Uncommitted, f.situation.Rejected = true, rejected
+		if _, replace := judgeDamage(name, x.partition(), b.options.NodeID, logs); replace && b.missedAcceptance(&x, f.situation) {
+			return nil, fmt.Errorf("%w: the leader's log of %s-%d is being replaced from an intact replica; see ringlog cluster status", ErrLogOffline, x.Topic, x.Partition)
+		}
 		patched, err := b.attemptRepair(ctx, &x, f.situation, rejected)
 		if err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0 || errors.Is(err, errStoreAbsent) {
 			return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
@@ -164,7 +167,7 @@ func (f *rangeFetcher) probe(ctx context.Context, store *engine.Engine) error {
 			}
 			var got engine.PatchBatches
 			if got, err = f.fetch(ctx, d, offset); err == nil {
-				offset, _, err = visitAll([][]byte{got.Batches}, offset, func(record.Batch) (bool, error) { return true, nil })
+				offset, err = endOfBatches(got.Batches, offset)
 			} else if plan := f.situation.Plan(); !slices.Equal(plan.Missing, f.plan.Missing) {
 				f.plan, err = plan, nil
 			}
@@ -232,7 +235,7 @@ type outcomesQuery struct {
 	From int64
 }
 
-// serveOutcomes responds with nil if the replica has missed batches.
+// serveOutcomes responds with nil if the replica has not matched the leader's log.
 func (b *Broker) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
 	log, err := b.matchedLog(q.readableQuery, q.LeaderEpoch)
 	store, isEngine := b.engine.(*engine.Engine)
@@ -240,10 +243,11 @@ func (b *Broker) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Wi
 		return nil, nil
 	}
 	state, err := store.ReplicaState(ctx, log.ID())
+	w := &repair.Witness{Transactional: state.Transactional}
 	if err != nil || !state.Complete {
-		return nil, err
+		return w, err
 	}
-	w := &repair.Witness{Start: state.From, End: state.To}
+	w.Start, w.End = state.From, state.To
 	w.Open, w.Aborted, err = replica.ReadTransactions(state.Snapshot, q.From)
 	return w, err
 }
@@ -261,18 +265,14 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 	if err != nil || len(t.Lost) == 0 {
 		return kept, nil, err
 	}
-	cleaned := f.situation.Compacted
-	for _, other := range f.situation.Others { // the maximum is the same in any order
-		cleaned = max(cleaned, other.Cleaned)
-	}
-	t.Uneven = repair.Between(f.situation.Own.Cleaned, cleaned)
+	t.Compacted = mayBeCompacted(x, f.situation)
 	witnesses, errs := b.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
 	for _, broker := range slices.Concat([]int32{b.options.NodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
 		if err := errs[broker]; err != nil {
 			return nil, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
 		}
 		if w := witnesses[broker]; w != nil {
-			w.Own = broker == b.options.NodeID
+			w.Broker, state.Transactional = broker, state.Transactional || w.Transactional
 			t.Witnesses = append(t.Witnesses, *w)
 			delete(witnesses, broker)
 		}
@@ -300,6 +300,7 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 // followTransactions shows t the next batches from offset on, and returns the offset after them.
 func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transactions, epochs engine.Epochs, offset, end int64) (next int64, err error) {
 	var got engine.PatchBatches
+	source := repair.Store // or any other that is not a witness
 	if gap, isLost := t.Lost.Find(offset); isLost {
 		return gap.To, nil
 	} else if r, accepted := t.Accepted.Find(offset); accepted {
@@ -312,14 +313,25 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 				end = min(end, r.From)
 			}
 		}
+		source = f.broker.options.NodeID
 		got.Batches, err = f.broker.readStored(ctx, nil, f.damaged.log, engine.OffsetRange{From: offset, To: end})
+	}
+	copies := map[int32][]byte{source: got.Batches}
+	if err == nil {
+		next, err = endOfBatches(got.Batches, offset)
+	}
+	if err == nil && t.Compacted {
+		next, err = f.readOtherReplicas(ctx, copies, offset, next)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("%w: cannot read the transactions of the partition: %v; run the command again", ErrLogOffline, err)
 	}
-	next, _, err = visitAll([][]byte{got.Batches}, offset, func(batch record.Batch) (bool, error) {
-		t.Add(batch)
-		return true, nil
-	})
-	return next, err
+	t.AddCopies(copies, next)
+	return next, nil
+}
+
+// endOfBatches returns the offset after consecutive batches of which the first has offset.
+func endOfBatches(batches []byte, offset int64) (int64, error) {
+	end, _, err := visitAll([][]byte{batches}, offset, func(record.Batch) (bool, error) { return true, nil })
+	return end, err
 }

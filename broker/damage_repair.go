@@ -43,6 +43,8 @@ type rangeRepair struct {
 	rejected map[int32]repair.Ranges
 	err      error
 	preview  *gapPreview
+	// announced has the offsets that the leader has last said it is giving up.
+	announced repair.Ranges
 }
 
 // of returns a copy of a log's state.

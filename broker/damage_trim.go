@@ -77,6 +77,7 @@ func (b *Broker) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, erro
 		return nil, ErrUnknownPartition
 	}
 	replica, _ := p.Log(b.options.NodeID)
+	b.damage.repairs.announce(engine.LogID(replica.ID), q.Ranges)
 	for _, id := range []meta.LogID{replica.ID, replica.Previous} {
 		if id != (meta.LogID{}) {
 			err = errors.Join(err, b.setAsideRanges(topic, q.Partition, engine.LogID(id), q.Ranges))

@@ -33,8 +33,9 @@ type Witness struct {
 	Start, End int64
 	Open       map[int64]int64 // first offsets by producer id
 	Aborted    []engine.AbortedTxn
-	// Own says that it is the replica of the log that gets the markers.
-	Own bool `json:"-"`
+	// Transactional says that its log may have transactions. A replica that has missed batches reports nothing else.
+	Transactional bool
+	Broker        int32 `json:"-"`
 }
 
 // Undecided is the part of a transaction that is aborted because its outcome is not known.
@@ -46,6 +47,7 @@ type step struct {
 	first  int64 // offset
 	run    bool
 	gaps   int // how many precede it
+	evidence
 }
 
 // Transactions follows a log from its start to find the markers that its gaps need.
@@ -58,16 +60,15 @@ type Transactions struct {
 	// DataOnly has lost offsets that are known to have held no marker.
 	DataOnly  Ranges
 	Witnesses []Witness
-	// Uneven has the offsets that another replica has compacted and this log has not. A witness may never have seen
-	// aborted records there.
-	Uneven Ranges
+	// Compacted says that any replica may have compacted the log. AddCopies then needs the batches of all of them.
+	Compacted bool
 
 	steps map[int64][]step // by producer id: the last one, preceded by those that a gap has left undecided
 	gaps  int              // that have been passed
 }
 
-// Add takes the next readable batch.
-func (t *Transactions) Add(batch record.Batch) {
+// add takes the next readable batch.
+func (t *Transactions) add(batch record.Batch, e evidence) {
 	for t.gaps < len(t.Lost) && t.Lost[t.gaps].To <= batch.BaseOffset() {
 		t.gaps++
 	}
@@ -80,11 +81,12 @@ func (t *Transactions) Add(batch record.Batch) {
 	}
 	id := batch.ProducerID()
 	steps := t.steps[id]
-	s := step{Marker{batch.LastOffset(), kind, id, batch.ProducerEpoch(), serial, batch.MaxTimestamp()}, batch.BaseOffset(), !isMarker, t.gaps}
+	s := step{Marker{batch.LastOffset(), kind, id, batch.ProducerEpoch(), serial, batch.MaxTimestamp()}, batch.BaseOffset(), !isMarker, t.gaps, e}
 	if n := len(steps) - 1; n >= 0 && s.run {
 		s.Serial = steps[n].Serial
 	}
 	if n := len(steps) - 1; n >= 0 && steps[n].gaps == s.gaps && steps[n].run {
+		s.committed = s.committed || steps[n].committed
 		s.first, steps = steps[n].first, steps[:n] // the run goes on, or this marker ends it
 	}
 	if n := len(steps) - 1; n >= 0 && !steps[n].run && (n == 0 || !steps[n-1].run) {
@@ -201,8 +203,11 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 	return needed, undecided
 }
 
-// witnessed returns the fate of a run according to a replica that has seen the offsets up to end.
+// witnessed returns the fate of a run according to a replica that has compacted it, or has seen the offsets up to end.
 func (t *Transactions) witnessed(s *step, end int64) (_ fate, known bool) {
+	if s.committed {
+		return fateCommit, true
+	}
 	for _, w := range t.Witnesses {
 		if w.Start > s.Offset || w.End < end {
 			continue
@@ -215,7 +220,7 @@ func (t *Transactions) witnessed(s *step, end int64) (_ fate, known bool) {
 		}) {
 			return fateAbort, true
 		}
-		if _, uneven := t.Uneven.Find(s.Offset); !uneven || w.Own {
+		if !t.Compacted || slices.Contains(s.holders, w.Broker) {
 			return fateCommit, true
 		}
 	}

@@ -49,6 +49,8 @@ func replay(log []record.Batch) (map[int64]fate, Witness) {
 			}
 			delete(pending, id)
 			delete(w.Open, id)
+		} else if batch.RecordCount() > 0 && !batch.Transactional() {
+			fates[offset] = fateCommit
 		} else if batch.RecordCount() > 0 {
 			fates[offset], pending[id] = fateOpen, append(pending[id], offset)
 			w.Open[id] = pending[id][0]
@@ -93,7 +95,7 @@ func TestGapChangesNoOutcomeUnlessItSaysSo(t *testing.T) {
 		for _, batch := range log {
 			if _, lost := x.Lost.Find(batch.BaseOffset()); !lost {
 				if filled = append(filled, batch); !x.Settled() {
-					x.Add(batch)
+					x.AddCopies(map[int32][]byte{1: batch}, 40)
 				}
 			}
 		}
@@ -139,20 +141,90 @@ func TestGapChangesNoOutcomeUnlessItSaysSo(t *testing.T) {
 	}
 }
 
-// A replica that has copied or replayed a compacted log does not know the transactions whose aborted records were gone.
-func TestWitnessOfACompactedLogProvesNoCommit(t *testing.T) {
-	var b record.Builder
-	b.Reset(record.BuilderOptions{BaseOffset: 5, Idempotent: true, Transactional: true})
-	b.Append(1, nil, nil)
-	for _, c := range []struct {
-		cleaned int64
-		own     bool
-		want    record.ControlType
-	}{{0, false, record.ControlAbort}, {0, true, record.ControlCommit}, {6, false, record.ControlCommit}} {
-		x := Transactions{Lost: Between(6, 7), Uneven: Between(c.cleaned, 9), Witnesses: []Witness{{End: 9, Own: c.own}}}
-		x.Add(build(&b))
-		if markers, _, err := x.Markers(); err != nil || len(markers) != 1 || markers[0].Kind != c.want {
-			t.Errorf("%+v: %+v, %v", c, markers, err)
+// compactedCopy resolves the transactions below an offset. Records at multiples of 3 count as superseded.
+func compactedCopy(log []record.Batch, truth map[int64]fate, below int64) []record.Batch {
+	log = slices.Clone(log)
+	for offset := range below {
+		if log[offset].Control() {
+			continue
+		} else if truth[offset] == fateOpen {
+			break
+		}
+		var b record.Builder
+		b.Reset(record.BuilderOptions{BaseOffset: offset, Idempotent: true, ProducerID: log[offset].ProducerID()})
+		if truth[offset] == fateCommit && offset%3 > 0 {
+			b.Append(1, nil, nil)
+		} else {
+			b.SetLastOffsetDelta(0)
+		}
+		log[offset] = build(&b)
+	}
+	return log
+}
+
+func TestUnevenlyCompactedReplicasGetTheSameOutcomes(t *testing.T) {
+	for seed := range uint64(2000) {
+		random := rand.New(rand.NewPCG(seed, 2))
+		log := transactionalLog(random)
+		truth, _ := replay(log)
+		x := Transactions{Compacted: true}
+		for range 2 {
+			from := random.Int64N(35)
+			x.Lost = x.Lost.Union(Between(from, from+3+random.Int64N(3)))
+		}
+		copies, seenAll := map[int32][]byte{}, false
+		for broker := range int32(3) {
+			below := random.Int64N(40)
+			compacted := compactedCopy(log, truth, below)
+			if _, w := replay(compacted); random.IntN(4) == 0 {
+				w.Broker, seenAll = broker, seenAll || below == 0
+				x.Witnesses = append(x.Witnesses, w)
+			}
+			for _, r := range Between(0, 40).Without(x.Lost) {
+				copies[broker] = append(copies[broker], slices.Concat(compacted[r.From:r.To]...)...)
+			}
+		}
+		x.AddCopies(copies, 40)
+		markers, undecided, err := x.Markers()
+		if err != nil || seenAll && len(undecided) > 0 {
+			t.Fatalf("seed %d: %v, undecided %v", seed, err, undecided)
+		}
+		for broker, data := range copies {
+			for _, r := range x.Lost {
+				data = append(data, Target{OffsetRange: r}.Fill(markers, 1)...)
+			}
+			filled := split(t, data)
+			slices.SortFunc(filled, func(a, b record.Batch) int { return bytes.Compare(a[:8], b[:8]) })
+			got, _ := replay(filled)
+			for offset, fate := range got {
+				want := truth[offset]
+				if slices.ContainsFunc(undecided, func(u Undecided) bool {
+					return u.ProducerID == log[offset].ProducerID() && u.First <= offset && offset <= u.Last
+				}) {
+					want = fateAbort
+				}
+				if fate != want {
+					t.Fatalf("seed %d, lost %v: offset %d has fate %d instead of %d on broker %d", seed, x.Lost, offset, fate, want, broker)
+				}
+			}
+		}
+	}
+}
+
+func TestBatchesAreNotComparedIfTheirMarkerMayBeGone(t *testing.T) {
+	lost := Between(4, 5)
+	for name, c := range map[string]struct {
+		Copy
+		want Ranges
+	}{
+		"only the lost offsets": {Copy{End: 9, Matched: true, Quarantined: lost}, Between(0, 9).Without(lost)},
+		"other offsets":         {Copy{End: 9, Matched: true, Quarantined: Between(2, 3)}, Between(3, 9)},
+		"a short log":           {Copy{End: 3, Matched: true}, nil},
+		"not matched":           {Copy{End: 9}, nil},
+	} {
+		s := Situation{Compacted: 6, Others: map[int32]Copy{2: c.Copy}}
+		if got := s.Comparable(2, lost); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}
 }

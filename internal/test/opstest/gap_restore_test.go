@@ -141,11 +141,11 @@ func (g *restorableGap) restore() {
 	must(g.t, errors.Join(os.RemoveAll(g.log), os.CopyFS(g.log, os.DirFS(g.backup))))
 }
 
-func (s *site) electFirstBroker() {
-	must(s.t, devcluster.Await(s.t.Context(), "the leadership of broker 1", func(ctx context.Context) error {
+func (s *site) electBroker(id int32) {
+	must(s.t, devcluster.Await(s.t.Context(), fmt.Sprint("the leadership of broker ", id), func(ctx context.Context) error {
 		_, _ = s.exec(s.argv("cluster elect orders"))
-		if topics, err := kadm.NewClient(s.client()).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != 1 {
-			return fmt.Errorf("broker 1 does not lead: %v", err)
+		if topics, err := kadm.NewClient(s.client()).ListTopics(ctx, "orders"); err != nil || topics["orders"].Partitions[0].Leader != id {
+			return fmt.Errorf("broker %d does not lead: %v", id, err)
 		}
 		return nil
 	}))
@@ -160,7 +160,7 @@ func TestRestoredReplicaFollowsTheLastAcceptance(t *testing.T) {
 	g.backUpAndLose(true)
 	g.restore()
 	must(t, g.Start(t.Context()))
-	g.electFirstBroker()
+	g.electBroker(1)
 	g.awaitTotal("ringlog_engine_repaired_ranges_total", 1)
 	g.eventually("cluster status", "is healthy")
 	g.expectRecords("orders --isolation read_committed", int(g.lost[0].First))
@@ -188,7 +188,7 @@ func TestRestoredLeaderServesNoRecordOfAGap(t *testing.T) {
 	}
 	defer func() { _ = chattr("-i") }() // it may be gone
 	must(t, g.Start(t.Context()))
-	g.electFirstBroker()
+	g.electBroker(1)
 
 	read := fmt.Sprint("consume orders -n 1 --json --from ", g.lost[0].First)
 	if output, _ := g.exec(append(g.argv(read), "--timeout", "2s")); strings.Contains(output, `"offset":`) {

@@ -412,7 +412,7 @@ func TestPatchExposesNoAbortedRecord(t *testing.T) {
 	must(t, n.Start(t.Context()))
 
 	for range 2 {
-		s.electFirstBroker()
+		s.electBroker(1)
 		s.eventually("consume orders -n 4", "xxx")
 		if output := s.run("consume orders --isolation read_committed -n 2", ""); !strings.HasPrefix(output, "committed\n") || strings.Contains(output, "aborted") {
 			t.Fatalf("read_committed: %.40q", output)

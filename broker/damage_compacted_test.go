@@ -1,0 +1,137 @@
+package broker_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/internal/base/features"
+	"ringlog/record"
+)
+
+// withLostMarker has a compacted topic with a transaction's batch at offset 4. Offset 5 is lost, and no follower is
+// a witness. forms has a letter for each broker: the batch is (t)ransactional, or compaction has made it (p)lain or (e)mpty.
+func withLostMarker(t *testing.T, forms string, test func(c *clusterRig)) {
+	withFiveRecords(t, func(c *clusterRig) {
+		for _, n := range c.nodes[1:] {
+			n.overwrite(4, n.stored(4)) // begins a new segment
+		}
+		for range 2 {
+			c.check(c.nodes[1].send(plainRecord()).result())
+		}
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
+		settle()
+		c.lose(5, 1, 2, 3)
+		for i, n := range c.nodes[1:] {
+			n.storeForm(forms[i])
+		}
+		c.changeResponses("broker.outcomes", func(response []byte) ([]byte, error) {
+			return bytes.ReplaceAll(response, []byte(`"End":7`), []byte(`"End":0`)), nil
+		})
+		test(c)
+	})
+}
+
+func (n *rigNode) storeForm(form byte) {
+	var b record.Builder
+	b.Reset(record.BuilderOptions{BaseOffset: 4, LeaderEpoch: record.Batch(n.stored(4)).LeaderEpoch(), Idempotent: true, ProducerID: 7, Transactional: form == 't'})
+	if form == 'e' {
+		b.SetLastOffsetDelta(0)
+	} else {
+		b.Append(1, []byte("key"), []byte("value"))
+	}
+	batch, err := b.Build()
+	n.rig.check(err)
+	n.overwrite(4, batch)
+}
+
+// expectOutcome checks whether read_committed consumers get the record at offset 4, and that they can pass it.
+func (c *clusterRig) expectOutcome(committed bool) {
+	c.Helper()
+	for _, n := range c.nodes[1:] {
+		c.elect("orders", n.NodeID())
+		c.expectBatches(n.fetch(6, readCommitted), 6)
+		if got := record.Batch(n.stored(4)).RecordCount() > 0 && len(n.ordersLog().Aborted(nil, 4, 5)) == 0; got != committed {
+			c.Errorf("on broker %d the record is committed: %t", n.NodeID(), got)
+		}
+	}
+}
+
+func TestGapFollowsWhatAnyReplicaHasCompacted(t *testing.T) {
+	for forms, committed := range map[string]bool{"ttp": true, "ptt": true, "ett": false} {
+		t.Run(forms, func(t *testing.T) {
+			withLostMarker(t, forms, func(c *clusterRig) {
+				follower := c.nodes[2].ordersLog()
+				gaps, err := c.nodes[1].acceptGap(features.GapRequest{})
+				if c.check(err); (len(gaps.Aborted) == 0) != committed {
+					c.Errorf("the command aborts %v", gaps.Aborted)
+				}
+				if c.expectOutcome(committed); c.nodes[2].ordersLog() != follower {
+					c.Error("the follower's log was replaced")
+				}
+			})
+		})
+	}
+}
+
+func TestGapNeedsTheBatchesOfEveryCompactedReplica(t *testing.T) {
+	withLostMarker(t, "ttp", func(c *clusterRig) {
+		c.failCalls("broker.range")
+		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), "cannot read the transactions") {
+			c.Errorf("error %v", err)
+		}
+	})
+}
+
+func TestRestoredCompactedReplicaTakesTheOutcomeOfAGap(t *testing.T) {
+	for name, x := range map[string]struct {
+		forms    string
+		restored int32
+		form     byte
+	}{"a follower had committed": {"ett", 3, 'p'}, "the leader had committed": {"ett", 1, 'p'}, "the gap has no marker": {"eee", 3, 't'}} {
+		t.Run(name, func(t *testing.T) {
+			withLostMarker(t, x.forms, func(c *clusterRig) {
+				_, err := c.nodes[1].acceptGap(features.GapRequest{})
+				c.check(err)
+				pass(2 * time.Second)
+				c.nodes[x.restored].storeForm(x.form)
+				c.lose(5, x.restored) // as after it has found the original marker
+				if _, err := c.nodes[1].acceptGap(features.GapRequest{}); (err != nil) != (x.restored == 1) {
+					c.Errorf("error %v", err)
+				}
+				pass(20 * time.Second)
+				c.expectOutcome(false)
+			})
+		})
+	}
+}
+
+func TestCompactedGapIsPatchedIfNoReplicaIsIntact(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		c.check(err)
+		pass(2 * time.Second)
+		c.lose(0, 1, 2, 3)
+		c.lose(5, 3)
+		if pass(5 * time.Second); c.nodes[3].stored(5) != nil {
+			c.Error("the patch has not waited for an intact replica")
+		}
+		pass(20 * time.Second)
+		c.expectStored(5, c.nodes[1].stored(5))
+	})
+}
+
+func TestGapTakesNoOutcomeFromBatchesThatWereGivenUp(t *testing.T) {
+	withLostMarker(t, "eee", func(c *clusterRig) {
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		c.check(err)
+		pass(2 * time.Second)
+		epoch := c.nodes[1].topic("orders").Partitions[0].LeaderEpoch
+		c.nodes[3].overwrite(5, oneRecord(record.BuilderOptions{BaseOffset: 5, LeaderEpoch: epoch, Idempotent: true, Transactional: true, ProducerID: 8}))
+		c.lose(6, 1, 2, 3)
+		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true}); err != nil || len(gaps.Aborted) > 0 {
+			c.Errorf("%+v, %v", gaps, err)
+		}
+	})
+}

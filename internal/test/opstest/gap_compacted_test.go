@@ -1,0 +1,87 @@
+package opstest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/features"
+	"ringlog/internal/testkit/testenv"
+)
+
+// One broker has compacted a transaction that overwrites a key. Then all lose its marker and forget its outcome.
+func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
+	for name, c := range map[string]struct {
+		compactor int
+		outcome   kgo.TransactionEndTry
+		restored  bool
+	}{
+		"a follower has committed": {1, kgo.TryCommit, false}, "the leader has committed": {0, kgo.TryCommit, false},
+		"the leader has aborted": {0, kgo.TryAbort, false}, "a restored replica has committed": {1, kgo.TryCommit, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.SoakOnly(t)
+			t.Parallel()
+			g := &restorableGap{site: startSite(t, "log.cleaner.backoff.ms=50", "log.cleaner.enable=false")}
+			g.run("topic create orders -p 1 --config cleanup.policy=compact --config segment.bytes=1048576", "")
+			g.assign("orders", 1, 2, 3)
+			producer := g.client(kgo.TransactionalID("t"))
+			write := func(key, value string, outcome kgo.TransactionEndTry) {
+				must(t, producer.BeginTransaction())
+				must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte(key), Value: []byte(value)}).FirstErr())
+				must(t, producer.EndTransaction(t.Context(), outcome))
+			}
+			write("key", "old", kgo.TryCommit)
+			write("key", "new", c.outcome) // its marker has offset 3
+			write("other", "next", !c.outcome)
+			g.produceLarge(g.client(), "orders", 160)
+			g.stopInSync()
+
+			compactor := g.Nodes[c.compactor]
+			g.log, g.backup = filepath.Dir(segmentFiles(t, "orders", compactor.DataDir)[0]), t.TempDir()
+			must(t, os.CopyFS(g.backup, os.DirFS(g.log)))
+			argv := compactor.Argv
+			compactor.Argv = append(argv, "--set", "log.cleaner.enable=true")
+			must(t, g.Start(t.Context()))
+			g.awaitTotal("ringlog_engine_compactions_total", 1)
+			g.stopInSync()
+			if compactor.Argv = argv; c.restored {
+				compacted := t.TempDir()
+				must(t, os.CopyFS(compacted, os.DirFS(g.log)))
+				g.restore()
+				g.backup = compacted
+			}
+			for _, n := range g.Nodes {
+				flipBit(t, "orders", 3, n.DataDir)
+				snapshots, _ := filepath.Glob(filepath.Join(filepath.Dir(segmentFiles(t, "orders", n.DataDir)[0]), "*.snapshot"))
+				for _, snapshot := range snapshots {
+					must(t, os.Remove(snapshot))
+				}
+			}
+			must(t, g.Start(t.Context()))
+			g.electBroker(1)
+			committed := bool(c.outcome) && !c.restored
+			if output := g.acceptAsAdvised("orders", features.Spans{{First: 3, Last: 3}}); strings.Contains(output, "counts as aborted") == committed {
+				t.Errorf("accept-gap: %s", output)
+			}
+			if c.restored {
+				g.stopInSync()
+				g.restore()
+				must(t, g.Start(t.Context()))
+				g.awaitTotal("ringlog_replication_repairs_total", 1)
+			}
+			for id := range int32(3) {
+				g.eventually("cluster status", "is healthy")
+				g.assign("orders", id+1, (id+1)%3+1, (id+2)%3+1)
+				g.electBroker(id + 1)
+				got := g.run("consume orders --isolation read_committed -n 3", "")
+				if strings.Contains(got, "new") != committed || !committed && !strings.Contains(got, "old") {
+					t.Errorf("broker %d serves %.30q", id+1, got)
+				}
+			}
+		})
+	}
+}
