@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/features"
+	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -132,6 +133,39 @@ func TestGapTakesNoOutcomeFromBatchesThatWereGivenUp(t *testing.T) {
 		c.lose(6, 1, 2, 3)
 		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true}); err != nil || len(gaps.Aborted) > 0 {
 			c.Errorf("%+v, %v", gaps, err)
+		}
+	})
+}
+
+func TestGapReadsEveryResponseOfACompactedReplica(t *testing.T) {
+	withLostMarker(t, "ttp", func(c *clusterRig) {
+		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
+			return response[:8+record.Batch(response[8:]).SizeBytes()], nil
+		})
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		c.check(err)
+		c.expectOutcome(true)
+	})
+}
+
+func TestGapFollowsACompactionUnderAnEarlierPolicy(t *testing.T) {
+	withLostMarker(t, "ttp", func(c *clusterRig) {
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=delete", "retention.ms=-1"))
+		c.commit(meta.RecordCompaction{Partitions: []meta.PartitionDeletion{{Topic: c.nodes[1].topic("orders").ID, Deletion: meta.Deletion{Offset: 1}}}})
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		c.check(err)
+		c.expectOutcome(true)
+	})
+}
+
+func TestGapHasAMarkerAlthoughTheLeaderHasSeenNoTransaction(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.check(c.nodes[1].send(plainRecord()).result())
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
+		settle()
+		c.nodes[3].storeForm('t')
+		if c.loseAndAccept(5); !record.Batch(c.nodes[3].stored(5)).Control() {
+			c.Error("the gap has no marker")
 		}
 	})
 }

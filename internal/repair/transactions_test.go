@@ -184,6 +184,7 @@ func TestUnevenlyCompactedReplicasGetTheSameOutcomes(t *testing.T) {
 				copies[broker] = append(copies[broker], slices.Concat(compacted[r.From:r.To]...)...)
 			}
 		}
+		x.AddCopies(copies, 0) // adds nothing
 		x.AddCopies(copies, 40)
 		markers, undecided, err := x.Markers()
 		if err != nil || seenAll && len(undecided) > 0 {
