@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -166,6 +168,58 @@ func TestGapHasAMarkerAlthoughTheLeaderHasSeenNoTransaction(t *testing.T) {
 		c.nodes[3].storeForm('t')
 		if c.loseAndAccept(5); !record.Batch(c.nodes[3].stored(5)).Control() {
 			c.Error("the gap has no marker")
+		}
+	})
+}
+
+// The gap has no marker, because every replica had compacted the transaction. No replica is intact.
+func TestRestoredTransactionIsDecidedWithoutAnIntactReplica(t *testing.T) {
+	for name, restored := range map[string][]int32{"leader": {1}, "follower": {3}, "all": {1, 2, 3}} {
+		t.Run(name, func(t *testing.T) {
+			withLostMarker(t, "ppp", func(c *clusterRig) {
+				_, err := c.nodes[1].acceptGap(features.GapRequest{})
+				c.check(err)
+				pass(2 * time.Second)
+				c.commit(meta.RecordCompaction{Partitions: []meta.PartitionDeletion{{Topic: c.nodes[1].topic("orders").ID, Deletion: meta.Deletion{Offset: 5}}}})
+				marker := repair.Target{OffsetRange: engine.OffsetRange{From: 5, To: 6}, Epochs: c.nodes[1].ordersLog().State().Epochs}.
+					Fill([]repair.Marker{{Offset: 5, Kind: record.ControlCommit, ProducerID: 7}}, 0)
+				for _, id := range restored {
+					c.nodes[id].storeForm('t')
+					c.nodes[id].overwrite(5, marker)
+				}
+				c.lose(5, restored...)
+				c.lose(0, 1, 2, 3)
+				if pass(20 * time.Second); c.nodes[restored[0]].stored(5) != nil {
+					c.Error("the restored log has taken a gap without its marker")
+				}
+				dryRun := name == "leader" // a simulated disk cannot set the followers' gap aside
+				gaps, err := c.nodes[1].acceptGap(features.GapRequest{Within: c.nodes[1].Damage()[0].Lost, DryRun: dryRun})
+				c.check(err)
+				if len(gaps.Aborted) > 0 {
+					c.Errorf("the command aborts %v", gaps.Aborted)
+				}
+				if pass(20 * time.Second); !dryRun {
+					c.expectOutcome(true)
+				} else if gaps.Lost.Count() != 2 {
+					c.Errorf("the command gives up %v", gaps.Lost)
+				}
+			})
+		})
+	}
+}
+
+func TestGapDoesNotWaitForAReplacementFromRejectedReplicas(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		original := c.nodes[1].stored(2)
+		c.loseAndAccept(2)
+		c.nodes[2].overwrite(2, original)
+		c.nodes[3].overwrite(2, original)
+		c.lose(2, 1)
+		pass(20 * time.Second)
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
+		pass(20 * time.Second)
+		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: true}); err != nil || gaps.Lost.Count() != 1 {
+			c.Errorf("%+v, %v", gaps, err)
 		}
 	})
 }

@@ -220,6 +220,10 @@ func (b *Broker) repairsRanges() bool {
 func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
 	p := x.partition()
 	s := repair.Situation{Own: x.readable.copyUnder(p.LeaderEpoch), Others: make(map[int32]repair.Copy), Compacted: p.Compacted.Offset}
+	for _, g := range p.Gaps {
+		s.Gaps = append(s.Gaps, repair.Between(g.From, g.To)...)
+	}
+	s.Gaps = s.Gaps.Union(nil)
 	s.Own.Matched = s.Own.Matched || b.options.Cluster == nil
 	for broker, log := range logs {
 		if broker != b.options.NodeID && b.repairsRanges() {

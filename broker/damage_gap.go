@@ -115,7 +115,8 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 		logs := b.askReplicas([]damagedLog{x})[0]
 		f.situation = b.situationOf(&x, logs)
 		f.situation.Uncommitted, f.situation.Rejected = true, rejected
-		if _, replace := judgeDamage(name, x.partition(), b.options.NodeID, logs); replace && b.missedAcceptance(&x, f.situation) {
+		judged := withoutRejected(logs, b.damage.repairs.of(log.ID()).rejected) // as in the verdict that starts a replacement
+		if _, replace := judgeDamage(name, x.partition(), b.options.NodeID, judged); replace && b.missedAcceptance(&x, f.situation) {
 			return nil, fmt.Errorf("%w: the leader's log of %s-%d is being replaced from an intact replica; see ringlog cluster status", ErrLogOffline, x.Topic, x.Partition)
 		}
 		patched, err := b.attemptRepair(ctx, &x, f.situation, rejected)
@@ -262,7 +263,7 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 	}
 	accepted, kept, err := b.acceptedBefore(x, f.plan.Missing)
 	t := repair.Transactions{Lost: f.plan.Missing.Without(accepted), Accepted: accepted, Kept: kept}
-	if err != nil || len(t.Lost) == 0 {
+	if t.Reopen(f.situation.UnfitGaps()); err != nil || len(t.Lost) == 0 {
 		return kept, nil, err
 	}
 	t.Compacted = mayBeCompacted(x, f.situation)

@@ -31,6 +31,8 @@ type Situation struct {
 	Others map[int32]Copy
 	// Compacted is the offset below which any replica may have removed tombstones and transaction markers.
 	Compacted int64
+	// Gaps has the offsets that an operator has given up.
+	Gaps Ranges
 	// Rejected has the offsets for which a copy has supplied other records or corrupt ones.
 	Rejected map[int32]Ranges
 	// Uncommitted allows offsets above either high watermark.
@@ -69,7 +71,7 @@ func (s *Situation) Plan() Plan {
 
 // mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.
 func (s *Situation) mayReplace(id int32) bool {
-	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Uncommitted: true}
+	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Gaps: s.Gaps, Uncommitted: true}
 	swapped.Others[id] = s.Own
 	return id != Store && len(s.Rejected[id]) == 0 && swapped.Own.End >= s.Own.Quarantined[len(s.Own.Quarantined)-1].To && len(swapped.assign().Missing) == 0
 }
@@ -86,7 +88,7 @@ func (s *Situation) assign() (p Plan) {
 				usable = append(usable, r)
 			}
 		}
-		if usable = usable.Within(other.Readable()).Without(s.Rejected[id]); !s.Uncommitted {
+		if usable = usable.Without(s.UnfitGaps()).Within(other.Readable()).Without(s.Rejected[id]); !s.Uncommitted {
 			usable = usable.Within(Between(0, min(s.Own.Committed, other.Committed)))
 		}
 		if len(usable) > 0 {
@@ -105,4 +107,13 @@ func (s *Situation) assign() (p Plan) {
 // As the damaged log it may have earlier records whose tombstones the source has removed.
 func (s *Situation) KeepsDeletions(from, to, cleaned int64) bool {
 	return s.Compacted <= from || cleaned >= s.Compacted && (from <= s.Own.Start || s.Own.Cleaned >= min(to, s.Compacted))
+}
+
+// UnfitGaps returns the gaps that may lack a marker that the damaged log needs. A gap has none for a transaction that
+// every replica had compacted, and a log that was restored since may have its batches again.
+func (s *Situation) UnfitGaps() Ranges {
+	if max(s.Own.Cleaned, s.Own.Start) >= s.Compacted {
+		return nil
+	}
+	return s.Gaps
 }

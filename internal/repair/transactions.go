@@ -63,8 +63,19 @@ type Transactions struct {
 	// Compacted says that any replica may have compacted the log. AddCopies then needs the batches of all of them.
 	Compacted bool
 
+	reopened Ranges // see Reopen
+
 	steps map[int64][]step // by producer id: the last one, preceded by those that a gap has left undecided
 	gaps  int              // that have been passed
+}
+
+// Reopen lets earlier gaps take further markers, for the transactions that have none in Kept. It precedes AddCopies.
+func (t *Transactions) Reopen(gaps Ranges) {
+	t.reopened = t.Accepted.Within(gaps)
+	for _, m := range t.Kept {
+		t.reopened = t.reopened.Without(Between(m.Offset, m.Offset+1))
+	}
+	t.Lost, t.Accepted = t.Lost.Union(t.reopened), t.Accepted.Without(t.reopened)
 }
 
 // add takes the next readable batch.
@@ -173,7 +184,7 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 			continue
 		}
 		between := t.Lost.Within(Between(s.Offset, before))
-		if len(between) == 0 {
+		if _, kept := t.Accepted.Find(before); len(between) == 0 || kept && len(between.Without(t.reopened)) == 0 {
 			continue
 		}
 		for _, m := range aborts {
@@ -215,9 +226,12 @@ func (t *Transactions) witnessed(s *step, end int64) (_ fate, known bool) {
 		if first, open := w.Open[s.ProducerID]; open && first <= s.Offset {
 			return fateOpen, true
 		}
-		if slices.ContainsFunc(w.Aborted, func(a engine.AbortedTxn) bool {
+		if i := slices.IndexFunc(w.Aborted, func(a engine.AbortedTxn) bool {
 			return a.ProducerID == s.ProducerID && a.First <= s.Offset && s.Offset < a.Last
-		}) {
+		}); i >= 0 {
+			if slices.ContainsFunc(t.Kept, func(m Marker) bool { return m.Offset == w.Aborted[i].Last && m.ProducerID != s.ProducerID }) {
+				return 0, false // its marker needs another offset
+			}
 			return fateAbort, true
 		}
 		if !t.Compacted || slices.Contains(s.holders, w.Broker) {

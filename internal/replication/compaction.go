@@ -63,9 +63,16 @@ func (n *Node) reportCompactions() {
 }
 
 // missesTombstones reports whether the log was once in sync, and now ends below what all replicas had compacted.
+// A gap has no marker for a transaction that all had compacted, so a log that has compacted less must not end below one.
 func (f *follower) missesTombstones(leader positions) bool {
 	p, self := f.p, f.p.node.options.NodeID
-	if f.next >= min(max(p.meta.Compacted.Offset, leader.cleaned), leader.end) || f.keptBelow <= leader.start {
+	needed := max(p.meta.Compacted.Offset, leader.cleaned)
+	if p.state.Cleaned < needed {
+		for _, g := range p.meta.Gaps {
+			needed = max(needed, g.To)
+		}
+	}
+	if f.next >= min(needed, leader.end) || f.keptBelow <= leader.start {
 		return false
 	}
 	return !p.filling(self) && !slices.Contains(p.meta.ISR, self)

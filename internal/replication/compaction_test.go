@@ -193,3 +193,16 @@ func TestDoubtedLeaderKeepsTombstonesForAFillingReplica(t *testing.T) {
 		t.Errorf("the new replica has %.12q", got)
 	}
 }
+
+func TestRestoredLogDoesNotReplicateAGap(t *testing.T) {
+	for _, c := range []struct {
+		cleaned, end int64
+		refilled     bool
+	}{{9, 12, true}, {9, 15, true}, {9, 16, false}, {10, 12, false}} {
+		m := &meta.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Compacted: meta.Deletion{Offset: 10}, Gaps: []meta.Gap{{From: 14, To: 16}}}
+		f := &follower{p: &partition{node: &Node{options: Options{NodeID: 3}}, meta: m}, next: c.end, keptBelow: c.end}
+		if f.p.state.Cleaned = c.cleaned; f.missesTombstones(positions{end: 20}) != c.refilled {
+			t.Errorf("%+v", c)
+		}
+	}
+}
