@@ -97,7 +97,7 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 	}}
 	for _, topic := range topics {
 		update.Topics = append(update.Topics, replication.Topic{
-			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1,
+			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1, Compact: topic.Config.Compact,
 			Log: func(partition int32) (*engine.Log, error) {
 				if topic.logs[partition].deferred {
 					return nil, replication.ErrDeferred

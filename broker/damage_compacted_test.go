@@ -110,16 +110,18 @@ func TestRestoredCompactedReplicaTakesTheOutcomeOfAGap(t *testing.T) {
 	}
 }
 
-func TestCompactedGapIsPatchedIfNoReplicaIsIntact(t *testing.T) {
+func TestCompactedGapWaitsForAnIntactReplica(t *testing.T) {
 	withLostMarker(t, "ett", func(c *clusterRig) {
 		_, err := c.nodes[1].acceptGap(features.GapRequest{})
 		c.check(err)
 		pass(2 * time.Second)
 		c.lose(0, 1, 2, 3)
 		c.lose(5, 3)
-		if pass(5 * time.Second); c.nodes[3].stored(5) != nil {
+		if pass(20 * time.Second); c.nodes[3].stored(5) != nil {
 			c.Error("the patch has not waited for an intact replica")
 		}
+		_, err = c.nodes[1].acceptGap(features.GapRequest{})
+		c.check(err)
 		pass(20 * time.Second)
 		c.expectStored(5, c.nodes[1].stored(5))
 	})
@@ -174,13 +176,15 @@ func TestGapHasAMarkerAlthoughTheLeaderHasSeenNoTransaction(t *testing.T) {
 
 // The gap has no marker, because every replica had compacted the transaction. No replica is intact.
 func TestRestoredTransactionIsDecidedWithoutAnIntactReplica(t *testing.T) {
-	for name, restored := range map[string][]int32{"leader": {1}, "follower": {3}, "all": {1, 2, 3}} {
+	for name, restored := range map[string][]int32{"leader": {1}, "follower": {3}, "all": {1, 2, 3}, "follower, unrecorded": {3}, "all, unrecorded": {1, 2, 3}} {
 		t.Run(name, func(t *testing.T) {
 			withLostMarker(t, "ppp", func(c *clusterRig) {
 				_, err := c.nodes[1].acceptGap(features.GapRequest{})
 				c.check(err)
 				pass(2 * time.Second)
-				c.commit(meta.RecordCompaction{Partitions: []meta.PartitionDeletion{{Topic: c.nodes[1].topic("orders").ID, Deletion: meta.Deletion{Offset: 5}}}})
+				if !strings.HasSuffix(name, "unrecorded") {
+					c.commit(meta.RecordCompaction{Partitions: []meta.PartitionDeletion{{Topic: c.nodes[1].topic("orders").ID, Deletion: meta.Deletion{Offset: 5}}}})
+				}
 				marker := repair.Target{OffsetRange: engine.OffsetRange{From: 5, To: 6}, Epochs: c.nodes[1].ordersLog().State().Epochs}.
 					Fill([]repair.Marker{{Offset: 5, Kind: record.ControlCommit, ProducerID: 7}}, 0)
 				for _, id := range restored {
@@ -210,11 +214,11 @@ func TestRestoredTransactionIsDecidedWithoutAnIntactReplica(t *testing.T) {
 
 func TestGapDoesNotWaitForAReplacementFromRejectedReplicas(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
-		original := c.nodes[1].stored(2)
-		c.loseAndAccept(2)
-		c.nodes[2].overwrite(2, original)
-		c.nodes[3].overwrite(2, original)
-		c.lose(2, 1)
+		original := c.nodes[1].stored(0) // a patch is tried only if no uncompacted batch precedes the gap
+		c.loseAndAccept(0)
+		c.nodes[2].overwrite(0, original)
+		c.nodes[3].overwrite(0, original)
+		c.lose(0, 1)
 		pass(20 * time.Second)
 		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
 		pass(20 * time.Second)
@@ -222,4 +226,18 @@ func TestGapDoesNotWaitForAReplacementFromRejectedReplicas(t *testing.T) {
 			c.Errorf("%+v, %v", gaps, err)
 		}
 	})
+}
+
+func TestSecondAcceptanceOfAFullGap(t *testing.T) {
+	for producer, fits := range map[int64]bool{7: true, 8: false} {
+		withLostMarker(t, "ett", func(c *clusterRig) {
+			topic := c.nodes[1].topic("orders")
+			c.commit(meta.RecordGaps{Topic: topic.ID, Gaps: []meta.Gap{{From: 5, To: 6, Epoch: topic.Partitions[0].LeaderEpoch, Acceptance: 1}},
+				Markers: []meta.GapMarker{{Offset: 5, ProducerID: producer}}})
+			_, err := c.nodes[1].acceptGap(features.GapRequest{})
+			if (err == nil) != fits || !fits && !strings.Contains(err.Error(), "topic trim") {
+				c.Errorf("with the marker of producer %d: %v", producer, err)
+			}
+		})
+	}
 }

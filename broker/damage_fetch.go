@@ -233,5 +233,6 @@ func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.S
 	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() {
 		s.Others[repair.Store] = repair.Copy{Start: remote.Start, End: remote.End, Committed: math.MaxInt64, Matched: true, Narrowed: true}
 	}
+	s.MayBeCompacted, s.Announced = mayBeCompacted(x, s), b.damage.repairs.of(x.log.ID()).announced
 	return s
 }

@@ -302,10 +302,10 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transactions, epochs engine.Epochs, offset, end int64) (next int64, err error) {
 	var got engine.PatchBatches
 	source := repair.Store // or any other that is not a witness
-	if gap, isLost := t.Lost.Find(offset); isLost {
-		return gap.To, nil
-	} else if r, accepted := t.Accepted.Find(offset); accepted {
+	if r, accepted := t.Accepted.Find(offset); accepted {
 		got.Batches = repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: r.To}}.Fill(t.Kept, 0)
+	} else if gap, isLost := t.Lost.Find(offset); isLost {
+		return gap.To, nil
 	} else if r, elsewhere := f.plan.Available.Find(offset); elsewhere {
 		got, err = f.fetch(ctx, engine.Defect{OffsetRange: r, Epochs: epochs}, offset)
 	} else {

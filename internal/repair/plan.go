@@ -33,6 +33,10 @@ type Situation struct {
 	Compacted int64
 	// Gaps has the offsets that an operator has given up.
 	Gaps Ranges
+	// MayBeCompacted says that a replica may have compacted records, also above Compacted.
+	MayBeCompacted bool
+	// Announced has the gaps whose markers were chosen for the damaged log as it is now.
+	Announced Ranges
 	// Rejected has the offsets for which a copy has supplied other records or corrupt ones.
 	Rejected map[int32]Ranges
 	// Uncommitted allows offsets above either high watermark.
@@ -71,7 +75,7 @@ func (s *Situation) Plan() Plan {
 
 // mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.
 func (s *Situation) mayReplace(id int32) bool {
-	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Gaps: s.Gaps, Uncommitted: true}
+	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Gaps: s.Gaps, MayBeCompacted: s.MayBeCompacted, Uncommitted: true}
 	swapped.Others[id] = s.Own
 	return id != Store && len(s.Rejected[id]) == 0 && swapped.Own.End >= s.Own.Quarantined[len(s.Own.Quarantined)-1].To && len(swapped.assign().Missing) == 0
 }
@@ -111,9 +115,16 @@ func (s *Situation) KeepsDeletions(from, to, cleaned int64) bool {
 
 // UnfitGaps returns the gaps that may lack a marker that the damaged log needs. A gap has none for a transaction that
 // every replica had compacted, and a log that was restored since may have its batches again.
-func (s *Situation) UnfitGaps() Ranges {
-	if max(s.Own.Cleaned, s.Own.Start) >= s.Compacted {
-		return nil
+// Compacted does not cover an interrupted pass, or one that ran while a replica was being filled.
+func (s *Situation) UnfitGaps() (unfit Ranges) {
+	resolved := max(s.Own.Cleaned, s.Own.Start)
+	if resolved < s.Compacted {
+		return s.Gaps
 	}
-	return s.Gaps
+	for _, g := range s.Gaps {
+		if s.MayBeCompacted && resolved < g.From {
+			unfit = append(unfit, g)
+		}
+	}
+	return unfit.Without(s.Announced)
 }

@@ -53,7 +53,7 @@ type step struct {
 // Transactions follows a log from its start to find the markers that its gaps need.
 type Transactions struct {
 	Lost Ranges
-	// Accepted has the earlier gaps that were lost again, and Kept their markers. They are not part of Lost, and their
+	// Accepted has the earlier gaps that were lost again, and Kept their markers. Only Reopen adds any to Lost. Their
 	// batches are added like readable ones.
 	Accepted Ranges
 	Kept     []Marker
@@ -76,6 +76,12 @@ func (t *Transactions) Reopen(gaps Ranges) {
 		t.reopened = t.reopened.Without(Between(m.Offset, m.Offset+1))
 	}
 	t.Lost, t.Accepted = t.Lost.Union(t.reopened), t.Accepted.Without(t.reopened)
+	// A gap that is full of markers is both lost and accepted: it interrupts transactions, and has no room for them.
+	for _, r := range t.Accepted.Within(gaps) {
+		if len(t.Lost.Within(Between(r.From-1, r.To+1))) == 0 {
+			t.Lost, t.reopened = t.Lost.Union(Ranges{r}), t.reopened.Union(Ranges{r})
+		}
+	}
 }
 
 // add takes the next readable batch.
@@ -133,10 +139,11 @@ type wanted struct {
 
 // Markers returns the markers for the gaps in ascending order, and the runs whose outcome is a guess.
 func (t *Transactions) Markers() (markers []Marker, undecided []Undecided, err error) {
+	free := t.Lost.Without(t.Accepted)
 	// Consumers take a producer's records for aborted until they meet the marker, so it must be where the index has it.
 	for _, w := range t.Witnesses {
 		for _, a := range w.Aborted {
-			if _, lost := t.Lost.Find(a.Last); lost && !slices.ContainsFunc(markers, func(m Marker) bool { return m.Offset == a.Last }) {
+			if _, lost := free.Find(a.Last); lost && !slices.ContainsFunc(markers, func(m Marker) bool { return m.Offset == a.Last }) {
 				m := Marker{ProducerID: a.ProducerID}
 				for _, s := range t.steps[a.ProducerID] {
 					if s.Offset < a.Last {
@@ -154,7 +161,6 @@ func (t *Transactions) Markers() (markers []Marker, undecided []Undecided, err e
 		all, undecided = append(all, more...), append(undecided, guessed...)
 	}
 	slices.SortStableFunc(all, func(a, b wanted) int { return cmp.Compare(a.before, b.before) })
-	free := t.Lost
 	for _, m := range markers {
 		free = free.Without(Between(m.Offset, m.Offset+1))
 	}

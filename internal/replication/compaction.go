@@ -63,17 +63,17 @@ func (n *Node) reportCompactions() {
 }
 
 // missesTombstones reports whether the log was once in sync, and now ends below what all replicas had compacted.
-// A gap has no marker for a transaction that all had compacted, so a log that has compacted less must not end below one.
+// A gap has no marker for a transaction that all had compacted, even above the recorded offset, so the log must not end below one.
 func (f *follower) missesTombstones(leader positions) bool {
 	p, self := f.p, f.p.node.options.NodeID
+	if f.keptBelow <= leader.start || slices.Contains(p.meta.ISR, self) {
+		return false
+	}
 	needed := max(p.meta.Compacted.Offset, leader.cleaned)
-	if p.state.Cleaned < needed {
-		for _, g := range p.meta.Gaps {
+	for _, g := range p.meta.Gaps {
+		if g.From < leader.end && (needed > 0 || p.state.Cleaned > 0 || p.compact) {
 			needed = max(needed, g.To)
 		}
 	}
-	if f.next >= min(needed, leader.end) || f.keptBelow <= leader.start {
-		return false
-	}
-	return !p.filling(self) && !slices.Contains(p.meta.ISR, self)
+	return f.next < min(needed, leader.end) && !p.filling(self)
 }

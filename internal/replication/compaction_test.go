@@ -196,13 +196,26 @@ func TestDoubtedLeaderKeepsTombstonesForAFillingReplica(t *testing.T) {
 
 func TestRestoredLogDoesNotReplicateAGap(t *testing.T) {
 	for _, c := range []struct {
-		cleaned, end int64
-		refilled     bool
-	}{{9, 12, true}, {9, 15, true}, {9, 16, false}, {10, 12, false}} {
-		m := &meta.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Compacted: meta.Deletion{Offset: 10}, Gaps: []meta.Gap{{From: 14, To: 16}}}
+		recorded, end, leaderEnd int64
+		refilled                 bool
+	}{{10, 12, 20, true}, {10, 15, 20, true}, {10, 16, 20, false}, {9, 12, 20, true}, {0, 12, 20, true}, {10, 12, 14, false}} {
+		m := &meta.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Compacted: meta.Deletion{Offset: c.recorded}, Gaps: []meta.Gap{{From: 14, To: 16}}}
 		f := &follower{p: &partition{node: &Node{options: Options{NodeID: 3}}, meta: m}, next: c.end, keptBelow: c.end}
-		if f.p.state.Cleaned = c.cleaned; f.missesTombstones(positions{end: 20}) != c.refilled {
+		if f.p.state.Cleaned = 9; f.missesTombstones(positions{end: c.leaderEnd}) != c.refilled {
 			t.Errorf("%+v", c)
+		}
+	}
+}
+
+func TestGapRefillsALogOnceBeforeAnyCompactionIsRecorded(t *testing.T) {
+	for _, compact := range []bool{false, true} {
+		m := &meta.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Gaps: []meta.Gap{{From: 14, To: 16}}}
+		f := &follower{p: &partition{node: &Node{options: Options{NodeID: 3}}, meta: m, compact: compact}, next: 12, keptBelow: 12}
+		if f.missesTombstones(positions{end: 20}) != compact {
+			t.Errorf("compact: %t, refilled: %t", compact, !compact)
+		}
+		if m.Logs = []meta.ReplicaLog{{}, {}, {Previous: meta.LogID{1}}}; f.missesTombstones(positions{end: 20}) {
+			t.Error("the new log is refilled too")
 		}
 	}
 }

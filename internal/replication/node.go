@@ -85,6 +85,8 @@ type Topic struct {
 	*meta.Topic
 	// Relaxed says that flush.messages is above 1, so a power loss can remove committed records.
 	Relaxed bool
+	// Compact says that cleanup.policy includes compact.
+	Compact bool
 	// Log returns the local log of a hosted partition, opened with LogSpec.Replicated, or why it cannot be opened.
 	Log func(partition int32) (*engine.Log, error)
 }

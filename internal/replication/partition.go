@@ -24,6 +24,7 @@ type partition struct {
 	meta      *meta.Partition
 	replica   meta.ReplicaLog
 	relaxed   bool
+	compact   bool
 	internal  bool
 	remoteEnd int64 // of tiered storage, as of the last assignment
 	throttled throttledReplicas
@@ -106,6 +107,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		p.noteISR(m)
 	}
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
+	p.compact = topic.Compact
 	if slices.Contains(m.ISR, n.options.NodeID) {
 		p.activeUnder = m
 		if m.Leader != n.options.NodeID || len(m.ISR) == len(m.Replicas) {
