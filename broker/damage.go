@@ -253,6 +253,9 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 			logs[i] = new(readable(at.log))
 			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
 			logs[i].Outlook = b.damage.repairs.outlook(at.log.ID())
+			if kept := b.damage.givenUp.Load(); kept != nil {
+				logs[i].GivenUp = slices.ContainsFunc(*kept, func(d features.Damage) bool { return d.Topic == topic.Name && d.Partition == q.Partition })
+			}
 		case at.deferred || errors.Is(at.err, engine.ErrCorrupt) || errors.Is(at.err, engine.ErrUnknownLog):
 			logs[i] = &readableLog{}
 		}

@@ -241,3 +241,20 @@ func TestSecondAcceptanceOfAFullGap(t *testing.T) {
 		})
 	}
 }
+
+// The new log would get the records, quarantine them and be replaced again.
+func TestNoRefillFromALeaderThatKeepsTheRecordsOfAGap(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
+		original := c.nodes[1].stored(2)
+		c.loseAndAccept(2)
+		c.nodes[2].overwrite(2, original) // a simulated disk cannot set it aside
+		c.elect("orders", 2)
+		pass(2 * time.Second)
+		follower := c.nodes[3].ordersLog()
+		c.lose(2, 3)
+		if pass(30 * time.Second); c.nodes[3].ordersLog() != follower {
+			c.Error("the follower's log was replaced")
+		}
+	})
+}

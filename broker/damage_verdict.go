@@ -25,6 +25,8 @@ type readableLog struct {
 	Committed, Cleaned int64 `json:",omitempty"`
 	MatchedUnder       int32 `json:",omitempty"`
 	Narrowed           bool  `json:",omitempty"`
+	// GivenUp says that it has records of a gap and cannot set them aside. Gaps need feature level 3.
+	GivenUp bool `json:",omitempty"`
 	// Outlook is set by a leader that has lost offsets.
 	Outlook *gapOutlook `json:",omitempty"`
 }
@@ -77,7 +79,7 @@ func judgeDamage(name PartitionName, p *meta.Partition, self int32, logs map[int
 		case log.End <= d.To: // it is behind, or is being refilled
 		case len(log.Quarantined) == 0:
 			d.State = features.DamageRepairing
-			replace = replace || broker == p.Leader || p.Leader == self && slices.Contains(p.ISR, broker)
+			replace = replace || !log.GivenUp && (broker == p.Leader || p.Leader == self && slices.Contains(p.ISR, broker))
 		default:
 			d.TrimTo = min(d.TrimTo, log.intactFrom())
 		}
