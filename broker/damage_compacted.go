@@ -13,7 +13,7 @@ import (
 // Compaction applies the outcome of a transaction to the records of one replica. The markers of a gap therefore fit only
 // the logs that the leader has read to choose them. Any other log is replaced as a whole.
 
-// mayBeCompacted also looks at the policy, because a pass changes segments before it raises the cleaned offset.
+// mayBeCompacted also looks at the policy, because a first pass may be about to change segments.
 func mayBeCompacted(x *damagedLog, s repair.Situation) bool {
 	cleaned := max(s.Compacted, s.Own.Cleaned)
 	for _, other := range s.Others { // the maximum is the same in any order

@@ -38,6 +38,8 @@ func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary) (keep 
 	// manifest is replaced: no frontier may fall back behind it.
 	f.renamed, f.named = true, true
 	l.replaceSegments(sources, []*segmentFile{f})
+	// Repair must know that the log was compacted, even if this pass never ends. Offset 0 supersedes no record.
+	l.cleaning.cleaned = max(l.cleaning.cleaned, 1)
 	if j.shard.faults.swapBeforeManifest {
 		for _, old := range sources {
 			if err := l.unlink(j, old.name); err != nil {

@@ -70,10 +70,11 @@ func (f *follower) missesTombstones(leader positions) bool {
 		return false
 	}
 	needed := max(p.meta.Compacted.Offset, leader.cleaned)
-	for _, g := range p.meta.Gaps {
-		if g.From < leader.end && (needed > 0 || p.state.Cleaned > 0 || p.compact) {
-			needed = max(needed, g.To)
-		}
+	lacksGap := (needed > 0 || p.state.Cleaned > 0 || p.compact) && slices.ContainsFunc(p.meta.Gaps, func(g meta.Gap) bool {
+		return g.From < leader.end && f.next < min(g.To, leader.end)
+	})
+	if p.filling(self) { // it holds back the removal of tombstones, but not a gap
+		return lacksGap && p.health.found
 	}
-	return f.next < min(needed, leader.end) && !p.filling(self)
+	return lacksGap || f.next < min(needed, leader.end)
 }

@@ -217,5 +217,8 @@ func TestGapRefillsALogOnceBeforeAnyCompactionIsRecorded(t *testing.T) {
 		if m.Logs = []meta.ReplicaLog{{}, {}, {Previous: meta.LogID{1}}}; f.missesTombstones(positions{end: 20}) {
 			t.Error("the new log is refilled too")
 		}
+		if f.p.health.found = true; f.missesTombstones(positions{end: 20}) != compact {
+			t.Errorf("compact: %t; a new log that may have been restored is refilled: %t", compact, !compact)
+		}
 	}
 }
