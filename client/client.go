@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -101,12 +102,16 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	config.DialContext = clientauth.Config{TLS: config.TLS, SASL: config.SASL}.Native(config.DialContext)
 	c := &Client{config: config}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.conns = newPool(c.ctx, &c.config, c.metadata.onPush)
+	c.conns = newPool(c.ctx, c, c.metadata.onPush)
 	c.metadata.init(c.conns, config.Brokers)
 	var err error
 	for _, address := range config.Brokers {
 		if err = c.metadata.refreshFrom(ctx, address); err == nil {
 			c.running.Go(func() { c.metadata.run(c.ctx) })
+			first := rand.IntN(1 << 20) // spreads the clients over the brokers
+			for i := range watchedBrokers {
+				c.running.Go(func() { c.metadata.watchBroker(c.ctx, first+i) })
+			}
 			return c, nil
 		}
 	}

@@ -38,6 +38,7 @@ type conn struct {
 	socket     net.Conn
 	version    int16 // of the protocol; set by the handshake
 	writable   signal
+	changed    signal // the broker has announced new metadata
 	heard      atomic.Bool
 	mutedUntil atomic.Pointer[time.Time] // by a quota
 
@@ -53,7 +54,7 @@ type conn struct {
 }
 
 func newConn(p *pool, address string) *conn {
-	c := &conn{pool: p, address: address, writable: newSignal(), pending: map[uint32]pendingRequest{}}
+	c := &conn{pool: p, address: address, writable: newSignal(), changed: newSignal(), pending: map[uint32]pendingRequest{}}
 	c.ctx, c.cancel = context.WithCancelCause(p.ctx)
 	return c
 }
@@ -227,17 +228,33 @@ func (c *conn) writeLoop() {
 
 // monitor pings the broker, which also prevents its idle timeout, and fails a silent connection.
 func (c *conn) monitor() {
-	for silent := 0; pause(c.ctx, c.pool.config.BrokerTimeout/silenceChecks); {
-		if until := c.mutedUntil.Load(); until != nil && time.Now().Before(*until) {
-			continue
+	checked := time.Now()
+	for silent := 0; !c.failed(); {
+		r, timeout := c.pool.roster.Load(), c.pool.config.BrokerTimeout
+		if r.justFenced(c.address) {
+			timeout = min(timeout, fencedTimeout)
 		}
-		if silent++; c.heard.Swap(false) {
-			silent = 0
-		}
-		if silent == silenceChecks {
-			c.fail(errors.New("broker does not respond"))
-		} else if _, err := c.enqueue(wire.KindPing, &wire.Empty{}, func([]byte, error) {}); err == nil {
-			c.writable.notify()
+		select {
+		case <-time.After(timeout/silenceChecks - time.Since(checked)):
+			silent, checked = c.checkSilence(silent), time.Now()
+		case <-r.replaced:
+		case <-c.ctx.Done():
 		}
 	}
+}
+
+// checkSilence takes and returns the number of consecutive checks before which nothing was received.
+func (c *conn) checkSilence(silent int) int {
+	if until := c.mutedUntil.Load(); until != nil && time.Now().Before(*until) {
+		return silent
+	}
+	if silent++; c.heard.Swap(false) {
+		silent = 0
+	}
+	if silent == silenceChecks {
+		c.fail(errors.New("broker does not respond"))
+	} else if _, err := c.enqueue(wire.KindPing, &wire.Empty{}, func([]byte, error) {}); err == nil {
+		c.writable.notify()
+	}
+	return silent
 }

@@ -84,7 +84,7 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	s.inbox.wake = newSignal()
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	context.AfterFunc(s.ctx, s.inbox.wake.notify)
-	s.conns = newPool(s.ctx, &c.config, s.inbox.onPush)
+	s.conns = newPool(s.ctx, c, s.inbox.onPush)
 	s.timer = time.AfterFunc(0, s.inbox.invalidate)
 	if config.Group != "" {
 		s.member = startMember(s)

@@ -60,6 +60,7 @@ type metadataCache struct {
 	conns   *pool
 	seeds   []string
 	current atomic.Pointer[snapshot]
+	roster  atomic.Pointer[roster] // replaced under mu
 	stale   signal
 	pushed  chan string   // address of a broker that announced a change
 	turn    chan struct{} // held while loading, so that responses are applied in order
@@ -71,11 +72,15 @@ type metadataCache struct {
 	mu       sync.Mutex
 	tracked  map[string]bool // false if only a pattern selected it
 	patterns []*topicPattern
+	// The newest response that updateRoster has seen.
+	rosterCluster string
+	rosterIndex   uint64
 }
 
 func (m *metadataCache) init(conns *pool, seeds []string) {
 	m.conns, m.seeds, m.tracked = conns, seeds, map[string]bool{}
 	m.stale, m.pushed, m.turn = newSignal(), make(chan string, 1), make(chan struct{}, 1)
+	m.roster.Store(&roster{replaced: make(chan struct{})})
 	m.current.Store(&snapshot{topicTable: newTopicTable(), replaced: make(chan struct{})})
 }
 
@@ -95,11 +100,16 @@ func (m *metadataCache) onPush(f *frame) {
 		m.invalidate()
 		return
 	}
+	m.refreshSoonFrom(f.conn.address)
+	f.conn.changed.notify()
+	f.release()
+}
+
+func (m *metadataCache) refreshSoonFrom(address string) {
 	select {
-	case m.pushed <- f.conn.address:
+	case m.pushed <- address:
 	default:
 	}
-	f.release()
 }
 
 // run refreshes from the broker that announced a change, and otherwise from each broker in turn.

@@ -111,6 +111,7 @@ func (m *metadataCache) load(ctx context.Context, address string, names []string
 		if first {
 			index = response.Index
 		}
+		m.updateRoster(&response)
 		m.current.Store(old.next(&response, address))
 		close(old.replaced)
 		m.forgetDeleted(response.Topics)

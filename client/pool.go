@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	wire "ringlog/internal/nativewire"
 )
@@ -14,6 +15,7 @@ var errNoAddress = fmt.Errorf("%w: there is no leader, or it has no native liste
 type pool struct {
 	ctx    context.Context
 	config *Config
+	roster *atomic.Pointer[roster]
 	// onPush takes ownership of a pushed frame. It is called with nil when a connection fails.
 	onPush func(*frame)
 	// onRejected, if set, receives the errors of Produce requests with acks 0.
@@ -24,8 +26,8 @@ type pool struct {
 	conns map[string]*conn
 }
 
-func newPool(ctx context.Context, config *Config, onPush func(*frame)) *pool {
-	return &pool{ctx: ctx, config: config, onPush: onPush, conns: map[string]*conn{}}
+func newPool(ctx context.Context, c *Client, onPush func(*frame)) *pool {
+	return &pool{ctx: ctx, config: &c.config, roster: &c.metadata.roster, onPush: onPush, conns: map[string]*conn{}}
 }
 
 // get returns the connection to address without waiting for it to be established.

@@ -98,7 +98,7 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	}
 	p.deliverable = newSignal()
 	p.ctx, p.cancel = context.WithCancelCause(c.ctx)
-	p.conns = newPool(p.ctx, &c.config, c.metadata.onPush)
+	p.conns = newPool(p.ctx, c, c.metadata.onPush)
 	if config.Acks == AcksNone {
 		p.conns.onRejected = p.onRejected
 	}

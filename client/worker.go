@@ -70,7 +70,7 @@ func (c *Client) Work(ctx context.Context, config WorkerConfig, handler Handler)
 	}
 	connected, disconnect := context.WithCancelCause(c.ctx)
 	w := &worker{client: c, config: config, tasks: make(chan *task, config.Prefetch), routes: map[string][]wire.Partition{}, changed: make(chan struct{})}
-	w.conns = newPool(connected, &c.config, c.metadata.onPush)
+	w.conns = newPool(connected, c, c.metadata.onPush)
 	defer w.conns.wait()
 	defer disconnect(ErrClosed)
 	w.stopping, w.stop = context.WithCancelCause(ctx)
