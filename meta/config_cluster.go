@@ -7,9 +7,12 @@ import (
 
 var clusterConfigs = []*ConfigKey{
 	{Name: "broker.session.timeout.ms", Type: ConfigInt, Default: "9000", check: atLeast(500),
-		Documentation: "How long a broker may be silent, or its disk stalled, before its partitions get new leaders. A dead process is detected at once."},
+		Documentation: "How long a broker may be silent, or its disk stalled, before its partitions get new leaders. A dead process is detected at once, and a silent leader after ringlog.leader.silence.ms."},
 	{Name: "broker.heartbeat.interval.ms", Type: ConfigInt, Default: "2000", check: atLeast(10),
 		Documentation: "Interval between heartbeats to the controller, capped at a quarter of broker.session.timeout.ms."},
+	{Name: "ringlog.leader.silence.ms", Type: ConfigInt, Default: "2000", check: checkLeaderSilence,
+		Documentation: "How long a majority of the voters may hear nothing from a partition leader before it is replaced, in milliseconds; at least 1500. " +
+			"It needs three voters and feature level 3. 0 turns this off, and is the default if broker.session.timeout.ms or broker.heartbeat.interval.ms is set."},
 	{Name: "initial.broker.registration.timeout.ms", Type: ConfigInt, Default: "60000", check: atLeast(1),
 		Documentation: "How long a node with an empty data directory tries to found or join a cluster before it exits."},
 	{Name: "ringlog.discard.last.copies", Type: ConfigBoolean, Default: "false",
@@ -46,3 +49,11 @@ func CordonsBroker(value string) bool {
 
 // ReviewedAccessConfig is the broker setting by which the operator approves users and ACLs for the logs of lost metadata.
 const ReviewedAccessConfig = "ringlog.reviewed.access"
+
+// checkLeaderSilence requires time for three pings.
+func checkLeaderSilence(value string) string {
+	if between(0, 0)(value) != "" && atLeast(1500)(value) != "" {
+		return "it must be 0 or at least 1500"
+	}
+	return ""
+}

@@ -33,6 +33,7 @@ const (
 	FeatureRangeRepair
 	FeatureDiskRecovery
 	FeatureMetadataMoves
+	FeatureEarlyFencing
 	featureCount
 )
 
@@ -79,6 +80,7 @@ var featureTable = [featureCount]struct {
 	FeatureRangeRepair:       {"range-repair", 3, whenFinalized, "Replicas repair corrupt or missing ranges from each other, and an operator can accept a gap"},
 	FeatureDiskRecovery:      {"disk-recovery", 3, whenFinalized, "A failed disk returns without a restart, and interrupted moves between disks resume"},
 	FeatureMetadataMoves:     {"metadata-moves", 3, whenFinalized, "A startup moves a node's metadata to the directory that metadata.log.dir names"},
+	FeatureEarlyFencing:      {"early-fencing", 3, whenFinalized, "A frozen or cut-off leader is replaced before its session times out"},
 }
 
 // Features returns all features in the order of their levels.

@@ -192,6 +192,12 @@ func (c *Controller) Err() error {
 // returns what meta.Apply answered. A command is not proposed twice: after
 // ErrUnknownOutcome the caller looks at the image, or asks again if that is harmless.
 func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
+	return c.ProposeInTerm(ctx, 0, command)
+}
+
+// ProposeInTerm is Propose for a command that must not reach the leader of a later term: once term has ended, it fails
+// with ErrNoLeader. Term 0 stands for any.
+func (c *Controller) ProposeInTerm(ctx context.Context, term uint64, command meta.Command) (meta.Result, error) {
 	image, feature, queue := c.Image(), meta.RequiredFeature(command), c.proposals
 	if err := image.RequireFeature(feature); err != nil {
 		return nil, err // an older member would exit on the entry, even if Apply rejects it
@@ -200,6 +206,7 @@ func (c *Controller) Propose(ctx context.Context, command meta.Command) (meta.Re
 		queue = c.raising
 	}
 	encoded := raftnode.Encode(command)
+	encoded.Term = term
 	if size := len(encoded.Data) - envelopeBytes; size > CommandBytesMax {
 		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, CommandBytesMax)
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"ringlog/internal/cluster"
 	"ringlog/internal/cluster/controller"
@@ -136,7 +137,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Stored:    s.stored,
 		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
 		Role:              c.clusterRole(),
-		Controller:        controller.Config{SessionTimeout: session},
+		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
 		KeptLogs:          s.empty && s.keptFrom != "",
@@ -149,6 +150,15 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	}
 	s.cluster = cluster.New(options)
 	return nil
+}
+
+// leaderSilence is ringlog.leader.silence.ms. Its default does not override timeouts that an operator has chosen.
+func (r *resolved) leaderSilence() time.Duration {
+	const name = "ringlog.leader.silence.ms"
+	if r.Broker[name] == "" && (r.Broker["broker.session.timeout.ms"] != "" || r.Broker["broker.heartbeat.interval.ms"] != "") {
+		return 0
+	}
+	return r.millis(name)
 }
 
 func (s *Server) leaveCluster(cause error) {

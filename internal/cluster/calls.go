@@ -15,6 +15,8 @@ import (
 type peerCalls struct {
 	endpoint  rpc.Endpoint
 	heartbeat rpc.Stub[controller.Heartbeat, time.Duration]
+	ping      rpc.Stub[controller.Ping, controller.Pong]
+	silence   rpc.Stub[controller.Question, time.Duration]
 	await     rpc.Stub[uint64, struct{}]
 	progress  rpc.Stub[struct{}, raftctl.Status]
 	digest    rpc.Stub[struct{}, digest]
@@ -34,6 +36,8 @@ func (c *peerCalls) init(n *Node) {
 		}
 		return struct{}{}, errStarting
 	})
+	c.ping = rpc.Handle(e, rpc.Ping, n.servePing)
+	c.silence = rpc.Handle(e, rpc.Silence, n.serveSilence)
 	c.revision = rpc.Handle(e, rpc.Revision, n.serveRevision)
 	c.notices = rpc.Handle(e, rpc.Notices, n.serveNotices)
 	rpc.Handle(e, rpc.History, n.serveHistory)

@@ -155,7 +155,7 @@ func (n *Node) watchConflicts() {
 // notices that only if the terms of the two histories differ.
 func (n *Node) watchRevision() {
 	for sleep(n.ctx, revisionCheckInterval) {
-		if quorum := n.quorum.Load(); quorum != nil && (quorum.Status().LeaderID < 0 || n.epoch.Load() > 0 && !n.LeaseValid()) {
+		if quorum := n.quorum.Load(); quorum != nil && (quorum.Status().LeaderID < 0 || n.epoch.Load() > 0 && !n.inSession()) {
 			if err := n.checkOutcast(quorum); err != nil {
 				n.fail(err)
 			}

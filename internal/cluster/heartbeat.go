@@ -17,8 +17,14 @@ const stepInterval = 100 * time.Millisecond
 
 var errNotController = errors.New("this node is not the controller")
 
-// LeaseValid reports whether the controller has recently confirmed this broker, which acks=1 requires.
-func (n *Node) LeaseValid() bool { return int64(n.now()) < n.lease.Load() }
+// LeaseValid reports whether this broker cannot have been fenced for its silence, which acks=1 requires.
+func (n *Node) LeaseValid() bool {
+	now, short := int64(n.now()), n.short.expiry.Load()
+	return now < n.lease.Load() && (short == 0 || now < short)
+}
+
+// inSession reports whether the controller has recently confirmed a heartbeat.
+func (n *Node) inSession() bool { return int64(n.now()) < n.lease.Load() }
 
 func (n *Node) sendHeartbeats() {
 	for pause := time.Duration(0); n.beat.wait(n.ctx, pause); {
@@ -45,7 +51,7 @@ func (n *Node) heartbeat() bool {
 		return false
 	}
 	// The broker may have been fenced meanwhile, and must give up its old roles first.
-	if !n.LeaseValid() && services != nil && services.AwaitIndex(ctx, image.Index) != nil {
+	if !n.inSession() && services != nil && services.AwaitIndex(ctx, image.Index) != nil {
 		return false
 	}
 	n.lease.Store(int64(sent + lease))
@@ -60,6 +66,7 @@ type leading struct {
 	controller *controller.Controller
 	term       uint64
 	previous   int32 // the last leader seen
+	witness    controller.Witness
 }
 
 // asController calls use if this node leads the quorum.
@@ -72,7 +79,9 @@ func (n *Node) asController(use func(*controller.Controller)) error {
 		return errNotController // its image may lack a fencing that the previous controller committed
 	}
 	if status.LeaderID == n.id() && status.Term != l.term {
-		l.controller, l.term = controller.New(n.now(), n.options.Controller, n.image(), l.previous), status.Term
+		config := n.options.Controller
+		config.Witness = &l.witness
+		l.controller, l.term = controller.New(n.now(), config, n.image(), l.previous), status.Term
 	}
 	if status.LeaderID >= 0 {
 		l.previous = status.LeaderID
@@ -103,8 +112,13 @@ func (n *Node) control() {
 		var decision controller.Decision
 		var decided, resigning bool
 		var successor int32
+		var term uint64
 		_ = n.asController(func(c *controller.Controller) {
+			term = n.leading.term
 			if decision, decided = c.Step(n.now(), n.image()); !decided {
+				for _, inquiry := range c.Inquire(n.now(), n.image(), term) {
+					n.inquire(inquiry)
+				}
 				pause = c.Pause()
 				successor, resigning = c.Successor(n.now(), n.image(), n.id())
 			}
@@ -119,7 +133,7 @@ func (n *Node) control() {
 			n.returnLeaderships(elections)
 			continue
 		}
-		if _, err := n.attempt(n.ctx, decision.Command); err != nil {
+		if err := n.attemptInTerm(term, decision.Command); err != nil {
 			sleep(n.ctx, retryInterval)
 			continue
 		}

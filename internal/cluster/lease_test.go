@@ -41,14 +41,20 @@ func mustPropose(t *testing.T, n *Node, command meta.Command) meta.Result {
 	return result
 }
 
+// registeredNode returns broker 1 of a cluster of one.
+func registeredNode(t *testing.T) *Node {
+	n := offlineNode(t, raftctl.Options{NodeID: 1})
+	if err := n.quorum.Load().Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	mustPropose(t, n, meta.JoinCluster{ID: 1, PeerAddress: "a"})
+	n.epoch.Store(mustPropose(t, n, meta.StartBroker{ID: 1}).(meta.StartBrokerResult).BrokerEpoch)
+	return n
+}
+
 func TestLeaseFollowsHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := offlineNode(t, raftctl.Options{NodeID: 1})
-		if err := n.quorum.Load().Ready(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		mustPropose(t, n, meta.JoinCluster{ID: 1, PeerAddress: "a"})
-		n.epoch.Store(mustPropose(t, n, meta.StartBroker{ID: 1}).(meta.StartBrokerResult).BrokerEpoch)
+		n := registeredNode(t)
 		expect := func(want bool, when string) {
 			t.Helper()
 			if n.LeaseValid() != want {

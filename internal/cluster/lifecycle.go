@@ -34,6 +34,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	n.running.Go(n.follow)
 	n.running.Go(n.watchSoleSeed)
 	n.running.Go(n.sendHeartbeats)
+	n.running.Go(n.sendPings)
 	n.running.Go(n.control)
 	if err := n.catchUp(ctx); err != nil {
 		return err

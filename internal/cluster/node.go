@@ -104,6 +104,7 @@ type Node struct {
 
 	foundingLevel meta.FeatureLevel // set by Discover
 
+	short     shortLease
 	leading   leading
 	strangers strangers
 	conflicts conflicts
@@ -131,6 +132,7 @@ func New(options Options) *Node {
 	for _, r := range options.Conflicts {
 		n.conflicts.reports[r.NodeID] = r
 	}
+	n.leading.witness.Self = options.Self.NodeID
 	n.calls.init(n)
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
@@ -167,7 +169,7 @@ func (n *Node) greeting() peer.Identity {
 
 // inTouch reports whether this node has a leader. A learner never campaigns, so it remembers one whose host is gone.
 func (n *Node) inTouch(status raftctl.Status) bool {
-	return status.LeaderID >= 0 && (slices.Contains(status.Voters, n.id()) || n.lease.Load() == 0 || n.LeaseValid() || int64(n.now()) < n.denied.Load())
+	return status.LeaderID >= 0 && (slices.Contains(status.Voters, n.id()) || n.lease.Load() == 0 || n.inSession() || int64(n.now()) < n.denied.Load())
 }
 
 // Status is the quorum's status, without a leader that this node has lost touch with. It must follow Attach.

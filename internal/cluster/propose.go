@@ -120,6 +120,14 @@ func (n *Node) attempt(ctx context.Context, command meta.Command) (meta.Result, 
 	return n.quorum.Load().Propose(ctx, command)
 }
 
+// attemptInTerm proposes a decision of the controller. Its successor may have granted a lease that contradicts it.
+func (n *Node) attemptInTerm(term uint64, command meta.Command) error {
+	ctx, cancel := context.WithTimeout(n.ctx, attemptTimeout)
+	defer cancel()
+	_, err := n.quorum.Load().ProposeInTerm(ctx, term, command)
+	return err
+}
+
 func (n *Node) majorityGone() bool {
 	voters, _ := n.image().Voters()
 	left := len(voters)

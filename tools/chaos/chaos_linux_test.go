@@ -29,7 +29,7 @@ var (
 )
 
 const (
-	session    = 2 * time.Second
+	session    = 3 * time.Second
 	partitions = 6
 )
 
@@ -65,7 +65,8 @@ func TestChaos(t *testing.T) {
 		Binary: l.binary, Dir: ringlogtest.KeptOnFailure(t), Nodes: *nodesFlag, Place: l.place,
 		Settings: []string{
 			fmt.Sprint("broker.session.timeout.ms=", session.Milliseconds()), fmt.Sprint("replica.lag.time.max.ms=", 2*session.Milliseconds()),
-			"ringlog.replica.stall.ms=300", // the lag above would turn it off
+			"ringlog.replica.stall.ms=300",   // the lag above would turn it off
+			"ringlog.leader.silence.ms=1500", // likewise the session timeout, which must be longer
 			"admin-allow-remote=true", "broker.rack=rack-{id}", "ringlog.journal.bytes=4MiB", "log.segment.bytes=1048576", "log.roll.ms=10000",
 			"ringlog.scrub.interval.ms=5000", "ringlog.scrub.bytes.per.second=64MiB",
 		},

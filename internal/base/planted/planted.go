@@ -38,4 +38,7 @@ const (
 	ForgetDueTime
 	IgnoreLockLimit
 	IgnoreKeyOrder
+	ExtendExpiredLease
+	TrustDeposedController
+	FenceUnconfirmed
 )

@@ -23,6 +23,10 @@ type Config struct {
 	SessionTimeout time.Duration
 	// RebalanceInterval is the time between preferred leader elections; 0 disables them.
 	RebalanceInterval time.Duration
+	// SilenceTimeout is ringlog.leader.silence.ms; 0 disables early fencing. A broker's longer Ping.Timeout overrides it.
+	SilenceTimeout time.Duration
+	// Witness is this node's. It may be nil.
+	Witness *Witness
 }
 
 // Process identifies one run of a broker.
@@ -45,11 +49,14 @@ type Heartbeat struct {
 // Urgent reports whether the heartbeat names a fault.
 func (h *Heartbeat) Urgent() bool { return h.Stalled || len(h.Gone) > 0 }
 
-// Decision is a command to propose, with its reason for the log.
+// Decision is a command to propose, with its reason for the log. It is valid only in the controller's term.
 type Decision struct {
 	Command meta.Command
 	Reason  string
 }
+
+// ReasonSilent is the Decision.Reason of an early fencing.
+const ReasonSilent = "a majority of the voters confirm that the leader is silent"
 
 // Controller lives for one term of leadership.
 type Controller struct {
@@ -60,20 +67,24 @@ type Controller struct {
 	// outlinked says that a better connected voter has been known since outlinkedAt.
 	outlinked   bool
 	outlinkedAt time.Duration
+	// silent has the epochs of the brokers to fence early. That cannot be withdrawn, because the proposal may still be committed.
+	silent    map[int32]int64
+	inquireAt time.Duration // 0 is never
 }
 
 type session struct {
 	epoch   int64
 	renewed time.Duration
 	// due is the index that the next heartbeat must have applied: a broker that gets no metadata is not alive.
-	due   uint64
-	last  Heartbeat
-	heard time.Duration
+	due      uint64
+	last     Heartbeat
+	heard    time.Duration
+	inquired time.Duration
 }
 
 // New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
 func New(now time.Duration, config Config, image *meta.Image, previous int32) *Controller {
-	c := &Controller{config: config, sessions: make(map[int32]*session), stepped: now, rebalance: now + config.RebalanceInterval}
+	c := &Controller{config: config, sessions: make(map[int32]*session), silent: make(map[int32]int64), stepped: now, rebalance: now + config.RebalanceInterval}
 	if b, ok := image.Node(previous); ok {
 		c.session(now, b).renewed -= min(electionTime, config.SessionTimeout/6)
 	}
@@ -116,6 +127,9 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 	c.stepped, c.oldestRenewal = now, now
 	witnesses := c.witnesses(now, image)
 	for _, b := range image.Nodes() {
+		if b.Fenced {
+			delete(c.silent, b.ID)
+		}
 		last := c.session(now, b).last
 		switch fault := c.fault(now, image, b, witnesses); {
 		case fault != "" && !b.Fenced:
@@ -137,7 +151,7 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 		return Decision{}, false
 	}
 	c.rebalance = now + c.config.RebalanceInterval
-	return electPreferred(image)
+	return c.electPreferred(now, image)
 }
 
 // Pause returns how long after a Step without a decision nothing becomes due by time alone.
@@ -145,6 +159,9 @@ func (c *Controller) Pause() time.Duration {
 	due := min(c.oldestRenewal+c.config.SessionTimeout, c.stepped+c.config.SessionTimeout/9) // far from what Step takes for a paused process
 	if c.config.RebalanceInterval > 0 {
 		due = min(due, c.rebalance)
+	}
+	if c.inquireAt > 0 {
+		due = min(due, c.inquireAt)
 	}
 	return due - c.stepped
 }
@@ -169,6 +186,8 @@ func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker,
 		return "session timed out"
 	case witnesses[Process{b.ID, b.Epoch}] >= max(1, min(witnessesMin, len(image.Brokers())+len(image.Controllers())-1)):
 		return "peer port refuses connections"
+	case c.silent[b.ID] == b.Epoch:
+		return ReasonSilent
 	case s.last.Stalled:
 		return "disk is stalled"
 	}
@@ -178,10 +197,14 @@ func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker,
 // electionsMax bounds one round of preferred elections.
 const electionsMax = 10_000
 
-func electPreferred(image *meta.Image) (Decision, bool) {
+func (c *Controller) electPreferred(now time.Duration, image *meta.Image) (Decision, bool) {
+	onProbation := make(map[int32]bool)
+	for _, b := range image.Brokers() {
+		onProbation[b.ID] = c.config.Witness.onProbation(now, b)
+	}
 	var command meta.ElectLeaders
 	for topic, p := range image.Partitions() {
-		if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.ISR, preferred) && !image.ReachesFewer(p, preferred) && len(command.Elections) < electionsMax {
+		if preferred := p.Replicas[0]; p.Leader != preferred && !onProbation[preferred] && slices.Contains(p.ISR, preferred) && !image.ReachesFewer(p, preferred) && len(command.Elections) < electionsMax {
 			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: preferred})
 		}
 	}

@@ -26,7 +26,9 @@ const (
 
 // Proposal is an encoded command with room for its envelope.
 type Proposal struct {
-	Data       []byte
+	Data []byte
+	// Term, if not 0, is the only term in which the command may enter the log.
+	Term       uint64
 	membership bool
 }
 

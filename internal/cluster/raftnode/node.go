@@ -178,6 +178,9 @@ func (n *Node) Step(m *raftpb.Message) {
 // Propose submits a command and returns the sequence number of its Outcome. There is none if the network loses it.
 func (n *Node) Propose(p Proposal) (uint64, error) {
 	status := n.Raft.BasicStatus()
+	if p.Term != 0 && p.Term != status.GetTerm() {
+		return 0, ErrNoLeader
+	}
 	n.sequence++
 	entry, err := p.entry(n.session, n.sequence, status.GetTerm())
 	if err != nil {

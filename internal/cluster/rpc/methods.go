@@ -37,6 +37,8 @@ var (
 	History   = define("cluster.history", meta.LevelRecovery, 0, anyNode)
 	Revision  = define("cluster.revision", meta.FeatureRevisions.Level(), 3*time.Second, anyNode)
 	Notices   = define("cluster.notices", meta.FeatureRevisions.Level(), time.Second, anyNode)
+	Ping      = define("cluster.ping", meta.FeatureEarlyFencing.Level(), 0, anyNode|readOnly)
+	Silence   = define("cluster.silence", meta.FeatureEarlyFencing.Level(), time.Second, anyNode|readOnly)
 
 	LeaderFaults = define("broker.leader-faults", meta.FeatureStepDown.Level(), 3*time.Second, readOnly) // a repeated withdrawal changes nothing
 

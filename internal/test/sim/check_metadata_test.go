@@ -29,6 +29,7 @@ func (w *world) checkImage(image *meta.Image) {
 	if before := w.image; image.Index > before.Index {
 		w.image = image
 		w.checkMembers()
+		w.noteFencings(before)
 		if w.meter != nil {
 			w.checkTransition(before)
 		}

@@ -14,6 +14,7 @@ const (
 	highWatermark invariant = "high-watermark"
 	progress      invariant = "progress"
 	fencing       invariant = "fencing"
+	lease         invariant = "lease"
 	idempotence   invariant = "idempotence"
 	groupOffsets  invariant = "group-offsets"
 	metadata      invariant = "metadata"

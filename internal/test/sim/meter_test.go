@@ -76,6 +76,15 @@ func (p *process) countHeartbeat(to int32, beat controller.Heartbeat) {
 	}
 }
 
+func (p *process) countPing(to int32, ping controller.Ping, pong controller.Pong) {
+	if p.reaches(to) {
+		request, _ := json.Marshal(ping) // numbers always encode
+		response, _ := json.Marshal(pong)
+		p.world.meter.count(len("cluster.ping\x00") + len(request))
+		p.world.meter.count(1 + len(response))
+	}
+}
+
 func (p *process) countCommand(command meta.Command) {
 	if m := p.world.meter; m != nil {
 		m.commands++

@@ -5,6 +5,7 @@ import (
 	"os"
 	"time"
 
+	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/raftnode"
 	"ringlog/meta"
 )
@@ -53,7 +54,9 @@ func (w *world) launch(h *host, image *meta.Image) *process {
 	w.must(err)
 	p.member = member{quorum: node, proposals: make(map[uint64]func(meta.Result, error)), lastController: -1}
 	h.process, h.refusing, h.store.node = p, false, node
+	p.witness.Self = h.id
 	p.every(100*ms, p.tick)
+	p.every(controller.PingInterval, p.pingVoters)
 	return p
 }
 

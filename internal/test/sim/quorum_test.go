@@ -69,6 +69,11 @@ type member struct {
 	lease, beatAt time.Duration
 	gone          []controller.Process
 
+	short    controller.ShortLease
+	witness  controller.Witness
+	accused  bool   // the last decision to fence it was an early one
+	fencedAt uint64 // the index of its last early fencing
+
 	controller     *controller.Controller
 	term           uint64 // of controller
 	lastController int32
@@ -90,11 +95,16 @@ func (p *process) control() {
 	}
 	var decision controller.Decision
 	if p.timed(func() { decision, p.deciding = p.controller.Step(p.world.now, p.quorum.Image()) }); p.deciding {
+		if fence, ok := decision.Command.(meta.FenceBroker); ok && p.world.hosts[fence.ID].process != nil {
+			p.world.hosts[fence.ID].process.accused = decision.Reason == controller.ReasonSilent
+		}
 		p.propose(decision.Command, func(_ meta.Result, err error) {
 			if p.deciding = false; err == nil {
 				p.control()
 			}
 		})
+	} else {
+		p.inquire()
 	}
 }
 
@@ -106,7 +116,7 @@ func (p *process) controls() bool {
 	}
 	if leader == p.id && status.GetTerm() != p.term {
 		p.checkTakeover(status.GetTerm())
-		config := controller.Config{SessionTimeout: sessionTimeout, RebalanceInterval: 15 * time.Second}
+		config := controller.Config{SessionTimeout: sessionTimeout, RebalanceInterval: 15 * time.Second, SilenceTimeout: p.silenceTimeout, Witness: &p.witness}
 		if p.world.meter != nil {
 			config.RebalanceInterval = 0 // measured as an event of its own
 		}
@@ -147,8 +157,6 @@ func (p *process) heartbeat() {
 		}
 	})
 }
-
-func (p *process) leaseValid() bool { return p.world.now < p.lease }
 
 func (p *process) propose(command meta.Command, done func(meta.Result, error)) {
 	sequence, err := p.quorum.Propose(raftnode.Encode(command))

@@ -31,6 +31,9 @@ func newCluster(t *testing.T, seed uint64, hunted invariant, names ...string) *w
 	for _, name := range names {
 		w.watch(name)
 	}
+	for _, h := range w.hosts {
+		h.silenceTimeout = pick(w, 0, 1500*ms, silenceTimeout, silenceTimeout, silenceTimeout, 4*time.Second)
+	}
 	w.hunted, w.faulty = hunted, true
 	w.startAll()
 	return w

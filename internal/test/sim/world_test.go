@@ -62,6 +62,8 @@ type host struct {
 	stale     bool       // its disk was restored from a copy
 	refusing  bool       // it is down and refuses connections
 	slowness  slowness
+
+	silenceTimeout time.Duration
 }
 
 // newWorld returns a formed cluster whose brokers have yet to start.
@@ -76,7 +78,7 @@ func newWorld(t *testing.T, seed uint64, brokers, voters int32, topics []meta.Ne
 	w.bootstrap(meta.FormatCluster{ClusterID: "AAAAAAAAAAAAAAAAAAAAAg"})
 	w.bootstrap(meta.RaiseLevel{Level: pick(w, meta.LevelInitial, meta.LevelMax, meta.LevelMax, meta.LevelMax)})
 	for id := range brokers {
-		h := &host{id: id, directory: [16]byte{1, byte(id)}, disk: crash.New(crash.Options{Seed: w.random.Uint64()})}
+		h := &host{id: id, directory: [16]byte{1, byte(id)}, disk: crash.New(crash.Options{Seed: w.random.Uint64()}), silenceTimeout: silenceTimeout}
 		if w.hosts = append(w.hosts, h); len(racks) > 0 {
 			h.rack = &racks[int(id)%len(racks)]
 		}

@@ -1,0 +1,93 @@
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"ringlog/internal/base/planted"
+	"ringlog/meta"
+)
+
+// inquiryInterval is the time between two inquiries about a broker that stays silent.
+const inquiryInterval = 200 * time.Millisecond
+
+// Inquiry collects the responses to one Question, which goes to its Witnesses.
+type Inquiry struct {
+	Question
+	Witnesses []int32 // the voters other than the controller and the broker
+
+	controller *Controller
+	asked      time.Duration
+	confirmed  map[int32]bool
+}
+
+// Grant returns Pong.Grant for a ping that the Witness has recorded.
+func (c *Controller) Grant(image *meta.Image, p Process) uint64 {
+	if b, ok := image.Broker(p.ID); !ok || b.Epoch != p.Epoch || b.Fenced || c.silent[p.ID] == p.Epoch {
+		return 0
+	}
+	return image.Index
+}
+
+// Inquire returns the inquiries to start now. Call it after each Step without a decision, and before Pause.
+func (c *Controller) Inquire(now time.Duration, image *meta.Image, term uint64) (inquiries []*Inquiry) {
+	w := c.config.Witness
+	voters, _ := image.Voters()
+	if c.inquireAt = 0; c.config.SilenceTimeout == 0 || len(voters) < votersMin {
+		return nil
+	}
+	c.inquireAt = now + c.config.SilenceTimeout
+	for _, b := range image.Brokers() {
+		s, contact := c.session(now, b), w.contact(Process{b.ID, b.Epoch})
+		if contact == nil || b.Fenced || b.ID == w.Self {
+			continue
+		}
+		timeout := max(contact.Timeout, c.config.SilenceTimeout)
+		due := max(now+timeout-w.silence(now, contact), s.heard+pingGapMax, s.inquired+inquiryInterval)
+		if now >= due {
+			if s.inquired, due = now, now+inquiryInterval; c.worthReplacing(now, image, b.ID) {
+				inquiries = append(inquiries, &Inquiry{
+					Question:   Question{contact.Process, term, voters},
+					Witnesses:  slices.DeleteFunc(slices.Clone(voters), func(id int32) bool { return id == w.Self || id == b.ID }),
+					controller: c, asked: now, confirmed: map[int32]bool{w.Self: true},
+				})
+			}
+		}
+		c.inquireAt = min(c.inquireAt, due)
+	}
+	return inquiries
+}
+
+// Confirm takes the result of a voter's Witness.Testify. Call Step afterwards.
+func (c *Controller) Confirm(now time.Duration, image *meta.Image, i *Inquiry, voter int32, expiredFor time.Duration) {
+	// The testimonies have to be about one moment, that of the question, and each may have been given as late as now.
+	elapsed := now - i.asked
+	if expiredFor > elapsed || planted.FenceUnconfirmed.On() {
+		i.confirmed[voter] = true
+	}
+	voters, _ := image.Voters()
+	current := i.controller == c && slices.Equal(voters, i.Voters)
+	if current && isMajority(len(i.confirmed), voters) && c.config.Witness.Testify(now, i.Term, i.Question) > elapsed {
+		c.silent[i.ID] = i.Epoch
+	}
+}
+
+// worthReplacing reports whether fencing a broker would pass a partition to a responsive in-sync replica, and could pass
+// none to a replica that is out of sync. That would lose records, which a short pause does not justify.
+func (c *Controller) worthReplacing(now time.Duration, image *meta.Image, leader int32) (worth bool) {
+	running := func(id int32) bool { return id != leader && image.Alive(id) }
+	responsive := func(id int32) bool {
+		b, ok := image.Broker(id)
+		return ok && id != leader && !c.config.Witness.unsteady(now, b)
+	}
+	for _, p := range image.Partitions() {
+		if p.Leader != leader {
+			continue
+		}
+		if len(p.ISR) == 1 && slices.ContainsFunc(p.Replicas, running) {
+			return false
+		}
+		worth = worth || slices.ContainsFunc(p.ISR, responsive)
+	}
+	return worth
+}
