@@ -3,6 +3,7 @@ package opstest
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -67,7 +68,7 @@ func silenceLeader(b *testing.B, freeze, leadsQuorum bool) (took failoverTimes) 
 		must(b, err)
 		return response.Topics[0].Partitions[0].Leader == old.ID
 	}
-	for end := time.Now().Add(3 * time.Second); leads() && time.Now().Before(end); _ = devcluster.Sleep(ctx, 5*time.Millisecond) {
+	for end := time.Now().Add(3*time.Second + rand.N(2*time.Second)); leads() && time.Now().Before(end); _ = devcluster.Sleep(ctx, 5*time.Millisecond) {
 		write()
 		writeHealthy()
 	}

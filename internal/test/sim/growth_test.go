@@ -190,6 +190,7 @@ func measureEvents(t *testing.T, brokers, roll int) (costs map[string]cost, snap
 	event(brokerBack, func() { w.resume(learner) })
 
 	w.electPreferred()
+	w.pass(silenceTimeout) // the voters get pings from the restarted broker
 	lost := w.hosts[w.controllerHost().id+1].rack
 	zone := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return h.rack != lost })
 	event(zoneLoss, func() { w.halt(true, zone...) })
@@ -226,7 +227,7 @@ func TestControlPlaneGrowth(t *testing.T) {
 			costs, _ := measureEvents(t, n, 3)
 			const rejoinBytes = 80 * replicasPerBroker
 			for event, most := range map[string]cost{
-				idleSecond: {messages: 12 * n},
+				idleSecond: {messages: (12 + 20) * n}, // 20 for two pings to each of five voters
 				brokerLoss: {commands: 1, commandBytes: 40, messages: 20 * n},
 				brokerBack: {commands: n, commandBytes: rejoinBytes, messages: 4 * n * n},
 				zoneLoss:   {commands: n / 3, commandBytes: 40 * n / 3, messages: 90 * n},
