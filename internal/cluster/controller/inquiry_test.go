@@ -233,3 +233,40 @@ func TestNoShortLeaseBeforeFinalizationOrInASmallQuorum(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeOfVotersVoidsTestimony(t *testing.T) {
+	s := newPingScene(t, []int32{0, 1, 2})
+	s.pass(time.Second, everyone)
+	s.pass(testSilence, withoutZero)
+	i := s.Inquire(s.now, s.image, testTerm)[0]
+	s.apply(meta.NominateVoters{IDs: []int32{1}})
+	demotion, _ := changeVoters(s.image)
+	s.apply(demotion.Command)
+	if s.Confirm(s.now, s.image, i, 2, time.Second); s.fencesZero() {
+		t.Error("fenced by the former voters")
+	}
+	w := &s.witnesses[2]
+	if w.Record(s.now, s.image, Ping{Process: s.beat(1).Process}); w.Testify(s.now, testTerm, i.Question) != 0 {
+		t.Error("testified about pings from before the change")
+	}
+}
+
+func TestFencedOrReplacedProcessGetsNoSupport(t *testing.T) {
+	s := newPingScene(t)
+	old := s.beat(0).Process
+	if s.fence(0, false); s.Grant(s.image, old) != 0 {
+		t.Error("granted a lease to a fenced broker")
+	}
+	s.restart(0)
+	if s.pass(time.Second, everyone); s.Grant(s.image, old) != 0 || s.witnesses[2].Record(s.now, s.image, Ping{Process: old}) {
+		t.Error("supported a replaced process")
+	}
+}
+
+func TestLateGrantFromASmallQuorumDoesNotLiftTheExpiry(t *testing.T) {
+	s, l := newPingScene(t), new(ShortLease)
+	s.begin(l, 0)
+	if l.Resume(&Round{Ping: Ping{Timeout: testSilence, Voters: []int32{1}}}); l.Expiry() == 0 {
+		t.Error("the lease no longer expires")
+	}
+}
