@@ -19,6 +19,8 @@ import (
 const (
 	electionTicks  = 10
 	heartbeatTicks = 2
+	// splitVoteTicks is how long the first of two rival candidates waits for other votes before it campaigns again.
+	splitVoteTicks = 3
 	// committedBytesPerRound is about how much of the log one Advance applies.
 	committedBytesPerRound = 256 << 10
 )
@@ -170,6 +172,11 @@ func (n *Node) Step(m *raftpb.Message) {
 		}
 	}
 	_ = n.Raft.Step(m)
+	if m.GetType() == raftpb.MessageType_MsgVote {
+		if s := n.Raft.BasicStatus(); s.RaftState == raft.StateCandidate && s.GetTerm() == m.GetTerm() && s.ID < m.GetFrom() {
+			n.campaignIn = splitVoteTicks
+		}
+	}
 	if kind := m.GetType(); (kind == raftpb.MessageType_MsgHeartbeat || kind == raftpb.MessageType_MsgApp) && m.GetTerm() == n.Raft.BasicStatus().GetTerm() {
 		n.silent = 0
 	}

@@ -274,3 +274,31 @@ func TestLeaderResignsOnlyToALiveVoter(t *testing.T) {
 		t.Error("resigned although no other voter is alive")
 	}
 }
+
+func TestSplitVoteDoesNotCostAnElectionTimeout(t *testing.T) {
+	q := newSteppedQuorum(t)
+	var held []*raftpb.Message
+	q.drop = func(m *raftpb.Message) bool {
+		if !cutOff(0)(m) && m.GetType() == raftpb.MessageType_MsgVote {
+			held = append(held, m)
+			return true
+		}
+		return cutOff(0)(m)
+	}
+	q.check(errors.Join(q.members[1].Raft.Campaign(), q.members[2].Raft.Campaign()))
+	if q.run(); len(held) != 2 {
+		t.Fatalf("%d candidates", len(held))
+	}
+	q.drop = cutOff(0)
+	for _, m := range held {
+		q.members[NodeID(m.GetTo())].Step(m)
+	}
+	for range electionTicks / 2 {
+		q.members[1].Tick()
+		q.members[2].Tick()
+		q.run()
+	}
+	if leader := q.members[2].Image().ControllerID; leader != 1 {
+		t.Errorf("the leader is %d", leader)
+	}
+}
