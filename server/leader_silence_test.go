@@ -18,7 +18,9 @@ func TestLeaderSilenceYieldsToExplicitTimeouts(t *testing.T) {
 		{map[string]string{silence: "0"}, 0},
 		{map[string]string{silence: "1499"}, rejected},
 	} {
-		r, err := (&Config{DataDir: t.TempDir(), Broker: c.settings}).resolve()
+		config := Config{DataDir: t.TempDir(), Broker: c.settings}
+		config.EnsureDefaults()
+		r, err := config.resolve()
 		if (err != nil) != (c.want == rejected) || err == nil && r.leaderSilence() != c.want {
 			t.Errorf("%v: want %v; error %v", c.settings, c.want, err)
 		}
