@@ -3,6 +3,7 @@ package broker
 import (
 	"time"
 
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stalls"
 )
@@ -19,6 +20,14 @@ func (b *Broker) newStallMonitor() *stalls.Monitor {
 		activities = append(activities, e.Activities()...)
 	}
 	return stalls.NewMonitor(b.options.NodeID, &b.produceStages, activities)
+}
+
+// BackgroundPace returns the pace for a step of background work.
+func (b *Broker) BackgroundPace() pacing.Pace {
+	if e, ok := b.engine.(interface{ BackgroundPace() pacing.Pace }); ok {
+		return e.BackgroundPace()
+	}
+	return pacing.Pace{}
 }
 
 // Timing returns the request's sample, for use in Done. The frontend finishes it when the response is written.

@@ -55,7 +55,7 @@ func (s *shard) cleanPlan() plan.Clean {
 	c := &s.cleaner
 	return plan.Clean{
 		SinceAppend: s.since(s.appendedAt), FillRate: c.pace.fillRate, Overdue: c.pace.overdue,
-		Scarce: s.space.low || s.reserve.full || c.starved,
+		Scarce: s.space.low || s.reserve.full || c.starved, Slowdown: s.backgroundPace().Slowdown,
 	}
 }
 

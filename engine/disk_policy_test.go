@@ -13,6 +13,7 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/pacing"
 )
 
 type durableWatched struct{ *watched }
@@ -129,17 +130,21 @@ func TestColdPaceRates(t *testing.T) {
 		took, sinceAppend time.Duration
 		appended          int64 // per read, to a log with two lagging consumers
 		gap               time.Duration
+		pace              pacing.Pace
 	}{
 		"fast device":  {took: 100 * time.Microsecond, gap: 400 * time.Microsecond},
 		"network disk": {took: 10 * time.Millisecond, gap: time.Second / 512},
 		"no appends":   {took: time.Millisecond, sinceAppend: coldPaceWindow},
 		"growing log":  {took: 100 * time.Microsecond, appended: step / 4, gap: 200 * time.Microsecond},
+		"slow commits": {took: 100 * time.Microsecond, sinceAppend: time.Hour, pace: pacing.Pace{Slowdown: 4}, gap: 1600 * time.Microsecond},
+		"minimum rate": {took: time.Millisecond, pace: pacing.Pace{Slowdown: 16}, gap: time.Second / 256},
+		"bulk appends": {took: time.Millisecond, pace: pacing.Pace{Slowdown: 16, AppendRate: 1 << 30}, gap: time.Second / 512},
 		"losing race":  {took: time.Millisecond, appended: step},
 	} {
 		p, now := coldPace{took: c.took}, time.Duration(0)
 		for range reads + 1 {
 			p.appended(c.appended, 2)
-			now += p.delay(now, c.sinceAppend, step)
+			now += p.delay(now, c.sinceAppend, step, c.pace)
 		}
 		if now/reads != c.gap {
 			t.Errorf("%s: a read every %v, want %v", name, now/reads, c.gap)

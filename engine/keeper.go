@@ -20,6 +20,8 @@ const (
 	removeRate     = 256 << 20 // bytes a pause
 	removePause    = 200 * time.Millisecond
 	removePauseMin = time.Millisecond
+	// removeRateMin is the bytes per second that are freed however slow commits are.
+	removeRateMin = 80 << 20
 	// removeStep is how much of a large file is freed at a time.
 	removeStep = 4 << 20
 	// removeLook is how often it is looked whether what is to stay for a while may stay.
@@ -465,7 +467,7 @@ func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) erro
 		if j.do(&disk.Operation{Kind: disk.Shrink, Path: path, Length: bytes - removeStep}) != nil {
 			break // the unlink frees the rest
 		}
-		if err := j.sleep(removePause * removeStep / removeRate); err != nil {
+		if err := j.sleep(j.shard.removalPause(removeStep)); err != nil {
 			return err
 		}
 	}
@@ -476,7 +478,7 @@ func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) erro
 	if j.shard.spaceFreed(); j.shard.outOfSpace() {
 		return nil
 	}
-	return j.sleep(max(time.Duration(float64(removePause)*float64(bytes)/removeRate), removePauseMin))
+	return j.sleep(max(j.shard.removalPause(bytes), removePauseMin))
 }
 
 // sleeper resumes a job when a timer fires.

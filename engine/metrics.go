@@ -25,6 +25,7 @@ type counters struct {
 	windowFrom               atomic.Int64 // on Options.Monotonic
 	tailReads, tailReadBytes atomic.Int64
 	coldReads, coldReadBytes atomic.Int64
+	pace                     publishedPace
 	coldWaits                atomic.Int64
 	aheadReads, aheadBytes   atomic.Int64
 	aheadHits, aheadWasted   atomic.Int64
@@ -223,6 +224,9 @@ type Metrics struct {
 	PreparedBytes int64     // total zeros, into new rings and, with Options.Prewrite, segments
 	OtherBytes    int64     // total bytes of manifests, checkpoints, indexes, snapshots, merges
 	Shards        []Metrics // of each shard, by number; what is above is their sum
+
+	// BackgroundSlowdown is the factor, from 1 to 16, by which background work yields to slow commits.
+	BackgroundSlowdown int64
 }
 
 // DeviceBytes is all that the device was given to write.
@@ -266,7 +270,8 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		WaitingAppends: c.waiting.Load(), ParkedReads: c.parked.Load(),
 		TailReads: c.tailReads.Load(), TailReadBytes: c.tailReadBytes.Load(),
 		ColdReads: c.coldReads.Load(), ColdReadBytes: c.coldReadBytes.Load(),
-		ColdWaits: c.coldWaits.Load(), AheadReads: c.aheadReads.Load(), AheadBytes: c.aheadBytes.Load(),
+		BackgroundSlowdown: max(c.pace.slowdown.Load(), 1),
+		ColdWaits:          c.coldWaits.Load(), AheadReads: c.aheadReads.Load(), AheadBytes: c.aheadBytes.Load(),
 		AheadHitBytes: c.aheadHits.Load(), AheadWasteBytes: c.aheadWasted.Load(), RestoredBytes: c.restored.Load(),
 		Corruptions: c.corruptions.Load(), DamagedRanges: c.damages.Load(), ReadErrors: c.readErrors.Load(), Rereads: c.rereads.Load(),
 		IndexesRebuilt: c.indexesRebuilt.Load(), Checkpoints: c.checkpoints.Load(),
@@ -344,6 +349,7 @@ func (m *Metrics) add(o *Metrics) {
 	m.ColdReads += o.ColdReads
 	m.ColdReadBytes += o.ColdReadBytes
 	m.ColdWaits += o.ColdWaits
+	m.BackgroundSlowdown = max(m.BackgroundSlowdown, o.BackgroundSlowdown)
 	m.AheadReads += o.AheadReads
 	m.AheadBytes += o.AheadBytes
 	m.AheadHitBytes += o.AheadHitBytes

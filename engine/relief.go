@@ -32,8 +32,11 @@ type relief struct {
 func (s *shard) outOfSpace() bool { return s.now < s.relief.shortUntil || s.scarce() }
 
 // spaceIsTight reports whether the file system is out of space, recently was, or has less than twice the minimum.
-func (s *shard) spaceIsTight() bool {
-	return s.now < s.relief.recentUntil || s.space.known && s.space.free < 2*s.space.min || s.scarce()
+func (s *shard) spaceIsTight() bool { return s.spaceRunsOut() || s.scarce() }
+
+// spaceRunsOut is spaceIsTight without a scan of the logs.
+func (s *shard) spaceRunsOut() bool {
+	return s.now < s.relief.recentUntil || s.space.known && s.space.free < 2*s.space.min
 }
 
 // onFileSystem runs f on this shard, and soon on the others that share its file system.

@@ -99,6 +99,7 @@ type shardRun struct {
 
 	tail     tailCache
 	commit   commit
+	meter    commitMeter
 	journal  commitJournal
 	stage    stage
 	reads    readers

@@ -43,6 +43,7 @@ func (l *Log) noteStoredAppends() {
 	if l.config.relaxed() {
 		stored = l.written
 	}
+	l.shard.meter.stored(l, stored)
 	for l.timed.head != nil && l.timed.head.timedEnd <= stored {
 		l.noteBatchStored(l.timed.head)
 	}

@@ -32,6 +32,7 @@ var engineMetrics = []metric{
 	{"engine_tail_read_bytes_total", "Bytes served from memory: hits.", counter, func(s *sample) float64 { return float64(s.engine.TailReadBytes) }},
 	{"engine_cold_reads_total", "Partition reads served from disk (cache misses).", counter, func(s *sample) float64 { return float64(s.engine.ColdReads) }},
 	{"engine_cold_read_bytes_total", "Bytes served from disk: misses.", counter, func(s *sample) float64 { return float64(s.engine.ColdReadBytes) }},
+	{"engine_background_slowdown", "Factor, from 1 to 16, by which background work yields because commits are slower than usual.", gauge, func(s *sample) float64 { return float64(s.engine.BackgroundSlowdown) }},
 	{"engine_cold_waits_total", "Times that a read from disk waited for memory.", counter, func(s *sample) float64 { return float64(s.engine.ColdWaits) }},
 	{"engine_read_ahead_bytes_total", "Bytes read ahead.", counter, func(s *sample) float64 { return float64(s.engine.AheadBytes) }},
 	{"engine_read_ahead_hit_bytes_total", "Bytes served from read-ahead buffers.", counter, func(s *sample) float64 { return float64(s.engine.AheadHitBytes) }},

@@ -12,6 +12,8 @@ type Clean struct {
 	Overdue time.Duration
 	// Scarce: somebody finds no space, and compaction may make some.
 	Scarce bool
+	// Slowdown, if above 1, is the factor by which slow commits on the same file system lengthen the rests.
+	Slowdown int64
 }
 
 const (
@@ -34,7 +36,7 @@ const (
 )
 
 // alone says that nobody is to be spared.
-func (c Clean) alone() bool { return c.SinceAppend >= coldBeside || c.Scarce }
+func (c Clean) alone() bool { return c.SinceAppend >= coldBeside && c.Slowdown <= 1 || c.Scarce }
 
 // rateMin is how many bytes a second are to be read and written whatever those who append feel of it.
 func (c Clean) rateMin() int64 { return max(cleanRateMin, c.FillRate*cleanAhead) }
@@ -53,6 +55,6 @@ func (c Clean) Rest(bytes int64, took time.Duration) time.Duration {
 		return 0
 	}
 	keepsUp := time.Duration(float64(bytes)/float64(c.rateMin())*float64(time.Second)) - took
-	rest := max(min(took*cleanRest, keepsUp), 0)
+	rest := max(min(took*cleanRest*time.Duration(max(c.Slowdown, 1)), keepsUp), 0)
 	return time.Duration(float64(rest) / (1 + float64(c.Overdue)/float64(cleanOverdue)))
 }

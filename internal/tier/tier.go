@@ -26,6 +26,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/tier/objstore"
@@ -67,7 +68,9 @@ type Options struct {
 	ExpiryTime func() (nowMillis int64, ok bool)
 	// Activity, if set, records when segments are uploaded.
 	Activity *stages.Activity
-	Logger   *slog.Logger
+	// Pace, if set, slows uploads while commits are slow.
+	Pace   func() pacing.Pace
+	Logger *slog.Logger
 }
 
 // Tier is one broker's access to tiered storage. It is safe for concurrent use.

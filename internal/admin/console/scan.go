@@ -185,12 +185,12 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 		return nil, err
 	}
 	ctx, began := b.ShareConfirmation(ctx), time.Now()
-	results := make([]scanResult, len(q.Parts))
+	results, pacer := make([]scanResult, len(q.Parts)), scanPacer{pace: b.BackgroundPace}
 	for i, part := range q.Parts {
 		s := scanner{scanRequest: &q, result: &results[i], budget: q.Budget / len(q.Parts), until: began.Add(scanTime * time.Duration(i+1) / time.Duration(len(q.Parts))),
-			read: func(offset int64, visit batchVisitor) error {
+			read: pacer.paced(ctx, func(offset int64, visit batchVisitor) error {
 				return readBatches(ctx, b, topic, part.Partition, offset, q.Committed, visit)
-			}}
+			})}
 		*s.result = scanResult{Partition: part.Partition, Next: part.At}
 		if err := s.place(ctx, b, topic); err != nil {
 			s.result.Error = err.Error()

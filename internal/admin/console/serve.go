@@ -49,6 +49,7 @@ func (c *Console) showPage(p *page) http.HandlerFunc {
 	return func(w http.ResponseWriter, raw *http.Request) {
 		r, end, err := c.begin(w, raw)
 		defer end()
+		w.Header().Set(refreshHeader, refreshFactor(c.Broker().BackgroundPace()))
 		s := c.newScreen(p, r)
 		if err == nil && p.load != nil {
 			s.Data, err = p.load(c, r)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -100,14 +101,17 @@ var tailCursor = regexp.MustCompile(`data-tail="([^"]*)"`)
 // poll requests a page as an open tab does, until ctx ends. It leaves out the browser, which would compete for the CPU.
 func poll(ctx context.Context, b *testing.B, address string, pause time.Duration) {
 	for since := ""; ; {
-		text, err := body(http.Get(address + since))
+		response, err := http.Get(address + since)
+		text, err := body(response, err)
 		if err != nil {
 			b.Error(err)
+			return
 		}
+		factor, _ := strconv.Atoi(response.Header.Get("Ringlog-Refresh-Factor")) // absent in older releases
 		if cursor := tailCursor.FindSubmatch(text); cursor != nil {
 			since = "&since=" + string(cursor[1])
 		}
-		if devcluster.Sleep(ctx, pause) != nil {
+		if devcluster.Sleep(ctx, pause*time.Duration(max(factor, 1))) != nil {
 			return
 		}
 	}

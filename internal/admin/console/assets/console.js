@@ -16,12 +16,16 @@ function switchTheme() {
   try { localStorage.theme = root.dataset.theme; } catch { /* storage is disabled */ }
 }
 
+// The broker asks for fewer refreshes while its commits are slow.
+let refreshFactor = 1;
+
 // load returns a page, or null if the broker does not respond. A poll does not keep the session alive.
 async function load(address, poll) {
   let page = null;
   try {
     const response = await fetch(address, { headers: poll ? { "Ringlog-Poll": "1" } : {}, signal: AbortSignal.timeout(15000) });
     if (response.redirected) location.reload(); // the session has ended
+    refreshFactor = Number(response.headers.get("Ringlog-Refresh-Factor")) || 1;
     page = new DOMParser().parseFromString(await response.text(), "text/html");
     if (!$(".side", page)) page = null;
   } catch { /* reported below */ }
@@ -64,7 +68,7 @@ function repeat(task, millis) {
     } finally {
       repeat(task, millis);
     }
-  }, millis);
+  }, millis * refreshFactor);
 }
 
 function follow(section) {

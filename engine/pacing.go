@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"sync/atomic"
+	"time"
+
+	"ringlog/internal/base/pacing"
+)
+
+// paceLife is how long a pace holds without further commits, and how long one append is timed.
+const paceLife = time.Second
+
+// commitMeter times one append at a time until it is stored, and derives the pace of background work from that.
+type commitMeter struct {
+	meter pacing.Meter
+	timer timer
+
+	log   *Log // of the timed append, or nil; it may have left the shard
+	end   int64
+	since time.Duration
+}
+
+// publishedPace is the result of a shard's commitMeter, for all threads.
+type publishedPace struct {
+	slowdown, appendRate atomic.Int64
+	used                 atomic.Bool // by background work, in the current window
+}
+
+func (m *commitMeter) appended(l *Log) {
+	s := l.shard
+	if m.log != nil && s.since(m.since) >= paceLife { // the device hangs, or the append was removed
+		m.record(s)
+	}
+	if m.log == nil {
+		m.log, m.end, m.since = l, l.next.offset, s.now
+	}
+}
+
+func (m *commitMeter) stored(l *Log, offset int64) {
+	if m.log == l && m.end <= offset {
+		m.record(l.shard)
+	}
+}
+
+func (m *commitMeter) record(s *shard) {
+	if m.log = nil; !m.meter.Commit(s.now, s.since(m.since)) {
+		return
+	}
+	pace := m.meter.EndWindow(s.now, s.counters.appendBytes.Load(), s.counters.pace.used.Swap(false))
+	if pace.Slowdown > 1 && s.spaceRunsOut() { // deletion, compaction and uploads all free space
+		pace.Slowdown = 1
+	}
+	s.counters.pace.store(pace)
+	s.timers.set(&m.timer, s.now+paceLife, m)
+}
+
+func (*commitMeter) expire(s *shard) { s.counters.pace.store(pacing.Pace{}) }
+
+func (p *publishedPace) store(pace pacing.Pace) {
+	p.slowdown.Store(pace.Slowdown)
+	p.appendRate.Store(pace.AppendRate)
+}
+
+func (p *publishedPace) use() pacing.Pace {
+	if !p.used.Load() { // avoids a write to another core's cache line
+		p.used.Store(true)
+	}
+	return pacing.Pace{Slowdown: p.slowdown.Load(), AppendRate: p.appendRate.Load()}
+}
+
+// backgroundPace returns the pace for a step of work on the shard's file system.
+func (s *shard) backgroundPace() (pace pacing.Pace) {
+	for _, other := range s.engine.shards {
+		if other.volume.fileSystem.Load() == s.volume.fileSystem.Load() {
+			pace = pace.Join(other.counters.pace.use())
+		}
+	}
+	return pace
+}
+
+// BackgroundPace returns the pace for a step of background work outside the engine, and notes that such work is running.
+func (e *Engine) BackgroundPace() (pace pacing.Pace) {
+	for _, s := range e.shards {
+		pace = pace.Join(s.counters.pace.use())
+	}
+	return pace
+}
+
+// removalPause is the wait after freeing so many bytes.
+func (s *shard) removalPause(bytes int64) time.Duration {
+	pause := time.Duration(float64(removePause) * float64(bytes) / removeRate)
+	if s.spaceRunsOut() {
+		return pause
+	}
+	pace := s.backgroundPace()
+	return pause + pace.Pause(pause, bytes, max(removeRateMin, pace.KeepUp()))
+}

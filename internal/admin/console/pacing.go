@@ -1,0 +1,41 @@
+package console
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"ringlog/internal/base/pacing"
+)
+
+const (
+	// refreshHeader tells a live page by what factor to lengthen its refresh interval.
+	refreshHeader    = "Ringlog-Refresh-Factor"
+	refreshFactorMax = 4
+	// scanPauseMax bounds the pauses of one scan, so that a search keeps half of its time.
+	scanPauseMax = scanTime / 2
+)
+
+func refreshFactor(pace pacing.Pace) string {
+	return strconv.FormatInt(min(max(pace.Slowdown, 1), refreshFactorMax), 10)
+}
+
+type batchReader = func(offset int64, visit batchVisitor) error
+
+// scanPacer pauses between the reads of one scan while commits are slow.
+type scanPacer struct {
+	pace             func() pacing.Pace
+	lastRead, paused time.Duration
+}
+
+func (p *scanPacer) paced(ctx context.Context, read batchReader) batchReader {
+	return func(offset int64, visit batchVisitor) error {
+		pause := min(p.lastRead*time.Duration(max(p.pace().Slowdown-1, 0)), scanPauseMax-p.paused)
+		p.paused += pause
+		pacing.Sleep(ctx, pause)
+		began := time.Now()
+		err := read(offset, visit)
+		p.lastRead = time.Since(began)
+		return err
+	}
+}
