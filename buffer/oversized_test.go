@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 )
 
 func TestOneOversizedBufferAtATime(t *testing.T) {
@@ -23,4 +24,17 @@ func TestOneOversizedBufferAtATime(t *testing.T) {
 			t.Fatalf("after release: %d notifications, %d bytes in use", notified, p.InUseBytes())
 		}
 	}
+}
+
+func TestOversizedBufferIsNotMappedBeforeThePreviousOneIsUnmapped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, next := NewPool("small", 1<<20), make(chan *Buffer, 1)
+		p.oversized.unmapping.Add(1) // a slow munmap
+		go func() { next <- p.TryGetOversized(3 << 20) }()
+		if synctest.Wait(); len(next) > 0 {
+			t.Error("two oversized buffers are mapped at once")
+		}
+		p.oversized.unmapping.Done()
+		(<-next).Release()
+	})
 }

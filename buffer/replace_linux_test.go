@@ -2,7 +2,10 @@
 
 package buffer
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 func TestReleaseLeavesABoundedNumberOfExposedPagesToTheBackground(t *testing.T) {
 	const pages, queuedMax = 16, 4
@@ -37,4 +40,34 @@ func TestReleaseLeavesABoundedNumberOfExposedPagesToTheBackground(t *testing.T) 
 			t.Fatal("a queued page was lost, or came back without being replaced")
 		}
 	}
+}
+
+func TestKeepWarmReturnsOnlyAfterItsQueuedPagesAreFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pages, queued = 8, 2
+		p := NewPool(t.Name(), pages*hugePageBytes)
+		var held []*Buffer
+		for b := p.TryGet(hugePageBytes); b != nil; b = p.TryGet(hugePageBytes) {
+			id, _ := p.HugePage(b.Bytes())
+			p.Expose(id)
+			held = append(held, b)
+		}
+		stop, resume, closed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+		p.Notify(func() { <-resume }) // holds up the background after its first page
+		go func() {
+			p.KeepWarm(stop, queued*hugePageBytes)
+			closed <- p.Close()
+		}()
+		for i, b := range held {
+			if i == queued {
+				close(stop) // the remaining pages must not go to the closed queue
+			}
+			synctest.Wait()
+			b.Release()
+		}
+		close(resume)
+		if err := <-closed; err != nil {
+			t.Error(err)
+		}
+	})
 }

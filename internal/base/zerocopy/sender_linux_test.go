@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -153,5 +154,20 @@ func TestASocketThatCannotBeInspectedIsCopiedTo(t *testing.T) {
 	l.sender = s.NewSender(l.out.LocalAddr(), l.out.LocalAddr())
 	if spliced := l.send(randomBuffer(pool, PageBytes, 1).Bytes()[:RunBytesMin]); spliced > 0 {
 		t.Errorf("%d bytes were spliced", spliced)
+	}
+}
+
+func TestCloseWaitsForABackgroundScan(t *testing.T) {
+	s, err := New(nil, PageBytes)
+	if err != nil {
+		t.Skip(needsSplice)
+	}
+	h := &connect(t, s, "127.0.0.1:0").sender.holder
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the scan does not start before Close blocks
+	if !s.pins.add(h, 1, 0) {
+		t.Error("the first page does not fit")
+	}
+	if s.Close(); s.pins.count() != 0 {
+		t.Error("the scan has outlived its descriptor")
 	}
 }
