@@ -14,7 +14,7 @@ import (
 func TestRowsSelectTheirSystems(t *testing.T) {
 	for _, test := range []struct{ rows, systems, want string }{
 		{"replicated,ping:bare+kafka", "", "replicated: ringlog kafka\nping: bare kafka\n"},
-		{"bulk-new,engine-shards", "", "bulk-new: ringlog ringlog-written kafka bare-new\nengine-shards:\n"},
+		{"bulk-new,engine-shards", "", "bulk-new: ringlog ringlog-portable ringlog-written kafka bare-new\nengine-shards:\n"},
 		{"recovery:kafka", "", "has no systems"},
 		{"read,bulk:kafka", "ringlog,bare", "read: ringlog\nbulk: kafka\n"},
 		{"read:ringlog+bare", "", "bare does not support"},
