@@ -4,31 +4,16 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"syscall"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/disk"
+	"ringlog/internal/testkit/seccomp"
 )
 
-// failCall makes a system call fail on the test's thread, which ends with the test.
-func failCall(t *testing.T, number uint32, cause syscall.Errno) {
-	runtime.LockOSThread()
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: number, Jf: 1},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(cause)},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
-	}
-	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	_ = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) // the next call fails without it
-	if _, _, errno := syscall.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
-		t.Skipf("no seccomp filters: %v", errno)
-	}
-}
+const needsCachestat = "counting dirty pages needs cachestat (Linux 6.5) and a temporary directory on a disk"
 
 func TestDurableWriteLeavesNoDirtyPageOrFails(t *testing.T) {
 	type failures map[uint32]syscall.Errno
@@ -57,10 +42,10 @@ func TestDurableWriteLeavesNoDirtyPageOrFails(t *testing.T) {
 				return unix.Cachestat(uint(file.Fd()), new(unix.CachestatRange), &pages, 0) == nil && pages.Dirty+pages.Writeback > 0
 			}
 			if !write() {
-				t.Skip("the system does not report dirty pages")
+				t.Skip(needsCachestat)
 			}
 			for number, cause := range c.fail {
-				failCall(t, number, cause)
+				seccomp.FailCall(t, number, cause)
 			}
 			op.Flags = disk.Durable
 			if dirty := write(); !errors.Is(op.Err, c.want) || op.Err == nil && (dirty || op.Done != disk.BlockBytes) {

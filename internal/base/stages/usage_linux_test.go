@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+const needsSchedstat = "needs a kernel with scheduler statistics (CONFIG_SCHED_INFO)"
+
 // Left alone, the kernel adds to a running thread's CPU time only at a scheduler tick.
 func TestCPUTimeAdvancesBetweenTicks(t *testing.T) {
 	runtime.LockOSThread()
@@ -12,7 +14,7 @@ func TestCPUTimeAdvancesBetweenTicks(t *testing.T) {
 	locked, release := OpenUsage()
 	defer release()
 	if _, known := locked(); !known {
-		t.Skip("the kernel has no scheduler statistics")
+		t.Skip(needsSchedstat)
 	}
 	var atEndOfRun Usage
 	thread := NewRoamingThread("", 0, func() (Usage, bool) { atEndOfRun, _ = CurrentUsage(); return atEndOfRun, true })

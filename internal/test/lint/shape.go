@@ -11,11 +11,12 @@ import (
 // unsafePackages may import unsafe: they hand addresses to the kernel or keep
 // memory outside the Go heap.
 var unsafePackages = []string{
-	"buffer",                 // off-heap arenas, alignment
-	"engine/disk",            // alignment of what is submitted
-	"engine/disk/uring",      // the shared rings
-	"engine/disk/giouring",   // the same, through the library
-	"internal/base/zerocopy", // vmsplice and sendmsg
+	"buffer",                   // off-heap arenas, alignment
+	"engine/disk",              // alignment of what is submitted
+	"engine/disk/uring",        // the shared rings
+	"engine/disk/giouring",     // the same, through the library
+	"internal/base/zerocopy",   // vmsplice and sendmsg
+	"internal/testkit/seccomp", // the address of a filter
 }
 
 func checkUnsafe(t *Tree) (findings []Finding) {

@@ -17,7 +17,6 @@ import (
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/testenv"
-	"ringlog/server"
 )
 
 // leaderEpoch returns that of partition 0.
@@ -209,7 +208,7 @@ func TestRestartDoesNotAcceptARejectedDisk(t *testing.T) {
 				must(t, errors.Join(os.Rename(disk, disk+".snapshot"), os.Mkdir(disk, 0o700)))
 				mount()
 			} else {
-				must(t, server.AcceptDiskCopies(disk))
+				s.onHost("disk", "accept", disk)
 				must(t, errors.Join(n.Stop(), n.Start(t.Context())))
 			}
 			s.eventually("cluster status", "is healthy")
