@@ -189,7 +189,7 @@ func (p *cleanPass) clean(of compact.Log, segments []*segmentFile, chosen []int,
 		if err := out.finish(p); err != nil {
 			return 0, lacksRoom(err, n-1)
 		}
-		if keep, err = p.swap(sources, out.summary(sources, c.Horizon())); err != nil {
+		if keep, err = p.swap(sources, out.summary(sources, c.Horizon()), true); err != nil {
 			return 0, err
 		}
 	}

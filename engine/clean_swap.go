@@ -14,7 +14,7 @@ import (
 //
 // One replacement of the manifest is the whole swap: a crash before finds the old files, one behind it the new, and
 // removes the others. keep says that the new file must stay: the manifest names it, or may.
-func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary) (keep bool, err error) {
+func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary, compacted bool) (keep bool, err error) {
 	l, j := p.log, p.job
 	if last := sources[len(sources)-1]; summary.NextOffset != last.NextOffset {
 		return false, fmt.Errorf("engine: compaction output of %s ends at offset %d, its segments at %d", l.label, summary.NextOffset, last.NextOffset)
@@ -38,8 +38,9 @@ func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary) (keep 
 	// manifest is replaced: no frontier may fall back behind it.
 	f.renamed, f.named = true, true
 	l.replaceSegments(sources, []*segmentFile{f})
-	// Repair must know that the log was compacted, even if this pass never ends. Offset 0 supersedes no record.
-	l.cleaning.cleaned = max(l.cleaning.cleaned, 1)
+	if compacted { // repair must know that, even if this pass never ends; offset 0 supersedes no record
+		l.cleaning.cleaned = max(l.cleaning.cleaned, 1)
+	}
 	if j.shard.faults.swapBeforeManifest {
 		for _, old := range sources {
 			if err := l.unlink(j, old.name); err != nil {

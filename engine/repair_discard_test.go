@@ -25,7 +25,9 @@ func TestDiscardedBatchesAreReplacedAndReplayed(t *testing.T) {
 		if s.patch(s.all); !replayed { // batches of the same size may have other markers
 			t.Errorf("%v: the replica keeps the state of the discarded batches", offsets)
 		}
-		s.again(s.disk, 1)
+		if s.again(s.disk, 1); s.status().Cleaned != 0 {
+			t.Errorf("%v: the patch has marked the log as compacted", offsets)
+		}
 		s.expect(s.all, s.readEach())
 	}
 }

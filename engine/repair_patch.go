@@ -294,7 +294,7 @@ func (p *patcher) rewrite(damages []damage, fetched []byte) error {
 	if err == nil {
 		l.expose(damages[0].from.offset)
 		l.leaveBehind(l.segments[:l.segmentAt(f.BaseOffset)+1])
-		keep, err = p.swap([]*segmentFile{f}, out.summary([]*segmentFile{f}, f.HorizonMillis))
+		keep, err = p.swap([]*segmentFile{f}, out.summary([]*segmentFile{f}, f.HorizonMillis), false)
 	}
 	switch {
 	case err == nil:
