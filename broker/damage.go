@@ -164,7 +164,7 @@ func (b *Broker) checkDamage(wake chan<- struct{}) {
 func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
 	state, ranges := b.damage.repairs.of(x.log.ID()), b.repairsRanges()
 	v, s := damageVerdict{topic: x.topic.ID}, b.situationOf(x, logs)
-	s.Rejected = state.rejected
+	s.Rejected = lastingRejections(state.rejected, x.partition().Leader, s.Gaps)
 	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, withoutRejected(logs, s.Rejected))
 	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
 	leader := logs[x.partition().Leader]

@@ -97,6 +97,16 @@ func judgeDamage(name PartitionName, p *meta.Partition, self int32, logs map[int
 	return d, false
 }
 
+// lastingRejections leaves out the leader, except in gaps. Its log can replace a follower's even if its batches do not fit
+// there, as when corruption has destroyed the follower's only record of where a leader epoch begins.
+func lastingRejections(rejected map[int32]repair.Ranges, leader int32, gaps repair.Ranges) map[int32]repair.Ranges {
+	if len(rejected[leader]) > 0 {
+		rejected = maps.Clone(rejected)
+		rejected[leader] = rejected[leader].Within(gaps)
+	}
+	return rejected
+}
+
 // withoutRejected returns logs in which the offsets for which a replica has supplied other records count as unreadable.
 func withoutRejected(logs map[int32]readableLog, rejected map[int32]repair.Ranges) map[int32]readableLog {
 	logs = maps.Clone(logs)

@@ -71,6 +71,11 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 	if to.offset > l.start && r.merge == nil { // else its records are deleted already
 		_ = l.noteDamage(f, from, to, reason)
 	}
+	if r.merge == nil {
+		if err := r.noteSkippedEpochs(j, f, from, to); err != nil {
+			return false, err
+		}
+	}
 	x.Skip(to.position, to.offset)
 	if r.following && r.replayed == from.offset {
 		r.replayed = to.offset
