@@ -16,48 +16,52 @@ import (
 // recognizes every such copy. See docs/format/disks.md.
 
 const (
-	endsPrefix = "ringlog.ends-"
-	endsHeader = "ringlog ends 1\n"
+	endsPrefix   = "ringlog.ends-"
+	endsHeader   = "ringlog ends 1\n"
+	divergedLine = "diverged\n"
 )
 
 type diskEnds map[engine.LogID]engine.LogEnd
 
 func endsName(disk engine.DiskID) string { return endsPrefix + disk.String() }
 
-func (ends diskEnds) text() string {
+func (ends diskEnds) text(diverged bool) string {
 	var lines []string
 	for id, end := range ends {
 		lines = append(lines, fmt.Sprintf("%x %d %d\n", id[:], end.Generation, end.Offset))
 	}
-	slices.Sort(lines)
+	if slices.Sort(lines); diverged {
+		lines = append(lines, divergedLine)
+	}
 	return endsHeader + strings.Join(lines, "")
 }
 
-func readEnds(path string) (diskEnds, error) {
+func readEnds(path string) (ends diskEnds, diverged bool, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	lines, ok := strings.CutPrefix(string(text), endsHeader)
 	if !ok {
-		return nil, fmt.Errorf("%s is damaged or has a newer format", path)
+		return nil, false, fmt.Errorf("%s is damaged or has a newer format", path)
 	}
-	ends := diskEnds{}
+	lines, diverged = strings.CutSuffix(lines, divergedLine)
+	ends = diskEnds{}
 	for line := range strings.Lines(lines) {
 		name, id, end := "", engine.LogID{}, engine.LogEnd{}
 		if _, err := fmt.Sscanf(line, "%s %d %d\n", &name, &end.Generation, &end.Offset); err != nil || !parseID(id[:], name) {
-			return nil, fmt.Errorf("%s is damaged", path)
+			return nil, false, fmt.Errorf("%s is damaged", path)
 		}
 		ends[id] = end
 	}
-	return ends, nil
+	return ends, diverged, nil
 }
 
 // loadEnds applies the recorded ends to the plan for the listed directories. It writes nothing.
 func (plan *diskPlan) loadEnds(metadataDir string, listed []probe) error {
 	for i, p := range listed {
 		d := &plan.disks[i]
-		ends, err := readEnds(filepath.Join(metadataDir, endsName(d.id)))
+		ends, diverged, err := readEnds(filepath.Join(metadataDir, endsName(d.id)))
 		switch {
 		case errors.Is(err, fs.ErrNotExist) || d.metadata:
 		case p.accepted && d.err == nil:
@@ -69,6 +73,7 @@ func (plan *diskPlan) loadEnds(metadataDir string, listed []probe) error {
 		default:
 			d.ends = &ends
 		}
+		d.diverged, d.err = diverged, withDivergence(d.err, diverged)
 	}
 	return nil
 }
@@ -105,7 +110,7 @@ func (s *Server) checkEnds() error {
 
 func (s *Server) rejectAtStartup(index int, cause error) error {
 	path := s.disks.disks[index].path
-	err := fmt.Errorf("server: cannot use %s: %w", path, needsAccept(fmt.Errorf("%w: %w", errRejected, cause), path))
+	err := fmt.Errorf("server: cannot use %s: %w", path, olderCopyError{fmt.Errorf("%w: %w", errRejected, cause), path, s.disks.disks[index].diverged})
 	if markErr := markRejected(path, s.diskLock(index)); markErr != nil {
 		return errors.Join(err, markErr)
 	}
@@ -122,7 +127,7 @@ func (s *Server) forgetEnds(disk engine.DiskID) error {
 
 func (k *diskKeeper) saveEnds() error {
 	s := k.server
-	text := diskEnds(s.engine.ExpectedEnds(k.index)).text()
+	text := diskEnds(s.engine.ExpectedEnds(k.index)).text(k.diverged)
 	if text == k.savedEnds {
 		return nil
 	}
@@ -143,6 +148,6 @@ func (k *diskKeeper) trimEnds() {
 	case len(s.engine.ExpectedEnds(k.index)) > 0:
 		_ = k.saveEnds()
 	case s.forgetEnds(s.disks.disks[k.index].id) == nil:
-		k.savedEnds = ""
+		k.savedEnds, k.diverged = "", false
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"ringlog/engine"
@@ -15,13 +16,16 @@ func TestEndsMatchTheFixture(t *testing.T) {
 	const fixture = "testdata/disks/ringlog.ends-1"
 	want := diskEnds{{0xab, 1}: {Generation: 2, Offset: 41}}
 	text, _ := os.ReadFile(fixture)
-	if got, err := readEnds(fixture); err != nil || !maps.Equal(got, want) || want.text() != string(text) {
-		t.Errorf("read %v, %v; wrote %q", got, err, want.text())
+	if got, diverged, err := readEnds(fixture); err != nil || diverged || !maps.Equal(got, want) || want.text(false) != string(text) {
+		t.Errorf("read %v, %v; wrote %q", got, err, want.text(false))
+	}
+	if got, diverged, err := readEnds(fixture + "-diverged"); err != nil || !diverged || !maps.Equal(got, want) {
+		t.Errorf("read %v, %t, %v", got, diverged, err)
 	}
 	path := filepath.Join(t.TempDir(), "ends")
 	for _, bad := range []string{"", "ringlog ends 2\n", endsHeader + "ab 2 41\n"} {
 		mustSucceed(t, writeFile(path, bad))
-		if _, err := readEnds(path); err == nil {
+		if _, _, err := readEnds(path); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
 	}
@@ -39,6 +43,14 @@ func TestOnlyTheLockedDirectoryIsMarkedRejected(t *testing.T) {
 	}
 }
 
+func TestStatusNamesOtherContentsAtAMountPoint(t *testing.T) {
+	t.Chdir(t.TempDir())
+	s := start(t, disksConfig(t, "log.dirs=a,b"))
+	mustSucceed(t, errors.Join(os.Rename("b", "unmounted"), os.MkdirAll("b/other", 0o700)))
+	waitUntil(t, "status names the cause", func() bool { return s.healthFacts().Disks[1].OtherContents || !canDropCache })
+	_ = s.Shutdown(t.Context()) // it may report the offline disk
+}
+
 func TestLogFoundOlderLateRejectsItsDisk(t *testing.T) {
 	t.Chdir(t.TempDir())
 	config := disksConfig(t, "log.dirs=a metadata.log.dir=m")
@@ -49,8 +61,11 @@ func TestLogFoundOlderLateRejectsItsDisk(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	waitUntil(t, "the disk is offline", func() bool { return s.engine.Disks()[0].Err != nil && s.healthFacts().Disks[0].NeedsAccept })
+	if disk := s.healthFacts().Disks[0]; !disk.Diverged || strings.Contains(disk.Error, "right disk") {
+		t.Errorf("status has %+v", disk)
+	}
 	_ = s.Shutdown(t.Context()) // it may report the offline disk
-	if layout, err := config.Layout(); err != nil || !errors.Is(layout.Disks[0].Err, errRejected) {
+	if layout, err := config.Layout(); err != nil || !errors.Is(layout.Disks[0].Err, errRejected) || !isDiverged(layout.Disks[0].Err) {
 		t.Fatalf("a restart finds %+v, %v", layout, err)
 	}
 	mustSucceed(t, AcceptDiskCopies("a"))

@@ -20,6 +20,8 @@ type plannedDisk struct {
 	unknown  bool  // it is this node's, but not on record
 	// ends is what its logs must have, if an older copy of it has appeared.
 	ends *diskEnds
+	// diverged says that such a copy was online.
+	diverged bool
 }
 
 // diskPlan matches the configured directories with the disks on record.

@@ -31,6 +31,8 @@ type diskKeeper struct {
 	said string
 	// savedEnds is the content of the disk's file of log ends, or "".
 	savedEnds string
+	// diverged says that an older copy of the disk was online.
+	diverged bool
 }
 
 // watchDisks starts a keeper for each disk. A shutdown waits for them only briefly, because a disk may hang.
@@ -43,9 +45,10 @@ func (s *Server) watchDisks() {
 	for _, d := range s.engine.Disks() {
 		k := &diskKeeper{server: s, index: d.Index, logs: d.Directory, began: time.Now()}
 		if s.disks != nil {
-			k.noteOlderCopy(s.disks.disks[d.Index].err)
+			k.noteReason(s.disks.disks[d.Index].err)
 			if ends := s.disks.disks[d.Index].ends; ends != nil {
-				k.savedEnds = ends.text()
+				k.diverged = s.disks.disks[d.Index].diverged
+				k.savedEnds = ends.text(k.diverged)
 			}
 			s.disks.keepers.Go(func() { k.run(ctx) })
 		} else {
@@ -74,6 +77,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 		}
 	}
 	if err := k.server.engine.OutdatedLog(k.index); err != nil && k.server.canReject(k.index) {
+		k.diverged = k.diverged || k.status().Err == nil
 		k.explain(k.reject(err)) // it may have been found since the last tick
 	}
 }
@@ -151,7 +155,7 @@ func (k *diskKeeper) recover(ctx context.Context) {
 			if err = k.reopen(ctx); err == nil {
 				k.backoff.recovered(k.now())
 				k.said = ""
-				k.noteOlderCopy(nil)
+				k.noteReason(nil)
 				k.trimEnds()
 				s.config.Logger.Info("disk is back online", "directory", k.logs)
 				return
@@ -196,7 +200,8 @@ func (k *diskKeeper) obstacle() error {
 
 // explain publishes why the disk stays offline, and logs each new reason.
 func (k *diskKeeper) explain(err error) {
-	k.noteOlderCopy(err)
+	err = withDivergence(err, k.diverged)
+	k.noteReason(err)
 	k.server.engine.ExplainDisk(k.index, "cannot reopen it: "+err.Error(), errors.Is(err, errNeedsRestart))
 	if err.Error() != k.said {
 		k.said = err.Error()

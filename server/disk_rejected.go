@@ -23,10 +23,38 @@ func isOlderCopy(err error) bool {
 	return errors.Is(err, errOlderLabel) || errors.Is(err, errRejected) || errors.Is(err, engine.ErrDiskOutdated)
 }
 
-// needsAccept adds the remedy to the reason why the disk at path is an older copy.
-func needsAccept(cause error, path string) error {
-	return fmt.Errorf("%w; mount the right disk or, to lose the newer records that no other replica has, run %s and %w",
-		cause, features.Run("disk", "accept", path), errNeedsRestart)
+// olderCopyError is the reason why the disk at path is an older copy, with the remedy.
+type olderCopyError struct {
+	cause error
+	path  string
+	// diverged says that an older copy was online, so that every copy may lack records.
+	diverged bool
+}
+
+func (e olderCopyError) Unwrap() []error { return []error{e.cause, errNeedsRestart} }
+
+func (e olderCopyError) Error() string {
+	choice := "mount the right disk or"
+	if e.diverged {
+		choice = "two copies of the disk were in use, so mount the one to keep and"
+	}
+	return fmt.Sprintf("%v; %s, to lose the newer records that no other replica has, run %s and %v", e.cause, choice, features.Run("disk", "accept", e.path), errNeedsRestart)
+}
+
+func needsAccept(cause error, path string) error { return olderCopyError{cause: cause, path: path} }
+
+// withDivergence corrects the remedy of a result of needsAccept, and returns other errors as they are.
+func withDivergence(err error, diverged bool) error {
+	if older, ok := err.(olderCopyError); ok && diverged {
+		older.diverged = true
+		return older
+	}
+	return err
+}
+
+func isDiverged(err error) bool {
+	var older olderCopyError
+	return errors.As(err, &older) && older.diverged
 }
 
 // canReject is false for the metadata directory, which cannot be swapped while the broker runs or be offline at startup.
@@ -34,6 +62,7 @@ func (s *Server) canReject(index int) bool { return s.disks != nil && !s.disks.d
 
 // reject makes the verdict on an older copy last beyond a restart, and returns cause with any failure to do so.
 func (k *diskKeeper) reject(cause error) error {
+	cause = withDivergence(cause, k.diverged)
 	err := k.saveEnds()
 	if markErr := markRejected(k.server.disks.disks[k.index].path, k.server.diskLock(k.index)); err != nil && markErr != nil {
 		return fmt.Errorf("%w (a restart may accept this copy, because that cannot be recorded: %w)", cause, err)
@@ -66,19 +95,18 @@ func (k *diskKeeper) checkLateLogs() {
 		return
 	}
 	if s.canReject(k.index) {
+		k.diverged = true
 		err = k.reject(needsAccept(err, s.disks.disks[k.index].path))
 	}
-	k.noteOlderCopy(err)
+	k.noteReason(err)
 	s.engine.SuspendDisk(k.index, err)
 }
 
-// noteOlderCopy records whether err, the reason why the disk is offline, is that it is an older copy.
-func (k *diskKeeper) noteOlderCopy(err error) {
-	if isOlderCopy(err) {
-		k.server.olderCopies.Or(1 << k.index)
-	} else {
-		k.server.olderCopies.And(^(uint64(1) << k.index))
-	}
-}
+// noteReason records why the disk is offline, or nil.
+func (k *diskKeeper) noteReason(err error) { k.server.offlineReasons.Store(k.index, err) }
 
-func (s *Server) holdsOlderCopy(index int) bool { return s.olderCopies.Load()&(1<<index) != 0 }
+func (s *Server) offlineReason(index int) error {
+	stored, _ := s.offlineReasons.Load(index)
+	err, _ := stored.(error)
+	return err
+}

@@ -17,7 +17,10 @@ import (
 // The checks of a startup, for a disk that returns while the broker runs. The other disks have logs in use, so whatever
 // would change the verdict on those, or needs the operator's consent, is left to the next startup.
 
-var errNotMounted = errors.New("the directory is empty or missing: mount the disk")
+var (
+	errNotMounted    = errors.New("the directory is empty or missing: mount the disk")
+	errOtherContents = errors.New("the directory holds something else")
+)
 
 // diskLock returns nil for the metadata directory and for a disk that is closed.
 func (s *Server) diskLock(index int) *directoryLock {
@@ -60,7 +63,7 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 	case p.empty():
 		return errNotMounted
 	case p.identity || p.label == nil || p.label.id != d.id || p.label.owner != own.owner:
-		return fmt.Errorf("the directory holds something else than the disk %s: mount that disk", d.id)
+		return fmt.Errorf("%w than the disk %s: mount that disk", errOtherContents, d.id)
 	case !p.logsDir:
 		return fmt.Errorf("its directory %s is missing", logsName)
 	case p.label.run < d.run:

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -47,8 +48,10 @@ func (s *Server) healthFacts() *health.Broker {
 	disks, _ := s.describeDisks()
 	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()
 	for i, d := range disks {
+		reason := s.offlineReason(i)
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i),
-			Reopens: s.reopensByItself(status[i]), Error: d.Error, Older: s.holdsOlderCopy(i), NeedsAccept: s.holdsOlderCopy(i) && s.canReject(i)})
+			Reopens: s.reopensByItself(status[i]), Error: d.Error, Older: isOlderCopy(reason), NeedsAccept: isOlderCopy(reason) && s.canReject(i),
+			Diverged: isDiverged(reason), OtherContents: errors.Is(reason, errOtherContents)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.drawnIDFile

@@ -109,8 +109,8 @@ type Server struct {
 	storedCommitted *meta.Image // the part of stored that is known to be committed, until the metadata is current
 	unverified      bool        // a snapshot has replaced stored, and nothing shows that it has all of its changes
 
-	// olderCopies has a bit for each disk that is offline because it lacks records that it had.
-	olderCopies atomic.Uint64
+	// offlineReasons has, by a disk's index, the error that keeps it offline.
+	offlineReasons sync.Map
 	// drawnIDFile is the result of findDrawnID at startup.
 	drawnIDFile string
 }

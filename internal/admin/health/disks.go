@@ -19,6 +19,8 @@ func offlineDisks(f *Facts) (problems []Problem) {
 			remedy := "Check the device and its mount. The broker then needs a restart. `ringlog disk list` has the reason, and `ringlog doctor` on its host says what it finds there."
 			if d.Older {
 				remedy, fixes = olderDiskRemedy(b.ID, d)
+			} else if d.OtherContents {
+				remedy, fixes = otherContentsRemedy(b.ID, d)
 			} else if d.Reopens {
 				fixes = []fix{
 					lossless("", repair, wait("the broker reopens the disk")),
@@ -42,15 +44,31 @@ func offlineDisks(f *Facts) (problems []Problem) {
 	return problems
 }
 
+func otherContentsRemedy(broker int32, d Disk) (string, []fix) {
+	return fmt.Sprintf("Something else is in its place. Mount the right disk, or restart the broker if its mount points have changed. "+
+			"If the disk is lost, stop the broker, move the directory's contents aside and run %s.", run("disk", "replace", d.dataDir())), []fix{
+			lossless("", manual("mount the right disk").On(broker), wait("the broker reopens the disk")),
+			lossless("the broker's disks have changed their mount points", do(features.ActionRestart, broker)),
+		}
+}
+
 func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 	const loss = "the acknowledged records that this copy lacks and no other replica has"
 	how, steps := "restart the broker", []features.Step{do(features.ActionRestart, broker)}
+	mount := manual("mount the right disk").On(broker)
+	swap := lossless("", do(features.ActionStop, broker), mount, do(features.ActionStart, broker)) // it has the metadata
 	if d.NeedsAccept {
+		swap = lossless("", mount, wait("the broker reopens the disk"))
 		accept := run("disk", "accept", d.dataDir())
 		how, steps = fmt.Sprintf("run %s on its host and %s", accept, how), slices.Insert(steps, 0, accept.On(broker))
 	}
+	if d.Diverged {
+		const eitherLoss = "the acknowledged records that only the other copy has"
+		return fmt.Sprintf("An older copy of it was in use, so each copy may lack records. Mount the one to keep, then %s, which loses %s.", how, eitherLoss),
+			[]fix{lossy("", eitherLoss, slices.Insert(steps, 0, manual("mount the copy to keep").On(broker))...)}
+	}
 	return fmt.Sprintf("It is an older copy. Mount the right disk. If that is lost, %s, which loses %s.", how, loss), []fix{
-		lossless("", manual("mount the right disk").On(broker), wait("the broker reopens the disk")),
+		swap,
 		lossy("only this copy is left", loss, steps...),
 	}
 }

@@ -113,6 +113,10 @@ type Disk struct {
 	// Older says that the disk is offline because it lacks records that it had, and NeedsAccept that a restart does not change that.
 	Older       bool `json:"older,omitempty"`
 	NeedsAccept bool `json:"needs_accept,omitempty"`
+	// Diverged says that an older copy was online, so that the original may lack records too.
+	Diverged bool `json:"diverged,omitempty"`
+	// OtherContents says that the disk is offline because something else is mounted in its place.
+	OtherContents bool `json:"other_contents,omitempty"`
 	// Error is why the disk is offline, and what the last attempt to reopen it has found.
 	Error string `json:"error,omitempty"`
 }
