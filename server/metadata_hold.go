@@ -110,6 +110,7 @@ func (h *hold) withdrawal(stored *raftctl.Survivor, quorum *meta.Image) meta.Wit
 // release frees the ports for the broker.
 func (h *hold) release() {
 	closeStatusListeners(h.listeners)
+	h.listeners = nil
 	h.current.Store(nil)
 }
 

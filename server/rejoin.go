@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,13 +69,17 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		conflict = nil
 	}
 	for preview := true; ; {
-		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, conflict != nil)
+		held := conflict != nil && !conflict.hasConsent(dir)
+		if conflict != nil && !held { // from here on the node reports what else keeps it from joining
+			s.hold.release()
+		}
+		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, held)
 		if err == nil {
 			if quorum, err = meta.DecodeImage(snapshot.Image); err != nil {
 				return err
 			}
 			conflict = findConflict(s.config.nodeID, stored, quorum, forked)
-		} else if conflict == nil && s.hold.written == nil { // otherwise the last comparison stands while the quorum is down
+		} else if !held { // otherwise the last comparison stands while the quorum is down
 			return err
 		}
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
@@ -100,12 +103,12 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		if preview = !free; free {
 			continue
 		}
-		if conflict != nil && ctx.Err() == nil {
+		if ctx.Err() == nil {
 			if err := s.announceConflict(ctx, stored, quorum, conflict); err != nil {
 				return err
 			}
 		}
-		if err := s.awaitConsent(ctx, cmp.Or(conflict, s.hold.written)); err != nil {
+		if err := s.awaitConsent(ctx, conflict); err != nil {
 			return err
 		}
 	}

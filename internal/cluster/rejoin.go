@@ -136,7 +136,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			snapshot, err := n.join(ctx, member.dialed, options.Preview)
 			if final(err) {
 				n.verified = members
-				return snapshot, err
+				return snapshot, explainOtherDirectory(err)
 			}
 			cause = err
 		}
@@ -150,6 +150,16 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			return nil, fmt.Errorf("%w: %w", context.Cause(ctx), cause)
 		}
 	}
+}
+
+// explainOtherDirectory rewords errEmptyDirectory for a node that has data. A restored quorum may know only its earlier directory.
+func explainOtherDirectory(err error) error {
+	var rejection peer.Rejection
+	if !errors.Is(err, errEmptyDirectory) || !errors.As(err, &rejection) {
+		return err
+	}
+	return fmt.Errorf("the quorum knows this node by another data directory; start it with that one, or set ringlog.discard.last.copies=true "+
+		"if that is lost for good, which keeps this directory's logs as unlisted logs: %w", rejection)
 }
 
 // foreignPeer names a listed peer that serves another cluster. The errors of peers that wait for the same reason would hide it.
