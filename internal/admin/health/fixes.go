@@ -167,5 +167,16 @@ func supersededFixes(s subject) []fix {
 	return []fix{take}
 }
 
+// heldFixes offers the release only if the cluster owns the store. Taking the store may set more records aside, so no
+// fix has both commands.
+func heldFixes(s subject) []fix {
+	if !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.TierMismatch || b.TierSuperseded }) {
+		return []fix{releaseHeld}
+	}
+	return supersededFixes(s)
+}
+
+const takeBeforeRelease = " If the store does not match the metadata, run `ringlog tier take` first."
+
 var releaseHeld = lossy("no other copy of the cluster needs the store, and you have exported what you need", "the records in the held objects; `ringlog tier held` has their offsets",
 	run("tier", "release", "--execute"))

@@ -24,3 +24,18 @@ func TestUnreadableRemoteRecordsHaveARemedyForEachCause(t *testing.T) {
 		}
 	}
 }
+
+func TestReleaseIsOfferedOnlyToTheOwnerOfTheStore(t *testing.T) {
+	for _, holder := range []Broker{{TierHeld: true}, {TierHeld: true, TierSetAside: 1}} {
+		for _, c := range []struct {
+			other Broker
+			want  string
+		}{{Broker{}, "release"}, {Broker{TierMismatch: true}, "take"}, {Broker{TierSuperseded: true}, "take"}} {
+			problems := Judge(Facts{Brokers: []Broker{holder, c.other}})
+			p := problems[len(problems)-1]
+			if len(p.Fixes) != 1 || len(p.Fixes[0].Steps) != 1 || p.Fixes[0].Steps[0].Command[2] != c.want {
+				t.Errorf("want only tier %s: %+v", c.want, p)
+			}
+		}
+	}
+}

@@ -130,10 +130,10 @@ var Rules = []Rule{
 			return when(b.TierSuperseded, "has a tiered store that a later state or another copy of the cluster has used")
 		},
 		remedy: "It may have committed records that no topic serves. If this cluster was restored and the original is gone, or the other copy is stopped for good, run `ringlog tier take`, which sets them aside. Never run it on a rehearsal that shares the original's store. After an upgrade it needs `ringlog cluster upgrade finalize` first."},
-	{Kind: "tier-records-set-aside", Severity: Warning, Unhealthy: true, fixes: always(releaseHeld), cluster: tierSetAside,
-		remedy: "They may be the only copy of committed records. List them with `ringlog tier held`, get them back with `ringlog tier export`, then delete them with `ringlog tier release --execute`."},
-	{Kind: "tier-objects-held", Severity: Warning, fixes: always(releaseHeld), cluster: tierHeld,
-		remedy: "Retention and topic deletion do not erase them. `ringlog tier held` says why. If no other copy of the cluster needs the store, run `ringlog tier release --execute`."},
+	{Kind: "tier-records-set-aside", Severity: Warning, Unhealthy: true, fixes: heldFixes, cluster: tierSetAside,
+		remedy: "They may be the only copy of committed records. List them with `ringlog tier held`, get them back with `ringlog tier export`, then delete them with `ringlog tier release --execute`." + takeBeforeRelease},
+	{Kind: "tier-objects-held", Severity: Warning, fixes: heldFixes, cluster: tierHeld,
+		remedy: "Retention and topic deletion do not erase them. `ringlog tier held` says why. If no other copy of the cluster needs the store, run `ringlog tier release --execute`." + takeBeforeRelease},
 	{Kind: "tier-store-unclaimed", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierUnclaimed, "cannot claim its tiered store until the upgrade is finalized")
