@@ -102,7 +102,7 @@ func (l *Layout) hasLog(id meta.LogID) (bool, error) {
 			continue
 		}
 		if d.Err != nil {
-			unreadable = fmt.Errorf("server: cannot read the disk %s: %v; if it is lost, run ringlog disk replace on the empty directory", d.Path, d.Err)
+			unreadable = fmt.Errorf("server: cannot read the disk %s: %v; if it is lost, run `ringlog disk replace %[1]s` on the empty directory; then repeat this command", d.Path, d.Err)
 			continue
 		}
 		if _, err := os.Stat(filepath.Join(LogsDirectory(d.Path), id.String())); err == nil {

@@ -181,12 +181,12 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 	}
 	r.halt(r.members(), (*node).kill)
 	if survivor != nil {
-		r.previewRecovery(survivor)
+		r.previewRecovery(survivor, s)
 	}
 	var best report
 	for _, n := range slices.Backward(r.filter(func(*node) bool { return survivor == nil })) { // among equals, a controller
 		var found report
-		c := r.previewRecovery(n)
+		c := r.previewRecovery(n, s)
 		if bytes.Contains(slices.Concat(c.output, c.errors), []byte("is already recovered")) {
 			survivor = n
 			break
@@ -222,15 +222,23 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 	}
 }
 
-// previewRecovery makes the dry run of cluster recover, and accepts the older disks that its errors name.
-func (r *run) previewRecovery(n *node) result {
+// previewRecovery makes the dry run of cluster recover, and accepts the older disks that its errors name. Outside
+// a step of the history all disks are mounted, so it also replaces the empty ones that they name.
+func (r *run) previewRecovery(n *node, s Step) result {
 	for left := len(n.paths("")); ; left-- {
 		c := r.query(remedyTimeout, "cluster", "recover", "--data-dir", n.dataDirs(), "--dry-run", "--json")
-		match := olderDisk.FindSubmatch(slices.Concat(c.output, c.errors))
-		if match == nil || left == 0 {
+		words := string(c.output) + string(c.errors)
+		if !c.ok {
+			r.logf("  node %d cannot be recovered: %s", n.ID, oneLine(words))
+		}
+		switch older, lost := olderDisk.FindStringSubmatch(words), lostDisk.FindStringSubmatch(words); {
+		case left > 0 && older != nil:
+			r.command(remedyTimeout, "disk", "accept", older[1])
+		case left > 0 && lost != nil && s.Action != Recover && len(glob(lost[1], "*")) == 0:
+			r.command(remedyTimeout, "disk", "replace", lost[1])
+		default:
 			return c
 		}
-		r.command(remedyTimeout, "disk", "accept", string(match[1]))
 	}
 }
 

@@ -191,16 +191,19 @@ func (o *operator) adoptLogs(s status) bool {
 			Topic, ID string
 			Bytes     int64
 		}
+		Missing []int32 `json:"missing_brokers"`
 	}
 	if s.reports("logs-unlisted") && !s.reports("no-controller") {
 		o.query(remedyTimeout, "cluster", "logs", "list", "--json").decode(&list)
 	}
-	circumstance := "" // both commands refuse while a disk is offline, which must not use up their attempts
-	if s.reports("disk-offline") {
-		circumstance = ", although a disk is offline"
+	circumstance := "" // both commands fail while a broker or a disk is offline, which must not use up their attempts
+	if s.reports("disk-offline") || len(list.Missing) > 0 {
+		circumstance = ", although a broker or a disk is offline"
 	}
 	var unfinished []string
+	counts := map[string]int{} // an adoption takes one log of each partition, so one that succeeds must not use up the attempts either
 	for _, log := range list.Logs {
+		counts[cmp.Or(log.Topic, log.ID)]++
 		if log.Topic == "" && log.Bytes == 0 {
 			unfinished = append(unfinished, log.ID)
 		}
@@ -216,11 +219,11 @@ func (o *operator) adoptLogs(s status) bool {
 			deleted = e.partition == metadataLog && e.deletes && e.key == log.Topic || deleted && !(e.topic == log.Topic && e.acknowledged)
 		}
 		owed := slices.ContainsFunc(o.ledger.entries, func(e entry) bool { return e.topic == log.Topic && e.acknowledged && !e.excused })
-		if !deleted && o.may(adoptionsMax, "adopt the logs of %s%s", log.Topic, circumstance) {
+		if !deleted && o.may(adoptionsMax, "adopt the %d logs of %s%s", counts[log.Topic], log.Topic, circumstance) {
 			o.adopt(log.Topic)
 			return true
 		}
-		if (deleted || !owed) && o.may(2, "drop the logs of %s%s", log.Topic, circumstance) {
+		if (deleted || !owed) && o.may(2, "drop the %d logs of %s%s", counts[log.Topic], log.Topic, circumstance) {
 			o.command(remedyTimeout, "cluster", "logs", "drop", log.Topic, "--yes")
 			return true
 		}
@@ -228,7 +231,7 @@ func (o *operator) adoptLogs(s status) bool {
 	return false
 }
 
-// adoptionsMax lets the operator adopt each replica of a partition by itself.
+// adoptionsMax bounds the attempts that leave as many logs as before.
 const adoptionsMax = 4
 
 // adopt chooses another name if the former one is taken or the user has deleted its topic.

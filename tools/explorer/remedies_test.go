@@ -1,0 +1,33 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"ringlog/internal/testkit/testenv"
+)
+
+// The restored quorum expects the last copy of a partition in the former directory of node 2, and rejects its join.
+func TestNodeReportsARejectedJoinAfterADiscard(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	two, controller := []int32{2}, []int32{101}
+	findings, report := execute(t, Plan{Deployment: Deployment{Brokers: 2, Controllers: 1, Disks: 1, Shards: 1}, Discard: true,
+		Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 1}, {Name: "topic2", Partitions: 2, Factor: 1}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Snapshot, Nodes: controller, What: "old"}, {Action: DeleteTopic, Topic: "topic1"},
+			{Action: Stop, Nodes: two}, {Action: Wipe, Nodes: two}, {Action: Start, Nodes: two}, {Action: Settle},
+			{Action: CreateTopic, Topic: "topic2"}, {Action: Settle}, {Action: Write, What: acksAll},
+			{Action: Kill, Nodes: []int32{1, 2, 101}}, {Action: Restore, Nodes: controller, What: "old"}}})
+	if len(findings) > 0 || !strings.Contains(report, "the quorum knows this node by another data directory") {
+		t.Error(report)
+	}
+}
+
+func TestRecoveryFromBrokersThatEachLostADisk(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	brokers, controller := []int32{1, 2}, []int32{101}
+	ledgerOf(t, Plan{Deployment: Deployment{Brokers: 2, Controllers: 1, Disks: 2, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 2}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
+			{Action: Kill, Nodes: []int32{1, 2, 101}}, {Action: Wipe, Nodes: controller}, {Action: Wipe, Nodes: brokers, Disk: "b"}}})
+}
