@@ -72,22 +72,21 @@ func (c *Controller) Confirm(now time.Duration, image *meta.Image, i *Inquiry, v
 	}
 }
 
-// worthReplacing reports whether fencing a broker would pass a partition to a responsive in-sync replica, and could pass
-// none to a replica that is out of sync. That would lose records, which a short pause does not justify.
+// worthReplacing reports whether a broker leads a partition, and fencing it would leave a responsive replica in each of its
+// ISRs. A short pause justifies neither an offline partition nor the election of a replica that is out of sync.
 func (c *Controller) worthReplacing(now time.Duration, image *meta.Image, leader int32) (worth bool) {
-	running := func(id int32) bool { return id != leader && image.Alive(id) }
 	responsive := func(id int32) bool {
 		b, ok := image.Broker(id)
 		return ok && id != leader && !c.config.Witness.unsteady(now, b)
 	}
 	for _, p := range image.Partitions() {
-		if p.Leader != leader {
+		if !slices.Contains(p.ISR, leader) {
 			continue
 		}
-		if len(p.ISR) == 1 && slices.ContainsFunc(p.Replicas, running) {
+		if !slices.ContainsFunc(p.ISR, responsive) {
 			return false
 		}
-		worth = worth || slices.ContainsFunc(p.ISR, responsive)
+		worth = worth || p.Leader == leader
 	}
 	return worth
 }

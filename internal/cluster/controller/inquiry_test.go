@@ -86,11 +86,15 @@ func TestEarlyFencing(t *testing.T) {
 		after    time.Duration
 	}{
 		"silent leader":            {led, nil, withoutZero, testSilence},
-		"also with a sole replica": {[][]int32{{0}, {0, 1}}, nil, withoutZero, testSilence},
+		"also with a sole replica": {[][]int32{{0}, {0, 1}}, nil, withoutZero, session},
+		"sole replica elsewhere":   {[][]int32{{2}, {0, 1}}, nil, withoutZero, testSilence},
+		"one successor is silent":  {[][]int32{{0, 1}, {0, 2}}, nil, func(from, _ int32) bool { return from == 1 }, session},
+		"follows a silent leader":  {[][]int32{{0, 1}, {2, 0}}, nil, func(from, _ int32) bool { return from == 1 }, session},
 		"only sole replicas":       {[][]int32{{0}}, nil, withoutZero, session},
 		"follower":                 {[][]int32{{1, 0, 2}}, nil, withoutZero, session},
 		"heard by another voter":   {led, nil, func(from, to int32) bool { return from != 0 || to == 2 }, session},
 		"successor is silent too":  {[][]int32{{0, 2}}, nil, func(from, _ int32) bool { return from == 1 }, session},
+		"successor sends no pings": {[][]int32{{0, 2}}, func(s *pingScene) { s.timeouts[2] = 0 }, withoutZero, session},
 		"witness is paused":        {led, nil, func(from, to int32) bool { return from != 0 && to != 2 }, session},
 		"broker sends no pings":    {led, func(s *pingScene) { s.timeouts[0] = 0 }, withoutZero, session},
 		"only its predecessor did": {led, func(s *pingScene) {

@@ -104,10 +104,10 @@ func (w *Witness) silence(now time.Duration, c *contact) time.Duration {
 	return now - max(c.pings.last, w.pings.first)
 }
 
-// unsteady reports whether a broker's pings are interrupted, or have only just resumed.
+// unsteady reports whether a broker's pings are absent or interrupted, or have only just resumed.
 func (w *Witness) unsteady(now time.Duration, b *meta.Broker) bool {
 	c := w.contact(Process{b.ID, b.Epoch})
-	return c != nil && (c.pings.interrupted(now) || now-c.pings.first < pingGapMax)
+	return c == nil || c.pings.interrupted(now) || now-c.pings.first < pingGapMax
 }
 
 // onProbation reports whether leaderships should not return to a broker yet.
