@@ -29,6 +29,7 @@ type node struct {
 
 	settings []string
 	previous bool // runs the previous release
+	early    bool // see Plan.fencesEarly
 	frozen   bool
 	endSlow  func()
 	removed  bool  // decommissioned
@@ -63,6 +64,9 @@ func (n *node) launch(binary string) error {
 	}
 	if !n.previous { // replica.lag.time.max.ms would turn it off
 		n.Argv = append(n.Argv, "--set", "ringlog.replica.stall.ms=300")
+		if n.early { // the silence cannot be shorter, so the session has to be longer
+			n.Argv = append(n.Argv, "--set", "ringlog.leader.silence.ms=1500", "--set", "broker.session.timeout.ms=2250")
+		}
 	}
 	n.frozen, n.logStart = false, len(n.log())
 	if n.PeerAdvertised != "" && n.endProxy == nil {

@@ -19,6 +19,9 @@ type Plan struct {
 	Discard bool `json:"discard,omitempty"`
 }
 
+// fencesEarly reports whether the nodes of the current release replace silent leaders before their session times out.
+func (p Plan) fencesEarly() bool { return p.Seed%3 == 0 }
+
 // Deployment is the cluster that a history starts with.
 type Deployment struct {
 	// Standalone runs a single broker without peers. Otherwise it is a cluster of one.

@@ -143,7 +143,7 @@ func (r *run) deploy(basePort int) (err error) {
 		options.Settings = append(options.Settings, "ringlog.remote.url=file://"+filepath.Join(r.dir, remoteDir))
 	}
 	options.Place = func(process *devcluster.Node) {
-		n := &node{Node: process, dir: process.DataDir, disks: d.disks(process.ID), previous: slices.Contains(d.Previous, process.ID), spoiled: marks{}}
+		n := &node{Node: process, dir: process.DataDir, disks: d.disks(process.ID), previous: slices.Contains(d.Previous, process.ID), early: r.plan.fencesEarly(), spoiled: marks{}}
 		r.nodes = append(r.nodes, n)
 		n.Env = append(n.Env, wallclock.Variable+"="+n.clockFile())
 		if n.DataDir = n.dataDirs(); n.disks[0] == "m" {
