@@ -23,6 +23,16 @@ func (n *Node) LeaseValid() bool {
 	return now < n.lease.Load() && (short == 0 || now < short)
 }
 
+// LeaseGeneration changes before LeaseValid becomes true again.
+func (n *Node) LeaseGeneration() uint64 { return n.resumed.Load() }
+
+// beforeGrant must precede the use of a lease from the controller.
+func (n *Node) beforeGrant() {
+	if !n.LeaseValid() {
+		n.resumed.Add(1)
+	}
+}
+
 // inSession reports whether the controller has recently confirmed a heartbeat.
 func (n *Node) inSession() bool { return int64(n.now()) < n.lease.Load() }
 
@@ -42,7 +52,7 @@ func (n *Node) heartbeat() bool {
 	lease, err := n.calls.heartbeat.Call(ctx, image.ControllerID, controller.Heartbeat{
 		Process: controller.Process{ID: n.id(), Epoch: n.epoch.Load()},
 		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: services != nil && services.Stalled(), Gone: n.gone(),
-		Links: n.linksForHeartbeat(image),
+		Links: n.linksForHeartbeat(image), LongestLease: n.longest.Length(),
 	})
 	if err == nil && lease == 0 {
 		n.denied.Store(int64(sent + n.options.Controller.SessionTimeout))
@@ -50,10 +60,12 @@ func (n *Node) heartbeat() bool {
 	if err != nil || lease == 0 {
 		return false
 	}
+	n.longest.Record(n.now(), lease)
 	// The broker may have been fenced meanwhile, and must give up its old roles first.
 	if !n.inSession() && services != nil && services.AwaitIndex(ctx, image.Index) != nil {
 		return false
 	}
+	n.beforeGrant()
 	n.lease.Store(int64(sent + lease))
 	return true
 }

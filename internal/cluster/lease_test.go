@@ -88,6 +88,35 @@ func TestLeaseFollowsHeartbeats(t *testing.T) {
 	})
 }
 
+func TestOnlyAnExpiryChangesTheLeaseGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := registeredNode(t)
+		n.heartbeat()
+		for pause, want := range map[time.Duration]bool{6 * time.Second: false, 8 * time.Second: true} {
+			before := n.LeaseGeneration()
+			<-time.After(pause)
+			if !n.heartbeat() || (n.LeaseGeneration() != before) != want {
+				t.Errorf("after %v: generation %d follows %d", pause, n.LeaseGeneration(), before)
+			}
+		}
+	})
+}
+
+func TestHeartbeatReportsTheLeaseOfAnEarlierController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := registeredNode(t)
+		n.heartbeat()
+		c := controller.New(n.now(), controller.Config{SessionTimeout: time.Second}, n.image(), -1)
+		n.leading.controller = c
+		n.heartbeat()
+		for now := n.now(); now < leaseSessionTimeout; now += stepInterval {
+			if d, decided := c.Step(now, n.image()); decided {
+				t.Fatalf("decided %+v at %v", d, now)
+			}
+		}
+	})
+}
+
 // raftMail collects raft messages, for the test to deliver one at a time.
 type raftMail struct {
 	sync.Mutex

@@ -105,6 +105,8 @@ type Node struct {
 	foundingLevel meta.FeatureLevel // set by Discover
 
 	short     shortLease
+	resumed   atomic.Uint64           // see LeaseGeneration
+	longest   controller.LongestLease // owned by sendHeartbeats
 	leading   leading
 	strangers strangers
 	conflicts conflicts

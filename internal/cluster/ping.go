@@ -61,7 +61,10 @@ func (n *Node) ping(round *controller.Round, voter int32) {
 	n.short.update(func(l *controller.ShortLease) { index = l.Receive(n.now(), round, voter, pong) })
 	// The broker may have been fenced meanwhile, and must give up its old roles first.
 	if services := n.services.Load(); index != 0 && services != nil && services.AwaitIndex(ctx, index) == nil {
-		n.short.update(func(l *controller.ShortLease) { l.Resume(round) })
+		n.short.update(func(l *controller.ShortLease) {
+			n.beforeGrant()
+			l.Resume(round)
+		})
 	}
 }
 

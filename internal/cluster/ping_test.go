@@ -45,9 +45,13 @@ func TestExpiredShortLeaseResumesAfterTheBrokerHasItsRoles(t *testing.T) {
 		<-time.After(time.Second)
 		for _, want := range []bool{false, true} {
 			applied.Store(want)
+			generation := n.LeaseGeneration()
 			n.pingVoters()
 			if synctest.Wait(); n.LeaseValid() != want || !n.inSession() {
 				t.Errorf("roles applied %t: lease %t, session %t", want, n.LeaseValid(), n.inSession())
+			}
+			if changed := n.LeaseGeneration() != generation; changed != want {
+				t.Errorf("roles applied %t: new generation %t", want, changed)
 			}
 		}
 	})
@@ -61,5 +65,12 @@ func TestDecisionIsProposedOnlyInItsTerm(t *testing.T) {
 	}
 	if err := n.attemptInTerm(term, fence); err != nil || n.image().Alive(1) {
 		t.Errorf("in the current term: %v", err)
+	}
+}
+
+func TestHeartbeatFixture(t *testing.T) {
+	const want = `{"ID":0,"Epoch":0,"Applied":0,"Fenced":false,"Stalled":false,"Gone":null,"LongestLease":7}`
+	if got, err := json.Marshal(controller.Heartbeat{LongestLease: 7}); err != nil || string(got) != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
 	}
 }

@@ -44,6 +44,8 @@ type Heartbeat struct {
 	Gone    []Process // peers whose port refuses connections
 	// Links are the nodes that it is connected to. Only a voter lists them, and only while a broker is fenced.
 	Links []int32 `json:",omitempty"`
+	// LongestLease is the longest session lease that may still be in effect. Releases below feature level 3 omit and ignore it.
+	LongestLease time.Duration `json:",omitempty"`
 }
 
 // Urgent reports whether the heartbeat names a fault.
@@ -58,6 +60,8 @@ type Decision struct {
 // ReasonSilent is the Decision.Reason of an early fencing.
 const ReasonSilent = "a majority of the voters confirm that the leader is silent"
 
+const reasonTimedOut = "session timed out"
+
 // Controller lives for one term of leadership.
 type Controller struct {
 	config             Config
@@ -70,6 +74,10 @@ type Controller struct {
 	// silent has the epochs of the brokers to fence early. That cannot be withdrawn, because the proposal may still be committed.
 	silent    map[int32]int64
 	inquireAt time.Duration // 0 is never
+	// timedOut is like silent, for the brokers whose session has timed out.
+	timedOut map[int32]int64
+	// No session times out before inheritedUntil, because an earlier controller has granted longer leases.
+	elected, inheritedUntil time.Duration
 }
 
 type session struct {
@@ -85,6 +93,7 @@ type session struct {
 // New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
 func New(now time.Duration, config Config, image *meta.Image, previous int32) *Controller {
 	c := &Controller{config: config, sessions: make(map[int32]*session), silent: make(map[int32]int64), stepped: now, rebalance: now + config.RebalanceInterval}
+	c.elected, c.timedOut = now, make(map[int32]int64)
 	if b, ok := image.Node(previous); ok {
 		c.session(now, b).renewed -= min(electionTime, config.SessionTimeout/6)
 	}
@@ -105,6 +114,9 @@ func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartb
 	if !ok {
 		return 0
 	}
+	if beat.LongestLease > sessionLease(c.config.SessionTimeout) {
+		c.inheritedUntil = max(c.inheritedUntil, c.elected+sessionTimeout(beat.LongestLease))
+	}
 	s := c.session(now, b)
 	fencing := c.fault(now, image, b, nil) != ""
 	s.last, s.heard = beat, now
@@ -115,7 +127,7 @@ func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartb
 	if b.Fenced || fencing {
 		return 0
 	}
-	return c.config.SessionTimeout / 9 * 7
+	return sessionLease(c.config.SessionTimeout)
 }
 
 // Step returns the next command, if any. Call it when the image changes, after a heartbeat that is Urgent or gets no
@@ -129,10 +141,14 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 	for _, b := range image.Nodes() {
 		if b.Fenced {
 			delete(c.silent, b.ID)
+			delete(c.timedOut, b.ID)
 		}
 		last := c.session(now, b).last
 		switch fault := c.fault(now, image, b, witnesses); {
 		case fault != "" && !b.Fenced:
+			if fault == reasonTimedOut {
+				c.timedOut[b.ID] = b.Epoch
+			}
 			return Decision{meta.FenceBroker{ID: b.ID, Epoch: b.Epoch}, fault}, true
 		case fault == "" && b.Fenced && !b.Stopped && last.Fenced && last.Epoch == b.Epoch:
 			return Decision{meta.UnfenceBroker{ID: b.ID, Epoch: b.Epoch}, "heartbeats resumed"}, true
@@ -156,7 +172,7 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 
 // Pause returns how long after a Step without a decision nothing becomes due by time alone.
 func (c *Controller) Pause() time.Duration {
-	due := min(c.oldestRenewal+c.config.SessionTimeout, c.stepped+c.config.SessionTimeout/9) // far from what Step takes for a paused process
+	due := min(max(c.oldestRenewal+c.config.SessionTimeout, c.inheritedUntil), c.stepped+c.config.SessionTimeout/9) // far from what Step takes for a paused process
 	if c.config.RebalanceInterval > 0 {
 		due = min(due, c.rebalance)
 	}
@@ -182,8 +198,8 @@ func (c *Controller) witnesses(now time.Duration, image *meta.Image) map[Process
 // fault returns why a broker should be fenced, or "".
 func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker, witnesses map[Process]int) string {
 	switch s := c.session(now, b); {
-	case now-s.renewed >= c.config.SessionTimeout:
-		return "session timed out"
+	case now-s.renewed >= c.config.SessionTimeout && (b.Fenced || now >= c.inheritedUntil), c.timedOut[b.ID] == b.Epoch:
+		return reasonTimedOut
 	case witnesses[Process{b.ID, b.Epoch}] >= max(1, min(witnessesMin, len(image.Brokers())+len(image.Controllers())-1)):
 		return "peer port refuses connections"
 	case c.silent[b.ID] == b.Epoch:
