@@ -23,6 +23,8 @@ type Cluster struct {
 	Call func(ctx context.Context, node int32, method string, body []byte) ([]byte, error)
 	// LeaseValid reports whether the quorum has recently confirmed that this broker is not fenced. It must not block.
 	LeaseValid func() bool
+	// LeaseGeneration, if set, returns a number that changes before an expired lease becomes valid again. It must not block.
+	LeaseGeneration func() uint64
 	// Doubted, which is optional, lists the logs that may be from another history than the quorum's, as after a restore.
 	Doubted []meta.LogID
 	// DoubtChanged, which is optional, keeps that list up to date for the next startup. It must not block.

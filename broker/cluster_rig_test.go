@@ -51,6 +51,7 @@ type rigNode struct {
 	store        *engine.Engine
 	updates      chan func()
 	leaseLost    atomic.Bool
+	leaseResumed atomic.Uint64
 	expiryPaused atomic.Bool
 	older        atomic.Bool  // it serves only the peer methods of the first feature level
 	observed     atomic.Int64 // calls that it has received for observations of lag
@@ -155,7 +156,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			}
 			return replica.New(replica.Options{})
 		},
-		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, IsForeignDeletion: func(id meta.LogID) bool { return c.foreignDeletions[id] }, LeaseValid: func() bool { return !n.leaseLost.Load() }},
+		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, IsForeignDeletion: func(id meta.LogID) bool { return c.foreignDeletions[id] }, LeaseGeneration: n.leaseResumed.Load, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
 	c.mu.Lock()
 	image := c.image

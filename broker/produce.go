@@ -77,6 +77,8 @@ type Produce struct {
 	partOf []int // of each append of group, its place in Parts
 	timing stages.Sample
 
+	leaseGeneration uint64 // at Start
+
 	// The checks, which are done for all parts before at. They belong to the goroutine of
 	// Start and then, if it gives p away, to the checker that takes it.
 	validator record.Validator
@@ -139,6 +141,7 @@ func (p *Produce) Start() {
 	}
 	p.now, p.timing = p.broker.Now(), p.broker.produceStages.Begin()
 	p.at, p.inPlace, p.entered, p.moved = 0, inPlaceBytesMax, false, false
+	p.leaseGeneration = p.broker.leaseGeneration()
 	s := p.Sequence
 	switch {
 	case s == nil:
@@ -383,6 +386,7 @@ func (o produceOwner) Consumed(*engine.AppendGroup) { o.produce.consumed() }
 func (o produceOwner) Answered(group *engine.AppendGroup) {
 	p := o.produce
 	p.endStorageStages()
+	p.recheckLease()
 	for i := range group.Appends {
 		answer, part := &group.Appends[i], &p.Parts[p.partOf[i]]
 		if answer.Err != nil {

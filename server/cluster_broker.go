@@ -19,7 +19,7 @@ func (s *Server) withCluster(options broker.Options) broker.Options {
 		options.ReplicationFactorDerived = s.config.Broker["default.replication.factor"] == ""
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
-			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
+			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, LeaseGeneration: s.cluster.LeaseGeneration, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
 			IsForeignDeletion: s.foreign.contains,
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
