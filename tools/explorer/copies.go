@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
@@ -13,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"ringlog/engine/journal"
 )
 
 // The explorer finds the copies of an entry by searching the nodes' files for its mark. It does not ask the broker.
@@ -57,6 +60,19 @@ func eachBatch(path string, visit func(batch []byte, position int, intact bool))
 	}
 }
 
+// eachJournalEntry walks the frames of a journal, staging or spill file, including those of earlier runs and laps.
+func eachJournalEntry(path string, visit func(logID string, batches []byte)) {
+	data := usedPart(path)
+	for at := 0; at < len(data); at += journal.BlockBytes {
+		store, _ := journal.StoreOf(data[at:])
+		frame, err := journal.Skim(data[at:], store)
+		for i := 0; err == nil && i < frame.Len(); i++ {
+			entry, batches, _ := frame.At(i)
+			visit(hex.EncodeToString(entry.LogID[:]), batches)
+		}
+	}
+}
+
 func glob(elements ...string) []string {
 	paths, _ := filepath.Glob(filepath.Join(elements...)) // the patterns are valid
 	return paths
@@ -87,9 +103,10 @@ func corruptOn(disk string) marks {
 	return corrupt
 }
 
-// copiesOn returns what a disk holds. A journal keeps stale bytes, so it counts only for the marks that journaled accepts.
-func copiesOn(disk string, journaled func(mark) bool) marks {
-	found, journal := marks{}, marks{}
+// copiesOn returns what a disk holds. A journal keeps stale bytes, so it counts only for the marks that journaled
+// accepts. That gets the directory of the log for which they were written.
+func copiesOn(disk string, journaled func(m mark, log string) bool) marks {
+	found := marks{}
 	for _, path := range slices.Concat(glob(disk, "logs", strings.Repeat("?", 32), "*.log"), glob(disk, "logs", "*.salvage*", "*.log")) {
 		eachBatch(path, func(batch []byte, _ int, intact bool) {
 			if intact {
@@ -98,10 +115,14 @@ func copiesOn(disk string, journaled func(mark) bool) marks {
 		})
 	}
 	for _, path := range slices.Concat(glob(disk, "logs", "*.journal"), glob(disk, "logs", "*.stage"), glob(disk, "logs", "*.spill")) {
-		journal.addAll(usedPart(path))
+		eachJournalEntry(path, func(logID string, batches []byte) {
+			eachMark(batches, func(m mark, _ int) {
+				if !found[m] && journaled(m, filepath.Join(disk, "logs", logID)) {
+					found[m] = true
+				}
+			})
+		})
 	}
-	maps.DeleteFunc(journal, func(m mark, _ bool) bool { return found[m] || !journaled(m) })
-	maps.Copy(found, journal)
 	found.addAll(intactMetadata(disk))
 	return found
 }
@@ -121,16 +142,16 @@ func (r *run) copies(nodes []*node) marks {
 	all := marks{}
 	for _, n := range nodes {
 		for _, disk := range slices.Concat(n.paths(""), glob(n.dir, "*"+unmountedSuffix)) {
-			present := map[partition]bool{}
-			maps.Copy(all, copiesOn(disk, func(m mark) bool {
+			logs := map[partition][]string{}
+			maps.Copy(all, copiesOn(disk, func(m mark, log string) bool {
 				if int(m) >= len(r.ledger.entries) || n.spoiled[m] {
 					return false
 				}
 				p := r.ledger.entries[m].partition
-				if _, known := present[p]; !known {
-					present[p] = len(logsOf(disk, p)) > 0
+				if _, known := logs[p]; !known {
+					logs[p] = logsOf(disk, p)
 				}
-				return present[p]
+				return slices.Contains(logs[p], log) // not a former replica of the partition
 			}))
 		}
 	}
