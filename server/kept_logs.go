@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -46,8 +48,10 @@ func (s *Server) protectKeptLogs(ctx context.Context) error {
 // awaitProtection waits instead of failing, because the operator needs this node's vote to change a password.
 func (s *Server) awaitProtection(ctx context.Context) error {
 	logger := ratelog.New(s.config.Logger, 5*ratelog.Interval)
+	defer s.noteWait(nil)
 	for {
-		command, err := s.config.security.ProtectKeptLogs(s.controller.Image().Access(), s.config.value(meta.ReviewedAccessConfig))
+		access := s.controller.Image().Access()
+		command, err := s.config.security.ProtectKeptLogs(access, s.config.value(meta.ReviewedAccessConfig))
 		if command != nil {
 			if _, err = s.controller.Propose(ctx, *command); err == nil {
 				continue // a user may have been created just before
@@ -57,6 +61,11 @@ func (s *Server) awaitProtection(ctx context.Context) error {
 			return err
 		}
 		logger.Warn("waiting because the cluster does not know this node's logs, whose users and ACLs may be lost", "reason", err)
+		if command == nil {
+			s.noteWait(&features.StartupWait{NodeID: s.config.nodeID, Reason: err.Error(), Approval: security.Approval(access)})
+		} else {
+			s.noteWait(nil) // only the proposal has failed
+		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)

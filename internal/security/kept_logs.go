@@ -48,8 +48,8 @@ func HasOwnACLs(access *meta.Access) bool {
 // ProtectKeptLogs returns the change that the metadata needs before it receives kept logs, or nil if it is ready. An error
 // says what the operator must do first. reviewed is the accessDigest of the users and ACLs that the operator has approved.
 func (s Settings) ProtectKeptLogs(access *meta.Access, reviewed string) (*meta.AlterAccess, error) {
-	if digest := accessDigest(access); digest != reviewed && (len(access.Credentials) > 0 || HasOwnACLs(access)) {
-		approve := fmt.Sprintf("check ringlog user list and ringlog acl list, and restart this node with --set %s=%s", meta.ReviewedAccessConfig, digest)
+	if accessDigest(access) != reviewed && (len(access.Credentials) > 0 || HasOwnACLs(access)) {
+		approve := "check ringlog user list and ringlog acl list, and restart this node with --set " + Approval(access)
 		for _, c := range access.Credentials {
 			if s.hasBootstrapPassword(access, c) {
 				return nil, fmt.Errorf("user %q has the password from %s: give it a new one with ringlog user create. Only if that password was never revoked, %s",
@@ -62,6 +62,11 @@ func (s Settings) ProtectKeptLogs(access *meta.Access, reviewed string) (*meta.A
 		return nil, nil
 	}
 	return &meta.AlterAccess{AddACLs: []meta.ACL{keptLogsACL}, DecoyKey: meta.Secret(rand.Text())}, nil // a key disables the bootstrap user
+}
+
+// Approval returns the setting, as NAME=VALUE, that approves these users and ACLs for kept logs.
+func Approval(access *meta.Access) string {
+	return meta.ReviewedAccessConfig + "=" + accessDigest(access)
 }
 
 // accessDigest identifies the users and ACLs. It is logged, so a secret key keeps it from confirming a guessed password.

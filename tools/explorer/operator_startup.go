@@ -14,6 +14,7 @@ var (
 	resetCommand = regexp.MustCompile("restore a backup of the node, or run `ringlog (cluster metadata reset [^`]+)`")
 	olderDisk    = regexp.MustCompile("rejected as an older copy[^`]*`ringlog disk accept ([^`]+)`")
 	lostDisk     = regexp.MustCompile("if it is lost, run `ringlog disk replace ([^`]+)`")
+	approval     = regexp.MustCompile(`ringlog\.reviewed\.access=\w+`)
 	asideRemedy  = regexp.MustCompile(`move the contents of (\S+) aside and run ringlog disk replace`)
 )
 
@@ -67,6 +68,9 @@ func (o *operator) relocateLostMetadata(n *node, words string) bool {
 // endWait follows what the nodes that wait at startup advise. Every node that can return is running by now, so the last
 // fix applies. That for a lost majority is left to lastResort.
 func (o *operator) endWait(s status) bool {
+	if o.approveAccess(s) {
+		return true
+	}
 	refused := o.filter(func(n *node) bool {
 		return n.Running() && strings.Contains(n.lastWords(), discardLastCopies) && o.may(1, "let node %d discard its last copies", n.ID)
 	})
@@ -88,6 +92,28 @@ func (o *operator) endWait(s status) bool {
 		}
 	}
 	return len(refused) > 0
+}
+
+// approveAccess gives nodes the setting that status names, or that a dedicated controller logs. The oracle still checks
+// every user and ACL.
+func (o *operator) approveAccess(s status) (acted bool) {
+	approve := func(n *node, advice string) {
+		if setting := approval.FindString(advice); setting != "" && o.may(1, "restart node %d with %s", n.ID, setting) {
+			o.halt([]*node{n}, (*node).stop)
+			n.settings, acted = append(n.settings, setting), true
+		}
+	}
+	for _, p := range s.Findings {
+		if p.Kind == "startup-waiting" && p.Broker != nil {
+			for _, n := range o.selected([]int32{*p.Broker}) {
+				approve(n, p.Fixes[0].String())
+			}
+		}
+	}
+	for _, n := range o.filter(func(n *node) bool { return n.Running() && !n.isBroker() }) {
+		approve(n, n.lastWords())
+	}
+	return acted
 }
 
 func (o *operator) resetCluster(fix features.Fix) {

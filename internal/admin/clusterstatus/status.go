@@ -106,7 +106,7 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 	s.addPartitions(metadata.Topics) // needs the quorum's leader
 	s.addLevels()
 	mirrors, _ := mirror.Send(details, source, mirror.Request{Op: mirror.OpStatus}) // fails where the brokers' facts are partial
-	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors)})
+	s.judge(health.Facts{FailingMirrors: mirror.Failing(mirrors.Mirrors), Waits: s.fetchWaits(details, client)})
 	return s, ctx.Err()
 }
 

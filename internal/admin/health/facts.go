@@ -26,6 +26,8 @@ type Facts struct {
 	PendingLevel int
 	// FailingMirrors has the state of each mirror that has stopped copying, by name.
 	FailingMirrors map[string]string
+	// Waits are the reports of members that wait at startup although the cluster has a controller.
+	Waits []features.StartupWait
 }
 
 // Broker is what is known of one broker. Brokers exchange it as JSON between releases: add fields, and change none.

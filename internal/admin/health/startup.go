@@ -10,25 +10,49 @@ import (
 	"ringlog/internal/base/features"
 )
 
-// StartupWaiting is the kind of nodes that do not serve because their startup waits for other nodes.
+// StartupWaiting is the kind of nodes that do not serve because their startup waits for other nodes, or for an approval.
 const StartupWaiting Kind = "startup-waiting"
 
 var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, Gathered: true, problems: func(f *Facts) []Problem {
-	var reports []features.StartupWait
+	reports := slices.Clone(f.Waits)
 	for _, b := range f.Brokers {
 		if b.Waiting != nil {
 			reports = append(reports, *b.Waiting)
 		}
 	}
-	if len(reports) == 0 {
-		return nil
-	}
-	return []Problem{mergeWaits(reports).problem()}
+	return waitProblems(reports, len(f.Waits) > 0)
 }}
 
 // WaitRemedy is what one waiting node can advise from its own report.
 func WaitRemedy(report features.StartupWait) string {
-	return mergeWaits([]features.StartupWait{report}).problem().Remedy
+	return waitProblems([]features.StartupWait{report}, false)[0].Remedy
+}
+
+// waitProblems returns a problem for each node that needs an approval, and one for all others. hasController is set if
+// the cluster is known to have one, which a node that is cut off cannot tell.
+func waitProblems(reports []features.StartupWait, hasController bool) (problems []Problem) {
+	w := mergeWaits(reports)
+	var others []features.StartupWait
+	for _, r := range w.reports {
+		if r.Approval != "" {
+			problems = append(problems, approvalProblem(r))
+		} else {
+			others = append(others, r)
+		}
+	}
+	if w.reports = others; len(others) > 0 {
+		problems = append(problems, w.problem(hasController))
+	}
+	return problems
+}
+
+func approvalProblem(r features.StartupWait) Problem {
+	fix := lossless("", features.Run("user", "list"), features.Run("acl", "list"),
+		manual("check that no revoked password or permission is back; after a change, get the new setting from ringlog cluster status"),
+		manual("set "+r.Approval).On(r.NodeID), features.Step{Action: features.ActionRestart}.On(r.NodeID))
+	return Problem{Broker: &r.NodeID, Fixes: []features.Fix{fix},
+		Summary: fmt.Sprintf("node %d waits at startup for a review of the users and ACLs", r.NodeID),
+		Remedy:  "The node has lost its metadata and the cluster does not know its logs. It waits because " + r.Reason + "."}
 }
 
 // waits is what the reports of waiting nodes say together.
@@ -67,7 +91,7 @@ func (w waits) directory(node int32) string {
 	return features.DataDirs
 }
 
-func (w waits) problem() (p Problem) {
+func (w waits) problem(hasController bool) (p Problem) {
 	var ids []int32
 	for _, r := range w.reports {
 		ids = append(ids, r.NodeID)
@@ -87,7 +111,7 @@ func (w waits) problem() (p Problem) {
 		add(lossless("the absent nodes can return", manual(start)), start)
 	}
 	switch {
-	case len(w.with(features.HoldsQuorum)) > 0:
+	case hasController || len(w.with(features.HoldsQuorum)) > 0:
 		const follow = "do what the reason in each waiting node's log says"
 		add(lossless("a quorum is running and does not admit them", manual(follow)), follow)
 	case len(w.with(features.HoldsMetadata)) > 0:

@@ -39,3 +39,21 @@ func TestWaitingNodesGetTheLeastDestructiveFix(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitsInARunningClusterHaveLosslessFixes(t *testing.T) {
+	review := features.StartupWait{NodeID: 5, Holds: features.HoldsMetadata, Approval: "ringlog.reviewed.access=ab"}
+	cutOff := features.StartupWait{NodeID: 2, Holds: features.HoldsMetadata, Silent: []string{"c:1"}}
+	problems := startupWaitingRule.find(&Facts{Waits: []features.StartupWait{review, cutOff, review}})
+	if len(problems) != 2 || !strings.HasSuffix(problems[0].Fixes[0].String(), "on node 5, set ringlog.reviewed.access=ab; restart node 5") ||
+		!strings.HasPrefix(problems[1].Summary, "nodes [2] wait") {
+		t.Fatalf("problems: %+v", problems)
+	}
+	for _, fix := range append(problems[0].Fixes, problems[1].Fixes...) {
+		if fix.LosesData {
+			t.Errorf("loses data: %v", fix)
+		}
+	}
+	if remedy := WaitRemedy(review); strings.Contains(remedy, "recover") {
+		t.Errorf("the node logs: %s", remedy)
+	}
+}

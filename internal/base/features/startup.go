@@ -27,7 +27,7 @@ const (
 	HoldsQuorum     Holding = "quorum" // it is in touch with a controller
 )
 
-// StartupWait is the report of a node whose startup waits for other nodes.
+// StartupWait is the report of a node whose startup waits for other nodes, or for an approval.
 type StartupWait struct {
 	NodeID int32 `json:"node_id"`
 	// Directory and Peers are the arguments of a command for this node.
@@ -41,4 +41,6 @@ type StartupWait struct {
 	// Others are the nodes that respond, except those of other clusters. Silent are the peer addresses that do not.
 	Others map[int32]Holding `json:"others,omitempty"`
 	Silent []string          `json:"silent,omitempty"`
+	// Approval is the setting, as NAME=VALUE, that ends a wait for a review of the cluster's users and ACLs.
+	Approval string `json:"approval,omitempty"`
 }

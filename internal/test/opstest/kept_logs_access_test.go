@@ -143,6 +143,7 @@ func TestKeptLogsJoinAnotherClusterOnlyOnRequest(t *testing.T) {
 	s.relaunch(n)
 	s.awaitLog(n, "has the password from")
 	s.eventually("cluster status"+asRescue, "have joined the cluster but not finished")
+	s.eventually("cluster status --json"+asRescue, "set ringlog.reviewed.access=")
 	s.fails(s.argv("cluster logs adopt orders"+asRescue), "brokers [2] did not respond")
 
 	s.approveAccess(n)
