@@ -1,10 +1,10 @@
 package engine
 
-import (
-	"math"
+import "ringlog/record"
 
-	"ringlog/record"
-)
+// epochStepMax bounds how far a corrupt batch at the end of a log may raise the leader epoch. With too high an epoch the
+// log could not be led or appended to.
+const epochStepMax = 16
 
 // noteSkippedEpochs takes the leader epochs that begin in a corrupt range from what is left of its headers. After a crash
 // the manifest may lack them, and the log would then reject every intact copy of the range. REQUIRES: f is pinned.
@@ -14,10 +14,13 @@ func (r *recovery) noteSkippedEpochs(j *job, f *segmentFile, from, to mark) erro
 	if err != nil {
 		return err
 	}
-	saved, highest := Epochs(r.manifest.Epochs).Last(), int32(math.MaxInt32)
+	saved := Epochs(r.manifest.Epochs).Last()
+	highest := saved // a roll saves the epochs of its segment
 	followed := len(next) >= record.HeaderBytes && record.Batch(next).BaseOffset() == to.offset
 	if followed {
 		highest = record.Batch(next).LeaderEpoch()
+	} else if f == r.log.segments[len(r.log.segments)-1] {
+		highest = max(saved, r.log.lastEpoch()) + epochStepMax
 	}
 	for at := from; at.position < to.position && at.offset < to.offset; {
 		view, err := reader.View(at.position, record.HeaderBytes, f.prepared)

@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestRecoveryKeepsAnEpochThatBeginsWithACorruptBatch(t *testing.T) {
@@ -42,5 +43,28 @@ func TestRecoveryKeepsAnEpochThatBeginsWithACorruptBatch(t *testing.T) {
 				t.Errorf("epochs %v, want %v; quarantined %v", r.log.epochs, want, r.log.Quarantined())
 			}
 		})
+	}
+}
+
+func TestRecoveryBoundsTheEpochOfACorruptLastBatch(t *testing.T) {
+	for _, epochBits := range []byte{0, 0x40} {
+		r, d := crashRig(t, LogConfig{}, withoutJournal)
+		size := len(r.fill(1, 1000)[0])
+		if err := r.step.Lead(t.Context(), r.id, 3); err != nil {
+			t.Fatal(err)
+		}
+		r.fill(1, 1000)
+		r.pass(10 * time.Second) // a checkpoint covers the batch
+		want := slices.Clone(r.log.epochs)
+		if epochBits != 0 {
+			want = want[:1]
+		}
+		r.killed(d, func(content []byte) {
+			content[size+13] ^= epochBits
+			content[size+300] ^= 0x40
+		})
+		if !slices.Equal(r.log.epochs, want) || len(r.log.Quarantined()) != 1 {
+			t.Errorf("epochs %v, want %v; quarantined %v", r.log.epochs, want, r.log.Quarantined())
+		}
 	}
 }
