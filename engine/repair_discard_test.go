@@ -84,3 +84,20 @@ func TestDiskFailsAndReturnsAtAnyPointOfAPatch(t *testing.T) {
 		}
 	}
 }
+
+func TestPatchKeepsTheCompactionMarkOfEitherLog(t *testing.T) {
+	for _, c := range []struct{ own, source int64 }{{1, 0}, {20, 0}, {0, 20}} {
+		s := newDamageScene(t)
+		s.detect()
+		s.log.cleaning.cleaned = c.own
+		if err := s.step.Discard(t.Context(), s.id, OffsetRange{0, s.all[1].BaseOffset()}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.step.Patch(t.Context(), s.id, copyOf(s.all, c.source)); err != nil {
+			t.Fatal(err)
+		}
+		if s.again(s.disk, 1); s.status().Cleaned != 1 {
+			t.Errorf("%+v: compacted below %d, want 1", c, s.status().Cleaned)
+		}
+	}
+}

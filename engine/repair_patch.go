@@ -66,6 +66,7 @@ type patcher struct {
 	cleaned        int64 // the highest offset that Log.cleaning.cleaned may keep
 	horizon        int64
 	compactedBelow int64 // their source may have removed markers below this offset
+	compacted      bool  // a source has begun to compact
 	mayBeAborted   bool  // some are transactional, and their source has not compacted them
 }
 
@@ -144,6 +145,7 @@ func (p *patcher) fetch(d damage, offset int64) ([]byte, error) {
 		p.mayBeAborted = p.mayBeAborted || next > got.Cleaned && batch.Transactional() && !batch.Control()
 	}
 	p.cleaned = min(p.cleaned, max(got.Cleaned, offset))
+	p.compacted = p.compacted || got.Cleaned > 0
 	if got.Cleaned > offset {
 		p.compactedBelow = max(p.compactedBelow, next)
 	}
@@ -180,8 +182,12 @@ func (p *patcher) prepareLog() error {
 		}
 		return l.syncDirectory(j)
 	})
-	if horizon := earlierHorizon(f.HorizonMillis, p.horizon); err == nil && (l.cleaning.cleaned > 0 || horizon != f.HorizonMillis) {
-		l.cleaning.cleaned, f.HorizonMillis = min(l.cleaning.cleaned, p.cleaned), horizon
+	cleaned := min(l.cleaning.cleaned, p.cleaned)
+	if l.cleaning.cleaned > 0 || p.compacted {
+		cleaned = max(cleaned, 1) // the log may have compacted batches; see cleanPass.swap
+	}
+	if horizon := earlierHorizon(f.HorizonMillis, p.horizon); err == nil && (cleaned > 0 || horizon != f.HorizonMillis) {
+		l.cleaning.cleaned, f.HorizonMillis = cleaned, horizon
 		l.publishState()
 		err = p.saveManifest()
 	}
