@@ -158,6 +158,8 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 			f.rejected[source.ID], err = f.rejected[source.ID].Union(givenUp), fmt.Errorf("%w: an operator has given them up", repair.ErrMismatch)
 		case err == nil:
 			return got, nil
+		case f.situation.YieldsTo(source.ID, repair.Between(defect.From, defect.To), err):
+			err = errors.New("its copy has another leader epoch, so this log will be replaced from an intact in-sync replica")
 		case errors.Is(err, repair.ErrMismatch):
 			f.rejected[source.ID] = f.rejected[source.ID].Union(repair.Between(defect.From, defect.To))
 		case source.ID == repair.Store && !(tier.IsDamage(err) && f.rejectInStore(ctx, first, defect.To)):

@@ -392,7 +392,7 @@ func TestGapIncludesWhatACopyOnlySeemsToHave(t *testing.T) {
 func TestReplicaWithOtherRecordsIsNamedBeforeAGap(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
-			record.Batch(response[8:]).SetLeaderEpoch(77)
+			record.Batch(response[8:]).SetBaseOffset(77)
 			return response, nil
 		})
 		c.lose(2, 1, 3)

@@ -13,6 +13,9 @@ import (
 // ErrMismatch is returned for batches that cannot be the ones that the damaged log had.
 var ErrMismatch = errors.New("the copy has other records")
 
+// errOtherEpoch is the ErrMismatch of a batch that fits except for its leader epoch.
+var errOtherEpoch = fmt.Errorf("%w", ErrMismatch)
+
 // Target is the part of a damaged log that batches are fitted to.
 type Target struct {
 	engine.OffsetRange
@@ -43,12 +46,12 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 		switch {
 		case base > next || end <= next:
 			return nil, fmt.Errorf("%w: its batch at offset %d does not follow offset %d", ErrMismatch, base, next-1)
-		case batch.LeaderEpoch() != epoch || end > epochEnd:
-			return nil, fmt.Errorf("%w: offset %d has leader epoch %d there and %d here", ErrMismatch, next, batch.LeaderEpoch(), epoch)
 		case base < next && hasRecordFrom(batch, next), end <= batch.LastOffset() && base == next && hasRecordFrom(batch, end):
 			return nil, fmt.Errorf("%w: its batch at offset %d has other boundaries", ErrMismatch, base)
 		case contradicts(t.Header, batch):
 			return nil, fmt.Errorf("%w: its batch at offset %d has another checksum and timestamp", ErrMismatch, base)
+		case batch.LeaderEpoch() != epoch || end > epochEnd:
+			return nil, fmt.Errorf("%w: offset %d has leader epoch %d there and %d here", errOtherEpoch, next, batch.LeaderEpoch(), epoch)
 		case isGapBatch(batch): // Extend would make it an ordinary empty batch
 			fitted = t.appendEmpty(fitted, next, end, batch.BaseSequence())
 		case base < next:
