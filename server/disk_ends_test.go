@@ -67,6 +67,8 @@ func TestLogFoundOlderLateRejectsItsDisk(t *testing.T) {
 	_ = s.Shutdown(t.Context()) // it may report the offline disk
 	if layout, err := config.Layout(); err != nil || !errors.Is(layout.Disks[0].Err, errRejected) || !isDiverged(layout.Disks[0].Err) {
 		t.Fatalf("a restart finds %+v, %v", layout, err)
+	} else if _, err := layout.hasLog([16]byte{1}); err == nil || !strings.Contains(err.Error(), "mount the one to keep") {
+		t.Errorf("an offline tool says %v", err)
 	}
 	mustSucceed(t, AcceptDiskCopies("a"))
 	stop(t, start(t, config))

@@ -98,7 +98,7 @@ func (l *Layout) hasLog(id meta.LogID) (bool, error) {
 	var unreadable error
 	for _, d := range l.Disks {
 		if errors.Is(d.Err, errRejected) {
-			unreadable = fmt.Errorf("server: cannot use %s: %w; mount the right disk or, to lose the newer records, run `ringlog disk accept %[1]s`; then repeat this command", d.Path, errRejected)
+			unreadable = fmt.Errorf("server: cannot use %s: %w; %s, to lose the newer records, run `ringlog disk accept %[1]s`; then repeat this command", d.Path, errRejected, mountAdvice(isDiverged(d.Err)))
 			continue
 		}
 		if d.Err != nil {

@@ -33,12 +33,16 @@ type olderCopyError struct {
 
 func (e olderCopyError) Unwrap() []error { return []error{e.cause, errNeedsRestart} }
 
-func (e olderCopyError) Error() string {
-	choice := "mount the right disk or"
-	if e.diverged {
-		choice = "two copies of the disk were in use, so mount the one to keep and"
+// mountAdvice is the part of a remedy that precedes the advice to accept an older copy.
+func mountAdvice(diverged bool) string {
+	if diverged {
+		return "two copies of the disk were in use, so mount the one to keep and"
 	}
-	return fmt.Sprintf("%v; %s, to lose the newer records that no other replica has, run %s and %v", e.cause, choice, features.Run("disk", "accept", e.path), errNeedsRestart)
+	return "mount the right disk or"
+}
+
+func (e olderCopyError) Error() string {
+	return fmt.Sprintf("%v; %s, to lose the newer records that no other replica has, run %s and %v", e.cause, mountAdvice(e.diverged), features.Run("disk", "accept", e.path), errNeedsRestart)
 }
 
 func needsAccept(cause error, path string) error { return olderCopyError{cause: cause, path: path} }
