@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -33,6 +34,9 @@ func (b *Broker) RemoveUnlistedLogs(ctx context.Context, ids []meta.LogID) (remo
 	}
 	return removed, nil
 }
+
+// ErrAdoptedNotReady means that AdoptLogs has created the topic, but a log is offline or did not open in time.
+var ErrAdoptedNotReady = errors.New("broker: the logs were adopted, but some are not ready")
 
 // AdoptedLog is the unlisted log from which a partition starts.
 type AdoptedLog struct {
@@ -77,5 +81,8 @@ func (b *Broker) AdoptLogs(ctx context.Context, name string, partitions int32, l
 	}
 	made := result.(meta.CreateTopicsResult)
 	b.log.Warn("unlisted logs were adopted", "topic", name, "logs", len(logs))
-	return b.awaitUsable(ctx, made.Index, []*meta.Topic{made.Topics[0].Topic})[0]
+	if err := b.awaitUsable(ctx, made.Index, []*meta.Topic{made.Topics[0].Topic})[0]; err != nil {
+		return fmt.Errorf("%w: %w", ErrAdoptedNotReady, err)
+	}
+	return nil
 }

@@ -301,7 +301,7 @@ func TestAdoptedLogWithACorruptBatch(t *testing.T) {
 	must(t, os.CopyFS(filepath.Join(n.DataDir, "logs", filepath.Base(log)), os.DirFS(log)))
 	must(t, n.Start(t.Context()))
 	s.eventually("cluster logs list", "orders")
-	_, _ = s.exec(append(s.argv("cluster logs adopt orders"), "--timeout", "2s"))
+	s.run("cluster logs adopt orders", "Adopted as topic orders")
 	s.acceptAsAdvised("orders", lost)
 	s.eventually("cluster status", "is healthy")
 	s.fill("orders", 1, 1)
