@@ -81,11 +81,12 @@ func (s *Server) announceConflict(ctx context.Context, stored *raftctl.Survivor,
 	if err != nil {
 		return fmt.Errorf("server: this node has metadata changes that the quorum lacks, and cannot record that: %w", err)
 	}
-	held := &heldMetadata{own, features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Revision: own.Revision().Number, Index: own.Index, Summary: metadiff.Summarize(c.Differences)}}
-	h.current.Store(held)
+	held := &heldMetadata{own, c.report(dir, own)}
 	if h.written == nil {
-		s.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
 		s.registry.MustRegister(h)
+	}
+	if h.current.Swap(held) == nil {
+		s.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
 		h.listeners, err = s.listenForStatus(ctx, own, kafka.Options{Health: h})
 	}
 	h.written = c
@@ -93,6 +94,19 @@ func (s *Server) announceConflict(ctx context.Context, stored *raftctl.Survivor,
 		s.cluster.ReportConflict(ctx, quorum, held.report, h.withdrawal(stored, quorum))
 	}
 	return err
+}
+
+func (c *MetadataConflict) report(dir string, own *meta.Image) features.MetadataConflict {
+	return features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Revision: own.Revision().Number, Index: own.Index, Summary: metadiff.Summarize(c.Differences)}
+}
+
+// reportDiscarded changes the remedy that the other nodes show. They keep their precautions until this node rejoins.
+func (s *Server) reportDiscarded(ctx context.Context, stored *raftctl.Survivor, quorum *meta.Image, c *MetadataConflict) {
+	if dir, err := filepath.Abs(s.config.DataDir); err == nil {
+		report := c.report(dir, stored.Image)
+		report.Discarded = true
+		s.cluster.ReportConflict(ctx, quorum, report, s.hold.withdrawal(stored, quorum))
+	}
 }
 
 // withdrawal returns this node's access changes. If it is unknown where the histories part, the quorum's own changes count

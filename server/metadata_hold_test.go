@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend/kafka"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 func TestHeldNodeKeepsItsConnectionLimits(t *testing.T) {
@@ -36,5 +38,22 @@ func TestHeldNodeKeepsItsConnectionLimits(t *testing.T) {
 		if s.hold.release(); admits != (err == nil) {
 			t.Errorf("%s: %v", setting, err)
 		}
+	}
+}
+
+func TestNodeThatIsHeldAgainListensAgain(t *testing.T) {
+	config := Config{DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0"}
+	config.EnsureDefaults()
+	resolved, err := config.resolve()
+	mustSucceed(t, err)
+	resolved.authority.Image = meta.NewImage
+	s := &Server{config: resolved, registry: prometheus.NewRegistry()}
+	stored := raftctl.Survivor{SurvivorHistory: &meta.SurvivorHistory{Image: meta.NewImage()}}
+	for round := range 2 {
+		mustSucceed(t, s.announceConflict(t.Context(), &stored, nil, &MetadataConflict{}))
+		if len(s.hold.listeners) == 0 {
+			t.Errorf("hold %d has no listener", round)
+		}
+		s.hold.release()
 	}
 }

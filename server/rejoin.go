@@ -70,7 +70,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 	}
 	for preview := true; ; {
 		held := conflict != nil && !conflict.hasConsent(dir)
-		if conflict != nil && !held { // from here on the node reports what else keeps it from joining
+		if !held { // from here on the node reports what else keeps it from joining
 			s.hold.release()
 		}
 		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, held)
@@ -80,6 +80,9 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 			}
 			conflict = findConflict(s.config.nodeID, stored, quorum, forked)
 		} else if !held { // otherwise the last comparison stands while the quorum is down
+			if conflict != nil && quorum != nil {
+				s.reportDiscarded(ctx, stored, quorum, conflict)
+			}
 			return err
 		}
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))

@@ -18,7 +18,8 @@ func TestNodeReportsARejectedJoinAfterADiscard(t *testing.T) {
 			{Action: Stop, Nodes: two}, {Action: Wipe, Nodes: two}, {Action: Start, Nodes: two}, {Action: Settle},
 			{Action: CreateTopic, Topic: "topic2"}, {Action: Settle}, {Action: Write, What: acksAll},
 			{Action: Kill, Nodes: []int32{1, 2, 101}}, {Action: Restore, Nodes: controller, What: "old"}}})
-	if len(findings) > 0 || !strings.Contains(report, "the quorum knows this node by another data directory") {
+	if len(findings) > 0 || !strings.Contains(report, "the quorum knows this node by another data directory") ||
+		!strings.Contains(report, "node 2 could not rejoin after its metadata changes were discarded") {
 		t.Error(report)
 	}
 }

@@ -123,16 +123,18 @@ func replacedMetadata(f *Facts, minor bool) (found []Problem) {
 
 func metadataConflicts(f *Facts) (found []Problem) {
 	all := metadataReports(f, false)
-	if len(all) == 0 {
-		return nil
+	var held []int32
+	for _, c := range all {
+		if held = append(held, c.NodeID); f.discarded(c) {
+			found = append(found, discardedConflict(c))
+		}
+	}
+	if all = slices.DeleteFunc(all, f.discarded); len(all) == 0 {
+		return found
 	}
 	newest := slices.MaxFunc(all, func(a, b features.MetadataConflict) int {
 		return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Index, b.Index))
 	})
-	var held []int32
-	for _, c := range all {
-		held = append(held, c.NodeID)
-	}
 	nodes := f.nodes(held...)
 	others := slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return id == newest.NodeID })
 	keep := lossless("you keep the changes", slices.Concat(each(features.ActionStop, nodes),
@@ -146,11 +148,30 @@ func metadataConflicts(f *Facts) (found []Problem) {
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),
 			Remedy: fmt.Sprintf("The quorum was probably restored, and lacks these changes; its brokers pause expiry and deny the access that the changes took away. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
 				"To keep them, stop all nodes, run `ringlog cluster recover --data-dir %[3]s` on node %[2]d and `ringlog cluster recover --join --data-dir DIRECTORY` on every other node, and start all nodes. "+
-				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
+				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`, and start the node if it is stopped.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
 			Fixes: []fix{keep, discardMetadata(c, "you give the changes up")},
 		})
 	}
 	return found
+}
+
+// discarded asks every broker, because the node says so only once.
+func (f *Facts) discarded(c features.MetadataConflict) bool {
+	return slices.ContainsFunc(f.Brokers, func(b Broker) bool {
+		return slices.ContainsFunc(b.MetadataConflicts, func(r features.MetadataConflict) bool {
+			return r.Discarded && r.NodeID == c.NodeID && r.Revision == c.Revision && r.Index == c.Index
+		})
+	})
+}
+
+func discardedConflict(c features.MetadataConflict) Problem {
+	steps := append([]step{manual("fix the error at the end of the node's log").On(c.NodeID)}, each(features.ActionStart, []int32{c.NodeID})...)
+	return Problem{
+		Broker:  &c.NodeID,
+		Summary: fmt.Sprintf("node %d could not rejoin after its metadata changes were discarded (%s)", c.NodeID, c.Summary),
+		Remedy:  "Fix the error at the end of its log, and start it. Until it rejoins or is removed, the brokers pause expiry and deny the access that the changes took away.",
+		Fixes:   []fix{lossless("", steps...)},
+	}
 }
 
 func discardMetadata(c features.MetadataConflict, when string) fix {

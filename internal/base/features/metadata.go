@@ -20,6 +20,8 @@ type MetadataConflict struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// Minor says that neither access nor retention differs.
 	Minor bool `json:"minor,omitempty"`
+	// Discarded says that the operator has given the changes up, but the node could not rejoin and has exited.
+	Discarded bool `json:"discarded,omitempty"`
 }
 
 // Stranger is a node of another cluster whose metadata has a voter with the id and address of a node of this one.
