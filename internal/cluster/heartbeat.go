@@ -152,6 +152,8 @@ func (n *Node) control() {
 		switch command := decision.Command.(type) {
 		case meta.FenceBroker:
 			n.log.Warn("broker fenced", "node", command.ID, "reason", decision.Reason)
+		case meta.AlterPartitions:
+			n.log.Warn("removing a silent broker from the ISRs that have another responsive replica", "leader", command.Broker, "partitions", len(command.Changes))
 		case meta.UnfenceBroker:
 			n.log.Info("broker unfenced", "node", command.ID, "reason", decision.Reason)
 		case meta.ChangeMember:

@@ -57,7 +57,7 @@ type Decision struct {
 	Reason  string
 }
 
-// ReasonSilent is the Decision.Reason of an early fencing.
+// ReasonSilent is the Decision.Reason of an early fencing, or of the removal from ISRs that replaces it.
 const ReasonSilent = "a majority of the voters confirm that the leader is silent"
 
 const reasonTimedOut = "session timed out"
@@ -73,7 +73,8 @@ type Controller struct {
 	outlinkedAt time.Duration
 	// silent has the epochs of the brokers to fence early. That cannot be withdrawn, because the proposal may still be committed.
 	silent    map[int32]int64
-	inquireAt time.Duration // 0 is never
+	removals  map[int32]isrRemoval // by silent broker
+	inquireAt time.Duration        // 0 is never
 	// timedOut is like silent, for the brokers whose session has timed out.
 	timedOut map[int32]int64
 	// No session times out before inheritedUntil, because an earlier controller has granted longer leases.
@@ -93,7 +94,7 @@ type session struct {
 // New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
 func New(now time.Duration, config Config, image *meta.Image, previous int32) *Controller {
 	c := &Controller{config: config, sessions: make(map[int32]*session), silent: make(map[int32]int64), stepped: now, rebalance: now + config.RebalanceInterval}
-	c.elected, c.timedOut = now, make(map[int32]int64)
+	c.elected, c.timedOut, c.removals = now, make(map[int32]int64), make(map[int32]isrRemoval)
 	if b, ok := image.Node(previous); ok {
 		c.session(now, b).renewed -= min(electionTime, config.SessionTimeout/6)
 	}
@@ -156,6 +157,9 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 			s := c.session(now, b)
 			s.last.Fenced, c.oldestRenewal = false, min(c.oldestRenewal, s.renewed)
 		}
+	}
+	if decision, ok := c.continueRemovals(image); ok {
+		return decision, true
 	}
 	if decision, ok := changeVoters(image); ok {
 		return decision, true

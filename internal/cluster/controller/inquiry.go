@@ -23,7 +23,7 @@ type Inquiry struct {
 
 // Grant returns Pong.Grant for a ping that the Witness has recorded.
 func (c *Controller) Grant(image *meta.Image, p Process) uint64 {
-	if b, ok := image.Broker(p.ID); !ok || b.Epoch != p.Epoch || b.Fenced || c.silent[p.ID] == p.Epoch {
+	if b, ok := image.Broker(p.ID); !ok || b.Epoch != p.Epoch || b.Fenced || c.silent[p.ID] == p.Epoch || c.removals[p.ID] != nil {
 		return 0
 	}
 	return image.Index
@@ -45,7 +45,8 @@ func (c *Controller) Inquire(now time.Duration, image *meta.Image, term uint64) 
 		timeout := max(contact.Timeout, c.config.SilenceTimeout)
 		due := max(now+timeout-w.silence(now, contact), s.heard+pingGapMax, s.inquired+inquiryInterval)
 		if now >= due {
-			if s.inquired, due = now, now+inquiryInterval; c.worthReplacing(now, image, b.ID) {
+			s.inquired, due = now, now+inquiryInterval
+			if removal, _ := c.planRemoval(now, image, b.ID); removal != nil {
 				inquiries = append(inquiries, &Inquiry{
 					Question:   Question{contact.Process, term, voters},
 					Witnesses:  slices.DeleteFunc(slices.Clone(voters), func(id int32) bool { return id == w.Self || id == b.ID }),
@@ -66,27 +67,13 @@ func (c *Controller) Confirm(now time.Duration, image *meta.Image, i *Inquiry, v
 		i.confirmed[voter] = true
 	}
 	voters, _ := image.Voters()
-	current := i.controller == c && slices.Equal(voters, i.Voters)
+	b, registered := image.Broker(i.ID)
+	current := i.controller == c && registered && b.Epoch == i.Epoch && slices.Equal(voters, i.Voters)
 	if current && isMajority(len(i.confirmed), voters) && c.config.Witness.Testify(now, i.Term, i.Question) > elapsed {
-		c.silent[i.ID] = i.Epoch
-	}
-}
-
-// worthReplacing reports whether a broker leads a partition, and fencing it would leave a responsive replica in each of its
-// ISRs. A short pause justifies neither an offline partition nor the election of a replica that is out of sync.
-func (c *Controller) worthReplacing(now time.Duration, image *meta.Image, leader int32) (worth bool) {
-	responsive := func(id int32) bool {
-		b, ok := image.Broker(id)
-		return ok && id != leader && !c.config.Witness.unsteady(now, b)
-	}
-	for _, p := range image.Partitions() {
-		if !slices.Contains(p.ISR, leader) {
-			continue
+		if removal, complete := c.planRemoval(now, image, i.ID); complete {
+			c.silent[i.ID] = i.Epoch
+		} else if c.removals[i.ID] == nil {
+			c.removals[i.ID] = removal
 		}
-		if !slices.ContainsFunc(p.ISR, responsive) {
-			return false
-		}
-		worth = worth || p.Leader == leader
 	}
-	return worth
 }

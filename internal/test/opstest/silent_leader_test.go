@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,12 +21,12 @@ import (
 // BenchmarkSilentLeader reports the longest time until another broker names a new leader, and until the native client's
 // next acks=all record is acknowledged. s-healthy is the longest acks=1 wait on another leader meanwhile.
 func BenchmarkSilentLeader(b *testing.B) {
-	for _, fault := range []string{"frozen", "cut-off"} {
+	for _, fault := range []string{"frozen", "cut-off", "frozen-with-rf1", "cut-off-with-rf1"} {
 		for _, leadsQuorum := range []bool{false, true} {
 			b.Run(fmt.Sprint(fault, "/leads-quorum=", leadsQuorum), func(b *testing.B) {
 				var longest failoverTimes
 				for b.Loop() {
-					took := silenceLeader(b, fault == "frozen", leadsQuorum)
+					took := silenceLeader(b, strings.HasPrefix(fault, "frozen"), strings.HasSuffix(fault, "rf1"), leadsQuorum)
 					longest = failoverTimes{max(longest.replaced, took.replaced), max(longest.written, took.written), max(longest.healthy, took.healthy)}
 				}
 				b.ReportMetric(longest.replaced.Seconds(), "s-replaced")
@@ -38,7 +39,7 @@ func BenchmarkSilentLeader(b *testing.B) {
 
 type failoverTimes struct{ replaced, written, healthy time.Duration }
 
-func silenceLeader(b *testing.B, freeze, leadsQuorum bool) (took failoverTimes) {
+func silenceLeader(b *testing.B, freeze, soleReplica, leadsQuorum bool) (took failoverTimes) {
 	ctx, cancel := context.WithTimeout(b.Context(), devcluster.Timeout)
 	var network peerproxy.Network
 	var producers sync.WaitGroup
@@ -58,6 +59,9 @@ func silenceLeader(b *testing.B, freeze, leadsQuorum bool) (took failoverTimes) 
 	second, third := old.ID%3+1, (old.ID+1)%3+1
 	s.createOn("t", old.ID, second, third)
 	s.createOn("healthy", second, third, old.ID)
+	if soleReplica {
+		s.createOn("scratch", old.ID)
+	}
 	native, err := client.Dial(ctx, client.Config{Brokers: []string{old.Native}})
 	must(b, err)
 	defer native.Close()

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -62,6 +63,10 @@ func (p *process) leaseValid() bool {
 // noteFencings finds the early fencings that the newest image has added.
 func (w *world) noteFencings(before *meta.Image) {
 	for _, h := range w.hosts {
+		if p := h.process; p != nil && w.image.Alive(p.id) && p.removedSince(before) {
+			p.fencedAt = w.image.Index
+			p.checkLease()
+		}
 		if p := h.process; p != nil && p.accused && before.Alive(p.id) && !w.image.Alive(p.id) {
 			if b, _ := w.image.Broker(p.id); b.Epoch == p.epoch && !b.Stopped {
 				p.fencedAt = w.image.Index
@@ -69,6 +74,16 @@ func (w *world) noteFencings(before *meta.Image) {
 			}
 		}
 	}
+}
+
+// removedSince reports whether the controller's ISR changes have taken a leadership from the process.
+func (p *process) removedSince(before *meta.Image) bool {
+	return slices.ContainsFunc(p.removal, func(c meta.ISRChange) bool {
+		old, existed := before.TopicByID(c.Topic)
+		topic, exists := p.world.image.TopicByID(c.Topic)
+		return existed && exists && !slices.Contains(c.ISR, meta.ISRMember{Broker: p.id}) &&
+			old.Partitions[c.Partition].PartitionEpoch == c.PartitionEpoch && !slices.Contains(topic.Partitions[c.Partition].ISR, p.id)
+	})
 }
 
 // checkLease forbids a lease from an early fencing until the broker has given up its roles.
@@ -95,6 +110,13 @@ func newLeasedCluster(t *testing.T, seed uint64, leadsQuorum bool, replicas ...i
 	leader = w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool { return h.process.controls() == leadsQuorum })]
 	leader.process.finalize()
 	leader.process.elect()
+	if seed%3 == 0 { // no broker can be fenced early as a whole
+		scratch := meta.NewTopic{Name: "scratch", Replicas: slices.Collect(slices.Chunk(replicas, 1))}
+		if err := scratch.Draw(rand.NewChaCha8([32]byte{1}), len(replicas)); err != nil {
+			t.Fatal(err)
+		}
+		leader.process.propose(meta.CreateTopics{Topics: []meta.NewTopic{scratch}}, ignoreOutcome)
+	}
 	w.pass(2*time.Second + w.upTo(time.Second))
 	return w, leader, acked
 }

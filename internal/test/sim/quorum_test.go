@@ -71,8 +71,9 @@ type member struct {
 
 	short    controller.ShortLease
 	witness  controller.Witness
-	accused  bool   // the last decision to fence it was an early one
-	fencedAt uint64 // the index of its last early fencing
+	accused  bool             // the last decision to fence it was an early one
+	removal  []meta.ISRChange // the last that a controller proposed on its behalf
+	fencedAt uint64           // the index of its last early fencing or removal
 
 	controller     *controller.Controller
 	term           uint64 // of controller
@@ -97,6 +98,9 @@ func (p *process) control() {
 	if p.timed(func() { decision, p.deciding = p.controller.Step(p.world.now, p.quorum.Image()) }); p.deciding {
 		if fence, ok := decision.Command.(meta.FenceBroker); ok && p.world.hosts[fence.ID].process != nil {
 			p.world.hosts[fence.ID].process.accused = decision.Reason == controller.ReasonSilent
+		}
+		if removal, ok := decision.Command.(meta.AlterPartitions); ok && p.world.hosts[removal.Broker].process != nil {
+			p.world.hosts[removal.Broker].process.removal = removal.Changes
 		}
 		p.propose(decision.Command, func(_ meta.Result, err error) {
 			if p.deciding = false; err == nil {
