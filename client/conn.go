@@ -229,14 +229,18 @@ func (c *conn) writeLoop() {
 // monitor pings the broker, which also prevents its idle timeout, and fails a silent connection.
 func (c *conn) monitor() {
 	checked := time.Now()
+	alive := checked // the connection was opened, or has received something, since then
 	for silent := 0; !c.failed(); {
 		r, timeout := c.pool.roster.Load(), c.pool.config.BrokerTimeout
-		if r.justFenced(c.address) {
+		if r.justFenced(c.address) || r.demoted[c.address].After(alive) {
 			timeout = min(timeout, fencedTimeout)
 		}
 		select {
 		case <-time.After(timeout/silenceChecks - time.Since(checked)):
-			silent, checked = c.checkSilence(silent), time.Now()
+			if silent = c.checkSilence(silent); silent == 0 {
+				alive = checked
+			}
+			checked = time.Now()
 		case <-r.replaced:
 		case <-c.ctx.Done():
 		}

@@ -60,7 +60,8 @@ type metadataCache struct {
 	conns   *pool
 	seeds   []string
 	current atomic.Pointer[snapshot]
-	roster  atomic.Pointer[roster] // replaced under mu
+	roster  atomic.Pointer[roster]       // replaced under mu
+	origin  atomic.Pointer[rosterOrigin] // replaced under mu
 	stale   signal
 	pushed  chan string   // address of a broker that announced a change
 	turn    chan struct{} // held while loading, so that responses are applied in order
@@ -72,14 +73,12 @@ type metadataCache struct {
 	mu       sync.Mutex
 	tracked  map[string]bool // false if only a pattern selected it
 	patterns []*topicPattern
-	// The newest response that updateRoster has seen.
-	rosterCluster string
-	rosterIndex   uint64
 }
 
 func (m *metadataCache) init(conns *pool, seeds []string) {
 	m.conns, m.seeds, m.tracked = conns, seeds, map[string]bool{}
 	m.stale, m.pushed, m.turn = newSignal(), make(chan string, 1), make(chan struct{}, 1)
+	m.origin.Store(new(rosterOrigin))
 	m.roster.Store(&roster{replaced: make(chan struct{})})
 	m.current.Store(&snapshot{topicTable: newTopicTable(), replaced: make(chan struct{})})
 }

@@ -96,22 +96,25 @@ func (m *metadataCache) load(ctx context.Context, address string, names []string
 		request := &wire.MetadataRequest{Topics: names[:min(len(names), requestTopicsMax)]}
 		names = names[len(request.Topics):]
 		var response wire.Metadata
+		asked := m.origin.Load()
 		if err := m.conns.call(ctx, address, wire.KindMetadata, request, &response); err != nil {
 			return 0, err
 		}
+		m.updateRoster(&response, address, asked)
 		old := m.current.Load()
-		if response.ClusterID == old.cluster && response.Index < old.index ||
+		indexMin := min(old.index, m.origin.Load().index) // a restore lowers the latter
+		if response.ClusterID == old.cluster && response.Index < indexMin ||
 			slices.ContainsFunc(response.Topics, func(t wire.Topic) bool { return t.Code.Retriable() }) {
 			return 0, fmt.Errorf("%w: %s has outdated metadata", ErrUnavailable, address)
 		}
-		if old.cluster != "" && response.ClusterID != old.cluster {
+		if old.cluster != "" && response.ClusterID != old.cluster || response.Index < old.index {
 			m.since = 0
 			m.invalidate()
 		}
 		if first {
 			index = response.Index
 		}
-		m.updateRoster(&response)
+		m.noteDemotions(old, &response)
 		m.current.Store(old.next(&response, address))
 		close(old.replaced)
 		m.forgetDeleted(response.Topics)

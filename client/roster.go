@@ -12,7 +12,7 @@ import (
 const (
 	// watchedBrokers is how many brokers are asked to announce changes. A frozen one cannot announce its own fencing.
 	watchedBrokers = 2
-	// fencedTimeout replaces BrokerTimeout for a broker that has just been fenced. One that is shutting down still responds.
+	// fencedTimeout replaces BrokerTimeout for a broker that has just been fenced or demoted. One that is running still responds.
 	fencedTimeout = 250 * time.Millisecond
 )
 
@@ -20,6 +20,7 @@ const (
 type roster struct {
 	live     []string             // addresses, in order
 	fenced   map[string]time.Time // when addresses left the list
+	demoted  map[string]time.Time // when live addresses last lost a leadership
 	replaced chan struct{}
 }
 
@@ -28,8 +29,41 @@ func (r *roster) justFenced(address string) bool {
 	return fenced && time.Since(at) < metadataMaxAge
 }
 
-// updateRoster reports whether a response has changed the roster.
-func (m *metadataCache) updateRoster(response *wire.Metadata) bool {
+// rosterOrigin identifies the response from which the roster was taken.
+type rosterOrigin struct {
+	cluster, address string
+	index            uint64
+}
+
+// noteDemotions records the brokers that a response replaces as leaders. A frozen one stays unfenced for its session
+// timeout if one of its partitions has no successor.
+func (m *metadataCache) noteDemotions(known *snapshot, response *wire.Metadata) {
+	demoted := map[string]time.Time{}
+	for _, topic := range response.Topics {
+		before := known.topicByID(topic.ID)
+		for n := 0; before != nil && n < min(len(before.Leaders), len(topic.Leaders)); n++ {
+			if id := before.Leaders[n]; id != topic.Leaders[n] && known.brokers[id] != "" {
+				demoted[known.brokers[id]] = time.Now()
+			}
+		}
+	}
+	if len(demoted) == 0 {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	old := m.roster.Load()
+	for _, address := range old.live {
+		if demoted[address].IsZero() {
+			demoted[address] = old.demoted[address]
+		}
+	}
+	m.roster.Store(&roster{live: old.live, fenced: old.fenced, demoted: demoted, replaced: make(chan struct{})})
+	close(old.replaced)
+}
+
+// updateRoster reports whether a response from source has changed the roster. asked is the origin before the request.
+func (m *metadataCache) updateRoster(response *wire.Metadata, source string, asked *rosterOrigin) bool {
 	var live []string
 	for _, b := range response.Brokers {
 		if b.Address != "" {
@@ -39,15 +73,20 @@ func (m *metadataCache) updateRoster(response *wire.Metadata) bool {
 	slices.Sort(live)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if response.ClusterID == m.rosterCluster && response.Index < m.rosterIndex {
+	origin := m.origin.Load()
+	// A broker falls behind its own earlier response only after a restore. An unlisted address may be a load balancer.
+	sameBroker := origin == asked && source == origin.address && slices.Contains(live, source)
+	if response.ClusterID == origin.cluster && response.Index < origin.index && !sameBroker {
 		return false
 	}
-	m.rosterCluster, m.rosterIndex = response.ClusterID, response.Index
+	if response.ClusterID != origin.cluster || response.Index != origin.index || slices.Contains(live, source) {
+		m.origin.Store(&rosterOrigin{response.ClusterID, source, response.Index})
+	}
 	old := m.roster.Load()
 	if slices.Equal(old.live, live) {
 		return false
 	}
-	next := &roster{live: live, fenced: map[string]time.Time{}, replaced: make(chan struct{})}
+	next := &roster{live: live, fenced: map[string]time.Time{}, demoted: old.demoted, replaced: make(chan struct{})}
 	maps.Copy(next.fenced, old.fenced)
 	for _, address := range old.live {
 		next.fenced[address] = time.Now()
@@ -90,11 +129,12 @@ func (m *metadataCache) oneTopic() []string {
 // loadRoster returns the signal of the broker's next announcement, or nil if it has failed.
 func (m *metadataCache) loadRoster(ctx context.Context, address string, topics []string) signal {
 	var response wire.Metadata
+	asked := m.origin.Load()
 	c, err := m.conns.get(address)
 	if err != nil || c.call(ctx, wire.KindMetadata, &wire.MetadataRequest{Topics: topics}, &response) != nil {
 		return nil
 	}
-	if m.updateRoster(&response) {
+	if m.updateRoster(&response, address, asked) {
 		m.refreshSoonFrom(address)
 	}
 	return c.changed

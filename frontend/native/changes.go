@@ -48,6 +48,10 @@ func (l *changeLog) advance(image *meta.Image) (bits uint64) {
 	topics := slices.AppendSeq(l.spare[:0], image.Topics())
 	for _, name := range differingTopics(l.topics, topics) {
 		l.changes, bits = append(l.changes, topicChange{image.Index, name}), bits|topicBit(name)
+		before, _ := l.image.Topic(name)
+		if after, _ := image.Topic(name); leaderDeposed(before, after) {
+			bits = everyTopic // a client may watch this topic only on the silent leader
+		}
 	}
 	l.image, l.topics, l.spare = image, topics, l.topics
 	if len(l.changes) > changesMax {
@@ -55,6 +59,19 @@ func (l *changeLog) advance(image *meta.Image) (bits uint64) {
 		l.base, l.changes = l.changes[dropped-1].index, slices.Clone(l.changes[dropped:])
 	}
 	return bits
+}
+
+// leaderDeposed reports whether a leader has left its ISR. Either topic may be nil.
+func leaderDeposed(before, after *meta.Topic) bool {
+	if before == nil || after == nil {
+		return false
+	}
+	for n := range min(len(before.Partitions), len(after.Partitions)) {
+		if leader := before.Partitions[n].Leader; leader != meta.NoLeader && !slices.Contains(after.Partitions[n].ISR, leader) {
+			return true
+		}
+	}
+	return false
 }
 
 // differingTopics compares two lists in name order. Images share unchanged entries.
