@@ -213,7 +213,7 @@ func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlist
 	}
 	err = u.server.broker.AdoptLogs(ctx, plan.Topic, int32(len(plan.Logs)+len(plan.EmptyPartitions)), logs, unlisted.AdoptedConfigs())
 	if errors.Is(err, broker.ErrAdoptedNotReady) { // the adoption is committed, and cannot be repeated
-		plan.Warnings = append(plan.Warnings, "some logs of the topic are offline or still opening; check ringlog cluster status before you use it or drop other logs")
+		plan.Warnings = append(plan.Warnings, "some logs of the topic are offline or still opening; check ringlog cluster status before you use it or drop other logs", err.Error())
 		return plan, nil
 	}
 	return plan, err

@@ -26,6 +26,7 @@ var withoutCode = map[string]string{
 	"record.ErrProducerState":      "wraps ErrInvalidRecord",
 	"record.ErrKeyMissing":         "wraps ErrInvalidRecord",
 	"record.ErrDecompress":         "wraps ErrInvalidRecord",
+	"broker.ErrAdoptedNotReady":    "the server turns it into a warning",
 	"group.ErrRecord":              "a coordinator does not load such a log",
 	"meta.ErrStaleBroker":          "comes within ErrNoProducerIDs",
 	"meta.ErrProducerIDsExhausted": "comes within ErrNoProducerIDs",

@@ -210,7 +210,7 @@ func TestUnlistedLogOnTwoDisks(t *testing.T) {
 			}
 			must(t, n.Start(t.Context()))
 			s.run("cluster logs list", "on several disks")
-			s.fails(s.argv("cluster logs adopt orders"), "several disks")
+			s.run("cluster logs adopt orders", "offline or still opening")
 			s.awaitRemedy("logs-withheld", want)
 		})
 	}
