@@ -72,7 +72,7 @@ func (b *Broker) openTier(image *meta.Image) error {
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
 		NewReplica:   newReplica,
 		Activity:     &b.uploads,
-		Pace:         b.BackgroundPace,
+		Pace:         uploadPace,
 		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
 		DownloadRate: func() int64 { return configInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
 	})

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"ringlog/engine"
+	"ringlog/internal/base/pacing"
+	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 
@@ -26,6 +28,8 @@ type tieredLog struct {
 	topic     meta.TopicID
 	partition int32
 }
+
+func uploadPace(l tier.Log) pacing.Pace { return l.(tieredLog).log.BackgroundPace() }
 
 func (l tieredLog) Status(ctx context.Context) (engine.LogStatus, error) {
 	return l.broker.engine.Status(ctx, l.log.ID())

@@ -269,7 +269,7 @@ func (w *coldWorker) fill(file disk.File, data []byte, offset int64) error {
 	s, pace := w.readers.shard, &w.readers.cold.pace
 	for len(data) > 0 {
 		size := min(int64(len(data)), s.coldPlan().StepBytes())
-		if delay := pace.delay(s.now, s.since(s.appendedAt), size, s.backgroundPace()); delay > 0 {
+		if delay := pace.delay(s.now, s.since(s.appendedAt), size, w.backgroundPace()); delay > 0 {
 			if err := w.pause.sleep(w.job, delay); err != nil {
 				return err
 			}

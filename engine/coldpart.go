@@ -40,7 +40,7 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 	if s == nil {
 		return w.readDisk(p, c, nil)
 	}
-	s.busy = true
+	s.busy, s.yields = true, w.read.yields()
 	err := w.readStream(p, c, s)
 	s.busy = false
 	if s.dropped {

@@ -28,7 +28,7 @@ type publishedPace struct {
 
 func (m *commitMeter) appended(l *Log) {
 	s := l.shard
-	if m.log != nil && s.since(m.since) >= paceLife { // the device hangs, or the append was removed
+	if m.log != nil && s.since(m.since) >= paceLife { // the device hangs, or the log has failed
 		m.record(s)
 	}
 	if m.log == nil {
@@ -39,6 +39,13 @@ func (m *commitMeter) appended(l *Log) {
 func (m *commitMeter) stored(l *Log, offset int64) {
 	if m.log == l && m.end <= offset {
 		m.record(l.shard)
+	}
+}
+
+// cancel stops timing an append that may never be stored.
+func (m *commitMeter) cancel(l *Log) {
+	if m.log == l {
+		m.log = nil
 	}
 }
 
@@ -84,6 +91,21 @@ func (e *Engine) BackgroundPace() (pace pacing.Pace) {
 		pace = pace.Join(s.counters.pace.use())
 	}
 	return pace
+}
+
+// BackgroundPace is Engine.BackgroundPace for work on this log, which competes only with commits on its file system.
+func (l *Log) BackgroundPace() pacing.Pace { return l.engine.shards[l.home.Load()].backgroundPace() }
+
+// yields reports whether slow commits slow the read. Only consumers' reads do: followers and repairs, which
+// read batches as stored, restore redundancy, and uploads pace themselves.
+func (r *Read) yields() bool { return r.SkipRemoved && !r.Aside }
+
+func (w *coldWorker) backgroundPace() pacing.Pace {
+	pace := w.readers.shard.backgroundPace()
+	if w.read != nil && w.read.yields() || w.read == nil && w.stream.yields {
+		return pace
+	}
+	return pacing.Pace{}
 }
 
 // removalPause is the wait after freeing so many bytes.

@@ -30,10 +30,10 @@ func TestSlowCommitsSlowTheWorkOfOtherShards(t *testing.T) {
 		t.Helper()
 		got := [...]int64{
 			r.metrics().BackgroundSlowdown, max(other.engine.BackgroundPace().Slowdown, 1), max(other.cleanPlan().Slowdown, 1),
-			int64(other.removalPause(removeRate) / removePause),
+			int64(other.removalPause(removeRate) / removePause), max(logs[1].BackgroundPace().Slowdown, 1),
 		}
-		if got != [...]int64{slowdown, slowdown, slowdown, slowdown} || other == busy.shard {
-			t.Errorf("%s: the metric, uploads, compaction and deletion have %v, want %d", when, got, slowdown)
+		if got != [...]int64{slowdown, slowdown, slowdown, slowdown, slowdown} || other == busy.shard {
+			t.Errorf("%s: the metric, the console, compaction, deletion and uploads have %v, want %d", when, got, slowdown)
 		}
 	}
 	r.commitTaking(busy, 20*time.Millisecond, 10)
@@ -68,5 +68,43 @@ func TestMeterOutlivesAnAppendThatIsNeverStored(t *testing.T) {
 	logs[1].shard.meter.appended(logs[1])
 	if r.commitTaking(logs[0], 200*time.Millisecond, 10); r.metrics().BackgroundSlowdown != 16 {
 		t.Errorf("slowdown %d", r.metrics().BackgroundSlowdown)
+	}
+}
+
+func TestOnlyConsumersYieldToSlowCommits(t *testing.T) {
+	for name, consumer := range map[string]bool{"consumer": true, "follower": false} {
+		r, _ := behind(t, 100, 60_000)
+		r.pass(2 * paceLife)
+		s := r.log.shard
+		s.counters.pace.store(pacing.Pace{Slowdown: 16})
+		pace := &s.reads.cold.pace
+		paced := func() bool { // any paced read moves readyAt
+			defer func() { pace.readyAt = 0 }()
+			return pace.readyAt != 0
+		}
+		for offset := int64(0); r.step.Metrics().AheadBytes == 0; {
+			direct := false
+			read := &Read{BytesMax: 1 << 20, BytesMin: 1, SkipRemoved: consumer, Parts: []ReadPart{{Log: r.log, Offset: offset, BytesMax: 1 << 20}}}
+			read.Done = func(*Read) { direct = paced() }
+			r.step.Read(read)
+			r.settle()
+			batches := copyBatches(r, &read.Parts[0])
+			offset = batches[len(batches)-1].LastOffset() + 1
+			if read.Release(); direct != consumer {
+				t.Errorf("%s: read paced: %t", name, direct)
+			}
+		}
+		if ahead := paced(); ahead != consumer {
+			t.Errorf("%s: read-ahead paced: %t", name, ahead)
+		}
+	}
+}
+
+func TestTruncatedAppendIsNotASlowCommit(t *testing.T) {
+	r, logs := shardsRig(t, 1, 1)
+	l := logs[0]
+	l.shard.meter.appended(l)
+	if err := l.holdAppends(0, func() error { return nil }); err != nil || l.shard.meter.log != nil {
+		r.Errorf("still timed: %t, %v", l.shard.meter.log != nil, err)
 	}
 }

@@ -36,6 +36,7 @@ type stream struct {
 	slots [slotsMax]slot // the first count of them, in order from place to ahead
 	count int
 
+	yields  bool // see Read.yields
 	busy    bool // a worker serves from it
 	reading bool // a worker reads ahead for it
 	listed  bool // it waits for that

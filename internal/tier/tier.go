@@ -68,8 +68,8 @@ type Options struct {
 	ExpiryTime func() (nowMillis int64, ok bool)
 	// Activity, if set, records when segments are uploaded.
 	Activity *stages.Activity
-	// Pace, if set, slows uploads while commits are slow.
-	Pace   func() pacing.Pace
+	// Pace, if set, slows the uploads of a Partition's log while commits are slow.
+	Pace   func(Log) pacing.Pace
 	Logger *slog.Logger
 }
 

@@ -80,14 +80,16 @@ func (r *round) writeSegment(ctx context.Context, source Log, out io.Writer, key
 		}
 		var run []byte
 		run, offset = cut(data, offset, s.Next, blockBytes)
+		quotaFrom := time.Now()
 		if err := r.uploads.wait(ctx, len(run)); err != nil {
 			return err
 		}
+		began = began.Add(time.Since(quotaFrom)) // a wait for the quota is not work
 		if err := w.write(run); err != nil {
 			return err
 		}
 		if r.options.Pace != nil {
-			pace := r.options.Pace()
+			pace := r.options.Pace(r.Log)
 			pacing.Sleep(ctx, pace.Pause(time.Since(began), int64(len(run)), max(uploadRateMin, pace.KeepUp())))
 		}
 	}

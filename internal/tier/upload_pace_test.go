@@ -14,7 +14,7 @@ func TestUploadYieldsUnlessItWouldFallBehind(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
 			var worked time.Duration
-			r.options.Pace = func() pacing.Pace {
+			r.options.Pace = func(Log) pacing.Pace {
 				<-time.After(step) // no other time passes during an upload
 				worked += step
 				return pace

@@ -37,7 +37,7 @@ type window struct {
 // Commit records a commit that ended at now. It reports whether EndWindow is due.
 func (m *Meter) Commit(now, took time.Duration) bool {
 	w, seconds := &m.window, took.Seconds()
-	w.commits, w.sum, w.squares = w.commits+1, w.sum+seconds, w.squares+seconds*seconds
+	w.commits, w.sum, w.squares = w.commits+1, w.sum+seconds, w.squares+float64(seconds*seconds) // not fused, so that all CPUs agree
 	return now-w.start >= windowMin && (w.commits >= windowCommits || w.sum >= windowMin.Seconds()/2)
 }
 
