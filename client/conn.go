@@ -232,7 +232,7 @@ func (c *conn) monitor() {
 	alive := checked // the connection was opened, or has received something, since then
 	for silent := 0; !c.failed(); {
 		r, timeout := c.pool.roster.Load(), c.pool.config.BrokerTimeout
-		if r.justFenced(c.address) || r.demoted[c.address].After(alive) {
+		if r.justFenced(c.address) || r.demoted[c.address].After(alive) && !c.pool.sendsAcksNone() {
 			timeout = min(timeout, fencedTimeout)
 		}
 		select {

@@ -67,8 +67,9 @@ type metadataCache struct {
 	turn    chan struct{} // held while loading, so that responses are applied in order
 
 	// Guarded by turn.
-	since    uint64    // every tracked topic is at least as recent as this index; 0 if that is not known
-	reloaded time.Time // when all of them were last loaded
+	since         uint64    // every tracked topic is at least as recent as this index; 0 if that is not known
+	reloaded      time.Time // when all of them were last loaded
+	outdatedSince time.Time // every response since then has had a lower index; zero if the last one did not
 
 	mu       sync.Mutex
 	tracked  map[string]bool // false if only a pattern selected it

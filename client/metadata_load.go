@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,12 +19,12 @@ const (
 	requestTopicsMax = 4000
 )
 
-// inTurn runs load while no other one does.
-func (m *metadataCache) inTurn(ctx context.Context, load func() error) error {
+// inTurn runs load while no other one does. An empty address stands for the source of the current snapshot.
+func (m *metadataCache) inTurn(ctx context.Context, address string, load loader) error {
 	select {
 	case m.turn <- struct{}{}:
 		defer func() { <-m.turn }()
-		return load()
+		return m.loadWithFallback(ctx, cmp.Or(address, m.source()), load)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -31,8 +32,8 @@ func (m *metadataCache) inTurn(ctx context.Context, load func() error) error {
 
 // loadTopic updates the brokers, and one topic if it is tracked.
 func (m *metadataCache) loadTopic(ctx context.Context, name string) error {
-	return m.inTurn(ctx, func() error {
-		_, err := m.load(ctx, m.source(), m.selectTopics(&wire.TopicList{Names: []string{name}}))
+	return m.inTurn(ctx, "", func(ctx context.Context, address string) error {
+		_, err := m.load(ctx, address, m.selectTopics(&wire.TopicList{Names: []string{name}}))
 		return err
 	})
 }
@@ -40,7 +41,7 @@ func (m *metadataCache) loadTopic(ctx context.Context, name string) error {
 // refreshFrom updates the brokers and all tracked topics, and finds those that match a pattern. With a pattern and
 // a broker that cannot list topics, it does the rest and returns ErrUnsupported.
 func (m *metadataCache) refreshFrom(ctx context.Context, address string) error {
-	return m.inTurn(ctx, func() error { return m.refresh(ctx, address) })
+	return m.inTurn(ctx, address, m.refresh)
 }
 
 // refresh REQUIRES the turn.
@@ -103,8 +104,9 @@ func (m *metadataCache) load(ctx context.Context, address string, names []string
 		m.updateRoster(&response, address, asked)
 		old := m.current.Load()
 		indexMin := min(old.index, m.origin.Load().index) // a restore lowers the latter
-		if response.ClusterID == old.cluster && response.Index < indexMin ||
-			slices.ContainsFunc(response.Topics, func(t wire.Topic) bool { return t.Code.Retriable() }) {
+		outdated := response.ClusterID == old.cluster && response.Index < indexMin
+		m.trackOutdated(outdated)
+		if outdated || slices.ContainsFunc(response.Topics, func(t wire.Topic) bool { return t.Code.Retriable() }) {
 			return 0, fmt.Errorf("%w: %s has outdated metadata", ErrUnavailable, address)
 		}
 		if old.cluster != "" && response.ClusterID != old.cluster || response.Index < old.index {
@@ -135,14 +137,14 @@ func (m *metadataCache) forgetDeleted(topics []wire.Topic) {
 
 // addPattern loads the topics that match, and tracks later ones until removePattern. It may be repeated.
 func (m *metadataCache) addPattern(ctx context.Context, pattern *topicPattern) error {
-	return m.inTurn(ctx, func() error {
+	return m.inTurn(ctx, "", func(ctx context.Context, address string) error {
 		m.mu.Lock()
 		if !slices.Contains(m.patterns, pattern) {
 			m.patterns = append(m.patterns, pattern)
 		}
 		m.mu.Unlock()
 		m.since = 0
-		return m.refresh(ctx, m.source())
+		return m.refresh(ctx, address)
 	})
 }
 

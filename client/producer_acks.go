@@ -37,6 +37,22 @@ func (p *Producer) onRejected(err error) {
 	}
 }
 
+// sendsAcksNone reports whether closing a connection can discard records that count as produced.
+func (p *pool) sendsAcksNone() bool { return p.onRejected != nil }
+
+// mustKeep reports whether c may hold AcksNone records that its broker would still accept. REQUIRES: p.mu.
+func (p *Producer) mustKeep(c *conn) bool {
+	if !p.conns.sendsAcksNone() || c.failed() {
+		return false
+	}
+	for _, t := range p.topics {
+		if slices.ContainsFunc(t.partitions, func(part *partition) bool { return part.conn == c && part.leader == c.address }) {
+			return true
+		}
+	}
+	return false
+}
+
 // unansweredRequest is a Produce with acks 0.
 type unansweredRequest struct {
 	respond responder

@@ -52,7 +52,7 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	}
 	expired := p.queue[0].expired(now)
 	switch {
-	case p.inFlight > 0 && (expired || p.leader != p.conn.address):
+	case p.inFlight > 0 && (expired || p.leader != p.conn.address && !p.producer.mustKeep(p.conn)):
 		p.conn.fail(errors.New("no response before the delivery timeout or a leader change"))
 	case p.inFlight > 0:
 	case deleted:

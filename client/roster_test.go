@@ -12,7 +12,7 @@ import (
 	wire "ringlog/internal/nativewire"
 )
 
-// fakeCluster serves the metadata of one partition. Broker "a" can freeze.
+// fakeCluster serves the metadata of two partitions. The first live broker leads the second. Broker "a" can freeze.
 type fakeCluster struct {
 	sync.Mutex
 	live     []wire.Broker
@@ -20,26 +20,40 @@ type fakeCluster struct {
 	index    uint64
 	frozen   bool
 	watching map[net.Conn]string
+	lag      map[string]uint64 // of a broker's index
+	delay    time.Duration     // of every response
+	readTime time.Duration     // of a Produce
+	produced int
 }
 
 func (f *fakeCluster) send(c net.Conn, address string, header wire.Header, m wire.Message) {
 	if !f.frozen || address != "a" {
-		go func() { _, _ = c.Write(new(wire.Codec).AppendFrame(nil, header, m)) }()
+		time.AfterFunc(f.delay, func() { _, _ = c.Write(new(wire.Codec).AppendFrame(nil, header, m)) })
 	}
 }
 
-func (f *fakeCluster) dial(_ context.Context, _, address string) (net.Conn, error) {
+func (f *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
 		for request := new(frame); request.read(far) == nil; {
+			if request.Kind == wire.KindProduce { // like a socket buffer, it loses the request if the connection closes
+				if pause(ctx, f.readTime) {
+					f.change(func() { f.produced++ })
+				}
+				continue
+			}
 			f.Lock()
 			var response wire.Message = &wire.Empty{}
 			switch request.Kind {
 			case wire.KindHello:
 				response = &wire.Welcome{Version: wire.Version2}
+			case wire.KindInitProducer:
+				response = &wire.Producer{}
 			case wire.KindMetadata:
 				f.watching[far] = address
-				response = &wire.Metadata{ClusterID: "c", Index: f.index, Brokers: slices.Clone(f.live), Topics: []wire.Topic{{Name: "t", Leaders: []int32{f.live[f.leader].ID}}}}
+				response = &wire.Metadata{ClusterID: "c", Index: f.index - f.lag[address], Brokers: slices.Clone(f.live), Topics: []wire.Topic{
+					{Name: "t", BatchBytesMax: 1 << 20, Leaders: []int32{f.live[f.leader].ID, f.live[0].ID}},
+				}}
 			}
 			f.send(far, address, wire.Header{Kind: request.Kind, ID: request.ID}, response)
 			f.Unlock()
@@ -48,22 +62,44 @@ func (f *fakeCluster) dial(_ context.Context, _, address string) (net.Conn, erro
 	return near, nil
 }
 
+func (f *fakeCluster) change(apply func()) {
+	f.Lock()
+	defer f.Unlock()
+	apply()
+}
+
+func (f *fakeCluster) announce(apply func()) {
+	f.change(func() {
+		apply()
+		f.index++
+		for conn, address := range f.watching {
+			f.send(conn, address, wire.Header{Kind: wire.KindChanged}, &wire.Changed{Index: f.index})
+		}
+	})
+}
+
+func dialFakeCluster(t *testing.T) (*fakeCluster, *Client) {
+	f := &fakeCluster{index: 100, live: []wire.Broker{{ID: 1, Address: "a"}, {ID: 2, Address: "b"}, {ID: 3, Address: "c"}}, watching: map[net.Conn]string{}}
+	c, err := Dial(t.Context(), Config{Brokers: []string{"a"}, DialContext: f.dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	c.metadata.track("t")
+	if err := c.metadata.loadTopic(t.Context(), "t"); err != nil {
+		t.Fatal(err)
+	}
+	return f, c
+}
+
 func TestClientLeavesAFencedBroker(t *testing.T) {
 	for name, test := range map[string]struct{ frozen, loading, unfenced, restored bool }{
 		"shutting down": {}, "frozen": {frozen: true}, "frozen during a load": {frozen: true, loading: true},
 		"demoted": {unfenced: true}, "frozen and demoted": {frozen: true, unfenced: true}, "frozen after a restore": {frozen: true, restored: true},
+		"frozen and demoted during a load": {frozen: true, loading: true, unfenced: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fakeCluster{index: 100, live: []wire.Broker{{ID: 1, Address: "a"}, {ID: 2, Address: "b"}, {ID: 3, Address: "c"}}, watching: map[net.Conn]string{}}
-			c, err := Dial(t.Context(), Config{Brokers: []string{"a"}, DialContext: f.dial})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			c.metadata.track("t")
-			if err := c.metadata.loadTopic(t.Context(), "t"); err != nil {
-				t.Fatal(err)
-			}
+			f, c := dialFakeCluster(t)
 			if test.restored {
 				f.Lock()
 				f.index = 1
@@ -80,16 +116,13 @@ func TestClientLeavesAFencedBroker(t *testing.T) {
 			}
 			synctest.Wait()
 
-			f.Lock()
-			if f.index++; test.unfenced {
-				f.leader = 1
-			} else {
-				f.live = f.live[1:]
-			}
-			for conn, address := range f.watching {
-				f.send(conn, address, wire.Header{Kind: wire.KindChanged}, &wire.Changed{Index: f.index})
-			}
-			f.Unlock()
+			f.announce(func() {
+				if test.unfenced {
+					f.leader = 1
+				} else {
+					f.live = f.live[1:]
+				}
+			})
 			<-time.After(time.Second)
 			if leader := c.metadata.current.Load().leader(wire.Partition{}); leader != "b" || old.failed() != test.frozen {
 				t.Errorf("%s: the leader is %q; connection to the old one closed: %t", name, leader, old.failed())
@@ -113,4 +146,87 @@ func TestRosterTellsARestoreFromAnOutdatedResponse(t *testing.T) {
 			t.Errorf("%s: accepted: %t", name, accepted)
 		}
 	}
+}
+
+func TestAcksNoneKeepsASlowConnectionToALeader(t *testing.T) {
+	for name, test := range map[string]struct {
+		partitions []int32
+		closed     bool
+	}{
+		"written": {partitions: []int32{1}}, "a moved partition waits": {partitions: []int32{1, 0}},
+		"it leads nothing": {partitions: []int32{1, 0}, closed: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, c := dialFakeCluster(t)
+			f.readTime = time.Second
+			p, err := c.NewProducer(t.Context(), ProducerConfig{Acks: AcksNone, ManualPartition: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range test.partitions {
+				if err := p.ProduceAsync(t.Context(), Record{Topic: "t", Partition: n}, nil); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(time.Millisecond)
+			}
+			old, _ := p.conns.get("a")
+			f.announce(func() {
+				if f.leader = 1; test.closed {
+					slices.Reverse(f.live)
+				}
+			})
+			<-time.After(3 * time.Second)
+			f.Lock()
+			defer f.Unlock()
+			if old.failed() != test.closed || !test.closed && f.produced != len(test.partitions) {
+				t.Errorf("%s: %d records arrived; connection closed: %t", name, f.produced, old.failed())
+			}
+		})
+	}
+}
+
+func TestClientFollowsARestoreOnOtherBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, c := dialFakeCluster(t)
+		<-time.After(time.Second)
+		if err := c.metadata.refreshFrom(t.Context(), "a"); err != nil {
+			t.Fatal(err)
+		}
+		f.announce(func() { f.index, f.frozen, f.live = 1, true, f.live[1:] })
+		for _, want := range []string{"a", "b"} {
+			<-time.After(metadataMaxAge - time.Second)
+			if leader := c.metadata.current.Load().leader(wire.Partition{}); leader != want {
+				t.Errorf("the leader is %q, want %q", leader, want)
+			}
+		}
+	})
+}
+
+func TestClientNeverPrefersALaggingBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, c := dialFakeCluster(t)
+		f.change(func() { f.index, f.lag = 101, map[string]uint64{"b": 1} })
+		if err := c.metadata.refreshFrom(t.Context(), "a"); err != nil {
+			t.Fatal(err)
+		}
+		for range 60 {
+			if <-time.After(time.Second); c.metadata.refreshFrom(t.Context(), "b") == nil {
+				t.Fatal("accepted outdated metadata")
+			}
+		}
+	})
+}
+
+func TestSlowLoadsFinishWhileMetadataKeepsChanging(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, c := dialFakeCluster(t)
+		<-time.After(time.Second)
+		for range 50 {
+			f.announce(func() { f.delay = 2 * fencedTimeout })
+			<-time.After(100 * time.Millisecond)
+		}
+		if index := c.metadata.current.Load().index; index < 120 {
+			t.Errorf("the client is at index %d of 150", index)
+		}
+	})
 }
