@@ -57,6 +57,7 @@ var commandTypes = map[commandKind]commandType{
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},
 	kindStepDown:            {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeStepDown},
 	kindRestartLogs:         {FeatureDiskRecovery, FeatureDiskRecovery.Level().frameVersion(), decodeRestartLogs},
+	kindSessionTimeout:      {FeatureEarlyFencing, FeatureEarlyFencing.Level().frameVersion(), decodeRecordSessionTimeout},
 }
 
 func asCommand[C Command](decode func(*decoder) C) func(*decoder) Command {

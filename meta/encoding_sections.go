@@ -36,6 +36,7 @@ var sections = []section{
 	{32, FeatureWitnessedMoves, hasDiskMoves, encodeDiskMoves, decodeDiskMoves},
 	{33, FeatureRevisions, hasRestarts, encodeRestarts, decodeRestarts},
 	{41, FeatureStepDown, hasUnreachableLists, encodeUnreachableLists, decodeUnreachableLists},
+	{42, FeatureEarlyFencing, hasSessionTimeout, encodeSessionTimeout, decodeSessionTimeout},
 	{44, FeatureLostLogs, hasReachedOffsets, encodeReachedOffsets, decodeReachedOffsets},
 	{45, FeatureRangeRepair, hasGaps, encodeGaps, decodeGaps},
 }

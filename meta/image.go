@@ -44,6 +44,7 @@ type Image struct {
 	revisions      []Revision       // oldest first
 	restarts       []Restart        // oldest first
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
+	sessionMillis  int64            // see SessionTimeoutMillis
 }
 
 // Tombstone remembers the log of a deleted partition until every broker that

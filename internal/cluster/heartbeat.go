@@ -17,10 +17,10 @@ const stepInterval = 100 * time.Millisecond
 
 var errNotController = errors.New("this node is not the controller")
 
-// LeaseValid reports whether this broker cannot have been fenced for its silence, which acks=1 requires.
+// LeaseValid reports whether this broker cannot have been fenced for its silence or its disk, which acks=1 requires.
 func (n *Node) LeaseValid() bool {
 	now, short := int64(n.now()), n.short.expiry.Load()
-	return now < n.lease.Load() && (short == 0 || now < short)
+	return now < n.lease.Load() && (short == 0 || now < short) && !n.stalled.Load()
 }
 
 // LeaseGeneration changes before LeaseValid becomes true again.
@@ -49,24 +49,28 @@ func (n *Node) heartbeat() bool {
 	ctx, cancel := context.WithTimeout(n.ctx, min(n.options.HeartbeatInterval, attemptTimeout))
 	defer cancel()
 	image, services, sent := n.image(), n.services.Load(), n.now()
+	stalled := services != nil && services.Stalled()
+	if stalled { // the controller fences it at once
+		n.stalled.Store(true)
+	}
 	lease, err := n.calls.heartbeat.Call(ctx, image.ControllerID, controller.Heartbeat{
 		Process: controller.Process{ID: n.id(), Epoch: n.epoch.Load()},
-		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: services != nil && services.Stalled(), Gone: n.gone(),
-		Links: n.linksForHeartbeat(image), LongestLease: n.longest.Length(),
+		Applied: image.Index, Fenced: !image.Alive(n.id()), Stalled: stalled, Gone: n.gone(),
+		Links: n.linksForHeartbeat(image),
 	})
 	if err == nil && lease == 0 {
 		n.denied.Store(int64(sent + n.options.Controller.SessionTimeout))
 	}
-	if err != nil || lease == 0 {
+	if err != nil || lease == 0 || stalled { // an older controller grants a lease for the first report
 		return false
 	}
-	n.longest.Record(n.now(), lease)
 	// The broker may have been fenced meanwhile, and must give up its old roles first.
-	if !n.inSession() && services != nil && services.AwaitIndex(ctx, image.Index) != nil {
+	if (!n.inSession() || n.stalled.Load()) && services != nil && services.AwaitIndex(ctx, image.Index) != nil {
 		return false
 	}
 	n.beforeGrant()
 	n.lease.Store(int64(sent + lease))
+	n.stalled.Store(false)
 	return true
 }
 

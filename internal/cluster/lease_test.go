@@ -102,17 +102,19 @@ func TestOnlyAnExpiryChangesTheLeaseGeneration(t *testing.T) {
 	})
 }
 
-func TestHeartbeatReportsTheLeaseOfAnEarlierController(t *testing.T) {
+func TestReportOfAStalledDiskEndsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := registeredNode(t)
 		n.heartbeat()
-		c := controller.New(n.now(), controller.Config{SessionTimeout: time.Second}, n.image(), -1)
-		n.leading.controller = c
-		n.heartbeat()
-		for now := n.now(); now < leaseSessionTimeout; now += stepInterval {
-			if d, decided := c.Step(now, n.image()); decided {
-				t.Fatalf("decided %+v at %v", d, now)
+		applying, stalled, generation := errors.New("the broker still has its old roles"), true, n.LeaseGeneration()
+		n.Serve(Services{Stalled: func() bool { return stalled }, AwaitIndex: func(context.Context, uint64) error { return applying }})
+		for _, stalled = range []bool{true, false, false} {
+			if n.heartbeat(); n.LeaseValid() {
+				t.Errorf("stalled %t: the lease is valid", stalled)
 			}
+		}
+		if applying = nil; !n.heartbeat() || !n.LeaseValid() || n.LeaseGeneration() == generation {
+			t.Error("no new lease after the disk has recovered")
 		}
 	})
 }

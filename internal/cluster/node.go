@@ -105,8 +105,8 @@ type Node struct {
 	foundingLevel meta.FeatureLevel // set by Discover
 
 	short     shortLease
-	resumed   atomic.Uint64           // see LeaseGeneration
-	longest   controller.LongestLease // owned by sendHeartbeats
+	resumed   atomic.Uint64 // see LeaseGeneration
+	stalled   atomic.Bool   // it has reported a stalled disk since its last session lease
 	leading   leading
 	strangers strangers
 	conflicts conflicts

@@ -76,7 +76,7 @@ func (n *Node) servePing(_ context.Context, ping controller.Ping) (controller.Po
 	if !recorded {
 		return controller.Pong{}, errUnknownProcess
 	}
-	pong := controller.Pong{Term: n.quorum.Load().Status().Term}
+	pong := controller.NewPong(n.quorum.Load().Status().Term, n.image(), ping.Process)
 	_ = n.asController(func(c *controller.Controller) { pong.Term, pong.Grant = l.term, c.Grant(n.image(), ping.Process) })
 	return pong, nil
 }

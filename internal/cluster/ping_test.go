@@ -15,13 +15,13 @@ import (
 )
 
 func TestPingFixture(t *testing.T) {
-	const want = `{"P":{"ID":1,"Epoch":2,"Timeout":3,"Voters":[4]},"R":{"Term":5,"Grant":6},"Q":{"ID":1,"Epoch":2,"Term":7,"Voters":[8]}}`
+	const want = `{"P":{"ID":1,"Epoch":2,"Timeout":3,"Voters":[4]},"R":{"Term":5,"Grant":6,"Fenced":9},"Q":{"ID":1,"Epoch":2,"Term":7,"Voters":[8]}}`
 	process := controller.Process{ID: 1, Epoch: 2}
 	got, err := json.Marshal(struct {
 		P controller.Ping
 		R controller.Pong
 		Q controller.Question
-	}{controller.Ping{Process: process, Timeout: 3, Voters: []int32{4}}, controller.Pong{Term: 5, Grant: 6}, controller.Question{Process: process, Term: 7, Voters: []int32{8}}})
+	}{controller.Ping{Process: process, Timeout: 3, Voters: []int32{4}}, controller.Pong{Term: 5, Grant: 6, Fenced: 9}, controller.Question{Process: process, Term: 7, Voters: []int32{8}}})
 	if err != nil || string(got) != want {
 		t.Errorf("got %s, want %s: %v", got, want, err)
 	}
@@ -68,9 +68,20 @@ func TestDecisionIsProposedOnlyInItsTerm(t *testing.T) {
 	}
 }
 
-func TestHeartbeatFixture(t *testing.T) {
-	const want = `{"ID":0,"Epoch":0,"Applied":0,"Fenced":false,"Stalled":false,"Gone":null,"LongestLease":7}`
-	if got, err := json.Marshal(controller.Heartbeat{LongestLease: 7}); err != nil || string(got) != want {
-		t.Errorf("got %s, want %s: %v", got, want, err)
-	}
+func TestPongEndsTheLeaseOfAFencedBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := registeredNode(t)
+		n.heartbeat()
+		round := &controller.Round{Ping: controller.Ping{Timeout: time.Minute, Voters: []int32{1, 2, 3}}}
+		n.options.Controller.SilenceTimeout = 2 * time.Second
+		n.short.update(func(l *controller.ShortLease) { l.Resume(round) })
+		<-time.After(time.Second)
+		for _, want := range []bool{true, false} {
+			n.pingVoters()
+			if synctest.Wait(); n.LeaseValid() != want {
+				t.Errorf("the lease must be valid: %t", want)
+			}
+			mustPropose(t, n, meta.FenceBroker{ID: 1, Epoch: n.epoch.Load()})
+		}
+	})
 }

@@ -44,8 +44,6 @@ type Heartbeat struct {
 	Gone    []Process // peers whose port refuses connections
 	// Links are the nodes that it is connected to. Only a voter lists them, and only while a broker is fenced.
 	Links []int32 `json:",omitempty"`
-	// LongestLease is the longest session lease that may still be in effect. Releases below feature level 3 omit and ignore it.
-	LongestLease time.Duration `json:",omitempty"`
 }
 
 // Urgent reports whether the heartbeat names a fault.
@@ -60,7 +58,11 @@ type Decision struct {
 // ReasonSilent is the Decision.Reason of an early fencing, or of the removal from ISRs that replaces it.
 const ReasonSilent = "a majority of the voters confirm that the leader is silent"
 
-const reasonTimedOut = "session timed out"
+// fencing is a decision to fence one process. It cannot be withdrawn, because its proposal may still be committed.
+type fencing struct {
+	epoch  int64
+	reason string
+}
 
 // Controller lives for one term of leadership.
 type Controller struct {
@@ -71,14 +73,11 @@ type Controller struct {
 	// outlinked says that a better connected voter has been known since outlinkedAt.
 	outlinked   bool
 	outlinkedAt time.Duration
-	// silent has the epochs of the brokers to fence early. That cannot be withdrawn, because the proposal may still be committed.
-	silent    map[int32]int64
-	removals  map[int32]isrRemoval // by silent broker
-	inquireAt time.Duration        // 0 is never
-	// timedOut is like silent, for the brokers whose session has timed out.
-	timedOut map[int32]int64
+	fencings    map[int32]fencing    // by node, until they are applied
+	removals    map[int32]isrRemoval // by silent broker
+	inquireAt   time.Duration        // 0 is never
 	// No session times out before inheritedUntil, because an earlier controller has granted longer leases.
-	elected, inheritedUntil time.Duration
+	inheritedUntil time.Duration
 }
 
 type session struct {
@@ -93,8 +92,9 @@ type session struct {
 
 // New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
 func New(now time.Duration, config Config, image *meta.Image, previous int32) *Controller {
-	c := &Controller{config: config, sessions: make(map[int32]*session), silent: make(map[int32]int64), stepped: now, rebalance: now + config.RebalanceInterval}
-	c.elected, c.timedOut, c.removals = now, make(map[int32]int64), make(map[int32]isrRemoval)
+	c := &Controller{config: config, sessions: make(map[int32]*session), fencings: make(map[int32]fencing), stepped: now, rebalance: now + config.RebalanceInterval}
+	c.removals = make(map[int32]isrRemoval)
+	c.inheritLeases(now, image)
 	if b, ok := image.Node(previous); ok {
 		c.session(now, b).renewed -= min(electionTime, config.SessionTimeout/6)
 	}
@@ -115,17 +115,14 @@ func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartb
 	if !ok {
 		return 0
 	}
-	if beat.LongestLease > sessionLease(c.config.SessionTimeout) {
-		c.inheritedUntil = max(c.inheritedUntil, c.elected+sessionTimeout(beat.LongestLease))
-	}
 	s := c.session(now, b)
-	fencing := c.fault(now, image, b, nil) != ""
+	faulty := beat.Stalled || c.fault(now, image, b, nil) != ""
 	s.last, s.heard = beat, now
 	if beat.Epoch != b.Epoch || beat.Applied < s.due {
 		return 0
 	}
 	s.renewed, s.due = now, image.Index
-	if b.Fenced || fencing {
+	if b.Fenced || faulty || c.recordedTimeout(image) < c.config.SessionTimeout {
 		return 0
 	}
 	return sessionLease(c.config.SessionTimeout)
@@ -141,15 +138,12 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 	witnesses := c.witnesses(now, image)
 	for _, b := range image.Nodes() {
 		if b.Fenced {
-			delete(c.silent, b.ID)
-			delete(c.timedOut, b.ID)
+			delete(c.fencings, b.ID)
 		}
 		last := c.session(now, b).last
 		switch fault := c.fault(now, image, b, witnesses); {
 		case fault != "" && !b.Fenced:
-			if fault == reasonTimedOut {
-				c.timedOut[b.ID] = b.Epoch
-			}
+			c.fencings[b.ID] = fencing{b.Epoch, fault}
 			return Decision{meta.FenceBroker{ID: b.ID, Epoch: b.Epoch}, fault}, true
 		case fault == "" && b.Fenced && !b.Stopped && last.Fenced && last.Epoch == b.Epoch:
 			return Decision{meta.UnfenceBroker{ID: b.ID, Epoch: b.Epoch}, "heartbeats resumed"}, true
@@ -159,6 +153,9 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 		}
 	}
 	if decision, ok := c.continueRemovals(image); ok {
+		return decision, true
+	}
+	if decision, ok := c.recordTimeout(now, image); ok {
 		return decision, true
 	}
 	if decision, ok := changeVoters(image); ok {
@@ -202,12 +199,12 @@ func (c *Controller) witnesses(now time.Duration, image *meta.Image) map[Process
 // fault returns why a broker should be fenced, or "".
 func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker, witnesses map[Process]int) string {
 	switch s := c.session(now, b); {
-	case now-s.renewed >= c.config.SessionTimeout && (b.Fenced || now >= c.inheritedUntil), c.timedOut[b.ID] == b.Epoch:
-		return reasonTimedOut
+	case now-s.renewed >= c.config.SessionTimeout && (b.Fenced || now >= c.inheritedUntil):
+		return "session timed out"
 	case witnesses[Process{b.ID, b.Epoch}] >= max(1, min(witnessesMin, len(image.Brokers())+len(image.Controllers())-1)):
 		return "peer port refuses connections"
-	case c.silent[b.ID] == b.Epoch:
-		return ReasonSilent
+	case c.fencings[b.ID].epoch == b.Epoch:
+		return c.fencings[b.ID].reason
 	case s.last.Stalled:
 		return "disk is stalled"
 	}

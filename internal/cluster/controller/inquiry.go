@@ -23,7 +23,7 @@ type Inquiry struct {
 
 // Grant returns Pong.Grant for a ping that the Witness has recorded.
 func (c *Controller) Grant(image *meta.Image, p Process) uint64 {
-	if b, ok := image.Broker(p.ID); !ok || b.Epoch != p.Epoch || b.Fenced || c.silent[p.ID] == p.Epoch || c.removals[p.ID] != nil {
+	if b, ok := image.Broker(p.ID); !ok || b.Epoch != p.Epoch || b.Fenced || c.fencings[p.ID].epoch == p.Epoch || c.removals[p.ID] != nil {
 		return 0
 	}
 	return image.Index
@@ -71,7 +71,7 @@ func (c *Controller) Confirm(now time.Duration, image *meta.Image, i *Inquiry, v
 	current := i.controller == c && registered && b.Epoch == i.Epoch && slices.Equal(voters, i.Voters)
 	if current && isMajority(len(i.confirmed), voters) && c.config.Witness.Testify(now, i.Term, i.Question) > elapsed {
 		if removal, complete := c.planRemoval(now, image, i.ID); complete {
-			c.silent[i.ID] = i.Epoch
+			c.fencings[i.ID] = fencing{i.Epoch, ReasonSilent}
 		} else if c.removals[i.ID] == nil {
 			c.removals[i.ID] = removal
 		}

@@ -1,28 +1,34 @@
 package controller
 
-import "time"
+import (
+	"time"
 
-// sessionLease returns the lease that a controller with a session timeout grants. sessionTimeout is its inverse.
+	"ringlog/meta"
+)
+
+// sessionLease returns the lease that a controller with a session timeout grants.
 func sessionLease(timeout time.Duration) time.Duration { return timeout / 9 * 7 }
-func sessionTimeout(lease time.Duration) time.Duration { return lease / 7 * 9 }
 
-// LongestLease is a node's record of the longest session lease that another node may still hold. A controller grants
-// all nodes the same length, so any of them can tell its successor how long to wait.
-type LongestLease struct {
-	length time.Duration
-	// shorter is the longest lease received since the last one of length, which no node holds after forgetAt.
-	shorter, forgetAt time.Duration
+// recordedTimeout returns a session timeout that outlasts every lease in effect. Until the metadata can record one,
+// all controllers are assumed to have the same.
+func (c *Controller) recordedTimeout(image *meta.Image) time.Duration {
+	if !image.Finalized(meta.FeatureEarlyFencing) || image.SessionTimeoutMillis() == c.config.SessionTimeout.Milliseconds() {
+		return c.config.SessionTimeout
+	}
+	return time.Duration(image.SessionTimeoutMillis()) * time.Millisecond
 }
 
-// Length returns Heartbeat.LongestLease.
-func (l *LongestLease) Length() time.Duration { return l.length }
+// inheritLeases waits for the longer leases of earlier controllers. A new cluster has no leader that could hold one.
+func (c *Controller) inheritLeases(now time.Duration, image *meta.Image) {
+	if recorded := c.recordedTimeout(image); recorded > c.config.SessionTimeout && image.TopicCount() > 0 {
+		c.inheritedUntil = now + recorded
+	}
+}
 
-// Record notes a lease that this node has received.
-func (l *LongestLease) Record(now, lease time.Duration) {
-	if l.shorter == 0 {
-		l.forgetAt = now + sessionTimeout(l.length)
+// recordTimeout stores this controller's session timeout: a longer one at once, a shorter one after the inherited leases.
+func (c *Controller) recordTimeout(now time.Duration, image *meta.Image) (Decision, bool) {
+	if c.recordedTimeout(image) == c.config.SessionTimeout || now < c.inheritedUntil || len(image.Nodes()) == 0 {
+		return Decision{}, false
 	}
-	if l.shorter = max(l.shorter, lease); lease >= l.length || now >= l.forgetAt {
-		*l = LongestLease{length: l.shorter}
-	}
+	return Decision{meta.RecordSessionTimeout{Millis: c.config.SessionTimeout.Milliseconds()}, "session timeout changed"}, true
 }

@@ -43,6 +43,16 @@ type Pong struct {
 	Term uint64 // of raft
 	// Grant, if not 0, is the index of the controller's image, in which the broker is not fenced.
 	Grant uint64 `json:",omitempty"`
+	// Fenced, if not 0, is the index of the voter's image, in which the broker is fenced.
+	Fenced uint64 `json:",omitempty"`
+}
+
+// NewPong returns a voter's response, without a grant.
+func NewPong(term uint64, image *meta.Image, p Process) Pong {
+	if b, ok := image.Broker(p.ID); ok && b.Epoch == p.Epoch && b.Fenced {
+		return Pong{Term: term, Fenced: image.Index}
+	}
+	return Pong{Term: term}
 }
 
 // Round collects the responses to one Ping, which goes to all its voters.
@@ -57,6 +67,8 @@ type Round struct {
 type ShortLease struct {
 	expiry time.Duration
 	voters []int32
+	// fenced and granted are the highest Pong.Fenced and the Pong.Grant of the last resumption.
+	fenced, granted uint64
 }
 
 // Expiry returns when the lease ends, or 0 if the broker cannot be fenced early.
@@ -77,6 +89,10 @@ func (l *ShortLease) Begin(now time.Duration, image *meta.Image, self Process, t
 
 // Receive takes a voter's response. If it returns an index, call Resume once the broker has the roles of that image.
 func (l *ShortLease) Receive(now time.Duration, r *Round, voter int32, pong Pong) (index uint64) {
+	// A broker whose port refuses connections is fenced under a valid lease, and gets no metadata that says so.
+	if pong.Fenced > l.granted {
+		l.fenced, l.expiry = max(l.fenced, pong.Fenced), min(l.expiry, now)
+	}
 	if r.terms[voter] = pong.Term; pong.Grant != 0 && pong.Term > r.grant.Term {
 		r.grant = pong
 	}
@@ -98,14 +114,14 @@ func (l *ShortLease) Receive(now time.Duration, r *Round, voter int32, pong Pong
 	return r.grant.Grant
 }
 
-// Resume starts the lease that the controller has granted in a round, unless a later round has taken effect.
+// Resume starts the lease that the controller has granted in a round, unless a later round or fencing has taken effect.
 func (l *ShortLease) Resume(r *Round) {
 	switch expiry := r.sent + r.lease(); {
-	case expiry <= l.expiry:
+	case expiry <= l.expiry, r.grant.Grant < l.fenced:
 	case len(r.Voters) < votersMin:
 		*l = ShortLease{}
 	default:
-		l.expiry, l.voters = expiry, r.Voters
+		l.expiry, l.voters, l.granted = expiry, r.Voters, r.grant.Grant
 	}
 }
 

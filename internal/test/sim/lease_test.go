@@ -24,7 +24,7 @@ func (p *process) pingVoters() {
 			if !voter.witness.Record(w.now, voter.quorum.Image(), round.Ping) {
 				return
 			}
-			pong := controller.Pong{Term: voter.quorum.Raft.BasicStatus().GetTerm()}
+			pong := controller.NewPong(voter.quorum.Raft.BasicStatus().GetTerm(), voter.quorum.Image(), round.Process)
 			if voter.controls() {
 				pong.Grant = voter.controller.Grant(voter.quorum.Image(), round.Process)
 			}
