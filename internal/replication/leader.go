@@ -55,6 +55,8 @@ type remote struct {
 	// joinBy, while in the future, makes the high watermark wait for it so that it can be proposed for the ISR.
 	joinBy time.Duration
 	stall  stallWatch
+	// otherRack says that it is not in the leader's rack.
+	otherRack bool
 }
 
 func (p *partition) lead() {
@@ -132,6 +134,7 @@ func (l *leader) reconcile() {
 	}
 	for _, r := range l.remotes {
 		log, _ := m.Log(r.broker)
+		r.otherRack = n.rackOf(r.broker) != n.rackOf(n.options.NodeID)
 		if r.inISR, r.made = slices.Contains(m.ISR, r.broker), log.Made; r.inISR && l.proposal == nil {
 			r.stall.removed = false
 		}

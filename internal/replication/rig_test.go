@@ -35,6 +35,7 @@ type rig struct {
 
 type host struct {
 	id        int32
+	rack      *string // from the next start
 	disk      *crash.Disk
 	engine    *engine.Stepper
 	node      *Node // nil while the broker is down
@@ -119,7 +120,7 @@ func (r *rig) epochOf(id int32) int64 {
 
 func (r *rig) start(id int32) {
 	h, logger := r.hosts[id], slog.New(slog.NewTextHandler(r.Output(), nil)).With("node", id)
-	command := meta.StartBroker{ID: id, Host: "h", Port: id, DirectoryID: [16]byte{byte(id)}, MinISR: 2, PreviousEpoch: r.epochOf(id)}
+	command := meta.StartBroker{ID: id, Host: "h", Port: id, Rack: h.rack, DirectoryID: [16]byte{byte(id)}, MinISR: 2, PreviousEpoch: r.epochOf(id)}
 	if r.config.FlushMessages > 1 && r.topic() != nil {
 		command.Unsynced = []meta.TopicID{r.topic().ID}
 	}

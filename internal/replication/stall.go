@@ -19,8 +19,10 @@ const (
 	// A removed follower returns after a probation, which also lasts until probationMin after its last stall. One that
 	// begins within probationMemory of a stall is twice as long as the one before.
 	probationMin    = 2 * time.Second
-	probationMax    = 64 * time.Second
+	probationMax    = 1024 * time.Second
 	probationMemory = 5 * time.Minute
+	// A log returns regardless once it has not stalled for the probation's length, between stallFreeMin and probationMemory.
+	stallFreeMin = 64 * time.Second
 )
 
 // stallWatch is what a leader knows of one follower's pauses. Its times are on Node.running.
@@ -153,16 +155,31 @@ func (l *leader) suspended(r *remote) bool {
 	return !r.inISR && r.stall.removed && r.feed != nil && !l.lags(r)
 }
 
+// rackOf returns a broker's rack, or "".
+func (n *Node) rackOf(broker int32) string {
+	if b, ok := n.image.Broker(broker); ok && b.Rack != nil {
+		return *b.Rack
+	}
+	return ""
+}
+
+// spansRacks reports whether the ISR would survive the loss of any one rack.
+func (l *leader) spansRacks() bool {
+	return slices.ContainsFunc(l.remotes, func(r *remote) bool { return r.inISR && r.otherRack })
+}
+
 // storedByEnough returns the end of the acks=all records that the leader and enough dependable followers have to make up isrFloor.
+// They must be in two racks if the ISR is.
 func (l *leader) storedByEnough() (end int64) {
+	oneRack := !l.spansRacks()
 	for _, r := range l.remotes {
-		holders := 1
+		holders, enoughRacks := 1, oneRack
 		for _, other := range l.remotes {
 			if other.end >= r.end && l.dependable(other) {
-				holders++
+				holders, enoughRacks = holders+1, enoughRacks || other.otherRack
 			}
 		}
-		if holders >= l.isrFloor() {
+		if holders >= l.isrFloor() && enoughRacks {
 			end = max(end, r.end)
 		}
 	}
@@ -215,10 +232,11 @@ func (l *leader) completesReassignment(r *remote) bool {
 // heldBack reports whether r has to wait with its return to the ISR. It does not if the others need it.
 func (l *leader) heldBack(r *remote) bool {
 	n := l.p.node
-	if !r.stall.removed || n.settings.StallMax == 0 || !n.onProbation(r.broker) || len(l.p.meta.ISR) < l.isrFloor() {
+	if !r.stall.removed || n.settings.StallMax == 0 || !n.onProbation(r.broker) || len(l.p.meta.ISR) < l.isrFloor() || r.otherRack && !l.spansRacks() {
 		return false
 	}
-	if n.running-r.stall.stalledAt >= probationMax { // the logs that still stall may be on another disk
+	stallFree := min(max(n.probations[r.broker].length, stallFreeMin), probationMemory)
+	if n.running-r.stall.stalledAt >= stallFree { // the logs that still stall may be on another disk
 		return false
 	}
 	return r.stall.stalled || !l.completesReassignment(r) && !slices.ContainsFunc(l.remotes, func(other *remote) bool {

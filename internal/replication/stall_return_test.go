@@ -18,7 +18,7 @@ func (r *rig) setStallMax(limit time.Duration) {
 	r.leader().node.settings = r.settings
 }
 
-// removeThird leaves broker 3 caught up, and outside the ISR for the longest probation.
+// removeThird leaves broker 3 caught up, and outside the ISR for stallFreeMin.
 func (r *rig) removeThird() {
 	r.Helper()
 	r.produceFor(time.Second, time.Hour, 3)
@@ -32,11 +32,11 @@ func TestFollowerWithOccasionalPausesReturns(t *testing.T) {
 	r := newStallRig(t, nil)
 	r.removeThird()
 	for range 3 {
-		r.pass(probationMax / 4)
+		r.pass(stallFreeMin / 4)
 		r.expectISR(1, 2)
 		r.produceFor(2*testStallMax, time.Hour, 3)
 	}
-	r.pass(probationMax / 4)
+	r.pass(stallFreeMin / 4)
 	r.expectISR(1, 2, 3)
 }
 
@@ -48,7 +48,7 @@ func TestHealthyLogReturnsWhileAnotherOfItsBrokerStalls(t *testing.T) {
 			r.leader().node.noteStall(3)
 		}
 	}
-	stallOther(probationMax - probationMin)
+	stallOther(stallFreeMin - probationMin)
 	r.expectISR(1, 2)
 	stallOther(2 * probationMin)
 	r.expectISR(1, 2, 3)
@@ -156,9 +156,9 @@ func TestSlowFollowerReturnsOnlyIfTheOthersAreAsSlow(t *testing.T) {
 	}
 }
 
-func TestSlowFollowerStaysOutAfterTheLongestProbation(t *testing.T) {
+func TestSlowFollowerStaysOutAfterALongProbation(t *testing.T) {
 	r := newStallRig(t, nil)
-	if _, changes := r.produceFor(probationMax+2*probationMin, 500*time.Millisecond, 3); changes != 1 {
+	if _, changes := r.produceFor(stallFreeMin+2*probationMin, 500*time.Millisecond, 3); changes != 1 {
 		t.Errorf("%d ISR changes", changes)
 	}
 }
@@ -230,6 +230,26 @@ func TestProbationGoesOnIfAReturnWouldNotHelp(t *testing.T) {
 		l := r.leader().node.partitions[0].leader
 		if change(l); !l.heldBack(l.remote(3)) {
 			t.Errorf("broker 3 may return although %s", name)
+		}
+	}
+}
+
+func TestFollowerThatKeepsStallingRarelyReturns(t *testing.T) {
+	for _, period := range []time.Duration{10 * time.Second, 70 * time.Second, 4 * time.Minute} {
+		r := newStallRig(t, nil)
+		r.removeThird()
+		n := r.leader().node
+		l, returns := n.partitions[0].leader, 0
+		pass := func(d time.Duration) { n.now, n.running = n.now+d, n.running+d }
+		for n.now < 2*time.Hour {
+			if pass(period); !l.heldBack(l.remote(3)) && n.now > time.Hour {
+				returns++
+			}
+			l.remote(3).stall.stalledAt = n.running
+			n.noteStall(3)
+		}
+		if pass(probationMemory); returns == 0 || returns > 4 || l.heldBack(l.remote(3)) {
+			t.Errorf("a stall every %v: %d returns in the second hour; held back after the stalls ended: %t", period, returns, l.heldBack(l.remote(3)))
 		}
 	}
 }

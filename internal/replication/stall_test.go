@@ -253,7 +253,7 @@ func TestRestartEndsTheProbation(t *testing.T) {
 
 func (r *rig) extendProbation(broker int32) {
 	p := r.leader().node.probations[broker]
-	p.beganAt, p.length = r.now, probationMax
+	p.beganAt, p.length = r.now, stallFreeMin
 	r.leader().node.probations[broker] = p
 }
 
@@ -349,8 +349,8 @@ func TestProbationHoldsOnlyAFollowerThatWasRemovedForAStall(t *testing.T) {
 
 func TestProbationIsBoundedAndForgotten(t *testing.T) {
 	n := newStallRig(t, nil).leader().node
-	for range 10 {
-		n.now += probationMax
+	for range 20 {
+		n.now += probationMemory
 		n.noteStall(3)
 	}
 	longest := n.probations[3].length
