@@ -22,7 +22,7 @@ var (
 	durationFlag     = flag.Duration("duration", 0, "add faults until the run has lasted this long")
 	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
-	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,restore,unmount,clone,store,")+"flip,network,power,wipe,reassign", "kinds of fault: process, network, power, wipe, flip, reassign, restore, unmount, clone, store")
+	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,slow,restore,unmount,clone,store,")+"flip,network,power,wipe,reassign", "kinds of fault: process, slow, network, power, wipe, flip, reassign, restore, unmount, clone, store")
 	transactionsFlag = flag.Bool("transactions", true, "add a transactional producer")
 	settingsFlag     = flag.String("set", "", "more broker settings as name=value, separated by spaces")
 	compactFlag      = flag.Bool("compact", false, "use a compacted topic")

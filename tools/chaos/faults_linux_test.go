@@ -41,6 +41,7 @@ func (l *lab) steps() map[string][]drill.Step {
 		},
 		"power":    {l.cutAllPower, l.cutAllPower, drill.Overlap(2*session, power, split)},
 		"restore":  {drill.RestoreStale(true, l.cutPower), drill.RestoreStale(true, l.cutPower), drill.RestoreStale(false, l.cutPower)},
+		"slow":     {slowDown(drill.Leader), slowDown(drill.Follower), slowDown(drill.Controller)},
 		"unmount":  {unmount},
 		"clone":    {clone},
 		"store":    {l.swapStore},
