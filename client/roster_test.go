@@ -21,14 +21,13 @@ type fakeCluster struct {
 	frozen   bool
 	watching map[net.Conn]string
 	lag      map[string]uint64 // of a broker's index
-	delay    time.Duration     // of every response
 	readTime time.Duration     // of a Produce
 	produced int
 }
 
 func (f *fakeCluster) send(c net.Conn, address string, header wire.Header, m wire.Message) {
 	if !f.frozen || address != "a" {
-		time.AfterFunc(f.delay, func() { _, _ = c.Write(new(wire.Codec).AppendFrame(nil, header, m)) })
+		go func() { _, _ = c.Write(new(wire.Codec).AppendFrame(nil, header, m)) }()
 	}
 }
 
@@ -217,16 +216,19 @@ func TestClientNeverPrefersALaggingBroker(t *testing.T) {
 	})
 }
 
-func TestSlowLoadsFinishWhileMetadataKeepsChanging(t *testing.T) {
+func TestSlowLoadIsAbandonedOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c := dialFakeCluster(t)
-		<-time.After(time.Second)
-		for range 50 {
-			f.announce(func() { f.delay = 2 * fencedTimeout })
-			<-time.After(100 * time.Millisecond)
-		}
-		if index := c.metadata.current.Load().index; index < 120 {
-			t.Errorf("the client is at index %d of 150", index)
+		var m metadataCache
+		m.init(nil, nil)
+		asked := ""
+		err := m.inTurn(t.Context(), "a", func(ctx context.Context, address string) error {
+			asked += address
+			m.origin.Store(&rosterOrigin{address: string(min(address[0]+1, 'd')), index: 1})
+			pause(ctx, time.Second)
+			return ctx.Err()
+		})
+		if err != nil || asked != "ab" {
+			t.Errorf("asked the brokers %q: %v", asked, err)
 		}
 	})
 }
