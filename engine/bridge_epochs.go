@@ -6,9 +6,10 @@ import "ringlog/record"
 // log could not be led or appended to.
 const epochStepMax = 16
 
-// noteSkippedEpochs takes the leader epochs that begin in a corrupt range from what is left of its headers. After a crash
-// the manifest may lack them, and the log would then reject every intact copy of the range. REQUIRES: f is pinned.
+// noteSkippedEpochs guesses the leader epochs that begin in a corrupt range from what is left of its headers, so that
+// replicas with an intact copy still match this log. After a crash the manifest may lack them. REQUIRES: f is pinned.
 func (r *recovery) noteSkippedEpochs(j *job, f *segmentFile, from, to mark) error {
+	r.noteGuess(from.offset, to.offset)
 	reader := segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}}
 	next, err := reader.View(to.position, record.HeaderBytes, f.prepared)
 	if err != nil {
@@ -55,4 +56,31 @@ func (r *recovery) epochsKnownBelow() int64 {
 		return 0
 	}
 	return r.checkpoint.EpochsBelow
+}
+
+// hasFalseEpoch reports whether an intact batch that ends at the position end begins a leader epoch that never was.
+// Trusting it would make every later batch look stale. REQUIRES: f is pinned.
+func (r *recovery) hasFalseEpoch(j *job, f *segmentFile, batch record.Batch, end, limit int64) (isFalse bool, err error) {
+	m, base, epoch, previous := r.manifest, batch.BaseOffset(), batch.LeaderEpoch(), r.log.lastEpoch()
+	if epoch <= previous || epoch == epochAt(m.Epochs, base+1) {
+		return false, nil
+	}
+	if m.Start <= base && base < m.Segments[len(m.Segments)-1].BaseOffset { // a roll saves the epochs of its segment
+		return true, nil
+	}
+	refutes := func(next record.Batch) bool {
+		return next.BaseOffset() == batch.LastOffset()+1 && previous <= next.LeaderEpoch() && next.LeaderEpoch() < epoch
+	}
+	if header := r.walker.view(end); len(header) >= record.HeaderBytes && !refutes(header) {
+		return false, nil
+	}
+	reader := segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}}
+	_, err = reader.Walk(end, limit, func(next record.Batch) bool {
+		isFalse = refutes(next)
+		return false
+	})
+	if err == nil {
+		reader.Release()
+	}
+	return isFalse, err
 }

@@ -3,7 +3,6 @@ package engine
 import (
 	"slices"
 	"testing"
-	"time"
 )
 
 func TestRecoveryKeepsAnEpochThatBeginsWithACorruptBatch(t *testing.T) {
@@ -54,7 +53,7 @@ func TestRecoveryBoundsTheEpochOfACorruptLastBatch(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.fill(1, 1000)
-		r.pass(10 * time.Second) // a checkpoint covers the batch
+		r.checkpointWithoutEpochs()
 		want := slices.Clone(r.log.epochs)
 		if epochBits != 0 {
 			want = want[:1]

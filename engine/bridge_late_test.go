@@ -49,6 +49,7 @@ func TestDamageBehindTheCheckpointCostsNoMoreThanItself(t *testing.T) {
 		{"its length", 10, 0x40},
 		{"its magic", 16, 0x01},
 		{"its base offset", 7, 0x80},
+		{"its leader epoch", 15, 0x04},
 	} {
 		t.Run(test.tells, func(t *testing.T) {
 			r, d := crashRig(t, LogConfig{}, withoutJournal)

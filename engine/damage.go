@@ -97,6 +97,7 @@ func (l *Log) keepDamages() {
 	}
 	clear(l.damages[len(kept):])
 	l.damages = kept
+	l.dropGuesses()
 	l.noteDamages()
 }
 

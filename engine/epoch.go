@@ -57,6 +57,7 @@ func (l *Log) cutEpochs(offset int64) {
 	n := len(l.epochs)
 	for n > 0 && l.epochs[n-1].Start >= offset {
 		n--
+		l.replication.epochUnconfirmed = false
 	}
 	l.epochs = l.epochs[:n]
 }
@@ -119,10 +120,17 @@ func (l *Log) status() LogStatus {
 
 // epochsBelow is the offset below which the manifest has every epoch.
 func (l *Log) epochsBelow() int64 {
+	below := l.durable
+	if r := &l.replication; r.enabled && r.epochUnconfirmed && len(l.epochs) > 0 {
+		below = min(below, l.epochs[len(l.epochs)-1].Start)
+	}
+	for _, r := range l.side.epochsGuessed {
+		below = min(below, r.From)
+	}
 	for _, e := range l.epochs {
 		if !slices.Contains(l.side.epochsSaved, e) {
-			return min(e.Start, l.durable)
+			return min(e.Start, below)
 		}
 	}
-	return l.durable
+	return below
 }

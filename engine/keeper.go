@@ -43,6 +43,7 @@ type keeper struct {
 	retention  timer
 	ticker     checkpointTick
 	retainer   retentionTick
+	epochs     epochSaver
 	removals   removalQueue
 	removing   bool
 	pause      sleeper        // of the job that removes, while nothing is due
@@ -78,6 +79,7 @@ func (checkpointTick) expire(s *shard) {
 	if k.dirty {
 		k.wantCheckpoint(s)
 	}
+	k.epochs.start(s)
 	s.reserve.keep()
 	s.files.shrink(s)
 }

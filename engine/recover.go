@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -30,6 +31,9 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 		return err
 	}
 	r.checkpoint, r.hasCheckpoint = l.shard.keeper.checkpointOf(l, m)
+	for _, d := range m.Damages {
+		r.noteGuess(d.From, d.To)
+	}
 	if r.missing == nil {
 		// The state "cutting" stays in every manifest until the cut is done. What
 		// lies above the cut may be destroyed in any part, so it is not looked at.
@@ -83,6 +87,10 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	if !l.active.Sealed {
 		l.active.AppendedMillis = r.lastAppend()
 	}
+	if err := r.forgetLostEpochs(j); err != nil {
+		return err
+	}
+	l.replication.epochUnconfirmed = r.lastEpochUnconfirmed()
 	l.quarantineAbsent()
 	if err := l.loadTail(j, &r.walker); err != nil {
 		return err
@@ -126,6 +134,7 @@ type recovery struct {
 	following     bool         // the replica is shown what the scan accepts: it has seen all below replayed
 	restoredFrom  int64        // following: the snapshot that it began with, or the log's begin
 	replayed      int64
+	lastBase      int64   // base offset of the last batch that the scan has accepted
 	refused       []int64 // snapshots that could not be used
 	merge         *merge  // the journal's part of the log, while that is merged; nil when the log is opened
 }
@@ -384,7 +393,8 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 	l.takeEpochs(r.manifest.Epochs, x.NextOffset)
 	interval := int64(l.config.IndexIntervalBytes)
 	limit := r.expect(f)
-	return r.walker.walk(j, f, position, limit, func(batch record.Batch, _ int64) bool {
+	var failed error
+	end, reason, err = r.walker.walk(j, f, position, limit, func(batch record.Batch, at int64) bool {
 		candidate := plan.Batch{
 			BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch(),
 			Next: x.NextOffset, LastEpoch: l.epochAt(x.NextOffset), Segment: f.BaseOffset,
@@ -393,7 +403,12 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 			return false
 		}
 		if r.merge == nil { // a merge begins in the middle: where an epoch began it cannot know
+			if isFalse, err := r.hasFalseEpoch(j, f, batch, at+int64(len(batch)), limit); isFalse || err != nil {
+				failed = err
+				return false
+			}
 			l.noteEpoch(batch.LeaderEpoch(), batch.BaseOffset())
+			r.lastBase = batch.BaseOffset()
 			r.follow(batch)
 		}
 		x.Add(batch.BaseOffset(), batch.LastOffset()+1, batch.MaxTimestamp(), len(batch), interval)
@@ -403,6 +418,7 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 		l.shard.counters.recoveredBytes.Add(int64(len(batch)))
 		return true
 	})
+	return end, reason, cmp.Or(err, failed)
 }
 
 // expect tells the walker up to where f has batches, as far as checkpoint and journal know, and returns the position above

@@ -60,7 +60,9 @@ func (l *Log) recall() {
 				l.shard.logger.Warn("cannot recheck a range quarantined before the restart", "log", l.label, "offset", d.From, "error", err)
 			}
 		}
-		l.memory.damages = nil
+		if l.memory.damages = nil; l.usable() == nil {
+			l.dropGuesses()
+		}
 		l.jobs--
 	})
 }

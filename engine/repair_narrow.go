@@ -22,10 +22,12 @@ type Defect struct {
 	Header record.Batch
 	// Epochs are those of the log.
 	Epochs Epochs
+	// Guess says which other epochs a patch may have.
+	Guess EpochGuess
 }
 
 func (l *Log) defect(d damage) Defect {
-	return Defect{OffsetRange{d.from.offset, d.to.offset}, d.header, slices.Clone(l.epochs)}
+	return Defect{OffsetRange{d.from.offset, d.to.offset}, d.header, slices.Clone(l.epochs), l.epochGuess(d)}
 }
 
 // Narrow reads the quarantined ranges again, and releases the batches in them that are intact, including those of a

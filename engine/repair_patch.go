@@ -130,10 +130,14 @@ func (p *patcher) fetch(d damage, offset int64) ([]byte, error) {
 	for rest := got.Batches; len(rest) > 0 || next == offset; {
 		var batch record.Batch
 		if batch, rest, err = record.Next(rest); err == nil {
-			err = cmp.Or(batch.Check(), l.follows(batch, next))
+			err = batch.Check()
 		}
-		if err == nil && batch.LastOffset() >= d.to.offset {
+		if err == nil && (batch.BaseOffset() != next || batch.LastOffset() >= d.to.offset) {
 			err = errMisplaced
+		}
+		if err == nil {
+			l.correctEpochs(d, next, batch.LastOffset()+1, batch.LeaderEpoch())
+			err = l.follows(batch, next)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("engine: the patch for offset %d of %s is invalid: %w", next, l.label, err)
@@ -186,7 +190,7 @@ func (p *patcher) prepareLog() error {
 	if l.cleaning.cleaned > 0 || p.compacted {
 		cleaned = max(cleaned, 1) // the log may have compacted batches; see cleanPass.swap
 	}
-	if horizon := earlierHorizon(f.HorizonMillis, p.horizon); err == nil && (cleaned > 0 || horizon != f.HorizonMillis) {
+	if horizon := earlierHorizon(f.HorizonMillis, p.horizon); err == nil && (cleaned > 0 || horizon != f.HorizonMillis || l.hasUnsavedEpochs()) {
 		l.cleaning.cleaned, f.HorizonMillis = cleaned, horizon
 		l.publishState()
 		err = p.saveManifest()
@@ -270,6 +274,7 @@ func (p *patcher) writeBlocks(file disk.File, size, position int64, batches []by
 }
 
 func (p *patcher) done(d damage) {
+	p.log.dropGuesses()
 	p.patched = append(p.patched, OffsetRange{d.from.offset, d.to.offset})
 	p.job.shard.counters.patches.Add(1)
 }

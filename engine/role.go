@@ -92,6 +92,9 @@ type LogState struct {
 	LeaderOnlyEnd int64
 	// AwaitedEnd is the same for produces without it.
 	AwaitedEnd int64
+	// EpochUnconfirmed says that recovery found the last epoch only in a batch header, where corruption may have raised it.
+	// It is cleared when the log leads or matches its leader.
+	EpochUnconfirmed bool
 }
 
 // logReplication connects a log to the code that replicates it.
@@ -105,6 +108,8 @@ type logReplication struct {
 	role          Role
 	unstored      deque[unstoredBatch]
 	readErrors    readErrors
+
+	epochUnconfirmed bool // see LogState; owned by the shard
 
 	mu      sync.Mutex
 	wanted  Role
@@ -181,6 +186,7 @@ func (l *Log) takeRole() {
 	if role.Epoch != r.role.Epoch {
 		r.leaderOnlyEnd, r.awaitedEnd = 0, 0
 	}
+	r.epochUnconfirmed = r.epochUnconfirmed && role.Kind == RoleFollower && !role.Matched
 	r.role, l.epochLead = role, role.Epoch
 	l.step(Event{Kind: EventRole, Role: &r.role})
 	if replaced {
@@ -212,7 +218,7 @@ func (l *Log) publishState() {
 	state := LogState{
 		Frontiers: l.frontiers(), Role: r.role, Epochs: r.state.Epochs, Stored: l.durable, TailStart: l.tail.startOffset(l),
 		Cleaned: l.cleaning.cleaned, Err: l.usable(), Damage: r.readErrors.persistent, NoSpace: r.noSpace, LeaderOnlyEnd: r.leaderOnlyEnd,
-		AwaitedEnd: r.awaitedEnd,
+		AwaitedEnd: r.awaitedEnd, EpochUnconfirmed: r.epochUnconfirmed,
 	}
 	if l.config.relaxed() {
 		state.Stored = l.written

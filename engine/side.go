@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"time"
 
 	"ringlog/engine/disk"
@@ -44,6 +43,8 @@ type logSide struct {
 	remembered  int64 // offset of the newest snapshot that a start can surely use; 0 when there is none
 	missedBelow int64 // end of the last range that the replica was not shown; see Log.miss
 	retry       timer
+
+	epochsGuessed []OffsetRange // see EpochGuess
 }
 
 // expire goes on with what a full disk held up.
@@ -250,7 +251,7 @@ func (l *Log) runSeal(j *job) error {
 // saveEpochs makes sure that the manifest has every epoch: an index lets
 // recovery skip the batches in which it would find them. REQUIRES: metaLock.
 func (l *Log) saveEpochs(j *job) error {
-	if slices.Equal(l.epochs, l.side.epochsSaved) {
+	if !l.hasUnsavedEpochs() {
 		return nil
 	}
 	return l.writeManifest(j)

@@ -1,0 +1,80 @@
+package engine
+
+import (
+	"slices"
+
+	"ringlog/engine/segment"
+)
+
+// A range that recovery finds corrupt above the checkpoint's EpochsBelow has only guessed leader epochs, and a patch
+// replaces them by those of its batches. Until then EpochsBelow stays at that range, so a restart does not confirm the guess.
+
+// EpochGuess says which leader epochs a quarantined range may have. The zero value allows only those of the log.
+type EpochGuess struct {
+	OffsetRange
+	// Max is the epoch of the batches after the range, or the highest possible one at the end of the log.
+	Max int32
+}
+
+// Correct returns epochs in which the offsets [from, to) have epoch, if the guess allows that. It does not modify its argument.
+func (g EpochGuess) Correct(epochs Epochs, from, to int64, epoch int32) Epochs {
+	if from < g.From || to > g.To || from >= to || epoch > g.Max || epoch < max(epochAt(epochs, from), 0) {
+		return epochs
+	}
+	corrected := slices.DeleteFunc(slices.Clone(epochs), func(e segment.Epoch) bool { return e.Start >= from })
+	later := slices.DeleteFunc(slices.Clone(epochs), func(e segment.Epoch) bool { return e.Start <= to })
+	for _, e := range append(Epochs{{Epoch: epoch, Start: from}, {Epoch: epochAt(epochs, to+1), Start: to}}, later...) {
+		if e.Epoch > corrected.Last() {
+			corrected = append(corrected, e)
+		}
+	}
+	return corrected
+}
+
+// noteGuess marks the epochs of the corrupt offsets [from, to) as guessed, as far as the checkpoint does not confirm them.
+func (r *recovery) noteGuess(from, to int64) {
+	if from = max(from, r.epochsKnownBelow()); from < to {
+		r.log.side.epochsGuessed = append(r.log.side.epochsGuessed, OffsetRange{from, to})
+	}
+}
+
+func (d damage) overlaps(r OffsetRange) bool { return d.from.offset < r.To && r.From < d.to.offset }
+
+// dropGuesses forgets the guessed ranges that are no longer quarantined.
+func (l *Log) dropGuesses() {
+	if len(l.memory.damages) > 0 { // they are not quarantined again yet
+		return
+	}
+	l.side.epochsGuessed = slices.DeleteFunc(l.side.epochsGuessed, func(r OffsetRange) bool {
+		return !slices.ContainsFunc(l.damages, func(d damage) bool { return d.overlaps(r) })
+	})
+}
+
+func (l *Log) epochGuess(d damage) EpochGuess {
+	to := d.from.offset
+	for next := &d; next != nil && slices.ContainsFunc(l.side.epochsGuessed, next.overlaps); next = l.damageAt(to) {
+		to = next.to.offset
+	}
+	switch r := (OffsetRange{d.from.offset, to}); to {
+	case r.From:
+		return EpochGuess{}
+	case l.next.offset:
+		return EpochGuess{r, max(l.lastEpoch(), l.epochLead)}
+	default:
+		return EpochGuess{r, l.epochAt(to + 1)}
+	}
+}
+
+// correctEpochs gives the offsets [from, to) of d the epoch that a copy has for them, if theirs is a guess.
+func (l *Log) correctEpochs(d damage, from, to int64, epoch int32) {
+	if len(l.side.epochsGuessed) > 0 && to > l.start {
+		l.epochs = l.epochGuess(d).Correct(l.epochs, from, to, epoch)
+		l.cutEpochs(l.next.offset)
+	}
+}
+
+// lastEpochUnconfirmed reports whether neither the checkpoint nor a second intact batch confirms the last leader epoch.
+func (r *recovery) lastEpochUnconfirmed() bool {
+	epochs := r.log.epochs
+	return len(epochs) > 0 && epochs[len(epochs)-1].Start >= max(r.epochsKnownBelow(), r.lastBase)
+}

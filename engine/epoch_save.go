@@ -1,0 +1,60 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"ringlog/engine/segment"
+)
+
+// epochSavePause spreads the manifest writes of a shard after a failover of many partitions.
+const epochSavePause = 100 * time.Millisecond
+
+// epochSaver writes new leader epochs to the manifests in the background. Until then only the batches have them, outside
+// their checksums.
+type epochSaver struct {
+	queue []LogID
+	timer timer
+}
+
+// start queues the logs with unsaved epochs, unless the previous round is still running.
+func (e *epochSaver) start(s *shard) {
+	if len(e.queue) > 0 {
+		return
+	}
+	for _, l := range s.logs {
+		if l.hasUnsavedEpochs() {
+			e.queue = append(e.queue, l.id)
+		}
+	}
+	e.schedule(s)
+}
+
+func (e *epochSaver) schedule(s *shard) {
+	if len(e.queue) > 0 {
+		s.timers.set(&e.timer, s.now+epochSavePause, e)
+	}
+}
+
+func (e *epochSaver) expire(s *shard) {
+	for len(e.queue) > 0 {
+		l := s.names[e.queue[0]]
+		if e.queue = e.queue[1:]; l != nil && s.owns(l) && l.sealed == nil && l.hasUnsavedEpochs() && !s.outOfSpace() {
+			l.remember()
+			break
+		}
+	}
+	e.schedule(s)
+}
+
+func (l *Log) hasUnsavedEpochs() bool { return !slices.Equal(l.epochs, l.side.epochsSaved) }
+
+// forgetLostEpochs removes the epochs whose batches a crash has lost from the manifest. Their offsets may get another
+// epoch now, which the next recovery would take for corruption.
+func (r *recovery) forgetLostEpochs(j *job) error {
+	l := r.log
+	if l.fence != nil || !slices.ContainsFunc(l.side.epochsSaved, func(e segment.Epoch) bool { return e.Start >= l.next.offset }) {
+		return nil
+	}
+	return r.replaceManifest(j)
+}
