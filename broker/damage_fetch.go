@@ -111,7 +111,20 @@ type rangeFetcher struct {
 
 func (f *rangeFetcher) target(defect engine.Defect, offset, to int64) repair.Target {
 	return repair.Target{OffsetRange: engine.OffsetRange{From: offset, To: min(to, defect.To)}, Start: f.situation.Own.Start,
-		Epochs: defect.Epochs, Header: defect.Header}
+		Epochs: defect.Epochs, Header: defect.Header, Guess: defect.Guess}
+}
+
+// defectAt returns the part within r of the defect that has offset, or all of r if it has been repaired meanwhile.
+func defectAt(defects []engine.Defect, offset int64, r engine.OffsetRange) engine.Defect {
+	repaired := engine.Defect{OffsetRange: r}
+	for _, d := range defects {
+		if d.From <= offset && offset < d.To {
+			d.From, d.To = max(d.From, r.From), min(d.To, r.To)
+			return d
+		}
+		repaired.Epochs = d.Epochs
+	}
+	return repaired
 }
 
 // patch returns only after its last fetch, which writes to rejected. The engine does not wait for that if the disk fails.
@@ -142,6 +155,7 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 			continue
 		}
 		target := f.target(defect, offset, r.To)
+		target.Matched = source.ID != repair.Store
 		got, err := f.read(ctx, source.ID, engine.OffsetRange{From: first, To: target.To})
 		if err == nil && !f.keepsDeletions(first, got.Cleaned) {
 			err = errors.New("compaction has moved on")
@@ -158,8 +172,6 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 			f.rejected[source.ID], err = f.rejected[source.ID].Union(givenUp), fmt.Errorf("%w: an operator has given them up", repair.ErrMismatch)
 		case err == nil:
 			return got, nil
-		case f.situation.YieldsTo(source.ID, repair.Between(defect.From, defect.To), err):
-			err = errors.New("its copy has another leader epoch, so this log will be replaced from an intact in-sync replica")
 		case errors.Is(err, repair.ErrMismatch):
 			f.rejected[source.ID] = f.rejected[source.ID].Union(repair.Between(defect.From, defect.To))
 		case source.ID == repair.Store && !(tier.IsDamage(err) && f.rejectInStore(ctx, first, defect.To)):

@@ -282,15 +282,13 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 		return t.Markers()
 	}
 	defects, err := store.Narrow(ctx, x.log.ID(), false)
-	var epochs engine.Epochs
 	for _, d := range defects {
-		epochs = d.Epochs
 		if repair.HeldNoMarker(d) {
 			t.DataOnly = t.DataOnly.Union(repair.Between(d.From, d.To))
 		}
 	}
 	for offset := state.From; err == nil && offset < state.To && !t.Settled(); {
-		offset, err = f.followTransactions(ctx, &t, epochs, max(offset, x.log.Frontiers().Start), state.To)
+		offset, err = f.followTransactions(ctx, &t, defects, max(offset, x.log.Frontiers().Start), state.To)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -299,7 +297,7 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 }
 
 // followTransactions shows t the next batches from offset on, and returns the offset after them.
-func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transactions, epochs engine.Epochs, offset, end int64) (next int64, err error) {
+func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transactions, defects []engine.Defect, offset, end int64) (next int64, err error) {
 	var got engine.PatchBatches
 	source := repair.Store // or any other that is not a witness
 	if r, accepted := t.Accepted.Find(offset); accepted {
@@ -307,7 +305,7 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 	} else if gap, isLost := t.Lost.Find(offset); isLost {
 		return gap.To, nil
 	} else if r, elsewhere := f.plan.Available.Find(offset); elsewhere {
-		got, err = f.fetch(ctx, engine.Defect{OffsetRange: r, Epochs: epochs}, offset)
+		got, err = f.fetch(ctx, defectAt(defects, offset, r), offset)
 	} else {
 		for _, r := range f.situation.Own.Quarantined { // a read from memory would go on into it
 			if r.From > offset {

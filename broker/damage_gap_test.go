@@ -376,7 +376,7 @@ func TestAcceptGapFailsIfARepairFails(t *testing.T) {
 func TestGapIncludesWhatACopyOnlySeemsToHave(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
-			record.Batch(response[8:]).SetLeaderEpoch(77)
+			record.Batch(response[8:]).SetBaseOffset(77)
 			return response, nil
 		})
 		c.lose(2, 1, 2, 3)

@@ -98,7 +98,7 @@ func judgeDamage(name PartitionName, p *meta.Partition, self int32, logs map[int
 }
 
 // lastingRejections leaves out the leader, except in gaps. Its log can replace a follower's even if its batches do not fit
-// there, as when corruption has destroyed the follower's only record of where a leader epoch begins.
+// there.
 func lastingRejections(rejected map[int32]repair.Ranges, leader int32, gaps repair.Ranges) map[int32]repair.Ranges {
 	if len(rejected[leader]) > 0 {
 		rejected = maps.Clone(rejected)

@@ -13,9 +13,6 @@ import (
 // ErrMismatch is returned for batches that cannot be the ones that the damaged log had.
 var ErrMismatch = errors.New("the copy has other records")
 
-// errOtherEpoch is the ErrMismatch of a batch that fits except for its leader epoch.
-var errOtherEpoch = fmt.Errorf("%w", ErrMismatch)
-
 // Target is the part of a damaged log that batches are fitted to.
 type Target struct {
 	engine.OffsetRange
@@ -24,6 +21,11 @@ type Target struct {
 	Epochs engine.Epochs
 	// Header is engine.Defect.Header.
 	Header record.Batch
+	// Guess is engine.Defect.Guess.
+	Guess engine.EpochGuess
+	// Matched says that the source is a replica, and that both logs are prefixes of the leader's. If their epochs differ,
+	// then one of them is corrupt.
+	Matched bool
 }
 
 // Fit returns batches that begin at t.From and end at or before t.To, made from consecutive batches of another copy of
@@ -42,16 +44,20 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 		if base > next && base <= t.Start && base < t.To {
 			fitted, next = t.appendEmpty(fitted, next, base, record.NoSequence), base
 		}
+		if end > t.Start {
+			t.Epochs = t.Guess.Correct(t.Epochs, next, end, batch.LeaderEpoch())
+		}
 		epoch, epochEnd := t.epochAt(max(next, min(t.Start, end-1)))
 		switch {
 		case base > next || end <= next:
 			return nil, fmt.Errorf("%w: its batch at offset %d does not follow offset %d", ErrMismatch, base, next-1)
-		case base < next && hasRecordFrom(batch, next), end <= batch.LastOffset() && base == next && hasRecordFrom(batch, end):
+		case base < next && hasRecordFrom(batch, next), end <= batch.LastOffset() && base == next && hasRecordFrom(batch, end),
+			end > epochEnd && hasRecordFrom(batch, epochEnd):
 			return nil, fmt.Errorf("%w: its batch at offset %d has other boundaries", ErrMismatch, base)
 		case contradicts(t.Header, batch):
 			return nil, fmt.Errorf("%w: its batch at offset %d has another checksum and timestamp", ErrMismatch, base)
-		case batch.LeaderEpoch() != epoch || end > epochEnd:
-			return nil, fmt.Errorf("%w: offset %d has leader epoch %d there and %d here", errOtherEpoch, next, batch.LeaderEpoch(), epoch)
+		case (batch.LeaderEpoch() != epoch || end > epochEnd) && !t.Matched && !identifies(t.Header, batch):
+			return nil, fmt.Errorf("%w: offset %d has leader epoch %d there and %d here", ErrMismatch, next, batch.LeaderEpoch(), epoch)
 		case isGapBatch(batch): // Extend would make it an ordinary empty batch
 			fitted = t.appendEmpty(fitted, next, end, batch.BaseSequence())
 		case base < next:
@@ -60,6 +66,7 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 			if end <= batch.LastOffset() {
 				batch.Extend(int32(end - 1 - base))
 			}
+			batch.SetLeaderEpoch(epoch)
 			fitted = append(fitted, batch...)
 		}
 		next = end
@@ -68,6 +75,11 @@ func (t Target) Fit(data []byte) (fitted []byte, err error) {
 		return nil, fmt.Errorf("no batch at offset %d", t.From)
 	}
 	return fitted, nil
+}
+
+// identifies reports whether the stored header of a corrupt batch has the offset and the checksum of batch.
+func identifies(header, batch record.Batch) bool {
+	return header != nil && header.BaseOffset() == batch.BaseOffset() && header.CRC() == batch.CRC()
 }
 
 // contradicts reports whether the stored header of a corrupt batch is that of another batch. Corruption that changes

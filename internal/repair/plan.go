@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -72,12 +71,6 @@ func (s *Situation) Plan() Plan {
 		}
 	}
 	return p
-}
-
-// YieldsTo reports whether a replica still counts as a copy of offsets although Target.Fit has failed with err. No checksum
-// covers a batch's leader epoch, so the damaged log's epochs may be the wrong ones. Replacing the log corrects them.
-func (s *Situation) YieldsTo(id int32, offsets Ranges, err error) bool {
-	return errors.Is(err, errOtherEpoch) && len(offsets.Within(s.Gaps)) == 0 && s.mayReplace(id)
 }
 
 // mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.

@@ -100,7 +100,7 @@ func TestFitFollowsOffsetsAndEpochs(t *testing.T) {
 		"a hole":                   {0, nil, []record.Batch{batchOf(11, 20, 9, 3, 1)}, ""},
 		"an epoch issued twice":    {0, corrupt, []record.Batch{batchOf(10, 20, 10, 3, 2)}, ""},
 	} {
-		target := Target{engine.OffsetRange{From: 10, To: 30}, c.start, engine.Epochs{{Epoch: 3}, {Epoch: 5, Start: 20}}, c.header}
+		target := Target{OffsetRange: engine.OffsetRange{From: 10, To: 30}, Start: c.start, Epochs: engine.Epochs{{Epoch: 3}, {Epoch: 5, Start: 20}}, Header: c.header}
 		fitted, err := target.Fit(slices.Concat(c.source...))
 		got := ""
 		for _, b := range split(t, fitted) {
@@ -109,5 +109,32 @@ func TestFitFollowsOffsetsAndEpochs(t *testing.T) {
 		if got != c.want || errors.Is(err, ErrMismatch) != (c.want == "") {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
+	}
+}
+
+func TestFitResolvesDifferentEpochs(t *testing.T) {
+	guess := engine.EpochGuess{OffsetRange: engine.OffsetRange{From: 10, To: 20}, Max: 5}
+	for name, c := range map[string]struct {
+		target       Target
+		source, want int32 // 0 for a mismatch
+	}{
+		"the store against a known epoch":  {Target{}, 4, 0},
+		"the store against a guess":        {Target{Guess: guess}, 4, 4},
+		"the store with too high an epoch": {Target{Guess: guess}, 6, 0},
+		"the store with too low an epoch":  {Target{Guess: guess}, 2, 0},
+		"the store with the same checksum": {Target{Header: batchOf(10, 20, 10, 3, 1)}, 4, 3},
+		"a replica against a known epoch":  {Target{Matched: true}, 4, 3},
+		"a replica against a guess":        {Target{Matched: true, Guess: guess}, 5, 5},
+		"a replica with other records":     {Target{Matched: true, Guess: guess, Header: batchOf(10, 20, 10, 3, 2)}, 4, 0},
+	} {
+		c.target.OffsetRange, c.target.Epochs = guess.OffsetRange, engine.Epochs{{Epoch: 3}, {Epoch: 5, Start: 20}}
+		fitted, err := c.target.Fit(batchOf(10, 20, 10, c.source, 1))
+		if c.want == 0 && !errors.Is(err, ErrMismatch) || c.want > 0 && !slices.Equal(fitted, batchOf(10, 20, 10, c.want, 1)) {
+			t.Errorf("%s: %x, %v", name, fitted, err)
+		}
+	}
+	across := Target{OffsetRange: guess.OffsetRange, Epochs: engine.Epochs{{Epoch: 3}, {Epoch: 5, Start: 15}}, Matched: true}
+	if _, err := across.Fit(batchOf(10, 20, 10, 3, 1)); !errors.Is(err, ErrMismatch) {
+		t.Errorf("a batch with records in two epochs: %v", err)
 	}
 }
