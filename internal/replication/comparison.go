@@ -176,6 +176,8 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 	switch common := c.commonEnd(s, other); {
 	case c.givenUp(s) || planted.ElectWithoutComparing.On() || other.HighWatermark > common:
 		return false
+	case c.mayDivergeFalsely(s, common) && c.shared(other, common):
+		return false
 	case s.HighWatermark > common:
 		return true
 	case s.Start < other.Start && !c.reviewing():
@@ -185,6 +187,17 @@ func (c comparison) supersedes(s, other *LogSummary) bool {
 	}
 	// The logs diverge. A higher last epoch is not enough: a still later leader may have committed the records of other.
 	return s.Epochs.Last() > other.Epochs.Last() && s.Epochs.Last() >= c.knownEpoch(other, s)
+}
+
+// mayDivergeFalsely reports whether s may differ from another log at offset only because its last epoch is corrupt.
+// That is harmless in an eligible replica, which has every committed record.
+func (c comparison) mayDivergeFalsely(s *LogSummary, offset int64) bool {
+	return s.EpochUnconfirmed && offset == s.startOf(s.Epochs.Last()) && !slices.Contains(c.p.ELR, s.Broker) && !c.shared(s, offset)
+}
+
+// shared reports whether another replica has the record that s has at offset.
+func (c comparison) shared(s *LogSummary, offset int64) bool {
+	return slices.ContainsFunc(c.responses, func(other *LogSummary) bool { return other.Broker != s.Broker && commonEnd(s, other) > offset })
 }
 
 // moreReadable reports whether s has the same records as other, and can read more of them.
@@ -198,6 +211,9 @@ func (c comparison) disposable(s, leader *LogSummary) bool {
 	common := c.commonEnd(s, leader)
 	if common == s.End {
 		return true
+	}
+	if c.mayDivergeFalsely(leader, common) {
+		return false
 	}
 	// An election that s missed has skipped at least this far. Restored metadata may no longer show it.
 	proven := leader.below(leader.startOf(s.Epochs.Last() + epochSkipMin))

@@ -7,6 +7,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/planted"
+	"ringlog/meta"
 )
 
 const (
@@ -81,7 +82,7 @@ func (l *Link) open(e *entry) {
 		epoch, end = p.state.Epochs.End(e.epoch, p.state.Next)
 	}
 	if epoch != e.epoch || end < e.end {
-		l.queue(entry{kind: kindDiverged, cursor: e.cursor, epoch: epoch, positions: positions{end: end}})
+		l.queue(entry{kind: kindDiverged, cursor: e.cursor, epoch: epoch, positions: positions{start: p.quarantineEnd(e.end), end: end}})
 		return
 	}
 	r.feed = &feed{
@@ -93,6 +94,17 @@ func (l *Link) open(e *entry) {
 		return
 	}
 	r.feed.start()
+}
+
+// quarantineEnd returns the end of the last quarantined range that begins below offset, or 0. The leader's epochs may be
+// wrong there, so a follower that seems to diverge may have the only copy.
+func (p *partition) quarantineEnd(offset int64) (end int64) {
+	for _, r := range p.log.Quarantined() {
+		if r.From < offset && p.node.image.Finalized(meta.FeatureRangeRepair) {
+			end = r.To
+		}
+	}
+	return end
 }
 
 // start tells the follower that its cursor is accepted. The compacted offset in this entry is only for missesTombstones,

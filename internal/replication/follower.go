@@ -163,7 +163,7 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 			f.update(e, rest[:e.bytes], &frame.group)
 		case e.kind == kindDiverged:
 			_, end := f.p.state.Epochs.End(e.epoch, f.next)
-			f.p.truncate(min(end, e.end))
+			f.p.truncate(min(end, e.end), e.start)
 		case e.kind == kindDiffers:
 			f.p.disputeLastEpoch("the leader has other records under the same epoch")
 		case e.kind == kindLacks:
@@ -209,7 +209,7 @@ func (f *follower) update(e *entry, data []byte, group *engine.AppendGroup) {
 			return
 		case base < f.next:
 			if batch = emptyRemainder(batch, f.next); batch == nil {
-				p.truncate(base)
+				p.truncate(base, 0)
 				return
 			}
 		}
@@ -256,10 +256,14 @@ func (l *Link) finishAppend(frame *Frame) {
 	frame.Release()
 }
 
-// truncate removes the part of the log that diverges from the leader's.
-func (p *partition) truncate(offset int64) {
+// truncate removes the part of the log that diverges from the leader's. quarantineEnd is that of the leader.
+func (p *partition) truncate(offset, quarantineEnd int64) {
 	n, s := p.node, &p.state
 	if p.disputeTruncation(offset) {
+		return
+	}
+	if offset < quarantineEnd {
+		p.setAsideAndRewind(offset, salvage.ReasonDivergence, false, func(error) { p.dispute(offset, p.state.Next) })
 		return
 	}
 	if reason, keep := p.unreviewedSalvage(); keep {

@@ -19,7 +19,7 @@ const (
 	kindProgress                        // follower: start, end and cleaned are stored
 	kindUnwritable                      // follower: as kindProgress, and it cannot store more
 	kindClose                           // either end: the cursor is void
-	kindDiverged                        // leader: epoch ends at end; the cursor is void
+	kindDiverged                        // leader: epoch ends at end, and start is its quarantineEnd; the cursor is void
 	kindUpdate                          // leader: its positions, and bytes of batches
 	// The next kinds need meta.FeatureReviewedReplicas.
 	kindOpenCompared // follower: as kindOpen, with the fingerprint of its record at start

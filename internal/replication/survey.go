@@ -36,6 +36,8 @@ type LogSummary struct {
 	// Insists says that the replica disputes its suffix if a request for a comparison gets no response. Older
 	// releases would wait for ever.
 	Insists bool `json:",omitempty"`
+	// EpochUnconfirmed is that of engine.LogState. It needs meta.FeatureReviewedReplicas.
+	EpochUnconfirmed bool `json:",omitempty"`
 }
 
 // Survey summarizes the local logs. It omits those that are not yet at the requested epoch or, in a leaderless
@@ -63,6 +65,7 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			p.shown = p.shown || p.meta.Leader == meta.NoLeader || asked || reviewed
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
 			summary.KnownEpoch, summary.Led, summary.Unreadable = p.knownEpoch, p.ledEpoch, s.Unreadable
+			summary.EpochUnconfirmed = s.EpochUnconfirmed && n.image.Finalized(meta.FeatureReviewedReplicas)
 			if summary.Peers, summary.Insists = p.peers(), true; p.meta.UncommittedEpoch == 0 {
 				summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
 			}
