@@ -84,3 +84,22 @@ func (r *recovery) hasFalseEpoch(j *job, f *segmentFile, batch record.Batch, end
 	}
 	return isFalse, err
 }
+
+// refutesEpoch reports whether the journal, whose checksums cover the leader epoch, has another one for a scanned batch.
+// It looks only where the epoch changes.
+func (g *merge) refutesEpoch(gen uint64, batch record.Batch) bool {
+	base := batch.BaseOffset()
+	if n := len(g.scanned); n > 0 && g.scanned[n-1].epoch == batch.LeaderEpoch() {
+		return false
+	}
+	for i := g.at; i < len(g.entries); i++ {
+		if e := &g.entries[i]; e.Gen == gen && e.whole && e.FirstOffset <= base && base <= e.LastOffset {
+			for other, rest, err := record.Next(e.data); err == nil; other, rest, err = record.Next(rest) {
+				if other.BaseOffset() == base && other.CRC() == batch.CRC() {
+					return other.LeaderEpoch() != batch.LeaderEpoch()
+				}
+			}
+		}
+	}
+	return false
+}

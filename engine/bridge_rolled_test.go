@@ -62,6 +62,7 @@ func TestDamageAtTheEndOfACompleteSegmentCostsNoMoreThanItself(t *testing.T) {
 			{"its length", 10, 0x40},
 			{"its magic", 16, 0x01},
 			{"its base offset", 7, 0x80},
+			{"its leader epoch", 15, 0x04},
 		} {
 			t.Run(way.name+", "+hit.tells, func(t *testing.T) {
 				r, d := crashRig(t, LogConfig{SegmentBytes: 16 * int64(way.size)}, func(o *Options) { o.JournalBytes = way.journal })

@@ -162,3 +162,18 @@ func TestEpochHistoryWithAFlippedBitCostsAtMostOneBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestEpochHistoryIsRestoredFromTheJournal(t *testing.T) {
+	for n := range 3 {
+		r, d := crashRig(t, LogConfig{}, func(o *Options) { o.JournalBytes = 1 << 20 })
+		all := r.fill(3, 1000)
+		r.killed(d, func(content []byte) {
+			copy(content, slices.Concat(all...)) // as if they had been written back
+			record.Batch(content[n*len(all[0]):]).SetLeaderEpoch(4)
+		})
+		if r.log.lastEpoch() != 0 || len(r.log.Quarantined()) > 0 {
+			t.Fatalf("batch %d: epochs %v; quarantined %v", n, r.log.epochs, r.log.Quarantined())
+		}
+		r.expect(all, r.readAll(0))
+	}
+}

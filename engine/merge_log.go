@@ -56,6 +56,7 @@ type mergeEntry struct {
 type scanned struct {
 	base  int64
 	crc   uint32
+	epoch int32
 	bytes int
 }
 
@@ -240,7 +241,7 @@ func (g *merge) overlap(batch record.Batch) error {
 // note remembers a batch that the scan found.
 func (g *merge) note(batch record.Batch) {
 	if len(g.entries) > 0 {
-		g.scanned = append(g.scanned, scanned{base: batch.BaseOffset(), crc: batch.CRC(), bytes: len(batch)})
+		g.scanned = append(g.scanned, scanned{base: batch.BaseOffset(), crc: batch.CRC(), epoch: batch.LeaderEpoch(), bytes: len(batch)})
 	}
 }
 

@@ -399,7 +399,7 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 			BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch(),
 			Next: x.NextOffset, LastEpoch: l.epochAt(x.NextOffset), Segment: f.BaseOffset,
 		}
-		if !candidate.Follows() || !r.rightEpoch(batch) {
+		if !candidate.Follows() || !r.rightEpoch(batch) || r.merge != nil && r.merge.refutesEpoch(l.gen, batch) {
 			return false
 		}
 		if r.merge == nil { // a merge begins in the middle: where an epoch began it cannot know
