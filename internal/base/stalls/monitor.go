@@ -138,9 +138,13 @@ func (m *Monitor) adjust(now time.Duration) {
 	if requests == 0 {
 		return
 	}
+	keptTenths := int64(9)
+	if 2*latest.Quantile(0.99) < m.recent.Quantile(0.99) {
+		keptTenths = 2 // otherwise a burst of slow requests would hide the stalls of a lighter load for a minute
+	}
 	for class := range m.recent.Counts {
 		// The factor keeps the rounding from erasing single requests at once.
-		m.recent.Counts[class] = m.recent.Counts[class]*9/10 + latest.Counts[class]*1024
+		m.recent.Counts[class] = m.recent.Counts[class]*keptTenths/10 + latest.Counts[class]*1024
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

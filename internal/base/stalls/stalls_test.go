@@ -185,6 +185,26 @@ func TestThresholdFollowsTheP99(t *testing.T) {
 	}
 }
 
+func TestThresholdFallsSoonAfterABurst(t *testing.T) {
+	var recorder stages.Recorder
+	m := NewMonitor(1, &recorder, nil)
+	second := func(requests int, took time.Duration) {
+		for range requests {
+			s := recorder.Begin()
+			s.Arrival.Quota = took
+			s.Finish()
+		}
+		m.adjust(stages.Now())
+	}
+	second(2000, time.Hour)
+	for range 7 {
+		second(200, 0)
+	}
+	if m.threshold == thresholdMax {
+		t.Errorf("the threshold is still %v", m.threshold)
+	}
+}
+
 func TestEveryCauseAndWorkIsDescribed(t *testing.T) {
 	for cause, d := range Descriptions {
 		if d.Meaning == "" || d.Remedy == "" || Describe(d.Name) != d {
