@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"ringlog/internal/base/features"
@@ -20,5 +21,13 @@ func TestNoticesFixture(t *testing.T) {
 	})
 	if err != nil || string(got) != want {
 		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+}
+
+func TestConflictReportFixture(t *testing.T) {
+	const want = `{"node_id":1,"directory":"d","revision":2,"index":3,"summary":"s","replaced":true,"minor":true,"discarded":true}`
+	got, err := json.Marshal(joinRequest{Conflict: &features.MetadataConflict{NodeID: 1, Directory: "d", Revision: 2, Index: 3, Summary: "s", Replaced: true, Minor: true, Discarded: true}})
+	if err != nil || !strings.HasSuffix(string(got), `,"Conflict":`+want+"}") {
+		t.Errorf("got %s, want the conflict %s: %v", got, want, err)
 	}
 }
