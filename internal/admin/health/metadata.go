@@ -143,13 +143,15 @@ func metadataConflicts(f *Facts) (found []Problem) {
 		keep.Steps = []step{manual("stop all nodes"), keep.Steps[len(nodes)], manual("run ringlog cluster recover --join on every other node, and start all nodes")}
 	}
 	for _, c := range all {
+		discard := discardMetadata(c, "you give the changes up")
+		discard.Steps = append(discard.Steps, step{Action: features.ActionStart, Note: "if it is stopped"}.On(c.NodeID))
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),
 			Remedy: fmt.Sprintf("The quorum was probably restored, and lacks these changes; its brokers pause expiry and deny the access that the changes took away. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
 				"To keep them, stop all nodes, run `ringlog cluster recover --data-dir %[3]s` on node %[2]d and `ringlog cluster recover --join --data-dir DIRECTORY` on every other node, and start all nodes. "+
 				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`, and start the node if it is stopped.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
-			Fixes: []fix{keep, discardMetadata(c, "you give the changes up")},
+			Fixes: []fix{keep, discard},
 		})
 	}
 	return found

@@ -28,3 +28,11 @@ func TestDiscardedConflictAsksForAStart(t *testing.T) {
 		t.Errorf("the undecided node: %+v", p)
 	}
 }
+
+// The brokers keep the report of a node that has stopped, and do not learn of a discard there.
+func TestDiscardIsFollowedByAStart(t *testing.T) {
+	found := Judge(Facts{Brokers: []Broker{{MetadataConflicts: []features.MetadataConflict{{NodeID: 3}}}}})
+	if got := found[0].Fixes[1].String(); !strings.HasSuffix(got, "--yes`; start node 3 (if it is stopped)") {
+		t.Error(got)
+	}
+}
