@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"ringlog/engine/journal"
+	"ringlog/engine/segment"
 )
 
 // The explorer finds the copies of an entry by searching the nodes' files for its mark. It does not ask the broker.
@@ -61,14 +62,14 @@ func eachBatch(path string, visit func(batch []byte, position int, intact bool))
 }
 
 // eachJournalEntry walks the frames of a journal, staging or spill file, including those of earlier runs and laps.
-func eachJournalEntry(path string, visit func(logID string, batches []byte)) {
+func eachJournalEntry(path string, visit func(entry journal.Entry, batches []byte)) {
 	data := usedPart(path)
 	for at := 0; at < len(data); at += journal.BlockBytes {
 		store, _ := journal.StoreOf(data[at:])
 		frame, err := journal.Skim(data[at:], store)
 		for i := 0; err == nil && i < frame.Len(); i++ {
 			entry, batches, _ := frame.At(i)
-			visit(hex.EncodeToString(entry.LogID[:]), batches)
+			visit(entry, batches)
 		}
 	}
 }
@@ -103,10 +104,20 @@ func corruptOn(disk string) marks {
 	return corrupt
 }
 
+// generationOf returns 0 if a log's manifest is unreadable. A truncation makes the remaining records durable in the segments
+// and raises the generation, which voids the earlier journal entries.
+func generationOf(log string) uint64 {
+	data, _ := os.ReadFile(filepath.Join(log, manifestFile))
+	if manifest, err := segment.DecodeManifest(data); err == nil {
+		return manifest.Gen
+	}
+	return 0
+}
+
 // copiesOn returns what a disk holds. A journal keeps stale bytes, so it counts only for the marks that journaled
 // accepts. That gets the directory of the log for which they were written.
 func copiesOn(disk string, journaled func(m mark, log string) bool) marks {
-	found := marks{}
+	found, generations := marks{}, map[string]uint64{}
 	for _, path := range slices.Concat(glob(disk, "logs", strings.Repeat("?", 32), "*.log"), glob(disk, "logs", "*.salvage*", "*.log")) {
 		eachBatch(path, func(batch []byte, _ int, intact bool) {
 			if intact {
@@ -115,9 +126,14 @@ func copiesOn(disk string, journaled func(m mark, log string) bool) marks {
 		})
 	}
 	for _, path := range slices.Concat(glob(disk, "logs", "*.journal"), glob(disk, "logs", "*.stage"), glob(disk, "logs", "*.spill")) {
-		eachJournalEntry(path, func(logID string, batches []byte) {
+		kept := strings.HasPrefix(filepath.Base(path), "kept-") // for the operator, not for a replay
+		eachJournalEntry(path, func(entry journal.Entry, batches []byte) {
+			log := filepath.Join(disk, "logs", hex.EncodeToString(entry.LogID[:]))
+			if _, known := generations[log]; !known {
+				generations[log] = generationOf(log)
+			}
 			eachMark(batches, func(m mark, _ int) {
-				if !found[m] && journaled(m, filepath.Join(disk, "logs", logID)) {
+				if !found[m] && (kept || entry.Gen >= generations[log]) && journaled(m, log) {
 					found[m] = true
 				}
 			})

@@ -9,23 +9,25 @@ import (
 	"testing"
 
 	"ringlog/engine/journal"
+	"ringlog/engine/segment"
 )
 
-func TestJournalEntriesOfAFormerReplicaAreNotCopies(t *testing.T) {
+func TestJournalEntriesOfADeletedOrTruncatedLogAreNotCopies(t *testing.T) {
 	for _, file := range []string{journalFile, "shard-0.stage", "log.spill"} {
 		r, n := &run{ledger: newLedger()}, &node{dir: t.TempDir(), disks: []string{"a"}}
 		former, current := [16]byte{1}, [16]byte{2}
 		var frames []byte
-		for i, log := range [][16]byte{former, current, former, current} {
+		for i, log := range [][16]byte{former, current, former, current, current} {
 			var b journal.Builder
 			b.Begin(make([]byte, journal.BlockBytes))
-			b.Entry(journal.Entry{LogID: log})
+			b.Entry(journal.Entry{LogID: log, Gen: []uint64{1, 1, 1, 1, 0}[i]})
 			b.Append([]byte(r.ledger.send(entry{partition: orders}).String()))
 			frames = append(frames, b.Finish(journal.Header{Store: [16]byte{9}, Run: 1, Sequence: uint64(i + 1)})...)
 		}
 		logs := filepath.Join(n.dir, "a", "logs")
 		dir := filepath.Join(logs, hex.EncodeToString(current[:]))
-		if err := errors.Join(emptyDir(dir), os.WriteFile(filepath.Join(dir, manifestFile), []byte(orders.String()), 0o600),
+		manifest := segment.Manifest{Gen: 1, Label: orders.String(), Segments: make([]segment.Summary, 1)}
+		if err := errors.Join(emptyDir(dir), os.WriteFile(filepath.Join(dir, manifestFile), manifest.Encode(), 0o600),
 			os.WriteFile(filepath.Join(logs, file), frames, 0o600)); err != nil {
 			t.Fatal(err)
 		}
