@@ -49,6 +49,9 @@ func (s *Server) protectKeptLogs(ctx context.Context) error {
 func (s *Server) awaitProtection(ctx context.Context) error {
 	logger := ratelog.New(s.config.Logger, 5*ratelog.Interval)
 	defer s.noteWait(nil)
+	if s.cluster != nil {
+		defer s.cluster.SetAwaitedApproval("")
+	}
 	for {
 		access := s.controller.Image().Access()
 		command, err := s.config.security.ProtectKeptLogs(access, s.config.value(meta.ReviewedAccessConfig))
@@ -62,8 +65,10 @@ func (s *Server) awaitProtection(ctx context.Context) error {
 		}
 		logger.Warn("waiting because the cluster does not know this node's logs, whose users and ACLs may be lost", "reason", err)
 		if command == nil {
+			s.cluster.SetAwaitedApproval(security.Approval(access))
 			s.noteWait(&features.StartupWait{NodeID: s.config.nodeID, Reason: err.Error(), Approval: security.Approval(access)})
 		} else {
+			s.cluster.SetAwaitedApproval("")
 			s.noteWait(nil) // only the proposal has failed
 		}
 		select {

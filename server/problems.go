@@ -31,7 +31,7 @@ func (s *Server) healthFacts() *health.Broker {
 	}
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
 		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
-		facts.Unregistered = image.Unregistered()
+		facts.Unregistered, facts.AwaitedApprovals = image.Unregistered(), s.cluster.AwaitedApprovals()
 		if self, registered := image.Broker(s.config.nodeID); registered {
 			facts.Unreachable = slices.DeleteFunc(slices.Clone(self.UnreachablePeers()), func(id int32) bool { return !image.Alive(id) })
 		}

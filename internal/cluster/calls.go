@@ -22,6 +22,7 @@ type peerCalls struct {
 	digest    rpc.Stub[struct{}, digest]
 	revision  rpc.Stub[meta.Revision, bool]
 	notices   rpc.Stub[struct{}, notices]
+	approval  rpc.Stub[struct{}, string]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -40,6 +41,7 @@ func (c *peerCalls) init(n *Node) {
 	c.silence = rpc.Handle(e, rpc.Silence, n.serveSilence)
 	c.revision = rpc.Handle(e, rpc.Revision, n.serveRevision)
 	c.notices = rpc.Handle(e, rpc.Notices, n.serveNotices)
+	c.approval = rpc.Handle(e, rpc.Approval, n.serveApproval)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

@@ -110,6 +110,7 @@ type Node struct {
 	leading   leading
 	strangers strangers
 	conflicts conflicts
+	approvals approvals
 	retiring  sync.Once
 	admitting sync.Mutex // raft takes one membership change at a time
 

@@ -69,5 +69,6 @@ func (n *Node) takeNotices(found notices) {
 func (n *Node) watchNotices() {
 	for sleep(n.ctx, revisionCheckInterval) {
 		n.fetchNotices(n.ctx)
+		n.fetchApprovals(n.ctx)
 	}
 }

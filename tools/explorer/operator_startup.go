@@ -94,8 +94,7 @@ func (o *operator) endWait(s status) bool {
 	return len(refused) > 0
 }
 
-// approveAccess gives nodes the setting that status names, or that a dedicated controller logs. The oracle still checks
-// every user and ACL.
+// approveAccess gives nodes the setting that status names. The oracle still checks every user and ACL.
 func (o *operator) approveAccess(s status) (acted bool) {
 	approve := func(n *node, advice string) {
 		if setting := approval.FindString(advice); setting != "" && o.may(1, "restart node %d with %s", n.ID, setting) {
@@ -109,9 +108,6 @@ func (o *operator) approveAccess(s status) (acted bool) {
 				approve(n, p.Fixes[0].String())
 			}
 		}
-	}
-	for _, n := range o.filter(func(n *node) bool { return n.Running() && !n.isBroker() }) {
-		approve(n, n.lastWords())
 	}
 	return acted
 }

@@ -95,6 +95,8 @@ type Broker struct {
 	Strangers         []features.Stranger         `json:"strangers,omitempty"`
 	// Waiting is all that a node sends while its startup waits for other nodes.
 	Waiting *features.StartupWait `json:"waiting,omitempty"`
+	// AwaitedApprovals are the other nodes that wait for a review of the users and ACLs. They have only NodeID and Approval.
+	AwaitedApprovals []features.StartupWait `json:"awaited_approvals,omitempty"`
 	// Unregistered are the nodes of the whole cluster that have joined it and never finished a startup.
 	Unregistered []int32 `json:"unregistered,omitempty"`
 	// Unreachable are the running brokers that this one cannot connect to.

@@ -19,6 +19,7 @@ var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealth
 		if b.Waiting != nil {
 			reports = append(reports, *b.Waiting)
 		}
+		reports = append(reports, b.AwaitedApprovals...)
 	}
 	return waitProblems(reports, len(f.Waits) > 0)
 }}
@@ -48,11 +49,13 @@ func waitProblems(reports []features.StartupWait, hasController bool) (problems 
 
 func approvalProblem(r features.StartupWait) Problem {
 	fix := lossless("", features.Run("user", "list"), features.Run("acl", "list"),
+		manual("if the node's log says that a user has the bootstrap password, change it unless it was never revoked").On(r.NodeID),
 		manual("check that no revoked password or permission is back; after a change, get the new setting from ringlog cluster status"),
 		manual("set "+r.Approval).On(r.NodeID), features.Step{Action: features.ActionRestart}.On(r.NodeID))
+	reason := cmp.Or(r.Reason, "the cluster has users or ACLs of its own: read the reason in its log, check ringlog user list and ringlog acl list, and restart it with --set "+r.Approval)
 	return Problem{Broker: &r.NodeID, Fixes: []features.Fix{fix},
 		Summary: fmt.Sprintf("node %d waits at startup for a review of the users and ACLs", r.NodeID),
-		Remedy:  "The node has lost its metadata and the cluster does not know its logs. It waits because " + r.Reason + "."}
+		Remedy:  "The node has lost its metadata and the cluster does not know its logs. It waits because " + reason + "."}
 }
 
 // waits is what the reports of waiting nodes say together.

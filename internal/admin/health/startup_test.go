@@ -57,3 +57,11 @@ func TestWaitsInARunningClusterHaveLosslessFixes(t *testing.T) {
 		t.Errorf("the node logs: %s", remedy)
 	}
 }
+
+func TestApprovalThatBrokersPassOnIsOneProblem(t *testing.T) {
+	b := Broker{AwaitedApprovals: []features.StartupWait{{NodeID: 101, Approval: "a=b"}}}
+	found := startupWaitingRule.find(&Facts{Brokers: []Broker{b, b}})
+	if len(found) != 1 || !strings.Contains(found[0].Remedy, "--set a=b") || !strings.Contains(found[0].Fixes[0].String(), "bootstrap password") {
+		t.Errorf("problems: %+v", found)
+	}
+}

@@ -37,6 +37,7 @@ var (
 	History   = define("cluster.history", meta.LevelRecovery, 0, anyNode)
 	Revision  = define("cluster.revision", meta.FeatureRevisions.Level(), 3*time.Second, anyNode)
 	Notices   = define("cluster.notices", meta.FeatureRevisions.Level(), time.Second, anyNode)
+	Approval  = define("cluster.approval", meta.FeatureAdoption.Level(), time.Second, anyNode|readOnly)
 	Ping      = define("cluster.ping", meta.FeatureEarlyFencing.Level(), 0, anyNode|readOnly)
 	Silence   = define("cluster.silence", meta.FeatureEarlyFencing.Level(), time.Second, anyNode|readOnly)
 

@@ -189,3 +189,24 @@ func TestRejoinWithoutMetadataProtectsTheLogs(t *testing.T) {
 	must(t, n.Start(t.Context()))
 	s.run("acl list"+asRescue, "ringlog-kept-logs")
 }
+
+func TestStatusNamesTheApprovalForADedicatedController(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	s := newDedicatedSite(t, 1, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", openToAll)
+	must(t, s.Start(t.Context()))
+	s.activeController()
+	n := s.Controllers[2]
+	s.run("acl create --allow-principal alice --operation read --topic orders", "")
+	// It has the mark of lost metadata and a directory that the cluster does not know, like a founder after a reset.
+	s.Kill()
+	must(t, os.RemoveAll(n.DataDir))
+	s.relaunch(n)
+	s.awaitLog(n, "waiting to join")
+	must(t, errors.Join(os.WriteFile(filepath.Join(n.DataDir, "metadata.lost"), nil, 0o600), s.Controllers[0].Launch(), s.Controllers[1].Launch(), s.Nodes[0].Launch()))
+	s.awaitLog(n, "users or ACLs of its own")
+	s.approveAccess(n)
+	s.eventually("cluster status --json", "set "+n.Argv[len(n.Argv)-1])
+	s.relaunch(n)
+	s.eventually("cluster status", "is healthy")
+}
