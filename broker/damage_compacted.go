@@ -40,7 +40,7 @@ func (f *rangeFetcher) readOtherReplicas(ctx context.Context, copies map[int32][
 		if err != nil {
 			return 0, fmt.Errorf("broker %d: %w", broker, err)
 		}
-		if givenUp := repair.GivenUp(p.Gaps, got.Batches).Within(usable); len(givenUp) > 0 {
+		if givenUp := givenUpIn(p, got.Batches).Within(usable); len(givenUp) > 0 {
 			f.rejected[broker] = f.rejected[broker].Union(givenUp)
 			return offset, nil // the caller reads again
 		}
@@ -57,9 +57,10 @@ func (r *rangeRepairs) announce(id engine.LogID, lost repair.Ranges) {
 }
 
 // missedAcceptance reports whether a compacted log lacks a gap whose markers may have been chosen without it, as after a restore.
+// The same holds for a transaction that it had compacted as committed: it may have removed the older values of its keys.
 func (b *Broker) missedAcceptance(x *damagedLog, s repair.Situation) bool {
 	unannounced := s.Own.Quarantined.Without(b.damage.repairs.of(x.log.ID()).announced)
-	return mayBeCompacted(x, s) && slices.ContainsFunc(x.partition().Gaps, func(g meta.Gap) bool {
+	return mayBeCompacted(x, s) && slices.ContainsFunc(gapsAndAborts(x.partition()), func(g meta.Gap) bool {
 		return len(repair.Between(g.From, g.To).Within(unannounced)) > 0
 	})
 }

@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -255,6 +256,40 @@ func TestNoRefillFromALeaderThatKeepsTheRecordsOfAGap(t *testing.T) {
 		c.lose(2, 3)
 		if pass(30 * time.Second); c.nodes[3].ordersLog() != follower {
 			c.Error("the follower's log was replaced")
+		}
+	})
+}
+
+// A replica has the gap and the compacted record after a second acceptance, or after a patch as the last resort.
+func TestTransactionThatAGapAbortedIsNeitherServedNorCopied(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		c.nodes[2].storeForm('p')
+		c.lose(4, 1, 3)
+		c.elect("orders", 2)
+		pass(30 * time.Second)
+		if c.nodes[1].stored(4) != nil {
+			c.Error("a repair has copied the record")
+		}
+		if got := c.nodes[2].fetch(4, readCommitted); got.Err == nil {
+			c.Error("the record is served")
+		}
+		if found := c.nodes[2].Damage(); !slices.ContainsFunc(found, func(d features.Damage) bool { return d.GivenUp && d.From == 4 }) { // a simulated disk cannot set it aside
+			c.Errorf("the broker reports %+v", found)
+		}
+	})
+}
+
+// The transaction is open, so the first acceptance writes no marker. The second has no witness.
+func TestSecondAcceptanceKeepsATransactionWithoutAMarker(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		for _, witness := range []string{`{"End":7,"Open":{"7":4}}`, `{}`} {
+			c.changeResponses("broker.outcomes", func([]byte) ([]byte, error) { return []byte(witness), nil })
+			if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.Count() != 1 || len(gaps.Aborted) > 0 {
+				c.Fatalf("with the witness %s: %+v, %v", witness, gaps, err)
+			}
+			pass(2 * time.Second)
+			c.lose(5, 1, 2, 3)
 		}
 	})
 }

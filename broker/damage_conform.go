@@ -46,7 +46,7 @@ func (b *Broker) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted rep
 
 // recordGaps stores the lost offsets and their markers in the metadata of a cluster. It precedes their replacement, and
 // returns its number.
-func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, markers []repair.Marker) (acceptance int32, err error) {
+func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gapOutcomes) (acceptance int32, err error) {
 	image := b.Image()
 	if !image.Clustered() {
 		return 0, nil
@@ -60,7 +60,11 @@ func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, markers []repair.
 	for _, r := range lost {
 		command.Gaps = append(command.Gaps, meta.Gap{From: r.From, To: r.To, Epoch: x.partition().LeaderEpoch, Acceptance: acceptance})
 	}
-	for _, m := range markers {
+	for _, d := range outcomes.decided {
+		d.Epoch = x.partition().LeaderEpoch
+		command.Transactions = append(command.Transactions, d)
+	}
+	for _, m := range outcomes.markers {
 		command.Markers = append(command.Markers, meta.GapMarker{Offset: m.Offset, Commit: m.Kind == record.ControlCommit,
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
 	}
@@ -82,7 +86,7 @@ func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, markers []repair.
 // have quarantined those yet.
 func rejectGivenUp(log *engine.Log, p *meta.Partition, batches ...[]byte) error {
 	for _, some := range batches {
-		if givenUp := repair.GivenUp(p.Gaps, some); len(givenUp) > 0 {
+		if givenUp := givenUpIn(p, some); len(givenUp) > 0 {
 			return fmt.Errorf("%w: %s still has offsets %s, which an operator has given up", ErrLogOffline, log.Label(), spansOf(givenUp))
 		}
 	}
@@ -94,8 +98,12 @@ type gapCheck struct {
 	epoch, acceptance int32
 	agreed            repair.Ranges
 	failed            bool
+	// cleaned is the offset below which the log was compacted at the last check.
+	cleaned int64
 	// kept has the offsets whose records were given up and could not be set aside, or quarantined.
 	kept repair.Ranges
+	// revived has the offsets of aborted transactions that were quarantined. See replaceRevived.
+	revived repair.Ranges
 }
 
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
@@ -114,10 +122,10 @@ func (b *Broker) watchGaps() {
 				}
 				check := before[log]
 				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
-					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
+					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last, revived: check.revived}
 				}
 				x := newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
-				err := b.conform(store, &x, &check)
+				err := errors.Join(b.replaceRevived(store, &x, &check), b.conform(store, &x, &check))
 				if err != nil && !check.failed && b.closing.Err() == nil {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
@@ -137,14 +145,12 @@ func (b *Broker) watchGaps() {
 func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (failures error) {
 	readable := x.readable.copyUnder(check.epoch).Readable()
 	check.agreed, check.kept = check.agreed.Within(readable), nil
+	// A restored log may have applied an original marker since.
+	check.agreed, check.cleaned = check.agreed.Without(repair.Between(check.cleaned, x.readable.Cleaned)), x.readable.Cleaned
 	unchecked := readable.Without(check.agreed)
 	var agreed repair.Ranges
 	defer func() { check.agreed = check.agreed.Union(agreed) }()
-	var due repair.Ranges
-	for _, g := range x.partition().Gaps {
-		due = append(due, repair.Between(g.From, g.To).Within(unchecked)...)
-	}
-	for _, r := range due.Union(nil) {
+	for _, r := range offsetsOfGaps(gapsAndAborts(x.partition())).Within(unchecked) {
 		givenUp, err := b.findGivenUp(x, r)
 		for _, part := range givenUp {
 			if err == nil {
@@ -153,6 +159,7 @@ func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (
 			if err == nil {
 				b.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
 				err = store.Discard(b.closing, x.log.ID(), part)
+				check.revived = check.revived.Union(abortedOffsets(x.partition()).Within(repair.Ranges{part}))
 			}
 			if err != nil {
 				check.kept = check.kept.Union(repair.Ranges{part})
@@ -167,7 +174,7 @@ func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (
 
 // findGivenUp returns the parts of r in which a log has what a gap has replaced. They end before any batch of a later epoch.
 func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.Ranges, err error) {
-	gaps, epoch := x.partition().Gaps, int32(0)
+	gaps, epoch := gapsAndAborts(x.partition()), int32(0)
 	for _, g := range gaps {
 		if g.From < r.To && g.To > r.From {
 			epoch = max(epoch, g.Epoch)
@@ -179,7 +186,7 @@ func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.
 		if cancel(); err != nil {
 			return nil, err
 		}
-		found = found.Union(repair.GivenUp(gaps, batches))
+		found = found.Union(givenUpIn(x.partition(), batches))
 		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
 			if batch.LeaderEpoch() > epoch {
 				r.To = min(r.To, batch.BaseOffset())

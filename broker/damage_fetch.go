@@ -165,7 +165,7 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 		}
 		var givenUp repair.Ranges
 		if err == nil {
-			givenUp = repair.GivenUp(f.damaged.partition().Gaps, got.Batches)
+			givenUp = givenUpIn(f.damaged.partition(), got.Batches)
 		}
 		switch {
 		case len(givenUp) > 0:
@@ -234,10 +234,8 @@ func (b *Broker) repairsRanges() bool {
 func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
 	p := x.partition()
 	s := repair.Situation{Own: x.readable.copyUnder(p.LeaderEpoch), Others: make(map[int32]repair.Copy), Compacted: p.Compacted.Offset}
-	for _, g := range p.Gaps {
-		s.Gaps = append(s.Gaps, repair.Between(g.From, g.To)...)
-	}
-	s.Gaps = s.Gaps.Union(nil)
+	s.Gaps = offsetsOfGaps(p.Gaps)
+	s.Aborted, s.Follows = abortedOffsets(p), p.Leader != b.options.NodeID
 	s.Own.Matched = s.Own.Matched || b.options.Cluster == nil
 	for broker, log := range logs {
 		if broker != b.options.NodeID && b.repairsRanges() {

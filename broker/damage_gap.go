@@ -51,7 +51,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(rangesOf(q.Within))) > 0 {
 		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
 	}
-	markers, undecided, err := f.gapMarkers(ctx, store)
+	outcomes, undecided, err := f.gapMarkers(ctx, store)
 	if errors.Is(err, repair.ErrNoRoomForMarkers) {
 		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
 	}
@@ -61,7 +61,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 	if err != nil || q.DryRun {
 		return gaps, err
 	}
-	if err := f.fillGaps(store, markers); err != nil {
+	if err := f.fillGaps(store, outcomes); err != nil {
 		return gaps, err
 	}
 	b.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
@@ -178,7 +178,7 @@ func (f *rangeFetcher) probe(ctx context.Context, store *engine.Engine) error {
 }
 
 // fillGaps patches the leader's log. It goes on if the request is canceled, because a large segment takes a while.
-func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) error {
+func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) error {
 	b, x, lost := f.broker, f.damaged, f.plan.Missing
 	// A replaced log, or a copy that could not be used, may have records at these offsets.
 	if err := b.setAsideOnOthers(x.topic, x.Partition, lost); err != nil {
@@ -187,7 +187,7 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) e
 	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
 		return err
 	}
-	acceptance, err := b.recordGaps(x, lost, markers)
+	acceptance, err := b.recordGaps(x, lost, outcomes)
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, markers []repair.Marker) e
 				return engine.PatchBatches{}, ErrNotLeader
 			}
 			if gap, isLost := lost.Find(max(offset, f.situation.Own.Start)); isLost {
-				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(markers, acceptance), Cleaned: state.Cleaned}, nil
+				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(outcomes.markers, acceptance), Cleaned: state.Cleaned}, nil
 			}
 			return f.fetch(ctx, defect, offset)
 		}})
@@ -255,22 +255,22 @@ func (b *Broker) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Wi
 
 // gapMarkers returns the transaction markers that the lost offsets need. It reads the log up to the end of the transactions
 // that reach into them, unless the log has none.
-func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]repair.Marker, []repair.Undecided, error) {
+func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) (gapOutcomes, []repair.Undecided, error) {
 	b, x := f.broker, f.damaged
 	state, err := store.ReplicaState(ctx, x.log.ID())
 	if err != nil {
-		return nil, nil, err
+		return gapOutcomes{}, nil, err
 	}
 	accepted, kept, err := b.acceptedBefore(x, f.plan.Missing)
-	t := repair.Transactions{Lost: f.plan.Missing.Without(accepted), Accepted: accepted, Kept: kept}
+	t := repair.Transactions{Lost: f.plan.Missing.Without(accepted), Accepted: accepted, Kept: kept, Earlier: b.decidedBefore(x)}
 	if t.Reopen(f.situation.UnfitGaps()); err != nil || len(t.Lost) == 0 {
-		return kept, nil, err
+		return gapOutcomes{markers: kept}, nil, err
 	}
 	t.Compacted = mayBeCompacted(x, f.situation)
 	witnesses, errs := b.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
 	for _, broker := range slices.Concat([]int32{b.options.NodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
 		if err := errs[broker]; err != nil {
-			return nil, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
+			return gapOutcomes{}, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
 		}
 		if w := witnesses[broker]; w != nil {
 			w.Broker, state.Transactional = broker, state.Transactional || w.Transactional
@@ -279,7 +279,7 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 		}
 	}
 	if !state.Transactional && (state.Complete || len(f.plan.Available) == 0) {
-		return t.Markers()
+		return outcomesOf(&t)
 	}
 	defects, err := store.Narrow(ctx, x.log.ID(), false)
 	for _, d := range defects {
@@ -291,9 +291,9 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) ([]
 		offset, err = f.followTransactions(ctx, &t, defects, max(offset, x.log.Frontiers().Start), state.To)
 	}
 	if err != nil {
-		return nil, nil, err
+		return gapOutcomes{}, nil, err
 	}
-	return t.Markers()
+	return outcomesOf(&t)
 }
 
 // followTransactions shows t the next batches from offset on, and returns the offset after them.

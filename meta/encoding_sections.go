@@ -39,6 +39,7 @@ var sections = []section{
 	{42, FeatureEarlyFencing, hasSessionTimeout, encodeSessionTimeout, decodeSessionTimeout},
 	{44, FeatureLostLogs, hasReachedOffsets, encodeReachedOffsets, decodeReachedOffsets},
 	{45, FeatureRangeRepair, hasGaps, encodeGaps, decodeGaps},
+	{46, FeatureRangeRepair, hasGapTransactions, encodeGapTransactions, decodeGapTransactions},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

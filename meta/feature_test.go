@@ -41,7 +41,7 @@ func TestNothingIsAddedToAReleasedLevel(t *testing.T) {
 
 func TestEveryCommandNamesItsFeature(t *testing.T) {
 	files, _ := filepath.Glob("*.go")
-	var declared []string
+	declared := []string{"RecordGaps with transactions"} // the only command with a second kind
 	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
 		if err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// GapsMax bounds Partition.Gaps, and Partition.GapMarkers.
+// GapsMax bounds Partition.Gaps, Partition.GapMarkers and Partition.GapTransactions.
 const GapsMax = 16384
 
 // Gap is a range of offsets [From, To) that an operator has given up. Records that were written there up to the leader
@@ -46,11 +46,18 @@ type RecordGaps struct {
 	Gaps []Gap
 	// Markers ascend, and are all that Gaps have.
 	Markers []GapMarker
+	// Transactions are those that this acceptance has decided.
+	Transactions []GapTransaction
 }
 
 const kindRecordGaps commandKind = 117
 
-func (RecordGaps) kind() commandKind { return kindRecordGaps }
+func (command RecordGaps) kind() commandKind {
+	if len(command.Transactions) > 0 {
+		return kindRecordGapOutcomes
+	}
+	return kindRecordGaps
+}
 
 func (command RecordGaps) partition() (TopicID, int32) { return command.Topic, command.Partition }
 
@@ -68,10 +75,11 @@ func (command RecordGaps) apply(c *change) (Result, error) {
 			gaps = slices.DeleteFunc(gaps, func(g Gap) bool { return g.To <= command.Start })
 			markers = slices.DeleteFunc(markers, func(m GapMarker) bool { return m.Offset < command.Start })
 		}
-		if max(len(gaps), len(markers)) > GapsMax {
-			return fmt.Errorf("%w: a partition can have at most %d gaps, and as many transaction markers in them; delete the first ones with ringlog topic trim", ErrInvalidRequest, GapsMax)
+		transactions := command.withTransactions(p.GapTransactions)
+		if max(len(gaps), len(markers), len(transactions)) > GapsMax {
+			return fmt.Errorf("%w: a partition can have at most %d gaps, and as many transactions that reach into them; delete the first ones with ringlog topic trim", ErrInvalidRequest, GapsMax)
 		}
-		p.Gaps, p.GapMarkers = gaps, markers
+		p.Gaps, p.GapMarkers, p.GapTransactions = gaps, markers, transactions
 		return nil
 	})
 }
@@ -82,6 +90,9 @@ func (command RecordGaps) encode(e *encoder) {
 	e.signed(command.Start)
 	e.gaps(command.Gaps)
 	e.gapMarkers(command.Markers)
+	if len(command.Transactions) > 0 {
+		e.gapTransactions(command.Transactions)
+	}
 }
 
 func decodeRecordGaps(d *decoder) Command {

@@ -41,7 +41,7 @@ func TestGapMarkersAreReplacedAndBounded(t *testing.T) {
 	r := newRestarted(t, LevelMax, -1)
 	r.reviewed()
 	record := func(start, from, to int64, markers ...GapMarker) error {
-		return r.try(RecordGaps{r.image.topics[0].ID, 0, start, []Gap{{from, to, 100, 1}}, markers})
+		return r.try(RecordGaps{r.image.topics[0].ID, 0, start, []Gap{{from, to, 100, 1}}, markers, nil})
 	}
 	if err := errors.Join(record(0, 4, 9, GapMarker{Offset: 4, Commit: true}, GapMarker{Offset: 6}), record(0, 6, 9, GapMarker{Offset: 7})); err != nil {
 		t.Fatal(err)
@@ -63,15 +63,43 @@ func TestGapMarkersAreReplacedAndBounded(t *testing.T) {
 }
 
 func TestGapsFormat(t *testing.T) {
-	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5, 6}}, []GapMarker{{301, true, 7, 8, 9, 10}}}
+	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5, 6}}, []GapMarker{{301, true, 7, 8, 9, 10}}, nil}
+	var section encoder
+	encodeGaps(&section, &Image{topics: []*Topic{{Partitions: []Partition{{}, {Gaps: command.Gaps, GapMarkers: command.Markers}}}}})
+	expectGapsFormat(t, "testdata/gaps-8.hex", command, section.dst)
+}
+
+func expectGapsFormat(t *testing.T, fixture string, command RecordGaps, section []byte) {
 	frame := AppendCommand(nil, command)
 	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
 		t.Errorf("the command is read as %+v: %v", decoded, err)
 	}
-	var section encoder
-	encodeGaps(&section, &Image{topics: []*Topic{{Partitions: []Partition{{}, {Gaps: command.Gaps, GapMarkers: command.Markers}}}}})
-	got := fmt.Sprintf("%x\n%x\n", frame, section.dst)
-	if want, err := os.ReadFile("testdata/gaps-8.hex"); err != nil || got != string(want) {
+	got := fmt.Sprintf("%x\n%x\n", frame, section)
+	if want, err := os.ReadFile(fixture); err != nil || got != string(want) {
 		t.Errorf("the stored format changed (%v):\n%s", err, got)
 	}
+}
+
+func TestGapTransactionsAreKeptAndBounded(t *testing.T) {
+	r := newRestarted(t, LevelMax, -1)
+	r.reviewed()
+	record := func(start, last int64, count int) error {
+		return r.try(RecordGaps{Topic: r.image.topics[0].ID, Start: start, Gaps: []Gap{{8, 9, 100, 1}}, Transactions: slices.Repeat([]GapTransaction{{Last: last}}, count)})
+	}
+	if err := errors.Join(record(0, 4, 1), record(0, 0, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if stored, err := DecodeImage(AppendImage(nil, r.image)); err != nil || !slices.Equal(stored.topics[0].Partitions[0].GapTransactions, []GapTransaction{{Last: 4}}) {
+		t.Errorf("the snapshot lacks the transaction: %v", err)
+	}
+	if full, trimmed := record(4, 7, GapsMax), record(5, 7, GapsMax); !errors.Is(full, ErrInvalidRequest) || trimmed != nil {
+		t.Errorf("one too many: %v; after a trim: %v", full, trimmed)
+	}
+}
+
+func TestGapTransactionsFormat(t *testing.T) {
+	command := RecordGaps{TopicID{1}, 2, 3, []Gap{{300, 400, 5, 6}}, []GapMarker{{Offset: 301}}, []GapTransaction{{7, 8, 9, 400, 5, true}}}
+	var section encoder
+	encodeGapTransactions(&section, &Image{topics: []*Topic{{Partitions: []Partition{{}, {GapTransactions: command.Transactions}}}}})
+	expectGapsFormat(t, "testdata/gap-transactions-8.hex", command, section.dst)
 }

@@ -55,6 +55,8 @@ type Partition struct {
 	Gaps []Gap `json:",omitempty"`
 	// GapMarkers are the transaction markers in Gaps, in no order.
 	GapMarkers []GapMarker `json:",omitempty"`
+	// GapTransactions are the transactions that reach into Gaps, in no order.
+	GapTransactions []GapTransaction `json:",omitempty"`
 	// Logs has the log of each of Replicas.
 	Logs []ReplicaLog `json:",omitempty"`
 	// ELR are replicas outside the ISR that still hold all committed records and may lead (KIP-966).

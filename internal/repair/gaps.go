@@ -22,10 +22,7 @@ func GivenUp[G ~gap](gaps []G, batches []byte) (found Ranges) {
 	if len(gaps) == 0 || len(batches) < record.HeaderBytes {
 		return nil
 	}
-	first, last := record.Batch(batches).BaseOffset(), int64(-1)
-	for batch, rest, err := record.Next(batches); err == nil; batch, rest, err = record.Next(rest) {
-		last = batch.LastOffset()
-	}
+	first, last := record.Batch(batches).BaseOffset(), lastOffset(batches)
 	for _, listed := range gaps {
 		g := gap(listed)
 		if g.To <= first || g.From > last {
@@ -39,6 +36,14 @@ func GivenUp[G ~gap](gaps []G, batches []byte) (found Ranges) {
 		}
 	}
 	return found
+}
+
+func lastOffset(batches []byte) int64 {
+	last := int64(-1)
+	for batch, rest, err := record.Next(batches); err == nil; batch, rest, err = record.Next(rest) {
+		last = batch.LastOffset()
+	}
+	return last
 }
 
 // precedes reports whether a batch that overlaps a gap has something that the gap has replaced.

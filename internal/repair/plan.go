@@ -37,6 +37,11 @@ type Situation struct {
 	MayBeCompacted bool
 	// Announced has the gaps whose markers were chosen for the damaged log as it is now.
 	Announced Ranges
+	// Aborted has the offsets, outside Gaps, of the transactions that acceptances have aborted. A log that had compacted one as
+	// committed lacks the older values of its keys. So a follower takes no patch there, and waits for a refill.
+	Aborted Ranges
+	// Follows says that the damaged log does not lead.
+	Follows bool
 	// Rejected has the offsets for which a copy has supplied other records or corrupt ones.
 	Rejected map[int32]Ranges
 	// Uncommitted allows offsets above either high watermark.
@@ -76,7 +81,7 @@ func (s *Situation) Plan() Plan {
 // mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.
 func (s *Situation) mayReplace(id int32) bool {
 	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Gaps: s.Gaps, MayBeCompacted: s.MayBeCompacted, Uncommitted: true}
-	swapped.Others[id] = s.Own
+	swapped.Others[id], swapped.Aborted, swapped.Follows = s.Own, s.Aborted, !s.Follows
 	return id != Store && len(s.Rejected[id]) == 0 && swapped.Own.End >= s.Own.Quarantined[len(s.Own.Quarantined)-1].To && len(swapped.assign().Missing) == 0
 }
 
@@ -91,6 +96,9 @@ func (s *Situation) assign() (p Plan) {
 			if s.KeepsDeletions(r.From, r.To, other.Cleaned) {
 				usable = append(usable, r)
 			}
+		}
+		if s.Follows && s.MayBeCompacted {
+			usable = usable.Without(s.Aborted)
 		}
 		if usable = usable.Without(s.UnfitGaps()).Within(other.Readable()).Without(s.Rejected[id]); !s.Uncommitted {
 			usable = usable.Within(Between(0, min(s.Own.Committed, other.Committed)))

@@ -12,7 +12,7 @@ import (
 // Producer 1 has a marker in the gap [2, 4), at the offset where a restored replica remembers producer 2's abort.
 func TestReopenedGapKeepsItsOutcomes(t *testing.T) {
 	kept := Marker{Offset: 3, Kind: record.ControlAbort, ProducerID: 1}
-	x := Transactions{Accepted: Between(2, 4), Kept: []Marker{kept},
+	x := Transactions{Accepted: Between(2, 4), Kept: []Marker{kept}, Earlier: []Decision{{ProducerID: 1, Through: 4}},
 		Witnesses: []Witness{{End: 4, Aborted: []engine.AbortedTxn{{ProducerID: 2, First: 1, Last: 3}}}}}
 	x.Reopen(Between(2, 4))
 	x.steps = map[int64][]step{

@@ -57,6 +57,8 @@ type Transactions struct {
 	// batches are added like readable ones.
 	Accepted Ranges
 	Kept     []Marker
+	// Earlier has the decisions of all earlier acceptances. Markers puts the new ones in Decided, without their epoch.
+	Earlier, Decided []Decision
 	// DataOnly has lost offsets that are known to have held no marker.
 	DataOnly  Ranges
 	Witnesses []Witness
@@ -69,7 +71,7 @@ type Transactions struct {
 	gaps  int              // that have been passed
 }
 
-// Reopen lets earlier gaps take further markers, for the transactions that have none in Kept. It precedes AddCopies.
+// Reopen lets earlier gaps take further markers, for the transactions that are not in Earlier. It precedes AddCopies.
 func (t *Transactions) Reopen(gaps Ranges) {
 	t.reopened = t.Accepted.Within(gaps)
 	for _, m := range t.Kept {
@@ -102,7 +104,7 @@ func (t *Transactions) add(batch record.Batch, e evidence) {
 	if n := len(steps) - 1; n >= 0 && s.run {
 		s.Serial = steps[n].Serial
 	}
-	if n := len(steps) - 1; n >= 0 && steps[n].gaps == s.gaps && steps[n].run {
+	if n := len(steps) - 1; n >= 0 && steps[n].run && (steps[n].gaps == s.gaps || len(t.gapsAfter(&steps[n], s.first)) == 0) {
 		s.committed = s.committed || steps[n].committed
 		s.first, steps = steps[n].first, steps[:n] // the run goes on, or this marker ends it
 	}
@@ -143,7 +145,7 @@ func (t *Transactions) Markers() (markers []Marker, undecided []Undecided, err e
 	// Consumers take a producer's records for aborted until they meet the marker, so it must be where the index has it.
 	for _, w := range t.Witnesses {
 		for _, a := range w.Aborted {
-			if _, lost := free.Find(a.Last); lost && !slices.ContainsFunc(markers, func(m Marker) bool { return m.Offset == a.Last }) {
+			if _, lost := free.Find(a.Last); lost && t.mayAbortAt(a.ProducerID, a.Last) && !slices.ContainsFunc(markers, func(m Marker) bool { return m.Offset == a.Last }) {
 				m := Marker{ProducerID: a.ProducerID}
 				for _, s := range t.steps[a.ProducerID] {
 					if s.Offset < a.Last {
@@ -189,10 +191,11 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 			}
 			continue
 		}
-		between := t.Lost.Within(Between(s.Offset, before))
-		if _, kept := t.Accepted.Find(before); len(between) == 0 || kept && len(between.Without(t.reopened)) == 0 {
+		between := t.gapsAfter(s, before)
+		if len(between) == 0 {
 			continue
 		}
+		t.Decided = append(t.Decided, Decision{ProducerID: s.ProducerID, First: s.first, Last: s.Offset, Through: between[len(between)-1].To})
 		for _, m := range aborts {
 			if m.ProducerID == s.ProducerID && s.Offset < m.Offset && m.Offset < before {
 				following, before, guessed = fateAbort, m.Offset, false
@@ -205,6 +208,7 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 				continue // no marker was lost
 			}
 			own, undecided = fateAbort, append(undecided, Undecided{s.ProducerID, s.first, s.Offset})
+			t.Decided[len(t.Decided)-1].Aborted = true
 		} else if own != fateCommit {
 			continue // its marker is among aborts, or follows the gap
 		}
@@ -222,6 +226,9 @@ func (t *Transactions) decide(steps []step, aborts []Marker) (needed []wanted, u
 
 // witnessed returns the fate of a run according to a replica that has compacted it, or has seen the offsets up to end.
 func (t *Transactions) witnessed(s *step, end int64) (_ fate, known bool) {
+	if slices.ContainsFunc(t.Earlier, func(d Decision) bool { return d.Aborted && covers(d, s) }) {
+		return 0, false // whatever a restored replica knows
+	}
 	if s.committed {
 		return fateCommit, true
 	}

@@ -69,7 +69,7 @@ func (d *Damage) Offsets() string {
 func (d *Damage) Remedy() string {
 	switch {
 	case d.GivenUp:
-		return "These offsets are an accepted gap. The replica still has their records, serves none of them, and cannot set them aside: " + d.Error +
+		return "These offsets are an accepted gap, or a transaction that one has aborted. The replica still has their records, serves none of them, and cannot set them aside: " + d.Error +
 			". Free space on its disk, or correct that error. The broker keeps trying."
 	case d.State == DamageChecking:
 		return "The broker is looking for an intact replica."

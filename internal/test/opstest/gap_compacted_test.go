@@ -14,6 +14,7 @@ import (
 
 // One broker has compacted a transaction that overwrites a key. Then all lose its marker and forget its outcome.
 func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
+	const lostAgain = "the others lose the gap during the restore of "
 	for name, c := range map[string]struct {
 		compactor int
 		outcome   kgo.TransactionEndTry
@@ -21,6 +22,8 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 	}{
 		"a follower has committed": {1, kgo.TryCommit, false}, "the leader has committed": {0, kgo.TryCommit, false},
 		"the leader has aborted": {0, kgo.TryAbort, false}, "a restored replica has committed": {1, kgo.TryCommit, true},
+		lostAgain + "the leader": {0, kgo.TryCommit, true},
+		lostAgain + "a follower": {1, kgo.TryCommit, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.SoakOnly(t)
@@ -70,7 +73,15 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 			if c.restored {
 				g.stopInSync()
 				g.restore()
+				again := strings.HasPrefix(name, lostAgain)
+				if again {
+					flipBit(t, "orders", 3, g.Nodes[1-c.compactor].DataDir)
+					flipBit(t, "orders", 3, g.Nodes[2].DataDir)
+				}
 				must(t, g.Start(t.Context()))
+				if again {
+					g.eventually("topic accept-gap orders -p 0 --offsets 3 --yes", "Gave up")
+				}
 				g.awaitTotal("ringlog_replication_repairs_total", 1)
 			}
 			for id := range int32(3) {
