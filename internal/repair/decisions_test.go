@@ -106,3 +106,18 @@ func TestCompactedFollowerTakesNoPatchOfAnAbortedTransaction(t *testing.T) {
 		t.Error("the leader waits for a follower that waits for it")
 	}
 }
+
+// The run at offset 0 shares the outcome of the marker at offset 5. A restored witness knows what the gap [1, 4) once had.
+func TestRestoredWitnessChangesNoDecision(t *testing.T) {
+	for kind, x := range map[record.ControlType]Transactions{
+		record.ControlCommit: {Witnesses: []Witness{{End: 6, Aborted: []engine.AbortedTxn{{First: 2, Last: 3}}}}},
+		record.ControlAbort:  {Witnesses: []Witness{{End: 6}}, Lost: Between(4, 5)},
+	} {
+		x.Accepted, x.Earlier = Between(1, 4), []Decision{{Through: 4, Aborted: kind == record.ControlAbort}}
+		x.Reopen(x.Accepted)
+		x.steps = map[int64][]step{0: {{run: true}, {Marker: Marker{Offset: 5, Kind: kind}, first: 5, gaps: 1}}}
+		if markers, _, err := x.Markers(); err != nil || len(markers) > 0 {
+			t.Errorf("before a marker of kind %v: %+v, %v", kind, markers, err)
+		}
+	}
+}
