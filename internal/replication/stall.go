@@ -19,10 +19,8 @@ const (
 	// A removed follower returns after a probation, which also lasts until probationMin after its last stall. One that
 	// begins within probationMemory of a stall is twice as long as the one before.
 	probationMin    = 2 * time.Second
-	probationMax    = 1024 * time.Second
+	probationMax    = 64 * time.Second // rolling restarts wait for it; status states this value
 	probationMemory = 5 * time.Minute
-	// A log returns regardless once it has not stalled for the probation's length, between stallFreeMin and probationMemory.
-	stallFreeMin = 64 * time.Second
 )
 
 // stallWatch is what a leader knows of one follower's pauses. Its times are on Node.running.
@@ -229,13 +227,23 @@ func (l *leader) completesReassignment(r *remote) bool {
 	return slices.Contains(m.Target, r.broker) && !slices.ContainsFunc(m.Target, copying)
 }
 
+// lostSpareReplica reports whether the ISR cannot spare a member, and a replica outside it is disconnected or fenced.
+func (l *leader) lostSpareReplica() bool {
+	return len(l.p.meta.ISR) <= l.isrFloor() && slices.ContainsFunc(l.remotes, func(r *remote) bool {
+		return !r.inISR && (r.feed == nil || !l.p.node.image.Alive(r.broker))
+	})
+}
+
 // heldBack reports whether r has to wait with its return to the ISR. It does not if the others need it.
 func (l *leader) heldBack(r *remote) bool {
 	n := l.p.node
 	if !r.stall.removed || n.settings.StallMax == 0 || !n.onProbation(r.broker) || len(l.p.meta.ISR) < l.isrFloor() || r.otherRack && !l.spansRacks() {
 		return false
 	}
-	stallFree := min(max(n.probations[r.broker].length, stallFreeMin), probationMemory)
+	stallFree := probationMax
+	if l.lostSpareReplica() {
+		stallFree = probationMin // not 0, or one that is still slow would join and leave all the time
+	}
 	if n.running-r.stall.stalledAt >= stallFree { // the logs that still stall may be on another disk
 		return false
 	}

@@ -18,7 +18,7 @@ func (r *rig) setStallMax(limit time.Duration) {
 	r.leader().node.settings = r.settings
 }
 
-// removeThird leaves broker 3 caught up, and outside the ISR for stallFreeMin.
+// removeThird leaves broker 3 caught up, and outside the ISR for probationMax.
 func (r *rig) removeThird() {
 	r.Helper()
 	r.produceFor(time.Second, time.Hour, 3)
@@ -32,11 +32,11 @@ func TestFollowerWithOccasionalPausesReturns(t *testing.T) {
 	r := newStallRig(t, nil)
 	r.removeThird()
 	for range 3 {
-		r.pass(stallFreeMin / 4)
+		r.pass(probationMax / 4)
 		r.expectISR(1, 2)
 		r.produceFor(2*testStallMax, time.Hour, 3)
 	}
-	r.pass(stallFreeMin / 4)
+	r.pass(probationMax / 4)
 	r.expectISR(1, 2, 3)
 }
 
@@ -48,7 +48,7 @@ func TestHealthyLogReturnsWhileAnotherOfItsBrokerStalls(t *testing.T) {
 			r.leader().node.noteStall(3)
 		}
 	}
-	stallOther(stallFreeMin - probationMin)
+	stallOther(probationMax - probationMin)
 	r.expectISR(1, 2)
 	stallOther(2 * probationMin)
 	r.expectISR(1, 2, 3)
@@ -158,7 +158,7 @@ func TestSlowFollowerReturnsOnlyIfTheOthersAreAsSlow(t *testing.T) {
 
 func TestSlowFollowerStaysOutAfterALongProbation(t *testing.T) {
 	r := newStallRig(t, nil)
-	if _, changes := r.produceFor(stallFreeMin+2*probationMin, 500*time.Millisecond, 3); changes != 1 {
+	if _, changes := r.produceFor(probationMax+2*probationMin, 500*time.Millisecond, 3); changes != 1 {
 		t.Errorf("%d ISR changes", changes)
 	}
 }
@@ -234,22 +234,38 @@ func TestProbationGoesOnIfAReturnWouldNotHelp(t *testing.T) {
 	}
 }
 
-func TestFollowerThatKeepsStallingRarelyReturns(t *testing.T) {
-	for _, period := range []time.Duration{10 * time.Second, 70 * time.Second, 4 * time.Minute} {
-		r := newStallRig(t, nil)
-		r.removeThird()
-		n := r.leader().node
-		l, returns := n.partitions[0].leader, 0
-		pass := func(d time.Duration) { n.now, n.running = n.now+d, n.running+d }
-		for n.now < 2*time.Hour {
-			if pass(period); !l.heldBack(l.remote(3)) && n.now > time.Hour {
-				returns++
-			}
-			l.remote(3).stall.stalledAt = n.running
-			n.noteStall(3)
-		}
-		if pass(probationMemory); returns == 0 || returns > 4 || l.heldBack(l.remote(3)) {
-			t.Errorf("a stall every %v: %d returns in the second hour; held back after the stalls ended: %t", period, returns, l.heldBack(l.remote(3)))
-		}
+// Drills freeze one node repeatedly and then wait two minutes for full ISRs. Status promises 64 s.
+func TestLongestProbationEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(*rig)
+		want  []int32
+	}{
+		"by itself":                {func(r *rig) { r.pass(64 * time.Second) }, []int32{1, 2, 3}},
+		"the leader stops":         {func(r *rig) { r.leader().node.Leave(); r.cut(1) }, []int32{2, 3}},
+		"the other follower stops": {func(r *rig) { r.cut(2) }, []int32{1, 3}},
+		"it restarts":              {func(r *rig) { r.cut(3); r.start(3) }, []int32{1, 2, 3}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newStallRig(t, nil)
+			r.removeThird()
+			r.hosts[2].node.settings = r.settings
+			r.hosts[2].node.probations[3] = r.leader().node.probations[3]
+			c.event(r)
+			r.pass(time.Second)
+			r.expectISR(c.want...)
+		})
+	}
+}
+
+func TestProbationIsShortAfterTheLossOfASpareReplica(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.removeThird()
+	r.pass(probationMin)
+	l := r.leader().node.partitions[0].leader
+	if l.remotes = append(l.remotes, &remote{broker: 4}); l.heldBack(l.remote(3)) {
+		t.Error("broker 3 is held back from an ISR at its minimum")
+	}
+	if l.p.meta.ISR = []int32{1, 2, 5}; !l.heldBack(l.remote(3)) {
+		t.Error("broker 3 may return to an ISR above its minimum")
 	}
 }

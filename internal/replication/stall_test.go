@@ -253,7 +253,7 @@ func TestRestartEndsTheProbation(t *testing.T) {
 
 func (r *rig) extendProbation(broker int32) {
 	p := r.leader().node.probations[broker]
-	p.beganAt, p.length = r.now, stallFreeMin
+	p.beganAt, p.length = r.now, probationMax
 	r.leader().node.probations[broker] = p
 }
 
