@@ -383,12 +383,19 @@ type produceOwner struct{ produce *Produce }
 func (o produceOwner) Consumed(*engine.AppendGroup) { o.produce.consumed() }
 
 // Answered implements engine.AppendOwner.
-func (o produceOwner) Answered(group *engine.AppendGroup) {
-	p := o.produce
+func (o produceOwner) Answered(*engine.AppendGroup) {
+	if o.produce.outlivedLease() {
+		go o.produce.awaitLeaseOrCommit()
+		return
+	}
+	o.produce.complete()
+}
+
+// complete gives the parts the results of their appends.
+func (p *Produce) complete() {
 	p.endStorageStages()
-	p.recheckLease()
-	for i := range group.Appends {
-		answer, part := &group.Appends[i], &p.Parts[p.partOf[i]]
+	for i := range p.group.Appends {
+		answer, part := &p.group.Appends[i], &p.Parts[p.partOf[i]]
 		if answer.Err != nil {
 			part.Err, part.AppendMillis = answer.Err, -1
 			if errors.Is(part.Err, buffer.ErrTooLarge) {

@@ -1,6 +1,11 @@
 package broker
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+
+	"ringlog/internal/replication"
+)
 
 var errLeaseExpired = fmt.Errorf("%w: its lease expired during the write, so the batch may be lost", ErrReplicaNotLeader)
 
@@ -11,16 +16,40 @@ func (b *Broker) leaseGeneration() uint64 {
 	return 0
 }
 
-// recheckLease fails the acks=1 appends of a completed produce if the lease has expired since Start: a successor may lack them.
-func (p *Produce) recheckLease() {
+// outlivedLease reports whether a completed produce has relied on a lease that has expired since Start.
+func (p *Produce) outlivedLease() bool {
 	cluster := p.broker.options.Cluster
 	if p.Acks != AcksLeader || cluster == nil || cluster.LeaseValid() && p.broker.leaseGeneration() == p.leaseGeneration {
-		return
+		return false
 	}
 	for i := range p.group.Appends {
+		if p.needsLease(i) {
+			return true
+		}
+	}
+	return false
+}
+
+// needsLease reports whether append i has succeeded although a successor may lack it.
+func (p *Produce) needsLease(i int) bool {
+	a, part := &p.group.Appends[i], &p.Parts[p.partOf[i]]
+	return a.Err == nil && a.LeaderOnly && len(part.Topic.Partitions[part.Partition].Replicas) > 1
+}
+
+// awaitLeaseOrCommit completes a produce that has outlived its lease. Failing it at once would make the producer
+// repeat batches that are stored.
+func (p *Produce) awaitLeaseOrCommit() {
+	timeout := replicaWaitTimeout
+	if at := p.deadline(); at != 0 {
+		timeout = min(timeout, time.Duration(at-p.broker.Now())*time.Millisecond)
+	}
+	deadline := time.Now().Add(timeout)
+	for i := range p.group.Appends {
 		a, part := &p.group.Appends[i], &p.Parts[p.partOf[i]]
-		if a.Err == nil && a.LeaderOnly && len(part.Topic.Partitions[part.Partition].Replicas) > 1 {
+		wait := replication.Wait{Acknowledge: a.BaseOffset + 1, Timeout: time.Until(deadline)} // batches are committed whole
+		if p.needsLease(i) && p.broker.awaitReplicas(p.broker.closing, part.Topic.Topic, part.Partition, wait) != nil {
 			a.Err = errLeaseExpired
 		}
 	}
+	p.complete()
 }

@@ -24,6 +24,9 @@ type Wait struct {
 	Ticket uint64
 	// Committed waits until the high watermark is at the log end.
 	Committed bool
+	// Acknowledge waits until the stored records below it may be acknowledged with acks=1: they are committed, or the
+	// lease is valid. It fails on an isolated leader, as a produce does.
+	Acknowledge int64
 	// Identical waits until every replica that may lead has reported, in this epoch, that its log equals the leader's.
 	Identical bool
 	// Start waits until every replica that may lead has deleted the records below it.
@@ -74,6 +77,8 @@ func (p *partition) checkWaits() {
 		switch {
 		case p.satisfies(&w):
 			w.Done(nil)
+		case w.Acknowledge > 0 && p.role.Isolated:
+			w.Done(replica.ErrNotLeader)
 		case p.node.now < w.deadline:
 			p.later()
 			return false
@@ -90,6 +95,8 @@ func (p *partition) satisfies(w *Wait) bool {
 	l := p.leader
 	switch {
 	case w.Committed && p.state.HighWatermark < p.state.Next && !planted.LoadUncommitted.On():
+		return false
+	case w.Acknowledge > 0 && p.state.HighWatermark < w.Acknowledge && !p.node.options.LeaseValid():
 		return false
 	case l == nil:
 		return p.state.Role.Kind == engine.RoleSole && p.state.Role.Epoch == w.LeaderEpoch
