@@ -38,8 +38,9 @@ func (n *Node) inSession() bool { return int64(n.now()) < n.lease.Load() }
 
 func (n *Node) sendHeartbeats() {
 	for pause := time.Duration(0); n.beat.wait(n.ctx, pause); {
-		if pause = n.options.HeartbeatInterval; !n.heartbeat() {
-			pause = min(pause, retryInterval)
+		if pause = min(n.options.HeartbeatInterval, retryInterval); n.heartbeat() {
+			remaining := time.Duration(n.lease.Load()) - n.now() // the controller's timeout may be shorter than this node's
+			pause = max(pause, min(n.options.HeartbeatInterval, remaining/3))
 		}
 	}
 }

@@ -102,6 +102,19 @@ func TestOnlyAnExpiryChangesTheLeaseGeneration(t *testing.T) {
 	})
 }
 
+func TestHeartbeatsKeepUpWithAShorterTimeoutOfTheController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := registeredNode(t)
+		n.options.HeartbeatInterval = 2 * leaseSessionTimeout
+		go n.sendHeartbeats()
+		for range 30 {
+			if <-time.After(time.Second); !n.LeaseValid() {
+				t.Fatal("the lease has expired")
+			}
+		}
+	})
+}
+
 func TestReportOfAStalledDiskEndsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := registeredNode(t)

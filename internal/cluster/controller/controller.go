@@ -122,10 +122,10 @@ func (c *Controller) Heartbeat(now time.Duration, image *meta.Image, beat Heartb
 		return 0
 	}
 	s.renewed, s.due = now, image.Index
-	if b.Fenced || faulty || c.recordedTimeout(image) < c.config.SessionTimeout {
+	if b.Fenced || faulty || c.recordedTimeout(image) < c.leaseTimeout(image) {
 		return 0
 	}
-	return sessionLease(c.config.SessionTimeout)
+	return sessionLease(c.leaseTimeout(image))
 }
 
 // Step returns the next command, if any. Call it when the image changes, after a heartbeat that is Urgent or gets no

@@ -78,3 +78,20 @@ func TestNoLeaseWhileAFencingIsProposed(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrectedSessionTimeoutAppliesWithinAMinute(t *testing.T) {
+	s := newPingScene(t, []int32{0, 1, 2})
+	s.elect(9000 * time.Second)
+	s.run(2, healthy)
+	if lease := s.Heartbeat(s.now, s.image, s.beat(0)); lease != sessionLease(time.Minute) {
+		t.Errorf("granted %v", lease)
+	}
+	send := func(h *Heartbeat) bool { return h.ID != 0 }
+	if s.run(90, send); !s.image.Alive(0) {
+		t.Error("the long timeout was ignored")
+	}
+	s.elect(9 * time.Second)
+	if s.run(60, send); s.image.Alive(0) {
+		t.Error("the long timeout still applies")
+	}
+}
