@@ -51,6 +51,7 @@ type conn struct {
 	pendingBytes int
 	// unanswered are the requests in out that get no response.
 	unanswered, spareUnanswered []unansweredRequest
+	writing                     []unansweredRequest // those of the write in progress
 }
 
 func newConn(p *pool, address string) *conn {
@@ -110,12 +111,18 @@ func (c *conn) writeLocked() {
 	}
 	out, unanswered := c.out, c.unanswered
 	c.out, c.unanswered, c.idle = c.spare[:0], c.spareUnanswered[:0], false
+	c.writing = unanswered
 	c.mu.Unlock()
 	written, err := c.socket.Write(out)
 	if err != nil {
 		c.fail(err)
 	}
-	c.complete(unanswered, written)
+	if len(unanswered) > 0 {
+		c.mu.Lock()
+		c.writing = nil
+		c.mu.Unlock()
+		c.complete(unanswered, written)
+	}
 	c.mu.Lock()
 	if c.spare, c.spareUnanswered, c.idle = out, unanswered, true; len(c.out) > 0 {
 		c.writable.notify()

@@ -55,20 +55,21 @@ func (p *Producer) mustKeep(c *conn) bool {
 
 // unansweredRequest is a Produce with acks 0.
 type unansweredRequest struct {
-	respond responder
-	end     int // of its frame in the output buffer
+	batch      *batch // nil once it is detached
+	start, end int    // of its frame in the output buffer
 }
 
 // enqueueUnanswered is enqueue for a request that completes when it is written.
-func (c *conn) enqueueUnanswered(request *wire.Produce, respond responder) error {
+func (c *conn) enqueueUnanswered(b *batch) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failed() {
 		return context.Cause(c.ctx)
 	}
 	c.lastID++
-	c.out = c.codec.AppendFrame(c.out, wire.Header{Kind: wire.KindProduce, ID: c.lastID}, request)
-	c.unanswered = append(c.unanswered, unansweredRequest{respond, len(c.out)})
+	start := len(c.out)
+	c.out = c.codec.AppendFrame(c.out, wire.Header{Kind: wire.KindProduce, ID: c.lastID}, &b.request)
+	c.unanswered = append(c.unanswered, unansweredRequest{b, start, len(c.out)})
 	return nil
 }
 
@@ -76,15 +77,59 @@ func (c *conn) enqueueUnanswered(request *wire.Produce, respond responder) error
 func (c *conn) complete(requests []unansweredRequest, written int) {
 	for _, request := range requests {
 		switch {
+		case request.batch == nil:
 		case request.end > written:
-			request.respond(nil, context.Cause(c.ctx))
-		case c.version < wire.Version2:
-			request.respond(nil, needsNewerBroker("AcksNone"))
+			request.batch.respond(nil, context.Cause(c.ctx))
 		default:
-			request.respond(nil, nil)
+			request.batch.respond(nil, c.checkAcksNone())
 		}
 	}
 	clear(requests)
+}
+
+// checkAcksNone returns the result of a batch that was written.
+func (c *conn) checkAcksNone() error {
+	if c.version < wire.Version2 {
+		return needsNewerBroker("AcksNone")
+	}
+	return nil
+}
+
+var errLeaderChanged = fmt.Errorf("%w: the leader has changed", ErrUnavailable)
+
+// leaveConn ends the partition's wait for a connection that stays open. The broker may have received the batches that
+// are being written, so those count as sent. The others go to the new leader. REQUIRES: Producer.mu.
+func (p *partition) leaveConn() {
+	writing, unsent := p.conn.detach(p)
+	for _, b := range writing {
+		b.endAttempt(nil, p.conn.checkAcksNone())
+	}
+	for _, b := range unsent {
+		b.endAttempt(nil, errLeaderChanged)
+	}
+}
+
+// detach hands a partition's batches over to the caller, and removes the unsent ones from the output buffer.
+func (c *conn) detach(p *partition) (writing, unsent []*batch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, request := range c.writing {
+		if request.batch != nil && request.batch.partition == p {
+			writing, c.writing[i].batch = append(writing, request.batch), nil
+		}
+	}
+	kept, removed := c.unanswered[:0], 0
+	for _, request := range c.unanswered {
+		if request.start, request.end = request.start-removed, request.end-removed; request.batch.partition != p {
+			kept = append(kept, request)
+			continue
+		}
+		c.out, unsent = slices.Delete(c.out, request.start, request.end), append(unsent, request.batch)
+		removed += request.end - request.start
+	}
+	clear(c.unanswered[len(kept):])
+	c.unanswered = kept
+	return writing, unsent
 }
 
 // awaitRead waits until the brokers have read all that was sent, because closing a socket can discard it.

@@ -99,7 +99,7 @@ func (p *partition) transmit(b *batch) (err error) {
 		b.sequenced, p.sequence = true, (p.sequence+int32(len(b.callbacks)))&math.MaxInt32
 	}
 	if acks == AcksNone {
-		return p.conn.enqueueUnanswered(&b.request, b.respond)
+		return p.conn.enqueueUnanswered(b)
 	}
 	_, err = p.conn.enqueue(wire.KindProduce, &b.request, b.respond)
 	return err
@@ -109,6 +109,15 @@ func (b *batch) onResponse(body []byte, err error) {
 	p := b.partition
 	p.producer.mu.Lock()
 	defer p.producer.mu.Unlock()
+	b.endAttempt(body, err)
+	if c := p.send(); c != nil {
+		c.writable.notify()
+	}
+}
+
+// endAttempt REQUIRES Producer.mu.
+func (b *batch) endAttempt(body []byte, err error) {
+	p := b.partition
 	p.inFlight--
 	p.producer.inFlight--
 	if p.producer.config.Acks == AcksNone {
@@ -119,9 +128,6 @@ func (b *batch) onResponse(body []byte, err error) {
 		b.response.BaseOffset, err = -1, nil
 	}
 	p.settle(b, err)
-	if c := p.send(); c != nil {
-		c.writable.notify()
-	}
 }
 
 // settle applies the outcome of one attempt.

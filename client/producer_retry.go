@@ -54,6 +54,8 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	switch {
 	case p.inFlight > 0 && (expired || p.leader != p.conn.address && !p.producer.mustKeep(p.conn)):
 		p.conn.fail(errors.New("no response before the delivery timeout or a leader change"))
+	case p.inFlight > 0 && p.leader != p.conn.address:
+		p.leaveConn()
 	case p.inFlight > 0:
 	case deleted:
 		p.failAll(ErrUnknownTopic)

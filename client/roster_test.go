@@ -23,6 +23,7 @@ type fakeCluster struct {
 	lag      map[string]uint64 // of a broker's index
 	readTime time.Duration     // of a Produce
 	produced int
+	received map[string]int // Produce requests, by broker
 }
 
 func (f *fakeCluster) send(c net.Conn, address string, header wire.Header, m wire.Message) {
@@ -36,7 +37,8 @@ func (f *fakeCluster) dial(ctx context.Context, _, address string) (net.Conn, er
 	go func() {
 		for request := new(frame); request.read(far) == nil; {
 			if request.Kind == wire.KindProduce { // like a socket buffer, it loses the request if the connection closes
-				if pause(ctx, f.readTime) {
+				f.change(func() { f.received[address]++ })
+				if address != "a" || pause(ctx, f.readTime) {
 					f.change(func() { f.produced++ })
 				}
 				continue
@@ -78,7 +80,7 @@ func (f *fakeCluster) announce(apply func()) {
 }
 
 func dialFakeCluster(t *testing.T) (*fakeCluster, *Client) {
-	f := &fakeCluster{index: 100, live: []wire.Broker{{ID: 1, Address: "a"}, {ID: 2, Address: "b"}, {ID: 3, Address: "c"}}, watching: map[net.Conn]string{}}
+	f := &fakeCluster{index: 100, received: map[string]int{}, live: []wire.Broker{{ID: 1, Address: "a"}, {ID: 2, Address: "b"}, {ID: 3, Address: "c"}}, watching: map[net.Conn]string{}}
 	c, err := Dial(t.Context(), Config{Brokers: []string{"a"}, DialContext: f.dial})
 	if err != nil {
 		t.Fatal(err)
@@ -179,6 +181,39 @@ func TestAcksNoneKeepsASlowConnectionToALeader(t *testing.T) {
 			defer f.Unlock()
 			if old.failed() != test.closed || !test.closed && f.produced != len(test.partitions) {
 				t.Errorf("%s: %d records arrived; connection closed: %t", name, f.produced, old.failed())
+			}
+		})
+	}
+}
+
+func TestAcksNonePartitionLeavesABlockedConnection(t *testing.T) {
+	for name, test := range map[string]struct {
+		partitions []int32 // the broker blocks after the first batch, and the second is being written
+		moved      int
+	}{
+		"being written": {[]int32{1, 0, 0}, 1}, "buffered": {[]int32{1, 1, 0, 1}, 1}, "both": {[]int32{0, 0, 0, 1, 0}, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, c := dialFakeCluster(t)
+			f.readTime = 2 * time.Second
+			p, err := c.NewProducer(t.Context(), ProducerConfig{Acks: AcksNone, ManualPartition: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range test.partitions {
+				if err := p.ProduceAsync(t.Context(), Record{Topic: "t", Partition: n}, nil); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(time.Millisecond)
+			}
+			f.announce(func() { f.leader = 1 })
+			<-time.After(time.Second)
+			var moved, produced int
+			f.change(func() { moved = f.received["b"] })
+			err = p.Flush(t.Context())
+			<-time.After(10 * time.Second)
+			if f.change(func() { produced = f.produced }); err != nil || moved != test.moved || produced != len(test.partitions) {
+				t.Errorf("%s: the new leader got %d batches at once, and %d arrived in all: %v", name, moved, produced, err)
 			}
 		})
 	}
