@@ -19,7 +19,7 @@ const (
 	// A removed follower returns after a probation, which also lasts until probationMin after its last stall. One that
 	// begins within probationMemory of a stall is twice as long as the one before.
 	probationMin    = 2 * time.Second
-	probationMax    = 64 * time.Second // rolling restarts wait for it; status states this value
+	probationMax    = 16 * time.Second // rolling restarts wait for it; status states this value
 	probationMemory = 5 * time.Minute
 )
 

@@ -234,13 +234,13 @@ func TestProbationGoesOnIfAReturnWouldNotHelp(t *testing.T) {
 	}
 }
 
-// Drills freeze one node repeatedly and then wait two minutes for full ISRs. Status promises 64 s.
+// Drills freeze one node repeatedly and then wait two minutes for full ISRs. Status promises 16 s.
 func TestLongestProbationEnds(t *testing.T) {
 	for name, c := range map[string]struct {
 		event func(*rig)
 		want  []int32
 	}{
-		"by itself":                {func(r *rig) { r.pass(64 * time.Second) }, []int32{1, 2, 3}},
+		"by itself":                {func(r *rig) { r.pass(16 * time.Second) }, []int32{1, 2, 3}},
 		"the leader stops":         {func(r *rig) { r.leader().node.Leave(); r.cut(1) }, []int32{2, 3}},
 		"the other follower stops": {func(r *rig) { r.cut(2) }, []int32{1, 3}},
 		"it restarts":              {func(r *rig) { r.cut(3); r.start(3) }, []int32{1, 2, 3}},

@@ -91,7 +91,7 @@ var Rules = []Rule{
 			reported := slices.ContainsFunc(f.Brokers, func(leader Broker) bool { return slices.Contains(leader.StalledFollowers, b.ID) })
 			return when(reported && b.Down == "", "has stalled commits as a follower, so leaders keep it out of their ISRs")
 		},
-		remedy: "Producers no longer wait for it. Check its disk, CPU and network; `ringlog stalls` may show which. It returns by itself once it has caught up, 2 to 64 s after its last stall: repeated stalls lengthen the wait. Restarting it ends the wait."},
+		remedy: "Producers no longer wait for it. Check its disk, CPU and network; `ringlog stalls` may show which. It returns by itself once it has caught up, 2 to 16 s after its last stall: repeated stalls lengthen the wait. Restarting it ends the wait."},
 	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, fixes: catchUpFixes, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
 		partition: func(p Partition) bool { return !p.Offline && !p.Disputed && p.InSync < p.Established },
 		remedy:    "They have fewer copies than configured. Replicas catch up once their broker runs; if they stay behind, check its disk and network."},
