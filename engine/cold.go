@@ -51,6 +51,7 @@ type coldWorker struct {
 	read    *Read   // that it serves
 	stream  *stream // that it reads ahead for
 	pause   sleeper
+	yields  bool // see ReadPart.yields
 }
 
 func (q *coldQueue) push(read *Read) {

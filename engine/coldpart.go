@@ -29,6 +29,7 @@ func (l *Log) doubted(f *segmentFile, position int64, bad error) error {
 // readPart fills p, a part of the worker's read, from what was read ahead for it, or from disk.
 func (w *coldWorker) readPart(p *ReadPart) error {
 	c := &w.read.state.cold
+	w.yields = p.yields(w.read)
 	if w.read.restores() {
 		return w.readAgain(p)
 	}
@@ -40,7 +41,7 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 	if s == nil {
 		return w.readDisk(p, c, nil)
 	}
-	s.busy, s.yields = true, w.read.yields()
+	s.busy, s.yields = true, w.yields
 	err := w.readStream(p, c, s)
 	s.busy = false
 	if s.dropped {

@@ -96,13 +96,12 @@ func (e *Engine) BackgroundPace() (pace pacing.Pace) {
 // BackgroundPace is Engine.BackgroundPace for work on this log, which competes only with commits on its file system.
 func (l *Log) BackgroundPace() pacing.Pace { return l.engine.shards[l.home.Load()].backgroundPace() }
 
-// yields reports whether slow commits slow the read. Only consumers' reads do: followers and repairs, which
-// read batches as stored, restore redundancy, and uploads pace themselves.
-func (r *Read) yields() bool { return r.SkipRemoved && !r.Aside }
+// yields reports whether slow commits slow the read. Followers and repairs, which read beyond the high watermark,
+// restore redundancy. Uploads, which read aside, pace themselves.
+func (p *ReadPart) yields(read *Read) bool { return p.Bound != BoundNext && !read.Aside }
 
 func (w *coldWorker) backgroundPace() pacing.Pace {
-	pace := w.readers.shard.backgroundPace()
-	if w.read != nil && w.read.yields() || w.read == nil && w.stream.yields {
+	if pace := w.readers.shard.backgroundPace(); w.yields {
 		return pace
 	}
 	return pacing.Pace{}

@@ -84,7 +84,10 @@ func TestOnlyConsumersYieldToSlowCommits(t *testing.T) {
 		}
 		for offset := int64(0); r.step.Metrics().AheadBytes == 0; {
 			direct := false
-			read := &Read{BytesMax: 1 << 20, BytesMin: 1, SkipRemoved: consumer, Parts: []ReadPart{{Log: r.log, Offset: offset, BytesMax: 1 << 20}}}
+			read := &Read{BytesMax: 1 << 20, BytesMin: 1, Parts: []ReadPart{{Log: r.log, Offset: offset, BytesMax: 1 << 20}}}
+			if !consumer {
+				read.Parts[0].Bound = BoundNext
+			}
 			read.Done = func(*Read) { direct = paced() }
 			r.step.Read(read)
 			r.settle()

@@ -36,7 +36,7 @@ type stream struct {
 	slots [slotsMax]slot // the first count of them, in order from place to ahead
 	count int
 
-	yields  bool // see Read.yields
+	yields  bool // see ReadPart.yields
 	busy    bool // a worker serves from it
 	reading bool // a worker reads ahead for it
 	listed  bool // it waits for that
@@ -348,6 +348,7 @@ func wholeBatches(data []byte, at, next, below int64) run {
 // not told: whoever asks for the place meets them.
 func (w *coldWorker) readAhead(s *stream) {
 	q := &w.readers.cold.streams
+	w.yields = s.yields
 	more := w.readAheadInto(s)
 	s.reading = false
 	if s.waiter != nil {
