@@ -100,7 +100,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	return errors.Join(explainPerf(err), lab.Save(r.jsonPath, report.WriteJSON), lab.Save(r.htmlPath, report.Page().WriteHTML),
 		r.print(report, func() {
 			for _, runs := range report.Runs.ByWorkload() {
-				r.printResults(runs.Details(), append([]string{runs[0].Workload.Caption()}, runs.Warnings()...))
+				r.printResults(runs.Details(), runs.Remarks())
 			}
 		}))
 }

@@ -90,7 +90,8 @@ func (all outcomes) markdown() (text string) {
 	if len(figures.Rows) > 0 {
 		text += "\n" + figures.Markdown()
 	}
-	return text + list("p99 of each round, in ms:", rounds) + list("Where Ringlog is behind:", losses(runs)) +
+	stalled := runs.Filter(func(r lab.Result) bool { return r.Workload.Rate > 0 }).LongestStalls() // a closed loop queues by design
+	return text + list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", stalled) + list("Where Ringlog is behind:", losses(runs)) +
 		list("Warnings:", append(warnings, runs.Warnings()...)) + list("Workloads:", methods)
 }
 
@@ -182,9 +183,21 @@ func (o *options) updatePage(root, commit string, all outcomes) error {
 		}
 		before, after, _ := strings.Cut(page, s.heading())
 		page = before + s.heading() + fmt.Sprintf("Measured at commit %s with the %s profile. ", commit, o.profile) + text
+		page += environmentIfChanged(before, all)
 		if next := strings.Index(after, "\n## "); next >= 0 {
 			page += after[next:]
 		}
 	}
 	return os.WriteFile(path, []byte(page), 0o644)
+}
+
+// environmentIfChanged describes the machine and the systems of a section, unless the page's introduction does.
+func environmentIfChanged(page string, all outcomes) string {
+	report := all.report()
+	introduction, _, _ := strings.Cut(page, "\n## ")
+	text := list("Measured on "+report.Machine(), report.Notes)
+	if strings.Contains(introduction, text) {
+		return ""
+	}
+	return text
 }

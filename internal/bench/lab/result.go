@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"ringlog/internal/base/stalls"
 	"ringlog/internal/base/textfile"
 	"ringlog/perf"
 )
@@ -54,6 +55,8 @@ type Result struct {
 	RecycledShare float64 `json:"recycled_share,omitempty"`
 	// Lateness is how late the generator woke up for scheduled sends. Latencies include it.
 	Lateness *perf.Latency `json:"generator_lateness_us,omitempty"`
+	// LongestStall is from the brokers' record of slow produce requests, if they keep one.
+	LongestStall *stalls.Stall `json:"longest_stall,omitempty"`
 	// DeletedRecords were removed by retention, during the warm-up too.
 	DeletedRecords int64 `json:"deleted_records,omitempty"`
 	// DirtyBytes is what the machine's page cache had yet to write when the measurement ended.

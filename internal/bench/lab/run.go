@@ -112,6 +112,7 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	r.summarise()
 	r.checkRetention(ctx)
+	r.findLongestStall(ctx)
 	r.classifyBlocks()
 	return context.Cause(ctx)
 }

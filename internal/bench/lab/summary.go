@@ -188,3 +188,8 @@ func (runs Runs) Warnings() (lines []string) {
 	}
 	return lines
 }
+
+// Remarks returns the text that goes with the Details of one workload's runs.
+func (runs Runs) Remarks() []string {
+	return slices.Concat([]string{runs[0].Workload.Caption()}, runs.LongestStalls(), runs.Warnings())
+}
