@@ -3,11 +3,14 @@ package replication
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"ringlog/engine"
 )
 
 func sampleFrame() (*Frame, []byte) {
@@ -45,16 +48,31 @@ func TestWireFormatIsUnchanged(t *testing.T) {
 	}
 }
 
-func TestDoubtedEpochOfALacksEntryIsUnchanged(t *testing.T) {
-	want := Frame{entries: []entry{{kind: kindLacks, cursor: 3, epoch: 300, positions: positions{start: 200}}}}
-	var encoded bytes.Buffer
-	_, _ = want.WriteTo(&encoded)
-	fixture, _ := os.ReadFile("testdata/lacks-1.hex")
-	if hex.EncodeToString(encoded.Bytes()) != strings.TrimSpace(string(fixture)) {
-		t.Fatalf("the wire format changed:\n%x", encoded.Bytes())
+func TestLevel3FieldsOfEntriesAreUnchanged(t *testing.T) {
+	for name, e := range map[string]entry{
+		"lacks-1.hex":    {kind: kindLacks, cursor: 3, epoch: 300, positions: positions{start: 200}},
+		"diverged-1.hex": {kind: kindDiverged, cursor: 5, epoch: 6, positions: positions{start: 200, end: 7}},
+	} {
+		want := Frame{entries: []entry{e}}
+		var encoded bytes.Buffer
+		_, _ = want.WriteTo(&encoded)
+		fixture, _ := os.ReadFile("testdata/" + name)
+		if hex.EncodeToString(encoded.Bytes()) != strings.TrimSpace(string(fixture)) {
+			t.Fatalf("the wire format of %s changed:\n%x", name, encoded.Bytes())
+		}
+		if got, err := ReadFrame(&encoded); err != nil || !slices.Equal(got.entries, want.entries) {
+			t.Errorf("%s: decoded %+v, %v", name, got, err)
+		}
 	}
-	if got, err := ReadFrame(&encoded); err != nil || !slices.Equal(got.entries, want.entries) {
-		t.Errorf("decoded %+v, %v", got, err)
+}
+
+func TestLogSummaryFormatIsUnchanged(t *testing.T) {
+	got, err := json.Marshal([]LogSummary{{}, {
+		Broker: 1, BrokerEpoch: 2, Failed: true, Epochs: engine.Epochs{{Epoch: 3, Start: 4}}, Start: 5, HighWatermark: 6, End: 7,
+		KnownEpoch: 8, Led: 9, Unreadable: 10, Peers: []int32{11}, Insists: true, EpochUnconfirmed: true,
+	}})
+	if fixture, _ := os.ReadFile("testdata/summaries-1.json"); err != nil || !bytes.Equal(got, bytes.TrimSpace(fixture)) {
+		t.Errorf("the format changed (%v):\n%s", err, got)
 	}
 }
 
