@@ -31,21 +31,7 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 		return false, nil
 	}
 	from := mark{position: x.Position, offset: x.NextOffset}
-	s := bridge.Search{
-		Manifest: r.manifest, Segment: f.BaseOffset, Bytes: f.prepared,
-		From: bridge.Place{Position: from.position, Offset: from.offset}, Epoch: l.epochAt(from.offset),
-		Open:       func() bridge.Reader { return &segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}} },
-		RightEpoch: r.rightEpoch,
-	}
-	if r.hasCheckpoint {
-		s.Checkpoint = &r.checkpoint
-	}
-	if r.merge != nil {
-		s.Journal = r.merge.goesOn(l.gen)
-	}
-	if r.refuted.segment == f {
-		s.Index = bridge.Place{Position: r.refuted.position, Offset: r.refuted.offset}
-	}
+	s := r.search(j, f, from)
 	var read []byte
 	if r.walker.file == f {
 		read = r.walker.view(from.position)
@@ -82,6 +68,27 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 		l.miss(to.offset)
 	}
 	return true, nil
+}
+
+// search prepares the search for the place where the log continues after a corrupt batch at from.
+func (r *recovery) search(j *job, f *segmentFile, from mark) bridge.Search {
+	l := r.log
+	s := bridge.Search{
+		Manifest: r.manifest, Segment: f.BaseOffset, Bytes: f.prepared,
+		From: bridge.Place{Position: from.position, Offset: from.offset}, Epoch: l.epochAt(from.offset),
+		Open:       func() bridge.Reader { return &segmentReader{job: j, file: f, walker: walker{next: walkBytesFirst}} },
+		RightEpoch: r.rightEpoch,
+	}
+	if r.hasCheckpoint {
+		s.Checkpoint = &r.checkpoint
+	}
+	if r.merge != nil {
+		s.Journal = r.merge.goesOn(l.gen)
+	}
+	if r.refuted.segment == f {
+		s.Index = bridge.Place{Position: r.refuted.position, Offset: r.refuted.offset}
+	}
+	return s
 }
 
 // whyStopped is why the last scan ended where it did.

@@ -16,7 +16,10 @@ func TestRecoveryKeepsAnEpochThatBeginsWithACorruptBatch(t *testing.T) {
 		"its base offset":       {batches: []int{3}, bytes: []int{7}},
 		"its length":            {batches: []int{3}, bytes: []int{10}},
 		"its magic":             {batches: []int{3}, bytes: []int{16}},
-		"its epoch and records": {batches: []int{3}, bytes: []int{13, 300}, unknown: true},
+		"its epoch and records": {batches: []int{3}, bytes: []int{13, 300}},
+		"its whole header":      {batches: []int{3}, bytes: []int{7, 10, 13, 16, 300}},
+		"the batch before":      {batches: []int{2}, bytes: []int{300}},
+		"the header before":     {batches: []int{2}, bytes: []int{13, 300}, unknown: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, d := crashRig(t, LogConfig{}, withoutJournal)
@@ -29,7 +32,7 @@ func TestRecoveryKeepsAnEpochThatBeginsWithACorruptBatch(t *testing.T) {
 			}
 			want := slices.Clone(r.log.epochs)
 			if c.unknown {
-				want[2].Start = all[4].BaseOffset()
+				want[2].Start = all[2].BaseOffset()
 			}
 			r.killed(d, func(content []byte) {
 				for _, batch := range c.batches {

@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/segment"
 	"ringlog/record"
 )
 
@@ -175,5 +177,81 @@ func TestEpochHistoryIsRestoredFromTheJournal(t *testing.T) {
 			t.Fatalf("batch %d: epochs %v; quarantined %v", n, r.log.epochs, r.log.Quarantined())
 		}
 		r.expect(all, r.readAll(0))
+	}
+}
+
+func TestEpochHistoryTakesALoweredFirstBatchFromTheJournal(t *testing.T) {
+	s := new(epochScene)
+	s.rig, s.disk = crashRig(t, LogConfig{}, func(o *Options) { o.JournalBytes = 1 << 20 })
+	s.all = s.fill(4, 1000)
+	s.leadUnder(1)
+	s.all = append(s.all, s.fill(5, 1000)...)
+	s.want = slices.Clone(s.log.epochs)
+	s.killed(s.disk, func(content []byte) {
+		copy(content, slices.Concat(s.all...))
+		record.Batch(content[4*len(s.all[0]):]).SetLeaderEpoch(0)
+	})
+	s.expectHistory(0)
+}
+
+func TestEpochHistoryIgnoresARaisedEpochBeforeACorruptBatch(t *testing.T) {
+	for _, checkpoint := range []bool{false, true} {
+		for _, at := range []int{7, 16, 300} {
+			s := newEpochScene(t)
+			if checkpoint {
+				s.checkpointWithoutEpochs()
+			}
+			s.killed(s.disk, func(content []byte) {
+				record.Batch(content[3*len(s.all[0]):]).SetLeaderEpoch(68)
+				content[4*len(s.all[0])+at] ^= 0x40
+			})
+			s.expectHistory(1)
+		}
+	}
+}
+
+// withoutManifest kills the engine and has it rebuild log.meta.
+func (r *rig) withoutManifest(d *crash.Disk, spoil func(first []byte)) {
+	r.Helper()
+	d = d.Kill(1)
+	r.step.Abandon()
+	name := r.path(segment.FileName(0, segment.LogSuffix))
+	content, err := d.ReadFile(name)
+	spoil(content)
+	if err := errors.Join(err, d.WriteFile(name, content), d.WriteFile(r.path(segment.ManifestName), make([]byte, 4096))); err != nil {
+		r.Fatal(err)
+	}
+	r.lastCopy = true
+	r.on(d)
+	r.start()
+	r.open()
+}
+
+func TestEpochHistoryIsRebuiltWithoutARaisedEpoch(t *testing.T) {
+	for _, n := range []int{0, 3, 4} {
+		s := newEpochScene(t)
+		s.checkpointWithoutEpochs()
+		s.withoutManifest(s.disk, func(content []byte) { record.Batch(content[n*len(s.all[0]):]).SetLeaderEpoch(68) })
+		s.expectHistory(1)
+	}
+}
+
+func TestEpochHistoryIsRebuiltWithAnEpochThatOnlyTheJournalHas(t *testing.T) {
+	r, d := crashRig(t, LogConfig{SegmentBytes: 16000}, func(o *Options) { o.JournalBytes = 1 << 20 })
+	all, _ := r.rollUnsealed(d, nil, 1000)
+	r.withoutManifest(d, func(content []byte) { clear(content) })
+	if q := r.log.Quarantined(); len(q) > 0 {
+		t.Fatalf("quarantined %v", q)
+	}
+	r.expect(all, r.readAll(0))
+}
+
+func TestEpochHistoryIsNotSavedAheadOfItsBatches(t *testing.T) {
+	s := newEpochScene(t)
+	s.leadUnder(8)
+	s.log.enterEpoch(8) // as while its first write is in flight
+	s.pass(15 * time.Second)
+	if saved := Epochs(s.log.side.epochsSaved); saved.Last() == 8 {
+		t.Errorf("the manifest has the epochs %v", saved)
 	}
 }

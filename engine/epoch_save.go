@@ -39,7 +39,7 @@ func (e *epochSaver) schedule(s *shard) {
 func (e *epochSaver) expire(s *shard) {
 	for len(e.queue) > 0 {
 		l := s.names[e.queue[0]]
-		if e.queue = e.queue[1:]; l != nil && s.owns(l) && l.sealed == nil && l.hasUnsavedEpochs() && !s.outOfSpace() {
+		if e.queue = e.queue[1:]; l != nil && s.owns(l) && l.sealed == nil && l.hasUnsavedEpochs() && l.lastEpochIsDurable() && !s.outOfSpace() {
 			l.remember()
 			break
 		}
@@ -48,6 +48,9 @@ func (e *epochSaver) expire(s *shard) {
 }
 
 func (l *Log) hasUnsavedEpochs() bool { return !slices.Equal(l.epochs, l.side.epochsSaved) }
+
+// lastEpochIsDurable reports whether a batch of the last epoch would survive a crash. Older releases lack forgetLostEpochs.
+func (l *Log) lastEpochIsDurable() bool { return l.epochAt(l.durable) == l.lastEpoch() }
 
 // forgetLostEpochs removes the epochs whose batches a crash has lost from the manifest. Their offsets may get another
 // epoch now, which the next recovery would take for corruption.

@@ -37,6 +37,8 @@ type merge struct {
 
 	corruptEntry bool // the spill has an entry that fails its checksum
 
+	compared journalCursor // see refutesEpoch
+
 	tail      journalTail
 	tailStays bool // what follows the end in the segments could not be kept, so it was not erased
 }
@@ -56,7 +58,6 @@ type mergeEntry struct {
 type scanned struct {
 	base  int64
 	crc   uint32
-	epoch int32
 	bytes int
 }
 
@@ -241,7 +242,7 @@ func (g *merge) overlap(batch record.Batch) error {
 // note remembers a batch that the scan found.
 func (g *merge) note(batch record.Batch) {
 	if len(g.entries) > 0 {
-		g.scanned = append(g.scanned, scanned{base: batch.BaseOffset(), crc: batch.CRC(), epoch: batch.LeaderEpoch(), bytes: len(batch)})
+		g.scanned = append(g.scanned, scanned{base: batch.BaseOffset(), crc: batch.CRC(), bytes: len(batch)})
 	}
 }
 

@@ -139,8 +139,15 @@ func (l *Log) scanFile(j *job, f *segmentFile) (scannedFile, error) {
 	s := scannedFile{Summary: segment.Summary{BaseOffset: f.BaseOffset, NextOffset: f.BaseOffset, Pass: f.Pass,
 		MaxTimestamp: -1, MaxTimestampOffset: -1, CreatedMillis: now, AppendedMillis: now}}
 	var w walker
-	epoch := int32(-1)
+	epoch, lastBase := int32(-1), int64(-1)
 	end, _, err := w.walk(j, f, 0, f.prepared, func(batch record.Batch, _ int64) bool {
+		if before := epochAt(s.epochs, lastBase); batch.BaseOffset() == s.NextOffset && max(before, 0) <= batch.LeaderEpoch() && batch.LeaderEpoch() < epoch {
+			// Corruption has raised the epoch of the previous batch alone.
+			if s.epochs = s.epochs[:len(s.epochs)-1]; batch.LeaderEpoch() > before {
+				s.epochs = append(s.epochs, segment.Epoch{Epoch: batch.LeaderEpoch(), Start: lastBase})
+			}
+			epoch = batch.LeaderEpoch()
+		}
 		b := plan.Batch{BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch(), Next: s.NextOffset, LastEpoch: epoch, Segment: s.BaseOffset}
 		if !b.Follows() {
 			return false
@@ -151,7 +158,7 @@ func (l *Log) scanFile(j *job, f *segmentFile) (scannedFile, error) {
 		if batch.MaxTimestamp() > s.MaxTimestamp {
 			s.MaxTimestamp, s.MaxTimestampOffset = batch.MaxTimestamp(), b.BaseOffset
 		}
-		s.NextOffset = b.LastOffset + 1
+		s.NextOffset, lastBase = b.LastOffset+1, b.BaseOffset
 		return true
 	})
 	if err != nil {

@@ -134,9 +134,11 @@ type recovery struct {
 	following     bool         // the replica is shown what the scan accepts: it has seen all below replayed
 	restoredFrom  int64        // following: the snapshot that it began with, or the log's begin
 	replayed      int64
-	lastBase      int64   // base offset of the last batch that the scan has accepted
+	lastBase      int64   // earliestStart of the last batch that the scan has accepted
 	refused       []int64 // snapshots that could not be used
 	merge         *merge  // the journal's part of the log, while that is merged; nil when the log is opened
+
+	epochless OffsetRange // the end of the last corrupt range, as far as no header has a possible epoch
 }
 
 // takeFiles matches the manifest with the directory and removes what belongs to nobody.
@@ -407,8 +409,8 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 				failed = err
 				return false
 			}
-			l.noteEpoch(batch.LeaderEpoch(), batch.BaseOffset())
-			r.lastBase = batch.BaseOffset()
+			r.lastBase = r.earliestStart(batch.LeaderEpoch(), batch.BaseOffset())
+			l.noteEpoch(batch.LeaderEpoch(), r.lastBase)
 			r.follow(batch)
 		}
 		x.Add(batch.BaseOffset(), batch.LastOffset()+1, batch.MaxTimestamp(), len(batch), interval)
