@@ -293,7 +293,12 @@ func (e *Engine) Configure(ctx context.Context, id LogID, config LogConfig) erro
 
 // Lead implements API.
 func (e *Engine) Lead(ctx context.Context, id LogID, epoch int32) error {
-	return e.onLog(ctx, id, func(_ *job, l *Log) error { return l.lead(epoch) })
+	return e.onLog(ctx, id, func(j *job, l *Log) error {
+		if err := l.dropUnissuedEpoch(j, epoch); err != nil {
+			return err
+		}
+		return l.lead(epoch)
+	})
 }
 
 // EpochEnd implements API.

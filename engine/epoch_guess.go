@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 
 	"ringlog/engine/segment"
@@ -77,4 +78,31 @@ func (l *Log) correctEpochs(d damage, from, to int64, epoch int32) {
 func (r *recovery) lastEpochUnconfirmed() bool {
 	epochs := r.log.epochs
 	return len(epochs) > 0 && epochs[len(epochs)-1].Start >= max(r.epochsKnownBelow(), r.lastBase)
+}
+
+// dropUnissuedEpoch lets a log without replicas be led under epoch although corruption has raised that of its last batch
+// above it. The batch is quarantined until Narrow rewrites it.
+func (l *Log) dropUnissuedEpoch(j *job, epoch int32) error {
+	r := &l.replication
+	unissued := func() bool {
+		return r.epochUnconfirmed && !r.enabled && l.epochLead < 0 && l.usable() == nil && l.lastEpoch() > max(epoch, Epochs(l.side.epochsSaved).Last()) &&
+			epoch >= max(Epochs(l.epochs[:len(l.epochs)-1]).Last(), 0)
+	}
+	if !unissued() {
+		return nil
+	}
+	if err := l.metaLock.lock(j); err != nil { // a manifest write in flight may save it
+		return err
+	}
+	l.metaLock.unlock(l.shard)
+	if !unissued() {
+		return nil
+	}
+	start := l.epochs[len(l.epochs)-1].Start
+	l.cutEpochs(start)
+	l.noteEpoch(epoch, start)
+	if err := l.findDamage(j, l.segments[l.segmentAt(start)], start); !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return nil
 }

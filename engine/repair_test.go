@@ -132,7 +132,7 @@ var damageKinds = map[string]struct {
 	"a record":     {func(s *damageScene) { s.flip(45, 100) }, []OffsetRange{{45, 46}}, true},
 	"an offset":    {func(s *damageScene) { s.flip(40, 7) }, []OffsetRange{{40, 41}}, true},
 	"a length":     {func(s *damageScene) { s.flip(79, 10) }, []OffsetRange{{79, 80}}, true},
-	"an epoch":     {func(s *damageScene) { s.flip(3, 15) }, []OffsetRange{{3, 4}}, true},
+	"an epoch":     {func(s *damageScene) { s.flip(3, 15); s.flip(3, 100) }, []OffsetRange{{3, 4}}, true},
 	"near batches": {func(s *damageScene) { s.flip(42, 100); s.flip(44, 100); s.flip(45, 100) }, []OffsetRange{{42, 43}, {44, 46}}, true},
 	"no index": {func(s *damageScene) { s.flip(45, 100); s.flip(70, 100); s.shorten(s.file(1, segment.IndexSuffix), 0) },
 		[]OffsetRange{{45, 46}, {70, 71}}, true},

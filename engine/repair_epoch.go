@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"ringlog/record"
+)
+
+// restoreEpochs rewrites the quarantined batches of f in which only the leader epoch is corrupt. Unless guess is set,
+// it leaves those whose epoch is uncertain to a patch. REQUIRES: f is narrowed.
+func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
+	l := r.log
+	for _, d := range l.damagesOf(f) {
+		epoch := l.epochAt(d.from.offset + 1)
+		if d.header == nil || d.discarded || d.vanished || f.absent || epoch < 0 || d.header.LeaderEpoch() == epoch || l.mayBeDivergent(d) {
+			continue
+		}
+		if g := l.epochGuess(d); !guess && g.Max > max(l.epochAt(d.from.offset), 0) {
+			continue
+		}
+		var intact record.Batch
+		var w walker
+		_, _, err := w.walk(r.job, f, d.from.position, d.to.position, func(batch record.Batch, _ int64) bool {
+			if slices.Equal(batch[:record.HeaderBytes], d.header) {
+				intact = slices.Clone(batch)
+			}
+			return false
+		})
+		if err != nil || intact == nil || r.check(f) != nil { // a patch can still replace what cannot be read
+			continue
+		}
+		intact.SetLeaderEpoch(epoch)
+		p := patcher{repair: r, segment: f, cleaned: math.MaxInt64}
+		if err := cmp.Or(p.overwrite(d, intact), r.check(f)); err != nil {
+			return err
+		}
+		if len(p.patched) > 0 {
+			l.shard.logger.Warn("corrupt leader epoch of an intact batch rewritten", "log", l.label, "from", d.from.offset, "to", d.to.offset-1)
+		}
+	}
+	return r.check(f)
+}
+
+// mayBeDivergent reports whether the batch of d may really be of its header's epoch, as in a file that was restored from
+// before a truncation. No batch of this log would follow it in that file.
+func (l *Log) mayBeDivergent(d damage) bool {
+	if d.to.position < d.file.Bytes && l.damageAt(d.to.offset) == nil {
+		return false
+	}
+	lowest, epoch := int32(0), d.header.LeaderEpoch()
+	if d.from.position > 0 && d.from.offset > l.start && l.damageAt(d.from.offset-1) == nil {
+		lowest = l.epochAt(d.from.offset)
+	}
+	return epoch >= lowest && (l.epochLead < 0 || epoch <= max(l.epochLead, l.lastEpoch()))
+}
