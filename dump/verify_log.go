@@ -39,6 +39,8 @@ type logCheck struct {
 	untold    gap   // behind that end
 	missing   bool  // a sealed segment is gone or short
 	endDamage bool  // the log's end has been reported as damage
+
+	raised *raisedEpoch // set if only the last batch shows that epoch began
 }
 
 // foundBatch is what the journal's batches are compared with.
@@ -268,7 +270,11 @@ func (c *logCheck) follow(f *file, s *segment.Summary, batch record.Batch, posit
 	if c.jumpedTo = 0; batch.BaseOffset() != start { // no checksum covers it
 		c.jumpedTo, d.FromOffset, d.ToOffset = batch.LastOffset()+1, start, start+int64(batch.LastOffsetDelta())+1
 	}
+	c.retractEpoch(batch)
 	expected, known := c.epochOf(start)
+	if c.raised = nil; !known && batch.LeaderEpoch() > c.epoch {
+		c.raised = &raisedEpoch{previous: c.epoch, batch: d}
+	}
 	switch {
 	case !follows(batch, c.next, c.epoch, s.BaseOffset):
 		d.What = fmt.Sprintf("the batch does not follow: offset %d of epoch %d, after offset %d of epoch %d", batch.BaseOffset(), batch.LeaderEpoch(), c.next, c.epoch)

@@ -18,6 +18,7 @@ func (c *logCheck) open(f *file, s *segment.Summary, upTo int64, x *indexCheck) 
 	maxTimestamp := int64(-1)
 	for {
 		end, reason, err := c.walker.walk(f, c.position, f.size, func(batch record.Batch, position int64) bool {
+			c.retractEpoch(batch)
 			expected, known := c.epochOf(batch.BaseOffset())
 			if !follows(batch, c.next, c.epoch, s.BaseOffset) || known && expected != batch.LeaderEpoch() {
 				return false
@@ -32,14 +33,16 @@ func (c *logCheck) open(f *file, s *segment.Summary, upTo int64, x *indexCheck) 
 		if err != nil {
 			return err
 		}
-		c.merge.epoch = c.epoch
+		c.merge.epoch = c.confirmedEpoch()
 		x.limit = min(x.limit, end) // an index says nothing of what only the journal has
 		more, err := c.merge.extend(c.next, s.BaseOffset, upTo, func(batch record.Batch, e *entryRef) bool {
 			c.found[batch.BaseOffset()] = foundBatch{crc: batch.CRC(), bytes: len(batch)}
 			c.report.Batches++
 			c.report.Records += int64(batch.RecordCount())
+			c.retractEpoch(batch)
 			c.records(e.name, e.position, batch)
 			c.next, c.epoch = batch.LastOffset()+1, max(c.epoch, batch.LeaderEpoch())
+			c.raised = nil
 			c.position += int64(len(batch))
 			return true
 		})
@@ -71,7 +74,7 @@ func (c *logCheck) bridge(f *file, s *segment.Summary, x *indexCheck, reason err
 	}
 	from := bridge.Place{Position: c.position, Offset: c.next}
 	search := bridge.Search{
-		Manifest: c.log.Manifest, Segment: s.BaseOffset, Bytes: plan.RoundDown(f.size), From: from, Epoch: c.epoch,
+		Manifest: c.log.Manifest, Segment: s.BaseOffset, Bytes: plan.RoundDown(f.size), From: from, Epoch: c.confirmedEpoch(),
 		Open: func() bridge.Reader { return &segmentReader{file: f} },
 		RightEpoch: func(batch record.Batch) bool {
 			expected, known := c.epochOf(batch.BaseOffset())

@@ -1,0 +1,19 @@
+package dump
+
+import (
+	"testing"
+
+	"ringlog/engine/segment"
+)
+
+func TestRaisedEpochThatNoCheckpointCoversIsOneCorruptBatch(t *testing.T) {
+	for offset, base := range map[int64]int64{10: 0, 35: 0, 40: worldSealed} {
+		w := newWorld(t)
+		w.check.Logs[0].EpochsBelow = 0
+		w.put(segment.CheckpointName(0), w.check.Encode())
+		w.flip(w.log(base, segment.LogSuffix), w.starts[offset]+14)
+		if d := w.verify(Options{}).Damages; len(d) != 1 || d[0].FromOffset != offset || d[0].ToOffset != offset+worldBatch {
+			t.Errorf("offset %d: %+v", offset, d)
+		}
+	}
+}
