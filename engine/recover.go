@@ -455,19 +455,6 @@ func (r *recovery) rightEpoch(batch record.Batch) bool {
 	return batch.LeaderEpoch() == epoch
 }
 
-// epochAt is the epoch of the batch before offset as far as the cache knows.
-func (l *Log) epochAt(offset int64) int32 { return epochAt(l.epochs, offset) }
-
-// epochAt is the last of epochs that began before offset, -1 when none did.
-func epochAt(epochs []segment.Epoch, offset int64) int32 {
-	for i := len(epochs) - 1; i >= 0; i-- {
-		if epochs[i].Start < offset {
-			return epochs[i].Epoch
-		}
-	}
-	return -1
-}
-
 // clean says whether the checkpoint knows that nothing was submitted behind it.
 func (r *recovery) clean() bool {
 	c := &r.checkpoint
