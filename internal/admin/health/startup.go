@@ -19,6 +19,8 @@ var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealth
 		if b.Waiting != nil {
 			reports = append(reports, *b.Waiting)
 		}
+	}
+	for _, b := range f.Brokers { // last, because a node's own report is newer and has the reason
 		reports = append(reports, b.AwaitedApprovals...)
 	}
 	return waitProblems(reports, len(f.Waits) > 0)

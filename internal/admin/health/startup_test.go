@@ -65,3 +65,11 @@ func TestApprovalThatBrokersPassOnIsOneProblem(t *testing.T) {
 		t.Errorf("problems: %+v", found)
 	}
 }
+
+func TestOwnWaitPrecedesAnApprovalThatWasPassedOn(t *testing.T) {
+	found := startupWaitingRule.find(&Facts{Brokers: []Broker{{AwaitedApprovals: []features.StartupWait{{NodeID: 2, Approval: "a=old"}}},
+		{Waiting: &features.StartupWait{NodeID: 2, Approval: "a=new"}}}})
+	if len(found) != 1 || !strings.Contains(found[0].Remedy, "a=new") {
+		t.Errorf("problems: %+v", found)
+	}
+}
