@@ -30,6 +30,8 @@ type damageWatch struct {
 	repairs  rangeRepairs
 	// givenUp lists the replicas that watchGaps cannot rid of records. Only watchGaps replaces it.
 	givenUp atomic.Pointer[[]features.Damage]
+	// gapChecks has the last results of watchGaps.
+	gapChecks atomic.Pointer[map[*engine.Log]gapCheck]
 	// accepting has the engine.LogID of each log for which AcceptGap runs.
 	accepting sync.Map
 }
@@ -253,9 +255,7 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 			logs[i] = new(readable(at.log))
 			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
 			logs[i].Outlook = b.damage.repairs.outlook(at.log.ID())
-			if kept := b.damage.givenUp.Load(); kept != nil {
-				logs[i].GivenUp = slices.ContainsFunc(*kept, func(d features.Damage) bool { return d.Topic == topic.Name && d.Partition == q.Partition })
-			}
+			logs[i].GivenUp = b.damage.mayHaveGivenUp(&topic.Partitions[q.Partition], at.log, *logs[i])
 		case at.deferred || errors.Is(at.err, engine.ErrCorrupt) || errors.Is(at.err, engine.ErrUnknownLog):
 			logs[i] = &readableLog{}
 		}

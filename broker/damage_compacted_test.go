@@ -293,3 +293,45 @@ func TestSecondAcceptanceKeepsATransactionWithoutAMarker(t *testing.T) {
 		}
 	})
 }
+
+// withRevivedLeader has a leader that has compacted an aborted transaction as committed, and has quarantined its batch.
+func withRevivedLeader(t *testing.T, test func(c *clusterRig)) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		c.nodes[1].storeForm('p')
+		c.lose(4, 1)
+		test(c)
+	})
+}
+
+// The batch is all that tells the leader after a restart that it lacks older values.
+func TestPatchKeepsTheBatchOfAnAbortedTransaction(t *testing.T) {
+	withRevivedLeader(t, func(c *clusterRig) {
+		c.lose(0, 1, 2, 3)
+		pass(30 * time.Second)
+		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.String() != "0" || gaps.Unusable.Aborted {
+			c.Fatalf("%+v, %v", gaps, err)
+		}
+		if batch := record.Batch(c.nodes[1].stored(4)); batch != nil && batch.Transactional() {
+			c.Error("the leader's batch was patched")
+		}
+	})
+}
+
+func TestLossOfOlderValuesIsReported(t *testing.T) {
+	for name, followersLack := range map[string]int64{"every replica has compacted": 4, "no follower can become intact": 5} {
+		t.Run(name, func(t *testing.T) {
+			withRevivedLeader(t, func(c *clusterRig) {
+				c.lose(followersLack, 2, 3)
+				pass(30 * time.Second)
+				if d := c.nodes[1].Damage()[0]; d.Lost.String() != "4" || !strings.Contains(d.Fixes()[0].Loss, "older values of its keys") {
+					c.Fatalf("the leader reports %+v", d)
+				}
+				dryRun := followersLack != 4 // a simulated disk cannot set the followers' batch aside
+				if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: dryRun}); err != nil || !gaps.Unusable.Aborted {
+					c.Errorf("%+v, %v", gaps, err)
+				}
+			})
+		})
+	}
+}

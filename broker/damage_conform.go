@@ -102,8 +102,20 @@ type gapCheck struct {
 	cleaned int64
 	// kept has the offsets whose records were given up and could not be set aside, or quarantined.
 	kept repair.Ranges
-	// revived has the offsets of aborted transactions that were quarantined. See replaceRevived.
-	revived repair.Ranges
+}
+
+// agreedIn returns the part of agreed that still holds. A restored log may have applied an original marker in a compaction since.
+func (c gapCheck) agreedIn(log readableLog) repair.Ranges {
+	return c.agreed.Within(log.copyUnder(c.epoch).Readable()).Without(repair.Between(c.cleaned, log.Cleaned))
+}
+
+// mayHaveGivenUp returns readableLog.GivenUp.
+func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
+	var check gapCheck
+	if checks := w.gapChecks.Load(); checks != nil {
+		check = (*checks)[log]
+	}
+	return len(check.kept) > 0 || len(abortedOffsets(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
 }
 
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
@@ -122,10 +134,10 @@ func (b *Broker) watchGaps() {
 				}
 				check := before[log]
 				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
-					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last, revived: check.revived}
+					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
 				x := newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
-				err := errors.Join(b.replaceRevived(store, &x, &check), b.conform(store, &x, &check))
+				err := b.conform(store, &x, &check)
 				if err != nil && !check.failed && b.closing.Err() == nil {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
@@ -138,28 +150,27 @@ func (b *Broker) watchGaps() {
 			}
 		}
 		b.damage.givenUp.Store(&kept)
+		b.damage.gapChecks.Store(new(checks))
 	}
 }
 
 // conform reads the offsets of gaps that check lacks, and discards the records that a log has there.
 func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (failures error) {
-	readable := x.readable.copyUnder(check.epoch).Readable()
-	check.agreed, check.kept = check.agreed.Within(readable), nil
-	// A restored log may have applied an original marker since.
-	check.agreed, check.cleaned = check.agreed.Without(repair.Between(check.cleaned, x.readable.Cleaned)), x.readable.Cleaned
-	unchecked := readable.Without(check.agreed)
+	check.agreed, check.kept = check.agreedIn(x.readable), nil
+	check.cleaned = x.readable.Cleaned
+	unchecked := x.readable.copyUnder(check.epoch).Readable().Without(check.agreed)
+	gaps := offsetsOfGaps(x.partition().Gaps)
 	var agreed repair.Ranges
 	defer func() { check.agreed = check.agreed.Union(agreed) }()
 	for _, r := range offsetsOfGaps(gapsAndAborts(x.partition())).Within(unchecked) {
 		givenUp, err := b.findGivenUp(x, r)
-		for _, part := range givenUp {
+		for _, part := range slices.Concat(givenUp.Without(gaps), givenUp.Within(gaps)) { // a patch replaces only the latter
 			if err == nil {
 				err = b.setAsideRanges(x.topic, x.Partition, x.log.ID(), repair.Ranges{part})
 			}
 			if err == nil {
 				b.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
 				err = store.Discard(b.closing, x.log.ID(), part)
-				check.revived = check.revived.Union(abortedOffsets(x.partition()).Within(repair.Ranges{part}))
 			}
 			if err != nil {
 				check.kept = check.kept.Union(repair.Ranges{part})

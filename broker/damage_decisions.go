@@ -2,8 +2,8 @@ package broker
 
 import (
 	"math"
+	"slices"
 
-	"ringlog/engine"
 	"ringlog/internal/repair"
 	"ringlog/meta"
 )
@@ -66,23 +66,20 @@ func abortedOffsets(p *meta.Partition) repair.Ranges {
 	return offsetsOfGaps(gapsAndAborts(p)).Without(offsetsOfGaps(p.Gaps))
 }
 
-// replaceRevived handles a leader that had compacted an aborted transaction as committed, and was patched because no replica
-// was intact. It still lacks the older values of those keys. Once a replica can replace it, quarantining the offsets again
-// starts that.
-func (b *Broker) replaceRevived(store *engine.Engine, x *damagedLog, check *gapCheck) error {
-	if len(check.revived) == 0 || len(x.readable.Quarantined) > 0 {
-		return nil
-	}
-	probe := *x
-	probe.readable.Quarantined = check.revived.Within(abortedOffsets(x.partition())).Within(repair.Between(x.readable.Start, x.readable.End))
-	if offsets := probe.readable.Quarantined; len(offsets) > 0 {
-		if _, replace := judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, b.askReplicas([]damagedLog{probe})[0]); !replace {
-			return nil
-		}
-		if err := store.Discard(b.closing, x.log.ID(), offsets[0]); err != nil {
-			return err
+// revived returns repair.Situation.Revived.
+func (x *damagedLog) revived() (found repair.Ranges) {
+	aborted := abortedOffsets(x.partition())
+	for _, r := range x.log.Discarded() {
+		if len(aborted.Within(repair.Ranges{r})) > 0 {
+			found = append(found, r)
 		}
 	}
-	check.revived = nil
-	return nil
+	return found.Union(nil)
+}
+
+// overlapsAbort reports whether any of the offsets belongs to a transaction that an acceptance has aborted, or to its gap.
+func overlapsAbort(p *meta.Partition, offsets repair.Ranges) bool {
+	return slices.ContainsFunc(p.GapTransactions, func(t meta.GapTransaction) bool {
+		return t.Aborted && len(offsets.Within(repair.Between(t.First, t.Through))) > 0
+	})
 }

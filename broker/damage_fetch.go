@@ -131,7 +131,7 @@ func defectAt(defects []engine.Defect, offset int64, r engine.OffsetRange) engin
 func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engine.OffsetRange, error) {
 	var fetching sync.Mutex
 	ctx, cancel := context.WithCancel(ctx)
-	patched, err := store.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available,
+	patched, err := store.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available, Keep: f.damaged.revived(),
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			fetching.Lock()
 			defer fetching.Unlock()
@@ -235,7 +235,7 @@ func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.S
 	p := x.partition()
 	s := repair.Situation{Own: x.readable.copyUnder(p.LeaderEpoch), Others: make(map[int32]repair.Copy), Compacted: p.Compacted.Offset}
 	s.Gaps = offsetsOfGaps(p.Gaps)
-	s.Aborted, s.Follows = abortedOffsets(p), p.Leader != b.options.NodeID
+	s.Aborted, s.Revived, s.Follows = abortedOffsets(p), x.revived(), p.Leader != b.options.NodeID
 	s.Own.Matched = s.Own.Matched || b.options.Cluster == nil
 	for broker, log := range logs {
 		if broker != b.options.NodeID && b.repairsRanges() {

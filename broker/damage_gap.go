@@ -96,6 +96,7 @@ func (b *Broker) unusableCopies(x *damagedLog, s repair.Situation, lost repair.R
 			u.Brokers = append(u.Brokers, broker)
 		}
 	}
+	u.Aborted = s.MayBeCompacted && overlapsAbort(x.partition(), lost)
 	u.Store = s.Compacted > 0 && len(lost.Within(s.Others[repair.Store].Readable()).Without(s.Rejected[repair.Store])) > 0
 	return u
 }
@@ -191,7 +192,7 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) erro
 	if err != nil {
 		return err
 	}
-	_, err = store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined,
+	_, err = store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined, Keep: x.revived().Without(lost),
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			state := x.log.State()
 			if b.options.Cluster != nil && matchedEpoch(state) != x.partition().LeaderEpoch {

@@ -25,7 +25,8 @@ type readableLog struct {
 	Committed, Cleaned int64 `json:",omitempty"`
 	MatchedUnder       int32 `json:",omitempty"`
 	Narrowed           bool  `json:",omitempty"`
-	// GivenUp says that it has records of a gap and cannot set them aside. Gaps need feature level 3.
+	// GivenUp says that it has records of a gap and cannot set them aside, or has yet to be checked for those of an
+	// aborted transaction. Gaps need feature level 3.
 	GivenUp bool `json:",omitempty"`
 	// Outlook is set by a leader that has lost offsets.
 	Outlook *gapOutlook `json:",omitempty"`

@@ -83,6 +83,7 @@ func (l *Log) noteDamages() {
 	}
 	l.shard.counters.damages.Add(n - l.damagesCounted)
 	l.damagesCounted = n
+	l.publishDiscarded() // first, so that no reader takes them for corrupt
 	l.publishQuarantined()
 	l.restate()
 }

@@ -31,6 +31,7 @@ type Log struct {
 		transactions                                         atomic.Pointer[TransactionView]
 		failure                                              atomic.Pointer[error]
 		quarantined                                          atomic.Pointer[[]OffsetRange]
+		discarded                                            atomic.Pointer[[]OffsetRange]
 		coarse                                               atomic.Bool // see Narrowed
 	}
 	usage usage // see Usage

@@ -69,3 +69,27 @@ func (r *repair) discardIn(f *segmentFile, offsets OffsetRange) error {
 	}
 	return nil
 }
+
+// Discarded returns the quarantined ranges that come from Discard, in no order. The caller must not modify them.
+func (l *Log) Discarded() []OffsetRange {
+	if ranges := l.published.discarded.Load(); ranges != nil {
+		return *ranges
+	}
+	return nil
+}
+
+func (l *Log) publishDiscarded() {
+	var ranges []OffsetRange
+	for _, d := range l.damages {
+		if d.discarded {
+			ranges = append(ranges, OffsetRange{d.from.offset, d.to.offset})
+		}
+	}
+	if !slices.Equal(ranges, l.Discarded()) {
+		l.published.discarded.Store(new(ranges))
+	}
+}
+
+func (p *patcher) keeps(d damage) bool {
+	return d.discarded && slices.ContainsFunc(p.Keep, func(r OffsetRange) bool { return r.From <= d.from.offset && d.to.offset <= r.To })
+}

@@ -101,3 +101,25 @@ func TestPatchKeepsTheCompactionMarkOfEitherLog(t *testing.T) {
 		}
 	}
 }
+
+func TestPatchKeepsDiscardedBatchesOnRequest(t *testing.T) {
+	s := newDamageScene(t)
+	s.detect()
+	var both []OffsetRange
+	for _, batch := range s.all[:2] {
+		both = append(both, OffsetRange{batch.BaseOffset(), batch.LastOffset() + 1})
+		if err := s.step.Discard(t.Context(), s.id, both[len(both)-1]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := s.log.Discarded(); !slices.Equal(got, both) {
+		t.Errorf("%v are discarded instead of %v", got, both)
+	}
+	patch := copyOf(s.all, 0)
+	patch.Keep = both[:1]
+	if patched, err := s.step.Patch(t.Context(), s.id, patch); err != nil || !slices.Equal(patched, both[1:]) || len(s.log.Discarded()) > 0 {
+		t.Errorf("patched %v and left %v: %v", patched, s.log.Discarded(), err)
+	}
+	s.again(s.disk, 1)
+	s.expect(s.all, s.readEach())
+}

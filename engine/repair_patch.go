@@ -23,6 +23,9 @@ const inPlaceBytesMax = 16 << 20
 type Patch struct {
 	// Available has the offsets that Fetch can supply, ascending and with adjacent ranges joined.
 	Available []OffsetRange
+	// Keep has discarded ranges that are not replaced, even if available. A rewrite of their segment copies their batches,
+	// and ends their quarantine.
+	Keep []OffsetRange
 	// Fetch returns one or more batches that begin exactly at offset and end within the defect. It runs outside the shard.
 	Fetch func(ctx context.Context, defect Defect, offset int64) (PatchBatches, error)
 }
@@ -108,7 +111,7 @@ func (p *patcher) run() error {
 			misfit = batches
 		}
 	}
-	rest := l.damagesOf(f)
+	rest := slices.DeleteFunc(l.damagesOf(f), p.keeps)
 	if len(rest) == 0 || slices.ContainsFunc(rest, func(d damage) bool { return !p.available(d) }) {
 		return nil
 	}

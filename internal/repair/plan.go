@@ -40,6 +40,9 @@ type Situation struct {
 	// Aborted has the offsets, outside Gaps, of the transactions that acceptances have aborted. A log that had compacted one as
 	// committed lacks the older values of its keys. So a follower takes no patch there, and waits for a refill.
 	Aborted Ranges
+	// Revived has the quarantined batches that show that the damaged log has done so. They are the only durable evidence that
+	// it must be replaced, so a patch keeps them even where the plan has a source.
+	Revived Ranges
 	// Follows says that the damaged log does not lead.
 	Follows bool
 	// Rejected has the offsets for which a copy has supplied other records or corrupt ones.
@@ -67,6 +70,9 @@ type Source struct {
 // Plan assigns the quarantined offsets to the copies that can safely supply them.
 func (s *Situation) Plan() Plan {
 	p := s.assign()
+	if len(p.Missing) == 0 { // otherwise giving up those offsets may make another replica intact
+		p.Missing, p.Available = s.Revived.Within(s.Own.Quarantined), p.Available.Without(s.Revived)
+	}
 	for _, id := range slices.Sorted(maps.Keys(s.Others)) {
 		other := s.Others[id]
 		if !other.Narrowed && len(p.Missing.Within(other.Quarantined)) > 0 ||

@@ -38,6 +38,8 @@ type Gaps struct {
 type Unusable struct {
 	Brokers []int32 `json:"brokers,omitempty"`
 	Store   bool    `json:"store,omitempty"`
+	// Aborted says that a copy may have compacted a transaction there as committed, which an earlier acceptance has aborted.
+	Aborted bool `json:"aborted,omitempty"`
 }
 
 // String returns sentences without the last full stop, or nothing if there is no such copy.
@@ -49,6 +51,9 @@ func (u Unusable) String() string {
 	}
 	if u.Store {
 		sentences = append(sentences, "Tiered storage has records there that cannot be used safely, because the log was compacted")
+	}
+	if u.Aborted {
+		sentences = append(sentences, "An earlier accept-gap aborted a transaction there. If a restored replica has compacted it as committed, the older values of its keys may be lost too")
 	}
 	return strings.Join(sentences, ". ")
 }

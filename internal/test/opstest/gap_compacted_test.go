@@ -22,8 +22,9 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 	}{
 		"a follower has committed": {1, kgo.TryCommit, false}, "the leader has committed": {0, kgo.TryCommit, false},
 		"the leader has aborted": {0, kgo.TryAbort, false}, "a restored replica has committed": {1, kgo.TryCommit, true},
-		lostAgain + "the leader": {0, kgo.TryCommit, true},
-		lostAgain + "a follower": {1, kgo.TryCommit, true},
+		lostAgain + "the leader":                 {0, kgo.TryCommit, true},
+		lostAgain + "the leader, which restarts": {0, kgo.TryCommit, true},
+		lostAgain + "a follower":                 {1, kgo.TryCommit, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.SoakOnly(t)
@@ -81,6 +82,10 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 				must(t, g.Start(t.Context()))
 				if again {
 					g.eventually("topic accept-gap orders -p 0 --offsets 3 --yes", "Gave up")
+				}
+				if strings.HasSuffix(name, "restarts") {
+					g.Kill()
+					must(t, g.Start(t.Context()))
 				}
 				g.awaitTotal("ringlog_replication_repairs_total", 1)
 			}
