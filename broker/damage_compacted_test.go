@@ -307,9 +307,9 @@ func withRevivedLeader(t *testing.T, test func(c *clusterRig)) {
 // The batch is all that tells the leader after a restart that it lacks older values.
 func TestPatchKeepsTheBatchOfAnAbortedTransaction(t *testing.T) {
 	withRevivedLeader(t, func(c *clusterRig) {
-		c.lose(0, 1, 2, 3)
+		c.lose(6, 1, 2, 3) // in another segment
 		pass(30 * time.Second)
-		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.String() != "0" || gaps.Unusable.Aborted {
+		if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.String() != "6" || gaps.Unusable.Aborted {
 			c.Fatalf("%+v, %v", gaps, err)
 		}
 		if batch := record.Batch(c.nodes[1].stored(4)); batch != nil && batch.Transactional() {

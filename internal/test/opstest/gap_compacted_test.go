@@ -81,6 +81,7 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 				}
 				must(t, g.Start(t.Context()))
 				if again {
+					g.electBroker(1)
 					g.eventually("topic accept-gap orders -p 0 --offsets 3 --yes", "Gave up")
 				}
 				if strings.HasSuffix(name, "restarts") {
