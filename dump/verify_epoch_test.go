@@ -17,3 +17,15 @@ func TestRaisedEpochThatNoCheckpointCoversIsOneCorruptBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestRecentEpochsExposeARaisedEpochInTheLastBatch(t *testing.T) {
+	w := newWorld(t)
+	entry := &w.check.Logs[0]
+	entry.EpochsBelow, entry.Recent = 0, new(segment.RecentEpochs)
+	w.put(segment.CheckpointName(0), w.check.Encode())
+	last := entry.Offset - worldBatch
+	w.flip(w.log(worldSealed, segment.LogSuffix), w.starts[last]+14)
+	if d := w.verify(Options{}).Damages; len(d) != 1 || d[0].FromOffset != last {
+		t.Errorf("%+v", d)
+	}
+}

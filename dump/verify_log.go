@@ -40,7 +40,8 @@ type logCheck struct {
 	missing   bool  // a sealed segment is gone or short
 	endDamage bool  // the log's end has been reported as damage
 
-	raised *raisedEpoch // set if only the last batch shows that epoch began
+	epochs []segment.Epoch // see epochOf
+	raised *raisedEpoch    // set if only the last batch shows that epoch began
 }
 
 // foundBatch is what the journal's batches are compared with.
@@ -69,6 +70,7 @@ func (v *verifier) log(ctx context.Context, id meta.LogID) error {
 	c := logCheck{verifier: v, log: l, label: l.Manifest.Label, epoch: -1, found: make(map[int64]foundBatch)}
 	c.checkpoint, c.hasCheck = v.last[id]
 	c.hasCheck = c.hasCheck && c.checkpoint.Gen == l.Manifest.Gen
+	c.epochs, _ = c.checkpoint.EpochHistory(l.Manifest)
 	if l.Manifest.LogID != id {
 		v.report.damage(Damage{Severity: Lost, File: name, Log: c.label, What: fmt.Sprintf("it is the manifest of log %x: the file was replaced", l.Manifest.LogID), Do: doRestore})
 		return nil
@@ -308,11 +310,14 @@ func (c *logCheck) records(name string, position int64, batch record.Batch) {
 	c.reader.Close()
 }
 
-// epochOf is the leader epoch that the manifest has for an offset, as far as the checkpoint
-// says that it has all.
+// epochOf is the leader epoch that the manifest and the checkpoint have for an offset. Above the durable end a
+// running broker or an interrupted replay may have added epochs.
 func (c *logCheck) epochOf(offset int64) (epoch int32, known bool) {
-	epochs := c.log.Manifest.Epochs
-	if !c.hasCheck || offset >= c.checkpoint.EpochsBelow || len(epochs) == 0 || offset < epochs[0].Start {
+	epochs, below := c.epochs, c.checkpoint.EpochsBelow
+	if c.checkpoint.Recent != nil {
+		below = c.checkpoint.Durable
+	}
+	if !c.hasCheck || offset >= below || len(epochs) == 0 || offset < epochs[0].Start {
 		return 0, false
 	}
 	for _, e := range epochs {

@@ -220,6 +220,12 @@ func (b *boot) merge() {
 	for i := range b.checkpoints {
 		for _, entry := range b.checkpoints[i].content.Logs {
 			at, known := b.places[entry.LogID]
+			if entry.Recent != nil {
+				b.engine.EnableEpochCheckpoints()
+			}
+			if known && conflictingEpochs(&entry, &b.merged[at]) {
+				entry.Recent, b.merged[at].Recent = nil, nil
+			}
 			switch {
 			case !known:
 				b.places[entry.LogID] = len(b.merged)

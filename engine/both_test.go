@@ -20,7 +20,8 @@ func TestStoriesWithAJournal(t *testing.T) {
 		t.Skip(everyStoryHasAJournal)
 	}
 	*journalBytes = plan.JournalBytesMin
-	defer func() { *journalBytes = 0 }()
+	defer func() { *journalBytes, epochCheckpoints = 0, false }()
+	epochCheckpoints = true
 	for _, story := range []func(*testing.T){
 		TestNumberOfShardsChanges, TestDirectoriesAreRemovedOnce,
 		TestEpochWhoseBatchesWereLost, TestEpochEnds,

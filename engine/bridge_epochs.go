@@ -1,6 +1,10 @@
 package engine
 
-import "ringlog/record"
+import (
+	"math"
+
+	"ringlog/record"
+)
 
 // epochStepMax bounds how far a corrupt batch at the end of a log may raise the leader epoch. With too high an epoch the
 // log could not be led or appended to.
@@ -9,6 +13,9 @@ const epochStepMax = 16
 // noteSkippedEpochs guesses the leader epochs that begin in a corrupt range from what is left of its headers, so that
 // replicas with an intact copy still match this log. After a crash the manifest may lack them. REQUIRES: f is pinned.
 func (r *recovery) noteSkippedEpochs(j *job, f *segmentFile, from, to mark) error {
+	if r.epochsComplete {
+		return nil
+	}
 	r.noteGuess(from.offset, to.offset)
 	if r.epochless.To != from.offset {
 		r.epochless.From = from.offset
@@ -67,8 +74,11 @@ func (r *recovery) earliestStart(epoch int32, base int64) int64 {
 	return min(from, base)
 }
 
-// epochsKnownBelow returns the offset below which the manifest has every epoch.
+// epochsKnownBelow returns the offset below which r.epochs has every epoch.
 func (r *recovery) epochsKnownBelow() int64 {
+	if r.epochsComplete {
+		return math.MaxInt64
+	}
 	if !r.hasCheckpoint {
 		return 0
 	}

@@ -35,6 +35,8 @@ type Engine struct {
 	relay     atomic.Pointer[Relay]
 	stalled   atomic.Uint64 // a DiskSet; see StalledDisks
 
+	epochCheckpoints atomic.Bool // see EnableEpochCheckpoints
+
 	spare spareReads // answers that wait for their consumers
 
 	done   chan struct{} // closed when the engine answers nothing any more

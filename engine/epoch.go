@@ -127,7 +127,7 @@ func (l *Log) epochsBelow() int64 {
 	for _, r := range l.side.epochsGuessed {
 		below = min(below, r.From)
 	}
-	for _, e := range l.epochs {
+	for _, e := range l.storedEpochs() {
 		if !slices.Contains(l.side.epochsSaved, e) {
 			return min(e.Start, below)
 		}

@@ -10,8 +10,8 @@ import (
 // epochSavePause spreads the manifest writes of a shard after a failover of many partitions.
 const epochSavePause = 100 * time.Millisecond
 
-// epochSaver writes new leader epochs to the manifests in the background. Until then only the batches have them, outside
-// their checksums.
+// epochSaver writes new leader epochs to the manifests in the background. That keeps the checkpoint small. Without
+// EnableEpochCheckpoints only the batches have them until then, outside their checksums.
 type epochSaver struct {
 	queue []LogID
 	timer timer

@@ -184,8 +184,9 @@ func (s *shard) failLimited(cause error) {
 
 // raised is a limit that holds once the checkpoint is durable.
 type raised struct {
-	file  *segmentFile
-	limit int64
+	file   *segmentFile
+	limit  int64
+	epochs epochVersion
 }
 
 // checkpointNow replaces the checkpoint and returns when that is durable.
@@ -222,7 +223,11 @@ func (k *keeper) replace(j *job) error {
 		if entry.Limit < f.limit {
 			f.limit = entry.Limit
 		}
-		limits = append(limits, raised{f, entry.Limit})
+		epochs := l.epochVersion()
+		if epochs.certain {
+			entry.SetEpochHistory(l.storedEpochs())
+		}
+		limits = append(limits, raised{f, entry.Limit, epochs})
 		p.Logs = append(p.Logs, entry)
 	}
 	for i := range k.loaded {
@@ -247,10 +252,9 @@ func (k *keeper) replace(j *job) error {
 	q.releaseTo(oldest)
 	for _, r := range limits {
 		r.file.limit = max(r.file.limit, r.limit)
-		if !r.file.gone {
-			r.file.log.writes.unrecorded = false
-			r.file.log.wantWrites()
-		}
+		l := r.file.log // the file may be gone: retention can delete the segment in which the fsynced batches end
+		l.writes.unrecorded, l.writes.epochs = false, r.epochs
+		l.wantWrites()
 	}
 	k.prepareNext(j, int64(len(content)))
 	return nil

@@ -70,6 +70,7 @@ func (m *merging) run(j *job) error {
 		}
 		m.take(r)
 	}
+	m.dropOutdatedEpochs()
 	m.condemnNew()
 	m.condemnWithoutJournal()
 	m.markDeleted()

@@ -105,7 +105,8 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	if err := r.takeFiles(j); err != nil {
 		return err
 	}
-	r.checkpoint, r.hasCheckpoint = l.shard.keeper.checkpointOf(l, manifest)
+	r.loadCheckpoint()
+	defer r.keepEpochHistory()
 	if r.hasCheckpoint && r.checkpoint.Unproven && g.problem == nil {
 		g.problem = &segment.CorruptError{File: l.directory, Reason: "an earlier recovery could not prove the log complete"}
 	}
@@ -322,6 +323,7 @@ func (r *recovery) extendBy(j *job, e *mergeEntry, upTo int64) (more bool, err e
 		}
 		x.Add(batch.BaseOffset(), batch.LastOffset()+1, batch.MaxTimestamp(), len(batch), int64(l.config.IndexIntervalBytes))
 		g.note(batch)
+		r.noteReplayedEpoch(batch)
 		g.records += int64(batch.RecordCount())
 	}
 	return true, nil

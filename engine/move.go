@@ -83,6 +83,9 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 	return e.call(ctx, from, func(*job) error {
 		if _, back := from.names[id]; !back {
 			from.keeper.forget(id)
+			if e.epochCheckpoints.Load() { // see conflictingEpochs
+				from.keeper.wantCheckpoint(from)
+			}
 		}
 		return nil
 	})
@@ -326,7 +329,7 @@ func (s *shard) arrived(m *moving) {
 // adopt makes the log one of this shard's.
 func (s *shard) adopt(m *moving) {
 	l := m.log
-	l.shard = s
+	l.shard, l.writes.epochs = s, epochVersion{}
 	l.leaving = false
 	s.names[l.id] = l
 	s.logs = append(s.logs, l)

@@ -30,7 +30,7 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	if err := r.takeFiles(j); err != nil {
 		return err
 	}
-	r.checkpoint, r.hasCheckpoint = l.shard.keeper.checkpointOf(l, m)
+	r.loadCheckpoint()
 	for _, d := range m.Damages {
 		r.noteGuess(d.From, d.To)
 	}
@@ -46,7 +46,7 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	} else if last := l.active; last.Sealed && there(last) {
 		l.setEnd(mark{segment: last, position: last.Bytes, offset: last.NextOffset})
 	}
-	l.takeEpochs(m.Epochs, max(l.next.offset, l.cut.offset)) // the scan ends at damage below a cut, which does not
+	l.takeEpochs(r.epochs, max(l.next.offset, l.cut.offset)) // the scan ends at damage below a cut, which does not
 	if l.cut.active {
 		if err := l.finishCut(j); err != nil {
 			return err
@@ -138,7 +138,9 @@ type recovery struct {
 	refused       []int64 // snapshots that could not be used
 	merge         *merge  // the journal's part of the log, while that is merged; nil when the log is opened
 
-	epochless OffsetRange // the end of the last corrupt range, as far as no header has a possible epoch
+	epochs         []segment.Epoch // from the manifest, the checkpoint and the journal
+	epochsComplete bool            // no batch has another one
+	epochless      OffsetRange     // the end of the last corrupt range, as far as no header has a possible epoch
 }
 
 // takeFiles matches the manifest with the directory and removes what belongs to nobody.
@@ -392,7 +394,7 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 	l, x := r.log, f.index
 	// Of what is scanned the batches say when epochs began: the manifest may know
 	// of one whose batches were lost, and whose offsets another epoch has now.
-	l.takeEpochs(r.manifest.Epochs, x.NextOffset)
+	l.takeEpochs(r.epochs, x.NextOffset)
 	interval := int64(l.config.IndexIntervalBytes)
 	limit := r.expect(f)
 	var failed error
@@ -404,7 +406,12 @@ func (r *recovery) scanUnbroken(j *job, f *segmentFile, position int64) (end int
 		if !candidate.Follows() || !r.rightEpoch(batch) || r.merge != nil && r.merge.refutesEpoch(l.gen, batch) {
 			return false
 		}
-		if r.merge == nil { // a merge begins in the middle: where an epoch began it cannot know
+		if r.merge == nil && r.epochsComplete {
+			if batch.LeaderEpoch() > l.lastEpoch() {
+				l.takeEpochs(r.epochs, batch.BaseOffset()+1)
+			}
+			r.follow(batch)
+		} else if r.merge == nil { // a merge begins in the middle: where an epoch began it cannot know
 			if isFalse, err := r.hasFalseEpoch(j, f, batch, at+int64(len(batch)), limit); isFalse || err != nil {
 				failed = err
 				return false
@@ -438,21 +445,14 @@ func (r *recovery) expect(f *segmentFile) (limit int64) {
 	return c.Limit
 }
 
-// rightEpoch says whether a batch has the leader epoch that the manifest has for it,
-// as far as the checkpoint says that it has all: the batch's checksum does not cover
-// it. (Of offsets below the first epoch that is left the manifest knows nothing.)
+// rightEpoch reports whether a batch has the leader epoch that is known for it, if one is. The epochs of deleted
+// records are not.
 func (r *recovery) rightEpoch(batch record.Batch) bool {
-	epochs := r.manifest.Epochs
-	if !r.hasCheckpoint || batch.BaseOffset() >= r.checkpoint.EpochsBelow || len(epochs) == 0 || batch.BaseOffset() < epochs[0].Start {
-		return true
+	base := batch.BaseOffset()
+	if len(r.epochs) == 0 {
+		return !r.epochsComplete || base < r.manifest.Start
 	}
-	epoch := epochs[0].Epoch
-	for _, e := range epochs {
-		if e.Start <= batch.BaseOffset() {
-			epoch = e.Epoch
-		}
-	}
-	return batch.LeaderEpoch() == epoch
+	return base >= r.epochsKnownBelow() || base < r.epochs[0].Start || batch.LeaderEpoch() == epochAt(r.epochs, base+1)
 }
 
 // clean says whether the checkpoint knows that nothing was submitted behind it.

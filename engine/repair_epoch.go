@@ -14,7 +14,10 @@ func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 	l := r.log
 	for _, d := range l.damagesOf(f) {
 		epoch := l.epochAt(d.from.offset + 1)
-		if d.header == nil || d.discarded || d.vanished || f.absent || epoch < 0 || d.header.LeaderEpoch() == epoch || l.mayBeDivergent(d) {
+		if d.header == nil || d.discarded || d.vanished || f.absent || epoch < 0 || d.header.LeaderEpoch() == epoch {
+			continue
+		}
+		if l.mayBeDivergent(d) && (!guess || !l.isOwnBatch(d)) {
 			continue
 		}
 		if g := l.epochGuess(d); !guess && g.Max > max(l.epochAt(d.from.offset), 0) {
@@ -41,6 +44,15 @@ func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 		}
 	}
 	return r.check(f)
+}
+
+// isOwnBatch reports whether the batch of d is the one that the log had there: the segment's summary has its timestamp
+// or, if that is of another batch, no truncation can have replaced it.
+func (l *Log) isOwnBatch(d damage) bool {
+	if d.file.MaxTimestampOffset == d.from.offset {
+		return d.file.MaxTimestamp == d.header.MaxTimestamp()
+	}
+	return l.gen == 0
 }
 
 // mayBeDivergent reports whether the batch of d may really be of its header's epoch, as in a file that was restored from

@@ -16,7 +16,7 @@ func TestNarrowRewritesACorruptEpoch(t *testing.T) {
 		"lowered to the previous one":  {batch: 3, epoch: 2},
 		"the last, never issued":       {batch: 8, epoch: 70},
 		"the last, below the previous": {batch: 8, epoch: 4},
-		"the last, possibly divergent": {batch: 8, epoch: 7, left: [2]int{1, 1}},
+		"the last, possibly divergent": {batch: 8, epoch: 7, left: [2]int{1, 0}},
 		"with corrupt records":         {batch: 4, epoch: 68, records: true, left: [2]int{1, 1}},
 		"unsaved, within an epoch":     {batch: 4, epoch: 68, unsaved: true},
 		"unsaved, between two":         {batch: 3, epoch: 68, unsaved: true, left: [2]int{1, 0}},

@@ -178,7 +178,9 @@ func (l *Log) deleteSegments(j *job, n int, start int64) error {
 	l.start = start
 	l.segments = append([]*segmentFile(nil), l.segments[n:]...)
 	pruned := l.pruneEpochs()
-	if err := l.writeManifest(j); err != nil {
+	l.side.epochsPruned = pruned
+	err := l.writeManifest(j)
+	if l.side.epochsPruned = nil; err != nil {
 		l.start, l.epochs = before, append(pruned, l.epochs...)
 		l.segments = append(gone, l.segments...)
 		l.shard.reads.wake(l) // who asked below the new start meanwhile

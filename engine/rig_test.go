@@ -14,6 +14,9 @@ import (
 	"ringlog/record"
 )
 
+// epochCheckpoints makes every rig call EnableEpochCheckpoints.
+var epochCheckpoints bool
+
 // journalBytes is the commit journal of every rig that asks for no other: see
 // TestStoriesWithAJournal.
 var journalBytes = flag.Int64("journal", 0, "bytes of the commit journal of the engines under test")
@@ -77,6 +80,9 @@ func (r *rig) tryStart() error {
 	}
 	step.shards[0].faults = r.faults
 	r.step = step
+	if epochCheckpoints {
+		step.EnableEpochCheckpoints()
+	}
 	return nil
 }
 

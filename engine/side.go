@@ -44,7 +44,8 @@ type logSide struct {
 	missedBelow int64 // end of the last range that the replica was not shown; see Log.miss
 	retry       timer
 
-	epochsGuessed []OffsetRange // see EpochGuess
+	epochsGuessed []OffsetRange   // see EpochGuess
+	epochsPruned  []segment.Epoch // below a start offset that is not durable yet
 }
 
 // expire goes on with what a full disk held up.

@@ -31,6 +31,8 @@ type logWrites struct {
 	// unrecorded: the log is new and no checkpoint lists it. Writes that bypass the journal wait
 	// for one, so that a lost directory is never mistaken for a log that was not created yet.
 	unrecorded bool
+
+	epochs epochVersion // what the shard's durable checkpoint has
 }
 
 // write is one write in flight.
@@ -128,7 +130,7 @@ func (l *Log) submitWrites() {
 			l.submittedAll()
 			return
 		}
-		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit || w.unrecorded && l.entries.count == 0 {
+		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit || w.unrecorded && l.entries.count == 0 || l.awaitsEpochCheckpoint() {
 			w.limited = true
 			l.shard.keeper.wantCheckpoint(l.shard)
 			return

@@ -34,6 +34,7 @@ const (
 	FeatureDiskRecovery
 	FeatureMetadataMoves
 	FeatureEarlyFencing
+	FeatureEpochCheckpoints
 	featureCount
 )
 
@@ -81,6 +82,7 @@ var featureTable = [featureCount]struct {
 	FeatureDiskRecovery:      {"disk-recovery", 3, whenFinalized, "A failed disk returns without a restart, and interrupted moves between disks resume"},
 	FeatureMetadataMoves:     {"metadata-moves", 3, whenFinalized, "A startup moves a node's metadata to the directory that metadata.log.dir names"},
 	FeatureEarlyFencing:      {"early-fencing", 3, whenFinalized, "A frozen or cut-off leader is replaced before its session times out"},
+	FeatureEpochCheckpoints:  {"epoch-checkpoints", 3, whenFinalized, "Recovery detects a corrupt leader epoch, also just after a leader change"},
 }
 
 // Features returns all features in the order of their levels.

@@ -31,6 +31,9 @@ func (s *Server) recordLevel(image *meta.Image) error {
 	if s.recordedLevel.Has(meta.FeatureStaging) && !s.config.isController() {
 		s.engine.EnableStaging()
 	}
+	if s.recordedLevel.Has(meta.FeatureEpochCheckpoints) && !s.config.isController() {
+		s.engine.EnableEpochCheckpoints()
+	}
 	return nil
 }
 

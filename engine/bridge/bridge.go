@@ -64,6 +64,14 @@ func (s *Search) Find(read []byte) (to Place, ok bool, err error) {
 	if s.rolled() && s.From.Offset >= s.end.Offset {
 		return to, false, nil // as it should be
 	}
+	if to, ok, err = s.afterCorrupt(read); ok || err != nil {
+		return to, ok, err
+	}
+	return s.afterWrongEpochs(read)
+}
+
+// afterCorrupt searches the end of any kind of corruption at From.
+func (s *Search) afterCorrupt(read []byte) (to Place, ok bool, err error) {
 	if s.known = s.vouched(); s.From.Position >= s.known.Position && s.Journal > s.From.Offset {
 		if s.known, err = s.journaled(); err != nil {
 			return to, false, err
@@ -84,7 +92,24 @@ func (s *Search) Find(read []byte) (to Place, ok bool, err error) {
 	if err == nil && !ok {
 		to, ok, err = s.flipped() // no batch need follow the last one
 	}
+	if err == nil && !ok {
+		to, ok, err = s.atKnown()
+	}
 	return to, ok, err
+}
+
+// atKnown takes everything up to the known place for corrupt, if an intact batch continues the log there.
+func (s *Search) atKnown() (to Place, ok bool, err error) {
+	r := s.Open()
+	_, err = r.Walk(s.known.Position, s.Bytes, func(batch record.Batch) bool {
+		ok = batch.BaseOffset() == s.known.Offset && s.RightEpoch(batch)
+		return false
+	})
+	if err != nil {
+		return to, false, err
+	}
+	r.Release()
+	return s.known, ok, nil
 }
 
 // sectorEnd returns where the sector ends that has the byte before position.

@@ -27,6 +27,8 @@ type Config struct {
 	Journal bool
 	// Staging lets relaxed logs acknowledge from the staging file. Package model does not know it, so no life is observed.
 	Staging bool
+	// EpochCheckpoints makes segment writes wait until a checkpoint has their leader epoch (rule 19).
+	EpochCheckpoints bool
 
 	// Broken is a rule that the engine does not keep, to test the test; 0 is none.
 	Broken rule.Rule

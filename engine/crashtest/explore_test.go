@@ -208,6 +208,7 @@ func (p plan) explore(seed uint64, broken rule.Rule, trace bool) Result {
 	}
 	// The epoch of a new leader is a second sign against leftovers (rule 10).
 	config.EpochStays = broken == rule.KeepLeftovers || broken == 0 && p.name == tailPlan.name
+	config.EpochCheckpoints = broken == 0 && seed%3 != 2
 	config.NewReplica = func() engine.Replica { return replica.New(replica.Options{}) }
 	return Explore(config)
 }

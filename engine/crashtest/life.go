@@ -127,6 +127,9 @@ func (l *life) start() error {
 	if err != nil {
 		return fmt.Errorf("the engine does not start: %w", err)
 	}
+	if l.x.config.EpochCheckpoints {
+		stepper.EnableEpochCheckpoints()
+	}
 	if l.stepper = stepper; l.x.config.Staging {
 		stepper.EnableStaging()
 	}

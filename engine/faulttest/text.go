@@ -3,6 +3,7 @@ package faulttest
 import (
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -48,12 +49,12 @@ func (o *seen) text() string {
 
 // labels names logs; those of a shard, or all, are named as that.
 func labels(subjects []*subject) string {
-	if len(subjects) >= 3 {
-		return "all logs"
-	}
 	var names []string
 	for _, s := range subjects {
 		names = append(names, s.label)
+	}
+	if len(names) >= 3 && slices.Contains(names, "other-shard") {
+		return "all logs"
 	}
 	return strings.Join(names, " and ")
 }

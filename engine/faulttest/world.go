@@ -156,6 +156,7 @@ func (w *world) start() error {
 	if err != nil {
 		return err
 	}
+	stepper.EnableEpochCheckpoints()
 	w.stepper = stepper
 	return nil
 }

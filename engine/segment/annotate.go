@@ -79,7 +79,7 @@ func Annotate(file []byte) (kind Kind, fields []layout.Field, err error) {
 
 // versionsMax are the versions that this program reads; a kind that is not here is none of ours.
 var versionsMax = map[Kind]uint16{
-	KindManifest: manifestVersion, KindCheckpoint: checkpointVersionReplicated, KindIndex: indexVersion, KindTimeIndex: indexVersion,
+	KindManifest: manifestVersion, KindCheckpoint: checkpointVersionEpochs, KindIndex: indexVersion, KindTimeIndex: indexVersion,
 	KindSnapshot: snapshotVersion, KindRing: ringVersion, KindPlacement: placementVersion,
 }
 

@@ -7,6 +7,8 @@ const (
 	// checkpointVersionReplicated adds the high watermark. It is written only when a log has one, so that the
 	// directory of a standalone broker stays readable by earlier releases.
 	checkpointVersionReplicated = 4
+	// checkpointVersionEpochs adds recent epochs. It is written only when a log has them, from feature level 3.
+	checkpointVersionEpochs = 5
 )
 
 // Checkpoint is what one shard knew to be durable at one moment: where the
@@ -21,7 +23,8 @@ const (
 //	         8 B position in it · 8 B offset at that position · 8 B durable end
 //	         8 B limit: the position that no write to that segment may pass
 //	         1 B flags: bit 0 unproven · 8 B epochs known below this offset
-//	         8 B last append · 8 B high watermark (version 4 only)
+//	         8 B last append · 8 B high watermark (from version 4)
+//	         with flag bit 1 (version 5): 4 B number of epochs, then of each 4 B epoch · 8 B first offset
 //
 // Version 1 began with the number of logs and had no flags, version 2 no last append; they are read as zeros.
 type Checkpoint struct {
@@ -68,6 +71,8 @@ type CheckpointLog struct {
 	AppendedMillis int64
 	// HighWatermark is a lower bound of a replicated log's high watermark; 0 for other logs.
 	HighWatermark int64 `json:",omitempty"`
+	// Recent is nil if only the batches have the epochs from EpochsBelow on.
+	Recent *RecentEpochs `json:",omitempty"`
 }
 
 const (
@@ -76,6 +81,7 @@ const (
 	checkpointLogBytes2  = checkpointLogBytes1 + 1 + 8 // flags and epochs
 	checkpointLogBytes   = checkpointLogBytes2 + 8     // last append
 	checkpointUnproven   = 1 << 0
+	checkpointRecent     = 1 << 1
 	checkpointJournaling = 1 << 0 // of the position
 )
 
@@ -92,17 +98,28 @@ func (p *Checkpoint) Encode() []byte {
 	body = appendInt64(body, position)
 	body = appendInt64(body, int64(p.Flushed))
 	body = appendCount(body, len(p.Logs))
-	replicated := slices.ContainsFunc(p.Logs, func(l CheckpointLog) bool { return l.HighWatermark > 0 })
+	version := p.version()
 	for i := range p.Logs {
 		body = p.Logs[i].append(body)
-		if replicated {
+		if version >= checkpointVersionReplicated {
 			body = appendInt64(body, p.Logs[i].HighWatermark)
 		}
+		if recent := p.Logs[i].Recent; recent != nil {
+			body = appendEpochs(body, recent.Epochs)
+		}
 	}
-	if replicated {
-		return AppendStored(nil, KindCheckpoint, checkpointVersionReplicated, body)
+	return AppendStored(nil, KindCheckpoint, version, body)
+}
+
+// version returns the lowest version that can hold p.
+func (p *Checkpoint) version() uint16 {
+	switch {
+	case slices.ContainsFunc(p.Logs, func(l CheckpointLog) bool { return l.Recent != nil }):
+		return checkpointVersionEpochs
+	case slices.ContainsFunc(p.Logs, func(l CheckpointLog) bool { return l.HighWatermark > 0 }):
+		return checkpointVersionReplicated
 	}
-	return AppendStored(nil, KindCheckpoint, checkpointVersion, body)
+	return checkpointVersion
 }
 
 func (l *CheckpointLog) append(body []byte) []byte {
@@ -117,13 +134,16 @@ func (l *CheckpointLog) append(body []byte) []byte {
 	if l.Unproven {
 		flags |= checkpointUnproven
 	}
+	if l.Recent != nil {
+		flags |= checkpointRecent
+	}
 	return appendInt64(appendInt64(append(body, flags), l.EpochsBelow), l.AppendedMillis)
 }
 
 // DecodeCheckpoint reads what Encode wrote, and versions 1 and 2. The error is
 // ErrNewerFormat or a *CorruptError.
 func DecodeCheckpoint(file []byte) (*Checkpoint, error) {
-	c, err := openStored(file, KindCheckpoint, checkpointVersionReplicated)
+	c, err := openStored(file, KindCheckpoint, checkpointVersionEpochs)
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +171,12 @@ func decodeCheckpoint(c *cursor) (*Checkpoint, error) {
 		l := &p.Logs[i]
 		c.element("log", i)
 		l.take(c)
+		hasRecent := false
 		if c.version > 1 {
 			flags := c.uint8("flags")
+			if c.version >= checkpointVersionEpochs {
+				hasRecent, flags = flags&checkpointRecent != 0, flags&^checkpointRecent
+			}
 			if flags&^checkpointUnproven != 0 {
 				c.fail("unknown flags")
 			}
@@ -164,6 +188,9 @@ func decodeCheckpoint(c *cursor) (*Checkpoint, error) {
 		}
 		if c.version >= checkpointVersionReplicated {
 			l.HighWatermark = c.int64("high watermark")
+		}
+		if hasRecent {
+			l.Recent = c.recentEpochs(l.EpochsBelow)
 		}
 	}
 	if err := c.end(); err != nil {

@@ -131,11 +131,7 @@ func (m *Manifest) Encode() []byte {
 	for i := range m.Segments {
 		body = m.Segments[i].append(body)
 	}
-	body = appendCount(body, len(m.Epochs))
-	for _, e := range m.Epochs {
-		body = binary.LittleEndian.AppendUint32(body, uint32(e.Epoch))
-		body = appendInt64(body, e.Start)
-	}
+	body = appendEpochs(body, m.Epochs)
 	body = appendInt64(body, m.ScrubbedMillis)
 	body = appendCount(body, len(m.Damages))
 	for i := range m.Damages {
@@ -194,7 +190,7 @@ func decodeManifest(c *cursor) (*Manifest, error) {
 	m.Epochs = make([]Epoch, c.count("epochs", epochBytes))
 	for i := range m.Epochs {
 		c.element("epoch", i)
-		m.Epochs[i] = Epoch{Epoch: int32(c.uint32("leader epoch")), Start: c.int64("first offset")}
+		m.Epochs[i] = c.epoch()
 	}
 	if c.version > manifestVersionCleaned {
 		c.element("", 0)
