@@ -42,6 +42,8 @@ type damageVerdict struct {
 	replace    bool
 	patching   bool // its ranges can be repaired, or were
 	repairedAt time.Time
+	// successors are less suspect than this leader, and can take over now.
+	successors []int32
 }
 
 func (w *damageWatch) load() map[engine.LogID]damageVerdict {
@@ -71,7 +73,7 @@ type damagedLog struct {
 }
 
 func newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
-	return damagedLog{PartitionName: name, topic: topic, log: log, readable: readable(log)}
+	return damagedLog{PartitionName: name, topic: topic, log: log, readable: readableIn(&topic.Partitions[name.Partition], log)}
 }
 
 func (x *damagedLog) partition() *meta.Partition { return &x.topic.Partitions[x.Partition] }
@@ -160,6 +162,7 @@ func (b *Broker) checkDamage(wake chan<- struct{}) {
 	for i := range damaged {
 		b.startRepair(&damaged[i], situations[i], wake)
 	}
+	b.handOverSuspects(damaged, verdicts)
 }
 
 // judge returns the verdict on a damaged log, and the situation for the next attempt at its repair.
@@ -169,6 +172,12 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 	s.Rejected = lastingRejections(state.rejected, x.partition().Leader, s.Gaps)
 	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, withoutRejected(logs, s.Rejected))
 	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
+	successors := successorsOf(x.partition(), s)
+	yields := len(successors) > 0 && !v.replace
+	if yields {
+		v.Damage = describeDamage(x.PartitionName, x.readable.Quarantined)
+		v.successors = slices.DeleteFunc(successors, func(id int32) bool { return logs[id].GivenUp || !slices.Contains(x.partition().ISR, id) })
+	}
 	leader := logs[x.partition().Leader]
 	if b.options.Cluster == nil || x.partition().Leader == b.options.NodeID {
 		leader = x.readable
@@ -182,7 +191,7 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 	}
 	stalled := time.Since(state.since)
 	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
-	if (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
+	if yields || (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
 		s.Others = nil // a patch is the last resort
 	}
 	v.patching, v.replace = v.Pending(), v.replace && (!ranges || !state.running && stalled >= replaceAfter)
@@ -252,7 +261,7 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 		}
 		switch at := &topic.logs[q.Partition]; {
 		case at.log != nil && at.log.State().Err == nil:
-			logs[i] = new(readable(at.log))
+			logs[i] = new(readableIn(&topic.Partitions[q.Partition], at.log))
 			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
 			logs[i].Outlook = b.damage.repairs.outlook(at.log.ID())
 			logs[i].GivenUp = b.damage.mayHaveGivenUp(&topic.Partitions[q.Partition], at.log, *logs[i])

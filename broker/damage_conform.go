@@ -115,7 +115,10 @@ func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now rea
 	if checks := w.gapChecks.Load(); checks != nil {
 		check = (*checks)[log]
 	}
-	return len(check.kept) > 0 || len(abortedOffsets(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
+	if check.acceptance != p.LastAcceptance() {
+		check.agreed = nil
+	}
+	return len(check.kept) > 0 || len(abortsWithGaps(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
 }
 
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.

@@ -16,9 +16,23 @@ func TestAbortedTransactionIsCheckedAfterStartupAndCompaction(t *testing.T) {
 		t.Error("an unchecked log may refill others")
 	}
 	w.gapChecks.Store(&map[*engine.Log]gapCheck{log: {agreed: repair.Between(4, 6), cleaned: 2}})
+	for name, gap := range map[string]meta.Gap{"an unchecked gap": {From: 6, To: 7}, "a later acceptance": {From: 5, To: 6, Acceptance: 1}} {
+		changed := &meta.Partition{Gaps: []meta.Gap{gap}, GapTransactions: []meta.GapTransaction{{First: 4, Last: 4, Through: gap.To, Aborted: true}}}
+		if !w.mayHaveGivenUp(changed, log, readableLog{End: 9}) {
+			t.Errorf("the log may refill others despite %s", name)
+		}
+	}
 	for cleaned, due := range map[int64]bool{2: false, 4: false, 5: true} {
 		if got := w.mayHaveGivenUp(p, log, readableLog{End: 9, Cleaned: cleaned}); got != due {
 			t.Errorf("compacted below %d: a check is due: %t", cleaned, got)
 		}
 	}
+}
+
+// PlanIfCorrupt returns the plan that the broker would make if an offset of partition 0 were corrupt.
+func (b *Broker) PlanIfCorrupt(topic *Topic, offset int64) repair.Plan {
+	x := newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
+	x.readable.Quarantined = repair.Between(offset, offset+1)
+	s := b.situationOf(&x, b.askReplicas([]damagedLog{x})[0])
+	return s.Plan()
 }

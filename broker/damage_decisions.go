@@ -2,7 +2,6 @@ package broker
 
 import (
 	"math"
-	"slices"
 
 	"ringlog/internal/repair"
 	"ringlog/meta"
@@ -77,9 +76,12 @@ func (x *damagedLog) revived() (found repair.Ranges) {
 	return found.Union(nil)
 }
 
-// overlapsAbort reports whether any of the offsets belongs to a transaction that an acceptance has aborted, or to its gap.
-func overlapsAbort(p *meta.Partition, offsets repair.Ranges) bool {
-	return slices.ContainsFunc(p.GapTransactions, func(t meta.GapTransaction) bool {
-		return t.Aborted && len(offsets.Within(repair.Between(t.First, t.Through))) > 0
-	})
+// abortsWithGaps returns the offsets of the transactions that acceptances have aborted, and of their gaps.
+func abortsWithGaps(p *meta.Partition) (offsets repair.Ranges) {
+	for _, t := range p.GapTransactions {
+		if t.Aborted {
+			offsets = append(offsets, repair.Between(t.First, t.Through)...)
+		}
+	}
+	return offsets.Union(nil).Within(offsetsOfGaps(gapsAndAborts(p)))
 }

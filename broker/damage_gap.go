@@ -96,7 +96,7 @@ func (b *Broker) unusableCopies(x *damagedLog, s repair.Situation, lost repair.R
 			u.Brokers = append(u.Brokers, broker)
 		}
 	}
-	u.Aborted = s.MayBeCompacted && overlapsAbort(x.partition(), lost)
+	u.Aborted = s.MayBeCompacted && len(lost.Within(abortsWithGaps(x.partition()))) > 0
 	u.Store = s.Compacted > 0 && len(lost.Within(s.Others[repair.Store].Readable()).Without(s.Rejected[repair.Store])) > 0
 	return u
 }
@@ -119,6 +119,10 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 		judged := withoutRejected(logs, b.damage.repairs.of(log.ID()).rejected) // as in the verdict that starts a replacement
 		if _, replace := judgeDamage(name, x.partition(), b.options.NodeID, judged); replace && b.missedAcceptance(&x, f.situation) {
 			return nil, fmt.Errorf("%w: the leader's log of %s-%d is being replaced from an intact replica; see ringlog cluster status", ErrLogOffline, x.Topic, x.Partition)
+		}
+		if successors := successorsOf(x.partition(), f.situation); len(successors) > 0 {
+			return nil, fmt.Errorf("%w: the leader of %s-%d may lack older values that brokers %v have, and hands over once one of them is in sync; see ringlog cluster status",
+				ErrLogOffline, x.Topic, x.Partition, successors)
 		}
 		patched, err := b.attemptRepair(ctx, &x, f.situation, rejected)
 		if err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0 || errors.Is(err, errStoreAbsent) {
@@ -182,7 +186,7 @@ func (f *rangeFetcher) probe(ctx context.Context, store *engine.Engine) error {
 func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) error {
 	b, x, lost := f.broker, f.damaged, f.plan.Missing
 	// A replaced log, or a copy that could not be used, may have records at these offsets.
-	if err := b.setAsideOnOthers(x.topic, x.Partition, lost); err != nil {
+	if err := b.setAsideOnOthers(x.topic, x.Partition, lost, x.readable.Suspicion); err != nil {
 		return err
 	}
 	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {

@@ -18,6 +18,8 @@ import (
 type trimmedRanges struct {
 	readableQuery
 	Ranges []engine.OffsetRange
+	// Suspicion is the leader's, if it accepts a gap. It needs an earlier gap, and so feature level 3.
+	Suspicion repair.Suspicion `json:",omitempty"`
 }
 
 // repairTrim is a deletion that gives up quarantined records, of the leader or of the replica that it makes intact.
@@ -44,19 +46,19 @@ func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, 
 // that the leader cannot read. It goes on if the request is canceled, so that a repeated one finds the copies made.
 func (b *Broker) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
 	local := trim.logs[b.options.NodeID]
-	if err := b.setAsideOnOthers(topic, partition, repair.Ranges(local.Quarantined).Within(repair.Between(0, trim.offset))); err != nil {
+	if err := b.setAsideOnOthers(topic, partition, repair.Ranges(local.Quarantined).Within(repair.Between(0, trim.offset)), repair.NotSuspect); err != nil {
 		return err
 	}
 	return b.setAsideRanges(topic, partition, log.ID(), []engine.OffsetRange{{From: local.Start, To: trim.offset}})
 }
 
 // setAsideOnOthers has every other replica set aside what it has of ranges that the leader cannot read.
-func (b *Broker) setAsideOnOthers(topic *Topic, partition int32, ranges []engine.OffsetRange) error {
+func (b *Broker) setAsideOnOthers(topic *Topic, partition int32, ranges []engine.OffsetRange, own repair.Suspicion) error {
 	if len(ranges) == 0 {
 		return nil
 	}
 	others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == b.options.NodeID })
-	_, errs := b.calls.trimmed.CallEach(b.closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges})
+	_, errs := b.calls.trimmed.CallEach(b.closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges, own})
 	for _, broker := range others {
 		if err := errs[broker]; err != nil {
 			return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
@@ -77,7 +79,9 @@ func (b *Broker) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, erro
 		return nil, ErrUnknownPartition
 	}
 	replica, _ := p.Log(b.options.NodeID)
-	b.damage.repairs.announce(engine.LogID(replica.ID), q.Ranges)
+	if log := topic.localLog(q.Partition); log == nil || readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
+		b.damage.repairs.announce(engine.LogID(replica.ID), q.Ranges)
+	}
 	for _, id := range []meta.LogID{replica.ID, replica.Previous} {
 		if id != (meta.LogID{}) {
 			err = errors.Join(err, b.setAsideRanges(topic, q.Partition, engine.LogID(id), q.Ranges))

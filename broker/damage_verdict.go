@@ -28,6 +28,8 @@ type readableLog struct {
 	// GivenUp says that it has records of a gap and cannot set them aside, or has yet to be checked for those of an
 	// aborted transaction. Gaps need feature level 3.
 	GivenUp bool `json:",omitempty"`
+	// Suspicion is that of repair.Copy. It needs a gap.
+	Suspicion repair.Suspicion `json:",omitempty"`
 	// Outlook is set by a leader that has lost offsets.
 	Outlook *gapOutlook `json:",omitempty"`
 }
@@ -35,7 +37,7 @@ type readableLog struct {
 // copyUnder describes the replica to a repair under a leader epoch.
 func (l readableLog) copyUnder(epoch int32) repair.Copy {
 	return repair.Copy{Start: l.Start, End: l.End, Committed: l.Committed, Quarantined: l.Quarantined, Cleaned: l.Cleaned,
-		Matched: l.MatchedUnder == epoch+1, Narrowed: l.Narrowed}
+		Matched: l.MatchedUnder == epoch+1, Narrowed: l.Narrowed, Suspicion: l.Suspicion}
 }
 
 // intactFrom returns the offset from which the log has no quarantined range.

@@ -20,6 +20,8 @@ type Copy struct {
 	Matched bool
 	// Narrowed says that Quarantined has no intact batches.
 	Narrowed bool
+	// Suspicion is a result of Suspect.
+	Suspicion Suspicion
 }
 
 // Readable returns the offsets that the copy can supply.
@@ -40,8 +42,8 @@ type Situation struct {
 	// Aborted has the offsets, outside Gaps, of the transactions that acceptances have aborted. A log that had compacted one as
 	// committed lacks the older values of its keys. So a follower takes no patch there, and waits for a refill.
 	Aborted Ranges
-	// Revived has the quarantined batches that show that the damaged log has done so. They are the only durable evidence that
-	// it must be replaced, so a patch keeps them even where the plan has a source.
+	// Revived has the quarantined batches that show that the damaged log has done so. They keep it suspect after a
+	// restart, so a patch keeps them even where the plan has a source.
 	Revived Ranges
 	// Follows says that the damaged log does not lead.
 	Follows bool
@@ -71,7 +73,8 @@ type Source struct {
 func (s *Situation) Plan() Plan {
 	p := s.assign()
 	if len(p.Missing) == 0 { // otherwise giving up those offsets may make another replica intact
-		p.Missing, p.Available = s.Revived.Within(s.Own.Quarantined), p.Available.Without(s.Revived)
+		p.Missing = s.Revived.Within(s.Own.Quarantined).Within(s.Aborted) // compaction may have extended a batch
+		p.Available = p.Available.Without(p.Missing)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.Others)) {
 		other := s.Others[id]
@@ -84,10 +87,16 @@ func (s *Situation) Plan() Plan {
 	return p
 }
 
-// mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.
-func (s *Situation) mayReplace(id int32) bool {
+// seenFrom returns the situation of another replica, in which the damaged log has that replica's id.
+func (s *Situation) seenFrom(id int32) Situation {
 	swapped := Situation{Own: s.Others[id], Others: maps.Clone(s.Others), Compacted: s.Compacted, Gaps: s.Gaps, MayBeCompacted: s.MayBeCompacted, Uncommitted: true}
 	swapped.Others[id], swapped.Aborted, swapped.Follows = s.Own, s.Aborted, !s.Follows
+	return swapped
+}
+
+// mayReplace reports whether a replica is intact or can become so, and could then replace the damaged log as a whole.
+func (s *Situation) mayReplace(id int32) bool {
+	swapped := s.seenFrom(id)
 	return id != Store && len(s.Rejected[id]) == 0 && swapped.Own.End >= s.Own.Quarantined[len(s.Own.Quarantined)-1].To && len(swapped.assign().Missing) == 0
 }
 
@@ -130,13 +139,14 @@ func (s *Situation) KeepsDeletions(from, to, cleaned int64) bool {
 // UnfitGaps returns the gaps that may lack a marker that the damaged log needs. A gap has none for a transaction that
 // every replica had compacted, and a log that was restored since may have its batches again.
 // Compacted does not cover an interrupted pass, or one that ran while a replica was being filled.
+// No gap fits a log that may be from before the acceptance of an abort, because the patch would end its Suspicion.
 func (s *Situation) UnfitGaps() (unfit Ranges) {
 	resolved := max(s.Own.Cleaned, s.Own.Start)
-	if resolved < s.Compacted {
+	if resolved < s.Compacted || s.Own.Suspicion >= SuspectOutdated {
 		return s.Gaps
 	}
 	for _, g := range s.Gaps {
-		if s.MayBeCompacted && resolved < g.From {
+		if s.MayBeCompacted && resolved < g.From || s.Own.Suspicion == SuspectUndated {
 			unfit = append(unfit, g)
 		}
 	}

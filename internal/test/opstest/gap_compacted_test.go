@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/engine/segment"
 	"ringlog/internal/base/features"
 	"ringlog/internal/testkit/testenv"
 )
@@ -22,9 +23,13 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 	}{
 		"a follower has committed": {1, kgo.TryCommit, false}, "the leader has committed": {0, kgo.TryCommit, false},
 		"the leader has aborted": {0, kgo.TryAbort, false}, "a restored replica has committed": {1, kgo.TryCommit, true},
-		lostAgain + "the leader":                 {0, kgo.TryCommit, true},
-		lostAgain + "the leader, which restarts": {0, kgo.TryCommit, true},
-		lostAgain + "a follower":                 {1, kgo.TryCommit, true},
+		lostAgain + "the leader":                                     {0, kgo.TryCommit, true},
+		lostAgain + "the leader, which restarts":                     {0, kgo.TryCommit, true},
+		lostAgain + "the leader, with a corrupt batch":               {0, kgo.TryCommit, true},
+		lostAgain + "the leader, interrupted":                        {0, kgo.TryCommit, true},
+		lostAgain + "the leader, interrupted, with a corrupt marker": {0, kgo.TryCommit, true},
+		lostAgain + "a follower, interrupted":                        {1, kgo.TryCommit, true},
+		lostAgain + "a follower":                                     {1, kgo.TryCommit, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.SoakOnly(t)
@@ -74,6 +79,14 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 			if c.restored {
 				g.stopInSync()
 				g.restore()
+				if strings.Contains(name, "interrupted") {
+					undoCompactionOf(t, 2, compactor.DataDir, g.Nodes[2].DataDir)
+				}
+				for suffix, offset := range map[string]int64{"corrupt batch": 2, "corrupt marker": 3} {
+					if strings.HasSuffix(name, suffix) {
+						flipBit(t, "orders", offset, compactor.DataDir)
+					}
+				}
 				again := strings.HasPrefix(name, lostAgain)
 				if again {
 					flipBit(t, "orders", 3, g.Nodes[1-c.compactor].DataDir)
@@ -101,4 +114,27 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 			}
 		})
 	}
+}
+
+// undoCompactionOf leaves the log in dir as if its first pass had stopped before the batch at offset.
+func undoCompactionOf(t *testing.T, offset int64, dir, uncompactedDir string) {
+	original := storedBatches(t, segmentFiles(t, "orders", uncompactedDir))[offset]
+	for _, b := range storedBatches(t, segmentFiles(t, "orders", dir)) {
+		if b.BaseOffset() != offset || len(b.Batch) != len(original.Batch) {
+			continue
+		}
+		content, err := os.ReadFile(b.file)
+		must(t, err)
+		copy(content[b.position:], original.Batch)
+		must(t, os.WriteFile(b.file, content, 0o600))
+		path := filepath.Join(filepath.Dir(b.file), "log.meta")
+		content, err = os.ReadFile(path)
+		must(t, err)
+		manifest, err := segment.DecodeManifest(content)
+		must(t, err)
+		manifest.Cleaned = 1
+		must(t, os.WriteFile(path, manifest.Encode(), 0o600))
+		return
+	}
+	t.Fatalf("%s has no batch of the original size at offset %d", dir, offset)
 }

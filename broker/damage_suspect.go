@@ -1,0 +1,46 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"ringlog/engine"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/repair"
+	"ringlog/meta"
+)
+
+// A patch would remove the only sign that a log may lack older values; see repair.Suspicion. So a suspect leader hands
+// the partition to a less suspect replica, and is refilled once that one is intact.
+
+// readableIn is readable with the log's suspicion.
+func readableIn(p *meta.Partition, log *engine.Log) readableLog {
+	l := readable(log)
+	if len(l.Quarantined) > 0 {
+		l.Suspicion = repair.Suspect(p.GapTransactions, offsetsOfGaps(p.Gaps), l.copyUnder(p.LeaderEpoch), repair.Ranges(log.Discarded()).Union(nil))
+	}
+	return l
+}
+
+// successorsOf leaves out the replicas that cannot join the ISR without an operator.
+func successorsOf(p *meta.Partition, s repair.Situation) []int32 {
+	return slices.DeleteFunc(s.Successors(), func(id int32) bool {
+		return slices.ContainsFunc(p.Disputes, func(d meta.Dispute) bool { return d.Broker == id })
+	})
+}
+
+// handOverSuspects passes on the partitions whose verdicts name successors. The next check repeats what fails.
+func (b *Broker) handOverSuspects(damaged []damagedLog, verdicts map[engine.LogID]damageVerdict) {
+	var items []rpc.HandoverItem
+	for _, x := range damaged {
+		_, accepting := b.damage.accepting.Load(x.log.ID()) // it looks suspect until it has filled a new gap
+		if successors := verdicts[x.log.ID()].successors; len(successors) > 0 && !accepting {
+			items = append(items, rpc.HandoverItem{Topic: x.topic.ID, Partition: x.Partition, LeaderEpoch: x.partition().LeaderEpoch, Candidates: successors})
+		}
+	}
+	if len(items) > 0 {
+		ctx, cancel := context.WithTimeout(b.closing, rpc.Handover.Timeout)
+		defer cancel()
+		_, _ = b.serveHandover(ctx, items)
+	}
+}

@@ -1,0 +1,81 @@
+package broker_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/internal/base/features"
+)
+
+// restoreInterrupted makes a log look like one from before the gap at offset 5, whose first compaction was interrupted.
+func (n *rigNode) restoreInterrupted() {
+	first := n.stored(0)
+	n.rig.lose(0, n.NodeID())
+	_, err := n.store.Patch(n.rig.Context(), n.ordersLog().ID(), engine.Patch{Available: []engine.OffsetRange{{To: 1}},
+		Fetch: func(context.Context, engine.Defect, int64) (engine.PatchBatches, error) {
+			return engine.PatchBatches{Batches: first, Cleaned: 1}, nil
+		}})
+	n.rig.check(err)
+	n.rig.lose(5, n.NodeID())
+}
+
+func (c *clusterRig) expectReportedLoss(offsets string) {
+	c.Helper()
+	pass(30 * time.Second)
+	if d := c.nodes[1].Damage()[0]; d.Lost.String() != offsets || !strings.Contains(d.Fixes()[0].Loss, "older values of its keys") {
+		c.Fatalf("the leader reports %+v", d)
+	}
+	if gaps, err := c.nodes[1].acceptGap(features.GapRequest{}); err != nil || !gaps.Unusable.Aborted {
+		c.Errorf("%+v, %v", gaps, err)
+	}
+}
+
+func TestSuspectLeaderHandsOverAndIsReplaced(t *testing.T) {
+	for name, lost := range map[string]int64{"all lack the gap": 5, "all lack another offset": 6} {
+		t.Run(name, func(t *testing.T) {
+			withLostMarker(t, "ett", func(c *clusterRig) {
+				c.loseAndAccept(5)
+				restored, follower := c.nodes[1].ordersLog(), c.nodes[2].ordersLog()
+				c.nodes[1].restoreInterrupted()
+				c.lose(lost, 1, 2, 3)
+				if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), "hands over") {
+					c.Fatalf("on the suspect leader: %v", err)
+				}
+				pass(20 * time.Second)
+				if gaps, err := c.nodes[2].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.Count() != 1 {
+					c.Fatalf("on its successor: %+v, %v", gaps, err)
+				}
+				if pass(30 * time.Second); c.nodes[1].ordersLog() == restored || c.nodes[2].ordersLog() != follower {
+					c.Error("the suspect log was not replaced from its successor")
+				}
+				c.expectOutcome(false)
+			})
+		})
+	}
+}
+
+func TestLossIsReportedIfEveryReplicaIsSuspect(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		for _, n := range c.nodes[1:] {
+			n.restoreInterrupted()
+		}
+		c.expectReportedLoss("5")
+		pass(30 * time.Second)
+		c.expectOutcome(false)
+	})
+}
+
+func TestFollowerPlansNoPatchOfAnAbortedTransaction(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		for offset, patched := range map[int64]bool{3: true, 4: false} {
+			if plan := c.nodes[2].PlanIfCorrupt(c.nodes[2].topic("orders"), offset); (len(plan.Available) > 0) != patched {
+				c.Errorf("offset %d: %+v", offset, plan)
+			}
+		}
+	})
+}

@@ -1,0 +1,68 @@
+package repair
+
+import (
+	"maps"
+	"slices"
+)
+
+// Suspicion says how likely a log is to have compacted a transaction as committed that an acceptance has aborted. Such a
+// log lacks the older values of the transaction's keys, which no patch brings back. Brokers exchange these values.
+type Suspicion int8
+
+// The values of Suspicion, in ascending order.
+const (
+	NotSuspect        Suspicion = iota
+	SuspectUnreadable           // it cannot read all of the transaction's offsets
+	SuspectUndated              // it cannot read the gap, so it may be from before the acceptance
+	SuspectOutdated             // it is from before the acceptance, and an interrupted pass may have covered the transaction
+	SuspectCompacted            // it is from before the acceptance, and has compacted the transaction
+)
+
+// Suspect judges a log. discarded has its quarantined batches that are intact but contradict an acceptance.
+//
+// A pass removes older values before it rewrites the transaction's batches, and records how far it got only at its end.
+// So any compaction counts.
+func Suspect[D ~Decision](decisions []D, gaps Ranges, log Copy, discarded Ranges) (worst Suspicion) {
+	for _, listed := range decisions {
+		d := Decision(listed)
+		if !d.Aborted || d.Last < log.Start {
+			continue
+		}
+		unreadable := log.Quarantined.Within(Between(d.First, d.Through))
+		gap := unreadable.Within(gaps)
+		records, outdated := unreadable.Without(gap).Within(Between(d.First, d.Last+1)), len(gap.Within(discarded)) > 0
+		switch {
+		case len(records.Within(discarded)) > 0, outdated && log.Cleaned > max(d.First, 1):
+			return SuspectCompacted
+		case log.Cleaned == 0:
+		case outdated:
+			worst = max(worst, SuspectOutdated)
+		case len(gap) > 0:
+			worst = max(worst, SuspectUndated)
+		case len(records) > 0:
+			worst = max(worst, SuspectUnreadable)
+		}
+	}
+	return worst
+}
+
+// Successors returns the replicas that should lead instead of the damaged log, because a repair makes every other log
+// follow the leader's. They are less suspect, can catch up, and would give up no record that this log can read.
+func (s *Situation) Successors() (ids []int32) {
+	if s.Follows || s.Own.Suspicion == NotSuspect {
+		return nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.Others)) {
+		next := s.seenFrom(id)
+		if id == Store || next.Own.Suspicion >= s.Own.Suspicion || len(s.Own.Quarantined.Without(Between(0, next.Own.End))) > 0 {
+			continue
+		}
+		source := s.Own
+		source.Matched, next.Own.Matched = true, true // as they will be
+		next.Others[id], next.Follows = source, false
+		if len(next.assign().Missing.Without(s.Gaps).Within(s.Own.Readable())) == 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
