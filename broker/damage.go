@@ -194,7 +194,8 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 	if yields || (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
 		s.Others = nil // a patch is the last resort
 	}
-	v.patching, v.replace = v.Pending(), v.replace && (!ranges || !state.running && stalled >= replaceAfter)
+	untried := len(s.Plan().Available.Without(state.tried)) > 0 // the log may have stalled only for lack of a source
+	v.patching, v.replace = v.Pending(), v.replace && (!ranges || !state.running && !untried && stalled >= replaceAfter)
 	return v, s
 }
 

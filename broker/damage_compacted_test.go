@@ -329,3 +329,23 @@ func TestLossOfOlderValuesIsReported(t *testing.T) {
 		c.expectReportedLoss("4")
 	})
 }
+
+func TestFollowerThatHasWaitedForTheOperatorIsPatched(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		follower := c.nodes[2].ordersLog()
+		pass(30 * time.Second)
+		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
+			if len(c.nodes[1].ordersLog().Quarantined()) == 0 { // the patch is slow, and so is the next verdict
+				c.nodes[1].calls.shut()
+				time.AfterFunc(2*time.Second, c.nodes[1].calls.open)
+				<-time.After(2 * time.Second)
+			}
+			return response, nil
+		})
+		_, err := c.nodes[1].acceptGap(features.GapRequest{})
+		c.check(err)
+		if pass(5 * time.Second); c.nodes[2].ordersLog() != follower {
+			c.Error("the follower's log was replaced")
+		}
+	})
+}
