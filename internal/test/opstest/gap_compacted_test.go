@@ -94,12 +94,13 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 				}
 				must(t, g.Start(t.Context()))
 				if again {
-					g.electBroker(1)
+					must(t, g.AwaitInSync(t.Context()))
+					_, _ = g.exec(g.argv("cluster elect orders")) // a suspect leader hands over again at once
+					if strings.HasSuffix(name, "restarts") {
+						g.Kill()
+						must(t, g.Start(t.Context()))
+					}
 					g.eventually("topic accept-gap orders -p 0 --offsets 3 --yes", "Gave up")
-				}
-				if strings.HasSuffix(name, "restarts") {
-					g.Kill()
-					must(t, g.Start(t.Context()))
 				}
 				g.awaitTotal("ringlog_replication_repairs_total", 1)
 			}
