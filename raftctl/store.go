@@ -201,8 +201,12 @@ func (s *store) read(load func(tx *bbolt.Tx) error) error {
 		return err
 	}
 	options := &bbolt.Options{Timeout: lockTimeout, ReadOnly: true}
-	if s.copied != nil {
-		options.OpenFile = func(string, int, os.FileMode) (*os.File, error) { return s.copied, nil }
+	file := s.copied
+	options.OpenFile = func(path string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		if file == nil {
+			file, err = os.OpenFile(path, flag, mode)
+		}
+		return file, err
 	}
 	return guard(func() error {
 		db, err := bbolt.Open(s.path, 0o600, options)
@@ -213,6 +217,9 @@ func (s *store) read(load func(tx *bbolt.Tx) error) error {
 		return db.View(func(tx *bbolt.Tx) error {
 			if tx.Size() > fileBytes {
 				return s.corrupt(fmt.Sprintf("it is truncated: %d bytes of %d", fileBytes, tx.Size()))
+			}
+			if err := checkPages(tx, file); err != nil {
+				return s.corrupt(err.Error())
 			}
 			return load(tx)
 		})
