@@ -184,7 +184,7 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
-check: ## ends with the skipped tests and their reasons
+check: ## ends with the skipped tests and their reasons, and with the failures
 	@$(MAKE) --no-print-directory -j2 tools check-programs
 	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
 	  GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \

@@ -1,7 +1,7 @@
-// Command testreport runs `go test` with its usual output and exit status, and collects the skipped tests.
+// Command testreport runs `go test` with its usual output and exit status, and collects the skipped and failed tests.
 //
-//	testreport FILE go test ARGUMENTS...   runs the tests and appends the skipped ones to FILE
-//	testreport FILE                        prints the skipped tests by reason
+//	testreport FILE go test ARGUMENTS...   runs the tests and appends those to FILE
+//	testreport FILE                        prints the skipped tests by reason, then the failures
 package main
 
 import (

@@ -18,6 +18,9 @@ type event struct{ Action, Package, Test, Output string }
 // logPrefix begins each message of t.Log and t.Skip.
 var logPrefix = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
 
+// failedPrefix marks a failure in the list of skipped tests.
+const failedPrefix = "\t\t"
+
 // packageRun holds a package's output until its result is known.
 type packageRun struct {
 	lines   []event
@@ -26,7 +29,7 @@ type packageRun struct {
 }
 
 // report prints one line for each package that passes and, for one that fails, the output of all but its passed tests.
-// It writes each skipped test to skips as a reason, a tab and a name.
+// It writes each skipped test to skips as a reason, a tab and a name, and each failure after failedPrefix.
 func report(events io.Reader, out, skips io.Writer) (failures error) {
 	write := func(to io.Writer, text string) {
 		if _, err := io.WriteString(to, text); failures == nil {
@@ -72,7 +75,10 @@ func (r *packageRun) take(e event) (text, skip string) {
 		fallthrough
 	case e.Test != "" && e.Action == "pass":
 		r.settled[e.Test] = true
+	case e.Test != "" && e.Action == "fail":
+		skip = fmt.Sprintf("%s%s %s: %.200s\n", failedPrefix, e.Package, e.Test, r.message[e.Test])
 	case e.Test == "" && e.Action == "fail":
+		skip = failedPrefix + e.Package + "\n"
 		var all strings.Builder
 		for _, line := range r.lines {
 			if !r.settled[line.Test] {
@@ -86,17 +92,25 @@ func (r *packageRun) take(e event) (text, skip string) {
 	return text, skip
 }
 
-// summarize groups the lines that report wrote by reason.
+// summarize groups the lines that report wrote by reason. Failures come last, where a shortened CI log keeps them.
 func summarize(skips string) string {
 	lines := slices.Compact(slices.Sorted(strings.Lines(skips)))
 	tests := map[string][]string{}
+	var failed []string
 	for _, line := range lines {
+		if failure, ok := strings.CutPrefix(line, failedPrefix); ok {
+			failed = append(failed, failure)
+			continue
+		}
 		reason, name, _ := strings.Cut(line, "\t")
 		tests[reason] = append(tests[reason], name)
 	}
-	text := fmt.Sprintf("\nSkipped tests: %d\n", len(lines))
+	text := fmt.Sprintf("\nSkipped tests: %d\n", len(lines)-len(failed))
 	for _, reason := range slices.Sorted(maps.Keys(tests)) {
 		text += fmt.Sprintf("  %s (%d)\n      %s", reason, len(tests[reason]), strings.Join(tests[reason], "      "))
+	}
+	if len(failed) > 0 {
+		text += "\nFailed:\n  " + strings.Join(failed, "  ")
 	}
 	return text
 }
