@@ -90,8 +90,7 @@ func (all outcomes) markdown() (text string) {
 	if len(figures.Rows) > 0 {
 		text += "\n" + figures.Markdown()
 	}
-	stalled := runs.Filter(func(r lab.Result) bool { return r.Workload.Rate > 0 }).LongestStalls() // a closed loop queues by design
-	return text + list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", stalled) + list("Where Ringlog is behind:", losses(runs)) +
+	return text + list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", runs.LongestStalls()) + list("Where Ringlog is behind:", losses(runs)) +
 		list("Warnings:", append(warnings, runs.Warnings()...)) + list("Workloads:", methods)
 }
 

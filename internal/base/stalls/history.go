@@ -193,18 +193,18 @@ func (h *history) report(node int32, now time.Duration, q Query) Report {
 	slices.SortFunc(stalls, func(a, b *stall) int { return cmp.Compare(b.slowest.took(), a.slowest.took()) })
 	r := sum.report(node)
 	for _, s := range stalls[:min(len(stalls), max(q.Limit, 0), ListedMax)] {
-		r.Stalls = append(r.Stalls, s.describe(node))
+		r.Stalls = append(r.Stalls, s.describe(node, now))
 	}
 	return Merge(q.Limit, r)
 }
 
-func (s *stall) describe(node int32) Stall {
+func (s *stall) describe(node int32, now time.Duration) Stall {
 	e := &s.slowest
 	var own tally
 	own.add(e, 1)
 	r := own.report(node)
 	rank(r.Causes, r.SlowSeconds)
-	described := Stall{At: e.at, Broker: node, Seconds: e.took().Seconds(), Requests: int64(s.requests + 0.5), Topic: e.topic, Partition: e.partition,
+	described := Stall{At: e.at, AgeSeconds: (now - e.from).Seconds(), Broker: node, Seconds: e.took().Seconds(), Requests: int64(s.requests + 0.5), Topic: e.topic, Partition: e.partition,
 		Client: e.client, Disk: e.disk, Causes: r.Causes, Background: []string{}}
 	for _, share := range r.Background {
 		described.Background = append(described.Background, share.Work)

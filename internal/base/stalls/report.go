@@ -53,6 +53,7 @@ type WorkShare struct {
 // Stall is slow requests that overlapped and had the same main cause. It describes the slowest of them.
 type Stall struct {
 	At         time.Time `json:"at" about:"when the slowest request began"`
+	AgeSeconds float64   `json:"age_seconds" about:"how long ago that was, even if the broker's clock is wrong"`
 	Broker     int32     `json:"broker"`
 	Seconds    float64   `json:"seconds" about:"how long it took"`
 	Requests   int64     `json:"requests" about:"slow requests in this stall"`

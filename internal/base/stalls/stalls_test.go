@@ -142,6 +142,9 @@ func TestHistoryIsBoundedAndKeepsTheLongestStalls(t *testing.T) {
 		r.Stalls[1].Summary() != "follower 3 (100 %)" || len(r.Stalls[0].Client) != clientBytesMax || r.Stalls[0].Background[0] != "journal-trim" {
 		t.Errorf("the stalls are %+v", r.Stalls)
 	}
+	if age := r.Stalls[1].AgeSeconds; age != 0.32 {
+		t.Errorf("a request of 200 ms that ended 120 ms ago began %v s ago", age)
+	}
 	if got := Summarize(r.Causes); r.SlowRequests != 135 || got != "follower 2 (60 %), device (23 %), follower 3 (17 %)" || len(r.Remedies()) != 2 {
 		t.Errorf("%d slow requests because of %s", r.SlowRequests, got)
 	}

@@ -15,38 +15,44 @@ const stallsTimeout = 5 * time.Second
 
 // stallReporter is a Driver that can list the brokers' recent stalls, the longest first.
 type stallReporter interface {
-	Stalls(ctx context.Context, job Job, window time.Duration) ([]stalls.Stall, error)
+	Stalls(ctx context.Context, job Job, window time.Duration) (stalladmin.Result, error)
 }
 
-func (kafkaTopics) Stalls(ctx context.Context, job Job, window time.Duration) ([]stalls.Stall, error) {
+func (kafkaTopics) Stalls(ctx context.Context, job Job, window time.Duration) (stalladmin.Result, error) {
 	client, err := job.kafkaClient()
 	if err != nil {
-		return nil, err
+		return stalladmin.Result{}, err
 	}
 	defer client.Close()
-	result, err := stalladmin.Gather(ctx, client, stalls.Query{Window: window, Limit: stalls.ListedMax}, stallsTimeout)
-	return result.Stalls, err
+	return stalladmin.Gather(ctx, client, stalls.Query{Window: window, Limit: stalls.ListedMax}, stallsTimeout)
 }
 
 func (r *run) findLongestStall(ctx context.Context) {
 	if reporter, ok := r.job.Driver.(stallReporter); ok && r.job.Producers > 0 {
-		all, _ := reporter.Stalls(ctx, r.job, time.Since(r.result.Started)) // other brokers keep no record, and ACLs may hide it
-		r.result.LongestStall = firstStall(all, r.job.Topic, r.result.Started)
-	}
-}
-
-// firstStall returns the first of a topic's stalls that ended after since, or nil.
-func firstStall(all []stalls.Stall, topic string, since time.Time) *stalls.Stall {
-	for _, s := range all {
-		if s.Topic == topic && since.Sub(s.At).Seconds() < s.Seconds {
-			return &s
+		age := time.Since(r.result.Started)
+		if all, err := reporter.Stalls(ctx, r.job, age); err == nil { // other brokers keep no record, and ACLs may hide it
+			r.result.takeLongestStall(all, r.job.Topic, age.Seconds())
 		}
 	}
-	return nil
 }
 
-// LongestStalls describes the longest stall of each workload and system that recorded one.
+// takeLongestStall keeps the topic's longest stall that began in the measured period, which itself began ageSeconds ago.
+func (r *Result) takeLongestStall(all stalladmin.Result, topic string, ageSeconds float64) {
+	for _, missing := range all.Missing {
+		r.Notes = append(r.Notes, fmt.Sprintf("broker %d did not report its stalls", missing.Broker))
+	}
+	for _, s := range all.Stalls {
+		if offset := ageSeconds - s.AgeSeconds; s.Topic == topic && 0 <= offset && offset <= r.Seconds {
+			r.LongestStall = &s
+			return
+		}
+	}
+}
+
+// LongestStalls describes the longest stall of each system that recorded one, for workloads with a fixed rate.
+// A closed loop queues by design.
 func (runs Runs) LongestStalls() (lines []string) {
+	runs = runs.succeeded().Filter(func(r Result) bool { return r.Workload.Rate > 0 })
 	for _, row := range runs.ByWorkload() {
 		for _, system := range row.ByLabel() {
 			var longest stalls.Stall

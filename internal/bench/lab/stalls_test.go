@@ -3,26 +3,33 @@ package lab
 import (
 	"slices"
 	"testing"
-	"time"
 
+	"ringlog/internal/admin/stalladmin"
 	"ringlog/internal/base/stalls"
 )
 
 func TestLongestStallIsFromTheMeasuredPeriod(t *testing.T) {
-	began := time.Unix(1000, 0)
 	all := []stalls.Stall{
-		{Topic: "other", At: began, Seconds: 9},
-		{Topic: "t", At: began.Add(-time.Minute), Seconds: 5},
-		{Topic: "t", At: began.Add(-time.Millisecond), Seconds: 0.25, Causes: []stalls.Share{{Cause: "device", Share: 1}}, Background: []string{"deletion"}},
-		{Topic: "t", At: began, Seconds: 0.1},
+		{Topic: "other", AgeSeconds: 10, Seconds: 9},
+		{Topic: "t", AgeSeconds: 13, Seconds: 5}, // warm-up
+		{Topic: "t", AgeSeconds: 1, Seconds: 1},  // cool-down
+		{Topic: "t", AgeSeconds: 11, Seconds: 0.25, Causes: []stalls.Share{{Cause: "device", Share: 1}}, Background: []string{"deletion"}},
+		{Topic: "t", AgeSeconds: 5, Seconds: 0.1},
 	}
-	w := Workload{Name: "w"}
+	w := Workload{Name: "w", Rate: 100}
+	measured := Result{Workload: w, Label: "ringlog", Sample: Sample{Seconds: 10}}
+	measured.takeLongestStall(stalladmin.Result{Report: stalls.Report{Stalls: all}, Missing: []stalladmin.Missing{{Broker: 2}}}, "t", 12)
+	if !slices.Equal(measured.Notes, []string{"broker 2 did not report its stalls"}) {
+		t.Errorf("notes: %q", measured.Notes)
+	}
 	runs := Runs{
-		{Workload: w, Label: "ringlog", LongestStall: firstStall(all, "t", began)},
-		{Workload: w, Label: "ringlog", LongestStall: &all[3]},
-		{Workload: w, Label: "kafka", LongestStall: firstStall(nil, "t", began)},
+		measured,
+		{Workload: w, Label: "ringlog", LongestStall: &all[4]},
+		{Workload: w, Label: "ringlog", LongestStall: &all[1], Error: "failed"},
+		{Workload: Workload{Name: "closed loop"}, Label: "ringlog", LongestStall: &all[1]},
+		{Workload: w, Label: "kafka"},
 	}
-	if got := runs.LongestStalls(); !slices.Equal(got, []string{"w, ringlog: longest stall 250 ms, device (100 %), during deletion"}) {
+	if got := runs.LongestStalls(); !slices.Equal(got, []string{"w at 100/s, ringlog: longest stall 250 ms, device (100 %), during deletion"}) {
 		t.Errorf("%q", got)
 	}
 }
