@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/stages"
 )
 
 // Latencies are counted in classes, two to each doubling: a percentile is known to within a third, and the 45
@@ -64,8 +66,5 @@ func (l *latencies) read() (read Latencies) {
 	return read
 }
 
-// clockBegan is what instants are reckoned from: time.Since of it reads the monotonic clock alone.
-var clockBegan = time.Now()
-
 // instant is the monotonic time.
-func instant() time.Duration { return time.Since(clockBegan) }
+func instant() time.Duration { return stages.Now() }

@@ -69,9 +69,12 @@ type Sample struct {
 }
 
 // Begin starts the first stage of a request.
-func (r *Recorder) Begin() Sample {
+func (r *Recorder) Begin() Sample { return r.BeginAt(Now()) }
+
+// BeginAt is Begin for a caller that has already read Now.
+func (r *Recorder) BeginAt(now time.Duration) Sample {
 	r.notify()
-	now, weight := Now(), r.skip.Load()+1
+	weight := r.skip.Load() + 1
 	if weight > 1 && rand.Int64N(weight) != 0 {
 		weight = 0
 	}
@@ -114,7 +117,7 @@ func (s *Sample) Finish() {
 	if !s.Timed() {
 		return
 	}
-	r, from, now := s.recorder, s.Began, s.writtenAt()
+	r, from, now := s.recorder, s.Began, s.WrittenAt()
 	s.Ended[Response] = now
 	for stage, at := range s.Ended {
 		from = min(max(at, from), now) // one partition may be stored before another is copied
@@ -132,8 +135,9 @@ func (s *Sample) Finish() {
 	*s = Sample{}
 }
 
-func (s *Sample) writtenAt() time.Duration {
-	if s.conn == nil {
+// WrittenAt is Now, shared by the timed responses of one write. REQUIRES: as Finish, and before it.
+func (s *Sample) WrittenAt() time.Duration {
+	if s.conn == nil || !s.Timed() {
 		return Now()
 	}
 	return s.conn.WrittenAt()
