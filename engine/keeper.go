@@ -43,6 +43,7 @@ type keeper struct {
 	retention  timer
 	ticker     checkpointTick
 	retainer   retentionTick
+	retry      checkpointRetry
 	epochs     epochSaver
 	removals   removalQueue
 	removing   bool
@@ -172,6 +173,12 @@ func (k *keeper) wantCheckpoint(s *shard) {
 // disk fails. A shortage ends by itself, so they wait on.
 func (s *shard) failLimited(cause error) {
 	if isShortage(cause) {
+		for _, l := range s.logs {
+			if l.writes.limited {
+				l.wakeFlushWaiters() // see cannotFlush
+				s.keeper.retry.schedule(s)
+			}
+		}
 		return
 	}
 	s.failDisk(fmt.Errorf("cannot write the recovery checkpoint: %w", cause))
@@ -248,7 +255,7 @@ func (k *keeper) replace(j *job) error {
 	}
 	s.reserve.stored = int64(len(content))
 	s.counters.checkpoints.Add(1)
-	s.short = nil
+	s.short, k.retry.pause = nil, 0
 	q.releaseTo(oldest)
 	for _, r := range limits {
 		r.file.limit = max(r.file.limit, r.limit)
