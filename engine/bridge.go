@@ -38,6 +38,9 @@ func (r *recovery) bridge(j *job, f *segmentFile) (ok bool, err error) {
 	}
 	f.pins++
 	defer func() { f.pins-- }()
+	if dropped, err := r.dropOutdatedCheckpoint(j, f, from, read); dropped || err != nil {
+		return dropped, err // the scan resumes at the same place
+	}
 	place, ok, err := s.Find(read)
 	if err != nil {
 		return false, err

@@ -73,6 +73,7 @@ func conflictingEpochs(a, b *segment.CheckpointLog) bool {
 // older one. The remaining entries may then be older than the segments, because logs move between shards.
 func (m *merging) dropOutdatedEpochs() {
 	if slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged }) ||
+		slices.ContainsFunc(m.boot.volume.shards, func(s *shard) bool { return !m.boot.hasCheckpoint(s.slot) }) ||
 		slices.ContainsFunc(m.rings, func(r *ring) bool { return !r.known || len(r.verdict.Ahead) > 0 }) {
 		for i := range m.shard.keeper.loaded {
 			m.shard.keeper.loaded[i].Recent = nil

@@ -20,7 +20,7 @@ func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 		if l.mayBeDivergent(d) && (!guess || !l.isOwnBatch(d)) {
 			continue
 		}
-		if g := l.epochGuess(d); !guess && g.Max > max(l.epochAt(d.from.offset), 0) {
+		if g := l.epochGuess(d); !guess && (g.Max > max(l.epochAt(d.from.offset), 0) || l.mayLackEpoch(d)) {
 			continue
 		}
 		var intact record.Batch
@@ -44,6 +44,13 @@ func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 		}
 	}
 	return r.check(f)
+}
+
+// mayLackEpoch reports whether the header of d has an epoch that fits between the log's epochs of that batch and the next.
+// The header may then be right, and the checkpoint or manifest restored from before that epoch.
+func (l *Log) mayLackEpoch(d damage) bool {
+	epoch := d.header.LeaderEpoch()
+	return l.epochAt(d.from.offset+1) < epoch && epoch < l.epochAt(d.to.offset+1)
 }
 
 // isOwnBatch reports whether the batch of d is the one that the log had there: the segment's summary has its timestamp
