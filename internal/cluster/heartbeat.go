@@ -70,7 +70,7 @@ func (n *Node) heartbeat() bool {
 		return false
 	}
 	n.beforeGrant()
-	n.lease.Store(int64(sent + lease))
+	n.lease.Store(int64(sent + controller.LimitSessionLease(lease)))
 	n.stalled.Store(false)
 	return true
 }

@@ -115,6 +115,25 @@ func TestHeartbeatsKeepUpWithAShorterTimeoutOfTheController(t *testing.T) {
 	})
 }
 
+func TestBrokerLimitsALongLeaseBeforeTheFinalization(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := registeredNode(t)
+		n.options.HeartbeatInterval, n.options.Controller.SessionTimeout = 10*time.Minute, time.Hour
+		if !n.heartbeat() || n.image().Finalized(meta.FeatureEarlyFencing) {
+			t.Fatal("no lease from before the finalization")
+		}
+		if <-time.After(47 * time.Second); n.LeaseValid() {
+			t.Fatal("the lease outlasts the longest timeout that the metadata records")
+		}
+		go n.sendHeartbeats()
+		for range 120 {
+			if <-time.After(time.Second); !n.LeaseValid() {
+				t.Fatal("the heartbeats do not keep up with the limited lease")
+			}
+		}
+	})
+}
+
 func TestReportOfAStalledDiskEndsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := registeredNode(t)

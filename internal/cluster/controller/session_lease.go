@@ -12,6 +12,12 @@ func sessionLease(timeout time.Duration) time.Duration { return timeout / 9 * 7 
 // leaseTimeoutMax bounds how long a mistaken session timeout suspends those of later controllers.
 const leaseTimeoutMax = time.Minute
 
+// LimitSessionLease returns how much of a granted lease a broker may use. A longer one, which a controller grants
+// below meta.FeatureEarlyFencing, would outlast the timeout that is recorded once that feature is finalized.
+func LimitSessionLease(granted time.Duration) time.Duration {
+	return min(granted, sessionLease(leaseTimeoutMax))
+}
+
 // leaseTimeout returns the timeout from which this controller derives leases. Older releases do not adapt their
 // heartbeats to a shorter lease.
 func (c *Controller) leaseTimeout(image *meta.Image) time.Duration {
