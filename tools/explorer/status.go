@@ -77,22 +77,14 @@ func (r *run) noteSalvage(s status) {
 	if !s.reports("salvage") {
 		return
 	}
-	var list struct {
-		Entries, Evicted []struct {
-			Topic     string
-			Partition int32
-			From, To  int64
-		}
-	}
+	var list salvageList
 	r.query(remedyTimeout, "salvage", "list", "--json").decode(&list)
-	for _, e := range slices.Concat(list.Entries, list.Evicted) {
-		r.ledger.reported[partition{e.Topic, e.Partition}] = true
-	}
-	for _, e := range list.Evicted {
-		r.ledger.stated(partition{e.Topic, e.Partition}, e.From, e.To)
+	selection := r.ledger.noteListed(list)
+	if selection == "" {
+		return
 	}
 	exported := marks{}
-	for line := range bytes.Lines(r.query(remedyTimeout, "salvage", "export", "--all").output) {
+	for line := range bytes.Lines(r.query(remedyTimeout, "salvage", "export", selection).output) {
 		var binary struct {
 			Value []byte `json:"value_base64"`
 		}

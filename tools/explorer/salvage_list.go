@@ -1,0 +1,39 @@
+package main
+
+import "strings"
+
+// salvageList is the output of `ringlog salvage list --json`.
+type salvageList struct{ Entries, Evicted []salvageEntry }
+
+type salvageEntry struct {
+	ID, Topic, Reason string
+	Partition         int32
+	From, To          int64
+}
+
+// excuses is false for a former leader's acks=1 tail. Any failover can leave one, and it must have no committed record.
+func (e salvageEntry) excuses() bool { return e.Reason != "unreplicated" }
+
+// noteListed records the losses that a list states. It returns the flag that selects the entries whose records count as
+// salvaged, or "" if none do.
+func (l *ledger) noteListed(list salvageList) (selection string) {
+	for _, e := range list.Evicted {
+		if p := (partition{e.Topic, e.Partition}); e.excuses() {
+			l.reported[p] = true
+			l.stated(p, e.From, e.To)
+		}
+	}
+	var ids []string
+	for _, e := range list.Entries {
+		if e.excuses() {
+			l.reported[partition{e.Topic, e.Partition}], ids = true, append(ids, e.ID)
+		}
+	}
+	switch len(ids) {
+	case len(list.Entries):
+		return "--all"
+	case 0:
+		return ""
+	}
+	return "--id=" + strings.Join(ids, ",")
+}
