@@ -144,13 +144,6 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 		for n, i := range proposed {
 			unsettled[n], held[n], resumes[i] = items[i], resumes[i], nil
 		}
-		if !image.Finalized(meta.FeatureReviewedReplicas) {
-			service.Do(func(n *replication.Node) {
-				for _, item := range unsettled {
-					n.ExpectStrayElection(item.Topic, item.Partition)
-				}
-			})
-		}
 		go func() {
 			if b.settleElections(unsettled, image, command) {
 				resumeLeaders(service, held)

@@ -215,10 +215,13 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 			return err
 		}
 		request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
+		if !needed && open != nil && open.State.LeaderOnlyEnd > d.From {
+			request.Reason, request.Accepted, needed = salvage.ReasonUnreplicated, true, true
+		}
 		if !diverges || !needed {
 			continue
 		}
-		if !image.Finalized(meta.FeatureSalvage) {
+		if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
 			return fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 		}
 		if _, err := b.salvage.store.Add(ctx, c.disk, request, source); err != nil {

@@ -63,18 +63,26 @@ func TestRemovedReplicaWithTheOnlyCopyIsHeld(t *testing.T) {
 	}
 }
 
-func TestRemovedReplicaDropsAnUncommittedTail(t *testing.T) {
+func TestRemovedReplicaDropsOnlyAnUnacknowledgedTail(t *testing.T) {
 	for _, level := range []meta.FeatureLevel{meta.LevelRecovery, meta.LevelMax} {
-		withCluster(t, func(c *clusterRig) {
-			c.commit(meta.RaiseLevel{Level: level})
-			c.check(c.nodes[1].send(plainRecord()).result())
-			c.depose(c.nodes[1])
-			c.check(c.nodes[1].send(plainRecord(), acks(broker.AcksLeader)).result())
-			c.check(c.nodes[1].send(plainRecord(), acks(broker.AcksLeader)).result())
-			c.reassignOrders(2, 3)
-			c.nodes[1].metadata.open()
-			c.expectHeld(0, 0)
-		})
+		for held, required := range []broker.Acks{broker.AcksAll, broker.AcksLeader} {
+			withCluster(t, func(c *clusterRig) {
+				c.commit(meta.RaiseLevel{Level: level})
+				c.check(c.nodes[1].send(plainRecord()).result())
+				c.depose(c.nodes[1])
+				c.nodes[1].send(plainRecord(), acks(required))
+				c.nodes[1].send(plainRecord(), acks(required))
+				settle()
+				c.reassignOrders(2, 3)
+				c.nodes[1].metadata.open()
+				c.expectHeld(held, held)
+				for _, log := range c.nodes[1].Salvage().Held {
+					if !strings.Contains(log.Error, "cannot set aside") {
+						c.Errorf("level %d: %+v", level, log)
+					}
+				}
+			})
+		}
 	}
 }
 

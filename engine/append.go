@@ -86,11 +86,7 @@ func (l *Log) tryAppend(a *Append) bool {
 		l.appendCopy(a)
 	} else {
 		leaderOnly := a.LeaderOnly
-		switch l.step(Event{Kind: EventProduce, Append: a}); {
-		case l.replication.role.Kind != RoleLeader:
-		case leaderOnly:
-			l.replication.leaderOnlyEnd = l.next.offset
-		default:
+		if l.step(Event{Kind: EventProduce, Append: a}); !leaderOnly && l.replication.role.Kind == RoleLeader {
 			l.replication.awaitedEnd = l.next.offset
 		}
 	}

@@ -298,6 +298,9 @@ func (l *Log) carryOut(effect *Effect, produced *Append) {
 	case EffectAnswer:
 		effect.Append.BaseOffset, effect.Append.MaxTimestamp, effect.Append.Err = effect.Offset, effect.MaxTimestamp, effect.Err
 		effect.Append.StartOffset = l.startDurable
+		if effect.Append.LeaderOnly && effect.Err == nil {
+			l.replication.leaderOnlyEnd = max(l.replication.leaderOnlyEnd, effect.Offset+1)
+		}
 		l.answer(effect.Append)
 	case EffectHighWatermark:
 		l.raiseHighWatermark(effect.Offset)

@@ -88,9 +88,10 @@ type LogState struct {
 	Unreadable int64
 	// NoSpace counts the appends that were rejected for lack of space.
 	NoSpace int64
-	// LeaderOnlyEnd is the log end after the last produce with Append.LeaderOnly under the present leader epoch, or 0.
+	// LeaderOnlyEnd is above the base offset of every batch in the log that was acknowledged with Append.LeaderOnly since
+	// the log was opened, under any leader epoch. It is 0 if none was.
 	LeaderOnlyEnd int64
-	// AwaitedEnd is the same for produces without it.
+	// AwaitedEnd is the log end after the last produce without Append.LeaderOnly under the present leader epoch, or 0.
 	AwaitedEnd int64
 	// EpochUnconfirmed says that recovery found the last epoch only in a batch header, where corruption may have raised it.
 	// It is cleared when the log leads or matches its leader.
@@ -184,7 +185,7 @@ func (l *Log) takeRole() {
 	}
 	replaced := role.Cursor != r.role.Cursor
 	if role.Epoch != r.role.Epoch {
-		r.leaderOnlyEnd, r.awaitedEnd = 0, 0
+		r.awaitedEnd = 0
 	}
 	r.epochUnconfirmed = r.epochUnconfirmed && role.Kind == RoleFollower && !role.Matched
 	r.role, l.epochLead = role, role.Epoch
@@ -215,6 +216,7 @@ func (s *shard) publishStates() {
 
 func (l *Log) publishState() {
 	r := &l.replication
+	r.leaderOnlyEnd = min(r.leaderOnlyEnd, l.next.offset) // after a truncation
 	state := LogState{
 		Frontiers: l.frontiers(), Role: r.role, Epochs: r.state.Epochs, Stored: l.durable, TailStart: l.tail.startOffset(l),
 		Cleaned: l.cleaning.cleaned, Err: l.usable(), Damage: r.readErrors.persistent, NoSpace: r.noSpace, LeaderOnlyEnd: r.leaderOnlyEnd,

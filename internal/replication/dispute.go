@@ -96,7 +96,7 @@ func (p *partition) unreviewedSalvage() (reason salvage.Reason, keep bool) {
 
 // settleDoubts runs when the leader has confirmed that this log is a prefix of its own.
 func (p *partition) settleDoubts() {
-	p.unmatched, p.deposed, p.shown = nil, false, true
+	p.unmatched, p.unreplicatedFailures, p.shown = nil, 0, true
 	p.node.setDoubt(p.replica.ID, false)
 	if dispute, _ := p.ownDispute(); dispute.Committed() {
 		p.dispute(p.state.Next, p.state.Next)

@@ -270,8 +270,7 @@ func (p *partition) truncate(offset, quarantineEnd int64) {
 		p.setAsideAndRewind(offset, reason, true, func(error) { p.dispute(offset, p.state.Next) })
 		return
 	}
-	if p.deposed { // they may have been acknowledged with acks=1
-		p.setAsideAndRewind(offset, salvage.ReasonUncommitted, true, func(error) {})
+	if p.keepUnreplicated(offset) {
 		return
 	}
 	n.options.Logger.Info("truncating records that the leader does not have", "topic", p.topic, "partition", p.key.id, "from", offset, "to", s.Next-1)

@@ -59,23 +59,6 @@ func (n *Node) Yield(topic meta.TopicID, partition int32) (resume func()) {
 	}
 }
 
-// ExpectStrayElection says that a proposal without a fence has timed out. It can be committed at any later time, when
-// the leader no longer yields.
-func (n *Node) ExpectStrayElection(topic meta.TopicID, partition int32) {
-	if p := n.byKey[partitionKey{topic, partition}]; p != nil {
-		p.strayElection = true
-	}
-}
-
-// noteDeposition runs before a leader resigns for the epoch of next. A leader that has failed leaves the ISR.
-func (p *partition) noteDeposition(next *meta.Partition) {
-	if p.leader != nil {
-		gaveUp := p.leader.succession != nil || p.node.image.OnOfflineDisk(next, p.node.options.NodeID)
-		p.deposed = p.strayElection && !p.leader.yield.marked && slices.Contains(next.ISR, p.node.options.NodeID) ||
-			gaveUp && p.state.LeaderOnlyEnd > p.state.HighWatermark
-	}
-}
-
 // Successor chooses among the in-sync candidates: the first that is ready, or else the one with the longest log.
 func (n *Node) Successor(topic meta.TopicID, m *meta.Partition, candidates []int32) Successor {
 	best, bestEnd := Successor{Broker: meta.NoLeader}, int64(0)

@@ -185,41 +185,6 @@ func TestDivergenceBelowTheLeadersStartIsSetAside(t *testing.T) {
 	}
 }
 
-func TestLeaderThatAStrayElectionDeposesKeepsItsTail(t *testing.T) {
-	for name, c := range map[string]struct {
-		stray, yields, fails bool
-		want                 []string
-	}{
-		"deposed":             {stray: true, want: []string{"1: never=acknowledged accepted as uncommitted"}},
-		"no proposal is open": {},
-		"a handover":          {stray: true, yields: true},
-		"a failover":          {stray: true, fails: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newRestoreRig(t)
-			r.produce(plain("a", "1"))
-			old := r.leader()
-			if c.stray {
-				old.node.ExpectStrayElection(r.topic().ID, 0)
-			}
-			if c.yields {
-				old.node.Yield(r.topic().ID, 0)
-				r.pass(100 * time.Millisecond)
-			}
-			if r.appendUncommitted(); c.fails {
-				r.fence(1)
-				r.commit(meta.UnfenceBroker{ID: 1, Epoch: r.epochOf(1)})
-			} else {
-				r.elect(2)
-			}
-			r.pass(100 * time.Millisecond)
-			old.isolated = false
-			r.expect("a=1")
-			r.expectSalvage(c.want...)
-		})
-	}
-}
-
 func TestLeaderThatSkipsToTheRemoteEndKeepsWhatMayDiffer(t *testing.T) {
 	for name, c := range map[string]struct {
 		level meta.FeatureLevel

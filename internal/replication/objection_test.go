@@ -171,5 +171,5 @@ func TestDeposedLeaderKeepsItsTailAcrossADiskRecovery(t *testing.T) {
 	old.health, old.isolated, r.severed = DiskHealth{}, false, nil
 	r.commit(meta.ReportOfflineLogs{Broker: 1, BrokerEpoch: r.epochOf(1)})
 	r.expect("a=1")
-	r.expectSalvage("1: a=acks=1 accepted as uncommitted")
+	r.expectSalvage("1: a=acks=1 accepted as unreplicated")
 }

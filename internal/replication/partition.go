@@ -61,9 +61,10 @@ type partition struct {
 	unmatched *meta.Review
 	// shown says that this process has summarized the log for a comparison, or has matched it with a leader's.
 	shown bool
-	// deposed says that it stepped down or withdrew, or that a stray election may have ended its leadership, and the log
-	// has not matched a leader's since.
-	strayElection, deposed bool
+	// leaderOnlyEnd is engine.LogState.LeaderOnlyEnd from before the log was last reopened.
+	leaderOnlyEnd int64
+	// unreplicatedFailures counts the failures of keepUnreplicated since the log last matched a leader's.
+	unreplicatedFailures int
 
 	dirty, timed, confirming bool // membership in the Node's lists
 	ticked                   bool // this step follows a tick
@@ -98,7 +99,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		}
 	}
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
-		if p.noteDeposition(m); m.Leader != meta.NoLeader {
+		if m.Leader != meta.NoLeader {
 			p.inherited = 0
 		}
 		p.resign()
@@ -124,7 +125,10 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 
 // continueFrom keeps what must outlast the closing and reopening of a log. A closed one still testifies.
 func (p *partition) continueFrom(old *partition) {
-	if p.deposed = old.deposed; p.log != nil {
+	if p.leaderOnlyEnd = old.leaderOnlyEnd; old.log != nil {
+		p.leaderOnlyEnd = max(p.leaderOnlyEnd, old.log.State().LeaderOnlyEnd)
+	}
+	if p.log != nil {
 		return
 	}
 	p.closed, p.ledEpoch = old.lastState(), old.ledEpoch
@@ -178,6 +182,7 @@ func (p *partition) step() {
 	}
 	if p.log != nil {
 		p.state = p.log.State()
+		p.leaderOnlyEnd = min(p.leaderOnlyEnd, p.state.Next)
 	}
 	p.checkHealth()
 	switch leads := p.meta.Leader == p.node.options.NodeID; {

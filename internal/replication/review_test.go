@@ -52,6 +52,9 @@ func (h *host) noteSalvaged(batch record.Batch, request salvage.Request) {
 		if request.Reason == salvage.ReasonUncommitted {
 			text += " as uncommitted"
 		}
+		if request.Reason == salvage.ReasonUnreplicated {
+			text += " as unreplicated"
+		}
 		h.salvaged = append(h.salvaged, text)
 	}
 }

@@ -175,7 +175,7 @@ func TestLeaderKeepsWhatItAcknowledgedAloneWhenItStepsDown(t *testing.T) {
 	r.expectError(r.result(late), replica.ErrNotLeader)
 	r.sever()
 	r.expect("a=1", "a=2")
-	r.expectSalvage("1: a=acks=1 accepted as uncommitted", "1: a=late accepted as uncommitted")
+	r.expectSalvage("1: a=acks=1 accepted as unreplicated", "1: a=late accepted as unreplicated")
 }
 
 // The proposal is committed after the network has healed and the leader has committed more.
@@ -562,5 +562,5 @@ func TestHungLeaderKeepsWhatItAcknowledgedAlone(t *testing.T) {
 	r.hosts[1].health, r.severed = DiskHealth{}, nil
 	r.listWithdrawn("all to be in sync", func(p *meta.Partition) bool { return len(p.ISR) == 3 })
 	r.expect("a=1")
-	r.expectSalvage("1: a=acks=1 accepted as uncommitted")
+	r.expectSalvage("1: a=acks=1 accepted as unreplicated")
 }

@@ -20,23 +20,25 @@ const (
 	releaseWait = 5 * time.Second
 )
 
-// evictable returns the entries on online disks in the order of eviction: replayed ones, then accepted ones, then
-// the others, each oldest first.
+// evictable returns the entries on online disks in the order of eviction: replayed ones, unreplicated ones,
+// which were never committed, accepted ones, then the others, each oldest first.
 func (s *Store) evictable() []*header {
-	var replayed, accepted, others []*header
+	var replayed, unreplicated, accepted, others []*header
 	disks := s.options.Disks()
 	for _, h := range s.list() {
 		switch {
 		case h.evicted() || disks[h.disk].Offline:
 		case h.dispensable():
 			replayed = append(replayed, h)
+		case h.Reason == ReasonUnreplicated:
+			unreplicated = append(unreplicated, h)
 		case h.Accepted:
 			accepted = append(accepted, h)
 		default:
 			others = append(others, h)
 		}
 	}
-	return slices.Concat(replayed, accepted, others)
+	return slices.Concat(replayed, unreplicated, accepted, others)
 }
 
 // evict removes the records of an entry and keeps its header. The rename records the eviction, and works on a full disk.

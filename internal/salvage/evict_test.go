@@ -181,3 +181,18 @@ func TestDropLogCoversTheFormerLogsOfItsTopic(t *testing.T) {
 	r.check(r.DropLog(meta.LogID{9}, meta.TopicID{2}))
 	r.equal("entries", r.state(), "3")
 }
+
+func TestUnreplicatedRecordsDisplaceNoneThatMayBeCommitted(t *testing.T) {
+	r := newRig(t)
+	add := func(log byte, batches string, reason Reason) {
+		_, err := r.newLog(log, batches).try(Request{Accepted: true, Reason: reason})
+		r.check(err)
+	}
+	r.newLog(1, "11").add(0)
+	add(2, "11", ReasonUncleanElection)
+	r.limits.Bytes = r.Report().Bytes
+	add(3, "11", ReasonUnreplicated)
+	add(4, "11 11 11", ReasonUnreplicated) // above the limit by itself
+	r.equal("state", r.state(), "1 2 3:size 4:size")
+	r.equal("losses that fail status", r.Report().Counts().Lost.Entries, 0)
+}

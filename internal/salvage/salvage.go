@@ -35,6 +35,7 @@ const (
 	ReasonTornTail        Reason = "torn-tail"            // recovery found them after an incomplete batch; always Accepted
 	ReasonRestoredSegment Reason = "restored-segment"     // its file was put back below the start of a rebuilt log
 	ReasonUnknown         Reason = "unknown"              // the entry's header was corrupt
+	ReasonUnreplicated    Reason = "unreplicated"         // a former leader acknowledged some with acks=1, and its successor lacks them; always Accepted
 )
 
 // Cause says why an entry was evicted. The values are stored.

@@ -9,6 +9,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/replication"
 	"ringlog/internal/testkit/simengine"
+	"ringlog/meta"
 	"ringlog/record"
 	"ringlog/replica"
 )
@@ -80,7 +81,14 @@ func (h *history) produce(batch record.Batch, done func(error)) {
 func (h *history) produceLeaderOnly() {
 	if w := h.world; !w.quiet {
 		h.toLeader(func(p *process) {
-			p.submit(h, nil, engine.Append{Batch: simengine.Batch(record.BuilderOptions{}, "c", w.value()), LeaderOnly: p.leaseValid()}, func(*engine.Append) {})
+			p.submit(h, nil, engine.Append{Batch: simengine.Batch(record.BuilderOptions{}, "c", w.value()), LeaderOnly: p.leaseValid()}, func(a *engine.Append) {
+				if p.acknowledgedAlone == nil {
+					p.acknowledgedAlone = map[meta.TopicID]int64{}
+				}
+				if a.Err == nil && a.LeaderOnly {
+					p.acknowledgedAlone[h.topic] = max(p.acknowledgedAlone[h.topic], a.BaseOffset+1)
+				}
+			})
 		})
 	}
 }

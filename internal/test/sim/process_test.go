@@ -19,6 +19,8 @@ type process struct {
 	stored *meta.Image // its whole metadata log at startup
 	paused bool
 	held   []func() // what arrived during the pause
+	// acknowledgedAlone is above the offsets that it has acknowledged with acks=1.
+	acknowledgedAlone map[meta.TopicID]int64
 	member
 	broker
 }

@@ -37,12 +37,12 @@ func (p *process) runElector(elector *replication.Elector) {
 }
 
 // setAside stands in for the salvage store, which is slow and sometimes full. A partition that has always had a
-// leader must not need it, unless one has stepped down with records that it acknowledged alone.
+// leader must not need it, except for records that this process has acknowledged alone.
 func (p *process) setAside(log *engine.Log, request salvage.Request, done func(undo func(), err error)) {
 	w := p.world
 	w.trace("%d sets aside %s from %d", p.id, request.Topic, request.From)
-	steppedDown := request.Reason == salvage.ReasonUncommitted && w.steppedDown(request.TopicID, meta.LogID(log.ID()))
-	if !steppedDown && slices.ContainsFunc(w.histories, func(h *history) bool { return h.topic == request.TopicID && !h.interrupted }) {
+	acknowledged := request.Reason == salvage.ReasonUnreplicated && request.From < p.acknowledgedAlone[request.TopicID]
+	if !acknowledged && slices.ContainsFunc(w.histories, func(h *history) bool { return h.topic == request.TopicID && !h.interrupted }) {
 		w.violate(deletion, "broker %d sets aside records of %s after ordinary failovers", p.id, request.Topic)
 	}
 	p.after(w.upTo(300*ms), func() { done(func() {}, pick(w, nil, nil, nil, salvage.ErrUnavailable)) })

@@ -26,14 +26,3 @@ func (p *process) reportFaults() {
 		p.propose(meta.ReportOfflineLogs{Broker: p.id, BrokerEpoch: p.epoch, Logs: logs}, ignoreOutcome)
 	}
 }
-
-// steppedDown reports whether a leader of the topic has proposed a successor, or has withdrawn that log.
-func (w *world) steppedDown(topic meta.TopicID, log meta.LogID) bool {
-	return slices.ContainsFunc(w.commands, func(c meta.Command) bool {
-		if withdrawal, ok := c.(meta.ReportOfflineLogs); ok {
-			return slices.Contains(withdrawal.Logs, log)
-		}
-		command, _ := c.(meta.StepDown)
-		return slices.ContainsFunc(command.Successions, func(s meta.Succession) bool { return s.Topic == topic })
-	})
-}
