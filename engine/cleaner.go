@@ -179,6 +179,9 @@ func (l *Log) mayNotClean() error {
 		l.shard.holdsCompaction() || l.repair.lock.held {
 		return errCleanStopped
 	}
+	if len(l.Discarded()) > 0 { // their checksums are valid, so a pass would apply them and end their quarantine
+		return errCleanStopped
+	}
 	return nil
 }
 

@@ -108,6 +108,9 @@ func TestRebuiltManifestOfACompactedLog(t *testing.T) {
 	r.loseManifest()
 	r.start()
 	r.open()
+	if r.status().Cleaned == 0 {
+		t.Error("the log counts as never compacted")
+	}
 	if got, records := r.table(); !maps.Equal(got, want) || records >= 100 {
 		t.Errorf("%d records make another table: %v", records, got)
 	}

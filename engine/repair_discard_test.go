@@ -123,3 +123,14 @@ func TestPatchKeepsDiscardedBatchesOnRequest(t *testing.T) {
 	s.again(s.disk, 1)
 	s.expect(s.all, s.readEach())
 }
+
+func TestLogWithDiscardedBatchesIsNotCompacted(t *testing.T) {
+	r, _ := crashRig(t, compacted(), nil)
+	r.fillKeys(60, 3)
+	if err := r.step.Discard(t.Context(), r.id, OffsetRange{5, 6}); err != nil {
+		t.Fatal(err)
+	}
+	if r.pass(4 * defaultCleanInterval); r.status().Cleaned != 0 || len(r.log.Quarantined()) == 0 {
+		t.Errorf("compacted below %d, and %v are quarantined", r.status().Cleaned, r.log.Quarantined())
+	}
+}
