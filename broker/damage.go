@@ -34,6 +34,8 @@ type damageWatch struct {
 	gapChecks atomic.Pointer[map[*engine.Log]gapCheck]
 	// accepting has the engine.LogID of each log for which AcceptGap runs.
 	accepting sync.Map
+	// handoverAt is when suspect leaders may try to hand over again. Only watchDamage uses it.
+	handoverAt time.Time
 }
 
 type damageVerdict struct {
@@ -44,6 +46,8 @@ type damageVerdict struct {
 	repairedAt time.Time
 	// successors are less suspect than this leader, and can take over now.
 	successors []int32
+	// moreSuspect are the replicas that would hand the leadership back.
+	moreSuspect []int32
 }
 
 func (w *damageWatch) load() map[engine.LogID]damageVerdict {
@@ -172,10 +176,13 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 	s.Rejected = lastingRejections(state.rejected, x.partition().Leader, s.Gaps)
 	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, withoutRejected(logs, s.Rejected))
 	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
-	successors := successorsOf(x.partition(), s)
+	successors, stalled := successorsOf(x.partition(), s), time.Since(state.since)
+	v.moreSuspect = s.MoreSuspect()
 	yields := len(successors) > 0 && !v.replace
 	if yields {
-		v.Damage = describeDamage(x.PartitionName, x.readable.Quarantined)
+		if v.Damage = describeDamage(x.PartitionName, x.readable.Quarantined); stalled >= replaceAfter {
+			v.State, v.Successors = features.DamageWaiting, slices.Clone(successors)
+		}
 		v.successors = slices.DeleteFunc(successors, func(id int32) bool { return logs[id].GivenUp || !slices.Contains(x.partition().ISR, id) })
 	}
 	leader := logs[x.partition().Leader]
@@ -189,9 +196,9 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
 		v.TrimDeletes, v.TrimDeletesRemote = true, true
 	}
-	stalled := time.Since(state.since)
 	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
-	if yields || (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
+	s.Follows = s.Follows || yields // no patch may end its suspicion
+	if (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
 		s.Others = nil // a patch is the last resort
 	}
 	untried := len(s.Plan().Available.Without(state.tried)) > 0 // the log may have stalled only for lack of a source
@@ -212,8 +219,8 @@ func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine
 		if !hosted || !replaced && !v.patching {
 			continue
 		}
-		if v.replace = replaced; v.State != features.DamageRepaired {
-			if v.State, v.Error, v.repairedAt = features.DamageRepairing, "", time.Now(); !replaced || log.Previous == (meta.LogID{}) {
+		if v.replace, v.moreSuspect = replaced, nil; v.State != features.DamageRepaired {
+			if v.State, v.Error, v.Successors, v.repairedAt = features.DamageRepairing, "", nil, time.Now(); !replaced || log.Previous == (meta.LogID{}) {
 				v.State = features.DamageRepaired
 			}
 		}

@@ -200,7 +200,7 @@ func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.
 		if cancel(); err != nil {
 			return nil, err
 		}
-		found = found.Union(givenUpIn(x.partition(), batches))
+		found = found.Union(x.outdatedIn(batches))
 		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
 			if batch.LeaderEpoch() > epoch {
 				r.To = min(r.To, batch.BaseOffset())

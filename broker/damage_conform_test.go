@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"context"
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
 	"ringlog/meta"
 )
@@ -35,4 +37,9 @@ func (b *Broker) PlanIfCorrupt(topic *Topic, offset int64) repair.Plan {
 	x.readable.Quarantined = repair.Between(offset, offset+1)
 	s := b.situationOf(&x, b.askReplicas([]damagedLog{x})[0])
 	return s.Plan()
+}
+
+// RequestHandover asks the leader of partition 0 to pass it to this broker, as a preferred election does.
+func (b *Broker) RequestHandover(ctx context.Context, topic *Topic) error {
+	return b.handOver(ctx, b.Image(), []rpc.HandoverItem{{Topic: topic.ID, LeaderEpoch: topic.Partitions[0].LeaderEpoch, Candidates: []int32{b.NodeID()}}})[0]
 }

@@ -43,6 +43,12 @@ func givenUpIn(p *meta.Partition, batches []byte) repair.Ranges {
 	return found
 }
 
+// outdatedIn is givenUpIn for batches as they are stored. Those of a fetch may end with an empty batch that is not.
+func (x *damagedLog) outdatedIn(batches []byte) repair.Ranges {
+	p := x.partition()
+	return givenUpIn(p, batches).Union(repair.Unproven(p.Gaps, p.GapTransactions, x.readable.Start, batches))
+}
+
 // gapsAndAborts returns the ranges in which givenUpIn can find anything.
 func gapsAndAborts(p *meta.Partition) (all []meta.Gap) {
 	for _, t := range p.GapTransactions {

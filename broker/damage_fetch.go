@@ -165,7 +165,7 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 		}
 		var givenUp repair.Ranges
 		if err == nil {
-			givenUp = givenUpIn(f.damaged.partition(), got.Batches)
+			givenUp = f.damaged.outdatedIn(got.Batches)
 		}
 		switch {
 		case len(givenUp) > 0:

@@ -134,7 +134,7 @@ func (b *Broker) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situ
 			b.log.Warn("unreadable records were repaired from another copy", "topic", x.Topic, "partition", x.Partition,
 				"from", ranges[0].From, "to", ranges[n-1].To-1, "ranges", n)
 			if s.Own.Suspicion != repair.NotSuspect && len(s.Aborted.Within(repair.Ranges(ranges).Union(nil))) > 0 {
-				b.log.Warn("a transaction that accept-gap aborted was patched; if this replica was restored, it may lack older values of its keys", "topic", x.Topic, "partition", x.Partition)
+				b.log.Warn("a transaction that accept-gap aborted was patched; if this replica had compacted it as committed, it lacks older values of its keys", "topic", x.Topic, "partition", x.Partition)
 			}
 		}
 		if patched, tried = patched || len(ranges) > 0, f.plan.Available; err == nil {

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
@@ -29,7 +30,7 @@ func successorsOf(p *meta.Partition, s repair.Situation) []int32 {
 	})
 }
 
-// handOverSuspects passes on the partitions whose verdicts name successors. The next check repeats what fails.
+// handOverSuspects passes on the partitions whose verdicts name successors. A later check repeats what fails.
 func (b *Broker) handOverSuspects(damaged []damagedLog, verdicts map[engine.LogID]damageVerdict) {
 	var items []rpc.HandoverItem
 	for _, x := range damaged {
@@ -38,9 +39,24 @@ func (b *Broker) handOverSuspects(damaged []damagedLog, verdicts map[engine.LogI
 			items = append(items, rpc.HandoverItem{Topic: x.topic.ID, Partition: x.Partition, LeaderEpoch: x.partition().LeaderEpoch, Candidates: successors})
 		}
 	}
-	if len(items) > 0 {
+	if began := time.Now(); len(items) > 0 && !began.Before(b.damage.handoverAt) {
 		ctx, cancel := context.WithTimeout(b.closing, rpc.Handover.Timeout)
 		defer cancel()
 		_, _ = b.serveHandover(ctx, items)
+		b.damage.handoverAt = time.Now().Add(min(3*time.Since(began), repairPauseMax)) // waiting for a successor delays all verdicts
 	}
+}
+
+// serveRequestedHandover is serveHandover without the candidates that are more suspect than this leader. Otherwise every
+// preferred election would undo handOverSuspects, and interrupt AcceptGap.
+func (b *Broker) serveRequestedHandover(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
+	image, verdicts, items := b.Image(), b.damage.load(), slices.Clone(items)
+	for i, item := range items {
+		if p := item.PartitionIn(image); p != nil {
+			log, _ := p.Log(b.options.NodeID)
+			unfit := verdicts[engine.LogID(log.ID)].moreSuspect
+			items[i].Candidates = slices.DeleteFunc(slices.Clone(item.Candidates), func(id int32) bool { return slices.Contains(unfit, id) })
+		}
+	}
+	return b.serveHandover(ctx, items)
 }

@@ -1,13 +1,18 @@
 package broker_test
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/meta"
+	"ringlog/record"
 )
 
 // restoreInterrupted makes a log look like one from before the gap at offset 5, whose first compaction was interrupted.
@@ -45,6 +50,9 @@ func TestSuspectLeaderHandsOverAndIsReplaced(t *testing.T) {
 					c.Fatalf("on the suspect leader: %v", err)
 				}
 				pass(20 * time.Second)
+				if c.nodes[1].RequestHandover(c.Context(), c.nodes[1].topic("orders")) == nil {
+					c.Error("a preferred election has returned the leadership")
+				}
 				if gaps, err := c.nodes[2].acceptGap(features.GapRequest{}); err != nil || gaps.Lost.Count() != 1 {
 					c.Fatalf("on its successor: %+v, %v", gaps, err)
 				}
@@ -78,4 +86,58 @@ func TestFollowerPlansNoPatchOfAnAbortedTransaction(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRestoredLogWhoseMarkerHasExpiredIsFound(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		var b record.Builder
+		b.Reset(record.BuilderOptions{BaseOffset: 5, LeaderEpoch: record.Batch(c.nodes[1].stored(5)).LeaderEpoch()})
+		b.SetLastOffsetDelta(0)
+		expired, err := b.Build()
+		c.check(err)
+		c.nodes[1].overwrite(5, expired)
+		c.elect("orders", 2) // a new epoch starts a check, as a restart does
+		pass(2 * time.Second)
+		if found := c.nodes[1].Damage(); !slices.ContainsFunc(found, func(d features.Damage) bool { return d.From == 5 && d.State != features.DamageRepaired }) {
+			c.Errorf("the restored broker reports %+v", found)
+		}
+	})
+}
+
+func TestFirstAcceptanceNamesTheValuesThatCompactionMayHaveRemoved(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		pass(5 * time.Second)
+		if d := c.nodes[1].Damage()[0]; !strings.Contains(d.Fixes()[0].Loss, "may already have removed") {
+			c.Errorf("the leader reports %+v", d)
+		}
+	})
+}
+
+func TestLeaderWhoseSuccessorsCannotTakeOverHasARemedy(t *testing.T) {
+	for _, lost := range []int64{4, 5} {
+		withLostMarker(t, "ett", func(c *clusterRig) {
+			c.loseAndAccept(5)
+			c.changeResponses("broker.readable", func(response []byte) ([]byte, error) {
+				return bytes.ReplaceAll(response, []byte(`"End":7`), []byte(`"End":7,"GivenUp":true`)), nil
+			})
+			leader := c.nodes[1]
+			if lost == 5 {
+				leader.restoreInterrupted()
+			} else {
+				c.lose(lost, 1)
+				c.lose(6, 1) // in another segment, so it can be patched
+			}
+			pass(40 * time.Second)
+			d := leader.Damage()[0]
+			if fixes := d.Fixes(); d.Pending() || !strings.Contains(d.Remedy(), "without broker 2 or 3") || len(fixes) != 2 || !fixes[1].LosesData {
+				c.Errorf("the leader reports %+v", d)
+			}
+			if d.From != lost || d.To != lost {
+				c.Errorf("it lacks %s instead of only offset %d", d.Offsets(), lost)
+			}
+			c.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: leader.topic("orders").ID, Replicas: []int32{1}}}})
+			c.expectReportedLoss(fmt.Sprint(lost))
+		})
+	}
 }

@@ -50,7 +50,7 @@ func (c *peerCalls) init(b *Broker) {
 		e.Send = b.options.Cluster.Call
 	}
 	c.drain = rpc.Handle(e, rpc.Drain, b.serveDrain)
-	c.handover = rpc.Handle(e, rpc.Handover, b.serveHandover)
+	c.handover = rpc.Handle(e, rpc.Handover, b.serveRequestedHandover)
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
 	c.leaderFaults = rpc.Handle(e, rpc.LeaderFaults, b.serveLeaderFaults)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)

@@ -116,6 +116,10 @@ func (c *Copier) Add(batch record.Batch) error {
 		c.copy(batch)
 		return nil
 	}
+	if provesAcceptance(batch) {
+		c.begin(batch, false)
+		return nil
+	}
 	if batch.Control() {
 		return c.addMarker(batch)
 	}

@@ -18,7 +18,10 @@ func isGapBatch(batch record.Batch) bool {
 
 // GivenUp returns the gaps in which consecutive batches have records or markers from before the gap was accepted, or the
 // gap batches of an earlier acceptance.
-func GivenUp[G ~gap](gaps []G, batches []byte) (found Ranges) {
+func GivenUp[G ~gap](gaps []G, batches []byte) Ranges { return findGaps(gaps, batches, precedes) }
+
+// findGaps returns the gaps that overlap a matching batch.
+func findGaps[G ~gap](gaps []G, batches []byte, matches func(record.Batch, gap) bool) (found Ranges) {
 	if len(gaps) == 0 || len(batches) < record.HeaderBytes {
 		return nil
 	}
@@ -29,7 +32,7 @@ func GivenUp[G ~gap](gaps []G, batches []byte) (found Ranges) {
 			continue
 		}
 		for batch, rest, err := record.Next(batches); err == nil && batch.BaseOffset() < g.To; batch, rest, err = record.Next(rest) {
-			if batch.LastOffset() >= g.From && precedes(batch, g) {
+			if batch.LastOffset() >= g.From && matches(batch, g) {
 				found = found.Union(Between(g.From, g.To))
 				break
 			}
@@ -67,4 +70,24 @@ func hasRecordIn(batch record.Batch, from, to int64) bool {
 		}
 	}
 	return false
+}
+
+// Unproven returns the gaps after aborted transactions in which consecutive stored batches are not those of an acceptance.
+// Compaction keeps these, so such a log is from before the acceptance, even if the transaction and its marker are gone.
+// start is the log's start offset.
+func Unproven[G ~gap, D ~Decision](gaps []G, decisions []D, start int64, batches []byte) Ranges {
+	var afterAborts Ranges
+	for _, listed := range decisions {
+		if d := Decision(listed); d.Aborted && d.Last >= start {
+			afterAborts = append(afterAborts, Between(d.Last+1, d.Through)...)
+		}
+	}
+	if afterAborts = afterAborts.Union(nil); len(afterAborts) == 0 {
+		return nil
+	}
+	return findGaps(gaps, batches, func(batch record.Batch, g gap) bool {
+		accepted := (isGapBatch(batch) || batch.Control()) && batch.BaseSequence() < gapSequence
+		overlap := Between(max(g.From, batch.BaseOffset()), min(g.To, batch.LastOffset()+1))
+		return !accepted && batch.LeaderEpoch() <= g.Epoch && len(overlap.Within(afterAborts)) > 0
+	}).Within(afterAborts)
 }

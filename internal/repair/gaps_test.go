@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/engine/compact"
 	"ringlog/record"
 )
 
@@ -48,6 +49,41 @@ func TestOnlyOriginalRecordsOfAGapAreGivenUp(t *testing.T) {
 	} {
 		if got := GivenUp([]gap{{From: lost.From, To: lost.To, Epoch: 3, Acceptance: 2}}, c.batches); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// compactAndExpire runs the two passes after which markers have expired.
+func compactAndExpire(t *testing.T, batches []byte) []byte {
+	for now := range int64(2) {
+		c := compact.NewCopier(compact.Rules{End: 9, NowMillis: now, Transactions: &compact.Transactions{KeepMarkersFrom: 9}}, 0, 0)
+		for batch, rest, err := record.Next(batches); err == nil; batch, rest, err = record.Next(rest) {
+			if err := c.Add(batch); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Finish()
+		batches = c.Ready()
+	}
+	return batches
+}
+
+func TestCompactionDoesNotHideWhetherALogHasTheAcceptance(t *testing.T) {
+	whole, lost := Target{OffsetRange: engine.OffsetRange{To: 9}}, Target{OffsetRange: engine.OffsetRange{From: 5, To: 8}}
+	for name, x := range map[string]struct {
+		acceptance, epoch int32
+		start             int64
+		committed         bool
+		want              Ranges
+	}{
+		"restored": {want: Between(5, 8)}, "accepted": {acceptance: 1},
+		"not aborted": {committed: true}, "deleted transaction": {start: 5}, "written after a truncation": {epoch: -1},
+	} {
+		log := append(whole.appendEmpty(nil, 0, 5, record.NoSequence), lost.Fill([]Marker{{Offset: 6}}, x.acceptance)...)
+		log = compactAndExpire(t, whole.appendEmpty(log, 8, 9, record.NoSequence))
+		gaps, decisions := []gap{{From: 5, To: 8, Epoch: x.epoch, Acceptance: 1}}, []Decision{{First: 4, Last: 4, Through: 8, Aborted: !x.committed}}
+		if got := Unproven(gaps, decisions, x.start, log); !slices.Equal(got, x.want) {
+			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}
 	}
 }

@@ -66,3 +66,8 @@ func (s *Situation) Successors() (ids []int32) {
 	}
 	return ids
 }
+
+// MoreSuspect returns the replicas that should not take the leadership from the damaged log.
+func (s *Situation) MoreSuspect() []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Others)), func(id int32) bool { return s.Others[id].Suspicion <= s.Own.Suspicion })
+}

@@ -15,7 +15,7 @@ const (
 	DamageChecking  DamageState = "checking"  // the other replicas have not been asked yet
 	DamageRepairing DamageState = "repairing" // the records are being copied from other replicas or tiered storage
 	DamageRepaired  DamageState = "repaired"  // that has just ended
-	DamageWaiting   DamageState = "waiting"   // only a broker or a remote store that does not respond may have them
+	DamageWaiting   DamageState = "waiting"   // only a broker or a remote store that does not respond may have them, or see Damage.Successors
 	DamageLost      DamageState = "lost"      // no copy has some of them
 )
 
@@ -30,6 +30,8 @@ type Damage struct {
 	State  DamageState `json:"state"`
 	// Absent lists the brokers that did not respond.
 	Absent []int32 `json:"absent,omitempty"`
+	// Successors lists the brokers to which this leader has not been able to hand over. They may have older values that it lacks.
+	Successors []int32 `json:"successors,omitempty"`
 	// StoreAbsent says that tiered storage has the records and did not respond.
 	StoreAbsent bool `json:"store_absent,omitempty"`
 	// GivenUp says that the records are intact, but lie in an accepted gap, and that Error keeps them from being replaced.
@@ -71,6 +73,9 @@ func (d *Damage) Remedy() string {
 	case d.GivenUp:
 		return "These offsets are an accepted gap, or a transaction that one has aborted. The replica still has their records, serves none of them, and cannot set them aside: " + d.Error +
 			". Free space on its disk, or correct that error. The broker keeps trying."
+	case len(d.Successors) > 0:
+		return fmt.Sprintf("This leader may lack older values of the keys of a transaction that accept-gap aborted, and hands over once broker %[1]s is in sync. "+
+			"Check the disk, network and log there. If that cannot be corrected, reassign the partition without broker %[1]s, which may lose those values and the unreadable offsets.", d.successors())
 	case d.State == DamageChecking:
 		return "The broker is looking for an intact replica."
 	case d.State == DamageWaiting && len(d.Absent) == 0:
@@ -86,6 +91,18 @@ func (d *Damage) Remedy() string {
 		return "The repair is tried again after an error: " + d.Error + "."
 	}
 	return "The records are copied again from an intact copy."
+}
+
+func (d *Damage) successors() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(d.Successors), "[]"), " ", " or ")
+}
+
+func (d *Damage) handoverFixes() []Fix {
+	return []Fix{
+		{Steps: []Step{{Action: ActionWait, Note: "the leader hands over once broker " + d.successors() + " is in sync; check the disk, network and log there"}}},
+		{When: "no such broker can get in sync", LosesData: true, Loss: "possibly " + d.Offsets() + ", and the older values of the keys of a transaction that accept-gap aborted",
+			Steps: []Step{{Action: ActionManual, Note: fmt.Sprintf("reassign %s-%d without broker %s", d.Topic, d.Partition, d.successors())}}},
+	}
 }
 
 func (d *Damage) trimRemedy() string {
@@ -141,6 +158,9 @@ func (d *Damage) furtherLoss() string {
 	case d.Aborts > 0:
 		sentences = append(sentences, fmt.Sprintf("That also aborts the earlier records of %d transaction(s), which --dry-run lists", d.Aborts))
 	}
+	if d.Compacted && d.Aborts != 0 {
+		sentences = append(sentences, "Compaction may already have removed the values that those records replaced")
+	}
 	if d.Compacted {
 		sentences = append(sentences, "A key whose newest record or tombstone is lost may get an older value back")
 	}
@@ -166,6 +186,8 @@ func (d *Damage) Fixes() []Fix {
 		return nil
 	case d.GivenUp:
 		return []Fix{{Steps: []Step{{Action: ActionManual, Note: "free space on the replica's disk, or correct this error: " + d.Error}}}}
+	case len(d.Successors) > 0:
+		return d.handoverFixes()
 	case d.State == DamageWaiting && len(d.Absent) == 0:
 		return []Fix{{Steps: []Step{{Action: ActionManual, Note: "restore access to tiered storage"}}}}
 	case d.State == DamageWaiting:
