@@ -1,6 +1,8 @@
 package opstest
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,7 +12,9 @@ import (
 
 	"ringlog/engine/segment"
 	"ringlog/internal/base/features"
+	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/testenv"
+	"ringlog/record"
 )
 
 // One broker has compacted a transaction that overwrites a key. Then all lose its marker and forget its outcome.
@@ -23,13 +27,16 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 	}{
 		"a follower has committed": {1, kgo.TryCommit, false}, "the leader has committed": {0, kgo.TryCommit, false},
 		"the leader has aborted": {0, kgo.TryAbort, false}, "a restored replica has committed": {1, kgo.TryCommit, true},
-		lostAgain + "the leader":                                     {0, kgo.TryCommit, true},
-		lostAgain + "the leader, which restarts":                     {0, kgo.TryCommit, true},
-		lostAgain + "the leader, with a corrupt batch":               {0, kgo.TryCommit, true},
-		lostAgain + "the leader, interrupted":                        {0, kgo.TryCommit, true},
-		lostAgain + "the leader, interrupted, with a corrupt marker": {0, kgo.TryCommit, true},
-		lostAgain + "a follower, interrupted":                        {1, kgo.TryCommit, true},
-		lostAgain + "a follower":                                     {1, kgo.TryCommit, true},
+		lostAgain + "the leader":                                             {0, kgo.TryCommit, true},
+		lostAgain + "the leader, which restarts":                             {0, kgo.TryCommit, true},
+		lostAgain + "the leader, with a corrupt batch":                       {0, kgo.TryCommit, true},
+		lostAgain + "the leader, interrupted":                                {0, kgo.TryCommit, true},
+		lostAgain + "the leader, interrupted, with a corrupt marker":         {0, kgo.TryCommit, true},
+		"a restored leader has an expired marker":                            {0, kgo.TryCommit, true},
+		lostAgain + "the leader, with an expired marker":                     {0, kgo.TryCommit, true},
+		lostAgain + "the leader, with an expired marker and a corrupt batch": {0, kgo.TryCommit, true},
+		lostAgain + "a follower, interrupted":                                {1, kgo.TryCommit, true},
+		lostAgain + "a follower":                                             {1, kgo.TryCommit, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.SoakOnly(t)
@@ -55,7 +62,7 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 			argv := compactor.Argv
 			compactor.Argv = append(argv, "--set", "log.cleaner.enable=true")
 			must(t, g.Start(t.Context()))
-			g.awaitTotal("ringlog_engine_compactions_total", 1)
+			g.repeatUntilCounted("ringlog_engine_compactions_total", "cluster status")
 			g.stopInSync()
 			if compactor.Argv = argv; c.restored {
 				compacted := t.TempDir()
@@ -82,12 +89,15 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 				if strings.Contains(name, "interrupted") {
 					undoCompactionOf(t, 2, compactor.DataDir, g.Nodes[2].DataDir)
 				}
+				if strings.Contains(name, "expired") {
+					expireMarker(t, 3, compactor.DataDir)
+				}
 				for suffix, offset := range map[string]int64{"corrupt batch": 2, "corrupt marker": 3} {
 					if strings.HasSuffix(name, suffix) {
 						flipBit(t, "orders", offset, compactor.DataDir)
 					}
 				}
-				again := strings.HasPrefix(name, lostAgain)
+				again, command := strings.HasPrefix(name, lostAgain), "cluster status"
 				if again {
 					flipBit(t, "orders", 3, g.Nodes[1-c.compactor].DataDir)
 					flipBit(t, "orders", 3, g.Nodes[2].DataDir)
@@ -95,14 +105,14 @@ func TestGapInUnevenlyCompactedReplicas(t *testing.T) {
 				must(t, g.Start(t.Context()))
 				if again {
 					must(t, g.AwaitInSync(t.Context()))
-					_, _ = g.exec(g.argv("cluster elect orders")) // a suspect leader hands over again at once
+					_, _ = g.exec(g.argv("cluster elect orders")) // a suspect replica is rejected, or hands over again at once
 					if strings.HasSuffix(name, "restarts") {
 						g.Kill()
 						must(t, g.Start(t.Context()))
 					}
-					g.eventually("topic accept-gap orders -p 0 --offsets 3 --yes", "Gave up")
+					command = "topic accept-gap orders -p 0 --offsets 3 --yes" // it can take effect and then time out
 				}
-				g.awaitTotal("ringlog_replication_repairs_total", 1)
+				g.repeatUntilCounted("ringlog_replication_repairs_total", command)
 			}
 			for id := range int32(3) {
 				g.eventually("cluster status", "is healthy")
@@ -138,4 +148,38 @@ func undoCompactionOf(t *testing.T, offset int64, dir, uncompactedDir string) {
 		return
 	}
 	t.Fatalf("%s has no batch of the original size at offset %d", dir, offset)
+}
+
+// repeatUntilCounted runs a command until a counter is positive. A slow machine may count more than once.
+func (s *site) repeatUntilCounted(metric, command string) {
+	s.t.Helper()
+	must(s.t, devcluster.Await(s.t.Context(), metric, func(context.Context) error {
+		if output, _ := s.exec(s.argv(command)); s.total(metric) == 0 {
+			return fmt.Errorf("%s: %s", command, output)
+		}
+		return nil
+	}))
+}
+
+// expireMarker extends the batch before a marker over it, which clears its producer id. Padding keeps the file's size.
+func expireMarker(t *testing.T, offset int64, dir string) {
+	batches := storedBatches(t, segmentFiles(t, "orders", dir))
+	for i, marker := range batches[1:] {
+		before := batches[i]
+		for padding := 0; marker.BaseOffset() == offset && padding <= len(marker.Batch); padding++ {
+			var b record.Builder
+			b.Reset(record.BuilderOptions{BaseOffset: before.BaseOffset(), LeaderEpoch: before.LeaderEpoch()})
+			b.Append(before.MaxTimestamp(), []byte("key"), []byte("new"+strings.Repeat(" ", padding)))
+			b.SetLastOffsetDelta(int32(offset - before.BaseOffset()))
+			extended, err := b.Build()
+			if must(t, err); len(extended) == len(before.Batch)+len(marker.Batch) {
+				content, err := os.ReadFile(before.file)
+				must(t, err)
+				copy(content[before.position:], extended)
+				must(t, os.WriteFile(before.file, content, 0o600))
+				return
+			}
+		}
+	}
+	t.Fatalf("cannot remove the marker at offset %d in %s", offset, dir)
 }
