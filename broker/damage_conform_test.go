@@ -43,3 +43,17 @@ func (b *Broker) PlanIfCorrupt(topic *Topic, offset int64) repair.Plan {
 func (b *Broker) RequestHandover(ctx context.Context, topic *Topic) error {
 	return b.handOver(ctx, b.Image(), []rpc.HandoverItem{{Topic: topic.ID, LeaderEpoch: topic.Partitions[0].LeaderEpoch, Candidates: []int32{b.NodeID()}}})[0]
 }
+
+// PlanIfSuspect is PlanIfCorrupt for a suspect log that has stalled, and whose other replicas cannot take over.
+func (b *Broker) PlanIfSuspect(topic *Topic, offset int64) repair.Plan {
+	x := newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
+	x.readable.Quarantined, x.readable.Suspicion = repair.Between(offset, offset+1), repair.SuspectUnreadable
+	logs := b.askReplicas([]damagedLog{x})[0]
+	for id, log := range logs {
+		log.GivenUp = true
+		logs[id] = log
+	}
+	b.damage.repairs.announce(x.log.ID(), x.readable.Quarantined) // skips the first 10 s
+	_, s := b.judge(&x, logs, nil)
+	return s.Plan()
+}

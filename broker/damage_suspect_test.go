@@ -84,6 +84,9 @@ func TestFollowerPlansNoPatchOfAnAbortedTransaction(t *testing.T) {
 			if plan := c.nodes[2].PlanIfCorrupt(c.nodes[2].topic("orders"), offset); (len(plan.Available) > 0) != patched {
 				c.Errorf("offset %d: %+v", offset, plan)
 			}
+			if plan := c.nodes[1].PlanIfSuspect(c.nodes[1].topic("orders"), offset); (len(plan.Available) > 0) != patched {
+				c.Errorf("offset %d on a leader that waits to hand over: %+v", offset, plan)
+			}
 		}
 	})
 }

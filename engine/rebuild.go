@@ -44,7 +44,7 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 		s.unrebuildable[l.id] = &segment.CorruptError{File: l.directory + "/" + segment.ManifestName, Reason: "the file is corrupt or missing, and cannot be rebuilt: " + err.Error()}
 		return s.unrebuildable[l.id]
 	}
-	if l.config.Compact && slices.ContainsFunc(manifest.Segments, func(f segment.Summary) bool { return f.Pass > 0 }) {
+	if spec.Config.Compact && slices.ContainsFunc(manifest.Segments, func(f segment.Summary) bool { return f.Pass > 0 }) {
 		manifest.Cleaned = max(manifest.Cleaned, 1) // see cleanPass.swap
 	}
 	if manifest.Start > 0 && in.knownAt(manifest.Gen) == nil {

@@ -105,7 +105,7 @@ func TestRebuiltManifestOfACompactedLog(t *testing.T) {
 		r.pass(defaultCleanInterval)
 	}
 	r.close()
-	r.loseManifest()
+	r.loseManifest(segment.ManifestName, segment.ManifestNewName)
 	r.start()
 	r.open()
 	if r.status().Cleaned == 0 {
