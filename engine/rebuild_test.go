@@ -105,9 +105,12 @@ func TestRebuiltManifestOfACompactedLog(t *testing.T) {
 		r.pass(defaultCleanInterval)
 	}
 	r.close()
-	r.loseManifest()
+	r.loseManifest(segment.ManifestName, segment.ManifestNewName)
 	r.start()
 	r.open()
+	if r.status().Cleaned == 0 {
+		t.Error("the log counts as never compacted")
+	}
 	if got, records := r.table(); !maps.Equal(got, want) || records >= 100 {
 		t.Errorf("%d records make another table: %v", records, got)
 	}
