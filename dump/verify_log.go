@@ -273,7 +273,7 @@ func (c *logCheck) follow(f *file, s *segment.Summary, batch record.Batch, posit
 		c.jumpedTo, d.FromOffset, d.ToOffset = batch.LastOffset()+1, start, start+int64(batch.LastOffsetDelta())+1
 	}
 	c.retractEpoch(batch)
-	expected, known := c.epochOf(start)
+	expected, known := c.epochOf(start, batch.LeaderEpoch())
 	if c.raised = nil; !known && batch.LeaderEpoch() > c.epoch {
 		c.raised = &raisedEpoch{previous: c.epoch, batch: d}
 	}
@@ -311,10 +311,12 @@ func (c *logCheck) records(name string, position int64, batch record.Batch) {
 }
 
 // epochOf is the leader epoch that the manifest and the checkpoint have for an offset. Above the durable end a
-// running broker or an interrupted replay may have added epochs.
-func (c *logCheck) epochOf(offset int64) (epoch int32, known bool) {
+// running broker or an interrupted replay may have added epochs, such as the one in the batch's header.
+func (c *logCheck) epochOf(offset int64, header int32) (epoch int32, known bool) {
 	epochs, below := c.epochs, c.checkpoint.EpochsBelow
-	if c.checkpoint.Recent != nil {
+	if last, complete := c.lastStoredEpoch(); complete && header <= last {
+		below = math.MaxInt64
+	} else if c.checkpoint.Recent != nil {
 		below = c.checkpoint.Durable
 	}
 	if !c.hasCheck || offset >= below || len(epochs) == 0 || offset < epochs[0].Start {
@@ -338,6 +340,7 @@ func (c *logCheck) conclude() {
 	if c.options.Live || c.endDamage {
 		return // a broker writes while this reads, or it has been said
 	}
+	c.checkLastEpoch()
 	if p := c.merge.problem; p != nil {
 		d := Damage{Severity: Lost, File: p.File, Position: p.Offset, Bytes: int64(c.merge.culprit.bytes), Log: c.label, What: p.Reason, Do: doJournal}
 		if c.merge.culprit.LastOffset >= c.next {

@@ -19,7 +19,7 @@ func (c *logCheck) open(f *file, s *segment.Summary, upTo int64, x *indexCheck) 
 	for {
 		end, reason, err := c.walker.walk(f, c.position, f.size, func(batch record.Batch, position int64) bool {
 			c.retractEpoch(batch)
-			expected, known := c.epochOf(batch.BaseOffset())
+			expected, known := c.epochOf(batch.BaseOffset(), batch.LeaderEpoch())
 			if !follows(batch, c.next, c.epoch, s.BaseOffset) || known && expected != batch.LeaderEpoch() {
 				return false
 			}
@@ -77,7 +77,7 @@ func (c *logCheck) bridge(f *file, s *segment.Summary, x *indexCheck, reason err
 		Manifest: c.log.Manifest, Segment: s.BaseOffset, Bytes: plan.RoundDown(f.size), From: from, Epoch: c.confirmedEpoch(),
 		Open: func() bridge.Reader { return &segmentReader{file: f} },
 		RightEpoch: func(batch record.Batch) bool {
-			expected, known := c.epochOf(batch.BaseOffset())
+			expected, known := c.epochOf(batch.BaseOffset(), batch.LeaderEpoch())
 			return !known || expected == batch.LeaderEpoch()
 		},
 		Journal: c.merge.goesOn(),
