@@ -105,7 +105,7 @@ func (s *Store) publish(h *header, staged string) (id string, err error) {
 			continue
 		}
 		_, err := s.find(other.ID)
-		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && other.intact()) && s.pin(other.ID) {
+		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && !other.weakerThan(h) && other.intact()) && s.pin(other.ID) {
 			// A process that was killed may have renamed it without an fsync.
 			return "", syncDirectory(filepath.Dir(other.Directory))
 		}
@@ -143,6 +143,12 @@ func (h *header) contains(other *header) bool {
 		h.From <= other.From && len(h.Gaps) == 0 && !h.evicted()
 }
 
+// weakerThan reports whether h cannot replace other although it has its records: they may be committed, and an
+// unreplicated entry is evicted first and fails no status.
+func (h *header) weakerThan(other *header) bool {
+	return h.Reason == ReasonUnreplicated && !h.dispensable() && other.Reason != ReasonUnreplicated && !other.evicted()
+}
+
 // finishAdd reports a new entry, and drops the entries that it contains.
 func (s *Store) finishAdd(h *header) {
 	if h.evicted() {
@@ -152,7 +158,7 @@ func (s *Store) finishAdd(h *header) {
 	s.options.Logger.Warn("records set aside as salvage", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
 		"records", h.Records, "bytes", h.Bytes, "reason", h.Reason, "accepted", h.Accepted, "remedy", "run ringlog salvage list")
 	for _, other := range s.list() {
-		if other.ID != h.ID && !other.evicted() && h.contains(other) && s.pin(h.ID) {
+		if other.ID != h.ID && !other.evicted() && h.contains(other) && !h.weakerThan(other) && s.pin(h.ID) {
 			s.logFailure(s.Drop(other.ID))
 		}
 	}

@@ -196,3 +196,25 @@ func TestUnreplicatedRecordsDisplaceNoneThatMayBeCommitted(t *testing.T) {
 	r.equal("state", r.state(), "1 2 3:size 4:size")
 	r.equal("losses that fail status", r.Report().Counts().Lost.Entries, 0)
 }
+
+// An interrupted truncation is repeated for a new leader, perhaps for another reason.
+func TestUnreplicatedEntryDoesNotReplaceAnUnresolvedOne(t *testing.T) {
+	unreplicated := Request{From: 1, Accepted: true, Reason: ReasonUnreplicated}
+	for name, requests := range map[string][]Request{
+		"same range first":   {unreplicated, {From: 1}},
+		"longer range first": {unreplicated, {From: 2}},
+		"same range last":    {{From: 1}, unreplicated},
+		"longer range last":  {{From: 2}, unreplicated},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			l := r.newLog(1, "111")
+			for _, request := range requests {
+				_, err := l.try(request)
+				r.check(err)
+			}
+			r.restart()
+			r.equal("unresolved entries", r.Report().Counts().Unresolved.Entries, 1)
+		})
+	}
+}
