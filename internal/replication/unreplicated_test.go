@@ -109,3 +109,22 @@ func TestFormerLeaderRejoinsAlthoughSalvageFails(t *testing.T) {
 		r.expectSalvage(want...)
 	}
 }
+
+func TestCopyingACompactedBatchAgainSetsNothingAside(t *testing.T) {
+	r, old := newIsolatedRig(t, meta.LevelMax)
+	r.replaceFirst()
+	r.expect("a=1")
+	p := old.node.partitions[0]
+	if p.state.LeaderOnlyEnd != 1 {
+		t.Fatalf("LeaderOnlyEnd is %d", p.state.LeaderOnlyEnd)
+	}
+	p.state.HighWatermark = 0 // a truncation below it is disputed
+	before := old.node.metrics.Truncations
+	p.truncate(0, 0) // as follower.update does for a batch that straddles the log end
+	r.pass(time.Second)
+	r.expect("a=1")
+	r.expectSalvage()
+	if got := old.node.metrics.Truncations - before; got != 1 {
+		t.Errorf("%d truncations", got)
+	}
+}
