@@ -63,7 +63,7 @@ type partition struct {
 	shown bool
 	// leaderOnlyEnd is engine.LogState.LeaderOnlyEnd from before the log was last reopened.
 	leaderOnlyEnd int64
-	// unreplicatedFailures counts the failures of keepUnreplicated since the log last matched a leader's.
+	// unreplicatedFailures counts the failures of keepUnreplicated since the log last led or matched a leader's.
 	unreplicatedFailures int
 
 	dirty, timed, confirming bool // membership in the Node's lists
@@ -101,6 +101,9 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
 		if m.Leader != meta.NoLeader {
 			p.inherited = 0
+		}
+		if p.leader != nil {
+			p.unreplicatedFailures = 0
 		}
 		p.resign()
 		p.retryAt, p.backoff, p.insistAt, p.outdated = 0, 0, 0, nil

@@ -128,3 +128,12 @@ func TestCopyingACompactedBatchAgainSetsNothingAside(t *testing.T) {
 		t.Errorf("%d truncations", got)
 	}
 }
+
+func TestSalvageFailuresOfAnEarlierLeadershipDoNotCount(t *testing.T) {
+	r, old := newIsolatedRig(t, meta.LevelMax)
+	old.node.partitions[0].unreplicatedFailures = unreplicatedAttempts
+	r.produceLeaderOnly("a", "alone")
+	r.replaceFirst()
+	r.expect("a=1")
+	r.expectSalvage(salvagedAlone)
+}

@@ -143,10 +143,11 @@ func (h *header) contains(other *header) bool {
 		h.From <= other.From && len(h.Gaps) == 0 && !h.evicted()
 }
 
-// weakerThan reports whether h cannot replace other although it has its records: they may be committed, and an
-// unreplicated entry is evicted first and fails no status.
+// weakerThan reports whether h cannot replace other although it has its records: an accepted entry fails no status,
+// and an unreplicated one is also evicted first.
 func (h *header) weakerThan(other *header) bool {
-	return h.Reason == ReasonUnreplicated && !h.dispensable() && other.Reason != ReasonUnreplicated && !other.evicted()
+	weaker := h.Accepted && !other.Accepted || h.Reason == ReasonUnreplicated && other.Reason != ReasonUnreplicated
+	return weaker && !h.dispensable() && !other.evicted()
 }
 
 // finishAdd reports a new entry, and drops the entries that it contains.

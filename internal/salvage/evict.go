@@ -102,7 +102,7 @@ func (s *Store) Expire() {
 		switch {
 		case h.evicted() && (evictions > entriesMax || old && !h.unresolved() && now-h.AgedFrom > evictionMillisMin):
 			work.add(h.disk, func() { s.logFailure(s.Drop(h.ID)) })
-		case old && !h.evicted() && !(limits.KeepPresumed && h.Reason == ReasonUncommitted):
+		case old && !h.evicted() && !(limits.KeepPresumed && (h.Reason == ReasonUncommitted || h.Reason == ReasonUnreplicated)):
 			work.add(h.disk, func() { s.logFailure(s.evict(h.ID, CauseAge)) })
 		case agreed && h.AgedFrom == 0:
 			work.add(h.disk, func() {

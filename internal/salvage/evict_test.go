@@ -87,9 +87,11 @@ func TestPresumedUncommittedRecordsDoNotAgeBeforeTheFinalization(t *testing.T) {
 	_, err := r.newLog(1, "11").try(Request{Accepted: true, Reason: ReasonUncommitted})
 	r.check(err)
 	r.newLog(2, "11").add(0)
+	_, err = r.newLog(3, "11").try(Request{Accepted: true, Reason: ReasonUnreplicated})
+	r.check(err)
 	r.agreed, r.limits.KeepPresumed = r.agreed+8*day, true
 	r.Expire()
-	r.equal("before", r.state(), "1 2:age")
+	r.equal("before", r.state(), "1 3 2:age")
 	r.limits.KeepPresumed = false
 	r.Expire()
 	r.equal("entries afterwards", len(r.Report().Entries), 0)
@@ -198,13 +200,15 @@ func TestUnreplicatedRecordsDisplaceNoneThatMayBeCommitted(t *testing.T) {
 }
 
 // An interrupted truncation is repeated for a new leader, perhaps for another reason.
-func TestUnreplicatedEntryDoesNotReplaceAnUnresolvedOne(t *testing.T) {
+func TestAcceptedEntryDoesNotReplaceAnUnresolvedOne(t *testing.T) {
 	unreplicated := Request{From: 1, Accepted: true, Reason: ReasonUnreplicated}
 	for name, requests := range map[string][]Request{
-		"same range first":   {unreplicated, {From: 1}},
-		"longer range first": {unreplicated, {From: 2}},
-		"same range last":    {{From: 1}, unreplicated},
-		"longer range last":  {{From: 2}, unreplicated},
+		"same range first":     {unreplicated, {From: 1}},
+		"longer range first":   {unreplicated, {From: 2}},
+		"another reason first": {{From: 1, Accepted: true, Reason: ReasonUncommitted}, {From: 1}},
+		"another reason last":  {{From: 2}, {From: 1, Accepted: true, Reason: ReasonUncommitted}},
+		"same range last":      {{From: 1}, unreplicated},
+		"longer range last":    {{From: 2}, unreplicated},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -35,7 +35,7 @@ type Disk struct {
 // Limits bound the salvage of one broker.
 type Limits struct {
 	Bytes, AgeMillis int64
-	// KeepPresumed exempts the entries with ReasonUncommitted from AgeMillis.
+	// KeepPresumed exempts the entries with ReasonUncommitted or ReasonUnreplicated from AgeMillis.
 	KeepPresumed bool
 }
 
