@@ -102,6 +102,8 @@ type gapCheck struct {
 	cleaned int64
 	// kept has the offsets whose records were given up and could not be set aside, or quarantined.
 	kept repair.Ranges
+	// hasAborts says that agreed covers all that the log has of the aborted transactions and their gaps.
+	hasAborts bool
 }
 
 // agreedIn returns the part of agreed that still holds. A restored log may have applied an original marker in a compaction since.
@@ -132,6 +134,9 @@ func (b *Broker) watchGaps() {
 		for topic := range b.Topics() {
 			for i := range topic.logs {
 				log, p := topic.logs[i].log, &topic.Partitions[i]
+				if log != nil && len(p.Gaps) == 0 {
+					log.HoldCompaction(false) // it may have been opened under other metadata
+				}
 				if log == nil || len(p.Gaps) == 0 || log.State().Err != nil {
 					continue
 				}
@@ -145,6 +150,8 @@ func (b *Broker) watchGaps() {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
 				check.failed = err != nil
+				check.hasAborts = len(abortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
+				log.HoldCompaction(!check.hasAborts) // a pass could apply an original commit marker
 				if checks[log] = check; len(check.kept) > 0 {
 					d := describeDamage(x.PartitionName, check.kept)
 					d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()

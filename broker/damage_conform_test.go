@@ -57,3 +57,8 @@ func (b *Broker) PlanIfSuspect(topic *Topic, offset int64) repair.Plan {
 	_, s := b.judge(&x, logs, nil)
 	return s.Plan()
 }
+
+// SpecOf returns the spec with which the broker would open partition 0 at startup.
+func (b *Broker) SpecOf(topic *Topic) engine.LogSpec {
+	return b.logSpec(topic.Topic, &topic.Partitions[0], logConfig(&topic.Config))
+}

@@ -11,6 +11,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -143,4 +144,29 @@ func TestLeaderWhoseSuccessorsCannotTakeOverHasARemedy(t *testing.T) {
 			c.expectReportedLoss(fmt.Sprint(lost))
 		})
 	}
+}
+
+// restoreCommit gives a log the original commit marker at offset 5.
+func (n *rigNode) restoreCommit() {
+	gap := repair.Target{OffsetRange: engine.OffsetRange{From: 5, To: 6}, Epochs: n.ordersLog().State().Epochs}
+	n.overwrite(5, gap.Fill([]repair.Marker{{Offset: 5, Kind: record.ControlCommit, ProducerID: 7}}, 0))
+}
+
+func TestCompactionWaitsForTheGapCheck(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		healthy, restored := c.nodes[2], c.nodes[3]
+		if !healthy.SpecOf(healthy.topic("orders")).HoldCompaction {
+			c.Error("a log may be compacted as soon as it is open")
+		}
+		healthy.ordersLog().HoldCompaction(true)
+		restored.restoreCommit() // a simulated disk cannot set it aside, so it is not discarded
+		c.elect("orders", 2)
+		pass(2 * time.Second)
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=0"))
+		pass(time.Minute)
+		if h, r := healthy.ordersLog().State().Cleaned, restored.ordersLog().State().Cleaned; h == 0 || r > 0 {
+			c.Errorf("the healthy log is compacted below %d, the restored one below %d", h, r)
+		}
+	})
 }

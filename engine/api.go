@@ -87,6 +87,8 @@ type LogSpec struct {
 	// LastCopy says that no other replica can supply the records. A corrupt or missing log.meta is then rebuilt from the
 	// segments, if they are intact. The start offset may fall back by one change.
 	LastCopy bool
+	// HoldCompaction is the initial value for Log.HoldCompaction.
+	HoldCompaction bool
 }
 
 // Options configures an Engine.

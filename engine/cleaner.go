@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"ringlog/engine/compact"
@@ -36,7 +37,11 @@ type logCleaning struct {
 	doubtful []*segmentFile // made by a swap whose manifest failed: a crash may bring them back
 	look     uint64         // number of the cleaner's last look at the log
 	total    int64          // mark.total of the log's end then
+	held     atomic.Bool    // see Log.HoldCompaction
 }
+
+// HoldCompaction stops or allows the log's compaction. Any goroutine may call it. It does not wait for a running pass to stop.
+func (l *Log) HoldCompaction(hold bool) { l.cleaning.held.Store(hold) }
 
 // take reads what the manifest has of it.
 func (c *logCleaning) take(m *segment.Manifest) {
@@ -176,7 +181,7 @@ func (l *Log) cleanEnded(p *cleanPass, err error) {
 // mayNotClean says what stands in the way of compaction, or nil.
 func (l *Log) mayNotClean() error {
 	if l.usable() != nil || l.sealed != nil || l.cut.active || l.leaving || l.shard.closing || !l.config.Compact || !l.shard.owns(l) ||
-		l.shard.holdsCompaction() || l.repair.lock.held {
+		l.shard.holdsCompaction() || l.repair.lock.held || l.cleaning.held.Load() {
 		return errCleanStopped
 	}
 	if len(l.Discarded()) > 0 { // their checksums are valid, so a pass would apply them and end their quarantine
