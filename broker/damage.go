@@ -26,8 +26,9 @@ const (
 
 // damageWatch has the last verdicts on the replicas with quarantined records. Only watchDamage replaces them.
 type damageWatch struct {
-	verdicts atomic.Pointer[map[engine.LogID]damageVerdict]
-	repairs  rangeRepairs
+	verdicts      atomic.Pointer[map[engine.LogID]damageVerdict]
+	repairs       rangeRepairs
+	earlierAborts earlierAborts
 	// givenUp lists the replicas that watchGaps cannot rid of records. Only watchGaps replaces it.
 	givenUp atomic.Pointer[[]features.Damage]
 	// gapChecks has the last results of watchGaps.
@@ -76,8 +77,8 @@ type damagedLog struct {
 	readable readableLog
 }
 
-func newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
-	return damagedLog{PartitionName: name, topic: topic, log: log, readable: readableIn(&topic.Partitions[name.Partition], log)}
+func (b *Broker) newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
+	return damagedLog{PartitionName: name, topic: topic, log: log, readable: b.readableIn(&topic.Partitions[name.Partition], log)}
 }
 
 func (x *damagedLog) partition() *meta.Partition { return &x.topic.Partitions[x.Partition] }
@@ -97,7 +98,7 @@ func (b *Broker) damagedLogs() (found []damagedLog) {
 	for topic := range b.Topics() {
 		for i := range topic.logs {
 			if log := topic.logs[i].log; log != nil && len(log.Quarantined()) > 0 {
-				if x := newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
+				if x := b.newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
 					found = append(found, x)
 				}
 			}
@@ -269,7 +270,7 @@ func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*r
 		}
 		switch at := &topic.logs[q.Partition]; {
 		case at.log != nil && at.log.State().Err == nil:
-			logs[i] = new(readableIn(&topic.Partitions[q.Partition], at.log))
+			logs[i] = new(b.readableIn(&topic.Partitions[q.Partition], at.log))
 			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
 			logs[i].Outlook = b.damage.repairs.outlook(at.log.ID())
 			logs[i].GivenUp = b.damage.mayHaveGivenUp(&topic.Partitions[q.Partition], at.log, *logs[i])

@@ -144,7 +144,7 @@ func (b *Broker) watchGaps() {
 				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
 					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
-				x := newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
+				x := b.newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
 				err := b.conform(store, &x, &check)
 				if err != nil && !check.failed && b.closing.Err() == nil {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
@@ -159,6 +159,7 @@ func (b *Broker) watchGaps() {
 				}
 			}
 		}
+		b.damage.earlierAborts.keep(checks)
 		b.damage.givenUp.Store(&kept)
 		b.damage.gapChecks.Store(new(checks))
 	}
@@ -208,6 +209,7 @@ func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.
 			return nil, err
 		}
 		found = found.Union(x.outdatedIn(batches))
+		b.damage.earlierAborts.add(x.log, repair.AcceptedAborts(batches), found)
 		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
 			if batch.LeaderEpoch() > epoch {
 				r.To = min(r.To, batch.BaseOffset())

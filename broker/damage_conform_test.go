@@ -33,7 +33,7 @@ func TestAbortedTransactionIsCheckedAfterStartupAndCompaction(t *testing.T) {
 
 // PlanIfCorrupt returns the plan that the broker would make if an offset of partition 0 were corrupt.
 func (b *Broker) PlanIfCorrupt(topic *Topic, offset int64) repair.Plan {
-	x := newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
+	x := b.newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
 	x.readable.Quarantined = repair.Between(offset, offset+1)
 	s := b.situationOf(&x, b.askReplicas([]damagedLog{x})[0])
 	return s.Plan()
@@ -46,7 +46,7 @@ func (b *Broker) RequestHandover(ctx context.Context, topic *Topic) error {
 
 // PlanIfSuspect is PlanIfCorrupt for a suspect log that has stalled, and whose other replicas cannot take over.
 func (b *Broker) PlanIfSuspect(topic *Topic, offset int64) repair.Plan {
-	x := newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
+	x := b.newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
 	x.readable.Quarantined, x.readable.Suspicion = repair.Between(offset, offset+1), repair.SuspectUnreadable
 	logs := b.askReplicas([]damagedLog{x})[0]
 	for id, log := range logs {
@@ -61,4 +61,9 @@ func (b *Broker) PlanIfSuspect(topic *Topic, offset int64) repair.Plan {
 // SpecOf returns the spec with which the broker would open partition 0 at startup.
 func (b *Broker) SpecOf(topic *Topic) engine.LogSpec {
 	return b.logSpec(topic.Topic, &topic.Partitions[0], logConfig(&topic.Config))
+}
+
+// Suspicion returns that of the broker's log of partition 0.
+func (b *Broker) Suspicion(topic *Topic) repair.Suspicion {
+	return b.readableIn(&topic.Partitions[0], topic.localLog(0)).Suspicion
 }

@@ -108,7 +108,7 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 	}
 	deadline := time.Now().Add(gapWait)
 	for rejected := make(map[int32]repair.Ranges); ; sleep(ctx, gapPoll) {
-		x := newDamagedLog(name, topic, log)
+		x := b.newDamagedLog(name, topic, log)
 		f := &rangeFetcher{broker: b, damaged: &x, rejected: rejected}
 		if len(x.readable.Quarantined) == 0 {
 			return f, nil

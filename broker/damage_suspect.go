@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"ringlog/engine"
@@ -14,11 +16,47 @@ import (
 // A patch would remove the only sign that a log may lack older values; see repair.Suspicion. So a suspect leader hands
 // the partition to a less suspect replica, and is refilled once that one is intact.
 
+// earlierAborts has the repair.AcceptedAborts of the batches that watchGaps discards, which cannot be read afterwards.
+type earlierAborts struct {
+	mu    sync.Mutex
+	byLog map[*engine.Log][]repair.Marker
+}
+
+func (e *earlierAborts) of(log *engine.Log) []repair.Marker {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.byLog[log]
+}
+
+// add keeps the markers that lie in outdated.
+func (e *earlierAborts) add(log *engine.Log, markers []repair.Marker, outdated repair.Ranges) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.byLog == nil {
+		e.byLog = make(map[*engine.Log][]repair.Marker)
+	}
+	for _, m := range markers {
+		if _, found := outdated.Find(m.Offset); found && !slices.Contains(e.byLog[log], m) {
+			e.byLog[log] = append(e.byLog[log], m)
+		}
+	}
+}
+
+// keep forgets the logs that are closed or repaired.
+func (e *earlierAborts) keep(checks map[*engine.Log]gapCheck) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.byLog, func(log *engine.Log, _ []repair.Marker) bool {
+		check, open := checks[log]
+		return !open || check.hasAborts
+	})
+}
+
 // readableIn is readable with the log's suspicion.
-func readableIn(p *meta.Partition, log *engine.Log) readableLog {
+func (b *Broker) readableIn(p *meta.Partition, log *engine.Log) readableLog {
 	l := readable(log)
 	if len(l.Quarantined) > 0 {
-		l.Suspicion = repair.Suspect(p.GapTransactions, offsetsOfGaps(p.Gaps), l.copyUnder(p.LeaderEpoch), repair.Ranges(log.Discarded()).Union(nil))
+		l.Suspicion = repair.Suspect(p.GapTransactions, offsetsOfGaps(p.Gaps), l.copyUnder(p.LeaderEpoch), repair.Ranges(log.Discarded()).Union(nil), b.damage.earlierAborts.of(log))
 	}
 	return l
 }

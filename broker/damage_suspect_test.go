@@ -170,3 +170,18 @@ func TestCompactionWaitsForTheGapCheck(t *testing.T) {
 		}
 	})
 }
+
+func TestLogFromBetweenTwoAcceptancesIsNotOutdated(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		restored, first := c.nodes[3], c.nodes[3].stored(5)
+		c.loseAndAccept(5)
+		restored.overwrite(5, first)
+		c.elect("orders", 2)
+		pass(2 * time.Second)
+		restored.restoreInterrupted()
+		if got := restored.Suspicion(restored.topic("orders")); got != repair.SuspectUndated {
+			c.Errorf("its suspicion is %d", got)
+		}
+	})
+}

@@ -79,7 +79,7 @@ func (b *Broker) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, erro
 		return nil, ErrUnknownPartition
 	}
 	replica, _ := p.Log(b.options.NodeID)
-	if log := topic.localLog(q.Partition); log == nil || readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
+	if log := topic.localLog(q.Partition); log == nil || b.readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
 		b.damage.repairs.announce(engine.LogID(replica.ID), q.Ranges)
 	}
 	for _, id := range []meta.LogID{replica.ID, replica.Previous} {

@@ -91,3 +91,13 @@ func Unproven[G ~gap, D ~Decision](gaps []G, decisions []D, start int64, batches
 		return !accepted && batch.LeaderEpoch() <= g.Epoch && len(overlap.Within(afterAborts)) > 0
 	}).Within(afterAborts)
 }
+
+// AcceptedAborts returns the abort markers that acceptances have written among consecutive batches.
+func AcceptedAborts(batches []byte) (found []Marker) {
+	for batch, rest, err := record.Next(batches); err == nil; batch, rest, err = record.Next(rest) {
+		if kind, _, isMarker := batch.Marker(); isMarker && kind == record.ControlAbort && batch.BaseSequence() < gapSequence {
+			found = append(found, Marker{Offset: batch.BaseOffset(), Kind: kind, ProducerID: batch.ProducerID()})
+		}
+	}
+	return found
+}

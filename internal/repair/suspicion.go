@@ -19,10 +19,11 @@ const (
 )
 
 // Suspect judges a log. discarded has its quarantined batches that are intact but contradict an acceptance.
+// aborts are their AcceptedAborts, which show that an earlier acceptance had already aborted a transaction in this log.
 //
 // A pass removes older values before it rewrites the transaction's batches, and records how far it got only at its end.
 // So any compaction counts.
-func Suspect[D ~Decision](decisions []D, gaps Ranges, log Copy, discarded Ranges) (worst Suspicion) {
+func Suspect[D ~Decision](decisions []D, gaps Ranges, log Copy, discarded Ranges, aborts []Marker) (worst Suspicion) {
 	for _, listed := range decisions {
 		d := Decision(listed)
 		if !d.Aborted || d.Last < log.Start {
@@ -30,7 +31,10 @@ func Suspect[D ~Decision](decisions []D, gaps Ranges, log Copy, discarded Ranges
 		}
 		unreadable := log.Quarantined.Within(Between(d.First, d.Through))
 		gap := unreadable.Within(gaps)
-		records, outdated := unreadable.Without(gap).Within(Between(d.First, d.Last+1)), len(gap.Within(discarded)) > 0
+		records, replaced := unreadable.Without(gap).Within(Between(d.First, d.Last+1)), gap.Within(discarded)
+		outdated := len(replaced) > 0 && !slices.ContainsFunc(aborts, func(m Marker) bool {
+			return m.ProducerID == d.ProducerID && d.Last < m.Offset && m.Offset < replaced[0].To // a later one may follow a commit marker
+		})
 		switch {
 		case len(records.Within(discarded)) > 0, outdated && log.Cleaned > max(d.First, 1):
 			return SuspectCompacted

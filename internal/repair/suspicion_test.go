@@ -3,6 +3,8 @@ package repair
 import (
 	"slices"
 	"testing"
+
+	"ringlog/record"
 )
 
 func TestSuspicion(t *testing.T) {
@@ -22,7 +24,7 @@ func TestSuspicion(t *testing.T) {
 		"restored and corrupt batch": {Copy{Cleaned: 9, Quarantined: batch.Union(gap)}, gap, SuspectCompacted},
 		"plain batch":                {Copy{Quarantined: batch}, batch, SuspectCompacted},
 	} {
-		if got := Suspect(decisions, gap, x.log, x.discarded); got != x.want {
+		if got := Suspect(decisions, gap, x.log, x.discarded, nil); got != x.want {
 			t.Errorf("%s: %d instead of %d", name, got, x.want)
 		}
 	}
@@ -63,5 +65,26 @@ func TestOffsetsAfterAnAbortedTransactionAreNotGivenUp(t *testing.T) {
 		Aborted: Between(4, 5), Revived: extended, Uncommitted: true}
 	if plan := s.Plan(); !slices.Equal(plan.Missing, s.Aborted) || !slices.Equal(plan.Available, Between(5, 6)) {
 		t.Errorf("%+v", plan)
+	}
+}
+
+func TestOnlyAnAcceptedAbortOfTheTransactionLowersSuspicion(t *testing.T) {
+	decisions, gaps := []Decision{{First: 4, Last: 4, Through: 9, Aborted: true}}, Between(6, 7).Union(Between(8, 9))
+	for name, x := range map[string]struct {
+		marker     Marker
+		acceptance int32
+		want       Suspicion
+	}{
+		"accepted abort":      {Marker{Offset: 6}, 1, SuspectUndated},
+		"no acceptance":       {Marker{Offset: 6}, 0, SuspectCompacted},
+		"commit":              {Marker{Offset: 6, Kind: record.ControlCommit}, 1, SuspectCompacted},
+		"other producer":      {Marker{Offset: 6, ProducerID: 1}, 1, SuspectCompacted},
+		"earlier transaction": {Marker{Offset: 3}, 1, SuspectCompacted},
+		"later gap":           {Marker{Offset: 8}, 1, SuspectCompacted},
+	} {
+		aborts := AcceptedAborts(Target{OffsetRange: Between(0, 9)[0]}.Fill([]Marker{x.marker}, x.acceptance))
+		if got := Suspect(decisions, gaps, Copy{Cleaned: 9, Quarantined: gaps}, gaps, aborts); got != x.want {
+			t.Errorf("%s: %d instead of %d", name, got, x.want)
+		}
 	}
 }
