@@ -59,13 +59,32 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 		gaps.Aborted = append(gaps.Aborted, features.AbortedByGap{ProducerID: u.ProducerID, Span: features.Span{First: u.First, Last: u.Last}})
 	}
 	if err != nil || q.DryRun {
+		gaps.Refilling = b.refilling(f.damaged, f.situation, lost)
 		return gaps, err
 	}
 	if err := f.fillGaps(store, outcomes); err != nil {
 		return gaps, err
 	}
 	b.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
-	return gaps, b.awaitGap(ctx, f.damaged, lost)
+	gaps.Refilling, err = b.awaitGap(ctx, f.damaged, lost)
+	return gaps, err
+}
+
+// refilling returns the followers that are still copying the log, or are too suspect to take the gap as a patch.
+func (b *Broker) refilling(x *damagedLog, s repair.Situation, lost repair.Ranges) (brokers []int32) {
+	p := x.partition()
+	if topic, exists := b.Image().TopicByID(x.topic.ID); exists { // x.topic is from before any replacement
+		p = &topic.Partitions[x.Partition]
+	}
+	for _, broker := range p.Replicas {
+		log, _ := p.Log(broker)
+		other := s.Others[broker]
+		suspect := other.Suspicion > s.Own.Suspicion || other.Suspicion >= repair.SuspectOutdated
+		if broker != b.options.NodeID && (suspect || log.Previous != (meta.LogID{}) || other.End < lost[len(lost)-1].To) {
+			brokers = append(brokers, broker)
+		}
+	}
+	return brokers
 }
 
 func spansOf(ranges repair.Ranges) (spans features.Spans) {
@@ -216,8 +235,8 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) erro
 	return err
 }
 
-// awaitGap waits until no replica has the offsets quarantined, so that any of them can lead.
-func (b *Broker) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) error {
+// awaitGap waits until no replica has the offsets quarantined. It does not wait for refills, and returns their brokers.
+func (b *Broker) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
 	for deadline := time.Now().Add(gapWait); ; sleep(ctx, gapPoll) {
 		logs := b.askReplicas([]damagedLog{*x})[0]
 		behind := slices.DeleteFunc(slices.Clone(x.partition().Replicas), func(broker int32) bool {
@@ -225,10 +244,10 @@ func (b *Broker) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges
 			return broker == b.options.NodeID || responded && len(lost.Within(log.Quarantined)) == 0
 		})
 		if len(behind) == 0 {
-			return nil
+			return b.refilling(x, b.situationOf(x, logs), lost), nil
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return fmt.Errorf("%w: the leader has given the offsets up, and brokers %v have not followed yet; see ringlog cluster status", ErrLogOffline, behind)
+			return nil, fmt.Errorf("%w: the leader has given the offsets up, and brokers %v have not followed yet; see ringlog cluster status", ErrLogOffline, behind)
 		}
 	}
 }

@@ -185,3 +185,16 @@ func TestLogFromBetweenTwoAcceptancesIsNotOutdated(t *testing.T) {
 		}
 	})
 }
+
+func TestAcceptGapNamesRefillingReplicas(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		c.nodes[3].restoreInterrupted()
+		c.lose(5, 1, 2)
+		for _, dryRun := range []bool{true, false} {
+			if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: dryRun}); err != nil || !slices.Equal(gaps.Refilling, []int32{3}) {
+				c.Errorf("dry run %t: %+v, %v", dryRun, gaps, err)
+			}
+		}
+	})
+}

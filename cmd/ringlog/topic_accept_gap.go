@@ -98,6 +98,12 @@ func describeEffects(found features.Gaps) (text string) {
 	for _, a := range found.Aborted {
 		text += fmt.Sprintf("\nThe outcome of producer %d's transaction at offsets %s is unknown, so it counts as aborted.", a.ProducerID, features.Spans{a.Span})
 	}
+	for _, broker := range found.Refilling {
+		text += fmt.Sprintf("\nThe replica on broker %d is incomplete until it has copied the leader's log.", broker)
+	}
+	if len(found.Refilling) > 0 {
+		text += "\nWrites with acks=all fail while fewer than min.insync.replicas are in sync. Keep the leader running, and check ringlog cluster status."
+	}
 	return text
 }
 

@@ -32,6 +32,8 @@ type Gaps struct {
 	// Aborted lists the transactions whose outcome may have been recorded among the lost offsets and is known nowhere else.
 	Aborted  []AbortedByGap `json:"aborted_transactions,omitempty"`
 	Unusable Unusable       `json:"unusable,omitzero"`
+	// Refilling lists the brokers whose replicas are incomplete until they have copied the leader's log. In a dry run it is a forecast.
+	Refilling []int32 `json:"refilling,omitempty"`
 }
 
 // Unusable names the copies that may have records at lost offsets. A patch from them could revive a deleted key or mix two histories.
