@@ -111,15 +111,32 @@ func (c gapCheck) agreedIn(log readableLog) repair.Ranges {
 	return c.agreed.Within(log.copyUnder(c.epoch).Readable()).Without(repair.Between(c.cleaned, log.Cleaned))
 }
 
-// mayHaveGivenUp returns readableLog.GivenUp.
-func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
+// lastCheck returns the last result of watchGaps, without what a later acceptance has outdated.
+func (w *damageWatch) lastCheck(p *meta.Partition, log *engine.Log) gapCheck {
 	var check gapCheck
 	if checks := w.gapChecks.Load(); checks != nil {
 		check = (*checks)[log]
 	}
 	if check.acceptance != p.LastAcceptance() {
-		check.agreed = nil
+		check.agreed, check.hasAborts = nil, false
 	}
+	return check
+}
+
+// rejectExposed fails a read_committed fetch that would deliver an aborted transaction from a log that may have its
+// original commit marker. rejectGivenUp notices that only if the fetch includes the marker.
+func (w *damageWatch) rejectExposed(p *meta.Partition, read *engine.ReadPart, aborted []engine.AbortedTxn) error {
+	for _, batches := range read.Batches {
+		if exposed := repair.Exposed(p.GapTransactions, batches, aborted); len(exposed) > 0 && !w.lastCheck(p, read.Log).hasAborts {
+			return fmt.Errorf("%w: %s has offsets %s as committed, which accept-gap has aborted", ErrLogOffline, read.Log.Label(), spansOf(exposed))
+		}
+	}
+	return nil
+}
+
+// mayHaveGivenUp returns readableLog.GivenUp.
+func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
+	check := w.lastCheck(p, log)
 	return len(check.kept) > 0 || len(abortsWithGaps(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
 }
 

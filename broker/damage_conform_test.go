@@ -67,3 +67,6 @@ func (b *Broker) SpecOf(topic *Topic) engine.LogSpec {
 func (b *Broker) Suspicion(topic *Topic) repair.Suspicion {
 	return b.readableIn(&topic.Partitions[0], topic.localLog(0)).Suspicion
 }
+
+// ForgetGapChecks makes every log count as unchecked, as at startup.
+func (b *Broker) ForgetGapChecks() { b.damage.gapChecks.Store(nil) }

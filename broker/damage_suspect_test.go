@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/repair"
@@ -196,5 +197,23 @@ func TestAcceptGapNamesRefillingReplicas(t *testing.T) {
 				c.Errorf("dry run %t: %+v, %v", dryRun, gaps, err)
 			}
 		}
+	})
+}
+
+func TestRestoredLeaderServesNoAbortedTransaction(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		leader, beforeMarker := c.nodes[2], func(f *broker.Fetch) { f.Parts[0].BytesMax = 1 }
+		leader.restoreCommit()
+		c.elect("orders", 2)
+		leader.ForgetGapChecks()
+		for range 2 { // before and after the first check
+			c.expectError(leader.fetch(4, readCommitted, beforeMarker).Err, broker.ErrLogOffline)
+			c.expectBatches(leader.fetch(3, readCommitted, beforeMarker), 3)
+			pass(2 * time.Second)
+		}
+		c.elect("orders", 3)
+		c.nodes[3].ForgetGapChecks()
+		c.expectBatches(c.nodes[3].fetch(4, readCommitted, beforeMarker), 4) // it is listed as aborted
 	})
 }

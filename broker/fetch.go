@@ -276,7 +276,9 @@ func (f *Fetch) readDone(read *engine.Read) {
 			err = rejectGivenUp(from.Log, p, from.Batches...)
 		}
 		if f.ReadCommitted && err == nil {
-			to.Aborted, err = abortedIn(from)
+			if to.Aborted, err = abortedIn(from); err == nil {
+				err = f.broker.damage.rejectExposed(&to.Topic.Partitions[to.Partition], from, to.Aborted)
+			}
 		}
 		if err != nil && f.isRemote(to, from.Log) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"ringlog/engine"
 	"ringlog/record"
 )
 
@@ -49,7 +50,21 @@ func (t *Transactions) mayAbortAt(producer, offset int64) bool {
 
 // Revived returns the offsets of the batches that compaction has rewritten as committed, although an acceptance has
 // aborted them. No marker can hide those.
-func Revived[D ~Decision](decisions []D, batches []byte) (found Ranges) {
+func Revived[D ~Decision](decisions []D, batches []byte) Ranges {
+	return findAborted(decisions, batches, func(batch record.Batch) bool { return !batch.Transactional() })
+}
+
+// Exposed returns the offsets of the batches that an acceptance has aborted and that a fetch does not list as aborted.
+func Exposed[D ~Decision](decisions []D, batches []byte, listed []engine.AbortedTxn) Ranges {
+	return findAborted(decisions, batches, func(batch record.Batch) bool {
+		return !slices.ContainsFunc(listed, func(a engine.AbortedTxn) bool {
+			return a.ProducerID == batch.ProducerID() && a.First <= batch.LastOffset() && batch.BaseOffset() <= a.Last
+		})
+	})
+}
+
+// findAborted returns the offsets of the matching batches that have records of an aborted transaction.
+func findAborted[D ~Decision](decisions []D, batches []byte, matches func(record.Batch) bool) (found Ranges) {
 	if len(decisions) == 0 {
 		return nil
 	}
@@ -60,7 +75,7 @@ func Revived[D ~Decision](decisions []D, batches []byte) (found Ranges) {
 			continue
 		}
 		for batch, rest, err := record.Next(batches); err == nil && batch.BaseOffset() <= d.Last; batch, rest, err = record.Next(rest) {
-			if batch.ProducerID() == d.ProducerID && batch.BaseOffset() >= d.First && batch.LeaderEpoch() <= d.Epoch && !batch.Transactional() && batch.RecordCount() > 0 {
+			if batch.ProducerID() == d.ProducerID && batch.BaseOffset() >= d.First && batch.LeaderEpoch() <= d.Epoch && batch.RecordCount() > 0 && matches(batch) {
 				found = found.Union(Between(batch.BaseOffset(), batch.LastOffset()+1))
 			}
 		}
