@@ -192,6 +192,7 @@ func TestAcceptGapNamesRefillingReplicas(t *testing.T) {
 		c.loseAndAccept(5)
 		c.nodes[3].restoreInterrupted()
 		c.lose(5, 1, 2)
+		c.nodes[3].frames.shut() // its refill cannot end
 		for _, dryRun := range []bool{true, false} {
 			if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: dryRun}); err != nil || !slices.Equal(gaps.Refilling, []int32{3}) {
 				c.Errorf("dry run %t: %+v, %v", dryRun, gaps, err)

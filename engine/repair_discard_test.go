@@ -134,3 +134,18 @@ func TestLogWithDiscardedBatchesIsNotCompacted(t *testing.T) {
 		t.Errorf("compacted below %d, and %v are quarantined", r.status().Cleaned, r.log.Quarantined())
 	}
 }
+
+func TestLogOpenedWithAHoldIsNotCompacted(t *testing.T) {
+	r, _ := crashRig(t, compacted(), nil)
+	r.close()
+	r.start()
+	r.holdCompaction = true
+	r.open()
+	r.fillKeys(60, 3)
+	for _, held := range []bool{true, false} {
+		if r.pass(4 * defaultCleanInterval); (r.status().Cleaned == 0) != held {
+			t.Errorf("held %t: compacted below %d", held, r.status().Cleaned)
+		}
+		r.log.HoldCompaction(false)
+	}
+}

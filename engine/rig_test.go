@@ -24,21 +24,22 @@ var journalBytes = flag.Int64("journal", 0, "bytes of the commit journal of the 
 // rig drives a Stepper on a directory, with clocks that the test moves.
 type rig struct {
 	testing.TB
-	root     string
-	opened   func() (disk.Disk, error) // nil: the portable disk on root
-	tune     func(*Options)
-	now      time.Duration
-	millis   int64
-	step     *Stepper
-	tail     *buffer.Pool
-	cold     *buffer.Pool
-	id       LogID
-	config   LogConfig
-	log      *Log
-	alone    *aloneReplica
-	lastCopy bool
-	faults   faults
-	logs     *slog.Logger
+	root           string
+	opened         func() (disk.Disk, error) // nil: the portable disk on root
+	tune           func(*Options)
+	now            time.Duration
+	millis         int64
+	step           *Stepper
+	tail           *buffer.Pool
+	cold           *buffer.Pool
+	id             LogID
+	config         LogConfig
+	log            *Log
+	alone          *aloneReplica
+	lastCopy       bool
+	holdCompaction bool
+	faults         faults
+	logs           *slog.Logger
 }
 
 func newRig(t testing.TB) *rig {
@@ -99,7 +100,7 @@ func (r *rig) open() {
 
 func (r *rig) tryOpen() error {
 	r.alone = new(aloneReplica)
-	l, err := r.step.Create(context.Background(), LogSpec{ID: r.id, Label: "orders-3", Config: r.config, Replica: r.alone, LastCopy: r.lastCopy})
+	l, err := r.step.Create(context.Background(), LogSpec{ID: r.id, Label: "orders-3", Config: r.config, Replica: r.alone, LastCopy: r.lastCopy, HoldCompaction: r.holdCompaction})
 	if err != nil {
 		return err
 	}
