@@ -102,6 +102,8 @@ type gapCheck struct {
 	cleaned int64
 	// kept has the offsets whose records were given up and could not be set aside, or quarantined.
 	kept repair.Ranges
+	// hasAborts says that agreed covers all that the log has of the aborted transactions and their gaps.
+	hasAborts bool
 }
 
 // agreedIn returns the part of agreed that still holds. A restored log may have applied an original marker in a compaction since.
@@ -109,15 +111,32 @@ func (c gapCheck) agreedIn(log readableLog) repair.Ranges {
 	return c.agreed.Within(log.copyUnder(c.epoch).Readable()).Without(repair.Between(c.cleaned, log.Cleaned))
 }
 
-// mayHaveGivenUp returns readableLog.GivenUp.
-func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
+// lastCheck returns the last result of watchGaps, without what a later acceptance has outdated.
+func (w *damageWatch) lastCheck(p *meta.Partition, log *engine.Log) gapCheck {
 	var check gapCheck
 	if checks := w.gapChecks.Load(); checks != nil {
 		check = (*checks)[log]
 	}
 	if check.acceptance != p.LastAcceptance() {
-		check.agreed = nil
+		check.agreed, check.hasAborts = nil, false
 	}
+	return check
+}
+
+// rejectExposed fails a read_committed fetch that would deliver an aborted transaction from a log that may have its
+// original commit marker. rejectGivenUp notices that only if the fetch includes the marker.
+func (w *damageWatch) rejectExposed(p *meta.Partition, read *engine.ReadPart, aborted []engine.AbortedTxn) error {
+	for _, batches := range read.Batches {
+		if exposed := repair.Exposed(p.GapTransactions, batches, aborted); len(exposed) > 0 && !w.lastCheck(p, read.Log).hasAborts {
+			return fmt.Errorf("%w: %s has offsets %s as committed, which accept-gap has aborted", ErrLogOffline, read.Log.Label(), spansOf(exposed))
+		}
+	}
+	return nil
+}
+
+// mayHaveGivenUp returns readableLog.GivenUp.
+func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
+	check := w.lastCheck(p, log)
 	return len(check.kept) > 0 || len(abortsWithGaps(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
 }
 
@@ -132,6 +151,9 @@ func (b *Broker) watchGaps() {
 		for topic := range b.Topics() {
 			for i := range topic.logs {
 				log, p := topic.logs[i].log, &topic.Partitions[i]
+				if log != nil && len(p.Gaps) == 0 {
+					log.HoldCompaction(false) // it may have been opened under other metadata
+				}
 				if log == nil || len(p.Gaps) == 0 || log.State().Err != nil {
 					continue
 				}
@@ -139,12 +161,14 @@ func (b *Broker) watchGaps() {
 				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
 					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
-				x := newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
+				x := b.newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
 				err := b.conform(store, &x, &check)
 				if err != nil && !check.failed && b.closing.Err() == nil {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
 				check.failed = err != nil
+				check.hasAborts = len(abortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
+				log.HoldCompaction(!check.hasAborts) // a pass could apply an original commit marker
 				if checks[log] = check; len(check.kept) > 0 {
 					d := describeDamage(x.PartitionName, check.kept)
 					d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()
@@ -152,6 +176,7 @@ func (b *Broker) watchGaps() {
 				}
 			}
 		}
+		b.damage.earlierAborts.keep(checks)
 		b.damage.givenUp.Store(&kept)
 		b.damage.gapChecks.Store(new(checks))
 	}
@@ -201,6 +226,7 @@ func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.
 			return nil, err
 		}
 		found = found.Union(x.outdatedIn(batches))
+		b.damage.earlierAborts.add(x.log, repair.AcceptedAborts(batches), found)
 		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
 			if batch.LeaderEpoch() > epoch {
 				r.To = min(r.To, batch.BaseOffset())

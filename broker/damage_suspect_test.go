@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -143,4 +145,76 @@ func TestLeaderWhoseSuccessorsCannotTakeOverHasARemedy(t *testing.T) {
 			c.expectReportedLoss(fmt.Sprint(lost))
 		})
 	}
+}
+
+// restoreCommit gives a log the original commit marker at offset 5.
+func (n *rigNode) restoreCommit() {
+	gap := repair.Target{OffsetRange: engine.OffsetRange{From: 5, To: 6}, Epochs: n.ordersLog().State().Epochs}
+	n.overwrite(5, gap.Fill([]repair.Marker{{Offset: 5, Kind: record.ControlCommit, ProducerID: 7}}, 0))
+}
+
+func TestCompactionWaitsForTheGapCheck(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		healthy, restored := c.nodes[2], c.nodes[3]
+		if !healthy.SpecOf(healthy.topic("orders")).HoldCompaction {
+			c.Error("a log may be compacted as soon as it is open")
+		}
+		healthy.ordersLog().HoldCompaction(true)
+		restored.restoreCommit() // a simulated disk cannot set it aside, so it is not discarded
+		c.elect("orders", 2)
+		pass(2 * time.Second)
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=0"))
+		pass(time.Minute)
+		if h, r := healthy.ordersLog().State().Cleaned, restored.ordersLog().State().Cleaned; h == 0 || r > 0 {
+			c.Errorf("the healthy log is compacted below %d, the restored one below %d", h, r)
+		}
+	})
+}
+
+func TestLogFromBetweenTwoAcceptancesIsNotOutdated(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		restored, first := c.nodes[3], c.nodes[3].stored(5)
+		c.loseAndAccept(5)
+		restored.overwrite(5, first)
+		c.elect("orders", 2)
+		pass(2 * time.Second)
+		restored.restoreInterrupted()
+		if got := restored.Suspicion(restored.topic("orders")); got != repair.SuspectUndated {
+			c.Errorf("its suspicion is %d", got)
+		}
+	})
+}
+
+func TestAcceptGapNamesRefillingReplicas(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		c.nodes[3].restoreInterrupted()
+		c.lose(5, 1, 2)
+		c.nodes[3].frames.shut() // its refill cannot end
+		for _, dryRun := range []bool{true, false} {
+			if gaps, err := c.nodes[1].acceptGap(features.GapRequest{DryRun: dryRun}); err != nil || !slices.Equal(gaps.Refilling, []int32{3}) {
+				c.Errorf("dry run %t: %+v, %v", dryRun, gaps, err)
+			}
+		}
+	})
+}
+
+func TestRestoredLeaderServesNoAbortedTransaction(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		leader, beforeMarker := c.nodes[2], func(f *broker.Fetch) { f.Parts[0].BytesMax = 1 }
+		leader.restoreCommit()
+		c.elect("orders", 2)
+		leader.ForgetGapChecks()
+		for range 2 { // before and after the first check
+			c.expectError(leader.fetch(4, readCommitted, beforeMarker).Err, broker.ErrLogOffline)
+			c.expectBatches(leader.fetch(3, readCommitted, beforeMarker), 3)
+			pass(2 * time.Second)
+		}
+		c.elect("orders", 3)
+		c.nodes[3].ForgetGapChecks()
+		c.expectBatches(c.nodes[3].fetch(4, readCommitted, beforeMarker), 4) // it is listed as aborted
+	})
 }
