@@ -210,11 +210,13 @@ func TestRestoredLeaderServesNoAbortedTransaction(t *testing.T) {
 		leader.ForgetGapChecks()
 		for range 2 { // before and after the first check
 			c.expectError(leader.fetch(4, readCommitted, beforeMarker).Err, broker.ErrLogOffline)
+			c.expectError(leader.ReadForUpload(leader.topic("orders"), 4), broker.ErrLogOffline)
 			c.expectBatches(leader.fetch(3, readCommitted, beforeMarker), 3)
 			pass(2 * time.Second)
 		}
 		c.elect("orders", 3)
 		c.nodes[3].ForgetGapChecks()
+		c.check(c.nodes[3].ReadForUpload(c.nodes[3].topic("orders"), 4))
 		c.expectBatches(c.nodes[3].fetch(4, readCommitted, beforeMarker), 4) // it is listed as aborted
 	})
 }

@@ -49,7 +49,7 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 		final := part.Bytes > 0 || offset >= part.Frontiers.HighWatermark
 		read.Release()
 		if topic, exists := l.broker.Image().TopicByID(l.topic); exists {
-			if err := rejectGivenUp(l.log, &topic.Partitions[l.partition], dst); err != nil {
+			if err := l.checkAgainstGaps(&topic.Partitions[l.partition], offset, dst); err != nil {
 				return nil, err
 			}
 		}
@@ -58,6 +58,14 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 		}
 		sleep(ctx, emptyAnswerPause)
 	}
+}
+
+// checkAgainstGaps keeps what accept-gap has given up or aborted in other logs out of the store. batches begin at offset.
+func (l tieredLog) checkAgainstGaps(p *meta.Partition, offset int64, batches []byte) error {
+	if err := rejectGivenUp(l.log, p, batches); err != nil || len(p.GapTransactions) == 0 || l.broker.damage.lastCheck(p, l.log).hasAborts {
+		return err
+	}
+	return l.broker.damage.rejectExposed(p, &engine.ReadPart{Log: l.log, Batches: [][]byte{batches}}, l.Aborted(offset, l.log.State().Next))
 }
 
 func (l tieredLog) Aborted(from, to int64) []engine.AbortedTxn { return l.log.Aborted(nil, from, to) }
