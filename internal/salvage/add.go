@@ -105,6 +105,9 @@ func (s *Store) publish(h *header, staged string) (id string, err error) {
 			continue
 		}
 		_, err := s.find(other.ID)
+		if err == nil && other.ID == h.ID && !other.evicted() && other.weakerThan(h) && other.intact() {
+			return "", s.strengthen(h)
+		}
 		if err == nil && (other.evicted() && h.evicted() || !other.evicted() && !other.weakerThan(h) && other.intact()) && s.pin(other.ID) {
 			// A process that was killed may have renamed it without an fsync.
 			return "", syncDirectory(filepath.Dir(other.Directory))
@@ -148,6 +151,17 @@ func (h *header) contains(other *header) bool {
 func (h *header) weakerThan(other *header) bool {
 	weaker := h.Accepted && !other.Accepted || h.Reason == ReasonUnreplicated && other.Reason != ReasonUnreplicated
 	return weaker && !h.dispensable() && !other.evicted()
+}
+
+// strengthen gives the stored entry with the id of h the reason of h. It keeps its records and the progress of a replay.
+func (s *Store) strengthen(h *header) error {
+	return s.change(h.ID, func(stored *header) error {
+		if stored.evicted() {
+			return fmt.Errorf("entry %s was evicted meanwhile", h.ID) // the next attempt replaces it
+		}
+		stored.Reason, stored.Accepted, stored.pinned = h.Reason, h.Accepted, true
+		return errors.Join(s.save(stored), syncDirectory(filepath.Dir(stored.Directory)))
+	})
 }
 
 // finishAdd reports a new entry, and drops the entries that it contains.

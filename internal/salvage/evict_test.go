@@ -222,3 +222,14 @@ func TestAcceptedEntryDoesNotReplaceAnUnresolvedOne(t *testing.T) {
 		})
 	}
 }
+
+func TestStrongerReasonKeepsTheStoredEntry(t *testing.T) {
+	r := newRig(t)
+	l := r.newLog(1, "111")
+	_, err := l.try(Request{From: 1, Accepted: true, Reason: ReasonUnreplicated})
+	r.check(err)
+	sequence := r.list()[0].Sequence
+	_, err = l.try(Request{From: 1})
+	r.check(err)
+	r.equal("sequence", r.list()[0].Sequence, sequence)
+}
