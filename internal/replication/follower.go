@@ -232,7 +232,11 @@ func emptyRemainder(batch record.Batch, offset int64) record.Batch {
 		}
 	}
 	var builder record.Builder
-	builder.Reset(record.BuilderOptions{BaseOffset: offset, LeaderEpoch: batch.LeaderEpoch()})
+	options := record.BuilderOptions{BaseOffset: offset, LeaderEpoch: batch.LeaderEpoch()}
+	if batch.RecordCount() == 0 && batch.ProducerEpoch() == record.GapProducerEpoch { // the rest of an accepted gap stays one
+		options.Idempotent, options.ProducerID, options.ProducerEpoch, options.BaseSequence = true, batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence()
+	}
+	builder.Reset(options)
 	builder.SetLastOffsetDelta(int32(batch.LastOffset() - offset))
 	empty, err := builder.Build()
 	if err != nil || reader.Err() != nil {
