@@ -17,8 +17,9 @@ import (
 // operator applies the remedies that status and the nodes' errors name, the least destructive first.
 type operator struct {
 	*run
-	tried   map[string]int
-	emptied int
+	tried    map[string]int
+	emptied  int
+	wasReset bool // all metadata was given up
 }
 
 // may reports whether a remedy has attempts left, and uses one.

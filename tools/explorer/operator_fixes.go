@@ -88,6 +88,8 @@ func (o *operator) runLossy(s status, arguments []string) {
 	case "cluster accept-loss":
 		o.acceptLoss(arguments)
 		return
+	case "tier release":
+		o.exportHeld()
 	case "cluster elect":
 		o.acceptDisputes(s)
 	case "topic trim":
@@ -100,6 +102,15 @@ func (o *operator) runLossy(s status, arguments []string) {
 	}
 	if o.command(remedyTimeout, arguments...).ok && slices.Contains(arguments, "--log-ends") {
 		o.ledger.acceptEnds(func(p partition) bool { return len(logsOf(arguments[len(arguments)-1], p)) > 0 })
+	}
+}
+
+// exportHeld precedes a release. After a reset of the metadata no topic can serve the held records, so the export must have them.
+func (o *operator) exportHeld() {
+	if brokers := o.serving(); o.wasReset && len(brokers) > 0 {
+		for m := range exportedMarks(o.command(remedyTimeout, "tier", "export", "--admin", brokers[0].Admin).output) {
+			o.ledger.entries[m].unlisted = true
+		}
 	}
 }
 

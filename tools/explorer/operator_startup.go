@@ -26,7 +26,7 @@ func (o *operator) resetAlone(n *node, words string) bool {
 	if match == nil || !o.may(1, "reset the metadata of node %d", n.ID) {
 		return false
 	}
-	o.command(remedyTimeout, append(strings.Fields(match[1]), "--yes")...)
+	o.wasReset = o.command(remedyTimeout, append(strings.Fields(match[1]), "--yes")...).ok
 	return true
 }
 
@@ -113,6 +113,7 @@ func (o *operator) approveAccess(s status) (acted bool) {
 }
 
 func (o *operator) resetCluster(fix features.Fix) {
+	o.wasReset = true
 	o.halt(o.members(), (*node).stop)
 	o.forgetRestarts()
 	for _, step := range fix.Steps {

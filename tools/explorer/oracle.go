@@ -71,7 +71,7 @@ type entry struct {
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
 	adopted      bool // under another name
 	nameless     bool // adopted from a log whose manifest and metadata were both destroyed
-	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored, and on no disk
+	unlisted     bool // uploaded after the snapshot to which the only copy of the metadata was restored, and on no disk; or exported after a reset
 	endAccepted  bool // the operator accepted the end of its only replica, whose journal was missing or damaged
 	failedStatus bool // status has failed because of the remote object that holds it
 

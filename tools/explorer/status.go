@@ -83,8 +83,15 @@ func (r *run) noteSalvage(s status) {
 	if selection == "" {
 		return
 	}
+	for m := range exportedMarks(r.query(remedyTimeout, "salvage", "export", selection).output) {
+		r.ledger.entries[m].salvaged = true
+	}
+}
+
+// exportedMarks returns the marks in the JSON lines of an export.
+func exportedMarks(output []byte) marks {
 	exported := marks{}
-	for line := range bytes.Lines(r.query(remedyTimeout, "salvage", "export", selection).output) {
+	for line := range bytes.Lines(output) {
 		var binary struct {
 			Value []byte `json:"value_base64"`
 		}
@@ -92,9 +99,7 @@ func (r *run) noteSalvage(s status) {
 			exported.addAll(binary.Value)
 		}
 	}
-	for m := range exported {
-		r.ledger.entries[m].salvaged = true
-	}
+	return exported
 }
 
 // describe summarizes why a cluster is not healthy.
