@@ -39,6 +39,9 @@ func (o *operator) act(s status, unchanged int) (acted bool, err error) {
 			return true, o.start([]*node{n})
 		}
 	}
+	if o.resetIntoNewCluster(s) {
+		return true, o.start(o.members())
+	}
 	if s.Healthy || unchanged < remedyRounds/4 {
 		return s.Healthy && o.finishMirror(s), nil
 	}

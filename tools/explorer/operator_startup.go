@@ -30,6 +30,22 @@ func (o *operator) resetAlone(n *node, words string) bool {
 	return true
 }
 
+var resetToJoin = regexp.MustCompile("the new cluster is to get this node's logs, run `ringlog (cluster metadata reset [^`]+)`")
+
+// resetIntoNewCluster serves the nodes without metadata whose cluster was founded again, unless another has the former metadata.
+func (o *operator) resetIntoNewCluster(s status) (acted bool) {
+	foreign := o.filter(func(n *node) bool { return !n.Running() && strings.Contains(n.lastWords(), "this node has cluster id") })
+	if s.reports("cluster-refounded") || slices.ContainsFunc(foreign, func(n *node) bool { return !resetToJoin.MatchString(n.lastWords()) }) {
+		return false
+	}
+	for _, n := range foreign {
+		if o.may(2, "reset node %d for the new cluster", n.ID) && o.command(remedyTimeout, append(strings.Fields(resetToJoin.FindStringSubmatch(n.lastWords())[1]), "--yes")...).ok {
+			acted, o.wasReset = true, true
+		}
+	}
+	return acted
+}
+
 // acceptOlderDisk serves a node that cannot start without a disk that it has rejected.
 func (o *operator) acceptOlderDisk(n *node, words string) bool {
 	match := olderDisk.FindStringSubmatch(words)
