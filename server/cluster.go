@@ -24,7 +24,7 @@ func (s *Server) findCluster(ctx context.Context) error {
 	dir := s.config.DataDir
 	_, err := os.Stat(raftctl.Path(dir))
 	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); !s.empty {
-		return s.verifyCluster(ctx)
+		return s.explainOtherCluster(s.verifyCluster(ctx))
 	}
 	if s.identity.resetFrom != 0 {
 		return s.findClusterAfterReset(ctx)
@@ -102,6 +102,9 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	expired := fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting)
 	s.joined, err = s.cluster.Discover(ctx, want, timeout, expired)
 	if errors.Is(err, raftctl.ErrWrongCluster) && want == s.keptFrom && want != "" {
+		if s.config.Cluster.ID != "" { // it overrides the consent to join another cluster
+			return fmt.Errorf("%w; check peers and cluster-id", err)
+		}
 		return fmt.Errorf("%w; check peers, %s", err, lostClusterRemedy(want))
 	}
 	return s.wait.explain(err, expired)

@@ -252,6 +252,30 @@ func (e *UnreadableMetadataError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *UnreadableMetadataError) Unwrap() error { return e.Err }
 
+const resetEffect = ", which keeps the logs and gives up users, ACLs, settings and group offsets"
+
+// explainOtherCluster adds the remedy for a member without metadata that was started for another cluster. Only the operator
+// can tell whether that cluster has replaced the node's own or is unrelated.
+func (s *Server) explainOtherCluster(err error) error {
+	if s.config.peering == nil || !errors.Is(err, raftctl.ErrWrongCluster) {
+		return err
+	}
+	dir := absolute(s.config.DataDir)
+	_, cause := raftctl.ReadSurvivor(dir, s.config.nodeID, s.identity.clusterID)
+	if !unreadable(cause) {
+		return err
+	}
+	reset := features.ResetStep(dir, s.peerList()).String()
+	if s.config.peerTLS != nil { // the command cannot identify them
+		reset += " while those peers are stopped"
+	}
+	return &UnreadableMetadataError{err, "this node's own metadata cannot be read (" + cause.Error() + ")\n" +
+		"if the other cluster is unrelated, correct peers, cluster-id or the mount\n" +
+		`if it has taken the place of this node's, and a node or a backup has the former metadata, see "A cluster that was founded again" in docs/recovery.md` + "\n" +
+		"if none has it, and the new cluster is to get this node's logs, run " + reset + resetEffect + "\n" +
+		"then start this node, and `ringlog cluster status` names the logs to adopt"}
+}
+
 // explainUnreadable adds the remedy to an error from opening the metadata.
 func (s *Server) explainUnreadable(err error) error {
 	dir := absolute(s.config.DataDir)
@@ -269,14 +293,13 @@ func (s *Server) explainUnreadable(err error) error {
 		return err
 	}
 	join, reset := features.JoinStep(dir).String(), features.ResetStep(dir, s.peerList()).String()
-	const loss = ", which keeps the logs and gives up users, ACLs, settings and group offsets"
 	switch {
 	case s.config.peering != nil:
-		return &UnreadableMetadataError{err, "if another node has the metadata, run " + join + " and start this node again\nif no broker or controller has it, run " + reset + " on each" + loss}
+		return &UnreadableMetadataError{err, "if another node has the metadata, run " + join + " and start this node again\nif no broker or controller has it, run " + reset + " on each" + resetEffect}
 	case servedCluster(s.config.DataDir):
 		return errors.Join(errNeedsPeers, err)
 	}
-	return &UnreadableMetadataError{err, "restore a backup of the node, or run " + reset + loss}
+	return &UnreadableMetadataError{err, "restore a backup of the node, or run " + reset + resetEffect}
 }
 
 // peerList is the --peers of a command for this node.

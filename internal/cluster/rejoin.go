@@ -122,6 +122,9 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 	}
 	for self, began := n.identity(), n.now(); ; {
 		seen, cause := n.survey(ctx, addresses...)
+		if err := (view{self, n.options.Stored, seen}).checkRejoin(); err != nil {
+			return nil, err
+		}
 		sighted := seen
 		if n.now() < began+attemptTimeout {
 			seen = view{self, n.options.Stored, seen}.withoutOlderGenerations()
@@ -162,12 +165,20 @@ func explainOtherDirectory(err error) error {
 		"if that is lost for good, which keeps this directory's logs as unlisted logs: %w", rejection)
 }
 
+// checkRejoin ends the wait of a node without metadata whose seeds serve another cluster. It cannot name a voter to them,
+// so their status does not report it.
+func (v view) checkRejoin() error {
+	if !v.self.NoMetadata || foreignPeer(v.self.ClusterID, v.seen) == nil {
+		return nil
+	}
+	return v.checkCluster()
+}
+
 // foreignPeer names a listed peer that serves another cluster. The errors of peers that wait for the same reason would hide it.
 func foreignPeer(clusterID string, seen []sighting) error {
 	for _, s := range seen {
 		if s.listed && s.HasQuorum && s.ClusterID != clusterID {
-			return fmt.Errorf("this node has cluster id %s, but peer %s serves %s; check peers and the mount, or, to join that cluster without this node's data, move the directory aside",
-				clusterID, s.dialed, s.ClusterID)
+			return fmt.Errorf("this node has cluster id %s, but peer %s serves %s; %s", clusterID, s.dialed, s.ClusterID, foreignHint)
 		}
 	}
 	return nil

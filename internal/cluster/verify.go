@@ -22,6 +22,10 @@ const rivalTimeout = time.Second
 
 const rehearsalHint = "to rehearse a restore, first run ringlog cluster recover --copy on the copy"
 
+// foreignHint does not rely on the other cluster's status, which needs a broker and a voter that this node's metadata lists.
+const foreignHint = `check peers and the mount; if that cluster has taken the place of this node's, see "A cluster that was founded again" in docs/recovery.md; ` +
+	"to join it without this node's data, move the directory aside"
+
 // errCopy rejects the second process of a member. Its text is part of the handshake.
 const errCopy peer.Rejection = "another process is running with this node's data directory or a copy of it; stop one of them, or, " + rehearsalHint
 
@@ -93,19 +97,8 @@ func (n *Node) recordedAddresses(image *meta.Image) (addresses []string) {
 func (n *Node) Verify(ctx context.Context) error {
 	self, stored := n.identity(), n.options.Stored
 	seen, _ := n.survey(ctx, n.recordedAddresses(stored)...)
-	var foreign error
-	for _, s := range seen {
-		if s.ClusterID == self.ClusterID && !sameProcess(s.Identity, self) {
-			foreign = nil
-			break
-		}
-		if s.listed && s.ClusterID != "" && s.ClusterID != self.ClusterID {
-			foreign = wrongCluster(s, self.ClusterID)
-		}
-	}
-	if foreign != nil {
-		return fmt.Errorf("%w; check peers and the mount; if that cluster has taken the place of this node's, ringlog cluster status on it says what to do; "+
-			"to join it without this node's data, move the directory aside", foreign)
+	if err := (view{self, stored, seen}).checkCluster(); err != nil {
+		return err
 	}
 	n.verified = seen
 	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.checkStored(stored, n.id()))
@@ -138,6 +131,22 @@ func (v view) vouched() bool {
 		m, _ := v.image.Member(s.NodeID)
 		return s.listed && m.PeerAddress == s.Address
 	})
+}
+
+// checkCluster fails if a seed belongs to another cluster, and no node responds with which this one could go on.
+func (v view) checkCluster() (foreign error) {
+	for _, s := range v.seen {
+		if s.ClusterID == v.self.ClusterID && !sameProcess(s.Identity, v.self) && (!s.NoMetadata || !v.self.NoMetadata) {
+			return nil
+		}
+		if s.listed && s.ClusterID != "" && s.ClusterID != v.self.ClusterID {
+			foreign = wrongCluster(s, v.self.ClusterID)
+		}
+	}
+	if foreign == nil || v.self.NoMetadata { // the server adds the remedy, which names the directory
+		return foreign
+	}
+	return fmt.Errorf("%w; %s", foreign, foreignHint)
 }
 
 // check returns why this node must not start.
