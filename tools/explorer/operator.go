@@ -92,18 +92,22 @@ func (o *operator) undoFounding(s status) (bool, error) {
 		if p.Kind != "cluster-refounded" || !o.may(2, "give up one of the two clusters") {
 			continue
 		}
-		named := o.namedIn(p.Summary)
-		serving := o.filter(func(n *node) bool { return n.Running() && !slices.Contains(named, n) })
-		o.halt(o.members(), (*node).stop) // also so that they forget the callers
-		o.forgetRestarts()
-		if len(o.copies(named)) <= len(o.copies(serving)) {
-			return true, o.changeDisks(named, "", wipe)
-		}
-		err := o.changeDisks(serving, "", wipe)
-		o.recoverCluster(Step{}, nil)
-		return true, err
+		return true, o.keepOneCluster(o.namedIn(p.Summary))
 	}
 	return false, nil
+}
+
+// keepOneCluster chooses between the cluster of the named nodes and that of the others that run.
+func (o *operator) keepOneCluster(named []*node) error {
+	serving := o.filter(func(n *node) bool { return n.Running() && !slices.Contains(named, n) })
+	o.halt(o.members(), (*node).stop) // also so that they forget the callers
+	o.forgetRestarts()
+	if len(o.copies(named)) <= len(o.copies(serving)) {
+		return o.changeDisks(named, "", wipe)
+	}
+	err := o.changeDisks(serving, "", wipe)
+	o.recoverCluster(Step{}, nil)
+	return err
 }
 
 func (o *operator) namedIn(summary string) []*node {
@@ -322,9 +326,8 @@ func (o *operator) lastResort(s status) (bool, error) {
 		words := n.lastWords()
 		return !n.Running() && strings.Contains(words, "this node has cluster id") && strings.Contains(words, "move the directory aside")
 	})
-	if len(s.Brokers) == 0 && len(foreign) > 0 && o.may(1, "move the directories of another cluster aside") { // no broker can give advice
-		o.forgetRestarts()
-		return true, o.changeDisks(foreign, "", wipe)
+	if len(s.Brokers) == 0 && len(foreign) > 0 && o.may(1, "give up one of two clusters that no status reports") { // no broker can give advice
+		return true, o.keepOneCluster(foreign)
 	}
 	noQuorum := len(s.Brokers) == 0 || slices.Contains(s.Problems, "no controller")
 	if noQuorum && o.may(1, "recover the cluster, with %d nodes emptied", o.emptied) {
@@ -336,10 +339,19 @@ func (o *operator) lastResort(s status) (bool, error) {
 		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) {
 			o.emptied++
 			o.forgetRestarts()
-			return true, o.changeDisks([]*node{n}, "", wipe)
+			return true, o.emptyNode(n)
 		}
 	}
 	return false, nil
+}
+
+// emptyNode excuses no loss: a node with the last copy of a record needs a better remedy.
+func (o *operator) emptyNode(n *node) (err error) {
+	o.ledger.faulty[n.ID], o.ledger.damaged[n.ID] = true, true
+	for _, path := range n.paths("") {
+		err = errors.Join(err, emptyDir(path))
+	}
+	return err
 }
 
 // forgetRestarts gives every node new attempts to start.
