@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ringlog/engine"
 	"ringlog/engine/segment"
 	"ringlog/meta"
 )
@@ -49,7 +50,8 @@ func InspectLayout(dataDir string) (Layout, error) {
 	for i, p := range probeAll(paths) {
 		d := layout.Disks[i]
 		switch {
-		case d.Err != nil && slices.ContainsFunc(records, func(r diskRecord) bool { return r.id == d.ID && p.replaces(r) }):
+		case d.Err != nil && wasReplaced(records, d.ID),
+			d.Err != nil && slices.ContainsFunc(records, func(r diskRecord) bool { return r.id == d.ID && p.replaces(r) }):
 			found.GivenUp = append(found.GivenUp, d)
 			continue
 		case d.Err == nil && p.label != nil && p.real != realPath(layout.MetadataDir) && realPath(p.label.metadataDir) != realPath(layout.MetadataDir):
@@ -60,25 +62,37 @@ func InspectLayout(dataDir string) (Layout, error) {
 	return found, nil
 }
 
+// wasReplaced reports whether a startup has already given up a disk for another at its path. Its record then follows
+// that of the replacement until a startup reaches the quorum; see recordDisks.
+func wasReplaced(records []diskRecord, id engine.DiskID) bool {
+	at := slices.IndexFunc(records, func(r diskRecord) bool { return r.id == id })
+	return at > 0 && slices.ContainsFunc(records[:at], func(r diskRecord) bool { return r.path == records[at].path })
+}
+
 var errLeftOut = errors.New("it is not in the list of directories: list it, or an empty directory in its place")
 
 // keepLeftOutDisks turns the disks that startup would give up into offline ones, unless each has a marked replacement.
 // A list on a command line is easily incomplete.
 func (l *Layout) keepLeftOutDisks() {
+	var records []diskRecord
+	if id, err := readIdentity(l.MetadataDir); err == nil {
+		records = id.diskRecords(l.MetadataDir)
+	}
+	leftOut := slices.DeleteFunc(slices.Clone(l.GivenUp), func(d Disk) bool { return wasReplaced(records, d.ID) })
 	var added []string
 	for _, d := range l.Disks {
 		if d.New {
 			added = append(added, d.Path)
 		}
 	}
-	if marked := slices.DeleteFunc(probeAll(added), func(p probe) bool { return !p.replace }); len(marked) >= len(l.GivenUp) {
+	if marked := slices.DeleteFunc(probeAll(added), func(p probe) bool { return !p.replace }); len(marked) >= len(leftOut) {
 		return
 	}
-	for _, d := range l.GivenUp {
+	for _, d := range leftOut {
 		d.Err = errLeftOut
 		l.Disks = append(l.Disks, d)
 	}
-	l.GivenUp = nil
+	l.GivenUp = slices.DeleteFunc(l.GivenUp, func(d Disk) bool { return slices.Contains(leftOut, d) })
 }
 
 // metadataDirOf returns dataDir itself if it leads to no node, so that the caller's own checks say why.
