@@ -66,8 +66,6 @@ type Produce struct {
 	// Sequence is what orders the produces of the connection that this one came by. Without
 	// one everything is checked in the goroutine of Start, however long that takes.
 	Sequence *Sequence
-	// ReceivedAt lets a built-in frontend pass on its reading of stages.Now. With 0, the timing begins at Start.
-	ReceivedAt time.Duration
 	// Consumed is called once, before Done, when no Records are referenced any
 	// more. Done is called once when every part has its answer. Both are called on a
 	// shard's thread, on a checker's or in the goroutine of Start, and must not block.
@@ -128,7 +126,7 @@ func (p *Produce) Release() {
 	}
 	p.Acks, p.Checked, p.ZstdRefused, p.Sequence = 0, false, false, nil
 	p.Consumed, p.Done, p.broker, p.Timeout = nil, nil, nil, 0
-	p.TransactionalID, p.AddPartitions, p.ReceivedAt = nil, false, 0
+	p.TransactionalID, p.AddPartitions = nil, false
 	produces.Put(p)
 }
 
@@ -141,7 +139,7 @@ func (p *Produce) Start() {
 		part := &p.Parts[i]
 		part.BaseOffset, part.AppendMillis, part.Start = -1, -1, -1
 	}
-	p.now, p.timing = p.broker.Now(), p.beginTiming()
+	p.now, p.timing = p.broker.Now(), p.broker.produceStages.Begin()
 	p.at, p.inPlace, p.entered, p.moved = 0, inPlaceBytesMax, false, false
 	p.leaseGeneration = p.broker.leaseGeneration()
 	s := p.Sequence

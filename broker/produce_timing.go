@@ -33,13 +33,6 @@ func (b *Broker) BackgroundPace() pacing.Pace {
 // Timing returns the request's sample, for use in Done. The frontend finishes it when the response is written.
 func (p *Produce) Timing() stages.Sample { return p.timing }
 
-func (p *Produce) beginTiming() stages.Sample {
-	if p.ReceivedAt == 0 {
-		return p.broker.produceStages.Begin()
-	}
-	return p.broker.produceStages.BeginAt(p.ReceivedAt)
-}
-
 // endStorageStages is called when the engine has answered every append.
 func (p *Produce) endStorageStages() {
 	last, storedAt := 0, time.Duration(0)

@@ -4,8 +4,6 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"time"
-
-	"ringlog/internal/base/stages"
 )
 
 // Latencies are counted in classes, two to each doubling: a percentile is known to within a third, and the 45
@@ -66,5 +64,8 @@ func (l *latencies) read() (read Latencies) {
 	return read
 }
 
+// clockBegan is what instants are reckoned from: time.Since of it reads the monotonic clock alone.
+var clockBegan = time.Now()
+
 // instant is the monotonic time.
-func instant() time.Duration { return stages.Now() }
+func instant() time.Duration { return time.Since(clockBegan) }

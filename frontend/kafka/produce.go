@@ -103,7 +103,7 @@ func receiveProduce(s *session, r *request) error {
 	}
 	c.turn = s.conn.Turn(nil)
 	c.produce.ZstdRefused = c.version < 7
-	c.produce.Sequence, c.produce.ReceivedAt = &s.produces, r.receivedAt
+	c.produce.Sequence = &s.produces
 	c.produce.Consumed, c.produce.Done = c.consumed, c.done
 	c.guard(r.body)
 	c.produce.Start()

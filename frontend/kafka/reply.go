@@ -120,7 +120,7 @@ func (r *reply) addPart(part []byte, cut int) {
 
 // done is called when the connection needs the reply no more: it is written, or never will be.
 func (r *reply) done() {
-	r.latencies.count(r.timing.WrittenAt() - r.receivedAt)
+	r.latencies.count(instant() - r.receivedAt)
 	r.timing.Finish()
 	if r.loan.abandon() {
 		return // what is being restored gives it back

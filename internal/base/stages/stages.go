@@ -69,12 +69,9 @@ type Sample struct {
 }
 
 // Begin starts the first stage of a request.
-func (r *Recorder) Begin() Sample { return r.BeginAt(Now()) }
-
-// BeginAt is Begin for a caller that has already read Now.
-func (r *Recorder) BeginAt(now time.Duration) Sample {
+func (r *Recorder) Begin() Sample {
 	r.notify()
-	weight := r.skip.Load() + 1
+	now, weight := Now(), r.skip.Load()+1
 	if weight > 1 && rand.Int64N(weight) != 0 {
 		weight = 0
 	}
@@ -117,7 +114,7 @@ func (s *Sample) Finish() {
 	if !s.Timed() {
 		return
 	}
-	r, from, now := s.recorder, s.Began, s.WrittenAt()
+	r, from, now := s.recorder, s.Began, s.writtenAt()
 	s.Ended[Response] = now
 	for stage, at := range s.Ended {
 		from = min(max(at, from), now) // one partition may be stored before another is copied
@@ -135,9 +132,8 @@ func (s *Sample) Finish() {
 	*s = Sample{}
 }
 
-// WrittenAt is Now, shared by the timed responses of one write. REQUIRES: as Finish, and before it.
-func (s *Sample) WrittenAt() time.Duration {
-	if s.conn == nil || !s.Timed() {
+func (s *Sample) writtenAt() time.Duration {
+	if s.conn == nil {
 		return Now()
 	}
 	return s.conn.WrittenAt()
