@@ -122,7 +122,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 	}
 	for self, began := n.identity(), n.now(); ; {
 		seen, cause := n.survey(ctx, addresses...)
-		if err := (view{self, n.options.Stored, seen}).checkRejoin(); err != nil {
+		if err := (view{self, n.options.Stored, seen}).checkRejoin(cause == nil); err != nil {
 			return nil, err
 		}
 		sighted := seen
@@ -166,9 +166,9 @@ func explainOtherDirectory(err error) error {
 }
 
 // checkRejoin ends the wait of a node without metadata whose seeds serve another cluster. It cannot name a voter to them,
-// so their status does not report it.
-func (v view) checkRejoin() error {
-	if !v.self.NoMetadata || foreignPeer(v.self.ClusterID, v.seen) == nil {
+// so their status does not report it. A seed that has not responded may still have the metadata.
+func (v view) checkRejoin(allSeedsResponded bool) error {
+	if !allSeedsResponded || !v.self.NoMetadata || foreignPeer(v.self.ClusterID, v.seen) == nil {
 		return nil
 	}
 	return v.checkCluster()

@@ -37,7 +37,10 @@ func TestNodeStopsForAnotherClusterUnlessItsOwnCanGoOn(t *testing.T) {
 		"intact with a sibling":    {false, []sighting{other, lost}, false, false},
 	} {
 		v := view{self: peer.Identity{ClusterID: "own", Address: "a", NoMetadata: c.noMetadata}, seen: c.seen}
-		start, rejoin := v.checkCluster(), v.checkRejoin()
+		start, rejoin := v.checkCluster(), v.checkRejoin(true)
+		if err := v.checkRejoin(false); err != nil {
+			t.Errorf("%s, while a seed is down: %v", name, err)
+		}
 		if (start != nil) != c.stopsStart || (rejoin != nil) != c.stopsRejoin || start != nil && strings.Contains(start.Error(), "aside") == c.noMetadata {
 			t.Errorf("%s: start: %v; rejoin: %v", name, start, rejoin)
 		}
