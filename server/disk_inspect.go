@@ -63,10 +63,15 @@ func InspectLayout(dataDir string) (Layout, error) {
 }
 
 // wasReplaced reports whether a startup has already given up a disk for another at its path. Its record then follows
-// that of the replacement until a startup reaches the quorum; see recordDisks.
+// that of the replacement until a startup reaches the quorum; see recordDisks. Until then the replacement has no
+// logs, unlike a disk that was mounted at the wrong path.
 func wasReplaced(records []diskRecord, id engine.DiskID) bool {
 	at := slices.IndexFunc(records, func(r diskRecord) bool { return r.id == id })
-	return at > 0 && slices.ContainsFunc(records[:at], func(r diskRecord) bool { return r.path == records[at].path })
+	if at < 0 {
+		return false
+	}
+	p := probeAll([]string{records[at].path})[0]
+	return !p.logs && slices.ContainsFunc(records[:at], func(r diskRecord) bool { return r.path == records[at].path })
 }
 
 var errLeftOut = errors.New("it is not in the list of directories: list it, or an empty directory in its place")

@@ -1,6 +1,12 @@
 package server
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"ringlog/meta"
+)
 
 // A startup that waits for the quorum has formatted the new disk, and still lists the old one.
 func TestToolsAcceptADiskThatAnUnfinishedStartupReplaced(t *testing.T) {
@@ -25,5 +31,9 @@ func TestToolsAcceptADiskThatAnUnfinishedStartupReplaced(t *testing.T) {
 	layout, err := InspectLayout(absolute("a") + "," + absolute("b"))
 	if err != nil || len(layout.GivenUp) != 1 || len(layout.Disks) != 3 || layout.Disks[2].Err != errLeftOut {
 		t.Errorf("with another disk left out: %+v, %v", layout, err)
+	}
+	mustSucceed(t, os.Mkdir(filepath.Join(LogsDirectory("b"), meta.LogID{1}.String()), 0o700))
+	if layout, err := InspectLayout("a"); err != nil || len(layout.GivenUp) > 0 {
+		t.Errorf("a disk with logs counts as a replacement: %+v, %v", layout, err)
 	}
 }
