@@ -60,7 +60,7 @@ func list(title string, items []string) string {
 // markdown has the figures of the outcomes and how each was measured.
 func (all outcomes) markdown() (text string) {
 	runs, figures := all.report().Runs, chart.Table{Header: []string{"measure", "runs", "result"}}
-	var methods, rounds, warnings []string
+	var methods, rounds, causes, warnings []string
 	for _, row := range runs.ByWorkload() {
 		w := slices.MaxFunc(row, func(a, b lab.Result) int { return cmp.Compare(a.Workload.WarmUp.Duration, b.Workload.WarmUp.Duration) }).Workload
 		methods = appendNew(methods, w.Name+": "+w.Caption())
@@ -73,6 +73,9 @@ func (all outcomes) markdown() (text string) {
 	for _, o := range all {
 		for _, f := range o.Figures {
 			figures.Rows = append(figures.Rows, []string{f.Name, fmt.Sprint(len(f.Values)), lab.Spread(f.Values)})
+		}
+		for _, name := range slices.Sorted(maps.Keys(o.SlowTime)) {
+			causes = append(causes, fmt.Sprintf("%s: %s", name, o.SlowTime[name]))
 		}
 		if o.Table != "" {
 			text += "\n" + o.Table + "\n"
@@ -90,7 +93,7 @@ func (all outcomes) markdown() (text string) {
 	if len(figures.Rows) > 0 {
 		text += "\n" + figures.Markdown()
 	}
-	return text + list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", runs.LongestStalls()) + list("Where Ringlog is behind:", losses(runs)) +
+	return text + list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", append(runs.LongestStalls(), causes...)) + list("Where Ringlog is behind:", losses(runs)) +
 		list("Warnings:", append(warnings, runs.Warnings()...)) + list("Workloads:", methods)
 }
 

@@ -26,6 +26,8 @@ type outcome struct {
 	Report   lab.Report `json:"report"`
 	Method   string     `json:"method,omitempty"`
 	Figures  []figure   `json:"figures,omitempty"`
+	// SlowTime is by the name of a measurement.
+	SlowTime map[string]slowTime `json:"slow_time,omitempty"`
 	// Table is Markdown from a program that summarises its own runs.
 	Table string `json:"table,omitempty"`
 }

@@ -51,6 +51,15 @@ var sections = []section{
 		{name: "million-tmpfs", task: &task{run: millionInMemory}},
 		{name: "engine-shards", task: &task{run: engineShards}},
 	}},
+	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. Percentages are shares of the time of [slow requests](docs/stalls.md), over all runs.", []definition{
+		{name: "slow-nodes", task: goBenchmarks(slowNodes)},
+		{name: "replication-cost", task: &task{run: replicationLatency}, rounds: 5},
+		{name: "system-calls", task: &task{needLinuxPerf, systemCalls}},
+		{name: "cold-scan", task: &task{run: coldScan}, rounds: 5},
+		{name: "console", task: goBenchmarks(console), rounds: 5},
+		{name: "fresh", task: &task{run: freshBroker}},
+		{name: "deletion", task: &task{run: afterDeletion}},
+	}},
 	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging.", []definition{
 		{name: "bulk-others", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "kafka-fsync jetstream ringlog-512m ringlog-tls", fullSystems: "jetstream-fsync kafka-tls"},
 		{name: "partitions", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog kafka"},

@@ -119,19 +119,26 @@ func gently(ctx context.Context, program string, arguments ...string) *exec.Cmd 
 
 // runPerf runs a subcommand of ringlog perf and decodes its report.
 func runPerf[Report any](ctx context.Context, t *taskRun, arguments string, more ...string) (report Report, _ error) {
-	command := gently(ctx, t.ringlog.binary, slices.Concat([]string{"perf"}, strings.Fields(arguments), more, []string{"--json"})...)
+	return runJSON[Report](gently(ctx, t.ringlog.binary, slices.Concat([]string{"perf"}, strings.Fields(arguments), more, []string{"--json"})...))
+}
+
+func runJSON[Report any](command *exec.Cmd) (report Report, _ error) {
 	var complaint strings.Builder
 	command.Stderr = &complaint
 	text, err := command.Output()
 	if err != nil {
-		return report, fmt.Errorf("perf %s: %w\n%s", arguments, err, &complaint)
+		return report, fmt.Errorf("%s: %w\n%s", command, err, &complaint)
 	}
 	return report, json.Unmarshal(text, &report)
 }
 
 // withBroker calls use with a new single Ringlog broker.
 func (t *taskRun) withBroker(ctx context.Context, settings string, use func(*cluster) error) error {
-	c, err := t.start(ctx, t.options, system{server: t.current.Row, start: startCandidate(strings.Fields(settings)...)}, 1, t.freePorts())
+	return t.withBrokers(ctx, 1, settings, use)
+}
+
+func (t *taskRun) withBrokers(ctx context.Context, nodes int, settings string, use func(*cluster) error) error {
+	c, err := t.start(ctx, t.options, system{server: t.current.Row, start: startCandidate(strings.Fields(settings)...)}, nodes, t.freePorts())
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,24 @@ var (
 		{"Failover/kill-controller outage-s", "Seconds without acknowledgements after SIGKILL of the controller"},
 		{"Failover/rolling-restart outage-s", "Seconds without acknowledgements in a rolling restart"},
 	}}
+	slowNodes = suite{"internal/test/opstest", "-test.bench FrozenFollower|SlowFollower|SilentLeader/(frozen|cut-off)$ -test.benchtime 1x -test.count {rounds}", [][2]string{
+		{"FrozenFollower/leads-quorum=false s-longest", "Frozen follower, longest wait, s"},
+		{"FrozenFollower/leads-quorum=true s-longest", "Frozen follower that leads the quorum, longest wait, s"},
+		{"SlowFollower/leads-quorum=false s-until-normal", "Follower with two writes a second, s until waits are below 250 ms"},
+		{"SlowFollower/leads-quorum=false reported", "Follower with two writes a second, share of status checks that name it"},
+		{"SlowFollower/leads-quorum=true s-until-normal", "Such a follower that leads the quorum, s until waits are below 250 ms"},
+		{"SlowFollower/leads-quorum=true reported", "Such a follower that leads the quorum, share of status checks that name it"},
+		{"SilentLeader/frozen/leads-quorum=false s-replaced", "Frozen leader, s until it is replaced"},
+		{"SilentLeader/frozen/leads-quorum=true s-replaced", "Frozen leader that leads the quorum, s until it is replaced"},
+		{"SilentLeader/cut-off/leads-quorum=false s-replaced", "Cut-off leader, s until it is replaced"},
+		{"SilentLeader/cut-off/leads-quorum=true s-replaced", "Cut-off leader that leads the quorum, s until it is replaced"},
+	}}
+	console = suite{"internal/test/consoletest", "-test.bench Overhead -test.benchtime 1x -rounds {rounds}", [][2]string{
+		{"Overhead closed-MB/s", "Bulk with the console closed, MB/s"},
+		{"Overhead open-MB/s", "Bulk with five console tabs and a live tail, MB/s"},
+		{"Overhead closed-p99-ms", "Bulk with the console closed, p99 ms"},
+		{"Overhead open-p99-ms", "Bulk with five console tabs and a live tail, p99 ms"},
+	}}
 	transactions = suite{"internal/test/txntest", "-test.bench 100ms|Small -test.benchtime {rounds}x -duration {length}", [][2]string{
 		{"CommitEvery100ms transactional-records/s", "Records/s with a commit every 100 ms"},
 		{"CommitEvery100ms idempotent-records/s", "Records/s of an idempotent producer"},

@@ -156,7 +156,8 @@ func BenchmarkOverhead(b *testing.B) {
 		rate, p99 := run(cases[i]...)
 		rates[i], latencies[i] = append(rates[i], rate), append(latencies[i], p99)
 	}
-	for i, name := range []string{"console closed", "five tabs and a tail"} {
-		fmt.Printf("%-22s %s MB/s, p99 %s ms; median (range) of %d\n", name, summary(rates[i]), summary(latencies[i]), *rounds)
+	for i, name := range []string{"closed", "open"} {
+		b.Logf("%s-MB/s: %.1f", name, rates[i])
+		b.Logf("%s-p99-ms: %.2f", name, latencies[i])
 	}
 }
