@@ -210,25 +210,35 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err := b.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
 			return err
 		}
-		d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
+		agreed, err := b.setAsideSuffix(ctx, image, s, c.disk, source, open)
 		if err != nil {
 			return err
 		}
-		request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
-		if !needed && open != nil && open.State.LeaderOnlyEnd > d.From {
-			request.Reason, request.Accepted, needed = salvage.ReasonUnreplicated, true, true
-		}
-		if !diverges || !needed {
-			continue
-		}
-		if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
-			return fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
-		}
-		if _, err := b.salvage.store.Add(ctx, c.disk, request, source); err != nil {
+		if err := b.setAsideDifferences(ctx, s, c.disk, source, open, agreed); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// setAsideSuffix handles the end of a log that has other epochs than the leader's, and returns where that begins.
+func (b *Broker) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
+	d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
+	if err != nil || !diverges {
+		return s.leader.End, err
+	}
+	request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
+	if !needed && open != nil && open.State.LeaderOnlyEnd > d.From {
+		request.Reason, request.Accepted, needed = salvage.ReasonUnreplicated, true, true
+	}
+	if !needed {
+		return d.From, nil
+	}
+	if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
+		return 0, fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
+	}
+	_, err = b.salvage.store.Add(ctx, disk, request, source)
+	return d.From, err
 }
 
 // request decides about records that the leader lacks. Those that an ordinary failover would have truncated raise no
