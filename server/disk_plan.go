@@ -18,6 +18,9 @@ type plannedDisk struct {
 	restored bool  // it is older than the metadata says
 	ahead    bool  // it is newer than the metadata says
 	unknown  bool  // it is this node's, but not on record
+	accepted bool  // it has the operator's ringlog.accept
+	// provisional says that it is restored and must stay replaceable by the right disk. See findProvisionalDisks.
+	provisional bool
 	// ends is what its logs must have, if an older copy of it has appeared.
 	ends *diskEnds
 	// diverged says that such a copy was online.
@@ -92,7 +95,7 @@ func (m *diskMatch) find(id engine.DiskID) int {
 // byLabel identifies a listed directory by its contents.
 func (m *diskMatch) byLabel(i int, metadata bool) error {
 	p, d := m.listed[i], &m.plan.disks[i]
-	d.path, d.metadata = p.path, metadata
+	d.path, d.metadata, d.accepted = p.path, metadata, p.accepted
 	if metadata && p.label == nil && p.err == nil { // its ringlog.properties identifies it
 		d.id = m.owner.directoryID
 		if m.owner.move.count > 0 { // that id has stayed with the first disk

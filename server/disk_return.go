@@ -243,7 +243,7 @@ func (s *Server) settleLateDisk(index int, stored string) error {
 		}
 	}
 	for id, at := range judged {
-		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed}
+		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed, provisional: s.disks.disks[at].provisional}
 		now, withhold := found.settle(t.all[id], ids, missing)
 		if now != t.all[id] {
 			t.all[id] = now

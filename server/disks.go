@@ -78,6 +78,7 @@ func (s *Server) openDisks(context.Context) error {
 	if err := s.eachDisk(s.labelDisk); err != nil {
 		return err
 	}
+	s.discountUnsyncedLabels()
 	s.logDisks()
 	err := s.recordDisks()
 	// A full disk must not prevent the startup that lets retention make room.
@@ -170,6 +171,17 @@ func (s *Server) labelDisk(i int) error {
 	return d.settle(err)
 }
 
+// discountUnsyncedLabels keeps a run off the record that may be only in the cache of a failed disk. Otherwise that disk
+// would look restored after its repair.
+func (s *Server) discountUnsyncedLabels() {
+	for i := range s.disks.disks {
+		if d := &s.disks.disks[i]; d.ahead && d.err != nil {
+			s.disks.attempted[i] = d.run
+			d.run--
+		}
+	}
+}
+
 // settle returns err only if startup must fail. Otherwise a disk that cannot be used goes offline.
 func (d *plannedDisk) settle(err error) error {
 	if d.isNew || d.metadata || errors.Is(err, ErrLocked) {
@@ -214,14 +226,14 @@ func (s *Server) recordDisks() error {
 }
 
 // acceptDiskLosses erases the evidence for diskLost. It runs once the metadata knows which logs must exist, so that
-// none is created again.
+// none is created again. A provisional disk keeps its label.
 func (s *Server) acceptDiskLosses() {
 	if !s.diskLost() {
 		return
 	}
 	var err error
 	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; d.restored && d.err == nil {
+		if d := &s.disks.disks[i]; d.restored && !d.provisional && d.err == nil {
 			err = errors.Join(err, s.forgetEnds(d.id), s.advanceRun(d))
 		}
 	}
@@ -365,7 +377,7 @@ func (s *Server) closeDisks() {
 	defer s.disks.recording.Unlock()
 	if s.started.Load() {
 		for i, status := range s.engine.Disks() {
-			if d, lock := &s.disks.disks[i], cmp.Or(s.diskLock(i), s.lock); status.Err == nil && lock.stands() {
+			if d, lock := &s.disks.disks[i], cmp.Or(s.diskLock(i), s.lock); status.Err == nil && !d.provisional && lock.stands() {
 				_ = s.advanceRun(d) // without it, only that check is lost
 			}
 		}

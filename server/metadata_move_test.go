@@ -207,6 +207,7 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 		if layout, err := config.Layout(); err != nil || !samePath(layout.MetadataDir, "m") || !slices.Equal(layout.OutdatedMetadata, []string{absolute("a")}) {
 			t.Errorf("%s: predicted %+v, %v", c.settings, layout, err)
 		}
+		mustSucceed(t, AcceptDiskCopies("a"))
 		if s := n.expectIn(c.dir, c.settings); !s.disks.disks[0].restored || s.identity.move.count == 0 {
 			t.Errorf("%s: %+v with %+v", c.settings, s.disks.disks[0], s.identity)
 		}
@@ -246,6 +247,10 @@ func TestOnlyDiskIsRestoredToBeforeAMove(t *testing.T) {
 	restore := n.backUp("a")
 	n.expectIn("m", moved)
 	restore()
+	s := start(t, disksConfig(t, moved))
+	expectEnds(t, s, "t", "offline offline")
+	stop(t, s)
+	mustSucceed(t, AcceptDiskCopies("a"))
 	n.expectIn("m", moved)
 
 	// Nothing shows a restore while the metadata is unmounted. The two histories are not mixed afterwards.
