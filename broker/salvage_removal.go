@@ -36,6 +36,7 @@ type removalGuard struct {
 	held    map[meta.LogID]salvage.Held
 	// reportAt is when a log that has not been compared counts as held.
 	reportAt map[meta.LogID]time.Time
+	failed   map[meta.LogID]failedComparison
 }
 
 // suspect is a log with a tombstone whose partition still exists.
@@ -58,7 +59,7 @@ type logCopy struct {
 
 func (g *removalGuard) init(b *Broker) {
 	g.broker, g.origins, g.held = b, make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
-	g.reportAt = make(map[meta.LogID]time.Time)
+	g.reportAt, g.failed = make(map[meta.LogID]time.Time), make(map[meta.LogID]failedComparison)
 }
 
 // observe follows a change of the tombstones. before is nil at startup.
@@ -71,6 +72,7 @@ func (g *removalGuard) observe(before, image *meta.Image) {
 	maps.DeleteFunc(g.origins, func(id meta.LogID, _ meta.LogOrigin) bool { return !image.Tombstoned(id) })
 	maps.DeleteFunc(g.held, func(id meta.LogID, _ salvage.Held) bool { return !image.Tombstoned(id) })
 	maps.DeleteFunc(g.reportAt, func(id meta.LogID, _ time.Time) bool { return !image.Tombstoned(id) })
+	maps.DeleteFunc(g.failed, func(id meta.LogID, _ failedComparison) bool { return !image.Tombstoned(id) })
 	if before == nil || !image.Clustered() {
 		return
 	}
@@ -214,7 +216,7 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err != nil {
 			return err
 		}
-		if err := b.setAsideDifferences(ctx, s, c.disk, source, open, agreed); err != nil {
+		if err := g.withBackoff(image, s, func() error { return b.setAsideDifferences(ctx, s, c.disk, source, open, agreed) }); err != nil {
 			return err
 		}
 	}
@@ -250,7 +252,7 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 		Reason: salvage.ReasonRemovedReplica, Accepted: p.AcceptedLossOf(d.LastEpoch),
 	}
 	foreign := s.origin.Since > 0 && d.LastEpoch >= s.origin.Since
-	mayBeCommitted := committed || foreign || p.MayLackRecordsOf(d.LastEpoch) || replication.MayHaveMissedElection(p, d.LastEpoch)
+	mayBeCommitted := committed || foreign || d.Mislabeled || p.MayLackRecordsOf(d.LastEpoch) || replication.MayHaveMissedElection(p, d.LastEpoch)
 	if s.origin.Standing != meta.StandingReplaced {
 		return r, mayBeCommitted || s.origin.Standing == meta.StandingDisputed
 	}

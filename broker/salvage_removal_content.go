@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/repair"
@@ -69,10 +70,47 @@ func expectedDifference(p *meta.Partition, own, other salvage.Fingerprint, compa
 		slices.ContainsFunc(p.Gaps, func(g meta.Gap) bool { return g.From <= own.From && own.To <= g.To && own.Epoch <= g.Epoch })
 }
 
-// difference is a part of a removed log that has records that the leader lacks.
+// difference is a part of a log that has records that another copy lacks.
 type difference struct {
 	salvage.Range
 	accepted bool
+}
+
+// reason returns the reason of its entry, which is unexplained unless it is accepted.
+func (d difference) reason(unexplained salvage.Reason) salvage.Reason {
+	if d.accepted {
+		return salvage.ReasonSuperseded
+	}
+	return unexplained
+}
+
+// comparisonBackoff is the pause after a failed comparison, as a multiple of its duration.
+const comparisonBackoff = 10
+
+// failedComparison stands until retryAt, a new leader epoch, or the end of an upgrade.
+type failedComparison struct {
+	err         error
+	retryAt     time.Time
+	leaderEpoch int32
+	finalized   bool
+}
+
+// withBackoff keeps a held log from being read continuously, which would also delay the removal of other logs.
+func (g *removalGuard) withBackoff(image *meta.Image, s *suspect, compare func() error) error {
+	g.mu.Lock()
+	last := g.failed[s.log]
+	g.mu.Unlock()
+	began, finalized := time.Now(), image.Finalized(meta.FeatureSalvage)
+	if began.Before(last.retryAt) && last.leaderEpoch == s.partition.LeaderEpoch && last.finalized == finalized {
+		return last.err
+	}
+	err := compare()
+	if err != nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.failed[s.log] = failedComparison{err, time.Now().Add(comparisonBackoff * time.Since(began)), s.partition.LeaderEpoch, finalized}
+	}
+	return err
 }
 
 // differencesMax bounds the entries for the mislabeled batches of one log. The last one covers the rest.
@@ -97,9 +135,9 @@ func (b *Broker) setAsideDifferences(ctx context.Context, s *suspect, disk int, 
 			return fmt.Errorf("the leader has other records at offset %d: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 		}
 		request := salvage.Request{Topic: s.topic.Name, TopicID: s.topic.ID, Partition: s.partition.ID, Log: s.log, From: d.From,
-			Reason: salvage.ReasonRemovedReplica, Accepted: d.accepted, Final: true}
+			Reason: d.reason(salvage.ReasonRemovedReplica), Accepted: d.accepted, Final: true}
 		if s.origin.Standing == meta.StandingReplaced {
-			request.Reason = salvage.ReasonRefill
+			request.Reason = d.reason(salvage.ReasonRefill)
 		}
 		if _, err := b.salvage.store.AddBelow(ctx, disk, request, d.To, source); err != nil {
 			return err

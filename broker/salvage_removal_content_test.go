@@ -1,11 +1,13 @@
 package broker_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,7 +43,7 @@ func (n *rigNode) expectRefillSalvage(want string) {
 }
 
 func TestRefillKeepsOlderValuesThatTheLeaderLacks(t *testing.T) {
-	for removed, want := range map[bool]string{false: "", true: "refill [0,1) accepted=true"} {
+	for removed, want := range map[bool]string{false: "", true: "superseded [0,1) accepted=true"} {
 		withSalvage(t, func(c *clusterRig) {
 			c.loseMarker("ett")
 			c.loseAndAccept(5)
@@ -72,20 +74,7 @@ func TestRefillKeepsAnIntactBatchOfAnotherEpoch(t *testing.T) {
 		for differs, want := range map[bool]string{false: "", true: fmt.Sprintf("refill [%d,%d) accepted=false", offset, offset+1)} {
 			withSalvage(t, func(c *clusterRig) {
 				follower, old := c.nodes[2], c.nodes[2].ordersLog()
-				var batches [][]byte
-				for i := range int64(5) {
-					batches = append(batches, follower.stored(i))
-				}
-				if differs {
-					var b record.Builder
-					b.Reset(record.BuilderOptions{BaseOffset: offset})
-					b.Append(1, nil, []byte("the only copy"))
-					other, err := b.Build()
-					c.check(err)
-					batches[offset] = other
-				}
-				record.Batch(batches[offset]).SetLeaderEpoch(6)
-				follower.writeSegment(batches...)
+				follower.writeMislabeled(offset, 6, differs)
 				c.changeResponses("broker.range", func([]byte) ([]byte, error) { return nil, errors.New("no patch") })
 				c.lose(0, 2) // a read from here would get the original batches from memory
 				c.lose(offset, 2)
@@ -98,4 +87,63 @@ func TestRefillKeepsAnIntactBatchOfAnotherEpoch(t *testing.T) {
 			})
 		}
 	}
+}
+
+// writeMislabeled writes the five batches, of which one gets another epoch, and other records if differs is set.
+func (n *rigNode) writeMislabeled(offset int64, epoch int32, differs bool) {
+	var batches [][]byte
+	for i := range int64(5) {
+		batches = append(batches, n.stored(i))
+	}
+	if differs {
+		var b record.Builder
+		b.Reset(record.BuilderOptions{BaseOffset: offset})
+		b.Append(1, nil, []byte("the only copy"))
+		other, err := b.Build()
+		n.rig.check(err)
+		batches[offset] = other
+	}
+	record.Batch(batches[offset]).SetLeaderEpoch(epoch)
+	n.writeSegment(batches...)
+}
+
+// reassignClosed removes the replica of broker 2 while it is stopped. One batch has an epoch in which the leader wrote nothing.
+func (c *clusterRig) reassignClosed(offset int64, differs bool) {
+	old := c.nodes[2]
+	old.writeMislabeled(offset, record.Batch(old.stored(offset)).LeaderEpoch()+1, differs)
+	c.elect("orders", 3)
+	old.metadata.shut()
+	old.Close()
+	c.fence(2)
+	c.reassignOrders(3, 1)
+	store := simulatedEngineIn(c.T, old.store.Disks()[0].Directory)
+	c.Cleanup(func() { c.check(store.Close(context.Background())) })
+	c.startOn(2, store, old.Defaults(), nil)
+	pass(time.Minute)
+}
+
+func TestReassignedClosedLogKeepsAnIntactBatchOfAnotherEpoch(t *testing.T) {
+	for _, offset := range []int64{2, 4} {
+		withSalvage(t, func(c *clusterRig) {
+			c.reassignClosed(offset, true)
+			c.nodes[2].expectRefillSalvage(fmt.Sprintf("removed-replica [%d,%d) accepted=false", offset, offset+1))
+		})
+	}
+}
+
+func TestSlowComparisonIsRepeatedAfterAPause(t *testing.T) {
+	withSalvage(t, func(c *clusterRig) {
+		var attempts atomic.Int32
+		c.changeResponses("broker.range", func([]byte) ([]byte, error) {
+			attempts.Add(1)
+			<-time.After(8 * time.Second) // simulated time
+			return nil, nil               // too short; the call would repeat after an error
+		})
+		if c.reassignClosed(2, false); attempts.Load() != 1 {
+			c.Errorf("%d attempts, want 1", attempts.Load())
+		}
+		c.responding.Store(nil)
+		pass(time.Minute)
+		c.nodes[2].expectRefillSalvage("")
+	})
 }

@@ -497,6 +497,7 @@ func TestFixture(t *testing.T) {
 	for fixture, request := range map[string]Request{
 		"testdata/v1":           {From: 1},
 		"testdata/unreplicated": {From: 1, Reason: ReasonUnreplicated, Accepted: true},
+		"testdata/superseded":   {From: 1, Reason: ReasonSuperseded, Accepted: true},
 	} {
 		r := newRig(t)
 		id, err := r.newLog(1, "1pq!2").try(request)
