@@ -300,8 +300,16 @@ func (e *Engine) DiskMetrics(index int) Metrics { return e.metricsOf(e.volumes[i
 // Cordon keeps new logs off a disk while another one is online, or admits them again.
 func (e *Engine) Cordon(index int, cordoned bool) { e.volumes[index].cordoned.Store(cordoned) }
 
-// CordonUntilClose cordons a disk regardless of later calls of Cordon.
+// CordonUntilClose cordons a disk regardless of later calls of Cordon. It gets no new log even if no other disk can take it.
 func (e *Engine) CordonUntilClose(index int) { e.volumes[index].keepCordon.Store(true) }
+
+// cordonErr returns an ErrDiskOffline after CordonUntilClose.
+func (v *volume) cordonErr() error {
+	if !v.keepCordon.Load() {
+		return nil
+	}
+	return &offlineError{fmt.Sprintf("disk %s takes no new logs", v.options.Directory)}
+}
 
 // Disk returns the index of the log's disk. It is safe for concurrent use.
 func (l *Log) Disk() int {

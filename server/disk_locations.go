@@ -83,7 +83,7 @@ func (f foundLog) settle(last location, disks []engine.DiskID, missing bool) (no
 		return last, true
 	case missing && !f.replicated && !f.accepted && (f.unwitnessed || f.restored && !recorded):
 		return location{disk: f.disk, sequence: last.sequence, doubted: true}, true // any record of a move takes precedence
-	case f.provisional && !f.replicated:
+	case f.provisional:
 		return last, true
 	case recorded && !elsewhere && !last.doubted:
 		return last, false

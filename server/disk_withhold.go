@@ -106,6 +106,9 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		witnessed = max(witnessed, witnessedIndex(text))
 	}
 	replicas := s.replicaCounts(image)
+	if err := s.checkOlderMetadata(image, replicas); err != nil {
+		return err
+	}
 	missed := witnessed < image.LastDiskMove(s.config.nodeID)
 	var added bool
 	candidates := s.disks.disks

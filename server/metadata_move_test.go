@@ -202,12 +202,12 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 		if restoreA(); i > 0 { // a restore that leaves other files alone
 			mustSucceed(t, os.WriteFile("a/"+outdatedName+"-1", nil, 0o600))
 		}
+		mustSucceed(t, AcceptDiskCopies("a"))
 		config := disksConfig(t, c.settings)
 		config.EnsureDefaults()
 		if layout, err := config.Layout(); err != nil || !samePath(layout.MetadataDir, "m") || !slices.Equal(layout.OutdatedMetadata, []string{absolute("a")}) {
 			t.Errorf("%s: predicted %+v, %v", c.settings, layout, err)
 		}
-		mustSucceed(t, AcceptDiskCopies("a"))
 		if s := n.expectIn(c.dir, c.settings); !s.disks.disks[0].restored || s.identity.move.count == 0 {
 			t.Errorf("%s: %+v with %+v", c.settings, s.disks.disks[0], s.identity)
 		}

@@ -121,7 +121,7 @@ func withheldLogs(b *Broker) (found []finding) {
 }
 
 func restoredDisk(broker int32, w Withheld) finding {
-	loss := fmt.Sprintf("the records written to %d log(s) since the copy was made", w.Logs)
+	loss := fmt.Sprintf("the records written to %d log(s) since the copy was made that no other replica has", w.Logs)
 	return finding{fmt.Sprintf("keeps %d log(s) on %s offline, because it is an older copy of the disk", w.Logs, w.Path),
 		fmt.Sprintf("Stop the broker, mount the right disk and start it. If that disk is lost, run `ringlog disk accept %s` on the broker's host and restart. "+
 			"That loses %s and uses their offsets again, so consumers that have read them may skip new records.", shellWord(w.Path), loss), []fix{
