@@ -133,8 +133,7 @@ func TestRestoredMetadataDoesNotVouchForNewerDisks(t *testing.T) {
 	stop(t, start(t, config))
 	restore := backUp(t, "a")
 	stop(t, start(t, config))
-	restore()
-	if mustSucceed(t, AcceptDiskCopies("a")); !start(t, config).lock.interrupted {
+	if restore(); !start(t, config).lock.interrupted {
 		t.Error("the backup's clean shutdown is trusted")
 	}
 }

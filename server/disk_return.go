@@ -131,13 +131,20 @@ func (s *Server) labelReturnedDisk(index int) error {
 	if !lock.stands() {
 		return errNotMounted
 	}
-	d := s.disks.disk(index)
+	d, set := s.disks.disk(index), s.disks
 	if s.cluster != nil {
 		if err := writeHistory(d.path, lock, historyText(s.config.nodeID, s.controller.Image(), s.foreign.contains)); err != nil {
 			s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", d.path, "error", err)
 		}
 	}
-	err := s.advanceAndRecord(index)
+	set.attempted[index] = d.run + 1
+	err := s.advanceRun(&d)
+	set.recording.Lock()
+	defer set.recording.Unlock()
+	at := &set.disks[index]
+	if at.run, at.seen = d.run, d.seen; err == nil && !ended(s.stopping) {
+		err = s.recordDisks()
+	}
 	if errors.Is(err, syscall.ENOSPC) { // as at startup, a full disk keeps its old label
 		return nil
 	}
@@ -236,7 +243,7 @@ func (s *Server) settleLateDisk(index int, stored string) error {
 		}
 	}
 	for id, at := range judged {
-		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed, provisional: s.disks.disks[at].provisional}
+		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed}
 		now, withhold := found.settle(t.all[id], ids, missing)
 		if now != t.all[id] {
 			t.all[id] = now
