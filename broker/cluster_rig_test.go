@@ -112,12 +112,15 @@ func withConfiguredCluster(t *testing.T, configs map[int32]map[string]string, te
 }
 
 // simulatedEngine starts an engine whose memory is freed when the test ends.
-func simulatedEngine(t *testing.T) *engine.Engine {
+func simulatedEngine(t *testing.T) *engine.Engine { return simulatedEngineIn(t, "") }
+
+// simulatedEngineIn gives salvage a real directory. The logs stay in memory.
+func simulatedEngineIn(t *testing.T, directory string) *engine.Engine {
 	tail, cold := buffer.NewPool("tail", 4<<20), buffer.NewPool("cold", 4<<20)
 	began := time.Now().Add(-time.Second)
 	store, err := engine.New(engine.Options{
 		OpenDisk: func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil },
-		Tail:     tail, Cold: cold, JournalBytes: engine.JournalBytesMin,
+		Tail:     tail, Cold: cold, JournalBytes: engine.JournalBytesMin, Directory: directory,
 		// The default clock counts from the real start of the process, so it is negative in simulated time.
 		Monotonic: func() time.Duration { return time.Since(began) },
 	})
@@ -135,7 +138,11 @@ func (c *clusterRig) start(id int32, extra map[string]string) {
 	maps.Copy(configs, extra)
 	defaults, err := meta.NewDefaults(configs)
 	c.check(err)
-	store := simulatedEngine(c.T)
+	directory := ""
+	if _, salvages := extra["ringlog.salvage.max.bytes"]; salvages {
+		directory = c.TempDir()
+	}
+	store := simulatedEngineIn(c.T, directory)
 	c.Cleanup(func() { c.check(store.Close(context.Background())) })
 	c.startOn(id, store, defaults, nil)
 }

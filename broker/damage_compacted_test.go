@@ -18,22 +18,26 @@ import (
 // a witness. forms has a letter for each broker: the batch is (t)ransactional, or compaction has made it (p)lain or (e)mpty.
 func withLostMarker(t *testing.T, forms string, test func(c *clusterRig)) {
 	withFiveRecords(t, func(c *clusterRig) {
-		for _, n := range c.nodes[1:] {
-			n.overwrite(4, n.stored(4)) // begins a new segment
-		}
-		for range 2 {
-			c.check(c.nodes[1].send(plainRecord()).result())
-		}
-		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
-		settle()
-		c.lose(5, 1, 2, 3)
-		for i, n := range c.nodes[1:] {
-			n.storeForm(forms[i])
-		}
-		c.changeResponses("broker.outcomes", func(response []byte) ([]byte, error) {
-			return bytes.ReplaceAll(response, []byte(`"End":7`), []byte(`"End":0`)), nil
-		})
+		c.loseMarker(forms)
 		test(c)
+	})
+}
+
+func (c *clusterRig) loseMarker(forms string) {
+	for _, n := range c.nodes[1:] {
+		n.overwrite(4, n.stored(4)) // begins a new segment
+	}
+	for range 2 {
+		c.check(c.nodes[1].send(plainRecord()).result())
+	}
+	c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
+	settle()
+	c.lose(5, 1, 2, 3)
+	for i, n := range c.nodes[1:] {
+		n.storeForm(forms[i])
+	}
+	c.changeResponses("broker.outcomes", func(response []byte) ([]byte, error) {
+		return bytes.ReplaceAll(response, []byte(`"End":7`), []byte(`"End":0`)), nil
 	})
 }
 

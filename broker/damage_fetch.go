@@ -107,6 +107,8 @@ type rangeFetcher struct {
 	plan      repair.Plan
 	// rejected collects the offsets for which a source has supplied other records or corrupt ones.
 	rejected map[int32]repair.Ranges
+	// guard reads segments, so it is nil until a source has responded.
+	guard *overwriteGuard
 }
 
 func (f *rangeFetcher) target(defect engine.Defect, offset, to int64) repair.Target {
@@ -138,7 +140,7 @@ func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engin
 			if err := ctx.Err(); err != nil {
 				return engine.PatchBatches{}, err
 			}
-			return f.fetch(ctx, defect, offset)
+			return f.fetchGuarded(ctx, defect, offset)
 		}})
 	cancel()
 	fetching.Lock()
@@ -146,7 +148,19 @@ func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engin
 	return patched, err
 }
 
-// fetch implements engine.Patch.Fetch. It tries each source that has the offset.
+// fetchGuarded implements engine.Patch.Fetch.
+func (f *rangeFetcher) fetchGuarded(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
+	got, err := f.fetch(ctx, defect, offset)
+	if err == nil && f.guard == nil {
+		f.guard, err = f.broker.guardOverwrites(ctx, f.damaged, f.plan.Available)
+	}
+	if err == nil {
+		err = f.guard.admit(ctx, defect, offset, got)
+	}
+	return got, err
+}
+
+// fetch tries each source that has the offset.
 func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 	first, failures := max(offset, f.situation.Own.Start), error(nil)
 	for _, source := range f.plan.Sources {
@@ -214,7 +228,11 @@ func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRa
 		batches, err := b.tier.Copy(ctx, b.remoteLog(x.topic, x.Partition), r.From, r.To)
 		return engine.PatchBatches{Batches: batches}, err
 	}
-	response, err := b.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch})
+	return decodeRange(b.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch}))
+}
+
+// decodeRange decodes the result of a rangeQuery.
+func decodeRange(response rpc.Raw, err error) (engine.PatchBatches, error) {
 	if err != nil {
 		return engine.PatchBatches{}, err
 	}

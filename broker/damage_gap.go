@@ -224,7 +224,7 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) erro
 			if gap, isLost := lost.Find(max(offset, f.situation.Own.Start)); isLost {
 				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(outcomes.markers, acceptance), Cleaned: state.Cleaned}, nil
 			}
-			return f.fetch(ctx, defect, offset)
+			return f.fetchGuarded(ctx, defect, offset)
 		}})
 	if left := lost.Within(x.log.Quarantined()); err == nil && len(left) > 0 {
 		err = errors.New("more records have become unreadable")

@@ -23,13 +23,17 @@ import (
 // withFiveRecords commits the offsets 0 to 4 of "orders", each in its own batch.
 func withFiveRecords(t *testing.T, test func(c *clusterRig)) {
 	withCluster(t, func(c *clusterRig) {
-		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
-		for range 5 {
-			c.check(c.nodes[1].send(plainRecord()).result())
-		}
-		settle()
+		c.writeFiveRecords()
 		test(c)
 	})
+}
+
+func (c *clusterRig) writeFiveRecords() {
+	c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+	for range 5 {
+		c.check(c.nodes[1].send(plainRecord()).result())
+	}
+	settle()
 }
 
 func (n *rigNode) ordersLog() *engine.Log {

@@ -36,6 +36,7 @@ type removalGuard struct {
 	held    map[meta.LogID]salvage.Held
 	// reportAt is when a log that has not been compared counts as held.
 	reportAt map[meta.LogID]time.Time
+	failed   map[meta.LogID]failedComparison
 }
 
 // suspect is a log with a tombstone whose partition still exists.
@@ -58,7 +59,7 @@ type logCopy struct {
 
 func (g *removalGuard) init(b *Broker) {
 	g.broker, g.origins, g.held = b, make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
-	g.reportAt = make(map[meta.LogID]time.Time)
+	g.reportAt, g.failed = make(map[meta.LogID]time.Time), make(map[meta.LogID]failedComparison)
 }
 
 // observe follows a change of the tombstones. before is nil at startup.
@@ -71,6 +72,7 @@ func (g *removalGuard) observe(before, image *meta.Image) {
 	maps.DeleteFunc(g.origins, func(id meta.LogID, _ meta.LogOrigin) bool { return !image.Tombstoned(id) })
 	maps.DeleteFunc(g.held, func(id meta.LogID, _ salvage.Held) bool { return !image.Tombstoned(id) })
 	maps.DeleteFunc(g.reportAt, func(id meta.LogID, _ time.Time) bool { return !image.Tombstoned(id) })
+	maps.DeleteFunc(g.failed, func(id meta.LogID, _ failedComparison) bool { return !image.Tombstoned(id) })
 	if before == nil || !image.Clustered() {
 		return
 	}
@@ -210,25 +212,35 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err := b.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
 			return err
 		}
-		d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
+		agreed, err := b.setAsideSuffix(ctx, image, s, c.disk, source, open)
 		if err != nil {
 			return err
 		}
-		request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
-		if !needed && open != nil && open.State.LeaderOnlyEnd > d.From {
-			request.Reason, request.Accepted, needed = salvage.ReasonUnreplicated, true, true
-		}
-		if !diverges || !needed {
-			continue
-		}
-		if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
-			return fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
-		}
-		if _, err := b.salvage.store.Add(ctx, c.disk, request, source); err != nil {
+		if err := g.withBackoff(image, s, func() error { return b.setAsideDifferences(ctx, s, c.disk, source, open, agreed) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// setAsideSuffix handles the end of a log that has other epochs than the leader's, and returns where that begins.
+func (b *Broker) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
+	d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
+	if err != nil || !diverges {
+		return s.leader.End, err
+	}
+	request, needed := s.request(image, d, open != nil && open.State.HighWatermark > d.From)
+	if !needed && open != nil && open.State.LeaderOnlyEnd > d.From {
+		request.Reason, request.Accepted, needed = salvage.ReasonUnreplicated, true, true
+	}
+	if !needed {
+		return d.From, nil
+	}
+	if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
+		return 0, fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
+	}
+	_, err = b.salvage.store.Add(ctx, disk, request, source)
+	return d.From, err
 }
 
 // request decides about records that the leader lacks. Those that an ordinary failover would have truncated raise no
@@ -240,7 +252,7 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 		Reason: salvage.ReasonRemovedReplica, Accepted: p.AcceptedLossOf(d.LastEpoch),
 	}
 	foreign := s.origin.Since > 0 && d.LastEpoch >= s.origin.Since
-	mayBeCommitted := committed || foreign || p.MayLackRecordsOf(d.LastEpoch) || replication.MayHaveMissedElection(p, d.LastEpoch)
+	mayBeCommitted := committed || foreign || d.Mislabeled || p.MayLackRecordsOf(d.LastEpoch) || replication.MayHaveMissedElection(p, d.LastEpoch)
 	if s.origin.Standing != meta.StandingReplaced {
 		return r, mayBeCommitted || s.origin.Standing == meta.StandingDisputed
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -205,7 +206,7 @@ func (e *Engine) candidatesLocked() []DiskStatus {
 	disks := make([]DiskStatus, len(e.volumes))
 	for i, v := range e.volumes {
 		disks[i] = v.status(now)
-		disks[i].Logs = e.assigned.counts[v]
+		disks[i].Logs, disks[i].Err = e.assigned.counts[v], cmp.Or(disks[i].Err, v.cordonErr())
 	}
 	return disks
 }
@@ -259,6 +260,9 @@ func (e *Engine) createLog(ctx context.Context, spec LogSpec, wanted *volume) (*
 	}
 	claimed := e.claim(spec.ID, wanted)
 	v, err := e.locate(spec.ID)
+	if err == nil && claimed {
+		err = v.cordonErr()
+	}
 	fresh := false
 	if err == nil {
 		if _, fresh = v.placement.place(spec.ID); fresh {

@@ -17,7 +17,7 @@ func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {
 		if d.header == nil || d.discarded || d.vanished || f.absent || epoch < 0 || d.header.LeaderEpoch() == epoch {
 			continue
 		}
-		if l.mayBeDivergent(d) && (!guess || !l.isOwnBatch(d)) {
+		if l.mayBeDivergent(d) && (!guess || l.hasPeers() || !l.isOwnBatch(d)) {
 			continue
 		}
 		if g := l.epochGuess(d); !guess && (g.Max > max(l.epochAt(d.from.offset), 0) || l.mayLackEpoch(d)) {
@@ -63,9 +63,10 @@ func (l *Log) isOwnBatch(d damage) bool {
 }
 
 // mayBeDivergent reports whether the batch of d may really be of its header's epoch, as in a file that was restored from
-// before a truncation. No batch of this log would follow it in that file.
+// before a truncation. No batch of this log would follow it in that file. With peers, any batch may be: if the log's
+// epochs are from a restored file, it has matched a leader that has other records there, and has copied what follows.
 func (l *Log) mayBeDivergent(d damage) bool {
-	if d.to.position < d.file.Bytes && l.damageAt(d.to.offset) == nil {
+	if !l.hasPeers() && d.to.position < d.file.Bytes && l.damageAt(d.to.offset) == nil {
 		return false
 	}
 	lowest, epoch := int32(0), d.header.LeaderEpoch()
@@ -74,3 +75,5 @@ func (l *Log) mayBeDivergent(d damage) bool {
 	}
 	return epoch >= lowest && (l.epochLead < 0 || epoch <= max(l.epochLead, l.lastEpoch()))
 }
+
+func (l *Log) hasPeers() bool { return l.replication.role.Kind != RoleSole }

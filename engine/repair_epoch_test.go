@@ -73,3 +73,18 @@ func TestNarrowRewritesACorruptEpochInASealedSegment(t *testing.T) {
 	}
 	s.expect(s.all, s.readEach())
 }
+
+func TestNarrowKeepsAPossibleEpochIfThereAreOtherReplicas(t *testing.T) {
+	for epoch, want := range map[int32]int{6: 1, 68: 0} {
+		for _, again := range []bool{false, true} {
+			s := newEpochScene(t)
+			s.pass(15 * time.Second)
+			s.restart(epoch, false, 4) // between two batches of epoch 4
+			s.leadUnder(9)
+			s.log.replication.role.Kind = RoleLeader
+			if left, err := s.step.Narrow(t.Context(), s.id, again); err != nil || len(left) != want {
+				t.Errorf("epoch %d, again %t: left %v: %v", epoch, again, left, err)
+			}
+		}
+	}
+}

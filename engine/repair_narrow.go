@@ -33,6 +33,7 @@ func (l *Log) defect(d damage) Defect {
 // Narrow reads the quarantined ranges again, and releases the batches in them that are intact, including those of a
 // file that was put back. Unless again is set it leaves out ranges that it has read before. It returns those that remain.
 // It rewrites the leader epoch of a batch that has no other corruption; with again, even if the right one is a guess.
+// If the partition has other replicas, it rewrites only an impossible epoch.
 func (e *Engine) Narrow(ctx context.Context, id LogID, again bool) ([]Defect, error) {
 	return repairLog(ctx, e, id, func(r *repair) (defects []Defect, err error) {
 		l := r.log

@@ -83,6 +83,7 @@ type volume struct {
 
 	fileSystem atomic.Pointer[fileSystem]
 	cordoned   atomic.Bool
+	keepCordon atomic.Bool // see CordonUntilClose
 	life       atomic.Pointer[volumeLife]
 	// ends has a durableEnd for each log that was open when the disk was closed, until the log is removed, or open
 	// again on the online disk.
@@ -263,7 +264,7 @@ func (v *volume) pending(now time.Duration) (age time.Duration) {
 
 // status leaves out Logs and Shards.
 func (v *volume) status(now time.Duration) DiskStatus {
-	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load(), Pending: v.pending(now)}
+	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load() || v.keepCordon.Load(), Pending: v.pending(now)}
 	life := v.life.Load()
 	d.Stalled, d.Reopened, d.WriteFailed = d.Pending >= SlowAfter, life.reopened, life.writeFailed.Load()
 	if x := life.explanation.Load(); x != nil && d.Err != nil {
@@ -298,6 +299,17 @@ func (e *Engine) DiskMetrics(index int) Metrics { return e.metricsOf(e.volumes[i
 
 // Cordon keeps new logs off a disk while another one is online, or admits them again.
 func (e *Engine) Cordon(index int, cordoned bool) { e.volumes[index].cordoned.Store(cordoned) }
+
+// CordonUntilClose cordons a disk regardless of later calls of Cordon. It gets no new log even if no other disk can take it.
+func (e *Engine) CordonUntilClose(index int) { e.volumes[index].keepCordon.Store(true) }
+
+// cordonErr returns an ErrDiskOffline after CordonUntilClose.
+func (v *volume) cordonErr() error {
+	if !v.keepCordon.Load() {
+		return nil
+	}
+	return &offlineError{fmt.Sprintf("disk %s takes no new logs", v.options.Directory)}
+}
 
 // Disk returns the index of the log's disk. It is safe for concurrent use.
 func (l *Log) Disk() int {

@@ -23,7 +23,7 @@ const (
 type diskLabel struct {
 	id    engine.DiskID
 	owner [16]byte // the directory.id in the node's ringlog.properties
-	// run rises at each startup and shutdown, first here and then in the diskRecord. A lower one here is a restored disk.
+	// run is compared with that of the diskRecord. See disk_runs.go.
 	run uint64
 	// replacement is that of the identity that wrote the label.
 	replacement string

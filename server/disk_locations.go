@@ -67,6 +67,8 @@ type foundLog struct {
 	unwitnessed bool
 	// restored says that the disk is older than another directory. accepted is the operator's ringlog.accept.
 	restored, accepted bool
+	// provisional is plannedDisk.provisional.
+	provisional bool
 }
 
 // settle returns the new location of a log that was found, and whether the log must stay offline. last is its recorded
@@ -81,6 +83,8 @@ func (f foundLog) settle(last location, disks []engine.DiskID, missing bool) (no
 		return last, true
 	case missing && !f.replicated && !f.accepted && (f.unwitnessed || f.restored && !recorded):
 		return location{disk: f.disk, sequence: last.sequence, doubted: true}, true // any record of a move takes precedence
+	case f.provisional:
+		return last, true
 	case recorded && !elsewhere && !last.doubted:
 		return last, false
 	case f.unlisted && !f.accepted:

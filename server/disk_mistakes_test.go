@@ -133,7 +133,8 @@ func TestRestoredMetadataDoesNotVouchForNewerDisks(t *testing.T) {
 	stop(t, start(t, config))
 	restore := backUp(t, "a")
 	stop(t, start(t, config))
-	if restore(); !start(t, config).lock.interrupted {
+	restore()
+	if mustSucceed(t, AcceptDiskCopies("a")); !start(t, config).lock.interrupted {
 		t.Error("the backup's clean shutdown is trusted")
 	}
 }

@@ -18,6 +18,11 @@ type plannedDisk struct {
 	restored bool  // it is older than the metadata says
 	ahead    bool  // it is newer than the metadata says
 	unknown  bool  // it is this node's, but not on record
+	accepted bool  // it has the operator's ringlog.accept
+	// lead is how far run is above that in the stored list.
+	lead uint64
+	// provisional says that it is restored and must stay replaceable by the right disk. See findProvisionalDisks.
+	provisional bool
 	// ends is what its logs must have, if an older copy of it has appeared.
 	ends *diskEnds
 	// diverged says that such a copy was online.
@@ -30,6 +35,8 @@ type diskPlan struct {
 	disks []plannedDisk
 	// givenUp are the disks that were removed or replaced and may have held logs. drained were removed empty.
 	givenUp, drained []diskRecord
+	// olderMetadata says that the disk with the metadata is an older copy, which the operator has not accepted.
+	olderMetadata bool
 }
 
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on
@@ -67,6 +74,7 @@ func planDisks(id identity, metadataDir string, listed []probe, former func(path
 		}
 		m.plan.disks[i].isNew = true
 	}
+	m.plan.olderMetadata = m.hasOlderMetadataDisk()
 	return m.plan, nil
 }
 
@@ -92,7 +100,7 @@ func (m *diskMatch) find(id engine.DiskID) int {
 // byLabel identifies a listed directory by its contents.
 func (m *diskMatch) byLabel(i int, metadata bool) error {
 	p, d := m.listed[i], &m.plan.disks[i]
-	d.path, d.metadata = p.path, metadata
+	d.path, d.metadata, d.accepted = p.path, metadata, p.accepted
 	if metadata && p.label == nil && p.err == nil { // its ringlog.properties identifies it
 		d.id = m.owner.directoryID
 		if m.owner.move.count > 0 { // that id has stayed with the first disk
@@ -134,6 +142,7 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	} else {
 		r := m.take(at)
 		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
+		d.lead = d.run - r.run
 	}
 	// Only a replaced or moved metadata directory and its original share a disk. Either may be the one below a mount point.
 	if (d.ahead && p.label.replacement != m.owner.replacement || p.label.move.contradicts(m.owner.move, d.ahead)) && !p.accepted {

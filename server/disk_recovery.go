@@ -27,6 +27,8 @@ type diskKeeper struct {
 	backoff reopenBackoff
 	// poisonedSince is when a write failure was first seen on the disk while it is online, or 0.
 	poisonedSince time.Duration
+	// labelledAt is when renewLabel last ran.
+	labelledAt time.Duration
 	// said is the last explanation in the log.
 	said string
 	// savedEnds is the content of the disk's file of log ends, or "".
@@ -71,6 +73,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 			k.checkLateLogs()
 			k.checkMount()
 			k.checkWrites(ctx)
+			k.renewLabel()
 		}
 		if k.status().Err != nil {
 			k.recover(ctx)

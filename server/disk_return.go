@@ -131,20 +131,13 @@ func (s *Server) labelReturnedDisk(index int) error {
 	if !lock.stands() {
 		return errNotMounted
 	}
-	d, set := s.disks.disk(index), s.disks
+	d := s.disks.disk(index)
 	if s.cluster != nil {
 		if err := writeHistory(d.path, lock, historyText(s.config.nodeID, s.controller.Image(), s.foreign.contains)); err != nil {
 			s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", d.path, "error", err)
 		}
 	}
-	set.attempted[index] = d.run + 1
-	err := s.advanceRun(&d)
-	set.recording.Lock()
-	defer set.recording.Unlock()
-	at := &set.disks[index]
-	if at.run, at.seen = d.run, d.seen; err == nil && !ended(s.stopping) {
-		err = s.recordDisks()
-	}
+	err := s.advanceAndRecord(index)
 	if errors.Is(err, syscall.ENOSPC) { // as at startup, a full disk keeps its old label
 		return nil
 	}
@@ -243,7 +236,7 @@ func (s *Server) settleLateDisk(index int, stored string) error {
 		}
 	}
 	for id, at := range judged {
-		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed}
+		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed, provisional: s.disks.disks[at].provisional}
 		now, withhold := found.settle(t.all[id], ids, missing)
 		if now != t.all[id] {
 			t.all[id] = now

@@ -51,7 +51,7 @@ type locationTable struct {
 }
 
 // AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given
-// up, or may have moved to one that is missing, or if the disk was rejected as an older copy.
+// up, or may have moved to one that is missing, or if the disk is an older copy.
 func AcceptDiskCopies(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, labelName)); err != nil {
 		return fmt.Errorf("server: %s is not a disk of a broker with several: %w", dir, err)
@@ -106,6 +106,9 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		witnessed = max(witnessed, witnessedIndex(text))
 	}
 	replicas := s.replicaCounts(image)
+	if err := s.checkOlderMetadata(image, replicas); err != nil {
+		return err
+	}
 	missed := witnessed < image.LastDiskMove(s.config.nodeID)
 	var added bool
 	candidates := s.disks.disks
@@ -120,6 +123,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		s.forgetRemovedLogs(replicas)
 	}
 	t.unwitnessed = added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere))
+	s.findProvisionalDisks(replicas)
 	s.settleLocations(replicas, offline, t.unwitnessed)
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {
@@ -148,7 +152,7 @@ func (s *Server) withhold(id engine.LogID, index int, listed bool) {
 	t, d := &s.disks.locations, &s.disks.disks[index]
 	t.withheld[id] = index
 	t.doubted[index] = t.doubted[index] || listed && t.all[id].doubted && t.all[id].disk == d.id
-	s.engine.Withhold(id, fmt.Sprintf("the log in %s may be outdated: a disk that is missing may have a newer copy; run ringlog cluster status", d.path))
+	s.engine.Withhold(id, d.withholdReason())
 }
 
 // forgetRemovedLogs drops the locations of the logs that are neither listed nor on a disk. Those on a disk that was given up
@@ -208,7 +212,7 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 	listed := 0 // of the withheld logs
 	anyAhead := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.ahead })
 	for i, d := range s.disks.disks {
-		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored || d.metadata && anyAhead}
+		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored || d.metadata && anyAhead, provisional: d.provisional}
 		if len(held[i]) > 0 {
 			_, err := os.Stat(filepath.Join(d.path, acceptName))
 			found.accepted = err == nil
@@ -357,7 +361,8 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 	reopens := len(missing) > 0 && len(s.disks.locations.unverified) == 0 && !slices.ContainsFunc(s.engine.Disks(), needsRestart)
 	for i, logs := range counts {
 		if logs > 0 {
-			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Reopens: reopens, Doubted: s.disks.locations.doubted[i]})
+			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Reopens: reopens,
+				Doubted: s.disks.locations.doubted[i], Restored: s.disks.disks[i].provisional})
 		}
 	}
 	return all

@@ -52,15 +52,19 @@ func (s *Server) witnessMove() (uint64, error) {
 	return result.(meta.Applied).Index, nil
 }
 
+// hasOtherVoter reports whether the metadata outlives a restore of this node's disks.
+func (s *Server) hasOtherVoter(image *meta.Image) bool {
+	return slices.ContainsFunc(image.Members(), func(m meta.Member) bool { return m.Voter && m.ID != s.config.nodeID })
+}
+
 // mayHaveMissedMoves reports whether the recorded locations may be older than a move to a disk that is missing.
 // unread counts the offline disks whose own locations are not among them. The target of a move always records it.
 func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, unread int) bool {
 	last := image.LastDiskMove(s.config.nodeID)
-	otherVoter := func(m meta.Member) bool { return m.Voter && m.ID != s.config.nodeID } // a sole voter is restored with its disk
 	switch {
 	case witnessed < last:
 		return true
-	case last > 0 && slices.ContainsFunc(image.Members(), otherVoter):
+	case last > 0 && s.hasOtherVoter(image):
 		return false
 	}
 	return unread > 0 && !sealed(s.config.DataDir)

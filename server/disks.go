@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -38,6 +36,7 @@ type diskSet struct {
 	recording sync.Mutex
 	// attempted has, for each disk, the last run that may have reached its label without being recorded.
 	attempted []uint64
+	labels    []labelWriter
 }
 
 // findDisks matches the directories with the disks on record, and writes nothing.
@@ -50,7 +49,8 @@ func (s *Server) findDisks(probes []probe) error {
 		err = plan.loadEnds(s.config.DataDir, probes)
 	}
 	if err == nil {
-		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[directoryLock], len(plan.disks)), attempted: make([]uint64, len(plan.disks))}
+		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[directoryLock], len(plan.disks)), attempted: make([]uint64, len(plan.disks)),
+			labels: make([]labelWriter, len(plan.disks))}
 	}
 	return err
 }
@@ -59,6 +59,9 @@ func (s *Server) findDisks(probes []probe) error {
 func (s *Server) openDisks(context.Context) error {
 	if s.disks == nil {
 		return nil
+	}
+	if s.disks.olderMetadata && s.cluster == nil {
+		return s.olderMetadataError()
 	}
 	if err := s.requireLevelForDisks(); err != nil {
 		return err
@@ -75,16 +78,11 @@ func (s *Server) openDisks(context.Context) error {
 			return fmt.Errorf("server: updating %s: %w", lockName, err)
 		}
 	}
-	if err := s.eachDisk(s.labelDisk); err != nil {
+	if err := s.labelDisks(); err != nil {
 		return err
 	}
 	s.logDisks()
-	err := s.recordDisks()
-	// A full disk must not prevent the startup that lets retention make room.
-	if errors.Is(err, syscall.ENOSPC) && !slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.isNew || d.unknown }) {
-		return nil
-	}
-	return err
+	return nil
 }
 
 // eachDisk calls step concurrently for the disks that are not offline.
@@ -155,21 +153,6 @@ func (s *Server) lockDisk(i int) error {
 	return d.settle(err)
 }
 
-func (s *Server) labelDisk(i int) error {
-	d := &s.disks.disks[i]
-	if d.restored { // it keeps its label until acceptDiskLosses
-		return nil
-	}
-	if d.ends != nil { // a new label on an older copy would make the right disk look older
-		return nil
-	}
-	err := s.advanceRun(d)
-	if errors.Is(err, syscall.ENOSPC) && !d.isNew { // a full disk keeps its old label
-		return nil
-	}
-	return d.settle(err)
-}
-
 // settle returns err only if startup must fail. Otherwise a disk that cannot be used goes offline.
 func (d *plannedDisk) settle(err error) error {
 	if d.isNew || d.metadata || errors.Is(err, ErrLocked) {
@@ -179,50 +162,16 @@ func (d *plannedDisk) settle(err error) error {
 	return nil
 }
 
-// advanceRun writes the disk's label with the next run.
-func (s *Server) advanceRun(d *plannedDisk) error {
-	path, label := d.path, diskLabel{id: d.id, owner: s.identity.directoryID, run: d.run + 1, replacement: s.identity.replacement, move: s.identity.move,
-		variables: variableUseOf(s.identity.readsEnvironment), clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
-	seen, err := within(probeTimeout, func() (int64, error) {
-		// First, so that they cannot outlive a crash and apply to a later mount.
-		for _, mark := range []string{replaceName, rejectedName} {
-			if err := os.Remove(filepath.Join(path, mark)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return 0, fmt.Errorf("server: %w", err)
-			}
-		}
-		if err := replaceFile(path, labelName, label.text()); err != nil {
-			return 0, err
-		}
-		return modifiedAt(filepath.Join(path, labelName))
-	})
-	if err == nil {
-		d.run, d.seen = label.run, seen
-	}
-	return err
-}
-
-// recordDisks writes the list of disks. Those given up or removed stay in it until acceptDiskLosses.
-func (s *Server) recordDisks() error {
-	var records []diskRecord
-	for _, d := range s.disks.disks {
-		records = append(records, d.diskRecord)
-	}
-	s.identity.disks = formatDiskRecords(slices.Concat(records, s.disks.givenUp, s.disks.drained))
-	current := s.identity
-	current.level = max(current.level, s.recordedLevel)
-	return current.write(s.config.DataDir)
-}
-
 // acceptDiskLosses erases the evidence for diskLost. It runs once the metadata knows which logs must exist, so that
-// none is created again.
+// none is created again. A provisional disk keeps its label.
 func (s *Server) acceptDiskLosses() {
 	if !s.diskLost() {
 		return
 	}
 	var err error
 	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; d.restored && d.err == nil {
-			err = errors.Join(err, s.forgetEnds(d.id), s.advanceRun(d))
+		if d := &s.disks.disks[i]; d.restored && !d.provisional && d.err == nil {
+			err = errors.Join(err, s.forgetEnds(d.id), s.advanceRun(i, d))
 		}
 	}
 	for _, r := range slices.Concat(s.disks.givenUp, s.disks.drained) {
@@ -364,14 +313,7 @@ func (s *Server) closeDisks() {
 	s.disks.recording.Lock()
 	defer s.disks.recording.Unlock()
 	if s.started.Load() {
-		for i, status := range s.engine.Disks() {
-			if d, lock := &s.disks.disks[i], cmp.Or(s.diskLock(i), s.lock); status.Err == nil && lock.stands() {
-				_ = s.advanceRun(d) // without it, only that check is lost
-			}
-		}
-		if s.lock.stands() {
-			_ = s.recordDisks()
-		}
+		s.labelDisksAtShutdown()
 	}
 	for i := range s.disks.locks {
 		if lock := s.disks.locks[i].Swap(nil); lock != nil {

@@ -350,6 +350,14 @@ func (p *metadataPlan) findObstacle(c *Config, disks diskPlan) *SettingWarning {
 	if isLogDir && disks.disks[at].err != nil {
 		return stays(fmt.Sprintf("%s is offline: %v", target.path, disks.disks[at].err), choose)
 	}
+	const older = "%s is an older copy of the disk"
+	const accept = "mount the right disk, or run ringlog disk accept on that directory, and restart"
+	if isLogDir && disks.disks[at].restored && !disks.disks[at].accepted {
+		return stays(fmt.Sprintf(older, target.path), accept)
+	}
+	if disks.olderMetadata { // after a move, nothing would show that its logs are older
+		return stays(fmt.Sprintf(older, p.current.path), accept)
+	}
 	if err := p.checkTarget(target); err != nil {
 		return stays(err.Error(), choose)
 	}

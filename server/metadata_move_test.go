@@ -202,6 +202,7 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 		if restoreA(); i > 0 { // a restore that leaves other files alone
 			mustSucceed(t, os.WriteFile("a/"+outdatedName+"-1", nil, 0o600))
 		}
+		mustSucceed(t, AcceptDiskCopies("a"))
 		config := disksConfig(t, c.settings)
 		config.EnsureDefaults()
 		if layout, err := config.Layout(); err != nil || !samePath(layout.MetadataDir, "m") || !slices.Equal(layout.OutdatedMetadata, []string{absolute("a")}) {
@@ -246,6 +247,10 @@ func TestOnlyDiskIsRestoredToBeforeAMove(t *testing.T) {
 	restore := n.backUp("a")
 	n.expectIn("m", moved)
 	restore()
+	s := start(t, disksConfig(t, moved))
+	expectEnds(t, s, "t", "offline offline")
+	stop(t, s)
+	mustSucceed(t, AcceptDiskCopies("a"))
 	n.expectIn("m", moved)
 
 	// Nothing shows a restore while the metadata is unmounted. The two histories are not mixed afterwards.

@@ -336,7 +336,7 @@ func (s *Server) stop(ctx context.Context) error {
 	}
 	step("the tasks in the background", func() error { s.background.Wait(); return nil })
 	s.zeroCopy.close()
-	if engineRuns && s.follow != nil && len(errs) == 0 && len(s.offlineDisks()) == 0 { // else the mark is still that of the run before
+	if engineRuns && s.follow != nil && len(errs) == 0 && len(s.offlineDisks()) == 0 && !s.hasProvisionalDisk() { // else the mark is still that of the run before
 		_ = s.lock.mark(markStopped) // without it, the next startup assumes a crash
 	}
 	if s.disks != nil {

@@ -13,11 +13,12 @@ func newDiskAccept(app *application) *cobra.Command {
 	var logEnds bool
 	command := &cobra.Command{
 		Use:   "accept DIRECTORY",
-		Short: "Serve a restored disk's outdated copies of moved logs",
+		Short: "Serve a restored disk's outdated copies of logs",
 		Long: `Run this on the broker's host if cluster status reports logs that stay offline
-because they last lived on a disk that was given up, or because a disk is missing
-and the broker cannot rule out that DIRECTORY was restored. Run it also to use a
-disk that stays offline because the broker has rejected it as an older copy.
+because DIRECTORY is an older copy of the disk, because they last lived on a disk
+that was given up, or because a disk is missing and the broker cannot rule out
+that DIRECTORY was restored. Run it also to use a disk that stays offline because
+the broker has rejected it as an older copy.
 
 From its next startup the broker serves the copies in DIRECTORY. If they are
 outdated, the newer records are lost, and their offsets are used again. Logs

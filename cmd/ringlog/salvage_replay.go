@@ -29,8 +29,9 @@ func newSalvageReplay(app *application) *cobra.Command {
 		Long: `Produce the records of salvage entries with acks=all, at new offsets. They keep
 their key, value, headers and timestamp, and get the header ringlog.salvage.
 Aborted transactions are left out. In a compacted topic they overwrite newer
-values. This needs Read and Write on the topic, also on that of --to. It is a
-dry run unless --execute is given.
+values, so their own topic then needs --allow-overwrite. The command needs Read
+and Write on the topic, also on that of --to. It is a dry run unless --execute
+is given.
 
 The command first reads the partition and skips the records that are there, so
 it can be interrupted and repeated. Do not run it twice at the same time.
@@ -50,6 +51,7 @@ unconfirmed, with a warning, until a user who may has repeated the command.`,
 	flags.StringVar(&replay.To, "to", "", "`topic` that receives the records instead of their own")
 	flags.StringVar((*string)(&replay.Open), "open-transactions", string(salvageadmin.OpenFail), "`policy` for transactions whose outcome is unknown: fail, skip or replay")
 	flags.BoolVar(&replay.AllowDuplicates, "allow-duplicates", false, "do not read the partition to find the records that it has already")
+	flags.BoolVar(&replay.Overwrite, "allow-overwrite", false, "replay into a compacted topic although the records overwrite newer values")
 	flags.BoolVar(&replay.Execute, "execute", false, "replay; without it nothing is changed")
 	command.Args = func(*cobra.Command, []string) error {
 		if !slices.Contains([]salvageadmin.OpenPolicy{salvageadmin.OpenFail, salvageadmin.OpenSkip, salvageadmin.OpenReplay}, replay.Open) {
@@ -130,6 +132,8 @@ func explainSalvage(err error) error {
 		return &failure{exitFailed, err, "repeat the command when the partition is readable, or skip the check with --allow-duplicates"}
 	case errors.Is(err, kerr.InvalidTopicException):
 		return &failure{exitRefused, err, "for an internal topic: ringlog salvage export shows the lost offsets, ringlog group reset restores them, and ringlog salvage drop removes the entry"}
+	case errors.Is(err, salvageadmin.ErrCompacted):
+		return &failure{exitRefused, err, "use ringlog salvage export or --to and write back only the keys that you need, or repeat with --allow-overwrite"}
 	case errors.Is(err, kerr.MessageTooLarge):
 		return &failure{exitRefused, err, "raise the topic's max.message.bytes, and repeat the command"}
 	}

@@ -520,7 +520,9 @@ func testSalvageReplay(s *salvageSite, ids map[string]string) {
 
 	s.expect("salvage replay unmarked --execute --json", exitOK, `"produced": 1`)
 
-	s.expect("salvage replay compacted", exitOK, "overwrite newer values")
+	s.expect("salvage replay compacted --execute", exitRefused, "--allow-overwrite")
+	s.expect("salvage replay compacted --to copy", exitOK)
+	s.expect("salvage replay compacted --allow-overwrite", exitOK, "overwrite newer values")
 	s.expect("salvage replay evicted", exitNotFound, "loss was accepted", "were evicted")
 	s.expect("salvage replay --execute "+meta.OffsetsTopic, exitRefused, "ringlog group reset")
 	s.expect("salvage replay orders --execute --id "+ids["orders"]+" --to "+meta.OffsetsTopic, exitRefused)
@@ -567,7 +569,7 @@ func testSalvageMissingBroker(s *salvageSite, _ map[string]string) {
 	s.await("salvage replay late --execute", exitOK, "")
 	s.expectValues("consume late --until end", "x y")
 
-	s.expect("salvage replay compacted --execute", exitOK)
+	s.expect("salvage replay compacted --execute --allow-overwrite", exitOK)
 	s.expect("salvage drop damaged --execute "+meta.OffsetsTopic, exitOK)
 	s.await("cluster status", exitOK, "")
 	if kinds, _ := s.findings(); fmt.Sprint(kinds) != "[salvage-accepted salvage-evicted]" {

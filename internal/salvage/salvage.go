@@ -36,6 +36,7 @@ const (
 	ReasonRestoredSegment Reason = "restored-segment"     // its file was put back below the start of a rebuilt log
 	ReasonUnknown         Reason = "unknown"              // the entry's header was corrupt
 	ReasonUnreplicated    Reason = "unreplicated"         // a former leader acknowledged some with acks=1, and its successor lacks them; always Accepted
+	ReasonSuperseded      Reason = "superseded"           // compaction, a gap or an unclean election can explain why another copy differs; always Accepted
 )
 
 // Cause says why an entry was evicted. The values are stored.

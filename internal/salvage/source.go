@@ -179,18 +179,26 @@ func (h History) accountsFor(offset int64, epoch int32) bool {
 	if offset < h.Start || offset >= h.End {
 		return offset < h.Start
 	}
+	own, known := h.epochAt(offset)
+	return known && own == epoch && (h.ReusedFrom <= 0 || epoch < h.ReusedFrom)
+}
+
+func (h History) epochAt(offset int64) (epoch int32, known bool) {
 	for _, e := range slices.Backward(h.Epochs) {
 		if e.Start <= offset {
-			return e.Epoch == epoch && (h.ReusedFrom <= 0 || epoch < h.ReusedFrom)
+			return e.Epoch, offset < h.End
 		}
 	}
-	return false
+	return 0, false
 }
 
 // Divergence is the suffix of a Source that another log lacks, or holds under other leader epochs.
 type Divergence struct {
 	From      int64
 	LastEpoch int32
+	// Mislabeled says that the other log has an older epoch at the last batch. An election may have ignored that batch
+	// because a restored checkpoint hid its epoch. It is false if the open log knows the epoch.
+	Mislabeled bool
 }
 
 // Diverges compares the log with its successor. Logs that agree on the epoch of an offset agree on everything below it,
@@ -220,6 +228,8 @@ func (s *Source) Diverges(ctx context.Context, current History) (d Divergence, f
 		}
 		to = from
 	}
+	other, known := current.epochAt(last)
+	d.Mislabeled = known && other < d.LastEpoch && (s.open == nil || s.open.State.Epochs.Last() < d.LastEpoch)
 	d.From = max(d.From, current.Start)
 	return d, last >= d.From, nil
 }

@@ -494,17 +494,24 @@ func TestSeveralDisks(t *testing.T) {
 }
 
 func TestFixture(t *testing.T) {
-	r := newRig(t)
-	id := r.newLog(1, "1pq!2").add(1)
-	want := r.Report()
-	written, name := want.Entries[0].Directory, filepath.Base(want.Entries[0].Directory)
-	if *rewrite {
-		r.check(os.RemoveAll("testdata/v1"))
-		r.check(os.CopyFS(filepath.Join("testdata/v1", name), os.DirFS(written)))
+	for fixture, request := range map[string]Request{
+		"testdata/v1":           {From: 1},
+		"testdata/unreplicated": {From: 1, Reason: ReasonUnreplicated, Accepted: true},
+		"testdata/superseded":   {From: 1, Reason: ReasonSuperseded, Accepted: true},
+	} {
+		r := newRig(t)
+		id, err := r.newLog(1, "1pq!2").try(request)
+		r.check(err)
+		want := r.Report()
+		written, name := want.Entries[0].Directory, filepath.Base(want.Entries[0].Directory)
+		if *rewrite {
+			r.check(os.RemoveAll(fixture))
+			r.check(os.CopyFS(filepath.Join(fixture, name), os.DirFS(written)))
+		}
+		r.check(os.RemoveAll(written))
+		r.check(os.CopyFS(r.disks[0].Directory, os.DirFS(fixture)))
+		r.restart()
+		r.equal("report", r.Report(), want)
+		r.equal("content", r.content(id), "1! 2? 4")
 	}
-	r.check(os.RemoveAll(written))
-	r.check(os.CopyFS(r.disks[0].Directory, os.DirFS("testdata/v1")))
-	r.restart()
-	r.equal("report", r.Report(), want)
-	r.equal("content", r.content(id), "1! 2? 4")
 }

@@ -12,7 +12,8 @@ type salvageEntry struct {
 }
 
 // excuses is false for a former leader's acks=1 tail. Any failover can leave one, and it must have no committed record.
-func (e salvageEntry) excuses() bool { return e.Reason != "unreplicated" }
+// It is also false for superseded values: they report no divergence, and can span most of a healthy log.
+func (e salvageEntry) excuses() bool { return e.Reason != "unreplicated" && e.Reason != "superseded" }
 
 // noteListed records the losses that a list states. It returns the flag that selects the entries whose records count as
 // salvaged, or "" if none do.

@@ -63,6 +63,8 @@ type Withheld struct {
 	Reopens bool `json:"reopens,omitempty"`
 	// Doubted says that some of the logs are not known to have moved: the broker only cannot rule it out.
 	Doubted bool `json:"doubted,omitempty"`
+	// Restored says that Path is an older copy of the disk. Logs includes those that it lacks.
+	Restored bool `json:"restored,omitempty"`
 	// Copies is set instead of Path for one log that is on several disks. It has the directories other than the one that
 	// was last in use, or all if that is not recorded.
 	Copies []string `json:"copies,omitempty"`
@@ -93,6 +95,10 @@ func withheldLogs(b *Broker) (found []finding) {
 			}
 			continue
 		}
+		if w.Restored {
+			found = append(found, restoredDisk(b.ID, w))
+			continue
+		}
 		remedy := fmt.Sprintf("They last lived on a disk that was given up. List that disk again and restart. To serve these copies without the newer records, "+
 			"run `ringlog disk accept %s` on the broker's host and restart.", shellWord(w.Path))
 		accept, loss := run("disk", "accept", w.Path).On(b.ID), fmt.Sprintf("the records that only the other disk has, in %d log(s)", w.Logs)
@@ -112,6 +118,15 @@ func withheldLogs(b *Broker) (found []finding) {
 		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy, fixes})
 	}
 	return found
+}
+
+func restoredDisk(broker int32, w Withheld) finding {
+	loss := fmt.Sprintf("the records written to %d log(s) since the copy was made that no other replica has", w.Logs)
+	return finding{fmt.Sprintf("keeps %d log(s) on %s offline, because it is an older copy of the disk", w.Logs, w.Path),
+		fmt.Sprintf("Stop the broker, mount the right disk and start it. If that disk is lost, run `ringlog disk accept %s` on the broker's host and restart. "+
+			"That loses %s and uses their offsets again, so consumers that have read them may skip new records.", shellWord(w.Path), loss), []fix{
+			lossless("", do(features.ActionStop, broker), manual("mount the right disk at "+w.Path).On(broker), do(features.ActionStart, broker)),
+			lossy("that disk is lost", loss, run("disk", "accept", w.Path).On(broker), do(features.ActionRestart, broker))}}
 }
 
 func duplicateLog(broker int32, copies []string) finding {

@@ -28,6 +28,7 @@ const (
 var (
 	ErrOpenTransactions = errors.New("records of open transactions were left out")
 	ErrUnchecked        = errors.New("cannot check which records it has already")
+	ErrCompacted        = errors.New("the topic is compacted, so the records would overwrite newer values of their keys")
 )
 
 // Replay appends the records of entries to their partitions. The client must produce with acks=all.
@@ -37,6 +38,8 @@ type Replay struct {
 	Open OpenPolicy
 	// AllowDuplicates does not read the target first.
 	AllowDuplicates bool
+	// Overwrite allows a replay into the compacted topic that the records came from.
+	Overwrite bool
 	// Execute is false for a dry run, which counts the same.
 	Execute bool
 	// Patience is how long a request to a partition's leader is retried.
@@ -105,6 +108,9 @@ func (r *Replay) partition(ctx context.Context, client *kgo.Client, results []Re
 	}
 	if to == nil {
 		return len(results), nil
+	}
+	if to.Compacted && to.Original && !r.Overwrite {
+		return 0, ErrCompacted
 	}
 	r.warnAbout(results[0].Entry, v, to)
 	seen := recordSet{}

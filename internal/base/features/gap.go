@@ -55,7 +55,7 @@ func (u Unusable) String() string {
 		sentences = append(sentences, "Tiered storage has records there that cannot be used safely, because the log was compacted")
 	}
 	if u.Aborted {
-		sentences = append(sentences, "An earlier accept-gap aborted a transaction there. If a restored replica has compacted it as committed, the older values of its keys may be lost too")
+		sentences = append(sentences, "An earlier accept-gap aborted a transaction there. If a restored replica has compacted it as committed, the older values of its keys may be lost too. Those that another replica still has become salvage when that replica is refilled; see ringlog salvage list")
 	}
 	return strings.Join(sentences, ". ")
 }

@@ -1,0 +1,108 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+
+	"ringlog/engine"
+	"ringlog/meta"
+)
+
+// An older copy of a disk may be mounted by mistake. If the right disk may have records that no other broker has, the copy
+// is provisional until the operator accepts it: it keeps its old label, gets no new logs, and serves none. Even a replicated
+// log could become the only one with a record, which mounting the right disk would then lose.
+// The disk with the metadata cannot be left unused, so an older copy of that one fails the startup.
+
+// hasOlderMetadataDisk computes diskPlan.olderMetadata. Older releases, whose labels have no variableUse, leave any lead
+// after repeated crashes.
+func (m *diskMatch) hasOlderMetadataDisk() bool {
+	var unaccepted, proven bool
+	for i, p := range m.listed {
+		switch d := &m.plan.disks[i]; {
+		case !p.labelled() || p.accepted:
+		case d.metadata:
+			unaccepted = true
+		case d.lead >= provingLead && p.label.variables != variablesUnknown:
+			proven = true
+		}
+	}
+	return unaccepted && proven
+}
+
+// checkOlderMetadata lets a node use an older copy of its metadata disk only if other nodes have everything that it lacks.
+func (s *Server) checkOlderMetadata(image *meta.Image, replicas map[engine.LogID]int) error {
+	if !s.disks.olderMetadata {
+		return nil
+	}
+	if !s.hasOtherVoter(image) {
+		return s.olderMetadataError()
+	}
+	index := slices.IndexFunc(s.disks.disks, func(d plannedDisk) bool { return d.metadata })
+	for id, count := range replicas {
+		if count == 1 && s.mayBelongOn(id, index) {
+			return s.olderMetadataError()
+		}
+	}
+	s.disks.olderMetadata = false
+	if err := s.recordDisks(); !errors.Is(err, syscall.ENOSPC) {
+		return err
+	}
+	return nil
+}
+
+func (s *Server) olderMetadataError() error {
+	path := absolute(s.config.DataDir)
+	return fmt.Errorf("server: cannot use %s, because the other disks were used with newer metadata: %w", path, needsAccept(errRejected, path))
+}
+
+// findProvisionalDisks marks those disks and withholds the logs without another replica that they lack.
+func (s *Server) findProvisionalDisks(replicas map[engine.LogID]int) {
+	for i, status := range s.engine.Disks() {
+		d := &s.disks.disks[i]
+		if !d.restored || d.accepted {
+			continue
+		}
+		for id, count := range replicas {
+			if count > 1 || !s.mayBelongOn(id, i) {
+				continue
+			}
+			d.provisional = true
+			if _, found := s.engine.DiskOf(id); !found && status.Err == nil { // settleLocations withholds the others
+				s.withhold(id, i, true)
+			}
+		}
+		if d.provisional {
+			s.engine.CordonUntilClose(i)
+		}
+	}
+}
+
+// mayBelongOn reports whether a log is on the disk with that index, or may have been there in the last run.
+func (s *Server) mayBelongOn(id engine.LogID, index int) bool {
+	at, found := s.engine.DiskOf(id)
+	last, recorded := s.disks.locations.all[id]
+	return found && at == index || last.disk == s.disks.disks[index].id || !found && !recorded
+}
+
+func (s *Server) hasProvisionalDisk() bool {
+	if s.disks == nil {
+		return false
+	}
+	for i := range s.disks.disks { // by index, because a returning disk changes other fields
+		if s.disks.disks[i].provisional {
+			return true
+		}
+	}
+	return false
+}
+
+// withholdReason is the error text for a log that is withheld on the disk.
+func (d *plannedDisk) withholdReason() string {
+	cause := "a disk that is missing may have a newer copy"
+	if d.provisional {
+		cause = "that directory is an older copy of the disk"
+	}
+	return fmt.Sprintf("the log in %s may be outdated: %s; run ringlog cluster status", d.path, cause)
+}
