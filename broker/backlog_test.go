@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ringlog/broker"
@@ -111,4 +112,27 @@ func TestFailedRemovalReportIsRepeated(t *testing.T) {
 	eventually(t, "the report has failed", func() bool { return len(log) > 0 && strings.Contains(<-log, "cannot report removed logs") })
 	controller.Fail(nil)
 	eventually(t, "the tombstone is gone", func() bool { return len(b.Image().Tombstones()) == 0 })
+}
+
+// slowCreation is an engine that creates no log before until, and then takes a millisecond for each.
+type slowCreation struct {
+	*brokertest.Engine
+	until time.Time
+}
+
+func (e slowCreation) Create(ctx context.Context, spec engine.LogSpec) (*engine.Log, error) {
+	time.Sleep(max(time.Until(e.until), time.Millisecond))
+	return e.Engine.Create(ctx, spec)
+}
+
+func TestCreationOnASlowDiskWaitsForEveryLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := brokertest.Start(t, slowCreation{brokertest.NewEngine(), time.Now().Add(4500 * time.Millisecond)}, brokertest.Options{})
+		id := brokertest.CreateTopic(t, b, "wide", 400, nil).ID
+		for partition := range int32(400) {
+			if _, err := b.MirrorLog(id, partition, 0); errors.Is(err, broker.ErrNotLeader) {
+				t.Fatalf("partition %d: %v", partition, err)
+			}
+		}
+	})
 }

@@ -249,7 +249,7 @@ func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.T
 // for the replicas of internal topics themselves.
 func (b *Broker) awaitsLogs(image *meta.Image, id meta.TopicID) bool {
 	topic, ok := image.TopicByID(id)
-	if served, err := b.TopicByID(id); err == nil && slices.ContainsFunc(served.logs, func(at partitionLog) bool { return at.late }) {
+	if served, err := b.TopicByID(id); err == nil && slices.ContainsFunc(served.logs, func(at partitionLog) bool { return at.late || at.deferred }) {
 		return true
 	}
 	if !ok || topic.Internal || b.options.Cluster == nil {
