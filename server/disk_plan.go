@@ -37,6 +37,8 @@ type diskPlan struct {
 	givenUp, drained []diskRecord
 	// olderMetadata says that the disk with the metadata is an older copy, which the operator has not accepted.
 	olderMetadata bool
+	// acceptMetadataOn is the disk on which to accept it: its own, or another if it has no label. It may be empty.
+	acceptMetadataOn string
 }
 
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on
@@ -74,7 +76,7 @@ func planDisks(id identity, metadataDir string, listed []probe, former func(path
 		}
 		m.plan.disks[i].isNew = true
 	}
-	m.plan.olderMetadata = m.hasOlderMetadataDisk()
+	m.findOlderMetadata()
 	return m.plan, nil
 }
 
@@ -85,6 +87,8 @@ type diskMatch struct {
 	open        []bool       // listed directories that are not identified yet
 	missing     []diskRecord // disks on record that are not found yet
 	plan        diskPlan
+	// unlistedProof says that a disk that is not listed was used with newer metadata.
+	unlistedProof bool
 }
 
 func (m *diskMatch) take(at int) diskRecord {
@@ -139,6 +143,10 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	d.id, d.run = p.label.id, p.label.run
 	if at := m.find(d.id); at < 0 {
 		d.unknown = true
+		// Metadata that has never listed a disk cannot have given this one up.
+		if m.owner.formatted && m.owner.disks == "" {
+			d.lead = d.run
+		}
 	} else {
 		r := m.take(at)
 		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
@@ -203,9 +211,13 @@ var errUnlisted = errors.New("it holds logs but is not in log.dirs: list it agai
 func (m *diskMatch) unlisted(r diskRecord, p probe) {
 	// A first directory without a label is identified by its ringlog.properties.
 	there := p.label != nil && p.label.id == r.id || p.label == nil && p.identity && r.id == m.owner.directoryID
+	offline := plannedDisk{diskRecord: r, err: errUnlisted}
+	if there && p.provesOlderList(r.run) {
+		m.unlistedProof, offline.run, offline.lead = true, p.label.run, p.label.run-r.run
+	}
 	switch {
 	case there && p.logs:
-		m.plan.disks = append(m.plan.disks, plannedDisk{diskRecord: r, err: errUnlisted})
+		m.plan.disks = append(m.plan.disks, offline)
 		return
 	case there && p.logsDir:
 		m.plan.drained = append(m.plan.drained, r)

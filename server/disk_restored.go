@@ -15,24 +15,43 @@ import (
 // log could become the only one with a record, which mounting the right disk would then lose.
 // The disk with the metadata cannot be left unused, so an older copy of that one fails the startup.
 
-// hasOlderMetadataDisk computes diskPlan.olderMetadata. Older releases, whose labels have no variableUse, leave any lead
-// after repeated crashes.
-func (m *diskMatch) hasOlderMetadataDisk() bool {
-	var unaccepted, proven bool
+// provesOlderList reports whether the label was used with a newer list than one with that run. Older releases, whose labels
+// have no variableUse, leave any lead after repeated crashes.
+func (p probe) provesOlderList(run uint64) bool {
+	return p.labelled() && p.label.variables != variablesUnknown && p.label.run >= run+provingLead
+}
+
+// findOlderMetadata sets diskPlan.olderMetadata and acceptMetadataOn.
+func (m *diskMatch) findOlderMetadata() {
+	proven, accepted, target := m.unlistedProof, false, -1
 	for i, p := range m.listed {
-		switch d := &m.plan.disks[i]; {
-		case !p.labelled() || p.accepted:
-		case d.metadata:
-			unaccepted = true
-		case d.lead >= provingLead && p.label.variables != variablesUnknown:
-			proven = true
+		d := &m.plan.disks[i]
+		if p.labelled() && (d.metadata || target < 0) {
+			target = i
+		}
+		if !d.metadata && p.provesOlderList(d.run-d.lead) {
+			proven, accepted = true, accepted || p.accepted
 		}
 	}
-	return unaccepted && proven
+	if target >= 0 {
+		m.plan.acceptMetadataOn, accepted = m.listed[target].path, accepted || m.listed[target].accepted
+	}
+	m.plan.olderMetadata = proven && !accepted
+}
+
+// soleLogs returns the logs of this broker that may have committed records which no other replica has.
+func (s *Server) soleLogs(image *meta.Image) (sole []engine.LogID) {
+	other := func(broker int32) bool { return broker != s.config.nodeID }
+	for _, p := range image.Partitions() {
+		if log, hosted := p.Log(s.config.nodeID); hosted && !slices.ContainsFunc(p.ISR, other) && !slices.ContainsFunc(p.ELR, other) {
+			sole = append(sole, engine.LogID(log.ID))
+		}
+	}
+	return sole
 }
 
 // checkOlderMetadata lets a node use an older copy of its metadata disk only if other nodes have everything that it lacks.
-func (s *Server) checkOlderMetadata(image *meta.Image, replicas map[engine.LogID]int) error {
+func (s *Server) checkOlderMetadata(image *meta.Image) error {
 	if !s.disks.olderMetadata {
 		return nil
 	}
@@ -40,10 +59,8 @@ func (s *Server) checkOlderMetadata(image *meta.Image, replicas map[engine.LogID
 		return s.olderMetadataError()
 	}
 	index := slices.IndexFunc(s.disks.disks, func(d plannedDisk) bool { return d.metadata })
-	for id, count := range replicas {
-		if count == 1 && s.mayBelongOn(id, index) {
-			return s.olderMetadataError()
-		}
+	if index >= 0 && slices.ContainsFunc(s.soleLogs(image), func(id engine.LogID) bool { return s.mayBelongOn(id, index) }) {
+		return s.olderMetadataError()
 	}
 	s.disks.olderMetadata = false
 	if err := s.recordDisks(); !errors.Is(err, syscall.ENOSPC) {
@@ -53,19 +70,22 @@ func (s *Server) checkOlderMetadata(image *meta.Image, replicas map[engine.LogID
 }
 
 func (s *Server) olderMetadataError() error {
-	path := absolute(s.config.DataDir)
-	return fmt.Errorf("server: cannot use %s, because the other disks were used with newer metadata: %w", path, needsAccept(errRejected, path))
+	remedy := needsAccept(errRejected, s.disks.acceptMetadataOn)
+	if s.disks.acceptMetadataOn == "" {
+		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", errRejected)
+	}
+	return fmt.Errorf("server: cannot use %s, because the other disks were used with newer metadata: %w", absolute(s.config.DataDir), remedy)
 }
 
-// findProvisionalDisks marks those disks and withholds the logs without another replica that they lack.
-func (s *Server) findProvisionalDisks(replicas map[engine.LogID]int) {
+// findProvisionalDisks marks those disks and withholds the soleLogs that they lack.
+func (s *Server) findProvisionalDisks(image *meta.Image) {
 	for i, status := range s.engine.Disks() {
 		d := &s.disks.disks[i]
 		if !d.restored || d.accepted {
 			continue
 		}
-		for id, count := range replicas {
-			if count > 1 || !s.mayBelongOn(id, i) {
+		for _, id := range s.soleLogs(image) {
+			if !s.mayBelongOn(id, i) {
 				continue
 			}
 			d.provisional = true

@@ -70,19 +70,42 @@ func expectNoStartup(t *testing.T, settings, want string) {
 }
 
 func TestOlderCopyOfTheMetadataDiskIsRejected(t *testing.T) {
+	const two, separate = "log.dirs=a,b", "log.dirs=a,b metadata.log.dir=m"
+	for name, c := range map[string]struct{ first, dirs, metadata, acceptOn string }{
+		"with logs":                    {two, two, "a", "a"},
+		"separate":                     {separate, separate, "m", "a"},
+		"from before a disk was added": {"log.dirs=a", two, "a", "b"},
+	} {
+		for remedy, accept := range map[string]bool{"mount": false, "accept": true} {
+			t.Run(name+"/"+remedy, func(t *testing.T) {
+				n := newMovingNode(t, c.first)
+				mountRight := mountOlderCopy(t, c.metadata, c.dirs)
+				for _, settings := range []string{c.dirs, separate, c.dirs} {
+					expectNoStartup(t, settings, "ringlog disk accept "+absolute(c.acceptOn))
+				}
+				if accept {
+					mustSucceed(t, AcceptDiskCopies(c.acceptOn))
+				} else {
+					mountRight()
+				}
+				for range 2 {
+					n.expectIn(c.metadata, c.dirs)
+				}
+			})
+		}
+	}
+}
+
+func TestUnlistedDiskExposesOlderMetadata(t *testing.T) {
 	const dirs = "log.dirs=a,b"
 	n := newMovingNode(t, dirs)
-	mountRight := mountOlderCopy(t, "a", dirs)
-	for _, settings := range []string{dirs, dirs + " metadata.log.dir=m", dirs} {
-		expectNoStartup(t, settings, "ringlog disk accept "+absolute("a"))
-	}
-	mountRight()
-	n.expectIn("a", dirs)
 	mountOlderCopy(t, "a", dirs)
+	expectNoStartup(t, "log.dirs=a", "ringlog disk accept "+absolute("a"))
 	mustSucceed(t, AcceptDiskCopies("a"))
 	for range 2 {
-		n.expectIn("a", dirs)
+		_ = start(t, disksConfig(t, "log.dirs=a")).Shutdown(t.Context()) // it may report the offline disk
 	}
+	n.expectIn("a", dirs)
 }
 
 func TestOlderCopyGetsNoMetadataAndNoLabel(t *testing.T) {

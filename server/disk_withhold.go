@@ -106,7 +106,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		witnessed = max(witnessed, witnessedIndex(text))
 	}
 	replicas := s.replicaCounts(image)
-	if err := s.checkOlderMetadata(image, replicas); err != nil {
+	if err := s.checkOlderMetadata(image); err != nil {
 		return err
 	}
 	missed := witnessed < image.LastDiskMove(s.config.nodeID)
@@ -123,7 +123,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 		s.forgetRemovedLogs(replicas)
 	}
 	t.unwitnessed = added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere))
-	s.findProvisionalDisks(replicas)
+	s.findProvisionalDisks(image)
 	s.settleLocations(replicas, offline, t.unwitnessed)
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {

@@ -89,3 +89,32 @@ func TestOlderCopyOfADiskInACluster(t *testing.T) {
 		})
 	}
 }
+
+func TestOlderCopyOfTheLastInSyncReplica(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "ringlog.disk.free.min.bytes=0")
+	n, follower := s.Nodes[0], s.Nodes[1]
+	disk := n.DataDir + "b"
+	setDisks(n, n.DataDir, disk)
+	must(t, s.Start(t.Context()))
+	swap := func(out, in string) { must(t, errors.Join(os.Rename(disk, disk+out), os.Rename(disk+in, disk))) }
+	s.createOn("orders", n.ID, follower.ID)
+	s.fill("orders", 10, 1)
+	s.run(fmt.Sprintf("disk move orders --to %s --broker %d", disk, n.ID), "")
+	must(t, errors.Join(n.Stop(), os.CopyFS(disk+".older", os.DirFS(disk)), n.Start(t.Context())))
+	s.eventually("cluster status", "is healthy")
+	must(t, follower.Stop())
+	s.fill("orders", 10, 1)
+	must(t, errors.Join(n.Stop(), follower.Start(t.Context())))
+
+	swap(".right", ".older")
+	for range 2 {
+		must(t, n.Start(t.Context()))
+		s.awaitRemedy("logs-withheld", "mount the right disk")
+		must(t, n.Stop())
+	}
+	swap(".older", ".right")
+	must(t, n.Start(t.Context()))
+	s.eventually("cluster status", "is healthy")
+	s.expectRecords("orders", 20)
+}
