@@ -44,7 +44,7 @@ type diskPlan struct {
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on
 // record. An empty directory is a new disk only if no disk on record can be missing from it.
 func planDisks(id identity, metadataDir string, listed []probe, former func(paths []string) []probe) (diskPlan, error) {
-	m := diskMatch{owner: id, metadataDir: absolute(metadataDir), missing: id.diskRecords(metadataDir), listed: listed, open: make([]bool, len(listed))}
+	m := diskMatch{owner: id, metadataDir: absolute(metadataDir), missing: id.diskRecords(metadataDir), listed: listed, open: make([]bool, len(listed)), read: former}
 	m.plan.disks = make([]plannedDisk, len(listed))
 	metadata := realPath(metadataDir)
 	for i := range listed {
@@ -84,6 +84,7 @@ type diskMatch struct {
 	owner       identity
 	metadataDir string
 	listed      []probe
+	read        func(paths []string) []probe
 	open        []bool       // listed directories that are not identified yet
 	missing     []diskRecord // disks on record that are not found yet
 	plan        diskPlan
@@ -212,7 +213,7 @@ func (m *diskMatch) unlisted(r diskRecord, p probe) {
 	// A first directory without a label is identified by its ringlog.properties.
 	there := p.label != nil && p.label.id == r.id || p.label == nil && p.identity && r.id == m.owner.directoryID
 	offline := plannedDisk{diskRecord: r, err: errUnlisted}
-	if there && p.provesOlderList(r.run) {
+	if there && m.provesOlderList(p, r.run) {
 		m.unlistedProof, offline.run, offline.lead = true, p.label.run, p.label.run-r.run
 	}
 	switch {

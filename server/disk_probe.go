@@ -26,6 +26,8 @@ type probe struct {
 	markedAt int64  // when that was written, in Unix nanoseconds
 	accepted bool   // it has a ringlog.accept
 	rejected bool   // it has a ringlog.rejected
+	// unfinished says that the last write of its ringlog.properties has failed or was interrupted.
+	unfinished bool
 	// labelledAt is when the label was written, in Unix nanoseconds.
 	labelledAt int64
 	logsDir    bool // it has the engine's directory
@@ -81,6 +83,9 @@ func probeDirectory(path string) (probe, error) {
 				return p, err
 			}
 			p.replace = true
+			continue
+		case name == propertiesName+".new":
+			p.unfinished = true
 			continue
 		case harmless(name), name == labelName+".new", name == incomingName:
 			continue

@@ -15,10 +15,18 @@ import (
 // log could become the only one with a record, which mounting the right disk would then lose.
 // The disk with the metadata cannot be left unused, so an older copy of that one fails the startup.
 
-// provesOlderList reports whether the label was used with a newer list than one with that run. Older releases, whose labels
-// have no variableUse, leave any lead after repeated crashes.
-func (p probe) provesOlderList(run uint64) bool {
-	return p.labelled() && p.label.variables != variablesUnknown && p.label.run >= run+provingLead
+// provesOlderList reports whether the disk p was used with a newer list than one that has that run for it.
+func (m *diskMatch) provesOlderList(p probe, run uint64) bool {
+	if !p.labelled() || p.label.run < run+provingLead {
+		return false
+	}
+	// Older releases, whose labels have no variableUse, add to the lead each time that they fail to write the list.
+	return p.label.variables != variablesUnknown || !m.listWasNotWritten()
+}
+
+// listWasNotWritten reports whether the metadata directory has traces of a crash or a full disk before the list was written.
+func (m *diskMatch) listWasNotWritten() bool {
+	return slices.ContainsFunc(m.plan.disks, func(d plannedDisk) bool { return d.metadata && d.ahead }) || m.read([]string{m.metadataDir})[0].unfinished
 }
 
 // findOlderMetadata sets diskPlan.olderMetadata and acceptMetadataOn.
@@ -29,7 +37,7 @@ func (m *diskMatch) findOlderMetadata() {
 		if p.labelled() && (d.metadata || target < 0) {
 			target = i
 		}
-		if !d.metadata && p.provesOlderList(d.run-d.lead) {
+		if !d.metadata && m.provesOlderList(p, d.run-d.lead) {
 			proven, accepted = true, accepted || p.accepted
 		}
 	}

@@ -96,6 +96,20 @@ func TestOlderCopyOfTheMetadataDiskIsRejected(t *testing.T) {
 	}
 }
 
+func advanceAsOlderRelease(t *testing.T, dirs ...string) {
+	for _, p := range probeAll(dirs) {
+		p.label.run, p.label.variables = p.label.run+provingLead, variablesUnknown
+		mustSucceed(t, replaceFile(p.path, labelName, p.label.text()))
+	}
+}
+
+func TestLabelOfAnOlderReleaseExposesOlderMetadata(t *testing.T) {
+	const dirs = "log.dirs=a,b"
+	newMovingNode(t, dirs)
+	advanceAsOlderRelease(t, "b")
+	expectNoStartup(t, dirs, "ringlog disk accept "+absolute("a"))
+}
+
 func TestUnlistedDiskExposesOlderMetadata(t *testing.T) {
 	const dirs = "log.dirs=a,b"
 	n := newMovingNode(t, dirs)
@@ -186,10 +200,12 @@ func TestDiskIsNotTakenForAnOlderCopy(t *testing.T) {
 		"crash after its label":   runUnrecorded,
 		"crashes before the list": failBeforeList,
 		"crashes of an older release": func(t *testing.T) {
-			label := probeAll([]string{"b"})[0].label
-			label.run, label.variables = label.run+5, variablesUnknown
-			mustSucceed(t, replaceFile("b", labelName, label.text()))
+			advanceAsOlderRelease(t, "a", "b")
 			failBeforeList(t)
+		},
+		"full disk of an older release": func(t *testing.T) {
+			advanceAsOlderRelease(t, "b")
+			mustSucceed(t, os.WriteFile("a/"+propertiesName+".new", nil, 0o600))
 		},
 		"unwritable list": func(t *testing.T) {
 			s := start(t, disksConfig(t, dirs))
