@@ -114,14 +114,14 @@ func TestFailedRemovalReportIsRepeated(t *testing.T) {
 	eventually(t, "the tombstone is gone", func() bool { return len(b.Image().Tombstones()) == 0 })
 }
 
-// slowCreation is an engine that creates no log before until, and then takes a millisecond for each.
+// slowCreation is an engine that creates no log before until.
 type slowCreation struct {
 	*brokertest.Engine
 	until time.Time
 }
 
 func (e slowCreation) Create(ctx context.Context, spec engine.LogSpec) (*engine.Log, error) {
-	time.Sleep(max(time.Until(e.until), time.Millisecond))
+	<-time.After(time.Until(e.until)) // simulated time
 	return e.Engine.Create(ctx, spec)
 }
 
@@ -129,7 +129,7 @@ func TestCreationOnASlowDiskWaitsForEveryLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := brokertest.Start(t, slowCreation{brokertest.NewEngine(), time.Now().Add(4500 * time.Millisecond)}, brokertest.Options{})
 		id := brokertest.CreateTopic(t, b, "wide", 400, nil).ID
-		for partition := range int32(400) {
+		for partition := int32(399); partition >= 0; partition-- {
 			if _, err := b.MirrorLog(id, partition, 0); errors.Is(err, broker.ErrNotLeader) {
 				t.Fatalf("partition %d: %v", partition, err)
 			}

@@ -12,6 +12,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
+	"ringlog/internal/salvage"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/record"
@@ -107,8 +108,10 @@ type rangeFetcher struct {
 	plan      repair.Plan
 	// rejected collects the offsets for which a source has supplied other records or corrupt ones.
 	rejected map[int32]repair.Ranges
-	// guard reads segments, so it is nil until a source has responded.
+	// guard reads whole segments, so it is nil until a source has responded for a defect that may have intact batches.
 	guard *overwriteGuard
+	// unguarded is the last defect that was found to have none.
+	unguarded engine.OffsetRange
 }
 
 func (f *rangeFetcher) target(defect engine.Defect, offset, to int64) repair.Target {
@@ -151,7 +154,11 @@ func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engin
 // fetchGuarded implements engine.Patch.Fetch.
 func (f *rangeFetcher) fetchGuarded(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 	got, err := f.fetch(ctx, defect, offset)
-	if err == nil && f.guard == nil {
+	if log := f.damaged.log; err == nil && f.guard == nil {
+		if f.unguarded == defect.OffsetRange || salvage.LacksBatches(f.broker.logDirectory(log.Disk(), log.ID().String()), defect) {
+			f.unguarded = defect.OffsetRange
+			return got, nil
+		}
 		f.guard, err = f.broker.guardOverwrites(ctx, f.damaged, f.plan.Available)
 	}
 	if err == nil {

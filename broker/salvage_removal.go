@@ -216,7 +216,7 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 		if err != nil {
 			return err
 		}
-		if err := g.withBackoff(image, s, func() error { return b.setAsideDifferences(ctx, s, c.disk, source, open, agreed) }); err != nil {
+		if err := g.withBackoff(image, s, func() error { return b.setAsideDifferences(ctx, s, c.disk, source, agreed) }); err != nil {
 			return err
 		}
 	}

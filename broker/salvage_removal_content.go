@@ -84,8 +84,11 @@ func (d difference) reason(unexplained salvage.Reason) salvage.Reason {
 	return unexplained
 }
 
-// comparisonBackoff is the pause after a failed comparison, as a multiple of its duration.
-const comparisonBackoff = 10
+// The pause after a failed comparison is comparisonBackoff times its duration, up to comparisonPauseMax.
+const (
+	comparisonBackoff  = 10
+	comparisonPauseMax = 30 * time.Minute
+)
 
 // failedComparison stands until retryAt, a new leader epoch, or the end of an upgrade.
 type failedComparison struct {
@@ -108,7 +111,7 @@ func (g *removalGuard) withBackoff(image *meta.Image, s *suspect, compare func()
 	if err != nil {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.failed[s.log] = failedComparison{err, time.Now().Add(comparisonBackoff * time.Since(began)), s.partition.LeaderEpoch, finalized}
+		g.failed[s.log] = failedComparison{err, time.Now().Add(min(comparisonBackoff*time.Since(began), comparisonPauseMax)), s.partition.LeaderEpoch, finalized}
 	}
 	return err
 }
@@ -117,20 +120,17 @@ func (g *removalGuard) withBackoff(image *meta.Image, s *suspect, compare func()
 const differencesMax = 16
 
 // setAsideDifferences keeps what the leader lacks of a removed log below the offset to, where their epochs agree.
-func (b *Broker) setAsideDifferences(ctx context.Context, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog, to int64) error {
+func (b *Broker) setAsideDifferences(ctx context.Context, s *suspect, disk int, source *salvage.Source, to int64) error {
 	found, err := s.olderValues(ctx, source, b.leaderBatches(ctx, s), to)
 	if err != nil {
 		return err
 	}
-	// The whole log is read, because a closed or reopened one does not know what was quarantined.
-	if open == nil || open.State.Err != nil || open.State.Unreadable > 0 || s.origin.Standing != meta.StandingInSync {
-		mislabeled, err := s.mislabeled(ctx, source, b.leaderBatches(ctx, s), to)
-		if err != nil {
-			return err
-		}
-		found = append(found, mislabeled...)
+	// The whole log is read, even if it was in sync: the engine notices a mislabeled batch only when it reads it.
+	mislabeled, err := s.mislabeled(ctx, source, b.leaderBatches(ctx, s), to)
+	if err != nil {
+		return err
 	}
-	for _, d := range found {
+	for _, d := range append(found, mislabeled...) {
 		if image := b.Image(); !image.Finalized(meta.FeatureSalvage) {
 			return fmt.Errorf("the leader has other records at offset %d: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 		}

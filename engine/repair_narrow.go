@@ -24,10 +24,14 @@ type Defect struct {
 	Epochs Epochs
 	// Guess says which other epochs a patch may have.
 	Guess EpochGuess
+	// File names the segment in the log's directory. The range should be at its bytes from Position to End.
+	File          string
+	Position, End int64
 }
 
 func (l *Log) defect(d damage) Defect {
-	return Defect{OffsetRange{d.from.offset, d.to.offset}, d.header, slices.Clone(l.epochs), l.epochGuess(d)}
+	return Defect{OffsetRange{d.from.offset, d.to.offset}, d.header, slices.Clone(l.epochs), l.epochGuess(d),
+		d.file.Name(segment.LogSuffix), d.from.position, d.to.position}
 }
 
 // Narrow reads the quarantined ranges again, and releases the batches in them that are intact, including those of a

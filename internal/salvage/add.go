@@ -19,7 +19,7 @@ type Request struct {
 	From      int64
 	Reason    Reason
 	// Accepted says that the operator accepted the loss. Records that find no room are then recorded as evicted,
-	// unless they are all that a Final log has, or only presumed uncommitted.
+	// unless they are all that a Final log has, or only presumed expired, uncommitted or superseded.
 	Accepted bool
 	// Final says that the whole log is deleted next, so that the entry can share its files and needs no room.
 	Final bool
@@ -58,7 +58,8 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	})
 	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
 	whole := request.Final && from == source.start
-	if request.Accepted && !whole && request.Reason != ReasonRetention && request.Reason != ReasonUncommitted && errors.Is(err, ErrNoRoom) {
+	presumed := request.Reason == ReasonRetention || request.Reason == ReasonUncommitted || request.Reason == ReasonSuperseded
+	if request.Accepted && !whole && !presumed && errors.Is(err, ErrNoRoom) {
 		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
 			h.Cause = CauseSize
 		}

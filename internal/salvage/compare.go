@@ -2,6 +2,8 @@ package salvage
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"ringlog/engine"
@@ -62,4 +64,31 @@ func (s *Source) EachData(ctx context.Context, ranges []engine.OffsetRange, visi
 		ranges = ranges[n:]
 	}
 	return nil
+}
+
+// LacksBatches reports whether a defect of the log in directory provably has no intact batch. Unlike EachData it usually
+// reads only the defect. A restored file may have other positions, so the base offsets at both ends must confirm them.
+func LacksBatches(directory string, d engine.Defect) bool {
+	file, err := os.Open(filepath.Join(directory, d.File))
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return false
+	}
+	s := scanner{file: file, size: info.Size(), searchEnd: d.End}
+	begins := func(position, offset int64) bool {
+		header := s.view(position, record.HeaderBytes)
+		return header != nil && record.Batch(header).BaseOffset() == offset
+	}
+	if d.Position > 0 && !begins(d.Position, d.From) {
+		return false
+	}
+	if !begins(d.End, d.To) {
+		s.searchEnd = s.size
+	}
+	_, batch := s.search(d.Position, d.From, d.To)
+	return batch == nil && s.err == nil
 }

@@ -196,7 +196,7 @@ func (h History) epochAt(offset int64) (epoch int32, known bool) {
 type Divergence struct {
 	From      int64
 	LastEpoch int32
-	// Mislabeled says that the other log has an older epoch at the last batch. An election may have ignored that batch
+	// Mislabeled says that the other log has an epoch below LastEpoch at From. An election may have ignored the suffix
 	// because a restored checkpoint hid its epoch. It is false if the open log knows the epoch.
 	Mislabeled bool
 }
@@ -228,8 +228,8 @@ func (s *Source) Diverges(ctx context.Context, current History) (d Divergence, f
 		}
 		to = from
 	}
-	other, known := current.epochAt(last)
-	d.Mislabeled = known && other < d.LastEpoch && (s.open == nil || s.open.State.Epochs.Last() < d.LastEpoch)
 	d.From = max(d.From, current.Start)
+	other, known := current.epochAt(d.From)
+	d.Mislabeled = known && other < d.LastEpoch && (s.open == nil || s.open.State.Epochs.Last() < d.LastEpoch)
 	return d, last >= d.From, nil
 }

@@ -388,7 +388,7 @@ func TestNoRoomFailsUnlessAccepted(t *testing.T) {
 		r := newRig(t)
 		l := r.newLog(1, "11 11")
 		restrict(r)
-		for _, request := range []Request{{}, {Accepted: true, Reason: ReasonUncommitted}} {
+		for _, request := range []Request{{}, {Accepted: true, Reason: ReasonUncommitted}, {Accepted: true, Reason: ReasonSuperseded}} {
 			if _, err := l.try(request); !errors.Is(err, ErrNoRoom) || r.names(0) != nil {
 				t.Fatalf("%s, %+v: %v, left %v", cause, request, err, r.names(0))
 			}
@@ -412,7 +412,9 @@ func TestWholeLogIsNotEvictedUnseen(t *testing.T) {
 	r.check(err)
 	_, err = r.newLog(2, "11 11").try(Request{Accepted: true, Final: true, From: 1})
 	r.check(err)
-	r.equal("a whole log and a suffix", r.state(), "1 2:size")
+	_, err = r.newLog(3, "11 11").try(Request{Accepted: true, Final: true, From: 1, Reason: ReasonSuperseded})
+	r.check(err)
+	r.equal("a whole log, older values and a suffix", r.state(), "1 3 2:size")
 }
 
 func TestRemovedLogWithoutRoomGivesWayToWrites(t *testing.T) {

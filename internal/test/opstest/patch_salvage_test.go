@@ -78,3 +78,20 @@ func TestAcceptGapSetsAsideIntactBatchesThatItPatches(t *testing.T) {
 	s.run("salvage list", "divergence")
 	s.expectEqualReplicas("orders")
 }
+
+func TestReassignmentSetsAsideAMislabeledBatchThatWasNeverRead(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	first, second, leaving := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+	s.produceBatches(s.client(), "orders", 40, 10_000)
+	must(t, s.AwaitInSync(t.Context()))
+	must(t, leaving.Stop())
+	for _, b := range storedBatches(t, segmentFiles(t, "orders", leaving.DataDir))[3:5] { // startup reads only the last segment
+		b.mislabel(t, 77, true)
+	}
+	must(t, leaving.Start(t.Context()))
+	must(t, s.AwaitInSync(t.Context()))
+	s.assign("orders", first.ID, second.ID)
+	s.eventually("salvage list", "removed-replica")
+}
