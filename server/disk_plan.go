@@ -39,6 +39,8 @@ type diskPlan struct {
 	olderMetadata bool
 	// acceptMetadataOn is the disk on which to accept it: its own, or another if it has no label. It may be empty.
 	acceptMetadataOn string
+	// olderRelease says that an older release has written the label that shows it.
+	olderRelease bool
 }
 
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on

@@ -34,12 +34,17 @@ func (m *diskMatch) findOlderMetadata() {
 	proven, accepted, target := m.unlistedProof, false, -1
 	for i, p := range m.listed {
 		d := &m.plan.disks[i]
-		if p.labelled() && (d.metadata || target < 0) {
+		// The mark would also accept another disk that is an older copy itself.
+		if p.labelled() && (d.metadata || target < 0 && d.lead >= provingLead && !p.rejected) {
 			target = i
 		}
 		if !d.metadata && m.provesOlderList(p, d.run-d.lead) {
 			proven, accepted = true, accepted || p.accepted
+			m.plan.olderRelease = p.label.variables == variablesUnknown
 		}
+	}
+	if target < 0 { // only rejected or unlisted disks have the proof
+		target = slices.IndexFunc(m.listed, func(p probe) bool { return p.rejected && p.labelled() })
 	}
 	if target >= 0 {
 		m.plan.acceptMetadataOn, accepted = m.listed[target].path, accepted || m.listed[target].accepted
@@ -81,6 +86,9 @@ func (s *Server) olderMetadataError() error {
 	remedy := needsAccept(errRejected, s.disks.acceptMetadataOn)
 	if s.disks.acceptMetadataOn == "" {
 		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", errRejected)
+	}
+	if s.disks.olderRelease {
+		remedy = fmt.Errorf("%w. If nothing was restored, the previous release could not write to that directory, and accepting loses nothing", remedy)
 	}
 	return fmt.Errorf("server: cannot use %s, because the other disks were used with newer metadata: %w", absolute(s.config.DataDir), remedy)
 }

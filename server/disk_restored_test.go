@@ -108,6 +108,21 @@ func TestLabelOfAnOlderReleaseExposesOlderMetadata(t *testing.T) {
 	newMovingNode(t, dirs)
 	advanceAsOlderRelease(t, "b")
 	expectNoStartup(t, dirs, "ringlog disk accept "+absolute("a"))
+	expectNoStartup(t, dirs, "If nothing was restored")
+}
+
+func TestAcceptingOlderMetadataAcceptsNoOlderDisk(t *testing.T) {
+	const dirs = "log.dirs=a,b metadata.log.dir=m"
+	newMovingNode(t, dirs)
+	restore := backUp(t, "a")
+	stop(t, start(t, disksConfig(t, dirs)))
+	mountOlderCopy(t, "m", dirs)
+	restore()
+	expectNoStartup(t, dirs, "ringlog disk accept "+absolute("b"))
+	mustSucceed(t, AcceptDiskCopies("b"))
+	if w := start(t, disksConfig(t, dirs)).healthFacts().Withheld; len(w) != 1 || w[0].Path != absolute("a") {
+		t.Errorf("status has %+v", w)
+	}
 }
 
 func TestUnlistedDiskExposesOlderMetadata(t *testing.T) {
