@@ -91,7 +91,9 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	go r.retryOffline()
 	r.retry.Go(r.createDeferred)
 	r.retry.Go(r.finishLate)
-	r.retry.Go(r.remover.run)
+	for _, worker := range r.remover.workers() {
+		r.retry.Go(worker.run)
+	}
 	r.retry.Go(b.salvage.run)
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)

@@ -17,7 +17,7 @@ const removalWait = 5 * time.Second
 
 func (b *Broker) serveSalvageCounts(context.Context, struct{}) (features.SalvageCounts, error) {
 	counts := b.Salvage().Counts()
-	counts.Stuck = b.reconciler.remover.stuck.Load()
+	counts.Stuck = b.reconciler.remover.stuckLogs()
 	return counts, nil
 }
 

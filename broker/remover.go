@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -30,8 +31,16 @@ const (
 type remover struct {
 	broker *Broker
 	image  atomic.Pointer[meta.Image] // the last one that was carried out
-	wake   chan struct{}
 	guard  removalGuard
+	// Former replicas are read before their removal, so they have their own worker and delay no deleted topic.
+	deleted, former removalWorker
+	// owners has the worker of each of this broker's tombstones, which never changes. It is stored before image.
+	owners atomic.Pointer[map[meta.LogID]*removalWorker]
+}
+
+type removalWorker struct {
+	*remover
+	wake chan struct{}
 	// stuck counts the former replicas that the last round could not remove because of their disk.
 	stuck atomic.Int64
 	// reported belongs to run. It has the logs that were removed and reported, until their tombstones are gone.
@@ -39,8 +48,32 @@ type remover struct {
 }
 
 func (m *remover) init(b *Broker) {
-	m.broker, m.wake, m.reported = b, make(chan struct{}, 1), make(map[meta.LogID]bool)
+	m.broker = b
+	for _, w := range m.workers() {
+		w.remover, w.wake, w.reported = m, make(chan struct{}, 1), make(map[meta.LogID]bool)
+	}
+	m.owners.Store(new(map[meta.LogID]*removalWorker))
 	m.guard.init(b)
+}
+
+func (m *remover) workers() []*removalWorker { return []*removalWorker{&m.deleted, &m.former} }
+
+func (m *remover) stuckLogs() int64 { return m.deleted.stuck.Load() + m.former.stuck.Load() }
+
+// assign gives each new tombstone of this broker a worker.
+func (m *remover) assign(image *meta.Image) {
+	before, owners := *m.owners.Load(), make(map[meta.LogID]*removalWorker)
+	for _, t := range image.Tombstones() {
+		if !slices.Contains(t.Brokers, m.broker.options.NodeID) {
+			continue
+		}
+		worker := &m.deleted
+		if _, exists := image.TopicByID(m.guard.origin(image, t).Topic); exists {
+			worker = &m.former
+		}
+		owners[t.LogID] = cmp.Or(before[t.LogID], worker)
+	}
+	m.owners.Store(&owners)
 }
 
 // take hands over an image once no request finds the logs that it has deleted. Images share an unchanged list of
@@ -56,18 +89,21 @@ func (m *remover) take(image *meta.Image) {
 		return
 	}
 	m.guard.observe(old, image)
+	m.assign(image)
 	m.image.Store(image)
 	m.wakeUp()
 }
 
 func (m *remover) wakeUp() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
+	for _, w := range m.workers() {
+		select {
+		case w.wake <- struct{}{}:
+		default:
+		}
 	}
 }
 
-func (m *remover) run() {
+func (m *removalWorker) run() {
 	var again <-chan time.Time
 	pause := removalRetryMin
 	for {
@@ -86,12 +122,13 @@ func (m *remover) run() {
 	}
 }
 
-// removeAll reports whether all logs of this broker that have a tombstone in image are removed and reported.
-func (m *remover) removeAll(image *meta.Image) (complete bool) {
+// removeAll reports whether all logs of this worker that have a tombstone in image are removed and reported.
+func (m *removalWorker) removeAll(image *meta.Image) (complete bool) {
 	maps.DeleteFunc(m.reported, func(id meta.LogID, _ bool) bool { return !image.Tombstoned(id) })
 	var own []*meta.Tombstone
+	owners := *m.owners.Load()
 	for _, tombstone := range image.Tombstones() {
-		if slices.Contains(tombstone.Brokers, m.broker.options.NodeID) && !m.reported[tombstone.LogID] {
+		if owners[tombstone.LogID] == m && !m.reported[tombstone.LogID] {
 			own = append(own, tombstone)
 		}
 	}
@@ -108,7 +145,7 @@ func (m *remover) removeAll(image *meta.Image) (complete bool) {
 	return complete
 }
 
-// remove returns the logs that are gone or stay unlisted. One that fails keeps its tombstone. stuck is its share of remover.stuck.
+// remove returns the logs that are gone or stay unlisted. One that fails keeps its tombstone. stuck is its share of removalWorker.stuck.
 func (m *remover) remove(image *meta.Image, tombstones []*meta.Tombstone) (removed []meta.LogID, stuck int64) {
 	b, errs := m.broker, make([]error, len(tombstones))
 	suspects, kept := m.guard.suspects(image, tombstones), make([]bool, len(tombstones))
@@ -171,7 +208,7 @@ func (b *Broker) removeLog(ctx context.Context, id engine.LogID) error {
 }
 
 // report proposes to forget the tombstones of removed logs, and reports whether the quorum took that.
-func (m *remover) report(logs []meta.LogID) bool {
+func (m *removalWorker) report(logs []meta.LogID) bool {
 	if len(logs) == 0 {
 		return true
 	}

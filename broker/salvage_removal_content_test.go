@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/engine/segment"
+	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -145,5 +146,25 @@ func TestSlowComparisonIsRepeatedAfterAPause(t *testing.T) {
 		c.responding.Store(nil)
 		pass(time.Minute)
 		c.nodes[2].expectRefillSalvage("")
+	})
+}
+
+func TestComparisonDelaysNoDeletion(t *testing.T) {
+	withSalvage(t, func(c *clusterRig) {
+		c.changeResponses("broker.range", func([]byte) ([]byte, error) { return nil, nil }) // too short, so the log stays
+		c.reassignClosed(2, false)
+		c.createTopic(c.nodes[1], "deleted", 2)
+		comparing, release := make(chan struct{}, 100), make(chan struct{})
+		defer close(release)
+		c.changeResponses("broker.range", func(response []byte) ([]byte, error) {
+			comparing <- struct{}{}
+			<-release
+			return response, nil
+		})
+		<-comparing
+		c.commit(meta.DeleteTopics{IDs: []meta.TopicID{c.nodes[2].topic("deleted").ID}})
+		if pass(time.Second); len(c.nodes[2].Image().Tombstones()) != 1 {
+			c.Errorf("tombstones %v, want only that of orders", c.nodes[2].Image().Tombstones())
+		}
 	})
 }
