@@ -43,7 +43,7 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 			return err
 		}
 		l.segments = append(l.segments, later...)
-	} else if last := l.active; last.Sealed && there(last) {
+	} else if last := l.active; last.Sealed && r.isComplete(last) {
 		l.setEnd(mark{segment: last, position: last.Bytes, offset: last.NextOffset})
 	}
 	l.takeEpochs(r.epochs, max(l.next.offset, l.cut.offset)) // the scan ends at damage below a cut, which does not
@@ -112,8 +112,10 @@ func (r *recovery) lastAppend() int64 {
 	return plan.LastAppend(a.AppendedMillis, a.CreatedMillis, a.MaxTimestamp, r.log.shard.nowMillis)
 }
 
-// there says whether a sealed segment's file has what the manifest says.
-func there(f *segmentFile) bool { return f.prepared >= plan.RoundDown(f.Bytes) }
+// isComplete reports whether a sealed segment's file exists and has the size that the manifest gives.
+func (r *recovery) isComplete(f *segmentFile) bool {
+	return slices.ContainsFunc(r.entries, func(e disk.Entry) bool { return e.Name == f.name && e.Bytes >= f.Bytes })
+}
 
 // recovery is the state of one recover.
 type recovery struct {

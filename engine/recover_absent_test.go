@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"ringlog/engine/segment"
 )
@@ -106,6 +107,34 @@ func TestSegmentThatWasSealedWithoutItsFileIsNotSkipped(t *testing.T) {
 		r.settle()
 		if got := r.log.Quarantined(); !slices.Equal(got, want) {
 			t.Errorf("as %s: quarantined %v, want %v", names[1], got, want)
+		}
+		r.close()
+	}
+}
+
+// Only ErrCorrupt makes the broker refill the replica at once. Segments below one block have no prepared space to show their loss.
+func TestLossOfAllSegmentsIsCorruption(t *testing.T) {
+	for _, size := range []int{1500, 9000} {
+		r := newRig(t)
+		r.config.SegmentMillis = 1000
+		r.start()
+		r.open()
+		for range 2 {
+			r.fill(1, size)
+			r.pass(2 * time.Second)
+		}
+		segments := r.status().Segments
+		if r.close(); len(segments) < 2 {
+			t.Fatalf("segments %+v", segments)
+		}
+		for _, s := range segments {
+			if err := os.Remove(filepath.Join(r.root, r.path(segment.FileName(s.BaseOffset, segment.LogSuffix)))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.start()
+		if err := r.tryOpen(); err != nil || !errors.Is(r.log.failed, ErrCorrupt) {
+			t.Errorf("batches of %d bytes: the log does not open as corrupt: %v", size, err)
 		}
 		r.close()
 	}
