@@ -19,6 +19,7 @@ import (
 // TestStories tells one kind of attack after the other to one broker, beside one healthy
 // producer and consumer.
 func TestStories(t *testing.T) {
+	t.Setenv("GOGC", "25") // for the broker, so that its peak shows the memory in use and not the timing of collections
 	b := startTarget(t, "max.connections=4000", "max.connections.per.ip=2000")
 	createVictim(t, b.Address)
 	h := startHealthy(t, b.Address, "before")
