@@ -128,8 +128,8 @@ func (e slowCreation) Create(ctx context.Context, spec engine.LogSpec) (*engine.
 func TestCreationOnASlowDiskWaitsForEveryLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := brokertest.Start(t, slowCreation{brokertest.NewEngine(), time.Now().Add(4500 * time.Millisecond)}, brokertest.Options{})
-		id := brokertest.CreateTopic(t, b, "wide", 400, nil).ID
-		for partition := int32(399); partition >= 0; partition-- {
+		id := brokertest.CreateTopic(t, b, "wide", 2000, nil).ID
+		for partition := int32(1999); partition >= 0; partition-- {
 			if _, err := b.MirrorLog(id, partition, 0); errors.Is(err, broker.ErrNotLeader) {
 				t.Fatalf("partition %d: %v", partition, err)
 			}
