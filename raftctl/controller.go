@@ -158,7 +158,13 @@ func newController(options Options, s *store) (*Controller, error) {
 func (c *Controller) Image() *meta.Image { return c.image.Load() }
 
 // Status returns how the quorum looks from here.
-func (c *Controller) Status() Status { return *c.status.Load() }
+func (c *Controller) Status() Status {
+	image, status := c.image.Load(), *c.status.Load()
+	if image.Index > status.Applied && image.Clustered() { // the loop publishes the image first
+		status.Voters, _ = image.Voters()
+	}
+	return status
+}
 
 // Ready waits until the quorum has a leader and this broker's image holds all
 // that was committed before.
