@@ -56,7 +56,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
 		},
 		Disks: diskHealth(store), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
-	}, b.options.Cluster.Dial))
+	}, replication.WorkerCount(image, len(store.Metrics().Shards)), b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	b.reconciler.retry.Go(b.runElector)
 	return nil
@@ -108,7 +108,7 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 			},
 		})
 	}
-	service.Do(func(n *replication.Node) { n.Apply(update) })
+	service.Each(func(n *replication.Node) { n.Apply(update) })
 }
 
 // stallMax is ringlog.replica.stall.ms. Its default does not override a lag that an operator has chosen to tolerate.
@@ -126,9 +126,10 @@ func stallMax(d *meta.Defaults) time.Duration {
 // StalledFollowers returns the brokers that have recently stalled commits of partitions that this broker leads.
 func (b *Broker) StalledFollowers() (brokers []int32) {
 	if service := b.replication.Load(); service != nil {
-		service.Do(func(n *replication.Node) { brokers = n.StalledFollowers() })
+		service.Each(func(n *replication.Node) { brokers = append(brokers, n.StalledFollowers()...) })
 	}
-	return brokers
+	slices.Sort(brokers)
+	return slices.Compact(brokers)
 }
 
 // ServeReplication serves the follower broker at the other end of conn until the connection ends, and closes it.
@@ -153,7 +154,7 @@ func (b *Broker) LogEnd(topic meta.TopicID, partition int32) (epoch int32, end i
 // ReplicationMetrics returns the current figures; they are zero on a standalone broker.
 func (b *Broker) ReplicationMetrics() (m ReplicationMetrics) {
 	if service := b.replication.Load(); service != nil {
-		service.Do(func(n *replication.Node) { m = n.Metrics() })
+		m = service.Metrics()
 	}
 	return m
 }

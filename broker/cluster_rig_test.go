@@ -96,12 +96,7 @@ func withCluster(t *testing.T, test func(c *clusterRig)) { withConfiguredCluster
 // withConfiguredCluster adds the configurations of each broker id.
 func withConfiguredCluster(t *testing.T, configs map[int32]map[string]string, test func(c *clusterRig)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &clusterRig{T: t, image: meta.NewImage()}
-		c.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
-		for id := int32(1); id <= 3; id++ {
-			c.commit(meta.JoinCluster{ID: id, PeerAddress: fmt.Sprint("peer:", id), Voters: 3})
-			c.commit(meta.StartBroker{ID: id, Host: "host", Port: id, MinISR: 2, Rack: new(fmt.Sprint("rack-", id))})
-		}
+		c := formCluster(t)
 		for id := int32(1); id <= 3; id++ {
 			c.start(id, configs[id])
 		}
@@ -109,6 +104,17 @@ func withConfiguredCluster(t *testing.T, configs map[int32]map[string]string, te
 		c.createTopic(c.nodes[1], "orders", 1, 2, 3)
 		test(c)
 	})
+}
+
+// formCluster registers three brokers and starts none.
+func formCluster(t *testing.T) *clusterRig {
+	c := &clusterRig{T: t, image: meta.NewImage()}
+	c.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
+	for id := int32(1); id <= 3; id++ {
+		c.commit(meta.JoinCluster{ID: id, PeerAddress: fmt.Sprint("peer:", id), Voters: 3})
+		c.commit(meta.StartBroker{ID: id, Host: "host", Port: id, MinISR: 2, Rack: new(fmt.Sprint("rack-", id))})
+	}
+	return c
 }
 
 // simulatedEngine starts an engine whose memory is freed when the test ends.

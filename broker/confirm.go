@@ -22,28 +22,30 @@ const (
 
 // confirmation is the leadership check that the partitions of one request share.
 type confirmation struct {
-	ticket   uint64
+	tickets  replication.Tickets
 	deadline time.Time
 }
 
 type confirmationKey struct{}
 
 // ShareConfirmation returns a context for the ListOffset and StartFetchOffsets calls of one request. They then share
-// one round trip to each follower, and one timeout.
+// their round trips to the followers, and one timeout.
 func (b *Broker) ShareConfirmation(ctx context.Context) context.Context {
 	service := b.replication.Load()
 	if service == nil || ctx.Value(confirmationKey{}) != nil {
 		return ctx
 	}
-	c := confirmation{deadline: time.Now().Add(confirmTimeout)}
-	service.Do(func(n *replication.Node) { c.ticket = n.Ticket() })
-	return context.WithValue(ctx, confirmationKey{}, c)
+	return context.WithValue(ctx, confirmationKey{}, &confirmation{deadline: time.Now().Add(confirmTimeout)})
 }
 
 // confirmLeader waits until the partition's high watermark is known to cover all earlier acknowledgements.
 func (b *Broker) confirmLeader(ctx context.Context, topic *meta.Topic, partition int32) error {
-	c, _ := b.ShareConfirmation(ctx).Value(confirmationKey{}).(confirmation)
-	return b.awaitReplicas(ctx, topic, partition, replication.Wait{Ticket: c.ticket, Timeout: time.Until(c.deadline)})
+	service := b.replication.Load()
+	if service == nil {
+		return nil
+	}
+	c := b.ShareConfirmation(ctx).Value(confirmationKey{}).(*confirmation)
+	return b.awaitReplicas(ctx, topic, partition, replication.Wait{Ticket: service.Ticket(&c.tickets, topic.ID, partition), Timeout: time.Until(c.deadline)})
 }
 
 // rejectedByState reports whether err says that the log lacks earlier batches or markers of the producer.

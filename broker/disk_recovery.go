@@ -97,7 +97,7 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 		return err
 	}
 	if service := b.replication.Load(); service != nil {
-		service.Do(func(n *replication.Node) { n.Recall(before) })
+		service.Each(func(n *replication.Node) { n.Recall(before) })
 		if !slices.ContainsFunc(b.disks(), func(d engine.DiskStatus) bool { return d.Err != nil }) {
 			r.uncertain.Clear() // in a cluster, a log has no records before the metadata knows of it
 		}

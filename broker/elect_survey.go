@@ -62,7 +62,7 @@ func (b *Broker) surveyLogs(items []replication.SurveyItem, brokers []int32) (su
 
 func (b *Broker) serveLogSurvey(_ context.Context, items []replication.SurveyItem) (summaries []replication.LogSummary, err error) {
 	if service := b.replication.Load(); service != nil {
-		service.Do(func(n *replication.Node) { summaries = n.Survey(items) })
+		service.Each(func(n *replication.Node) { summaries = append(summaries, n.Survey(items)...) })
 	}
 	return summaries, nil
 }

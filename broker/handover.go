@@ -27,7 +27,7 @@ var errNoSuccessor = fmt.Errorf("%w: it has not copied all acknowledged records 
 // broker would elect that one anyway. From now on acks=1 waits for the commit.
 func (b *Broker) PrepareShutdown(ctx context.Context) {
 	service := b.replication.Load()
-	if service == nil || !service.Do((*replication.Node).Leave) {
+	if service == nil || !service.Each((*replication.Node).Leave) {
 		return
 	}
 	wait := successorWait
@@ -63,9 +63,9 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 // chooseSuccessors returns the elections for a shutdown, and how many partitions have no ready successor and how many
 // offsets their best ones lack. It elects those only if last is set.
 func (b *Broker) chooseSuccessors(service *replication.Service, image *meta.Image, last bool) (command meta.ElectLeaders, lacking, missing int64) {
-	service.Do(func(n *replication.Node) {
+	service.Each(func(n *replication.Node) {
 		for topic, p := range image.Partitions() {
-			if p.Leader != b.options.NodeID || len(p.ISR) < 2 {
+			if p.Leader != b.options.NodeID || len(p.ISR) < 2 || !n.Owns(topic.ID, p.ID) {
 				continue
 			}
 			s := n.Successor(topic.ID, p, p.Replicas)
@@ -114,13 +114,16 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 		return nil, rpc.ErrStarting
 	}
 	resumes := make([]func(), len(items))
-	defer resumeLeaders(service, resumes)
+	defer resumeLeaders(service, items, resumes)
 	pollSuccessors(ctx, successorWait, func(bool) (finished bool) {
 		var command meta.ElectLeaders
 		var proposed []int
 		image, waiting := b.Image(), false
-		service.Do(func(n *replication.Node) {
+		service.Each(func(n *replication.Node) {
 			for i, item := range items {
+				if !n.Owns(item.Topic, item.Partition) {
+					continue
+				}
 				p := item.PartitionIn(image)
 				if p == nil || p.LeaderEpoch != item.LeaderEpoch || p.Leader != b.options.NodeID {
 					waiting = waiting || p == nil || p.LeaderEpoch < item.LeaderEpoch // the caller's metadata is newer
@@ -146,7 +149,7 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 		}
 		go func() {
 			if b.settleElections(unsettled, image, command) {
-				resumeLeaders(service, held)
+				resumeLeaders(service, unsettled, held)
 			}
 		}()
 		return true
@@ -158,14 +161,12 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 	return moved, nil
 }
 
-func resumeLeaders(service *replication.Service, resumes []func()) {
-	service.Do(func(*replication.Node) {
-		for _, resume := range resumes {
-			if resume != nil {
-				resume()
-			}
+func resumeLeaders(service *replication.Service, items []rpc.HandoverItem, resumes []func()) {
+	for i, resume := range resumes {
+		if resume != nil {
+			service.With(items[i].Topic, items[i].Partition, func(*replication.Node) { resume() })
 		}
-	})
+	}
 }
 
 // settleElections repeats a failed command, which has one election per item, until its outcome is known. It may still

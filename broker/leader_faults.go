@@ -171,7 +171,7 @@ func (t *Topic) storageFault(partition int32, disks []engine.DiskStatus) (reason
 
 func (b *Broker) draining(topic meta.TopicID, partition int32) (draining bool) {
 	if service := b.replication.Load(); service != nil {
-		service.Do(func(n *replication.Node) { draining = n.Draining(topic, partition) })
+		service.With(topic, partition, func(n *replication.Node) { draining = n.Draining(topic, partition) })
 	}
 	return draining
 }

@@ -144,11 +144,11 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 }
 
 // doubts reports whether a log may be from another history, so that equal epochs do not show that the leader has its records.
-func (b *Broker) doubts(log meta.LogID) (doubted bool) {
-	if service := b.replication.Load(); service == nil || !service.Do(func(n *replication.Node) { doubted = n.Doubts(log) }) {
-		return slices.Contains(b.options.Cluster.Doubted, log)
+func (b *Broker) doubts(log meta.LogID) bool {
+	if service := b.replication.Load(); service != nil {
+		return service.Doubts(log)
 	}
-	return doubted
+	return slices.Contains(b.options.Cluster.Doubted, log)
 }
 
 // clear returns nil once the log may be removed. A failure is reported as held, unless the disk is offline or the

@@ -10,20 +10,24 @@ const (
 // Relay continues, on a shard's thread, the work that the shard's callbacks have left for it. That saves a thread
 // handoff in each direction. Unless idle is set, it should pass the work to another goroutine. It reports whether it has
 // done any. It must not block or wait for the engine, and several shards may call it at once.
-type Relay func(idle bool) (ran bool)
+type Relay func(shard int, idle bool) (ran bool)
 
 // SetRelay makes every shard call relay after it has run callbacks and before it sleeps.
 func (e *Engine) SetRelay(relay Relay) { e.relay.Store(&relay) }
 
+// Shard returns the number of the shard that calls the Relay after the log's callbacks. During a move that is the new
+// shard, once the log has arrived. It is safe for concurrent use.
+func (l *Log) Shard() int { return int(l.home.Load()) }
+
 func (s *shard) relay() (ran bool) {
 	relay := s.engine.relay.Load()
-	return relay != nil && (*relay)(len(s.taken) <= relayMessagesMax)
+	return relay != nil && (*relay)(int(s.number), len(s.taken) <= relayMessagesMax)
 }
 
 // relayElsewhere passes on the work of a shard that ends, or that may block while it closes its disk.
 func (s *shard) relayElsewhere() {
 	if relay := s.engine.relay.Load(); relay != nil {
-		(*relay)(false)
+		(*relay)(int(s.number), false)
 	}
 }
 

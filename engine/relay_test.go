@@ -50,7 +50,7 @@ func TestNoCallbackIsLeftWithoutARelay(t *testing.T) {
 					t.Error("the shard waits before it has called the relay")
 				}
 			}}
-			r.step.SetRelay(func(bool) bool { relayed = answered; return false })
+			r.step.SetRelay(func(int, bool) bool { relayed = answered; return false })
 			r.step.Read(&Read{Parts: []ReadPart{{Log: r.log, BytesMax: 1}}, BytesMin: 1, BytesMax: 1, Wait: time.Second,
 				Done: func(read *Read) { answered = true; read.Release() }})
 			if r.settle(); answered {
@@ -73,7 +73,7 @@ func TestRelayRoundsAreBoundedAndReportABusyShard(t *testing.T) {
 	r.settle()
 	s := r.step.shards[0]
 	var calls []bool
-	r.step.SetRelay(func(idle bool) bool {
+	r.step.SetRelay(func(_ int, idle bool) bool {
 		calls = append(calls, idle)
 		for range relayMessagesMax + 1 {
 			s.inbox.send(message{})
@@ -86,7 +86,7 @@ func TestRelayRoundsAreBoundedAndReportABusyShard(t *testing.T) {
 	if s.sleepFor(-1) != 0 {
 		t.Error("the shard would sleep on the relay's messages")
 	}
-	r.step.SetRelay(func(bool) bool { return false })
+	r.step.SetRelay(func(int, bool) bool { return false })
 }
 
 // The backends differ in whether the shard is locked to its thread, and a job must not outlive a change of that.

@@ -35,6 +35,7 @@ const (
 	FeatureMetadataMoves
 	FeatureEarlyFencing
 	FeatureEpochCheckpoints
+	FeatureParallelReplication
 	featureCount
 )
 
@@ -83,6 +84,8 @@ var featureTable = [featureCount]struct {
 	FeatureMetadataMoves:     {"metadata-moves", 3, whenFinalized, "A startup moves a node's metadata to the directory that metadata.log.dir names"},
 	FeatureEarlyFencing:      {"early-fencing", 3, whenFinalized, "A frozen or cut-off leader is replaced before its session times out"},
 	FeatureEpochCheckpoints:  {"epoch-checkpoints", 3, whenFinalized, "Recovery detects a corrupt leader epoch, also just after a leader change"},
+
+	FeatureParallelReplication: {"parallel-replication", 3, whenFinalized, "From its next startup, a broker replicates with one worker and link per shard"},
 }
 
 // Features returns all features in the order of their levels.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/replication"
 	"ringlog/net/stream"
 )
 
@@ -86,7 +87,8 @@ type descriptorShares struct {
 
 func (u descriptorUse) divide() (d descriptorShares) {
 	const perMember, membersReserved, perShard = 6, 5, 20
-	d.shared = u.limit - min(u.reserved+perMember*max(u.members-membersReserved, 0), u.limit/2)
+	links := 2 * max(min(u.shards, replication.WorkersMax)-1, 0) * max(u.members-1, 0) // beyond those of the first worker
+	d.shared = u.limit - min(u.reserved+links+perMember*max(u.members-membersReserved, 0), u.limit/2)
 	least := max(segmentFilesMin, perShard*u.shards)
 	d.segments = min(least+2*u.logs, d.shared/3)
 	if left := d.shared - u.connectionsMax; left >= least { // a max.connections that fits is reached

@@ -68,6 +68,10 @@ func (l *Link) receiveFromFollower(f *Frame) {
 // open starts a feed if the follower's log is a prefix of the leader's.
 func (l *Link) open(e *entry) {
 	n := l.node
+	if !n.Owns(e.key.topic, e.key.id) {
+		l.queue(entry{kind: kindMisrouted, cursor: e.cursor, positions: positions{end: int64(n.team.size)}})
+		return
+	}
 	p := n.byKey[e.key]
 	r := p.admit(l.Broker, e)
 	if r == nil {

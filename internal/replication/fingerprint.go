@@ -181,11 +181,13 @@ func (f *feed) compare(offset int64, theirs fingerprint) {
 }
 
 func (n *Node) setDoubt(log meta.LogID, doubted bool) {
-	if n.doubted[log] == doubted {
+	n.team.mu.Lock()
+	defer n.team.mu.Unlock()
+	if n.team.doubted[log] == doubted {
 		return
 	}
-	if n.doubted[log] = true; !doubted {
-		delete(n.doubted, log)
+	if n.team.doubted[log] = true; !doubted {
+		delete(n.team.doubted, log)
 	}
 	if n.options.DoubtChanged != nil {
 		n.options.DoubtChanged(log, doubted)
@@ -196,8 +198,12 @@ func (n *Node) setDoubt(log meta.LogID, doubted bool) {
 const FirstRepeatableEpoch = 1
 
 // Doubts reports whether a log may be from another history and has not matched a leader's since, or, if it leads, those of
-// all other replicas. Its epochs from FirstRepeatableEpoch on then identify no records.
-func (n *Node) Doubts(log meta.LogID) bool { return n.doubted[log] }
+// all other replicas. Its epochs from FirstRepeatableEpoch on then identify no records. It is safe for concurrent use.
+func (n *Node) Doubts(log meta.LogID) bool {
+	n.team.mu.Lock()
+	defer n.team.mu.Unlock()
+	return n.team.doubted[log]
+}
 
 func (p *partition) doubtsLastEpoch() bool {
 	return p.node.Doubts(p.replica.ID) && p.state.Epochs.Last() >= FirstRepeatableEpoch

@@ -21,8 +21,13 @@ const (
 	laneCount
 )
 
-// laneWindows are the bytes that a follower lets be in flight.
+// laneWindows are the bytes that a follower lets be in flight on a link, at most.
 var laneWindows = [laneCount]int64{8 << 20, 2 << 20, 2 << 20}
+
+// window shrinks with the number of workers, so that the memory for frames grows more slowly than the number of links.
+func (n *Node) window(id laneID) int64 {
+	return max(laneWindows[id]/int64(min(max(n.team.size/2, 1), 4)), readBytesMax)
+}
 
 type lane struct {
 	// credit is what the follower has granted and the leader has not sent; on the follower, what it has not appended.
@@ -60,7 +65,7 @@ func (l *Link) releaseStalledAppends(id laneID) {
 			}
 		}
 	}
-	if held < laneWindows[id]/2 {
+	if held < n.window(id)/2 {
 		return
 	}
 	for _, frame := range stuck {
@@ -75,7 +80,7 @@ func (l *Link) releaseStalledAppends(id laneID) {
 
 // grant renews the leader's credit when a quarter of it is used. The follower's throttle withholds part of the window.
 func (l *Link) grant(id laneID) {
-	window, lane := laneWindows[id], &l.lanes[id]
+	window, lane := l.node.window(id), &l.lanes[id]
 	usable := window
 	if id == laneThrottled {
 		if usable = l.node.received.allowance(window); l.withheld != window-usable {
@@ -88,38 +93,6 @@ func (l *Link) grant(id laneID) {
 		lane.credit = window
 	}
 }
-
-// throttleBurst is how much unused rate a bucket keeps.
-const throttleBurst = 4 * TickInterval
-
-// bucket is a token bucket of bytes that may go into debt.
-type bucket struct {
-	rate   float64 // per second; 0 is no limit
-	tokens float64
-	at     time.Duration
-}
-
-func (b *bucket) refill(now time.Duration, rate int64) {
-	if b.rate == 0 {
-		b.tokens = 0
-	}
-	b.rate = float64(rate)
-	b.tokens = min(b.tokens+b.rate*(now-b.at).Seconds(), b.rate*throttleBurst.Seconds())
-	b.at = now
-}
-
-// allowance returns how many bytes may be transferred now, up to most.
-func (b *bucket) allowance(most int64) int64 {
-	switch {
-	case b.rate == 0:
-		return most
-	case b.tokens <= 0:
-		return 0
-	}
-	return int64(min(float64(most), b.rate*TickInterval.Seconds()+1))
-}
-
-func (b *bucket) take(bytes int64) { b.tokens -= float64(bytes) }
 
 // throttledReplicas is a topic's leader.replication.throttled.replicas and follower.replication.throttled.replicas.
 type throttledReplicas struct{ leaders, followers replicaList }

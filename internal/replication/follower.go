@@ -93,7 +93,7 @@ func (f *follower) open(offset int64, sample fingerprint) {
 	if sample != (fingerprint{}) {
 		kind = kindOpenCompared
 	}
-	f.link, f.next = p.node.linkTo(p.meta.Leader), p.state.Next
+	f.link, f.next = p.node.linkTo(p.meta.Leader, p.routeToLeader()), p.state.Next
 	if f.link.followers[f.cursor] = f; p.state.Start < f.next {
 		f.keptBelow = f.next
 	}
@@ -166,6 +166,8 @@ func (l *Link) receiveFromLeader(frame *Frame) {
 			f.p.truncate(min(end, e.end), e.start)
 		case e.kind == kindDiffers:
 			f.p.disputeLastEpoch("the leader has other records under the same epoch")
+		case e.kind == kindMisrouted:
+			f.reroute(int(e.end))
 		case e.kind == kindLacks:
 			f.searchOn(e.start, e.epoch)
 		default:

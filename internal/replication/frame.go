@@ -25,6 +25,9 @@ const (
 	kindOpenCompared // follower: as kindOpen, with the fingerprint of its record at start
 	kindDiffers      // leader: it has another record there; the cursor is void
 	kindLacks        // leader: it has no record from there up to start, and doubts its epochs below epoch; the cursor is void
+	// The next kinds need meta.FeatureParallelReplication.
+	kindRoute     // follower: the first entry of a link from its worker start to the leader's worker end
+	kindMisrouted // leader: it has end workers, and another one owns the partition; the cursor is void
 )
 
 // positions are offsets of the sender's log.
@@ -83,9 +86,21 @@ func newFrame() *Frame {
 	if !pooled {
 		f = new(Frame)
 		f.group.Owner = frameOwner{f}
-		f.read.Done = func(*engine.Read) { f.link.node.postFromShard(f) }
+		f.read.Done = func(*engine.Read) { f.finished() }
 	}
 	return f
+}
+
+// finished is the engine's callback for the frame's read or append.
+func (f *Frame) finished() {
+	var shards uint64
+	for i := range f.read.Parts {
+		shards |= 1 << f.read.Parts[i].Log.Shard()
+	}
+	for i := range f.group.Appends {
+		shards |= 1 << f.group.Appends[i].Log.Shard()
+	}
+	f.link.node.postFromShard(f, shards)
 }
 
 // handle continues after the engine has finished the frame's read or append.
@@ -103,7 +118,7 @@ type frameOwner struct{ frame *Frame }
 func (frameOwner) Consumed(*engine.AppendGroup) {}
 
 // Answered implements engine.AppendOwner.
-func (o frameOwner) Answered(*engine.AppendGroup) { o.frame.link.node.postFromShard(o.frame) }
+func (o frameOwner) Answered(*engine.AppendGroup) { o.frame.finished() }
 
 // Release frees the frame and its batches. It may be called from any goroutine.
 func (f *Frame) Release() {

@@ -19,7 +19,7 @@ type Conn interface {
 	Close()
 }
 
-// Link is one connection from a follower broker to a leader broker. It carries all partitions between the two.
+// Link is one connection from a follower broker to a leader broker. It carries all partitions between two of their workers.
 // It belongs to its Node.
 type Link struct {
 	// Broker is the other end.
@@ -27,6 +27,7 @@ type Link struct {
 
 	node            *Node
 	conn            Conn
+	route           Route
 	dialed          bool // this is the follower's end
 	closed          bool
 	heardAt, sentAt time.Duration
@@ -41,30 +42,32 @@ type Link struct {
 	followers map[uint64]*follower // of a follower, by cursor
 }
 
-// Accept takes a connection that a follower has dialed. It replaces an earlier one from the same broker.
-func (n *Node) Accept(broker int32, conn Conn) *Link {
-	if old := n.findLink(broker, false); old != nil {
+// Accept takes a connection that a follower has dialed. It replaces an earlier one from the same broker on the same route.
+func (n *Node) Accept(broker int32, route Route, conn Conn) *Link {
+	if old := n.findLink(broker, route, false); old != nil {
 		old.Close()
 	}
-	l := &Link{Broker: broker, node: n, conn: conn, heardAt: n.now, feeds: make(map[uint64]*feed)}
+	l := &Link{Broker: broker, node: n, route: route, conn: conn, heardAt: n.now, feeds: make(map[uint64]*feed)}
 	n.links = append(n.links, l)
 	return l
 }
 
 // linkTo returns the link to a leader, and dials if there is none.
-func (n *Node) linkTo(broker int32) *Link {
-	l := n.findLink(broker, true)
+func (n *Node) linkTo(broker int32, route Route) *Link {
+	l := n.findLink(broker, route, true)
 	if l == nil {
-		l = &Link{Broker: broker, node: n, dialed: true, heardAt: n.now, followers: make(map[uint64]*follower)}
-		l.conn = n.options.Dial(l)
+		l = &Link{Broker: broker, node: n, route: route, dialed: true, heardAt: n.now, followers: make(map[uint64]*follower)}
+		if l.conn = n.options.Dial(l); route != (Route{}) {
+			l.queue(entry{kind: kindRoute, positions: positions{start: int64(route.follower), end: int64(route.leader)}})
+		}
 		n.links = append(n.links, l)
 	}
 	return l
 }
 
-func (n *Node) findLink(broker int32, dialed bool) *Link {
+func (n *Node) findLink(broker int32, route Route, dialed bool) *Link {
 	for _, l := range n.links {
-		if l.Broker == broker && l.dialed == dialed && !l.closed {
+		if l.Broker == broker && l.route == route && l.dialed == dialed && !l.closed {
 			return l
 		}
 	}

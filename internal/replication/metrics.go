@@ -12,6 +12,8 @@ type Metrics struct {
 	Leaders, Followers int64
 	// LagMax is the most offsets that a follower lacks, over the partitions that this broker leads.
 	LagMax int64
+	// Workers is how many partitions can be processed at the same time.
+	Workers int64
 }
 
 // Metrics returns the current figures.
@@ -32,4 +34,26 @@ func (n *Node) Metrics() Metrics {
 		}
 	}
 	return m
+}
+
+// Metrics returns the figures of all workers.
+func (s *Service) Metrics() (sum Metrics) {
+	s.Each(func(n *Node) {
+		m := n.Metrics()
+		sum.SentBytes += m.SentBytes
+		sum.ReceivedBytes += m.ReceivedBytes
+		sum.CrossRackBytes += m.CrossRackBytes
+		sum.ThrottledBytes += m.ThrottledBytes
+		sum.ISRShrinks += m.ISRShrinks
+		sum.ISRExpands += m.ISRExpands
+		sum.Truncations += m.Truncations
+		sum.Resets += m.Resets
+		sum.Repairs += m.Repairs
+		sum.StallRemovals += m.StallRemovals
+		sum.Leaders += m.Leaders
+		sum.Followers += m.Followers
+		sum.LagMax = max(sum.LagMax, m.LagMax)
+		sum.Workers++
+	})
+	return sum
 }

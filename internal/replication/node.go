@@ -1,8 +1,8 @@
 // Package replication copies partitions from leaders to followers and maintains their in-sync replica sets.
 //
-// A Node makes all decisions of one broker. It has no goroutine, socket or clock: its owner passes in images, frames
+// A Node makes all decisions for its share of a broker's partitions. It has no goroutine, socket or clock: its owner passes in images, frames
 // and the time, and it drives the engine through non-blocking calls, so a simulation can run it on an engine.Stepper.
-// A Service runs a Node over real connections. See docs/internals/replication.md.
+// A Service runs one Node per shard over real connections. See docs/internals/replication.md.
 package replication
 
 import (
@@ -66,7 +66,8 @@ type Options struct {
 	// Wake asks for a call of Step. It is called from any goroutine.
 	Wake func()
 	// WakeFromShard, if set, replaces Wake in the engine's callbacks. It asks for a call of Relay or Step.
-	WakeFromShard func()
+	// The callback runs on one of the shards whose bits are set.
+	WakeFromShard func(shards uint64)
 	Logger        *slog.Logger
 }
 
@@ -99,9 +100,11 @@ type Update struct {
 	Deleted  []*meta.Topic
 }
 
-// Node is the replication state of one broker. Its methods are not safe for concurrent use. Call Step after any of them.
+// Node is the replication state of one broker, or of one of its workers after Divide. Its methods are not safe for concurrent use. Call Step after any of them.
 type Node struct {
 	options   Options
+	team      *team
+	index     int // in team
 	image     *meta.Image
 	settings  Settings
 	now       time.Duration
@@ -117,7 +120,8 @@ type Node struct {
 	timed       []*partition // to be stepped at the next tick
 	confirming  []*partition // to be stepped when a follower echoes a ticket
 	links       []*Link
-	doubted     map[meta.LogID]bool // see Doubts
+	peerWorkers map[int32]int       // see workersOf
+	stallsSeen  uint64              // see adoptStalls
 	withdrawn   map[*partition]bool // see Withdrawn
 	probations  map[int32]probation // by broker
 	unreachable bool                // the image has a broker that another cannot connect to
@@ -155,11 +159,9 @@ func (f eventFunc) handle() { f() }
 
 // NewNode returns a Node without partitions.
 func NewNode(options Options) *Node {
-	n := &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition), doubted: make(map[meta.LogID]bool)}
+	n := &Node{options: options, image: meta.NewImage(), byKey: make(map[partitionKey]*partition), peerWorkers: make(map[int32]int)}
 	n.withdrawn, n.probations = make(map[*partition]bool), make(map[int32]probation)
-	for _, log := range options.Doubted {
-		n.doubted[log] = true
-	}
+	n.join(newTeam(options.Doubted), 0)
 	return n
 }
 
@@ -176,7 +178,7 @@ func (n *Node) post(e event) {
 }
 
 // postFromShard is post for the events that each batch causes.
-func (n *Node) postFromShard(e event) {
+func (n *Node) postFromShard(e event, shards uint64) {
 	if n.options.WakeFromShard == nil {
 		n.post(e)
 		return
@@ -184,7 +186,7 @@ func (n *Node) postFromShard(e event) {
 	n.mu.Lock()
 	n.events = append(n.events, e)
 	n.mu.Unlock()
-	n.options.WakeFromShard()
+	n.options.WakeFromShard(shards)
 }
 
 // Apply takes the next image. The following Step sends the new roles to the shards.
@@ -198,7 +200,9 @@ func (n *Node) Apply(u Update) {
 	for _, topic := range u.Topics {
 		throttled := throttledReplicasOf(topic.Topic)
 		for i := range topic.Partitions {
-			n.assign(topic, &topic.Partitions[i], throttled)
+			if m := &topic.Partitions[i]; n.Owns(topic.ID, m.ID) {
+				n.assign(topic, m, throttled)
+			}
 		}
 	}
 	if len(n.partitions) > len(n.byKey) {
@@ -256,6 +260,7 @@ func (n *Node) tick() {
 	n.tickAt = n.now + TickInterval/2 // ticks do not arrive exactly on time
 	n.sent.refill(n.now, n.settings.LeaderRate)
 	n.received.refill(n.now, n.settings.FollowerRate)
+	n.adoptStalls()
 	due := min(len(n.timed), timedPerTick+len(n.timed)/timedShare)
 	for _, p := range n.timed[:due] {
 		p.timed, p.ticked = false, true

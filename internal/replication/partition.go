@@ -95,7 +95,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		p.recall(n.options.Stored)
 		n.byKey[key], n.partitions = p, append(n.partitions, p)
 		if log != nil {
-			log.Watch(func() { n.postFromShard(p) })
+			log.Watch(func() { n.postFromShard(p, 1<<log.Shard()) })
 		}
 	}
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
@@ -244,6 +244,6 @@ func (p *partition) standBy() { p.setRole(engine.Role{Kind: engine.RoleFollower}
 // newCursor returns a number that identifies one spell as leader or follower. When the log's state shows it,
 // everything submitted under earlier roles has been appended or will be rejected.
 func (n *Node) newCursor() uint64 {
-	n.cursors++
+	n.cursors += uint64(n.team.size)
 	return n.cursors
 }

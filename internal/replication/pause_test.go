@@ -27,7 +27,7 @@ func TestOnlyAnIdleNodePauses(t *testing.T) {
 	}
 	r.hosts[3].isolated = true
 	r.pass(linkTimeout - 2*keepaliveInterval)
-	link := leader.node.findLink(3, false)
+	link := leader.node.findLink(3, Route{}, false)
 	for !link.closed {
 		r.pass(leader.node.Pause())
 	}

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"testing"
-	"time"
 )
 
 func TestShardsRelayOnlyShortStepsAndLoseNoEvent(t *testing.T) {
@@ -16,11 +15,11 @@ func TestShardsRelayOnlyShortStepsAndLoseNoEvent(t *testing.T) {
 		"a step elsewhere":    {events: 1, locked: true},
 		"another's event too": {events: 1, other: true},
 	} {
-		s := &Service{ctx: t.Context(), wake: make(chan struct{}, 1), timer: time.NewTimer(0), steppedAt: time.Now()}
+		s := newWorker(t.Context())
 		handled, sweeps := 0, 0
-		s.node = NewNode(Options{Wake: s.signal, WakeFromShard: s.signalFromShard, Disk: func() DiskHealth { sweeps++; return DiskHealth{} }})
+		s.node = NewNode(Options{Wake: s.signal, WakeFromShard: func(uint64) { s.signalFromShard() }, Disk: func() DiskHealth { sweeps++; return DiskHealth{} }})
 		for range c.events {
-			s.node.postFromShard(eventFunc(func() { handled++ }))
+			s.node.postFromShard(eventFunc(func() { handled++ }), 1)
 		}
 		if c.other {
 			s.node.post(eventFunc(func() {}))

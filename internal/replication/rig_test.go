@@ -209,7 +209,7 @@ func (r *rig) deliver(p *pipe) (ended bool) {
 	case p.from.isolated || p.to.isolated || p.to.deaf || slices.Contains(r.severed, route{p.from.id, p.to.id}):
 		return false
 	case p.link == nil:
-		p.link = p.to.node.Accept(p.from.id, p.back)
+		p.link = p.to.node.Accept(p.from.id, Route{}, p.back)
 	}
 	for p.bytes.Len() > 0 {
 		f, err := ReadFrame(&p.bytes)

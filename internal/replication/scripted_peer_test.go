@@ -32,7 +32,7 @@ func (r *rig) scriptFollower() *scriptedFollower {
 		r.turn()
 	}
 	f := &scriptedFollower{rig: r}
-	f.link = r.leader().node.Accept(3, f)
+	f.link = r.leader().node.Accept(3, Route{}, f)
 	return f
 }
 

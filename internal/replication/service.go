@@ -4,110 +4,93 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"math/bits"
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"ringlog/internal/base/logqueue"
+	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
+	"ringlog/meta"
 	"ringlog/replica"
 )
-
-// pauseMax is the most time that one step counts. A process that was suspended must not blame its peers.
-const pauseMax = time.Second
 
 // Dialer connects to the Serve method of another broker.
 type Dialer func(ctx context.Context, broker int32) (net.Conn, error)
 
-// Service runs a Node over real connections and a real clock. It is safe for concurrent use.
+// Service runs the Nodes of a broker over real connections and a real clock. It is safe for concurrent use.
 type Service struct {
-	dial     Dialer
-	logger   *ratelog.Logger
-	wake     chan struct{}
-	ctx      context.Context
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
-	relayDue atomic.Bool // a shard has posted an event without waking run
-
-	mu        sync.Mutex
-	node      *Node
-	closed    bool
-	now       time.Duration
-	steppedAt time.Time
-	timer     *time.Timer
-	dueAt     time.Duration // when timer fires
+	dial    Dialer
+	logger  *ratelog.Logger
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	workers []*worker
+	relays  [engine.ShardsMax]struct {
+		_   cacheLinePad
+		due atomic.Uint32 // a bit for each worker that this shard may have posted to
+	}
 }
 
-// Start starts a Service, which supplies options.Dial, options.Wake and options.WakeFromShard.
-func Start(options Options, dial Dialer) *Service {
-	s := &Service{dial: dial, logger: ratelog.New(options.Logger, ratelog.Interval), wake: make(chan struct{}, 1), steppedAt: time.Now()}
+// Start starts a Service with that many workers. It supplies options.Dial, options.Wake and options.WakeFromShard.
+func Start(options Options, workers int, dial Dialer) *Service {
+	s := &Service{dial: dial, logger: ratelog.New(options.Logger, ratelog.Interval)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	options.Dial, options.Wake, options.WakeFromShard = s.connect, s.signal, s.signalFromShard
-	s.node, s.timer = NewNode(options), time.NewTimer(0)
+	nodes := make([]*Node, workers)
+	for i := range nodes {
+		w := newWorker(s.ctx)
+		options.Dial, options.Wake = func(link *Link) Conn { return s.connect(w, link) }, w.signal
+		options.WakeFromShard = func(shards uint64) { s.requestRelay(i, shards) }
+		w.node = NewNode(options)
+		nodes[i], s.workers = w.node, append(s.workers, w)
+	}
+	Divide(nodes)
 	options.Engine.SetRelay(s.relay)
-	s.running.Go(s.run)
+	for _, w := range s.workers {
+		s.running.Go(w.run)
+	}
 	return s
 }
 
-// Do calls f with the Node and steps it. After Close it returns false and does not call f.
-func (s *Service) Do(f func(*Node)) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.dueAt-s.now > TickInterval { // the Node is idle, so its time may be too old for the deadlines that f sets
-		s.node.now = s.advance()
+// Each calls f with one Node after the other, and steps them. After Close it returns false and does not call f.
+func (s *Service) Each(f func(*Node)) bool {
+	open := true
+	for _, w := range s.workers {
+		open = w.do(f) && open
 	}
-	if !s.closed {
-		f(s.node)
-	}
-	s.node.Step(s.advance())
-	s.schedule(s.now >= s.dueAt)
-	return !s.closed
+	return open
 }
 
-// schedule sets the timer for the next step. It postpones that step only if the one that was due is done.
-func (s *Service) schedule(done bool) {
-	if pause := s.node.Pause(); done || s.now+pause < s.dueAt {
-		s.dueAt = s.now + pause
-		s.timer.Reset(pause)
-	}
+// With is Each for the Node that owns a partition.
+func (s *Service) With(topic meta.TopicID, partition int32, f func(*Node)) bool {
+	return s.workers[WorkerOf(topic, partition, len(s.workers))].do(f)
 }
 
-func (s *Service) signalFromShard() {
-	if s.relayDue.Store(true); s.ctx.Err() != nil { // the shard may be ending too
-		s.signal()
+// Doubts is Node.Doubts.
+func (s *Service) Doubts(log meta.LogID) bool { return s.workers[0].node.Doubts(log) }
+
+func (s *Service) requestRelay(worker int, shards uint64) {
+	for s.workers[worker].signalFromShard(); shards != 0; shards &= shards - 1 {
+		s.relays[bits.TrailingZeros64(shards)].due.Or(1 << worker)
 	}
 }
 
 // relay implements engine.Relay.
-func (s *Service) relay(idle bool) (ran bool) {
-	if !s.relayDue.Load() || !s.relayDue.Swap(false) {
+func (s *Service) relay(shard int, idle bool) (ran bool) {
+	if s.relays[shard].due.Load() == 0 {
 		return false
 	}
-	if idle && s.mu.TryLock() {
-		if ran = s.node.Relay(s.advance()); ran {
-			s.schedule(false)
-		}
-		s.mu.Unlock()
-	}
-	if !ran {
-		s.signal()
+	for due := s.relays[shard].due.Swap(0); due != 0; due &= due - 1 {
+		ran = s.workers[bits.TrailingZeros32(due)].relay(idle && !ran) || ran // the others run in parallel
 	}
 	return ran
-}
-
-// advance moves the Service's time to the present.
-func (s *Service) advance() time.Duration {
-	now := time.Now()
-	s.now, s.steppedAt = s.now+min(now.Sub(s.steppedAt), pauseMax), now
-	return s.now
 }
 
 // Await blocks until w is decided or ctx ends.
 func (s *Service) Await(ctx context.Context, w Wait) error {
 	result := make(chan error, 1)
 	w.Done = func(err error) { result <- err }
-	if !s.Do(func(n *Node) { n.Await(w) }) {
+	if !s.With(w.Topic, w.Partition, func(n *Node) { n.Await(w) }) {
 		return replica.ErrNotLeader
 	}
 	select {
@@ -120,80 +103,82 @@ func (s *Service) Await(ctx context.Context, w Wait) error {
 
 // Close ends all links and waits for their goroutines.
 func (s *Service) Close() {
-	s.Do(func(n *Node) {
-		n.Close()
-		s.closed = true
-	})
+	for _, w := range s.workers {
+		w.do(func(n *Node) {
+			n.Close()
+			w.closed = true
+		})
+	}
 	s.cancel()
 	s.running.Wait()
-	s.step()
-}
-
-func (s *Service) step() { s.Do(func(*Node) {}) }
-
-func (s *Service) signal() {
-	if s.ctx.Err() != nil {
-		go s.step() // releases the frames that the engine returns after Close
-		return
-	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
+	for _, w := range s.workers {
+		w.step()
 	}
 }
 
-func (s *Service) run() {
-	defer logqueue.FlushOnPanic()
-	for s.ctx.Err() == nil {
-		select {
-		case <-s.wake:
-		case <-s.timer.C:
-		case <-s.ctx.Done():
-		}
-		s.step()
-	}
-}
-
-func (s *Service) connect(link *Link) Conn {
+func (s *Service) connect(w *worker, link *Link) Conn {
 	c := newConnection(s.ctx)
 	s.running.Go(func() {
 		socket, err := s.dial(c.ctx, link.Broker)
 		if err == nil {
-			s.pump(link, c, socket)
+			s.pump(w, link, c, socket)
 			return
 		}
 		if c.ctx.Err() == nil {
 			s.logger.Warn("cannot connect to a partition leader", "broker", link.Broker, "error", err)
 		}
-		s.Do(func(*Node) { link.Close() })
+		w.do(func(*Node) { link.Close() })
 	})
 	return c
 }
 
 // Serve replicates to a follower until the connection ends, and closes it.
 func (s *Service) Serve(broker int32, socket net.Conn) {
-	c := newConnection(s.ctx)
-	var link *Link
-	if !s.Do(func(n *Node) { link = n.Accept(broker, c); s.running.Add(1) }) {
+	first, err := s.readFirstFrame(socket)
+	if err != nil {
+		s.logMalformed(broker, err)
 		_ = socket.Close() // nothing was written
 		return
 	}
+	c, w := newConnection(s.ctx), s.workers[first.Route().Worker(len(s.workers))]
+	var link *Link
+	if !w.do(func(n *Node) {
+		link = n.Accept(broker, first.Route(), c)
+		link.Receive(first)
+		s.running.Add(1)
+	}) {
+		first.Release()
+		_ = socket.Close()
+		return
+	}
 	defer s.running.Done()
-	s.pump(link, c, socket)
+	s.pump(w, link, c, socket)
+}
+
+func (s *Service) readFirstFrame(socket net.Conn) (*Frame, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, linkTimeout)
+	defer cancel()
+	keep := context.AfterFunc(ctx, func() { _ = socket.Close() })
+	defer keep()
+	return ReadFrame(socket)
+}
+
+func (s *Service) logMalformed(broker int32, err error) {
+	if errors.Is(err, errMalformed) {
+		s.logger.Warn("closing a replication link", "broker", broker, "error", err)
+	}
 }
 
 // pump moves frames in both directions until the connection fails or is closed.
-func (s *Service) pump(link *Link, c *connection, socket net.Conn) {
+func (s *Service) pump(w *worker, link *Link, c *connection, socket net.Conn) {
 	context.AfterFunc(c.ctx, func() { _ = socket.Close() })
 	s.running.Go(func() { c.write(socket) })
 	reader := bufio.NewReaderSize(socket, directBytesMax)
 	for {
 		f, err := ReadFrame(reader)
-		if errors.Is(err, errMalformed) {
-			s.logger.Warn("closing a replication link", "broker", link.Broker, "error", err)
-		}
-		if err != nil || !s.Do(func(*Node) { link.Receive(f) }) {
-			s.Do(func(*Node) { link.Close() })
+		if err != nil || !w.do(func(*Node) { link.Receive(f) }) {
+			s.logMalformed(link.Broker, err)
+			w.do(func(*Node) { link.Close() })
 			return
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func startIdleService() *Service {
-	return Start(Options{Engine: new(engine.Engine), Logger: slog.New(slog.DiscardHandler), Disk: func() DiskHealth { return DiskHealth{} }}, nil)
+	return Start(Options{Engine: new(engine.Engine), Logger: slog.New(slog.DiscardHandler), Disk: func() DiskHealth { return DiskHealth{} }}, 4, nil)
 }
 
 func TestNoFrameFollowsOneThatWasDropped(t *testing.T) {
@@ -32,7 +32,7 @@ func TestNoFrameFollowsOneThatWasDropped(t *testing.T) {
 func TestClosedServiceConfirmsNothing(t *testing.T) {
 	s := startIdleService()
 	s.Close()
-	s.Do(func(*Node) { t.Error("the node was used after Close") })
+	s.Each(func(*Node) { t.Error("the node was used after Close") })
 	if err := s.Await(t.Context(), Wait{}); !errors.Is(err, replica.ErrNotLeader) {
 		t.Errorf("the wait ended with %v", err)
 	}

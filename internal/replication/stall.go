@@ -216,6 +216,7 @@ func (l *leader) watchStalls() {
 			w.times = commitTimes{} // its own stall is no excuse for another's
 			w.stalledAt = n.running
 			n.noteStall(r.broker)
+			n.announceStall(r.broker)
 		}
 	}
 }

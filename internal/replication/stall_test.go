@@ -150,7 +150,7 @@ func TestTwoReplicasRemainWithAMinimumOfOne(t *testing.T) {
 
 func TestPartitionThatWaitsForABusyLinkIsNotStalled(t *testing.T) {
 	r := newStallRig(t, nil)
-	link := r.leader().node.findLink(3, false)
+	link := r.leader().node.findLink(3, Route{}, false)
 	link.lanes[laneLive].credit = 0
 	r.leader().submit(engine.Append{Batch: plain("k", "v")})
 	for range 20 {
@@ -188,7 +188,7 @@ func TestFollowerIsNotRemovedInFavourOfOneThatFailsToo(t *testing.T) {
 		},
 		"disconnected": func(r *rig) {
 			r.hosts[2].isolated = true
-			r.leader().node.findLink(2, false).Close()
+			r.leader().node.findLink(2, Route{}, false).Close()
 		},
 		"unwritable": func(r *rig) {
 			r.hosts[2].isolated = true
@@ -276,7 +276,7 @@ func TestStallDoesNotSubjectAFollowerToTheThrottle(t *testing.T) {
 func TestWaitForTheLinkDoesNotCountOnceTheRecordsAreSent(t *testing.T) {
 	r := newStallRig(t, nil)
 	n := r.leader().node
-	link := n.findLink(3, false)
+	link := n.findLink(3, Route{}, false)
 	link.lanes[laneLive].credit = 0
 	r.stallAhead()
 	for n.timed = nil; n.running-n.partitions[0].leader.remote(3).stall.quietSince < 2*testStallMax; r.turn() {
@@ -325,7 +325,7 @@ func TestProgressOfOtherPartitionsDoesNotHideAStall(t *testing.T) {
 	r := newStallRig(t, nil)
 	r.stallAhead()
 	for range 2 * testStallMax / TickInterval {
-		r.leader().node.findLink(3, false).progressAt = r.leader().node.running
+		r.leader().node.findLink(3, Route{}, false).progressAt = r.leader().node.running
 		r.pass(TickInterval)
 	}
 	r.expectISR(1, 2)

@@ -161,7 +161,7 @@ func (f *Frame) decodeBody() error {
 		if e.kind == kindOpenCompared {
 			e.sample = fingerprint{d.number(33), d.number(33)}
 		}
-		d.failed = d.failed || e.kind < kindOpen || e.kind > kindLacks
+		d.failed = d.failed || e.kind < kindOpen || e.kind > kindMisrouted || !e.routable()
 		f.entries, f.payloadBytes = append(f.entries, e), f.payloadBytes+e.bytes
 	}
 	if d.failed || len(d.rest) > 0 || f.lane >= laneCount || f.payloadBytes > 1<<payloadBitsMax {

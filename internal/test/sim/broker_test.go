@@ -16,7 +16,7 @@ import (
 // broker stands in for package broker: it hands images and requests to replication and the engine.
 type broker struct {
 	engine       *engine.Stepper
-	node         *replication.Node
+	nodes        []*replication.Node
 	view         *meta.Image
 	logs         map[*history]*engine.Log
 	coordinators map[*history]*coordinator
@@ -35,32 +35,50 @@ func (p *process) serve(epoch int64) {
 	w.must(err)
 	w.t.Cleanup(free)
 	p.engine, p.coordinators = stepper, make(map[*history]*coordinator)
-	p.node = replication.NewNode(replication.Options{
+	options := replication.Options{
 		NodeID: p.id, BrokerEpoch: epoch, Engine: stepper.Engine, Stored: p.stored, Logger: p.logger, Dial: p.dial, Propose: p.propose, LeaseValid: p.leaseValid,
 		SetAside:      p.setAside,
 		Wake:          func() {}, // every input is followed by a step
-		WakeFromShard: func() {},
+		WakeFromShard: func(uint64) {},
 		Disk:          func() replication.DiskHealth { return replication.DiskHealth{Stalled: w.now < p.diskStall} },
-	})
-	if node := p.node; p.id%2 == 1 { // the others behave like shards that are too busy
-		stepper.SetRelay(func(idle bool) bool { return idle && p.running() && node.Relay(w.now) })
 	}
-	p.node.Step(w.now)
+	for range replication.WorkerCount(p.quorum.Image(), []int{1, 8, 2, 8, 3}[epoch%5]) {
+		p.nodes = append(p.nodes, replication.NewNode(options))
+	}
+	if replication.Divide(p.nodes); p.id%2 == 1 { // the others behave like shards that are too busy
+		stepper.SetRelay(func(_ int, idle bool) (ran bool) {
+			for _, node := range p.nodes {
+				ran = idle && p.running() && node.Relay(w.now) || ran
+			}
+			return ran
+		})
+	}
+	p.stepNodes()
 	p.applyImage()
 	p.every(replication.TickInterval, p.stepCoordinators)
 	p.every(sessionTimeout/9, p.reportFaults)
 	p.runElector(replication.NewElector(p.id, sessionTimeout, w.random))
 }
 
+func (p *process) nodeOf(h *history) *replication.Node {
+	return p.nodes[replication.WorkerOf(h.topic, 0, len(p.nodes))]
+}
+
+func (p *process) stepNodes() {
+	for _, node := range p.nodes {
+		node.Step(p.world.now)
+	}
+}
+
 func (p *process) advanceBroker() {
 	w := p.world
-	if p.node == nil {
+	if p.nodes == nil {
 		return
 	}
 	if p.view.Index != p.quorum.Image().Index && w.now >= p.viewStall {
 		p.applyImage()
 	}
-	p.node.Step(w.now)
+	p.stepNodes()
 	if at, ok := p.engine.NextTimer(); p.turning || p.engine.Idle() && (!ok || at > w.now) {
 		return
 	}
@@ -79,7 +97,9 @@ func (p *process) applyImage() {
 		topic, _ := p.view.TopicByID(h.topic)
 		update.Topics = append(update.Topics, replication.Topic{Topic: topic, Log: func(int32) (*engine.Log, error) { return p.openLog(h) }})
 	}
-	p.node.Apply(update)
+	for _, node := range p.nodes {
+		node.Apply(update)
+	}
 	p.stepCoordinators()
 	for _, tombstone := range p.view.Tombstones() {
 		if id := engine.LogID(tombstone.LogID); slices.Contains(tombstone.Brokers, p.id) {
@@ -120,7 +140,7 @@ func (p *process) submit(h *history, series *engine.Series, a engine.Append, don
 func (p *process) await(h *history, wait replication.Wait, done func(ok bool)) {
 	wait.Topic, wait.LeaderEpoch, wait.Timeout = h.topic, h.in(p.view).LeaderEpoch, 2*time.Second
 	wait.Done = func(err error) { p.after(0, func() { done(err == nil && p.logs[h] != nil) }) }
-	p.node.Await(wait)
+	p.nodeOf(h).Await(wait)
 }
 
 // scan reads a local log from an offset to its high watermark, and checks what it finds.

@@ -117,7 +117,7 @@ func (h *history) consume() {
 func (h *history) listOffsets() {
 	want := h.acknowledged
 	h.toLeader(func(p *process) {
-		p.await(h, replication.Wait{Ticket: p.node.Ticket()}, func(ok bool) {
+		p.await(h, replication.Wait{Ticket: p.nodeOf(h).Ticket()}, func(ok bool) {
 			if ok && p.logs[h].Frontiers().HighWatermark < want && !(p.stale && p.logs[h].State().Role.BelowMinISR) {
 				h.world.violate(noRegression, "the latest offset of %s on broker %d is below the acknowledged %d", h.name, p.id, want)
 			}

@@ -46,7 +46,7 @@ func (c *committer) fetch() {
 		}
 	}
 	c.toLeader(func(p *process) {
-		p.await(c.history, replication.Wait{Ticket: p.node.Ticket()}, func(ok bool) {
+		p.await(c.history, replication.Wait{Ticket: p.nodeOf(c.history).Ticket()}, func(ok bool) {
 			if ok {
 				ask(p.coordinators[c.history], &group.OffsetFetchGroup{GroupID: "g", MemberEpoch: -1, All: true}, check)
 			}

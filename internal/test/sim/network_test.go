@@ -54,6 +54,7 @@ type pipe struct {
 	route    route
 	back     *pipe
 	link     *replication.Link // that receives
+	accepted bool              // its first frame creates link
 	arrival  time.Duration     // of the last frame
 }
 
@@ -66,11 +67,11 @@ func (p *process) dial(link *replication.Link) replication.Conn {
 	}
 	p.pipes = append(p.pipes, out)
 	out.carry(func() {
-		if out.to.node == nil {
+		if out.to.nodes == nil {
 			out.back.Close()
 			return
 		}
-		out.link, out.to.pipes = out.to.node.Accept(p.id, out.back), append(out.to.pipes, out.back)
+		out.accepted, out.to.pipes = true, append(out.to.pipes, out.back)
 	})
 	return out
 }
@@ -94,7 +95,10 @@ func (c *pipe) Send(f *replication.Frame) {
 	c.from.world.digest.Write(wire.Bytes())
 	c.carry(func() {
 		received, err := replication.ReadFrame(&wire)
-		if c.to.world.must(err); c.link != nil {
+		if c.to.world.must(err); c.accepted && c.link == nil {
+			c.link = c.to.nodes[received.Route().Worker(len(c.to.nodes))].Accept(c.from.id, received.Route(), c.back)
+		}
+		if c.link != nil {
 			c.link.Receive(received)
 		}
 	})

@@ -22,8 +22,11 @@ func (p *process) runElector(elector *replication.Elector) {
 	var summaries []replication.LogSummary
 	for _, broker := range brokers {
 		p.send(broker, func(peer *process) {
-			if peer.node != nil {
-				response := peer.node.Survey(items)
+			if peer.nodes != nil {
+				var response []replication.LogSummary
+				for _, node := range peer.nodes {
+					response = append(response, node.Survey(items)...)
+				}
 				peer.send(p.id, func(*process) { summaries = append(summaries, response...) })
 			}
 		})

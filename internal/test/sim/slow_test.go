@@ -37,7 +37,7 @@ func TestSlowFollowerDoesNotStopProducers(t *testing.T) {
 			w.slowDown(slow, slowness{link: time.Second}, outage)
 		}
 		w.pass(time.Second)
-		if isr := a.in(w.image).ISR; len(isr) != len(replicas)-1 || slices.Contains(isr, slow.id) || leader.process.node.Metrics().StallRemovals != 1 {
+		if isr := a.in(w.image).ISR; len(isr) != len(replicas)-1 || slices.Contains(isr, slow.id) || leader.process.nodeOf(a).Metrics().StallRemovals != 1 {
 			w.violate(liveness, "the ISR is %v after broker %d has stalled", isr, slow.id)
 		}
 		w.requireProgress(acked, 2*time.Second)

@@ -22,7 +22,11 @@ func (p *process) reportFaults() {
 	if p.view.Finalized(meta.FeatureStepDown) && !slices.Equal(peers, self.UnreachablePeers()) {
 		p.propose(meta.ReportUnreachable{Broker: p.id, BrokerEpoch: p.epoch, Peers: peers}, ignoreOutcome)
 	}
-	if logs := p.node.Withdrawn(); p.view.Finalized(meta.FeatureDisks) && !p.view.ListsOfflineLogs(p.id, logs) {
+	var logs []meta.LogID
+	for _, node := range p.nodes {
+		logs = append(logs, node.Withdrawn()...)
+	}
+	if p.view.Finalized(meta.FeatureDisks) && !p.view.ListsOfflineLogs(p.id, logs) {
 		p.propose(meta.ReportOfflineLogs{Broker: p.id, BrokerEpoch: p.epoch, Logs: logs}, ignoreOutcome)
 	}
 }

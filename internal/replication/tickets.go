@@ -1,0 +1,43 @@
+package replication
+
+import (
+	"sync"
+
+	"ringlog/meta"
+)
+
+// Tickets holds the tickets that the partitions of one request share. The zero value has none. It is safe for concurrent use.
+type Tickets struct {
+	mu       sync.Mutex
+	byWorker [WorkersMax]uint64
+}
+
+// Ticket returns a Wait.Ticket for a partition, issued no earlier than the first use of t. A request that needs a second
+// worker starts the round trips of all, so it waits for two at most.
+func (s *Service) Ticket(t *Tickets, topic meta.TopicID, partition int32) uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	owner := WorkerOf(topic, partition, len(s.workers))
+	switch {
+	case t.byWorker[owner] != 0:
+	case t.byWorker == [WorkersMax]uint64{}:
+		s.workers[owner].do(func(n *Node) { t.byWorker[owner] = n.Ticket() })
+	default:
+		s.Each(func(n *Node) {
+			if t.byWorker[n.index] == 0 {
+				t.byWorker[n.index] = n.sendTicket()
+			}
+		})
+	}
+	return t.byWorker[owner] // 0 only if that worker is closed, and then Await fails
+}
+
+// sendTicket issues a ticket and asks all followers to echo it.
+func (n *Node) sendTicket() uint64 {
+	for _, l := range n.links {
+		if len(l.feeds) > 0 {
+			l.pending()
+		}
+	}
+	return n.Ticket()
+}
