@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestOlderCopyOfADiskNeedsAcceptance(t *testing.T) {
@@ -117,4 +119,42 @@ func TestOlderCopyOfTheLastInSyncReplica(t *testing.T) {
 	must(t, n.Start(t.Context()))
 	s.eventually("cluster status", "is healthy")
 	s.expectRecords("orders", 20)
+}
+
+// No label tells such a snapshot from a disk that got no further writes before the crash.
+func TestSnapshotFromJustBeforeACrash(t *testing.T) {
+	t.Parallel()
+	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
+			disk := dirs[1]
+			s.run("topic create orders -p 1", "")
+			s.run("disk move orders --to "+disk, "")
+			s.fill("orders", 5, 1)
+			n.Pause()
+			must(t, os.CopyFS(disk+".snapshot", os.DirFS(disk)))
+			n.Resume()
+			s.fill("orders", 5, 1)
+			last := s.pollOrders(t, kgo.NewOffset().At(9))
+			must(t, last.Err())
+			n.Kill()
+			label, err := os.ReadFile(disk + "/ringlog.disk") // it may have been renewed on a slow machine
+			must(t, errors.Join(err, os.WriteFile(disk+".snapshot/ringlog.disk", label, 0o600)))
+			must(t, errors.Join(os.Rename(disk, disk+".right"), os.Rename(disk+".snapshot", disk), n.Start(t.Context())))
+
+			s.fill("orders", 10, 1)
+			err = s.pollOrders(t, kgo.NewOffset().At(10).WithEpoch(last.Records()[0].LeaderEpoch)).Err()
+			if loss, ok := errors.AsType[*kgo.ErrDataLoss](err); !ok || loss.ResetTo != 5 {
+				t.Fatalf("error %v, want a truncation at offset 5", err)
+			}
+
+			// Each copy now has records that the other lacks, so going back needs consent.
+			must(t, errors.Join(n.Stop(), os.Rename(disk, disk+".snapshot"), os.Rename(disk+".right", disk), n.Start(t.Context())))
+			s.awaitRemedy("logs-withheld", "`ringlog disk accept "+disk+"`")
+			_, err = s.exec(append(s.argv("")[:1], "disk", "accept", disk))
+			must(t, errors.Join(err, n.Stop(), n.Start(t.Context())))
+			s.expectRecords("orders", 10)
+		})
+	}
 }

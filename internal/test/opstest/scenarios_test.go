@@ -13,6 +13,15 @@ import (
 	"ringlog/raftctl"
 )
 
+// pollOrders reads partition 0 with a new client.
+func (s *site) pollOrders(t *testing.T, from kgo.Offset) kgo.Fetches {
+	ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
+	defer cancel()
+	client := s.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: from}}))
+	defer client.Close()
+	return client.PollFetches(ctx)
+}
+
 // KIP-320: a consumer that has read lost records is told so, even after their offsets were reused.
 func TestConsumerDetectsAnUncleanElection(t *testing.T) {
 	t.Parallel()
@@ -24,20 +33,13 @@ func TestConsumerDetectsAnUncleanElection(t *testing.T) {
 	s.fill("orders", 5, 1)
 	must(t, s.Nodes[2].Stop())
 	s.fill("orders", 5, 1)
-	poll := func(from kgo.Offset) kgo.Fetches {
-		ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
-		defer cancel()
-		client := s.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: from}}))
-		defer client.Close()
-		return client.PollFetches(ctx)
-	}
-	last := poll(kgo.NewOffset().At(9))
+	last := s.pollOrders(t, kgo.NewOffset().At(9))
 	must(t, last.Err())
 	must(t, s.spare.Stop())
 	must(t, s.Nodes[2].Start(t.Context()))
 	s.run("cluster elect orders --unclean", "may be lost")
 	s.fill("orders", 10, 1)
-	err := poll(kgo.NewOffset().At(10).WithEpoch(last.Records()[0].LeaderEpoch)).Err()
+	err := s.pollOrders(t, kgo.NewOffset().At(10).WithEpoch(last.Records()[0].LeaderEpoch)).Err()
 	if loss, ok := errors.AsType[*kgo.ErrDataLoss](err); !ok || loss.ResetTo != 5 {
 		t.Fatalf("error %v, want a truncation at offset 5", err)
 	}
