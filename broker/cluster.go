@@ -159,6 +159,14 @@ func (b *Broker) ReplicationMetrics() (m ReplicationMetrics) {
 	return m
 }
 
+// ReplicationLinks returns how many connections replication has open. It does not block.
+func (b *Broker) ReplicationLinks() int {
+	if service := b.replication.Load(); service != nil {
+		return service.Links()
+	}
+	return 0
+}
+
 // localLog returns the open log of a partition, whatever its role, or nil.
 func (t *Topic) localLog(partition int32) *engine.Log {
 	if t == nil || partition < 0 || int(partition) >= len(t.logs) {

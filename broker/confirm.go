@@ -20,22 +20,16 @@ const (
 	replicaWaitTimeout = 30 * time.Second
 )
 
-// confirmation is the leadership check that the partitions of one request share.
-type confirmation struct {
-	tickets  replication.Tickets
-	deadline time.Time
-}
-
 type confirmationKey struct{}
 
 // ShareConfirmation returns a context for the ListOffset and StartFetchOffsets calls of one request. They then share
-// their round trips to the followers, and one timeout.
+// their round trips to the followers, and their timeouts.
 func (b *Broker) ShareConfirmation(ctx context.Context) context.Context {
 	service := b.replication.Load()
 	if service == nil || ctx.Value(confirmationKey{}) != nil {
 		return ctx
 	}
-	return context.WithValue(ctx, confirmationKey{}, &confirmation{deadline: time.Now().Add(confirmTimeout)})
+	return context.WithValue(ctx, confirmationKey{}, new(replication.Tickets))
 }
 
 // confirmLeader waits until the partition's high watermark is known to cover all earlier acknowledgements.
@@ -44,8 +38,8 @@ func (b *Broker) confirmLeader(ctx context.Context, topic *meta.Topic, partition
 	if service == nil {
 		return nil
 	}
-	c := b.ShareConfirmation(ctx).Value(confirmationKey{}).(*confirmation)
-	return b.awaitReplicas(ctx, topic, partition, replication.Wait{Ticket: service.Ticket(&c.tickets, topic.ID, partition), Timeout: time.Until(c.deadline)})
+	ticket, issuedAt := service.Ticket(b.ShareConfirmation(ctx).Value(confirmationKey{}).(*replication.Tickets), topic.ID, partition)
+	return b.awaitReplicas(ctx, topic, partition, replication.Wait{Ticket: ticket, Timeout: confirmTimeout - time.Since(issuedAt)})
 }
 
 // rejectedByState reports whether err says that the log lacks earlier batches or markers of the producer.

@@ -90,6 +90,9 @@ func TestBrokersReplicateWhateverTheirShards(t *testing.T) {
 						c.Errorf("broker %d: %+v", i+1, m)
 					}
 				}
+				if w, links := test.workers, c.nodes[2].ReplicationLinks(); links < w[1] || links >= w[0]+w[1] {
+					c.Errorf("broker 2 has %d links", links)
+				}
 				began := time.Now()
 				if c.produceToAll(1, broker.AcksAll); time.Since(began) >= 50*time.Millisecond {
 					c.Errorf("an event waited for a timer: %v of simulated time", time.Since(began))
@@ -152,5 +155,19 @@ func TestEveryWorkerResumesAfterAFailedHandover(t *testing.T) {
 		}
 		settle()
 		c.expectEnds(2, 2)
+	})
+}
+
+func TestAnUnconfirmedPartitionLeavesTimeForOtherWorkers(t *testing.T) {
+	withShardedCluster(t, meta.LevelMax, [3]int{2, 2, 2}, func(c *clusterRig) {
+		n := c.nodes[1]
+		ctx := n.ShareConfirmation(c.Context())
+		n.frames.shut()
+		if _, err := n.ListOffset(ctx, n.topic("orders"), 0, broker.LeaderEpochAny, -1); err == nil {
+			c.Fatal("it was confirmed without followers")
+		}
+		time.AfterFunc(100*time.Millisecond, n.frames.open)
+		_, err := n.ListOffset(ctx, n.topic("orders"), 1, broker.LeaderEpochAny, -1)
+		c.check(err)
 	})
 }

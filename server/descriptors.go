@@ -75,7 +75,7 @@ type descriptorUse struct {
 	limit, reserved       int
 	connectionsMax        int
 	shards, logs, members int
-	segmentFiles          int // open now
+	segmentFiles, links   int // open now
 }
 
 // descriptorShares is such a division. Each side may use what the other does not, beyond the other's guarantee.
@@ -87,7 +87,8 @@ type descriptorShares struct {
 
 func (u descriptorUse) divide() (d descriptorShares) {
 	const perMember, membersReserved, perShard = 6, 5, 20
-	links := 2 * max(min(u.shards, replication.WorkersMax)-1, 0) * max(u.members-1, 0) // beyond those of the first worker
+	single := 2 * max(u.members-1, 0) // links with one replication worker, which the reserve includes
+	links := max(single*min(u.shards, replication.WorkersMax), u.links, single) - single
 	d.shared = u.limit - min(u.reserved+links+perMember*max(u.members-membersReserved, 0), u.limit/2)
 	least := max(segmentFilesMin, perShard*u.shards)
 	d.segments = min(least+2*u.logs, d.shared/3)
@@ -146,6 +147,7 @@ func (s *Server) descriptorUse(limit uint64) descriptorUse {
 	if s.descriptors.serving.Load() {
 		logs := s.engine.Metrics()
 		u.logs, u.segmentFiles, u.members = int(logs.Logs), int(logs.FilesOpen), len(s.controller.Image().Members())
+		u.links = s.broker.ReplicationLinks()
 	}
 	return u
 }

@@ -31,3 +31,12 @@ func TestDivisionOfDescriptorsFollowsTheRunningBroker(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 }
+
+func TestReplicationLinksAreReserved(t *testing.T) {
+	for _, c := range []struct{ shards, links, want int }{{1, 4, 0}, {8, 0, 28}, {1, 128, 124}} {
+		u := descriptorUse{limit: 4096, reserved: descriptorsReserved, members: 3, shards: c.shards, links: c.links}
+		if got := u.limit - u.reserved - u.divide().shared; got != c.want {
+			t.Errorf("%+v: %d are reserved", c, got)
+		}
+	}
+}

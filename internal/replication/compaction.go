@@ -3,6 +3,9 @@ package replication
 import (
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"ringlog/meta"
 )
@@ -43,23 +46,40 @@ func (p *partition) filling(broker int32) bool {
 	return log.Previous != (meta.LogID{}) || !slices.Contains(p.meta.Established(), broker)
 }
 
+// compactionQueue holds the offsets that the Nodes of a broker want to record.
+type compactionQueue struct {
+	mu      sync.Mutex
+	offsets []meta.PartitionDeletion
+	sendAt  time.Duration // when the next command may be sent
+	sending atomic.Bool
+}
+
 func (l *leader) recordCompaction(offset int64) {
-	p, n := l.p, l.p.node
-	if p.later(); n.now >= l.recordAt && len(n.compactions) < commandItemsMax {
-		l.recordAt = n.now + proposalRetry
-		n.compactions = append(n.compactions, meta.PartitionDeletion{Topic: p.key.topic, Partition: p.key.id, Deletion: meta.Deletion{Offset: offset, Epoch: p.meta.LeaderEpoch}})
+	p, n, q := l.p, l.p.node, &l.p.node.team.compactions
+	if p.later(); n.now < l.recordAt {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.offsets) < commandItemsMax {
+		l.recordAt, n.compacted = n.now+proposalRetry, true
+		q.offsets = append(q.offsets, meta.PartitionDeletion{Topic: p.key.topic, Partition: p.key.id, Deletion: meta.Deletion{Offset: offset, Epoch: p.meta.LeaderEpoch}})
 	}
 }
 
 // reportCompactions sends the queued offsets in one command. It pauses between commands, because each makes every
 // broker step all partitions of the topics.
 func (n *Node) reportCompactions() {
-	if len(n.compactions) == 0 || n.compacting || n.now < n.compactionsAt {
+	if !n.compacted {
 		return
 	}
-	command := meta.RecordCompaction{Partitions: n.compactions}
-	n.compactions, n.compacting, n.compactionsAt = nil, true, n.now+proposalRetry
-	n.options.Propose(command, func(meta.Result, error) { n.post(eventFunc(func() { n.compacting = false })) })
+	q := &n.team.compactions
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if n.compacted = len(q.offsets) > 0; n.compacted && n.now >= q.sendAt && !q.sending.Swap(true) {
+		n.options.Propose(meta.RecordCompaction{Partitions: q.offsets}, func(meta.Result, error) { q.sending.Store(false) })
+		q.offsets, q.sendAt = nil, n.now+proposalRetry
+	}
 }
 
 // missesTombstones reports whether the log was once in sync, and now ends below what all replicas had compacted.

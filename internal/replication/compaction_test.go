@@ -67,12 +67,12 @@ func TestReplicaThatWasOnlyAbsentIsNotRefilled(t *testing.T) {
 
 func TestTombstonesStayUntilTheirOffsetIsRecorded(t *testing.T) {
 	r, _ := newTombstoneRig(t, meta.LevelMax)
-	r.leader().node.compacting = true // as if the quorum did not respond
+	r.leader().node.team.compactions.sending.Store(true) // as if the quorum did not respond
 	r.produce(plain("deleted", ""))
 	if r.churn(); !slices.Contains(r.records(r.leader()), "deleted=") {
 		t.Fatalf("removed above %+v", r.partition().Compacted)
 	}
-	r.leader().node.compacting = false
+	r.leader().node.team.compactions.sending.Store(false)
 	r.churn()
 	r.expectNoDeletedKey()
 }
@@ -114,16 +114,19 @@ func TestOnlyALogThatWasInSyncMissesTombstones(t *testing.T) {
 func TestCompactedOffsetsOfManyPartitionsShareCommands(t *testing.T) {
 	const partitions, pass = 1000, proposalRetry / 100
 	commands, offsets := 0, 0
-	n := &Node{}
-	n.options.Propose = func(command meta.Command, _ func(meta.Result, error)) {
-		commands, offsets, n.compacting = commands+1, offsets+len(command.(meta.RecordCompaction).Partitions), false
-	}
-	for range partitions {
+	nodes := idleTeam(4)
+	for i := range partitions {
+		n := nodes[i%len(nodes)]
+		n.now = time.Duration(i) * pass
+		n.options.Propose = func(command meta.Command, done func(meta.Result, error)) {
+			commands, offsets = commands+1, offsets+len(command.(meta.RecordCompaction).Partitions)
+			done(nil, nil)
+		}
 		(&leader{p: &partition{node: n, meta: &meta.Partition{}}}).recordCompaction(1)
 		n.reportCompactions()
-		n.now += pass
 	}
-	if n.reportCompactions(); commands != 11 || offsets != partitions {
+	nodes[0].now = partitions * pass
+	if nodes[0].reportCompactions(); commands != 11 || offsets != partitions {
 		t.Errorf("%d commands for %d offsets", commands, offsets)
 	}
 }
@@ -135,7 +138,7 @@ func TestRestoredMetadataAndReplicasDoNotReviveDeletedKeys(t *testing.T) {
 	restore(3)
 	r.partition().Compacted, r.hosts[1].forked = meta.Deletion{}, true
 	r.start(1)
-	r.hosts[1].node.compactionsAt = time.Hour // the followers come before the offset is recorded again
+	r.hosts[1].node.team.compactions.sendAt = time.Hour // the followers come before the offset is recorded again
 	r.startUntil(allInSync, 2, 3)
 	r.expectNoDeletedKey()
 }
@@ -163,8 +166,8 @@ func TestCompactedOffsetWaitsForARefill(t *testing.T) {
 	}
 	for _, previous := range []meta.LogID{{1}, {}} {
 		r.partition().Logs[2].Previous = previous
-		if l.cleaned(); (len(l.p.node.compactions) > 0) != (previous == meta.LogID{}) {
-			t.Errorf("previous log %v: %+v proposed after %+v", previous, l.p.node.compactions, recorded)
+		if l.cleaned(); (len(l.p.node.team.compactions.offsets) > 0) != (previous == meta.LogID{}) {
+			t.Errorf("previous log %v: %+v proposed after %+v", previous, l.p.node.team.compactions.offsets, recorded)
 		}
 	}
 }

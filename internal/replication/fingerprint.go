@@ -75,7 +75,7 @@ type batchRead struct {
 
 // startBatchReads starts the queued reads that the limit allows.
 func (n *Node) startBatchReads() {
-	for ; len(n.batchReads) > 0 && n.batchesReading < fingerprintReadsMax; n.batchReads = n.batchReads[1:] {
+	for ; len(n.batchReads) > 0 && n.batchesReading*n.team.size < fingerprintReadsMax; n.batchReads = n.batchReads[1:] {
 		r := n.batchReads[0]
 		if n.batchReads[0] = (batchRead{}); !r.wanted() {
 			continue

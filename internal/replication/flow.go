@@ -25,8 +25,8 @@ const (
 var laneWindows = [laneCount]int64{8 << 20, 2 << 20, 2 << 20}
 
 // window shrinks with the number of workers, so that the memory for frames grows more slowly than the number of links.
-func (n *Node) window(id laneID) int64 {
-	return max(laneWindows[id]/int64(min(max(n.team.size/2, 1), 4)), readBytesMax)
+func (l *Link) window(id laneID) int64 {
+	return max(laneWindows[id]/int64(min(max(l.siblings/2, 1), 4)), readBytesMax)
 }
 
 type lane struct {
@@ -65,7 +65,7 @@ func (l *Link) releaseStalledAppends(id laneID) {
 			}
 		}
 	}
-	if held < n.window(id)/2 {
+	if held < l.window(id)/2 {
 		return
 	}
 	for _, frame := range stuck {
@@ -80,7 +80,7 @@ func (l *Link) releaseStalledAppends(id laneID) {
 
 // grant renews the leader's credit when a quarter of it is used. The follower's throttle withholds part of the window.
 func (l *Link) grant(id laneID) {
-	window, lane := l.node.window(id), &l.lanes[id]
+	window, lane := l.window(id), &l.lanes[id]
 	usable := window
 	if id == laneThrottled {
 		if usable = l.node.received.allowance(window); l.withheld != window-usable {

@@ -27,6 +27,7 @@ type Link struct {
 
 	node            *Node
 	conn            Conn
+	siblings        int // of a follower: about how many links it has to this leader
 	route           Route
 	dialed          bool // this is the follower's end
 	closed          bool
@@ -57,6 +58,7 @@ func (n *Node) linkTo(broker int32, route Route) *Link {
 	l := n.findLink(broker, route, true)
 	if l == nil {
 		l = &Link{Broker: broker, node: n, route: route, dialed: true, heardAt: n.now, followers: make(map[uint64]*follower)}
+		l.siblings = max(n.team.size, n.workersOf(broker))
 		if l.conn = n.options.Dial(l); route != (Route{}) {
 			l.queue(entry{kind: kindRoute, positions: positions{start: int64(route.follower), end: int64(route.leader)}})
 		}

@@ -90,6 +90,8 @@ type Topic struct {
 	Compact bool
 	// Log returns the local log of a hosted partition, opened with LogSpec.Replicated, or why it cannot be opened.
 	Log func(partition int32) (*engine.Log, error)
+
+	throttled *throttledReplicas // parsed by the first Node that applies the Update
 }
 
 // Update is a new metadata image and the topics that it created, changed or deleted.
@@ -137,9 +139,7 @@ type Node struct {
 	reporting      bool // a ReportLogs command is in flight
 	disputes       []meta.DisputeReport
 	disputing      bool // a ReportDisputes command is in flight
-	compactions    []meta.PartitionDeletion
-	compacting     bool          // a RecordCompaction command is in flight
-	compactionsAt  time.Duration // when the next one may be sent
+	compacted      bool // team.compactions may have offsets of this Node
 	batchReads     []batchRead
 	batchesReading int
 	leaving        bool // the broker is shutting down
@@ -189,7 +189,7 @@ func (n *Node) postFromShard(e event, shards uint64) {
 	n.options.WakeFromShard(shards)
 }
 
-// Apply takes the next image. The following Step sends the new roles to the shards.
+// Apply takes the next image. The following Step sends the new roles to the shards. Nodes must not apply one Update concurrently.
 func (n *Node) Apply(u Update) {
 	n.image, n.settings, n.tickAt = u.Image, u.Settings, 0
 	for _, topic := range u.Deleted {
@@ -197,11 +197,14 @@ func (n *Node) Apply(u Update) {
 			n.byKey[partitionKey{topic.ID, int32(i)}].remove()
 		}
 	}
-	for _, topic := range u.Topics {
-		throttled := throttledReplicasOf(topic.Topic)
+	for t := range u.Topics {
+		topic := &u.Topics[t]
+		if topic.throttled == nil {
+			topic.throttled = new(throttledReplicasOf(topic.Topic))
+		}
 		for i := range topic.Partitions {
 			if m := &topic.Partitions[i]; n.Owns(topic.ID, m.ID) {
-				n.assign(topic, m, throttled)
+				n.assign(*topic, m, *topic.throttled)
 			}
 		}
 	}
@@ -252,7 +255,6 @@ func (n *Node) step(now time.Duration, full bool) bool {
 	n.proposeSuccessions()
 	n.reportLogs()
 	n.reportDisputes()
-	n.reportCompactions()
 	return true
 }
 
@@ -261,6 +263,7 @@ func (n *Node) tick() {
 	n.sent.refill(n.now, n.settings.LeaderRate)
 	n.received.refill(n.now, n.settings.FollowerRate)
 	n.adoptStalls()
+	n.reportCompactions()
 	due := min(len(n.timed), timedPerTick+len(n.timed)/timedShare)
 	for _, p := range n.timed[:due] {
 		p.timed, p.ticked = false, true

@@ -42,6 +42,8 @@ func (f *follower) reroute(workers int) {
 		p.retry()
 		return
 	}
-	p.stopFollowing()
+	if p.stopFollowing(); len(f.link.followers) == 0 {
+		f.link.Close()
+	}
 	p.touch()
 }

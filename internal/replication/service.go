@@ -26,6 +26,7 @@ type Service struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	workers []*worker
+	sockets atomic.Int64
 	relays  [engine.ShardsMax]struct {
 		_   cacheLinePad
 		due atomic.Uint32 // a bit for each worker that this shard may have posted to
@@ -65,6 +66,9 @@ func (s *Service) Each(f func(*Node)) bool {
 func (s *Service) With(topic meta.TopicID, partition int32, f func(*Node)) bool {
 	return s.workers[WorkerOf(topic, partition, len(s.workers))].do(f)
 }
+
+// Links returns how many links are connected.
+func (s *Service) Links() int { return int(s.sockets.Load()) }
 
 // Doubts is Node.Doubts.
 func (s *Service) Doubts(log meta.LogID) bool { return s.workers[0].node.Doubts(log) }
@@ -171,6 +175,8 @@ func (s *Service) logMalformed(broker int32, err error) {
 
 // pump moves frames in both directions until the connection fails or is closed.
 func (s *Service) pump(w *worker, link *Link, c *connection, socket net.Conn) {
+	s.sockets.Add(1)
+	defer s.sockets.Add(-1)
 	context.AfterFunc(c.ctx, func() { _ = socket.Close() })
 	s.running.Go(func() { c.write(socket) })
 	reader := bufio.NewReaderSize(socket, directBytesMax)

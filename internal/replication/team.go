@@ -34,6 +34,7 @@ func WorkerOf(topic meta.TopicID, partition int32, workers int) int {
 type team struct {
 	size           int
 	sent, received sharedRate
+	compactions    compactionQueue
 
 	mu      sync.Mutex
 	doubted map[meta.LogID]bool // see Doubts

@@ -155,3 +155,11 @@ func TestBatchesTakeNoLockThatWorkersShare(t *testing.T) {
 		t.Error("nothing was copied")
 	}
 }
+
+func TestCreditShrinksWithTheLeadersWorkers(t *testing.T) {
+	n := NewNode(Options{Dial: func(*Link) Conn { return new(pipe) }})
+	n.peerWorkers[2] = WorkersMax
+	if many, one := n.linkTo(2, Route{}).window(laneLive), n.linkTo(3, Route{}).window(laneLive); many != 2<<20 || one != 8<<20 {
+		t.Errorf("the windows are %d and %d", many, one)
+	}
+}
