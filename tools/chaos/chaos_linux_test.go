@@ -75,6 +75,7 @@ func TestChaos(t *testing.T) {
 	options.Cluster.Settings = append(options.Cluster.Settings, "ringlog.remote.url=file://"+l.store,
 		"log.retention.check.interval.ms=1000", "remote.log.manager.task.interval.ms=1000")
 	options.Cluster.Settings = append(options.Cluster.Settings, strings.Fields(*settingsFlag)...)
+	options.Cluster.Settings = append(options.Cluster.Settings, ringlogtest.ShardSettings()...)
 	faults := *faultsFlag
 	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
 		began := time.Now()

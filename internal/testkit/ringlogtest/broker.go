@@ -90,6 +90,9 @@ func (b *Broker) Launch() {
 		"--memory", "256MiB", // several brokers at once, and race builds keep it on the Go heap
 		"--journal-bytes", "4MiB", // is written when it is made, and soon is used round and round
 	}
+	for _, setting := range ShardSettings() {
+		arguments = append(arguments, "--set", setting)
+	}
 	if b.options.IO != "" {
 		arguments = append(arguments, "--io", b.options.IO)
 	}

@@ -48,7 +48,7 @@ func StartCluster(t testing.TB, nodes int, settings ...string) *devcluster.Clust
 	t.Helper()
 	cluster, err := devcluster.New(devcluster.Options{
 		Binary: Binary(t), Dir: KeptOnFailure(t), Nodes: nodes, BasePort: ClusterPorts(t),
-		Settings: append([]string{"ringlog.journal.bytes=4MiB"}, settings...),
+		Settings: append(append(ShardSettings(), "ringlog.journal.bytes=4MiB"), settings...),
 		OnExit:   func(_ *devcluster.Node, err error) { t.Error(err) },
 	})
 	if err == nil {
