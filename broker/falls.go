@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,8 +21,8 @@ const (
 // falls are the offsets at which consumers found that retention had deleted what they asked for, and where reading went on
 // since. Fetches write it down, lagWatch holds it against what groups commit next: a fetch does not say of which group it is.
 type falls struct {
-	// count lets fetches pass while there is none.
-	count atomic.Int32
+	// noteBelow has, for each log with a fall, the offset below which a read changes one. Other reads take no lock.
+	noteBelow atomic.Pointer[map[engine.LogID]int64]
 
 	mu  sync.Mutex // guards what follows
 	all []logFall  // the oldest first
@@ -47,12 +48,12 @@ func (f *falls) fell(now time.Time, log engine.LogID, offset, start int64) {
 		f.all = slices.Delete(f.all, 0, 1)
 	}
 	f.all = append(f.all, fall)
-	f.count.Store(int32(len(f.all)))
+	f.publishLocked()
 }
 
 // read notes that somebody reads from an offset.
 func (f *falls) read(log engine.LogID, offset int64) {
-	if f.count.Load() == 0 {
+	if below := f.noteBelow.Load(); below == nil || offset >= (*below)[log] {
 		return
 	}
 	f.mu.Lock()
@@ -62,11 +63,27 @@ func (f *falls) read(log engine.LogID, offset int64) {
 			fall.Resumed = offset
 		}
 	}
+	f.publishLocked()
+}
+
+func (f *falls) publishLocked() {
+	if len(f.all) == 0 {
+		f.noteBelow.Store(nil)
+		return
+	}
+	below := make(map[engine.LogID]int64)
+	for _, fall := range f.all {
+		if fall.Resumed == lag.None {
+			fall.Resumed = math.MaxInt64
+		}
+		below[fall.log] = max(below[fall.log], fall.Resumed)
+	}
+	f.noteBelow.Store(&below)
 }
 
 // of returns the falls of a log.
 func (f *falls) of(log engine.LogID) (found []lag.Fall) {
-	if f.count.Load() == 0 {
+	if f.noteBelow.Load() == nil {
 		return nil
 	}
 	f.mu.Lock()
@@ -81,11 +98,11 @@ func (f *falls) of(log engine.LogID) (found []lag.Fall) {
 
 // expire forgets those that are too old, so that fetches need not look for them.
 func (f *falls) expire(now time.Time) {
-	if f.count.Load() == 0 {
+	if f.noteBelow.Load() == nil {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.all = slices.DeleteFunc(f.all, func(old logFall) bool { return now.Sub(old.at) > fallAge })
-	f.count.Store(int32(len(f.all)))
+	f.publishLocked()
 }

@@ -1,0 +1,24 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"ringlog/engine"
+)
+
+// The test deadlocks if a read that changes no fall takes the lock.
+func TestReadsThatChangeNoFallTakeNoLock(t *testing.T) {
+	var f falls
+	log := engine.LogID{1}
+	f.fell(time.Time{}, log, 3, 10)
+	f.read(log, 20)
+	f.read(log, 10)
+	f.mu.Lock()
+	f.read(log, 10)
+	f.read(engine.LogID{2}, 0)
+	f.mu.Unlock()
+	if got := f.of(log); len(got) != 1 || got[0].Resumed != 10 {
+		t.Errorf("falls: %+v", got)
+	}
+}
