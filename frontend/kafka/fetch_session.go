@@ -3,9 +3,7 @@ package kafka
 import (
 	"errors"
 	"math"
-	"math/rand/v2"
 	"slices"
-	"sync"
 
 	"ringlog/broker"
 	"ringlog/frontend/kafka/fetchsession"
@@ -19,32 +17,14 @@ const (
 	fetchSessionPartitionsMax = 1_000_000
 )
 
-// fetchSessions are the sessions of all connections. What happens under the lock is bounded by the
-// partitions of one session and waits for nobody, so that a shard's thread may take it.
-type fetchSessions struct {
-	mu    sync.Mutex
-	cache *fetchsession.Cache
-}
-
-func newFetchSessions(sessionsMax int) fetchSessions {
-	return fetchSessions{cache: fetchsession.New(fetchsession.Options{SessionsMax: sessionsMax, PartitionsMax: fetchSessionPartitionsMax})}
-}
-
-// FetchSessions describes the fetch sessions of all connections.
-func (p *Protocol) FetchSessions() fetchsession.Status {
-	p.sessions.mu.Lock()
-	defer p.sessions.mu.Unlock()
-	return p.sessions.cache.Status()
-}
-
 // sessionPartitionBytes is what a partition of a session costs each fetch that goes on with it.
 const sessionPartitionBytes = 384
 
 // sessionBytes is what a fetch that goes on with a session will hold for what that has.
 func (p *Protocol) sessionBytes(id int32) int64 {
-	p.sessions.mu.Lock()
-	defer p.sessions.mu.Unlock()
-	return int64(p.sessions.cache.Partitions(id)) * sessionPartitionBytes
+	stripe := p.sessions.lock(id)
+	defer stripe.mu.Unlock()
+	return int64(stripe.cache.Partitions(id)) * sessionPartitionBytes
 }
 
 // fetchSession is what one Fetch has to do with sessions.
@@ -91,17 +71,13 @@ func (c *fetchCall) openSession() error {
 	s, sessions := &c.inSession, &c.session.protocol.sessions
 	if c.version < 7 || !s.incremental() {
 		if c.version >= 7 && s.id != 0 { // it starts over, or is done
-			sessions.mu.Lock()
-			sessions.cache.End(s.id)
-			sessions.mu.Unlock()
+			sessions.end(s.id)
 		}
 		s.id = 0
 		return nil
 	}
 	if !c.namesFitSession() {
-		sessions.mu.Lock()
-		sessions.cache.End(s.id)
-		sessions.mu.Unlock()
+		sessions.end(s.id)
 		s.id = 0
 		return fetchsession.ErrNotFound // the client starts over, and goes on without one
 	}
@@ -116,9 +92,9 @@ func (c *fetchCall) openSession() error {
 
 // begin opens the session, if there still is one, and takes its partitions as wishes.
 func (s *fetchSession) begin(sessions *fetchSessions, nowMillis int64, byID bool) error {
-	sessions.mu.Lock()
-	defer sessions.mu.Unlock() // also when there is a fault of ours, or no fetch would ever be answered again
-	open, err := sessions.cache.Begin(nowMillis, s.id, s.epoch, byID, s.wishes, s.forgotten)
+	stripe := sessions.lock(s.id)
+	defer stripe.mu.Unlock() // also when there is a fault of ours, or no fetch would ever be answered again
+	open, err := stripe.cache.Begin(nowMillis, s.id, s.epoch, byID, s.wishes, s.forgotten)
 	if open == nil {
 		return err
 	}
@@ -208,14 +184,18 @@ func (c *fetchCall) answerSession() error {
 	if full && !c.namesFitSession() {
 		return nil // the client goes on without
 	}
+	id := s.id
 	if full {
 		c.collectWishes()
+		id = newSessionID()
+	} else if s.open == nil {
+		return nil
 	}
-	sessions.mu.Lock()
-	defer sessions.mu.Unlock()
+	stripe := sessions.lock(id)
+	defer stripe.mu.Unlock()
 	switch {
 	case full:
-		s.open = sessions.cache.Create(c.session.protocol.broker.Now(), 1+rand.Int32N(math.MaxInt32), c.version >= 13, s.wishes)
+		s.open = stripe.cache.Create(c.session.protocol.broker.Now(), id, c.version >= 13, s.wishes)
 		if s.open == nil {
 			return nil // there is no place: the client goes on without
 		}
@@ -225,7 +205,6 @@ func (c *fetchCall) answerSession() error {
 				s.open.Answer(slot, toldOf(&c.fetch.Parts[i]))
 			}
 		}
-	case s.open == nil:
 	case s.open.Epoch() != s.expected:
 		s.id = 0
 		return errFetchSessionEpoch

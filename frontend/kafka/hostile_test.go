@@ -221,8 +221,8 @@ func TestAPanicCostsOneConnection(t *testing.T) {
 // A fetch begins on the connection's writer or on an event loop, where a panic would end the process.
 func TestAPanicOfAFetchThatBeginsCostsOneConnection(t *testing.T) {
 	p := New(Options{Broker: newScene(t, Options{}).broker})
-	p.sessions.cache = nil // a fault
-	for range 2 {          // which leaves no lock behind
+	p.sessions.stripes[0].cache = nil // a fault
+	for range 2 {                     // which leaves no lock behind
 		c := newClient(t, p)
 		call := newFetchCall()
 		call.session, call.version, call.fetch = c.session.(*session), 12, p.broker.NewFetch()

@@ -34,6 +34,7 @@ type Options struct {
 // Cache holds the sessions of a listener. It has one owner at a time.
 type Cache struct {
 	options    Options
+	shared     Budget     // or nil
 	sessions   []*Session // in any order; Session.place is where one is
 	byID       map[int32]*Session
 	partitions int // of all sessions
@@ -53,6 +54,38 @@ func New(options Options) *Cache {
 		options.EvictionMillis = EvictionMillisDefault
 	}
 	return &Cache{options: options, byID: make(map[int32]*Session)}
+}
+
+// Budget bounds the sum of several caches. A request that leaves the size of its session unchanged does not use it.
+type Budget interface {
+	// Add changes the totals, unless one would exceed its limit. A decrease always succeeds.
+	Add(sessions, partitions int) bool
+}
+
+// NewShared returns a cache that is also bounded by shared. It evicts only its own sessions.
+func NewShared(options Options, shared Budget) *Cache {
+	c := New(options)
+	c.shared = shared
+	return c
+}
+
+// count accounts for a change in the number of sessions and partitions, unless it exceeds a limit.
+func (c *Cache) count(sessions, partitions int) bool {
+	if len(c.sessions)+sessions > c.options.SessionsMax || c.partitions+partitions > c.options.PartitionsMax ||
+		c.shared != nil && !c.shared.Add(sessions, partitions) {
+		return false
+	}
+	c.partitions += partitions
+	return true
+}
+
+// recount accounts for the present size of s, unless it exceeds a limit.
+func (c *Cache) recount(s *Session) bool {
+	if s.Len() != s.counted && !c.count(0, s.Len()-s.counted) {
+		return false
+	}
+	s.counted = s.Len()
+	return true
 }
 
 // Status describes the cache.
@@ -75,7 +108,7 @@ func (c *Cache) Create(nowMillis int64, candidate int32, byID bool, wishes []Wis
 	if len(wishes) > c.options.PartitionsMax || c.options.SessionsMax == 0 {
 		return nil
 	}
-	for len(c.sessions) >= c.options.SessionsMax || c.partitions+len(wishes) > c.options.PartitionsMax {
+	for !c.count(1, len(wishes)) {
 		if !c.evict(nowMillis, len(wishes)) {
 			return nil
 		}
@@ -84,14 +117,14 @@ func (c *Cache) Create(nowMillis int64, candidate int32, byID bool, wishes []Wis
 		candidate = nextEpoch(candidate) // 1 to MaxInt32, like epochs
 	}
 	s := &Session{ID: candidate, epoch: 1, byID: byID, created: nowMillis, used: nowMillis, head: none, tail: none,
-		at: make(map[Partition]int32, len(wishes))}
+		counted: len(wishes), at: make(map[Partition]int32, len(wishes))}
 	for i := range wishes {
 		s.set(&wishes[i])
 	}
 	s.place = len(c.sessions)
 	c.sessions = append(c.sessions, s)
 	c.byID[s.ID] = s
-	c.partitions += s.Len()
+	c.recount(s) // wishes may repeat a partition
 	return s
 }
 
@@ -136,19 +169,17 @@ func (c *Cache) Begin(nowMillis int64, id, epoch int32, byID bool, wishes []Wish
 	case s.epoch != epoch:
 		return nil, ErrEpoch
 	}
-	before := s.Len()
 	for i := range wishes {
 		s.set(&wishes[i])
 	}
 	for i := range forgotten {
 		s.forget(&forgotten[i])
 	}
-	c.partitions += s.Len() - before
 	if s.Len() == 0 {
 		c.remove(s)
 		return nil, nil
 	}
-	if c.partitions > c.options.PartitionsMax {
+	if !c.recount(s) {
 		c.remove(s)
 		c.evictions++
 		return nil, ErrNotFound
@@ -171,7 +202,7 @@ func (c *Cache) remove(s *Session) {
 	c.sessions[s.place].place = s.place
 	c.sessions = slices.Delete(c.sessions, last, last+1)
 	delete(c.byID, s.ID)
-	c.partitions -= s.Len()
+	c.count(-1, -s.counted)
 }
 
 // nextEpoch is the epoch after one: from 1 round to the largest number and back to 1.

@@ -8,7 +8,7 @@
 //	                                  └─ Begin(epoch 2), ... until End, or until it is evicted
 //
 // It decides and does nothing else: time and chance are arguments, and there is no lock.
-// frontend/kafka owns a [Cache] and calls it under one.
+// frontend/kafka has several of [Cache], each under its own lock, with one [Budget].
 //
 // A session belongs to no connection, as in Kafka: the epoch, which rises with every
 // request, is what keeps two clients from sharing one by mistake.

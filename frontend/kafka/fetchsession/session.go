@@ -47,6 +47,7 @@ type Session struct {
 	// created and used are times in milliseconds.
 	created, used int64
 	place         int // in Cache.sessions
+	counted       int // its share of Cache.partitions
 
 	// slots hold the partitions, linked in the order in which they are to be read; those that
 	// gave records last are behind the others, so that all get their turn.
