@@ -349,7 +349,7 @@ type API interface {
 	// goroutine reach a log in that order.
 	Append(group *AppendGroup)
 	// Read hands read to the shards of its logs. Of one whose logs live on several, the
-	// parts of one shard are served before those of the next.
+	// parts of one shard get their share of BytesMax before those of the next.
 	Read(read *Read)
 	// Cancel makes a parked Read answer now with what is there; harmless when it was answered.
 	Cancel(read *Read)

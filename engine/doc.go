@@ -20,7 +20,7 @@
 //
 // A volume is one directory, normally a disk of its own, and fails alone (volume.go, assign.go).
 // A group of appends goes whole to each shard of its logs, and each takes its own of
-// it (group.go). A read of several shards is led by one of them (join.go). What the
+// it (group.go). A read of several shards asks those that have data (join.go). What the
 // last run left is read once, before any shard takes a log (boot.go), so the number of shards
 // may change between runs; a log can change its shard at any time (move.go).
 // What belongs to all of them is the registry of open logs and

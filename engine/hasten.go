@@ -9,6 +9,7 @@ func (e *Engine) Hasten(ctx context.Context) error {
 	return e.callAll(ctx, func(_ *job, s *shard) error {
 		reads := &s.reads
 		reads.hasty = true
+		s.joins.stop()
 		for _, l := range s.logs {
 			reads.shut(l)
 		}

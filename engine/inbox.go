@@ -9,12 +9,14 @@ type message struct {
 	read   *Read
 	cancel *Read
 	call   *call
-	role   *Log // has a new role to take
-	leg    *leg // or its recall, that comes back to the lead
-	recall *leg
+	role   *Log    // has a new role to take
+	count  *leg    // of a joined read that waits
+	resume *joined // was canceled
 	moving *moving // is about to come
 	moved  *moving // is here, or does not come
 	begged int64   // bytes of cache that another shard asks for
+
+	deadline bool // a joined read has an earlier one than the shard knows
 }
 
 // inbox is the one way into a shard: many senders, one receiver, first in

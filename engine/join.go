@@ -1,292 +1,251 @@
 package engine
 
-import "sync"
+import "sync/atomic"
 
-// joined is a Read whose parts lie on several shards. It belongs to the shard of
-// its first part, the lead, which asks each shard for its own parts with a Read of their own,
-// a leg:
+// legPartsKeptMax is the number of parts up to which a Read keeps its legs for its next use.
+const legPartsKeptMax = 4096
+
+// joined serves a Read whose parts lie on several shards. It involves only the shards that have a ready part: one for
+// which the log's published state shows records or an error. Each gets a Read of those parts, called a leg.
 //
-//	gather: one leg after the other, without waiting ──▶ enough, an error, or time is up ──▶ answer
-//	   ▲                                            └──▶ too little: give it back
-//	   └── one was called: call back the others ◀── park: all legs at once, none takes bytes
+//	Engine.Read ─┬─ a part is ready, or no time to wait ─▶ gather ─▶ Done
+//	             │                                         ▲    │ too little
+//	             └─▶ wait (join_wait.go) ──────────────────┘    └─▶ wait
 //
-// Legs gather in turn because each may take only what those before it left (KIP-74).
-// A parked leg is called when its shard has its share of what is missing: when
-// there is enough in total, at least one of them has.
+// No shard owns it. Whoever ends a step, by returning the last leg or dropping the last hold, runs the next one.
+//
+// Legs run one at a time until the read has a batch, because only an empty read may exceed its limits (KIP-74) or wait
+// for cold memory. After that, they run in parallel as far as the limits of their parts fit into what is left.
 type joined struct {
-	read *Read
-	lead *shard
-	legs []*leg // by number of the shard; kept for reuse
-	used []*leg // those with parts, in order of their first part
+	engine *Engine
+	read   *Read
+	legs   []*leg // in the order of their first parts; unused ones are kept beyond the length
+	sent   int    // legs[:sent] have been sent
+	out    atomic.Int32
 
-	at       int  // in used: the leg that gathers
-	total    int  // bytes that the legs said were there
-	left     int  // bytes that the read may still take
-	fed      bool // it has some
-	refused  bool // a part has an error
-	parked   bool // the legs wait for bytes
-	calling  bool // the parked legs are called back
-	canceled bool // by Engine.Cancel: the next answer is the last
-	out      int  // legs that are with their shards, and recalls
-
-	orphans  sync.Mutex // guards out once the lead has ended
-	next     *joined    // in joins, live or idle
-	previous *joined    // in joins, live
+	preferred int // the first shard from this number on that has a part keeps the deadline
+	joinWait
 }
 
-// leg is the part of a joined read that one shard serves. It is the shard's from its sending
-// until it comes back; a recall comes back, too, so that none is still on its way
-// to a shard when the lead sends the leg again.
+// leg is the ready parts of a joined read on one shard.
 type leg struct {
 	joined *joined
 	shard  *shard
+	parts  []int // indexes into the parts of the joined read
 	read   Read
-	parts  []int // the place of each of read.Parts in the joined read
-	away   bool  // it has not come back
+	moved  bool // it was not sent, because one of its logs has left the shard
 }
 
-// joins are the joined reads that a shard leads.
-type joins struct {
-	shard *shard
-	live  *joined
-	idle  *joined
-}
-
-func (q *joins) init(s *shard) { q.shard = s }
-
-// take begins a joined read.
-func (q *joins) take(read *Read) {
-	x := q.idle
-	if x == nil {
-		x = &joined{lead: q.shard, legs: make([]*leg, len(q.shard.engine.shards))}
-		for n, s := range q.shard.engine.shards {
-			g := &leg{joined: x, shard: s}
-			g.read.Done = g.done
-			x.legs[n] = g
-		}
+// join starts a read whose logs are on the shards of the bit set touched.
+func (e *Engine) join(read *Read, touched uint64) {
+	x := read.state.joined
+	if x == nil || x.engine != e {
+		first := e.shards[read.Parts[0].Log.home.Load()]
+		x = &joined{engine: e, preferred: first.number + int(first.joins.created.Add(1)%ShardsMax)}
+		read.state.joined = x
+	}
+	lead := x.preferred % len(e.shards)
+	for touched>>lead&1 == 0 {
+		lead = (lead + 1) % len(e.shards)
+	}
+	x.read, read.state.lead = read, e.shards[lead]
+	x.due.Store(read.Wait <= 0 || read.want() <= 0)
+	if x.due.Load() {
+		x.gather(nil)
+	} else if read.want() == 1 && x.findReady() {
+		x.startLegs(nil)
 	} else {
-		q.idle = x.next
+		x.wait()
 	}
-	x.read, x.canceled = read, false
-	x.previous, x.next = nil, q.live
-	if q.live != nil {
-		q.live.previous = x
-	}
-	q.live = x
-	x.gather()
 }
 
-// retire takes an answered one out of the live ones, for reuse.
-func (q *joins) retire(x *joined) {
-	if x.previous == nil {
-		q.live = x.next
-	} else {
-		x.previous.next = x.next
+// ready sets p.Frontiers from the log's published state, and reports whether the shard may have records or an error for p.
+func (p *ReadPart) ready() bool {
+	p.Frontiers = p.Log.Frontiers()
+	f := &p.Frontiers
+	end := f.HighWatermark
+	if p.Bound == BoundStable {
+		end = f.Stable
 	}
-	if x.next != nil {
-		x.next.previous = x.previous
-	}
-	x.read, x.used = nil, x.used[:0]
-	x.previous, x.next = nil, q.idle
-	q.idle = x
+	// BoundNext includes the appends that are still in the shard's inbox.
+	return p.Offset < end || p.Offset < f.Start || p.Offset > f.Next || p.Bound == BoundNext || p.Log.published.closed.Load()
 }
 
-// cancel answers read now, with what is there; false when it is none of these. Only
-// the pointer is looked at: a read that was answered is its owner's.
-func (q *joins) cancel(read *Read) bool {
-	for x := q.live; x != nil; x = x.next {
-		if x.read == read {
-			x.canceled = true
-			if x.parked {
-				x.callBack()
-			}
-			return true
-		}
-	}
-	return false
-}
-
-// gather begins a round: it deals the parts to the shards where their logs live now.
-func (x *joined) gather() {
-	for _, g := range x.used {
-		g.read.Release()
-	}
-	x.used = x.used[:0]
+// findReady groups the ready parts into legs, and reports whether there are any.
+func (x *joined) findReady() bool {
+	var byShard [ShardsMax]*leg
+	x.legs = x.legs[:0]
 	for i := range x.read.Parts {
 		p := &x.read.Parts[i]
-		g := x.legs[p.Log.home.Load()]
-		if len(x.used) == 0 || !x.uses(g) {
-			g.parts, g.read.Parts = g.parts[:0], g.read.Parts[:0]
-			x.used = append(x.used, g)
+		if !p.ready() {
+			continue
 		}
-		g.parts = append(g.parts, i)
-		g.add(p)
+		home := p.Log.home.Load()
+		if byShard[home] == nil {
+			byShard[home] = x.addLeg(home)
+		}
+		byShard[home].parts = append(byShard[home].parts, i)
 	}
-	x.at, x.total, x.left, x.fed, x.refused, x.parked = 0, 0, x.read.BytesMax, false, false, false
-	x.gatherNext()
+	return len(x.legs) > 0
 }
 
-func (x *joined) uses(g *leg) bool {
-	for _, other := range x.used {
-		if other == g {
-			return true
+func (x *joined) addLeg(shard int32) *leg {
+	x.legs = growByOne(x.legs)
+	g := x.legs[len(x.legs)-1]
+	if g == nil {
+		g = &leg{joined: x}
+		g.read.Done = g.done
+		x.legs[len(x.legs)-1] = g
+	}
+	g.shard, g.parts, g.moved = x.engine.shards[shard], g.parts[:0], false
+	return g
+}
+
+// growByOne adds an element to s, which keeps the value from an earlier use.
+func growByOne[T *leg | ReadPart](s []T) []T {
+	if len(s) < cap(s) {
+		return s[:len(s)+1]
+	}
+	var zero T
+	return append(s, zero)
+}
+
+// gather reads the ready parts. here is the calling shard if it can serve a read now, or else nil.
+func (x *joined) gather(here *shard) {
+	if !x.findReady() && here == nil { // Done must run on a shard
+		g := x.addLeg(x.read.Parts[0].Log.home.Load())
+		g.parts = append(g.parts, 0)
+	}
+	x.startLegs(here)
+}
+
+func (x *joined) startLegs(here *shard) {
+	x.sent = 0
+	x.advance(here)
+}
+
+// advance sends the next legs or ends the gathering. REQUIRES: no leg is out.
+func (x *joined) advance(here *shard) {
+	taken, available, failed := 0, 0, false
+	for _, g := range x.legs[:x.sent] {
+		if g.moved {
+			x.releaseLegs()
+			x.gather(nil)
+			return
+		}
+		available += g.read.state.total
+		for i := range g.read.Parts {
+			taken += g.read.Parts[i].Bytes
+			failed = failed || g.read.Parts[i].Err != nil
 		}
 	}
-	return false
-}
-
-// add asks for p as well. The memory of an earlier part is used again.
-func (g *leg) add(p *ReadPart) {
-	n := len(g.read.Parts)
-	if n < cap(g.read.Parts) {
-		g.read.Parts = g.read.Parts[:n+1]
-	} else {
-		g.read.Parts = append(g.read.Parts, ReadPart{})
-	}
-	part := &g.read.Parts[n]
-	*part = ReadPart{Log: p.Log, Offset: p.Offset, BytesMax: p.BytesMax, Bound: p.Bound, Batches: part.Batches[:0], pieces: part.pieces[:0]}
-}
-
-// gatherNext asks the next leg for what it has.
-func (x *joined) gatherNext() {
-	g := x.used[x.at]
-	g.read.BytesMax, g.read.BytesMin, g.read.Aside = x.left, 0, x.read.Aside
-	g.read.SkipRemoved = x.read.SkipRemoved
-	g.read.state = readState{deadline: x.lead.now, fed: x.fed}
-	if !x.send(g) {
-		x.gather() // a log has moved
-	}
-}
-
-// send hands a leg to its shard. It is false when one of its logs does not live there any more.
-func (x *joined) send(g *leg) bool {
-	routes := x.lead.engine.pinRoutes(int32(g.shard.number))
-	for i := range g.read.Parts {
-		if int(g.read.Parts[i].Log.home.Load()) != g.shard.number {
-			routes.RUnlock()
-			return false
-		}
-	}
-	x.out++
-	g.away = true
-	sent := g.shard.inbox.send(message{read: &g.read})
-	routes.RUnlock()
-	if !sent {
-		refuseRead(&g.read, ErrClosed)
-	}
-	return true
-}
-
-// done brings a leg back to the lead. It runs on the thread of the leg's shard.
-func (g *leg) done(*Read) {
-	if !g.joined.lead.inbox.send(message{leg: g}) {
-		g.joined.orphaned()
-	}
-}
-
-// took takes a leg, or its recall, that came back.
-func (x *joined) took(g *leg) {
-	x.out--
-	g.away = false
-	if x.parked {
-		x.callBack()
-		if x.out == 0 {
-			x.lead.counters.parked.Add(-1)
-			x.gather()
-		}
-		return
-	}
-	x.total += g.read.state.total
-	for i := range g.read.Parts {
-		p := &g.read.Parts[i]
-		x.left -= p.Bytes
-		x.fed = x.fed || p.Bytes > 0
-		x.refused = x.refused || p.Err != nil
-	}
-	if x.at++; x.at < len(x.used) {
-		x.gatherNext()
-		return
-	}
-	now := x.lead.options.Monotonic()
-	if x.refused || x.canceled || x.lead.reads.hasty || x.total >= x.read.want() || x.read.state.deadline <= now {
+	switch {
+	case x.sent < len(x.legs):
+		x.sendLegs(here, taken)
+	case failed || x.due.Load() || available >= x.read.want():
 		x.answer()
-		return
+	default:
+		x.releaseLegs()
+		x.wait()
 	}
-	x.park()
 }
 
-// park leaves every leg with its shard until there is more.
-func (x *joined) park() {
-	missing := x.read.want() - x.total
-	share := (missing + len(x.used) - 1) / len(x.used)
-	x.parked, x.calling = true, false
-	x.lead.counters.parked.Add(1)
-	for _, g := range x.used {
-		there := g.read.state.total
-		g.read.Release()
-		g.read.BytesMax, g.read.BytesMin = x.read.BytesMax, there+share
-		g.read.state = readState{deadline: x.read.state.deadline, call: true}
-		if !x.send(g) {
-			x.callBack() // a log has moved: round again
+// sendLegs sends as many legs as can run in parallel after taken bytes.
+func (x *joined) sendLegs(here *shard, taken int) {
+	from, left := x.sent, x.read.BytesMax-taken
+	full := left <= 0 // the remaining legs only look for errors
+	for _, g := range x.legs[from:] {
+		rest := g.leftAfter(left)
+		if x.sent > from && (taken == 0 || rest < 0 && !full) {
 			break
 		}
+		g.prepare(left, taken > 0)
+		x.sent, left = x.sent+1, rest
 	}
-	if x.out == 0 {
-		x.lead.counters.parked.Add(-1)
-		x.gather()
+	legs := x.legs[from:x.sent]
+	x.out.Store(int32(len(legs)))
+	for _, g := range legs {
+		g.send(here) // after the last one, x belongs to another thread
 	}
 }
 
-// callBack ends the parking of the legs.
-func (x *joined) callBack() {
-	if x.calling {
-		return
-	}
-	x.calling = true
-	for _, g := range x.used {
-		if g.away && g.shard.inbox.send(message{recall: g}) {
-			x.out++
+// leftAfter returns what remains of left bytes if each part takes its limit, or a negative number.
+func (g *leg) leftAfter(left int) int {
+	for _, i := range g.parts {
+		if left < 0 {
+			break
 		}
+		left -= max(g.joined.read.Parts[i].BytesMax, 0)
+	}
+	return left
+}
+
+// prepare makes g.read a read of the leg's parts that does not wait.
+func (g *leg) prepare(bytesMax int, fed bool) {
+	whole, read := g.joined.read, &g.read
+	read.BytesMax, read.Aside, read.SkipRemoved = bytesMax, whole.Aside, whole.SkipRemoved
+	read.Parts, read.state = read.Parts[:0], readState{fed: fed}
+	for k, i := range g.parts {
+		read.Parts = growByOne(read.Parts)
+		p, part := &whole.Parts[i], &read.Parts[k]
+		*part = ReadPart{Log: p.Log, Offset: p.Offset, BytesMax: p.BytesMax, Bound: p.Bound, Batches: part.Batches[:0], pieces: part.pieces[:0]}
 	}
 }
 
-// recalled ends the parking of a leg, on the thread of its shard.
-func (g *leg) recalled() {
-	if !g.shard.cancelHeld(&g.read) {
-		g.shard.reads.cancel(&g.read)
+// send hands the leg to its shard, without a message if that is here.
+func (g *leg) send(here *shard) {
+	s := g.shard
+	local, moved := s == here && !s.closed && len(s.arrivals) == 0, false
+	routes := s.engine.pinRoutes(int32(s.number))
+	for i := range g.read.Parts {
+		l := g.read.Parts[i].Log
+		moved = moved || int(l.home.Load()) != s.number
+		local = local && s.names[l.id] == l // the notice of its arrival may still be in the inbox
 	}
-	g.done(nil)
+	sent := !moved && !local && s.inbox.send(message{read: &g.read})
+	routes.RUnlock()
+	switch {
+	case moved:
+		g.moved = true
+		g.done(nil)
+	case local:
+		s.reads.take(&g.read)
+	case !sent:
+		refuseRead(&g.read, ErrClosed)
+	}
 }
 
-// answer gives the read back with what the legs brought.
+func (g *leg) done(*Read) {
+	if x := g.joined; x.out.Add(-1) == 0 {
+		x.advance(nil)
+	}
+}
+
+func (x *joined) releaseLegs() {
+	for _, g := range x.legs[:x.sent] {
+		g.read.Release()
+	}
+}
+
+// answer moves the results of the legs into the read. The other parts keep the frontiers that findReady has set.
 func (x *joined) answer() {
 	read := x.read
-	for _, g := range x.used {
+	for i := range read.Parts {
+		read.Parts[i].restart(nil)
+	}
+	for _, g := range x.legs {
 		for k, i := range g.parts {
 			from, to := &g.read.Parts[k], &read.Parts[i]
-			to.Batches = append(to.Batches[:0], from.Batches...)
-			to.pieces = append(to.pieces[:0], from.pieces...)
+			to.Batches = append(to.Batches, from.Batches...)
+			to.pieces = append(to.pieces, from.pieces...)
 			to.Bytes, to.Err, to.Frontiers = from.Bytes, from.Err, from.Frontiers
 			clear(from.Batches)
 			clear(from.pieces)
-			from.Batches, from.pieces = from.Batches[:0], from.pieces[:0]
+			from.Log = nil
 		}
 	}
-	x.lead.joins.retire(x)
+	if len(read.Parts) > legPartsKeptMax {
+		x.legs = nil
+	}
 	read.Done(read)
-}
-
-// orphaned counts that a leg came back after the lead has ended; the last one answers the read.
-func (x *joined) orphaned() {
-	x.orphans.Lock()
-	x.out--
-	last := x.out == 0
-	x.orphans.Unlock()
-	if !last {
-		return
-	}
-	for _, g := range x.used {
-		g.read.Release()
-	}
-	refuseRead(x.read, ErrClosed)
 }

@@ -33,8 +33,10 @@ type Log struct {
 		quarantined                                          atomic.Pointer[[]OffsetRange]
 		discarded                                            atomic.Pointer[[]OffsetRange]
 		coarse                                               atomic.Bool // see Narrowed
+		closed                                               atomic.Bool
 	}
-	usage usage // see Usage
+	waiters logWaiters
+	usage   usage // see Usage
 
 	// Everything below belongs to the shard.
 	shard          *shard
@@ -361,6 +363,8 @@ func (l *Log) shut(err error) {
 	}
 	l.wakeFlushWaiters()
 	l.shard.reads.shut(l)
+	l.published.closed.Store(true)
+	l.shard.joins.wake(l)
 	l.shard.reads.cold.streams.forget(l)
 	l.shard.timers.clear(&l.lazy.timer)
 	l.shard.timers.clear(&l.side.retry)

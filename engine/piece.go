@@ -125,7 +125,7 @@ func (p *ReadPart) release() {
 	p.Batches = p.Batches[:0]
 }
 
-// giveUp gives back the memory that Return left. REQUIRES: spareReads.mu; the read is in its list.
+// giveUp gives back the memory that Return left. REQUIRES: the lock of its spareList.
 func (r *Read) giveUp() {
 	for i := range r.Parts {
 		pieces := r.Parts[i].pieces

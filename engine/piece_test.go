@@ -116,7 +116,7 @@ func TestAnswerGivesItsColdMemoryToWhoNeedsIt(t *testing.T) {
 	}
 	var others []*Read
 	for range 12 {
-		if r.step.spare.mu.oldest == nil {
+		if r.step.spare.longestWaiting() == nil {
 			break
 		}
 		others = append(others, r.begun(1<<30))

@@ -16,18 +16,16 @@ type readState struct {
 	parked   atomic.Int32 // number of the shard where it is parked, plus one; a Cancel that comes late may look at it
 	total    int          // sum of the parts' counted
 
-	lead  *shard // where it was sent
-	split bool   // its parts lie on several shards
-	call  bool   // of a leg: it waits for bytes and does not take them
-	fed   bool   // of a leg: the read has bytes already, so that no batch may exceed the bound
+	lead   *shard  // where it was sent; of a split one, the shard that keeps its deadline
+	split  bool    // its parts lie on several shards
+	joined *joined // serves it if it is split; kept for reuse
+	fed    bool    // of a leg: the read has bytes already, so that no batch may exceed the bound
 
 	cold  coldRead
 	piece piece    // that is read again at its place, without a reference; see piece.go
 	again *restore // of a read whose pieces are read again; kept for reuse
 
-	// In spareReads, under its lock.
-	spare                    bool
-	sparePrevious, spareNext *Read
+	spare spareEntry
 }
 
 // expire answers a read whose time is up, with what there is.
@@ -123,9 +121,7 @@ func (r *readers) take(read *Read) {
 		parked.push(&read.Parts[i])
 	}
 	state.parked.Store(int32(r.shard.number) + 1)
-	if !state.call {
-		r.shard.counters.parked.Add(1)
-	}
+	r.shard.counters.parked.Add(1)
 	r.shard.timers.set(&state.timer, state.deadline, state)
 }
 
@@ -159,9 +155,7 @@ func (r *readers) unpark(read *Read) {
 		return
 	}
 	read.state.parked.Store(0)
-	if !read.state.call {
-		r.shard.counters.parked.Add(-1)
-	}
+	r.shard.counters.parked.Add(-1)
 	r.shard.timers.clear(&read.state.timer)
 	for i := range read.Parts {
 		if p := &read.Parts[i]; p.parked {
@@ -172,6 +166,7 @@ func (r *readers) unpark(read *Read) {
 
 // wake looks again at the reads that wait for l: its high watermark or start moved.
 func (r *readers) wake(l *Log) {
+	r.shard.joins.wake(l)
 	for p := l.parked.head; p != nil; {
 		following := p.next
 		read := p.read
@@ -298,10 +293,6 @@ func (c *chunk) positionOf(offset int64) int64 {
 // lies behind it, a job takes over from there.
 func (r *readers) gather(read *Read) {
 	r.unpark(read)
-	if read.state.call {
-		r.done(read)
-		return
-	}
 	left, empty := read.BytesMax, !read.state.fed
 	for i := range read.Parts {
 		p := &read.Parts[i]

@@ -73,24 +73,26 @@ func (g *AppendGroup) expect(shards int) {
 	g.unanswered.Store(int32(len(g.Appends) + 1))
 }
 
-// Read implements API. One whose logs live on several shards goes to that of its
-// first part, which asks the others.
+// Read implements API. For one whose logs live on several shards, see joined.
 func (e *Engine) Read(read *Read) {
 	read.state.deadline = e.options.Monotonic() + max(read.Wait, 0)
-	lead, split, sent := e.shards[0], false, false
+	lead, sent := e.shards[0], false
 	if len(e.shards) == 1 || len(read.Parts) == 0 {
 		read.state.lead, read.state.split = lead, false
 		sent = lead.inbox.send(message{read: read})
 	} else {
 		routes := e.pinRoutes(read.Parts[0].Log.home.Load())
+		touched := uint64(0)
 		for i := range read.Parts {
-			s := e.shards[read.Parts[i].Log.home.Load()]
-			if i == 0 {
-				lead = s
-			}
-			split = split || s != lead
+			touched |= 1 << read.Parts[i].Log.home.Load()
 		}
-		read.state.lead, read.state.split = lead, split
+		if read.state.split = bits.OnesCount64(touched) > 1; read.state.split {
+			routes.RUnlock()
+			e.join(read, touched)
+			return
+		}
+		lead = e.shards[bits.TrailingZeros64(touched)]
+		read.state.lead = lead
 		sent = lead.inbox.send(message{read: read})
 		routes.RUnlock()
 	}
@@ -101,7 +103,9 @@ func (e *Engine) Read(read *Read) {
 
 // Cancel implements API.
 func (e *Engine) Cancel(read *Read) {
-	if lead := read.state.lead; lead != nil {
+	if x := read.state.joined; x != nil && read.state.split {
+		x.stop(nil)
+	} else if lead := read.state.lead; lead != nil {
 		lead.inbox.send(message{cancel: read})
 	}
 }

@@ -307,7 +307,7 @@ func (s *shard) watch() bool {
 
 // sleepFor returns the timeout of this turn's wait.
 func (s *shard) sleepFor(wait time.Duration) time.Duration {
-	if wait == 0 || s.takenAt < len(s.taken) {
+	if wait == 0 || s.takenAt < len(s.taken) || len(s.joins.woken) > 0 {
 		return 0
 	}
 	timeout := waitMax
@@ -345,13 +345,11 @@ func (s *shard) handle(m message) {
 	switch {
 	case m.group != nil:
 		s.takeGroup(m.group)
-	case m.read != nil && m.read.state.split:
-		s.joins.take(m.read)
 	case m.read != nil && s.holdRead(m.read):
 	case m.read != nil:
 		s.reads.take(m.read)
 	case m.cancel != nil:
-		if !s.joins.cancel(m.cancel) && !s.cancelHeld(m.cancel) {
+		if !s.cancelHeld(m.cancel) {
 			s.reads.cancel(m.cancel)
 		}
 	case m.call != nil:
@@ -360,10 +358,12 @@ func (s *shard) handle(m message) {
 		if s.names[m.role.id] == m.role { // a log that is moving takes its role on arrival
 			m.role.takeRole()
 		}
-	case m.leg != nil:
-		m.leg.joined.took(m.leg)
-	case m.recall != nil:
-		m.recall.recalled()
+	case m.count != nil:
+		m.count.count()
+	case m.resume != nil:
+		m.resume.resume(s)
+	case m.deadline:
+		s.joins.arm()
 	case m.moving != nil:
 		s.expect(m.moving)
 	case m.moved != nil:
@@ -439,6 +439,7 @@ func (s *shard) report() {
 		l.reportFrontiers()
 	}
 	s.changed = s.changed[:0]
+	s.joins.resumeWoken()
 	s.publishStates()
 }
 
@@ -479,10 +480,8 @@ func (s *shard) end() {
 			m.group.refuse(s.number, ErrClosed)
 		case m.read != nil:
 			refuseRead(m.read, ErrClosed)
-		case m.leg != nil:
-			m.leg.joined.orphaned()
-		case m.recall != nil:
-			m.recall.done(nil)
+		case m.count != nil, m.resume != nil:
+			s.handle(m)
 		case m.moved != nil:
 			s.arrived(m.moved) // closed with the others below
 		case m.call != nil:
@@ -495,6 +494,8 @@ func (s *shard) end() {
 	for _, l := range s.logs {
 		l.shut(ErrClosed)
 	}
+	s.joins.stop()
+	s.joins.resumeWoken()
 	s.reads.end()
 	s.tail.end()
 	s.journal.end()

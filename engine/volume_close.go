@@ -207,6 +207,7 @@ func (s *shard) trySwap() {
 	}
 	cause := s.volume.err()
 	s.dropRun(cause)
+	s.joins.resumeWoken()
 	s.relayElsewhere()
 	if err := s.disk.Close(); err != nil {
 		s.logger.Warn("the disk does not close cleanly", "shard", s.number, "error", err)
@@ -254,7 +255,7 @@ func (s *shard) dropRun(cause error) {
 	s.journal.end()
 	s.publishStates()
 	for _, t := range slices.Clone(s.timers.heap) {
-		if _, isRead := t.target.(*readState); !isRead { // a read without parts outlasts the logs
+		if _, isRead := t.target.(*readState); !isRead && t != &s.joins.timer { // reads without parts here outlast the logs
 			s.timers.clear(t)
 		}
 	}
