@@ -111,12 +111,13 @@ func (r *hungRig) startFetch(topics ...string) (result func() []broker.FetchPart
 
 func TestBlockedShardHoldsNoFetch(t *testing.T) {
 	withHungDisk(t, func(r *hungRig) {
-		parked := r.startFetch("hung", "orders")
+		r.check(r.node.send(plainRecord(), func(p *broker.Produce) { p.Parts[0].Topic = r.node.topic("hung") }).result())
 		r.block()
+		first := r.startFetch("hung", "orders")
 		r.check(r.node.send(plainRecord()).result())
 		inFlight, alone := r.startFetch("orders", "hung"), r.startFetch("hung")
 		pass(engine.SlowAfter + 2*time.Second)
-		r.expectError(parked()[0].Err, broker.ErrLogOffline)
+		r.expectError(first()[0].Err, broker.ErrLogOffline)
 		r.expectError(alone()[0].Err, broker.ErrLogOffline)
 		if good := inFlight()[0]; good.Err != nil || good.HighWatermark != 1 {
 			r.Fatalf("the part on the good disk: %+v", good)
@@ -131,6 +132,26 @@ func TestBlockedShardHoldsNoFetch(t *testing.T) {
 			if part.Bytes == 0 {
 				r.Fatalf("after the thaw: %+v", part)
 			}
+		}
+	})
+}
+
+func TestBlockedShardHoldsNoParkedFetch(t *testing.T) {
+	withHungDisk(t, func(r *hungRig) {
+		parked := r.startFetch("hung", "orders")
+		r.block()
+		pass(engine.SlowAfter + 2*time.Second)
+		r.expectError(parked()[0].Err, broker.ErrLogOffline)
+	})
+}
+
+func TestBlockedShardWithoutRecordsDelaysNoFetch(t *testing.T) {
+	withHungDisk(t, func(r *hungRig) {
+		parked := r.startFetch("hung", "orders")
+		r.block()
+		r.check(r.node.send(plainRecord()).result())
+		if parts := parked(); parts[0].Err != nil || parts[1].Bytes == 0 {
+			r.Fatalf("parts: %+v", parts)
 		}
 	})
 }

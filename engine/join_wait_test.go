@@ -299,3 +299,58 @@ func TestJoinedReadFollowsMovingLog(t *testing.T) {
 	}
 	r.close()
 }
+
+func TestJoinedReadIsCanceledBeforeItWaits(t *testing.T) {
+	r, logs := instantRig(t, 2, 2)
+	read, done := r.parkAtEnd(logs, BoundCommitted, time.Hour)
+	r.step.Cancel(read)
+	r.settle()
+	read.state.joined.wait() // as if Cancel had come just after the decision to wait
+	if r.settle(); *done != 2 {
+		t.Fatalf("%d responses", *done)
+	}
+}
+
+// A shard resumes a read of a log that is routed to it, but that it has not been told to expect yet.
+func TestJoinedReadIsNotServedAheadOfItsLog(t *testing.T) {
+	r, logs := instantRig(t, 2, 2)
+	read, done := r.parkAtEnd(logs, BoundCommitted, time.Hour)
+	from, to := logs[0].shard, logs[1].shard
+	read.state.joined.stop(to)
+	read.Parts[0].Offset = -1
+	r.step.redirect(&moving{log: logs[0], to: to}, from, &call{run: func(*job) error { return nil }, ended: make(chan struct{})})
+	if to.joins.resumeWoken(); *done != 0 {
+		t.Fatal("the shard has read a log of another shard")
+	}
+}
+
+func TestJoinedReadReroutesUnsentLeg(t *testing.T) {
+	r, logs := shardsRig(t, 3, 2)
+	r.appendTo(1, 100, logs...)
+	read, done := joint(logs, 1, time.Hour)
+	r.step.Read(read)
+	first := logs[0].shard.inbox.take(nil)[0] // delayed until the other log has moved
+	if err := r.step.Move(t.Context(), logs[1].id, 2); err != nil {
+		t.Fatal(err)
+	}
+	logs[0].shard.inbox.send(first)
+	if r.settle(); *done != 1 || read.Parts[0].Bytes == 0 || read.Parts[1].Bytes == 0 {
+		t.Fatalf("%d responses, %d and %d bytes", *done, read.Parts[0].Bytes, read.Parts[1].Bytes)
+	}
+	read.Release()
+	if r.close(); r.tail.InUseBytes() != 0 {
+		t.Errorf("%d bytes are still in use", r.tail.InUseBytes())
+	}
+}
+
+func TestJoinedReadEndsWithItsLead(t *testing.T) {
+	r, logs := instantRig(t, 3, 2)
+	read, done := r.parkAtEnd(logs, BoundCommitted, time.Hour)
+	lead := read.state.lead
+	if err := r.step.Move(t.Context(), lead.logs[0].id, 2); err != nil {
+		t.Fatal(err)
+	}
+	if lead.end(); *done != 1 {
+		t.Fatalf("%d responses", *done)
+	}
+}
