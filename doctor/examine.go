@@ -12,7 +12,7 @@ func Examine(f *Facts) []Finding {
 	for _, rule := range []func(*Facts, *list){
 		examinePlatform, examineRing, examineSysctl, examineMemlock, examineFiles,
 		examineConfig, examineSettings, examineDirectory, examineDisks, examineStorage,
-		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examineClock, examineClockSource,
+		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examinePlacement, examineClock, examineClockSource,
 		examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineControllers, examineHealth, examinePartitions,
 	} {
 		rule(f, &l)

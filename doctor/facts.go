@@ -16,6 +16,9 @@ type Facts struct {
 
 	Settings []SettingProblem `json:"settings,omitempty"`
 
+	// Placement is nil where the topology is unknown.
+	Placement *Placement `json:"placement,omitempty"`
+
 	// Disks are the directories for logs, unless Directory is the only one. Directory is the one with the metadata.
 	Disks []Disk `json:"disks,omitempty"`
 	// DisksFault is why startup would reject the directories, and DisksGivenUp are the disks that it would give up.

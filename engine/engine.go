@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ringlog/buffer"
 	"ringlog/engine/disk"
 )
 
@@ -86,9 +87,14 @@ func (e *Engine) notified() {
 			s.inbox.send(message{})
 		}
 	}
-	e.options.Tail.Notify(notify)
-	if e.options.Cold != e.options.Tail {
-		e.options.Cold.Notify(notify)
+	pools := []*buffer.Pool{e.options.Cold}
+	for _, s := range e.shards {
+		if !slices.Contains(pools, s.options.Tail) {
+			pools = append(pools, s.options.Tail)
+		}
+	}
+	for _, pool := range pools {
+		pool.Notify(notify)
 	}
 }
 

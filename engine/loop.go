@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"sync"
@@ -15,7 +16,7 @@ import (
 // monitor thread takes the shard's P away in every system call that it sees, and so keeps waking every 20 µs.
 const yieldInterval = 5 * time.Millisecond
 
-// New opens the disks and drives each shard with a goroutine. Unless the disk is a disk.Parker,
+// New opens the disks and drives each shard with a goroutine. Unless the disk is a disk.Parker and the shard is not pinned,
 // that goroutine is locked to its thread, because a ring belongs to one thread.
 // Logs are opened one by one with Open and Create.
 func New(options Options) (*Engine, error) {
@@ -24,15 +25,17 @@ func New(options Options) (*Engine, error) {
 		return nil, err
 	}
 	shards, errs := e.shards, make([]error, len(e.shards))
+	pinErrs := make([]error, len(shards))
 	var opened, started sync.WaitGroup
 	opened.Add(len(shards))
 	started.Add(len(shards))
 	decided := make(chan struct{})
 	for i, s := range shards {
-		go func() {
+		s.spawn(func() {
 			// A thread that stays locked ends with the goroutine, and so does its ring's pending work.
 			runtime.LockOSThread()
 			errs[i] = s.openAtStartup()
+			pinErrs[i] = s.pin()
 			opened.Done()
 			<-decided
 			runs := err == nil && s.volume.shards != nil
@@ -42,10 +45,10 @@ func New(options Options) (*Engine, error) {
 			if started.Done(); runs {
 				e.loop(s)
 			}
-		}()
+		})
 	}
 	opened.Wait()
-	if err = e.dropUnopened(errs); err == nil {
+	if err = cmp.Or(e.dropUnopened(errs), cmp.Or(pinErrs...)); err == nil {
 		e.notified()
 	}
 	close(decided)

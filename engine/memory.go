@@ -13,7 +13,7 @@ func (s *shard) begMemory() {
 	}
 	s.begged = true
 	for _, other := range s.engine.shards {
-		if other != s {
+		if other != s && other.options.Tail == s.options.Tail {
 			other.inbox.send(message{begged: begMemoryBytes})
 		}
 	}

@@ -33,6 +33,8 @@ const (
 //
 // Everything below belongs to the goroutine that calls turn.
 type shard struct {
+	pinnable bool // it has an affinity and a thread of its own
+
 	engine    *Engine
 	volume    *volume
 	number    int           // index in engine.shards
@@ -136,6 +138,7 @@ func newShard(e *Engine, v *volume) *shard {
 		options: e.options, logger: e.options.Logger, faults: e.options.faults,
 	}
 	s.options.OpenDisk, s.options.Directory, s.options.SyncEachFile = v.options.Open, v.options.Directory, v.options.SyncEachFile
+	s.options.Tail = e.tailPool(v, s.slot)
 	if e.several() {
 		s.logger = s.logger.With("disk", v.options.Directory)
 	}

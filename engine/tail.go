@@ -225,7 +225,7 @@ func (t *tailCache) overShare() bool {
 func (t *tailCache) init(s *shard) {
 	t.shard, t.pool = s, s.options.Tail
 	if s.engine.several() {
-		t.dirtyMax = t.pool.LimitBytes() / 2 / int64(max(s.volume.options.Shards, 1))
+		t.dirtyMax = t.pool.LimitBytes() / 2 / s.tailSharers()
 	}
 }
 

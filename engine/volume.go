@@ -41,6 +41,8 @@ type DiskOptions struct {
 	FileSystem uint64
 	// Reopenable gives the disk its shards even if it is offline from the start, so that ReopenDisk can call Open later.
 	Reopenable bool
+	// Affinity, if set, pins each of the disk's shards. New fails if it cannot; a Stepper takes only the pools.
+	Affinity []ShardAffinity
 }
 
 // DiskStatus is the condition of one disk.

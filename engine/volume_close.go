@@ -220,6 +220,7 @@ func (s *shard) trySwap() {
 	s.options.SyncEachFile = swap.reopen.SyncEachFile
 	err := s.openDisk()
 	if err == nil {
+		s.pinAgain()
 		if _, err = s.disk.Wait(nil, 0); err != nil { // before the first job, as in Engine.loop
 			_ = s.disk.Close()
 			s.idleWithout(cause)

@@ -86,6 +86,8 @@ type Config struct {
 	NetworkEngine string
 	// NetworkLoops is the number of event loops. Default one for every two cores, 8 at most.
 	NetworkLoops int
+	// CPUAffinity pins shards and event loops: "off" (the default), "auto", or a list of CPUs such as "2-5,8".
+	CPUAffinity string
 	// DisableZeroCopy copies cached records into sockets instead of splicing them.
 	DisableZeroCopy bool
 	// MemoryBytes is the budget for data in memory; see Budget for its parts. The Go heap
@@ -246,6 +248,8 @@ type resolved struct {
 	budget     Budget
 	frameBytes int // socket.request.max.bytes
 	defaults   *meta.Defaults
+	pinned     bool
+	pinnedCPUs []int // empty for auto
 
 	listeners          []*endpoint    // for clients
 	*endpoint                         // the first of them
@@ -288,6 +292,9 @@ func (c *Config) resolve() (*resolved, error) {
 		fault(fmt.Errorf("shards: %d is not between 1 and %d", c.Shards, engine.ShardsMax))
 	}
 	fault(c.checkNetwork())
+	var err error
+	r.pinned, r.pinnedCPUs, err = parseAffinity(c.CPUAffinity)
+	fault(err)
 	if c.MemoryBytes < memoryBytesMin {
 		fault(fmt.Errorf("memory: %d bytes is below the minimum of %d", c.MemoryBytes, memoryBytesMin))
 	} else if c.ColdBytes < coldBytesMin || c.ColdBytes > c.MemoryBytes/2 {

@@ -187,7 +187,7 @@ func TestConsumersWhoDoNotReadCostNothing(t *testing.T) {
 
 	// What of the tail's memory the logs do not hold is the journal's, and was there before.
 	for deadline := time.After(patience); ; {
-		held := s.pools.tail.InUseBytes() - s.engine.Metrics().TailBytes
+		held := s.pools.tails[0].InUseBytes() - s.engine.Metrics().TailBytes
 		if held <= 4<<20 {
 			break
 		}

@@ -264,9 +264,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(handlerPanics, counter, float64(counted.Panics.Load()))
 	out <- prometheus.MustNewConstMetric(skewedBatches, counter, float64(counted.SkewedBatches.Load()))
-	for _, pool := range []*buffer.Pool{s.pools.frames, s.pools.tail, s.pools.cold} {
-		out <- prometheus.MustNewConstMetric(poolLimitBytes, gauge, float64(pool.LimitBytes()), pool.Name())
-		out <- prometheus.MustNewConstMetric(poolInUseBytes, gauge, float64(pool.InUseBytes()), pool.Name())
+	for _, pools := range s.pools.byName() {
+		out <- prometheus.MustNewConstMetric(poolLimitBytes, gauge, float64(sumPools(pools, (*buffer.Pool).LimitBytes)), pools[0].Name())
+		out <- prometheus.MustNewConstMetric(poolInUseBytes, gauge, float64(sumPools(pools, (*buffer.Pool).InUseBytes)), pools[0].Name())
 	}
 }
 

@@ -42,10 +42,12 @@ func (c *Config) checkNetwork() error {
 const (
 	networkGnet   = "gnet"
 	networkHosted = "hosted"
+	networkPinned = "pinned"
 )
 
 // chooseNetwork returns the engine for a listener and the reason for it.
 func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason string) {
+	pinned, _, _ := parseAffinity(c.CPUAffinity)
 	switch {
 	case c.NetworkEngine == NetworkStream:
 		return NetworkStream, "selected by " + networkEngineSetting
@@ -53,6 +55,8 @@ func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason strin
 		return NetworkStream, "the listener uses TLS"
 	case shardCanHost:
 		return networkHosted, "a single shard on io_uring can run the event loops"
+	case pinned:
+		return networkPinned, "selected by " + affinitySetting
 	case c.Shards > 1:
 		return networkGnet, "there are several shards"
 	}
@@ -62,11 +66,15 @@ func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason strin
 // listen begins to serve clients at addr.
 func (s *Server) listen(ctx context.Context, addr string, options stream.Options) (l listener, err error) {
 	engine, reason := s.config.chooseNetwork(options.TLS != nil, s.engine.CanWatch())
+	var cpus []int
+	if s.placement != nil {
+		cpus = s.placement.Loops
+	}
 	switch engine {
 	case networkHosted:
-		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, Host: s.engine})
-	case networkGnet:
-		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops})
+		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, Host: s.engine, CPUs: cpus})
+	case networkGnet, networkPinned:
+		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, CPUs: cpus})
 	default:
 		l, err = stream.Listen(ctx, addr, options)
 	}

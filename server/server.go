@@ -13,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ringlog/broker"
-	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
@@ -58,6 +57,7 @@ type Server struct {
 	lock       *directoryLock
 	disks      *diskSet // nil if the data directory is the only one
 	pools      pools
+	placement  *placement // nil without CPU affinity
 	zeroCopy   zeroCopy
 	cluster    *cluster.Node     // nil on a standalone broker
 	empty      bool              // the data directory had no metadata at startup
@@ -124,9 +124,6 @@ const (
 	stateStopping
 	stateStopped
 )
-
-// pools are the parts of the memory budget.
-type pools struct{ frames, tail, cold *buffer.Pool }
 
 // Run starts a broker and runs it until ctx ends or a part of it that it cannot
 // live without fails. It then stops in order: requests in flight have

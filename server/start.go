@@ -22,6 +22,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/affinity"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
@@ -85,6 +86,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 		first, second = second, first // a port in use leaves no new directory behind
 	}
 	for _, step := range []func(context.Context) error{
+		blame(affinitySetting, s.planAffinity),
 		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
 		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.findLeftOverLogs, s.loadDoubts, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.settleInCluster,
@@ -94,7 +96,9 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 		}
 	}
 	s.background.Go(s.trim)
-	s.background.Go(func() { s.pools.tail.KeepWarm(s.stopping, tailWarmBytes) })
+	for _, tail := range s.pools.tails {
+		s.background.Go(func() { tail.KeepWarm(s.stopping, tailWarmBytes) })
+	}
 	s.background.Go(s.watch)
 	s.startView()
 	go s.watchDirectory() // a directory that does not answer holds up no stop
@@ -211,11 +215,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 // it stands on and why.
 func (s *Server) openEngine(context.Context) error {
 	log := s.config.Logger
-	s.pools = pools{
-		frames: buffer.NewPool("frames", s.config.budget.FrameBytes),
-		tail:   buffer.NewPool("tail", s.config.budget.TailBytes),
-		cold:   buffer.NewPool("cold", s.config.budget.ColdBytes),
-	}
+	s.pools = newPools(s.config.budget, s.placement)
 	s.raiseProcs()
 	machine := gather.Memory()
 	limit, _ := machine.LimitBytes()
@@ -223,6 +223,9 @@ func (s *Server) openEngine(context.Context) error {
 	s.noteJournal()
 	s.openZeroCopy()
 	disks, err := s.diskOptions()
+	if err == nil && s.placement != nil {
+		err = s.placement.apply(s.pools, disks, affinity.Bind)
+	}
 	if err != nil {
 		return err
 	}
@@ -233,7 +236,7 @@ func (s *Server) openEngine(context.Context) error {
 		DiskFailed:        s.diskFailed,
 		RecordDisk:        s.recordDisk,
 		KeepTail:          salvage.KeepTail,
-		Tail:              s.pools.tail,
+		Tail:              s.pools.tails[0],
 		Cold:              s.pools.cold,
 		FilesOpenMax:      s.segmentFiles(),
 		FilesOpenLimit:    s.segmentFilesLimit(),
@@ -264,7 +267,8 @@ func (s *Server) openEngine(context.Context) error {
 	s.phases = slices.Clone(opened.StartPhases())
 	info := opened.Info()
 	log.Info("disk", "io", info.Name, "direct", info.Direct, "reason", cmp.Or(info.Reason, "selected by the io setting"), "directory", root, "shards", s.config.Shards,
-		"frames", s.pools.frames.LimitBytes(), "tail", s.pools.tail.LimitBytes(), "cold", s.pools.cold.LimitBytes())
+		"frames", s.pools.frames.LimitBytes(), "tail", sumPools(s.pools.tails, (*buffer.Pool).LimitBytes), "cold", s.pools.cold.LimitBytes())
+	s.logAffinity(info.Name)
 	return nil
 }
 

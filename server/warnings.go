@@ -37,6 +37,10 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	for name, consequence := range r.security.PlaceholderPasswords() {
 		all = append(all, SettingWarning{name, "a password contains a placeholder", consequence, "resolve it, or choose a password without ${...}", true})
 	}
+	if r.pinned && r.isController() {
+		all = append(all, SettingWarning{Setting: affinitySetting, Problem: "a dedicated controller has no shards or event loops",
+			Consequence: "no thread is pinned", Remedy: "remove the setting; taskset or a cpuset confines the whole process"})
+	}
 	if !r.boolean("log.cleaner.enable") {
 		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
 			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})

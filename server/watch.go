@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"ringlog/buffer"
 )
 
 // ErrEngineEnded is what Run returns, and Failed receives, when the storage engine
@@ -83,7 +81,7 @@ func (s *Server) trim() {
 		m := s.engine.Metrics() // also sees replication and the other frontends
 		requests := s.listener.Metrics().Requests.Load() + m.Commits + m.RelaxedAppends + m.TailReads + m.ColdReads
 		if requests == last {
-			for _, pool := range []*buffer.Pool{s.pools.frames, s.pools.tail, s.pools.cold} {
+			for _, pool := range s.pools.all() {
 				pool.Trim()
 			}
 		}

@@ -28,7 +28,7 @@ func (s *Server) openZeroCopy() {
 		log.Info("zero-copy sends are off", "reason", zeroCopySetting+" is false")
 		return
 	}
-	splicer, err := zerocopy.New(s.pools.tail, s.config.budget.pinnedBytes())
+	splicer, err := zerocopy.New(zerocopy.Pools(s.pools.tails), s.config.budget.pinnedBytes())
 	if err != nil {
 		log.Info("zero-copy sends are off", "reason", err.Error())
 		return

@@ -92,6 +92,7 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 	facts := gather.Facts(ctx, options)
 	if options.Config.Fault == "" {
 		facts.Config.KeptFreeBytes = config.KeptFreeBytes(facts.Directory.TotalBytes)
+		facts.Placement = config.Placement(ctx)
 		for _, warning := range config.Warnings(ctx) {
 			facts.Settings = append(facts.Settings, doctor.SettingProblem(warning))
 		}

@@ -172,6 +172,8 @@ func settingHint(err error, config server.Config) string {
 		return fmt.Sprintf("this user may not listen there: choose a port from 1024 on with --%s", setting)
 	case setting == "memory" && errors.Is(err, syscall.ENOMEM):
 		return "choose a smaller --memory, or lift the address space limit (ulimit -v, vm.overcommit_memory=2)"
+	case setting == "ringlog.cpu.affinity":
+		return "to run without pinning, use --cpu-affinity off"
 	case !address && gather.DeniedBy(err) != "":
 		return fmt.Sprintf("%s\nor choose a directory of this user's own with --data-dir", deniedHint(err))
 	case !address && (errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EPERM)):

@@ -85,6 +85,7 @@ func TestWhatAnAddressLacksIsSaidOfItsOwnFlag(t *testing.T) {
 		{"admin-addr", syscall.EADDRNOTAVAIL, "one of its own with --admin-addr"},
 		{"kafka-addr", syscall.EADDRINUSE, "another process listens there"},
 		{"data-dir", syscall.EACCES, "look at the owner of data"},
+		{"ringlog.cpu.affinity", syscall.EPERM, "--cpu-affinity off"},
 	} {
 		if got := settingHint(&server.SettingError{Setting: test.setting, Err: test.cause}, config); !strings.Contains(got, test.want) {
 			t.Errorf("%s, %v: %q", test.setting, test.cause, got)

@@ -159,6 +159,12 @@ type Parker interface {
 	WakeDelay() time.Duration
 }
 
+// WorkerPinner is a Disk for which the kernel clones worker threads from the owner's.
+type WorkerPinner interface {
+	// PinWorkers sets the CPUs of future workers. REQUIRES: called by the owner, on the thread that opened the Disk.
+	PinWorkers(cpus []int) error
+}
+
 // Entry is one name in a directory.
 type Entry struct {
 	Name      string

@@ -3,17 +3,19 @@ package loop
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
+	"ringlog/internal/base/affinity"
 	"ringlog/internal/base/logqueue"
 	"ringlog/net/stream"
 )
 
-// loops are the event loops of a listener that has a Host.
+// loops are the event loops of a listener that has a Host or is pinned.
 type loops struct {
 	all     []*loop // does not change after startup
 	cancel  context.CancelFunc
@@ -21,22 +23,42 @@ type loops struct {
 }
 
 // startLoops starts count loops.
-func startLoops(count int, host Host) (*loops, error) {
+func startLoops(count int, host Host, cpus []int) (*loops, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &loops{cancel: cancel}
-	for range count {
+	for i := range count {
 		one, err := newLoop()
 		if err != nil {
 			l.stop()
 			return nil, err
 		}
 		l.all = append(l.all, one)
-		l.running.Go(func() {
+		err = l.spawn(i, cpus, func() {
 			defer logqueue.FlushOnPanic()
 			(&runner{loop: one, host: host}).run(ctx.Done())
 		})
+		if err != nil {
+			l.stop()
+			return nil, err
+		}
 	}
 	return l, nil
+}
+
+// spawn starts a loop's goroutine. It calls run even after an error, because run closes the loop.
+func (l *loops) spawn(index int, cpus []int, run func()) error {
+	if len(cpus) == 0 {
+		l.running.Go(run)
+		return nil
+	}
+	pinned := make(chan error)
+	l.running.Add(1)
+	affinity.Go(func() {
+		defer l.running.Done()
+		pinned <- affinity.Pin(fmt.Sprint("loop-", index), affinity.NewSet(cpus...))
+		run()
+	})
+	return <-pinned
 }
 
 // stop ends the loops. No connection is left by then.

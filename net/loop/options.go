@@ -22,6 +22,9 @@ type Options struct {
 	// Host, if set, runs the loops while the process uses less than one core. No session may wait for it.
 	// Without a host, and outside Linux, the loops are gnet's.
 	Host Host
+	// CPUs, if set, pins the loops' threads to these CPUs. It needs Linux. Such loops are never gnet's, which yield to the
+	// Go scheduler before every sleep: on a locked thread, that costs two thread switches.
+	CPUs []int
 }
 
 // Host is a thread that can run loops between its own work.
@@ -59,6 +62,9 @@ func (o *Options) Validate() error {
 	err := o.Options.Validate()
 	if o.LoopCount < 1 || o.LoopCount > LoopCountMax {
 		err = errors.Join(err, fmt.Errorf("LoopCount is %d, not 1 to %d", o.LoopCount, LoopCountMax))
+	}
+	if len(o.CPUs) > 0 && runtime.GOOS != "linux" {
+		err = errors.Join(err, errors.New("CPUs is supported only on Linux"))
 	}
 	if o.Loops != nil {
 		err = errors.Join(err, fmt.Errorf("the field Loops is set, to %T", o.Loops))

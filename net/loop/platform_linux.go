@@ -13,8 +13,8 @@ import (
 type vector = buffer.Vector
 
 func startEngine(options Options) (engine, error) {
-	if options.Host != nil {
-		return startLoops(options.LoopCount, options.Host)
+	if options.Host != nil || len(options.CPUs) > 0 {
+		return startLoops(options.LoopCount, options.Host, options.CPUs)
 	}
 	return startGnet(options.LoopCount, options.Logger, newGnetBell)
 }

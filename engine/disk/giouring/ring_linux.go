@@ -86,6 +86,9 @@ func (r *ring) Enable() error {
 	return nil
 }
 
+// Descriptor lets the Disk pin the ring's workers.
+func (r *ring) Descriptor() int { return r.library.RingFd() }
+
 func (r *ring) Push(e uring.Entry) {
 	entry := r.library.GetSQE()
 	if entry == nil {

@@ -43,6 +43,7 @@ const (
 const (
 	registerProbe       = 8
 	registerEnableRings = 12
+	registerWorkerCPUs  = 17 // IORING_REGISTER_IOWQ_AFF
 )
 
 // Offsets for mmap.

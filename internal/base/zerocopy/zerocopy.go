@@ -13,8 +13,6 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
-
-	"ringlog/buffer"
 )
 
 const (
@@ -27,7 +25,7 @@ const (
 
 // Splicer holds what all connections share. It is safe for concurrent use.
 type Splicer struct {
-	memory *buffer.Pool
+	memory Memory
 	pins   *pins
 	kernel *kernel
 
@@ -35,7 +33,7 @@ type Splicer struct {
 }
 
 // New returns a Splicer that lets sockets pin up to pinnedBytesMax of memory, or the reason why the system cannot splice.
-func New(memory *buffer.Pool, pinnedBytesMax int64) (*Splicer, error) {
+func New(memory Memory, pinnedBytesMax int64) (*Splicer, error) {
 	k, err := openKernel()
 	if err != nil {
 		return nil, err

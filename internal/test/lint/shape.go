@@ -15,6 +15,7 @@ var unsafePackages = []string{
 	"engine/disk",              // alignment of what is submitted
 	"engine/disk/uring",        // the shared rings
 	"engine/disk/giouring",     // the same, through the library
+	"internal/base/affinity",   // mbind and prctl
 	"internal/base/zerocopy",   // vmsplice and sendmsg
 	"internal/testkit/seccomp", // the address of a filter
 }
