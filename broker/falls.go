@@ -48,7 +48,10 @@ func (f *falls) fell(now time.Time, log engine.LogID, offset, start int64) {
 		f.all = slices.Delete(f.all, 0, 1)
 	}
 	f.all = append(f.all, fall)
-	f.publishLocked()
+	// A fetch may report thousands of falls on a shard's thread. An entry that is too high only costs one read the lock.
+	if below := f.noteBelow.Load(); below == nil || (*below)[log] != math.MaxInt64 && fall.Resumed == lag.None {
+		f.publishLocked()
+	}
 }
 
 // read notes that somebody reads from an offset.
@@ -71,7 +74,7 @@ func (f *falls) publishLocked() {
 		f.noteBelow.Store(nil)
 		return
 	}
-	below := make(map[engine.LogID]int64)
+	below := make(map[engine.LogID]int64, len(f.all))
 	for _, fall := range f.all {
 		if fall.Resumed == lag.None {
 			fall.Resumed = math.MaxInt64

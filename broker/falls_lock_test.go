@@ -22,3 +22,18 @@ func TestReadsThatChangeNoFallTakeNoLock(t *testing.T) {
 		t.Errorf("falls: %+v", got)
 	}
 }
+
+func TestFallsOfOneLogRebuildTheIndexOnce(t *testing.T) {
+	var f falls
+	log := engine.LogID{1}
+	f.fell(time.Time{}, log, 3, 10)
+	index := f.noteBelow.Load()
+	if f.fell(time.Time{}, log, 4, 10); f.noteBelow.Load() != index {
+		t.Error("the index was rebuilt")
+	}
+	f.read(log, 10)
+	f.fell(time.Time{}, log, 12, 20)
+	if f.read(log, 20); f.of(log)[2].Resumed != 20 {
+		t.Errorf("falls: %+v", f.of(log))
+	}
+}
